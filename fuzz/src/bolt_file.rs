@@ -4,11 +4,11 @@ use bytes::Bytes;
 use etcd_migrate::bolt::{BoltFile, Bucket, Value};
 
 /// Maximum depth of nested buckets to visit.
-const DEPTH: usize = 3;
+const DEPTH_MAX: usize = 3;
 
 pub(crate) fn run(data: &[u8]) {
     if let Ok(file) = BoltFile::open(data) {
-        walk(&file, &file.root(), DEPTH);
+        walk(&file, &file.root(), DEPTH_MAX);
     }
 }
 

@@ -7,18 +7,18 @@ const USER: &str = "b\"öb";
 
 pub(crate) fn run(data: &[u8]) {
     for service in [CLIENTS, SERVERS] {
-        if let Ok(authenticated) = service.judge(NONCE, data, |_| Some("plum")) {
+        if let Ok(authenticated) = service.verify(NONCE, data, |_| Some("plum")) {
             assert_eq!(authenticated.user, USER);
         }
-        assert!(service.judge(NONCE, data, |_| Some("pear")).is_err());
-        let _ = service.answer(data, "cnonce", USER, "plum");
+        assert!(service.verify(NONCE, data, |_| Some("pear")).is_err());
+        let _ = service.respond(data, "cnonce", USER, "plum");
     }
 }
 
 pub(crate) fn examples() -> Vec<Vec<u8>> {
     let exchanges = [CLIENTS, SERVERS].map(|service| {
         let challenge = service.challenge(NONCE).into_bytes();
-        [service.answer(&challenge, "cnonce", USER, "plum").expect("a valid challenge").text, challenge]
+        [service.respond(&challenge, "cnonce", USER, "plum").expect("a valid challenge").text, challenge]
     });
     exchanges.concat()
 }

@@ -37,8 +37,8 @@ pub(crate) fn run(data: &[u8]) {
             continue;
         };
         if !matches!(command, Command::Unsupported(_)) {
-            let again = decode_data(kind, &encode(decoded.id.unwrap_or(7), &command)).expect("decode re-encoded entry");
-            assert_eq!(again.command.as_ref(), Some(&command));
+            let round_tripped = decode_data(kind, &encode(decoded.id.unwrap_or(7), &command)).expect("decode re-encoded entry");
+            assert_eq!(round_tripped.command.as_ref(), Some(&command));
         }
         let _ = keyspace.apply(position, command, &mut Vec::new());
     }

@@ -3,7 +3,7 @@
 use crate::memory::MemoryDisk;
 use crate::{keys, ledger};
 use bytes::Bytes;
-use consensus::{Chance, EntryKind, Position, StateMachine};
+use consensus::{EntryKind, Position, Rng, StateMachine};
 use etcd_wire::codec::{encode, kind};
 use etcd_wire::pb::etcdserverpb::watch_request::RequestUnion;
 use etcd_wire::pb::etcdserverpb::{
@@ -36,33 +36,33 @@ const QUORUM: [&[u8]; 4] = [
 const RECORDS: &str = include_str!("../../crates/zookeeper/wire/tests/captured/records-3.9.3.txt");
 
 /// Prefix byte for targets that read in chunks. It holds the chunk size minus one.
-const SIZE: u8 = 30;
+const CHUNK_SIZE_BYTE: u8 = 30;
 
 /// Splits `bytes` into frames with `N`-byte big-endian length prefixes.
-fn pieces<const N: usize>(mut bytes: &[u8]) -> Vec<Vec<u8>> {
-    let mut pieces = Vec::new();
+fn length_prefixed<const N: usize>(mut bytes: &[u8]) -> Vec<Vec<u8>> {
+    let mut length_prefixed = Vec::new();
     while let Some((length, rest)) = bytes.split_first_chunk::<N>() {
         let length = length.iter().fold(0, |length, &byte| length << 8 | usize::from(byte));
-        let (piece, rest) = rest.split_at(length);
-        pieces.push(piece.to_vec());
+        let (payload, rest) = rest.split_at(length);
+        length_prefixed.push(payload.to_vec());
         bytes = rest;
     }
-    pieces
+    length_prefixed
 }
 
 /// Prepends the target's control bytes to each example.
-fn behind(head: &[u8], all: &[&[u8]]) -> Vec<Vec<u8>> {
-    all.iter().map(|bytes| [head, bytes].concat()).collect()
+fn with_prefix(prefix: &[u8], all: &[&[u8]]) -> Vec<Vec<u8>> {
+    all.iter().map(|bytes| [prefix, bytes].concat()).collect()
 }
 
-fn records(names: &str) -> Vec<Vec<u8>> {
-    let records = RECORDS.lines().filter_map(|line| line.split_once(' ')).filter(|(name, _)| name.starts_with(names));
+fn records(name_prefix: &str) -> Vec<Vec<u8>> {
+    let records = RECORDS.lines().filter_map(|line| line.split_once(' ')).filter(|(name, _)| name.starts_with(name_prefix));
     let byte = |hex: &[u8]| u8::from_str_radix(str::from_utf8(hex).ok()?, 16).ok();
     records.map(|(_, hex)| hex.as_bytes().chunks(2).map(|hex| byte(hex).expect("valid hex")).collect()).collect()
 }
 
 pub(crate) fn appends() -> Vec<Vec<u8>> {
-    behind(&[SIZE], &[APPENDS])
+    with_prefix(&[CHUNK_SIZE_BYTE], &[APPENDS])
 }
 
 /// One inline bucket and one that spans several pages.
@@ -78,25 +78,25 @@ pub(crate) fn bolt_file() -> Vec<Vec<u8>> {
 }
 
 pub(crate) fn clients() -> Vec<Vec<u8>> {
-    [pieces::<4>(CLIENT), pieces::<4>(REPLIES), records("call"), records("reply")].concat()
+    [length_prefixed::<4>(CLIENT), length_prefixed::<4>(REPLIES), records("call"), records("reply")].concat()
 }
 
 /// Histories of ten commands.
 pub(crate) fn entries() -> Vec<Vec<u8>> {
     let history = |seed: u64| {
-        let mut chance = Chance::new(seed);
+        let mut rng = Rng::new(seed);
         let entry = |number| {
-            let command = keys::command(&mut chance, number, 1);
+            let command = keys::command(&mut rng, number, 1);
             let entry = encode(number, &command);
             Some([&[u8::from(kind(&command) == EntryKind::Command), u8::try_from(entry.len()).ok()?], &entry[..]].concat())
         };
         (1..11).filter_map(entry).collect::<Vec<_>>().concat()
     };
-    (0..20).map(history).chain([access()]).collect()
+    (0..20).map(history).chain([auth_history()]).collect()
 }
 
 /// A history that creates a user and a role, enables auth, and issues authenticated requests.
-fn access() -> Vec<u8> {
+fn auth_history() -> Vec<u8> {
     let (root, key) = (|| Bytes::from_static(b"root"), || Bytes::from_static(b"k"));
     let permission = Permission { kind: PermissionKind::ReadWrite, key: key(), range_end: Bytes::from_static(b"\0") };
     let put = Command::Put(PutRequest { key: key(), prev_kv: true, ..PutRequest::default() });
@@ -107,15 +107,15 @@ fn access() -> Vec<u8> {
         Command::Auth(AuthRequest::UserGrantRole { user: root(), role: root() }),
         Command::Auth(AuthRequest::Enable),
         Command::Auth(AuthRequest::Authenticate { user: root(), token: key() }),
-        Command::By(Caller { user: root(), revision: 5 }, Box::new(put)),
-        Command::By(Caller { user: root(), revision: 5 }, Box::new(Command::Auth(AuthRequest::RoleDelete { name: key() }))),
+        Command::AsUser(Caller { user: root(), revision: 5 }, Box::new(put)),
+        Command::AsUser(Caller { user: root(), revision: 5 }, Box::new(Command::Auth(AuthRequest::RoleDelete { name: key() }))),
     ];
     let entries = (1..).zip(&commands).map(|(number, command)| encode(number, command));
     entries.flat_map(|entry| [&[1, u8::try_from(entry.len()).expect("entry length fits in u8")], &entry[..]].concat()).collect()
 }
 
 pub(crate) fn frames() -> Vec<Vec<u8>> {
-    behind(&[SIZE], &[MESSAGES])
+    with_prefix(&[CHUNK_SIZE_BYTE], &[MESSAGES])
 }
 
 /// The start of a WAL with one entry, and rows of a backend file.
@@ -150,18 +150,18 @@ pub(crate) fn headers() -> Vec<Vec<u8>> {
 }
 
 pub(crate) fn message() -> Vec<Vec<u8>> {
-    pieces::<8>(MESSAGES)
+    length_prefixed::<8>(MESSAGES)
 }
 
 pub(crate) fn notifications() -> Vec<Vec<u8>> {
-    behind(&[], &ELECTION)
+    with_prefix(&[], &ELECTION)
 }
 
 pub(crate) fn packets() -> Vec<Vec<u8>> {
-    behind(&[SIZE], &QUORUM)
+    with_prefix(&[CHUNK_SIZE_BYTE], &QUORUM)
 }
 
-pub(crate) fn questions() -> Vec<Vec<u8>> {
+pub(crate) fn peer_requests() -> Vec<Vec<u8>> {
     let texts = [
         r#"{"revision":7}"#,
         r#"{"header":{"cluster_id":1,"member_id":2,"revision":7,"raft_term":2},"hash":3,"compact_revision":4,"hash_revision":7}"#,
@@ -178,9 +178,9 @@ pub(crate) fn questions() -> Vec<Vec<u8>> {
 /// Returns the snapshot of a keyspace built from random commands.
 fn keyspace(commands: u64) -> Vec<u8> {
     let mut keyspace = Keyspace::<MemoryValues>::new();
-    let mut chance = Chance::new(1);
+    let mut rng = Rng::new(1);
     for number in 1..commands {
-        let command = keys::command(&mut chance, number, keyspace.revision());
+        let command = keys::command(&mut rng, number, keyspace.revision());
         let _ = keys::apply(&mut keyspace, command);
     }
     let mut cursor = keyspace.begin_snapshot();
@@ -191,9 +191,9 @@ fn keyspace(commands: u64) -> Vec<u8> {
 
 /// A raw snapshot, and its frames alone, for which the target computes a valid checksum.
 pub(crate) fn snapshot() -> Vec<Vec<u8>> {
-    let whole = keyspace(40);
-    let mut framed = vec![SIZE, 0];
-    let mut rest = &whole[20..];
+    let raw = keyspace(40);
+    let mut framed = vec![CHUNK_SIZE_BYTE, 0];
+    let mut rest = &raw[20..];
     while let [kind, a, b, c, d, more @ ..] = rest {
         let (content, more) = more.split_at(u32::from_le_bytes([*a, *b, *c, *d]) as usize);
         if let (Ok(length), false) = (u8::try_from(content.len()), more.is_empty()) {
@@ -202,7 +202,7 @@ pub(crate) fn snapshot() -> Vec<Vec<u8>> {
         }
         rest = more;
     }
-    vec![[&[SIZE, 1], &whole[..]].concat(), framed]
+    vec![[&[CHUNK_SIZE_BYTE, 1], &raw[..]].concat(), framed]
 }
 
 /// The header of a keyspace at revision 3, and the mark rows of two changes.
@@ -212,9 +212,9 @@ pub(crate) fn rows() -> Vec<Vec<u8>> {
         let _ = keys::apply(&mut machine, Command::Put(PutRequest { key: key.into(), ..PutRequest::default() }));
     }
     let mut cursor = machine.begin_snapshot();
-    let whole = machine.snapshot_chunk(&mut cursor, 1).expect("header chunk");
+    let raw = machine.snapshot_chunk(&mut cursor, 1).expect("header chunk");
     machine.end_snapshot(cursor);
-    let length = u32::from_le_bytes(whole[21..25].try_into().expect("4-byte length")) as usize;
+    let length = u32::from_le_bytes(raw[21..25].try_into().expect("4-byte length")) as usize;
     let mark = |key: &[u8], revision: i64| {
         let mut row = Vec::new();
         let kv = KeyValue { key: Bytes::copy_from_slice(key), create_revision: revision, version: 1, ..KeyValue::default() };
@@ -222,8 +222,8 @@ pub(crate) fn rows() -> Vec<Vec<u8>> {
         row
     };
     // Each step byte is the revision increment plus one.
-    let pieces = [whole[..25 + length].to_vec(), vec![3, 0], mark(b"a", 2), vec![2, 0], mark(b"b", 3)];
-    vec![pieces.iter().flat_map(|piece| [&[piece.len() as u8], &piece[..]].concat()).collect()]
+    let fields = [raw[..25 + length].to_vec(), vec![3, 0], mark(b"a", 2), vec![2, 0], mark(b"b", 3)];
+    vec![fields.iter().flat_map(|payload| [&[payload.len() as u8], &payload[..]].concat()).collect()]
 }
 
 pub(crate) fn transactions() -> Vec<Vec<u8>> {
@@ -235,15 +235,15 @@ pub(crate) fn watches() -> Vec<Vec<u8>> {
         let (key, range_end) = (key.to_owned().into(), range_end.to_owned().into());
         RequestUnion::CreateRequest(WatchCreateRequest { key, range_end, start_revision, prev_kv: true, ..Default::default() })
     };
-    let asks = [
+    let requests = [
         create("a", "", 0),
         create("a", "z", 3),
         RequestUnion::ProgressRequest(WatchProgressRequest {}),
         create("b", "\0", 9),
         RequestUnion::CancelRequest(WatchCancelRequest { watch_id: 1 }),
     ];
-    let asks = asks.map(|ask| WatchRequest { request_union: Some(ask) }.encode_to_vec());
-    vec![asks.iter().flat_map(|ask| [&[ask.len() as u8], &ask[..]].concat()).collect()]
+    let requests = requests.map(|request| WatchRequest { request_union: Some(request) }.encode_to_vec());
+    vec![requests.iter().flat_map(|request| [&[request.len() as u8], &request[..]].concat()).collect()]
 }
 
 /// A snapshot streamed by a leader, a file written by Quorate, and a Snappy file written by Java.
@@ -252,7 +252,12 @@ pub(crate) fn zookeeper_snapshot() -> Vec<Vec<u8>> {
     let stream = ledger::stream(position, &[(Position::new(1, 6), 1), (position, 2)]);
     let disk = MemoryDisk::new();
     drop(ledger::open(&disk.disk(), ledger::SMALL).expect("open store"));
-    let own = disk.files("version-2").into_iter().find(|path| path.contains("snapshot.")).expect("initial snapshot exists");
-    let packed = include_bytes!("../../crates/zookeeper/storage/tests/java_files/snapshot.17.snappy");
-    vec![[&[3, SIZE], &stream[8..]].concat(), [&[0, 0], &disk.bytes(&own)[..]].concat(), [&[2, 0], &packed[..]].concat()]
+    let snapshot_path =
+        disk.files("version-2").into_iter().find(|path| path.contains("snapshot.")).expect("initial snapshot exists");
+    let compressed = include_bytes!("../../crates/zookeeper/storage/tests/java_files/snapshot.17.snappy");
+    vec![
+        [&[3, CHUNK_SIZE_BYTE], &stream[8..]].concat(),
+        [&[0, 0], &disk.bytes(&snapshot_path)[..]].concat(),
+        [&[2, 0], &compressed[..]].concat(),
+    ]
 }

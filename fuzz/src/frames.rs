@@ -5,17 +5,17 @@ use etcd_wire::peer::{ReceivedMessage, frame::MessageStreamDecoder};
 
 fn decode(bytes: &[u8], size: usize) -> (Vec<ReceivedMessage>, bool) {
     let mut decoder = MessageStreamDecoder::new(NodeId(2));
-    let mut all = Vec::new();
-    for mut piece in bytes.chunks(size) {
+    let mut messages = Vec::new();
+    for mut chunk in bytes.chunks(size) {
         loop {
-            match decoder.decode(&mut piece) {
-                Ok(Some(received)) => all.push(received),
+            match decoder.decode(&mut chunk) {
+                Ok(Some(received)) => messages.push(received),
                 Ok(None) => break,
-                Err(_) => return (all, false),
+                Err(_) => return (messages, false),
             }
         }
     }
-    (all, true)
+    (messages, true)
 }
 
 pub(crate) fn run(data: &[u8]) {

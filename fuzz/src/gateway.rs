@@ -32,5 +32,5 @@ pub(crate) fn examples() -> Vec<Vec<u8>> {
 }
 
 fn message_type(name: &str) -> &'static MessageType {
-    MessageType::named(&format!("etcdserverpb.{name}")).expect("a message of etcd")
+    MessageType::by_name(&format!("etcdserverpb.{name}")).expect("a message of etcd")
 }

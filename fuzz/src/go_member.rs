@@ -2,14 +2,14 @@
 
 use bytes::Bytes;
 use consensus::Position;
-use etcd_wire::backend::{BackendStateWithoutKeys, KEYS, key_row};
+use etcd_wire::backend::{BackendStateWithoutKeys, KEY_BUCKET, key_row};
 use etcd_wire::v2_store::membership;
 use etcd_wire::wal::{Record, SegmentReader, WalReader};
 use prost::encoding::{bytes as data_field, uint32 as checksum_field};
 
 pub(crate) fn run(data: &[u8]) {
-    let [form, rest @ ..] = data else { return };
-    match form % 4 {
+    let [mode, rest @ ..] = data else { return };
+    match mode % 4 {
         0 => read(rest),
         1 => read(&framed(rest)),
         2 => drop(membership(Bytes::copy_from_slice(rest))),
@@ -35,19 +35,19 @@ fn read(bytes: &[u8]) {
 /// Builds WAL records from `(type, length, payload)` input, adding valid checksums that a fuzzer would not find.
 pub(crate) fn framed(mut data: &[u8]) -> Vec<u8> {
     let mut out = Vec::new();
-    let mut sum = 0;
+    let mut crc = 0;
     while let [kind, length, rest @ ..] = data {
         let (content, rest) = rest.split_at(rest.len().min(usize::from(*length)));
-        sum = content.iter().fold(!sum, |sum, &byte| {
-            (0..8).fold(sum ^ u32::from(byte), |sum, _| if sum & 1 == 1 { (sum >> 1) ^ 0x82f6_3b78 } else { sum >> 1 })
+        crc = content.iter().fold(!crc, |crc, &byte| {
+            (0..8).fold(crc ^ u32::from(byte), |crc, _| if crc & 1 == 1 { (crc >> 1) ^ 0x82f6_3b78 } else { crc >> 1 })
         });
-        sum = !sum;
+        crc = !crc;
         let mut record = vec![0x08, *kind % 7];
-        checksum_field::encode(2, &sum, &mut record);
+        checksum_field::encode(2, &crc, &mut record);
         data_field::encode(3, &content.to_vec(), &mut record);
         let padding = record.len().wrapping_neg() % 8;
-        let mark = if padding == 0 { 0 } else { (0x80 | padding as u64) << 56 };
-        out.extend((record.len() as u64 | mark).to_le_bytes());
+        let padding_bits = if padding == 0 { 0 } else { (0x80 | padding as u64) << 56 };
+        out.extend((record.len() as u64 | padding_bits).to_le_bytes());
         out.extend(record);
         out.resize(out.len() + padding, 0);
         data = rest;
@@ -61,10 +61,11 @@ fn rows(mut data: &[u8]) {
     while let [bucket, key, value, rest @ ..] = data {
         let (key, rest) = rest.split_at(rest.len().min(usize::from(*key)));
         let (value, rest) = rest.split_at(rest.len().min(usize::from(*value)));
-        let buckets = ["alarm", "auth", "authRoles", "authUsers", "cluster", "lease", "members", "members_removed", "meta", KEYS];
+        let buckets =
+            ["alarm", "auth", "authRoles", "authUsers", "cluster", "lease", "members", "members_removed", "meta", KEY_BUCKET];
         match buckets[usize::from(*bucket) % buckets.len()] {
-            KEYS => drop(key_row(key, Bytes::copy_from_slice(value))),
-            bucket => drop(contents.take(bucket, key, value)),
+            KEY_BUCKET => drop(key_row(key, Bytes::copy_from_slice(value))),
+            bucket => drop(contents.load_row(bucket, key, value)),
         }
         data = rest;
     }

@@ -20,22 +20,22 @@ thread_local! {
 }
 
 /// A reader that yields fixed-size chunks and returns `Pending` between them.
-struct Pieces {
+struct ChunkedReader {
     bytes: VecDeque<u8>,
     size: usize,
-    pauses: bool,
+    pending: bool,
 }
 
-impl AsyncRead for Pieces {
+impl AsyncRead for ChunkedReader {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, out: &mut ReadBuf<'_>) -> Poll<Result<()>> {
-        self.pauses = !self.pauses;
-        if self.pauses {
+        self.pending = !self.pending;
+        if self.pending {
             cx.waker().wake_by_ref();
             return Poll::Pending;
         }
         let count = self.size.min(out.remaining()).min(self.bytes.len());
-        let piece: Vec<u8> = self.bytes.drain(..count).collect();
-        out.put_slice(&piece);
+        let chunk: Vec<u8> = self.bytes.drain(..count).collect();
+        out.put_slice(&chunk);
         Poll::Ready(Ok(()))
     }
 }
@@ -45,17 +45,17 @@ fn echo() -> Service {
     Box::new(|head, body, responder| {
         Box::pin(async move {
             if let (Some(request), Ok(body)) = (head.into_request(), body.collect().await) {
-                let mut answer = Response::new(Full::<Bytes>::new(body.to_bytes()));
-                *answer.headers_mut() = request.into_parts().0.headers;
-                responder.respond(answer).await;
+                let mut response = Response::new(Full::<Bytes>::new(body.to_bytes()));
+                *response.headers_mut() = request.into_parts().0.headers;
+                responder.respond(response).await;
             }
         })
     })
 }
 
 /// Serves a connection that receives `bytes`, and returns its error, if any.
-async fn fault(bytes: &[u8], size: usize) -> Option<String> {
-    let socket = join(Pieces { bytes: bytes.iter().copied().collect(), size, pauses: false }, sink());
+async fn connection_error(bytes: &[u8], size: usize) -> Option<String> {
+    let socket = join(ChunkedReader { bytes: bytes.iter().copied().collect(), size, pending: false }, sink());
     Connection::new(Box::new(socket), SETTINGS, echo()).await.err().map(|error| error.to_string())
 }
 
@@ -63,14 +63,14 @@ pub(crate) fn run(data: &[u8]) {
     let [size, _, bytes @ ..] = data else { return };
     RUNTIME.with_borrow(|runtime| {
         runtime.block_on(async {
-            let faults = [fault(bytes, usize::MAX).await, fault(bytes, usize::from(*size) + 1).await];
+            let errors = [connection_error(bytes, usize::MAX).await, connection_error(bytes, usize::from(*size) + 1).await];
             // Flow control and stream state errors depend on handler progress. All other errors depend only on the input.
-            if !faults
+            if !errors
                 .iter()
                 .flatten()
-                .any(|fault| ["window", "closed stream", "stream ids"].iter().any(|text| fault.contains(text)))
+                .any(|error| ["window", "closed stream", "stream ids"].iter().any(|text| error.contains(text)))
             {
-                assert_eq!(faults[0], faults[1]);
+                assert_eq!(errors[0], errors[1]);
             }
         });
     });

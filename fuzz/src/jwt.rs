@@ -19,7 +19,7 @@ pub(crate) fn run(data: &[u8]) {
     {
         assert_eq!(json["username"], claims.username);
         assert_eq!(json["revision"].as_f64(), Some(claims.revision));
-        assert_eq!(claims.hold_at(f64::INFINITY), json.get("exp").is_none());
+        assert_eq!(claims.is_valid_at(f64::INFINITY), json.get("exp").is_none());
     }
 }
 

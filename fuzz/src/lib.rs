@@ -8,11 +8,12 @@
 #![cfg(not(test))]
 
 mod examples;
-mod noise;
+mod mutation;
 
 mod appends;
 mod bolt_file;
 mod clients;
+mod corruption;
 mod data_file;
 mod digest_md5;
 mod entries;
@@ -27,14 +28,13 @@ mod membership_text;
 mod message;
 mod notifications;
 mod packets;
+mod peer_requests;
 mod peer_stream;
-mod questions;
 mod recovery;
 mod rows;
 mod snapshot;
 mod transactions;
 mod watches;
-mod wounds;
 mod zookeeper_log;
 mod zookeeper_snapshot;
 
@@ -46,7 +46,7 @@ mod ledger;
 #[path = "../../crates/common/storage/tests/memory/mod.rs"]
 mod memory;
 
-pub use noise::damaged;
+pub use mutation::mutated_input;
 
 /// A fuzz target.
 #[derive(Clone, Copy, Debug)]
@@ -77,7 +77,7 @@ pub const TARGETS: [Target; 26] = [
     Target { name: "notifications", run: notifications::run, examples: examples::notifications },
     Target { name: "packets", run: packets::run, examples: examples::packets },
     Target { name: "peer_stream", run: peer_stream::run, examples: peer_stream::examples },
-    Target { name: "questions", run: questions::run, examples: examples::questions },
+    Target { name: "questions", run: peer_requests::run, examples: examples::peer_requests },
     Target { name: "recovery", run: recovery::run, examples: Vec::new },
     Target { name: "rows", run: rows::run, examples: examples::rows },
     Target { name: "snapshot", run: snapshot::run, examples: examples::snapshot },

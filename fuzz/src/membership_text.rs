@@ -1,7 +1,7 @@
 //! Text that describes members: etcd's URLs, versions and peer headers, and the arguments of ZooKeeper's `reconfig`.
 
 use consensus::{NodeId, Position};
-use etcd_wire::peer::http::{Refusal, StreamType, check};
+use etcd_wire::peer::http::{Rejection, StreamType, check};
 use etcd_wire::url::Url;
 use etcd_wire::version::check_supported;
 use znodes::{EnsembleState, Reconfig};
@@ -9,14 +9,14 @@ use zookeeper_wire::config::reconfigure;
 
 pub(crate) fn run(data: &[u8]) {
     let text = &*String::from_utf8_lossy(data);
-    let _ = (Url::parse_list(text), check_supported("peer", text), StreamType::parse(text), Refusal::read(412, text));
+    let _ = (Url::parse_list(text), check_supported("peer", text), StreamType::parse(text), Rejection::from_response(412, text));
     let _ = check(Some(text), Some(text), Some(text), 1);
 
     let ensemble = EnsembleState {
-        list: "server.1=a:1:2;3\nserver.2=b:1:2;3\n".into(),
+        config: "server.1=a:1:2;3\nserver.2=b:1:2;3\n".into(),
         version: Position::from_zxid(1),
         is_changing: false,
-        in_step: [1, 2, 3].map(NodeId).into(),
+        synced: [1, 2, 3].map(NodeId).into(),
         voters_min: 1,
         change: reconfigure,
     };

@@ -19,11 +19,11 @@ pub(crate) fn run(data: &[u8]) {
     match (decode(NodeId(2), &bytes), &envelope) {
         // A heartbeat from id 0 to id 0 is the link heartbeat.
         (Ok(ReceivedMessage::LinkHeartbeat), Envelope { from: NodeId(0), to: NodeId(0), .. }) => {}
-        (again, _) => {
+        (decoded, _) => {
             if matches!(envelope.message.body, Body::TransferLeadership { .. }) {
                 envelope.from = NodeId(2);
             }
-            assert_eq!(again, Ok(ReceivedMessage::Message(envelope)));
+            assert_eq!(decoded, Ok(ReceivedMessage::Message(envelope)));
         }
     }
 }

@@ -8,27 +8,27 @@ use zookeeper_wire::request;
 
 const LIMIT: usize = 1 << 16;
 
-fn all(bytes: &[u8], size: usize) -> (Vec<ReceivedPacket>, bool) {
-    let (mut buffer, mut all) = (BytesMut::new(), Vec::new());
-    for piece in bytes.chunks(size) {
-        buffer.extend_from_slice(piece);
+fn packets(bytes: &[u8], size: usize) -> (Vec<ReceivedPacket>, bool) {
+    let (mut buffer, mut packets) = (BytesMut::new(), Vec::new());
+    for chunk in bytes.chunks(size) {
+        buffer.extend_from_slice(chunk);
         loop {
             match decode(&mut buffer, LIMIT) {
-                Ok(Some(received)) => all.push(received),
+                Ok(Some(received)) => packets.push(received),
                 Ok(None) => break,
-                Err(_) => return (all, false),
+                Err(_) => return (packets, false),
             }
         }
     }
-    (all, true)
+    (packets, true)
 }
 
 /// Scans for the end of a snapshot. Returns the body length, bytes consumed and whether it is complete, or `None` if invalid.
 fn scanned(bytes: &[u8], size: usize) -> Option<(usize, usize, bool)> {
     let mut scanner = SnapshotEndFinder::new(LIMIT);
     let (mut body, mut used) = (0, 0);
-    for piece in bytes.chunks(size) {
-        let scanned = scanner.scan(piece).ok()?;
+    for chunk in bytes.chunks(size) {
+        let scanned = scanner.scan(chunk).ok()?;
         body += scanned.body;
         used += scanned.used;
         if scanned.done {
@@ -42,10 +42,10 @@ pub(crate) fn run(data: &[u8]) {
     let Some((&size, bytes)) = data.split_first() else { return };
     let size = usize::from(size) + 1;
     assert_eq!(scanned(bytes, size), scanned(bytes, usize::MAX));
-    let heard = all(bytes, usize::MAX);
-    assert_eq!(all(bytes, size), heard);
-    for received in heard.0 {
-        let (sid, configuration, successor) = match received.also {
+    let decoded = packets(bytes, usize::MAX);
+    assert_eq!(packets(bytes, size), decoded);
+    for received in decoded.0 {
+        let (sid, configuration, successor) = match received.extras {
             PacketExtras::Learner { sid, .. } => (sid.unwrap_or(0), Bytes::new(), None),
             PacketExtras::Configuration(text) => (0, text, None),
             PacketExtras::Successor(successor) => (0, Bytes::new(), Some(successor)),
@@ -54,13 +54,13 @@ pub(crate) fn run(data: &[u8]) {
         if let Packet::Request(packet) = &received.packet {
             let _ = request::decode(packet, LIMIT);
         }
-        let speaker = SenderInfo { sid, configuration };
-        let said = match successor {
-            Some(successor) => speaker.encode_change(&received.packet, successor),
-            None => speaker.encode(&received.packet),
+        let sender = SenderInfo { sid, configuration };
+        let encoded = match successor {
+            Some(successor) => sender.encode_activate(&received.packet, successor),
+            None => sender.encode(&received.packet),
         };
-        let mut again = BytesMut::from(&said[..]);
-        let again = decode(&mut again, LIMIT).expect("decode re-encoded packet").expect("complete packet");
-        assert_eq!(again.packet, received.packet);
+        let mut round_trip = BytesMut::from(&encoded[..]);
+        let round_trip = decode(&mut round_trip, LIMIT).expect("decode re-encoded packet").expect("complete packet");
+        assert_eq!(round_trip.packet, received.packet);
     }
 }

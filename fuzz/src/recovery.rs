@@ -1,20 +1,20 @@
 //! A corrupt WAL must either fail to open or recover to a writable log that has the same entries after the next restart.
 
+use crate::corruption::corrupt_files;
 use crate::memory::MemoryDisk;
-use crate::wounds::wound;
 use bytes::Bytes;
-use consensus::{Append, Entry, EntryKind, Persist, Position, Promise, Ticket};
+use consensus::{Append, Entry, EntryKind, HardState, Persist, Position, Ticket};
 use std::sync::LazyLock;
 use storage::{FileSystem, Identity, Log, LogOptions};
 
 const IDENTITY: Identity = Identity(*b"cluster1member01");
-const OPTIONS: LogOptions = LogOptions { segment_bytes: 2 << 10, step_bytes: 512, record_bytes: 300 };
+const OPTIONS: LogOptions = LogOptions { segment_bytes: 2 << 10, preallocate_bytes: 512, record_bytes: 300 };
 
 /// A log with several segments and one truncation.
 static LOG: LazyLock<MemoryDisk> = LazyLock::new(|| {
     let disk = MemoryDisk::new();
     disk.create_dir("").expect("create dir");
-    let mut log = Log::create(&disk.disk(), OPTIONS, IDENTITY, Position::ZERO, Promise::default()).expect("create log");
+    let mut log = Log::create(&disk.disk(), OPTIONS, IDENTITY, Position::ZERO, HardState::default()).expect("create log");
     let mut after = Position::ZERO;
     for ticket in 1..60 {
         if ticket == 40 {
@@ -29,9 +29,9 @@ static LOG: LazyLock<MemoryDisk> = LazyLock::new(|| {
 fn write(log: &mut Log, ticket: u64, after: Position, term: u64) -> Position {
     let position = Position::new(term, after.index + 1);
     let entry = Entry { position, kind: EntryKind::Command, data: Bytes::from(vec![ticket as u8; 40]) };
-    let promise = Promise { epoch: term, committed: after.index.saturating_sub(2), ..Promise::default() };
+    let hard_state = HardState { epoch: term, committed: after.index.saturating_sub(2), ..HardState::default() };
     let append = Append { after, entries: vec![entry] };
-    log.write(&[Persist { ticket: Ticket(ticket), promise: Some(promise), append: Some(append) }]).expect("write log");
+    log.write(&[Persist { ticket: Ticket(ticket), promise: Some(hard_state), append: Some(append) }]).expect("write log");
     log.sync().expect("sync log");
     position
 }
@@ -51,17 +51,17 @@ fn entries(log: &Log) -> Vec<Entry> {
 
 pub(crate) fn run(data: &[u8]) {
     let disk = LOG.copy();
-    wound(&disk, "log", data);
+    corrupt_files(&disk, "log", data);
     let Ok(mut log) = Log::open(&disk.disk(), OPTIONS, IDENTITY) else { return };
-    let found = entries(&log);
+    let recovered = entries(&log);
     let last = log.last();
-    let (term, promise) = (last.epoch.max(log.promise().epoch).saturating_add(1), log.promise());
-    if last.index > u64::MAX / 2 || term > u64::MAX / 2 || promise.committed > last.index {
+    let (term, hard_state) = (last.epoch.max(log.hard_state().epoch).saturating_add(1), log.hard_state());
+    if last.index > u64::MAX / 2 || term > u64::MAX / 2 || hard_state.committed > last.index {
         return;
     }
     write(&mut log, 1000, last, term);
     log.close().expect("close log");
     let log = Log::open(&disk.disk(), OPTIONS, IDENTITY).expect("reopen repaired log");
-    let again = entries(&log);
-    assert_eq!(again[..again.len() - 1], found);
+    let reopened = entries(&log);
+    assert_eq!(reopened[..reopened.len() - 1], recovered);
 }

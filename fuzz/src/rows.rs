@@ -7,11 +7,11 @@ use keyspace::varint::{put_varint, take_varint};
 use keyspace::{KeyspaceBuilder, MemoryValues, Query, Revision};
 
 /// Takes the next length-prefixed chunk.
-fn piece<'a>(data: &mut &'a [u8]) -> Option<&'a [u8]> {
+fn chunk<'a>(data: &mut &'a [u8]) -> Option<&'a [u8]> {
     let (&length, rest) = data.split_first()?;
-    let (piece, rest) = rest.split_at(rest.len().min(usize::from(length)));
+    let (chunk, rest) = rest.split_at(rest.len().min(usize::from(length)));
     *data = rest;
-    Some(piece)
+    Some(chunk)
 }
 
 pub(crate) fn run(data: &[u8]) {
@@ -25,15 +25,15 @@ pub(crate) fn run(data: &[u8]) {
     }
     let mut rest = data;
     if let Some(number) = take_varint(&mut rest) {
-        let mut again = Vec::new();
-        put_varint(number, &mut again);
-        assert!(again.len() <= data.len() - rest.len() && take_varint(&mut &again[..]) == Some(number));
+        let mut encoded = Vec::new();
+        put_varint(number, &mut encoded);
+        assert!(encoded.len() <= data.len() - rest.len() && take_varint(&mut &encoded[..]) == Some(number));
     }
-    let Some(head) = piece(&mut data) else { return };
-    let Ok(mut builder) = KeyspaceBuilder::new(&Bytes::copy_from_slice(head)) else { return };
+    let Some(header) = chunk(&mut data) else { return };
+    let Ok(mut builder) = KeyspaceBuilder::new(&Bytes::copy_from_slice(header)) else { return };
     let mut main = 0_i64;
-    while let (Some(place), Some(row)) = (piece(&mut data), piece(&mut data)) {
-        match place {
+    while let (Some(key), Some(row)) = (chunk(&mut data), chunk(&mut data)) {
+        match key {
             [0, id, ..] => builder.lease(i64::from(*id), row),
             [step, sub, ..] => {
                 main += i64::from(step - 1);

@@ -9,7 +9,7 @@ fn restore(bytes: &[u8], size: usize) -> Option<Keyspace> {
     Keyspace::restore(&mut bytes.chunks(size).map(Bytes::copy_from_slice)).ok()
 }
 
-fn taken(keyspace: &mut Keyspace) -> Vec<u8> {
+fn take_snapshot(keyspace: &mut Keyspace) -> Vec<u8> {
     let mut cursor = keyspace.begin_snapshot();
     let mut bytes = Vec::new();
     while let Some(chunk) = keyspace.snapshot_chunk(&mut cursor, 100) {
@@ -21,7 +21,7 @@ fn taken(keyspace: &mut Keyspace) -> Vec<u8> {
 
 /// Builds a snapshot from `(kind, length, content)` frames, adding the header and a valid checksum that a fuzzer would not find.
 fn framed(mut data: &[u8]) -> Vec<u8> {
-    let mut bytes = HEAD.to_vec();
+    let mut bytes = HEADER.to_vec();
     while let [kind, length, rest @ ..] = data {
         let (content, rest) = rest.split_at(rest.len().min(usize::from(*length)));
         bytes.push(*kind % 13);
@@ -29,37 +29,37 @@ fn framed(mut data: &[u8]) -> Vec<u8> {
         bytes.extend_from_slice(content);
         data = rest;
     }
-    let sum = checksum(&bytes);
+    let crc = checksum(&bytes);
     bytes.extend([9, 4, 0, 0, 0]);
-    bytes.extend(sum.to_le_bytes());
+    bytes.extend(crc.to_le_bytes());
     bytes
 }
 
 /// CRC-32C, bit by bit.
 fn checksum(bytes: &[u8]) -> u32 {
-    !bytes.iter().fold(u32::MAX, |sum, &byte| {
-        (0..8).fold(sum ^ u32::from(byte), |sum, _| if sum & 1 == 1 { (sum >> 1) ^ 0x82f6_3b78 } else { sum >> 1 })
+    !bytes.iter().fold(u32::MAX, |crc, &byte| {
+        (0..8).fold(crc ^ u32::from(byte), |crc, _| if crc & 1 == 1 { (crc >> 1) ^ 0x82f6_3b78 } else { crc >> 1 })
     })
 }
 
 /// The header common to all snapshots.
-static HEAD: LazyLock<Vec<u8>> = LazyLock::new(|| {
-    let bytes = taken(&mut Keyspace::new());
-    bytes[..HEAD_BYTES].to_vec()
+static HEADER: LazyLock<Vec<u8>> = LazyLock::new(|| {
+    let bytes = take_snapshot(&mut Keyspace::new());
+    bytes[..HEADER_BYTES].to_vec()
 });
 
 /// Size of the magic string and the version.
-const HEAD_BYTES: usize = 20;
+const HEADER_BYTES: usize = 20;
 
 pub(crate) fn run(data: &[u8]) {
-    let [size, form, bytes @ ..] = data else { return };
-    let bytes = if form & 1 == 0 { framed(bytes) } else { bytes.to_vec() };
-    let whole = restore(&bytes, usize::MAX);
-    let pieces = restore(&bytes, usize::from(*size) + 1);
-    assert_eq!(whole.is_some(), pieces.is_some());
-    let Some(mut keyspace) = whole else { return };
+    let [size, mode, bytes @ ..] = data else { return };
+    let bytes = if mode & 1 == 0 { framed(bytes) } else { bytes.to_vec() };
+    let unchunked = restore(&bytes, usize::MAX);
+    let chunked = restore(&bytes, usize::from(*size) + 1);
+    assert_eq!(unchunked.is_some(), chunked.is_some());
+    let Some(mut keyspace) = unchunked else { return };
     let _ = keyspace.read(Query::HashKv { revision: 0 });
-    let bytes = taken(&mut keyspace);
-    let mut again = restore(&bytes, 7).expect("restore re-encoded snapshot");
-    assert_eq!(taken(&mut again), bytes);
+    let bytes = take_snapshot(&mut keyspace);
+    let mut restored = restore(&bytes, 7).expect("restore re-encoded snapshot");
+    assert_eq!(take_snapshot(&mut restored), bytes);
 }

@@ -32,18 +32,23 @@ static COMMANDS: LazyLock<Vec<Command>> = LazyLock::new(commands);
 fn check(response: pb::WatchResponse, limit: usize) {
     let mut events = Vec::new();
     let mut more = true;
-    for piece in fragments(response.clone(), limit) {
-        assert!(more && piece.watch_id == response.watch_id);
-        more = piece.fragment;
-        events.extend(piece.events);
+    for fragment in fragments(response.clone(), limit) {
+        assert!(more && fragment.watch_id == response.watch_id);
+        more = fragment.fragment;
+        events.extend(fragment.events);
     }
     assert!(!more && events == response.events);
 }
 
 pub(crate) fn run(data: &[u8]) {
     let mut machine = Keyspace::<MemoryValues>::new();
-    let options =
-        WatchServerSettings { room_max: 300, room_min: 100, room_total: 300, page_bytes: 100, ..WatchServerSettings::default() };
+    let options = WatchServerSettings {
+        buffer_bytes_max: 300,
+        buffer_bytes_min: 100,
+        buffer_bytes_total: 300,
+        page_bytes: 100,
+        ..WatchServerSettings::default()
+    };
     let mut watches = WatchDispatcher::new(machine.revision(), options, 1);
     watches.open(Instant::ZERO, STREAM);
     let mut commands = COMMANDS.iter();
@@ -67,16 +72,16 @@ pub(crate) fn run(data: &[u8]) {
         }
         watches.advance(Instant::ZERO, &machine);
         assert!(watches.replay(&machine).is_none(), "replay should not need the disk");
-        watches.check();
-        let mut taken = 0;
+        watches.check_invariants();
+        let mut consumed = 0;
         for (_, response) in watches.responses() {
-            taken += response.weight();
+            consumed += response.weight();
             let mut bytes = BytesMut::new();
             let response = watch_response(HEADER, &response);
             response.encode(&mut bytes).expect("buffer grows as needed");
             check(response, usize::from(*length));
         }
-        watches.took(STREAM, taken);
+        watches.release(STREAM, consumed);
     }
     watches.close(STREAM);
     assert_eq!((watches.streams(), watches.watchers()), (0, 0));

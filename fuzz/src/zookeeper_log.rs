@@ -1,14 +1,14 @@
 //! A corrupt ZooKeeper transaction log, whether written by Java or Quorate, must either fail to open or recover to a writable
 //! history that survives the next restart.
 
-use crate::ledger::{entry, fill, log_lines, open, persist, stream};
+use crate::corruption::corrupt_files;
+use crate::ledger::{entry, log_txns, open, persist, stream, write_chunks};
 use crate::memory::MemoryDisk;
-use crate::wounds::wound;
-use consensus::{Append, Position, Promise};
+use consensus::{Append, HardState, Position};
 use std::sync::LazyLock;
 use zookeeper_storage::{OpenedStoreParts, Options};
 
-const OPTIONS: Options = Options { preallocate_bytes: 2 << 10, step_bytes: 512, batch_bytes: 512, ..crate::ledger::SMALL };
+const OPTIONS: Options = Options { preallocate_bytes: 2 << 10, zero_fill_bytes: 512, batch_bytes: 512, ..crate::ledger::SMALL };
 
 /// A data directory with several log files, epoch changes and snapshots.
 static SERVER: LazyLock<MemoryDisk> = LazyLock::new(|| {
@@ -24,37 +24,37 @@ static SERVER: LazyLock<MemoryDisk> = LazyLock::new(|| {
         }
         let position = store.log.last();
         let writer = store.snapshots.take(position).expect("begin snapshot");
-        let sealed = fill(writer, &stream(position, &lines)).expect("write snapshot").finish().expect("finish snapshot");
+        let sealed = write_chunks(writer, &stream(position, &lines)).expect("write snapshot").finish().expect("finish snapshot");
         let durable = sealed.publish().expect("publish snapshot");
         if start == 1 {
-            store.log.cut(&durable).expect("compact log");
+            store.log.roll(&durable).expect("compact log");
         }
         store.log.close().expect("close log");
     }
     disk
 });
 
-fn write(store: &mut OpenedStoreParts, position: Position, number: u64) -> crate::ledger::Line {
-    let promise = Promise { epoch: position.epoch, current: position.epoch, ..Promise::default() };
+fn write(store: &mut OpenedStoreParts, position: Position, number: u64) -> crate::ledger::TxnId {
+    let hard_state = HardState { epoch: position.epoch, current: position.epoch, ..HardState::default() };
     let append = Append { after: store.log.last(), entries: vec![entry(position, number, 30)] };
-    store.log.write(&[persist(number, Some(promise), Some(append))]).expect("write log");
+    store.log.write(&[persist(number, Some(hard_state), Some(append))]).expect("write log");
     store.log.sync().expect("sync log");
     (position, number)
 }
 
 pub(crate) fn run(data: &[u8]) {
     let disk = SERVER.copy();
-    wound(&disk, "version-2", data);
+    corrupt_files(&disk, "version-2", data);
     let Ok(mut store) = open(&disk.disk(), OPTIONS) else { return };
-    let mut found = log_lines(&store, 1_000);
+    let mut recovered = log_txns(&store, 1_000);
     let last = store.recovered.last;
-    let epoch = last.epoch.max(store.recovered.promise.epoch) + 1;
+    let epoch = last.epoch.max(store.recovered.hard_state.epoch) + 1;
     if epoch > u64::from(u32::MAX) {
         return;
     }
-    found.push(write(&mut store, Position::new(epoch, 1), 9_999));
+    recovered.push(write(&mut store, Position::new(epoch, 1), 9_999));
     store.log.close().expect("close log");
     drop((store.lock, store.journal));
-    let again = log_lines(&open(&disk.disk(), OPTIONS).expect("reopen repaired store"), 1_000);
-    assert!(found.ends_with(&again) && again.last() == found.last());
+    let reopened = log_txns(&open(&disk.disk(), OPTIONS).expect("reopen repaired store"), 1_000);
+    assert!(recovered.ends_with(&reopened) && reopened.last() == recovered.last());
 }

@@ -2,8 +2,8 @@
 //!
 //! A failure prints the input. Add it to the target's examples as a regression case.
 
-use consensus::Chance;
-use fuzz::{TARGETS, Target, damaged};
+use consensus::Rng;
+use fuzz::{TARGETS, Target, mutated_input};
 use std::io::Write;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::mpsc::{RecvTimeoutError, channel};
@@ -11,48 +11,49 @@ use std::thread;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 /// Time without progress after which a target is considered hung.
-const PATIENCE: Duration = Duration::from_secs(20);
+const HANG_TIMEOUT: Duration = Duration::from_secs(20);
 /// Number of inputs between progress reports.
-const INPUTS: u64 = 100;
+const BATCH_SIZE: u64 = 100;
 
-fn take(target: &Target, bytes: &[u8]) {
-    let taken = catch_unwind(AssertUnwindSafe(|| (target.run)(bytes)));
-    assert!(taken.is_ok(), "{} panicked on input {}", target.name, bytes.escape_ascii());
+fn run_input(target: &Target, bytes: &[u8]) {
+    let result = catch_unwind(AssertUnwindSafe(|| (target.run)(bytes)));
+    assert!(result.is_ok(), "{} panicked on input {}", target.name, bytes.escape_ascii());
 }
 
-fn try_noise(name: &str) {
-    let seconds = std::env::var("QUORATE_NOISE_SECONDS").map_or(1.0, |text| text.parse().expect("QUORATE_NOISE_SECONDS must be a number"));
+fn fuzz_briefly(name: &str) {
+    let seconds =
+        std::env::var("QUORATE_NOISE_SECONDS").map_or(1.0, |text| text.parse().expect("QUORATE_NOISE_SECONDS must be a number"));
     let target = *TARGETS.iter().find(|target| target.name == name).expect("known target");
     let seed = SystemTime::now().duration_since(UNIX_EPOCH).expect("system time is after the Unix epoch").as_nanos() as u64;
-    let (tell, told) = channel();
-    let reader = thread::spawn(move || {
+    let (progress_tx, progress_rx) = channel();
+    let worker = thread::spawn(move || {
         let examples = (target.examples)();
-        examples.iter().for_each(|example| take(&target, example));
-        let (begun, mut chance, mut inputs) = (Instant::now(), Chance::new(seed), 0);
-        while begun.elapsed() < Duration::from_secs_f64(seconds) {
+        examples.iter().for_each(|example| run_input(&target, example));
+        let (start, mut rng, mut inputs) = (Instant::now(), Rng::new(seed), 0);
+        while start.elapsed() < Duration::from_secs_f64(seconds) {
             // Each input uses a forked RNG, so the state reported here reproduces the entire batch.
-            tell.send(chance.clone()).expect("watchdog is running");
-            (0..INPUTS).for_each(|_| take(&target, &damaged(&mut chance.fork(), &examples)));
-            inputs += INPUTS;
+            progress_tx.send(rng.clone()).expect("watchdog is running");
+            (0..BATCH_SIZE).for_each(|_| run_input(&target, &mutated_input(&mut rng.fork(), &examples)));
+            inputs += BATCH_SIZE;
         }
         inputs
     });
     let mut last = None;
     loop {
-        match told.recv_timeout(PATIENCE) {
-            Ok(chance) => last = Some(chance),
-            Err(RecvTimeoutError::Timeout) => panic!("{name} hung for {PATIENCE:?} in the batch generated from {last:?}"),
+        match progress_rx.recv_timeout(HANG_TIMEOUT) {
+            Ok(rng) => last = Some(rng),
+            Err(RecvTimeoutError::Timeout) => panic!("{name} hung for {HANG_TIMEOUT:?} in the batch generated from {last:?}"),
             Err(RecvTimeoutError::Disconnected) => break,
         }
     }
-    let inputs = reader.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+    let inputs = worker.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
     // The harness would capture `eprintln!` output of a passing test.
     let _ = writeln!(std::io::stderr(), "{name}: {inputs} inputs");
 }
 
 macro_rules! targets {
     ($($name:ident)*) => {
-        $(#[test] fn $name() { try_noise(stringify!($name)); })*
+        $(#[test] fn $name() { fuzz_briefly(stringify!($name)); })*
 
         #[test]
         fn none_is_left_out() {

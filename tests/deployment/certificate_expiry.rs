@@ -2,7 +2,7 @@
 
 use crate::support::certificates::{ECDSA, MEMBER, Pki};
 use crate::support::zookeeper::{self, Ensemble, Setup};
-use crate::support::{Cluster, Kind, free_ports, http_get, said};
+use crate::support::{Cluster, Kind, free_ports, http_get, stderr_text};
 use std::fs;
 use std::process::Command;
 use std::time::UNIX_EPOCH;
@@ -19,7 +19,7 @@ fn issue(pki: &Pki, days: i64) -> String {
 
 fn check(arguments: &[&str]) -> String {
     let output = Command::new(env!("CARGO_BIN_EXE_quorate")).arg("check").args(arguments).output().unwrap();
-    assert!(output.status.success(), "{}", said(&output));
+    assert!(output.status.success(), "{}", stderr_text(&output));
     String::from_utf8(output.stdout).unwrap()
 }
 
@@ -28,11 +28,11 @@ fn days_until(timestamp: &str) -> i64 {
 }
 
 #[test]
-fn an_etcd_member_reports_expiry() {
+fn etcd_member_reports_expiry() {
     let pki = Pki::new("authority", ECDSA);
     for (days, warning) in CASES {
-        let own = issue(&pki, days);
-        let flags = ["cert", "key"].map(|kind| format!("--{kind}-file={own}"));
+        let pem = issue(&pki, days);
+        let flags = ["cert", "key"].map(|kind| format!("--{kind}-file={pem}"));
         let cluster = Cluster::start_with(&[Kind::Quorate], &[&flags[0], &flags[1]], &[]);
         let (member, text) = (&cluster.members[0], warning.unwrap_or("own.pem expire"));
         assert_eq!(
@@ -46,7 +46,7 @@ fn an_etcd_member_reports_expiry() {
 }
 
 #[test]
-fn a_zookeeper_server_reports_expiry() {
+fn zookeeper_server_reports_expiry() {
     let pki = Pki::new("authority", ECDSA);
     for (days, warning) in CASES {
         let (port, store) =
@@ -56,6 +56,6 @@ fn a_zookeeper_server_reports_expiry() {
         let (server, text) = (&ensemble.servers[0], warning.unwrap_or("own.pem expire"));
         let checked = check(&[server.config.to_str().unwrap()]);
         assert_eq!([server.log().contains(text), checked.contains(text)], [warning.is_some(); 2], "{days} days");
-        assert_eq!(server.monitored(&format!("zk_{METRIC}")).as_deref().map(days_until), Some(days));
+        assert_eq!(server.metric(&format!("zk_{METRIC}")).as_deref().map(days_until), Some(days));
     }
 }

@@ -14,7 +14,7 @@ use tonic::{Code, Request};
 use tonic_prost::ProstCodec;
 
 /// Time to wait for an RPC to return `Unimplemented`.
-const PATIENCE: Duration = Duration::from_secs(2);
+const RPC_TIMEOUT: Duration = Duration::from_secs(2);
 
 fn reference() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference")
@@ -56,23 +56,27 @@ async fn call(channel: Channel, name: &str) -> Result<(), tonic::Status> {
     client.ready().await.expect("channel is ready");
     // `StatusRequest` has no fields, so it is a valid encoding of any request and decodes any response.
     let codec: ProstCodec<StatusRequest, StatusRequest> = ProstCodec::default();
-    let answer = client.server_streaming(Request::new(StatusRequest::default()), path, codec);
+    let response = client.server_streaming(Request::new(StatusRequest::default()), path, codec);
     // Some methods block until an event occurs. A method that does not reject the request counts as supported.
-    tokio::time::timeout(PATIENCE, answer).await.map_or(Ok(()), |answer| answer.map(|_| ()))
+    tokio::time::timeout(RPC_TIMEOUT, response).await.map_or(Ok(()), |response| response.map(|_| ()))
 }
 
 #[test]
-fn what_is_not_built_says_so_and_everything_else_does_not() {
+fn only_unsupported_rpcs_return_unimplemented() {
     let cluster = Cluster::start(&[Kind::Quorate]);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("build runtime");
     runtime.block_on(async {
         let endpoint = Channel::from_shared(cluster.members[0].client.clone()).expect("valid URL");
         let channel = endpoint.connect().await.expect("connect to member");
-        for (name, state) in methods() {
-            let answer = call(channel.clone(), &name).await;
-            let unimplemented = answer.as_ref().is_err_and(|status| status.code() == Code::Unimplemented);
-            assert_eq!(unimplemented, state.starts_with("not supported"), "{name} is documented as {state:?}, but returned {answer:?}");
-            if let (true, Err(status)) = (unimplemented, answer) {
+        for (name, support) in methods() {
+            let response = call(channel.clone(), &name).await;
+            let unimplemented = response.as_ref().is_err_and(|status| status.code() == Code::Unimplemented);
+            assert_eq!(
+                unimplemented,
+                support.starts_with("not supported"),
+                "{name} is documented as {support:?}, but returned {response:?}"
+            );
+            if let (true, Err(status)) = (unimplemented, response) {
                 assert!(status.message().contains("COMPATIBILITY.md"), "{name}: {}", status.message());
             }
         }
@@ -80,16 +84,18 @@ fn what_is_not_built_says_so_and_everything_else_does_not() {
 }
 
 #[test]
-fn the_reference_is_what_the_binary_writes() {
-    let folder = tempfile::tempdir().expect("create temp dir");
-    let written =
-        Command::new(env!("CARGO_BIN_EXE_quorate")).arg("reference").arg(folder.path()).status().expect("run quorate reference");
-    assert!(written.success());
-    let pages = |folder: &Path| -> BTreeMap<String, String> {
-        let files = fs::read_dir(folder).expect("read directory").flatten();
-        files.map(|file| (file.file_name().to_string_lossy().into(), fs::read_to_string(file.path()).expect("read page"))).collect()
+fn reference_pages_are_up_to_date() {
+    let dir = tempfile::tempdir().expect("create temp dir");
+    let status =
+        Command::new(env!("CARGO_BIN_EXE_quorate")).arg("reference").arg(dir.path()).status().expect("run quorate reference");
+    assert!(status.success());
+    let pages = |dir: &Path| -> BTreeMap<String, String> {
+        let files = fs::read_dir(dir).expect("read directory").flatten();
+        files
+            .map(|file| (file.file_name().to_string_lossy().into(), fs::read_to_string(file.path()).expect("read page")))
+            .collect()
     };
-    let (expected, found) = (pages(folder.path()), pages(&reference()));
+    let (expected, found) = (pages(dir.path()), pages(&reference()));
     assert!(expected.keys().eq(found.keys()), "docs/reference/ should contain exactly {:?}", expected.keys());
     for (name, text) in &expected {
         assert!(found[name] == *text, "docs/reference/{name} is out of date; run `cargo xtask fix`");
@@ -97,50 +103,57 @@ fn the_reference_is_what_the_binary_writes() {
     for (command, page) in [("flag-table", "etcd-flags.md"), ("key-table", "zookeeper-keys.md")] {
         let output = Command::new(env!("CARGO_BIN_EXE_quorate")).arg(command).output().expect("run quorate");
         let table = String::from_utf8(output.stdout).expect("valid UTF-8");
-        assert!(table.contains("| supported |") && found[page].ends_with(&table), "{page} should end with the output of {command}");
+        assert!(
+            table.contains("| supported |") && found[page].ends_with(&table),
+            "{page} should end with the output of {command}"
+        );
     }
 }
 
 #[test]
-fn a_member_shows_the_metrics_of_the_reference() {
+fn etcd_metrics_match_reference() {
     let cluster = Cluster::start_with(&[Kind::Quorate; 3], &["--metrics=extensive", "--quota-backend-bytes=1000000000"], &[]);
     let member = &cluster.members[0].client;
     http_get(member, "/readyz").expect("GET /readyz");
-    let asked = Command::new(env!("CARGO_BIN_EXE_quorate")).args(["get", "key", "--endpoints", member]).output();
-    asked.expect("run quorate get");
-    let known = rows("etcd-metrics.md");
-    let mut shown = BTreeMap::new();
+    let get_output = Command::new(env!("CARGO_BIN_EXE_quorate")).args(["get", "key", "--endpoints", member]).output();
+    get_output.expect("run quorate get");
+    let documented = rows("etcd-metrics.md");
+    let mut exported = BTreeMap::new();
     // Some metrics appear only after the first peer response or client request.
     wait("all unconditional metrics to appear", || {
         let text = http_get(member, "/metrics").unwrap_or_default();
         let types = text.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split_once(' '));
-        shown = types.map(|(name, kind)| (name.to_owned(), kind.to_owned())).collect();
-        known.iter().all(|row| {
-            ["loss", "failure", "snapshot", "TLS"].iter().any(|mishap| row[3].ends_with(mishap)) || shown.contains_key(&row[0])
+        exported = types.map(|(name, kind)| (name.to_owned(), kind.to_owned())).collect();
+        documented.iter().all(|row| {
+            ["loss", "failure", "snapshot", "TLS"].iter().any(|condition| row[3].ends_with(condition))
+                || exported.contains_key(&row[0])
         })
     });
-    for (name, kind) in shown {
-        assert!(known.iter().any(|row| row[0] == name && row[1] == kind), "{kind} {name} is missing from crates/tools/reference");
+    for (name, kind) in exported {
+        assert!(
+            documented.iter().any(|row| row[0] == name && row[1] == kind),
+            "{kind} {name} is missing from crates/tools/reference"
+        );
     }
 }
 
 #[test]
-fn a_zookeeper_server_shows_the_metrics_and_commands_of_the_reference() {
+fn zookeeper_metrics_and_commands_match_reference() {
     let ensemble = Ensemble::start(&[Server::Quorate; 3]);
     let leader = &ensemble.servers[ensemble.leader()];
-    let known = rows("zookeeper-metrics.md");
-    let text = leader.say("mntr").expect("mntr response");
-    let shown: BTreeSet<&str> = text.lines().filter_map(|line| line.strip_prefix("zk_")?.split('\t').next()).collect();
-    let of_leaders = known.iter().filter(|row| !row[2].starts_with("observer only") && !row[2].starts_with("with TLS"));
-    let expected = of_leaders.map(|row| if row[1] == "summary" { format!("avg_{}", row[0]) } else { row[0].clone() });
-    let missing: Vec<String> = expected.filter(|name| !shown.contains(name.as_str())).collect();
+    let documented = rows("zookeeper-metrics.md");
+    let text = leader.four_letter_word("mntr").expect("mntr response");
+    let exported: BTreeSet<&str> = text.lines().filter_map(|line| line.strip_prefix("zk_")?.split('\t').next()).collect();
+    let leader_rows = documented.iter().filter(|row| !row[2].starts_with("observer only") && !row[2].starts_with("with TLS"));
+    let expected = leader_rows.map(|row| if row[1] == "summary" { format!("avg_{}", row[0]) } else { row[0].clone() });
+    let missing: Vec<String> = expected.filter(|name| !exported.contains(name.as_str())).collect();
     assert!(missing.is_empty(), "leader does not export {missing:?}");
-    let is_known = |name: &str| {
+    let is_documented = |name: &str| {
         let part = name.split_once('_').map_or("", |(_, rest)| rest);
-        known.iter().any(|row| row[0] == name || (row[1] == "summary" && row[0] == part))
+        documented.iter().any(|row| row[0] == name || (row[1] == "summary" && row[0] == part))
     };
-    let more: Vec<&str> = shown.into_iter().filter(|name| !is_known(name)).collect();
-    assert_eq!(more, ["peer_state", "server_state", "version"], "metrics are missing from crates/tools/reference");
+    let undocumented: Vec<&str> = exported.into_iter().filter(|name| !is_documented(name)).collect();
+    assert_eq!(undocumented, ["peer_state", "server_state", "version"], "metrics are missing from crates/tools/reference");
 
     let config = fs::read_to_string(leader.dir.with_extension("cfg")).expect("read zoo.cfg");
     let port = config.lines().find_map(|line| line.strip_prefix("admin.serverPort=")).expect("admin.serverPort is set");
@@ -153,23 +166,26 @@ fn a_zookeeper_server_shows_the_metrics_and_commands_of_the_reference() {
     // Commands that require authentication are tested separately.
     for row in commands.iter().filter(|row| !row[2].contains("requires authentication")) {
         for name in row[1].split(", ").filter(|name| !name.is_empty()) {
-            let answer = http_get(&admin, &format!("/commands/{name}")).expect("admin command response");
-            assert!(answer.contains(&format!("\"command\" : \"{}\"", row[0])), "{name}: {answer}");
+            let response = http_get(&admin, &format!("/commands/{name}")).expect("admin command response");
+            assert!(response.contains(&format!("\"command\" : \"{}\"", row[0])), "{name}: {response}");
         }
     }
 }
 
 #[test]
-fn every_alert_asks_for_metrics_of_the_reference_and_is_explained_in_the_manual() {
+fn alerts_are_documented_and_use_documented_metrics() {
     let docs = reference().join("..");
     let text = |name: String| fs::read_to_string(docs.join(name)).expect("read file");
-    let asked = regex::Regex::new(r"\b(\w+)\{\w*job").expect("valid regex");
+    let metric_pattern = regex::Regex::new(r"\b(\w+)\{\w*job").expect("valid regex");
     for system in ["etcd", "zookeeper"] {
         let (rules, manual) = (text(format!("prometheus/{system}-alerts.yml")), text(format!("{system}/monitoring.md")));
-        let known: BTreeSet<String> = rows(&format!("{system}-metrics.md")).into_iter().map(|row| row[0].clone()).collect();
-        for name in asked.captures_iter(&rules).map(|found| found[1].to_owned()).filter(|name| name != "up") {
+        let documented: BTreeSet<String> = rows(&format!("{system}-metrics.md")).into_iter().map(|row| row[0].clone()).collect();
+        for name in metric_pattern.captures_iter(&rules).map(|found| found[1].to_owned()).filter(|name| name != "up") {
             let family = ["_bucket", "_sum", "_count"].iter().find_map(|part| name.strip_suffix(part));
-            assert!(known.contains(&name) || family.is_some_and(|family| known.contains(family)), "undocumented metric {name}");
+            assert!(
+                documented.contains(&name) || family.is_some_and(|family| documented.contains(family)),
+                "undocumented metric {name}"
+            );
         }
         let alerts: BTreeSet<&str> = rules.lines().filter_map(|line| line.trim().strip_prefix("- alert: ")).collect();
         assert!(alerts.len() > 8, "{alerts:?}");

@@ -14,21 +14,21 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
 /// Command names that the image provides.
-const NAMES: [&str; 5] = ["etcd", "etcdctl", "zkServer.sh", "zkCli.sh", "docker-entrypoint.sh"];
+const COMMAND_NAMES: [&str; 5] = ["etcd", "etcdctl", "zkServer.sh", "zkCli.sh", "docker-entrypoint.sh"];
 
-fn page(name: &str) -> String {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/deploy");
-    std::fs::read_to_string(folder.join(name)).expect("read example from docs/deploy")
+fn read_example(name: &str) -> String {
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/deploy");
+    std::fs::read_to_string(dir.join(name)).expect("read example from docs/deploy")
 }
 
 /// A container's command line, environment and probes.
 #[derive(Default)]
 struct Container {
-    words: Vec<String>,
-    variables: BTreeMap<String, String>,
-    probes: Vec<Vec<String>>,
+    args: Vec<String>,
+    env: BTreeMap<String, String>,
+    exec_probes: Vec<Vec<String>>,
     /// Port and path of each HTTP probe.
-    pages: Vec<(u16, String)>,
+    http_probes: Vec<(u16, String)>,
 }
 
 fn text(yaml: &Yaml<'_>) -> String {
@@ -40,7 +40,7 @@ fn texts(yaml: &Yaml<'_>) -> Vec<String> {
 }
 
 /// Looks up `key`, following the merge key `<<`.
-fn at<'a, 'b>(yaml: &'a Yaml<'b>, key: &str) -> Option<&'a Yaml<'b>> {
+fn lookup<'a, 'b>(yaml: &'a Yaml<'b>, key: &str) -> Option<&'a Yaml<'b>> {
     yaml.as_mapping_get(key).or_else(|| yaml.as_mapping_get("<<")?.as_mapping_get(key))
 }
 
@@ -49,45 +49,51 @@ fn pairs<'a, 'b>(yaml: &'a Yaml<'b>) -> impl Iterator<Item = (String, &'a Yaml<'
 }
 
 /// Parses the services of a Compose file.
-fn services(page: &str) -> Vec<(String, Container)> {
-    let file = &Yaml::load_from_str(page).expect("valid YAML")[0];
-    let services = at(file, "services").expect("`services` is set");
-    let volumes: Vec<String> = pairs(at(file, "volumes").expect("`volumes` is set")).map(|(name, _)| name).collect();
+fn services(source: &str) -> Vec<(String, Container)> {
+    let file = &Yaml::load_from_str(source).expect("valid YAML")[0];
+    let services = lookup(file, "services").expect("`services` is set");
+    let volumes: Vec<String> = pairs(lookup(file, "volumes").expect("`volumes` is set")).map(|(name, _)| name).collect();
     let service = |(name, service): (String, &Yaml<'_>)| {
-        for volume in texts(at(service, "volumes").expect("service mounts a volume")) {
+        for volume in texts(lookup(service, "volumes").expect("service mounts a volume")) {
             let volume = volume.split(':').next().expect("volume name").to_owned();
             assert!(volumes.contains(&volume), "{name} uses undeclared volume {volume}");
         }
-        let test = texts(at(at(service, "healthcheck").expect("`healthcheck` is set"), "test").expect("`test` is set"));
+        let test = texts(lookup(lookup(service, "healthcheck").expect("`healthcheck` is set"), "test").expect("`test` is set"));
         assert_eq!(test[0], "CMD", "{name}");
-        let words = at(service, "command").map_or_else(Vec::new, |command| text(command).split(' ').map(str::to_owned).collect());
-        let variables = pairs(at(service, "environment").expect("`environment` is set")).map(|(name, value)| (name, text(value))).collect();
-        let words = [vec!["/docker-entrypoint.sh".to_owned()], words].concat();
-        (name, Container { words, variables, probes: vec![test[1..].to_vec()], pages: Vec::new() })
+        let args =
+            lookup(service, "command").map_or_else(Vec::new, |command| text(command).split(' ').map(str::to_owned).collect());
+        let env = pairs(lookup(service, "environment").expect("`environment` is set"))
+            .map(|(name, value)| (name, text(value)))
+            .collect();
+        let args = [vec!["/docker-entrypoint.sh".to_owned()], args].concat();
+        (name, Container { args, env, exec_probes: vec![test[1..].to_vec()], http_probes: Vec::new() })
     };
     pairs(services).map(service).collect()
 }
 
 /// Parses the first container of a pod spec.
 fn container(spec: &Yaml<'_>) -> Container {
-    let described = &at(spec, "containers").and_then(Yaml::as_sequence).expect("`containers` is set")[0];
-    let mut container = Container { words: texts(at(described, "command").expect("`command` is set")), ..Container::default() };
-    for variable in at(described, "env").and_then(Yaml::as_sequence).into_iter().flatten() {
-        if let Some(value) = at(variable, "value") {
-            container.variables.insert(text(at(variable, "name").expect("`name` is set")), text(value));
+    let definition = &lookup(spec, "containers").and_then(Yaml::as_sequence).expect("`containers` is set")[0];
+    let mut container =
+        Container { args: texts(lookup(definition, "command").expect("`command` is set")), ..Container::default() };
+    for variable in lookup(definition, "env").and_then(Yaml::as_sequence).into_iter().flatten() {
+        if let Some(value) = lookup(variable, "value") {
+            container.env.insert(text(lookup(variable, "name").expect("`name` is set")), text(value));
         }
     }
-    let named = |port: &Yaml<'_>| {
-        let ports = at(described, "ports").and_then(Yaml::as_sequence).into_iter().flatten();
-        let mut called = ports.filter(|known| at(known, "name").map(text) == Some(text(port)));
-        called.next().map_or_else(|| text(port), |known| text(at(known, "containerPort").expect("`containerPort` is set")))
+    let resolve_port = |port: &Yaml<'_>| {
+        let ports = lookup(definition, "ports").and_then(Yaml::as_sequence).into_iter().flatten();
+        let mut matching = ports.filter(|declared| lookup(declared, "name").map(text) == Some(text(port)));
+        matching
+            .next()
+            .map_or_else(|| text(port), |declared| text(lookup(declared, "containerPort").expect("`containerPort` is set")))
     };
-    for probe in ["startupProbe", "livenessProbe", "readinessProbe"].iter().filter_map(|name| at(described, name)) {
-        match (at(probe, "exec"), at(probe, "httpGet")) {
-            (Some(exec), _) => container.probes.push(texts(at(exec, "command").expect("`command` is set"))),
+    for probe in ["startupProbe", "livenessProbe", "readinessProbe"].iter().filter_map(|name| lookup(definition, name)) {
+        match (lookup(probe, "exec"), lookup(probe, "httpGet")) {
+            (Some(exec), _) => container.exec_probes.push(texts(lookup(exec, "command").expect("`command` is set"))),
             (None, Some(get)) => {
-                let port = named(at(get, "port").expect("`port` is set")).parse().expect("numeric port");
-                container.pages.push((port, text(at(get, "path").expect("`path` is set"))));
+                let port = resolve_port(lookup(get, "port").expect("`port` is set")).parse().expect("numeric port");
+                container.http_probes.push((port, text(lookup(get, "path").expect("`path` is set"))));
             }
             (None, None) => panic!("unsupported probe type"),
         }
@@ -96,22 +102,25 @@ fn container(spec: &Yaml<'_>) -> Container {
 }
 
 /// Returns the StatefulSet's pods by name, after checking that its Service and PodDisruptionBudget match.
-fn pods(page: &str) -> Vec<(String, Container)> {
-    let files = Yaml::load_from_str(page).expect("valid YAML");
-    let kind = |wanted: &'static str| files.iter().filter(move |file| at(file, "kind").map(text).as_deref() == Some(wanted));
-    let name = |file: &Yaml<'_>| text(at(at(file, "metadata").expect("`metadata` is set"), "name").expect("`name` is set"));
+fn pods(source: &str) -> Vec<(String, Container)> {
+    let files = Yaml::load_from_str(source).expect("valid YAML");
+    let kind = |wanted: &'static str| files.iter().filter(move |file| lookup(file, "kind").map(text).as_deref() == Some(wanted));
+    let name =
+        |file: &Yaml<'_>| text(lookup(lookup(file, "metadata").expect("`metadata` is set"), "name").expect("`name` is set"));
     let set = kind("StatefulSet").next().expect("manifest has a StatefulSet");
-    let spec = at(set, "spec").expect("`spec` is set");
-    let template = at(spec, "template").expect("`template` is set");
-    let labels: Vec<_> = pairs(at(at(template, "metadata").expect("`metadata` is set"), "labels").expect("`labels` is set")).collect();
-    let service = text(at(spec, "serviceName").expect("`serviceName` is set"));
+    let spec = lookup(set, "spec").expect("`spec` is set");
+    let template = lookup(spec, "template").expect("`template` is set");
+    let labels: Vec<_> =
+        pairs(lookup(lookup(template, "metadata").expect("`metadata` is set"), "labels").expect("`labels` is set")).collect();
+    let service = text(lookup(spec, "serviceName").expect("`serviceName` is set"));
     assert!(kind("Service").any(|file| name(file) == service), "service {service} is not defined");
-    let budget = at(kind("PodDisruptionBudget").next().expect("manifest has a PodDisruptionBudget"), "spec").expect("`spec` is set");
-    let chosen = at(at(budget, "selector").expect("`selector` is set"), "matchLabels").expect("`matchLabels` is set");
-    assert!(pairs(chosen).eq(labels.iter().cloned()), "PodDisruptionBudget does not select the pods");
-    let replicas: usize = text(at(spec, "replicas").expect("`replicas` is set")).parse().expect("numeric replica count");
-    let one = |i| (format!("{}-{i}", name(set)), container(at(template, "spec").expect("`spec` is set")));
-    (0..replicas).map(one).collect()
+    let budget =
+        lookup(kind("PodDisruptionBudget").next().expect("manifest has a PodDisruptionBudget"), "spec").expect("`spec` is set");
+    let selector = lookup(lookup(budget, "selector").expect("`selector` is set"), "matchLabels").expect("`matchLabels` is set");
+    assert!(pairs(selector).eq(labels.iter().cloned()), "PodDisruptionBudget does not select the pods");
+    let replicas: usize = text(lookup(spec, "replicas").expect("`replicas` is set")).parse().expect("numeric replica count");
+    let pod = |i| (format!("{}-{i}", name(set)), container(lookup(template, "spec").expect("`spec` is set")));
+    (0..replicas).map(pod).collect()
 }
 
 /// The containers of one example, each on a simulated host.
@@ -123,11 +132,11 @@ struct Hosts {
 impl Hosts {
     /// Starts the containers. A host name is the container name plus `suffix`. `ports` and `mounts` list the ports and paths to
     /// remap.
-    fn start(containers: Vec<(String, Container)>, suffix: &str, ports: &[u16], folders: &[&str]) -> Hosts {
+    fn start(containers: Vec<(String, Container)>, suffix: &str, ports: &[u16], mounts: &[&str]) -> Hosts {
         let root = tempfile::tempdir().expect("create temp dir");
         // ZooKeeper servers drop privileges when started as root.
         std::fs::set_permissions(root.path(), std::fs::Permissions::from_mode(0o755)).expect("set permissions");
-        for name in NAMES {
+        for name in COMMAND_NAMES {
             symlink(env!("CARGO_BIN_EXE_quorate"), root.path().join(name)).expect("create symlink");
         }
         // The image ships `nc`, but the test machine may lack it.
@@ -141,7 +150,7 @@ impl Hosts {
         let mut running = Vec::new();
         for (i, (name, mut container)) in containers.into_iter().enumerate() {
             let home = root.path().join(&name);
-            let here = |text: &str| {
+            let remap = |text: &str| {
                 let mut text = text.replace("$(POD_NAME)", &name);
                 // Remap named hosts first. The remaining addresses belong to this container.
                 for (host, ports) in names.iter().zip(&maps) {
@@ -149,56 +158,56 @@ impl Hosts {
                         text = text.replace(&format!("{host}:{port}"), &format!("127.0.0.1:{free}"));
                     }
                     if let (Some(quorum), Some(election), Some(client)) = (ports.get(&2888), ports.get(&3888), ports.get(&2181)) {
-                        let own = format!("127.0.0.1:{quorum}:3888;2181");
-                        text = text.replace(&own, &format!("127.0.0.1:{quorum}:{election};127.0.0.1:{client}"));
+                        let pattern = format!("127.0.0.1:{quorum}:3888;2181");
+                        text = text.replace(&pattern, &format!("127.0.0.1:{quorum}:{election};127.0.0.1:{client}"));
                     }
                 }
                 for (port, free) in &maps[i] {
-                    let own =
+                    let pattern =
                         Regex::new(&format!(r"(?:0\.0\.0\.0|127\.0\.0\.1|10\.0\.0\.1)([: ]){port}\b")).expect("valid regex");
-                    text = own.replace_all(&text, format!("127.0.0.1${{1}}{free}")).into_owned();
+                    text = pattern.replace_all(&text, format!("127.0.0.1${{1}}{free}")).into_owned();
                 }
-                for folder in folders {
-                    text = text.replace(folder, &home.join(folder.trim_start_matches('/')).display().to_string());
+                for dir in mounts {
+                    text = text.replace(dir, &home.join(dir.trim_start_matches('/')).display().to_string());
                 }
                 text.replace("/docker-entrypoint.sh", &root.path().join("docker-entrypoint.sh").display().to_string())
             };
-            container.words.iter_mut().chain(container.variables.values_mut()).for_each(|word| *word = here(word));
-            container.probes.iter_mut().flatten().for_each(|word| *word = here(word));
-            for folder in folders {
-                std::fs::create_dir_all(home.join(folder.trim_start_matches('/'))).expect("create directory");
+            container.args.iter_mut().chain(container.env.values_mut()).for_each(|arg| *arg = remap(arg));
+            container.exec_probes.iter_mut().flatten().for_each(|arg| *arg = remap(arg));
+            for dir in mounts {
+                std::fs::create_dir_all(home.join(dir.trim_start_matches('/'))).expect("create directory");
             }
             if ports.contains(&2181) {
                 // Environment variables that the image sets.
-                for (variable, folder) in [("CONF", "conf"), ("DATA", "data"), ("DATA_LOG", "datalog"), ("LOG", "logs")] {
-                    std::fs::create_dir_all(home.join(folder)).expect("create directory");
-                    let folder = home.join(folder).display().to_string();
-                    container.variables.entry(format!("ZOO_{variable}_DIR")).or_insert(folder);
+                for (variable, dir) in [("CONF", "conf"), ("DATA", "data"), ("DATA_LOG", "datalog"), ("LOG", "logs")] {
+                    std::fs::create_dir_all(home.join(dir)).expect("create directory");
+                    let dir = home.join(dir).display().to_string();
+                    container.env.entry(format!("ZOO_{variable}_DIR")).or_insert(dir);
                 }
-                container.variables.insert("ZOO_ADMINSERVER_ENABLED".to_owned(), "false".to_owned());
-                container.variables.insert("ZOOCFGDIR".to_owned(), home.join("conf").display().to_string());
+                container.env.insert("ZOO_ADMINSERVER_ENABLED".to_owned(), "false".to_owned());
+                container.env.insert("ZOOCFGDIR".to_owned(), home.join("conf").display().to_string());
             } else {
-                container.variables.insert("ETCDCTL_ENDPOINTS".to_owned(), format!("127.0.0.1:{}", maps[i][&2379]));
+                container.env.insert("ETCDCTL_ENDPOINTS".to_owned(), format!("127.0.0.1:{}", maps[i][&2379]));
             }
-            container.variables.insert("HOSTNAME".to_owned(), name);
+            container.env.insert("HOSTNAME".to_owned(), name);
             let log = std::fs::File::create(home.with_extension("log")).expect("create log file");
-            let child = command(root.path(), &container, &container.words).stdout(Stdio::null()).stderr(log).spawn();
+            let child = command(root.path(), &container, &container.args).stdout(Stdio::null()).stderr(log).spawn();
             running.push((child.expect("spawn server"), container, maps[i].clone()));
         }
         Hosts { root, running }
     }
 
     /// Waits until every probe succeeds.
-    fn wait_well(&self) {
+    fn wait_healthy(&self) {
         for (_, container, ports) in &self.running {
-            for probe in &container.probes {
-                let is_well = || command(self.root.path(), container, probe).output().expect("run probe").status.success();
-                wait(&format!("the probe {probe:?}; {}", self.logs()), is_well);
+            for probe in &container.exec_probes {
+                let is_healthy = || command(self.root.path(), container, probe).output().expect("run probe").status.success();
+                wait(&format!("the probe {probe:?}; {}", self.logs()), is_healthy);
             }
-            for (port, path) in &container.pages {
+            for (port, path) in &container.http_probes {
                 let url = format!("http://127.0.0.1:{}", ports[port]);
-                let is_well = || http_get(&url, path).is_some_and(|answer| answer.starts_with("HTTP/1.1 200"));
-                wait(&format!("{url}{path}; {}", self.logs()), is_well);
+                let is_healthy = || http_get(&url, path).is_some_and(|response| response.starts_with("HTTP/1.1 200"));
+                wait(&format!("{url}{path}; {}", self.logs()), is_healthy);
             }
         }
     }
@@ -210,10 +219,10 @@ impl Hosts {
     }
 
     /// Runs a command in a container and returns its stdout.
-    fn ask(&self, index: usize, words: &[&str]) -> String {
-        let words: Vec<String> = words.iter().map(|&word| word.to_owned()).collect();
-        let output = command(self.root.path(), &self.running[index].1, &words).output().expect("run command");
-        assert!(output.status.success(), "{words:?}: {}", String::from_utf8_lossy(&output.stderr));
+    fn exec(&self, index: usize, args: &[&str]) -> String {
+        let args: Vec<String> = args.iter().map(|&arg| arg.to_owned()).collect();
+        let output = command(self.root.path(), &self.running[index].1, &args).output().expect("run command");
+        assert!(output.status.success(), "{args:?}: {}", String::from_utf8_lossy(&output.stderr));
         String::from_utf8(output.stdout).expect("UTF-8 output")
     }
 
@@ -223,7 +232,7 @@ impl Hosts {
             signal(child.id(), Signal::TERM);
         }
         for (child, container, _) in &mut self.running {
-            assert_eq!(child.wait().expect("wait for server").code(), Some(0), "{:?}", container.words);
+            assert_eq!(child.wait().expect("wait for server").code(), Some(0), "{:?}", container.args);
         }
     }
 }
@@ -236,80 +245,90 @@ impl Drop for Hosts {
     }
 }
 
-fn command(names: &Path, container: &Container, words: &[String]) -> Command {
-    let path = format!("{}:{}", names.display(), std::env::var("PATH").expect("PATH is set"));
-    let program = if words[0].contains('/') { words[0].clone() } else { find(&path, &words[0]) };
+fn command(bin_dir: &Path, container: &Container, args: &[String]) -> Command {
+    let path = format!("{}:{}", bin_dir.display(), std::env::var("PATH").expect("PATH is set"));
+    let program = if args[0].contains('/') { args[0].clone() } else { find_in_path(&path, &args[0]) };
     let mut command = Command::new(program);
-    command.args(&words[1..]).env_clear().env("PATH", path).envs(&container.variables).stdin(Stdio::null());
+    command.args(&args[1..]).env_clear().env("PATH", path).envs(&container.env).stdin(Stdio::null());
     command
 }
 
 /// Resolves a program name as a container runtime does.
-fn find(path: &str, name: &str) -> String {
-    let mut places = path.split(':').map(|folder| Path::new(folder).join(name));
-    places.find(|place| place.exists()).unwrap_or_else(|| panic!("{name} not found in PATH")).display().to_string()
+fn find_in_path(path: &str, name: &str) -> String {
+    let mut candidates = path.split(':').map(|dir| Path::new(dir).join(name));
+    candidates.find(|candidate| candidate.exists()).unwrap_or_else(|| panic!("{name} not found in PATH")).display().to_string()
 }
 
-const ETCD: [u16; 3] = [2379, 2380, 2381];
-const ZOOKEEPER: [u16; 3] = [2181, 2888, 3888];
+const ETCD_PORTS: [u16; 3] = [2379, 2380, 2381];
+const ZOOKEEPER_PORTS: [u16; 3] = [2181, 2888, 3888];
 
-fn serves_as_etcd(hosts: Hosts) {
-    hosts.wait_well();
-    assert_eq!(hosts.ask(0, &["etcdctl", "put", "key", "value"]), "OK\n");
-    assert_eq!(hosts.ask(2, &["etcdctl", "get", "key"]), "key\nvalue\n");
-    assert_eq!(hosts.ask(1, &["etcdctl", "member", "list"]).lines().count(), 3);
+fn check_etcd_cluster(hosts: Hosts) {
+    hosts.wait_healthy();
+    assert_eq!(hosts.exec(0, &["etcdctl", "put", "key", "value"]), "OK\n");
+    assert_eq!(hosts.exec(2, &["etcdctl", "get", "key"]), "key\nvalue\n");
+    assert_eq!(hosts.exec(1, &["etcdctl", "member", "list"]).lines().count(), 3);
     hosts.stop();
 }
 
-fn serves_as_zookeeper(hosts: Hosts) {
-    hosts.wait_well();
+fn check_zookeeper_ensemble(hosts: Hosts) {
+    hosts.wait_healthy();
     let server = |i: usize| format!("127.0.0.1:{}", hosts.running[i].2[&2181]);
-    hosts.ask(0, &["zkCli.sh", "-server", &server(0), "create", "/key", "value"]);
-    hosts.ask(2, &["zkCli.sh", "-server", &server(2), "sync", "/"]);
-    assert!(hosts.ask(2, &["zkCli.sh", "-server", &server(2), "get", "/key"]).ends_with("\nvalue\n"));
-    let modes: Vec<String> = (0..3).map(|i| hosts.ask(i, &["zkServer.sh", "status"])).collect();
+    hosts.exec(0, &["zkCli.sh", "-server", &server(0), "create", "/key", "value"]);
+    hosts.exec(2, &["zkCli.sh", "-server", &server(2), "sync", "/"]);
+    assert!(hosts.exec(2, &["zkCli.sh", "-server", &server(2), "get", "/key"]).ends_with("\nvalue\n"));
+    let modes: Vec<String> = (0..3).map(|i| hosts.exec(i, &["zkServer.sh", "status"])).collect();
     assert_eq!(modes.iter().filter(|mode| mode.ends_with("Mode: leader\n")).count(), 1, "{modes:?}");
     hosts.stop();
 }
 
 #[test]
-fn the_compose_file_of_etcd_starts_a_cluster() {
-    serves_as_etcd(Hosts::start(services(&page("etcd-compose.yaml")), "", &ETCD, &["/var/lib/etcd"]));
+fn etcd_compose_file_starts_cluster() {
+    check_etcd_cluster(Hosts::start(services(&read_example("etcd-compose.yaml")), "", &ETCD_PORTS, &["/var/lib/etcd"]));
 }
 
 #[test]
-fn the_stateful_set_of_etcd_is_a_cluster() {
-    serves_as_etcd(Hosts::start(pods(&page("etcd-statefulset.yaml")), ".etcd-members", &ETCD, &["/var/lib/etcd"]));
+fn etcd_statefulset_starts_cluster() {
+    check_etcd_cluster(Hosts::start(
+        pods(&read_example("etcd-statefulset.yaml")),
+        ".etcd-members",
+        &ETCD_PORTS,
+        &["/var/lib/etcd"],
+    ));
 }
 
 #[test]
-fn the_compose_file_of_zookeeper_starts_an_ensemble() {
-    let hosts = Hosts::start(services(&page("zookeeper-compose.yaml")), "", &ZOOKEEPER, &[]);
-    hosts.wait_well();
+fn zookeeper_compose_file_starts_ensemble() {
+    let hosts = Hosts::start(services(&read_example("zookeeper-compose.yaml")), "", &ZOOKEEPER_PORTS, &[]);
+    hosts.wait_healthy();
     let owner =
         |path: &str| std::fs::metadata(hosts.root.path().join("zoo1").join(path)).expect("entrypoint wrote the file").uid();
     assert_eq!(owner("conf/zoo.cfg"), owner("data/myid"), "the server's user must own both files, even if started as root");
-    serves_as_zookeeper(hosts);
+    check_zookeeper_ensemble(hosts);
 }
 
 #[test]
-fn the_stateful_set_of_zookeeper_is_an_ensemble() {
-    serves_as_zookeeper(Hosts::start(pods(&page("zookeeper-statefulset.yaml")), ".zookeeper-servers", &ZOOKEEPER, &["/data"]));
+fn zookeeper_statefulset_starts_ensemble() {
+    check_zookeeper_ensemble(Hosts::start(
+        pods(&read_example("zookeeper-statefulset.yaml")),
+        ".zookeeper-servers",
+        &ZOOKEEPER_PORTS,
+        &["/data"],
+    ));
 }
 
 #[test]
-fn kubeadms_manifest_starts_a_member() {
+fn kubeadm_manifest_starts_member() {
     let pki = Pki::new("etcd-ca", ECDSA);
     ["server", "peer"].iter().for_each(|name| pki.issue(name, "node-1", MEMBER, "365"));
-    let page = page("kubeadm-etcd.yaml").replace("/etc/kubernetes/pki/etcd", &pki.path("").display().to_string());
-    let manifest = &Yaml::load_from_str(&page).expect("valid YAML")[0];
-    let pod = container(at(manifest, "spec").expect("`spec` is set"));
+    let source = read_example("kubeadm-etcd.yaml").replace("/etc/kubernetes/pki/etcd", &pki.path("").display().to_string());
+    let manifest = &Yaml::load_from_str(&source).expect("valid YAML")[0];
+    let pod = container(lookup(manifest, "spec").expect("`spec` is set"));
     // The manifest's two addresses both map to loopback.
-    let hosts = Hosts::start(vec![("node-1".to_owned(), pod)], "", &ETCD, &["/var/lib/etcd"]);
-    hosts.wait_well();
+    let hosts = Hosts::start(vec![("node-1".to_owned(), pod)], "", &ETCD_PORTS, &["/var/lib/etcd"]);
+    hosts.wait_healthy();
     let file = |name: &str| pki.path(name).display().to_string();
     let (ca, cert, key) = (file("ca.crt"), file("server.crt"), file("server.key"));
-    let health = hosts.ask(0, &["etcdctl", "--cacert", &ca, "--cert", &cert, "--key", &key, "endpoint", "health"]);
+    let health = hosts.exec(0, &["etcdctl", "--cacert", &ca, "--cert", &cert, "--key", &key, "endpoint", "health"]);
     assert!(health.contains(" is healthy: "), "{health}");
     hosts.stop();
 }

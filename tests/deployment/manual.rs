@@ -2,13 +2,13 @@
 //! need the upstream clients are tested in `originals`.
 
 use crate::support::pages::{Shell, commands, page, pages};
-use crate::support::{free_pattern, said, wait};
+use crate::support::{free_base_port, stderr_text, wait};
 use regex::Regex;
 use serde_json::Value;
 use std::process::Command;
 
 /// Prefixes of the README.md commands to skip, with reasons.
-const LEFT_OUT: [(&str, &str); 4] = [
+const SKIPPED: [(&str, &str); 4] = [
     ("cargo xtask test", "runs this test"),
     ("export ETCDCTL_ENDPOINTS", "is for etcdctl, which is tested in `originals`"),
     ("etcdctl", "is tested in `originals`"),
@@ -16,55 +16,55 @@ const LEFT_OUT: [(&str, &str); 4] = [
 ];
 
 /// Returns whether `line` is on the skip list, and prints the reason if so.
-pub fn is_left_out(page: &str, line: &str, reasons: &[(&str, &str)]) -> bool {
-    let reason = reasons.iter().find(|(begin, _)| line.starts_with(begin));
-    reason.inspect(|(_, why)| println!("{page}: skipped: {line}\n    because it {why}")).is_some()
+pub fn is_skipped(page: &str, line: &str, reasons: &[(&str, &str)]) -> bool {
+    let reason = reasons.iter().find(|(prefix, _)| line.starts_with(prefix));
+    reason.inspect(|(_, reason)| println!("{page}: skipped: {line}\n    because it {reason}")).is_some()
 }
 
 /// Repeats `change` until the watch reports it, because a watch prints nothing when it is established.
-fn see_a_change(shell: &mut Shell, change: &str) {
+fn wait_for_watch_event(shell: &mut Shell, change: &str) {
     wait("the watch to see a change", || {
         shell.run(&format!("quorate {change}"));
-        shell.told("watch").contains("greeting")
+        shell.output("watch").contains("greeting")
     });
 }
 
 #[test]
-fn the_readme_can_be_typed() {
+fn readme_commands_work() {
     let text = page("README.md");
     let mut shell = Shell::open(&text);
     shell.replace("target/release/quorate", "quorate");
     // The binary is already built.
-    let port = |shell: &Shell, address: &str| shell.here(address).replace("127.0.0.1:", "");
+    let port = |shell: &Shell, address: &str| shell.substituted(address).replace("127.0.0.1:", "");
     let (etcd, zookeeper) = (port(&shell, "127.0.0.1:2379"), port(&shell, "127.0.0.1:2181"));
     shell.replace("cargo run --release -- dev --zookeeper", &format!("quorate dev --json --zookeeper --base-port {zookeeper}"));
     shell.replace("cargo run --release -- dev", &format!("quorate dev --json --base-port {etcd}"));
     let (mut ran, mut watched) = (0, false);
-    for line in commands(&text).iter().filter(|line| !is_left_out("README.md", line, &LEFT_OUT)) {
+    for line in commands(&text).iter().filter(|line| !is_skipped("README.md", line, &SKIPPED)) {
         ran += 1;
         match line.as_str() {
             "cargo run --release -- dev" => {
-                shell.go("dev", line);
-                let told = shell.wait_for("dev", "\n");
-                let ready: Value = serde_json::from_str(told.lines().next().expect("first output line")).expect("valid JSON");
+                shell.spawn("dev", line);
+                let output = shell.wait_for("dev", "\n");
+                let ready: Value = serde_json::from_str(output.lines().next().expect("first output line")).expect("valid JSON");
                 let members = ready["members"].as_array().expect("`members` is an array");
                 let leader = members.iter().find(|member| member["name"] == ready["leader"]).expect("leader is a member");
                 // The README uses a placeholder for the PID.
                 shell.replace("PID_OF_THE_LEADER", &leader["pid"].to_string());
             }
             "cargo run --release -- dev --zookeeper" => {
-                shell.end("dev");
-                shell.go("zookeeper", line);
+                shell.stop("dev");
+                shell.spawn("zookeeper", line);
                 shell.wait_for("zookeeper", "\"ready\":true");
             }
             line if line.contains(" watch ") => {
-                shell.go("watch", line);
-                see_a_change(&mut shell, "put greeting seen");
+                shell.spawn("watch", line);
+                wait_for_watch_event(&mut shell, "put greeting seen");
                 watched = true;
             }
             line => {
-                let told = shell.run(line);
-                assert!(!line.ends_with("get greeting") || told.contains("hello"), "{line}: {told}");
+                let output = shell.run(line);
+                assert!(!line.ends_with("get greeting") || output.contains("hello"), "{line}: {output}");
                 // The watch must continue even if an earlier command killed its member.
                 if watched && line.contains(" put ") {
                     shell.wait_for("watch", line.rsplit(' ').next().expect("put has a value"));
@@ -76,10 +76,10 @@ fn the_readme_can_be_typed() {
 }
 
 #[test]
-fn the_page_of_commands_can_be_typed() {
+fn command_reference_examples_work() {
     let text = page("commands.md");
     let mut shell = Shell::open(&text);
-    let ports = free_pattern(&[0, 1, 100, 101, 200, 201, 707, 807, 907, 1707, 1807, 1907]);
+    let ports = free_base_port(&[0, 1, 100, 101, 200, 201, 707, 807, 907, 1707, 1807, 1907]);
     let mut ran = 0;
     for line in commands(&text) {
         ran += 1;
@@ -89,13 +89,13 @@ fn the_page_of_commands_can_be_typed() {
             } else {
                 ("dev", "put greeting hello", "put greeting again")
             };
-            shell.go("dev", &format!("quorate {dev} --json --base-port {ports}"));
+            shell.spawn("dev", &format!("quorate {dev} --json --base-port {ports}"));
             shell.wait_for("dev", "\"ready\":true");
             shell.run(&format!("quorate {create}"));
-            shell.go("watch", &line);
-            see_a_change(&mut shell, change);
-            shell.end("watch");
-            shell.end("dev");
+            shell.spawn("watch", &line);
+            wait_for_watch_event(&mut shell, change);
+            shell.stop("watch");
+            shell.stop("dev");
         } else {
             shell.run(&line.replace("--for 60", "--for 1"));
         }
@@ -105,21 +105,21 @@ fn the_page_of_commands_can_be_typed() {
 
 /// Checks the subcommands and flags of every inline `quorate …` code span.
 #[test]
-fn no_page_names_a_command_that_there_is_not() {
+fn all_documented_commands_exist() {
     let spans = Regex::new(r"`quorate ([a-z][^`…]*)`").expect("valid regex");
-    let mut wrong = Vec::new();
+    let mut failures = Vec::new();
     let mut count = 0;
     for (name, text) in pages() {
-        for found in spans.captures_iter(&text) {
-            let line = &found[1];
+        for captures in spans.captures_iter(&text) {
+            let line = &captures[1];
             count += 1;
-            let words: Vec<&str> = line.split_whitespace().chain(["--help"]).collect();
-            let output = Command::new(env!("CARGO_BIN_EXE_quorate")).args(&words).output().expect("run quorate");
+            let args: Vec<&str> = line.split_whitespace().chain(["--help"]).collect();
+            let output = Command::new(env!("CARGO_BIN_EXE_quorate")).args(&args).output().expect("run quorate");
             if !output.status.success() {
-                wrong.push(format!("{name}: quorate {line}: {}", said(&output)));
+                failures.push(format!("{name}: quorate {line}: {}", stderr_text(&output)));
             }
         }
     }
     assert!(count > 10, "found only {count} commands");
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
 }

@@ -3,7 +3,7 @@
 //! The test clients never retry, so every avoidable failure is counted.
 
 use crate::support::zookeeper::{Ensemble, Kind as Server, Setup};
-use crate::support::{Addresses, Cluster, Kind, free_ports, said, signal, wait};
+use crate::support::{Addresses, Cluster, Kind, free_ports, signal, stderr_text, wait};
 use etcd_wire::pb::etcdserverpb::PutRequest;
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
 use rustix::process::Signal;
@@ -29,25 +29,25 @@ trait Connection: Send + Sized + 'static {
 struct Client<C> {
     connection: Arc<Mutex<Option<C>>>,
     failures: Arc<Mutex<Vec<String>>>,
-    ends: Arc<AtomicBool>,
+    stop: Arc<AtomicBool>,
     /// Returns the number of acknowledged writes.
     thread: JoinHandle<u32>,
 }
 
 impl<C: Connection> Client<C> {
     fn start(address: String) -> Client<C> {
-        let (connection, ends) = (Arc::new(Mutex::new(None)), Arc::new(AtomicBool::new(false)));
+        let (connection, stop) = (Arc::new(Mutex::new(None)), Arc::new(AtomicBool::new(false)));
         let failures: Arc<Mutex<Vec<String>>> = Arc::default();
-        let (mine, is_over, told) = (connection.clone(), ends.clone(), failures.clone());
+        let (shared_connection, should_stop, shared_failures) = (connection.clone(), stop.clone(), failures.clone());
         let thread = std::thread::spawn(move || {
             let mut written = 0;
-            while !is_over.load(Ordering::Relaxed) {
+            while !should_stop.load(Ordering::Relaxed) {
                 {
-                    let mut connection: MutexGuard<'_, Option<C>> = mine.lock().expect("lock is not poisoned");
+                    let mut connection: MutexGuard<'_, Option<C>> = shared_connection.lock().expect("lock is not poisoned");
                     match connection.get_or_insert_with(|| C::open(&address)).write() {
                         Ok(()) => written += 1,
-                        Err(why) => {
-                            told.lock().expect("lock is not poisoned").push(format!("write {written}: {why}"));
+                        Err(error) => {
+                            shared_failures.lock().expect("lock is not poisoned").push(format!("write {written}: {error}"));
                             *connection = None;
                         }
                     }
@@ -57,7 +57,7 @@ impl<C: Connection> Client<C> {
             }
             written
         });
-        Client { connection, failures, ends, thread }
+        Client { connection, failures, stop, thread }
     }
 
     fn failures(&self) -> Vec<String> {
@@ -65,15 +65,15 @@ impl<C: Connection> Client<C> {
     }
 
     /// Closes the connection once the in-flight write completes. The client resumes when the guard is dropped.
-    fn rest(&self) -> MutexGuard<'_, Option<C>> {
+    fn pause(&self) -> MutexGuard<'_, Option<C>> {
         let mut connection = self.connection.lock().expect("lock is not poisoned");
         *connection = None;
         connection
     }
 
     /// Stops the client and asserts that it made progress with at most `failures_max` failures.
-    fn end(self, failures_max: usize) {
-        self.ends.store(true, Ordering::Relaxed);
+    fn finish(self, failures_max: usize) {
+        self.stop.store(true, Ordering::Relaxed);
         let failures = self.failures();
         let written = self.thread.join().expect("join client thread");
         assert!(failures.len() <= failures_max, "{written} writes succeeded; failures: {failures:#?}");
@@ -103,27 +103,27 @@ impl Connection for EtcdClient {
 struct ZookeeperClient(TcpStream);
 
 impl ZookeeperClient {
-    fn ask(&mut self, packet: &[u8]) -> std::io::Result<Vec<u8>> {
+    fn request(&mut self, packet: &[u8]) -> std::io::Result<Vec<u8>> {
         let length = u32::try_from(packet.len()).expect("packet length fits in u32");
         self.0.write_all(&[&length.to_be_bytes()[..], packet].concat())?;
         let mut length = [0; 4];
         self.0.read_exact(&mut length)?;
-        let mut answer = vec![0; u32::from_be_bytes(length) as usize];
-        self.0.read_exact(&mut answer)?;
-        Ok(answer)
+        let mut reply = vec![0; u32::from_be_bytes(length) as usize];
+        self.0.read_exact(&mut reply)?;
+        Ok(reply)
     }
 }
 
 impl Connection for ZookeeperClient {
     fn open(address: &str) -> ZookeeperClient {
         // Protocol version, last zxid seen, timeout, session id, password.
-        let hello = [&[0; 12][..], &30_000_u32.to_be_bytes(), &[0; 8], &[0, 0, 0, 16], &[0; 16]].concat();
+        let connect_request = [&[0; 12][..], &30_000_u32.to_be_bytes(), &[0; 8], &[0, 0, 0, 16], &[0; 16]].concat();
         let mut opened = None;
         wait("a session", || {
             opened = TcpStream::connect(address).ok().and_then(|stream| {
                 stream.set_read_timeout(Some(Duration::from_secs(30))).ok()?;
                 let mut client = ZookeeperClient(stream);
-                client.ask(&hello).is_ok().then_some(client)
+                client.request(&connect_request).is_ok().then_some(client)
             });
             opened.is_some()
         });
@@ -134,13 +134,13 @@ impl Connection for ZookeeperClient {
         // xid, setData opcode, path, data, version -1.
         let path = b"/zookeeper/quota";
         let set = [&[0, 0, 0, 1, 0, 0, 0, 5, 0, 0, 0, 16][..], path, &[0, 0, 0, 1, b'x'], &[255; 4]].concat();
-        let answer = self.ask(&set).map_err(|error| error.to_string())?;
-        if answer[12..16] == [0; 4] { Ok(()) } else { Err(format!("error {:?}", &answer[12..16])) }
+        let reply = self.request(&set).map_err(|error| error.to_string())?;
+        if reply[12..16] == [0; 4] { Ok(()) } else { Err(format!("error {:?}", &reply[12..16])) }
     }
 }
 
 #[test]
-fn etcd_members_can_be_upgraded_while_clients_of_the_others_write() {
+fn etcd_rolling_restart_fails_no_writes() {
     ["--threads=4", "--threads=1"].into_iter().for_each(restart_etcd_members);
 }
 
@@ -150,20 +150,20 @@ fn restart_etcd_members(threads: &str) {
     let leader = cluster.leader();
     for index in [(leader + 1) % 3, (leader + 2) % 3, leader] {
         assert_eq!(cluster.leader(), leader, "a follower restart must not cause an election");
-        let resting = clients[index].rest();
+        let paused = clients[index].pause();
         signal(cluster.members[index].pid(), Signal::TERM);
-        wait("the member to stop", || cluster.members[index].has_ended());
+        wait("the member to stop", || cluster.members[index].has_exited());
         cluster.members[index].spawn();
         cluster.members[index].wait_healthy();
-        drop(resting);
+        drop(paused);
     }
     assert!(cluster.members[leader].log_contains(&["handed leadership over"]));
-    clients.into_iter().for_each(|client| client.end(0));
+    clients.into_iter().for_each(|client| client.finish(0));
 }
 
 /// A ZooKeeper server disconnects its clients when it loses its leader. They reconnect immediately.
 #[test]
-fn zookeeper_servers_can_be_upgraded_while_clients_of_the_others_write() {
+fn zookeeper_rolling_restart_disconnects_clients_at_most_once() {
     ["threads=4", "threads=1"].into_iter().for_each(restart_zookeeper_servers);
 }
 
@@ -175,33 +175,33 @@ fn restart_zookeeper_servers(threads: &str) {
     for index in [(leader + 1) % 3, (leader + 2) % 3, leader] {
         assert_eq!(ensemble.leader(), leader, "a follower restart must not cause an election");
         clients.iter().for_each(|client| assert!(client.failures().is_empty(), "{:?}", client.failures()));
-        let resting = clients[index].rest();
+        let paused = clients[index].pause();
         ensemble.servers[index].restart_as(Server::Quorate);
         ensemble.wait_serving();
-        drop(resting);
+        drop(paused);
     }
     assert!(ensemble.servers[leader].log().contains("handed leadership over"));
-    clients.into_iter().for_each(|client| client.end(1));
+    clients.into_iter().for_each(|client| client.finish(1));
 }
 
 /// Extracts a data directory written by commit 25df464, captured after the server was killed.
-fn unpack(stored: &str, place: &Path) {
-    let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/releases").join(stored);
-    std::fs::create_dir_all(place).expect("create directory");
+fn unpack(archive_name: &str, dir: &Path) {
+    let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/releases").join(archive_name);
+    std::fs::create_dir_all(dir).expect("create directory");
     let mut tar = Command::new("tar");
-    let status = tar.args(["-xz", "--strip-components=1", "-C"]).arg(place).arg("-f").arg(archive).status().expect("run tar");
-    assert!(status.success(), "{stored}: {status}");
+    let status = tar.args(["-xz", "--strip-components=1", "-C"]).arg(dir).arg("-f").arg(archive).status().expect("run tar");
+    assert!(status.success(), "{archive_name}: {status}");
 }
 
 /// Runs the binary with `name` as `argv[0]` and returns its stdout.
-fn ask(name: &str, words: &[&str]) -> String {
-    let output = Command::new(env!("CARGO_BIN_EXE_quorate")).arg0(name).args(words).output().expect("run quorate");
-    assert!(output.status.success(), "{words:?}: {}", said(&output));
+fn run_as(name: &str, args: &[&str]) -> String {
+    let output = Command::new(env!("CARGO_BIN_EXE_quorate")).arg0(name).args(args).output().expect("run quorate");
+    assert!(output.status.success(), "{args:?}: {}", stderr_text(&output));
     String::from_utf8(output.stdout).expect("UTF-8 output")
 }
 
 #[test]
-fn what_an_older_etcd_member_stored_is_all_there() {
+fn etcd_data_survives_upgrade() {
     let ports = free_ports(2);
     let [client, peer] = [0, 1].map(|i| format!("http://127.0.0.1:{}", ports[i]));
     let mut cluster = Cluster::assemble(&[Kind::Quorate], &[Addresses::plain(client.clone(), peer)], &[], &[]);
@@ -209,22 +209,22 @@ fn what_an_older_etcd_member_stored_is_all_there() {
     cluster.members[0].spawn();
     cluster.wait_healthy();
     // The hash that the old release computed over all revisions since the compaction.
-    assert!(ask("etcdctl", &["--endpoints", &client, "endpoint", "hashkv"]).ends_with(", 2614499211\n"));
-    assert_eq!(ask("etcdctl", &["--endpoints", &client, "get", "greeting", "--rev=3"]), "greeting\nhello again\n");
-    assert_eq!(ask("etcdctl", &["--endpoints", &client, "get", "last"]), "last\nbefore the power went\n");
-    let leases = ask("etcdctl", &["--endpoints", &client, "lease", "list"]);
+    assert!(run_as("etcdctl", &["--endpoints", &client, "endpoint", "hashkv"]).ends_with(", 2614499211\n"));
+    assert_eq!(run_as("etcdctl", &["--endpoints", &client, "get", "greeting", "--rev=3"]), "greeting\nhello again\n");
+    assert_eq!(run_as("etcdctl", &["--endpoints", &client, "get", "last"]), "last\nbefore the power went\n");
+    let leases = run_as("etcdctl", &["--endpoints", &client, "lease", "list"]);
     let lease = leases.lines().last().expect("a lease is listed");
-    assert!(ask("etcdctl", &["--endpoints", &client, "lease", "timetolive", lease, "--keys"]).contains("leased"), "{leases}");
+    assert!(run_as("etcdctl", &["--endpoints", &client, "lease", "timetolive", lease, "--keys"]).contains("leased"), "{leases}");
 }
 
 #[test]
-fn what_an_older_zookeeper_server_stored_is_all_there() {
+fn zookeeper_data_survives_upgrade() {
     let mut ensemble = Ensemble::prepare(&[Server::Quorate], &Setup::default());
     unpack("zookeeper.tar.gz", &ensemble.servers[0].dir);
     ensemble.servers[0].spawn();
     ensemble.wait_serving();
     let servers = ensemble.hosts();
-    let zk = |words: &[&str]| ask("quorate", &[&["zk", "--servers", &servers], words].concat());
+    let zk = |args: &[&str]| run_as("quorate", &[&["zk", "--servers", &servers], args].concat());
     assert_eq!(zk(&["ls", "/"]), "closed\ngreeting\nlast\nqueue\nzookeeper\n");
     assert_eq!(zk(&["get", "/greeting"]), "hello again\n");
     assert_eq!(zk(&["get", "/last"]), "before the power went\n");

@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 const RANGE: &str = "/etcdserverpb.KV/Range";
 
 #[tokio::test]
-async fn who_finds_no_room_is_told_so_and_monitors_are_answered_all_the_same() {
+async fn excess_clients_are_rejected_but_monitoring_works() {
     let mut cluster = Cluster::start(&[Kind::Quorate]);
     cluster.kill_all();
     let member = &cluster.members[0];
@@ -22,26 +22,30 @@ async fn who_finds_no_room_is_told_so_and_monitors_are_answered_all_the_same() {
         .expect("spawn shell");
     member.wait_healthy();
     let url = &member.client;
-    let mut inside = Vec::new();
+    let mut accepted = Vec::new();
     // Status 14 (UNAVAILABLE) means that the connection limit is reached.
-    while clients::call(url, RANGE, clients::everything()).await.as_deref() != Some("14") {
-        assert!(inside.len() < 300, "accepted more clients than the file descriptor limit");
-        inside.push(clients::connect(url).await);
+    while clients::call(url, RANGE, clients::range_all()).await.as_deref() != Some("14") {
+        assert!(accepted.len() < 300, "accepted more clients than the file descriptor limit");
+        accepted.push(clients::connect(url).await);
     }
-    assert!(inside.len() > 90, "only {} clients were accepted", inside.len());
+    assert!(accepted.len() > 90, "only {} clients were accepted", accepted.len());
     for path in ["/health", "/metrics", "/readyz"] {
-        assert_eq!(raw::ask(url, "GET", path, "", b""), "200", "{path}");
+        assert_eq!(raw::http_status(url, "GET", path, "", b""), "200", "{path}");
     }
     assert_eq!(clients::call(url, "/grpc.health.v1.Health/Check", clients::framed(b"")).await.as_deref(), Some("0"));
     for headers in ["", "connection: upgrade\r\nupgrade: websocket\r\n"] {
-        assert_eq!(raw::ask(url, "POST", "/v3/kv/range", headers, b""), "503", "{headers}");
+        assert_eq!(raw::http_status(url, "POST", "/v3/kv/range", headers, b""), "503", "{headers}");
     }
-    let said = std::fs::read_to_string(&log).expect("read log");
-    assert_eq!(said.matches("300 open files").count(), 1, "{said}");
+    let output = std::fs::read_to_string(&log).expect("read log");
+    assert_eq!(output.matches("300 open files").count(), 1, "{output}");
 
-    let first = inside[0].send_request(clients::request(RANGE, clients::whole(clients::everything()))).await;
-    assert_eq!(clients::code(first.expect("request succeeds")).await.as_deref(), Some("0"), "existing connections must keep working");
-    inside.clear();
-    while clients::call(url, RANGE, clients::everything()).await.as_deref() != Some("0") {}
+    let first = accepted[0].send_request(clients::request(RANGE, clients::full_body(clients::range_all()))).await;
+    assert_eq!(
+        clients::code(first.expect("request succeeds")).await.as_deref(),
+        Some("0"),
+        "existing connections must keep working"
+    );
+    accepted.clear();
+    while clients::call(url, RANGE, clients::range_all()).await.as_deref() != Some("0") {}
     process.kill().and_then(|()| process.wait()).expect("kill member");
 }

@@ -1,6 +1,6 @@
 //! Runbooks that treat `<data-dir>/member` as all of the data, and the data directories of earlier releases.
 
-use crate::support::{Cluster, Kind, Member, said, signal, wait};
+use crate::support::{Cluster, Kind, Member, signal, stderr_text, wait};
 use rustix::process::Signal;
 use std::process::{Command, Output};
 
@@ -18,21 +18,21 @@ fn try_shell(member: &Member, script: &str) -> Output {
 
 fn shell(member: &Member, script: &str) -> String {
     let output = try_shell(member, script);
-    assert!(output.status.success(), "{script}: {}", said(&output));
+    assert!(output.status.success(), "{script}: {}", stderr_text(&output));
     String::from_utf8(output.stdout).unwrap().trim().to_owned()
 }
 
 /// Stops the member, runs a script, and starts the member.
 fn offline(member: &mut Member, script: &str) {
     signal(member.pid(), Signal::TERM);
-    wait("the member to stop", || member.has_ended());
+    wait("the member to stop", || member.has_exited());
     shell(member, script);
     member.spawn();
     member.wait_healthy();
 }
 
 #[test]
-fn member_is_all_of_the_data() {
+fn member_dir_holds_all_data() {
     let mut cluster = Cluster::start(&[Kind::Quorate]);
     let member = &mut cluster.members[0];
     shell(
@@ -68,14 +68,14 @@ fn a_partial_backup_does_not_start_as_an_empty_member() {
     ] {
         shell(member, &format!("rm -r m1; mkdir m1; {runbook}"));
         member.spawn();
-        wait(error, || member.has_ended());
+        wait(error, || member.has_exited());
         assert!(member.log_contains(&[error]), "{runbook}");
     }
 }
 
 /// tests/releases/README.md lists what the archives hold.
 #[test]
-fn the_data_of_earlier_releases_is_migrated_completely_and_can_be_rolled_back() {
+fn old_data_dirs_are_migrated_and_can_be_rolled_back() {
     let manual = include_str!("../../docs/install.md");
     let rollback = manual.lines().find(|line| line.contains("mv member/wal log")).expect("the documented rollback");
     let mut cluster = Cluster::start(&[Kind::Quorate]);
@@ -91,7 +91,7 @@ fn the_data_of_earlier_releases_is_migrated_completely_and_can_be_rolled_back() 
         let copies = if wal_dir.is_some() { "old wal" } else { "old" };
         offline(member, &format!("{unpack}; mv m1 old; quorate restore {copies} --data-dir m1"));
         assert_complete(member);
-        member.tell("--wal-dir", wal_dir.as_deref());
+        member.set_flag("--wal-dir", wal_dir.as_deref());
         for script in [unpack, format!("cd m1; {rollback}; test -f data/keyspace.data -a -f quorate")] {
             offline(member, &script);
             assert_complete(member);
@@ -101,7 +101,7 @@ fn the_data_of_earlier_releases_is_migrated_completely_and_can_be_rolled_back() 
 }
 
 #[test]
-fn force_new_cluster_does_not_act_at_an_upgrade_if_the_earlier_release_may_have_started_with_it() {
+fn leftover_force_new_cluster_is_ignored_on_upgrade() {
     let mut cluster = Cluster::start_with(&[Kind::Quorate], &["--force-new-cluster"], &[]);
     offline(&mut cluster.members[0], "rm -r m1; tar --no-same-owner -xf \"$RELEASES/etcd-4d11ca59.tar.gz\"");
     assert!(cluster.members[0].log_contains(&["--force-new-cluster is ignored"]));

@@ -5,31 +5,31 @@ use crate::support::count;
 use serde_json::Value;
 use std::process::Command;
 
-fn measure(kills: u32, more: &[&str]) -> Value {
+fn measure(kills: u32, extra_args: &[&str]) -> Value {
     let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
-    command.args(["bench", "failover", "--json", "--kills", &kills.to_string()]).args(more);
+    command.args(["bench", "failover", "--json", "--kills", &kills.to_string()]).args(extra_args);
     let output = command.output().expect("run quorate");
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{said}");
-    eprintln!("{said}");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{stderr}");
+    eprintln!("{stderr}");
     serde_json::from_slice(&output.stdout).expect("valid JSON")
 }
 
-fn milliseconds(measured: &Value, what: &str, which: &str) -> u64 {
-    measured[what][which].as_u64().unwrap_or_else(|| panic!("{measured}"))
+fn milliseconds(report: &Value, metric: &str, statistic: &str) -> u64 {
+    report[metric][statistic].as_u64().unwrap_or_else(|| panic!("{report}"))
 }
 
 #[test]
-fn a_killed_leader_is_replaced_without_waiting_for_any_timer() {
+fn killed_leader_is_replaced_before_election_timeout() {
     // With a 20 s election timeout, any wait for it shows in the results.
-    let measured = measure(count("QUORATE_KILLS", 5), &["--election-timeout=20000"]);
-    assert!(milliseconds(&measured, "first_ack_ms", "max") < 20_000, "{measured}");
-    assert!(milliseconds(&measured, "longest_wait_ms", "max") < 20_000, "{measured}");
+    let report = measure(count("QUORATE_KILLS", 5), &["--election-timeout=20000"]);
+    assert!(milliseconds(&report, "first_ack_ms", "max") < 20_000, "{report}");
+    assert!(milliseconds(&report, "longest_wait_ms", "max") < 20_000, "{report}");
 }
 
 #[test]
-fn a_leader_that_hangs_is_replaced_once_its_lease_is_over() {
-    let measured = measure(3, &["--hang"]);
+fn hung_leader_is_replaced_after_lease_expires() {
+    let report = measure(3, &["--hang"]);
     // The connection stays open, so only a timeout can detect the hang.
-    assert!(milliseconds(&measured, "first_ack_ms", "min") >= 900, "{measured}");
+    assert!(milliseconds(&report, "first_ack_ms", "min") >= 900, "{report}");
 }

@@ -1,6 +1,6 @@
 //! An etcd cluster as it is deployed: one host per member, default ports, and host names in all advertised URLs.
 
-use crate::support::{Addresses, Cluster, Kind, network, said, wait};
+use crate::support::{Addresses, Cluster, Kind, network, stderr_text, wait};
 use std::path::Path;
 use std::process::Command;
 
@@ -8,27 +8,27 @@ const HOSTS: [&str; 4] = ["m1", "m2", "m3", "m4"];
 
 /// Repeats a client command until it succeeds, and returns its output.
 fn client(host: &str, line: &str) -> String {
-    let mut printed = String::new();
+    let mut stdout = String::new();
     wait(line, || {
         let output = Command::new(env!("CARGO_BIN_EXE_quorate"))
             .args(line.split(' '))
             .args(["--timeout=30s", &format!("--endpoints=http://{host}:2379")])
             .output()
             .expect("run quorate");
-        print!("{}", said(&output));
-        printed = String::from_utf8_lossy(&output.stdout).into_owned();
+        print!("{}", stderr_text(&output));
+        stdout = String::from_utf8_lossy(&output.stdout).into_owned();
         // An earlier attempt may have succeeded without a response.
-        output.status.success() || said(&output).contains("already")
+        output.status.success() || stderr_text(&output).contains("already")
     });
-    printed
+    stdout
 }
 
 #[test]
-fn members_known_by_name_survive_their_leader_and_add_a_member() {
+fn failover_and_member_add_work_with_host_names() {
     network::run(&HOSTS, || {
         let mut cluster = Cluster::assemble(&[Kind::Quorate; 4], &HOSTS.map(Addresses::of_host), &[], &[]);
         for member in &mut cluster.members[..3] {
-            member.tell("--initial-cluster", Some(Path::new("m1=http://m1:2380,m2=http://m2:2380,m3=http://m3:2380")));
+            member.set_flag("--initial-cluster", Some(Path::new("m1=http://m1:2380,m2=http://m2:2380,m3=http://m3:2380")));
             member.spawn();
         }
         cluster.wait_healthy();
@@ -41,7 +41,7 @@ fn members_known_by_name_survive_their_leader_and_add_a_member() {
         cluster.wait_healthy();
 
         client("m1", "member add m4 --peer-urls http://m4:2380");
-        cluster.members[3].tell("--initial-cluster-state", Some(Path::new("existing")));
+        cluster.members[3].set_flag("--initial-cluster-state", Some(Path::new("existing")));
         cluster.members[3].spawn();
         cluster.wait_healthy();
         client("m4", "put key3 after");

@@ -1,36 +1,37 @@
 //! Recovery from quorum loss with one surviving member: `quorate recover` and `--force-new-cluster`.
 
-use crate::support::{Cluster, Kind, Member, said, wait};
+use crate::support::{Cluster, Kind, Member, stderr_text, wait};
 use serde_json::Value;
 use std::path::Path;
 use std::process::{Command, Output};
 
-fn quorate(words: &[&str]) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_quorate")).args(words).output().expect("run quorate")
+fn quorate(args: &[&str]) -> Output {
+    Command::new(env!("CARGO_BIN_EXE_quorate")).args(args).output().expect("run quorate")
 }
 
 /// Runs a client command that must succeed, and returns its stdout.
 fn client(member: &Member, line: &str) -> String {
     let output = quorate(&[&line.split(' ').collect::<Vec<_>>()[..], &["--endpoints", &member.client]].concat());
-    assert!(output.status.success(), "{line}: {}", said(&output));
+    assert!(output.status.success(), "{line}: {}", stderr_text(&output));
     String::from_utf8(output.stdout).expect("UTF-8 output")
 }
 
-fn recover(member: &Member, more: &[&str]) -> String {
-    let folder = member.data_dir().display().to_string();
-    let output = quorate(&[&["recover", &folder], more].concat());
-    assert!(output.status.success(), "{}", said(&output));
+fn recover(member: &Member, extra_args: &[&str]) -> String {
+    let dir = member.data_dir().display().to_string();
+    let output = quorate(&[&["recover", &dir], extra_args].concat());
+    assert!(output.status.success(), "{}", stderr_text(&output));
     String::from_utf8(output.stdout).expect("UTF-8 output")
 }
 
-fn members(member: &Member) -> Vec<String> {
-    let answer: Value = serde_json::from_str(&client(member, "member list -w json")).expect("valid JSON");
-    let names = answer["members"].as_array().into_iter().flatten().map(|member| member["name"].as_str().unwrap_or("").to_owned());
+fn member_names(member: &Member) -> Vec<String> {
+    let response: Value = serde_json::from_str(&client(member, "member list -w json")).expect("valid JSON");
+    let names =
+        response["members"].as_array().into_iter().flatten().map(|member| member["name"].as_str().unwrap_or("").to_owned());
     names.collect()
 }
 
 #[test]
-fn one_member_goes_on_without_the_others() {
+fn single_survivor_recovers_from_quorum_loss() {
     let mut cluster = Cluster::start(&[Kind::Quorate; 3]);
     client(&cluster.members[0], "put key value");
     // Wait until each member has applied the put locally.
@@ -41,35 +42,35 @@ fn one_member_goes_on_without_the_others() {
     cluster.kill_all();
 
     // An incorrect `--wal-dir` is rejected and left empty.
-    let (wrong, folder) = (tempfile::tempdir().expect("create temp dir"), cluster.members[0].data_dir().display().to_string());
+    let (empty_dir, dir) = (tempfile::tempdir().expect("create temp dir"), cluster.members[0].data_dir().display().to_string());
     for command in ["recover", "to-etcd"] {
-        let output = quorate(&[command, &folder, &format!("--wal-dir={}", wrong.path().display())]);
-        assert!(!output.status.success() && said(&output).contains("leave out --wal-dir"), "{}", said(&output));
-        assert!(std::fs::read_dir(&wrong).expect("list directory").next().is_none());
+        let output = quorate(&[command, &dir, &format!("--wal-dir={}", empty_dir.path().display())]);
+        assert!(!output.status.success() && stderr_text(&output).contains("leave out --wal-dir"), "{}", stderr_text(&output));
+        assert!(std::fs::read_dir(&empty_dir).expect("list directory").next().is_none());
     }
-    let told = recover(&cluster.members[0], &[]);
+    let stdout = recover(&cluster.members[0], &[]);
     for expected in ["m1 is member", "m2 (", "m3 (", "is lost", "Nothing was changed", "--yes"] {
-        assert!(told.contains(expected), "{told}");
+        assert!(stdout.contains(expected), "{stdout}");
     }
-    let told = recover(&cluster.members[0], &["--yes"]);
-    assert!(told.contains("m1 is now the only member"), "{told}");
+    let stdout = recover(&cluster.members[0], &["--yes"]);
+    assert!(stdout.contains("m1 is now the only member"), "{stdout}");
     assert!(recover(&cluster.members[0], &[]).contains("already"));
     cluster.members[0].spawn();
     cluster.members[0].wait_healthy();
     let first = &cluster.members[0];
     assert!(client(first, "get key").contains("value"));
-    assert_eq!((members(first), first.status().expect("member reports status").id), (vec!["m1".to_owned()], id));
+    assert_eq!((member_names(first), first.status().expect("member reports status").id), (vec!["m1".to_owned()], id));
     client(first, "put after x");
 
     // Recover m3 with the flag instead. A returning member of the old cluster must not affect either new cluster.
-    cluster.members[2].tell("--force-new-cluster", Some(Path::new("true")));
+    cluster.members[2].set_flag("--force-new-cluster", Some(Path::new("true")));
     cluster.members[0].kill();
     cluster.members[2].spawn();
     cluster.members[2].wait_healthy();
-    for number in [0, 1] {
-        cluster.members[number].spawn();
+    for index in [0, 1] {
+        cluster.members[index].spawn();
     }
-    assert_eq!(members(&cluster.members[2]), ["m3"]);
+    assert_eq!(member_names(&cluster.members[2]), ["m3"]);
     assert!(client(&cluster.members[2], "get key").contains("value"));
     wait("m2 to detect the history mismatch", || {
         cluster.members[1].log_contains(&["belongs to another history of this cluster"])
@@ -82,18 +83,24 @@ fn one_member_goes_on_without_the_others() {
     let (name, peer) = (cluster.members[joiner].name.clone(), cluster.members[joiner].peer.clone());
     client(&cluster.members[0], &format!("member add {name} --peer-urls {peer}"));
     let initial = format!("m1={},{name}={peer}", cluster.members[0].peer);
-    cluster.members[joiner].tell("--initial-cluster", Some(Path::new(&initial)));
+    cluster.members[joiner].set_flag("--initial-cluster", Some(Path::new(&initial)));
     cluster.members[joiner].spawn();
     let joined = &cluster.members[joiner];
-    wait("the new member to become a voter", || quorate(&["get", "after", "--endpoints", &joined.client]).stdout.starts_with(b"after"));
+    wait("the new member to become a voter", || {
+        quorate(&["get", "after", "--endpoints", &joined.client]).stdout.starts_with(b"after")
+    });
 }
 
 #[test]
-fn a_folder_without_a_member_is_named() {
-    let folder = tempfile::tempdir().expect("create temp dir");
-    for path in [folder.path().to_owned(), folder.path().join("m1")] {
+fn recover_rejects_dir_without_member() {
+    let dir = tempfile::tempdir().expect("create temp dir");
+    for path in [dir.path().to_owned(), dir.path().join("m1")] {
         let output = quorate(&["recover", path.to_str().expect("UTF-8 path")]);
-        assert!(!output.status.success() && said(&output).contains("holds no member of Quorate"), "{}", said(&output));
+        assert!(
+            !output.status.success() && stderr_text(&output).contains("holds no member of Quorate"),
+            "{}",
+            stderr_text(&output)
+        );
     }
-    assert!(!folder.path().join("m1").exists());
+    assert!(!dir.path().join("m1").exists());
 }

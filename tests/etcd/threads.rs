@@ -1,6 +1,6 @@
 //! An etcd member serves the Kubernetes workload with any number of threads.
 
-use crate::support::{Cluster, Kind, said};
+use crate::support::{Cluster, Kind, stderr_text};
 use serde_json::Value;
 use std::fs;
 use std::process::Command;
@@ -8,45 +8,45 @@ use std::process::Command;
 const QUORATE: &str = env!("CARGO_BIN_EXE_quorate");
 
 /// The workload fails if a transaction's comparison fails or a watcher misses an event.
-fn serves_kubernetes(total: u64, arguments: &[&str]) -> Value {
+fn run_kubernetes_bench(total: u64, arguments: &[&str]) -> Value {
     let mut bench = Command::new(QUORATE);
     bench.args(["bench", "etcd", "kubernetes", "--json", "--clients=12", &format!("--total={total}")]).args(arguments);
     let output = bench.output().expect("run quorate");
-    assert!(output.status.success(), "{}", said(&output));
-    let measured: Value = serde_json::from_slice(&output.stdout).expect("valid JSON");
-    assert!(measured["requests"] == total && measured["failed"] == 0, "{measured}");
-    measured
+    assert!(output.status.success(), "{}", stderr_text(&output));
+    let report: Value = serde_json::from_slice(&output.stdout).expect("valid JSON");
+    assert!(report["requests"] == total && report["failed"] == 0, "{report}");
+    report
 }
 
 #[test]
 #[cfg(target_os = "linux")]
-fn the_flag_says_which_threads_there_are() {
-    for (threads, replicas, for_clients) in [(1, 0, 0), (2, 1, 1), (4, 1, 3)] {
+fn threads_flag_sets_thread_layout() {
+    for (threads, replica_threads, client_threads) in [(1, 0, 0), (2, 1, 1), (4, 1, 3)] {
         let cluster = Cluster::start_with(&[Kind::Quorate], &[&format!("--threads={threads}")], &[]);
-        serves_kubernetes(200, &["--objects=24", "--endpoints", &cluster.endpoints()[0]]);
+        run_kubernetes_bench(200, &["--objects=24", "--endpoints", &cluster.endpoints()[0]]);
         let tasks = fs::read_dir(format!("/proc/{}/task", cluster.members[0].pid())).expect("list threads").flatten();
         let names: std::collections::BTreeSet<String> =
             tasks.filter_map(|task| fs::read_to_string(task.path().join("comm")).ok()).collect();
         let count = |part| names.iter().filter(|name| name.contains(part)).count();
-        assert_eq!((count("-replica"), count("-clients-")), (replicas, for_clients), "{names:?}");
+        assert_eq!((count("-replica"), count("-clients-")), (replica_threads, client_threads), "{names:?}");
     }
 }
 
 #[test]
-fn lists_of_two_pages_and_a_compaction_are_served_over_tls_on_several_threads() {
-    let folder = tempfile::tempdir().expect("create temp dir");
-    let program = folder.path().join("quorate");
+fn paginated_lists_and_compaction_work_over_multithreaded_tls() {
+    let dir = tempfile::tempdir().expect("create temp dir");
+    let program = dir.path().join("quorate");
     // Write the script from a subprocess. Otherwise a concurrent fork could inherit the writable descriptor, and exec would fail.
     let write = r#"printf '#!/bin/sh\nexec "%s" "$@" --threads=4\n' "$0" >"$1" && chmod +x "$1""#;
     assert!(Command::new("sh").args(["-c", write, QUORATE]).arg(&program).status().expect("run shell").success());
     let binary = format!("--binary={}", program.display());
-    let measured = serves_kubernetes(1100, &["--objects=1200", "--compact-every=1000", "--members=1", "--tls", &binary]);
-    assert_eq!(measured["compactions"], 1);
+    let report = run_kubernetes_bench(1100, &["--objects=1200", "--compact-every=1000", "--members=1", "--tls", &binary]);
+    assert_eq!(report["compactions"], 1);
 }
 
 #[test]
-fn with_a_rate_the_load_compacts_by_the_clock() {
-    let measured = serves_kubernetes(150, &["--objects=24", "--members=1", "--rate=50", "--compact-seconds=1"]);
-    assert!(measured["compactions"].as_u64() >= Some(1), "{measured}");
-    assert!(measured["requests_per_second"].as_f64().expect("rate is reported") <= 51.0, "{measured}");
+fn rate_limited_workload_compacts_periodically() {
+    let report = run_kubernetes_bench(150, &["--objects=24", "--members=1", "--rate=50", "--compact-seconds=1"]);
+    assert!(report["compactions"].as_u64() >= Some(1), "{report}");
+    assert!(report["requests_per_second"].as_f64().expect("rate is reported") <= 51.0, "{report}");
 }

@@ -7,13 +7,13 @@ pub mod hostile;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// Guard that lets only one resource-intensive test run at a time.
-pub struct Quiet {
-    _held: MutexGuard<'static, ()>,
+pub struct LoadPermit {
+    _guard: MutexGuard<'static, ()>,
 }
 
-impl Quiet {
-    pub fn wait() -> Quiet {
-        static ONE: Mutex<()> = Mutex::new(());
-        Quiet { _held: ONE.lock().unwrap_or_else(PoisonError::into_inner) }
+impl LoadPermit {
+    pub fn acquire() -> LoadPermit {
+        static LOCK: Mutex<()> = Mutex::new(());
+        LoadPermit { _guard: LOCK.lock().unwrap_or_else(PoisonError::into_inner) }
     }
 }

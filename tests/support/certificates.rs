@@ -6,8 +6,8 @@ use std::process::{Command, Output, Stdio};
 
 /// A CA in a temporary directory, with kubeadm's layout: `ca.crt`, `ca.key`, and a `.crt` and `.key` per certificate.
 pub struct Pki {
-    folder: tempfile::TempDir,
-    keys: &'static [&'static str],
+    dir: tempfile::TempDir,
+    key_type: &'static [&'static str],
 }
 
 /// Key types. kubeadm uses RSA; ECDSA keys are faster to generate.
@@ -21,19 +21,19 @@ pub const CLIENT: &str = "keyUsage=critical,digitalSignature,keyEncipherment\nex
 
 impl Pki {
     /// Creates a CA whose certificates all use the given key type.
-    pub fn new(name: &str, keys: &'static [&'static str]) -> Pki {
-        let pki = Pki { folder: tempfile::tempdir().expect("create temp dir"), keys };
+    pub fn new(name: &str, key_type: &'static [&'static str]) -> Pki {
+        let pki = Pki { dir: tempfile::tempdir().expect("create temp dir"), key_type };
         pki.request(name, "ca.key", &["-x509", "-days", "3650", "-out", "ca.crt"]);
         pki
     }
 
-    fn request(&self, common_name: &str, key: &str, more: &[&str]) {
+    fn request(&self, common_name: &str, key: &str, extra_args: &[&str]) {
         let subject = format!("/CN={common_name}");
-        self.openssl(&[&["req", "-nodes", "-keyout", key, "-subj", &subject, "-newkey"], self.keys, more].concat());
+        self.openssl(&[&["req", "-nodes", "-keyout", key, "-subj", &subject, "-newkey"], self.key_type, extra_args].concat());
     }
 
     pub fn path(&self, name: &str) -> PathBuf {
-        self.folder.path().join(name)
+        self.dir.path().join(name)
     }
 
     /// Issues a certificate and its key. Without extensions, the certificate is X.509 v1.
@@ -61,7 +61,7 @@ impl Pki {
     }
 
     pub fn openssl(&self, arguments: &[&str]) {
-        let output = Command::new("openssl").args(arguments).current_dir(self.folder.path()).output();
+        let output = Command::new("openssl").args(arguments).current_dir(self.dir.path()).output();
         let output = output.expect("run openssl (install the `openssl` package)");
         assert!(output.status.success(), "openssl {arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
     }
@@ -88,8 +88,8 @@ pub fn secure_client_port(port: u16) -> (Pki, String) {
     let pki = Pki::new("authority", ECDSA);
     pki.issue("server", "server", MEMBER, "30");
     pki.issue("client", "alice", CLIENT, "30");
-    let own = ["server.key", "server.crt"].map(|name| fs::read(pki.path(name)).expect("read server key pair")).concat();
-    fs::write(pki.path("server.pem"), own).expect("write server.pem");
+    let key_store = ["server.key", "server.crt"].map(|name| fs::read(pki.path(name)).expect("read server key pair")).concat();
+    fs::write(pki.path("server.pem"), key_store).expect("write server.pem");
     fs::copy(pki.path("ca.crt"), pki.path("ca.pem")).expect("copy CA certificate");
     let settings = [
         format!("secureClientPort={port}\nsecureClientPortAddress=127.0.0.1"),

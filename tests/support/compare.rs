@@ -7,13 +7,13 @@ use std::process::{Command, Stdio};
 use std::sync::LazyLock;
 
 #[derive(PartialEq, Eq, Clone)]
-pub struct Printed {
+pub struct CommandOutput {
     pub code: Option<i32>,
     pub stdout: String,
     pub stderr: String,
 }
 
-impl std::fmt::Display for Printed {
+impl std::fmt::Display for CommandOutput {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "exit {:?}\n--- stdout\n{}\n--- stderr\n{}", self.code, self.stdout, self.stderr)
     }
@@ -22,7 +22,7 @@ impl std::fmt::Display for Printed {
 /// Builds an etcdctl command with piped stdio. Omits `endpoints` if `arguments` sets them, because repeated flags accumulate.
 pub fn command(program: &Path, endpoints: &str, arguments: &[&str]) -> Command {
     let mut command = Command::new(program);
-    if !arguments.iter().any(|word| word.starts_with("--endpoints")) {
+    if !arguments.iter().any(|arg| arg.starts_with("--endpoints")) {
         command.args(["--endpoints", endpoints]);
     }
     // A single request needs only one thread and no garbage collection, which speeds up startup.
@@ -32,7 +32,7 @@ pub fn command(program: &Path, endpoints: &str, arguments: &[&str]) -> Command {
 }
 
 /// Runs etcdctl with `arguments` and `input` on standard input.
-pub fn etcdctl(program: &Path, endpoints: &str, arguments: &[&str], input: &str) -> Printed {
+pub fn etcdctl(program: &Path, endpoints: &str, arguments: &[&str], input: &str) -> CommandOutput {
     let mut child = command(program, endpoints, arguments).spawn().expect("spawn etcdctl");
     let mut stdin = child.stdin.take().expect("stdin is piped");
     let input = input.to_owned();
@@ -42,7 +42,7 @@ pub fn etcdctl(program: &Path, endpoints: &str, arguments: &[&str], input: &str)
     });
     let output = child.wait_with_output().expect("wait for etcdctl");
     writer.join().expect("join stdin writer");
-    Printed {
+    CommandOutput {
         code: output.status.code(),
         stdout: String::from_utf8_lossy(&output.stdout).into_owned(),
         stderr: String::from_utf8_lossy(&output.stderr).into_owned(),
@@ -50,7 +50,7 @@ pub fn etcdctl(program: &Path, endpoints: &str, arguments: &[&str], input: &str)
 }
 
 /// Masks values that may legitimately differ: addresses, ids, versions, sizes, terms, indexes and times.
-pub fn mask(printed: &Printed, endpoints: &[(String, String)]) -> Printed {
+pub fn mask(output: &CommandOutput, endpoints: &[(String, String)]) -> CommandOutput {
     let mask = |text: &str| {
         let mut text = text.to_owned();
         for (address, name) in endpoints {
@@ -61,7 +61,7 @@ pub fn mask(printed: &Printed, endpoints: &[(String, String)]) -> Printed {
         }
         text
     };
-    Printed { code: printed.code, stdout: mask(&printed.stdout), stderr: mask(&printed.stderr) }
+    CommandOutput { code: output.code, stdout: mask(&output.stdout), stderr: mask(&output.stderr) }
 }
 
 static MASKS: LazyLock<Vec<(Regex, &'static str)>> = LazyLock::new(|| {

@@ -14,58 +14,55 @@ use std::time::{Duration, Instant};
 pub struct Writer {
     pub endpoints: Arc<Mutex<String>>,
     stop: Arc<AtomicBool>,
-    thread: JoinHandle<Written>,
+    thread: JoinHandle<WriteResults>,
 }
 
-pub struct Written {
+pub struct WriteResults {
     /// Whether the write of each key was acknowledged.
     pub acknowledged: BTreeMap<String, bool>,
-    pub longest: Duration,
+    pub latency_max: Duration,
 }
 
 impl Writer {
     pub fn start(program: PathBuf, endpoints: String) -> Writer {
         let endpoints = Arc::new(Mutex::new(endpoints));
         let stop = Arc::new(AtomicBool::new(false));
-        let (at, stopped) = (endpoints.clone(), stop.clone());
+        let (shared_endpoints, stopped) = (endpoints.clone(), stop.clone());
         let thread = std::thread::spawn(move || {
-            let mut written = Written { acknowledged: BTreeMap::new(), longest: Duration::ZERO };
+            let mut results = WriteResults { acknowledged: BTreeMap::new(), latency_max: Duration::ZERO };
             for number in 1.. {
                 if stopped.load(Ordering::Relaxed) {
                     break;
                 }
-                let endpoints = at.lock().unwrap().clone();
+                let endpoints = shared_endpoints.lock().unwrap().clone();
                 let key = format!("load/{number:06}");
-                let begun = Instant::now();
-                let done = if number % 2 == 0 {
+                let start = Instant::now();
+                let result = if number % 2 == 0 {
                     etcdctl(&program, &endpoints, &["txn"], &format!("ver(\"{key}\") = \"0\"\n\nput {key} x\n\n\n"))
                 } else {
                     etcdctl(&program, &endpoints, &["put", &key, "x"], "")
                 };
-                written.longest = written.longest.max(begun.elapsed());
-                written.acknowledged.insert(key, done.code == Some(0));
+                results.latency_max = results.latency_max.max(start.elapsed());
+                results.acknowledged.insert(key, result.code == Some(0));
                 std::thread::sleep(Duration::from_millis(150)); // rate limit, not synchronization
             }
-            written
+            results
         });
         Writer { endpoints, stop, thread }
     }
 
     /// Stops the writer. Allows two failures per stopped member: one write sent to it directly and one forwarded to it.
-    pub fn end(self, stopped: usize) -> Written {
+    pub fn finish(self, stopped: usize) -> WriteResults {
         self.stop.store(true, Ordering::Relaxed);
-        let written = self.thread.join().unwrap();
-        let acknowledged = written.acknowledged.values().filter(|&&acknowledged| acknowledged).count();
-        println!("{acknowledged} of {} writes acknowledged, max latency {:?}", written.acknowledged.len(), written.longest);
-        assert!(
-            acknowledged > 0 && acknowledged + 2 * stopped >= written.acknowledged.len(),
-            "too many failed writes"
-        );
-        written
+        let results = self.thread.join().unwrap();
+        let acknowledged = results.acknowledged.values().filter(|&&acknowledged| acknowledged).count();
+        println!("{acknowledged} of {} writes acknowledged, max latency {:?}", results.acknowledged.len(), results.latency_max);
+        assert!(acknowledged > 0 && acknowledged + 2 * stopped >= results.acknowledged.len(), "too many failed writes");
+        results
     }
 }
 
-impl Written {
+impl WriteResults {
     /// Returns the acknowledged keys that are missing from `found`.
     pub fn lost(&self, found: &str) -> Vec<&String> {
         let acknowledged = self.acknowledged.iter().filter(|(_, acknowledged)| **acknowledged);
@@ -74,27 +71,27 @@ impl Written {
 }
 
 /// A long-running etcdctl process and its captured output.
-pub struct Ongoing {
+pub struct BackgroundEtcdctl {
     child: Child,
-    printed: Arc<Mutex<Vec<String>>>,
+    output: Arc<Mutex<Vec<String>>>,
 }
 
-impl Ongoing {
-    pub fn start(program: &Path, endpoints: &str, arguments: &[&str]) -> Ongoing {
+impl BackgroundEtcdctl {
+    pub fn start(program: &Path, endpoints: &str, arguments: &[&str]) -> BackgroundEtcdctl {
         let mut child = command(program, endpoints, arguments).spawn().expect("spawn etcdctl");
-        let printed: Arc<Mutex<Vec<String>>> = Arc::default();
-        let (lines, to) = (BufReader::new(child.stdout.take().expect("stdout is piped")).lines(), printed.clone());
-        std::thread::spawn(move || lines.map_while(Result::ok).for_each(|line| to.lock().unwrap().push(line)));
-        Ongoing { child, printed }
+        let output: Arc<Mutex<Vec<String>>> = Arc::default();
+        let (lines, sink) = (BufReader::new(child.stdout.take().expect("stdout is piped")).lines(), output.clone());
+        std::thread::spawn(move || lines.map_while(Result::ok).for_each(|line| sink.lock().unwrap().push(line)));
+        BackgroundEtcdctl { child, output }
     }
 
     /// Returns the lines printed so far.
-    pub fn printed(&self) -> Vec<String> {
-        self.printed.lock().unwrap().clone()
+    pub fn output(&self) -> Vec<String> {
+        self.output.lock().unwrap().clone()
     }
 }
 
-impl Drop for Ongoing {
+impl Drop for BackgroundEtcdctl {
     fn drop(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();

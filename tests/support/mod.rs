@@ -4,13 +4,13 @@
 
 pub mod certificates;
 pub mod compare;
-pub mod dice;
 pub mod load;
 pub mod network;
 mod originals;
 pub mod pages;
-mod pattern;
+mod port_layout;
 mod ports;
+pub mod random;
 pub mod realm;
 pub mod watching;
 pub mod zookeeper;
@@ -24,7 +24,7 @@ use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
 pub use originals::peer;
-pub use pattern::free_pattern;
+pub use port_layout::free_base_port;
 pub use ports::free_ports;
 
 /// The default number of threads of servers under test. Every machine with three or more cores runs this mode.
@@ -95,11 +95,11 @@ impl Cluster {
     }
 
     /// Like `start`, with extra flags for all members and extra environment variables for Quorate members.
-    pub fn start_with(kinds: &[Kind], more: &[&str], environment: &[(&str, &str)]) -> Cluster {
+    pub fn start_with(kinds: &[Kind], extra_flags: &[&str], environment: &[(&str, &str)]) -> Cluster {
         let ports = free_ports(kinds.len() * 2);
         let url = |port: u16| format!("http://127.0.0.1:{port}");
         let addresses: Vec<Addresses> = ports.chunks(2).map(|ports| Addresses::plain(url(ports[0]), url(ports[1]))).collect();
-        let mut cluster = Cluster::assemble(kinds, &addresses, more, environment);
+        let mut cluster = Cluster::assemble(kinds, &addresses, extra_flags, environment);
         for member in &mut cluster.members {
             member.spawn();
         }
@@ -108,30 +108,30 @@ impl Cluster {
     }
 
     /// Like `start_with`, but uses the given addresses and does not start the members.
-    pub fn assemble(kinds: &[Kind], addresses: &[Addresses], more: &[&str], environment: &[(&str, &str)]) -> Cluster {
+    pub fn assemble(kinds: &[Kind], addresses: &[Addresses], extra_flags: &[&str], environment: &[(&str, &str)]) -> Cluster {
         let root = tempfile::tempdir().expect("create temp dir");
-        let initial: Vec<String> = addresses.iter().enumerate().map(|(i, at)| format!("m{}={}", i + 1, at.peer)).collect();
+        let initial: Vec<String> = addresses.iter().enumerate().map(|(i, urls)| format!("m{}={}", i + 1, urls.peer)).collect();
         let mut members = Vec::new();
-        for (i, (&kind, at)) in kinds.iter().zip(addresses).enumerate() {
+        for (i, (&kind, urls)) in kinds.iter().zip(addresses).enumerate() {
             let name = format!("m{}", i + 1);
             let dir = root.path().join(&name);
             let mut flags: Vec<String> = vec![
                 format!("--name={name}"),
                 format!("--data-dir={}", dir.display()),
-                format!("--listen-client-urls={}", at.listen_client),
-                format!("--advertise-client-urls={}", at.client),
-                format!("--listen-peer-urls={}", at.listen_peer),
-                format!("--initial-advertise-peer-urls={}", at.peer),
+                format!("--listen-client-urls={}", urls.listen_client),
+                format!("--advertise-client-urls={}", urls.client),
+                format!("--listen-peer-urls={}", urls.listen_peer),
+                format!("--initial-advertise-peer-urls={}", urls.peer),
                 format!("--initial-cluster={}", initial.join(",")),
                 "--initial-cluster-state=new".into(),
                 "--initial-cluster-token=tests".into(),
             ];
-            flags.extend(more.iter().map(|flag| flag.to_string()));
+            flags.extend(extra_flags.iter().map(|flag| flag.to_string()));
             members.push(Member {
                 kind,
                 log: root.path().join(format!("{name}.log")),
-                client: at.listen_client.replace("0.0.0.0", network::host(&name)),
-                peer: at.listen_peer.replace("0.0.0.0", network::host(&name)),
+                client: urls.listen_client.replace("0.0.0.0", network::host(&name)),
+                peer: urls.listen_peer.replace("0.0.0.0", network::host(&name)),
                 name,
                 flags,
                 environment: environment.iter().map(|&(key, value)| (key.into(), value.into())).collect(),
@@ -231,22 +231,22 @@ impl Member {
     }
 
     /// Sets a flag for the next start, or removes it if `value` is `None`.
-    pub fn tell(&mut self, name: &str, value: Option<&Path>) {
+    pub fn set_flag(&mut self, name: &str, value: Option<&Path>) {
         self.flags.retain(|flag| !flag.starts_with(&format!("{name}=")));
         self.flags.extend(value.map(|value| format!("{name}={}", value.display())));
     }
 
-    pub fn has_ended(&mut self) -> bool {
-        let ended = self.child.as_mut().is_none_or(|child| child.try_wait().expect("poll child process").is_some());
-        if ended {
+    pub fn has_exited(&mut self) -> bool {
+        let exited = self.child.as_mut().is_none_or(|child| child.try_wait().expect("poll child process").is_some());
+        if exited {
             self.child = None;
         }
-        ended
+        exited
     }
 
     pub fn data_dir(&self) -> PathBuf {
-        let folder = self.flags.iter().find_map(|flag| flag.strip_prefix("--data-dir="));
-        folder.expect("--data-dir is set").into()
+        let dir = self.flags.iter().find_map(|flag| flag.strip_prefix("--data-dir="));
+        dir.expect("--data-dir is set").into()
     }
 
     pub fn spawn(&mut self) {
@@ -299,15 +299,15 @@ impl Member {
     }
 
     /// Whether the member's log contains any of `needles`.
-    pub fn log_contains(&self, any: &[&str]) -> bool {
+    pub fn log_contains(&self, needles: &[&str]) -> bool {
         let log = fs::read(&self.log).unwrap_or_default();
         let log = String::from_utf8_lossy(&log);
-        any.iter().any(|text| log.contains(text))
+        needles.iter().any(|text| log.contains(text))
     }
 
     pub fn wait_healthy(&self) {
         wait(&format!("{} to be healthy; log tail:\n{}", self.name, tail(&self.log, 2_000)), || {
-            http_get(&self.client, "/health").is_some_and(|answer| answer.contains(r#""health":"true""#))
+            http_get(&self.client, "/health").is_some_and(|response| response.contains(r#""health":"true""#))
         });
     }
 
@@ -332,17 +332,17 @@ pub fn signal(pid: u32, signal: Signal) {
     kill_process(pid, signal).expect("send signal");
 }
 
-pub fn said(output: &Output) -> String {
+pub fn stderr_text(output: &Output) -> String {
     String::from_utf8_lossy(&output.stderr).into_owned()
 }
 
 /// Polls `condition` until it holds. Panics after one minute.
 pub fn wait(what: &str, mut condition: impl FnMut() -> bool) {
-    let begin = Instant::now();
+    let start = Instant::now();
     while !condition() {
-        assert!(begin.elapsed() < Duration::from_secs(60), "timed out after 60 s waiting for {what}");
+        assert!(start.elapsed() < Duration::from_secs(60), "timed out after 60 s waiting for {what}");
         // Back off over time, because polling adds load to a busy machine.
-        std::thread::sleep((begin.elapsed() / 20).clamp(Duration::from_millis(20), Duration::from_millis(200)));
+        std::thread::sleep((start.elapsed() / 20).clamp(Duration::from_millis(20), Duration::from_millis(200)));
     }
 }
 
@@ -352,9 +352,9 @@ pub fn http_get(url: &str, path: &str) -> Option<String> {
     let mut stream = TcpStream::connect(address).ok()?;
     stream.set_read_timeout(Some(Duration::from_secs(10))).ok()?;
     write!(stream, "GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n").ok()?;
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).ok()?;
-    Some(answer)
+    let mut response = String::new();
+    stream.read_to_string(&mut response).ok()?;
+    Some(response)
 }
 
 fn tail(path: &Path, bytes: usize) -> String {

@@ -139,5 +139,5 @@ fn shell(script: &str) {
 
 fn execute(command: &mut Command) -> Result<(), String> {
     let output = command.output().map_err(|error| error.to_string())?;
-    if output.status.success() { Ok(()) } else { Err(super::said(&output).trim().to_owned()) }
+    if output.status.success() { Ok(()) } else { Err(super::stderr_text(&output).trim().to_owned()) }
 }

@@ -7,9 +7,9 @@ use std::path::PathBuf;
 ///
 /// If it is missing, reports the test as skipped and returns `None`, or panics in CI.
 pub fn peer(name: &str) -> Option<PathBuf> {
-    let folder = std::env::var_os("QUORATE_PEERS")
+    let dir = std::env::var_os("QUORATE_PEERS")
         .map_or_else(|| PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../target/peers"), PathBuf::from);
-    let path = folder.join(name);
+    let path = dir.join(name);
     if path.exists() {
         return Some(path.canonicalize().expect("canonicalize path"));
     }

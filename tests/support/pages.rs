@@ -4,7 +4,7 @@
 //! runs a page from top to bottom in one directory and one shell, as a reader would. It substitutes ports and `<placeholders>`,
 //! and must list each skipped command with a reason.
 
-use super::{free_pattern, tail, wait};
+use super::{free_base_port, tail, wait};
 use regex::Regex;
 use rustix::process::{Pid, Signal, kill_process_group};
 use std::collections::{BTreeMap, BTreeSet};
@@ -69,19 +69,19 @@ pub fn page(name: &str) -> String {
 }
 
 /// Returns `(preceding paragraph, block)` for each indented code block.
-fn shown(page: &str) -> Vec<(String, String)> {
-    let mut pieces: Vec<(String, String)> = Vec::new();
-    let (mut paragraph, mut piece) = (String::new(), String::new());
+fn code(page: &str) -> Vec<(String, String)> {
+    let mut blocks: Vec<(String, String)> = Vec::new();
+    let (mut paragraph, mut block) = (String::new(), String::new());
     for line in page.lines().chain(["# the end"]) {
-        if let Some(shown) = line.strip_prefix("    ") {
-            piece += shown;
-            piece += "\n";
+        if let Some(code) = line.strip_prefix("    ") {
+            block += code;
+            block += "\n";
         } else if line.trim().is_empty() {
-            piece += if piece.is_empty() { "" } else { "\n" };
+            block += if block.is_empty() { "" } else { "\n" };
             paragraph += "\n";
         } else {
-            if !piece.is_empty() {
-                pieces.push((std::mem::take(&mut paragraph), std::mem::take(&mut piece)));
+            if !block.is_empty() {
+                blocks.push((std::mem::take(&mut paragraph), std::mem::take(&mut block)));
             }
             // Keep only the immediately preceding paragraph.
             if paragraph.ends_with('\n') {
@@ -91,58 +91,64 @@ fn shown(page: &str) -> Vec<(String, String)> {
             paragraph += " ";
         }
     }
-    pieces
+    blocks
 }
 
 /// Returns a page's commands in order, without trailing annotations, which follow two or more spaces.
 pub fn commands(page: &str) -> Vec<String> {
-    let assigned = Regex::new(r"^(\w+=(<[^>]*>|\S*)\s*)+").expect("valid regex");
-    let explained = Regex::new(r#"^((?:[^"'\s]|'[^']*'|"[^"]*"| \S)*?)(\s{2,}.*)?$"#).expect("valid regex");
+    let assignments = Regex::new(r"^(\w+=(<[^>]*>|\S*)\s*)+").expect("valid regex");
+    let annotated = Regex::new(r#"^((?:[^"'\s]|'[^']*'|"[^"]*"| \S)*?)(\s{2,}.*)?$"#).expect("valid regex");
     let is_command = |line: &&str| {
-        let rest = assigned.replace(line, "");
+        let rest = assignments.replace(line, "");
         let first = rest.split(' ').next().unwrap_or_default();
         // A bare assignment sets a variable for later commands.
         (rest.is_empty() && !line.is_empty()) || PROGRAMS.contains(&first)
     };
-    let pieces = shown(page);
-    let lines = pieces.iter().flat_map(|(_, piece)| piece.lines()).filter(is_command);
+    let blocks = code(page);
+    let lines = blocks.iter().flat_map(|(_, block)| block.lines()).filter(is_command);
     lines
-        .map(|line| explained.captures(line).map_or(line, |found| found.get(1).map_or("", |part| part.as_str())).to_owned())
+        .map(|line| annotated.captures(line).map_or(line, |found| found.get(1).map_or("", |part| part.as_str())).to_owned())
         .collect()
 }
 
 /// Returns the code block whose preceding paragraph mentions the file `name`.
 pub fn file(page: &str, name: &str) -> String {
     let names = |paragraph: &str| paragraph.split('`').skip(1).step_by(2).any(|named| named == name);
-    let found = shown(page).into_iter().find(|(paragraph, _)| names(paragraph));
-    found.map(|(_, piece)| piece.trim_end().to_owned() + "\n").unwrap_or_else(|| panic!("no code block found for file {name}"))
+    let found = code(page).into_iter().find(|(paragraph, _)| names(paragraph));
+    found.map(|(_, block)| block.trim_end().to_owned() + "\n").unwrap_or_else(|| panic!("no code block found for file {name}"))
 }
 
 /// A shell session in a temporary directory.
 pub struct Shell {
-    folder: tempfile::TempDir,
+    dir: tempfile::TempDir,
     /// Text substitutions applied to the page's commands.
-    replaced: Vec<(String, String)>,
+    substitutions: Vec<(String, String)>,
     /// Offset added to the page's ports.
-    shift: u16,
+    port_offset: u16,
     /// Variable assignments and exports, replayed before each command.
-    set: Vec<String>,
-    going: BTreeMap<String, Child>,
+    variables: Vec<String>,
+    background: BTreeMap<String, Child>,
 }
 
 impl Shell {
     /// Creates a shell with the binary under test on `PATH` and the page's ports mapped to free ones.
     pub fn open(page: &str) -> Shell {
-        let folder = tempfile::tempdir().expect("create temp dir");
-        let bin = folder.path().join("bin");
+        let dir = tempfile::tempdir().expect("create temp dir");
+        let bin = dir.path().join("bin");
         fs::create_dir(&bin).expect("create bin dir");
-        let shell = Shell { folder, replaced: Vec::new(), shift: free_shift(page), set: Vec::new(), going: BTreeMap::new() };
+        let shell = Shell {
+            dir,
+            substitutions: Vec::new(),
+            port_offset: free_port_offset(page),
+            variables: Vec::new(),
+            background: BTreeMap::new(),
+        };
         shell.program("quorate", Path::new(env!("CARGO_BIN_EXE_quorate")));
         shell
     }
 
     pub fn path(&self, name: &str) -> PathBuf {
-        self.folder.path().join(name)
+        self.dir.path().join(name)
     }
 
     /// Path of a background command's output file.
@@ -156,20 +162,20 @@ impl Shell {
     }
 
     /// Registers a substitution. Substitutions are applied after ports are remapped.
-    pub fn replace(&mut self, page: &str, here: &str) {
-        self.replaced.retain(|(known, _)| known != page);
-        self.replaced.push((page.to_owned(), here.to_owned()));
+    pub fn replace(&mut self, page: &str, replacement: &str) {
+        self.substitutions.retain(|(known, _)| known != page);
+        self.substitutions.push((page.to_owned(), replacement.to_owned()));
     }
 
     /// Applies the port offset and the substitutions to `text`.
-    pub fn here(&self, text: &str) -> String {
+    pub fn substituted(&self, text: &str) -> String {
         let ports = Regex::new(r"\b(127\.0\.0\.1|localhost):(\d+)").expect("valid regex");
         let mut text = ports.replace_all(text, |found: &regex::Captures<'_>| {
             let port: u16 = found[2].parse().expect("valid port");
-            format!("{}:{}", &found[1], port + self.shift)
+            format!("{}:{}", &found[1], port + self.port_offset)
         });
-        for (page, here) in &self.replaced {
-            text = text.replace(page, here).into();
+        for (page, substituted) in &self.substitutions {
+            text = text.replace(page, substituted).into();
         }
         text.into_owned()
     }
@@ -177,11 +183,11 @@ impl Shell {
     fn command(&self, line: &str) -> Command {
         let mut command = Command::new("bash");
         command
-            .args(["-c", &format!("set -o pipefail\n{}\n{}", self.set.join("\n"), self.here(line))])
-            .current_dir(self.folder.path())
+            .args(["-c", &format!("set -o pipefail\n{}\n{}", self.variables.join("\n"), self.substituted(line))])
+            .current_dir(self.dir.path())
             .env("PATH", format!("{}:{}", self.path("bin").display(), std::env::var("PATH").expect("PATH is set")))
             // `quorate dev` saves its endpoints here for client commands.
-            .env("XDG_RUNTIME_DIR", self.folder.path())
+            .env("XDG_RUNTIME_DIR", self.dir.path())
             .env_remove("ETCDCTL_ENDPOINTS")
             .stdin(Stdio::null())
             .process_group(0);
@@ -191,46 +197,46 @@ impl Shell {
     /// Runs a command, asserts that it succeeds, and returns its stdout.
     pub fn run(&mut self, line: &str) -> String {
         let output: Output = self.command(line).output().expect("run bash");
-        let told = String::from_utf8_lossy(&output.stdout).into_owned();
+        let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
         assert!(
             output.status.success(),
-            "{line}\nexpanded to {}\nfailed with {}:\n{told}\n{}",
-            self.here(line),
+            "{line}\nexpanded to {}\nfailed with {}:\n{stdout}\n{}",
+            self.substituted(line),
             output.status,
             String::from_utf8_lossy(&output.stderr)
         );
         if line.starts_with("export ") || !line.contains(' ') {
-            self.set.push(self.here(line));
+            self.variables.push(self.substituted(line));
         }
-        told
+        stdout
     }
 
     /// Runs a command in the background until [`Shell::stop`] or the end of the test.
-    pub fn go(&mut self, name: &str, line: &str) {
+    pub fn spawn(&mut self, name: &str, line: &str) {
         let log = fs::File::create(self.log(name)).expect("create output file");
         let mut command = self.command(line);
         let child = command.stdout(log.try_clone().expect("clone output handle")).stderr(log).spawn().expect("spawn bash");
-        self.going.insert(name.to_owned(), child);
+        self.background.insert(name.to_owned(), child);
     }
 
     /// Waits until a background command has printed `text`.
     pub fn wait_for(&self, name: &str, text: &str) -> String {
-        let mut told = String::new();
+        let mut output = String::new();
         wait(&format!("{name} to print {text:?}"), || {
-            told = self.told(name);
-            told.contains(text)
+            output = self.output(name);
+            output.contains(text)
         });
-        told
+        output
     }
 
     /// Returns a background command's output so far.
-    pub fn told(&self, name: &str) -> String {
+    pub fn output(&self, name: &str) -> String {
         fs::read_to_string(self.log(name)).unwrap_or_default()
     }
 
     /// Stops a background command with SIGTERM.
-    pub fn end(&mut self, name: &str) {
-        let mut child = self.going.remove(name).expect("background command exists");
+    pub fn stop(&mut self, name: &str) {
+        let mut child = self.background.remove(name).expect("background command exists");
         signal_group(&child, Signal::TERM);
         child.wait().expect("wait for command");
     }
@@ -238,11 +244,11 @@ impl Shell {
 
 impl Drop for Shell {
     fn drop(&mut self) {
-        for (name, child) in &mut self.going {
+        for (name, child) in &mut self.background {
             signal_group(child, Signal::KILL);
             let _ = child.wait();
             if std::thread::panicking() {
-                let log = self.folder.path().join(format!("{name}.out"));
+                let log = self.dir.path().join(format!("{name}.out"));
                 eprintln!("--- output tail of {name}\n{}", tail(&log, 3_000));
             }
         }
@@ -255,11 +261,11 @@ fn signal_group(child: &Child, signal: Signal) {
 }
 
 /// Returns an offset at which all of the page's ports and their derived ports are free.
-fn free_shift(page: &str) -> u16 {
+fn free_port_offset(page: &str) -> u16 {
     let ports = Regex::new(r"\b(?:127\.0\.0\.1|localhost):(\d+)").expect("valid regex");
     let named: Vec<u16> = ports.captures_iter(page).map(|found| found[1].parse().expect("valid port")).collect();
     let lowest = named.iter().copied().min().unwrap_or(0);
     // A member's other ports are at +1 from its client port, and for ZooKeeper also at +707 and +1707.
-    let needed: BTreeSet<u16> = named.iter().flat_map(|port| [0, 1, 707, 1707].map(|above| port + above)).collect();
-    free_pattern(&needed.iter().map(|port| port - lowest).collect::<Vec<_>>()).saturating_sub(lowest)
+    let needed: BTreeSet<u16> = named.iter().flat_map(|port| [0, 1, 707, 1707].map(|offset| port + offset)).collect();
+    free_base_port(&needed.iter().map(|port| port - lowest).collect::<Vec<_>>()).saturating_sub(lowest)
 }

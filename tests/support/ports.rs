@@ -14,44 +14,44 @@ use std::hash::BuildHasher;
 use std::net::TcpListener;
 use std::sync::{Mutex, PoisonError};
 
-const FIRST: u16 = 10_000;
-const SLICES: u16 = 20;
-const SLICE: u16 = 500;
+const FIRST_PORT: u16 = 10_000;
+const BLOCK_COUNT: u16 = 20;
+const BLOCK_SIZE: u16 = 500;
 
 /// Port blocks owned by this process. It claims a block by listening on the block's first port until it exits.
-struct Slices {
+struct PortBlocks {
     guards: Vec<TcpListener>,
-    left: Vec<u16>,
+    available: Vec<u16>,
 }
 
 /// Returns ports that are currently free and unique across all concurrently running tests.
 pub fn free_ports(count: usize) -> Vec<u16> {
-    static SLICES: Mutex<Slices> = Mutex::new(Slices { guards: Vec::new(), left: Vec::new() });
-    let mut slices = SLICES.lock().unwrap_or_else(PoisonError::into_inner);
-    std::iter::repeat_with(|| slices.next()).filter(|&port| take_ports(&[port])).take(count).collect()
+    static BLOCKS: Mutex<PortBlocks> = Mutex::new(PortBlocks { guards: Vec::new(), available: Vec::new() });
+    let mut blocks = BLOCKS.lock().unwrap_or_else(PoisonError::into_inner);
+    std::iter::repeat_with(|| blocks.next()).filter(|&port| reserve_ports(&[port])).take(count).collect()
 }
 
-impl Slices {
+impl PortBlocks {
     fn next(&mut self) -> u16 {
-        if self.left.is_empty() {
-            let begin = by_chance(SLICES);
-            let mut firsts = (0..SLICES).map(|slice| FIRST + (begin + slice) % SLICES * SLICE);
-            let guard = firsts.find_map(|first| Some((first, TcpListener::bind(("127.0.0.1", first)).ok()?)));
+        if self.available.is_empty() {
+            let begin = random_below(BLOCK_COUNT);
+            let mut block_starts = (0..BLOCK_COUNT).map(|block| FIRST_PORT + (begin + block) % BLOCK_COUNT * BLOCK_SIZE);
+            let guard = block_starts.find_map(|first| Some((first, TcpListener::bind(("127.0.0.1", first)).ok()?)));
             let (first, guard) = guard.expect("unclaimed port block");
             self.guards.push(guard);
-            self.left = (first + 1..first + SLICE).rev().collect();
+            self.available = (first + 1..first + BLOCK_SIZE).rev().collect();
         }
-        self.left.pop().expect("block has ports left")
+        self.available.pop().expect("block has ports left")
     }
 }
 
 /// Returns a random number below `bound`. Every `RandomState` has a different seed.
-pub(super) fn by_chance(below: u16) -> u16 {
-    (RandomState::new().hash_one(()) % u64::from(below)) as u16
+pub(super) fn random_below(bound: u16) -> u16 {
+    (RandomState::new().hash_one(()) % u64::from(bound)) as u16
 }
 
 /// Reserves `ports` if all are free and none was already handed out in this process, where its member may be temporarily down.
-pub fn take_ports(ports: &[u16]) -> bool {
+pub fn reserve_ports(ports: &[u16]) -> bool {
     static TAKEN: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
     let mut taken = TAKEN.lock().unwrap_or_else(PoisonError::into_inner);
     let free = ports.iter().all(|port| !taken.contains(port) && TcpListener::bind(("127.0.0.1", *port)).is_ok());

@@ -14,34 +14,34 @@ pub struct Realm {
     libraries: String,
     port: u16,
     kdc: Option<Child>,
-    folder: tempfile::TempDir,
+    dir: tempfile::TempDir,
 }
 
 impl Realm {
     /// Starts a KDC with the given principals and ticket lifetime. Returns `None` if the test is skipped.
-    pub fn start(principals: &[&str], life: &str) -> Option<Realm> {
+    pub fn start(principals: &[&str], ticket_lifetime: &str) -> Option<Realm> {
         let programs = peer("kerberos")?;
         let system = format!("lib/{}-linux-gnu", std::env::consts::ARCH);
         let libraries = format!("{0}/usr/{system}:{0}/{system}", programs.display());
-        let (port, folder) = (free_ports(1)[0], tempfile::tempdir().expect("create temp dir"));
-        let (here, plugins) = (folder.path().display(), programs.join("usr").join(system).join("krb5/plugins"));
-        let clients = format!(
+        let (port, dir) = (free_ports(1)[0], tempfile::tempdir().expect("create temp dir"));
+        let (dir_path, plugins) = (dir.path().display(), programs.join("usr").join(system).join("krb5/plugins"));
+        let krb5_conf = format!(
             "[libdefaults]\ndefault_realm = HOME.TEST\nudp_preference_limit = 1\ndns_lookup_kdc = false\ndns_lookup_realm = false\n\
              dns_canonicalize_hostname = false\n[realms]\nHOME.TEST = {{\nkdc = 127.0.0.1:{port}\n}}\n"
         );
         let kdc = format!(
             "[kdcdefaults]\nkdc_listen = 127.0.0.1:{port}\nkdc_tcp_listen = 127.0.0.1:{port}\n[dbmodules]\ndb_module_dir = {}/kdb\n\
-             [logging]\ndefault = FILE:{here}/kdc.log\n[realms]\nHOME.TEST = {{\ndatabase_name = {here}/principals\n\
-             key_stash_file = {here}/stash\nsupported_enctypes = aes128-cts:normal\nmax_life = {life}\n}}\n",
+             [logging]\ndefault = FILE:{dir_path}/kdc.log\n[realms]\nHOME.TEST = {{\ndatabase_name = {dir_path}/principals\n\
+             key_stash_file = {dir_path}/stash\nsupported_enctypes = aes128-cts:normal\nmax_life = {ticket_lifetime}\n}}\n",
             plugins.display()
         );
-        let mut realm = Realm { programs, libraries, port, kdc: None, folder };
-        realm.write("krb5.conf", &clients);
+        let mut realm = Realm { programs, libraries, port, kdc: None, dir };
+        realm.write("krb5.conf", &krb5_conf);
         realm.write("kdc.conf", &kdc);
         realm.run("sbin/kdb5_util", &["create", "-s", "-P", "master"]);
         for principal in principals {
             realm.run("sbin/kadmin.local", &["addprinc", "-randkey", "+requires_preauth", principal]);
-            realm.new_key(principal, &realm.keytab(principal));
+            realm.rotate_key(principal, &realm.keytab(principal));
         }
         realm.start_kdc();
         Some(realm)
@@ -64,7 +64,7 @@ impl Realm {
     }
 
     /// Rotates a principal's key and adds the new key to `keytab`.
-    pub fn new_key(&self, principal: &str, keytab: &str) {
+    pub fn rotate_key(&self, principal: &str, keytab: &str) {
         self.run("sbin/kadmin.local", &["ktadd", "-k", keytab, principal]);
     }
 
@@ -104,7 +104,7 @@ impl Realm {
     }
 
     /// Points `command` at the MIT Kerberos libraries and this realm.
-    pub fn join<'a>(&self, command: &'a mut Command) -> &'a mut Command {
+    pub fn configure<'a>(&self, command: &'a mut Command) -> &'a mut Command {
         command.env("LD_LIBRARY_PATH", &self.libraries).env("KRB5_CONFIG", self.file("krb5.conf"))
     }
 
@@ -115,7 +115,7 @@ impl Realm {
     }
 
     pub fn file(&self, name: &str) -> String {
-        self.folder.path().join(name).display().to_string()
+        self.dir.path().join(name).display().to_string()
     }
 
     fn run(&self, program: &str, arguments: &[&str]) {
@@ -124,7 +124,7 @@ impl Realm {
 
     fn command(&self, program: &str) -> Command {
         let mut command = Command::new(self.programs.join(Path::new("usr").join(program)));
-        self.join(&mut command).env("KRB5_KDC_PROFILE", self.file("kdc.conf")).stdin(Stdio::null());
+        self.configure(&mut command).env("KRB5_KDC_PROFILE", self.file("kdc.conf")).stdin(Stdio::null());
         command
     }
 }

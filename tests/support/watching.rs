@@ -12,37 +12,38 @@ use tonic::codegen::tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Status};
 
-pub struct Watching {
-    asks: mpsc::UnboundedSender<WatchRequest>,
+pub struct WatchStream {
+    sender: mpsc::UnboundedSender<WatchRequest>,
     responses: Streaming<WatchResponse>,
 }
 
-impl Watching {
+impl WatchStream {
     /// Opens a stream with an initial watcher. Go etcd does not even send response headers until it receives a request.
-    pub async fn open(channel: Channel, requires_leader: bool, first: (&str, &str, i64)) -> Result<Watching, Status> {
-        let (asks, requests) = mpsc::unbounded_channel();
+    pub async fn open(channel: Channel, requires_leader: bool, first: (&str, &str, i64)) -> Result<WatchStream, Status> {
+        let (sender, requests) = mpsc::unbounded_channel();
         let mut request = Request::new(UnboundedReceiverStream::new(requests));
         if requires_leader {
             request.metadata_mut().insert("hasleader", "true".parse().expect("valid metadata value"));
         }
-        asks.send(create(first)).expect("stream is open");
+        sender.send(create(first)).expect("stream is open");
         let responses = WatchClient::new(channel).max_decoding_message_size(usize::MAX).watch(request).await?.into_inner();
-        let mut watching = Watching { asks, responses };
-        let created = watching.next().await?;
+        let mut stream = WatchStream { sender, responses };
+        let created = stream.next().await?;
         assert!(created.created, "{created:?}");
-        Ok(watching)
+        Ok(stream)
     }
 
-    pub fn ask(&self, union: RequestUnion) {
-        self.asks.send(WatchRequest { request_union: Some(union) }).expect("stream is open");
+    pub fn send(&self, union: RequestUnion) {
+        self.sender.send(WatchRequest { request_union: Some(union) }).expect("stream is open");
     }
 
     pub fn create(&self, watcher: (&str, &str, i64)) {
-        self.asks.send(create(watcher)).expect("stream is open");
+        self.sender.send(create(watcher)).expect("stream is open");
     }
 
     pub async fn next(&mut self) -> Result<WatchResponse, Status> {
-        let message = tokio::time::timeout(Duration::from_secs(60), self.responses.message()).await.expect("response within 60 s");
+        let message =
+            tokio::time::timeout(Duration::from_secs(60), self.responses.message()).await.expect("response within 60 s");
         message.map(|response| response.expect("stream ends only with an error status"))
     }
 }

@@ -11,7 +11,7 @@ use super::{free_ports, network, peer, wait};
 use std::path::PathBuf;
 use std::process::{Command, Output};
 
-pub use load::Load;
+pub use load::Workload;
 pub use server::{Kind, Server, java};
 
 /// `tickTime`. The leader pings every half tick, and the minimum session timeout is two ticks.
@@ -108,7 +108,7 @@ impl Ensemble {
         let mut lines: Vec<String> = ensemble.servers.iter().map(|server| server.line.clone()).collect();
         lines.push(format!("observerMasterPort={port}"));
         for server in &mut ensemble.servers {
-            server.set_list(&lines);
+            server.set_membership(&lines);
         }
         ensemble
     }
@@ -127,7 +127,7 @@ impl Ensemble {
             let leader = self.leader();
             let others = self.servers.iter().filter(|server| server.is_running()).count() - 1;
             wait(&format!("all servers to sync with {}", self.servers[leader].name), || {
-                let number = |key: &str| self.servers[leader].monitored(key).and_then(|n| n.parse::<f64>().ok()).unwrap_or(0.0);
+                let number = |key: &str| self.servers[leader].metric(key).and_then(|n| n.parse::<f64>().ok()).unwrap_or(0.0);
                 number("zk_synced_followers") + number("zk_synced_observers") >= others as f64
             });
         }
@@ -137,8 +137,8 @@ impl Ensemble {
     pub fn leader(&self) -> usize {
         let mut found = None;
         wait("a leader to be elected", || {
-            let leads = |server: &Server| server.is_running() && server.mode().as_deref() == Some("leader");
-            found = self.servers.iter().position(leads);
+            let is_leader = |server: &Server| server.is_running() && server.mode().as_deref() == Some("leader");
+            found = self.servers.iter().position(is_leader);
             found.is_some()
         });
         found.expect("leader was found")
@@ -167,7 +167,7 @@ impl Drop for Ensemble {
         self.kill_all();
         if std::thread::panicking() {
             for server in &self.servers {
-                eprintln!("--- log tail of {} ({:?})\n{}", server.name, server.kind, server.end_of_log(6_000));
+                eprintln!("--- log tail of {} ({:?})\n{}", server.name, server.kind, server.log_tail(6_000));
             }
         }
     }
@@ -175,11 +175,11 @@ impl Drop for Ensemble {
 
 /// Builds a command for a script in `tests/zookeeper/kazoo`, with kazoo on `PYTHONPATH`.
 pub fn python(program: &str, arguments: &[&str]) -> Command {
-    let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../tests/zookeeper/kazoo");
+    let dir = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../tests/zookeeper/kazoo");
     let mut command = Command::new("python3");
     command
         .arg("-B")
-        .arg(folder.join(program))
+        .arg(dir.join(program))
         .args(arguments)
         .env("PYTHONPATH", peer("kazoo").expect("kazoo is available"))
         .env("PYTHONUNBUFFERED", "1");
@@ -195,24 +195,29 @@ pub fn run_python(program: &str, arguments: &[&str]) -> String {
 /// Asserts that all running servers have the same tree and report no digest mismatch. Restarted Java servers are exempt from the
 /// digest check: after loading a fuzzy snapshot they occasionally report a mismatch, even in an all-Java ensemble.
 pub fn assert_equal_trees(ensemble: &Ensemble) {
-    assert_equal_trees_but(ensemble, None);
+    assert_equal_trees_except(ensemble, None);
 }
 
 /// Like [`assert_equal_trees`], but leaves the `excluded` server out of the tree comparison.
-pub fn assert_equal_trees_but(ensemble: &Ensemble, but: Option<usize>) {
-    let knows = |server: &&Server| server.is_running() && !(server.kind.is_java() && server.starts > 1);
-    for server in ensemble.servers.iter().filter(knows) {
-        let mismatches = server.monitored("zk_digest_mismatches_count");
-        assert!(mismatches.as_deref() == Some("0"), "{} ({:?}) reports {mismatches:?} digest mismatches", server.name, server.kind);
+pub fn assert_equal_trees_except(ensemble: &Ensemble, excluded: Option<usize>) {
+    let has_reliable_digest = |server: &&Server| server.is_running() && !(server.kind.is_java() && server.starts > 1);
+    for server in ensemble.servers.iter().filter(has_reliable_digest) {
+        let mismatches = server.metric("zk_digest_mismatches_count");
+        assert!(
+            mismatches.as_deref() == Some("0"),
+            "{} ({:?}) reports {mismatches:?} digest mismatches",
+            server.name,
+            server.kind
+        );
     }
-    let asked = ensemble.servers.iter().enumerate().filter(|(index, server)| server.is_running() && but != Some(*index));
-    let addresses: Vec<String> = asked.map(|(_, server)| server.address()).collect();
+    let compared = ensemble.servers.iter().enumerate().filter(|(index, server)| server.is_running() && excluded != Some(*index));
+    let addresses: Vec<String> = compared.map(|(_, server)| server.address()).collect();
     println!("{}", run_python("tree.py", &addresses.iter().map(String::as_str).collect::<Vec<_>>()).trim_end());
 }
 
 /// Asserts that a program succeeded and returns its stdout.
 pub fn succeeded(program: &str, output: &Output) -> String {
-    let (printed, complained) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-    assert!(output.status.success(), "{program} failed ({}):\n{printed}\n{complained}", output.status);
-    printed.into_owned()
+    let (stdout, stderr) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    assert!(output.status.success(), "{program} failed ({}):\n{stdout}\n{stderr}", output.status);
+    stdout.into_owned()
 }

@@ -1,6 +1,6 @@
 //! Tests Quorate's web pages in Chromium. `tests/tools/browser` has one script per page.
 
-use crate::support::{free_ports, http_get, peer, said, wait};
+use crate::support::{free_ports, http_get, peer, stderr_text, wait};
 use crate::tools::dev::{Dev, base_port_of};
 use std::io::{BufRead, BufReader};
 use std::path::PathBuf;
@@ -26,7 +26,7 @@ impl Browser {
         let mut node = Command::new("node");
         node.arg(script).args([address, name]).env("NODE_PATH", &self.library).env("CHROMIUM", &self.program);
         let output = node.output().expect("run node");
-        assert!(output.status.success(), "{file} {name}: {}{}", String::from_utf8_lossy(&output.stdout), said(&output));
+        assert!(output.status.success(), "{file} {name}: {}{}", String::from_utf8_lossy(&output.stdout), stderr_text(&output));
     }
 }
 
@@ -56,39 +56,39 @@ impl Drop for Lab {
 }
 
 #[test]
-fn the_laboratory_tells_stories_and_obeys() {
+fn lab_plays_scenarios_and_responds_to_controls() {
     let Some(browser) = Browser::find() else { return };
     browser.check("lab.cjs", "all", &Lab::start().address);
 }
 
 /// Runs a browser check against the page of a `quorate dev` cluster.
-fn check_a_cluster(name: &str, ports: &[u16], more: &[&str]) {
+fn check_dev_page(name: &str, ports: &[u16], extra_args: &[&str]) {
     let Some(browser) = Browser::find() else { return };
-    let folder = tempfile::tempdir().expect("create temp dir");
+    let dir = tempfile::tempdir().expect("create temp dir");
     // Reserve ports for one added member. Disable automatic restarts, which would race with a slow browser's click.
-    let dev = Dev::start(&folder.path().join("dev"), base_port_of(4, ports), &[&["--no-restart"], more].concat());
+    let dev = Dev::start(&dir.path().join("dev"), base_port_of(4, ports), &[&["--no-restart"], extra_args].concat());
     browser.check("live.cjs", name, dev.ready["page"].as_str().expect("`page` is set"));
 }
 
 #[test]
-fn clicks_kill_and_cut_off_a_clusters_leader_and_the_page_shows_what_follows() {
-    check_a_cluster("raft", &[0, 1], &[]);
+fn dev_page_kills_and_partitions_etcd_leader() {
+    check_dev_page("raft", &[0, 1], &[]);
 }
 
 #[test]
-fn clicks_kill_an_ensembles_leader_and_cut_a_link_and_the_page_shows_what_follows() {
-    check_a_cluster("ensemble", &[0, 1, 707, 1707], &["--zookeeper"]);
+fn dev_page_kills_zookeeper_leader_and_partitions_link() {
+    check_dev_page("ensemble", &[0, 1, 707, 1707], &["--zookeeper"]);
 }
 
 #[test]
-fn a_members_name_stays_text() {
+fn member_name_is_html_escaped() {
     let Some(browser) = Browser::find() else { return };
-    let folder = tempfile::tempdir().expect("create temp dir");
+    let dir = tempfile::tempdir().expect("create temp dir");
     let [client, peer] =
         free_ports(2).try_into().map(|ports: [u16; 2]| ports.map(|port| format!("http://127.0.0.1:{port}"))).expect("two ports");
     let name = "<b>one</b>";
     let mut member = Command::new(env!("CARGO_BIN_EXE_quorate"));
-    member.args(["etcd", "--name", name, "--data-dir"]).arg(folder.path().join("one"));
+    member.args(["etcd", "--name", name, "--data-dir"]).arg(dir.path().join("one"));
     for (flag, value) in [
         ("--listen-client-urls", &client),
         ("--advertise-client-urls", &client),
@@ -105,9 +105,9 @@ fn a_members_name_stays_text() {
 }
 
 #[test]
-fn the_types_of_the_laboratorys_page_fit_together() {
+fn lab_page_type_checks() {
     let Some(typescript) = peer("node-typescript/node_modules/typescript/bin/tsc") else { return };
     let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../tools/lab/src/browser/tsconfig.json");
-    let checked = Command::new("node").arg(typescript).args(["--project", page]).output().expect("run node");
-    assert!(checked.status.success(), "{}{}", String::from_utf8_lossy(&checked.stdout), said(&checked));
+    let output = Command::new("node").arg(typescript).args(["--project", page]).output().expect("run node");
+    assert!(output.status.success(), "{}{}", String::from_utf8_lossy(&output.stdout), stderr_text(&output));
 }

@@ -1,6 +1,6 @@
 //! Tests `quorate dev` through its `--json` output and the built-in client.
 
-use crate::support::{free_pattern, said, signal, wait};
+use crate::support::{free_base_port, signal, stderr_text, wait};
 use rustix::process::Signal;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -17,37 +17,37 @@ pub struct Dev {
     /// The first line of output.
     pub ready: Value,
     /// PIDs reported since startup, by member name.
-    latest: BTreeMap<String, u64>,
+    latest_pids: BTreeMap<String, u64>,
 }
 
 impl Dev {
     /// Returns the member's most recent PID.
     pub fn pid_of(&self, name: &str) -> u32 {
-        let pid = self.latest.get(name).copied().or_else(|| {
+        let pid = self.latest_pids.get(name).copied().or_else(|| {
             let members = self.ready["members"].as_array().expect("`members` is an array");
             members.iter().find(|member| member["name"] == name)?["pid"].as_u64()
         });
         u32::try_from(pid.expect("member exists")).expect("PID fits in u32")
     }
 
-    pub fn start(dir: &Path, base_port: u16, more: &[&str]) -> Dev {
-        let mut child = command(dir, base_port, more).stdout(Stdio::piped()).spawn().expect("spawn quorate dev");
+    pub fn start(dir: &Path, base_port: u16, extra_args: &[&str]) -> Dev {
+        let mut child = command(dir, base_port, extra_args).stdout(Stdio::piped()).spawn().expect("spawn quorate dev");
         let mut lines = BufReader::new(child.stdout.take().expect("stdout is piped"));
         let mut line = String::new();
         lines.read_line(&mut line).expect("read ready line");
         let ready: Value = serde_json::from_str(&line).unwrap_or_else(|_| panic!("invalid JSON: {line:?}"));
         assert_eq!(ready["ready"], true);
-        Dev { child, lines, ready, latest: BTreeMap::new() }
+        Dev { child, lines, ready, latest_pids: BTreeMap::new() }
     }
 
     /// Reads events until a member that matches `is_wanted` has `role`.
-    pub fn until(&mut self, role: &str, is_wanted: impl Fn(&str) -> bool) -> Value {
+    pub fn wait_for_role(&mut self, role: &str, is_wanted: impl Fn(&str) -> bool) -> Value {
         loop {
             let mut line = String::new();
             assert!(self.lines.read_line(&mut line).expect("read event") > 0, "quorate dev exited before any member was {role}");
             let change: Value = serde_json::from_str(&line).expect("valid JSON");
             if let (Some(name), Some(pid)) = (change["member"].as_str(), change["pid"].as_u64()) {
-                self.latest.insert(name.to_owned(), pid);
+                self.latest_pids.insert(name.to_owned(), pid);
             }
             if change["role"] == role && is_wanted(change["member"].as_str().expect("event has a member name")) {
                 return change;
@@ -61,7 +61,12 @@ impl Dev {
     }
 
     fn pids(&self) -> Vec<u64> {
-        self.ready["members"].as_array().expect("`members` is an array").iter().filter_map(|member| member["pid"].as_u64()).collect()
+        self.ready["members"]
+            .as_array()
+            .expect("`members` is an array")
+            .iter()
+            .filter_map(|member| member["pid"].as_u64())
+            .collect()
     }
 
     pub fn endpoints(&self) -> String {
@@ -77,13 +82,13 @@ impl Drop for Dev {
     }
 }
 
-fn command(dir: &Path, base_port: u16, more: &[&str]) -> Command {
+fn command(dir: &Path, base_port: u16, extra_args: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
     // Use a private runtime directory to avoid interfering with a developer's running `quorate dev`.
     command
         .args(["dev", "--json", "--base-port", &base_port.to_string(), "--dir"])
         .arg(dir)
-        .args(more)
+        .args(extra_args)
         .env("XDG_RUNTIME_DIR", dir.parent().expect("directory has a parent"));
     command.stdin(Stdio::null());
     command
@@ -95,10 +100,8 @@ pub fn base_port() -> u16 {
 }
 
 /// Finds a base port at which the `offsets` from each member's first port are free.
-pub fn base_port_of(members: u16, distances: &[u16]) -> u16 {
-    free_pattern(
-        &(0..members).flat_map(|member| distances.iter().map(move |distance| member * 100 + distance)).collect::<Vec<_>>(),
-    )
+pub fn base_port_of(members: u16, offsets: &[u16]) -> u16 {
+    free_base_port(&(0..members).flat_map(|member| offsets.iter().map(move |offset| member * 100 + offset)).collect::<Vec<_>>())
 }
 
 fn kill(pid: u64) {
@@ -117,73 +120,77 @@ fn client(arguments: &[&str], runtime_dir: &Path) -> Output {
 }
 
 #[test]
-fn a_killed_leader_is_replaced_and_restarted_and_its_data_is_there() {
-    let folder = tempfile::tempdir().expect("create temp dir");
-    let mut dev = Dev::start(&folder.path().join("dev"), base_port(), &[]);
+fn killed_leader_is_replaced_and_restarted() {
+    let root = tempfile::tempdir().expect("create temp dir");
+    let mut dev = Dev::start(&root.path().join("dev"), base_port(), &[]);
     // Without `--endpoints`, the client discovers the running dev cluster.
-    let put = client(&["put", "greeting", "hello"], folder.path());
-    assert_eq!(put.stdout, b"OK\n", "{}", said(&put));
+    let put = client(&["put", "greeting", "hello"], root.path());
+    assert_eq!(put.stdout, b"OK\n", "{}", stderr_text(&put));
 
     let (killed, pid) =
         (dev.ready["leader"].as_str().expect("`leader` is set").to_owned(), dev.leader()["pid"].as_u64().expect("`pid` is set"));
     kill(pid);
-    dev.until("down", |member| member == killed);
-    dev.until("leader", |member| member != killed);
-    let got = client(&["get", "greeting", "--print-value-only"], folder.path());
-    assert_eq!(got.stdout, b"hello\n", "{}", said(&got));
-    let status = client(&["status"], folder.path());
-    assert!(!status.status.success() && said(&status).contains("1 of 3 members did not respond"), "{}", said(&status));
+    dev.wait_for_role("down", |member| member == killed);
+    dev.wait_for_role("leader", |member| member != killed);
+    let got = client(&["get", "greeting", "--print-value-only"], root.path());
+    assert_eq!(got.stdout, b"hello\n", "{}", stderr_text(&got));
+    let status = client(&["status"], root.path());
+    assert!(
+        !status.status.success() && stderr_text(&status).contains("1 of 3 members did not respond"),
+        "{}",
+        stderr_text(&status)
+    );
 
-    let back = dev.until("follower", |member| member == killed);
-    assert_ne!(back["pid"], pid, "restarted member must have a new PID");
+    let restarted = dev.wait_for_role("follower", |member| member == killed);
+    assert_ne!(restarted["pid"], pid, "restarted member must have a new PID");
 }
 
 #[test]
-fn a_cluster_with_tls_is_found_together_with_its_certificates() {
-    let folder = tempfile::tempdir().expect("create temp dir");
-    let dev = Dev::start(&folder.path().join("dev"), base_port(), &["--tls", "--members", "2"]);
-    let put = client(&["put", "greeting", "hello"], folder.path());
-    assert_eq!(put.stdout, b"OK\n", "{}", said(&put));
+fn client_discovers_tls_cluster_and_certificates() {
+    let root = tempfile::tempdir().expect("create temp dir");
+    let dev = Dev::start(&root.path().join("dev"), base_port(), &["--tls", "--members", "2"]);
+    let put = client(&["put", "greeting", "hello"], root.path());
+    assert_eq!(put.stdout, b"OK\n", "{}", stderr_text(&put));
     // The reported TLS files are both sufficient and required.
     let file = |name: &str| dev.ready["tls"][name].as_str().expect("TLS file is reported").to_owned();
     let (endpoints, cacert) = (dev.endpoints(), file("cacert"));
     let get = ["get", "greeting", "--print-value-only", "--endpoints", &endpoints, "--cacert", &cacert];
-    let got = client(&[&get[..], &["--cert", &file("cert"), "--key", &file("key")]].concat(), folder.path());
-    assert_eq!(got.stdout, b"hello\n", "{}", said(&got));
-    let refused = client(&get, folder.path());
-    assert!(said(&refused).contains("it wants a certificate"), "{}", said(&refused));
+    let got = client(&[&get[..], &["--cert", &file("cert"), "--key", &file("key")]].concat(), root.path());
+    assert_eq!(got.stdout, b"hello\n", "{}", stderr_text(&got));
+    let rejected = client(&get, root.path());
+    assert!(stderr_text(&rejected).contains("it wants a certificate"), "{}", stderr_text(&rejected));
 }
 
 #[test]
-fn an_ensemble_outlives_its_leader_and_its_clients_do_not_mind() {
-    let folder = tempfile::tempdir().expect("create temp dir");
+fn ensemble_keeps_serving_after_leader_crash() {
+    let root = tempfile::tempdir().expect("create temp dir");
     let base_port = base_port_of(4, &[0, 1, 707, 1707]);
-    let mut dev = Dev::start(&folder.path().join("dev"), base_port, &["--zookeeper", "--observers", "1"]);
+    let mut dev = Dev::start(&root.path().join("dev"), base_port, &["--zookeeper", "--observers", "1"]);
     assert_eq!(dev.pids().len(), 4);
-    let zk = |arguments: &[&str]| client(&[&["zk"], arguments].concat(), folder.path());
+    let zk = |arguments: &[&str]| client(&[&["zk"], arguments].concat(), root.path());
     let created = zk(&["create", "/greeting", "hello"]);
-    assert_eq!(created.stdout, b"/greeting\n", "{}", said(&created));
+    assert_eq!(created.stdout, b"/greeting\n", "{}", stderr_text(&created));
     // The fourth server is the observer, which also serves clients.
     let observer = dev.ready["members"][3]["client"].as_str().expect("`client` is set").to_owned();
     let got = zk(&["get", "/greeting", "--servers", &observer]);
-    assert_eq!(got.stdout, b"hello\n", "{}", said(&got));
+    assert_eq!(got.stdout, b"hello\n", "{}", stderr_text(&got));
 
     let (killed, pid) =
         (dev.ready["leader"].as_str().expect("`leader` is set").to_owned(), dev.leader()["pid"].as_u64().expect("`pid` is set"));
     kill(pid);
-    dev.until("down", |member| member == killed);
-    dev.until("leader", |member| member != killed);
+    dev.wait_for_role("down", |member| member == killed);
+    dev.wait_for_role("leader", |member| member != killed);
     let set = zk(&["set", "/greeting", "again"]);
-    assert!(set.status.success(), "{}", said(&set));
-    dev.until("follower", |member| member == killed);
+    assert!(set.status.success(), "{}", stderr_text(&set));
+    dev.wait_for_role("follower", |member| member == killed);
     let missing = zk(&["get", "/nothing"]);
-    assert!(said(&missing).contains("/nothing: there is no such node"), "{}", said(&missing));
+    assert!(stderr_text(&missing).contains("/nothing: there is no such node"), "{}", stderr_text(&missing));
 }
 
 #[test]
-fn members_die_with_their_parent_however_that_dies() {
-    let folder = tempfile::tempdir().expect("create temp dir");
-    let mut dev = Dev::start(&folder.path().join("dev"), base_port(), &["--members", "2"]);
+fn members_exit_when_parent_is_killed() {
+    let root = tempfile::tempdir().expect("create temp dir");
+    let mut dev = Dev::start(&root.path().join("dev"), base_port(), &["--members", "2"]);
     let pids = dev.pids();
     assert_eq!(pids.len(), 2);
     dev.child.kill().expect("kill quorate dev");
@@ -191,92 +198,97 @@ fn members_die_with_their_parent_however_that_dies() {
 }
 
 #[test]
-fn a_request_to_stop_is_heard_and_the_data_is_there_the_next_time() {
-    let folder = tempfile::tempdir().expect("create temp dir");
-    let (dir, port) = (folder.path().join("dev"), base_port());
+fn sigterm_stops_cluster_and_keeps_data() {
+    let root = tempfile::tempdir().expect("create temp dir");
+    let (dir, port) = (root.path().join("dev"), base_port());
     let mut dev = Dev::start(&dir, port, &[]);
     let endpoints = dev.endpoints();
-    let put = client(&["put", "k", "v", "--endpoints", &endpoints], folder.path());
-    assert_eq!(put.stdout, b"OK\n", "{}", said(&put));
+    let put = client(&["put", "k", "v", "--endpoints", &endpoints], root.path());
+    assert_eq!(put.stdout, b"OK\n", "{}", stderr_text(&put));
     signal(dev.child.id(), Signal::TERM);
     assert!(dev.child.wait().expect("wait for quorate dev").success());
     assert!(!dev.pids().iter().any(|pid| is_running(*pid)), "all members must have exited");
 
     let again = Dev::start(&dir, port, &[]);
-    let got = client(&["get", "k", "--print-value-only", "--endpoints", &again.endpoints()], folder.path());
-    assert_eq!(got.stdout, b"v\n", "{}", said(&got));
+    let got = client(&["get", "k", "--print-value-only", "--endpoints", &again.endpoints()], root.path());
+    assert_eq!(got.stdout, b"v\n", "{}", stderr_text(&got));
     drop(again);
 
     let fresh = Dev::start(&dir, port, &["--fresh"]);
-    let got = client(&["get", "k", "--endpoints", &fresh.endpoints()], folder.path());
-    assert_eq!((got.stdout.as_slice(), got.status.success()), (&b""[..], true), "{}", said(&got));
-    assert!(said(&got).contains("there is no key \"k\""));
+    let got = client(&["get", "k", "--endpoints", &fresh.endpoints()], root.path());
+    assert_eq!((got.stdout.as_slice(), got.status.success()), (&b""[..], true), "{}", stderr_text(&got));
+    assert!(stderr_text(&got).contains("there is no key \"k\""));
 }
 
 #[test]
-fn a_dead_member_stays_dead_if_it_is_told_to_and_can_be_started_by_hand() {
-    let folder = tempfile::tempdir().expect("create temp dir");
-    let dir = folder.path().join("dev");
+fn no_restart_allows_manual_restart() {
+    let root = tempfile::tempdir().expect("create temp dir");
+    let dir = root.path().join("dev");
     let mut dev = Dev::start(&dir, base_port(), &["--no-restart"]);
     let killed = dev.ready["leader"].as_str().expect("`leader` is set").to_owned();
     kill(dev.leader()["pid"].as_u64().expect("`pid` is set"));
-    dev.until("down", |member| member == killed);
-    dev.until("leader", |member| member != killed);
-    let mut by_hand = Command::new(env!("CARGO_BIN_EXE_quorate"))
+    dev.wait_for_role("down", |member| member == killed);
+    dev.wait_for_role("leader", |member| member != killed);
+    let mut manual = Command::new(env!("CARGO_BIN_EXE_quorate"))
         .args(["etcd", "--config-file"])
         .arg(dir.join(format!("{killed}.yml")))
         .stdout(Stdio::null())
         .stderr(Stdio::null())
         .spawn()
         .expect("spawn member");
-    let back = dev.until("follower", |member| member == killed);
-    assert_eq!(back["pid"], u64::from(by_hand.id()));
-    by_hand.kill().expect("kill member");
-    by_hand.wait().expect("wait for member");
+    let restarted = dev.wait_for_role("follower", |member| member == killed);
+    assert_eq!(restarted["pid"], u64::from(manual.id()));
+    manual.kill().expect("kill member");
+    manual.wait().expect("wait for member");
 }
 
 #[test]
-fn what_is_wrong_is_said_in_one_line() {
-    let folder = tempfile::tempdir().expect("create temp dir");
+fn startup_errors_are_one_line() {
+    let root = tempfile::tempdir().expect("create temp dir");
     let port = base_port();
-    let refused = |dir: &Path, more: &[&str]| {
+    let startup_error = |dir: &Path, extra_args: &[&str]| {
         let started = Instant::now();
-        let output = command(dir, port, more).output().expect("run quorate");
+        let output = command(dir, port, extra_args).output().expect("run quorate");
         assert!(started.elapsed() < Duration::from_secs(20));
-        assert_eq!(output.status.code(), Some(1), "{}", said(&output));
-        assert_eq!(said(&output).lines().count(), 1, "{}", said(&output));
+        assert_eq!(output.status.code(), Some(1), "{}", stderr_text(&output));
+        assert_eq!(stderr_text(&output).lines().count(), 1, "{}", stderr_text(&output));
         assert!(output.stdout.is_empty());
-        said(&output)
+        stderr_text(&output)
     };
 
-    let foreign = folder.path().join("etcd");
+    let foreign = root.path().join("etcd");
     std::fs::create_dir_all(foreign.join("member/snap")).expect("create directory");
     std::fs::write(foreign.join("member/snap/db"), "").expect("write file");
-    assert!(refused(&foreign, &[]).contains("holds a Go etcd's data (member)"));
-    assert!(refused(&foreign, &["--fresh"]).contains("holds a Go etcd's data (member)"));
+    assert!(startup_error(&foreign, &[]).contains("holds a Go etcd's data (member)"));
+    assert!(startup_error(&foreign, &["--fresh"]).contains("holds a Go etcd's data (member)"));
 
-    let dir = folder.path().join("dev");
+    let dir = root.path().join("dev");
     drop(Dev::start(&dir, port, &["--members", "1"]));
-    let log = std::fs::read_dir(dir.join("m1/member/wal")).expect("list WAL directory").next().expect("WAL has a segment").expect("read directory entry").path();
+    let log = std::fs::read_dir(dir.join("m1/member/wal"))
+        .expect("list WAL directory")
+        .next()
+        .expect("WAL has a segment")
+        .expect("read directory entry")
+        .path();
     let mut bytes = std::fs::read(&log).expect("read segment");
     let middle = bytes.len().min(600);
     bytes[middle - 88..middle].fill(0xff);
     std::fs::write(&log, bytes).expect("corrupt segment");
-    let sentence = refused(&dir, &["--members", "1"]);
+    let message = startup_error(&dir, &["--members", "1"]);
     let name = log.file_name().expect("segment has a file name").to_string_lossy().into_owned();
-    assert!(sentence.contains("m1 does not start") && sentence.contains(&name), "{sentence}");
+    assert!(message.contains("m1 does not start") && message.contains(&name), "{message}");
 
     let holder = TcpListener::bind(("127.0.0.1", port + 1)).expect("bind listener");
-    let sentence = refused(&folder.path().join("other"), &["--members", "1"]);
+    let message = startup_error(&root.path().join("other"), &["--members", "1"]);
     assert!(
-        sentence.contains(&format!("port {} is taken by", port + 1)) && sentence.contains(&std::process::id().to_string()),
-        "{sentence}"
+        message.contains(&format!("port {} is taken by", port + 1)) && message.contains(&std::process::id().to_string()),
+        "{message}"
     );
     drop(holder);
 }
 
 #[test]
-fn clients_say_that_they_use_a_dev_cluster_and_a_backup_prefers_the_default_port() {
+fn client_reports_dev_cluster_and_backup_prefers_default_port() {
     use crate::support::network;
     // The default port is free in a private network namespace.
     network::run(&[], || {
@@ -284,8 +296,12 @@ fn clients_say_that_they_use_a_dev_cluster_and_a_backup_prefers_the_default_port
         let _dev = Dev::start(&runtime_dir.path().join("dev"), 12379, &["--members", "1"]);
         let _real = Dev::start(&elsewhere.path().join("dev"), 2379, &["--members", "1"]);
         let put = client(&["put", "owner", "the-dev-cluster"], runtime_dir.path());
-        assert!(put.status.success() && said(&put).contains("`quorate dev` cluster at http://127.0.0.1:12379"), "{}", said(&put));
-        assert_eq!(said(&client(&["put", "owner", "the-real-member"], elsewhere.path())), "");
+        assert!(
+            put.status.success() && stderr_text(&put).contains("`quorate dev` cluster at http://127.0.0.1:12379"),
+            "{}",
+            stderr_text(&put)
+        );
+        assert_eq!(stderr_text(&client(&["put", "owner", "the-real-member"], elsewhere.path())), "");
         let backup = runtime_dir.path().join("backup.db");
         assert!(client(&["snapshot", "save", backup.to_str().unwrap()], runtime_dir.path()).status.success());
         assert!(String::from_utf8_lossy(&std::fs::read(backup).unwrap()).contains("the-real-member"));

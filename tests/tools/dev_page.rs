@@ -2,7 +2,7 @@
 //! `crates/common/runtime/src/page/browser`.
 
 use crate::support::zookeeper::{self, Ensemble, Setup};
-use crate::support::{Addresses, Cluster, Kind, free_ports, http_get, peer, said, wait};
+use crate::support::{Addresses, Cluster, Kind, free_ports, http_get, peer, stderr_text, wait};
 use crate::tools::dev::{Dev, base_port, base_port_of};
 use serde_json::Value;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -31,28 +31,28 @@ impl Page {
     }
 
     /// Sends a request and returns the full response.
-    fn ask(&self, method: &str, path: &str, headers: &str, body: &str) -> String {
+    fn request(&self, method: &str, path: &str, headers: &str, body: &str) -> String {
         let host = if headers.contains("host: ") { String::new() } else { format!("host: {}\r\n", self.address) };
         let length = body.len();
         let request =
             format!("{method} {path} HTTP/1.1\r\n{host}{headers}connection: close\r\ncontent-length: {length}\r\n\r\n{body}");
-        let mut answer = String::new();
-        self.send(&request).read_to_string(&mut answer).expect("read response");
-        answer
+        let mut response = String::new();
+        self.send(&request).read_to_string(&mut response).expect("read response");
+        response
     }
 
-    fn order(&self, order: &str) -> String {
-        self.ask("POST", "/order", &format!("x-quorate-key: {}\r\n", self.key), order)
+    fn command(&self, command: &str) -> String {
+        self.request("POST", "/order", &format!("x-quorate-key: {}\r\n", self.key), command)
     }
 
     /// Reads server-sent events until a view satisfies `is_wanted`.
-    fn until(&self, what: &str, is_wanted: impl Fn(&Value) -> bool) -> Value {
+    fn wait_for(&self, description: &str, is_wanted: impl Fn(&Value) -> bool) -> Value {
         let events = self.send(&format!("GET /events HTTP/1.1\r\nhost: {}\r\n\r\n", self.address));
         let views = events.lines().map_while(Result::ok).filter_map(|line| {
             let view = line.strip_prefix("data: ")?;
             Some(serde_json::from_str::<Value>(view).expect("valid JSON"))
         });
-        views.take(2_000).find(is_wanted).unwrap_or_else(|| panic!("timed out waiting for {what}"))
+        views.take(2_000).find(is_wanted).unwrap_or_else(|| panic!("timed out waiting for {description}"))
     }
 }
 
@@ -62,52 +62,54 @@ fn role<'a>(view: &'a Value, member: &str) -> &'a str {
 }
 
 #[test]
-fn the_page_shows_the_cluster_and_does_what_it_is_told() {
-    let folder = tempfile::tempdir().expect("create temp dir");
-    let dev = Dev::start(&folder.path().join("dev"), base_port(), &[]);
+fn page_shows_cluster_and_executes_commands() {
+    let dir = tempfile::tempdir().expect("create temp dir");
+    let dev = Dev::start(&dir.path().join("dev"), base_port(), &[]);
     let page = Page::of(&dev);
-    assert!(page.ask("GET", "/", "", "").contains("<title>Quorate</title>"));
+    assert!(page.request("GET", "/", "", "").contains("<title>Quorate</title>"));
     let leader = dev.ready["leader"].as_str().expect("`leader` is set");
-    let view = page.until("a leader", |view| role(view, leader) == "leader");
+    let view = page.wait_for("a leader", |view| role(view, leader) == "leader");
     assert_eq!(view["reigns"][0]["leader"], leader);
 
-    assert!(page.order(r#"{"write":"from the page"}"#).starts_with("HTTP/1.1 204"));
-    page.until("the write", |view| view["writes"][0]["failed"].is_null() && view["writes"][0]["took"].is_u64());
+    assert!(page.command(r#"{"write":"from the page"}"#).starts_with("HTTP/1.1 204"));
+    page.wait_for("the write", |view| view["writes"][0]["failed"].is_null() && view["writes"][0]["took"].is_u64());
     let other = ["m1", "m2", "m3"].into_iter().find(|name| *name != leader).expect("cluster has a follower");
-    page.order(&format!(r#"{{"pause":"{other}"}}"#));
-    page.until("the pause", |view| role(view, other) == "paused");
-    page.order(&format!(r#"{{"continue":"{other}"}}"#));
-    page.until("the member to resume", |view| role(view, other) == "follower");
-    page.order(r#"{"steady":true}"#);
-    page.order(&format!(r#"{{"kill":"{leader}"}}"#));
-    page.until("a pending write", |view| view["waiting"].as_array().is_some_and(|waiting| !waiting.is_empty()));
-    let view = page.until("a new leader", |view| view["reigns"].as_array().is_some_and(|reigns| reigns.len() > 1));
+    page.command(&format!(r#"{{"pause":"{other}"}}"#));
+    page.wait_for("the pause", |view| role(view, other) == "paused");
+    page.command(&format!(r#"{{"continue":"{other}"}}"#));
+    page.wait_for("the member to resume", |view| role(view, other) == "follower");
+    page.command(r#"{"steady":true}"#);
+    page.command(&format!(r#"{{"kill":"{leader}"}}"#));
+    page.wait_for("a pending write", |view| view["waiting"].as_array().is_some_and(|waiting| !waiting.is_empty()));
+    let view = page.wait_for("a new leader", |view| view["reigns"].as_array().is_some_and(|reigns| reigns.len() > 1));
     assert_ne!(view["reigns"][1]["leader"], leader);
 }
 
 #[test]
-fn an_ensemble_is_shown_and_written_to_as_well() {
-    let folder = tempfile::tempdir().expect("create temp dir");
-    let dev = Dev::start(&folder.path().join("dev"), base_port_of(3, &[0, 1, 707, 1707]), &["--zookeeper"]);
+fn page_shows_and_writes_to_ensemble() {
+    let dir = tempfile::tempdir().expect("create temp dir");
+    let dev = Dev::start(&dir.path().join("dev"), base_port_of(3, &[0, 1, 707, 1707]), &["--zookeeper"]);
     let page = Page::of(&dev);
-    page.order(r#"{"steady":true}"#);
+    page.command(r#"{"steady":true}"#);
     let written = |view: &Value| {
         view["writes"].as_array().is_some_and(|writes| writes.iter().filter(|write| write["failed"].is_null()).count() > 1)
     };
-    let view = page.until("two writes", written);
+    let view = page.wait_for("two writes", written);
     assert_eq!((&view["era"], &view["numbers"][1]), (&"epoch".into(), &"commit".into()));
-    page.order(r#""add""#);
-    page.until("the command to be rejected", |view| view["story"].to_string().contains("change with their configuration files"));
+    page.command(r#""add""#);
+    page.wait_for("the command to be rejected", |view| {
+        view["story"].to_string().contains("change with their configuration files")
+    });
 }
 
 #[test]
-fn a_member_tells_nothing_of_the_time_before_it_came_and_stays_away_once_it_was_removed() {
-    let folder = tempfile::tempdir().expect("create temp dir");
-    let dev = Dev::start(&folder.path().join("dev"), base_port_of(5, &[0, 1]), &[]);
+fn added_member_omits_earlier_changes_and_stays_removed() {
+    let dir = tempfile::tempdir().expect("create temp dir");
+    let dev = Dev::start(&dir.path().join("dev"), base_port_of(5, &[0, 1]), &[]);
     let page = Page::of(&dev);
     for member in ["m4", "m5"] {
-        page.order(r#""add""#);
-        let view = page.until("a new voter", |view| {
+        page.command(r#""add""#);
+        let view = page.wait_for("a new voter", |view| {
             role(view, member) == "follower"
                 && view["members"]
                     .as_array()
@@ -116,24 +118,26 @@ fn a_member_tells_nothing_of_the_time_before_it_came_and_stays_away_once_it_was_
         let members = view["members"].as_array().expect("`members` is an array");
         let url = members.last().and_then(|member| member["client"].as_str()).expect("`client` is set").to_owned();
         let status = http_get(&url, "/quorate/status").expect("fetch status");
-        let status: Value = serde_json::from_str(status.split_once("\r\n\r\n").expect("response has a body").1).expect("valid JSON");
-        let (id, decisions) = (status["id"].as_str().expect("`id` is set"), status["decisions"].as_array().expect("`decisions` is an array"));
-        let told = |decision: &&Value| decision["event"]["kind"] == "membership_changed";
-        assert!(decisions.iter().filter(told).all(|decision| decision.to_string().contains(id)), "{status}");
+        let status: Value =
+            serde_json::from_str(status.split_once("\r\n\r\n").expect("response has a body").1).expect("valid JSON");
+        let (id, decisions) =
+            (status["id"].as_str().expect("`id` is set"), status["decisions"].as_array().expect("`decisions` is an array"));
+        let is_membership_change = |decision: &&Value| decision["event"]["kind"] == "membership_changed";
+        assert!(decisions.iter().filter(is_membership_change).all(|decision| decision.to_string().contains(id)), "{status}");
     }
     // Remove the member through the CLI instead of the page.
     let endpoints = dev.endpoints();
     let removal =
         Command::new(env!("CARGO_BIN_EXE_quorate")).args(["member", "remove", "m5", "--endpoints", &endpoints]).output();
     let removal = removal.expect("run quorate");
-    assert!(removal.status.success(), "{}", said(&removal));
-    let is_over = |view: &Value| view["story"].to_string().contains("m5 is down");
-    let view = page.until("m5 to exit", is_over);
+    assert!(removal.status.success(), "{}", stderr_text(&removal));
+    let is_down = |view: &Value| view["story"].to_string().contains("m5 is down");
+    let view = page.wait_for("m5 to exit", is_down);
     assert_eq!(role(&view, "m5"), "removed", "{view}");
 }
 
 /// Partitions the leader and expects a new one. After the partition heals, the old leader must follow.
-fn a_leader_is_cut_off(dev: &Dev) {
+fn check_leader_partition(dev: &Dev) {
     let page = Page::of(dev);
     let leader = dev.ready["leader"].as_str().expect("`leader` is set");
     let others: Vec<&str> = ["m1", "m2", "m3"].into_iter().filter(|name| *name != leader).collect();
@@ -141,44 +145,44 @@ fn a_leader_is_cut_off(dev: &Dev) {
         let links = view["links"].as_array().expect("`links` is an array");
         links.iter().filter(|link| link["state"] == state).count()
     };
-    page.until("all links to be up", |view| links(view, "up") == 3);
+    page.wait_for("all links to be up", |view| links(view, "up") == 3);
     for other in &others {
-        page.order(&format!(r#"{{"cut":["{leader}","{other}"]}}"#));
+        page.command(&format!(r#"{{"cut":["{leader}","{other}"]}}"#));
     }
-    let view = page.until("a new leader", |view| others.iter().any(|other| role(view, other) == "leader"));
+    let view = page.wait_for("a new leader", |view| others.iter().any(|other| role(view, other) == "leader"));
     assert_eq!((links(&view, "cut"), links(&view, "up")), (2, 1));
     // The partitioned leader is still running and responsive.
     assert!(!["down", "silent", ""].contains(&role(&view, leader)), "{view}");
-    page.order(r#"{"write":"while the link is cut"}"#);
-    page.until("a write", |view| {
+    page.command(r#"{"write":"while the link is cut"}"#);
+    page.wait_for("a write", |view| {
         view["writes"].as_array().is_some_and(|writes| writes.iter().any(|write| write["failed"].is_null()))
     });
     for other in &others {
-        page.order(&format!(r#"{{"heal":["{other}","{leader}"]}}"#));
+        page.command(&format!(r#"{{"heal":["{other}","{leader}"]}}"#));
     }
-    let is_whole = |view: &Value| {
-        let leads = ["m1", "m2", "m3"].into_iter().filter(|name| role(view, name) == "leader").count();
-        leads == 1 && role(view, leader) == "follower" && links(view, "up") == 3
+    let is_healed = |view: &Value| {
+        let leaders = ["m1", "m2", "m3"].into_iter().filter(|name| role(view, name) == "leader").count();
+        leaders == 1 && role(view, leader) == "follower" && links(view, "up") == 3
     };
-    page.until("the partition to heal", is_whole);
+    page.wait_for("the partition to heal", is_healed);
 }
 
 #[test]
-fn a_member_that_is_cut_off_leads_no_more_and_follows_once_the_links_are_healed() {
-    let folder = tempfile::tempdir().expect("create temp dir");
-    a_leader_is_cut_off(&Dev::start(&folder.path().join("dev"), base_port(), &[]));
+fn partitioned_etcd_leader_steps_down_and_rejoins() {
+    let dir = tempfile::tempdir().expect("create temp dir");
+    check_leader_partition(&Dev::start(&dir.path().join("dev"), base_port(), &[]));
 }
 
 #[test]
-fn a_server_that_is_cut_off_leads_no_more_and_follows_once_the_links_are_healed() {
-    let folder = tempfile::tempdir().expect("create temp dir");
-    a_leader_is_cut_off(&Dev::start(&folder.path().join("dev"), base_port_of(3, &[0, 1, 707, 1707]), &["--zookeeper"]));
+fn partitioned_zookeeper_leader_steps_down_and_rejoins() {
+    let dir = tempfile::tempdir().expect("create temp dir");
+    check_leader_partition(&Dev::start(&dir.path().join("dev"), base_port_of(3, &[0, 1, 707, 1707]), &["--zookeeper"]));
 }
 
 /// The environment variable alone cannot partition a member. That also requires a pipe, which only the parent process can
 /// provide.
 #[test]
-fn links_of_a_member_that_was_given_no_pipe_cannot_be_cut() {
+fn partition_requires_control_pipe() {
     let ports = free_ports(4);
     let url = |port: u16| format!("http://127.0.0.1:{port}");
     let addresses: Vec<Addresses> = ports.chunks(2).map(|ports| Addresses::plain(url(ports[0]), url(ports[1]))).collect();
@@ -190,13 +194,13 @@ fn links_of_a_member_that_was_given_no_pipe_cannot_be_cut() {
 
 /// Fetches the current view from a member's status page.
 fn view_at(url: &str) -> Option<Value> {
-    let answer = http_get(url, "/quorate/events")?;
-    let (_, event) = answer.split_once("data: ")?;
+    let response = http_get(url, "/quorate/events")?;
+    let (_, event) = response.split_once("data: ")?;
     serde_json::from_str(event.lines().next()?).ok()
 }
 
 /// Polls the status pages until each shows one leader and two followers or connected peers.
-fn looked_at(urls: &[String]) -> Vec<Value> {
+fn wait_for_settled_views(urls: &[String]) -> Vec<Value> {
     let mut views = Vec::new();
     wait("all pages to show one leader", || {
         views = urls.iter().filter_map(|url| view_at(url)).collect();
@@ -206,20 +210,20 @@ fn looked_at(urls: &[String]) -> Vec<Value> {
                 members.iter().filter(|member| roles.contains(&member["role"].as_str().unwrap_or_default())).count()
             };
             let logs = members.iter().filter(|member| member["numbers"][0] != "").count();
-            let leads = view["title"]
+            let is_leader = view["title"]
                 .as_str()
                 .is_some_and(|title| title.contains(view["reigns"][0]["leader"].as_str().unwrap_or("nobody")));
             members.len() == 3
                 && count(&["leader"]) == 1
                 && count(&["follower", "connected"]) == 2
-                && logs == if leads { 3 } else { 1 }
+                && logs == if is_leader { 3 } else { 1 }
         };
         views.len() == urls.len() && views.iter().all(is_settled)
     });
     for url in urls {
-        assert!(http_get(url, "/quorate/").is_some_and(|answer| answer.contains("<title>Quorate</title>")), "{url}");
+        assert!(http_get(url, "/quorate/").is_some_and(|response| response.contains("<title>Quorate</title>")), "{url}");
         assert!(
-            http_get(url, "/quorate/order").is_some_and(|answer| answer.starts_with("HTTP/1.1 404")),
+            http_get(url, "/quorate/order").is_some_and(|response| response.starts_with("HTTP/1.1 404")),
             "status page must be read-only"
         );
     }
@@ -227,7 +231,7 @@ fn looked_at(urls: &[String]) -> Vec<Value> {
 }
 
 #[test]
-fn a_running_member_shows_the_cluster_and_none_of_its_keys() {
+fn status_page_shows_cluster_but_no_keys() {
     // Include a Go member if Go etcd is installed.
     let third = if peer("etcd-3.5.16/etcd").is_some() { Kind::Go } else { Kind::Quorate };
     let cluster = Cluster::start_with(&[Kind::Quorate, Kind::Quorate, third], &[], &[]);
@@ -235,56 +239,57 @@ fn a_running_member_shows_the_cluster_and_none_of_its_keys() {
         .args(["put", "secret-key", "secret-value", "--endpoints", &cluster.members[0].client])
         .output()
         .expect("run quorate");
-    assert!(put.status.success(), "{}", said(&put));
+    assert!(put.status.success(), "{}", stderr_text(&put));
     let urls: Vec<String> =
         cluster.members.iter().filter(|member| member.kind == Kind::Quorate).map(|member| member.client.clone()).collect();
-    for view in looked_at(&urls) {
+    for view in wait_for_settled_views(&urls) {
         assert!(!view.to_string().contains("secret"), "{view}");
-        let connected = view["links"].as_array().expect("`links` is an array").iter().filter(|link| link["state"] == "up").count();
+        let connected =
+            view["links"].as_array().expect("`links` is an array").iter().filter(|link| link["state"] == "up").count();
         assert_eq!(connected, 2, "{view}");
     }
 }
 
 #[test]
-fn a_running_server_shows_the_ensemble_at_its_port_for_metrics() {
+fn zookeeper_serves_status_page_on_metrics_port() {
     let mut ensemble = Ensemble::prepare(&[zookeeper::Kind::Quorate; 3], &Setup::default());
     let ports = free_ports(3);
-    let list: Vec<String> = ensemble.servers.iter().map(|server| server.line.clone()).collect();
+    let membership: Vec<String> = ensemble.servers.iter().map(|server| server.line.clone()).collect();
     for (server, port) in ensemble.servers.iter_mut().zip(&ports) {
         let provider = "metricsProvider.className=org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider".to_owned();
-        let more = [provider, "metricsProvider.httpHost=127.0.0.1".to_owned(), format!("metricsProvider.httpPort={port}")];
-        server.set_list(&[&list[..], &more].concat());
+        let settings = [provider, "metricsProvider.httpHost=127.0.0.1".to_owned(), format!("metricsProvider.httpPort={port}")];
+        server.set_membership(&[&membership[..], &settings].concat());
         server.spawn();
     }
     ensemble.wait_serving();
-    looked_at(&ports.iter().map(|port| format!("http://127.0.0.1:{port}")).collect::<Vec<_>>());
+    wait_for_settled_views(&ports.iter().map(|port| format!("http://127.0.0.1:{port}")).collect::<Vec<_>>());
 }
 
 #[test]
-fn strangers_may_look_and_no_more() {
-    let folder = tempfile::tempdir().expect("create temp dir");
-    let dev = Dev::start(&folder.path().join("dev"), base_port(), &["--members", "1"]);
+fn unauthorized_clients_are_read_only() {
+    let dir = tempfile::tempdir().expect("create temp dir");
+    let dev = Dev::start(&dir.path().join("dev"), base_port(), &["--members", "1"]);
     let page = Page::of(&dev);
     let (kill, key) = (r#"{"kill":"m1"}"#, format!("x-quorate-key: {}\r\n", page.key));
-    for (headers, status, why) in [
+    for (headers, status, expected) in [
         (String::new(), 403, "orders need the key of this start"),
         ("x-quorate-key: 0\r\n".to_owned(), 403, "orders need the key of this start"),
         (format!("{key}origin: http://elsewhere.example\r\n"), 403, "orders are taken from this page only"),
         (format!("{key}host: elsewhere.example\r\n"), 421, "this page is at 127.0.0.1"),
     ] {
-        let answer = page.ask("POST", "/order", &headers, kill);
-        assert!(answer.starts_with(&format!("HTTP/1.1 {status}")) && answer.contains(why), "{headers}: {answer}");
+        let response = page.request("POST", "/order", &headers, kill);
+        assert!(response.starts_with(&format!("HTTP/1.1 {status}")) && response.contains(expected), "{headers}: {response}");
     }
-    let answer = page.order("kill m1");
-    assert!(answer.starts_with("HTTP/1.1 400") && answer.contains("that is no order"), "{answer}");
-    assert!(!page.ask("GET", "/", "", "").contains(&page.key), "page must not expose the key");
-    assert_eq!(role(&page.until("the member", |view| view["members"].is_array()), "m1"), "leader");
+    let response = page.command("kill m1");
+    assert!(response.starts_with("HTTP/1.1 400") && response.contains("that is no order"), "{response}");
+    assert!(!page.request("GET", "/", "", "").contains(&page.key), "page must not expose the key");
+    assert_eq!(role(&page.wait_for("the member", |view| view["members"].is_array()), "m1"), "leader");
 }
 
 #[test]
-fn the_types_of_the_page_fit_together() {
+fn status_page_type_checks() {
     let Some(typescript) = peer("node-typescript/node_modules/typescript/bin/tsc") else { return };
     let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../common/runtime/src/page/browser/tsconfig.json");
-    let checked = Command::new("node").arg(typescript).args(["--project", page]).output().expect("run node");
-    assert!(checked.status.success(), "{}{}", String::from_utf8_lossy(&checked.stdout), said(&checked));
+    let output = Command::new("node").arg(typescript).args(["--project", page]).output().expect("run node");
+    assert!(output.status.success(), "{}{}", String::from_utf8_lossy(&output.stdout), stderr_text(&output));
 }

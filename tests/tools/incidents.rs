@@ -15,12 +15,12 @@
 //! | full disk, leader removal | x | | |
 
 pub mod etcd;
+mod fault_injector;
 pub mod network;
-mod saboteur;
 pub mod variation;
 pub mod zookeeper;
 
-use crate::support::{said, wait};
+use crate::support::{stderr_text, wait};
 use std::fs::File;
 use std::io::Write;
 use std::path::PathBuf;
@@ -32,21 +32,21 @@ use std::time::{Duration, Instant};
 pub enum Cause {
     Killed,
     /// Killed or stopped. Only the member's own journal distinguishes the two.
-    Ended,
+    Exited,
     Stopped,
-    Moved,
+    ManualTransfer,
     /// A graceful stop or a manual transfer. Only the member's own journal distinguishes the two.
-    HandedOver,
+    LeadershipTransferred,
     Paused,
     HungDisk,
     /// Traffic was blocked in both directions.
-    Cut,
-    Mute,
-    Deaf,
+    Partitioned,
+    OutboundBlocked,
+    InboundBlocked,
     Flapping,
-    ClockSet,
+    ClockJump,
     LostQuorum,
-    Damaged,
+    Corrupt,
     SlowNetwork,
     FullDisk,
     Removed,
@@ -55,34 +55,36 @@ pub enum Cause {
 
 impl Cause {
     /// Whether this cause may be reported as `other` when journals are missing.
-    fn looks_like(self, other: Cause) -> bool {
+    fn may_appear_as(self, other: Cause) -> bool {
         match other {
-            Cause::HandedOver => matches!(self, Cause::Stopped | Cause::Moved | Cause::HungDisk | Cause::Removed),
+            Cause::LeadershipTransferred => {
+                matches!(self, Cause::Stopped | Cause::ManualTransfer | Cause::HungDisk | Cause::Removed)
+            }
             // A one-way partition is still a partition.
-            Cause::Cut => matches!(self, Cause::Mute | Cause::Deaf | Cause::Flapping),
+            Cause::Partitioned => matches!(self, Cause::OutboundBlocked | Cause::InboundBlocked | Cause::Flapping),
             Cause::Killed => matches!(self, Cause::AllStopped | Cause::FullDisk),
-            Cause::Ended => matches!(self, Cause::Killed | Cause::Stopped | Cause::AllStopped),
+            Cause::Exited => matches!(self, Cause::Killed | Cause::Stopped | Cause::AllStopped),
             _ => false,
         }
     }
 }
 
 /// A phrase that uniquely identifies each cause in the output.
-const SENTENCES: [(Cause, &str); 18] = [
+const CAUSE_PHRASES: [(Cause, &str); 18] = [
     (Cause::Killed, "process died"),
-    (Cause::Ended, "process ended: "),
+    (Cause::Exited, "process ended: "),
     (Cause::Stopped, "was told to stop"),
-    (Cause::Moved, "somebody moved leadership"),
-    (Cause::HandedOver, "handed leadership over: "),
+    (Cause::ManualTransfer, "somebody moved leadership"),
+    (Cause::LeadershipTransferred, "handed leadership over: "),
     (Cause::Paused, "stood still"),
     (Cause::HungDisk, "disk hung"),
-    (Cause::Cut, "was cut off"),
-    (Cause::Mute, "did not reach the others"),
-    (Cause::Deaf, "did not reach it"),
+    (Cause::Partitioned, "was cut off"),
+    (Cause::OutboundBlocked, "did not reach the others"),
+    (Cause::InboundBlocked, "did not reach it"),
     (Cause::Flapping, "came and went"),
-    (Cause::ClockSet, "clock jumped"),
+    (Cause::ClockJump, "clock jumped"),
     (Cause::LostQuorum, "the majority was lost"),
-    (Cause::Damaged, "does not start"),
+    (Cause::Corrupt, "does not start"),
     (Cause::SlowNetwork, "too short for this network"),
     (Cause::FullDisk, "No space left"),
     (Cause::Removed, "was removed from the cluster"),
@@ -90,7 +92,7 @@ const SENTENCES: [(Cause, &str); 18] = [
 ];
 
 /// Derives the incident's name from the current test's name.
-fn incident() -> String {
+fn incident_name() -> String {
     let thread = std::thread::current();
     let name =
         thread.name().unwrap_or("?").replace("tools::", "").replace("originals::incidents", "others").replace("incidents::", "");
@@ -98,9 +100,9 @@ fn incident() -> String {
 }
 
 /// Returns the output of `quorate why --all` for `dirs`.
-pub fn told(folders: &[PathBuf]) -> String {
-    let output = Command::new(env!("CARGO_BIN_EXE_quorate")).args(["why", "--all"]).args(folders).output().expect("run quorate");
-    assert!(output.status.success(), "{}", said(&output));
+pub fn run_why(dirs: &[PathBuf]) -> String {
+    let output = Command::new(env!("CARGO_BIN_EXE_quorate")).args(["why", "--all"]).args(dirs).output().expect("run quorate");
+    assert!(output.status.success(), "{}", stderr_text(&output));
     String::from_utf8(output.stdout).expect("UTF-8 output")
 }
 
@@ -109,83 +111,83 @@ pub fn told(folders: &[PathBuf]) -> String {
 ///
 /// A member that was paused or whose disk stalled writes its journal late. Until then, the explanation may be incomplete but not
 /// incorrect.
-pub fn assert_end_names(causes: &[Cause], leader: &str, folders: &[PathBuf]) {
+pub fn assert_leader_loss_causes(causes: &[Cause], leader: &str, dirs: &[PathBuf]) {
     let mut found = None;
     wait(&format!("{leader}'s loss of leadership to be reported"), || {
-        found = last_end(leader, folders);
+        found = last_leader_loss(leader, dirs);
         found.is_some()
     });
-    let (mut story, begin) = (found.expect("leader change is reported"), Instant::now());
+    let (mut explanation, started) = (found.expect("leader change is reported"), Instant::now());
     wait("all journals to be written", || {
-        story = last_end(leader, folders).expect("leader change is reported");
-        let (_, named) = named(&story);
-        named == causes || !is_true(&named, causes) || begin.elapsed() > Duration::from_secs(20)
+        explanation = last_leader_loss(leader, dirs).expect("leader change is reported");
+        let (_, reported) = reported(&explanation);
+        reported == causes || !is_consistent(&reported, causes) || started.elapsed() > Duration::from_secs(20)
     });
-    assert_names(causes, &story, folders);
+    assert_causes(causes, &explanation, dirs);
 }
 
 /// Whether every reported cause was injected, or is a less specific form of one that was.
-fn is_true(named: &[Cause], causes: &[Cause]) -> bool {
-    named.iter().all(|named| causes.contains(named) || causes.iter().any(|cause| cause.looks_like(*named)))
+fn is_consistent(reported: &[Cause], causes: &[Cause]) -> bool {
+    reported.iter().all(|reported| causes.contains(reported) || causes.iter().any(|cause| cause.may_appear_as(*reported)))
 }
 
-fn last_end(leader: &str, folders: &[PathBuf]) -> Option<String> {
-    let all = told(folders);
-    all.split("\n\n").filter(|story| story.contains(&format!("Before, {leader} led"))).last().map(str::to_owned)
+fn last_leader_loss(leader: &str, dirs: &[PathBuf]) -> Option<String> {
+    let all = run_why(dirs);
+    all.split("\n\n").filter(|explanation| explanation.contains(&format!("Before, {leader} led"))).last().map(str::to_owned)
 }
 
 /// Extracts the reason lines and the causes that they mention.
-fn named(story: &str) -> (String, Vec<Cause>) {
-    let why: Vec<&str> = story.lines().filter(|line| line.starts_with("Why: ") || line.starts_with("Also: ")).collect();
-    let why = why.join(" ");
-    let named = SENTENCES.iter().filter(|(_, words)| why.contains(words)).map(|(cause, _)| *cause).collect();
-    (why, named)
+fn reported(explanation: &str) -> (String, Vec<Cause>) {
+    let reason: Vec<&str> = explanation.lines().filter(|line| line.starts_with("Why: ") || line.starts_with("Also: ")).collect();
+    let reason = reason.join(" ");
+    let reported = CAUSE_PHRASES.iter().filter(|(_, phrase)| reason.contains(phrase)).map(|(cause, _)| *cause).collect();
+    (reason, reported)
 }
 
 /// Asserts that `explanation` reports exactly `causes`.
-pub fn assert_names(causes: &[Cause], story: &str, folders: &[PathBuf]) {
-    let (why, named) = named(story);
-    report(causes, &why, named == causes);
-    if named != causes {
-        show(folders);
-        panic!("injected {causes:?}, but reported {named:?}:\n{story}");
+pub fn assert_causes(causes: &[Cause], explanation: &str, dirs: &[PathBuf]) {
+    let (reason, reported) = reported(explanation);
+    report(causes, &reason, reported == causes);
+    if reported != causes {
+        dump_journals(dirs);
+        panic!("injected {causes:?}, but reported {reported:?}:\n{explanation}");
     }
-    eprintln!("{causes:?}: {story}");
+    eprintln!("{causes:?}: {explanation}");
 }
 
 /// Asserts that no proper subset of the journals yields an incorrect cause.
-pub fn assert_part_is_true(causes: &[Cause], leader: &str, folders: &[PathBuf]) {
-    for chosen in 1..(1_usize << folders.len()) - 1 {
-        let part: Vec<PathBuf> =
-            folders.iter().enumerate().filter(|(place, _)| chosen >> place & 1 == 1).map(|(_, folder)| folder.clone()).collect();
-        let Some(story) = last_end(leader, &part) else { continue };
-        let (why, named) = named(&story);
-        eprintln!("{causes:?}, from {} of {}: {why}", part.len(), folders.len());
-        if !is_true(&named, causes) {
-            report(causes, &format!("from {part:?}: {why}"), false);
-            show(folders);
-            panic!("injected {causes:?}, but reported {named:?} from {part:?}:\n{story}");
+pub fn assert_subsets_consistent(causes: &[Cause], leader: &str, dirs: &[PathBuf]) {
+    for mask in 1..(1_usize << dirs.len()) - 1 {
+        let subset: Vec<PathBuf> =
+            dirs.iter().enumerate().filter(|(index, _)| mask >> index & 1 == 1).map(|(_, dir)| dir.clone()).collect();
+        let Some(explanation) = last_leader_loss(leader, &subset) else { continue };
+        let (reason, reported) = reported(&explanation);
+        eprintln!("{causes:?}, from {} of {}: {reason}", subset.len(), dirs.len());
+        if !is_consistent(&reported, causes) {
+            report(causes, &format!("from {subset:?}: {reason}"), false);
+            dump_journals(dirs);
+            panic!("injected {causes:?}, but reported {reported:?} from {subset:?}:\n{explanation}");
         }
     }
 }
 
-fn show(folders: &[PathBuf]) {
-    for folder in folders {
+fn dump_journals(dirs: &[PathBuf]) {
+    for dir in dirs {
         let journal =
-            ["member/journal", "quorate.journal"].map(|name| std::fs::read_to_string(folder.join(name)).unwrap_or_default());
-        eprintln!("--- {}\n{}", folder.display(), journal.concat());
+            ["member/journal", "quorate.journal"].map(|name| std::fs::read_to_string(dir.join(name)).unwrap_or_default());
+        eprintln!("--- {}\n{}", dir.display(), journal.concat());
     }
 }
 
 /// Appends a row to the summary table of `cargo xtask prove`: incident, injected causes, verdict and reported reason.
-fn report(causes: &[Cause], why: &str, is_right: bool) {
+fn report(causes: &[Cause], reason: &str, is_correct: bool) {
     let Some(path) = std::env::var_os("QUORATE_INCIDENTS_REPORT") else { return };
-    let row = format!("{}\t{causes:?}\t{}\t{why}\n", incident(), if is_right { "right" } else { "WRONG" });
+    let row = format!("{}\t{causes:?}\t{}\t{reason}\n", incident_name(), if is_correct { "right" } else { "WRONG" });
     let file = File::options().create(true).append(true).open(path);
     file.and_then(|mut file| file.write_all(row.as_bytes())).expect("write report");
 }
 
 /// Keeps a fault active for one to two times `seconds`, depending on the variation.
-pub fn while_it_lasts(seconds: u64) {
-    std::thread::sleep(Duration::from_secs(seconds) + Duration::from_secs(seconds) * variation::drawn("length", 5) as u32 / 4);
+pub fn hold_fault(seconds: u64) {
+    std::thread::sleep(Duration::from_secs(seconds) + Duration::from_secs(seconds) * variation::choose("length", 5) as u32 / 4);
 }

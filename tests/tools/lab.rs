@@ -26,58 +26,70 @@ impl Lab {
         let mut process = command.args(["lab", "--port", "0"]).stdout(Stdio::piped()).spawn().expect("spawn lab");
         let mut line = String::new();
         BufReader::new(process.stdout.take().expect("stdout is piped")).read_line(&mut line).expect("read first line");
-        let address = line.strip_prefix("http://").and_then(|line| line.split_once('/')).expect("first line is a URL").0.to_owned();
+        let address =
+            line.strip_prefix("http://").and_then(|line| line.split_once('/')).expect("first line is a URL").0.to_owned();
         Lab { process, address }
     }
 
     /// Sends a request and returns the response's head and body.
-    fn ask(&self, request: &str, headers: &str, body: &str) -> (String, String) {
+    fn send(&self, request: &str, headers: &str, body: &str) -> (String, String) {
         let host = if headers.contains("host: ") { String::new() } else { format!("host: {}\r\n", self.address) };
         let mut stream = TcpStream::connect(&self.address).expect("connect to lab");
         stream.set_read_timeout(Some(Duration::from_secs(60))).expect("set read timeout");
         let length = body.len();
         let head = format!("{request} HTTP/1.1\r\n{host}{headers}connection: close\r\ncontent-length: {length}\r\n\r\n");
         stream.write_all((head + body).as_bytes()).expect("send request");
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).expect("read response");
-        let (head, body) = answer.split_once("\r\n\r\n").expect("response has a head");
+        let mut response = String::new();
+        stream.read_to_string(&mut response).expect("read response");
+        let (head, body) = response.split_once("\r\n\r\n").expect("response has a head");
         (head.to_owned(), body.to_owned())
     }
 
     fn json(&self, request: &str, body: &str) -> Value {
-        let (head, body) = self.ask(request, "", body);
+        let (head, body) = self.send(request, "", body);
         assert!(head.starts_with("HTTP/1.1 200"), "{request}: {head}\n{body}");
         serde_json::from_str(&body).expect("valid JSON")
     }
 }
 
-fn steps(film: &Value) -> impl Iterator<Item = &Value> {
-    film["takes"].as_array().expect("`takes` is an array").iter().flat_map(|take| take["steps"].as_array().expect("`steps` is an array"))
+fn steps(recording: &Value) -> impl Iterator<Item = &Value> {
+    recording["takes"]
+        .as_array()
+        .expect("`takes` is an array")
+        .iter()
+        .flat_map(|take| take["steps"].as_array().expect("`steps` is an array"))
 }
 
-fn last_members(film: &Value) -> &Value {
-    &steps(film).last().expect("recording has a step")["moments"].as_array().expect("`moments` is an array").last().expect("`moments` is not empty")["members"]
+fn last_members(recording: &Value) -> &Value {
+    &steps(recording).last().expect("recording has a step")["moments"]
+        .as_array()
+        .expect("`moments` is an array")
+        .last()
+        .expect("`moments` is not empty")["members"]
 }
 
 #[test]
-fn every_story_plays_to_its_end() {
+fn every_scenario_runs_to_completion() {
     let lab = Lab::start();
     let stories = lab.json("GET /stories", "");
-    let ids: Vec<&str> = stories.as_array().expect("response is an array").iter().filter_map(|story| story["id"].as_str()).collect();
+    let ids: Vec<&str> =
+        stories.as_array().expect("response is an array").iter().filter_map(|story| story["id"].as_str()).collect();
     assert_eq!((ids.len(), ids[0]), (28, "R1"));
     for id in ids {
-        let film = lab.json(&format!("GET /story/{id}"), "");
-        assert_eq!(film["fault"], Value::Null, "{id}");
-        for step in steps(&film) {
+        let recording = lab.json(&format!("GET /story/{id}"), "");
+        assert_eq!(recording["fault"], Value::Null, "{id}");
+        for step in steps(&recording) {
             assert!(step["moments"].as_array().is_some_and(|moments| !moments.is_empty()), "{id}: {step}");
         }
         if id == "R7" {
             // The page shows the leader's progress table in steps whose narration mentions `matchIndex`.
-            let names_table = |step: &&Value| step["en"].as_str().is_some_and(|text| text.contains("matchIndex"));
-            assert!(steps(&film).filter(names_table).any(|step| step["moments"].to_string().contains(r#""progress":"#)));
+            let mentions_match_index = |step: &&Value| step["en"].as_str().is_some_and(|text| text.contains("matchIndex"));
+            assert!(
+                steps(&recording).filter(mentions_match_index).any(|step| step["moments"].to_string().contains(r#""progress":"#))
+            );
         }
         if id == "R1" {
-            let members = last_members(&film);
+            let members = last_members(&recording);
             assert_eq!(
                 (&members[0]["role"], &members[1]["follows"], &members[2]["follows"]),
                 (&json!("leader"), &json!(1), &json!(1))
@@ -87,29 +99,29 @@ fn every_story_plays_to_its_end() {
 }
 
 #[test]
-fn a_script_of_ones_own_is_played_and_kept() {
+fn custom_script_runs_and_exports() {
     let lab = Lab::start();
     let play = |commands: &[&str]| lab.json("POST /play", &json!({ "protocol": "zab", "commands": commands }).to_string());
-    let film = play(&["cluster 3", "run 3s", "kill 3", "run 3s", "propose 1 \"</script><b>\"", "run 1s", "fly"]);
-    assert_eq!(film["fault"], json!({ "take": 0, "step": 6, "broken": false, "text": "there is no command \"fly\"" }));
-    let members = last_members(&film);
+    let recording = play(&["cluster 3", "run 3s", "kill 3", "run 3s", "propose 1 \"</script><b>\"", "run 1s", "fly"]);
+    assert_eq!(recording["fault"], json!({ "take": 0, "step": 6, "broken": false, "text": "there is no command \"fly\"" }));
+    let members = last_members(&recording);
     assert_eq!((&members[1]["role"], &members[2]["role"]), (&json!("leader"), &json!("down")));
     assert_eq!(members[0]["log"][0]["text"], "</script><b>");
 
-    let kept = json!({ "film": film, "title": { "en": "mine", "zh": "我的" }, "take": 0, "step": 3, "lang": "en" });
-    let (head, page) = lab.ask("POST /keep", "", &kept.to_string());
+    let export = json!({ "film": recording, "title": { "en": "mine", "zh": "我的" }, "take": 0, "step": 3, "lang": "en" });
+    let (head, page) = lab.send("POST /keep", "", &export.to_string());
     assert!(head.contains("attachment; filename=\"quorate-lab.html\""), "{head}");
     assert!(page.starts_with("<!doctype html>") && !page.contains("</script><b>") && page.contains("\\u003c/script>\\u003cb>"));
 }
 
 #[test]
-fn only_its_own_page_is_answered_and_nothing_stops_it() {
+fn cross_origin_and_invalid_requests_are_rejected() {
     let lab = Lab::start();
     for headers in ["host: elsewhere.example\r\n", "origin: http://elsewhere.example\r\n"] {
-        let (head, why) = lab.ask("GET /stories", headers, "");
-        assert!(head.starts_with("HTTP/1.1 421") && why.contains("127.0.0.1"), "{head}");
+        let (head, reason) = lab.send("GET /stories", headers, "");
+        assert!(head.starts_with("HTTP/1.1 421") && reason.contains("127.0.0.1"), "{head}");
     }
-    for (request, body, status, why) in [
+    for (request, body, status, reason) in [
         ("GET /story/R99", "", 404, "there is no story \"R99\""),
         ("GET /../Cargo.toml", "", 404, "no such page"),
         ("POST /play", "{", 400, "that cannot be played"),
@@ -117,16 +129,16 @@ fn only_its_own_page_is_answered_and_nothing_stops_it() {
         ("POST /keep", "{}", 400, "missing field `film`"),
         ("DELETE /stories", "", 405, "GET shows the page"),
     ] {
-        let (head, said) = lab.ask(request, "", body);
-        assert!(head.starts_with(&format!("HTTP/1.1 {status}")) && said.contains(why), "{request}: {head}\n{said}");
+        let (head, message) = lab.send(request, "", body);
+        assert!(head.starts_with(&format!("HTTP/1.1 {status}")) && message.contains(reason), "{request}: {head}\n{message}");
     }
-    let (head, _) = lab.ask("POST /play", "", &" ".repeat((1 << 20) + 1));
+    let (head, _) = lab.send("POST /play", "", &" ".repeat((1 << 20) + 1));
     assert!(head.starts_with("HTTP/1.1 413"), "{head}");
     let busy = json!({ "protocol": "raft", "commands": ["cluster 9 heartbeat=1ms", "run 3600s"] });
-    let film = lab.json("POST /play", &busy.to_string());
+    let recording = lab.json("POST /play", &busy.to_string());
     assert!(
-        film["fault"]["text"].as_str().is_some_and(|text| text.starts_with("a script may") || text.contains("too long")),
+        recording["fault"]["text"].as_str().is_some_and(|text| text.starts_with("a script may") || text.contains("too long")),
         "{}",
-        film["fault"]
+        recording["fault"]
     );
 }

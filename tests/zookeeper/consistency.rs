@@ -46,8 +46,8 @@ fn pipelined_writes_keep_their_order_through_a_stall() {
         others().for_each(|other| signal(other.pid(), Signal::CONT));
         client.send_bytes(&unsent);
         for [large, small] in &pairs {
-            assert_eq!(client.answer(large).expect("receive reply").err(), Some(ErrorCode::NoNode.number()));
-            assert_eq!(client.answer(small).map(version), versions.next());
+            assert_eq!(client.read_reply(large).expect("receive reply").err(), Some(ErrorCode::NoNode.number()));
+            assert_eq!(client.read_reply(small).map(version), versions.next());
         }
     }
 }
@@ -59,14 +59,14 @@ pub fn assert_sync_needs_a_quorum(learners: [Kind; 3]) {
     let request = |xid| if xid % 2 == 0 { sync(xid) } else { RequestWithHeader::write(xid, set("/node")) };
     let pipeline: Vec<_> = (1..=40).map(request).collect();
     for (client, written) in clients.iter_mut().zip((0..).step_by(20)) {
-        client.ask(sync(1)).expect("receive reply").expect("sync succeeds");
+        client.request(sync(1)).expect("receive reply").expect("sync succeeds");
         assert_eq!(client.version("/node"), Some(written));
         client.send(&pipeline);
-        assert!(pipeline.iter().all(|request| matches!(client.answer(request), Some(Ok(_)))));
+        assert!(pipeline.iter().all(|request| matches!(client.read_reply(request), Some(Ok(_)))));
     }
     ensemble.servers[..LEADER].iter().for_each(Server::pause);
     clients[LEADER..].iter_mut().for_each(|client| client.send(&[sync(1)]));
-    let is_one = |key| ensemble.servers[LEADER].monitored(key).as_deref() == Some("1");
+    let is_one = |key| ensemble.servers[LEADER].metric(key).as_deref() == Some("1");
     wait("both syncs to wait at the leader", || is_one("zk_pending_syncs") && is_one("zk_outstanding_requests"));
     ensemble.servers[..LEADER].iter_mut().for_each(Server::kill);
     assert!(clients[LEADER..].iter_mut().all(|client| client.frame().is_none()));
@@ -89,7 +89,7 @@ pub fn assert_read_only_mode_shows_the_log(learners: [Kind; 3]) {
 
     let server = &mut ensemble.servers[LEADER];
     server.spawn();
-    wait("read-only mode", || server.say("isro").as_deref() == Some("ro"));
+    wait("read-only mode", || server.four_letter_word("isro").as_deref() == Some("ro"));
     let mut reader = Client::read_only(server);
     assert_eq!((reader.version("/node"), reader.version("/uncommitted")), (Some(50), Some(0)));
 
@@ -102,7 +102,7 @@ pub fn assert_read_only_mode_shows_the_log(learners: [Kind; 3]) {
     wait("the server to rejoin", || is_member(server));
     let mut client = Client::new(server);
     assert_eq!(client.version("/node"), Some(50));
-    assert_eq!(client.ask(get(1, "/uncommitted")).expect("receive reply").err(), Some(ErrorCode::NoNode.number()));
+    assert_eq!(client.request(get(1, "/uncommitted")).expect("receive reply").err(), Some(ErrorCode::NoNode.number()));
 }
 
 #[test]

@@ -6,15 +6,15 @@ use crate::support::zookeeper::{Ensemble, Kind};
 use rustix::process::Signal;
 
 #[test]
-fn sigquit_is_answered_with_what_the_server_is_busy_with_and_it_goes_on() {
+fn sigquit_dumps_state_and_server_keeps_running() {
     let ensemble = Ensemble::start(&[Kind::Quorate; 3]);
     let leader = ensemble.leader();
     let follower = &ensemble.servers[(leader + 1) % 3];
     for server in &ensemble.servers {
         signal(server.pid(), Signal::QUIT);
     }
-    let said = |server: usize, text: &str| ensemble.servers[server].log().contains(text);
-    wait("the leader's dump", || said(leader, "last decisions:"));
+    let logged = |server: usize, text: &str| ensemble.servers[server].log().contains(text);
+    wait("the leader's dump", || logged(leader, "last decisions:"));
     let log = ensemble.servers[leader].log();
     for text in [
         "SIGQUIT: what process",

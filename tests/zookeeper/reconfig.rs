@@ -1,7 +1,7 @@
 //! `reconfigEnabled=true` as Kubernetes operators use it: one host per server, default ports, and zoo.cfg from a template.
 
 use crate::support::zookeeper::{Ensemble, Kind, Server, Setup};
-use crate::support::{network, said, wait};
+use crate::support::{network, stderr_text, wait};
 use std::fs;
 use std::process::Command;
 
@@ -18,24 +18,24 @@ fn line(id: usize) -> String {
 
 fn start_from_template(server: &mut Server, lines: &[String]) {
     server.regenerate_config();
-    server.set_list(lines);
+    server.set_membership(lines);
     server.spawn();
 }
 
 /// Repeats a client command until it succeeds, and returns its output. A reconfig may disconnect its client.
 fn zk(server: &Server, line: &str) -> String {
-    let mut printed = String::new();
+    let mut stdout = String::new();
     wait(line, || {
         let output = Command::new(env!("CARGO_BIN_EXE_quorate"))
             .args(["zk", "--timeout=20", "--servers", &server.address()])
             .args(line.split(' '))
             .output()
             .expect("run quorate");
-        print!("{}", said(&output));
-        printed = String::from_utf8_lossy(&output.stdout).into_owned();
+        print!("{}", stderr_text(&output));
+        stdout = String::from_utf8_lossy(&output.stdout).into_owned();
         output.status.success()
     });
-    printed
+    stdout
 }
 
 /// Waits until these servers use exactly this membership, and show it in `/zookeeper/config`.
@@ -44,7 +44,7 @@ fn wait_for_members(ensemble: &Ensemble, ids: &[usize]) {
     let matches = |text: String| text.lines().filter(|line| line.starts_with("server.")).eq(&lines);
     for server in ids.iter().map(|id| &ensemble.servers[id - 1]) {
         server.wait_serving();
-        wait(&format!("{} to use {lines:?}", server.name), || server.say("conf").is_some_and(matches));
+        wait(&format!("{} to use {lines:?}", server.name), || server.four_letter_word("conf").is_some_and(matches));
         wait(&format!("{} to show {lines:?}", server.name), || matches(zk(server, "config")));
     }
 }
@@ -89,7 +89,7 @@ fn an_ensemble_grows_on_one_client_port_and_restarts_from_outdated_templates() {
 }
 
 #[test]
-fn a_wildcard_in_each_servers_own_line_replaces_no_address() {
+fn wildcard_in_own_server_line_does_not_replace_address() {
     network::run(&HOSTS, || {
         let mut ensemble = prepare();
         for server in &mut ensemble.servers {

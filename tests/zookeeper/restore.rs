@@ -3,7 +3,7 @@
 
 use crate::support::zookeeper::admin::{Reply, SUPER, request, upload};
 use crate::support::zookeeper::{Ensemble, Kind, Server, Setup};
-use crate::support::{free_ports, said, signal, wait};
+use crate::support::{free_ports, signal, stderr_text, wait};
 use bytes::{Bytes, BytesMut};
 use rustix::process::Signal;
 use std::fs;
@@ -17,12 +17,12 @@ use znodes::{Acl, CreateMode, Id, Permissions, Settings, Tree, WriteOp};
 use zookeeper_wire::client::{ConnectRequest, RequestWithHeader};
 
 const LOSSY: [(&str, &str); 1] = [("QUORATE_TEST_DISK", "lossy")];
-const NO_LIMIT: &str = "admin.rateLimiterIntervalInMS=0";
+const NO_RATE_LIMIT: &str = "admin.rateLimiterIntervalInMS=0";
 const PERSISTENT: CreateMode = CreateMode::Persistent { sequential: false };
 const EPHEMERAL: CreateMode = CreateMode::Ephemeral { sequential: false };
 
 fn prepare(servers: usize, settings: &[&str]) -> Ensemble {
-    let settings = [&[NO_LIMIT], settings].concat();
+    let settings = [&[NO_RATE_LIMIT], settings].concat();
     Ensemble::prepare(&vec![Kind::Quorate; servers], &Setup { settings: &settings, environment: &LOSSY, ..Setup::default() })
 }
 
@@ -40,26 +40,26 @@ impl Client {
         let mut client = Client(TcpStream::connect(("127.0.0.1", port)).ok()?);
         client.0.set_read_timeout(Some(Duration::from_secs(20))).ok()?;
         let password = Bytes::from_static(&[0; 16]);
-        let hello =
+        let connect_request =
             ConnectRequest { protocol_version: 0, last_zxid_seen: 0, timeout: 2_000, session: 0, password, read_only: None };
-        client.ask(|out| hello.encode(out))?;
+        client.round_trip(|out| connect_request.encode(out))?;
         Some(client)
     }
 
-    fn ask(&mut self, encode: impl FnOnce(&mut BytesMut)) -> Option<Vec<u8>> {
-        let (mut question, mut length) = (BytesMut::new(), [0; 4]);
-        encode(&mut question);
-        self.0.write_all(&question).and_then(|()| self.0.read_exact(&mut length)).ok()?;
-        let mut answer = vec![0; u32::from_be_bytes(length) as usize];
-        self.0.read_exact(&mut answer).ok().map(|()| answer)
+    fn round_trip(&mut self, encode: impl FnOnce(&mut BytesMut)) -> Option<Vec<u8>> {
+        let (mut buffer, mut length) = (BytesMut::new(), [0; 4]);
+        encode(&mut buffer);
+        self.0.write_all(&buffer).and_then(|()| self.0.read_exact(&mut length)).ok()?;
+        let mut reply = vec![0; u32::from_be_bytes(length) as usize];
+        self.0.read_exact(&mut reply).ok().map(|()| reply)
     }
 
     /// Creates a node and returns its zxid, or `None` on failure.
     fn create(&mut self, path: &str, mode: CreateMode) -> Option<i64> {
         let acl = vec![Acl { permissions: Permissions::ALL, id: Id { scheme: "world".to_owned(), id: "anyone".to_owned() } }];
-        let call = RequestWithHeader::write(1, WriteOp::Create { path: path.to_owned(), data: None, acl, mode, op: 1 });
-        let answer = self.ask(|out| call.encode(out))?;
-        (answer[12..16] == [0; 4]).then(|| i64::from_be_bytes(answer[4..12].try_into().expect("slice has 8 bytes")))
+        let request = RequestWithHeader::write(1, WriteOp::Create { path: path.to_owned(), data: None, acl, mode, op: 1 });
+        let reply = self.round_trip(|out| request.encode(out))?;
+        (reply[12..16] == [0; 4]).then(|| i64::from_be_bytes(reply[4..12].try_into().expect("slice has 8 bytes")))
     }
 }
 
@@ -72,8 +72,8 @@ fn create(server: &Server, path: &str, mode: CreateMode) -> i64 {
 /// Loads a server's tree from its snapshot, skipping the header and the trailing seals.
 fn tree(server: &Server) -> Tree {
     let file = Bytes::from(server.snapshot());
-    let mut pieces = [Bytes::from_static(&[0; 8]), file.slice(16..file.len() - 67)].into_iter();
-    Tree::restore_with(Settings::default(), &mut pieces).expect("valid snapshot")
+    let mut chunks = [Bytes::from_static(&[0; 8]), file.slice(16..file.len() - 67)].into_iter();
+    Tree::restore_with(Settings::default(), &mut chunks).expect("valid snapshot")
 }
 
 fn top_nodes(tree: &Tree) -> Vec<String> {
@@ -86,39 +86,39 @@ fn top_nodes(tree: &Tree) -> Vec<String> {
 /// Waits for all sessions to expire, then asserts that the running servers have the same tree, with `nodes` as the root's
 /// children.
 #[track_caller]
-fn assert_all_hold(ensemble: &Ensemble, nodes: &[&str]) {
+fn assert_converged(ensemble: &Ensemble, nodes: &[&str]) {
     ensemble.wait_serving();
-    assert_running_hold(ensemble, nodes);
+    assert_running_converged(ensemble, nodes);
 }
 
 /// Like `assert_converged`, without first waiting for the servers to serve.
 #[track_caller]
-fn assert_running_hold(ensemble: &Ensemble, nodes: &[&str]) {
+fn assert_running_converged(ensemble: &Ensemble, nodes: &[&str]) {
     let running: Vec<&Server> = ensemble.servers.iter().filter(|server| server.is_running()).collect();
-    let is_over = |server: &&Server| server.monitored("zk_global_sessions").as_deref() == Some("0");
-    wait("all sessions to expire", || running.iter().all(is_over));
+    let has_no_sessions = |server: &&Server| server.metric("zk_global_sessions").as_deref() == Some("0");
+    wait("all sessions to expire", || running.iter().all(has_no_sessions));
     let first = tree(running[0]);
     for server in running {
         let tree = tree(server);
         assert_eq!(top_nodes(&tree), nodes, "on {}", server.name);
         assert_eq!((tree.digest(), tree.ephemerals_count()), (first.digest(), 0), "on {}", server.name);
-        assert_eq!(server.monitored("zk_digest_mismatches_count").as_deref(), Some("0"), "on {}", server.name);
+        assert_eq!(server.metric("zk_digest_mismatches_count").as_deref(), Some("0"), "on {}", server.name);
     }
 }
 
-fn set_aside(server: &Server) -> Vec<PathBuf> {
+fn set_aside_dirs(server: &Server) -> Vec<PathBuf> {
     let all = fs::read_dir(&server.dir).expect("list data directory").flatten();
-    all.filter(|it| it.file_name().to_string_lossy().starts_with("quorate.set-aside")).map(|it| it.path()).collect()
+    all.filter(|entry| entry.file_name().to_string_lossy().starts_with("quorate.set-aside")).map(|entry| entry.path()).collect()
 }
 
 fn has_set_aside(server: &Server, text: &str) -> bool {
-    let files = set_aside(server).into_iter().flat_map(|folder| fs::read_dir(folder.join("version-2"))).flatten().flatten();
+    let files = set_aside_dirs(server).into_iter().flat_map(|dir| fs::read_dir(dir.join("version-2"))).flatten().flatten();
     files.flat_map(|file| fs::read(file.path())).any(|bytes| bytes.windows(text.len()).any(|window| window == text.as_bytes()))
 }
 
 /// Mirrors ZooKeeper's `RestoreQuorumTest`.
 #[test]
-fn the_same_snapshot_is_restored_at_every_server_in_turn() {
+fn snapshot_is_restored_on_each_server_in_turn() {
     let mut ensemble = start(3, &[]);
     create(&ensemble.servers[0], "/kept", PERSISTENT);
     create(&ensemble.servers[0], "/kept/of-a-session-that-comes-back", EPHEMERAL);
@@ -132,12 +132,12 @@ fn the_same_snapshot_is_restored_at_every_server_in_turn() {
         assert!(zxid > before, "{zxid:x} after {before:x}");
     }
     assert!(create(&ensemble.servers[0], "/later", PERSISTENT) > zxid);
-    assert_all_hold(&ensemble, &["/kept", "/later"]);
+    assert_converged(&ensemble, &["/kept", "/later"]);
     assert!(ensemble.servers.iter().all(|server| has_set_aside(server, "/replaced")));
 }
 
 #[test]
-fn a_restore_that_was_answered_outlives_its_server_and_reaches_one_that_was_away() {
+fn acknowledged_restore_is_durable_and_reaches_offline_server() {
     let mut ensemble = start(3, &[]);
     create(&ensemble.servers[0], "/kept", PERSISTENT);
     let snapshot = ensemble.servers[0].snapshot();
@@ -152,12 +152,12 @@ fn a_restore_that_was_answered_outlives_its_server_and_reaches_one_that_was_away
     ensemble.servers[2].spawn();
     create(&ensemble.servers[2], "/later", PERSISTENT);
     ensemble.respawn_all();
-    assert_all_hold(&ensemble, &["/kept", "/later"]);
+    assert_converged(&ensemble, &["/kept", "/later"]);
 }
 
 /// Restores a snapshot that reaches only the leader, which is then killed or paused while the others continue. Returns the
 /// response to the restore.
-fn restore_without_quorum(dies: bool) -> Reply {
+fn restore_without_quorum(kill_leader: bool) -> Reply {
     let mut ensemble = start(3, &["syncLimit=150"]);
     let leader = ensemble.leader();
     let others: Vec<usize> = (0..3).filter(|&other| other != leader).collect();
@@ -167,7 +167,7 @@ fn restore_without_quorum(dies: bool) -> Reply {
     let port = ensemble.servers[leader].admin;
     let restoring = std::thread::spawn(move || upload(port, &snapshot));
     wait("the leader to install the snapshot", || ensemble.servers[leader].log().contains("put an operator's snapshot"));
-    if dies {
+    if kill_leader {
         ensemble.servers[leader].kill();
     } else {
         ensemble.servers[leader].pause();
@@ -176,33 +176,33 @@ fn restore_without_quorum(dies: bool) -> Reply {
 
     others.iter().for_each(|&other| ensemble.servers[other].spawn());
     create(&ensemble.servers[others[0]], "/meanwhile", PERSISTENT);
-    if !dies {
+    if !kill_leader {
         signal(ensemble.servers[leader].pid(), Signal::CONT);
     }
     ensemble.respawn_all();
-    assert_all_hold(&ensemble, &["/before", "/meanwhile"]);
+    assert_converged(&ensemble, &["/before", "/meanwhile"]);
     restoring.join().expect("join upload thread")
 }
 
 #[test]
-fn a_restore_that_reached_no_quorum_gives_way_to_what_the_others_wrote() {
+fn restore_without_quorum_is_discarded() {
     assert_eq!(restore_without_quorum(true).status, 0, "a killed leader must not have responded");
 }
 
 #[test]
-fn a_restore_that_gave_way_says_so() {
-    restore_without_quorum(false).assert_refused(500, "send the snapshot again");
+fn discarded_restore_returns_error() {
+    restore_without_quorum(false).assert_rejected(500, "send the snapshot again");
 }
 
 #[test]
-fn clients_that_go_on_writing_see_no_zxid_twice_and_lose_nothing_after_the_restore() {
+fn concurrent_writers_see_increasing_zxids_and_keep_later_writes() {
     let ensemble = start(3, &[]);
     create(&ensemble.servers[0], "/kept", PERSISTENT);
     let snapshot = ensemble.servers[0].snapshot();
-    let is_over = AtomicBool::new(false);
+    let stop = AtomicBool::new(false);
     let write = |port: u16| {
         let (mut client, mut written) = (None, Vec::new());
-        for number in (0..).take_while(|_| !is_over.load(Ordering::Relaxed)) {
+        for number in (0..).take_while(|_| !stop.load(Ordering::Relaxed)) {
             let path = format!("/kept/{port}-{number}");
             match client.as_mut().and_then(|client: &mut Client| client.create(&path, PERSISTENT)) {
                 Some(zxid) => written.push((zxid, path)),
@@ -217,17 +217,20 @@ fn clients_that_go_on_writing_see_no_zxid_twice_and_lose_nothing_after_the_resto
             ensemble.servers.iter().map(|server| server.client).map(|port| scope.spawn(move || write(port))).collect();
         let restoring = scope.spawn(|| {
             let restored = [ensemble.leader(), 0].map(|server| {
-                wait("writes", || ensemble.servers[server].monitored("zk_znode_count").is_some_and(|count| count.len() > 1));
+                wait("writes", || ensemble.servers[server].metric("zk_znode_count").is_some_and(|count| count.len() > 1));
                 ensemble.servers[server].restore(&snapshot)
             });
             wait("writes after the restore", || tree(&ensemble.servers[0]).node_count() > 30);
             restored[1]
         });
         let restored = restoring.join();
-        is_over.store(true, Ordering::Relaxed);
-        (restored.expect("join restore thread"), writers.into_iter().map(|it| it.join().expect("join writer thread")).collect::<Vec<_>>())
+        stop.store(true, Ordering::Relaxed);
+        (
+            restored.expect("join restore thread"),
+            writers.into_iter().map(|writer| writer.join().expect("join writer thread")).collect::<Vec<_>>(),
+        )
     });
-    assert_all_hold(&ensemble, &["/kept"]);
+    assert_converged(&ensemble, &["/kept"]);
     assert!(written.iter().all(|written| written.is_sorted_by(|one, next| one.0 < next.0)));
     let tree = tree(&ensemble.servers[1]);
     for (zxid, path) in written.concat() {
@@ -236,107 +239,108 @@ fn clients_that_go_on_writing_see_no_zxid_twice_and_lose_nothing_after_the_resto
 }
 
 #[test]
-fn zxids_go_on_beyond_those_of_a_snapshot_from_elsewhere() {
+fn zxids_advance_past_foreign_snapshot() {
     let mut source = prepare(1, &[]);
-    let folder = source.servers[0].dir.join("version-2");
-    fs::create_dir(&folder).expect("create directory");
-    ["acceptedEpoch", "currentEpoch"].into_iter().for_each(|name| fs::write(folder.join(name), "40").expect("write epoch file"));
+    let dir = source.servers[0].dir.join("version-2");
+    fs::create_dir(&dir).expect("create directory");
+    ["acceptedEpoch", "currentEpoch"].into_iter().for_each(|name| fs::write(dir.join(name), "40").expect("write epoch file"));
     source.respawn_all();
-    let theirs = create(&source.servers[0], "/theirs", PERSISTENT);
-    assert_eq!(theirs >> 32, 41);
+    let source_zxid = create(&source.servers[0], "/theirs", PERSISTENT);
+    assert_eq!(source_zxid >> 32, 41);
     let snapshot = source.servers[0].snapshot();
     let mut targets = [1, 3].map(|servers| start(servers, &[]));
     for target in &mut targets {
         target.servers[0].restore(&snapshot);
         target.kill_all();
         target.respawn_all();
-        assert!(create(&target.servers[0], "/ours", PERSISTENT) > theirs);
+        assert!(create(&target.servers[0], "/ours", PERSISTENT) > source_zxid);
     }
-    targets.iter().for_each(|target| assert_all_hold(target, &["/ours", "/theirs"]));
+    targets.iter().for_each(|target| assert_converged(target, &["/ours", "/theirs"]));
 }
 
 /// ZooKeeper's manual recommends this step. Uses the real disk, because the lossy disk would not notice the move.
 #[test]
-fn the_files_of_each_server_may_be_moved_away_before_its_restore() {
-    let mut ensemble = Ensemble::start_with(&[Kind::Quorate; 3], &Setup { settings: &[NO_LIMIT], ..Setup::default() });
+fn restore_works_after_data_files_are_moved() {
+    let mut ensemble = Ensemble::start_with(&[Kind::Quorate; 3], &Setup { settings: &[NO_RATE_LIMIT], ..Setup::default() });
     create(&ensemble.servers[0], "/kept", PERSISTENT);
     let snapshot = ensemble.servers[0].snapshot();
     create(&ensemble.servers[0], "/replaced", PERSISTENT);
     for server in &ensemble.servers {
-        let (folder, moved) = (server.dir.join("version-2"), server.dir.join("moved"));
-        fs::rename(&folder, moved).and_then(|()| fs::create_dir(&folder)).expect("move data files");
+        let (dir, moved) = (server.dir.join("version-2"), server.dir.join("moved"));
+        fs::rename(&dir, moved).and_then(|()| fs::create_dir(&dir)).expect("move data files");
         server.restore(&snapshot);
     }
     ensemble.kill_all();
     ensemble.respawn_all();
-    assert_all_hold(&ensemble, &["/kept"]);
+    assert_converged(&ensemble, &["/kept"]);
 }
 
 #[test]
-fn the_folder_of_the_files_may_be_moved_away_with_them() {
-    let mut alone = Ensemble::start_with(&[Kind::Quorate], &Setup { settings: &[NO_LIMIT], ..Setup::default() });
-    let snapshot = alone.servers[0].snapshot();
-    create(&alone.servers[0], "/replaced", PERSISTENT);
-    fs::rename(alone.servers[0].dir.join("version-2"), alone.servers[0].dir.join("moved")).expect("move data directory");
-    alone.servers[0].restore(&snapshot);
-    alone.kill_all();
-    alone.respawn_all();
-    assert_all_hold(&alone, &[]);
+fn restore_works_after_version_2_dir_is_moved() {
+    let mut standalone = Ensemble::start_with(&[Kind::Quorate], &Setup { settings: &[NO_RATE_LIMIT], ..Setup::default() });
+    let snapshot = standalone.servers[0].snapshot();
+    create(&standalone.servers[0], "/replaced", PERSISTENT);
+    fs::rename(standalone.servers[0].dir.join("version-2"), standalone.servers[0].dir.join("moved"))
+        .expect("move data directory");
+    standalone.servers[0].restore(&snapshot);
+    standalone.kill_all();
+    standalone.respawn_all();
+    assert_converged(&standalone, &[]);
 }
 
 #[test]
-fn a_list_that_reconfig_has_changed_stays_and_snapshots_go_on() {
+fn restore_keeps_reconfigured_membership() {
     let mut ensemble = start(4, &["reconfigEnabled=true"]);
     let zk = |server: &Server, arguments: &[&str]| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
         command.args(["zk", "--timeout=20", "--digest=super:super", "--servers", &server.address()]);
         let output = command.args(arguments).output().expect("run quorate");
-        assert!(output.status.success(), "{}", said(&output));
+        assert!(output.status.success(), "{}", stderr_text(&output));
         String::from_utf8_lossy(&output.stdout).into_owned()
     };
     create(&ensemble.servers[1], "/kept", PERSISTENT);
     let snapshot = ensemble.servers[1].snapshot();
-    let gone = if ensemble.leader() == 0 { 2 } else { 0 };
-    zk(&ensemble.servers[1], &["reconfig", "--remove", &(gone + 1).to_string()]);
-    ensemble.servers.remove(gone).kill();
-    let list = zk(&ensemble.servers[0], &["config"]);
+    let removed = if ensemble.leader() == 0 { 2 } else { 0 };
+    zk(&ensemble.servers[1], &["reconfig", "--remove", &(removed + 1).to_string()]);
+    ensemble.servers.remove(removed).kill();
+    let config = zk(&ensemble.servers[0], &["config"]);
     // Regression test: a server mistook the first snapshot after a reconfig for another one, and waited forever for it to finish.
     assert_eq!([(); 2].map(|()| top_nodes(&tree(&ensemble.servers[0]))), [["/kept"]; 2]);
 
     ensemble.servers[0].restore(&snapshot);
     // Two servers are a quorum only in the new configuration.
     ensemble.servers[2].kill();
-    assert_all_hold(&ensemble, &["/kept"]);
-    assert!(ensemble.servers[..2].iter().all(|server| zk(server, &["config"]) == list));
+    assert_converged(&ensemble, &["/kept"]);
+    assert!(ensemble.servers[..2].iter().all(|server| zk(server, &["config"]) == config));
 }
 
 #[test]
-fn an_observer_and_a_server_that_nobody_has_heard_are_named() {
+fn restore_is_rejected_on_observer_or_with_unseen_server() {
     let setup = Setup { observers: 1, ..Setup::default() };
     let mut ensemble = Ensemble::prepare(&[Kind::Quorate; 3], &setup);
     ensemble.servers[..2].iter_mut().for_each(Server::spawn);
     create(&ensemble.servers[0], "/kept", PERSISTENT);
     let snapshot = ensemble.servers[0].snapshot();
-    upload(ensemble.servers[ensemble.leader()].admin, &snapshot).assert_refused(503, "server 3 was not heard");
+    upload(ensemble.servers[ensemble.leader()].admin, &snapshot).assert_rejected(503, "server 3 was not heard");
     ensemble.respawn_all();
     create(&ensemble.servers[2], "/replaced", PERSISTENT);
-    upload(ensemble.servers[2].admin, &snapshot).assert_refused(503, "restore at one that has");
+    upload(ensemble.servers[2].admin, &snapshot).assert_rejected(503, "restore at one that has");
 
     // Rejected requests do not count toward the rate limit.
     let leader = &ensemble.servers[ensemble.leader()];
     leader.restore(&snapshot);
-    upload(leader.admin, &snapshot).assert_refused(429, "admin.rateLimiterIntervalInMS");
+    upload(leader.admin, &snapshot).assert_rejected(429, "admin.rateLimiterIntervalInMS");
     assert_eq!(top_nodes(&tree(&ensemble.servers[2])), ["/kept"]);
 }
 
 #[test]
-fn observers_behind_followers_get_the_restored_tree_and_are_not_waited_for() {
+fn restore_reaches_indirect_observers_without_waiting() {
     // `syncLimit` exceeds the request timeout, so the test fails if the leader waits for these observers, which never connect to
     // it.
-    let setup = Setup { observers: 2, settings: &[NO_LIMIT, "syncLimit=1000"], environment: &LOSSY };
+    let setup = Setup { observers: 2, settings: &[NO_RATE_LIMIT, "syncLimit=1000"], environment: &LOSSY };
     let mut ensemble = Ensemble::prepare_masters(&[Kind::Quorate; 5], &setup, free_ports(1)[0]);
     let wait_for_master = |server: &Server| {
-        let master = || server.monitored("zk_observer_master_id").and_then(|id| id.parse::<u8>().ok());
+        let master = || server.metric("zk_observer_master_id").and_then(|id| id.parse::<u8>().ok());
         wait("a follower to serve the observer", || master().is_some());
     };
     ensemble.servers.iter_mut().for_each(Server::spawn);
@@ -356,52 +360,52 @@ fn observers_behind_followers_get_the_restored_tree_and_are_not_waited_for() {
         wait_for_master(observer);
         create(observer, &format!("/kept/{}", observer.client), PERSISTENT);
     }
-    assert_running_hold(&ensemble, &["/kept", "/later"]);
+    assert_running_converged(&ensemble, &["/kept", "/later"]);
 }
 
 /// Java serializes sessions before nodes, so a snapshot can contain nodes of newer sessions.
 #[test]
-fn an_ephemeral_node_whose_session_the_snapshot_lacks_does_not_stay() {
+fn orphaned_ephemeral_node_is_deleted() {
     let ensemble = start(3, &[]);
     create(&ensemble.servers[0], "/kept", PERSISTENT);
     create(&ensemble.servers[0], "/lock", EPHEMERAL);
-    let whole = ensemble.servers[0].snapshot();
-    let sessions = u32::from_be_bytes(whole[16..20].try_into().expect("slice has 4 bytes")) as usize;
-    let mut snapshot = [&whole[..16], &[0; 4], &whole[20 + 12 * sessions..whole.len() - 67]].concat();
+    let original = ensemble.servers[0].snapshot();
+    let sessions = u32::from_be_bytes(original[16..20].try_into().expect("slice has 4 bytes")) as usize;
+    let mut snapshot = [&original[..16], &[0; 4], &original[20 + 12 * sessions..original.len() - 67]].concat();
     // The seal is an Adler-32 checksum followed by "/".
     let add = |(low, high): (u64, u64), &byte: &u8| ((low + u64::from(byte)) % 65_521, (high + low + u64::from(byte)) % 65_521);
     let (low, high) = snapshot.iter().fold((1, 0), add);
     snapshot.extend([&(high << 16 | low).to_be_bytes()[..], b"\0\0\0\x01/"].concat());
 
     ensemble.servers[0].restore(&snapshot);
-    let has_none = |server: &Server| server.monitored("zk_ephemerals_count").as_deref() == Some("0");
-    wait("the ephemeral node to be deleted", || ensemble.servers.iter().all(has_none));
-    assert_all_hold(&ensemble, &["/kept"]);
+    let has_no_ephemerals = |server: &Server| server.metric("zk_ephemerals_count").as_deref() == Some("0");
+    wait("the ephemeral node to be deleted", || ensemble.servers.iter().all(has_no_ephemerals));
+    assert_converged(&ensemble, &["/kept"]);
 }
 
 #[test]
-fn an_upload_that_is_cut_damaged_or_too_long_changes_nothing() {
-    let alone = start(1, &["quorate.admin.restore.maxBytes=4096", "minSessionTimeout=60000"]);
-    let server = &alone.servers[0];
+fn truncated_corrupt_or_oversized_upload_changes_nothing() {
+    let standalone = start(1, &["quorate.admin.restore.maxBytes=4096", "minSessionTimeout=60000"]);
+    let server = &standalone.servers[0];
     let snapshot = server.snapshot();
     let mut client = Client::connect(server.client).expect("establish session");
     let before = client.create("/kept", PERSISTENT).expect("create node");
-    for at in (0..snapshot.len()).step_by(13) {
-        let mut damaged = snapshot.clone();
-        damaged[at] ^= 0x40;
-        upload(server.admin, &damaged).assert_refused(500, "the snapshot is damaged at byte");
+    for offset in (0..snapshot.len()).step_by(13) {
+        let mut corrupt = snapshot.clone();
+        corrupt[offset] ^= 0x40;
+        upload(server.admin, &corrupt).assert_rejected(500, "the snapshot is damaged at byte");
     }
     for length in [0, 10, 100, snapshot.len() - 68, snapshot.len() - 1] {
-        upload(server.admin, &snapshot[..length]).assert_refused(500, "the snapshot is damaged at byte");
+        upload(server.admin, &snapshot[..length]).assert_rejected(500, "the snapshot is damaged at byte");
     }
-    upload(server.admin, &[0; 5_000]).assert_refused(413, "quorate.admin.restore.maxBytes");
+    upload(server.admin, &[0; 5_000]).assert_rejected(413, "quorate.admin.restore.maxBytes");
     // The snapshot is complete, but shorter than the declared Content-Length.
-    let errors = server.monitored("zk_restore_error_count");
+    let errors = server.metric("zk_restore_error_count");
     request(server.admin, "POST /commands/restore", SUPER, snapshot.len() + 1, &snapshot);
-    wait("the upload to fail", || server.monitored("zk_restore_error_count") != errors);
+    wait("the upload to fail", || server.metric("zk_restore_error_count") != errors);
 
     assert_eq!(client.create("/later", PERSISTENT), Some(before + 1));
     assert_eq!(top_nodes(&tree(server)), ["/kept", "/later"]);
     let names = fs::read_dir(server.dir.join("version-2")).expect("list data directory").flatten().map(|file| file.file_name());
-    assert!(set_aside(server).is_empty() && !names.into_iter().any(|name| name.to_string_lossy().ends_with(".tmp")));
+    assert!(set_aside_dirs(server).is_empty() && !names.into_iter().any(|name| name.to_string_lossy().ends_with(".tmp")));
 }

@@ -2,21 +2,21 @@
 
 use crate::support::certificates::secure_client_port;
 use crate::support::zookeeper::{Ensemble, Kind, Setup};
-use crate::support::{free_ports, said};
+use crate::support::{free_ports, stderr_text};
 use std::process::Command;
 
 #[test]
-fn the_client_speaks_tls_and_copies_between_a_side_with_it_and_one_without() {
+fn client_supports_tls_and_copies_between_tls_and_plaintext() {
     let port = free_ports(1)[0];
     let (pki, settings) = secure_client_port(port);
     let _new = Ensemble::start_with(&[Kind::Quorate], &Setup { settings: &[&settings], ..Setup::default() });
     let old = Ensemble::start(&[Kind::Quorate]);
     let (plain, secure) = (old.hosts(), format!("127.0.0.1:{port}"));
-    let zk = |words: String, succeeds: bool, told: &str| {
+    let zk = |args: String, succeeds: bool, expected: &str| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
-        let output = command.arg("zk").args(words.split(' ')).current_dir(pki.path("")).output().expect("run quorate");
-        let all = String::from_utf8_lossy(&output.stdout).into_owned() + &said(&output);
-        assert!(output.status.success() == succeeds && all.contains(told), "{words:.200}: {all:.500}");
+        let output = command.arg("zk").args(args.split(' ')).current_dir(pki.path("")).output().expect("run quorate");
+        let all = String::from_utf8_lossy(&output.stdout).into_owned() + &stderr_text(&output);
+        assert!(output.status.success() == succeeds && all.contains(expected), "{args:.200}: {all:.500}");
     };
     let tls = "--cacert ca.crt --cert client.crt --key client.key";
     zk(format!("whoami --servers {secure} {tls}"), true, "CN=alice");

@@ -20,11 +20,11 @@ impl Client {
         let mut stream = TcpStream::connect(("127.0.0.1", port)).expect("connect to server");
         stream.set_read_timeout(Some(Duration::from_secs(10))).expect("set read timeout");
         // Protocol version, last zxid seen, timeout, session id, password, read-only flag.
-        let hello = [&[0; 12][..], &TIMEOUT_MS.to_be_bytes(), &[0; 8], &[0, 0, 0, 16], &[0; 17]].concat();
-        stream.write_all(&[&45_u32.to_be_bytes()[..], &hello].concat()).expect("send connect request");
-        let mut welcome = [0; 4 + 37];
-        stream.read_exact(&mut welcome).expect("read connect response");
-        assert_eq!(welcome[8..12], TIMEOUT_MS.to_be_bytes());
+        let connect_request = [&[0; 12][..], &TIMEOUT_MS.to_be_bytes(), &[0; 8], &[0, 0, 0, 16], &[0; 17]].concat();
+        stream.write_all(&[&45_u32.to_be_bytes()[..], &connect_request].concat()).expect("send connect request");
+        let mut connect_response = [0; 4 + 37];
+        stream.read_exact(&mut connect_response).expect("read connect response");
+        assert_eq!(connect_response[8..12], TIMEOUT_MS.to_be_bytes());
         Client { stream }
     }
 
@@ -36,14 +36,14 @@ impl Client {
 }
 
 #[test]
-fn a_session_lives_as_long_as_its_client_is_heard_from_however_short_it_is() {
-    let folder = tempfile::tempdir().expect("create temp dir");
+fn pings_keep_short_session_alive() {
+    let dir = tempfile::tempdir().expect("create temp dir");
     let port = free_ports(1)[0];
-    let file = folder.path().join("zoo.cfg");
+    let file = dir.path().join("zoo.cfg");
     let text = format!(
         "dataDir={}\nclientPort={port}\nclientPortAddress=127.0.0.1\nadmin.enableServer=false\ntickTime=2000\n\
          minSessionTimeout={TIMEOUT_MS}\npreAllocSize=64\n",
-        folder.path().join("data").display()
+        dir.path().join("data").display()
     );
     std::fs::write(&file, text).expect("write zoo.cfg");
     let mut server = Command::new(env!("CARGO_BIN_EXE_quorate"))
@@ -57,17 +57,17 @@ fn a_session_lives_as_long_as_its_client_is_heard_from_however_short_it_is() {
     assert!(log.any(|line| line.contains("ready to serve client requests")));
 
     let mut clients = [Client::connect(port), Client::connect(port)];
-    let (start, mut last, mut longest) = (Instant::now(), Instant::now(), Duration::ZERO);
+    let (start, mut last, mut longest_gap) = (Instant::now(), Instant::now(), Duration::ZERO);
     // Sessions expire on ticks, so run for three of them.
     let mut alive = true;
     while alive && start.elapsed() < Duration::from_secs(6) {
         alive = clients.iter_mut().all(Client::ping);
-        longest = longest.max(last.elapsed());
+        longest_gap = longest_gap.max(last.elapsed());
         last = Instant::now();
         sleep(Duration::from_millis(50));
     }
     signal(server.id(), Signal::TERM);
     server.wait().expect("wait for server");
     // Expiry is legitimate if the machine stalled for longer than the timeout.
-    assert!(alive || longest > Duration::from_millis(TIMEOUT_MS.into()), "expired after {:?}", start.elapsed());
+    assert!(alive || longest_gap > Duration::from_millis(TIMEOUT_MS.into()), "expired after {:?}", start.elapsed());
 }

@@ -6,18 +6,18 @@ use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex};
 
-fn zk(hosts: &str, words: &[&str]) {
+fn zk(hosts: &str, args: &[&str]) {
     let status = Command::new(env!("CARGO_BIN_EXE_quorate"))
         .arg("zk")
-        .args(words)
+        .args(args)
         .args(["--servers", hosts])
         .stdout(Stdio::null())
         .status();
-    assert!(status.expect("run quorate").success(), "{words:?}");
+    assert!(status.expect("run quorate").success(), "{args:?}");
 }
 
 #[test]
-fn a_watch_goes_on_at_another_server_and_tells_what_it_missed() {
+fn watch_fails_over_and_reports_missed_changes() {
     let mut ensemble = Ensemble::start(&[Kind::Quorate; 3]);
     let others = ensemble.servers[1..].iter().map(|server| server.address()).collect::<Vec<_>>().join(",");
     for path in ["/w", "/w/changes", "/w/goes", "/w/stays"] {
@@ -30,16 +30,16 @@ fn a_watch_goes_on_at_another_server_and_tells_what_it_missed() {
     let mut line = String::new();
     errors.read_line(&mut line).expect("read stderr");
     assert!(line.contains("watching /w"), "{line}");
-    let told = Arc::new(Mutex::new(String::new()));
+    let output = Arc::new(Mutex::new(String::new()));
     let lines = BufReader::new(watch.stdout.take().expect("piped")).lines().map_while(Result::ok);
     let reader = std::thread::spawn({
-        let told = told.clone();
-        move || lines.for_each(|line| *told.lock().expect("lock is not poisoned") += &(line + "\n"))
+        let output = output.clone();
+        move || lines.for_each(|line| *output.lock().expect("lock is not poisoned") += &(line + "\n"))
     });
-    let has_told = |line: &str| told.lock().expect("lock is not poisoned").contains(line);
+    let has_printed = |line: &str| output.lock().expect("lock is not poisoned").contains(line);
 
     zk(&others, &["create", "/w/before", "1"]);
-    wait("the first event", || has_told("created   /w/before\n"));
+    wait("the first event", || has_printed("created   /w/before\n"));
     // Pause the client so that it cannot reconnect until all writes are done.
     crate::support::signal(watch.id(), rustix::process::Signal::STOP);
     ensemble.servers[0].kill();
@@ -48,12 +48,12 @@ fn a_watch_goes_on_at_another_server_and_tells_what_it_missed() {
     zk(&others, &["rm", "/w/goes"]);
     crate::support::signal(watch.id(), rustix::process::Signal::CONT);
     for line in ["changed   /w/changes\n", "created   /w/new\n", "children  /w\n"] {
-        wait(line, || has_told(line));
+        wait(line, || has_printed(line));
     }
     zk(&others, &["create", "/w/after", "1"]);
-    wait("an event from the new server", || has_told("created   /w/after\n"));
+    wait("an event from the new server", || has_printed("created   /w/after\n"));
     watch.kill().and_then(|()| watch.wait()).expect("kill zk watch");
     reader.join().expect("join reader thread");
-    let told = told.lock().expect("lock is not poisoned");
-    assert_eq!(told.lines().count(), 5, "{told}");
+    let output = output.lock().expect("lock is not poisoned");
+    assert_eq!(output.lines().count(), 5, "{output}");
 }

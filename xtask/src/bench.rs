@@ -4,10 +4,10 @@
 //! varies over time. All results come from `quorate bench`, which can also be run directly. Quorate is built as for a release,
 //! unless a binary is given.
 
+mod chart;
 mod cores;
 mod etcd;
 mod page;
-mod picture;
 mod zookeeper;
 
 use crate::shell::{read, root};
@@ -18,21 +18,21 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// A workload and its arguments to `quorate bench etcd` or `quorate bench zookeeper`.
-struct Load {
+struct Workload {
     title: &'static str,
     arguments: &'static str,
-    figures: &'static [Figure],
+    metrics: &'static [Metric],
     /// Number of runs against each implementation.
     rounds: usize,
 }
 
-const fn load(title: &'static str, arguments: &'static str, figures: &'static [Figure], rounds: usize) -> Load {
-    Load { title, arguments, figures, rounds }
+const fn workload(title: &'static str, arguments: &'static str, metrics: &'static [Metric], rounds: usize) -> Workload {
+    Workload { title, arguments, metrics, rounds }
 }
 
 /// A metric to compare, and its location in the benchmark's JSON output.
-struct Figure {
-    what: &'static str,
+struct Metric {
+    label: &'static str,
     /// A JSON pointer. One ending in `server_memory` refers to a list of servers and yields the maximum, in MB.
     pointer: &'static str,
     better: Better,
@@ -45,16 +45,17 @@ enum Better {
 }
 
 /// Page footers for a release build and a source build.
-const OF_RELEASE: &str = "Quorate was built with profile-guided optimization (`cargo xtask dist`).\n\
+const RELEASE_FOOTER: &str = "Quorate was built with profile-guided optimization (`cargo xtask dist`).\n\
     The profile covers most of these workloads, so others may benefit less. `cargo build --release` does not use a profile.\n";
-const OF_SOURCE_BUILD: &str = "Quorate was built without the profile-guided optimization of a release (`cargo xtask dist`).\n";
+const SOURCE_BUILD_FOOTER: &str =
+    "Quorate was built without the profile-guided optimization of a release (`cargo xtask dist`).\n";
 
 /// Maximum number of rounds per workload.
 const ROUNDS: usize = 5;
 
 /// The per-round results of one workload.
-struct Compared {
-    load: &'static Load,
+struct Comparison {
+    workload: &'static Workload,
     rounds: Vec<Round>,
 }
 
@@ -64,9 +65,9 @@ struct Round {
     ours: Vec<f64>,
 }
 
-impl Compared {
-    fn median(&self, figure: impl Fn(&Round) -> f64) -> f64 {
-        let mut values: Vec<f64> = self.rounds.iter().map(figure).collect();
+impl Comparison {
+    fn median(&self, metric: impl Fn(&Round) -> f64) -> f64 {
+        let mut values: Vec<f64> = self.rounds.iter().map(metric).collect();
         values.sort_by(f64::total_cmp);
         values[values.len() / 2]
     }
@@ -90,69 +91,74 @@ impl Round {
 
 /// Runs the named benchmark, or all of them, and writes `docs/bench-*.md` and the charts.
 pub(crate) fn bench(arguments: &[String]) -> Result<(), String> {
-    let (which, built) = match arguments {
-        [which @ .., flag, file] if flag == "--binary" => {
-            (which, Some(fs::canonicalize(file).map_err(|error| format!("cannot use --binary {file}: {error}"))?))
+    let (selected, binary) = match arguments {
+        [selected @ .., flag, file] if flag == "--binary" => {
+            (selected, Some(fs::canonicalize(file).map_err(|error| format!("cannot use --binary {file}: {error}"))?))
         }
-        which => (which, None),
+        selected => (selected, None),
     };
-    let pages = match which {
+    let pages = match selected {
         [] => vec![&etcd::PAGE, &zookeeper::PAGE],
-        [one] if one == "etcd" => vec![&etcd::PAGE],
-        [one] if one == "zookeeper" => vec![&zookeeper::PAGE],
-        [one] if one == "cores" => Vec::new(),
+        [name] if name == "etcd" => vec![&etcd::PAGE],
+        [name] if name == "zookeeper" => vec![&zookeeper::PAGE],
+        [name] if name == "cores" => Vec::new(),
         _ => {
             let expected = "[etcd | zookeeper | cores] [--binary FILE]";
-            return Err(format!("unknown benchmark {:?}; expected {expected}", which.join(" ")));
+            return Err(format!("unknown benchmark {:?}; expected {expected}", selected.join(" ")));
         }
     };
     crate::peers::fetch()?;
-    let program = built.map_or_else(crate::dist::binary, Ok)?;
+    let program = binary.map_or_else(crate::dist::binary, Ok)?;
     for page in pages {
         let compared = compare(&program, page)?;
         let docs = root().join("docs");
-        write(docs.join(format!("bench-{}.md", page.name)), &(page.text(&compared) + which_binary(&program)?))?;
-        write(docs.join(format!("bench-{}.svg", page.name)), &page.picture(&compared))?;
+        write(docs.join(format!("bench-{}.md", page.name)), &(page.text(&compared) + build_footer(&program)?))?;
+        write(docs.join(format!("bench-{}.svg", page.name)), &page.chart(&compared))?;
     }
-    if which.iter().all(|one| one == "cores") { cores::measure(&program) } else { Ok(()) }
+    if selected.iter().all(|name| name == "cores") { cores::measure(&program) } else { Ok(()) }
 }
 
 /// Returns the page footer that describes how `program` was built.
-fn which_binary(program: &Path) -> Result<&'static str, String> {
+fn build_footer(program: &Path) -> Result<&'static str, String> {
     let version = read(Command::new(program).args(["--version", "--verbose"]))?;
-    Ok(if version.contains("not a release") { OF_SOURCE_BUILD } else { OF_RELEASE })
+    Ok(if version.contains("not a release") { SOURCE_BUILD_FOOTER } else { RELEASE_FOOTER })
 }
 
-fn compare(program: &Path, page: &Page) -> Result<Vec<Compared>, String> {
-    let mut compared: Vec<Compared> = page.loads.iter().map(|load| Compared { load, rounds: Vec::new() }).collect();
+fn compare(program: &Path, page: &Page) -> Result<Vec<Comparison>, String> {
+    let mut compared: Vec<Comparison> =
+        page.workloads.iter().map(|workload| Comparison { workload, rounds: Vec::new() }).collect();
     for round in 1..=ROUNDS {
-        for Compared { load, rounds } in compared.iter_mut().filter(|compared| round <= compared.load.rounds) {
-            eprintln!("xtask: round {round} of {}: {}: {}, then Quorate", load.rounds, load.title, page.original);
-            rounds
-                .push(Round { theirs: measure(program, page, load, page.peer)?, ours: measure(program, page, load, "quorate")? });
+        for Comparison { workload, rounds } in compared.iter_mut().filter(|compared| round <= compared.workload.rounds) {
+            eprintln!("xtask: round {round} of {}: {}: {}, then Quorate", workload.rounds, workload.title, page.original);
+            rounds.push(Round {
+                theirs: measure(program, page, workload, page.peer)?,
+                ours: measure(program, page, workload, "quorate")?,
+            });
         }
     }
     Ok(compared)
 }
 
-fn measure(program: &Path, page: &Page, load: &Load, peer: &str) -> Result<Vec<f64>, String> {
+fn measure(program: &Path, page: &Page, workload: &Workload, peer: &str) -> Result<Vec<f64>, String> {
     let mut command = Command::new(program);
     command
         .args(["bench", page.name])
-        .args(load.arguments.split(' '))
+        .args(workload.arguments.split(' '))
         .args(["--peer", peer, "--json"])
-        .args(page.more)
+        .args(page.extra_args)
         .current_dir(root());
-    let printed = read(&mut command)?;
+    let output = read(&mut command)?;
     let object: Value =
-        serde_json::from_str(&printed).map_err(|error| format!("the benchmark output is not valid JSON ({error}): {printed}"))?;
-    let figures = load.figures.iter();
-    figures
-        .map(|figure| found(&object, figure.pointer).ok_or_else(|| format!("the benchmark output lacks the metric {}", figure.what)))
+        serde_json::from_str(&output).map_err(|error| format!("the benchmark output is not valid JSON ({error}): {output}"))?;
+    let metrics = workload.metrics.iter();
+    metrics
+        .map(|metric| {
+            metric_value(&object, metric.pointer).ok_or_else(|| format!("the benchmark output lacks the metric {}", metric.label))
+        })
         .collect()
 }
 
-fn found(object: &Value, pointer: &str) -> Option<f64> {
+fn metric_value(object: &Value, pointer: &str) -> Option<f64> {
     let value = object.pointer(pointer)?;
     if !pointer.ends_with("server_memory") && !pointer.ends_with("server_memory_watched") {
         return value.as_f64();
@@ -173,9 +179,9 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn the_largest_servers_memory_counts() {
+    fn memory_metric_is_the_max_over_servers() {
         let object = json!({"latency_ms": {"p50": 1.5}, "server_memory": [{"bytes": 2_000_000}, {"bytes": 5_000_000}]});
-        assert_eq!((found(&object, "/latency_ms/p50"), found(&object, "/server_memory")), (Some(1.5), Some(5.0)));
-        assert_eq!(found(&object, "/nothing"), None);
+        assert_eq!((metric_value(&object, "/latency_ms/p50"), metric_value(&object, "/server_memory")), (Some(1.5), Some(5.0)));
+        assert_eq!(metric_value(&object, "/nothing"), None);
     }
 }

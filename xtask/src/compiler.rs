@@ -14,28 +14,28 @@ const WRAPPER: &str = "RUSTC_WORKSPACE_WRAPPER";
 
 /// Skips code generation for workspace libraries. Dependencies are reused from the test build, whereas `cargo check` would
 /// process them again.
-pub(crate) const READS_ONLY: (&str, &str) = ("QUORATE_READS_ONLY", "1");
+pub(crate) const METADATA_ONLY: (&str, &str) = ("QUORATE_READS_ONLY", "1");
 
 /// Returns the environment that makes cargo use this wrapper and denies warnings. `cargo clippy` sets the same variables, but
 /// only checks.
-pub(crate) fn variables() -> Result<[(&'static str, String); 2], String> {
-    let this = env::current_exe().map_err(|error| format!("cannot determine the path of the current executable: {error}"))?;
-    Ok([(WRAPPER, this.display().to_string()), ("CLIPPY_ARGS", "-D__CLIPPY_HACKERY__warnings__CLIPPY_HACKERY__".to_owned())])
+pub(crate) fn wrapper_env() -> Result<[(&'static str, String); 2], String> {
+    let exe = env::current_exe().map_err(|error| format!("cannot determine the path of the current executable: {error}"))?;
+    Ok([(WRAPPER, exe.display().to_string()), ("CLIPPY_ARGS", "-D__CLIPPY_HACKERY__warnings__CLIPPY_HACKERY__".to_owned())])
 }
 
 /// Execs clippy-driver if invoked as cargo's wrapper. Returns an error message if the exec fails, or `None` if not invoked as the
 /// wrapper.
-pub(crate) fn called_by_cargo(arguments: &[OsString]) -> Option<String> {
-    let is_wrapper = env::var_os(WRAPPER).is_some_and(|wrapper| env::current_exe().is_ok_and(|this| this == wrapper));
+pub(crate) fn exec_if_wrapper(arguments: &[OsString]) -> Option<String> {
+    let is_wrapper = env::var_os(WRAPPER).is_some_and(|wrapper| env::current_exe().is_ok_and(|exe| exe == wrapper));
     is_wrapper.then(|| format!("cannot run clippy-driver: {}", command(arguments).exec()))
 }
 
 fn command(arguments: &[OsString]) -> Command {
     let mut clippy = Command::new("clippy-driver");
-    let reads_only = env::var_os(READS_ONLY.0).is_some();
+    let metadata_only = env::var_os(METADATA_ONLY.0).is_some();
     let is_emit = |argument: &OsString| argument.as_encoded_bytes().starts_with(b"--emit=");
-    clippy.args(arguments.iter().filter(|argument| !(reads_only && is_emit(argument))));
-    if reads_only {
+    clippy.args(arguments.iter().filter(|argument| !(metadata_only && is_emit(argument))));
+    if metadata_only {
         clippy.arg("--emit=dep-info,metadata");
     }
     if arguments.iter().any(|argument| argument == "--test") {
@@ -49,12 +49,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_programs_of_tests_are_not_optimized() {
-        let told = |arguments: &[&str]| {
+    fn only_test_binaries_are_unoptimized() {
+        let args_for = |arguments: &[&str]| {
             let command = command(&arguments.iter().map(OsString::from).collect::<Vec<_>>());
             command.get_args().map(|argument| argument.to_string_lossy().into_owned()).collect::<Vec<_>>().join(" ")
         };
-        assert_eq!(told(&["rustc", "-C", "opt-level=1"]), "rustc -C opt-level=1");
-        assert_eq!(told(&["rustc", "-C", "opt-level=1", "--test"]), "rustc -C opt-level=1 --test -C opt-level=0");
+        assert_eq!(args_for(&["rustc", "-C", "opt-level=1"]), "rustc -C opt-level=1");
+        assert_eq!(args_for(&["rustc", "-C", "opt-level=1", "--test"]), "rustc -C opt-level=1 --test -C opt-level=0");
     }
 }

@@ -1,6 +1,6 @@
 //! Checks the dependencies against `deny.toml` with cargo-deny.
 
-use crate::shell::{cargo, exists, is_ci, quietly, root, run};
+use crate::shell::{cargo, exists, is_ci, root, run, run_quiet};
 use std::path::PathBuf;
 use std::process::Command;
 
@@ -14,8 +14,8 @@ const FETCH_TIMEOUT: &str = "60s";
 /// without a commit.
 pub(crate) fn check(with_advisories: bool) -> Result<(), String> {
     let program = match find_or_install() {
-        Err(why) if !is_ci() => {
-            eprintln!("xtask: skipped the dependency check: {why}");
+        Err(error) if !is_ci() => {
+            eprintln!("xtask: skipped the dependency check: {error}");
             return Ok(());
         }
         result => result?,
@@ -27,10 +27,10 @@ pub(crate) fn check(with_advisories: bool) -> Result<(), String> {
     if !with_advisories {
         return Ok(());
     }
-    match quietly(Command::new("timeout").arg(FETCH_TIMEOUT).arg(&program).args(["fetch", "db"]).current_dir(root())) {
+    match run_quiet(Command::new("timeout").arg(FETCH_TIMEOUT).arg(&program).args(["fetch", "db"]).current_dir(root())) {
         Ok(()) => check(&["advisories"]),
-        Err(why) => {
-            eprintln!("xtask: skipped advisories, because their database is unreachable: {why}");
+        Err(error) => {
+            eprintln!("xtask: skipped advisories, because their database is unreachable: {error}");
             Ok(())
         }
     }
@@ -42,7 +42,7 @@ fn find_or_install() -> Result<PathBuf, String> {
     }
     let prefix = root().join("target/tools").join(PROGRAM);
     let program = prefix.join("bin").join(PROGRAM);
-    if quietly(Command::new(&program).arg("--version")).is_ok() {
+    if run_quiet(Command::new(&program).arg("--version")).is_ok() {
         return Ok(program);
     }
     if !exists("micromamba") {

@@ -13,17 +13,17 @@
 //! between runs, so the profile is published too: `--profdata FILE` rebuilds a release from its commit and its profile.
 
 mod archive;
-mod floor;
+mod docs;
+mod glibc;
+mod install_test;
 mod layout;
 mod package;
-mod papers;
 mod product;
 mod tools;
 mod training;
-mod trial;
 
 use crate::image;
-use crate::shell::{metadata, quietly, read, root, run};
+use crate::shell::{metadata, read, root, run, run_quiet};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -44,46 +44,46 @@ struct Release {
 /// [`check_package`].
 pub(crate) fn dist(arguments: &[String]) -> Result<(), String> {
     match arguments {
-        [] => make(None),
-        [word, file] if word == "--profdata" => make(Some(Path::new(file))),
-        [word] if word == "--check" => trial::release(&Release::of_commit()?),
-        [word] if word == "--quick" => check_package(),
+        [] => build_release(None),
+        [flag, file] if flag == "--profdata" => build_release(Some(Path::new(file))),
+        [flag] if flag == "--check" => install_test::release(&Release::from_head()?),
+        [flag] if flag == "--quick" => check_package(),
         _ => Err("usage: cargo xtask dist [--profdata FILE | --check | --quick]".to_owned()),
     }
 }
 
 /// Packages the existing test binary and tests replacing etcd and ZooKeeper with it. Compiles nothing.
 pub(crate) fn check_package() -> Result<(), String> {
-    trial::package_of_tests(&Release::of_commit()?)
+    install_test::check_test_package(&Release::from_head()?)
 }
 
 /// Builds the release binary from HEAD and returns its path.
 pub(crate) fn binary() -> Result<PathBuf, String> {
-    let release = Release { tree: committed()?, ..Release::of_commit()? };
+    let release = Release { tree: export_head()?, ..Release::from_head()? };
     product::build(&release, &training::profile(&release)?)
 }
 
-fn make(profile: Option<&Path>) -> Result<(), String> {
-    let release = Release { tree: committed()?, ..Release::of_commit()? };
+fn build_release(profile: Option<&Path>) -> Result<(), String> {
+    let release = Release { tree: export_head()?, ..Release::from_head()? };
     let profile = profile.map_or_else(|| training::profile(&release), |file| training::import(&release, file))?;
     let product = product::build(&release, &profile)?;
-    floor::check(&product)?;
-    let dist = folder();
+    glibc::check(&product)?;
+    let dist = dist_dir();
     let _ = fs::remove_dir_all(&dist);
-    make_folder(&dist)?;
-    let content = archive::lay_out(&release, &product)?;
-    papers::of_libraries(&release, &content)?;
+    create_dir(&dist)?;
+    let content = archive::stage(&release, &product)?;
+    docs::write_licenses_and_sbom(&release, &content)?;
     archive::pack(&release, &content)?;
     package::pack(&release, &content, "xz")?;
-    image::of_release(&release.commit, &product, &dist)?;
+    image::build_for_release(&release.commit, &product, &dist)?;
     copy(&profile, &dist)?;
-    copy(&layout::beside(&profile), &dist)?;
+    copy(&layout::script_path(&profile), &dist)?;
     let sums = "sha256sum -- *.tar.gz *.deb *.tar *.profdata *.ld >SHA256SUMS && cat SHA256SUMS";
     run(Command::new("sh").args(["-c", sums]).current_dir(&dist))
 }
 
 impl Release {
-    fn of_commit() -> Result<Release, String> {
+    fn from_head() -> Result<Release, String> {
         let metadata = metadata()?;
         let packages = metadata["packages"].as_array().into_iter().flatten();
         let version = packages.filter(|package| package["name"] == "quorate").find_map(|package| package["version"].as_str());
@@ -117,35 +117,35 @@ impl Release {
 }
 
 /// Exports HEAD to a clean directory. The files get fresh mtimes, or cargo would reuse artifacts built from another commit.
-fn committed() -> Result<PathBuf, String> {
-    let tree = empty_folder("source")?;
+fn export_head() -> Result<PathBuf, String> {
+    let tree = empty_dir("source")?;
     let unpack = "git archive HEAD | tar --extract --touch --directory \"$1\"";
     run(Command::new("sh").args(["-c", unpack, "sh"]).arg(&tree).current_dir(root()))?;
     Ok(tree)
 }
 
-fn folder() -> PathBuf {
+fn dist_dir() -> PathBuf {
     root().join("target/dist")
 }
 
 /// Returns the directory for intermediate files.
-fn workshop() -> PathBuf {
+fn work_dir() -> PathBuf {
     root().join("target/dist-parts")
 }
 
 /// Creates an empty directory under [`work_dir`].
-fn empty_folder(name: &str) -> Result<PathBuf, String> {
-    let folder = workshop().join(name);
-    let _ = fs::remove_dir_all(&folder);
-    make_folder(&folder)?;
-    Ok(folder)
+fn empty_dir(name: &str) -> Result<PathBuf, String> {
+    let dir = work_dir().join(name);
+    let _ = fs::remove_dir_all(&dir);
+    create_dir(&dir)?;
+    Ok(dir)
 }
 
-fn make_folder(path: &Path) -> Result<(), String> {
+fn create_dir(path: &Path) -> Result<(), String> {
     fs::create_dir_all(path).map_err(|error| format!("cannot create {}: {error}", path.display()))
 }
 
 /// Copies recursively, preserving attributes.
 fn copy(from: &Path, to: &Path) -> Result<(), String> {
-    quietly(Command::new("cp").arg("-a").arg(from).arg(to))
+    run_quiet(Command::new("cp").arg("-a").arg(from).arg(to))
 }

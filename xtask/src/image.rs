@@ -13,9 +13,9 @@
 mod compose;
 mod oci;
 mod root;
-mod trial;
+mod smoke_test;
 
-use crate::shell::{metadata, quietly, read, root as tree, run};
+use crate::shell::{metadata, read, root as tree, run, run_quiet};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -33,29 +33,29 @@ struct Release {
 /// Builds the image from the release binary or a given one. `--check` runs the image in several configurations, including the
 /// compose files in `docs/deploy` and any given ones.
 pub(crate) fn image(arguments: &[String]) -> Result<(), String> {
-    let release = Release::of_commit("HEAD")?;
+    let release = Release::from_commit("HEAD")?;
     match arguments {
-        [] => make(&release, &release.binary()?).map(|_| ()),
-        [word, others @ ..] if word == "--check" => {
-            let ours = ["etcd", "zookeeper"].map(|name| tree().join(format!("docs/deploy/{name}-compose.yaml")));
-            let files: Vec<PathBuf> = ours.into_iter().chain(others.iter().map(PathBuf::from)).collect();
-            trial::check(&archive(&release), &files)
+        [] => build(&release, &release.binary()?).map(|_| ()),
+        [flag, extra_files @ ..] if flag == "--check" => {
+            let bundled = ["etcd", "zookeeper"].map(|name| tree().join(format!("docs/deploy/{name}-compose.yaml")));
+            let files: Vec<PathBuf> = bundled.into_iter().chain(extra_files.iter().map(PathBuf::from)).collect();
+            smoke_test::check(&archive(&release), &files)
         }
-        [binary] if !binary.starts_with('-') => make(&release, Path::new(binary)).map(|_| ()),
+        [binary] if !binary.starts_with('-') => build(&release, Path::new(binary)).map(|_| ()),
         _ => Err("usage: cargo xtask image [BINARY | --check [COMPOSE_FILE]...]".to_owned()),
     }
 }
 
 /// Builds the image for a release and copies it to `dir`.
-pub(crate) fn of_release(commit: &str, binary: &Path, folder: &Path) -> Result<(), String> {
-    let image = make(&Release::of_commit(commit)?, binary)?;
-    quietly(Command::new("cp").arg(image).arg(folder))
+pub(crate) fn build_for_release(commit: &str, binary: &Path, dir: &Path) -> Result<(), String> {
+    let image = build(&Release::from_commit(commit)?, binary)?;
+    run_quiet(Command::new("cp").arg(image).arg(dir))
 }
 
-fn make(release: &Release, binary: &Path) -> Result<PathBuf, String> {
-    let packages = root::of_debian(&empty_folder("debian")?)?;
-    root::of_quorate(binary, &empty_folder("quorate")?)?;
-    let layers = [root::layer(release, "debian", &[])?, root::layer(release, "quorate", &root::ZOOKEEPERS)?];
+fn build(release: &Release, binary: &Path) -> Result<PathBuf, String> {
+    let packages = root::stage_debian(&empty_dir("debian")?)?;
+    root::stage_quorate(binary, &empty_dir("quorate")?)?;
+    let layers = [root::layer(release, "debian", &[])?, root::layer(release, "quorate", &root::ZOOKEEPER_DIRS)?];
     let archive = archive(release);
     oci::write(release, &layers, &packages, &archive)?;
     let megabytes = fs::metadata(&archive).map_err(|error| error.to_string())?.len().div_ceil(1_000_000);
@@ -64,7 +64,7 @@ fn make(release: &Release, binary: &Path) -> Result<PathBuf, String> {
 }
 
 impl Release {
-    fn of_commit(commit: &str) -> Result<Release, String> {
+    fn from_commit(commit: &str) -> Result<Release, String> {
         let metadata = metadata()?;
         let packages = metadata["packages"].as_array().into_iter().flatten();
         let version = packages.filter(|package| package["name"] == "quorate").find_map(|package| package["version"].as_str());
@@ -73,9 +73,9 @@ impl Release {
             "aarch64" => "arm64",
             other => return Err(format!("unsupported image architecture {other}")),
         };
-        let time = |form: &str| {
+        let time = |placeholder: &str| {
             let mut log = Command::new("git");
-            log.args(["log", "-1", "--date=format-local:%Y-%m-%dT%H:%M:%SZ", &format!("--format={form}"), commit]);
+            log.args(["log", "-1", "--date=format-local:%Y-%m-%dT%H:%M:%SZ", &format!("--format={placeholder}"), commit]);
             read(log.env("TZ", "UTC").current_dir(tree())).map(|time| time.trim().to_owned())
         };
         Ok(Release {
@@ -92,17 +92,19 @@ impl Release {
         let archive = tree().join("target/dist").join(format!("{name}.tar.gz"));
         if !archive.is_file() {
             let path = archive.display();
-            return Err(format!("{path} is missing: run `cargo xtask dist` first, or specify a binary with `cargo xtask image PATH`"));
+            return Err(format!(
+                "{path} is missing: run `cargo xtask dist` first, or specify a binary with `cargo xtask image PATH`"
+            ));
         }
-        let folder = empty_folder("released")?;
+        let dir = empty_dir("released")?;
         run(Command::new("tar")
             .arg("--extract")
             .arg("--file")
             .arg(archive)
             .arg("--directory")
-            .arg(&folder)
+            .arg(&dir)
             .arg(format!("{name}/quorate")))?;
-        Ok(folder.join(name).join("quorate"))
+        Ok(dir.join(name).join("quorate"))
     }
 }
 
@@ -111,14 +113,14 @@ fn archive(release: &Release) -> PathBuf {
 }
 
 /// Creates an empty directory for intermediate files.
-fn empty_folder(name: &str) -> Result<PathBuf, String> {
-    let folder = tree().join("target/image/parts").join(name);
-    let _ = fs::remove_dir_all(&folder);
-    make_folder(&folder)?;
-    Ok(folder)
+fn empty_dir(name: &str) -> Result<PathBuf, String> {
+    let dir = tree().join("target/image/parts").join(name);
+    let _ = fs::remove_dir_all(&dir);
+    create_dir(&dir)?;
+    Ok(dir)
 }
 
-fn make_folder(path: &Path) -> Result<(), String> {
+fn create_dir(path: &Path) -> Result<(), String> {
     fs::create_dir_all(path).map_err(|error| format!("cannot create {}: {error}", path.display()))
 }
 

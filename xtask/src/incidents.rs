@@ -1,25 +1,25 @@
 //! Runs the incident tests on real processes and tabulates the diagnoses of `quorate why`.
 
 use crate::shell::metadata;
-use crate::stages::Tally;
+use crate::stages::TestResults;
 use crate::test::cargo_test;
 use std::path::PathBuf;
 use std::{fs, io};
 
 /// Runs all incidents. A seed varies the affected members and the durations, and adds load.
-pub(crate) fn incidents(seed: Option<&str>) -> Result<Tally, String> {
+pub(crate) fn incidents(seed: Option<&str>) -> Result<TestResults, String> {
     let target = metadata()?["target_directory"].as_str().map(PathBuf::from).ok_or("cargo metadata has no target_directory")?;
     let report = target.join("incidents.tsv");
-    let cannot = |error: io::Error| format!("{}: {error}", report.display());
+    let io_error = |error: io::Error| format!("{}: {error}", report.display());
     match fs::remove_file(&report) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(cannot(error)),
+        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(io_error(error)),
         _ => {}
     }
     let path = report.to_str().ok_or_else(|| format!("path {} is not valid UTF-8", report.display()))?;
     let mut variables = vec![("QUORATE_INCIDENTS_REPORT", path)];
     variables.extend(seed.map(|seed| ("QUORATE_INCIDENTS_SEED", seed)));
     let tally = cargo_test(&["--workspace", "--test", "processes"], &["--include-ignored", "incidents::"], &variables)?;
-    let rows = fs::read_to_string(&report).map_err(cannot)?;
+    let rows = fs::read_to_string(&report).map_err(io_error)?;
     println!(
         "\nDiagnoses by `quorate why`{}:\n\n{}",
         seed.map_or_else(String::new, |seed| format!(", QUORATE_INCIDENTS_SEED={seed}")),
@@ -43,8 +43,8 @@ fn table(rows: &str) -> String {
             .collect();
         table += &format!("{}\n", cells.join("  ").trim_end());
     }
-    let right = rows.iter().filter(|row| row.get(2) == Some(&"right")).count();
-    table + &format!("\n{right} of {} correct\n", rows.len())
+    let correct = rows.iter().filter(|row| row.get(2) == Some(&"right")).count();
+    table + &format!("\n{correct} of {} correct\n", rows.len())
 }
 
 #[cfg(test)]
@@ -52,10 +52,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_table_counts_what_is_right() {
+    fn table_counts_correct_diagnoses() {
         let rows = "etcd: two\t[Paused]\tWRONG\tWhy: it was killed.\netcd: one\t[Killed]\tright\tWhy: it was killed.\n";
-        let expected =
-            "etcd: one  [Killed]  right  Why: it was killed.\netcd: two  [Paused]  WRONG  Why: it was killed.\n\n1 of 2 \
+        let expected = "etcd: one  [Killed]  right  Why: it was killed.\netcd: two  [Paused]  WRONG  Why: it was killed.\n\n1 of 2 \
              correct\n";
         assert_eq!(table(rows), expected);
     }

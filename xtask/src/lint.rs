@@ -4,24 +4,24 @@ use crate::compiler;
 use crate::shell::{PROFILE, built, cargo, read, root, run};
 use std::process::Command;
 
-const FORMATTED: [&str; 2] = ["Cargo.toml", "tests/standalone/Cargo.toml"];
+const WORKSPACE_MANIFESTS: [&str; 2] = ["Cargo.toml", "tests/standalone/Cargo.toml"];
 
 pub(crate) fn format() -> Result<(), String> {
     install("rustfmt", "fmt")?;
-    FORMATTED.iter().try_for_each(|manifest| run(cargo("fmt").args(["--all", "--check", "--manifest-path", manifest])))
+    WORKSPACE_MANIFESTS.iter().try_for_each(|manifest| run(cargo("fmt").args(["--all", "--check", "--manifest-path", manifest])))
 }
 
 /// Returns the environment that runs Clippy as part of a build.
-pub(crate) fn while_building() -> Result<[(&'static str, String); 2], String> {
+pub(crate) fn clippy_env() -> Result<[(&'static str, String); 2], String> {
     install("clippy", "clippy")?;
-    compiler::variables()
+    compiler::wrapper_env()
 }
 
 /// Applies Clippy and rustfmt fixes, and regenerates the protobuf code and docs/reference/.
 pub(crate) fn fix() -> Result<(), String> {
     crate::messages::write()?;
     run(cargo("clippy").args(PROFILE).args(["--workspace", "--all-targets", "--fix", "--allow-dirty", "--allow-staged"]))?;
-    FORMATTED.iter().try_for_each(|manifest| run(cargo("fmt").args(["--all", "--manifest-path", manifest])))?;
+    WORKSPACE_MANIFESTS.iter().try_for_each(|manifest| run(cargo("fmt").args(["--all", "--manifest-path", manifest])))?;
     // Build as the tests do. Without a test target, features resolve differently and packages are rebuilt.
     run(cargo("test").args(PROFILE).args(["--workspace", "--test", "processes", "--no-run"]))?;
     run(Command::new(built("quorate")?).arg("reference").arg(root().join("docs/reference")))

@@ -2,7 +2,6 @@
 //!
 //! Written in Rust, so that a fresh clone needs only cargo. `test` and `prove` never modify tracked files; `fix` and `bench` do.
 
-mod apart;
 mod bench;
 mod compiler;
 mod deny;
@@ -14,12 +13,13 @@ mod lint;
 mod messages;
 mod peers;
 mod prove;
+mod release_config;
 mod screenshots;
 mod script_lint;
 mod search;
 mod shell;
-mod ships;
 mod stages;
+mod standalone;
 mod test;
 mod tidy;
 
@@ -62,8 +62,8 @@ usage: cargo xtask <command>
 
 fn main() -> ExitCode {
     let arguments: Vec<OsString> = std::env::args_os().skip(1).collect();
-    if let Some(why) = compiler::called_by_cargo(&arguments) {
-        eprintln!("xtask: {why}");
+    if let Some(error) = compiler::exec_if_wrapper(&arguments) {
+        eprintln!("xtask: {error}");
         return ExitCode::FAILURE;
     }
     let arguments: Vec<String> = arguments.iter().map(|argument| argument.to_string_lossy().into_owned()).collect();
@@ -90,8 +90,8 @@ fn main() -> ExitCode {
     };
     match result {
         Ok(()) => ExitCode::SUCCESS,
-        Err(why) => {
-            eprintln!("xtask: {}", why.trim_end());
+        Err(error) => {
+            eprintln!("xtask: {}", error.trim_end());
             ExitCode::FAILURE
         }
     }

@@ -1,8 +1,8 @@
 //! Generates the protobuf messages and services in `crates/etcd/wire/src/pb` from etcd's .proto files. The output is checked in,
 //! so building Quorate does not require building the generator.
 
-use crate::apart;
 use crate::shell::{read, root, run};
+use crate::standalone;
 use std::fs;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::process::Command;
@@ -23,17 +23,18 @@ const DIGEST: &str = "tests/standalone/messages/digest";
 
 /// Fails if the generated code is out of date. Skips the generator, which is slow to build, if the digest is unchanged.
 pub(crate) fn check() -> Result<(), String> {
-    let is_as_written = fs::read_to_string(root().join(DIGEST)).is_ok_and(|tracked| digest().is_ok_and(|now| now == tracked));
-    if is_as_written { Ok(()) } else { generator("check") }
+    let is_unchanged =
+        fs::read_to_string(root().join(DIGEST)).is_ok_and(|tracked| digest().is_ok_and(|current| current == tracked));
+    if is_unchanged { Ok(()) } else { run_generator("check") }
 }
 
 pub(crate) fn write() -> Result<(), String> {
-    generator("write")?;
+    run_generator("write")?;
     fs::write(root().join(DIGEST), digest()?).map_err(|error| format!("cannot write {DIGEST}: {error}"))
 }
 
-fn generator(what: &str) -> Result<(), String> {
-    run(Command::new(apart::build(&["messages"])?.join("messages")).arg(what))
+fn run_generator(mode: &str) -> Result<(), String> {
+    run(Command::new(standalone::build(&["messages"])?.join("messages")).arg(mode))
 }
 
 /// The hash may differ between Rust releases. In that case `check` runs the generator until the next `write`.

@@ -40,7 +40,7 @@ type Fetcher = fn() -> Result<(), String>;
 
 /// Fetches all missing dependencies, continuing after failures.
 pub(crate) fn fetch() -> Result<(), String> {
-    let all: [Fetcher; 11] = [
+    let fetchers: [Fetcher; 11] = [
         etcd::fetch,
         prometheus::fetch,
         zookeeper::fetch,
@@ -53,7 +53,7 @@ pub(crate) fn fetch() -> Result<(), String> {
         chromium::fetch,
         patroni::fetch,
     ];
-    let failed: Vec<String> = all.iter().filter_map(|fetcher| fetcher().err()).collect();
+    let failed: Vec<String> = fetchers.iter().filter_map(|fetcher| fetcher().err()).collect();
     if failed.is_empty() { Ok(()) } else { Err(failed.join("\n")) }
 }
 
@@ -69,26 +69,26 @@ pub(crate) fn mirror() -> Result<String, String> {
 }
 
 /// Returns the directory in which the tests expect `name`.
-pub(crate) fn folder(name: &str) -> PathBuf {
+pub(crate) fn peer_dir(name: &str) -> PathBuf {
     root().join("target/peers").join(name)
 }
 
 /// Creates an empty staging directory for `name`. It is renamed into place at the end, so an interrupted run leaves nothing that
 /// looks complete.
-fn aside(name: &str) -> Result<PathBuf, String> {
-    let aside = folder(&format!(".{name}"));
-    let _ = fs::remove_dir_all(&aside);
-    make_folder(&aside)?;
-    Ok(aside)
+fn staging_dir(name: &str) -> Result<PathBuf, String> {
+    let staging_dir = peer_dir(&format!(".{name}"));
+    let _ = fs::remove_dir_all(&staging_dir);
+    create_dir(&staging_dir)?;
+    Ok(staging_dir)
 }
 
 /// Renames the [`staging_dir`] of `name` into place.
-fn into_place(name: &str) -> Result<(), String> {
-    let whole = folder(name);
-    let _ = fs::remove_dir_all(&whole);
-    fs::rename(folder(&format!(".{name}")), &whole).map_err(|error| format!("cannot rename to {}: {error}", whole.display()))
+fn commit_staging(name: &str) -> Result<(), String> {
+    let target = peer_dir(name);
+    let _ = fs::remove_dir_all(&target);
+    fs::rename(peer_dir(&format!(".{name}")), &target).map_err(|error| format!("cannot rename to {}: {error}", target.display()))
 }
 
-fn make_folder(path: &Path) -> Result<(), String> {
+fn create_dir(path: &Path) -> Result<(), String> {
     fs::create_dir_all(path).map_err(|error| format!("cannot create {}: {error}", path.display()))
 }

@@ -31,10 +31,10 @@ pub(crate) fn prove() -> Result<(), String> {
     let storage = ["--workspace", "--test", "storage"];
     stages.run("per-sector corruption", || cargo_test(&storage, &["--ignored", "--nocapture"], &[]));
     stages.run("libFuzzer", fuzz);
-    stages.run("failover benchmarks", || FAILOVERS.iter().try_for_each(|more| bench_failover(more)));
+    stages.run("failover benchmarks", || FAILOVERS.iter().try_for_each(|args| bench_failover(args)));
     stages.report()
 }
 
-fn bench_failover(more: &[&str]) -> Result<(), String> {
-    run(cargo("run").args(["--release", "--package", "quorate", "--quiet", "--", "bench", "failover"]).args(more))
+fn bench_failover(args: &[&str]) -> Result<(), String> {
+    run(cargo("run").args(["--release", "--package", "quorate", "--quiet", "--", "bench", "failover"]).args(args))
 }

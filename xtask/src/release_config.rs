@@ -11,11 +11,13 @@ pub(crate) fn check() -> Result<(), String> {
     let metadata = metadata()?;
     let packages = metadata["packages"].as_array().ok_or("cargo metadata has no packages")?;
     let dependencies = packages.iter().filter_map(|package| package["dependencies"].as_array()).flatten();
-    let used: BTreeSet<&str> =
-        dependencies.filter(|one| one["source"].is_string()).filter_map(|one| one["name"].as_str()).collect();
+    let used: BTreeSet<&str> = dependencies
+        .filter(|dependency| dependency["source"].is_string())
+        .filter_map(|dependency| dependency["name"].as_str())
+        .collect();
     let tested = features(&["--workspace", "--edges", "normal,build,dev"])?;
-    let ships = features(&["--package", "quorate", "--edges", "normal,build"])?;
-    let differing = differing(&ships, &tested, &used);
+    let shipped = features(&["--package", "quorate", "--edges", "normal,build"])?;
+    let differing = differing(&shipped, &tested, &used);
     if !differing.is_empty() {
         return Err(format!(
             "these crates have different features in test and release builds, so the tests do not prove that the release \
@@ -26,7 +28,7 @@ pub(crate) fn check() -> Result<(), String> {
     // The simulator depends on every crate that has mutants. A single job takes no more CPU from the concurrent tests than one
     // test does.
     let library = ["--package", "sim", "--lib", "--jobs", "1"];
-    run(cargo("build").args(PROFILE).args(library).envs(lint::while_building()?).envs([compiler::READS_ONLY]))
+    run(cargo("build").args(PROFILE).args(library).envs(lint::clippy_env()?).envs([compiler::METADATA_ONLY]))
 }
 
 /// Returns one line per crate, with its name, version and features.
@@ -35,9 +37,9 @@ fn features(selection: &[&str]) -> Result<BTreeSet<String>, String> {
     Ok(tree.lines().map(|line| line.trim_end().to_owned()).collect())
 }
 
-fn differing<'a>(ships: &'a BTreeSet<String>, tested: &'a BTreeSet<String>, used: &BTreeSet<&str>) -> Vec<&'a str> {
+fn differing<'a>(shipped: &'a BTreeSet<String>, tested: &'a BTreeSet<String>, used: &BTreeSet<&str>) -> Vec<&'a str> {
     let is_used = |line: &&String| line.split(' ').next().is_some_and(|name| used.contains(name));
-    ships.difference(tested).filter(is_used).map(String::as_str).collect()
+    shipped.difference(tested).filter(is_used).map(String::as_str).collect()
 }
 
 #[cfg(test)]
@@ -45,10 +47,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_crate_of_which_tests_have_more_is_named() {
+    fn reports_direct_dependency_with_extra_test_features() {
         let lines = |lines: &[&str]| lines.iter().map(|line| (*line).to_owned()).collect::<BTreeSet<_>>();
         let tested = lines(&["bytes v1 std", "serde v1 alloc,std", "memchr v2 std,use_std"]);
-        let ships = lines(&["bytes v1 std", "serde v1 std", "memchr v2 std"]);
-        assert_eq!(differing(&ships, &tested, &BTreeSet::from(["bytes", "serde"])), ["serde v1 std"]);
+        let shipped = lines(&["bytes v1 std", "serde v1 std", "memchr v2 std"]);
+        assert_eq!(differing(&shipped, &tested, &BTreeSet::from(["bytes", "serde"])), ["serde v1 std"]);
     }
 }

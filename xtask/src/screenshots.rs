@@ -22,55 +22,55 @@ const BYTES_MAX: u64 = 150_000;
 pub(crate) fn take() -> Result<(), String> {
     peers::fetch()?;
     // Build as `test --all` does, to reuse its artifacts.
-    run(cargo("build").args(PROFILE).args(["--bin", "quorate"]).envs(lint::while_building()?))?;
+    run(cargo("build").args(PROFILE).args(["--bin", "quorate"]).envs(lint::clippy_env()?))?;
     let program = built("quorate")?;
-    let folder = root().join("docs/screenshots");
-    fs::create_dir_all(&folder).map_err(|error| format!("cannot create {}: {error}", folder.display()))?;
-    for (name, arguments, check) in SCREENSHOTS {
-        let picture = folder.join(name);
-        let served = Served::start(&program, arguments)?;
-        let found = root().join("target/peers");
+    let dir = root().join("docs/screenshots");
+    fs::create_dir_all(&dir).map_err(|error| format!("cannot create {}: {error}", dir.display()))?;
+    for (name, arguments, scenario) in SCREENSHOTS {
+        let screenshot = dir.join(name);
+        let server = PageServer::start(&program, arguments)?;
+        let peers_dir = root().join("target/peers");
         let mut node = Command::new("node");
-        node.arg(root().join("tests/tools/browser/screenshots.cjs")).args([&served.address, check]);
-        node.env("NODE_PATH", found.join("node-playwright/node_modules")).env("CHROMIUM", found.join("chromium"));
-        run(node.env("SCREENSHOT", &picture))?;
-        let bytes = fs::metadata(&picture).map_err(|error| format!("{}: {error}", picture.display()))?.len();
+        node.arg(root().join("tests/tools/browser/screenshots.cjs")).args([&server.address, scenario]);
+        node.env("NODE_PATH", peers_dir.join("node-playwright/node_modules")).env("CHROMIUM", peers_dir.join("chromium"));
+        run(node.env("SCREENSHOT", &screenshot))?;
+        let bytes = fs::metadata(&screenshot).map_err(|error| format!("{}: {error}", screenshot.display()))?.len();
         if bytes > BYTES_MAX {
-            return Err(format!("{} is {bytes} bytes, over the limit of {BYTES_MAX}", picture.display()));
+            return Err(format!("{} is {bytes} bytes, over the limit of {BYTES_MAX}", screenshot.display()));
         }
-        println!("xtask: wrote {}", picture.display());
+        println!("xtask: wrote {}", screenshot.display());
     }
     Ok(())
 }
 
 /// A process that serves a page. Killed on drop.
-struct Served {
+struct PageServer {
     process: Child,
     address: String,
     /// Kept open because `dev` exits when its stdout closes.
     _lines: BufReader<ChildStdout>,
 }
 
-impl Served {
-    fn start(program: &Path, arguments: &[&str]) -> Result<Served, String> {
-        let folder = root().join("target/screenshots");
-        fs::create_dir_all(&folder).map_err(|error| format!("cannot create {}: {error}", folder.display()))?;
+impl PageServer {
+    fn start(program: &Path, arguments: &[&str]) -> Result<PageServer, String> {
+        let dir = root().join("target/screenshots");
+        fs::create_dir_all(&dir).map_err(|error| format!("cannot create {}: {error}", dir.display()))?;
         // Use a private runtime directory, so that other commands keep using any dev cluster that is already running.
         let command = &mut Command::new(program);
-        command.args(arguments).current_dir(&folder).env("XDG_RUNTIME_DIR", &folder).stdin(Stdio::null()).stdout(Stdio::piped());
+        command.args(arguments).current_dir(&dir).env("XDG_RUNTIME_DIR", &dir).stdin(Stdio::null()).stdout(Stdio::piped());
         let mut process = command.spawn().map_err(|error| format!("cannot run {}: {error}", program.display()))?;
         let mut line = String::new();
         let mut lines = BufReader::new(process.stdout.take().expect("stdout is piped"));
         let read = lines.read_line(&mut line);
-        let served = Served { process, address: address(&line).unwrap_or_default(), _lines: lines };
+        let server = PageServer { process, address: address(&line).unwrap_or_default(), _lines: lines };
         match read {
-            Ok(_) if !served.address.is_empty() => Ok(served),
+            Ok(_) if !server.address.is_empty() => Ok(server),
             _ => Err(format!("quorate {} did not print its page URL: {line:?}", arguments.join(" "))),
         }
     }
 }
 
-impl Drop for Served {
+impl Drop for PageServer {
     fn drop(&mut self) {
         let _ = self.process.kill();
         let _ = self.process.wait();
@@ -90,10 +90,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_page_is_found_in_what_its_server_says_first() {
-        let found = Some("http://127.0.0.1:1/#a".to_owned());
-        assert_eq!(address(r#"{"ready":true,"page":"http://127.0.0.1:1/#a"}"#), found);
-        assert_eq!(address("http://127.0.0.1:1/#a shows elections"), found);
+    fn page_url_is_parsed_from_first_line() {
+        let expected = Some("http://127.0.0.1:1/#a".to_owned());
+        assert_eq!(address(r#"{"ready":true,"page":"http://127.0.0.1:1/#a"}"#), expected);
+        assert_eq!(address("http://127.0.0.1:1/#a shows elections"), expected);
         assert_eq!(address("the port is taken"), None);
     }
 }

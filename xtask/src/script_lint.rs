@@ -2,16 +2,16 @@
 //!
 //! The page tests type-check the JavaScript source with `tsc`.
 
-use crate::peers::{folder, node, python::Library};
+use crate::peers::{node, peer_dir, python::Library};
 use crate::shell::{read, root, run};
 use std::process::Command;
 
 const EXEMPT: &str = include_str!("../../.ci/lint/exempt.txt");
 const ESLINT: &str = "node-eslint";
-const RUFF: Library = Library { name: "ruff", shows: "bin/ruff", packages: &["ruff==0.17.8"] };
+const RUFF: Library = Library { name: "ruff", marker: "bin/ruff", packages: &["ruff==0.17.8"] };
 const MYPY: Library = Library {
     name: "mypy",
-    shows: "mypy/__main__.py",
+    marker: "mypy/__main__.py",
     packages: &[
         "mypy==2.5.0",
         "ast_serialize==0.13.1",
@@ -39,7 +39,7 @@ fn select<'a>(files: &[&'a str], extensions: &[&str], exempt: &str) -> Vec<&'a s
 
 fn eslint(files: &[&str]) -> Result<(), String> {
     node::fetch_one(ESLINT, ".ci/lint", "eslint")?;
-    let modules = folder(ESLINT).join("node_modules");
+    let modules = peer_dir(ESLINT).join("node_modules");
     let mut eslint = Command::new(modules.join(".bin/eslint"));
     run(eslint.args(["--config", ".ci/lint/eslint.config.cjs"]).args(files).env("NODE_PATH", modules).current_dir(root()))
 }
@@ -49,7 +49,7 @@ fn ruff(files: &[&str]) -> Result<(), String> {
         return Ok(());
     }
     RUFF.fetch()?;
-    let mut ruff = Command::new(folder(RUFF.name).join(RUFF.shows));
+    let mut ruff = Command::new(peer_dir(RUFF.name).join(RUFF.marker));
     run(ruff.args(["check", "--no-cache", "--config", ".ci/lint/ruff.toml"]).args(files).current_dir(root()))
 }
 
@@ -58,8 +58,8 @@ fn mypy(files: &[&str]) -> Result<(), String> {
         return Ok(());
     }
     MYPY.fetch()?;
-    let mut mypy = Command::new(folder(MYPY.name).join("bin/mypy"));
-    mypy.env("PYTHONPATH", folder(MYPY.name));
+    let mut mypy = Command::new(peer_dir(MYPY.name).join("bin/mypy"));
+    mypy.env("PYTHONPATH", peer_dir(MYPY.name));
     run(mypy.args(["--strict", "--cache-dir", "target/mypy"]).args(files).current_dir(root()))
 }
 

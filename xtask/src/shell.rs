@@ -6,46 +6,49 @@ use std::process::{Command, Stdio};
 
 /// Returns the workspace root.
 pub(crate) fn root() -> PathBuf {
-    let here = Path::new(env!("CARGO_MANIFEST_DIR"));
-    here.parent().expect("xtask is inside the workspace").to_owned()
+    let manifest_dir = Path::new(env!("CARGO_MANIFEST_DIR"));
+    manifest_dir.parent().expect("xtask is inside the workspace").to_owned()
 }
 
 /// Echoes and runs `command` with inherited output. Fails on a nonzero exit status.
 pub(crate) fn run(command: &mut Command) -> Result<(), String> {
-    let shown = show(command);
-    eprintln!("xtask: {shown}");
+    let command_line = format_command(command);
+    eprintln!("xtask: {command_line}");
     match command.status() {
         Ok(status) if status.success() => Ok(()),
-        Ok(status) => Err(format!("`{shown}` failed ({status})")),
-        Err(error) => Err(format!("cannot run `{shown}`: {error}")),
+        Ok(status) => Err(format!("`{command_line}` failed ({status})")),
+        Err(error) => Err(format!("cannot run `{command_line}`: {error}")),
     }
 }
 
 /// Runs `command` silently. On failure, the error includes its stderr.
-pub(crate) fn quietly(command: &mut Command) -> Result<(), String> {
+pub(crate) fn run_quiet(command: &mut Command) -> Result<(), String> {
     read(command).map(|_| ())
 }
 
 /// Runs `command` and returns its stdout.
 pub(crate) fn read(command: &mut Command) -> Result<String, String> {
-    let shown = show(command);
-    let output =
-        command.stdin(Stdio::null()).stderr(Stdio::piped()).output().map_err(|error| format!("cannot run `{shown}`: {error}"))?;
+    let command_line = format_command(command);
+    let output = command
+        .stdin(Stdio::null())
+        .stderr(Stdio::piped())
+        .output()
+        .map_err(|error| format!("cannot run `{command_line}`: {error}"))?;
     if !output.status.success() {
-        let said = String::from_utf8_lossy(&output.stderr);
-        return Err(format!("`{shown}` failed ({}): {}", output.status, said.trim()));
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        return Err(format!("`{command_line}` failed ({}): {}", output.status, stderr.trim()));
     }
-    String::from_utf8(output.stdout).map_err(|_| format!("the output of `{shown}` is not valid UTF-8"))
+    String::from_utf8(output.stdout).map_err(|_| format!("the output of `{command_line}` is not valid UTF-8"))
 }
 
 /// Returns whether `program` is on `PATH`.
 pub(crate) fn exists(program: &str) -> bool {
-    std::env::var_os("PATH").is_some_and(|path| std::env::split_paths(&path).any(|folder| folder.join(program).is_file()))
+    std::env::var_os("PATH").is_some_and(|path| std::env::split_paths(&path).any(|dir| dir.join(program).is_file()))
 }
 
-pub(crate) fn show(command: &Command) -> String {
-    let words = std::iter::once(command.get_program()).chain(command.get_args());
-    words.map(|word| word.to_string_lossy().into_owned()).collect::<Vec<_>>().join(" ")
+pub(crate) fn format_command(command: &Command) -> String {
+    let args = std::iter::once(command.get_program()).chain(command.get_args());
+    args.map(|arg| arg.to_string_lossy().into_owned()).collect::<Vec<_>>().join(" ")
 }
 
 /// Returns whether this is a CI run, in which nothing may be skipped.
@@ -59,9 +62,9 @@ pub(crate) fn is_root() -> bool {
 
 /// Returns the output of `cargo metadata`.
 pub(crate) fn metadata() -> Result<Value, String> {
-    let ask = ["--no-deps", "--format-version", "1"];
-    let said = read(cargo("metadata").args(ask).arg("--offline")).or_else(|_| read(cargo("metadata").args(ask)))?;
-    serde_json::from_str(&said).map_err(|error| format!("cargo metadata: {error}"))
+    let args = ["--no-deps", "--format-version", "1"];
+    let output = read(cargo("metadata").args(args).arg("--offline")).or_else(|_| read(cargo("metadata").args(args)))?;
+    serde_json::from_str(&output).map_err(|error| format!("cargo metadata: {error}"))
 }
 
 /// The cargo profile for all builds except releases.

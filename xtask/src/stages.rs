@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 /// Test results parsed from libtest output.
 #[derive(PartialEq, Eq, Debug, Default)]
-pub(crate) struct Tally {
+pub(crate) struct TestResults {
     pub(crate) passed: u64,
     /// Names of the failed tests.
     pub(crate) failed: Vec<String>,
@@ -17,9 +17,9 @@ pub(crate) struct Tally {
 /// Number of lines of each panic to repeat in the final summary, where they survive log truncation.
 const PANIC_LINES: usize = 6;
 
-impl Tally {
+impl TestResults {
     /// Parses one line of a test binary's output.
-    pub(crate) fn read(&mut self, line: &str) {
+    pub(crate) fn parse_line(&mut self, line: &str) {
         if let Some(counts) = line.strip_prefix("test result: ") {
             let passed = |part: &str| part.strip_suffix(" passed")?.rsplit(' ').next()?.parse::<u64>().ok();
             self.passed += counts.split("; ").find_map(passed).unwrap_or(0);
@@ -37,9 +37,9 @@ impl Tally {
 }
 
 /// A stage without tests.
-impl From<()> for Tally {
-    fn from((): ()) -> Tally {
-        Tally::default()
+impl From<()> for TestResults {
+    fn from((): ()) -> TestResults {
+        TestResults::default()
     }
 }
 
@@ -49,38 +49,38 @@ pub(crate) struct Stages(Vec<Stage>);
 
 struct Stage {
     name: &'static str,
-    took: Duration,
-    ended: Result<Tally, String>,
+    duration: Duration,
+    result: Result<TestResults, String>,
 }
 
 impl Stages {
     /// Runs a stage and records its result. A failure does not prevent later stages.
-    pub(crate) fn run<T: Into<Tally>>(&mut self, name: &'static str, stage: impl FnOnce() -> Result<T, String>) {
-        let begun = Instant::now();
-        let ended = stage().map(Into::into);
-        self.0.push(Stage { name, took: begun.elapsed(), ended });
+    pub(crate) fn run<T: Into<TestResults>>(&mut self, name: &'static str, stage: impl FnOnce() -> Result<T, String>) {
+        let started = Instant::now();
+        let result = stage().map(Into::into);
+        self.0.push(Stage { name, duration: started.elapsed(), result });
     }
 
     /// Adds the results of stages that ran concurrently.
-    pub(crate) fn append(&mut self, mut beside: Stages) {
-        self.0.append(&mut beside.0);
+    pub(crate) fn append(&mut self, mut other: Stages) {
+        self.0.append(&mut other.0);
     }
 
     /// Prints each stage's result and failures, then the test totals.
     pub(crate) fn report(self) -> Result<(), String> {
         let (mut passed, mut failed, mut stages) = (0, 0, Vec::new());
         println!();
-        for Stage { name, took, ended } in self.0 {
-            let (tally, why) = ended.map_or_else(|why| (Tally::default(), Some(why)), |tally| (tally, None));
-            let well = why.is_none() && tally.failed.is_empty();
-            let seconds = took.as_secs();
-            println!("{name:<28} {:>3} min {:>2} s  {}", seconds / 60, seconds % 60, if well { "ok" } else { "FAILED" });
-            tally.failed.iter().chain(&tally.panics).chain(&why).for_each(|what| println!("    {what}"));
-            if !well {
+        for Stage { name, duration, result } in self.0 {
+            let (results, error) = result.map_or_else(|error| (TestResults::default(), Some(error)), |results| (results, None));
+            let succeeded = error.is_none() && results.failed.is_empty();
+            let seconds = duration.as_secs();
+            println!("{name:<28} {:>3} min {:>2} s  {}", seconds / 60, seconds % 60, if succeeded { "ok" } else { "FAILED" });
+            results.failed.iter().chain(&results.panics).chain(&error).for_each(|line| println!("    {line}"));
+            if !succeeded {
                 stages.push(name);
             }
-            passed += tally.passed;
-            failed += tally.failed.len();
+            passed += results.passed;
+            failed += results.failed.len();
         }
         println!("\n{passed} passed, {failed} failed");
         if stages.is_empty() { Ok(()) } else { Err(format!("failed: {}", stages.join(", "))) }
@@ -92,8 +92,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_tests_print_is_counted() {
-        let mut tally = Tally::default();
+    fn libtest_output_is_parsed() {
+        let mut results = TestResults::default();
         for line in [
             "test votes::a_vote ... ok",
             "test votes::another ... FAILED",
@@ -103,9 +103,9 @@ mod tests {
             "test result: FAILED. 46 passed; 1 failed; 1 ignored; 0 measured; 53 filtered out; finished in 398.37s",
             "test result: ok. 3 passed; 0 failed; 0 ignored; 0 measured; 0 filtered out; finished in 0.00s",
         ] {
-            tally.read(line);
+            results.parse_line(line);
         }
-        assert_eq!((tally.passed, tally.failed), (49, vec!["votes::another".to_owned()]));
-        assert_eq!(tally.panics, ["thread 'votes::another' (7) panicked at votes.rs:3:9:", "no vote"]);
+        assert_eq!((results.passed, results.failed), (49, vec!["votes::another".to_owned()]));
+        assert_eq!(results.panics, ["thread 'votes::another' (7) panicked at votes.rs:3:9:", "no vote"]);
     }
 }

@@ -3,9 +3,9 @@
 //! Everything is compiled once, through Clippy, so the build also lints.
 
 use crate::search::{Effort, search};
-use crate::shell::{PROFILE, cargo, exists, is_ci, is_root, run, show};
-use crate::stages::{Stages, Tally};
-use crate::{deny, dist, lint, messages, peers, script_lint, ships, tidy};
+use crate::shell::{PROFILE, cargo, exists, format_command, is_ci, is_root, run};
+use crate::stages::{Stages, TestResults};
+use crate::{deny, dist, lint, messages, peers, release_config, script_lint, tidy};
 use std::io::{BufRead, BufReader};
 use std::num::NonZero;
 use std::path::Path;
@@ -14,7 +14,7 @@ use std::sync::mpsc;
 use std::time::Duration;
 
 /// Always select the whole workspace: a subset resolves features differently and triggers a rebuild.
-const EVERYTHING: [&str; 2] = ["--workspace", "--tests"];
+const ALL_TESTS: [&str; 2] = ["--workspace", "--tests"];
 
 /// Filter for the tests that need upstream servers and clients.
 const ORIGINALS: &str = "originals::";
@@ -22,19 +22,21 @@ const ORIGINALS: &str = "originals::";
 /// Filter for the tests that must run serially.
 const UNDER_LOAD: &str = "under_load::";
 
-const ALL: &str = "--all";
+const ALL_FLAG: &str = "--all";
 
-const THREADS: &str = "RUST_TEST_THREADS";
+const TEST_THREADS_ENV: &str = "RUST_TEST_THREADS";
 
 /// Runs the tests that need only Rust and a C compiler, optionally filtered by `names`. With `--all`, runs all pre-merge checks.
 pub(crate) fn test(names: &[String]) -> Result<(), String> {
     install_compiler()?;
     install_network_tools()?;
-    if names == [ALL] {
+    if names == [ALL_FLAG] {
         return all(&Effort::CI).report();
     }
     if let Some(flag) = names.iter().find(|name| name.starts_with('-')) {
-        return Err(format!("unexpected option {flag}: expected either {ALL} alone or test name filters; use `cargo test` for other options"));
+        return Err(format!(
+            "unexpected option {flag}: expected either {ALL_FLAG} alone or test name filters; use `cargo test` for other options"
+        ));
     }
     let mut stages = Stages::default();
     let mut filter: Vec<&str> = names.iter().map(String::as_str).collect();
@@ -43,15 +45,15 @@ pub(crate) fn test(names: &[String]) -> Result<(), String> {
     } else {
         filter.extend(["--skip", ORIGINALS]);
     }
-    stages.run("tests", || cargo_test(&EVERYTHING, &filter, &[]));
-    let ended = stages.report();
+    stages.run("tests", || cargo_test(&ALL_TESTS, &filter, &[]));
+    let result = stages.report();
     if names.is_empty() {
         println!(
             "Skipped: tests against Go etcd and Java ZooKeeper, lints, generated code checks and longer simulations. Run \
-             `cargo xtask test {ALL}` to include them."
+             `cargo xtask test {ALL_FLAG}` to include them."
         );
     }
-    ended
+    result
 }
 
 /// Runs all pre-merge checks, continuing after failed stages. Modifies no tracked files.
@@ -59,37 +61,38 @@ pub(crate) fn all(effort: &Effort) -> Stages {
     let mut stages = Stages::default();
     stages.run("format", lint::format);
     stages.run("tidy", tidy::tidy);
-    let checked = lint::while_building();
+    let clippy_env = lint::clippy_env();
     // Fetch and compile concurrently.
     std::thread::scope(|scope| {
         let originals = scope.spawn(peers::fetch);
         stages.run("lint and build tests", || {
-            let checked = checked.clone()?;
-            run(cargo("test").args(PROFILE).args(["--workspace", "--all-targets", "--no-run"]).envs(checked))
+            let clippy_env = clippy_env.clone()?;
+            run(cargo("test").args(PROFILE).args(["--workspace", "--all-targets", "--no-run"]).envs(clippy_env))
         });
         stages.run("fetch test dependencies", || originals.join().unwrap_or_else(|_| Err("thread panicked".to_owned())));
     });
-    let lints: Vec<(&str, &str)> = checked.iter().flatten().map(|(name, value)| (*name, value.as_str())).collect();
+    let lints: Vec<(&str, &str)> = clippy_env.iter().flatten().map(|(name, value)| (*name, value.as_str())).collect();
     let variables = [&effort.variables[..], &lints].concat();
     std::thread::scope(|scope| {
-        let beside = scope.spawn(|| {
+        let background = scope.spawn(|| {
             // Run these separately, or they would occupy test threads while waiting for each other.
-            let one_by_one = [&variables[..], &[(THREADS, "1")]].concat();
-            let mut beside = Stages::default();
-            beside.run("tests under load", || cargo_test(&["--workspace", "--test", "processes"], &[UNDER_LOAD], &one_by_one));
-            beside.run("release configuration", ships::check);
-            beside.run("dependencies", || deny::check(false));
-            beside.run("JavaScript and Python lints", script_lint::check);
-            beside.run("messages", messages::check);
-            beside.run("package installation", dist::check_package);
+            let serial_env = [&variables[..], &[(TEST_THREADS_ENV, "1")]].concat();
+            let mut background = Stages::default();
+            background
+                .run("tests under load", || cargo_test(&["--workspace", "--test", "processes"], &[UNDER_LOAD], &serial_env));
+            background.run("release configuration", release_config::check);
+            background.run("dependencies", || deny::check(false));
+            background.run("JavaScript and Python lints", script_lint::check);
+            background.run("messages", messages::check);
+            background.run("package installation", dist::check_package);
             // The protocol crates' examples are the starting point for embedders. All other crates set `doctest = false`.
-            beside.run("doctests", || cargo_test(&["--workspace", "--doc"], &[], &lints));
-            beside.run("search", || search(effort));
-            beside
+            background.run("doctests", || cargo_test(&["--workspace", "--doc"], &[], &lints));
+            background.run("search", || search(effort));
+            background
         });
-        stages.run("tests", || cargo_test(&EVERYTHING, &["--skip", UNDER_LOAD], &variables));
-        match beside.join() {
-            Ok(beside) => stages.append(beside),
+        stages.run("tests", || cargo_test(&ALL_TESTS, &["--skip", UNDER_LOAD], &variables));
+        match background.join() {
+            Ok(background) => stages.append(background),
             Err(_) => stages.run("background stages", || Err::<(), _>("thread panicked".to_owned())),
         }
     });
@@ -98,28 +101,28 @@ pub(crate) fn all(effort: &Effort) -> Stages {
 
 /// Runs tests, streams their output and counts the results. `selection` is passed to cargo and `filter` to the test binaries.
 /// Returns an error only if the tests could not run.
-pub(crate) fn cargo_test(selection: &[&str], filter: &[&str], variables: &[(&str, &str)]) -> Result<Tally, String> {
+pub(crate) fn cargo_test(selection: &[&str], filter: &[&str], variables: &[(&str, &str)]) -> Result<TestResults, String> {
     let mut command = cargo("test");
     command.args(PROFILE).arg("--no-fail-fast").args(selection).arg("--").args(filter);
-    if std::env::var_os(THREADS).is_none() {
+    if std::env::var_os(TEST_THREADS_ENV).is_none() {
         // Oversubscribe, because many tests wait for servers.
         let cores = std::thread::available_parallelism().map_or(1, NonZero::get);
-        command.env(THREADS, (cores + 2).to_string());
+        command.env(TEST_THREADS_ENV, (cores + 2).to_string());
     }
     command.envs(variables.iter().copied());
-    let shown = show(&command);
-    eprintln!("xtask: {shown}");
-    let cannot = |error| format!("cannot run `{shown}`: {error}");
-    let mut child = command.stdout(Stdio::piped()).spawn().map_err(cannot)?;
+    let command_line = format_command(&command);
+    eprintln!("xtask: {command_line}");
+    let run_error = |error| format!("cannot run `{command_line}`: {error}");
+    let mut child = command.stdout(Stdio::piped()).spawn().map_err(run_error)?;
     let output = BufReader::new(child.stdout.take().expect("stdout is piped"));
-    let (tell, lines) = mpsc::channel();
-    std::thread::spawn(move || output.split(b'\n').map_while(Result::ok).try_for_each(|line| tell.send(line)));
-    let (mut tally, mut failures) = (Tally::default(), String::new());
+    let (line_tx, lines) = mpsc::channel();
+    std::thread::spawn(move || output.split(b'\n').map_while(Result::ok).try_for_each(|line| line_tx.send(line)));
+    let (mut results, mut failures) = (TestResults::default(), String::new());
     let status = loop {
         match lines.recv_timeout(Duration::from_secs(1)) {
             Ok(line) => {
                 let line = String::from_utf8_lossy(&line) + "\n";
-                tally.read(line.trim_end());
+                results.parse_line(line.trim_end());
                 // Buffer the output of failed tests, so that concurrent stages do not interleave with it.
                 if line == "failures:\n" || !failures.is_empty() {
                     failures += &line;
@@ -132,18 +135,18 @@ pub(crate) fn cargo_test(selection: &[&str], filter: &[&str], variables: &[(&str
             }
             // A process leaked by a failed test may hold the pipe open forever.
             Err(mpsc::RecvTimeoutError::Timeout) => {
-                if let Some(status) = child.try_wait().map_err(cannot)? {
+                if let Some(status) = child.try_wait().map_err(run_error)? {
                     break status;
                 }
             }
-            Err(mpsc::RecvTimeoutError::Disconnected) => break child.wait().map_err(cannot)?,
+            Err(mpsc::RecvTimeoutError::Disconnected) => break child.wait().map_err(run_error)?,
         }
     };
     print!("{failures}");
-    match (status.success(), tally.passed, tally.failed.len()) {
-        (true, 0, 0) => Err(format!("`{shown}` ran no tests")),
-        (false, _, 0) => Err(format!("`{shown}` failed ({status})")),
-        _ => Ok(tally),
+    match (status.success(), results.passed, results.failed.len()) {
+        (true, 0, 0) => Err(format!("`{command_line}` ran no tests")),
+        (false, _, 0) => Err(format!("`{command_line}` failed ({status})")),
+        _ => Ok(results),
     }
 }
 

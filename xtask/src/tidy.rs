@@ -8,15 +8,15 @@ mod reference;
 
 /// Runs all checks and reports every violation.
 pub(crate) fn tidy() -> Result<(), String> {
-    let mut wrong = Vec::new();
-    layers::check(&mut wrong)?;
-    cycles::check(&mut wrong)?;
-    files::check(&mut wrong)?;
-    links::check(&mut wrong)?;
-    reference::check(&mut wrong)?;
-    if wrong.is_empty() {
+    let mut errors = Vec::new();
+    layers::check(&mut errors)?;
+    cycles::check(&mut errors)?;
+    files::check(&mut errors)?;
+    links::check(&mut errors)?;
+    reference::check(&mut errors)?;
+    if errors.is_empty() {
         println!("tidy: no problems found");
         return Ok(());
     }
-    Err(format!("tidy:\n  {}", wrong.join("\n  ")))
+    Err(format!("tidy:\n  {}", errors.join("\n  ")))
 }

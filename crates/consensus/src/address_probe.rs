@@ -28,7 +28,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_member_is_whoever_answers_at_its_address() {
+    fn only_process_at_member_address_is_trusted() {
         assert!(AddressProbeResult::Process(2).is(2), "restarted member");
         assert!(!AddressProbeResult::Process(1).is(2), "a copy is rejected even if the member's link is down");
         assert!(

@@ -57,20 +57,20 @@ impl GatherBuffer {
     }
 
     /// Converts the buffer into a sequence of chunks.
-    pub fn into_pieces(self) -> Vec<Bytes> {
-        let (mut own, mut from, mut pieces) = (Bytes::from(self.own), 0, Vec::with_capacity(2 * self.shared.len() + 1));
+    pub fn into_chunks(self) -> Vec<Bytes> {
+        let (mut own, mut from, mut chunks) = (Bytes::from(self.own), 0, Vec::with_capacity(2 * self.shared.len() + 1));
         for (at, data) in self.shared {
-            pieces.extend([own.split_to(at - from), data]);
+            chunks.extend([own.split_to(at - from), data]);
             from = at;
         }
-        pieces.push(own);
-        pieces
+        chunks.push(own);
+        chunks
     }
 
     /// Clears the buffer and shrinks its capacity to at most `capacity_max` bytes.
-    pub fn clear(&mut self, kept: usize) {
+    pub fn clear(&mut self, capacity_max: usize) {
         self.own.clear();
-        self.own.shrink_to(kept);
+        self.own.shrink_to(capacity_max);
         self.shared.clear();
         self.shared_bytes = 0;
     }
@@ -100,14 +100,14 @@ mod tests {
     use alloc::vec;
 
     #[test]
-    fn it_has_the_bytes_that_a_copy_would() {
+    fn contents_match_a_copying_buffer() {
         let lengths = [0, 1, SHARED_MIN - 1, SHARED_MIN];
         // All combinations of three entries of these lengths, with and without a header.
         for choice in 0..512_usize {
             let (mut gathered, mut copied, mut starts) = (GatherBuffer::default(), BytesMut::new(), vec![(0, 0)]);
             for number in 0..3 {
-                let (has_head, length) = (choice >> (3 * number) & 4 != 0, lengths[choice >> (3 * number) & 3]);
-                if has_head {
+                let (has_header, length) = (choice >> (3 * number) & 4 != 0, lengths[choice >> (3 * number) & 3]);
+                if has_header {
                     gathered.buffer().put_u8(100 + number);
                     copied.put_u8(100 + number);
                     starts.push((gathered.own().len(), copied.len()));
@@ -121,7 +121,7 @@ mod tests {
             for (own, all) in starts {
                 assert_eq!(gathered.slices(own).collect::<Vec<_>>().concat(), copied[all..], "{choice}");
             }
-            assert_eq!(gathered.into_pieces().concat(), copied, "{choice}");
+            assert_eq!(gathered.into_chunks().concat(), copied, "{choice}");
         }
     }
 }

@@ -24,8 +24,7 @@
 extern crate alloc;
 
 mod address_probe;
-mod births;
-mod chance;
+mod dir_ids;
 mod former_names;
 mod gather;
 mod input;
@@ -33,19 +32,23 @@ mod log;
 mod machine;
 mod output;
 mod quorum;
+mod rng;
 mod small;
 mod time;
 
 pub use address_probe::AddressProbeResult;
-pub use births::{Birth, BirthMismatch, Births};
-pub use chance::Chance;
-pub use former_names::{AddressProbe, Difference, Home, How, Link, LongQuery, Note, Reader, Tally, Wall};
+pub use dir_ids::{DirId, DirIdMismatch, DirIds};
+pub use former_names::{
+    AddressProbe, Birth, BirthMismatch, Births, Chance, Difference, Home, How, Link, LongQuery, Note, Promise, Reader, Tally,
+    Wall,
+};
 pub use gather::{EntrySink, GatherBuffer};
 pub use input::{Input, LinkKind, LinkLoss, ReadId, SessionNote, SideMessage};
-pub use log::{Entry, EntryKind, Position, Promise, Snapshot};
+pub use log::{Entry, EntryKind, HardState, Position, Snapshot};
 pub use machine::{DetachedSnapshot, LongQueryId, Restore, RestoreError, StateMachine, WallTime};
 pub use output::{Append, DropReason, Dropped, Fetch, FetchRecipient, Output, Persist, Role, Ticket};
 pub use quorum::{Configuration, Hierarchy, VoteResult};
+pub use rng::Rng;
 pub use small::{SmallMap, SmallSet};
 pub use time::Instant;
 

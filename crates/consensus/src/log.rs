@@ -85,7 +85,7 @@ pub enum EntryKind {
 
 /// The state that a member must persist in addition to its log. It is synced before any message that depends on it is sent.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Promise {
+pub struct HardState {
     /// The highest epoch that this member has accepted: Raft's term, Zab's acceptedEpoch.
     pub epoch: u64,
     /// The epoch of the leader that this log was last synchronized with: Zab's currentEpoch. Always 0 in Raft.

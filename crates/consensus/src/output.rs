@@ -1,6 +1,6 @@
 //! The outputs of a protocol.
 
-use crate::{Entry, LinkKind, LinkLoss, NodeId, Position, Promise, ReadId, SideMessage, Snapshot};
+use crate::{Entry, HardState, LinkKind, LinkLoss, NodeId, Position, ReadId, SideMessage, Snapshot};
 use alloc::vec::Vec;
 use core::fmt;
 
@@ -108,7 +108,7 @@ pub struct Persist {
     /// Increases by one with each request.
     pub ticket: Ticket,
     /// The hard state, if it changed.
-    pub promise: Option<Promise>,
+    pub promise: Option<HardState>,
     /// The log update, if any.
     pub append: Option<Append>,
 }

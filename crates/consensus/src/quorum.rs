@@ -52,10 +52,10 @@ impl Configuration {
     }
 
     /// Whether the members that satisfy `predicate` form a quorum. Always false if there are no voters.
-    pub fn is_quorum(&self, holds: impl Fn(NodeId) -> bool) -> bool {
+    pub fn is_quorum(&self, predicate: impl Fn(NodeId) -> bool) -> bool {
         match &self.hierarchy {
-            None => !self.voters.is_empty() && self.voters.iter().filter(|&&id| holds(id)).count() >= self.majority(),
-            Some(_) => self.is_quorum_of_groups(&holds),
+            None => !self.voters.is_empty() && self.voters.iter().filter(|&&id| predicate(id)).count() >= self.majority(),
+            Some(_) => self.is_quorum_of_groups(&predicate),
         }
     }
 
@@ -71,24 +71,24 @@ impl Configuration {
 
     /// `QuorumHierarchical.containsQuorum`: requires more than half of the weight in more than half of the groups of nonzero
     /// weight.
-    fn is_quorum_of_groups(&self, holds: &dyn Fn(NodeId) -> bool) -> bool {
+    fn is_quorum_of_groups(&self, predicate: &dyn Fn(NodeId) -> bool) -> bool {
         let groups = self.hierarchy.iter().flat_map(|hierarchy| &hierarchy.groups);
         let mut sums: BTreeMap<u64, (u64, u64)> = BTreeMap::new();
         for (&id, &group) in groups.filter(|(id, _)| self.voters.contains(id)) {
-            let (all, yes) = sums.entry(group).or_default();
+            let (total, granted) = sums.entry(group).or_default();
             let weight = self.weight(id);
-            *all = all.saturating_add(weight);
-            *yes = yes.saturating_add(if holds(id) { weight } else { 0 });
+            *total = total.saturating_add(weight);
+            *granted = granted.saturating_add(if predicate(id) { weight } else { 0 });
         }
-        sums.retain(|_, (all, _)| *all > 0);
-        sums.values().filter(|(all, yes)| *yes > all / 2).count() > sums.len() / 2
+        sums.retain(|_, (total, _)| *total > 0);
+        sums.values().filter(|(total, granted)| *granted > total / 2).count() > sums.len() / 2
     }
 
     /// Counts votes, ignoring those of non-voters.
-    pub fn tally(&self, answers: &BTreeMap<NodeId, bool>) -> VoteResult {
-        if self.is_quorum(|id| answers.get(&id) == Some(&true)) {
+    pub fn tally(&self, votes: &BTreeMap<NodeId, bool>) -> VoteResult {
+        if self.is_quorum(|id| votes.get(&id) == Some(&true)) {
             VoteResult::Won
-        } else if !self.is_quorum(|id| answers.get(&id) != Some(&false)) {
+        } else if !self.is_quorum(|id| votes.get(&id) != Some(&false)) {
             VoteResult::Lost
         } else {
             VoteResult::Open
@@ -99,12 +99,12 @@ impl Configuration {
     /// §5.3); contact times yield the last contact with a quorum.
     pub fn reached<T: Ord>(&self, value: impl Fn(NodeId) -> T) -> Option<T> {
         // A leader calls this on every step, so avoid allocating for typical cluster sizes.
-        let (mut few, mut many): ([Option<T>; 7], Vec<Option<T>>) = Default::default();
-        let values = few.get_mut(..self.voters.len()).unwrap_or_else(|| {
-            many.resize_with(self.voters.len(), || None);
-            &mut many
+        let (mut inline, mut spilled): ([Option<T>; 7], Vec<Option<T>>) = Default::default();
+        let values = inline.get_mut(..self.voters.len()).unwrap_or_else(|| {
+            spilled.resize_with(self.voters.len(), || None);
+            &mut spilled
         });
-        values.iter_mut().zip(&self.voters).for_each(|(place, &id)| *place = Some(value(id)));
+        values.iter_mut().zip(&self.voters).for_each(|(slot, &id)| *slot = Some(value(id)));
         values.sort_unstable();
         if self.hierarchy.is_some() {
             // A member that has reached a value has also reached every smaller one. So search from the top for the greatest value with a quorum.
@@ -135,38 +135,38 @@ mod tests {
     }
 
     #[test]
-    fn an_even_cluster_tolerates_no_more_failures_than_the_odd_one_below_it() {
+    fn even_size_adds_no_fault_tolerance() {
         for (members, tolerated) in [(1, 0), (2, 0), (3, 1), (4, 1), (5, 2), (6, 2)] {
             assert_eq!(members - of(members as u64).majority(), tolerated);
         }
     }
 
     #[test]
-    fn a_majority_has_reached_the_value_in_the_middle_however_many_vote() {
+    fn reached_is_the_median_for_any_size() {
         for voters in 1..=12 {
             assert_eq!(of(voters).reached(|NodeId(id)| 100 - id), Some(100 - (voters / 2 + 1)), "{voters} voters");
         }
     }
 
     #[test]
-    fn nobody_is_no_quorum() {
+    fn empty_configuration_has_no_quorum() {
         assert!(!of(0).is_quorum(|_| true));
         assert_eq!(of(0).reached(|_| 1), None);
     }
 
     #[test]
-    fn a_ballot_is_lost_once_no_quorum_can_say_yes() {
+    fn vote_is_lost_once_quorum_is_impossible() {
         let four = of(4);
-        let mut answers = BTreeMap::from([(NodeId(1), true), (NodeId(2), false)]);
-        assert_eq!(four.tally(&answers), VoteResult::Open);
-        answers.insert(NodeId(3), false);
-        assert_eq!(four.tally(&answers), VoteResult::Lost);
-        answers.insert(NodeId(3), true);
-        answers.insert(NodeId(4), true);
-        assert_eq!(four.tally(&answers), VoteResult::Won);
+        let mut votes = BTreeMap::from([(NodeId(1), true), (NodeId(2), false)]);
+        assert_eq!(four.tally(&votes), VoteResult::Open);
+        votes.insert(NodeId(3), false);
+        assert_eq!(four.tally(&votes), VoteResult::Lost);
+        votes.insert(NodeId(3), true);
+        votes.insert(NodeId(4), true);
+        assert_eq!(four.tally(&votes), VoteResult::Won);
         // Votes of non-members are ignored.
-        let answers = BTreeMap::from([(NodeId(1), true), (NodeId(2), true), (NodeId(9), true)]);
-        assert_eq!(four.tally(&answers), VoteResult::Open);
+        let votes = BTreeMap::from([(NodeId(1), true), (NodeId(2), true), (NodeId(9), true)]);
+        assert_eq!(four.tally(&votes), VoteResult::Open);
     }
 
     /// Three groups of three, as in ZooKeeper's own documentation.
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn two_of_three_groups_decide_each_by_its_own_majority() {
+    fn quorum_needs_majority_in_two_of_three_groups() {
         let configuration = three_groups();
         let quorum = |ids: &[u64]| configuration.is_quorum(|id| ids.contains(&id.0));
         assert!(quorum(&[1, 2, 4, 5]), "four of nine, with a majority in two groups");
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn who_weighs_nothing_decides_nothing() {
+    fn zero_weight_voters_are_ignored() {
         let mut configuration = three_groups();
         let hierarchy = configuration.hierarchy.as_mut().unwrap();
         hierarchy.weights = BTreeMap::from([(NodeId(7), 0), (NodeId(8), 0), (NodeId(9), 0), (NodeId(3), 0), (NodeId(1), 5)]);
@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn a_quorum_has_reached_what_its_slowest_member_has() {
+    fn reached_is_limited_by_slowest_quorum_member() {
         let match_index = |id: NodeId| [0, 9, 4, 7, 2, 5][id.0 as usize];
         assert_eq!(of(1).reached(match_index), Some(9));
         assert_eq!(of(2).reached(match_index), Some(4));

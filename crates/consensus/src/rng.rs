@@ -6,12 +6,12 @@ use core::time::Duration;
 ///
 /// Suitable for election jitter and fault injection. Not cryptographically secure.
 #[derive(Clone, Debug)]
-pub struct Chance(u64);
+pub struct Rng(u64);
 
-impl Chance {
+impl Rng {
     /// Creates a generator. The same seed always produces the same sequence.
-    pub const fn new(seed: u64) -> Chance {
-        Chance(seed)
+    pub const fn new(seed: u64) -> Rng {
+        Rng(seed)
     }
 
     /// The next 64 random bits.
@@ -45,8 +45,8 @@ impl Chance {
     }
 
     /// Derives an independent generator, so that one component's draws do not affect another's sequence.
-    pub fn fork(&mut self) -> Chance {
-        Chance(self.draw())
+    pub fn fork(&mut self) -> Rng {
+        Rng(self.draw())
     }
 }
 
@@ -55,21 +55,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_same_seed_gives_the_same_numbers() {
+    fn matches_splitmix64_reference_values() {
         // Reference values of SplitMix64 for seed 0.
-        let mut chance = Chance::new(0);
-        assert_eq!(chance.draw(), 0xe220_a839_7b1d_cdaf);
-        assert_eq!(chance.draw(), 0x6e78_9e6a_a1b9_65f4);
+        let mut rng = Rng::new(0);
+        assert_eq!(rng.draw(), 0xe220_a839_7b1d_cdaf);
+        assert_eq!(rng.draw(), 0x6e78_9e6a_a1b9_65f4);
     }
 
     #[test]
     fn between_stays_inside_its_range() {
-        let mut chance = Chance::new(7);
+        let mut rng = Rng::new(7);
         let (low, high) = (Duration::from_millis(150), Duration::from_millis(300));
         for _ in 0..1_000 {
-            let drawn = chance.between(low, high);
-            assert!(low <= drawn && drawn < high);
+            let sample = rng.between(low, high);
+            assert!(low <= sample && sample < high);
         }
-        assert_eq!(chance.between(low, low), low);
+        assert_eq!(rng.between(low, low), low);
     }
 }

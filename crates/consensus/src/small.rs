@@ -12,48 +12,50 @@ pub use set::SmallSet;
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Chance;
+    use crate::Rng;
     use alloc::collections::{BTreeMap, BTreeSet};
     use alloc::format;
 
     #[test]
-    fn a_small_map_does_what_a_b_tree_does() {
-        let (mut chance, mut ours, mut model) = (Chance::new(1), SmallMap::new(), BTreeMap::new());
+    fn small_map_matches_btree_map() {
+        let (mut rng, mut actual, mut model) = (Rng::new(1), SmallMap::new(), BTreeMap::new());
         for value in 0..5_000 {
-            let key = chance.below(12);
-            match chance.below(8) {
-                0..=2 => assert_eq!(ours.insert(key, value), model.insert(key, value)),
-                3 => assert_eq!(ours.remove(&key), model.remove(&key)),
-                4 => assert_eq!(ours.get_or_insert_with(key, || value), model.entry(key).or_insert(value)),
-                5 => assert_eq!(ours.pop_first(), model.pop_first()),
+            let key = rng.below(12);
+            match rng.below(8) {
+                0..=2 => assert_eq!(actual.insert(key, value), model.insert(key, value)),
+                3 => assert_eq!(actual.remove(&key), model.remove(&key)),
+                4 => assert_eq!(actual.get_or_insert_with(key, || value), model.entry(key).or_insert(value)),
+                5 => assert_eq!(actual.pop_first(), model.pop_first()),
                 6 => {
-                    ours.retain(|other, value| (other + *value) % 12 != key);
+                    actual.retain(|other, value| (other + *value) % 12 != key);
                     model.retain(|other, value| (other + *value) % 12 != key);
                 }
                 _ => {
-                    assert!(ours.range(key..key + 3).eq(model.range(key..key + 3)) && ours.range(..=key).eq(model.range(..=key)))
+                    assert!(
+                        actual.range(key..key + 3).eq(model.range(key..key + 3)) && actual.range(..=key).eq(model.range(..=key))
+                    )
                 }
             }
-            assert_eq!((ours.get(&key), format!("{ours:?}")), (model.get(&key), format!("{model:?}")));
+            assert_eq!((actual.get(&key), format!("{actual:?}")), (model.get(&key), format!("{model:?}")));
         }
     }
 
     #[test]
-    fn the_last_value_of_a_key_counts() {
+    fn last_duplicate_key_wins() {
         assert_eq!(SmallMap::from([(2, 'a'), (1, 'b'), (2, 'c')]), SmallMap::from([(1, 'b'), (2, 'c')]));
     }
 
     #[test]
-    fn a_small_set_does_what_a_b_tree_does() {
-        let (mut chance, mut ours, mut model) = (Chance::new(1), SmallSet::new(), BTreeSet::new());
+    fn small_set_matches_btree_set() {
+        let (mut rng, mut actual, mut model) = (Rng::new(1), SmallSet::new(), BTreeSet::new());
         for _ in 0..1_000 {
-            let item = chance.below(12);
-            if chance.one_in(1, 2) {
-                assert_eq!(ours.insert(item), model.insert(item));
+            let item = rng.below(12);
+            if rng.one_in(1, 2) {
+                assert_eq!(actual.insert(item), model.insert(item));
             } else {
-                assert_eq!(ours.remove(&item), model.remove(&item));
+                assert_eq!(actual.remove(&item), model.remove(&item));
             }
-            assert_eq!((ours.contains(&item), format!("{ours:?}")), (model.contains(&item), format!("{model:?}")));
+            assert_eq!((actual.contains(&item), format!("{actual:?}")), (model.contains(&item), format!("{model:?}")));
         }
     }
 }

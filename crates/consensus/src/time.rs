@@ -38,8 +38,8 @@ impl Add<Duration> for Instant {
     type Output = Instant;
 
     #[inline]
-    fn add(self, span: Duration) -> Instant {
-        let nanos = u64::try_from(span.as_nanos()).unwrap_or(u64::MAX);
+    fn add(self, duration: Duration) -> Instant {
+        let nanos = u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX);
         Instant(self.0.saturating_add(nanos))
     }
 }
@@ -48,8 +48,8 @@ impl Sub<Duration> for Instant {
     type Output = Instant;
 
     #[inline]
-    fn sub(self, span: Duration) -> Instant {
-        let nanos = u64::try_from(span.as_nanos()).unwrap_or(u64::MAX);
+    fn sub(self, duration: Duration) -> Instant {
+        let nanos = u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX);
         Instant(self.0.saturating_sub(nanos))
     }
 }
@@ -75,13 +75,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn never_is_later_than_anything_and_stays_so() {
+    fn never_is_maximal_and_saturates() {
         assert_eq!(Instant::NEVER + Duration::from_secs(1), Instant::NEVER);
         assert!(Instant::from_nanos(u64::MAX - 1) < Instant::NEVER);
     }
 
     #[test]
-    fn since_a_later_moment_is_zero() {
+    fn since_later_instant_is_zero() {
         assert_eq!(Instant::ZERO.since(Instant::from_nanos(5)), Duration::ZERO);
     }
 }

@@ -85,8 +85,8 @@ impl Cli {
     pub(crate) fn completion(shell: clap_complete::Shell) -> Vec<u8> {
         let mut script = Vec::new();
         let all = Cli::command();
-        let shown = all.get_subcommands().filter(|command| !command.is_hide_set()).cloned();
-        clap_complete::generate(shell, &mut clap::Command::new("quorate").subcommands(shown), "quorate", &mut script);
+        let visible = all.get_subcommands().filter(|command| !command.is_hide_set()).cloned();
+        clap_complete::generate(shell, &mut clap::Command::new("quorate").subcommands(visible), "quorate", &mut script);
         script
     }
 }

@@ -1,7 +1,7 @@
 //! `quorate check`: validates a configuration and prints its effect, without starting a server.
 
 use crate::args;
-use cli::check::{ConfigFactsAndWarnings, StartupRefusal};
+use cli::check::{CheckReport, StartupFailure};
 use cli::text;
 use std::path::Path;
 use std::process::ExitCode;
@@ -18,37 +18,37 @@ enum ConfigFormat {
 }
 
 pub(crate) fn run(options: &args::CheckArgs) -> ExitCode {
-    match look(options) {
-        Ok(ConfigFactsAndWarnings { facts, warnings }) => {
+    match dry_run(options) {
+        Ok(CheckReport { facts, warnings }) => {
             let width = facts.iter().map(|(name, _)| name.len()).max().unwrap_or_default();
             let facts = facts.iter().map(|(name, fact)| format!("{name:width$}  {fact}\n"));
-            let told: String = facts.chain(warnings.iter().map(|warning| format!("warning: {warning}\n"))).collect();
+            let output: String = facts.chain(warnings.iter().map(|warning| format!("warning: {warning}\n"))).collect();
             // Ignore write errors: the reader may close the pipe early.
-            let _ = cli::text::write_stdout(told.as_bytes());
+            let _ = cli::text::write_stdout(output.as_bytes());
             ExitCode::SUCCESS
         }
-        Err(StartupRefusal { why, code }) => {
-            eprintln!("quorate: the server would not start: {why}");
+        Err(StartupFailure { reason, code }) => {
+            eprintln!("quorate: the server would not start: {reason}");
             ExitCode::from(code)
         }
     }
 }
 
-fn look(options: &args::CheckArgs) -> Result<ConfigFactsAndWarnings, StartupRefusal> {
+fn dry_run(options: &args::CheckArgs) -> Result<CheckReport, StartupFailure> {
     let environment = std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
     let Some(path) = &options.file else {
         let environment: Vec<(String, String)> = environment.filter(|(name, _)| name.starts_with("ETCD_")).collect();
         if environment.is_empty() && options.flags.is_empty() {
-            let why = "nothing to check: specify an etcd.yml, a zoo.cfg or a file of ETCD_* variables, set ETCD_* variables, or \
+            let reason = "nothing to check: specify an etcd.yml, a zoo.cfg or a file of ETCD_* variables, set ETCD_* variables, or \
                  pass etcd flags after --";
-            return Err(StartupRefusal { why: why.to_owned(), code: 2 });
+            return Err(StartupFailure { reason: reason.to_owned(), code: 2 });
         }
         return etcd_server::command::dry_run(&options.flags, environment);
     };
-    let bytes =
-        text::read(path).map_err(|error| StartupRefusal { why: format!("cannot read {}: {error}", path.display()), code: 2 })?;
+    let bytes = text::read(path)
+        .map_err(|error| StartupFailure { reason: format!("cannot read {}: {error}", path.display()), code: 2 })?;
     let content = String::from_utf8_lossy(&bytes);
-    match form(path, &content) {
+    match detect_format(path, &content) {
         // A config file overrides all flags. Pass them anyway, so that this is reported.
         ConfigFormat::Yaml => etcd_server::command::dry_run(
             &[&["--config-file".to_owned(), path.display().to_string()], &options.flags[..]].concat(),
@@ -57,38 +57,42 @@ fn look(options: &args::CheckArgs) -> Result<ConfigFactsAndWarnings, StartupRefu
         ConfigFormat::Variables => {
             let variables = variables(&content);
             // Debian's service passes these to etcd as flags.
-            let passed = variables.iter().filter(|(name, _)| name == ARGUMENTS).flat_map(|(_, value)| value.split_whitespace());
+            let daemon_args =
+                variables.iter().filter(|(name, _)| name == DAEMON_ARGS).flat_map(|(_, value)| value.split_whitespace());
             etcd_server::command::dry_run(
-                &passed.map(str::to_owned).chain(options.flags.clone()).collect::<Vec<_>>(),
+                &daemon_args.map(str::to_owned).chain(options.flags.clone()).collect::<Vec<_>>(),
                 variables.clone(),
             )
         }
         ConfigFormat::ZooCfg if !options.flags.is_empty() => {
-            let why = format!("{} is a ZooKeeper configuration and cannot be combined with etcd flags after --", path.display());
-            Err(StartupRefusal { why, code: 2 })
+            let reason =
+                format!("{} is a ZooKeeper configuration and cannot be combined with etcd flags after --", path.display());
+            Err(StartupFailure { reason, code: 2 })
         }
         ConfigFormat::ZooCfg => zookeeper_server::command::dry_run(path),
     }
 }
 
 /// The variable in which Debian's services keep flags.
-const ARGUMENTS: &str = "DAEMON_ARGS";
+const DAEMON_ARGS: &str = "DAEMON_ARGS";
 
-fn is_etcds(variable: &str) -> bool {
-    variable.starts_with("ETCD_") || variable == ARGUMENTS
+fn is_etcd_variable(variable: &str) -> bool {
+    variable.starts_with("ETCD_") || variable == DAEMON_ARGS
 }
 
 /// Returns the lines that are neither blank nor comments.
-fn lines(content: &str) -> impl Iterator<Item = &str> {
+fn content_lines(content: &str) -> impl Iterator<Item = &str> {
     content.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with(['#', '!', ';']))
 }
 
-fn form(path: &Path, content: &str) -> ConfigFormat {
+fn detect_format(path: &Path, content: &str) -> ConfigFormat {
     let is_variable =
-        |line: &str| is_etcds(line.trim_start_matches("export ").trim_start().split('=').next().unwrap_or_default());
+        |line: &str| is_etcd_variable(line.trim_start_matches("export ").trim_start().split('=').next().unwrap_or_default());
     // Debian's default file contains only comments.
     let comments = content.lines().map(|line| line.trim_start_matches(['#', ' ']));
-    if lines(content).any(is_variable) || (lines(content).next().is_none() && comments.into_iter().any(is_variable)) {
+    if content_lines(content).any(is_variable)
+        || (content_lines(content).next().is_none() && comments.into_iter().any(is_variable))
+    {
         return ConfigFormat::Variables;
     }
     let extension = path.extension().and_then(|extension| extension.to_str()).unwrap_or_default();
@@ -97,7 +101,7 @@ fn form(path: &Path, content: &str) -> ConfigFormat {
     match extension {
         "cfg" => ConfigFormat::ZooCfg,
         "yml" | "yaml" => ConfigFormat::Yaml,
-        _ if lines(content).next().is_some_and(is_property) => ConfigFormat::ZooCfg,
+        _ if content_lines(content).next().is_some_and(is_property) => ConfigFormat::ZooCfg,
         _ => ConfigFormat::Yaml,
     }
 }
@@ -108,9 +112,9 @@ fn variables(content: &str) -> Vec<(String, String)> {
         let (name, value) = line.trim_start_matches("export ").trim_start().split_once('=')?;
         let value = value.trim();
         let quoted = ['"', '\''].into_iter().find_map(|quote| value.strip_prefix(quote)?.strip_suffix(quote));
-        is_etcds(name.trim_end()).then(|| (name.trim_end().to_owned(), quoted.unwrap_or(value).to_owned()))
+        is_etcd_variable(name.trim_end()).then(|| (name.trim_end().to_owned(), quoted.unwrap_or(value).to_owned()))
     };
-    lines(content).filter_map(variable).collect()
+    content_lines(content).filter_map(variable).collect()
 }
 
 #[cfg(test)]
@@ -118,7 +122,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_is_known_by_what_it_says() {
+    fn format_is_detected_from_contents() {
         for (name, content, expected) in [
             ("etcd.yml", "# m1\nname: m1\ninitial-cluster: m1=http://127.0.0.1:2380\n", ConfigFormat::Yaml),
             ("etcd.conf", "name: 'm1'\r\nlisten-client-urls: \"http://a:1?b=c\"\r\n", ConfigFormat::Yaml),
@@ -129,12 +133,12 @@ mod tests {
             ("zoo.cfg", "dataDir /data\n", ConfigFormat::ZooCfg),
             ("zookeeper", "tickTime = 2000\nserver.1=a:2888:3888\n", ConfigFormat::ZooCfg),
         ] {
-            assert_eq!(form(Path::new(name), content), expected, "{name}");
+            assert_eq!(detect_format(Path::new(name), content), expected, "{name}");
         }
     }
 
     #[test]
-    fn variables_are_read_as_a_shell_reads_them() {
+    fn variables_are_parsed_with_shell_syntax() {
         let read = variables(
             "ETCD_NAME=\"m 1\"\nexport ETCD_DATA_DIR='/d'\n#ETCD_DEBUG=true\nPATH=/bin\nETCD_QUOTA_BACKEND_BYTES=5 \r\n",
         );

@@ -44,9 +44,9 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 fn main() -> ExitCode {
     tls::ignore_system_configuration();
     // Lossy conversion is enough: a non-UTF-8 argument is rejected later as an invalid flag.
-    let arguments: Vec<String> = std::env::args_os().map(|word| word.to_string_lossy().into_owned()).collect();
-    let called = arguments.first().and_then(|path| Path::new(path).file_name()).and_then(|name| name.to_str());
-    match (called, arguments.get(1).map(String::as_str)) {
+    let arguments: Vec<String> = std::env::args_os().map(|argument| argument.to_string_lossy().into_owned()).collect();
+    let program_name = arguments.first().and_then(|path| Path::new(path).file_name()).and_then(|name| name.to_str());
+    match (program_name, arguments.get(1).map(String::as_str)) {
         // Drop-in mode: invoked as `etcd`, the binary accepts only etcd's flags.
         (Some("etcd"), _) => serve(|| etcd_server::command::run(&arguments[1..])),
         (Some("etcdctl"), _) => etcd_client::etcdctl(&arguments[1..]),
@@ -55,17 +55,17 @@ fn main() -> ExitCode {
         (Some("zookeeper"), _) => serve(|| zookeeper_server::command::run(&arguments[1..])),
         (Some("zkServer" | "zkServer.sh"), _) => serve(|| zookeeper_server::command::run_script(&arguments[0], &arguments[1..])),
         (Some("zkCli" | "zkCli.sh"), _) => zookeeper_client::run_script(&arguments[1..]),
-        (Some("docker-entrypoint.sh"), _) => container::enter(&arguments[1..]),
+        (Some("docker-entrypoint.sh"), _) => container::entrypoint(&arguments[1..]),
         (_, Some("zookeeper")) => serve(|| zookeeper_server::command::run(&arguments[2..])),
-        (_, Some(processes::LEASHED)) => processes::become_leashed(&arguments[2..]),
-        _ if version::is_asked(&arguments[1..]) => version::tell(),
+        (_, Some(processes::SUPERVISED_SUBCOMMAND)) => processes::exec_supervised(&arguments[2..]),
+        _ if version::is_requested(&arguments[1..]) => version::print_verbose(),
         _ => command(Cli::parse().command),
     }
 }
 
 /// Runs a server, which may be PID 1 in a container.
 fn serve(server: impl FnOnce() -> ExitCode) -> ExitCode {
-    container::adopt_orphans();
+    container::reap_orphans();
     server()
 }
 
@@ -96,17 +96,17 @@ fn command(command: Command) -> ExitCode {
             ExitCode::SUCCESS
         }
         Command::Manual { folder } => {
-            written(manual::write(&folder).map_err(|error| format!("cannot write {}: {error}", folder.display())))
+            exit_code(manual::write(&folder).map_err(|error| format!("cannot write {}: {error}", folder.display())))
         }
-        Command::Reference { folder } => written(reference::write(&folder)),
+        Command::Reference { folder } => exit_code(reference::write(&folder)),
     }
 }
 
-fn written(result: Result<(), String>) -> ExitCode {
+fn exit_code(result: Result<(), String>) -> ExitCode {
     match result {
         Ok(()) => ExitCode::SUCCESS,
-        Err(why) => {
-            eprintln!("quorate: {why}");
+        Err(error) => {
+            eprintln!("quorate: {error}");
             ExitCode::FAILURE
         }
     }

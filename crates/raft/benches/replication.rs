@@ -4,7 +4,7 @@
 //! the server.
 
 use bytes::Bytes;
-use consensus::{Configuration, Consensus, Input, Instant, NodeId, Output, Position, Promise, Role};
+use consensus::{Configuration, Consensus, HardState, Input, Instant, NodeId, Output, Position, Role};
 use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
 use raft::{Config, Decision, Message, Raft, Recovered};
 use std::collections::VecDeque;
@@ -40,7 +40,7 @@ impl Cluster {
         let ids = [NodeId(1), NodeId(2), NodeId(3)];
         let member = |id: NodeId| {
             let recovered = Recovered {
-                promise: Promise::default(),
+                promise: HardState::default(),
                 base: Position::ZERO,
                 terms: Vec::new(),
                 last: 0,
@@ -60,11 +60,11 @@ impl Cluster {
     }
 
     /// Steps one member and executes its outputs.
-    fn step(&mut self, at: usize, input: Input<Message>) {
+    fn step(&mut self, index: usize, input: Input<Message>) {
         let mut inputs = VecDeque::from([input]);
         while let Some(input) = inputs.pop_front() {
             let mut out = std::mem::take(&mut self.out);
-            let (now, member) = (self.now, &mut self.members[at]);
+            let (now, member) = (self.now, &mut self.members[index]);
             member.raft.step(now, input, &mut out);
             for output in out.drain(..) {
                 match output {

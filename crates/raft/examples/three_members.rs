@@ -6,7 +6,7 @@
 
 use bytes::Bytes;
 use consensus::{
-    Append, Configuration, Consensus, Entry, Fetch, Input, Instant, LinkKind, LinkLoss, NodeId, Output, Persist, Promise,
+    Append, Configuration, Consensus, Entry, Fetch, HardState, Input, Instant, LinkKind, LinkLoss, NodeId, Output, Persist,
 };
 use raft::{Config, Message, Raft, Recovered};
 use std::collections::{BTreeMap, VecDeque};
@@ -20,19 +20,19 @@ fn main() {
         cluster.start(id);
     }
     let first = cluster.propose(&["red", "green", "blue"]);
-    cluster.wait_until_all_hold(3);
+    cluster.wait_until_applied(3);
 
     cluster.kill(first);
     cluster.propose(&["cyan", "pink"]);
-    cluster.wait_until_all_hold(5);
+    cluster.wait_until_applied(5);
 
     cluster.start(first);
-    cluster.wait_until_all_hold(5);
+    cluster.wait_until_applied(5);
 
     for id in MEMBERS {
-        let held = &cluster.running[&id].machine;
-        cluster.tell(id, &format!("has applied {}", held.join(", ")));
-        assert_eq!(*held, ["red", "green", "blue", "cyan", "pink"]);
+        let applied = &cluster.running[&id].machine;
+        cluster.log(id, &format!("has applied {}", applied.join(", ")));
+        assert_eq!(*applied, ["red", "green", "blue", "cyan", "pink"]);
     }
 }
 
@@ -59,7 +59,7 @@ struct Member {
 
 impl Cluster {
     /// Handles one event. If there is none, advances the clock to the earliest deadline.
-    fn turn(&mut self) {
+    fn step(&mut self) {
         self.now = self.now + Duration::from_micros(100);
         assert!(self.now < Instant::ZERO + Duration::from_secs(60), "timed out");
         let (id, input) = self.events.pop_front().unwrap_or_else(|| {
@@ -73,11 +73,11 @@ impl Cluster {
         let mut outputs = Vec::new();
         member.raft.step(self.now, input, &mut outputs);
         for output in outputs {
-            self.carry_out(id, output);
+            self.execute(id, output);
         }
     }
 
-    fn carry_out(&mut self, id: NodeId, output: Output<Message, raft::Decision>) {
+    fn execute(&mut self, id: NodeId, output: Output<Message, raft::Decision>) {
         let disk = self.disks.entry(id).or_default();
         match output {
             // Report `Persisted` only after the fsync: it releases the votes and acknowledgements that depend on this write.
@@ -100,7 +100,7 @@ impl Cluster {
                 let (reader, entries) = (fetch.reader, disk.read(fetch));
                 self.events.push_back((id, Input::Fetched { reader, entries }));
             }
-            Output::Explain(decision) => self.tell(id, &decision.to_string()),
+            Output::Explain(decision) => self.log(id, &decision.to_string()),
             Output::ChangeRole { .. } => {}
             // This example never compacts the log, so it needs no snapshots. None of its inputs results in `ReadReady`, `Drop` or
             // `Told`.
@@ -110,7 +110,7 @@ impl Cluster {
 
     /// Starts a member from its disk, which is empty on the first start.
     fn start(&mut self, id: NodeId) {
-        self.tell(id, "starts");
+        self.log(id, "starts");
         self.starts += 1;
         let incarnation = self.starts;
         let recovered = self.disks.entry(id).or_default().recovered();
@@ -125,7 +125,7 @@ impl Cluster {
 
     /// Kills a member. Its peers see their connections refused.
     fn kill(&mut self, id: NodeId) {
-        self.tell(id, "dies");
+        self.log(id, "dies");
         self.running.remove(&id);
         self.events.retain(|&(to, _)| to != id);
         for &peer in self.running.keys() {
@@ -138,36 +138,36 @@ impl Cluster {
         let leader = loop {
             match self.running.values().find(|member| member.raft.next().is_some()) {
                 Some(leader) => break leader.raft.id(),
-                None => self.turn(),
+                None => self.step(),
             }
         };
-        self.tell(leader, &format!("proposes {}", commands.join(", ")));
+        self.log(leader, &format!("proposes {}", commands.join(", ")));
         let commands = commands.iter().map(|&command| Bytes::from(command)).collect();
         self.events.push_back((leader, Input::Propose { commands }));
         leader
     }
 
-    fn wait_until_all_hold(&mut self, commands: usize) {
+    fn wait_until_applied(&mut self, commands: usize) {
         while self.running.values().any(|member| member.machine.len() < commands) {
-            self.turn();
+            self.step();
         }
     }
 
-    fn tell(&self, id: NodeId, what: &str) {
-        println!("{:>12}  member {id}: {what}", self.now.to_string());
+    fn log(&self, id: NodeId, message: &str) {
+        println!("{:>12}  member {id}: {message}", self.now.to_string());
     }
 }
 
 /// A member's durable state. The log is never compacted, so entry n is at offset n − 1.
 #[derive(Default)]
 struct Disk {
-    promise: Promise,
+    hard_state: HardState,
     log: Vec<Entry>,
 }
 
 impl Disk {
     fn write(&mut self, persist: Persist) {
-        self.promise = persist.promise.unwrap_or(self.promise);
+        self.hard_state = persist.promise.unwrap_or(self.hard_state);
         if let Some(Append { after, entries }) = persist.append {
             self.log.truncate(after.index as usize);
             self.log.extend(entries);
@@ -184,12 +184,12 @@ impl Disk {
         let runs = self.log.chunk_by(|one, next| one.position.epoch == next.position.epoch);
         let terms = runs.map(|run| (run[0].position.index, run[0].position.epoch)).collect();
         let configuration = Configuration::of(MEMBERS);
-        Recovered { promise: self.promise, terms, last: self.log.len() as u64, configuration, ..Recovered::default() }
+        Recovered { promise: self.hard_state, terms, last: self.log.len() as u64, configuration, ..Recovered::default() }
     }
 }
 
 /// Runs the example under `cargo test`: the crate's test binary includes this file as a module.
 #[test]
-fn three_members_hold_the_same_in_the_end() {
+fn three_members_converge() {
     main();
 }

@@ -15,7 +15,7 @@
 //!
 //! The leader, in turn, resets the member's [`crate::Progress`] when the link reports a new incarnation.
 
-use crate::read::HEARTBEATS_TO_ASK_AGAIN;
+use crate::read::READ_INDEX_RETRY_HEARTBEATS;
 use crate::{Body, Decision, Raft};
 use bytes::Bytes;
 use consensus::{Instant, NodeId, Ticket};
@@ -31,18 +31,18 @@ pub(crate) struct Abstention {
 #[derive(Clone, PartialEq, Eq, Debug)]
 enum AbstentionStage {
     /// No leader is known.
-    Alone,
+    NoLeader,
     /// A ReadIndex request is in flight.
-    Asked { leader: NodeId, context: Bytes, since: Instant },
+    Requested { leader: NodeId, context: Bytes, since: Instant },
     /// The leader of `term` confirmed that `index` covers all committed entries.
-    Answered { leader: NodeId, term: u64, index: u64 },
+    Confirmed { leader: NodeId, term: u64, index: u64 },
     /// The log has caught up, and the hard state is being persisted.
     Persisting(Ticket),
 }
 
 impl Abstention {
     pub(crate) fn new(now: Instant) -> Abstention {
-        Abstention { since: now, stage: AbstentionStage::Alone }
+        Abstention { since: now, stage: AbstentionStage::NoLeader }
     }
 }
 
@@ -56,39 +56,39 @@ impl Raft {
     pub(crate) fn advance_abstention(&mut self) {
         let Some(abstention) = &self.abstention else { return };
         let leader = self.leader();
-        let patience = self.config.heartbeat_interval * HEARTBEATS_TO_ASK_AGAIN;
+        let retry_interval = self.config.heartbeat_interval * READ_INDEX_RETRY_HEARTBEATS;
         match &abstention.stage {
             AbstentionStage::Persisting(_) => {}
-            AbstentionStage::Answered { leader, term, index } if *term == self.term => {
-                let grown_old = self.now.since(abstention.since) >= self.config.election_timeout * 2;
-                if grown_old && *index <= self.committed.min(self.disk.synced()) {
+            AbstentionStage::Confirmed { leader, term, index } if *term == self.term => {
+                let campaigns_expired = self.now.since(abstention.since) >= self.config.election_timeout * 2;
+                if campaigns_expired && *index <= self.committed.min(self.disk.synced()) {
                     self.vote = self.vote.or(Some(*leader));
-                    self.disk.on_promise(self.term);
-                    self.set_stage(AbstentionStage::Persisting(self.disk.promised_by()));
+                    self.disk.on_hard_state_changed(self.term);
+                    self.set_stage(AbstentionStage::Persisting(self.disk.hard_state_ticket()));
                 }
             }
-            AbstentionStage::Asked { leader: asked, since, context } if leader == Some(*asked) => {
-                if self.now.since(*since) >= patience {
+            AbstentionStage::Requested { leader: target, since, context } if leader == Some(*target) => {
+                if self.now.since(*since) >= retry_interval {
                     // Reuse the context, so that a late response still counts.
-                    let (leader, context) = (*asked, context.clone());
-                    self.set_stage(AbstentionStage::Asked { leader, context: context.clone(), since: self.now });
-                    self.send_beside_terms(leader, Body::ReadIndex { context });
+                    let (leader, context) = (*target, context.clone());
+                    self.set_stage(AbstentionStage::Requested { leader, context: context.clone(), since: self.now });
+                    self.send_without_term(leader, Body::ReadIndex { context });
                 }
             }
-            AbstentionStage::Alone | AbstentionStage::Asked { .. } | AbstentionStage::Answered { .. } => {
-                let Some(leader) = leader else { return self.set_stage(AbstentionStage::Alone) };
+            AbstentionStage::NoLeader | AbstentionStage::Requested { .. } | AbstentionStage::Confirmed { .. } => {
+                let Some(leader) = leader else { return self.set_stage(AbstentionStage::NoLeader) };
                 let context = self.unique_context();
-                self.set_stage(AbstentionStage::Asked { leader, context: context.clone(), since: self.now });
-                self.send_beside_terms(leader, Body::ReadIndex { context });
+                self.set_stage(AbstentionStage::Requested { leader, context: context.clone(), since: self.now });
+                self.send_without_term(leader, Body::ReadIndex { context });
             }
         }
     }
 
     /// Records a confirmed read index if it matches the abstention's request.
     pub(crate) fn on_commit_confirmed(&mut self, confirmed: &Bytes, index: u64) {
-        let Some(Abstention { stage: AbstentionStage::Asked { leader, context, .. }, .. }) = &self.abstention else { return };
+        let Some(Abstention { stage: AbstentionStage::Requested { leader, context, .. }, .. }) = &self.abstention else { return };
         if context == confirmed {
-            let stage = AbstentionStage::Answered { leader: *leader, term: self.term, index };
+            let stage = AbstentionStage::Confirmed { leader: *leader, term: self.term, index };
             self.set_stage(stage);
         }
     }

@@ -14,25 +14,25 @@ impl Raft {
             // The log is about to be replaced. The leader will retry.
             return;
         }
-        if let Err(what) = check_run(previous, &entries, self.term) {
+        if let Err(what) = validate_entries(previous, &entries, self.term) {
             self.explain(Decision::Nonsense { from: leader, what });
             return;
         }
         if previous.index < self.committed {
             // The append is stale, but all logs match up to the commit index.
-            self.answer_append(leader, self.committed);
+            self.ack_append(leader, self.committed);
             return;
         }
-        if !self.history.holds(previous) {
-            self.refuse_append(leader, previous);
+        if !self.history.contains(previous) {
+            self.reject_append(leader, previous);
             return;
         }
-        let commit = if entries.is_empty() && self.config.is_bent(Mutant::MissesLastCommit) { 0 } else { commit };
-        let known = entries.iter().take_while(|entry| self.history.holds(entry.position)).count();
+        let commit = if entries.is_empty() && self.config.has_mutation(Mutant::MissesLastCommit) { 0 } else { commit };
+        let known = entries.iter().take_while(|entry| self.history.contains(entry.position)).count();
         // Keep matching entries: the append may be stale, and the log may have newer entries after it (§5.3).
         let known =
-            if self.config.is_bent(Mutant::TruncateOnAnyAppend) && previous.index + 1 > self.committed { 0 } else { known };
-        entries.truncate(self.takes_of(&entries, known));
+            if self.config.has_mutation(Mutant::TruncateOnAnyAppend) && previous.index + 1 > self.committed { 0 } else { known };
+        entries.truncate(self.acceptable_entry_count(&entries, known));
         let upto = previous.index + entries.len() as u64;
         if let Some(first) = entries.get(known) {
             if first.position.index <= self.committed {
@@ -43,12 +43,12 @@ impl Raft {
             let after = if known == 0 { previous } else { entries[known - 1].position };
             let rest = entries.into_iter().skip(known).collect();
             self.extend_log(after, rest);
-        } else if self.config.is_bent(Mutant::TruncateOnAnyAppend) && upto < self.history.last().index {
+        } else if self.config.has_mutation(Mutant::TruncateOnAnyAppend) && upto < self.history.last().index {
             self.extend_log(Position::new(self.history.term_at(upto).unwrap_or(0), upto), Vec::new());
         }
         // Beyond `upto`, the log may differ from the leader's.
         self.commit_to(commit.min(upto));
-        self.answer_append(leader, upto);
+        self.ack_append(leader, upto);
     }
 
     /// Handles a heartbeat from the current leader.
@@ -56,7 +56,7 @@ impl Raft {
         self.follow(leader);
         if commit > self.history.last().index {
             self.explain(Decision::Nonsense { from: leader, what: "commit index is beyond the end of the local log" });
-        } else if self.installing.is_none() && !self.config.is_bent(Mutant::MissesLastCommit) {
+        } else if self.installing.is_none() && !self.config.has_mutation(Mutant::MissesLastCommit) {
             self.commit_to(commit);
         }
         // An abstaining member must not count toward the leader's quorum.
@@ -69,32 +69,33 @@ impl Raft {
     /// #5468).
     ///
     /// A leader that is no longer a member always gets this response (§5.1), because its successor never contacts it.
-    pub(crate) fn on_late_leader(&mut self, leader: NodeId, theirs: u64) {
+    pub(crate) fn on_stale_leader(&mut self, leader: NodeId, leader_term: u64) {
         let is_member = self.members.is_voter(leader) || self.members.all().learners.contains(&leader);
-        if self.config.frees_stuck_candidates() || !is_member {
-            self.explain(Decision::ToldOfTerm { leader, theirs, mine: self.term });
+        if self.config.notifies_stale_leaders() || !is_member {
+            self.explain(Decision::ToldOfTerm { leader, theirs: leader_term, mine: self.term });
             self.send(leader, Body::Appended { upto: 0 });
         }
     }
 
     /// Acknowledges the log up to `upto` once it is durable.
-    pub(crate) fn answer_append(&mut self, leader: NodeId, upto: u64) {
+    pub(crate) fn ack_append(&mut self, leader: NodeId, upto: u64) {
         // An abstaining member acknowledges only entries that were committed without it.
         let upto = if self.abstains() { upto.min(self.committed) } else { upto };
-        let until = if self.config.is_bent(Mutant::AppendAnsweredBeforeSync) { Ticket(0) } else { self.disk.synced_by(upto) };
-        self.send_at(self.term, leader, Body::Appended { upto }, until.max(self.disk.promised_by()));
+        let until =
+            if self.config.has_mutation(Mutant::AppendAnsweredBeforeSync) { Ticket(0) } else { self.disk.ticket_for_index(upto) };
+        self.send_at(self.term, leader, Body::Appended { upto }, until.max(self.disk.hard_state_ticket()));
     }
 
-    fn refuse_append(&mut self, leader: NodeId, previous: Position) {
+    fn reject_append(&mut self, leader: NodeId, previous: Position) {
         // The latest entry that may match: no later than `previous`, and of no higher term (end of §5.3).
-        let hint = self.history.agree_by_term(previous.index.min(self.history.last().index), previous.epoch);
+        let hint = self.history.find_conflict_by_term(previous.index.min(self.history.last().index), previous.epoch);
         self.explain(Decision::RefusedAppend { leader, previous, hint });
         self.send(leader, Body::Refused { previous: previous.index, hint });
     }
 }
 
 /// Checks that `entries` are contiguous and can follow `previous` in the log of a leader of `term`.
-pub(crate) fn check_run(previous: Position, entries: &[Entry], term: u64) -> Result<(), &'static str> {
+pub(crate) fn validate_entries(previous: Position, entries: &[Entry], term: u64) -> Result<(), &'static str> {
     if (previous.index == 0) != (previous.epoch == 0) {
         return Err("append has an invalid previous position");
     }

@@ -16,7 +16,7 @@ pub(crate) struct EntryCache {
 }
 
 /// Approximate memory used by an entry.
-fn weight(entry: &Entry) -> usize {
+fn entry_size(entry: &Entry) -> usize {
     entry.data.len() + size_of::<Entry>()
 }
 
@@ -38,7 +38,7 @@ impl EntryCache {
 
     pub(crate) fn push(&mut self, entry: Entry) {
         assert_eq!(entry.position.index, self.end(), "cached entries must be contiguous");
-        self.bytes += weight(&entry);
+        self.bytes += entry_size(&entry);
         self.entries.push_back(entry);
     }
 
@@ -46,43 +46,43 @@ impl EntryCache {
     pub(crate) fn truncate(&mut self, index: u64) {
         while self.end() > index + 1 {
             match self.entries.pop_back() {
-                Some(entry) => self.bytes -= weight(&entry),
+                Some(entry) => self.bytes -= entry_size(&entry),
                 None => self.first = index + 1,
             }
         }
     }
 
     /// Drops the entries up to and including `index`.
-    pub(crate) fn cut(&mut self, index: u64) {
+    pub(crate) fn compact(&mut self, index: u64) {
         while self.first <= index && self.pop() {}
     }
 
     /// Evicts the oldest entries until at most `bytes_max` remain. Entries after `evictable_upto` stay, as they may exist nowhere
     /// else.
-    pub(crate) fn shrink(&mut self, bytes_max: usize, settled: u64) {
-        while self.bytes > bytes_max && self.first <= settled && self.pop() {}
+    pub(crate) fn shrink(&mut self, bytes_max: usize, evictable_upto: u64) {
+        while self.bytes > bytes_max && self.first <= evictable_upto && self.pop() {}
     }
 
     /// Returns entries `first..=last`, limited to `budget` payload bytes but including at least the first. Returns `None` if
     /// `first` has been evicted.
-    pub(crate) fn run(&self, first: u64, last: u64, budget: usize) -> Option<Vec<Entry>> {
+    pub(crate) fn slice(&self, first: u64, last: u64, budget: usize) -> Option<Vec<Entry>> {
         let skip = usize::try_from(first.checked_sub(self.first)?).ok()?;
-        let mut left = budget;
+        let mut remaining = budget;
         // Count first, to allocate only once.
-        let (kept, mut count) = (self.entries.range(skip.min(self.entries.len())..), 0);
-        for entry in kept.clone() {
-            if entry.position.index > last || (count > 0 && entry.data.len() > left) {
+        let (cached, mut count) = (self.entries.range(skip.min(self.entries.len())..), 0);
+        for entry in cached.clone() {
+            if entry.position.index > last || (count > 0 && entry.data.len() > remaining) {
                 break;
             }
-            left = left.saturating_sub(entry.data.len());
+            remaining = remaining.saturating_sub(entry.data.len());
             count += 1;
         }
-        Some(kept.take(count).cloned().collect())
+        Some(cached.take(count).cloned().collect())
     }
 
     fn pop(&mut self) -> bool {
         let Some(entry) = self.entries.pop_front() else { return false };
-        self.bytes -= weight(&entry);
+        self.bytes -= entry_size(&entry);
         self.first += 1;
         true
     }
@@ -104,7 +104,7 @@ mod tests {
     enum Change {
         Push(usize),
         Truncate(u64),
-        Cut(u64),
+        Compact(u64),
         Shrink(usize, u64),
     }
 
@@ -112,14 +112,14 @@ mod tests {
         prop_oneof![
             6 => (0_usize..200).prop_map(Change::Push),
             1 => (0_u64..10).prop_map(Change::Truncate),
-            1 => (0_u64..10).prop_map(Change::Cut),
-            1 => (0_usize..2_000, 0_u64..20).prop_map(|(bytes, settled)| Change::Shrink(bytes, settled)),
+            1 => (0_u64..10).prop_map(Change::Compact),
+            1 => (0_usize..2_000, 0_u64..20).prop_map(|(bytes, evictable_upto)| Change::Shrink(bytes, evictable_upto)),
         ]
     }
 
     proptest! {
         #[test]
-        fn it_holds_the_end_of_the_log(changes in prop::collection::vec(change(), 0..80), budget in 0_usize..500) {
+        fn cache_matches_log_suffix(changes in prop::collection::vec(change(), 0..80), budget in 0_usize..500) {
             let mut cache = EntryCache::new(0);
             // The full log, as a reference model.
             let mut log: Vec<Entry> = Vec::new();
@@ -133,42 +133,42 @@ mod tests {
                         log.truncate(log.len().saturating_sub(back as usize));
                         cache.truncate(log.len() as u64);
                     }
-                    Change::Cut(ahead) => {
-                        cache.cut((cache.first() + ahead).min(log.len() as u64));
+                    Change::Compact(ahead) => {
+                        cache.compact((cache.first() + ahead).min(log.len() as u64));
                     }
-                    Change::Shrink(bytes_max, settled) => {
+                    Change::Shrink(bytes_max, evictable_upto) => {
                         let first = cache.first();
-                        cache.shrink(bytes_max, settled);
-                        prop_assert!(cache.first() == first || cache.first() <= settled + 1, "evicted an entry that is not evictable");
-                        prop_assert!(cache.bytes <= bytes_max || cache.first() > settled);
+                        cache.shrink(bytes_max, evictable_upto);
+                        prop_assert!(cache.first() == first || cache.first() <= evictable_upto + 1, "evicted an entry that is not evictable");
+                        prop_assert!(cache.bytes <= bytes_max || cache.first() > evictable_upto);
                     }
                 }
                 let last = log.len() as u64;
                 prop_assert_eq!(cache.end(), last + 1);
-                prop_assert_eq!(cache.bytes, cache.entries.iter().map(weight).sum::<usize>());
+                prop_assert_eq!(cache.bytes, cache.entries.iter().map(entry_size).sum::<usize>());
                 for first in 1..=last {
-                    let Some(run) = cache.run(first, last, budget) else {
+                    let Some(slice) = cache.slice(first, last, budget) else {
                         prop_assert!(first < cache.first());
                         continue;
                     };
-                    prop_assert_eq!(&run[..], &log[first as usize - 1..][..run.len()]);
-                    let bytes: usize = run.iter().map(|entry| entry.data.len()).sum();
-                    prop_assert!(bytes <= budget.max(run[0].data.len()), "slice exceeds its budget");
-                    let next = log.get(first as usize - 1 + run.len());
-                    let left = budget.saturating_sub(bytes);
-                    prop_assert!(next.is_none_or(|next| next.data.len() > left), "slice ends early");
+                    prop_assert_eq!(&slice[..], &log[first as usize - 1..][..slice.len()]);
+                    let bytes: usize = slice.iter().map(|entry| entry.data.len()).sum();
+                    prop_assert!(bytes <= budget.max(slice[0].data.len()), "slice exceeds its budget");
+                    let next = log.get(first as usize - 1 + slice.len());
+                    let remaining = budget.saturating_sub(bytes);
+                    prop_assert!(next.is_none_or(|next| next.data.len() > remaining), "slice ends early");
                 }
             }
         }
     }
 
     #[test]
-    fn what_is_cut_beyond_memory_moves_the_end() {
+    fn truncating_below_cache_moves_its_end() {
         let mut cache = EntryCache::new(9);
         cache.truncate(4);
         assert_eq!((cache.first(), cache.end()), (5, 5));
         cache.push(entry(5, 1));
-        assert_eq!(cache.run(4, 5, 10), None);
-        assert_eq!(cache.run(6, 9, 10), Some(Vec::new()));
+        assert_eq!(cache.slice(4, 5, 10), None);
+        assert_eq!(cache.slice(6, 9, 10), Some(Vec::new()));
     }
 }

@@ -34,7 +34,7 @@ use consensus::{DropReason, Dropped, Entry, EntryKind, FetchRecipient, Instant, 
 #[derive(Clone, Debug)]
 pub(crate) struct ConfChangeIndexes {
     /// Entries up to this index were recovered from disk, so their kind is unknown.
-    untold: u64,
+    unknown_upto: u64,
     /// Indexes of the membership changes appended since startup.
     known: Vec<u64>,
 }
@@ -42,12 +42,12 @@ pub(crate) struct ConfChangeIndexes {
 impl ConfChangeIndexes {
     /// Creates the tracker for a log that ends at `last`.
     pub(crate) fn new(last: u64) -> ConfChangeIndexes {
-        ConfChangeIndexes { untold: last, known: Vec::new() }
+        ConfChangeIndexes { unknown_upto: last, known: Vec::new() }
     }
 
     /// Records that the log was truncated after `after` and extended with `entries`.
     pub(crate) fn on_append(&mut self, after: u64, entries: &[Entry]) {
-        self.untold = self.untold.min(after);
+        self.unknown_upto = self.unknown_upto.min(after);
         self.known.retain(|&index| index <= after);
         self.known.extend(entries.iter().filter(|entry| is_change(entry)).map(|entry| entry.position.index));
     }
@@ -57,12 +57,12 @@ impl ConfChangeIndexes {
     }
 
     /// Whether `(after, upto]` may contain a membership change.
-    pub(crate) fn may_be_within(&self, after: u64, upto: u64) -> bool {
-        after < upto.min(self.untold) || self.are_within(after, upto)
+    pub(crate) fn may_have_change_in(&self, after: u64, upto: u64) -> bool {
+        after < upto.min(self.unknown_upto) || self.has_change_in(after, upto)
     }
 
     /// Whether `(after, upto]` is known to contain a membership change.
-    pub(crate) fn are_within(&self, after: u64, upto: u64) -> bool {
+    pub(crate) fn has_change_in(&self, after: u64, upto: u64) -> bool {
         self.known.iter().any(|&index| after < index && index <= upto)
     }
 }
@@ -73,63 +73,63 @@ fn is_change(entry: &Entry) -> bool {
 
 impl Raft {
     /// Appends a membership change, unless an earlier one may still be pending.
-    pub(crate) fn on_change_wanted(&mut self, change: Bytes) {
-        if let Some(reason) = self.refuses_proposals() {
-            return self.decline(Dropped::Reconfiguration, reason);
+    pub(crate) fn on_reconfigure(&mut self, change: Bytes) {
+        if let Some(reason) = self.proposal_drop_reason() {
+            return self.drop_request(Dropped::Reconfiguration, reason);
         }
-        if self.members.joint().is_some_and(|joint| joint.leave().is_some()) {
+        if self.members.joint().is_some_and(|joint| joint.auto_leave().is_some()) {
             // The automatic exit from the joint configuration must happen first.
-            return self.decline(Dropped::Reconfiguration, DropReason::Busy);
+            return self.drop_request(Dropped::Reconfiguration, DropReason::Busy);
         }
-        let open = self.open_change().filter(|_| !self.config.is_bent(Mutant::TakesSecondChange));
-        let Some(entry) = open else { return self.append_change(change) };
+        let pending = self.pending_change().filter(|_| !self.config.has_mutation(Mutant::TakesSecondChange));
+        let Some(entry) = pending else { return self.append_change(change) };
         let applied = self.applied;
-        let told = self.role.leading_mut().map(|leading| core::mem::replace(&mut leading.change_awaited, entry));
-        if told != Some(entry) {
+        let reported = self.role.leading_mut().map(|leading| core::mem::replace(&mut leading.reported_conf_index, entry));
+        if reported != Some(entry) {
             self.explain(Decision::ChangeWaits { entry, applied });
         }
-        self.decline(Dropped::Reconfiguration, DropReason::Busy);
+        self.drop_request(Dropped::Reconfiguration, DropReason::Busy);
     }
 
     /// The index that this leader must apply before it accepts a change (rule 1).
-    fn open_change(&self) -> Option<u64> {
-        let entry = self.role.leading()?.change_at;
+    fn pending_change(&self) -> Option<u64> {
+        let entry = self.role.leading()?.pending_conf_index;
         (self.applied < entry).then_some(entry)
     }
 
     /// Proposes leaving the joint configuration if it is set to end automatically (etcd: AutoLeave).
     pub(crate) fn leave_joint(&mut self) {
-        let Some(leave) = self.members.joint().and_then(|joint| joint.leave()).cloned() else { return };
+        let Some(leave) = self.members.joint().and_then(|joint| joint.auto_leave()).cloned() else { return };
         // A step can append only once. If it already has, a later step retries.
-        if self.refuses_proposals().is_none() && self.open_change().is_none() && !self.disk.has_append() {
+        if self.proposal_drop_reason().is_none() && self.pending_change().is_none() && !self.disk.has_append() {
             self.append_change(leave);
         }
     }
 
     fn append_change(&mut self, change: Bytes) {
-        self.append_own(EntryKind::Configuration, vec![change]);
+        self.append_as_leader(EntryKind::Configuration, vec![change]);
         let last = self.history.last().index;
         if let Some(leading) = self.role.leading_mut() {
-            leading.change_at = last;
+            leading.pending_conf_index = last;
         }
     }
 
     /// The number of `entries` that a follower may accept when the first `known` are already in its log. A truncating write
     /// cannot mark its own entries as committed (see `PersistTracker::persistable_commit`), so it must not contain two changes.
     /// The leader resends the rest.
-    pub(crate) fn takes_of(&self, entries: &[Entry], known: usize) -> usize {
-        let cuts = entries.get(known).is_some_and(|first| first.position.index <= self.history.last().index);
+    pub(crate) fn acceptable_entry_count(&self, entries: &[Entry], known: usize) -> usize {
+        let truncates = entries.get(known).is_some_and(|first| first.position.index <= self.history.last().index);
         let second = entries.iter().enumerate().skip(known).filter(|(_, entry)| is_change(entry)).nth(1);
-        second.filter(|_| cuts).map_or(entries.len(), |(at, _)| at)
+        second.filter(|_| truncates).map_or(entries.len(), |(at, _)| at)
     }
 
     /// Whether a committed change may still be unapplied, which prevents campaigning (rule 3).
-    pub(crate) fn awaits_change(&self) -> bool {
-        self.changes.may_be_within(self.applied, self.committed) && !self.config.is_bent(Mutant::StandsBeforeChange)
+    pub(crate) fn has_unapplied_change(&self) -> bool {
+        self.changes.may_have_change_in(self.applied, self.committed) && !self.config.has_mutation(Mutant::StandsBeforeChange)
     }
 
     /// Defers a campaign until the pending change is applied. The campaign is dropped if a leader emerges first.
-    pub(crate) fn put_off(&mut self, why: CampaignReason, transfer: bool) {
+    pub(crate) fn defer_campaign(&mut self, reason: CampaignReason, transfer: bool) {
         let (committed, applied) = (self.committed, self.applied);
         self.explain(Decision::DidNotStand(Ineligibility::ChangeNotApplied { committed, applied }));
         if !transfer {
@@ -137,21 +137,21 @@ impl Raft {
         }
         let until = self.now + self.config.election_timeout;
         if let Some(following) = self.role.following_mut() {
-            following.put_off = Some(DeferredCandidacy { why, transfer, until });
+            following.deferred_campaign = Some(DeferredCandidacy { reason, transfer, until });
         }
     }
 
     /// Starts the deferred campaign once no committed change is left to apply.
-    pub(crate) fn stand_after_change(&mut self) {
-        if self.awaits_change() {
+    pub(crate) fn resume_deferred_campaign(&mut self) {
+        if self.has_unapplied_change() {
             return;
         }
         let Some(following) = self.role.following_mut() else { return };
-        let Some(DeferredCandidacy { why, transfer, until }) = following.put_off.take() else { return };
+        let Some(DeferredCandidacy { reason, transfer, until }) = following.deferred_campaign.take() else { return };
         // Drop the campaign if it has expired or the leader's status no longer justifies it.
-        let stands = if transfer { following.leader.is_some() } else { following.leader.is_none() };
-        if stands && self.now < until && self.is_promotable() && self.is_fit() {
-            if transfer { self.stand_for_real(why, true) } else { self.stand(why) }
+        let still_needed = if transfer { following.leader.is_some() } else { following.leader.is_none() };
+        if still_needed && self.now < until && self.is_promotable() && self.check_eligibility() {
+            if transfer { self.become_candidate(reason, true) } else { self.campaign(reason) }
         }
     }
 
@@ -197,7 +197,7 @@ impl Raft {
     /// assert!(raft.joint().is_some() && raft.last() == Position::new(1, 3));
     /// ```
     pub fn reconfigure_jointly(&mut self, now: Instant, joint: Joint, out: &mut Vec<RaftOutput>) {
-        self.change_members(now, Members::Two(Box::new(joint)), out);
+        self.change_members(now, Members::Joint(Box::new(joint)), out);
     }
 
     /// Restores the joint configuration that is active at the applied position, if there is one. Call it immediately after
@@ -209,25 +209,25 @@ impl Raft {
     /// If `joint.members()` differs from the member's current configuration.
     pub fn resume_joint(&mut self, joint: Joint) {
         assert_eq!(joint.members(), self.configuration(), "joint configuration does not match the current membership");
-        self.members = Members::Two(Box::new(joint));
-        self.follow_as_member();
+        self.members = Members::Joint(Box::new(joint));
+        self.update_follower_membership();
         self.restart_election_timer();
     }
 
     pub(crate) fn change_members(&mut self, now: Instant, mut members: Members, out: &mut Vec<RaftOutput>) {
-        if let Members::Two(joint) = &members
-            && self.config.is_bent(Mutant::LeavesJointEarly)
+        if let Members::Joint(joint) = &members
+            && self.config.has_mutation(Mutant::LeavesJointEarly)
         {
-            members = Members::One(joint.members().clone());
+            members = Members::Simple(joint.members().clone());
         }
         core::mem::swap(&mut self.out, out);
         self.now = self.now.max(now);
-        self.notice_absence();
-        self.on_time();
+        self.detect_pause();
+        self.check_timers();
         if members != self.members {
-            self.on_members(members);
+            self.on_membership_changed(members);
         }
-        self.settle();
+        self.finish_step();
         core::mem::swap(&mut self.out, out);
         if cfg!(debug_assertions) {
             self.check();
@@ -235,78 +235,78 @@ impl Raft {
     }
 
     /// Switches to the membership that results from an applied change.
-    fn on_members(&mut self, members: Members) {
+    fn on_membership_changed(&mut self, members: Members) {
         let before = core::mem::replace(&mut self.members, members);
         let configuration = self.configuration().clone();
         let old = self.members.joint().map(|joint| joint.old().clone()).unwrap_or_default();
-        for gone in before.all().members().filter(|&member| !configuration.contains(member)) {
-            self.forget_member(gone);
+        for removed in before.all().members().filter(|&member| !configuration.contains(member)) {
+            self.remove_peer_state(removed);
         }
         self.explain(Decision::MembersChanged { configuration, old });
         match &self.role {
-            Role::Leader(_) => self.lead_members(&before),
+            Role::Leader(_) => self.update_leader_membership(&before),
             // The votes were requested from the old voters.
             Role::PreCandidate(_) | Role::Candidate(_) => self.become_follower(None),
             Role::Follower(_) | Role::Learner(_) => {
                 let leader = self.leader();
-                let gone = before.all().contains(self.id()) && !self.configuration().contains(self.id());
-                let leaves = |leader| before.is_voter(leader) && !self.members.is_voter(leader);
-                let leader_leaves = leader.is_some_and(leaves);
-                if gone {
+                let removed = before.all().contains(self.id()) && !self.configuration().contains(self.id());
+                let is_removed = |leader| before.is_voter(leader) && !self.members.is_voter(leader);
+                let leader_removed = leader.is_some_and(is_removed);
+                if removed {
                     // A removed member receives no more messages.
                     self.become_follower(None);
                 }
-                self.follow_as_member();
-                if leader_leaves {
-                    self.await_next_leader();
+                self.update_follower_membership();
+                if leader_removed {
+                    self.on_leader_removed();
                 }
             }
         }
     }
 
     /// Drops all state for a removed member. If it comes back, it is treated as a new member.
-    fn forget_member(&mut self, gone: NodeId) {
-        self.incarnations.remove(&gone);
-        self.sending.remove(&gone);
-        self.holds.remove(&gone);
-        self.fetches.remove(&FetchRecipient::Peer(gone));
+    fn remove_peer_state(&mut self, removed: NodeId) {
+        self.incarnations.remove(&removed);
+        self.snapshots_in_flight.remove(&removed);
+        self.log_pins.remove(&removed);
+        self.fetches.remove(&FetchRecipient::Peer(removed));
         if let Some(leading) = self.role.leading_mut() {
-            leading.progress.remove(&gone);
-            leading.rounds.forget(gone);
+            leading.progress.remove(&removed);
+            leading.rounds.remove_peer(removed);
             // Only a leader drops withheld messages: a removed leader needs its followers' responses to transfer leadership.
-            self.disk.forget(gone);
+            self.disk.remove_peer(removed);
         }
     }
 
     /// Updates the follower or learner role, and starts or stops the election timer, to match the membership. Keeps the leader
     /// and its last contact time.
-    fn follow_as_member(&mut self) {
+    fn update_follower_membership(&mut self) {
         let promotable = self.is_promotable();
         let Some(mut following) = self.role.following().cloned() else { return };
         if promotable != (following.election_at != Instant::NEVER) {
-            following.election_at = self.draw_election_at();
+            following.election_at = self.random_election_deadline();
         }
         self.role = if self.is_learner() { Role::Learner(following) } else { Role::Follower(following) };
     }
 
     /// Shortens the election timer when the leader leaves the cluster. The leader sends `TimeoutNow`, but members that already
     /// ignore it would miss that message and wait a full timeout.
-    fn await_next_leader(&mut self) {
+    fn on_leader_removed(&mut self) {
         let heartbeat = self.config.heartbeat_interval;
-        let soon = self.now + self.chance.between(heartbeat * 2, heartbeat * 4);
-        let early = self.config.stands_early() && self.is_promotable();
+        let soon = self.now + self.rng.between(heartbeat * 2, heartbeat * 4);
+        let early = self.config.uses_early_election() && self.is_promotable();
         let Some(following) = self.role.following_mut() else { return };
-        following.leader_leaves = true;
+        following.leader_removed = true;
         if early {
             following.election_at = following.election_at.min(soon);
         }
         if self.lease().is_none() {
-            self.answer_kept();
+            self.process_deferred_pre_votes();
         }
     }
 
     /// Updates the leader's state after a membership change.
-    fn lead_members(&mut self, before: &Members) {
+    fn update_leader_membership(&mut self, before: &Members) {
         let (id, now, last) = (self.id(), self.now, self.history.last().index);
         let members: Vec<NodeId> = self.configuration().members().filter(|&member| member != id).collect();
         let Some(leading) = self.role.leading_mut() else { return };
@@ -314,43 +314,43 @@ impl Raft {
             let progress = leading.progress.get_or_insert_with(member, || Progress::new(last));
             if !before.is_voter(member) {
                 // Give a new voter time to respond (etcd: RecentActive of a new member).
-                progress.counts_from(now);
+                progress.on_promoted(now);
             }
         }
         let target = leading.transfer.map(|transfer| transfer.to);
         if target.is_some_and(|target| !self.members.is_voter(target)) {
-            self.end_transfer(DropReason::BadTarget, "the target is no longer a voter");
+            self.abort_transfer(DropReason::BadTarget, "the target is no longer a voter");
         }
         for member in members.into_iter().filter(|&member| !before.all().contains(member)) {
             self.replicate(member, true);
         }
         // The existing acknowledgements may form a quorum of the new configuration.
         self.advance_commit();
-        self.close_round();
+        self.try_complete_round();
         if !self.members.is_voter(id) {
             // Send the commit index to the followers that are up to date.
             self.send_heartbeats();
         }
         self.check_quorum();
-        self.leave();
+        self.resign_if_not_voter();
     }
 
     /// Transfers leadership if this leader is no longer a voter (thesis §4.2.2). It keeps leading while it tries successive
     /// targets, because some may not know yet that its vote is no longer needed, and can only learn that from it.
-    pub(crate) fn leave(&mut self) {
+    pub(crate) fn resign_if_not_voter(&mut self) {
         let id = self.id();
         let Some(leading) = self.role.leading().filter(|leading| leading.transfer.is_none() && !self.members.is_voter(id)) else {
             return;
         };
-        let Some(to) = self.best_successor_but(leading.left_to) else {
+        let Some(to) = self.best_successor_avoiding(leading.last_transfer_target) else {
             self.explain(Decision::SteppedDown { term: self.term, because: StepDownReason::NotAVoter });
             return self.become_follower(None);
         };
-        if leading.left_to.is_none() {
+        if leading.last_transfer_target.is_none() {
             self.explain(Decision::HandsOver { because: StepDownReason::NotAVoter });
         }
         if let Some(leading) = self.role.leading_mut() {
-            leading.left_to = Some(to);
+            leading.last_transfer_target = Some(to);
         }
         self.transfer(Some(to), false);
     }
@@ -371,17 +371,17 @@ mod tests {
     }
 
     #[test]
-    fn changes_are_known_by_their_place() {
+    fn tracks_change_indexes() {
         let mut changes = ConfChangeIndexes::new(3);
         changes.on_append(3, &entries(4, ".c.c"));
-        assert!(changes.may_be_within(2, 3), "recovered entries may be changes");
-        assert!(!changes.may_be_within(3, 4) && changes.may_be_within(3, 5), "appended entries are tracked exactly");
-        assert!(!changes.may_be_within(5, 6) && changes.may_be_within(5, 7));
+        assert!(changes.may_have_change_in(2, 3), "recovered entries may be changes");
+        assert!(!changes.may_have_change_in(3, 4) && changes.may_have_change_in(3, 5), "appended entries are tracked exactly");
+        assert!(!changes.may_have_change_in(5, 6) && changes.may_have_change_in(5, 7));
         changes.on_append(5, &entries(6, "c"));
-        assert!(changes.may_be_within(5, 6) && !changes.may_be_within(6, 9), "the suffix was truncated");
+        assert!(changes.may_have_change_in(5, 6) && !changes.may_have_change_in(6, 9), "the suffix was truncated");
         changes.on_applied(5);
         assert_eq!(changes.known, [6]);
         changes.on_append(1, &entries(2, "."));
-        assert!(changes.may_be_within(0, 1) && !changes.may_be_within(1, 9));
+        assert!(changes.may_have_change_in(0, 1) && !changes.may_have_change_in(1, 9));
     }
 }

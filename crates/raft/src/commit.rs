@@ -6,34 +6,37 @@ use alloc::vec::Vec;
 use consensus::{Configuration, Entry, Fetch, FetchRecipient, NodeId, Output, Position};
 
 /// Maximum cached bytes of entries that all followers already have. They are kept for followers in a later term.
-const SPARE_BYTES: usize = 1 << 20;
+const REPLICATED_CACHE_BYTES_MAX: usize = 1 << 20;
 
 impl Raft {
     /// Advances the commit index to the quorum's match index. The leader counts only the synced part of its own log.
     pub(crate) fn advance_commit(&mut self) {
         let id = self.id();
-        let own =
-            if self.config.is_bent(Mutant::AppendAnsweredBeforeSync) { self.history.last().index } else { self.disk.synced() };
-        let Some(leading) = self.role.leading() else { return };
-        let held = |member: NodeId| {
-            if member == id { own } else { leading.progress.get(&member).map_or(0, |progress| progress.matched()) }
-        };
-        let held = if self.config.is_bent(Mutant::CountsLearners) {
-            Configuration::of(self.configuration().members()).reached(held)
+        let local_match = if self.config.has_mutation(Mutant::AppendAnsweredBeforeSync) {
+            self.history.last().index
         } else {
-            self.members.reached(held)
+            self.disk.synced()
         };
-        let Some(held) = held else { return };
-        if held <= self.committed {
+        let Some(leading) = self.role.leading() else { return };
+        let matched = |member: NodeId| {
+            if member == id { local_match } else { leading.progress.get(&member).map_or(0, |progress| progress.matched()) }
+        };
+        let matched = if self.config.has_mutation(Mutant::CountsLearners) {
+            Configuration::of(self.configuration().members()).reached(matched)
+        } else {
+            self.members.reached(matched)
+        };
+        let Some(matched) = matched else { return };
+        if matched <= self.committed {
             return;
         }
         // Only entries of the current term are committed by counting replicas; earlier ones commit with them (§5.4.2, figure 8).
-        if self.history.term_at(held) != Some(self.term) && !self.config.is_bent(Mutant::CommitOldTermByCounting) {
+        if self.history.term_at(matched) != Some(self.term) && !self.config.has_mutation(Mutant::CommitOldTermByCounting) {
             return;
         }
         // If this commits a membership change, it is the last chance to notify a removed member.
-        let change = self.changes.are_within(self.committed, held);
-        self.commit_to(held);
+        let change = self.changes.has_change_in(self.committed, matched);
+        self.commit_to(matched);
         for peer in self.followers() {
             let committed = self.committed;
             if change || self.follower(peer).is_some_and(|progress| progress.can_learn_commit(committed)) {
@@ -54,7 +57,7 @@ impl Raft {
     }
 
     /// Whether entries are ready to apply and no apply, fetch or snapshot installation is in flight.
-    pub(crate) fn has_to_apply(&self) -> bool {
+    pub(crate) fn is_apply_ready(&self) -> bool {
         let busy = self.applying.is_some() || self.installing.is_some() || self.fetches.contains_key(&FetchRecipient::Machine);
         !busy && self.applied < self.committed.min(self.disk.synced())
     }
@@ -67,7 +70,7 @@ impl Raft {
             return;
         }
         let first = self.applied + 1;
-        match self.cache.run(first, upto, self.config.apply_bytes_max) {
+        match self.cache.slice(first, upto, self.config.apply_bytes_max) {
             Some(entries) => self.apply(entries),
             None => self.fetch(FetchRecipient::Machine, first, upto.min(self.cache.first() - 1), self.config.apply_bytes_max),
         }
@@ -83,17 +86,17 @@ impl Raft {
         self.applying = self.applying.filter(|&upto| upto > position.index);
         self.changes.on_applied(position.index);
         self.shrink_cache();
-        self.stand_after_change();
+        self.resume_deferred_campaign();
     }
 
     /// Handles entries read from the log on disk.
     pub(crate) fn on_fetched(&mut self, reader: FetchRecipient, entries: Vec<Entry>) {
         let Some(fetch) = self.fetches.remove(&reader) else { return };
         // The log may have changed during the fetch. Use only the prefix that still matches.
-        let fits = |(offset, entry): &(usize, Entry)| {
-            entry.position.index == fetch.first + *offset as u64 && self.history.holds(entry.position)
+        let is_valid = |(offset, entry): &(usize, Entry)| {
+            entry.position.index == fetch.first + *offset as u64 && self.history.contains(entry.position)
         };
-        let entries: Vec<Entry> = entries.into_iter().enumerate().take_while(fits).map(|(_, entry)| entry).collect();
+        let entries: Vec<Entry> = entries.into_iter().enumerate().take_while(is_valid).map(|(_, entry)| entry).collect();
         match reader {
             FetchRecipient::Machine => {
                 let upto = self.committed.min(self.disk.synced());
@@ -119,10 +122,11 @@ impl Raft {
 
     /// Evicts applied and synced entries while the cache is over its limits.
     pub(crate) fn shrink_cache(&mut self) {
-        let settled = self.applied.min(self.disk.synced());
-        self.cache.shrink(self.config.cache_bytes_max, settled);
+        let evictable_upto = self.applied.min(self.disk.synced());
+        self.cache.shrink(self.config.cache_bytes_max, evictable_upto);
         let followers = self.role.leading().into_iter().flat_map(|leading| leading.progress.values());
-        self.cache.shrink(SPARE_BYTES, followers.map(|progress| progress.matched()).fold(settled, u64::min));
+        self.cache
+            .shrink(REPLICATED_CACHE_BYTES_MAX, followers.map(|progress| progress.matched()).fold(evictable_upto, u64::min));
     }
 
     fn apply(&mut self, entries: Vec<Entry>) {

@@ -21,28 +21,29 @@ use crate::{Body, Decision, Message, Raft};
 use consensus::{Consensus as _, NodeId, Position};
 
 /// Time without a leader, in election timeouts, after which the commit index is shared. Normal elections finish sooner.
-const TIMEOUTS: u32 = 4;
+const LEADERLESS_TIMEOUTS: u32 = 4;
 
 impl Raft {
     /// Sends the commit position to `to` if the election appears to be stuck.
-    pub(crate) fn tell_committed(&mut self, to: NodeId) {
-        let long = self.now.since(self.led_at) > self.config.election_timeout * TIMEOUTS;
+    pub(crate) fn share_commit(&mut self, to: NodeId) {
+        let stuck = self.now.since(self.leader_seen_at) > self.config.election_timeout * LEADERLESS_TIMEOUTS;
         let committed = self.committed();
-        if committed.index > 0 && (long || !self.members.is_voter(self.id())) {
+        if committed.index > 0 && (stuck || !self.members.is_voter(self.id())) {
             self.outbox.push((to, Message { term: 0, body: Body::Refused { previous: 0, hint: committed } }));
         }
     }
 
     /// Handles a peer's report that `entry` is committed.
-    pub(crate) fn on_told_committed(&mut self, from: NodeId, entry: Position) {
-        if entry.index <= self.committed || !self.history.holds(entry) || self.installing.is_some() || self.leader().is_some() {
+    pub(crate) fn on_shared_commit(&mut self, from: NodeId, entry: Position) {
+        if entry.index <= self.committed || !self.history.contains(entry) || self.installing.is_some() || self.leader().is_some()
+        {
             return;
         }
         self.explain(Decision::HeardOfCommit { from, entry });
         self.commit_to(entry.index);
-        if self.role.following().is_none() && self.awaits_change() {
+        if self.role.following().is_none() && self.has_unapplied_change() {
             // The campaign may be using an outdated set of voters.
-            self.put_off(crate::CampaignReason::Undecided, false);
+            self.defer_campaign(crate::CampaignReason::Undecided, false);
         }
     }
 }

@@ -1,7 +1,7 @@
 //! The settings of a Raft member.
 
 use alloc::vec::Vec;
-use consensus::{Configuration, NodeId, Position, Promise};
+use consensus::{Configuration, HardState, NodeId, Position};
 use core::time::Duration;
 
 /// A member's settings. Those marked "cluster-wide" must be the same on every member.
@@ -88,7 +88,7 @@ impl Config {
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Recovered {
     /// The last persisted hard state.
-    pub promise: Promise,
+    pub promise: HardState,
     /// The position just before the log's first entry: [`Position::ZERO`], or the last compacted entry.
     pub base: Position,
     /// The terms of the entries after `base`, as runs of entries with the same term: (index of the run's first entry, term). Both numbers

@@ -71,7 +71,7 @@ pub enum Decision {
         /// The term in which the candidate would lead.
         term: u64,
         /// The reason for the rejection.
-        because: Refusal,
+        because: VoteRejection,
     },
     /// This member deferred a pre-vote request because of leader contact within the election timeout. It responds when that lease
     /// expires or the leader's address refuses connections.
@@ -289,7 +289,7 @@ pub enum Ineligibility {
 
 /// The reason for rejecting a vote or pre-vote request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Refusal {
+pub enum VoteRejection {
     /// The voter had leader contact within the election timeout (thesis §4.2.3).
     Lease {
         /// The leader.
@@ -366,8 +366,10 @@ impl fmt::Display for Decision {
         match self {
             Decision::Stood { ballot: VoteKind::Pre, term, why } => write!(f, "started a pre-vote for term {term}: {why}"),
             Decision::Stood { ballot: VoteKind::Real, term, why } => write!(f, "started an election in term {term}: {why}"),
-            Decision::DidNotStand(unfit) => write!(f, "cannot campaign: {unfit}"),
-            Decision::StoodBack { before, asked_first: true, .. } => write!(f, "withdrew in favor of {before}, which campaigned first"),
+            Decision::DidNotStand(reason) => write!(f, "cannot campaign: {reason}"),
+            Decision::StoodBack { before, asked_first: true, .. } => {
+                write!(f, "withdrew in favor of {before}, which campaigned first")
+            }
             Decision::StoodBack { before, theirs, mine, asked_first: false } => {
                 write!(f, "withdrew in favor of {before}: its log ends at {theirs}, the local log at {mine}")?;
                 if theirs == mine { f.write_str(", and its id is higher") } else { Ok(()) }
@@ -376,17 +378,19 @@ impl fmt::Display for Decision {
             Decision::Lost { ballot, term, against, of } => {
                 write!(f, "lost the {ballot} of term {term}: {against} of {of} voters rejected it")
             }
-            Decision::Voted { candidate, ballot: VoteKind::Pre, term } => write!(f, "granted a pre-vote to {candidate} for term {term}"),
+            Decision::Voted { candidate, ballot: VoteKind::Pre, term } => {
+                write!(f, "granted a pre-vote to {candidate} for term {term}")
+            }
             Decision::Voted { candidate, ballot: VoteKind::Real, term } => write!(f, "voted for {candidate} in term {term}"),
             Decision::RefusedVote { candidate, ballot, term, because } => {
                 write!(f, "rejected the {ballot} request of {candidate} for term {term}: {because}")
             }
             Decision::KeptWaiting { candidate, leader, left } => {
-                write!(f, "deferred the request of {candidate}: lease of {leader} has {} left", ShownDuration(*left))
+                write!(f, "deferred the request of {candidate}: lease of {leader} has {} left", DisplayDuration(*left))
             }
             Decision::HandsOver { because } => write!(f, "transferring leadership: {because}"),
             Decision::WasAway { lasted } => {
-                write!(f, "paused for at least {}: waiting for the next heartbeat", ShownDuration(*lasted))
+                write!(f, "paused for at least {}: waiting for the next heartbeat", DisplayDuration(*lasted))
             }
             Decision::AdoptedTerm { term, from } => write!(f, "adopted term {term} from {from}"),
             Decision::SteppedDown { term, because } => write!(f, "stepped down in term {term}: {because}"),
@@ -398,8 +402,11 @@ impl fmt::Display for Decision {
             }
             Decision::Nonsense { from, what } => write!(f, "ignored a message from {from}: {what}"),
             Decision::ContradictsCommitted { from, entry, committed } => {
-                write!(f, "rejected an append from {from}: entry {entry} conflicts with the committed log (commit index \
-                     {committed})")
+                write!(
+                    f,
+                    "rejected an append from {from}: entry {entry} conflicts with the committed log (commit index \
+                     {committed})"
+                )
             }
             Decision::FollowerLostEntries { follower, matched } => {
                 write!(f, "{follower} lost entries that it had acknowledged up to index {matched}: resending the log")
@@ -448,8 +455,10 @@ impl fmt::Display for VoteKind {
 impl fmt::Display for CampaignReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            CampaignReason::Silence { leader, lasted } => write!(f, "no heartbeat from {leader} for {}", ShownDuration(*lasted)),
-            CampaignReason::NoLeader { lasted } => write!(f, "no leader for {}", ShownDuration(*lasted)),
+            CampaignReason::Silence { leader, lasted } => {
+                write!(f, "no heartbeat from {leader} for {}", DisplayDuration(*lasted))
+            }
+            CampaignReason::NoLeader { lasted } => write!(f, "no leader for {}", DisplayDuration(*lasted)),
             CampaignReason::Undecided => f.write_str("the last election had no result"),
             CampaignReason::LinkRefused { leader } => write!(f, "connection to {leader} refused"),
             CampaignReason::PreVoteWon { votes, of } => write!(f, "received {votes} of {of} pre-votes"),
@@ -463,30 +472,31 @@ impl fmt::Display for Ineligibility {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Ineligibility::NotAVoter => f.write_str("not a voter"),
-            Ineligibility::DiskStuck { lasted } => write!(f, "WAL write pending for {}", ShownDuration(*lasted)),
+            Ineligibility::DiskStuck { lasted } => write!(f, "WAL write pending for {}", DisplayDuration(*lasted)),
             Ineligibility::Installing => f.write_str("a snapshot is being installed"),
             Ineligibility::ChangeNotApplied { committed, applied } => {
-                write!(
-                    f,
-                    "a membership change may be pending between applied index {applied} and commit index {committed}"
-                )
+                write!(f, "a membership change may be pending between applied index {applied} and commit index {committed}")
             }
         }
     }
 }
 
-impl fmt::Display for Refusal {
+impl fmt::Display for VoteRejection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Refusal::Lease { leader, left } => write!(f, "lease of {leader} has {} left", ShownDuration(*left)),
-            Refusal::Leads => f.write_str("this member is the leader"),
-            Refusal::PromisedBefore { left } => write!(f, "a previously granted lease may have {} left", ShownDuration(*left)),
-            Refusal::LogBehind { theirs, mine } => write!(f, "the candidate's log ends at {theirs}, the local log at {mine}"),
-            Refusal::AlreadyVoted { candidate } => write!(f, "already voted for {candidate}"),
-            Refusal::LeaderKnown { leader } => write!(f, "{leader} is the leader of this term"),
-            Refusal::LowerTerm { mine } => write!(f, "the current term is {mine}"),
-            Refusal::Abstains => f.write_str("this member lost synced data and has not caught up with a leader yet"),
-            Refusal::StandsItself => f.write_str("this member is also campaigning, with an equal log and a higher id"),
+            VoteRejection::Lease { leader, left } => write!(f, "lease of {leader} has {} left", DisplayDuration(*left)),
+            VoteRejection::Leads => f.write_str("this member is the leader"),
+            VoteRejection::PromisedBefore { left } => {
+                write!(f, "a previously granted lease may have {} left", DisplayDuration(*left))
+            }
+            VoteRejection::LogBehind { theirs, mine } => {
+                write!(f, "the candidate's log ends at {theirs}, the local log at {mine}")
+            }
+            VoteRejection::AlreadyVoted { candidate } => write!(f, "already voted for {candidate}"),
+            VoteRejection::LeaderKnown { leader } => write!(f, "{leader} is the leader of this term"),
+            VoteRejection::LowerTerm { mine } => write!(f, "the current term is {mine}"),
+            VoteRejection::Abstains => f.write_str("this member lost synced data and has not caught up with a leader yet"),
+            VoteRejection::StandsItself => f.write_str("this member is also campaigning, with an equal log and a higher id"),
         }
     }
 }
@@ -495,9 +505,9 @@ impl fmt::Display for StepDownReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             StepDownReason::QuorumLost { heard, of, lasted } => {
-                write!(f, "only {heard} of {of} voters active in the last {}", ShownDuration(*lasted))
+                write!(f, "only {heard} of {of} voters active in the last {}", DisplayDuration(*lasted))
             }
-            StepDownReason::DiskStuck { lasted } => write!(f, "WAL write pending for {}", ShownDuration(*lasted)),
+            StepDownReason::DiskStuck { lasted } => write!(f, "WAL write pending for {}", DisplayDuration(*lasted)),
             StepDownReason::NotAVoter => f.write_str("no longer a voter"),
             StepDownReason::HigherTerm { term, from } => write!(f, "{from} has term {term}"),
         }
@@ -509,17 +519,17 @@ struct MemberList<'a>(&'a BTreeSet<NodeId>);
 
 impl fmt::Display for MemberList<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (place, member) in self.0.iter().enumerate() {
-            write!(f, "{}{member}", if place == 0 { "" } else { ", " })?;
+        for (index, member) in self.0.iter().enumerate() {
+            write!(f, "{}{member}", if index == 0 { "" } else { ", " })?;
         }
         Ok(())
     }
 }
 
 /// Displays a duration: milliseconds below a second, then seconds with one decimal.
-struct ShownDuration(Duration);
+struct DisplayDuration(Duration);
 
-impl fmt::Display for ShownDuration {
+impl fmt::Display for DisplayDuration {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.0.as_millis() {
             millis @ ..1_000 => write!(f, "{millis} ms"),
@@ -534,25 +544,28 @@ mod tests {
     use alloc::string::ToString;
 
     #[test]
-    fn decisions_read_as_sentences() {
-        let stood = Decision::Stood {
+    fn display_formats_decisions() {
+        let campaigned = Decision::Stood {
             ballot: VoteKind::Pre,
             term: 5,
             why: CampaignReason::Silence { leader: NodeId(3), lasted: Duration::from_millis(1_249) },
         };
-        assert_eq!(stood.to_string(), "started a pre-vote for term 5: no heartbeat from 3 for 1.2 s");
-        let refused = Decision::RefusedVote {
+        assert_eq!(campaigned.to_string(), "started a pre-vote for term 5: no heartbeat from 3 for 1.2 s");
+        let rejected = Decision::RefusedVote {
             candidate: NodeId(2),
             ballot: VoteKind::Real,
             term: 6,
-            because: Refusal::LogBehind { theirs: Position::new(4, 17), mine: Position::new(5, 3) },
+            because: VoteRejection::LogBehind { theirs: Position::new(4, 17), mine: Position::new(5, 3) },
         };
-        assert_eq!(refused.to_string(), "rejected the vote request of 2 for term 6: the candidate's log ends at (4, 17), the local log at (5, 3)");
-        let down = Decision::SteppedDown {
+        assert_eq!(
+            rejected.to_string(),
+            "rejected the vote request of 2 for term 6: the candidate's log ends at (4, 17), the local log at (5, 3)"
+        );
+        let stepped_down = Decision::SteppedDown {
             term: 5,
             because: StepDownReason::QuorumLost { heard: 1, of: 3, lasted: Duration::from_millis(1_000) },
         };
-        assert_eq!(down.to_string(), "stepped down in term 5: only 1 of 3 voters active in the last 1.0 s");
+        assert_eq!(stepped_down.to_string(), "stepped down in term 5: only 1 of 3 voters active in the last 1.0 s");
         let voters = |ids: [u64; 2]| Configuration::of(ids.map(NodeId));
         let learners = [NodeId(1), NodeId(9)].into();
         let configuration = Configuration { learners, ..voters([2, 3]) };

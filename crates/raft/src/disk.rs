@@ -15,7 +15,7 @@
 use crate::{Body, Message};
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
-use consensus::{Append, Instant, NodeId, Persist, Promise, Ticket};
+use consensus::{Append, HardState, Instant, NodeId, Persist, Ticket};
 use core::mem;
 use core::time::Duration;
 
@@ -25,18 +25,18 @@ pub(crate) struct PersistTracker {
     /// The ticket that the next Persist gets.
     next: Ticket,
     confirmed: Ticket,
-    open: VecDeque<PendingWrite>,
-    usual: Duration,
+    pending: VecDeque<PendingWrite>,
+    recent_latency: Duration,
     withheld: Vec<MessageAwaitingSync>,
     /// Last durable log index.
     synced: u64,
     /// Changes to persist at the end of the current step.
-    promise_changed: bool,
+    hard_state_changed: bool,
     append: Option<Append>,
     /// The index after which the current step's write truncates the log.
-    cuts_after: Option<u64>,
+    truncates_after: Option<u64>,
     /// The write that makes the current term and vote durable.
-    promised_by: Ticket,
+    hard_state_ticket: Ticket,
     /// The commit index that was last written.
     committed: u64,
 }
@@ -48,15 +48,15 @@ pub(crate) struct OldestAppend {
     /// Last index of the write.
     pub(crate) upto: u64,
     /// Time at which a quorum of followers had acknowledged these entries.
-    pub(crate) elsewhere: Option<Instant>,
+    pub(crate) quorum_acked_at: Option<Instant>,
 }
 
 #[derive(Clone, Debug)]
 struct PendingWrite {
     ticket: Ticket,
     since: Instant,
-    elsewhere: Option<Instant>,
-    forgiven: bool,
+    quorum_acked_at: Option<Instant>,
+    timer_restarted: bool,
     /// Last index that the write makes durable, excluding entries truncated since.
     upto: Option<u64>,
 }
@@ -70,10 +70,10 @@ struct MessageAwaitingSync {
 
 impl MessageAwaitingSync {
     /// Whether `newer`, a message to the same peer that is released at `until`, makes this message redundant.
-    fn is_said_by(&self, until: Ticket, newer: &Message) -> bool {
+    fn is_superseded_by(&self, until: Ticket, newer: &Message) -> bool {
         match (&self.message.body, &newer.body) {
             // Acknowledgements of different writes are released separately.
-            (Body::Appended { upto }, Body::Appended { upto: more }) => self.until == until && upto <= more,
+            (Body::Appended { upto }, Body::Appended { upto: newer_upto }) => self.until == until && upto <= newer_upto,
             (Body::Vote { .. } | Body::PreVote { .. }, _) => self.message == *newer,
             (old, newer) => mem::discriminant(old) == mem::discriminant(newer),
         }
@@ -85,14 +85,14 @@ impl PersistTracker {
         PersistTracker {
             next: Ticket(1),
             confirmed: Ticket(0),
-            open: VecDeque::new(),
-            usual: Duration::ZERO,
+            pending: VecDeque::new(),
+            recent_latency: Duration::ZERO,
             withheld: Vec::new(),
             synced,
-            promise_changed: false,
+            hard_state_changed: false,
             append: None,
-            cuts_after: None,
-            promised_by: Ticket(0),
+            truncates_after: None,
+            hard_state_ticket: Ticket(0),
             committed,
         }
     }
@@ -103,54 +103,56 @@ impl PersistTracker {
     }
 
     pub(crate) fn oldest_append(&self) -> Option<OldestAppend> {
-        let oldest = |open: &PendingWrite| Some(OldestAppend { since: open.since, upto: open.upto?, elsewhere: open.elsewhere });
-        self.open.iter().find_map(oldest)
+        let oldest = |pending: &PendingWrite| {
+            Some(OldestAppend { since: pending.since, upto: pending.upto?, quorum_acked_at: pending.quorum_acked_at })
+        };
+        self.pending.iter().find_map(oldest)
     }
 
     /// Records that a quorum of followers has acknowledged the log up to `upto`.
-    pub(crate) fn on_elsewhere(&mut self, upto: u64, now: Instant) {
-        for open in self.open.iter_mut().filter(|open| open.upto.is_some_and(|last| last <= upto)) {
-            open.elsewhere.get_or_insert(now);
+    pub(crate) fn on_quorum_acked(&mut self, upto: u64, now: Instant) {
+        for pending in self.pending.iter_mut().filter(|pending| pending.upto.is_some_and(|last| last <= upto)) {
+            pending.quorum_acked_at.get_or_insert(now);
         }
     }
 
     /// Restarts the timers of pending writes after a pause, during which completions could not be observed. Each is restarted at
     /// most once.
-    pub(crate) fn forgive(&mut self, now: Instant) {
-        for open in self.open.iter_mut().filter(|open| !open.forgiven) {
-            (open.since, open.forgiven) = (now, true);
+    pub(crate) fn restart_write_timers(&mut self, now: Instant) {
+        for pending in self.pending.iter_mut().filter(|pending| !pending.timer_restarted) {
+            (pending.since, pending.timer_restarted) = (now, true);
         }
     }
 
     /// Recent write latency, as a decaying maximum.
-    pub(crate) fn usual(&self) -> Duration {
-        self.usual
+    pub(crate) fn recent_latency(&self) -> Duration {
+        self.recent_latency
     }
 
-    pub(crate) fn open_for(&self, now: Instant) -> Duration {
-        self.open.front().map_or(Duration::ZERO, |open| now.since(open.since))
+    pub(crate) fn oldest_write_age(&self, now: Instant) -> Duration {
+        self.pending.front().map_or(Duration::ZERO, |pending| now.since(pending.since))
     }
 
     /// Schedules a changed term or vote for this step's `Persist`.
-    pub(crate) fn on_promise(&mut self, term: u64) {
-        self.promise_changed = true;
-        self.promised_by = self.next;
+    pub(crate) fn on_hard_state_changed(&mut self, term: u64) {
+        self.hard_state_changed = true;
+        self.hard_state_ticket = self.next;
         // Messages of an older term are obsolete.
         self.withheld.retain(|withheld| withheld.message.term >= term);
     }
 
     /// Schedules a log update for this step's `Persist`. `truncates` is true if it drops existing entries.
-    pub(crate) fn on_append(&mut self, append: Append, cut: bool) {
+    pub(crate) fn on_append(&mut self, append: Append, truncates: bool) {
         assert!(self.append.is_none(), "at most one append per step");
         let after = append.after.index;
-        if cut {
+        if truncates {
             self.synced = self.synced.min(after);
-            for open in &mut self.open {
-                open.upto = open.upto.map(|upto| upto.min(after));
+            for pending in &mut self.pending {
+                pending.upto = pending.upto.map(|upto| upto.min(after));
             }
             self.withheld.retain(|withheld| !matches!(withheld.message.body, Body::Appended { upto } if upto > after));
         }
-        self.cuts_after = cut.then_some(after);
+        self.truncates_after = truncates.then_some(after);
         self.append = Some(append);
     }
 
@@ -158,8 +160,8 @@ impl PersistTracker {
     pub(crate) fn on_installed(&mut self, index: u64) {
         self.synced = index;
         self.committed = index;
-        for open in &mut self.open {
-            open.upto = None;
+        for pending in &mut self.pending {
+            pending.upto = None;
         }
         self.withheld.retain(|withheld| !matches!(withheld.message.body, Body::Appended { .. }));
     }
@@ -170,17 +172,17 @@ impl PersistTracker {
     }
 
     /// The write that makes the current term and vote durable.
-    pub(crate) fn promised_by(&self) -> Ticket {
-        self.promised_by
+    pub(crate) fn hard_state_ticket(&self) -> Ticket {
+        self.hard_state_ticket
     }
 
     /// The write that makes the log durable up to `index`.
-    pub(crate) fn synced_by(&self, index: u64) -> Ticket {
+    pub(crate) fn ticket_for_index(&self, index: u64) -> Ticket {
         if index <= self.synced {
             return Ticket(0);
         }
-        let open = self.open.iter().find(|open| open.upto.is_some_and(|upto| upto >= index));
-        open.map_or(self.next, |open| open.ticket)
+        let pending = self.pending.iter().find(|pending| pending.upto.is_some_and(|upto| upto >= index));
+        pending.map_or(self.next, |pending| pending.ticket)
     }
 
     pub(crate) fn is_synced(&self, ticket: Ticket) -> bool {
@@ -190,79 +192,82 @@ impl PersistTracker {
     /// Holds a message until the write `until` is durable. Superseded messages are dropped, so the queue stays small if the disk
     /// stalls.
     pub(crate) fn withhold(&mut self, until: Ticket, to: NodeId, message: Message) {
-        self.withheld.retain(|old| old.to != to || !old.is_said_by(until, &message));
+        self.withheld.retain(|old| old.to != to || !old.is_superseded_by(until, &message));
         self.withheld.push(MessageAwaitingSync { until, to, message });
     }
 
     /// The highest commit index that this step's write may record. Normally this can include the write's own entries: a member
     /// that has a membership change must know that the previous change is committed (see `change`). A truncating write is limited
     /// to the retained prefix, or a write torn after the hard state would leave stale entries that appear committed.
-    pub(crate) fn carries(&self, committed: u64) -> u64 {
-        committed.min(self.cuts_after.unwrap_or(u64::MAX))
+    pub(crate) fn persistable_commit(&self, committed: u64) -> u64 {
+        committed.min(self.truncates_after.unwrap_or(u64::MAX))
     }
 
     /// Drops the messages withheld for a removed member.
-    pub(crate) fn forget(&mut self, gone: NodeId) {
-        self.withheld.retain(|withheld| withheld.to != gone);
+    pub(crate) fn remove_peer(&mut self, peer: NodeId) {
+        self.withheld.retain(|withheld| withheld.to != peer);
     }
 
     /// Combines this step's changes into one write. The commit index is only a hint, so it is piggybacked and never causes an
     /// fsync.
-    pub(crate) fn flush(&mut self, now: Instant, promise: Promise) -> Option<Persist> {
-        if !self.promise_changed && self.append.is_none() {
+    pub(crate) fn flush(&mut self, now: Instant, hard_state: HardState) -> Option<Persist> {
+        if !self.hard_state_changed && self.append.is_none() {
             return None;
         }
-        let changed = self.promise_changed || promise.committed > self.committed;
-        self.promise_changed = false;
-        self.committed = promise.committed;
+        let changed = self.hard_state_changed || hard_state.committed > self.committed;
+        self.hard_state_changed = false;
+        self.committed = hard_state.committed;
         let ticket = self.next;
         self.next = Ticket(ticket.0 + 1);
         let append = self.append.take();
-        self.cuts_after = None;
+        self.truncates_after = None;
         let upto = append.as_ref().map(|append| append.entries.last().map_or(append.after, |entry| entry.position).index);
-        self.open.push_back(PendingWrite { ticket, since: now, elsewhere: None, forgiven: false, upto });
-        Some(Persist { ticket, promise: changed.then_some(promise), append })
+        self.pending.push_back(PendingWrite { ticket, since: now, quorum_acked_at: None, timer_restarted: false, upto });
+        Some(Persist { ticket, promise: changed.then_some(hard_state), append })
     }
 
     /// Marks the writes up to `ticket` as durable, and returns the released messages in their original order.
     pub(crate) fn on_persisted(&mut self, ticket: Ticket, now: Instant) -> Vec<(NodeId, Message)> {
         assert!(ticket < self.next, "{ticket:?} was never issued");
         self.confirmed = self.confirmed.max(ticket);
-        while let Some(open) = self.open.front() {
-            if open.ticket > ticket {
+        while let Some(pending) = self.pending.front() {
+            if pending.ticket > ticket {
                 break;
             }
-            self.synced = self.synced.max(open.upto.unwrap_or(0));
-            self.usual = now.since(open.since).max(self.usual - self.usual / 8);
-            self.open.pop_front();
+            self.synced = self.synced.max(pending.upto.unwrap_or(0));
+            self.recent_latency = now.since(pending.since).max(self.recent_latency - self.recent_latency / 8);
+            self.pending.pop_front();
         }
         let confirmed = self.confirmed;
-        let mut free: Vec<(NodeId, Message)> =
-            self.withheld.extract_if(.., |withheld| withheld.until <= confirmed).map(|free| (free.to, free.message)).collect();
-        drop_overtaken(&mut free);
-        free
+        let mut released: Vec<(NodeId, Message)> = self
+            .withheld
+            .extract_if(.., |withheld| withheld.until <= confirmed)
+            .map(|released| (released.to, released.message))
+            .collect();
+        coalesce_acks(&mut released);
+        released
     }
 
     /// Whether every withheld message is waiting for a pending write.
     pub(crate) fn is_consistent(&self) -> bool {
         self.confirmed < self.next
             && self.withheld.iter().all(|withheld| withheld.until > self.confirmed && withheld.until < self.next)
-            && self.open.iter().all(|open| open.ticket > self.confirmed)
+            && self.pending.iter().all(|pending| pending.ticket > self.confirmed)
     }
 }
 
 /// Drops append acknowledgements that a later one in the same batch covers.
-fn drop_overtaken(free: &mut Vec<(NodeId, Message)>) {
-    let mut said: BTreeMap<(NodeId, u64), u64> = BTreeMap::new();
-    free.reverse();
-    free.retain(|(to, message)| {
+fn coalesce_acks(released: &mut Vec<(NodeId, Message)>) {
+    let mut acked: BTreeMap<(NodeId, u64), u64> = BTreeMap::new();
+    released.reverse();
+    released.retain(|(to, message)| {
         let Body::Appended { upto } = message.body else { return true };
-        let said = said.entry((*to, message.term)).or_insert(0);
-        let news = upto > *said || upto == 0;
-        *said = upto.max(*said);
-        news
+        let acked = acked.entry((*to, message.term)).or_insert(0);
+        let keep = upto > *acked || upto == 0;
+        *acked = upto.max(*acked);
+        keep
     });
-    free.reverse();
+    released.reverse();
 }
 
 #[cfg(test)]
@@ -286,7 +291,7 @@ mod tests {
     }
 
     fn flush(disk: &mut PersistTracker) -> Ticket {
-        disk.flush(Instant::ZERO, Promise::default()).unwrap().ticket
+        disk.flush(Instant::ZERO, HardState::default()).unwrap().ticket
     }
 
     #[test]
@@ -295,10 +300,10 @@ mod tests {
         let mut disk = PersistTracker::new(11, 0);
         disk.on_append(append(11, &[1]), false);
         let first = flush(&mut disk);
-        disk.withhold(disk.synced_by(12), NodeId(2), appended(12));
+        disk.withhold(disk.ticket_for_index(12), NodeId(2), appended(12));
         disk.on_append(append(11, &[2]), true);
         let second = flush(&mut disk);
-        disk.withhold(disk.synced_by(12), NodeId(3), appended(12));
+        disk.withhold(disk.ticket_for_index(12), NodeId(3), appended(12));
         assert_eq!(disk.on_persisted(first, Instant::ZERO), vec![]);
         assert_eq!(disk.synced(), 11);
         assert_eq!(disk.on_persisted(second, Instant::ZERO), vec![(NodeId(3), appended(12))]);
@@ -306,38 +311,42 @@ mod tests {
     }
 
     #[test]
-    fn one_confirmation_stands_for_all_before_it() {
+    fn ticket_confirms_all_earlier_writes() {
         let mut disk = PersistTracker::new(0, 0);
         let mut tickets = vec![];
         for index in 0..3 {
             disk.on_append(append(index, &[1]), false);
             tickets.push(flush(&mut disk));
-            disk.withhold(disk.synced_by(index + 1), NodeId(2), appended(index + 1));
+            disk.withhold(disk.ticket_for_index(index + 1), NodeId(2), appended(index + 1));
         }
-        assert_eq!(disk.on_persisted(tickets[1], Instant::ZERO), vec![(NodeId(2), appended(2))], "acknowledgements are coalesced");
+        assert_eq!(
+            disk.on_persisted(tickets[1], Instant::ZERO),
+            vec![(NodeId(2), appended(2))],
+            "acknowledgements are coalesced"
+        );
         assert_eq!(disk.synced(), 2);
         assert_eq!(disk.on_persisted(tickets[2], Instant::ZERO), vec![(NodeId(2), appended(3))]);
     }
 
     #[test]
-    fn a_message_waits_only_for_what_it_depends_on() {
+    fn message_waits_only_for_its_write() {
         let mut disk = PersistTracker::new(5, 0);
         disk.on_append(append(5, &[1]), false);
         let log = flush(&mut disk);
-        assert_eq!(disk.synced_by(5), Ticket(0));
-        assert_eq!(disk.synced_by(6), log);
-        assert_eq!(disk.promised_by(), Ticket(0), "neither term nor vote changed");
-        disk.on_promise(2);
-        let promise = flush(&mut disk);
-        assert_eq!(disk.promised_by(), promise);
-        disk.withhold(promise, NodeId(2), appended(0));
-        disk.on_promise(3);
+        assert_eq!(disk.ticket_for_index(5), Ticket(0));
+        assert_eq!(disk.ticket_for_index(6), log);
+        assert_eq!(disk.hard_state_ticket(), Ticket(0), "neither term nor vote changed");
+        disk.on_hard_state_changed(2);
+        let hard_state = flush(&mut disk);
+        assert_eq!(disk.hard_state_ticket(), hard_state);
+        disk.withhold(hard_state, NodeId(2), appended(0));
+        disk.on_hard_state_changed(3);
         let newer = flush(&mut disk);
         assert_eq!(disk.on_persisted(newer, Instant::ZERO), vec![], "responses of an older term are dropped");
     }
 
     #[test]
-    fn few_messages_wait_however_long_the_disk_hangs() {
+    fn withheld_messages_are_bounded_during_disk_stall() {
         let mut disk = PersistTracker::new(0, 0);
         disk.on_append(append(0, &[1, 1]), false);
         let log = flush(&mut disk);
@@ -354,13 +363,13 @@ mod tests {
     }
 
     #[test]
-    fn the_commit_index_rides_along() {
+    fn commit_index_is_piggybacked() {
         let mut disk = PersistTracker::new(5, 3);
-        let promise = |committed| Promise { epoch: 1, committed, ..Promise::default() };
-        assert_eq!(disk.flush(Instant::ZERO, promise(4)), None, "the commit index alone causes no write");
+        let hard_state = |committed| HardState { epoch: 1, committed, ..HardState::default() };
+        assert_eq!(disk.flush(Instant::ZERO, hard_state(4)), None, "the commit index alone causes no write");
         disk.on_append(append(5, &[1]), false);
-        assert_eq!(disk.flush(Instant::ZERO, promise(4)).unwrap().promise, Some(promise(4)));
+        assert_eq!(disk.flush(Instant::ZERO, hard_state(4)).unwrap().promise, Some(hard_state(4)));
         disk.on_append(append(6, &[1]), false);
-        assert_eq!(disk.flush(Instant::ZERO, promise(4)).unwrap().promise, None);
+        assert_eq!(disk.flush(Instant::ZERO, hard_state(4)).unwrap().promise, None);
     }
 }

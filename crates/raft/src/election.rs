@@ -17,12 +17,12 @@ use consensus::{DropReason, EntryKind, Instant, LinkLoss, NodeId, SmallMap, Tick
 
 impl Raft {
     /// Handles expired timers. Runs at the start of every step, so that a paused process does not act on an outdated role.
-    pub(crate) fn on_time(&mut self) {
+    pub(crate) fn check_timers(&mut self) {
         self.check_transfer();
         match &self.role {
             Role::Leader(_) => {
                 self.check_quorum();
-                self.leave();
+                self.resign_if_not_voter();
                 self.check_disk();
                 if self.role.leading().is_some_and(|leading| leading.heartbeat_at <= self.now) {
                     self.on_heartbeat_due();
@@ -30,22 +30,22 @@ impl Raft {
             }
             Role::PreCandidate(PreCandidacy { election_at, .. }) | Role::Candidate(Candidacy { election_at, .. }) => {
                 if *election_at <= self.now {
-                    self.stand(CampaignReason::Undecided);
+                    self.campaign(CampaignReason::Undecided);
                 }
             }
             Role::Follower(following) | Role::Learner(following) => {
                 if following.election_at <= self.now {
-                    let lasted = self.now.since(following.heard);
-                    let silence = match following.leader {
-                        _ if self.is_alone() => CampaignReason::Alone,
+                    let lasted = self.now.since(following.last_contact);
+                    let default_reason = match following.leader {
+                        _ if self.is_sole_voter() => CampaignReason::Alone,
                         Some(leader) => CampaignReason::Silence { leader, lasted },
                         None => CampaignReason::NoLeader { lasted },
                     };
-                    let why = following.why.unwrap_or(silence);
-                    self.stand(why);
+                    let reason = following.campaign_reason.unwrap_or(default_reason);
+                    self.campaign(reason);
                 }
                 if self.lease().is_none() {
-                    self.answer_kept();
+                    self.process_deferred_pre_votes();
                 }
             }
         }
@@ -60,26 +60,28 @@ impl Raft {
                 let mut deadline = leading.heartbeat_at;
                 if self.checks_quorum() {
                     if !self.has_quorum_at(leading, deadline)
-                        && let Some(heard) = self.quorum_heard(leading)
+                        && let Some(last_contact) = self.last_quorum_contact(leading)
                     {
-                        deadline = deadline.min((heard + timeout + tick).max(self.judges_from()));
+                        deadline = deadline.min((last_contact + timeout + tick).max(self.pause_grace_until()));
                     }
                     // A write that has just become the oldest may already be overdue.
                     deadline = deadline.min((self.disk_deadline() + tick).max(self.now + tick));
                 }
-                leading.transfer.map_or(deadline, |transfer| deadline.min(transfer.until))
+                leading.transfer.map_or(deadline, |transfer| deadline.min(transfer.deadline))
             }
             Role::PreCandidate(PreCandidacy { election_at, .. }) | Role::Candidate(Candidacy { election_at, .. }) => *election_at,
-            Role::Follower(following) | Role::Learner(following) if following.kept.is_empty() => following.election_at,
+            Role::Follower(following) | Role::Learner(following) if following.deferred_pre_votes.is_empty() => {
+                following.election_at
+            }
             Role::Follower(following) | Role::Learner(following) => {
-                following.election_at.min((following.heard + timeout).max(self.judges_from()))
+                following.election_at.min((following.last_contact + timeout).max(self.pause_grace_until()))
             }
         }
     }
 
     /// Starts an early election if `peer` is the leader and refuses connections.
-    pub(crate) fn on_leader_link_lost(&mut self, peer: NodeId, how: LinkLoss) {
-        if how != LinkLoss::Refused || !self.config.stands_early() {
+    pub(crate) fn on_leader_link_lost(&mut self, peer: NodeId, loss: LinkLoss) {
+        if loss != LinkLoss::Refused || !self.config.uses_early_election() {
             return;
         }
         let leader_lost = self.role.following().is_some_and(|following| following.leader == Some(peer));
@@ -87,37 +89,37 @@ impl Raft {
             return;
         }
         // The leader's process has exited, so its lease no longer applies.
-        let kept = self.take_kept();
+        let deferred = self.take_deferred_pre_votes();
         self.become_follower(None);
-        let candidates = kept.into_iter().filter(|&(candidate, kept)| {
-            kept.term > self.term && self.is_as_recent(kept.last) && self.members.is_voter(candidate)
+        let candidates = deferred.into_iter().filter(|&(candidate, deferred)| {
+            deferred.term > self.term && self.is_up_to_date(deferred.last) && self.members.is_voter(candidate)
         });
-        let best = candidates.max_by_key(|&(candidate, kept)| (kept.last, candidate));
-        if let Some((candidate, kept)) = best {
+        let best = candidates.max_by_key(|&(candidate, deferred)| (deferred.last, candidate));
+        if let Some((candidate, deferred)) = best {
             // Another member noticed first and is waiting for our pre-vote.
-            self.stand_back(candidate, kept.last, true, Some(CampaignReason::LinkRefused { leader: peer }));
-            self.on_request(VoteRequest { candidate, term: kept.term, last: kept.last, ballot: VoteKind::Pre });
+            self.withdraw_for(candidate, deferred.last, true, Some(CampaignReason::LinkRefused { leader: peer }));
+            self.on_vote_request(VoteRequest { candidate, term: deferred.term, last: deferred.last, kind: VoteKind::Pre });
         } else if self.is_promotable() {
-            self.stand(CampaignReason::LinkRefused { leader: peer });
+            self.campaign(CampaignReason::LinkRefused { leader: peer });
         }
     }
 
     /// Withdraws in favor of a higher-ranked concurrent pre-candidate, to avoid a split vote.
-    pub(crate) fn yield_to_better(&mut self, request: VoteRequest) {
+    pub(crate) fn yield_to_higher_ranked(&mut self, request: VoteRequest) {
         let VoteRequest { candidate, term, last, .. } = request;
         let better = (last, candidate) > (self.history.last(), self.id()) && self.members.is_voter(candidate);
-        if term > self.term && self.stood_lately() && better {
+        if term > self.term && self.started_pre_vote_recently() && better {
             self.become_follower(None);
-            self.stand_back(candidate, last, false, None);
+            self.withdraw_for(candidate, last, false, None);
         }
     }
 
     /// Whether this member started a pre-vote within the last heartbeat interval, and early elections make concurrent campaigns
     /// likely.
-    pub(crate) fn stood_lately(&self) -> bool {
+    pub(crate) fn started_pre_vote_recently(&self) -> bool {
         match &self.role {
             Role::PreCandidate(candidacy) => {
-                self.config.stands_early() && self.now.since(candidacy.since) < self.config.heartbeat_interval
+                self.config.uses_early_election() && self.now.since(candidacy.since) < self.config.heartbeat_interval
             }
             _ => false,
         }
@@ -129,52 +131,54 @@ impl Raft {
             Role::Follower(following) if following.leader == Some(leader) => {
                 if !self.is_promotable() {
                     self.explain(Decision::DidNotStand(Ineligibility::NotAVoter));
-                } else if self.awaits_change() {
-                    self.put_off(CampaignReason::Transfer { leader }, true);
-                } else if self.is_fit() {
-                    self.stand_for_real(CampaignReason::Transfer { leader }, true);
+                } else if self.has_unapplied_change() {
+                    self.defer_campaign(CampaignReason::Transfer { leader }, true);
+                } else if self.check_eligibility() {
+                    self.become_candidate(CampaignReason::Transfer { leader }, true);
                 }
             }
-            _ => self.explain(Decision::Nonsense { from: leader, what: "TimeoutNow from a member that is not the current leader" }),
+            _ => {
+                self.explain(Decision::Nonsense { from: leader, what: "TimeoutNow from a member that is not the current leader" })
+            }
         }
     }
 
-    pub(crate) fn on_answer(&mut self, from: NodeId, ballot: VoteKind, granted: bool) {
+    pub(crate) fn on_vote_response(&mut self, from: NodeId, kind: VoteKind, granted: bool) {
         if !granted {
-            self.tell_committed(from);
+            self.share_commit(from);
         }
         let id = self.id();
-        let answers = match (&mut self.role, ballot) {
-            (Role::PreCandidate(candidacy), VoteKind::Pre) => &mut candidacy.answers,
+        let responses = match (&mut self.role, kind) {
+            (Role::PreCandidate(candidacy), VoteKind::Pre) => &mut candidacy.responses,
             // Requests are sent only after our own vote is durable, so an earlier response cannot be valid.
-            (Role::Candidate(candidacy), VoteKind::Real) if candidacy.answers.contains_key(&id) => &mut candidacy.answers,
+            (Role::Candidate(candidacy), VoteKind::Real) if candidacy.responses.contains_key(&id) => &mut candidacy.responses,
             // Stale response to an earlier campaign.
             _ => return,
         };
         // Only a voter's first response counts.
-        answers.entry(from).or_insert(granted);
-        self.count(ballot);
+        responses.entry(from).or_insert(granted);
+        self.tally_votes(kind);
     }
 
     /// Counts this candidate's own vote once it is durable.
     pub(crate) fn count_own_vote(&mut self) {
         let id = self.id();
-        let bent = self.config.is_bent(Mutant::VoteBeforeSync);
+        let mutated = self.config.has_mutation(Mutant::VoteBeforeSync);
         let Role::Candidate(candidacy) = &mut self.role else { return };
-        if !candidacy.answers.contains_key(&id) && (self.disk.is_synced(candidacy.own_vote) || bent) {
-            candidacy.answers.insert(id, true);
-            self.count(VoteKind::Real);
+        if !candidacy.responses.contains_key(&id) && (self.disk.is_synced(candidacy.own_vote) || mutated) {
+            candidacy.responses.insert(id, true);
+            self.tally_votes(VoteKind::Real);
         }
     }
 
     /// Resends the pending request after `peer` connects, since the earlier one was lost.
-    pub(crate) fn ask_again(&mut self, peer: NodeId) {
+    pub(crate) fn resend_vote_request(&mut self, peer: NodeId) {
         if !self.members.is_voter(peer) {
             return;
         }
         match &self.role {
-            Role::PreCandidate(candidacy) if !candidacy.answers.contains_key(&peer) => self.ask_for_pre_vote(peer),
-            Role::Candidate(candidacy) if !candidacy.answers.contains_key(&peer) => self.ask_for_vote(peer),
+            Role::PreCandidate(candidacy) if !candidacy.responses.contains_key(&peer) => self.request_pre_vote(peer),
+            Role::Candidate(candidacy) if !candidacy.responses.contains_key(&peer) => self.request_vote(peer),
             _ => {}
         }
     }
@@ -190,24 +194,24 @@ impl Raft {
         }
         // Keep a follower's timer running: only leader contact or a granted vote resets it (§5.2). Otherwise a candidate that
         // cannot win but times out first could keep the others from ever campaigning.
-        let running = self.role.following().map(|following| (following.heard, following.election_at));
+        let running = self.role.following().map(|following| (following.last_contact, following.election_at));
         self.become_follower(None);
-        if let (Some((heard, election_at)), Some(following)) = (running, self.role.following_mut()) {
-            (following.heard, following.election_at) = (heard, election_at);
+        if let (Some((last_contact, election_at)), Some(following)) = (running, self.role.following_mut()) {
+            (following.last_contact, following.election_at) = (last_contact, election_at);
         }
         self.enter_term(term, None);
     }
 
     /// Records contact with the leader of the current term.
     pub(crate) fn follow(&mut self, leader: NodeId) {
-        let (now, election_at) = (self.now, self.draw_election_at());
-        self.promised_until = now + self.config.election_timeout;
+        let (now, election_at) = (self.now, self.random_election_deadline());
+        self.vote_lease_until = now + self.config.election_timeout;
         match self.role.following_mut() {
             Some(following) if following.leader.is_none_or(|known| known == leader) => {
                 following.leader = Some(leader);
-                following.heard = now;
+                following.last_contact = now;
                 following.election_at = election_at;
-                following.why = None;
+                following.campaign_reason = None;
             }
             Some(_) | None => self.become_follower(Some(leader)),
         }
@@ -215,32 +219,32 @@ impl Raft {
 
     pub(crate) fn become_follower(&mut self, leader: Option<NodeId>) {
         self.abandon_rounds();
-        if self.role.leading().is_some_and(|leading| leading.transfer.is_some_and(|transfer| !transfer.told)) {
-            self.end_transfer(DropReason::LeaderChanged, "leadership was lost during the transfer");
+        if self.role.leading().is_some_and(|leading| leading.transfer.is_some_and(|transfer| !transfer.timeout_now_sent)) {
+            self.abort_transfer(DropReason::LeaderChanged, "leadership was lost during the transfer");
         }
-        let election_at = self.draw_election_at();
+        let election_at = self.random_election_deadline();
         let following = FollowerState {
             leader,
-            heard: self.now,
+            last_contact: self.now,
             election_at,
-            why: None,
-            leader_leaves: false,
-            put_off: None,
-            kept: SmallMap::new(),
+            campaign_reason: None,
+            leader_removed: false,
+            deferred_campaign: None,
+            deferred_pre_votes: SmallMap::new(),
         };
         self.role = if self.is_learner() { Role::Learner(following) } else { Role::Follower(following) };
     }
 
     /// Resets the election timer, for example after granting a vote (§5.2).
     pub(crate) fn restart_election_timer(&mut self) {
-        let election_at = self.draw_election_at();
+        let election_at = self.random_election_deadline();
         if let Some(following) = self.role.following_mut() {
             following.election_at = election_at;
         }
     }
 
     /// Makes this member campaign on its next step.
-    pub(crate) fn restart_election_timer_now(&mut self) {
+    pub(crate) fn expire_election_timer(&mut self) {
         let now = self.now;
         if let Some(following) = self.role.following_mut() {
             following.election_at = now;
@@ -250,11 +254,11 @@ impl Raft {
     /// Returns a new election deadline, or `Instant::NEVER` for a non-voter. It is randomized so that split votes are rare and
     /// resolve quickly (§5.2). It falls at least a few heartbeats after the leader would step down, because the leader may be
     /// about to resume.
-    pub(crate) fn draw_election_at(&mut self) -> Instant {
+    pub(crate) fn random_election_deadline(&mut self) -> Instant {
         let timeout = self.config.election_timeout;
-        let drawn = self.chance.between(timeout * 27 / 20, timeout * 35 / 20);
-        let span = self.config.election_timer.unwrap_or(drawn);
-        if self.is_promotable() { self.now + span } else { Instant::NEVER }
+        let randomized = self.rng.between(timeout * 27 / 20, timeout * 35 / 20);
+        let delay = self.config.election_timer.unwrap_or(randomized);
+        if self.is_promotable() { self.now + delay } else { Instant::NEVER }
     }
 
     /// Whether this member may campaign: it is a voter in its own configuration and is not abstaining.
@@ -266,167 +270,177 @@ impl Raft {
         self.configuration().learners.contains(&self.id()) && !self.members.is_voter(self.id())
     }
 
-    pub(crate) fn is_alone(&self) -> bool {
-        self.members.decides_alone(self.id()) && !self.abstains()
+    pub(crate) fn is_sole_voter(&self) -> bool {
+        self.members.is_sole_voter(self.id()) && !self.abstains()
     }
 
     /// Whether Check Quorum is enabled.
     pub(crate) fn checks_quorum(&self) -> bool {
-        self.config.check_quorum && !self.config.is_bent(Mutant::LeaseWithoutCheckQuorum)
+        self.config.check_quorum && !self.config.has_mutation(Mutant::LeaseWithoutCheckQuorum)
     }
 
     /// Time of the last contact with a quorum, counting this member.
-    pub(crate) fn quorum_heard(&self, leading: &LeaderState) -> Option<Instant> {
-        self.members.reached(|id| self.heard(leading, id))
+    pub(crate) fn last_quorum_contact(&self, leading: &LeaderState) -> Option<Instant> {
+        self.members.reached(|id| self.last_contact(leading, id))
     }
 
     /// Whether a quorum was active within an election timeout before `time`. Runs on every step, so it avoids sorting.
-    fn has_quorum_at(&self, leading: &LeaderState, moment: Instant) -> bool {
-        self.members.is_quorum(|id| moment.since(self.heard(leading, id)) <= self.config.election_timeout)
+    fn has_quorum_at(&self, leading: &LeaderState, time: Instant) -> bool {
+        self.members.is_quorum(|id| time.since(self.last_contact(leading, id)) <= self.config.election_timeout)
     }
 
-    fn heard(&self, leading: &LeaderState, id: NodeId) -> Instant {
+    fn last_contact(&self, leading: &LeaderState, id: NodeId) -> Instant {
         if id == self.id() {
             return self.now;
         }
-        leading.progress.get(&id).map_or(leading.since, |it| it.heard_or_counted().max(leading.since))
+        leading.progress.get(&id).map_or(leading.since, |progress| progress.inactive_since().max(leading.since))
     }
 
     /// Steps down after an election timeout without quorum contact, since another leader may have been elected.
     pub(crate) fn check_quorum(&mut self) {
         let Some(leading) = self.role.leading().filter(|leading| !self.has_quorum_at(leading, self.now)) else { return };
-        let Some(quorum_heard) = self.quorum_heard(leading).filter(|_| self.checks_quorum()) else { return };
-        let lasted = self.now.since(quorum_heard);
-        if self.now < self.judges_from() {
+        let Some(last_quorum_contact) = self.last_quorum_contact(leading).filter(|_| self.checks_quorum()) else { return };
+        let lasted = self.now.since(last_quorum_contact);
+        if self.now < self.pause_grace_until() {
             return;
         }
-        let lately =
-            |progress: &&Progress| progress.heard().is_some_and(|heard| self.now.since(heard) <= self.config.election_timeout);
+        let is_active = |progress: &&Progress| {
+            progress.last_contact().is_some_and(|heard| self.now.since(heard) <= self.config.election_timeout)
+        };
         let others = leading.progress.iter().filter(|&(&id, _)| self.members.is_voter(id));
-        let itself = usize::from(self.members.is_voter(self.id()));
-        let heard = itself + others.map(|(_, progress)| progress).filter(lately).count();
+        let self_count = usize::from(self.members.is_voter(self.id()));
+        let heard = self_count + others.map(|(_, progress)| progress).filter(is_active).count();
         let of = self.members.voters().len();
         self.explain(Decision::SteppedDown { term: self.term, because: StepDownReason::QuorumLost { heard, of, lasted } });
         self.become_follower(None);
     }
 
-    pub(crate) fn stand(&mut self, why: CampaignReason) {
-        if !self.is_promotable() || !self.is_fit() {
+    pub(crate) fn campaign(&mut self, reason: CampaignReason) {
+        if !self.is_promotable() || !self.check_eligibility() {
             self.become_follower(None);
-        } else if self.awaits_change() {
-            self.put_off(why, false);
+        } else if self.has_unapplied_change() {
+            self.defer_campaign(reason, false);
         } else if self.config.pre_vote {
-            self.stand_for_pre_vote(why);
+            self.become_pre_candidate(reason);
         } else {
-            self.stand_for_real(why, false);
+            self.become_candidate(reason, false);
         }
     }
 
     /// Requests pre-votes. The term and vote are unchanged, so a member that cannot win does not disrupt the cluster (thesis
     /// §9.6).
-    fn stand_for_pre_vote(&mut self, why: CampaignReason) {
-        let election_at = self.draw_election_at();
-        let mut answers = BTreeMap::new();
-        answers.insert(self.id(), true);
-        self.role = Role::PreCandidate(PreCandidacy { since: self.now, answers, election_at });
-        self.explain(Decision::Stood { ballot: VoteKind::Pre, term: self.term + 1, why });
+    fn become_pre_candidate(&mut self, reason: CampaignReason) {
+        let election_at = self.random_election_deadline();
+        let mut responses = BTreeMap::new();
+        responses.insert(self.id(), true);
+        self.role = Role::PreCandidate(PreCandidacy { since: self.now, responses, election_at });
+        self.explain(Decision::Stood { ballot: VoteKind::Pre, term: self.term + 1, why: reason });
         for peer in self.other_voters() {
-            self.ask_for_pre_vote(peer);
+            self.request_pre_vote(peer);
         }
-        self.count(VoteKind::Pre);
+        self.tally_votes(VoteKind::Pre);
     }
 
     /// Increments the term, votes for itself and requests votes (§5.2).
-    pub(crate) fn stand_for_real(&mut self, why: CampaignReason, transfer: bool) {
+    pub(crate) fn become_candidate(&mut self, reason: CampaignReason, transfer: bool) {
         // Allow for two fsyncs: the candidate's vote, then the voters'.
-        let election_at = self.draw_election_at() + self.usual_write() * 2;
+        let election_at = self.random_election_deadline() + self.write_latency() * 2;
         self.become_follower(None);
         self.enter_term(self.term + 1, Some(self.id()));
-        let own_vote = self.disk.promised_by();
-        self.role = Role::Candidate(Candidacy { answers: BTreeMap::new(), own_vote, transfer, election_at });
-        self.explain(Decision::Stood { ballot: VoteKind::Real, term: self.term, why });
+        let own_vote = self.disk.hard_state_ticket();
+        self.role = Role::Candidate(Candidacy { responses: BTreeMap::new(), own_vote, transfer, election_at });
+        self.explain(Decision::Stood { ballot: VoteKind::Real, term: self.term, why: reason });
         for peer in self.other_voters() {
-            self.ask_for_vote(peer);
+            self.request_vote(peer);
         }
         self.count_own_vote();
     }
 
-    fn ask_for_pre_vote(&mut self, peer: NodeId) {
+    fn request_pre_vote(&mut self, peer: NodeId) {
         let last = self.history.last();
-        self.send_at(self.term + 1, peer, Body::RequestPreVote { last }, self.disk.promised_by());
+        self.send_at(self.term + 1, peer, Body::RequestPreVote { last }, self.disk.hard_state_ticket());
     }
 
     /// The request is withheld until term and vote are durable. Otherwise the candidate could vote twice after a crash.
-    fn ask_for_vote(&mut self, peer: NodeId) {
+    fn request_vote(&mut self, peer: NodeId) {
         let Role::Candidate(Candidacy { transfer, .. }) = self.role else { return };
         let last = self.history.last();
-        let until = if self.config.is_bent(Mutant::VoteBeforeSync) { Ticket(0) } else { self.disk.promised_by() };
+        let until = if self.config.has_mutation(Mutant::VoteBeforeSync) { Ticket(0) } else { self.disk.hard_state_ticket() };
         self.send_at(self.term, peer, Body::RequestVote { last, transfer }, until);
     }
 
-    fn count(&mut self, ballot: VoteKind) {
-        let answers = match &self.role {
-            Role::PreCandidate(candidacy) => &candidacy.answers,
-            Role::Candidate(candidacy) => &candidacy.answers,
+    fn tally_votes(&mut self, kind: VoteKind) {
+        let responses = match &self.role {
+            Role::PreCandidate(candidacy) => &candidacy.responses,
+            Role::Candidate(candidacy) => &candidacy.responses,
             _ => return,
         };
         let of = self.members.voters().len();
-        let said = |what: bool| answers.iter().filter(|&(&id, &it)| it == what && self.members.is_voter(id)).count();
-        let (votes, against) = (said(true), said(false));
-        match (self.members.tally(answers), ballot) {
+        let count_votes =
+            |granted: bool| responses.iter().filter(|&(&id, &vote)| vote == granted && self.members.is_voter(id)).count();
+        let (votes, against) = (count_votes(true), count_votes(false));
+        match (self.members.tally(responses), kind) {
             (VoteResult::Open, _) => {}
             // A snapshot may have advanced the commit index during the pre-vote.
-            (VoteResult::Won, VoteKind::Pre) if self.awaits_change() => self.put_off(CampaignReason::Undecided, false),
-            (VoteResult::Won, VoteKind::Pre) => self.stand_for_real(CampaignReason::PreVoteWon { votes, of }, false),
+            (VoteResult::Won, VoteKind::Pre) if self.has_unapplied_change() => {
+                self.defer_campaign(CampaignReason::Undecided, false)
+            }
+            (VoteResult::Won, VoteKind::Pre) => self.become_candidate(CampaignReason::PreVoteWon { votes, of }, false),
             (VoteResult::Won, VoteKind::Real) => {
                 self.explain(Decision::Won { term: self.term, votes, of });
-                self.lead();
+                self.become_leader();
             }
             (VoteResult::Lost, _) => {
-                let term = if ballot == VoteKind::Pre { self.term + 1 } else { self.term };
-                self.explain(Decision::Lost { ballot, term, against, of });
+                let term = if kind == VoteKind::Pre { self.term + 1 } else { self.term };
+                self.explain(Decision::Lost { ballot: kind, term, against, of });
                 self.become_follower(None);
             }
         }
     }
 
     /// Becomes leader and appends a no-op entry. Committing it commits all earlier entries (§5.4.2, §8).
-    fn lead(&mut self) {
+    fn become_leader(&mut self) {
         let last = self.history.last().index;
         let id = self.id();
         let progress =
-            self.configuration().members().filter(|&member| member != id).map(|it| (it, Progress::new(last))).collect();
-        self.reads.withdraw();
+            self.configuration().members().filter(|&member| member != id).map(|member| (member, Progress::new(last))).collect();
+        self.reads.cancel_request();
         self.role = Role::Leader(alloc::boxed::Box::new(LeaderState {
             since: self.now,
             heartbeat_at: self.now + self.config.heartbeat_interval,
             progress,
             rounds: Default::default(),
             transfer: None,
-            lease_forgone: false,
-            hands_over: None,
+            lease_revoked: false,
+            stalled_write_index: None,
             uncommitted: UncommittedBytes::default(),
-            change_at: last + 1,
-            change_awaited: 0,
-            left_to: None,
+            pending_conf_index: last + 1,
+            reported_conf_index: 0,
+            last_transfer_target: None,
         }));
-        self.append_own(EntryKind::Command, alloc::vec![bytes::Bytes::new()]);
+        self.append_as_leader(EntryKind::Command, alloc::vec![bytes::Bytes::new()]);
     }
 
     /// Delays this member's campaign by a heartbeat interval in favor of `candidate`.
-    fn stand_back(&mut self, before: NodeId, theirs: consensus::Position, asked_first: bool, why: Option<CampaignReason>) {
-        self.explain(Decision::StoodBack { before, theirs, mine: self.history.last(), asked_first });
+    fn withdraw_for(
+        &mut self,
+        candidate: NodeId,
+        candidate_last: consensus::Position,
+        asked_first: bool,
+        reason: Option<CampaignReason>,
+    ) {
+        self.explain(Decision::StoodBack { before: candidate, theirs: candidate_last, mine: self.history.last(), asked_first });
         let election_at = if self.is_promotable() { self.now + self.config.heartbeat_interval } else { Instant::NEVER };
         if let Some(following) = self.role.following_mut() {
             following.election_at = election_at;
-            following.why = why;
+            following.campaign_reason = reason;
         }
     }
 
     fn enter_term(&mut self, term: u64, vote: Option<NodeId>) {
         self.term = term;
         self.vote = vote;
-        self.disk.on_promise(term);
+        self.disk.on_hard_state_changed(term);
     }
 
     fn other_voters(&self) -> alloc::vec::Vec<NodeId> {

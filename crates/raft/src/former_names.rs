@@ -11,3 +11,19 @@ pub use crate::ReplicationMode as Pace;
 pub use crate::StepDownReason as Downfall;
 #[deprecated = "renamed to `VoteKind`"]
 pub use crate::VoteKind as Ballot;
+#[deprecated = "renamed to `VoteRejection`"]
+pub use crate::VoteRejection as Refusal;
+
+impl crate::Progress {
+    /// Former name of [`Self::mode`].
+    #[deprecated = "renamed to `mode`"]
+    pub fn pace(&self) -> crate::ReplicationMode {
+        self.mode()
+    }
+
+    /// Former name of [`Self::last_contact`].
+    #[deprecated = "renamed to `last_contact`"]
+    pub fn heard(&self) -> Option<consensus::Instant> {
+        self.last_contact()
+    }
+}

@@ -57,19 +57,19 @@ impl TermHistory {
     }
 
     /// Whether the log contains this entry. Two logs that share an entry are identical up to it (Log Matching, Raft §5.3).
-    pub(crate) fn holds(&self, position: Position) -> bool {
+    pub(crate) fn contains(&self, position: Position) -> bool {
         self.term_at(position.index) == Some(position.epoch)
     }
 
     /// Returns the last entry at or before `index` whose term is at most `term`, or the base if there is none. This is the last
     /// point at which the log can match one that has `term` at `index`, so probing skips a whole term at a time (end of §5.3). An
     /// `index` before the base is returned unchanged with term 0, since its term is unknown.
-    pub(crate) fn agree_by_term(&self, index: u64, term: u64) -> Position {
+    pub(crate) fn find_conflict_by_term(&self, index: u64, term: u64) -> Position {
         if index < self.base.index {
             return Position::new(0, index);
         }
         let index = index.min(self.last);
-        let runs = self.runs.partition_point(|&(first, its)| first <= index && its <= term);
+        let runs = self.runs.partition_point(|&(first, entry_term)| first <= index && entry_term <= term);
         match runs.checked_sub(1) {
             None => self.base,
             Some(run) => {
@@ -99,12 +99,12 @@ impl TermHistory {
     }
 
     /// Drops the entries up to `index`, which becomes the base.
-    pub(crate) fn cut(&mut self, index: u64) {
+    pub(crate) fn compact(&mut self, index: u64) {
         let Some(base) = self.position(index) else { return };
         self.base = base;
-        let gone = self.runs.partition_point(|&(first, _)| first <= index + 1);
+        let compacted_runs = self.runs.partition_point(|&(first, _)| first <= index + 1);
         // Keep the run that contains the first remaining entry, and move its start there.
-        let keep = gone.saturating_sub(1);
+        let keep = compacted_runs.saturating_sub(1);
         self.runs.drain(..keep);
         match self.runs.first_mut() {
             Some(first) if self.last > index => first.0 = first.0.max(index + 1),
@@ -125,12 +125,12 @@ mod tests {
 
     /// A simple model of a history, with one term per entry.
     #[derive(Clone, Debug)]
-    struct Plain {
+    struct Model {
         base: Position,
         terms: Vec<u64>,
     }
 
-    impl Plain {
+    impl Model {
         fn last(&self) -> u64 {
             self.base.index + self.terms.len() as u64
         }
@@ -142,80 +142,80 @@ mod tests {
             self.terms.get(usize::try_from(index.checked_sub(self.base.index + 1)?).ok()?).copied()
         }
 
-        fn agree_by_term(&self, index: u64, term: u64) -> Position {
+        fn find_conflict_by_term(&self, index: u64, term: u64) -> Position {
             if index < self.base.index {
                 return Position::new(0, index);
             }
             let entries = (self.base.index + 1..=index.min(self.last())).rev();
-            let found = entries.map(|index| (index, self.term_at(index).unwrap())).find(|&(_, its)| its <= term);
-            found.map_or(self.base, |(index, its)| Position::new(its, index))
+            let found = entries.map(|index| (index, self.term_at(index).unwrap())).find(|&(_, entry_term)| entry_term <= term);
+            found.map_or(self.base, |(index, entry_term)| Position::new(entry_term, index))
         }
     }
 
     #[derive(Clone, Debug)]
     enum Change {
-        Push { terms_later: u64 },
+        Push { term_delta: u64 },
         Truncate { keep: u64 },
-        Cut { forget: u64 },
-        Reset { terms_later: u64, further: u64 },
+        Compact { count: u64 },
+        Reset { term_delta: u64, index_delta: u64 },
     }
 
     fn change() -> impl Strategy<Value = Change> {
         prop_oneof![
-            8 => (0_u64..3).prop_map(|terms_later| Change::Push { terms_later: terms_later.saturating_sub(1) }),
+            8 => (0_u64..3).prop_map(|term_delta| Change::Push { term_delta: term_delta.saturating_sub(1) }),
             2 => (0_u64..12).prop_map(|keep| Change::Truncate { keep }),
-            1 => (0_u64..8).prop_map(|forget| Change::Cut { forget }),
-            1 => (0_u64..3, 0_u64..9).prop_map(|(terms_later, further)| Change::Reset { terms_later, further }),
+            1 => (0_u64..8).prop_map(|count| Change::Compact { count }),
+            1 => (0_u64..3, 0_u64..9).prop_map(|(term_delta, index_delta)| Change::Reset { term_delta, index_delta }),
         ]
     }
 
     proptest! {
         #[test]
-        fn runs_of_terms_say_what_a_list_of_entries_says(changes in prop::collection::vec(change(), 0..60)) {
+        fn history_matches_model(changes in prop::collection::vec(change(), 0..60)) {
             let mut history = TermHistory::new(Position::ZERO, Vec::new(), 0);
-            let mut plain = Plain { base: Position::ZERO, terms: Vec::new() };
+            let mut model = Model { base: Position::ZERO, terms: Vec::new() };
             for change in changes {
                 match change {
-                    Change::Push { terms_later } => {
-                        let term = plain.term_at(plain.last()).unwrap().max(1) + terms_later;
-                        plain.terms.push(term);
-                        history.push(Position::new(term, plain.last()));
+                    Change::Push { term_delta } => {
+                        let term = model.term_at(model.last()).unwrap().max(1) + term_delta;
+                        model.terms.push(term);
+                        history.push(Position::new(term, model.last()));
                     }
                     Change::Truncate { keep } => {
-                        plain.terms.truncate(keep as usize);
-                        history.truncate(plain.base.index + keep);
+                        model.terms.truncate(keep as usize);
+                        history.truncate(model.base.index + keep);
                     }
-                    Change::Cut { forget } => {
-                        let forget = forget.min(plain.terms.len() as u64);
-                        let base = plain.base.index + forget;
-                        plain.base = Position::new(plain.term_at(base).unwrap(), base);
-                        plain.terms.drain(..forget as usize);
-                        history.cut(base);
+                    Change::Compact { count } => {
+                        let count = count.min(model.terms.len() as u64);
+                        let base = model.base.index + count;
+                        model.base = Position::new(model.term_at(base).unwrap(), base);
+                        model.terms.drain(..count as usize);
+                        history.compact(base);
                     }
-                    Change::Reset { terms_later, further } => {
-                        let term = plain.term_at(plain.last()).unwrap().max(1) + terms_later;
-                        plain = Plain { base: Position::new(term, plain.last() + further), terms: Vec::new() };
-                        history.reset(plain.base);
+                    Change::Reset { term_delta, index_delta } => {
+                        let term = model.term_at(model.last()).unwrap().max(1) + term_delta;
+                        model = Model { base: Position::new(term, model.last() + index_delta), terms: Vec::new() };
+                        history.reset(model.base);
                     }
                 }
-                prop_assert_eq!(history.base(), plain.base);
-                prop_assert_eq!(history.last().index, plain.last());
-                prop_assert_eq!(Some(history.last().epoch), plain.term_at(plain.last()));
-                for index in plain.base.index.saturating_sub(2)..plain.last() + 3 {
-                    prop_assert_eq!(history.term_at(index), plain.term_at(index), "at {}", index);
+                prop_assert_eq!(history.base(), model.base);
+                prop_assert_eq!(history.last().index, model.last());
+                prop_assert_eq!(Some(history.last().epoch), model.term_at(model.last()));
+                for index in model.base.index.saturating_sub(2)..model.last() + 3 {
+                    prop_assert_eq!(history.term_at(index), model.term_at(index), "at {}", index);
                     for term in 0..history.last().epoch + 2 {
-                        prop_assert_eq!(history.agree_by_term(index, term), plain.agree_by_term(index, term));
+                        prop_assert_eq!(history.find_conflict_by_term(index, term), model.find_conflict_by_term(index, term));
                     }
                 }
                 // The state round-trips through the constructor.
-                let again = TermHistory::new(history.base, history.runs.clone(), history.last);
-                prop_assert_eq!(&again, &history);
+                let rebuilt = TermHistory::new(history.base, history.runs.clone(), history.last);
+                prop_assert_eq!(&rebuilt, &history);
             }
         }
     }
 
     #[test]
-    fn logs_agree_at_the_latest_where_the_term_is_no_higher() {
+    fn find_conflict_skips_higher_terms() {
         // Indexes 1..=9 have terms 1 1 1 4 4 5 5 6 6.
         let history = TermHistory::new(Position::ZERO, [(1, 1), (4, 4), (6, 5), (8, 6)].into(), 9);
         let cases = [
@@ -227,8 +227,8 @@ mod tests {
             ((9, 0), (0, 0)),
             ((12, 4), (4, 5)),
         ];
-        for ((index, term), (its, at)) in cases {
-            assert_eq!(history.agree_by_term(index, term), Position::new(its, at), "{index} of term {term}");
+        for ((index, term), (entry_term, at)) in cases {
+            assert_eq!(history.find_conflict_by_term(index, term), Position::new(entry_term, at), "{index} of term {term}");
         }
     }
 }

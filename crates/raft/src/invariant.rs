@@ -14,7 +14,10 @@ impl Raft {
         assert!(self.applied <= self.committed, "applied index {} exceeds commit index {}", self.applied, self.committed);
         assert!(self.committed <= last, "commit index {} exceeds last index {last}", self.committed);
         assert!(self.disk.synced() <= last, "synced index {} exceeds last index {last}", self.disk.synced());
-        assert!(self.applying.is_none_or(|upto| upto <= self.committed.min(self.disk.synced())), "applying uncommitted or unsynced entries");
+        assert!(
+            self.applying.is_none_or(|upto| upto <= self.committed.min(self.disk.synced())),
+            "applying uncommitted or unsynced entries"
+        );
         // The cache is a suffix of the log and contains all unsynced entries.
         assert_eq!(self.cache.end(), last + 1, "the cache does not end where the log ends");
         assert!(self.cache.first() <= self.disk.synced() + 1, "an unsynced entry is missing from the cache");

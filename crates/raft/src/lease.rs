@@ -12,7 +12,7 @@
 //!
 //! The leader measures the lease from when the heartbeat was *sent*, which is always before the voter *received* it.
 
-use crate::{Config, Raft, Refusal};
+use crate::{Config, Raft, VoteRejection};
 use consensus::Instant;
 use core::time::Duration;
 
@@ -22,33 +22,40 @@ impl Raft {
     /// has sent `TimeoutNow`, because that election bypasses leases.
     pub fn lease_until(&self) -> Option<Instant> {
         let leading = self.role.leading()?;
-        if !self.config.lease_reads || leading.lease_forgone {
+        if !self.config.lease_reads || leading.lease_revoked {
             return None;
         }
-        let echoed = self.members.reached(|id| {
-            if id == self.id() { Some(self.now) } else { leading.progress.get(&id).and_then(|progress| progress.beat_answered()) }
+        let acked = self.members.reached(|id| {
+            if id == self.id() {
+                Some(self.now)
+            } else {
+                leading.progress.get(&id).and_then(|progress| progress.acked_heartbeat_sent_at())
+            }
         })??;
-        Some(echoed + self.config.lease_span())
+        Some(acked + self.config.lease_duration())
     }
 
     /// Returns the reason to reject votes if a lease, possibly granted before a restart, is still valid.
-    pub(crate) fn lease(&self) -> Option<Refusal> {
+    pub(crate) fn lease(&self) -> Option<VoteRejection> {
         if self.role.leading().is_some() {
-            return (self.config.vote_lease || self.config.lease_reads).then_some(Refusal::Leads);
+            return (self.config.vote_lease || self.config.lease_reads).then_some(VoteRejection::Leads);
         }
         let following = self.role.following();
         // A removed leader's lease can be ignored, unless lease reads depend on it.
-        let following = following.filter(|following| !(following.leader_leaves && self.config.stands_early()));
-        let heard = following.and_then(|following| Some((following.leader?, following.heard + self.config.election_timeout)));
-        let heard = heard.map(|(leader, until)| (leader, until.max(self.judges_from())));
+        let following = following.filter(|following| !(following.leader_removed && self.config.uses_early_election()));
+        let leader_lease =
+            following.and_then(|following| Some((following.leader?, following.last_contact + self.config.election_timeout)));
+        let leader_lease = leader_lease.map(|(leader, until)| (leader, until.max(self.pause_grace_until())));
         // With lease reads, the lease must be honored regardless of later events, including a restart.
-        if self.config.lease_reads && self.now < self.promised_until {
-            let left = self.promised_until.since(self.now);
-            return Some(heard.map_or(Refusal::PromisedBefore { left }, |(leader, _)| Refusal::Lease { leader, left }));
+        if self.config.lease_reads && self.now < self.vote_lease_until {
+            let left = self.vote_lease_until.since(self.now);
+            return Some(
+                leader_lease.map_or(VoteRejection::PromisedBefore { left }, |(leader, _)| VoteRejection::Lease { leader, left }),
+            );
         }
-        match heard {
+        match leader_lease {
             Some((leader, until)) if self.config.vote_lease && self.now < until => {
-                Some(Refusal::Lease { leader, left: until.since(self.now) })
+                Some(VoteRejection::Lease { leader, left: until.since(self.now) })
             }
             _ => None,
         }
@@ -58,19 +65,19 @@ impl Raft {
 impl Config {
     /// Whether followers campaign as soon as the leader's process exits (DESIGN 8). This requires Pre-Vote, or a single false
     /// report would increment the term and depose a healthy leader. It also breaks the guarantee that lease reads depend on.
-    pub(crate) fn stands_early(&self) -> bool {
+    pub(crate) fn uses_early_election(&self) -> bool {
         self.early_election && self.pre_vote && !self.lease_reads
     }
 
     /// Whether this member replies with its term to a leader of a lower term. The paper's Raft does not need this: there, a candidate of a higher
     /// term is never ignored.
-    pub(crate) fn frees_stuck_candidates(&self) -> bool {
+    pub(crate) fn notifies_stale_leaders(&self) -> bool {
         self.pre_vote || self.check_quorum || self.vote_lease || self.lease_reads
     }
 
     /// Lease duration on the leader's clock. In the worst case, the voter's clock is fast and the leader's slow by the drift d: E
     /// on the voter's clock is E / (1 + d) in real time, which the leader measures as E (1 - d) / (1 + d).
-    fn lease_span(&self) -> Duration {
+    fn lease_duration(&self) -> Duration {
         let drift = self.clock_drift_per_mille.min(1_000);
         self.election_timeout * (1_000 - drift) / (1_000 + drift)
     }

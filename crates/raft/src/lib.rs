@@ -105,7 +105,6 @@ extern crate alloc;
 #[cfg(test)]
 extern crate std;
 
-mod absence;
 mod abstain;
 mod append;
 mod cache;
@@ -123,20 +122,21 @@ mod lease;
 mod members;
 mod message;
 mod mutant;
+mod pause;
 mod progress;
 mod read;
 mod replicate;
 mod retention;
 mod role;
-mod slow;
+mod slow_disk;
 mod snapshot;
 mod status;
 mod transfer;
 mod vote;
 
 pub use config::{Config, Recovered};
-pub use decision::{CampaignReason, Decision, Ineligibility, Refusal, StepDownReason, VoteKind};
-pub use former_names::{Ballot, Downfall, Pace, Unfit, Why};
+pub use decision::{CampaignReason, Decision, Ineligibility, StepDownReason, VoteKind, VoteRejection};
+pub use former_names::{Ballot, Downfall, Pace, Refusal, Unfit, Why};
 pub use members::Joint;
 pub use message::{Body, Message};
 #[cfg(feature = "mutants")]
@@ -149,14 +149,14 @@ use bytes::Bytes;
 use cache::EntryCache;
 use change::ConfChangeIndexes;
 use consensus::{
-    Chance, Configuration, Consensus, DropReason, Dropped, EntryKind, Fetch, FetchRecipient, Input, Instant, NodeId, Output,
-    Position, Promise, SideMessage, SmallMap, SmallSet, Snapshot, Ticket,
+    Configuration, Consensus, DropReason, Dropped, EntryKind, Fetch, FetchRecipient, HardState, Input, Instant, NodeId, Output,
+    Position, Rng, SideMessage, SmallMap, SmallSet, Snapshot, Ticket,
 };
 use core::mem;
 use disk::PersistTracker;
 use history::TermHistory;
 use members::Members;
-use read::OwnPendingReads;
+use read::PendingLocalReads;
 use retention::SnapshotLogPin;
 use role::{FollowerState, Role};
 use vote::VoteRequest;
@@ -164,22 +164,22 @@ use vote::VoteRequest;
 type RaftOutput = Output<Message, Decision>;
 
 /// Maximum valid term or index. Leaves enough headroom that additions cannot overflow.
-const NUMBER_MAX: u64 = 1 << 62;
+const TERM_OR_INDEX_MAX: u64 = 1 << 62;
 /// Maximum term that is accepted unconditionally. Elections never reach it, and a cluster pushed there by a bogus message keeps
 /// working.
-const TERM_FREE: u64 = 1 << 61;
+const UNCHECKED_TERM_MAX: u64 = 1 << 61;
 /// Maximum term increase per message above `UNCHECKED_TERM_MAX`, so that one bogus message cannot exhaust the remaining terms.
-const LEAP_MAX: u64 = 1 << 32;
+const TERM_JUMP_MAX: u64 = 1 << 32;
 
 /// One member of a Raft cluster. The driver steps it through [`Consensus`] and inspects it through the accessors.
 #[derive(Clone, Debug)]
 pub struct Raft {
     config: Config,
-    chance: Chance,
+    rng: Rng,
     /// Time of the last step.
     now: Instant,
     /// Time at which this member last detected that it had been paused.
-    returned: Instant,
+    resumed_at: Instant,
 
     // Persistent state: see `disk`.
     term: u64,
@@ -193,11 +193,11 @@ pub struct Raft {
     members: Members,
     changes: ConfChangeIndexes,
     /// Last time at which a leader was known.
-    led_at: Instant,
+    leader_seen_at: Instant,
     /// The incarnation that each peer reported when it last connected.
     incarnations: SmallMap<NodeId, u64>,
     /// With lease reads, this member grants no vote before this time.
-    promised_until: Instant,
+    vote_lease_until: Instant,
     abstention: Option<Abstention>,
     /// Target and deadline of a transfer request that was forwarded to the leader.
     forwarded_transfer: Option<(NodeId, Instant)>,
@@ -208,19 +208,19 @@ pub struct Raft {
     applying: Option<u64>,
     /// Log reads in flight.
     fetches: SmallMap<FetchRecipient, Fetch>,
-    reads: OwnPendingReads,
+    reads: PendingLocalReads,
 
     /// The newest snapshot.
     snapshot: Snapshot,
     /// Peers with a snapshot transfer in progress.
-    sending: SmallSet<NodeId>,
+    snapshots_in_flight: SmallSet<NodeId>,
     /// Log retention for peers that are receiving, or have just received, a snapshot.
-    holds: SmallMap<NodeId, SnapshotLogPin>,
+    log_pins: SmallMap<NodeId, SnapshotLogPin>,
     /// The snapshot being installed.
     installing: Option<Snapshot>,
 
     /// Term and role of the last `Output::ChangeRole`.
-    shown: (u64, consensus::Role),
+    reported_role: (u64, consensus::Role),
     /// Outgoing messages of the current step.
     outbox: Vec<(NodeId, Message)>,
     /// Outputs of the current step.
@@ -237,39 +237,39 @@ impl Raft {
     ///
     /// If `recovered` is inconsistent: `base <= applied <= last` must hold, and `terms` must cover the log.
     pub fn new(config: Config, recovered: Recovered, seed: u64, now: Instant) -> Raft {
-        let Recovered { promise, base, terms, last, applied, configuration } = recovered;
+        let Recovered { promise: hard_state, base, terms, last, applied, configuration } = recovered;
         assert!(
             base.index <= applied.index && applied.index <= last,
             "log {base}..={last} does not contain the applied position {applied}"
         );
-        let mut chance = Chance::new(seed);
-        let reads = OwnPendingReads::new(chance.draw());
-        let committed = promise.committed.max(applied.index).min(last);
-        let waiting = FollowerState {
+        let mut rng = Rng::new(seed);
+        let reads = PendingLocalReads::new(rng.draw());
+        let committed = hard_state.committed.max(applied.index).min(last);
+        let follower = FollowerState {
             leader: None,
-            heard: now,
+            last_contact: now,
             election_at: Instant::NEVER,
-            why: None,
-            leader_leaves: false,
-            put_off: None,
-            kept: SmallMap::new(),
+            campaign_reason: None,
+            leader_removed: false,
+            deferred_campaign: None,
+            deferred_pre_votes: SmallMap::new(),
         };
         let mut raft = Raft {
             // Wait out any lease granted before the restart. A member at term 0 cannot have granted one.
-            promised_until: if promise.epoch > 0 || config.abstains { now + config.election_timeout } else { now },
-            chance,
+            vote_lease_until: if hard_state.epoch > 0 || config.abstains { now + config.election_timeout } else { now },
+            rng,
             now,
-            returned: Instant::ZERO,
-            term: promise.epoch,
-            vote: promise.vote,
+            resumed_at: Instant::ZERO,
+            term: hard_state.epoch,
+            vote: hard_state.vote,
             history: TermHistory::new(base, terms, last),
             changes: ConfChangeIndexes::new(last),
             cache: EntryCache::new(last),
-            disk: PersistTracker::new(last, promise.committed),
-            role: Role::Follower(waiting),
+            disk: PersistTracker::new(last, hard_state.committed),
+            role: Role::Follower(follower),
             snapshot: Snapshot { position: applied, configuration: configuration.clone() },
-            members: Members::One(configuration),
-            led_at: now,
+            members: Members::Simple(configuration),
+            leader_seen_at: now,
             incarnations: SmallMap::new(),
             abstention: config.abstains.then(|| Abstention::new(now)),
             config,
@@ -279,19 +279,19 @@ impl Raft {
             applying: None,
             fetches: SmallMap::new(),
             reads,
-            sending: SmallSet::new(),
-            holds: SmallMap::new(),
+            snapshots_in_flight: SmallSet::new(),
+            log_pins: SmallMap::new(),
             installing: None,
-            shown: (promise.epoch, consensus::Role::Follower { leader: None }),
+            reported_role: (hard_state.epoch, consensus::Role::Follower { leader: None }),
             outbox: Vec::new(),
             out: Vec::new(),
         };
         raft.become_follower(None);
-        if raft.is_alone() {
+        if raft.is_sole_voter() {
             // A sole voter has no leader to wait for and no lease to honor.
-            raft.restart_election_timer_now();
+            raft.expire_election_timer();
         }
-        raft.shown = (raft.term, raft.role.public());
+        raft.reported_role = (raft.term, raft.role.public());
         raft
     }
 }
@@ -303,14 +303,14 @@ impl Consensus for Raft {
     fn step(&mut self, now: Instant, input: Input<Message>, out: &mut Vec<RaftOutput>) {
         mem::swap(&mut self.out, out);
         self.now = self.now.max(now);
-        self.notice_absence();
-        self.on_time();
+        self.detect_pause();
+        self.check_timers();
         match input {
             Input::Timeout => {}
             Input::Receive { from, message } => self.receive(from, message),
             Input::Connected { peer, incarnation, .. } => {
                 self.on_follower_connected(peer, incarnation);
-                self.ask_again(peer);
+                self.resend_vote_request(peer);
             }
             Input::Disconnected { peer, how, .. } => {
                 self.on_follower_disconnected(peer);
@@ -326,10 +326,10 @@ impl Consensus for Raft {
             Input::SnapshotArrived { from, message } => self.snapshot_arrived(from, message),
             Input::Installed { snapshot } => self.on_installed(snapshot),
             Input::Tell { to, note } => self.on_tell(to, note),
-            Input::Reconfigure { change } => self.on_change_wanted(change),
-            Input::TransferLeadership { to } => self.on_transfer_wanted(to),
+            Input::Reconfigure { change } => self.on_reconfigure(change),
+            Input::TransferLeadership { to } => self.on_local_transfer_request(to),
         }
-        self.settle();
+        self.finish_step();
         mem::swap(&mut self.out, out);
         if cfg!(debug_assertions) {
             self.check();
@@ -337,7 +337,7 @@ impl Consensus for Raft {
     }
 
     fn reconfigure(&mut self, now: Instant, configuration: Configuration, out: &mut Vec<RaftOutput>) {
-        self.change_members(now, Members::One(configuration), out);
+        self.change_members(now, Members::Simple(configuration), out);
     }
 
     fn deadline(&self) -> Instant {
@@ -345,20 +345,20 @@ impl Consensus for Raft {
         let reads = self.reads.deadline(self.config.heartbeat_interval);
         let due = self.role_deadline().min(transfer).min(reads);
         // A member can start as a non-voter, without a timer, while the entries that make it a voter are still unapplied.
-        if due == Instant::NEVER && self.has_to_apply() { self.now } else { due }
+        if due == Instant::NEVER && self.is_apply_ready() { self.now } else { due }
     }
 
     fn next(&self) -> Option<Position> {
         let leading = self.role.leading()?;
-        let open = leading.transfer.is_none() && leading.uncommitted.bytes() < self.config.uncommitted_bytes_max;
+        let accepts_proposals = leading.transfer.is_none() && leading.uncommitted.bytes() < self.config.uncommitted_bytes_max;
         // Another leader may have been elected during a pause.
-        let leads_still = self.now >= self.judges_from() || self.quorum_heard(leading) >= Some(self.returned);
-        (open && leads_still).then(|| Position::new(self.term, self.history.last().index + 1))
+        let still_leader = self.now >= self.pause_grace_until() || self.last_quorum_contact(leading) >= Some(self.resumed_at);
+        (accepts_proposals && still_leader).then(|| Position::new(self.term, self.history.last().index + 1))
     }
 
     fn is_sure(&self) -> bool {
         // Clients could not get through during the pause either. They retry within this time.
-        self.returned == Instant::ZERO || self.now.since(self.returned) >= self.config.election_timeout
+        self.resumed_at == Instant::ZERO || self.now.since(self.resumed_at) >= self.config.election_timeout
     }
 
     fn epoch(&self) -> u64 {
@@ -370,7 +370,7 @@ impl Consensus for Raft {
     }
 
     fn log_held_after(&self) -> u64 {
-        self.needed_after()
+        self.retain_after()
     }
 }
 
@@ -381,12 +381,12 @@ impl Raft {
         if from == self.id() {
             return;
         }
-        if !self.believes(term) {
+        if !self.is_plausible_term(term) {
             self.explain(Decision::Nonsense { from, what: "implausibly high term" });
             // A bogus message may have pushed the peer slightly above the limit. Move up to the limit so that the terms can
             // converge.
-            if self.term < TERM_FREE && term <= NUMBER_MAX {
-                self.adopt_term(TERM_FREE, from);
+            if self.term < UNCHECKED_TERM_MAX && term <= TERM_OR_INDEX_MAX {
+                self.adopt_term(UNCHECKED_TERM_MAX, from);
             }
             return;
         }
@@ -394,7 +394,7 @@ impl Raft {
             // These messages are exempt from the term rules.
             Body::Propose { proposals } => return self.on_forwarded(from, proposals),
             Body::ReadIndex { context } => return self.on_read_index(from, context),
-            Body::Refused { previous: 0, hint } if term == 0 => return self.on_told_committed(from, hint),
+            Body::Refused { previous: 0, hint } if term == 0 => return self.on_shared_commit(from, hint),
             Body::TransferLeadership { to } if term <= self.term => return self.on_transfer_leadership(from, to),
             // Snapshots must arrive through `SnapshotArrived`.
             Body::InstallSnapshot { .. } => {
@@ -403,15 +403,15 @@ impl Raft {
             _ if term == 0 => return self.explain(Decision::Nonsense { from, what: "missing term" }),
             _ => {}
         }
-        if let Some(request) = request(from, term, &body) {
-            let passes = matches!(body, Body::RequestVote { transfer: true, .. });
-            return self.receive_request(request, passes);
+        if let Some(request) = as_vote_request(from, term, &body) {
+            let bypasses_lease = matches!(body, Body::RequestVote { transfer: true, .. });
+            return self.receive_vote_request(request, bypasses_lease);
         }
         let granted_pre_vote = matches!(body, Body::PreVote { granted: true });
         if granted_pre_vote {
             // A granted pre-vote echoes the requested future term, which must not be adopted.
             if term == self.term + 1 {
-                self.on_answer(from, VoteKind::Pre, true);
+                self.on_vote_response(from, VoteKind::Pre, true);
             }
             return;
         }
@@ -419,7 +419,7 @@ impl Raft {
             self.adopt_term(term, from);
         } else if term < self.term {
             if matches!(body, Body::Append { .. } | Body::Heartbeat { .. }) {
-                self.on_late_leader(from, term);
+                self.on_stale_leader(from, term);
             }
             return;
         }
@@ -428,20 +428,20 @@ impl Raft {
 
     /// Handles a message of the current term.
     fn dispatch(&mut self, from: NodeId, body: Body) {
-        let leads = self.role.leading().is_some();
+        let is_leader = self.role.leading().is_some();
         match body {
             Body::Append { .. } | Body::Heartbeat { .. } if !self.may_lead(from) => {
                 self.explain(Decision::Nonsense { from, what: "this term already has a different leader" });
             }
             Body::Append { previous, entries, commit } => self.on_append(from, previous, entries, commit),
             Body::Heartbeat { commit, context } => self.on_heartbeat(from, commit, context),
-            Body::Appended { upto } if leads => self.on_appended(from, upto),
-            Body::Refused { previous, hint } if leads => self.on_refused(from, previous, hint),
-            Body::HeartbeatAck { context } if leads => self.on_heartbeat_ack(from, &context),
+            Body::Appended { upto } if is_leader => self.on_appended(from, upto),
+            Body::Refused { previous, hint } if is_leader => self.on_append_rejected(from, previous, hint),
+            Body::HeartbeatAck { context } if is_leader => self.on_heartbeat_ack(from, &context),
             // Stale responses: this member is no longer the leader.
             Body::Appended { .. } | Body::Refused { .. } | Body::HeartbeatAck { .. } => {}
-            Body::PreVote { granted } => self.on_answer(from, VoteKind::Pre, granted),
-            Body::Vote { granted } => self.on_answer(from, VoteKind::Real, granted),
+            Body::PreVote { granted } => self.on_vote_response(from, VoteKind::Pre, granted),
+            Body::Vote { granted } => self.on_vote_response(from, VoteKind::Real, granted),
             Body::ReadIndexReady { context, index } => {
                 self.on_commit_confirmed(&context, index);
                 self.on_read_index_ready(&context, index);
@@ -457,26 +457,26 @@ impl Raft {
         }
     }
 
-    fn receive_request(&mut self, request: VoteRequest, passes_leases: bool) {
+    fn receive_vote_request(&mut self, request: VoteRequest, bypasses_lease: bool) {
         if request.term < self.term {
-            return self.on_late_request(request);
+            return self.on_stale_vote_request(request);
         }
         if self.abstains() {
-            let VoteRequest { candidate, term, ballot, .. } = request;
-            return self.explain(Decision::RefusedVote { candidate, ballot, term, because: Refusal::Abstains });
+            let VoteRequest { candidate, term, kind, .. } = request;
+            return self.explain(Decision::RefusedVote { candidate, ballot: kind, term, because: VoteRejection::Abstains });
         }
         if request.term > self.term {
-            if let Some(because) = self.lease().filter(|_| !passes_leases) {
-                return self.on_request_in_lease(request, because);
+            if let Some(because) = self.lease().filter(|_| !bypasses_lease) {
+                return self.on_vote_request_in_lease(request, because);
             }
-            if request.ballot == VoteKind::Real {
+            if request.kind == VoteKind::Real {
                 self.adopt_term(request.term, request.candidate);
             }
         }
-        if request.ballot == VoteKind::Pre {
-            self.yield_to_better(request);
+        if request.kind == VoteKind::Pre {
+            self.yield_to_higher_ranked(request);
         }
-        self.on_request(request);
+        self.on_vote_request(request);
     }
 
     /// Handles a fully received snapshot. It does not count as leader contact, because the transfer may have outlasted the
@@ -484,11 +484,11 @@ impl Raft {
     fn snapshot_arrived(&mut self, from: NodeId, message: Message) {
         let Body::InstallSnapshot { snapshot } = message.body else {
             self.explain(Decision::Nonsense { from, what: "snapshot data with a non-snapshot message" });
-            return self.decline(Dropped::Snapshot, DropReason::Unsupported);
+            return self.drop_request(Dropped::Snapshot, DropReason::Unsupported);
         };
         let position = snapshot.position;
-        if !self.believes(message.term) || position.index > NUMBER_MAX || position.epoch > message.term {
-            return self.refuse_snapshot(from, position.index, DropReason::Stale);
+        if !self.is_plausible_term(message.term) || position.index > TERM_OR_INDEX_MAX || position.epoch > message.term {
+            return self.reject_snapshot(from, position.index, DropReason::Stale);
         }
         if message.term > self.term {
             self.adopt_term(message.term, from);
@@ -496,19 +496,19 @@ impl Raft {
         if message.term < self.term {
             // A snapshot contains only committed entries, so it is valid in any term (§5.4.3). Its sender is not treated as the
             // leader.
-            self.on_late_leader(from, message.term);
-            if self.role.leading().is_some() || self.config.is_bent(mutant::Mutant::DropsOldLeadersSnapshot) {
+            self.on_stale_leader(from, message.term);
+            if self.role.leading().is_some() || self.config.has_mutation(mutant::Mutant::DropsOldLeadersSnapshot) {
                 // A leader already has all committed entries, and must keep its log for those that it commits.
-                return self.refuse_snapshot(from, position.index, DropReason::Stale);
+                return self.reject_snapshot(from, position.index, DropReason::Stale);
             }
         } else if !self.may_lead(from) {
-            return self.refuse_snapshot(from, position.index, DropReason::Stale);
+            return self.reject_snapshot(from, position.index, DropReason::Stale);
         }
-        self.take_snapshot(from, snapshot);
+        self.install_snapshot(from, snapshot);
     }
 
-    fn believes(&self, term: u64) -> bool {
-        term <= TERM_FREE.max(self.term.saturating_add(LEAP_MAX)).min(NUMBER_MAX)
+    fn is_plausible_term(&self, term: u64) -> bool {
+        term <= UNCHECKED_TERM_MAX.max(self.term.saturating_add(TERM_JUMP_MAX)).min(TERM_OR_INDEX_MAX)
     }
 
     /// Whether `from` can be the leader of this term, as far as this member knows (Election Safety, §5.2).
@@ -524,29 +524,29 @@ impl Raft {
 
     /// Forwards client writes to the leader, batched up to the message size limit.
     fn on_tell(&mut self, to: NodeId, note: SideMessage) {
-        let SideMessage::Request(requests) = note else { return self.decline(Dropped::Note, DropReason::Unsupported) };
+        let SideMessage::Request(requests) = note else { return self.drop_request(Dropped::Note, DropReason::Unsupported) };
         if to == self.id() {
-            return self.decline(Dropped::Note, DropReason::BadTarget);
+            return self.drop_request(Dropped::Note, DropReason::BadTarget);
         }
         let mut proposals = Vec::new();
         let mut bytes = 0;
         for (kind, data) in requests {
             if !proposals.is_empty() && bytes + data.len() > self.config.message_bytes_max {
-                self.send_beside_terms(to, Body::Propose { proposals: mem::take(&mut proposals) });
+                self.send_without_term(to, Body::Propose { proposals: mem::take(&mut proposals) });
                 bytes = 0;
             }
             bytes += data.len();
             proposals.push((kind, data));
         }
         if !proposals.is_empty() {
-            self.send_beside_terms(to, Body::Propose { proposals });
+            self.send_without_term(to, Body::Propose { proposals });
         }
     }
 
     /// Resumes the work that was waiting for the writes up to `ticket`.
     fn on_persisted(&mut self, ticket: Ticket) {
-        let free = self.disk.on_persisted(ticket, self.now);
-        self.outbox.extend(free);
+        let released = self.disk.on_persisted(ticket, self.now);
+        self.outbox.extend(released);
         self.end_abstention();
         self.count_own_vote();
         self.advance_commit();
@@ -554,21 +554,21 @@ impl Raft {
     }
 
     /// Emits the step's outputs in their documented order.
-    fn settle(&mut self) {
+    fn finish_step(&mut self) {
         if self.leader().is_some() {
-            self.led_at = self.now;
+            self.leader_seen_at = self.now;
         }
         self.leave_joint();
         self.advance_reads();
         self.advance_abstention();
-        let shown = (self.term, self.role.public());
-        if shown != self.shown {
-            self.shown = shown;
-            self.out.push(Output::ChangeRole { epoch: shown.0, role: shown.1 });
+        let current = (self.term, self.role.public());
+        if current != self.reported_role {
+            self.reported_role = current;
+            self.out.push(Output::ChangeRole { epoch: current.0, role: current.1 });
         }
-        let committed = self.disk.carries(self.committed);
-        let promise = Promise { epoch: self.term, current: 0, vote: self.vote, committed };
-        if let Some(persist) = self.disk.flush(self.now, promise) {
+        let committed = self.disk.persistable_commit(self.committed);
+        let hard_state = HardState { epoch: self.term, current: 0, vote: self.vote, committed };
+        if let Some(persist) = self.disk.flush(self.now, hard_state) {
             self.out.push(Output::Persist(persist));
         }
         for (to, message) in self.outbox.drain(..) {
@@ -580,7 +580,7 @@ impl Raft {
 
     /// Sends a message in the current term, once the term is durable.
     fn send(&mut self, to: NodeId, body: Body) {
-        self.send_at(self.term, to, body, self.disk.promised_by());
+        self.send_at(self.term, to, body, self.disk.hard_state_ticket());
     }
 
     /// Sends a message once the write `until` is durable.
@@ -594,7 +594,7 @@ impl Raft {
     }
 
     /// Sends a message that has no term and does not depend on persistent state.
-    fn send_beside_terms(&mut self, to: NodeId, body: Body) {
+    fn send_without_term(&mut self, to: NodeId, body: Body) {
         self.outbox.push((to, Message { term: 0, body }));
     }
 
@@ -602,16 +602,16 @@ impl Raft {
         self.out.push(Output::Explain(decision));
     }
 
-    fn decline(&mut self, what: Dropped, reason: DropReason) {
+    fn drop_request(&mut self, what: Dropped, reason: DropReason) {
         self.out.push(Output::Drop { what, reason });
     }
 }
 
-fn request(candidate: NodeId, term: u64, body: &Body) -> Option<VoteRequest> {
-    let (last, ballot) = match *body {
+fn as_vote_request(candidate: NodeId, term: u64, body: &Body) -> Option<VoteRequest> {
+    let (last, kind) = match *body {
         Body::RequestPreVote { last } => (last, VoteKind::Pre),
         Body::RequestVote { last, .. } => (last, VoteKind::Real),
         _ => return None,
     };
-    Some(VoteRequest { candidate, term, last, ballot })
+    Some(VoteRequest { candidate, term, last, kind })
 }

@@ -21,7 +21,7 @@ pub struct Joint {
     members: Configuration,
     /// `[old, new]`.
     voters: [Configuration; 2],
-    leave: Option<Bytes>,
+    auto_leave: Option<Bytes>,
 }
 
 impl Joint {
@@ -35,14 +35,14 @@ impl Joint {
         assert!(!old.voters.is_empty() && !new.voters.is_empty(), "both configurations must have voters");
         let mut members = new.clone();
         members.learners.extend(old.voters.difference(&new.voters));
-        Joint { members, voters: [old, new], leave: None }
+        Joint { members, voters: [old, new], auto_leave: None }
     }
 
     /// Makes the leader propose `change` to leave the joint configuration as soon as it takes effect. Otherwise the caller must
     /// do so with [`Input::Reconfigure`](consensus::Input::Reconfigure).
     #[must_use]
     pub fn ended_by(self, change: Bytes) -> Joint {
-        Joint { leave: Some(change), ..self }
+        Joint { auto_leave: Some(change), ..self }
     }
 
     /// The configuration to store in [`Recovered`](crate::Recovered) and in snapshots: the new one, with the departing voters
@@ -57,69 +57,69 @@ impl Joint {
     }
 
     /// The change that automatically leaves the joint configuration, if any.
-    pub(crate) fn leave(&self) -> Option<&Bytes> {
-        self.leave.as_ref()
+    pub(crate) fn auto_leave(&self) -> Option<&Bytes> {
+        self.auto_leave.as_ref()
     }
 }
 
 /// The current membership: one configuration, or a joint one.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Members {
-    One(Configuration),
-    Two(Box<Joint>),
+    Simple(Configuration),
+    Joint(Box<Joint>),
 }
 
 impl Members {
     /// All voters and learners.
     pub(crate) fn all(&self) -> &Configuration {
         match self {
-            Members::One(configuration) => configuration,
-            Members::Two(joint) => &joint.members,
+            Members::Simple(configuration) => configuration,
+            Members::Joint(joint) => &joint.members,
         }
     }
 
     pub(crate) fn joint(&self) -> Option<&Joint> {
         match self {
-            Members::One(_) => None,
-            Members::Two(joint) => Some(joint),
+            Members::Simple(_) => None,
+            Members::Joint(joint) => Some(joint),
         }
     }
 
     /// The configurations that must each reach a quorum.
-    fn deciding(&self) -> &[Configuration] {
+    fn voter_configs(&self) -> &[Configuration] {
         match self {
-            Members::One(configuration) => core::slice::from_ref(configuration),
-            Members::Two(joint) => &joint.voters,
+            Members::Simple(configuration) => core::slice::from_ref(configuration),
+            Members::Joint(joint) => &joint.voters,
         }
     }
 
     /// The voters of all active configurations.
     pub(crate) fn voters(&self) -> BTreeSet<NodeId> {
-        self.deciding().iter().flat_map(|configuration| &configuration.voters).copied().collect()
+        self.voter_configs().iter().flat_map(|configuration| &configuration.voters).copied().collect()
     }
 
-    pub(crate) fn decides_alone(&self, id: NodeId) -> bool {
-        self.deciding().iter().all(|configuration| configuration.voters.len() == 1 && configuration.voters.contains(&id))
+    pub(crate) fn is_sole_voter(&self, id: NodeId) -> bool {
+        self.voter_configs().iter().all(|configuration| configuration.voters.len() == 1 && configuration.voters.contains(&id))
     }
 
     pub(crate) fn is_voter(&self, id: NodeId) -> bool {
-        self.deciding().iter().any(|configuration| configuration.voters.contains(&id))
+        self.voter_configs().iter().any(|configuration| configuration.voters.contains(&id))
     }
 
     /// See [`Configuration::is_quorum`].
-    pub(crate) fn is_quorum(&self, holds: impl Fn(NodeId) -> bool) -> bool {
-        self.deciding().iter().all(|configuration| configuration.is_quorum(&holds))
+    pub(crate) fn is_quorum(&self, predicate: impl Fn(NodeId) -> bool) -> bool {
+        self.voter_configs().iter().all(|configuration| configuration.is_quorum(&predicate))
     }
 
     /// See [`Configuration::reached`].
     pub(crate) fn reached<T: Ord>(&self, value: impl Fn(NodeId) -> T) -> Option<T> {
         // A configuration without voters yields `None`, which sorts below any value.
-        self.deciding().iter().map(|configuration| configuration.reached(&value)).min().flatten()
+        self.voter_configs().iter().map(|configuration| configuration.reached(&value)).min().flatten()
     }
 
     /// See [`Configuration::tally`].
-    pub(crate) fn tally(&self, answers: &BTreeMap<NodeId, bool>) -> VoteResult {
-        let tallies = || self.deciding().iter().map(|configuration| configuration.tally(answers));
+    pub(crate) fn tally(&self, votes: &BTreeMap<NodeId, bool>) -> VoteResult {
+        let tallies = || self.voter_configs().iter().map(|configuration| configuration.tally(votes));
         if tallies().any(|tally| tally == VoteResult::Lost) {
             VoteResult::Lost
         } else if tallies().all(|tally| tally == VoteResult::Won) {
@@ -139,17 +139,17 @@ mod tests {
     }
 
     #[test]
-    fn two_configurations_decide_only_together() {
+    fn joint_quorum_needs_both_majorities() {
         let joint = Joint::new([1, 2, 3].map(NodeId), of(&[3, 4, 5]));
         assert_eq!(joint.members().learners, [1, 2].map(NodeId).into());
-        let members = Members::Two(Box::new(joint));
+        let members = Members::Joint(Box::new(joint));
         let quorum = |ids: &[u64]| members.is_quorum(|id| ids.contains(&id.0));
         assert!(quorum(&[1, 3, 4]) && quorum(&[1, 2, 4, 5]));
         assert!(!quorum(&[1, 2, 3]) && !quorum(&[3, 4, 5]));
         assert_eq!(members.reached(|id| [0, 9, 8, 7, 6, 5][id.0 as usize]), Some(6));
         let tally = |yes: &[u64], no: &[u64]| {
-            let said = |ids: &[u64], what| ids.iter().map(|&id| (NodeId(id), what)).collect::<BTreeMap<_, _>>();
-            members.tally(&said(yes, true).into_iter().chain(said(no, false)).collect())
+            let votes = |ids: &[u64], granted| ids.iter().map(|&id| (NodeId(id), granted)).collect::<BTreeMap<_, _>>();
+            members.tally(&votes(yes, true).into_iter().chain(votes(no, false)).collect())
         };
         assert_eq!(tally(&[1, 2], &[]), VoteResult::Open);
         assert_eq!(tally(&[1, 2, 3], &[4, 5]), VoteResult::Lost);

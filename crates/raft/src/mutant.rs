@@ -52,7 +52,7 @@ pub enum Mutant {
 
 impl Config {
     /// Whether `mutant` is enabled. Always false without the `mutants` feature.
-    pub(crate) fn is_bent(&self, mutant: Mutant) -> bool {
+    pub(crate) fn has_mutation(&self, mutant: Mutant) -> bool {
         #[cfg(feature = "mutants")]
         return self.mutant == Some(mutant);
         #[cfg(not(feature = "mutants"))]

@@ -20,45 +20,45 @@ use core::time::Duration;
 
 impl Raft {
     /// Starts a grace period if the timer is so overdue that the process must have been paused.
-    pub(crate) fn notice_absence(&mut self) {
-        if self.is_alone() || self.config.is_bent(Mutant::BlamesOthersForAbsence) {
+    pub(crate) fn detect_pause(&mut self) {
+        if self.is_sole_voter() || self.config.has_mutation(Mutant::BlamesOthersForAbsence) {
             return;
         }
         let heartbeat = self.config.heartbeat_interval;
         let is_late = |due| self.now.since(due) > heartbeat / 2;
-        let (due, heard) = match &self.role {
+        let (due, last_contact) = match &self.role {
             Role::Leader(leading) if is_late(leading.heartbeat_at) => {
-                (leading.heartbeat_at, self.quorum_heard(leading).unwrap_or(leading.since))
+                (leading.heartbeat_at, self.last_quorum_contact(leading).unwrap_or(leading.since))
             }
             Role::Follower(following) if following.leader.is_some() && is_late(following.election_at) => {
-                (following.election_at, following.heard)
+                (following.election_at, following.last_contact)
             }
             _ => return,
         };
         let lasted = self.now.since(due);
-        if heard < self.returned {
+        if last_contact < self.resumed_at {
             return;
         }
-        self.returned = self.now;
-        self.disk.forgive(self.now);
+        self.resumed_at = self.now;
+        self.disk.restart_write_timers(self.now);
         self.explain(Decision::WasAway { lasted });
-        let later = self.chance.between(self.journey(), self.journey() + heartbeat);
+        let delay = self.rng.between(self.latency_max(), self.latency_max() + heartbeat);
         if let Some(following) = self.role.following_mut() {
-            following.election_at = self.now + later;
+            following.election_at = self.now + delay;
         }
     }
 
     /// End of the grace period, during which unresponsive peers are not treated as failed.
-    pub(crate) fn judges_from(&self) -> Instant {
-        if self.returned == Instant::ZERO {
+    pub(crate) fn pause_grace_until(&self) -> Instant {
+        if self.resumed_at == Instant::ZERO {
             return Instant::ZERO;
         }
-        self.returned + self.journey() + self.config.heartbeat_interval
+        self.resumed_at + self.latency_max() + self.config.heartbeat_interval
     }
 
     /// Maximum one-way latency or, for a leader, round-trip time. A cluster tolerates round trips of up to half an election
     /// timeout.
-    fn journey(&self) -> Duration {
+    fn latency_max(&self) -> Duration {
         self.config.election_timeout / if self.role.leading().is_some() { 2 } else { 4 }
     }
 }

@@ -20,22 +20,22 @@ pub struct Progress {
     matched: u64,
     /// The next entry to send (the paper's nextIndex).
     next: u64,
-    pace: ReplicationMode,
+    mode: ReplicationMode,
     /// Time of the last response in this term.
-    heard: Option<Instant>,
+    last_contact: Option<Instant>,
     /// Time at which the follower became a voter, if that happened during this term.
-    counted: Instant,
+    voter_since: Instant,
     /// Send time of the latest acknowledged heartbeat, for lease reads.
-    beat_answered: Option<Instant>,
+    acked_heartbeat_sent_at: Option<Instant>,
     /// The highest commit index sent to the follower.
     commit_sent: u64,
     /// Unacknowledged appends, as (last index, bytes).
     inflight: VecDeque<(u64, usize)>,
     inflight_bytes: usize,
     /// Lag in entries at the last compaction; `None` if there has been none since tracking began.
-    lacked: Option<u64>,
+    lag_at_compaction: Option<u64>,
     /// The follower rejected a probe at `matched`. A second rejection confirms that it lost entries.
-    doubted: bool,
+    loss_suspected: bool,
 }
 
 /// The way in which a leader replicates to a follower.
@@ -58,13 +58,13 @@ pub enum ReplicationMode {
 
 /// The outcome of a rejected append.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum RefusalOutcome {
+pub(crate) enum RejectionOutcome {
     /// Later responses have superseded the rejection.
     Stale,
     /// `next` was decreased, and the leader should retry.
     Retry,
     /// The follower rejected an index that it had acknowledged. The response may be stale, so wait for a second one.
-    Doubted,
+    LossSuspected,
     /// A second rejection confirmed that the follower lost acknowledged entries. Its progress was reset.
     Lost,
 }
@@ -75,15 +75,15 @@ impl Progress {
         Progress {
             matched: 0,
             next: last + 1,
-            pace: ReplicationMode::Probe { waiting: false },
-            heard: None,
-            counted: Instant::ZERO,
-            beat_answered: None,
+            mode: ReplicationMode::Probe { waiting: false },
+            last_contact: None,
+            voter_since: Instant::ZERO,
+            acked_heartbeat_sent_at: None,
             commit_sent: 0,
             inflight: VecDeque::new(),
             inflight_bytes: 0,
-            lacked: None,
-            doubted: false,
+            lag_at_compaction: None,
+            loss_suspected: false,
         }
     }
 
@@ -98,22 +98,22 @@ impl Progress {
     }
 
     /// The current replication mode.
-    pub fn pace(&self) -> ReplicationMode {
-        self.pace
+    pub fn mode(&self) -> ReplicationMode {
+        self.mode
     }
 
     /// Time of the follower's last response in this term, if any.
-    pub fn heard(&self) -> Option<Instant> {
-        self.heard
+    pub fn last_contact(&self) -> Option<Instant> {
+        self.last_contact
     }
 
     /// The later of the last contact and the promotion to voter.
-    pub(crate) fn heard_or_counted(&self) -> Instant {
-        self.heard.map_or(self.counted, |heard| heard.max(self.counted))
+    pub(crate) fn inactive_since(&self) -> Instant {
+        self.last_contact.map_or(self.voter_since, |last_contact| last_contact.max(self.voter_since))
     }
 
-    pub(crate) fn counts_from(&mut self, now: Instant) {
-        self.counted = now;
+    pub(crate) fn on_promoted(&mut self, now: Instant) {
+        self.voter_since = now;
     }
 
     /// The number of unacknowledged non-empty appends.
@@ -122,60 +122,60 @@ impl Progress {
     }
 
     /// Send time of the latest acknowledged heartbeat.
-    pub(crate) fn beat_answered(&self) -> Option<Instant> {
-        self.beat_answered
+    pub(crate) fn acked_heartbeat_sent_at(&self) -> Option<Instant> {
+        self.acked_heartbeat_sent_at
     }
 
     /// Records a response of any kind.
-    pub(crate) fn on_heard(&mut self, now: Instant) {
-        self.heard = Some(now);
+    pub(crate) fn record_contact(&mut self, now: Instant) {
+        self.last_contact = Some(now);
     }
 
     /// Records the acknowledgement of the heartbeat sent at `sent`.
-    pub(crate) fn on_beat_answered(&mut self, sent: Instant) {
-        self.beat_answered = self.beat_answered.max(Some(sent));
+    pub(crate) fn on_heartbeat_acked(&mut self, sent: Instant) {
+        self.acked_heartbeat_sent_at = self.acked_heartbeat_sent_at.max(Some(sent));
     }
 
     /// Allows another probe. After a heartbeat response, the previous probe has either arrived or been lost.
     pub(crate) fn resume(&mut self) {
-        if let ReplicationMode::Probe { waiting } = &mut self.pace {
+        if let ReplicationMode::Probe { waiting } = &mut self.mode {
             *waiting = false;
         }
     }
 
     /// Whether all appends, including empty ones, are blocked.
     pub(crate) fn is_paused(&self) -> bool {
-        matches!(self.pace, ReplicationMode::Probe { waiting: true } | ReplicationMode::Snapshot { .. })
+        matches!(self.mode, ReplicationMode::Probe { waiting: true } | ReplicationMode::Snapshot { .. })
     }
 
     /// Whether the in-flight window is full.
     pub(crate) fn is_full(&self, messages_max: usize, bytes_max: usize) -> bool {
-        self.pace == ReplicationMode::Replicate && (self.inflight.len() >= messages_max || self.inflight_bytes >= bytes_max)
+        self.mode == ReplicationMode::Replicate && (self.inflight.len() >= messages_max || self.inflight_bytes >= bytes_max)
     }
 
     /// Maximum entry bytes that can be sent now.
-    pub(crate) fn room(&self, message_bytes_max: usize, bytes_max: usize) -> usize {
-        match self.pace {
+    pub(crate) fn send_budget(&self, message_bytes_max: usize, bytes_max: usize) -> usize {
+        match self.mode {
             ReplicationMode::Replicate => bytes_max.saturating_sub(self.inflight_bytes).max(message_bytes_max),
             ReplicationMode::Probe { .. } | ReplicationMode::Snapshot { .. } => message_bytes_max,
         }
     }
 
     /// Whether the follower is receiving entries and has reduced its lag since the last compaction.
-    pub(crate) fn gains(&self, last: u64) -> bool {
-        let fewer = self.lacked.is_none_or(|lacked| last - self.matched < lacked);
-        fewer && self.matched > 0 && !matches!(self.pace, ReplicationMode::Snapshot { .. })
+    pub(crate) fn is_catching_up(&self, last: u64) -> bool {
+        let lag_decreased = self.lag_at_compaction.is_none_or(|lag_at_compaction| last - self.matched < lag_at_compaction);
+        lag_decreased && self.matched > 0 && !matches!(self.mode, ReplicationMode::Snapshot { .. })
     }
 
     /// Records the follower's lag behind `last` at a compaction.
-    pub(crate) fn on_cut(&mut self, last: u64) {
-        self.lacked = Some(last - self.matched);
+    pub(crate) fn on_compaction(&mut self, last: u64) {
+        self.lag_at_compaction = Some(last - self.matched);
     }
 
     /// Records that an append of `count` entries and `bytes` bytes was sent.
     pub(crate) fn on_sent(&mut self, count: u64, bytes: usize, commit: u64) {
         self.commit_sent = commit;
-        match &mut self.pace {
+        match &mut self.mode {
             ReplicationMode::Probe { waiting } => *waiting = true,
             ReplicationMode::Replicate if count > 0 => {
                 self.next += count;
@@ -201,52 +201,56 @@ impl Progress {
     ///
     /// `base` is the leader's last compacted index. A follower that has reached it no longer needs its pending snapshot.
     pub(crate) fn on_appended(&mut self, upto: u64, base: u64) -> bool {
-        let news = upto > self.matched;
-        self.doubted = false;
-        if news {
+        let advanced = upto > self.matched;
+        self.loss_suspected = false;
+        if advanced {
             self.matched = upto;
             self.next = self.next.max(upto + 1);
         }
-        match self.pace {
+        match self.mode {
             // A successful probe starts pipelining. Stale and term-only responses must not, as they would restart the search or
             // trigger another snapshot. Neither must a response below `base`: `next` would move back to compacted entries (Raft
             // §7), although a snapshot may just have been delivered.
-            ReplicationMode::Probe { .. } if (news && upto >= base) || upto + 1 == self.next => self.replicate(),
-            ReplicationMode::Snapshot { .. } if news && self.matched >= base => self.replicate(),
-            ReplicationMode::Replicate => self.free(upto),
+            ReplicationMode::Probe { .. } if (advanced && upto >= base) || upto + 1 == self.next => self.become_replicate(),
+            ReplicationMode::Snapshot { .. } if advanced && self.matched >= base => self.become_replicate(),
+            ReplicationMode::Replicate => self.free_inflight(upto),
             ReplicationMode::Probe { .. } | ReplicationMode::Snapshot { .. } => {}
         }
-        news
+        advanced
     }
 
     /// Handles the rejection of an append at `previous`. The logs may match up to `conflict`, which was found by term.
     /// `reports_restarts` is true if the follower sends an incarnation number.
-    pub(crate) fn on_refused(&mut self, previous: u64, conflict: u64, tells: bool) -> RefusalOutcome {
-        match self.pace {
-            ReplicationMode::Snapshot { .. } => RefusalOutcome::Stale,
-            ReplicationMode::Replicate if previous <= self.matched => RefusalOutcome::Stale,
+    pub(crate) fn on_rejected(&mut self, previous: u64, conflict: u64, reports_restarts: bool) -> RejectionOutcome {
+        match self.mode {
+            ReplicationMode::Snapshot { .. } => RejectionOutcome::Stale,
+            ReplicationMode::Replicate if previous <= self.matched => RejectionOutcome::Stale,
             ReplicationMode::Replicate => {
                 // An append was lost. The match index remains valid.
-                self.probe();
-                RefusalOutcome::Retry
+                self.become_probe();
+                RejectionOutcome::Retry
             }
             // Only one probe is in flight, so any other rejection is stale.
-            ReplicationMode::Probe { .. } if previous != self.next - 1 => RefusalOutcome::Stale,
+            ReplicationMode::Probe { .. } if previous != self.next - 1 => RejectionOutcome::Stale,
             // Without a restart, the follower cannot have lost acknowledged entries, so even a repeated rejection is stale.
-            ReplicationMode::Probe { .. } if previous <= self.matched && tells => RefusalOutcome::Stale,
+            ReplicationMode::Probe { .. } if previous <= self.matched && reports_restarts => RejectionOutcome::Stale,
             ReplicationMode::Probe { .. } if previous <= self.matched => {
-                if !self.doubted {
-                    self.doubted = true;
-                    return RefusalOutcome::Doubted;
+                if !self.loss_suspected {
+                    self.loss_suspected = true;
+                    return RejectionOutcome::LossSuspected;
                 }
-                *self = Progress { heard: self.heard, counted: self.counted, ..Progress::new(previous.min(conflict)) };
-                RefusalOutcome::Lost
+                *self = Progress {
+                    last_contact: self.last_contact,
+                    voter_since: self.voter_since,
+                    ..Progress::new(previous.min(conflict))
+                };
+                RejectionOutcome::Lost
             }
             ReplicationMode::Probe { .. } => {
                 self.next = (conflict + 1).min(previous).max(self.matched + 1);
                 self.commit_sent = self.commit_sent.min(self.next - 1);
-                self.pace = ReplicationMode::Probe { waiting: false };
-                RefusalOutcome::Retry
+                self.mode = ReplicationMode::Probe { waiting: false };
+                RejectionOutcome::Retry
             }
         }
     }
@@ -254,60 +258,60 @@ impl Progress {
     /// Assumes that in-flight appends were lost with the link. Probing resumes at the same index; a snapshot transfer reports its
     /// result separately.
     pub(crate) fn on_disconnected(&mut self) {
-        match self.pace {
-            ReplicationMode::Replicate => self.probe(),
+        match self.mode {
+            ReplicationMode::Replicate => self.become_probe(),
             ReplicationMode::Probe { .. } => self.resume(),
             ReplicationMode::Snapshot { .. } => {}
         }
     }
 
     /// Starts probing after the last known match.
-    fn probe(&mut self) {
-        let floor = match self.pace {
+    fn become_probe(&mut self) {
+        let floor = match self.mode {
             // Assume that the snapshot arrived. If not, the probe is rejected and another snapshot is sent.
             ReplicationMode::Snapshot { index } => index,
             ReplicationMode::Probe { .. } | ReplicationMode::Replicate => 0,
         };
-        self.restart(ReplicationMode::Probe { waiting: false }, self.matched.max(floor) + 1);
+        self.reset_mode(ReplicationMode::Probe { waiting: false }, self.matched.max(floor) + 1);
     }
 
     /// Resets the progress of a restarted follower, which may have lost its disk. The last contact is kept; otherwise the Check
     /// Quorum deadline could move into the past in the middle of a step.
-    pub(crate) fn forget(&mut self, last: u64) {
-        *self = Progress { heard: self.heard, counted: self.counted, ..Progress::new(last) };
+    pub(crate) fn reset(&mut self, last: u64) {
+        *self = Progress { last_contact: self.last_contact, voter_since: self.voter_since, ..Progress::new(last) };
     }
 
     /// Records that a snapshot at `index` is being sent.
-    pub(crate) fn snapshot(&mut self, index: u64) {
-        self.restart(ReplicationMode::Snapshot { index }, index.max(self.matched) + 1);
+    pub(crate) fn become_snapshot(&mut self, index: u64) {
+        self.reset_mode(ReplicationMode::Snapshot { index }, index.max(self.matched) + 1);
     }
 
     pub(crate) fn on_snapshot_sent(&mut self, delivered: bool) {
-        if !matches!(self.pace, ReplicationMode::Snapshot { .. }) {
+        if !matches!(self.mode, ReplicationMode::Snapshot { .. }) {
             return;
         }
         if !delivered {
-            self.restart(ReplicationMode::Probe { waiting: false }, self.matched + 1);
+            self.reset_mode(ReplicationMode::Probe { waiting: false }, self.matched + 1);
         } else {
-            self.probe();
+            self.become_probe();
         }
         // Wait for the snapshot's acknowledgement or, after a failure, for a heartbeat response before retrying.
-        self.pace = ReplicationMode::Probe { waiting: true };
+        self.mode = ReplicationMode::Probe { waiting: true };
     }
 
-    fn replicate(&mut self) {
-        self.restart(ReplicationMode::Replicate, self.matched + 1);
+    fn become_replicate(&mut self) {
+        self.reset_mode(ReplicationMode::Replicate, self.matched + 1);
     }
 
-    fn restart(&mut self, pace: ReplicationMode, next: u64) {
-        self.pace = pace;
+    fn reset_mode(&mut self, mode: ReplicationMode, next: u64) {
+        self.mode = mode;
         self.next = next;
         self.commit_sent = self.commit_sent.min(next - 1);
         self.inflight.clear();
         self.inflight_bytes = 0;
     }
 
-    fn free(&mut self, upto: u64) {
+    fn free_inflight(&mut self, upto: u64) {
         while let Some(&(last, bytes)) = self.inflight.front() {
             if last > upto {
                 break;
@@ -323,39 +327,39 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_answer_that_a_snapshot_has_overtaken_asks_for_no_second_one() {
+    fn stale_ack_does_not_trigger_second_snapshot() {
         let (base, snapshot) = (8, 10);
         let mut progress = Progress::new(12);
-        progress.snapshot(snapshot);
+        progress.become_snapshot(snapshot);
         progress.on_snapshot_sent(true);
         assert!(progress.on_appended(3, base));
         assert_eq!((progress.matched(), progress.next()), (3, snapshot + 1));
-        assert_eq!(progress.pace(), ReplicationMode::Probe { waiting: true });
+        assert_eq!(progress.mode(), ReplicationMode::Probe { waiting: true });
         progress.on_appended(snapshot, base);
-        assert_eq!((progress.pace(), progress.next()), (ReplicationMode::Replicate, snapshot + 1));
+        assert_eq!((progress.mode(), progress.next()), (ReplicationMode::Replicate, snapshot + 1));
     }
 
     #[test]
-    fn a_follower_that_restarted_was_heard_all_the_same() {
+    fn reset_keeps_last_contact() {
         let mut progress = Progress::new(7);
-        progress.on_heard(Instant::from_nanos(5));
+        progress.record_contact(Instant::from_nanos(5));
         progress.on_appended(7, 0);
-        progress.forget(9);
-        assert_eq!((progress.matched(), progress.next(), progress.heard()), (0, 10, Some(Instant::from_nanos(5))));
+        progress.reset(9);
+        assert_eq!((progress.matched(), progress.next(), progress.last_contact()), (0, 10, Some(Instant::from_nanos(5))));
     }
 
     #[test]
-    fn an_old_refusal_that_comes_twice_does_not_void_what_was_confirmed() {
+    fn duplicate_stale_rejection_keeps_match_index() {
         let mut progress = Progress::new(7);
         progress.on_appended(7, 0);
-        progress.probe();
+        progress.become_probe();
         for _ in 0..2 {
-            assert_eq!(progress.on_refused(7, 3, true), RefusalOutcome::Stale);
+            assert_eq!(progress.on_rejected(7, 3, true), RejectionOutcome::Stale);
         }
         assert_eq!(progress.matched(), 7);
         // A follower without an incarnation number may have lost its disk, so its second rejection is trusted.
-        assert_eq!(progress.on_refused(7, 3, false), RefusalOutcome::Doubted);
-        assert_eq!(progress.on_refused(7, 3, false), RefusalOutcome::Lost);
+        assert_eq!(progress.on_rejected(7, 3, false), RejectionOutcome::LossSuspected);
+        assert_eq!(progress.on_rejected(7, 3, false), RejectionOutcome::Lost);
         assert_eq!(progress.matched(), 0);
     }
 
@@ -364,7 +368,7 @@ mod tests {
     }
 
     fn replicating(matched: u64, next: u64) -> Progress {
-        Progress { pace: ReplicationMode::Replicate, ..probing(matched, next) }
+        Progress { mode: ReplicationMode::Replicate, ..probing(matched, next) }
     }
 
     #[test]
@@ -378,7 +382,7 @@ mod tests {
         assert!(!progress.is_paused());
         progress.on_sent(2, 20, 0);
         assert!(progress.on_appended(11, 0));
-        assert_eq!((progress.pace(), progress.matched(), progress.next()), (ReplicationMode::Replicate, 11, 12));
+        assert_eq!((progress.mode(), progress.matched(), progress.next()), (ReplicationMode::Replicate, 11, 12));
     }
 
     #[test]
@@ -398,78 +402,78 @@ mod tests {
     }
 
     #[test]
-    fn refusals_move_next_back_unless_they_are_old() {
+    fn rejection_decreases_next_unless_stale() {
         // (initial progress, rejected index, conflict index, expected outcome, expected next)
         let cases = [
-            (replicating(5, 10), 5, 5, RefusalOutcome::Stale, 10),
-            (replicating(5, 10), 4, 4, RefusalOutcome::Stale, 10),
-            (replicating(5, 10), 9, 9, RefusalOutcome::Retry, 6),
-            (probing(0, 10), 8, 8, RefusalOutcome::Stale, 10),
-            (probing(0, 10), 11, 11, RefusalOutcome::Stale, 10),
-            (probing(0, 10), 9, 8, RefusalOutcome::Retry, 9),
-            (probing(0, 10), 9, 9, RefusalOutcome::Retry, 9),
-            (probing(0, 10), 9, 2, RefusalOutcome::Retry, 3),
-            (probing(0, 10), 9, 0, RefusalOutcome::Retry, 1),
-            (probing(4, 10), 9, 2, RefusalOutcome::Retry, 5),
-            (probing(0, 10), u64::MAX, 2, RefusalOutcome::Stale, 10),
+            (replicating(5, 10), 5, 5, RejectionOutcome::Stale, 10),
+            (replicating(5, 10), 4, 4, RejectionOutcome::Stale, 10),
+            (replicating(5, 10), 9, 9, RejectionOutcome::Retry, 6),
+            (probing(0, 10), 8, 8, RejectionOutcome::Stale, 10),
+            (probing(0, 10), 11, 11, RejectionOutcome::Stale, 10),
+            (probing(0, 10), 9, 8, RejectionOutcome::Retry, 9),
+            (probing(0, 10), 9, 9, RejectionOutcome::Retry, 9),
+            (probing(0, 10), 9, 2, RejectionOutcome::Retry, 3),
+            (probing(0, 10), 9, 0, RejectionOutcome::Retry, 1),
+            (probing(4, 10), 9, 2, RejectionOutcome::Retry, 5),
+            (probing(0, 10), u64::MAX, 2, RejectionOutcome::Stale, 10),
         ];
-        for (mut progress, refused, conflict, verdict, next) in cases {
+        for (mut progress, rejected, conflict, outcome, next) in cases {
             let before = progress.clone();
-            assert_eq!(progress.on_refused(refused, conflict, false), verdict, "rejection at {refused} with {before:?}");
-            assert_eq!(progress.next(), next, "rejection at {refused} with {before:?}");
+            assert_eq!(progress.on_rejected(rejected, conflict, false), outcome, "rejection at {rejected} with {before:?}");
+            assert_eq!(progress.next(), next, "rejection at {rejected} with {before:?}");
         }
     }
 
     #[test]
-    fn a_follower_that_denies_twice_what_it_confirmed_is_believed() {
+    fn second_rejection_of_matched_index_resets_progress() {
         let mut progress = probing(9, 10);
-        assert_eq!(progress.on_refused(9, 3, false), RefusalOutcome::Doubted);
+        assert_eq!(progress.on_rejected(9, 3, false), RejectionOutcome::LossSuspected);
         assert_eq!(progress.matched(), 9);
-        assert_eq!(progress.on_refused(9, 3, false), RefusalOutcome::Lost);
+        assert_eq!(progress.on_rejected(9, 3, false), RejectionOutcome::Lost);
         assert_eq!((progress.matched(), progress.next()), (0, 4));
         // A subsequent acknowledgement shows that the rejection was stale.
         let mut progress = probing(9, 10);
-        assert_eq!(progress.on_refused(9, 3, false), RefusalOutcome::Doubted);
+        assert_eq!(progress.on_rejected(9, 3, false), RejectionOutcome::LossSuspected);
         progress.on_appended(9, 0);
-        assert_eq!((progress.pace(), progress.matched()), (ReplicationMode::Replicate, 9));
+        assert_eq!((progress.mode(), progress.matched()), (ReplicationMode::Replicate, 9));
     }
 
     #[test]
-    fn a_snapshot_pauses_until_it_is_answered_or_its_transfer_ends() {
+    fn snapshot_pauses_until_acked_or_transfer_ends() {
         let mut sent = probing(0, 3);
-        sent.snapshot(20);
+        sent.become_snapshot(20);
         assert!(sent.is_paused());
         sent.on_snapshot_sent(true);
-        assert_eq!((sent.pace(), sent.next()), (ReplicationMode::Probe { waiting: true }, 21));
+        assert_eq!((sent.mode(), sent.next()), (ReplicationMode::Probe { waiting: true }, 21));
         let mut failed = probing(0, 3);
-        failed.snapshot(20);
+        failed.become_snapshot(20);
         failed.on_snapshot_sent(false);
-        assert_eq!((failed.pace(), failed.next()), (ReplicationMode::Probe { waiting: true }, 1));
+        assert_eq!((failed.mode(), failed.next()), (ReplicationMode::Probe { waiting: true }, 1));
         // The follower reached the log base by other means, so the pending snapshot is irrelevant.
         let mut caught_up = probing(0, 3);
-        caught_up.snapshot(20);
+        caught_up.become_snapshot(20);
         assert!(caught_up.on_appended(15, 10));
-        assert_eq!((caught_up.pace(), caught_up.next()), (ReplicationMode::Replicate, 16));
+        assert_eq!((caught_up.mode(), caught_up.next()), (ReplicationMode::Replicate, 16));
         // The follower is still behind the log base.
         let mut behind = probing(0, 3);
-        behind.snapshot(20);
+        behind.become_snapshot(20);
         behind.on_appended(5, 10);
         assert!(behind.is_paused());
     }
 
     #[test]
-    fn a_lost_link_does_not_undo_a_search() {
+    fn disconnect_keeps_probe_index() {
         let mut searching = Progress::new(99);
         searching.on_sent(1, 1, 0);
         searching.on_disconnected();
-        assert_eq!((searching.pace(), searching.next()), (ReplicationMode::Probe { waiting: false }, 100));
-        let mut flowing = replicating(5, 9);
-        flowing.on_disconnected();
-        assert_eq!((flowing.pace(), flowing.next()), (ReplicationMode::Probe { waiting: false }, 6));
+        assert_eq!((searching.mode(), searching.next()), (ReplicationMode::Probe { waiting: false }, 100));
+        let mut pipelining = replicating(5, 9);
+        pipelining.on_disconnected();
+        assert_eq!((pipelining.mode(), pipelining.next()), (ReplicationMode::Probe { waiting: false }, 6));
     }
 
     #[test]
-    fn it_is_told_of_a_commit_that_it_can_use() {
+    fn commit_index_is_sent_only_when_useful() {
         let mut progress = replicating(5, 6);
         assert!(progress.can_learn_commit(3));
         progress.on_sent(0, 0, 5);

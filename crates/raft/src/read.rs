@@ -26,17 +26,17 @@ use core::time::Duration;
 /// Maximum number of pending local reads.
 const READS_MAX: usize = 1 << 16;
 /// Maximum number of queued ReadIndex requests from followers.
-const QUESTIONS_MAX: usize = 1 << 12;
+const FOLLOWER_REQUESTS_MAX: usize = 1 << 12;
 /// Maximum size of a ReadIndex context. etcd uses 8 bytes.
 const CONTEXT_BYTES_MAX: usize = 1 << 10;
 /// ReadIndex retry interval, in heartbeat intervals (etcd: 500 ms).
-pub(crate) const HEARTBEATS_TO_ASK_AGAIN: u32 = 5;
+pub(crate) const READ_INDEX_RETRY_HEARTBEATS: u32 = 5;
 
 #[derive(Clone, Debug)]
-pub(crate) struct OwnPendingReads {
+pub(crate) struct PendingLocalReads {
     /// Reads not yet assigned to a request or round.
     waiting: Vec<ReadId>,
-    asked: Option<SentReadIndexRequest>,
+    in_flight: Option<SentReadIndexRequest>,
     /// Confirmed reads, keyed by the index that must be applied first.
     confirmed: BTreeMap<u64, Vec<ReadId>>,
     /// Total number of reads, including those in a leader's current round.
@@ -58,9 +58,9 @@ struct SentReadIndexRequest {
 pub(crate) struct ReadIndexRounds {
     /// Follower requests queued for the next round.
     waiting: Vec<(NodeId, Bytes)>,
-    open: Option<ReadIndexRound>,
+    current: Option<ReadIndexRound>,
     /// Context and first send time of recent heartbeats. Used only for lease reads.
-    beats: VecDeque<(Bytes, Instant)>,
+    heartbeats: VecDeque<(Bytes, Instant)>,
 }
 
 /// One ReadIndex round, in which a quorum confirms the leader's leadership.
@@ -68,31 +68,33 @@ pub(crate) struct ReadIndexRounds {
 struct ReadIndexRound {
     context: Bytes,
     index: u64,
-    answered: SmallSet<NodeId>,
+    acks: SmallSet<NodeId>,
     reads: Vec<ReadId>,
-    questions: Vec<(NodeId, Bytes)>,
+    follower_requests: Vec<(NodeId, Bytes)>,
 }
 
-impl OwnPendingReads {
-    pub(crate) fn new(attempts: u64) -> OwnPendingReads {
-        OwnPendingReads { waiting: Vec::new(), asked: None, confirmed: BTreeMap::new(), count: 0, attempts }
+impl PendingLocalReads {
+    pub(crate) fn new(attempts: u64) -> PendingLocalReads {
+        PendingLocalReads { waiting: Vec::new(), in_flight: None, confirmed: BTreeMap::new(), count: 0, attempts }
     }
 
     /// The time at which to retry the request in flight.
     pub(crate) fn deadline(&self, heartbeat_interval: Duration) -> Instant {
-        self.asked.as_ref().map_or(Instant::NEVER, |asked| asked.since + heartbeat_interval * HEARTBEATS_TO_ASK_AGAIN)
+        self.in_flight
+            .as_ref()
+            .map_or(Instant::NEVER, |in_flight| in_flight.since + heartbeat_interval * READ_INDEX_RETRY_HEARTBEATS)
     }
 
     /// Cancels the request in flight, and returns its reads to the front of the queue.
-    pub(crate) fn withdraw(&mut self) {
-        if let Some(mut asked) = self.asked.take() {
-            asked.reads.append(&mut self.waiting);
-            self.waiting = asked.reads;
+    pub(crate) fn cancel_request(&mut self) {
+        if let Some(mut in_flight) = self.in_flight.take() {
+            in_flight.reads.append(&mut self.waiting);
+            self.waiting = in_flight.reads;
         }
     }
 
     /// Returns the reads of an abandoned round to the front of the queue.
-    fn give_back(&mut self, mut reads: Vec<ReadId>) {
+    fn requeue(&mut self, mut reads: Vec<ReadId>) {
         reads.append(&mut self.waiting);
         self.waiting = reads;
     }
@@ -118,30 +120,30 @@ impl OwnPendingReads {
 impl ReadIndexRounds {
     /// The context for the next heartbeat.
     pub(crate) fn context(&self) -> Option<&Bytes> {
-        self.open.as_ref().map(|round| &round.context)
+        self.current.as_ref().map(|round| &round.context)
     }
 
-    pub(crate) fn on_beat(&mut self, context: &Bytes, now: Instant, keep: Duration) {
-        while self.beats.front().is_some_and(|(_, sent)| now.since(*sent) > keep) {
-            self.beats.pop_front();
+    pub(crate) fn on_heartbeat_sent(&mut self, context: &Bytes, now: Instant, retention: Duration) {
+        while self.heartbeats.front().is_some_and(|(_, sent)| now.since(*sent) > retention) {
+            self.heartbeats.pop_front();
         }
         // Keep the first send time of a repeated context, since a response could be to any of its heartbeats.
-        if self.beats.iter().all(|(known, _)| known != context) {
-            self.beats.push_back((context.clone(), now));
+        if self.heartbeats.iter().all(|(known, _)| known != context) {
+            self.heartbeats.push_back((context.clone(), now));
         }
     }
 
     /// Drops the requests of a removed follower.
-    pub(crate) fn forget(&mut self, gone: NodeId) {
-        self.waiting.retain(|(from, _)| *from != gone);
-        if let Some(round) = &mut self.open {
-            round.questions.retain(|(from, _)| *from != gone);
+    pub(crate) fn remove_peer(&mut self, peer: NodeId) {
+        self.waiting.retain(|(from, _)| *from != peer);
+        if let Some(round) = &mut self.current {
+            round.follower_requests.retain(|(from, _)| *from != peer);
         }
     }
 
     /// Time at which a heartbeat with this context was first sent.
-    pub(crate) fn beat_sent(&self, context: &Bytes) -> Option<Instant> {
-        self.beats.iter().find(|(known, _)| known == context).map(|&(_, sent)| sent)
+    pub(crate) fn heartbeat_sent_at(&self, context: &Bytes) -> Option<Instant> {
+        self.heartbeats.iter().find(|(known, _)| known == context).map(|&(_, sent)| sent)
     }
 }
 
@@ -149,7 +151,7 @@ impl Raft {
     /// Handles a local read request.
     pub(crate) fn on_read(&mut self, id: ReadId) {
         if self.reads.count >= READS_MAX {
-            self.decline(Dropped::Read(id), DropReason::Busy);
+            self.drop_request(Dropped::Read(id), DropReason::Busy);
             return;
         }
         self.reads.count += 1;
@@ -171,7 +173,7 @@ impl Raft {
             self.explain(Decision::Nonsense { from, what: "ReadIndex context is too long" });
             return;
         }
-        if leading.rounds.waiting.len() >= QUESTIONS_MAX {
+        if leading.rounds.waiting.len() >= FOLLOWER_REQUESTS_MAX {
             self.explain(Decision::Nonsense { from, what: "too many pending ReadIndex requests" });
             return;
         }
@@ -182,29 +184,29 @@ impl Raft {
 
     /// Handles the leader's ReadIndex response.
     pub(crate) fn on_read_index_ready(&mut self, context: &Bytes, index: u64) {
-        match self.reads.asked.take() {
-            Some(asked) if asked.context == *context => self.reads.confirm(index, asked.reads),
+        match self.reads.in_flight.take() {
+            Some(in_flight) if in_flight.context == *context => self.reads.confirm(index, in_flight.reads),
             // Stale response from an earlier leader. Its reads have been resubmitted.
-            other => self.reads.asked = other,
+            other => self.reads.in_flight = other,
         }
     }
 
     /// Counts a heartbeat response toward the current round.
     pub(crate) fn on_context_echoed(&mut self, from: NodeId, context: &Bytes) {
         let Some(leading) = self.role.leading_mut() else { return };
-        let Some(round) = &mut leading.rounds.open else { return };
+        let Some(round) = &mut leading.rounds.current else { return };
         if round.context == *context {
-            round.answered.insert(from);
-            self.close_round();
+            round.acks.insert(from);
+            self.try_complete_round();
         }
     }
 
     /// Starts a round or sends a ReadIndex request for the waiting reads, if possible.
     pub(crate) fn advance_reads(&mut self) {
         if self.role.leading().is_some() {
-            self.open_round();
+            self.start_round();
         } else {
-            self.ask_leader();
+            self.request_read_index();
         }
     }
 
@@ -219,29 +221,29 @@ impl Raft {
     pub(crate) fn abandon_rounds(&mut self) {
         let Some(leading) = self.role.leading_mut() else { return };
         let rounds = mem::take(&mut leading.rounds);
-        if let Some(round) = rounds.open {
-            self.reads.give_back(round.reads);
+        if let Some(round) = rounds.current {
+            self.reads.requeue(round.reads);
         }
     }
 
-    fn ask_leader(&mut self) {
+    fn request_read_index(&mut self) {
         let Some(leader) = self.leader() else {
-            self.reads.withdraw();
+            self.reads.cancel_request();
             return;
         };
         let deadline = self.reads.deadline(self.config.heartbeat_interval);
-        if self.reads.asked.as_ref().is_some_and(|asked| asked.leader != leader) {
-            self.reads.withdraw();
+        if self.reads.in_flight.as_ref().is_some_and(|in_flight| in_flight.leader != leader) {
+            self.reads.cancel_request();
         }
-        if let Some(asked) = self.reads.asked.as_mut() {
+        if let Some(in_flight) = self.reads.in_flight.as_mut() {
             if deadline <= self.now {
-                asked.since = self.now;
-                let mut context = asked.context.clone();
-                if self.config.is_bent(Mutant::AsksAnewEachTime) {
+                in_flight.since = self.now;
+                let mut context = in_flight.context.clone();
+                if self.config.has_mutation(Mutant::AsksAnewEachTime) {
                     context = self.unique_context();
-                    self.reads.asked.iter_mut().for_each(|asked| asked.context = context.clone());
+                    self.reads.in_flight.iter_mut().for_each(|in_flight| in_flight.context = context.clone());
                 }
-                self.send_beside_terms(leader, Body::ReadIndex { context });
+                self.send_without_term(leader, Body::ReadIndex { context });
             }
             return;
         }
@@ -250,32 +252,32 @@ impl Raft {
         }
         let context = self.unique_context();
         let reads = mem::take(&mut self.reads.waiting);
-        self.reads.asked = Some(SentReadIndexRequest { leader, context: context.clone(), since: self.now, reads });
-        self.send_beside_terms(leader, Body::ReadIndex { context });
+        self.reads.in_flight = Some(SentReadIndexRequest { leader, context: context.clone(), since: self.now, reads });
+        self.send_without_term(leader, Body::ReadIndex { context });
     }
 
-    fn open_round(&mut self) {
-        let own_term = self.history.term_at(self.committed) == Some(self.term);
+    fn start_round(&mut self) {
+        let committed_in_term = self.history.term_at(self.committed) == Some(self.term);
         let Some(leading) = self.role.leading_mut() else { return };
-        let wanted = !self.reads.waiting.is_empty() || !leading.rounds.waiting.is_empty();
-        if leading.rounds.open.is_some() || !wanted {
+        let has_waiting = !self.reads.waiting.is_empty() || !leading.rounds.waiting.is_empty();
+        if leading.rounds.current.is_some() || !has_waiting {
             return;
         }
         // The commit index is current only after the leader has committed an entry in its term (thesis §6.4, step 1).
-        if !own_term && !self.config.is_bent(Mutant::ReadIndexBeforeFirstCommit) {
+        if !committed_in_term && !self.config.has_mutation(Mutant::ReadIndexBeforeFirstCommit) {
             return;
         }
-        let bent = self.config.is_bent(Mutant::RoundsShareContext);
-        let context = if bent { Bytes::from_static(b"round") } else { self.unique_context() };
+        let mutated = self.config.has_mutation(Mutant::RoundsShareContext);
+        let context = if mutated { Bytes::from_static(b"round") } else { self.unique_context() };
         let Some(leading) = self.role.leading_mut() else { return };
-        leading.rounds.open = Some(ReadIndexRound {
+        leading.rounds.current = Some(ReadIndexRound {
             context,
             index: self.committed,
-            answered: SmallSet::new(),
+            acks: SmallSet::new(),
             reads: mem::take(&mut self.reads.waiting),
-            questions: mem::take(&mut leading.rounds.waiting),
+            follower_requests: mem::take(&mut leading.rounds.waiting),
         });
-        if self.close_round() {
+        if self.try_complete_round() {
             return;
         }
         self.send_heartbeats();
@@ -283,17 +285,17 @@ impl Raft {
 
     /// Completes the current round if a quorum has acknowledged it or the lease is valid. Returns true if no round remains in
     /// flight.
-    pub(crate) fn close_round(&mut self) -> bool {
+    pub(crate) fn try_complete_round(&mut self) -> bool {
         let leased = self.lease_until().is_some_and(|until| self.now < until);
         let id = self.id();
         let Some(leading) = self.role.leading_mut() else { return true };
-        let Some(round) = leading.rounds.open.take() else { return true };
-        if !leased && !self.members.is_quorum(|member| member == id || round.answered.contains(&member)) {
-            leading.rounds.open = Some(round);
+        let Some(round) = leading.rounds.current.take() else { return true };
+        if !leased && !self.members.is_quorum(|member| member == id || round.acks.contains(&member)) {
+            leading.rounds.current = Some(round);
             return false;
         }
         self.reads.confirm(round.index, round.reads);
-        for (to, context) in round.questions {
+        for (to, context) in round.follower_requests {
             self.send(to, Body::ReadIndexReady { context, index: round.index });
         }
         true

@@ -1,7 +1,7 @@
 //! The leader's side of replication (Raft §5.3).
 
 use crate::mutant::Mutant;
-use crate::progress::RefusalOutcome;
+use crate::progress::RejectionOutcome;
 use crate::{Body, Decision, Raft, ReplicationMode};
 use alloc::vec;
 use alloc::vec::Vec;
@@ -11,15 +11,15 @@ use consensus::{Append, DropReason, Dropped, Entry, EntryKind, FetchRecipient, N
 impl Raft {
     /// Proposes encoded commands as one log write, and one append to each follower that can accept it.
     pub(crate) fn on_propose(&mut self, commands: Vec<Bytes>) {
-        match self.refuses_proposals() {
-            Some(reason) => self.decline(Dropped::Proposal, reason),
+        match self.proposal_drop_reason() {
+            Some(reason) => self.drop_request(Dropped::Proposal, reason),
             None if commands.is_empty() => {}
-            None => self.append_own(EntryKind::Command, commands),
+            None => self.append_as_leader(EntryKind::Command, commands),
         }
     }
 
     /// Returns `None` if proposals are currently accepted.
-    pub(crate) fn refuses_proposals(&self) -> Option<DropReason> {
+    pub(crate) fn proposal_drop_reason(&self) -> Option<DropReason> {
         match self.role.leading() {
             None if self.leader().is_none() => Some(DropReason::NoLeader),
             None => Some(DropReason::NotLeader),
@@ -30,7 +30,7 @@ impl Raft {
     }
 
     /// Appends entries in the current term, and replicates them in parallel with the local fsync (thesis §10.2.1).
-    pub(crate) fn append_own(&mut self, kind: EntryKind, data: Vec<Bytes>) {
+    pub(crate) fn append_as_leader(&mut self, kind: EntryKind, data: Vec<Bytes>) {
         let after = self.history.last();
         let bytes: usize = data.iter().map(Bytes::len).sum();
         let entry = |(offset, data)| {
@@ -51,9 +51,13 @@ impl Raft {
 
     /// Updates the in-memory log and schedules the write.
     pub(crate) fn extend_log(&mut self, after: Position, entries: Vec<Entry>) {
-        let cut = after.index < self.history.last().index;
-        if cut {
-            assert!(after.index >= self.committed, "cannot truncate committed entries: {after} is before commit index {}", self.committed);
+        let truncates = after.index < self.history.last().index;
+        if truncates {
+            assert!(
+                after.index >= self.committed,
+                "cannot truncate committed entries: {after} is before commit index {}",
+                self.committed
+            );
             self.history.truncate(after.index);
             self.cache.truncate(after.index);
         }
@@ -62,7 +66,7 @@ impl Raft {
             self.cache.push(entry.clone());
         }
         self.changes.on_append(after.index, &entries);
-        self.disk.on_append(Append { after, entries }, cut);
+        self.disk.on_append(Append { after, entries }, truncates);
     }
 
     pub(crate) fn on_heartbeat_due(&mut self) {
@@ -75,15 +79,15 @@ impl Raft {
 
     /// Broadcasts a heartbeat, with the context of the current ReadIndex round if there is one.
     pub(crate) fn send_heartbeats(&mut self) {
-        let open = self.role.leading().and_then(|leading| leading.rounds.context().cloned());
-        let context = match open {
+        let round_context = self.role.leading().and_then(|leading| leading.rounds.context().cloned());
+        let context = match round_context {
             Some(context) => context,
             None if self.config.lease_reads => self.unique_context(),
             None => Bytes::new(),
         };
-        let (now, keep, leased) = (self.now, self.config.election_timeout, self.config.lease_reads);
+        let (now, retention, leased) = (self.now, self.config.election_timeout, self.config.lease_reads);
         if let Some(leading) = self.role.leading_mut().filter(|_| leased) {
-            leading.rounds.on_beat(&context, now, keep);
+            leading.rounds.on_heartbeat_sent(&context, now, retention);
         }
         for peer in self.followers() {
             let Some(progress) = self.role.leading_mut().and_then(|leading| leading.progress.get_mut(&peer)) else { continue };
@@ -99,15 +103,15 @@ impl Raft {
         let now = self.now;
         let Some(leading) = self.role.leading_mut() else { return };
         let Some(progress) = leading.progress.get_mut(&from) else { return };
-        progress.on_heard(now);
+        progress.record_contact(now);
         progress.resume();
         if !context.is_empty()
-            && let Some(sent) = leading.rounds.beat_sent(context)
+            && let Some(sent) = leading.rounds.heartbeat_sent_at(context)
         {
-            progress.on_beat_answered(sent);
+            progress.on_heartbeat_acked(sent);
         }
         // Appends may have been lost. Send the missing entries, or an empty append if the window is full.
-        if progress.matched() < last || matches!(progress.pace(), ReplicationMode::Probe { .. }) {
+        if progress.matched() < last || matches!(progress.mode(), ReplicationMode::Probe { .. }) {
             self.replicate(from, true);
         }
         if !context.is_empty() {
@@ -124,32 +128,32 @@ impl Raft {
             self.explain(Decision::Nonsense { from, what: "acknowledged index is beyond the end of the leader's log" });
             return;
         }
-        progress.on_heard(now);
+        progress.record_contact(now);
         progress.on_appended(upto, base);
-        self.note_elsewhere();
+        self.record_quorum_ack();
         self.advance_commit();
         let committed = self.committed;
-        let learns = self.follower(from).is_some_and(|progress| progress.can_learn_commit(committed));
-        self.replicate(from, learns);
+        let send_commit = self.follower(from).is_some_and(|progress| progress.can_learn_commit(committed));
+        self.replicate(from, send_commit);
         self.advance_transfer();
     }
 
     /// Handles a rejected append at `previous`. `hint` is the follower's last entry that may match.
-    pub(crate) fn on_refused(&mut self, from: NodeId, previous: u64, hint: Position) {
+    pub(crate) fn on_append_rejected(&mut self, from: NodeId, previous: u64, hint: Position) {
         let now = self.now;
         // Our entries with a term above the hint's cannot match, so each probe skips a whole term on both sides (end of §5.3). A
         // hint without a term only gives the end of the follower's log.
-        let conflict = if hint.epoch > 0 { self.history.agree_by_term(hint.index, hint.epoch).index } else { hint.index };
+        let conflict = if hint.epoch > 0 { self.history.find_conflict_by_term(hint.index, hint.epoch).index } else { hint.index };
         let conflict = conflict.min(self.history.last().index);
-        let tells = self.incarnations.get(&from).is_some_and(|&known| known != 0);
+        let reports_restarts = self.incarnations.get(&from).is_some_and(|&known| known != 0);
         let Some(progress) = self.follower(from) else { return };
         let matched = progress.matched();
-        progress.on_heard(now);
-        match progress.on_refused(previous, conflict, tells) {
-            RefusalOutcome::Stale => return,
-            RefusalOutcome::Doubted => {}
-            RefusalOutcome::Lost => self.explain(Decision::FollowerLostEntries { follower: from, matched }),
-            RefusalOutcome::Retry => {}
+        progress.record_contact(now);
+        match progress.on_rejected(previous, conflict, reports_restarts) {
+            RejectionOutcome::Stale => return,
+            RejectionOutcome::LossSuspected => {}
+            RejectionOutcome::Lost => self.explain(Decision::FollowerLostEntries { follower: from, matched }),
+            RejectionOutcome::Retry => {}
         }
         self.replicate(from, true);
     }
@@ -157,11 +161,11 @@ impl Raft {
     pub(crate) fn on_follower_connected(&mut self, peer: NodeId, incarnation: u64) {
         // Incarnation 0 is unknown and leaves the progress unchanged. The first known incarnation may follow a restart, so treat
         // it as one.
-        let other_process = incarnation != 0 && self.incarnations.insert(peer, incarnation) != Some(incarnation);
+        let restarted = incarnation != 0 && self.incarnations.insert(peer, incarnation) != Some(incarnation);
         let last = self.history.last().index;
         let Some(progress) = self.follower(peer) else { return };
-        if other_process {
-            progress.forget(last);
+        if restarted {
+            progress.reset(last);
         }
         progress.resume();
         self.replicate(peer, true);
@@ -186,20 +190,20 @@ impl Raft {
             }
             let next = progress.next();
             let full = progress.is_full(messages_max, bytes_max);
-            let room = progress.room(message_bytes_max, bytes_max);
+            let budget = progress.send_budget(message_bytes_max, bytes_max);
             if self.history.term_at(next - 1).is_none() {
                 self.send_snapshot(to);
                 return;
             }
             let mut entries = Vec::new();
             if next <= last && !full {
-                match self.cache.run(next, last, message_bytes_max) {
-                    Some(run) => entries = run,
-                    None if self.config.is_bent(Mutant::StarvesLaggards) && self.committed < last => return,
+                match self.cache.slice(next, last, message_bytes_max) {
+                    Some(cached) => entries = cached,
+                    None if self.config.has_mutation(Mutant::StarvesLaggards) && self.committed < last => return,
                     None => {
                         let upto = last.min(self.cache.first() - 1);
                         // Read ahead a full window, so that disk latency does not limit throughput.
-                        self.fetch(FetchRecipient::Peer(to), next, upto, room);
+                        self.fetch(FetchRecipient::Peer(to), next, upto, budget);
                         return;
                     }
                 }
@@ -220,10 +224,10 @@ impl Raft {
             if self.follower(peer).is_none_or(|progress| progress.is_paused() || progress.next() != first.position.index) {
                 return;
             }
-            let mut left = self.config.message_bytes_max.saturating_sub(first.data.len());
+            let mut remaining = self.config.message_bytes_max.saturating_sub(first.data.len());
             let mut message = vec![first];
-            while let Some(entry) = entries.next_if(|entry| entry.data.len() <= left) {
-                left -= entry.data.len();
+            while let Some(entry) = entries.next_if(|entry| entry.data.len() <= remaining) {
+                remaining -= entry.data.len();
                 message.push(entry);
             }
             self.send_append(peer, message);

@@ -24,26 +24,26 @@ pub(crate) struct SnapshotLogPin {
 
 impl Raft {
     /// The index after which followers still need the log.
-    pub(crate) fn needed_after(&self) -> u64 {
-        if self.config.is_bent(Mutant::CutsAheadOfReceivers) {
+    pub(crate) fn retain_after(&self) -> u64 {
+        if self.config.has_mutation(Mutant::CutsAheadOfReceivers) {
             return u64::MAX;
         }
-        let sent = self.holds.values().filter(|hold| hold.until > self.now).map(|hold| hold.after);
-        let (last, since) = (self.history.last().index, self.config.election_timeout);
+        let pinned = self.log_pins.values().filter(|pin| pin.until > self.now).map(|pin| pin.after);
+        let (last, timeout) = (self.history.last().index, self.config.election_timeout);
         let followers = self.role.leading().into_iter().flat_map(|leading| leading.progress.values());
-        let gaining = followers
-            .filter(|progress| progress.heard().is_some_and(|heard| self.now.since(heard) <= since))
-            .filter(|progress| progress.gains(last))
+        let catching_up = followers
+            .filter(|progress| progress.last_contact().is_some_and(|last_contact| self.now.since(last_contact) <= timeout))
+            .filter(|progress| progress.is_catching_up(last))
             .map(|progress| progress.matched());
-        sent.chain(gaining).min().unwrap_or(u64::MAX)
+        pinned.chain(catching_up).min().unwrap_or(u64::MAX)
     }
 
     /// Records each follower's lag at a compaction. A follower with less lag at the next one is catching up.
-    pub(crate) fn compare_at_next_cut(&mut self) {
-        self.holds.retain(|_, hold| hold.until > self.now);
+    pub(crate) fn record_follower_lag(&mut self) {
+        self.log_pins.retain(|_, pin| pin.until > self.now);
         let last = self.history.last().index;
         for progress in self.role.leading_mut().into_iter().flat_map(|leading| leading.progress.values_mut()) {
-            progress.on_cut(last);
+            progress.on_compaction(last);
         }
     }
 }

@@ -26,22 +26,22 @@ pub(crate) enum Role {
 pub(crate) struct FollowerState {
     pub(crate) leader: Option<NodeId>,
     /// Time of the last leader contact or, before any, of becoming a follower.
-    pub(crate) heard: Instant,
+    pub(crate) last_contact: Instant,
     /// Election deadline.
     pub(crate) election_at: Instant,
     /// The reason to report for the next campaign, if more specific than a timeout.
-    pub(crate) why: Option<CampaignReason>,
+    pub(crate) campaign_reason: Option<CampaignReason>,
     /// The leader is no longer a voter: it is transferring leadership or has already left.
-    pub(crate) leader_leaves: bool,
-    pub(crate) put_off: Option<DeferredCandidacy>,
+    pub(crate) leader_removed: bool,
+    pub(crate) deferred_campaign: Option<DeferredCandidacy>,
     /// Pre-vote requests deferred until the leader's lease expires or its address refuses connections.
-    pub(crate) kept: SmallMap<NodeId, DeferredPreVote>,
+    pub(crate) deferred_pre_votes: SmallMap<NodeId, DeferredPreVote>,
 }
 
 /// A campaign that is deferred until a membership change is applied.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct DeferredCandidacy {
-    pub(crate) why: CampaignReason,
+    pub(crate) reason: CampaignReason,
     /// Whether the campaign is part of a leadership transfer.
     pub(crate) transfer: bool,
     /// Expiry time.
@@ -60,7 +60,7 @@ pub(crate) struct DeferredPreVote {
 #[derive(Clone, Debug)]
 pub(crate) struct PreCandidacy {
     pub(crate) since: Instant,
-    pub(crate) answers: BTreeMap<NodeId, bool>,
+    pub(crate) responses: BTreeMap<NodeId, bool>,
     /// Deadline for restarting the campaign.
     pub(crate) election_at: Instant,
 }
@@ -68,7 +68,7 @@ pub(crate) struct PreCandidacy {
 /// The state of a candidate.
 #[derive(Clone, Debug)]
 pub(crate) struct Candidacy {
-    pub(crate) answers: BTreeMap<NodeId, bool>,
+    pub(crate) responses: BTreeMap<NodeId, bool>,
     /// The write that must be durable before the candidate's own vote counts.
     pub(crate) own_vote: Ticket,
     /// Whether the campaign is part of a leadership transfer.
@@ -88,16 +88,16 @@ pub(crate) struct LeaderState {
     pub(crate) rounds: ReadIndexRounds,
     pub(crate) transfer: Option<LeaderTransfer>,
     /// Set once `TimeoutNow` is sent. The target may then campaign at any time in this term, so the lease is no longer valid.
-    pub(crate) lease_forgone: bool,
+    pub(crate) lease_revoked: bool,
     /// Last index of the stalled write that has already triggered a transfer attempt.
-    pub(crate) hands_over: Option<u64>,
+    pub(crate) stalled_write_index: Option<u64>,
     pub(crate) uncommitted: UncommittedBytes,
     /// Membership changes are rejected until this index is applied.
-    pub(crate) change_at: u64,
+    pub(crate) pending_conf_index: u64,
     /// The index last reported in `Decision::ChangeWaits`.
-    pub(crate) change_awaited: u64,
+    pub(crate) reported_conf_index: u64,
     /// The last transfer target tried since this leader stopped being a voter.
-    pub(crate) left_to: Option<NodeId>,
+    pub(crate) last_transfer_target: Option<NodeId>,
 }
 
 /// Tracks the size of uncommitted proposals.

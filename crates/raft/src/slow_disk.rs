@@ -16,32 +16,33 @@ use consensus::Instant;
 use core::time::Duration;
 
 /// A write counts as stalled after this multiple of the quorum's latency, or of the recent local latency.
-const TIMES: u32 = 3;
+const STALL_FACTOR: u32 = 3;
 /// Maximum time, in election timeouts, that the leader's fsync may lag a quorum's before it gives up leadership.
-const TIMEOUTS: u32 = 5;
+const FSYNC_LAG_TIMEOUTS_MAX: u32 = 5;
 
 impl Raft {
     /// The time at which this leader gives up leadership if its oldest append is still pending.
     pub(crate) fn disk_deadline(&self) -> Instant {
-        let leading = self.role.leading().filter(|leading| leading.transfer.is_none() && !self.is_alone());
+        let leading = self.role.leading().filter(|leading| leading.transfer.is_none() && !self.is_sole_voter());
         let (Some(_), Some(oldest)) = (leading, self.disk.oldest_append()) else { return Instant::NEVER };
         let timeout = self.config.election_timeout;
-        if self.config.is_bent(Mutant::LeavesAnySlowDisk) {
+        if self.config.has_mutation(Mutant::LeavesAnySlowDisk) {
             return oldest.since + timeout;
         }
-        let Some(elsewhere) = oldest.elsewhere.filter(|_| !self.config.is_bent(Mutant::StaysWithStuckDisk)) else {
+        let Some(quorum_acked_at) = oldest.quorum_acked_at.filter(|_| !self.config.has_mutation(Mutant::StaysWithStuckDisk))
+        else {
             return Instant::NEVER;
         };
-        let as_slow = oldest.since + elsewhere.since(oldest.since) * TIMES;
-        (oldest.since + timeout).max(as_slow.min(elsewhere + timeout * TIMEOUTS))
+        let relative_deadline = oldest.since + quorum_acked_at.since(oldest.since) * STALL_FACTOR;
+        (oldest.since + timeout).max(relative_deadline.min(quorum_acked_at + timeout * FSYNC_LAG_TIMEOUTS_MAX))
     }
 
     /// Marks the pending local writes that a quorum of followers has acknowledged.
-    pub(crate) fn note_elsewhere(&mut self) {
+    pub(crate) fn record_quorum_ack(&mut self) {
         let Some(leading) = self.role.leading().filter(|_| self.disk.oldest_append().is_some()) else { return };
         let matched = |id| leading.progress.get(&id).map_or(0, |progress| progress.matched());
         let upto = self.members.reached(matched).unwrap_or(0);
-        self.disk.on_elsewhere(upto, self.now);
+        self.disk.on_quorum_acked(upto, self.now);
     }
 
     /// Transfers leadership, or else steps down, if a log write has stalled. A sole voter remains leader.
@@ -52,10 +53,10 @@ impl Raft {
         let Some(oldest) = self.disk.oldest_append() else { return };
         let (lasted, upto) = (self.now.since(oldest.since), oldest.upto);
         let because = StepDownReason::DiskStuck { lasted };
-        let tried = self.role.leading_mut().is_some_and(|leading| leading.hands_over.replace(upto) == Some(upto));
+        let tried = self.role.leading_mut().is_some_and(|leading| leading.stalled_write_index.replace(upto) == Some(upto));
         if !tried {
             self.explain(Decision::HandsOver { because });
-            self.hand_over();
+            self.transfer_to_best_successor();
         }
         if self.role.leading().is_some_and(|leading| leading.transfer.is_none()) {
             self.explain(Decision::SteppedDown { term: self.term, because });
@@ -64,22 +65,22 @@ impl Raft {
     }
 
     /// Recent write latency, capped at two election timeouts.
-    pub(crate) fn usual_write(&self) -> Duration {
-        self.disk.usual().min(self.config.election_timeout * 2)
+    pub(crate) fn write_latency(&self) -> Duration {
+        self.disk.recent_latency().min(self.config.election_timeout * 2)
     }
 
     /// Whether this member is able to lead. If not, emits the reason.
-    pub(crate) fn is_fit(&mut self) -> bool {
-        let lasted = self.disk.open_for(self.now);
-        let unfit = if self.installing.is_some() {
+    pub(crate) fn check_eligibility(&mut self) -> bool {
+        let lasted = self.disk.oldest_write_age(self.now);
+        let reason = if self.installing.is_some() {
             Ineligibility::Installing
-        } else if lasted > self.config.election_timeout.max(self.usual_write() * TIMES) {
+        } else if lasted > self.config.election_timeout.max(self.write_latency() * STALL_FACTOR) {
             // The member could not persist its own vote, and every timeout would queue another write.
             Ineligibility::DiskStuck { lasted }
         } else {
             return true;
         };
-        self.explain(Decision::DidNotStand(unfit));
+        self.explain(Decision::DidNotStand(reason));
         false
     }
 }

@@ -13,16 +13,16 @@ use consensus::{DropReason, Dropped, Instant, NodeId, Output, Snapshot};
 
 impl Raft {
     /// Compacts the log up to `compact_index` once a local snapshot is durable.
-    pub(crate) fn on_snapshot_taken(&mut self, snapshot: Snapshot, cut: u64) {
-        assert!(cut <= snapshot.position.index, "compaction index exceeds the snapshot index");
+    pub(crate) fn on_snapshot_taken(&mut self, snapshot: Snapshot, compact_index: u64) {
+        assert!(compact_index <= snapshot.position.index, "compaction index exceeds the snapshot index");
         if snapshot.position.index > self.snapshot.position.index {
             self.snapshot = snapshot;
         }
-        self.compare_at_next_cut();
-        let cut = cut.min(self.applied).min(self.disk.synced());
-        if cut > self.history.base().index {
-            self.history.cut(cut);
-            self.cache.cut(cut);
+        self.record_follower_lag();
+        let compact_index = compact_index.min(self.applied).min(self.disk.synced());
+        if compact_index > self.history.base().index {
+            self.history.compact(compact_index);
+            self.cache.compact(compact_index);
         }
     }
 
@@ -31,25 +31,25 @@ impl Raft {
         let (now, timeout) = (self.now, self.config.election_timeout);
         let base = self.history.base().index;
         let index = self.snapshot.position.index.max(base);
-        let sending = self.sending.contains(&to);
+        let sending = self.snapshots_in_flight.contains(&to);
         let Some(progress) = self.follower(to) else { return };
         // Skip an unresponsive follower, or the snapshot would be resent repeatedly.
-        if sending || progress.heard().is_none_or(|heard| now.since(heard) > timeout) {
+        if sending || progress.last_contact().is_none_or(|last_contact| now.since(last_contact) > timeout) {
             return;
         }
         let needs = progress.next();
-        progress.snapshot(index);
-        self.sending.insert(to);
-        self.holds.insert(to, SnapshotLogPin { after: index, until: Instant::NEVER });
+        progress.become_snapshot(index);
+        self.snapshots_in_flight.insert(to);
+        self.log_pins.insert(to, SnapshotLogPin { after: index, until: Instant::NEVER });
         self.explain(Decision::SendsSnapshot { to, needs, base });
         let message = Message { term: self.term, body: Body::InstallSnapshot { snapshot: self.snapshot.clone() } };
         self.out.push(Output::SendSnapshot { to, message });
     }
 
     pub(crate) fn on_snapshot_sent(&mut self, to: NodeId, delivered: bool) {
-        self.sending.remove(&to);
-        if let Some(hold) = self.holds.get_mut(&to) {
-            hold.until = if delivered { self.now + self.config.catching_up } else { self.now };
+        self.snapshots_in_flight.remove(&to);
+        if let Some(pin) = self.log_pins.get_mut(&to) {
+            pin.until = if delivered { self.now + self.config.catching_up } else { self.now };
         }
         if let Some(progress) = self.follower(to) {
             progress.on_snapshot_sent(delivered);
@@ -57,28 +57,28 @@ impl Raft {
     }
 
     /// Installs a snapshot from a current or former leader, unless it is stale or invalid.
-    pub(crate) fn take_snapshot(&mut self, from: NodeId, snapshot: Snapshot) {
+    pub(crate) fn install_snapshot(&mut self, from: NodeId, snapshot: Snapshot) {
         let position = snapshot.position;
         if self.installing.is_some() {
             self.drop_snapshot(DropReason::Busy);
             return;
         }
-        if position.index > self.committed && self.history.holds(position) {
+        if position.index > self.committed && self.history.contains(position) {
             // The log already has these entries, and the snapshot proves that they are committed.
             self.commit_to(position.index);
         }
         if position.index <= self.committed {
-            self.refuse_snapshot(from, position.index, DropReason::Stale);
+            self.reject_snapshot(from, position.index, DropReason::Stale);
             if let Some(leader) = self.leader() {
-                self.answer_append(leader, self.committed);
+                self.ack_append(leader, self.committed);
             }
             return;
         }
         // With a configuration that excludes it, this member could never campaign again unless later entries add it. That is
         // expected only for a joining member, whose addition may come after the snapshot.
-        let comes = !self.configuration().contains(self.id());
-        if snapshot.configuration.voters.is_empty() || !comes && !snapshot.configuration.contains(self.id()) {
-            self.refuse_snapshot(from, position.index, DropReason::BadTarget);
+        let is_joining = !self.configuration().contains(self.id());
+        if snapshot.configuration.voters.is_empty() || !is_joining && !snapshot.configuration.contains(self.id()) {
+            self.reject_snapshot(from, position.index, DropReason::BadTarget);
             return;
         }
         // Only heartbeats identify the leader: the sender may have died while the snapshot was being synced. But a candidate that
@@ -90,7 +90,7 @@ impl Raft {
         self.out.push(Output::InstallSnapshot { snapshot, entries: Vec::new() });
     }
 
-    pub(crate) fn refuse_snapshot(&mut self, from: NodeId, index: u64, reason: DropReason) {
+    pub(crate) fn reject_snapshot(&mut self, from: NodeId, index: u64, reason: DropReason) {
         self.explain(Decision::RefusedSnapshot { from, index, committed: self.committed });
         self.drop_snapshot(reason);
     }
@@ -103,11 +103,11 @@ impl Raft {
         }
         assert!(position.index > self.committed, "installed snapshot {position} is not ahead of the commit index");
         // The snapshot's configuration replaces the entire membership.
-        self.members = Members::One(snapshot.configuration.clone());
+        self.members = Members::Simple(snapshot.configuration.clone());
         self.snapshot = snapshot;
         self.history.reset(position);
         self.changes = crate::change::ConfChangeIndexes::new(position.index);
-        self.holds.clear();
+        self.log_pins.clear();
         self.cache = crate::cache::EntryCache::new(position.index);
         self.disk.on_installed(position.index);
         self.committed = position.index;
@@ -115,17 +115,17 @@ impl Raft {
         self.applying = None;
         // The new configuration may make this member a voter, a learner or neither.
         let leader = self.leader();
-        let heard = self.role.following().map(|following| following.heard);
+        let last_contact = self.role.following().map(|following| following.last_contact);
         self.become_follower(leader);
-        if let (Some(following), Some(heard)) = (self.role.following_mut(), heard) {
-            following.heard = heard;
+        if let (Some(following), Some(last_contact)) = (self.role.following_mut(), last_contact) {
+            following.last_contact = last_contact;
         }
         if let Some(leader) = leader {
-            self.answer_append(leader, position.index);
+            self.ack_append(leader, position.index);
         }
     }
 
     fn drop_snapshot(&mut self, reason: DropReason) {
-        self.decline(Dropped::Snapshot, reason);
+        self.drop_request(Dropped::Snapshot, reason);
     }
 }

@@ -10,15 +10,15 @@ use consensus::{DropReason, Dropped, Instant, NodeId};
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LeaderTransfer {
     pub(crate) to: NodeId,
-    pub(crate) until: Instant,
-    pub(crate) told: bool,
+    pub(crate) deadline: Instant,
+    pub(crate) timeout_now_sent: bool,
     /// Whether the transfer was requested locally rather than forwarded by a peer.
     pub(crate) local: bool,
 }
 
 impl Raft {
     /// Handles a local transfer request.
-    pub(crate) fn on_transfer_wanted(&mut self, to: Option<NodeId>) {
+    pub(crate) fn on_local_transfer_request(&mut self, to: Option<NodeId>) {
         match (self.role.leading().is_some(), to) {
             (true, _) => self.transfer(to, true),
             (false, Some(target)) => match self.leader() {
@@ -42,7 +42,7 @@ impl Raft {
         self.transfer(Some(to), false);
     }
 
-    pub(crate) fn hand_over(&mut self) {
+    pub(crate) fn transfer_to_best_successor(&mut self) {
         if let Some(to) = self.best_successor() {
             self.transfer(Some(to), false);
         }
@@ -50,17 +50,17 @@ impl Raft {
 
     /// Aborts transfers that have timed out.
     pub(crate) fn check_transfer(&mut self) {
-        if let Some((target, until)) = self.forwarded_transfer {
+        if let Some((target, deadline)) = self.forwarded_transfer {
             if self.leader() == Some(target) {
                 self.forwarded_transfer = None;
-            } else if until <= self.now {
+            } else if deadline <= self.now {
                 self.forwarded_transfer = None;
                 self.drop_transfer(DropReason::TimedOut);
             }
         }
-        let due = |transfer: &LeaderTransfer| transfer.until <= self.now;
+        let due = |transfer: &LeaderTransfer| transfer.deadline <= self.now;
         if self.role.leading().and_then(|leading| leading.transfer.as_ref()).is_some_and(due) {
-            self.end_transfer(DropReason::TimedOut, "the transfer did not complete within an election timeout");
+            self.abort_transfer(DropReason::TimedOut, "the transfer did not complete within an election timeout");
         }
     }
 
@@ -70,15 +70,15 @@ impl Raft {
         let Some(leading) = self.role.leading_mut() else { return };
         let Some(transfer) = &mut leading.transfer else { return };
         let to = transfer.to;
-        if transfer.told || leading.progress.get(&to).is_none_or(|progress| progress.matched() < last) {
+        if transfer.timeout_now_sent || leading.progress.get(&to).is_none_or(|progress| progress.matched() < last) {
             return;
         }
-        transfer.told = true;
-        leading.lease_forgone = true;
+        transfer.timeout_now_sent = true;
+        leading.lease_revoked = true;
         self.send(to, Body::TimeoutNow);
     }
 
-    pub(crate) fn end_transfer(&mut self, reason: DropReason, because: &'static str) {
+    pub(crate) fn abort_transfer(&mut self, reason: DropReason, because: &'static str) {
         let Some(transfer) = self.role.leading_mut().and_then(|leading| leading.transfer.take()) else { return };
         self.explain(Decision::TransferEnded { to: transfer.to, because });
         if transfer.local {
@@ -110,16 +110,17 @@ impl Raft {
             Some(current) => {
                 // When one local request replaces another, emit no `Drop`: the caller would attribute it to the new request.
                 current.local &= !local;
-                self.end_transfer(DropReason::Transferring, "another target was chosen");
+                self.abort_transfer(DropReason::Transferring, "another target was chosen");
             }
             None => {}
         }
         let Some(leading) = self.role.leading_mut() else { return };
         let matched = leading.progress.get(&to).map_or(0, |progress| progress.matched());
-        leading.transfer = Some(LeaderTransfer { to, until: now + self.config.election_timeout, told: false, local });
+        leading.transfer =
+            Some(LeaderTransfer { to, deadline: now + self.config.election_timeout, timeout_now_sent: false, local });
         self.explain(Decision::Transfers { to, matched, last });
         self.advance_transfer();
-        if self.role.leading().and_then(|leading| leading.transfer).is_some_and(|transfer| !transfer.told) {
+        if self.role.leading().and_then(|leading| leading.transfer).is_some_and(|transfer| !transfer.timeout_now_sent) {
             // Proposals are blocked until the target catches up, so resend now instead of waiting for an append that may be lost.
             if let Some(progress) = self.follower(to) {
                 progress.resume();
@@ -130,19 +131,20 @@ impl Raft {
 
     /// The recently active voter with the highest match index. Ties go to the lowest id.
     fn best_successor(&self) -> Option<NodeId> {
-        self.best_successor_but(None)
+        self.best_successor_avoiding(None)
     }
 
     /// Like `best_successor`, but returns `avoid` only if there is no alternative.
-    pub(crate) fn best_successor_but(&self, last: Option<NodeId>) -> Option<NodeId> {
+    pub(crate) fn best_successor_avoiding(&self, avoid: Option<NodeId>) -> Option<NodeId> {
         let leading = self.role.leading()?;
         let voters = leading.progress.iter().filter(|&(&id, _)| self.members.is_voter(id));
-        let heard = voters
-            .filter(|(_, progress)| progress.heard().is_some_and(|heard| self.now.since(heard) <= self.config.election_timeout));
-        heard.rev().max_by_key(|&(&id, progress)| (Some(id) != last, progress.matched())).map(|(&id, _)| id)
+        let active = voters.filter(|(_, progress)| {
+            progress.last_contact().is_some_and(|active| self.now.since(active) <= self.config.election_timeout)
+        });
+        active.rev().max_by_key(|&(&id, progress)| (Some(id) != avoid, progress.matched())).map(|(&id, _)| id)
     }
 
     fn drop_transfer(&mut self, reason: DropReason) {
-        self.decline(Dropped::Transfer, reason);
+        self.drop_request(Dropped::Transfer, reason);
     }
 }

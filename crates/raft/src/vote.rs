@@ -2,7 +2,7 @@
 
 use crate::mutant::Mutant;
 use crate::role::DeferredPreVote;
-use crate::{Body, Decision, Raft, Refusal, VoteKind};
+use crate::{Body, Decision, Raft, VoteKind, VoteRejection};
 use consensus::{NodeId, Position, SmallMap, Ticket};
 use core::mem;
 
@@ -14,7 +14,7 @@ pub(crate) struct VoteRequest {
     pub(crate) term: u64,
     /// The last entry of the candidate's log.
     pub(crate) last: Position,
-    pub(crate) ballot: VoteKind,
+    pub(crate) kind: VoteKind,
 }
 
 impl Raft {
@@ -22,122 +22,133 @@ impl Raft {
     ///
     /// A pre-vote request is deferred, because the candidate may have been the first to notice that the leader exited. This
     /// member responds as soon as it notices too.
-    pub(crate) fn on_request_in_lease(&mut self, request: VoteRequest, because: Refusal) {
-        let VoteRequest { candidate, term, last, ballot } = request;
+    pub(crate) fn on_vote_request_in_lease(&mut self, request: VoteRequest, because: VoteRejection) {
+        let VoteRequest { candidate, term, last, kind } = request;
         let since = self.now;
         match (self.role.following_mut(), because) {
-            (Some(following), Refusal::Lease { leader, left }) if ballot == VoteKind::Pre && self.config.stands_early() => {
-                following.kept.insert(candidate, DeferredPreVote { term, last, since });
+            (Some(following), VoteRejection::Lease { leader, left })
+                if kind == VoteKind::Pre && self.config.uses_early_election() =>
+            {
+                following.deferred_pre_votes.insert(candidate, DeferredPreVote { term, last, since });
                 self.explain(Decision::KeptWaiting { candidate, leader, left });
             }
-            _ => self.explain(Decision::RefusedVote { candidate, ballot, term, because }),
+            _ => self.explain(Decision::RefusedVote { candidate, ballot: kind, term, because }),
         }
     }
 
     /// Handles a request for the current term, or a pre-vote request for a later one. Learners respond too, since they may not
     /// know yet that they were promoted.
-    pub(crate) fn on_request(&mut self, request: VoteRequest) {
-        let VoteRequest { candidate, term, ballot, .. } = request;
-        self.tell_committed(candidate);
-        if let Some(because) = self.judge(request) {
-            self.explain(Decision::RefusedVote { candidate, ballot, term, because });
+    pub(crate) fn on_vote_request(&mut self, request: VoteRequest) {
+        let VoteRequest { candidate, term, kind, .. } = request;
+        self.share_commit(candidate);
+        if let Some(because) = self.rejection_reason(request) {
+            self.explain(Decision::RefusedVote { candidate, ballot: kind, term, because });
             // A rejection carries our term, so that a lagging candidate learns it (etcd #8243).
-            self.send(candidate, answer(ballot, false));
+            self.send(candidate, vote_response(kind, false));
             return;
         }
-        self.explain(Decision::Voted { candidate, ballot, term });
-        match ballot {
+        self.explain(Decision::Voted { candidate, ballot: kind, term });
+        match kind {
             // Echo the request's term, as the candidate might ignore our lower one. Several candidates may be granted a pre-vote.
-            VoteKind::Pre => self.send_at(term, candidate, answer(ballot, true), self.disk.promised_by()),
+            VoteKind::Pre => self.send_at(term, candidate, vote_response(kind, true), self.disk.hard_state_ticket()),
             VoteKind::Real => {
                 if self.vote != Some(candidate) {
                     self.vote = Some(candidate);
-                    self.disk.on_promise(self.term);
+                    self.disk.on_hard_state_changed(self.term);
                 }
                 self.restart_election_timer();
-                let until = if self.config.is_bent(Mutant::VoteBeforeSync) { Ticket(0) } else { self.disk.promised_by() };
-                self.send_at(term, candidate, answer(ballot, true), until);
+                let until =
+                    if self.config.has_mutation(Mutant::VoteBeforeSync) { Ticket(0) } else { self.disk.hard_state_ticket() };
+                self.send_at(term, candidate, vote_response(kind, true), until);
             }
         }
     }
 
     /// Rejects a request with a stale term, so that the candidate learns the current one (§5.1).
-    pub(crate) fn on_late_request(&mut self, request: VoteRequest) {
-        let VoteRequest { candidate, term, ballot, .. } = request;
-        if ballot == VoteKind::Real && self.vote == Some(candidate) {
+    pub(crate) fn on_stale_vote_request(&mut self, request: VoteRequest) {
+        let VoteRequest { candidate, term, kind, .. } = request;
+        if kind == VoteKind::Real && self.vote == Some(candidate) {
             // The candidate has since reached our term, and would attribute the rejection to its newer request.
             return;
         }
-        self.explain(Decision::RefusedVote { candidate, ballot, term, because: Refusal::LowerTerm { mine: self.term } });
-        self.send(candidate, answer(ballot, false));
+        self.explain(Decision::RefusedVote {
+            candidate,
+            ballot: kind,
+            term,
+            because: VoteRejection::LowerTerm { mine: self.term },
+        });
+        self.send(candidate, vote_response(kind, false));
     }
 
     /// Responds to deferred pre-vote requests once the lease has ended. Granting two at once would split the vote, so only the
     /// highest-ranked viable candidate gets a grant. The others retry.
-    pub(crate) fn answer_kept(&mut self) {
-        let mut kept = self.take_kept();
-        let may_win = |kept: &DeferredPreVote| kept.term > self.term && self.is_as_recent(kept.last);
-        let best =
-            kept.iter().filter(|(_, kept)| may_win(kept)).max_by_key(|&(&id, kept)| (self.members.is_voter(id), kept.last, id));
+    pub(crate) fn process_deferred_pre_votes(&mut self) {
+        let mut deferred = self.take_deferred_pre_votes();
+        let may_win = |deferred: &DeferredPreVote| deferred.term > self.term && self.is_up_to_date(deferred.last);
+        let best = deferred
+            .iter()
+            .filter(|(_, deferred)| may_win(deferred))
+            .max_by_key(|&(&id, deferred)| (self.members.is_voter(id), deferred.last, id));
         let best = best.map(|(&candidate, _)| candidate);
-        kept.retain(|&candidate, kept| Some(candidate) == best || !may_win(kept));
-        for (candidate, kept) in kept {
-            let request = VoteRequest { candidate, term: kept.term, last: kept.last, ballot: VoteKind::Pre };
-            if kept.term < self.term {
-                self.on_late_request(request);
+        deferred.retain(|&candidate, deferred| Some(candidate) == best || !may_win(deferred));
+        for (candidate, deferred) in deferred {
+            let request = VoteRequest { candidate, term: deferred.term, last: deferred.last, kind: VoteKind::Pre };
+            if deferred.term < self.term {
+                self.on_stale_vote_request(request);
             } else {
-                self.on_request(request);
+                self.on_vote_request(request);
             }
         }
     }
 
     /// Takes the deferred requests, discarding those older than an election timeout: their senders have retried or found a
     /// leader.
-    pub(crate) fn take_kept(&mut self) -> SmallMap<NodeId, DeferredPreVote> {
+    pub(crate) fn take_deferred_pre_votes(&mut self) -> SmallMap<NodeId, DeferredPreVote> {
         let (now, timeout) = (self.now, self.config.election_timeout);
-        let mut kept = self.role.following_mut().map(|following| mem::take(&mut following.kept)).unwrap_or_default();
-        kept.retain(|_, kept| now.since(kept.since) <= timeout);
-        kept
+        let mut deferred =
+            self.role.following_mut().map(|following| mem::take(&mut following.deferred_pre_votes)).unwrap_or_default();
+        deferred.retain(|_, deferred| now.since(deferred.since) <= timeout);
+        deferred
     }
 
     /// Whether a log that ends at `last` is at least as up to date as ours (§5.4.1). The ordering of `Position` implements this
     /// rule.
-    pub(crate) fn is_as_recent(&self, last: Position) -> bool {
-        let mine = self.history.last();
-        if self.config.is_bent(Mutant::VoteComparesIndexBeforeTerm) {
-            return (last.index, last.epoch) >= (mine.index, mine.epoch);
+    pub(crate) fn is_up_to_date(&self, last: Position) -> bool {
+        let local = self.history.last();
+        if self.config.has_mutation(Mutant::VoteComparesIndexBeforeTerm) {
+            return (last.index, last.epoch) >= (local.index, local.epoch);
         }
-        last >= mine
+        last >= local
     }
 
     /// Returns `None` if the vote is granted.
-    fn judge(&self, request: VoteRequest) -> Option<Refusal> {
-        let VoteRequest { candidate, term, last, ballot } = request;
+    fn rejection_reason(&self, request: VoteRequest) -> Option<VoteRejection> {
+        let VoteRequest { candidate, term, last, kind } = request;
         // Grant one vote per term (§5.2). A pre-vote for a later term is not binding, so several may be granted.
-        let later = ballot == VoteKind::Pre && term > self.term;
-        if !later && self.vote != Some(candidate) {
+        let is_future_pre_vote = kind == VoteKind::Pre && term > self.term;
+        if !is_future_pre_vote && self.vote != Some(candidate) {
             if let Some(other) = self.vote {
-                return Some(Refusal::AlreadyVoted { candidate: other });
+                return Some(VoteRejection::AlreadyVoted { candidate: other });
             }
             if let Some(leader) = self.leader() {
-                return Some(Refusal::LeaderKnown { leader });
+                return Some(VoteRejection::LeaderKnown { leader });
             }
         }
-        let unchecked = ballot == VoteKind::Pre && self.config.is_bent(Mutant::PreVoteWithoutLogCheck);
-        if !self.is_as_recent(last) && !unchecked {
-            return Some(Refusal::LogBehind { theirs: last, mine: self.history.last() });
+        let unchecked = kind == VoteKind::Pre && self.config.has_mutation(Mutant::PreVoteWithoutLogCheck);
+        if !self.is_up_to_date(last) && !unchecked {
+            return Some(VoteRejection::LogBehind { theirs: last, mine: self.history.last() });
         }
         // Concurrent pre-candidates that granted each other's requests would split the vote, so only the higher-ranked one
         // proceeds.
-        if ballot == VoteKind::Pre && self.stood_lately() && (last, candidate) < (self.history.last(), self.id()) {
-            return Some(Refusal::StandsItself);
+        if kind == VoteKind::Pre && self.started_pre_vote_recently() && (last, candidate) < (self.history.last(), self.id()) {
+            return Some(VoteRejection::StandsItself);
         }
         None
     }
 }
 
-fn answer(ballot: VoteKind, granted: bool) -> Body {
-    match ballot {
+fn vote_response(kind: VoteKind, granted: bool) -> Body {
+    match kind {
         VoteKind::Pre => Body::PreVote { granted },
         VoteKind::Real => Body::Vote { granted },
     }

@@ -1,18 +1,18 @@
 //! Membership changes.
 
-use crate::support::{Cluster, Disk, Single, at, id, millis};
+use crate::support::{Cluster, Disk, SingleMember, at, id, millis};
 use bytes::Bytes;
 use consensus::{Configuration, DropReason, Dropped, Entry, EntryKind, Input, Output, Role};
 use raft::{Body, Config, Joint};
 
 const BUSY: (Dropped, DropReason) = (Dropped::Reconfiguration, DropReason::Busy);
 
-fn is_busy(single: &Single) -> bool {
+fn is_busy(single: &SingleMember) -> bool {
     single.out.iter().any(|out| matches!(out, Output::Drop { what, reason } if (*what, *reason) == BUSY))
 }
 
 #[test]
-fn a_member_that_is_added_gets_the_log_and_counts() {
+fn added_member_catches_up_and_joins_quorum() {
     let mut cluster = Cluster::new(3);
     let leader = cluster.elect();
     cluster.propose(leader, "before");
@@ -37,11 +37,11 @@ fn a_member_that_is_added_gets_the_log_and_counts() {
 }
 
 #[test]
-fn a_leader_takes_one_change_at_a_time() {
+fn leader_accepts_one_change_at_a_time() {
     // The recovered entry may be a membership change, and may be uncommitted.
-    let mut leader = Single::of_three(&[1]);
+    let mut leader = SingleMember::of_three(&[1]);
     leader.elect().sync();
-    let change = |what: &str| Input::Reconfigure { change: Bytes::copy_from_slice(what.as_bytes()) };
+    let change = |text: &str| Input::Reconfigure { change: Bytes::copy_from_slice(text.as_bytes()) };
     leader.step(change("add 4"));
     assert!(is_busy(&leader), "no entry of the current term is committed yet (Ongaro, 2015)");
     leader.receive(2, 2, Body::Appended { upto: 2 });
@@ -58,7 +58,7 @@ fn a_leader_takes_one_change_at_a_time() {
 }
 
 #[test]
-fn a_leader_that_is_removed_hands_over_and_follows_nobody() {
+fn removed_leader_transfers_leadership() {
     let mut cluster = Cluster::new(3);
     let leader = cluster.elect();
     cluster.change(leader, &format!("remove {leader}"));
@@ -73,7 +73,7 @@ fn a_leader_that_is_removed_hands_over_and_follows_nobody() {
 }
 
 #[test]
-fn a_learner_is_promoted_and_votes_at_once() {
+fn promoted_learner_votes_immediately() {
     let mut cluster = Cluster::new(1);
     cluster.elect();
     cluster.join(2);
@@ -99,9 +99,9 @@ fn a_learner_is_promoted_and_votes_at_once() {
 }
 
 #[test]
-fn nobody_stands_with_a_committed_change_that_it_has_not_applied() {
+fn unapplied_change_defers_campaign() {
     let disk = Disk::with_terms(&[1, 1]);
-    let mut member = Single::new(Config::new(id(1)), disk.recovered(Configuration::of([id(1), id(2), id(3)])));
+    let mut member = SingleMember::new(Config::new(id(1)), disk.recovered(Configuration::of([id(1), id(2), id(3)])));
     member.receive(2, 1, Body::Heartbeat { commit: 2, context: Bytes::new() });
     member.time_out();
     assert_eq!(member.raft.role(), Role::Follower { leader: None }, "recovered entries may be membership changes");
@@ -113,7 +113,7 @@ fn nobody_stands_with_a_committed_change_that_it_has_not_applied() {
 }
 
 #[test]
-fn several_members_change_at_once_and_both_majorities_decide() {
+fn joint_change_replaces_all_voters() {
     let mut cluster = Cluster::new(3);
     let leader = cluster.elect();
     for member in 4..=6 {
@@ -137,8 +137,8 @@ fn several_members_change_at_once_and_both_majorities_decide() {
 }
 
 #[test]
-fn while_there_are_two_configurations_neither_decides_alone() {
-    for (cut, what) in [([1, 2], "the old voters"), ([4, 5], "the new voters")] {
+fn joint_configuration_needs_both_majorities() {
+    for (isolated, label) in [([1, 2], "the old voters"), ([4, 5], "the new voters")] {
         let mut cluster = Cluster::with(3, |config| config.check_quorum = false);
         cluster.time_out(3);
         cluster.settle();
@@ -153,11 +153,11 @@ fn while_there_are_two_configurations_neither_decides_alone() {
             cluster.step(to.0, Input::Receive { from, message });
         }
         let committed = cluster.raft(3).commit_index();
-        for member in cut {
+        for member in isolated {
             cluster.isolate(member);
         }
         cluster.run(millis(3_000));
-        assert_eq!(cluster.raft(3).commit_index(), committed, "without a majority of {what}");
+        assert_eq!(cluster.raft(3).commit_index(), committed, "without a majority of {label}");
         cluster.heal();
         cluster.run(millis(3_000));
         assert_eq!(cluster.voters(3), [3, 4, 5]);
@@ -165,10 +165,10 @@ fn while_there_are_two_configurations_neither_decides_alone() {
 }
 
 #[test]
-fn a_member_that_starts_between_two_configurations_knows_both() {
+fn restart_resumes_joint_configuration() {
     let new = Configuration::of([id(3), id(4), id(5)]);
     let joint = Joint::new([id(1), id(2), id(3)], new);
-    let mut member = Single::new(Config::new(id(1)), Disk::default().recovered(joint.members().clone()));
+    let mut member = SingleMember::new(Config::new(id(1)), Disk::default().recovered(joint.members().clone()));
     assert_eq!(member.raft.role(), Role::Learner { leader: None });
     member.raft.resume_joint(joint);
     member.time_out();
@@ -182,9 +182,9 @@ fn a_member_that_starts_between_two_configurations_knows_both() {
 }
 
 /// The commit index recorded by the last write.
-fn committed_on_disk(single: &Single) -> u64 {
-    let promises = single.out.iter().filter_map(|out| if let Output::Persist(persist) = out { persist.promise } else { None });
-    promises.last().map_or(0, |promise| promise.committed)
+fn committed_on_disk(single: &SingleMember) -> u64 {
+    let hard_states = single.out.iter().filter_map(|out| if let Output::Persist(persist) = out { persist.promise } else { None });
+    hard_states.last().map_or(0, |hard_state| hard_state.committed)
 }
 
 fn changes(first: u64, count: u64) -> Vec<Entry> {
@@ -193,13 +193,17 @@ fn changes(first: u64, count: u64) -> Vec<Entry> {
 }
 
 #[test]
-fn whoever_holds_a_change_knows_after_any_crash_that_the_one_before_it_is_committed() {
-    let mut follower = Single::of_three(&[1, 1]);
+fn change_is_persisted_with_commit_of_previous_change() {
+    let mut follower = SingleMember::of_three(&[1, 1]);
     follower.receive(2, 2, Body::Append { previous: at(1, 2), entries: changes(3, 2), commit: 3 });
-    assert_eq!((follower.raft.last(), committed_on_disk(&follower)), (at(2, 4), 3), "the commit index is written with the second change");
+    assert_eq!(
+        (follower.raft.last(), committed_on_disk(&follower)),
+        (at(2, 4), 3),
+        "the commit index is written with the second change"
+    );
 
     // A truncating write cannot record that commit index: if torn, it would leave stale entries that appear committed.
-    let mut follower = Single::of_three(&[1, 1]);
+    let mut follower = SingleMember::of_three(&[1, 1]);
     follower.receive(2, 2, Body::Append { previous: at(1, 1), entries: changes(2, 2), commit: 2 });
     assert_eq!((follower.raft.last(), committed_on_disk(&follower)), (at(2, 2), 1), "the second change is not accepted");
     follower.sync();
@@ -209,7 +213,7 @@ fn whoever_holds_a_change_knows_after_any_crash_that_the_one_before_it_is_commit
 }
 
 #[test]
-fn whoever_no_longer_listens_to_a_leader_that_was_removed_does_not_wait_long() {
+fn failover_is_fast_when_removed_leader_is_unreachable() {
     let mut cluster = Cluster::new(3);
     let leader = cluster.elect();
     cluster.change(leader, &format!("remove {leader}"));
@@ -224,9 +228,9 @@ fn whoever_no_longer_listens_to_a_leader_that_was_removed_does_not_wait_long() {
 
 /// The member joined through a snapshot that predates its addition, and its peers are no longer running.
 #[test]
-fn a_member_that_starts_before_its_own_addition_applies_it_by_itself() {
+fn restarted_member_applies_its_addition_without_peers() {
     let recovered = raft::Recovered {
-        promise: consensus::Promise { epoch: 2, committed: 3, ..consensus::Promise::default() },
+        promise: consensus::HardState { epoch: 2, committed: 3, ..consensus::HardState::default() },
         base: consensus::Position::new(2, 1),
         terms: vec![(2, 2)],
         last: 3,

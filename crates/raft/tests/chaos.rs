@@ -3,28 +3,28 @@
 //! The simulator does the same with the real replica and storage. This lightweight version finds protocol bugs within a second.
 
 use crate::support::{Cluster, id, millis};
-use consensus::{Chance, Consensus as _, Entry, Input, LinkKind, LinkLoss, NodeId, ReadId, Role, Ticket};
+use consensus::{Consensus as _, Entry, Input, LinkKind, LinkLoss, NodeId, ReadId, Rng, Role, Ticket};
 use raft::{Config, Message};
 use std::collections::BTreeMap;
 
 /// Global state for checking invariants across members.
 #[derive(Default)]
-struct Ghost {
+struct Checker {
     leaders: BTreeMap<u64, NodeId>,
     votes: BTreeMap<(NodeId, u64), NodeId>,
     /// The first entry that any member applied at each index.
     applied: BTreeMap<u64, Entry>,
     terms: BTreeMap<NodeId, u64>,
     /// The number of applied entries already checked, per member.
-    looked: BTreeMap<NodeId, usize>,
+    checked: BTreeMap<NodeId, usize>,
     /// The highest index applied by any member when each read was issued.
     reads: BTreeMap<ReadId, u64>,
     /// Pending reads and their members. A restart discards a member's reads.
-    open: BTreeMap<ReadId, NodeId>,
+    pending_reads: BTreeMap<ReadId, NodeId>,
 }
 
-impl Ghost {
-    fn look(&mut self, cluster: &mut Cluster) {
+impl Checker {
+    fn check(&mut self, cluster: &mut Cluster) {
         for (&id, member) in &mut cluster.members {
             let raft = &member.raft;
             if raft.role() == Role::Leader {
@@ -37,21 +37,21 @@ impl Ghost {
                 assert_eq!(known, id, "two leaders in term {}", raft.term());
             }
             let term = self.terms.entry(id).or_default();
-            assert!(member.disk.promise.epoch >= *term, "persisted term of {id} decreased");
-            *term = member.disk.promise.epoch;
-            if let Some(vote) = member.disk.promise.vote {
-                let known = *self.votes.entry((id, member.disk.promise.epoch)).or_insert(vote);
-                assert_eq!(known, vote, "{id} voted twice in term {}", member.disk.promise.epoch);
+            assert!(member.disk.hard_state.epoch >= *term, "persisted term of {id} decreased");
+            *term = member.disk.hard_state.epoch;
+            if let Some(vote) = member.disk.hard_state.vote {
+                let known = *self.votes.entry((id, member.disk.hard_state.epoch)).or_insert(vote);
+                assert_eq!(known, vote, "{id} voted twice in term {}", member.disk.hard_state.epoch);
             }
-            let looked = self.looked.entry(id).or_default();
-            for entry in &member.applied[*looked..] {
+            let checked = self.checked.entry(id).or_default();
+            for entry in &member.applied[*checked..] {
                 let known = self.applied.entry(entry.position.index).or_insert_with(|| entry.clone());
                 assert_eq!(known, entry, "{id} applied a conflicting entry");
             }
-            *looked = member.applied.len();
+            *checked = member.applied.len();
             for read in std::mem::take(&mut member.ready) {
                 assert!(raft.applied() >= self.reads[&read], "{id} served {read:?} from stale state");
-                assert_eq!(self.open.remove(&read), Some(id), "{id} served {read:?} twice");
+                assert_eq!(self.pending_reads.remove(&read), Some(id), "{id} served {read:?} twice");
             }
         }
     }
@@ -64,13 +64,12 @@ impl Ghost {
             return;
         }
         let position = raft.committed();
-        let holds = |member: NodeId| {
+        let has_entry = |member: NodeId| {
             let disk = &cluster.members[&member].disk;
             disk.base.index >= position.index || disk.log.iter().any(|entry| entry.position == position)
         };
-        let mut in_force =
-            std::iter::once(cluster.members_at(applied)).chain(cluster.changes.range(applied + 1..).map(|it| it.1));
-        assert!(in_force.any(|members| members.is_quorum(holds)), "{leader} committed {position} without a quorum");
+        let mut active = std::iter::once(cluster.members_at(applied)).chain(cluster.changes.range(applied + 1..).map(|it| it.1));
+        assert!(active.any(|members| members.is_quorum(has_entry)), "{leader} committed {position} without a quorum");
     }
 
     fn last_applied(&self) -> u64 {
@@ -78,43 +77,43 @@ impl Ghost {
     }
 }
 
-struct World {
+struct Simulation {
     cluster: Cluster,
-    ghost: Ghost,
-    chance: Chance,
+    checker: Checker,
+    rng: Rng,
     count: u64,
     /// Messages in flight, which may be reordered.
-    flying: Vec<(NodeId, NodeId, Message)>,
-    written: u64,
-    asked: u64,
+    in_flight: Vec<(NodeId, NodeId, Message)>,
+    write_count: u64,
+    read_count: u64,
     /// Inverse probabilities of a crash and of a network change.
-    crashes: u64,
-    cuts: u64,
+    crash_odds: u64,
+    partition_odds: u64,
     incarnations: BTreeMap<u64, u64>,
     /// Whether membership changes are enabled. If so, disks are never wiped.
     changes: bool,
     /// Whether members accept messages from peers that they know were removed.
-    polite: bool,
+    accepts_removed_peers: bool,
 }
 
-impl World {
-    fn new(seed: u64, bend: &dyn Fn(&mut Config)) -> World {
-        let mut chance = Chance::new(seed);
-        let count = [1, 2, 3, 3, 4, 5, 5][chance.below(7) as usize];
-        let (pre_vote, lease, early) = (chance.one_in(3, 4), chance.one_in(3, 4), chance.one_in(1, 2));
-        let (crashes, cuts) = (1 + chance.below(6), 1 + chance.below(8));
-        let lease_reads = chance.one_in(1, 4);
-        let small = chance.one_in(1, 2);
-        let changes = chance.one_in(2, 3);
+impl Simulation {
+    fn new(seed: u64, mutate: &dyn Fn(&mut Config)) -> Simulation {
+        let mut rng = Rng::new(seed);
+        let count = [1, 2, 3, 3, 4, 5, 5][rng.below(7) as usize];
+        let (pre_vote, lease, early) = (rng.one_in(3, 4), rng.one_in(3, 4), rng.one_in(1, 2));
+        let (crash_odds, partition_odds) = (1 + rng.below(6), 1 + rng.below(8));
+        let lease_reads = rng.one_in(1, 4);
+        let small = rng.one_in(1, 2);
+        let changes = rng.one_in(2, 3);
         // Without Pre-Vote and leases, a member that is unaware of its removal keeps increasing the term.
-        let polite = pre_vote && lease && chance.one_in(1, 2);
-        let change = |config: &mut Config| {
+        let accepts_removed_peers = pre_vote && lease && rng.one_in(1, 2);
+        let configure = |config: &mut Config| {
             config.pre_vote = pre_vote;
             config.vote_lease = lease;
             config.check_quorum = lease;
             config.early_election = early;
             config.lease_reads = lease_reads;
-            bend(config);
+            mutate(config);
             if small {
                 config.cache_bytes_max = 200;
                 config.message_bytes_max = 3;
@@ -122,25 +121,25 @@ impl World {
                 config.inflight_messages_max = 3;
             }
         };
-        let cluster = Cluster::with(count, change);
-        World {
+        let cluster = Cluster::with(count, configure);
+        Simulation {
             cluster,
-            ghost: Ghost::default(),
-            chance,
+            checker: Checker::default(),
+            rng,
             count,
-            flying: Vec::new(),
-            written: 0,
-            asked: 0,
-            crashes,
-            cuts,
+            in_flight: Vec::new(),
+            write_count: 0,
+            read_count: 0,
+            crash_odds,
+            partition_odds,
             incarnations: BTreeMap::new(),
             changes,
-            polite,
+            accepts_removed_peers,
         }
     }
 
-    fn anyone(&mut self) -> u64 {
-        1 + self.chance.below(self.count)
+    fn random_member(&mut self) -> u64 {
+        1 + self.rng.below(self.count)
     }
 
     fn step(&mut self, number: u64, input: Input<Message>) {
@@ -148,21 +147,21 @@ impl World {
         let (applied, committed) = (raft.applied(), raft.commit_index());
         self.cluster.step(number, input);
         if self.changes {
-            Ghost::check_commit(&self.cluster, number, applied, committed);
+            Checker::check_commit(&self.cluster, number, applied, committed);
         }
-        self.flying.extend(self.cluster.wire.drain(..));
-        self.ghost.look(&mut self.cluster);
+        self.in_flight.extend(self.cluster.wire.drain(..));
+        self.checker.check(&mut self.cluster);
     }
 
     fn deliver(&mut self) {
-        if self.flying.is_empty() {
+        if self.in_flight.is_empty() {
             return;
         }
-        let at = self.chance.below(self.flying.len().min(8) as u64) as usize;
-        let (from, to, message) = self.flying.remove(at);
-        let lost = self.chance.one_in(1, 12) || self.cluster.cut.contains(&(from, to)) || self.is_ignored(from, to);
-        if self.chance.one_in(1, 20) {
-            self.flying.push((from, to, message.clone()));
+        let at = self.rng.below(self.in_flight.len().min(8) as u64) as usize;
+        let (from, to, message) = self.in_flight.remove(at);
+        let lost = self.rng.one_in(1, 12) || self.cluster.blocked_links.contains(&(from, to)) || self.is_ignored(from, to);
+        if self.rng.one_in(1, 20) {
+            self.in_flight.push((from, to, message.clone()));
         }
         if !lost && !self.cluster.down.contains(&to) {
             self.step(to.0, Input::Receive { from, message });
@@ -172,24 +171,25 @@ impl World {
     /// Whether `to` drops messages from `from` because it has applied its removal.
     fn is_ignored(&self, from: NodeId, to: NodeId) -> bool {
         let applied = self.cluster.raft(to.0).applied();
-        let was = self.cluster.changes.range(..=applied).any(|(_, members)| members.contains(from));
-        !self.polite && was && !self.cluster.members_at(applied).contains(from)
+        let was_member = self.cluster.changes.range(..=applied).any(|(_, members)| members.contains(from));
+        !self.accepts_removed_peers && was_member && !self.cluster.members_at(applied).contains(from)
     }
 
     /// Proposes a random membership change. Removed members are never re-added.
     fn change_members(&mut self) {
         let Some(leader) = self.cluster.leader().filter(|_| self.changes) else { return };
         let members = self.cluster.members_at(self.cluster.raft(leader).applied()).new.clone();
-        let pick = |chance: &mut Chance, of: Vec<NodeId>| of.get(chance.below(of.len().max(1) as u64) as usize).copied();
-        let voter = pick(&mut self.chance, members.voters.iter().copied().collect());
-        let learner = pick(&mut self.chance, members.learners.iter().copied().collect());
-        let kind = self.chance.below(6);
+        let pick =
+            |rng: &mut Rng, candidates: Vec<NodeId>| candidates.get(rng.below(candidates.len().max(1) as u64) as usize).copied();
+        let voter = pick(&mut self.rng, members.voters.iter().copied().collect());
+        let learner = pick(&mut self.rng, members.learners.iter().copied().collect());
+        let kind = self.rng.below(6);
         let mut parts = Vec::new();
         if kind < 3 && self.count < 9 {
             self.count += 1;
             self.cluster.join(self.count);
             parts.push(format!("{} {}", if kind == 0 { "learn" } else { "add" }, self.count));
-            self.greet(self.count);
+            self.connect(self.count);
         }
         if let Some(learner) = learner.filter(|_| kind == 3 || kind == 2) {
             parts.push(format!("add {}", learner.0));
@@ -203,17 +203,17 @@ impl World {
     }
 
     /// Reports the links between a member and all its peers as connected.
-    fn greet(&mut self, number: u64) {
+    fn connect(&mut self, number: u64) {
         for other in (1..=self.count).filter(|&other| other != number) {
-            let incarnation = |world: &World, number| world.incarnations.get(&number).copied().unwrap_or(1);
-            let (its, theirs) = (incarnation(self, number), incarnation(self, other));
-            self.step(other, Input::Connected { peer: id(number), link: LinkKind::Peer, incarnation: its });
-            self.step(number, Input::Connected { peer: id(other), link: LinkKind::Peer, incarnation: theirs });
+            let incarnation = |sim: &Simulation, number| sim.incarnations.get(&number).copied().unwrap_or(1);
+            let (local, remote) = (incarnation(self, number), incarnation(self, other));
+            self.step(other, Input::Connected { peer: id(number), link: LinkKind::Peer, incarnation: local });
+            self.step(number, Input::Connected { peer: id(other), link: LinkKind::Peer, incarnation: remote });
         }
     }
 
-    fn pass_time(&mut self) {
-        self.cluster.now = self.cluster.now + millis(1 + self.chance.below(40));
+    fn advance_time(&mut self) {
+        self.cluster.now = self.cluster.now + millis(1 + self.rng.below(40));
         let now = self.cluster.now;
         for number in 1..=self.count {
             if !self.cluster.down.contains(&id(number)) && self.cluster.raft(number).deadline() <= now {
@@ -224,19 +224,19 @@ impl World {
 
     /// Crashes a member, losing a random suffix of its pending writes.
     fn crash(&mut self) {
-        let number = self.anyone();
+        let number = self.random_member();
         if !self.cluster.down.insert(id(number)) {
             return;
         }
         let member = self.cluster.member(number);
-        let open: Vec<_> = member.open.drain(..).collect();
-        let survive = self.chance.below(open.len() as u64 + 1) as usize;
-        for persist in open.into_iter().take(survive) {
+        let pending: Vec<_> = member.pending_writes.drain(..).collect();
+        let survive = self.rng.below(pending.len() as u64 + 1) as usize;
+        for persist in pending.into_iter().take(survive) {
             self.cluster.member(number).disk.write(persist);
         }
         // In-flight messages are lost with the links.
-        self.flying.retain(|&(from, to, _)| from != id(number) && to != id(number));
-        let refused = self.chance.one_in(1, 2);
+        self.in_flight.retain(|&(from, to, _)| from != id(number) && to != id(number));
+        let refused = self.rng.one_in(1, 2);
         for other in (1..=self.count).filter(|&other| other != number) {
             let how = if refused { LinkLoss::Refused } else { LinkLoss::Lost };
             self.step(other, Input::Disconnected { peer: id(number), link: LinkKind::Peer, how });
@@ -246,22 +246,22 @@ impl World {
     fn restart(&mut self, number: u64) {
         self.incarnations.entry(number).and_modify(|it| *it += 1).or_insert(2);
         // At most a minority may be recovering from data loss at any time.
-        let forgetful = self.cluster.members.values().filter(|member| member.raft.abstains()).count() as u64;
+        let abstaining = self.cluster.members.values().filter(|member| member.raft.abstains()).count() as u64;
         // A member that has caught up no longer needs to abstain.
-        let still = self.cluster.raft(number).abstains();
-        self.cluster.member(number).config.abstains = still;
-        if !self.changes && self.count >= 3 && forgetful < (self.count - 1) / 2 && self.chance.one_in(1, 8) {
+        let still_abstains = self.cluster.raft(number).abstains();
+        self.cluster.member(number).config.abstains = still_abstains;
+        if !self.changes && self.count >= 3 && abstaining < (self.count - 1) / 2 && self.rng.one_in(1, 8) {
             self.wipe(number);
         }
         // The state machine may lose recently applied entries.
         let applied = self.cluster.member(number).disk.applied.index;
         let member = self.cluster.member(number);
-        let kept = self.chance.below(applied + 1).max(member.disk.base.index);
+        let kept = self.rng.below(applied + 1).max(member.disk.base.index);
         member.disk.applied = member.disk.position(kept);
         self.cluster.restart(number);
-        self.ghost.looked.insert(id(number), 0);
-        self.ghost.open.retain(|_, asker| *asker != id(number));
-        self.greet(number);
+        self.checker.checked.insert(id(number), 0);
+        self.checker.pending_reads.retain(|_, member| *member != id(number));
+        self.connect(number);
     }
 
     /// Erases a member's disk. The member keeps its id and restarts with `abstains` set.
@@ -269,20 +269,20 @@ impl World {
         let member = self.cluster.member(number);
         member.disk = crate::support::Disk::default();
         member.config.abstains = true;
-        self.ghost.terms.remove(&id(number));
-        self.ghost.votes.retain(|&(voter, _), _| voter != id(number));
+        self.checker.terms.remove(&id(number));
+        self.checker.votes.retain(|&(voter, _), _| voter != id(number));
     }
 
     fn sync(&mut self, number: u64) {
-        let open = self.cluster.member(number).open.len() as u64;
-        if open == 0 || self.cluster.down.contains(&id(number)) {
+        let pending = self.cluster.member(number).pending_writes.len() as u64;
+        if pending == 0 || self.cluster.down.contains(&id(number)) {
             return;
         }
-        let some = 1 + self.chance.below(open);
+        let count = 1 + self.rng.below(pending);
         let mut ticket = Ticket(0);
-        for _ in 0..some {
+        for _ in 0..count {
             let member = self.cluster.member(number);
-            let persist = member.open.pop_front().unwrap();
+            let persist = member.pending_writes.pop_front().unwrap();
             ticket = persist.ticket;
             member.disk.write(persist);
         }
@@ -290,36 +290,36 @@ impl World {
     }
 
     fn round(&mut self) {
-        match self.chance.below(101) {
+        match self.rng.below(101) {
             0..50 => self.deliver(),
             50..65 => {
-                let number = self.anyone();
+                let number = self.random_member();
                 self.sync(number);
             }
-            65..80 => self.pass_time(),
+            65..80 => self.advance_time(),
             80..88 => {
-                let number = self.anyone();
+                let number = self.random_member();
                 if self.cluster.raft(number).next().is_some() && !self.cluster.down.contains(&id(number)) {
-                    let commands = (0..1 + self.chance.below(3)).map(|_| {
-                        self.written += 1;
-                        format!("{}", self.written).into_bytes().into()
+                    let commands = (0..1 + self.rng.below(3)).map(|_| {
+                        self.write_count += 1;
+                        format!("{}", self.write_count).into_bytes().into()
                     });
                     let commands = commands.collect();
                     self.step(number, Input::Propose { commands });
                 }
             }
             88..92 => {
-                let number = self.anyone();
+                let number = self.random_member();
                 if !self.cluster.down.contains(&id(number)) {
-                    self.asked += 1;
-                    let read = ReadId(self.asked);
-                    self.ghost.reads.insert(read, self.ghost.last_applied());
-                    self.ghost.open.insert(read, id(number));
+                    self.read_count += 1;
+                    let read = ReadId(self.read_count);
+                    self.checker.reads.insert(read, self.checker.last_applied());
+                    self.checker.pending_reads.insert(read, id(number));
                     self.step(number, Input::Read { id: read });
                 }
             }
             92 => {
-                if self.chance.one_in(1, self.crashes) {
+                if self.rng.one_in(1, self.crash_odds) {
                     self.crash();
                 }
             }
@@ -328,24 +328,24 @@ impl World {
                     self.restart(down.0);
                 }
             }
-            95 if self.chance.one_in(1, self.cuts) => self.change_network(),
-            96 if self.chance.one_in(1, self.cuts) => self.cluster.heal(),
+            95 if self.rng.one_in(1, self.partition_odds) => self.change_network(),
+            96 if self.rng.one_in(1, self.partition_odds) => self.cluster.heal(),
             95 | 96 => self.deliver(),
             97 => {
-                let (number, to) = (self.anyone(), self.anyone());
-                let to = self.chance.one_in(1, 2).then_some(id(to));
+                let (number, to) = (self.random_member(), self.random_member());
+                let to = self.rng.one_in(1, 2).then_some(id(to));
                 self.step(number, Input::TransferLeadership { to });
             }
             100 => self.change_members(),
             98 => {
                 // Toggle a disk stall.
-                let number = id(self.anyone());
-                if !self.cluster.slow.remove(&number) {
-                    self.cluster.slow.insert(number);
+                let number = id(self.random_member());
+                if !self.cluster.slow_disks.remove(&number) {
+                    self.cluster.slow_disks.insert(number);
                 }
             }
             _ => {
-                let number = self.anyone();
+                let number = self.random_member();
                 if !self.cluster.down.contains(&id(number)) {
                     self.snapshot(number);
                 }
@@ -355,19 +355,19 @@ impl World {
 
     /// Isolates the leader, partitions the cluster in two, or blocks one direction of one link.
     fn change_network(&mut self) {
-        match (self.chance.below(3), self.cluster.leader()) {
+        match (self.rng.below(3), self.cluster.leader()) {
             (0, Some(leader)) => self.cluster.isolate(leader),
             (1, _) => {
-                let side = self.chance.draw();
+                let side = self.rng.draw();
                 for (a, b) in (1..=self.count).flat_map(|a| (1..a).map(move |b| (a, b))) {
                     if (side >> a) & 1 != (side >> b) & 1 {
-                        self.cluster.cut_both(a, b);
+                        self.cluster.partition(a, b);
                     }
                 }
             }
             _ => {
-                let (a, b) = (self.anyone(), self.anyone());
-                self.cluster.cut.insert((id(a), id(b)));
+                let (a, b) = (self.random_member(), self.random_member());
+                self.cluster.blocked_links.insert((id(a), id(b)));
             }
         }
     }
@@ -376,22 +376,22 @@ impl World {
     fn snapshot(&mut self, number: u64) {
         let member = self.cluster.member(number);
         let applied = member.raft.applied();
-        if applied <= member.disk.base.index || !member.open.is_empty() || !member.installs.is_empty() {
+        if applied <= member.disk.base.index || !member.pending_writes.is_empty() || !member.installs.is_empty() {
             return;
         }
         let position = member.disk.position(applied);
         let configuration = member.raft.configuration().clone();
         let snapshot = consensus::Snapshot { position, configuration };
         member.disk.applied = position;
-        let cut = member.disk.base.index + 1 + self.chance.below(applied - member.disk.base.index);
-        member.disk.cut(cut);
-        self.step(number, Input::SnapshotTaken { snapshot, cut });
+        let compact_index = member.disk.base.index + 1 + self.rng.below(applied - member.disk.base.index);
+        member.disk.compact(compact_index);
+        self.step(number, Input::SnapshotTaken { snapshot, cut: compact_index });
     }
 
-    fn move_snapshots(&mut self) {
+    fn transfer_snapshots(&mut self) {
         for number in 1..=self.count {
             for (to, message) in std::mem::take(&mut self.cluster.member(number).snapshots) {
-                let delivered = self.chance.one_in(3, 4) && !self.cluster.down.contains(&to);
+                let delivered = self.rng.one_in(3, 4) && !self.cluster.down.contains(&to);
                 if delivered {
                     self.step(to.0, Input::SnapshotArrived { from: id(number), message });
                 }
@@ -400,12 +400,12 @@ impl World {
             if self.cluster.down.contains(&id(number)) {
                 self.cluster.member(number).installs.clear();
             }
-            if !self.chance.one_in(1, 4) {
+            if !self.rng.one_in(1, 4) {
                 continue;
             }
             for snapshot in std::mem::take(&mut self.cluster.member(number).installs) {
                 // Pending writes complete before the log is reset.
-                while !self.cluster.member(number).open.is_empty() {
+                while !self.cluster.member(number).pending_writes.is_empty() {
                     self.sync(number);
                 }
                 self.cluster.member(number).disk.install(snapshot.position);
@@ -419,16 +419,10 @@ impl World {
     }
 
     /// Prints each member's state and recent decisions.
-    fn tell(&self) {
+    fn dump_state(&self) {
         for (id, member) in &self.cluster.members {
             let raft = &member.raft;
-            eprintln!(
-                "{id}: {:?}, term {}, last {}, committed {}",
-                raft.role(),
-                raft.term(),
-                raft.last(),
-                raft.commit_index()
-            );
+            eprintln!("{id}: {:?}, term {}, last {}, committed {}", raft.role(), raft.term(), raft.last(), raft.commit_index());
             for (id, progress) in raft.progress() {
                 eprintln!("    {id}: {progress:?}");
             }
@@ -439,9 +433,9 @@ impl World {
     }
 
     /// Heals all faults, then checks that a stable leader is elected, all members catch up and all reads complete.
-    fn calm(&mut self) {
+    fn check_convergence(&mut self) {
         self.cluster.heal();
-        self.cluster.slow.clear();
+        self.cluster.slow_disks.clear();
         for number in 1..=self.count {
             if self.cluster.down.contains(&id(number)) {
                 self.restart(number);
@@ -451,16 +445,16 @@ impl World {
         for phase in 0..2_000 {
             self.cluster.now = self.cluster.now + millis(10);
             for number in 1..=self.count {
-                while !self.cluster.member(number).open.is_empty() {
+                while !self.cluster.member(number).pending_writes.is_empty() {
                     self.sync(number);
                 }
                 if self.cluster.raft(number).deadline() <= self.cluster.now {
                     self.step(number, Input::Timeout);
                 }
             }
-            self.move_snapshots();
-            for _ in 0..self.flying.len() {
-                let (from, to, message) = self.flying.remove(0);
+            self.transfer_snapshots();
+            for _ in 0..self.in_flight.len() {
+                let (from, to, message) = self.in_flight.remove(0);
                 if self.is_ignored(from, to) {
                     continue;
                 }
@@ -473,7 +467,7 @@ impl World {
                     return;
                 }
                 if leader.is_none() {
-                    self.tell();
+                    self.dump_state();
                 }
                 assert!(leader.is_some(), "no leader after 15 s without faults");
             }
@@ -489,38 +483,38 @@ impl World {
         assert!(members.old.is_empty(), "still in a joint configuration");
         let members: Vec<u64> = members.new.members().map(|member| member.0).collect();
         if members.iter().any(|&number| self.cluster.raft(number).applied() != last.index) {
-            self.tell();
+            self.dump_state();
         }
-        self.ghost.open.retain(|_, asker| members.contains(&asker.0));
+        self.checker.pending_reads.retain(|_, member| members.contains(&member.0));
         for number in members {
             let raft = self.cluster.raft(number);
             assert_eq!((raft.last(), raft.applied()), (last, last.index), "member {number} did not catch up");
         }
-        assert!(self.ghost.open.is_empty(), "reads never completed: {:?}", self.ghost.open);
+        assert!(self.checker.pending_reads.is_empty(), "reads never completed: {:?}", self.checker.pending_reads);
     }
 }
 
 /// Runs one seed. Returns the numbers of applied entries, leaders and membership changes.
-pub(crate) fn run(seed: u64, bend: &dyn Fn(&mut Config)) -> [usize; 3] {
-    let mut world = World::new(seed, bend);
-    for number in 1..=world.count {
-        for other in (1..=world.count).filter(|&other| other != number) {
-            world.step(other, Input::Connected { peer: id(number), link: LinkKind::Peer, incarnation: 1 });
+pub(crate) fn run(seed: u64, mutate: &dyn Fn(&mut Config)) -> [usize; 3] {
+    let mut sim = Simulation::new(seed, mutate);
+    for number in 1..=sim.count {
+        for other in (1..=sim.count).filter(|&other| other != number) {
+            sim.step(other, Input::Connected { peer: id(number), link: LinkKind::Peer, incarnation: 1 });
         }
-        if world.chance.one_in(2, 3) {
-            world.cluster.slow.insert(id(number));
+        if sim.rng.one_in(2, 3) {
+            sim.cluster.slow_disks.insert(id(number));
         }
     }
     for _ in 0..3_000 {
-        world.round();
-        world.move_snapshots();
+        sim.round();
+        sim.transfer_snapshots();
     }
-    world.calm();
-    [world.ghost.last_applied() as usize, world.ghost.leaders.len(), world.cluster.changes.len() - 1]
+    sim.check_convergence();
+    [sim.checker.last_applied() as usize, sim.checker.leaders.len(), sim.cluster.changes.len() - 1]
 }
 
 #[test]
-fn what_raft_promises_holds() {
+fn invariants_hold_under_random_faults() {
     let seeds = std::env::var("SEEDS").ok().and_then(|seeds| seeds.parse().ok()).unwrap_or(60);
     let first = std::env::var("SEED").ok().and_then(|seed| seed.parse().ok()).unwrap_or(0);
     let mut total = [0; 3];

@@ -24,7 +24,7 @@ fn every_size_elects_and_commits() {
 }
 
 #[test]
-fn a_killed_leader_is_replaced_at_once() {
+fn killed_leader_is_replaced_immediately() {
     for size in 3..=7 {
         let mut cluster = Cluster::new(size);
         let leader = cluster.elect();
@@ -44,7 +44,7 @@ fn a_killed_leader_is_replaced_at_once() {
 }
 
 #[test]
-fn a_silent_leader_is_replaced_after_a_timeout() {
+fn isolated_leader_is_replaced_after_timeout() {
     let mut cluster = Cluster::new(3);
     let leader = cluster.elect();
     let before = cluster.now;
@@ -61,7 +61,7 @@ fn a_silent_leader_is_replaced_after_a_timeout() {
 }
 
 #[test]
-fn reads_are_answered_everywhere() {
+fn every_member_serves_reads() {
     let mut cluster = Cluster::new(3);
     let leader = cluster.elect();
     cluster.propose(leader, "a");
@@ -98,17 +98,17 @@ fn a_forwarded_proposal_reaches_the_leaders_replica() {
     let note = SideMessage::Request(vec![request("abc"), request("d"), request("efgh")]);
     cluster.step(follower, Input::Tell { to: id(leader), note });
     cluster.settle();
-    let told = &cluster.member(leader).told;
+    let received = &cluster.member(leader).side_messages;
     let expected = [
         (id(follower), SideMessage::Request(vec![request("abc"), request("d")])),
         (id(follower), SideMessage::Request(vec![request("efgh")])),
     ];
-    assert_eq!(told, &expected);
+    assert_eq!(received, &expected);
     assert!(cluster.raft(leader).next().is_some());
 }
 
 #[test]
-fn a_restarted_cluster_keeps_what_was_committed() {
+fn restart_preserves_committed_entries() {
     let mut cluster = Cluster::new(3);
     let leader = cluster.elect();
     for data in ["a", "b", "c"] {

@@ -1,6 +1,6 @@
 //! Replication flow control, snapshots and handling of invalid messages.
 
-use crate::support::{Cluster, Disk, Single, at, entry, id, millis};
+use crate::support::{Cluster, Disk, SingleMember, at, entry, id, millis};
 use bytes::Bytes;
 use consensus::{
     Configuration, Consensus as _, Fetch, FetchRecipient, Input, LinkKind, NodeId, Output, Position, Role, Snapshot,
@@ -8,10 +8,10 @@ use consensus::{
 use raft::{Body, Config, Message, Progress, ReplicationMode};
 
 /// Returns member 1 of three as leader of term 1, with its first entry acknowledged by both followers.
-fn leader(change: impl Fn(&mut Config)) -> Single {
+fn leader(configure: impl Fn(&mut Config)) -> SingleMember {
     let mut config = Config::new(id(1));
-    change(&mut config);
-    let mut leader = Single::new(config, Disk::default().recovered(Configuration::of((1..=3).map(NodeId))));
+    configure(&mut config);
+    let mut leader = SingleMember::new(config, Disk::default().recovered(Configuration::of((1..=3).map(NodeId))));
     leader.elect();
     leader.sync();
     for follower in [2, 3] {
@@ -20,12 +20,12 @@ fn leader(change: impl Fn(&mut Config)) -> Single {
     leader
 }
 
-fn propose(leader: &mut Single, commands: &[&str]) {
+fn propose(leader: &mut SingleMember, commands: &[&str]) {
     let commands = commands.iter().map(|data| Bytes::copy_from_slice(data.as_bytes())).collect();
     leader.step(Input::Propose { commands });
 }
 
-fn to(leader: &Single, peer: u64) -> Vec<(u64, usize)> {
+fn to(leader: &SingleMember, peer: u64) -> Vec<(u64, usize)> {
     let append = |(to, _, body)| match body {
         Body::Append { previous, entries, .. } if to == peer => Some((previous.index, entries.len())),
         _ => None,
@@ -33,7 +33,7 @@ fn to(leader: &Single, peer: u64) -> Vec<(u64, usize)> {
     leader.sent().into_iter().filter_map(append).collect()
 }
 
-fn progress(leader: &Single, peer: u64) -> &Progress {
+fn progress(leader: &SingleMember, peer: u64) -> &Progress {
     leader.raft.progress().find(|(id, _)| id.0 == peer).unwrap().1
 }
 
@@ -42,7 +42,7 @@ fn ack() -> Body {
 }
 
 #[test]
-fn what_is_proposed_together_is_written_and_sent_together() {
+fn batch_is_written_and_sent_together() {
     let mut leader = leader(|_| {});
     propose(&mut leader, &["a", "b", "c"]);
     let writes = leader.out.iter().filter(|out| matches!(out, Output::Persist(_))).count();
@@ -61,11 +61,11 @@ fn appends_are_split_by_size_and_held_back_by_the_window() {
     assert_eq!(to(&leader, 3), [(4, 0)]);
     leader.receive(3, 1, Body::Refused { previous: 4, hint: at(1, 1) });
     assert_eq!(to(&leader, 3), [(1, 2)]);
-    assert_eq!(progress(&leader, 3).pace(), ReplicationMode::Probe { waiting: true });
+    assert_eq!(progress(&leader, 3).mode(), ReplicationMode::Probe { waiting: true });
 }
 
 #[test]
-fn a_follower_that_came_back_is_probed_with_each_answered_heartbeat() {
+fn reconnected_follower_is_probed_on_each_heartbeat_ack() {
     let mut leader = leader(|_| {});
     leader.step(Input::Disconnected { peer: id(2), link: LinkKind::Peer, how: consensus::LinkLoss::Lost });
     propose(&mut leader, &["a"]);
@@ -77,11 +77,11 @@ fn a_follower_that_came_back_is_probed_with_each_answered_heartbeat() {
         assert_eq!(to(&leader, 2), [(1, 2)]);
     }
     leader.receive(2, 1, Body::Appended { upto: 3 });
-    assert_eq!((progress(&leader, 2).pace(), progress(&leader, 2).next()), (ReplicationMode::Replicate, 4));
+    assert_eq!((progress(&leader, 2).mode(), progress(&leader, 2).next()), (ReplicationMode::Replicate, 4));
 }
 
 #[test]
-fn another_process_under_the_same_name_is_known_by_nothing() {
+fn new_incarnation_resets_progress() {
     let mut leader = leader(|_| {});
     let connected = |incarnation| Input::Connected { peer: id(2), link: LinkKind::Peer, incarnation };
     for (incarnation, matched) in [(0, 1), (7, 0), (7, 1), (0, 1), (8, 0)] {
@@ -92,7 +92,7 @@ fn another_process_under_the_same_name_is_known_by_nothing() {
 }
 
 #[test]
-fn a_follower_that_lost_its_log_is_believed_the_second_time() {
+fn log_loss_is_detected_on_second_rejection() {
     let mut leader = leader(|_| {});
     propose(&mut leader, &["a"]);
     leader.receive(2, 1, Body::Appended { upto: 2 });
@@ -108,7 +108,7 @@ fn a_follower_that_lost_its_log_is_believed_the_second_time() {
 }
 
 #[test]
-fn proposals_stop_while_too_much_is_uncommitted() {
+fn proposals_stop_at_uncommitted_limit() {
     let mut leader = leader(|config| config.uncommitted_bytes_max = 4);
     assert_eq!(leader.raft.next(), Some(at(1, 2)));
     propose(&mut leader, &["larger than what may be open"]);
@@ -124,8 +124,8 @@ fn proposals_stop_while_too_much_is_uncommitted() {
 fn old_entries_come_from_the_disk() {
     let mut cluster = Cluster::with(3, |config| (config.cache_bytes_max, config.message_bytes_max) = (1, 64));
     let leader = cluster.elect();
-    let behind = leader % 3 + 1;
-    cluster.isolate(behind);
+    let lagging = leader % 3 + 1;
+    cluster.isolate(lagging);
     for number in 0..50 {
         cluster.propose(leader, &format!("{number}"));
         cluster.settle();
@@ -133,18 +133,18 @@ fn old_entries_come_from_the_disk() {
     cluster.heal();
     cluster.run(millis(300));
     assert!(cluster.member(leader).fetches > 0);
-    assert_eq!(cluster.data(behind).len(), 50);
+    assert_eq!(cluster.data(lagging).len(), 50);
 }
 
 #[test]
-fn more_than_a_mebibyte_of_entries_stays_in_memory_only_while_a_follower_lacks_them() {
-    for third_has_them in [false, true] {
+fn cache_exceeds_one_mib_only_for_lagging_follower() {
+    for fully_replicated in [false, true] {
         let mut leader = leader(|_| {});
         leader.step(Input::Applied { position: at(1, 1) });
         leader.step(Input::Propose { commands: vec![Bytes::from(vec![7; 1_000_000]); 3] });
         leader.sync();
         leader.receive(2, 1, Body::Appended { upto: 4 });
-        if third_has_them {
+        if fully_replicated {
             leader.receive(3, 1, Body::Appended { upto: 4 });
         }
         for index in 2..=4 {
@@ -153,22 +153,22 @@ fn more_than_a_mebibyte_of_entries_stays_in_memory_only_while_a_follower_lacks_t
         // Member 3 restarts without these entries.
         leader.step(Input::Connected { peer: id(3), link: LinkKind::Peer, incarnation: 9 });
         leader.receive(3, 1, Body::Refused { previous: 4, hint: at(1, 1) });
-        assert_eq!(leader.out.iter().any(|out| matches!(out, Output::Fetch(_))), third_has_them);
-        assert_eq!(to(&leader, 3).is_empty(), third_has_them);
+        assert_eq!(leader.out.iter().any(|out| matches!(out, Output::Fetch(_))), fully_replicated);
+        assert_eq!(to(&leader, 3).is_empty(), fully_replicated);
     }
 }
 
 #[test]
-fn old_entries_are_read_ahead_and_leave_in_messages_of_the_usual_size() {
+fn fetched_entries_are_read_ahead_and_split_by_size() {
     let mut config = Config::new(id(1));
     (config.message_bytes_max, config.inflight_bytes_max) = (2, 6);
-    let mut leader = Single::new(config, Disk::with_terms(&[1; 9]).recovered(Configuration::of((1..=3).map(NodeId))));
+    let mut leader = SingleMember::new(config, Disk::with_terms(&[1; 9]).recovered(Configuration::of((1..=3).map(NodeId))));
     leader.elect();
     let term = leader.raft.term();
-    let fetch = |leader: &Single| {
+    let fetch = |leader: &SingleMember| {
         leader.out.iter().find_map(|out| if let Output::Fetch(fetch) = out { Some(*fetch) } else { None }).unwrap()
     };
-    let read = |leader: &mut Single, entries: std::ops::RangeInclusive<u64>| {
+    let read = |leader: &mut SingleMember, entries: std::ops::RangeInclusive<u64>| {
         let entries = entries.map(|index| entry(1, index, "a")).collect();
         leader.step(Input::Fetched { reader: FetchRecipient::Peer(id(2)), entries });
     };
@@ -185,9 +185,9 @@ fn old_entries_are_read_ahead_and_leave_in_messages_of_the_usual_size() {
 }
 
 #[test]
-fn what_was_fetched_for_a_log_that_changed_is_not_used() {
+fn stale_fetched_entries_are_discarded() {
     let terms = [1, 1, 1, 1];
-    let mut leader = Single::of_three(&terms);
+    let mut leader = SingleMember::of_three(&terms);
     leader.elect();
     let term = leader.raft.term();
     leader.receive(2, term, Body::Refused { previous: 4, hint: at(1, 1) });
@@ -205,8 +205,8 @@ fn what_was_fetched_for_a_log_that_changed_is_not_used() {
 fn a_follower_behind_the_log_gets_a_snapshot() {
     let mut cluster = Cluster::new(3);
     let leader = cluster.elect();
-    let behind = leader % 3 + 1;
-    cluster.isolate(behind);
+    let lagging = leader % 3 + 1;
+    cluster.isolate(lagging);
     for number in 0..10 {
         cluster.propose(leader, &format!("{number}"));
     }
@@ -214,33 +214,33 @@ fn a_follower_behind_the_log_gets_a_snapshot() {
     let (position, configuration) = (cluster.raft(leader).committed(), cluster.raft(leader).configuration().clone());
     let snapshot = Snapshot { position, configuration };
     cluster.step(leader, Input::SnapshotTaken { snapshot: snapshot.clone(), cut: position.index - 1 });
-    cluster.member(leader).disk.cut(position.index - 1);
+    cluster.member(leader).disk.compact(position.index - 1);
     cluster.propose(leader, "after");
     cluster.run(millis(300));
     assert_eq!(cluster.member(leader).snapshots, [], "no snapshot is sent to an unresponsive follower");
     cluster.heal();
     cluster.run(millis(300));
     let message = Message { term: 1, body: Body::InstallSnapshot { snapshot: snapshot.clone() } };
-    assert_eq!(cluster.member(leader).snapshots, [(id(behind), message.clone())], "only one snapshot is in flight");
+    assert_eq!(cluster.member(leader).snapshots, [(id(lagging), message.clone())], "only one snapshot is in flight");
 
-    cluster.step(behind, Input::SnapshotArrived { from: id(leader), message: message.clone() });
-    assert_eq!(cluster.member(behind).installs, std::slice::from_ref(&snapshot));
-    cluster.member(behind).disk.install(position);
-    cluster.step(behind, Input::Installed { snapshot });
-    cluster.step(leader, Input::SnapshotSent { to: id(behind), delivered: true });
+    cluster.step(lagging, Input::SnapshotArrived { from: id(leader), message: message.clone() });
+    assert_eq!(cluster.member(lagging).installs, std::slice::from_ref(&snapshot));
+    cluster.member(lagging).disk.install(position);
+    cluster.step(lagging, Input::Installed { snapshot });
+    cluster.step(leader, Input::SnapshotSent { to: id(lagging), delivered: true });
     cluster.settle();
     cluster.run(millis(300));
-    assert_eq!((cluster.data(behind), cluster.raft(behind).base()), (vec!["after".into()], position));
+    assert_eq!((cluster.data(lagging), cluster.raft(lagging).base()), (vec!["after".into()], position));
 
     // A duplicate of the snapshot is behind the commit index.
-    cluster.step(behind, Input::SnapshotArrived { from: id(leader), message });
+    cluster.step(lagging, Input::SnapshotArrived { from: id(leader), message });
     let dropped = (consensus::Dropped::Snapshot, consensus::DropReason::Stale);
-    assert_eq!(cluster.member(behind).dropped, [dropped]);
+    assert_eq!(cluster.member(lagging).dropped, [dropped]);
 }
 
 #[test]
-fn nothing_moves_while_a_snapshot_is_installed() {
-    let mut follower = Single::of_three(&[1]);
+fn snapshot_install_blocks_appends_and_campaigns() {
+    let mut follower = SingleMember::of_three(&[1]);
     let configuration = follower.raft.configuration().clone();
     let snapshot = Snapshot { position: at(2, 9), configuration };
     let message = Message { term: 3, body: Body::InstallSnapshot { snapshot: snapshot.clone() } };
@@ -256,8 +256,8 @@ fn nothing_moves_while_a_snapshot_is_installed() {
 }
 
 #[test]
-fn a_snapshot_that_outlasts_its_leaders_term_is_taken_and_nobody_followed_for_it() {
-    let mut follower = Single::of_three(&[1]);
+fn stale_term_snapshot_is_installed_without_changing_leader() {
+    let mut follower = SingleMember::of_three(&[1]);
     let configuration = follower.raft.configuration().clone();
     let snapshot = Snapshot { position: at(2, 9), configuration };
     follower.receive(3, 4, Body::Heartbeat { commit: 0, context: Bytes::new() });
@@ -271,8 +271,8 @@ fn a_snapshot_that_outlasts_its_leaders_term_is_taken_and_nobody_followed_for_it
 }
 
 #[test]
-fn a_snapshot_that_outlives_its_sender_is_taken_and_nobody_followed_for_it() {
-    let mut follower = Single::of_three(&[1]);
+fn snapshot_from_dead_leader_is_installed_without_following_it() {
+    let mut follower = SingleMember::of_three(&[1]);
     let snapshot = Snapshot { position: at(2, 9), configuration: follower.raft.configuration().clone() };
     follower.receive(2, 3, Body::Heartbeat { commit: 0, context: Bytes::new() });
     follower.step(Input::Disconnected { peer: id(2), link: LinkKind::Peer, how: consensus::LinkLoss::Refused });
@@ -283,8 +283,8 @@ fn a_snapshot_that_outlives_its_sender_is_taken_and_nobody_followed_for_it() {
 }
 
 #[test]
-fn a_snapshot_is_no_sign_of_life() {
-    let mut follower = Single::of_three(&[1]);
+fn snapshot_does_not_reset_election_timer() {
+    let mut follower = SingleMember::of_three(&[1]);
     follower.receive(2, 3, Body::Heartbeat { commit: 0, context: Bytes::new() });
     follower.sync();
     let deadline = follower.raft.deadline();
@@ -296,47 +296,47 @@ fn a_snapshot_is_no_sign_of_life() {
 }
 
 #[test]
-fn a_snapshot_that_a_candidate_does_not_need_ends_no_candidacy() {
+fn stale_snapshot_does_not_end_campaign() {
     let disk = Disk { applied: at(1, 2), ..Disk::with_terms(&[1, 1]) };
-    let mut candidate = Single::new(Config::new(id(1)), disk.recovered(Configuration::of([id(1), id(2), id(3)])));
+    let mut candidate = SingleMember::new(Config::new(id(1)), disk.recovered(Configuration::of([id(1), id(2), id(3)])));
     candidate.time_out();
-    let stands = candidate.raft.role();
-    assert!(matches!(stands, Role::PreCandidate | Role::Candidate), "{stands:?}");
+    let role = candidate.raft.role();
+    assert!(matches!(role, Role::PreCandidate | Role::Candidate), "{role:?}");
     let snapshot = Snapshot { position: at(1, 1), configuration: candidate.raft.configuration().clone() };
     let message = Message { term: 1, body: Body::InstallSnapshot { snapshot } };
     candidate.step(Input::SnapshotArrived { from: id(2), message });
-    assert_eq!(candidate.raft.role(), stands);
+    assert_eq!(candidate.raft.role(), role);
 }
 
 #[test]
-fn nothing_that_a_peer_sends_breaks_a_member() {
-    let far = at(u64::MAX, u64::MAX);
-    let nonsense = [
+fn invalid_messages_do_not_corrupt_state() {
+    let max_position = at(u64::MAX, u64::MAX);
+    let invalid = [
         Body::Append { previous: at(1, 2), entries: vec![entry(1, 4, "gap")], commit: 9 },
         Body::Append { previous: at(1, 2), entries: vec![entry(0, 3, "term back")], commit: 9 },
         Body::Append { previous: at(1, 2), entries: vec![entry(7, 3, "term ahead")], commit: 9 },
         Body::Append { previous: at(0, 2), entries: vec![], commit: 9 },
         Body::Append { previous: at(1, 0), entries: vec![], commit: u64::MAX },
-        Body::Append { previous: far, entries: vec![], commit: u64::MAX },
+        Body::Append { previous: max_position, entries: vec![], commit: u64::MAX },
         Body::Append { previous: Position::ZERO, entries: vec![entry(0, 0, "")], commit: 1 },
         Body::Heartbeat { commit: u64::MAX, context: Bytes::new() },
         Body::Appended { upto: u64::MAX },
-        Body::Refused { previous: u64::MAX, hint: far },
+        Body::Refused { previous: u64::MAX, hint: max_position },
         Body::Refused { previous: 0, hint: Position::ZERO },
-        Body::InstallSnapshot { snapshot: Snapshot { position: far, configuration: Configuration::default() } },
-        Body::RequestVote { last: far, transfer: true },
-        Body::RequestPreVote { last: far },
+        Body::InstallSnapshot { snapshot: Snapshot { position: max_position, configuration: Configuration::default() } },
+        Body::RequestVote { last: max_position, transfer: true },
+        Body::RequestPreVote { last: max_position },
         Body::ReadIndexReady { context: Bytes::new(), index: u64::MAX },
         Body::TransferLeadership { to: id(99) },
         Body::TimeoutNow,
         Body::Vote { granted: true },
         Body::PreVote { granted: true },
     ];
-    for body in &nonsense {
+    for body in &invalid {
         for from in [1, 2, 99] {
             for term in [0, 1, 2, 3, u64::MAX] {
                 for role in 0..3 {
-                    let mut member = Single::of_three(&[1, 1]);
+                    let mut member = SingleMember::of_three(&[1, 1]);
                     match role {
                         0 => {}
                         1 => {
@@ -358,8 +358,8 @@ fn nothing_that_a_peer_sends_breaks_a_member() {
 }
 
 #[test]
-fn committed_entries_are_never_cut() {
-    let mut follower = Single::of_three(&[]);
+fn committed_entries_are_never_truncated() {
+    let mut follower = SingleMember::of_three(&[]);
     follower.receive(2, 1, Body::Append { previous: Position::ZERO, entries: vec![entry(1, 1, ""), entry(1, 2, "")], commit: 2 });
     follower.sync();
     follower.receive(3, 2, Body::Append { previous: Position::ZERO, entries: vec![entry(2, 1, "")], commit: 0 });
@@ -369,8 +369,8 @@ fn committed_entries_are_never_cut() {
 }
 
 #[test]
-fn a_hint_beyond_all_logs_is_no_more_than_a_hint() {
-    let mut leader = Single::of_three(&[1, 1]);
+fn out_of_range_hint_is_clamped() {
+    let mut leader = SingleMember::of_three(&[1, 1]);
     leader.elect();
     leader.receive(2, 2, Body::Refused { previous: 2, hint: at(0, u64::MAX) });
     leader.receive(3, 2, Body::Refused { previous: 2, hint: at(u64::MAX, u64::MAX) });
@@ -380,27 +380,27 @@ fn a_hint_beyond_all_logs_is_no_more_than_a_hint() {
 }
 
 #[test]
-fn an_answer_that_says_nothing_but_its_term_does_not_undo_a_search() {
+fn term_only_response_does_not_restart_probing() {
     // Member 2 sent this term to a stale leader, which then campaigned and won the term without 2. The response arrives only now.
-    let mut leader = Single::of_three(&[1, 1, 1]);
+    let mut leader = SingleMember::of_three(&[1, 1, 1]);
     leader.elect();
     assert_eq!(progress(&leader, 2).next(), 4);
     leader.receive(2, 2, Body::Appended { upto: 0 });
-    assert_eq!((progress(&leader, 2).pace(), progress(&leader, 2).next()), (ReplicationMode::Probe { waiting: true }, 4));
+    assert_eq!((progress(&leader, 2).mode(), progress(&leader, 2).next()), (ReplicationMode::Probe { waiting: true }, 4));
     assert_eq!(to(&leader, 2), [], "the log is not resent from the start");
     // The response to the probe itself ends probing, even if it does not advance the match index.
     leader.receive(2, 2, Body::Appended { upto: 3 });
-    assert_eq!(progress(&leader, 2).pace(), ReplicationMode::Replicate);
+    assert_eq!(progress(&leader, 2).mode(), ReplicationMode::Replicate);
 }
 
 #[test]
-fn a_snapshot_of_a_cluster_without_this_member_is_not_taken() {
+fn snapshot_excluding_this_member_is_rejected() {
     for configuration in [Configuration::default(), Configuration::of([id(2), id(3)])] {
-        let mut follower = Single::of_three(&[1]);
+        let mut follower = SingleMember::of_three(&[1]);
         let message =
             Message { term: 3, body: Body::InstallSnapshot { snapshot: Snapshot { position: at(2, 9), configuration } } };
         follower.step(Input::SnapshotArrived { from: id(2), message });
-        let refused = Output::Drop { what: consensus::Dropped::Snapshot, reason: consensus::DropReason::BadTarget };
-        assert!(follower.out.contains(&refused), "{:?}", follower.out);
+        let rejected = Output::Drop { what: consensus::Dropped::Snapshot, reason: consensus::DropReason::BadTarget };
+        assert!(follower.out.contains(&rejected), "{:?}", follower.out);
     }
 }

@@ -7,7 +7,7 @@ use std::any::TypeId;
 #[test]
 fn former_names_are_the_same_types() {
     assert_eq!(TypeId::of::<consensus::Home>(), TypeId::of::<consensus::AddressProbe>());
-    assert_eq!(TypeId::of::<consensus::Difference>(), TypeId::of::<consensus::BirthMismatch>());
+    assert_eq!(TypeId::of::<consensus::Difference>(), TypeId::of::<consensus::DirIdMismatch>());
     assert_eq!(TypeId::of::<consensus::Link>(), TypeId::of::<consensus::LinkKind>());
     assert_eq!(TypeId::of::<consensus::LongQuery>(), TypeId::of::<consensus::LongQueryId>());
     assert_eq!(TypeId::of::<consensus::AddressProbe>(), TypeId::of::<consensus::AddressProbeResult>());

@@ -3,44 +3,44 @@
 //! Terms and indexes are either close to the member's own or extreme. The test checks no cluster-level behavior, only that the
 //! member's invariants hold after every step ([`raft::Raft::check`]) and that its writes are valid for its disk.
 
-use crate::support::{Disk, Out, Single, entry, id, millis};
+use crate::support::{Disk, Out, SingleMember, entry, id, millis};
 use bytes::Bytes;
 use consensus::{
-    Chance, Configuration, Consensus as _, Input, Instant, LinkKind, LinkLoss, Output, Persist, Position, ReadId, Role, Snapshot,
+    Configuration, Consensus as _, Input, Instant, LinkKind, LinkLoss, Output, Persist, Position, ReadId, Rng, Role, Snapshot,
 };
 use raft::{Body, Config, Message};
 use std::collections::VecDeque;
 
 struct Member {
-    single: Single,
+    single: SingleMember,
     disk: Disk,
     configuration: Configuration,
-    chance: Chance,
+    rng: Rng,
     /// Writes and other operations that the driver has yet to complete, in order.
     writes: VecDeque<Persist>,
-    owed: VecDeque<Input<Message>>,
+    completions: VecDeque<Input<Message>>,
     reads: u64,
     seed: u64,
 }
 
 impl Member {
     fn new(seed: u64) -> Member {
-        let mut chance = Chance::new(seed);
-        let members = [2, 3, 3, 5][chance.below(4) as usize];
+        let mut rng = Rng::new(seed);
+        let members = [2, 3, 3, 5][rng.below(4) as usize];
         let configuration = Configuration::of((1..=members).map(consensus::NodeId));
-        let terms = (0..chance.below(5)).map(|index| 1 + index / 2).collect::<Vec<_>>();
+        let terms = (0..rng.below(5)).map(|index| 1 + index / 2).collect::<Vec<_>>();
         let disk = Disk::with_terms(&terms);
-        let single = Single::new(config(&mut chance), disk.recovered(configuration.clone()));
-        Member { single, disk, configuration, chance, writes: VecDeque::new(), owed: VecDeque::new(), reads: 0, seed }
+        let single = SingleMember::new(config(&mut rng), disk.recovered(configuration.clone()));
+        Member { single, disk, configuration, rng, writes: VecDeque::new(), completions: VecDeque::new(), reads: 0, seed }
     }
 
     fn restart(&mut self) {
-        let config = config(&mut self.chance);
+        let config = config(&mut self.rng);
         self.writes.clear();
-        self.owed.clear();
+        self.completions.clear();
         let recovered = self.disk.recovered(self.configuration.clone());
         let now = self.single.now;
-        self.single = Single { raft: raft::Raft::new(config, recovered, self.chance.draw(), now), now, out: Vec::new() };
+        self.single = SingleMember { raft: raft::Raft::new(config, recovered, self.rng.draw(), now), now, out: Vec::new() };
     }
 
     fn step(&mut self, input: Input<Message>) {
@@ -50,28 +50,28 @@ impl Member {
         assert!(before.0 <= after.0 && before.1 <= after.1 && before.2 <= after.2, "seed {}: {before:?}, {after:?}", self.seed);
         assert!(self.single.raft.deadline() > self.single.now, "seed {}: deadline is not in the future", self.seed);
         for out in std::mem::take(&mut self.single.out) {
-            self.carry_out(out);
+            self.execute(out);
         }
     }
 
-    fn carry_out(&mut self, out: Out) {
+    fn execute(&mut self, out: Out) {
         match out {
             Output::Persist(persist) => self.writes.push_back(persist),
             Output::Apply { entries } => {
                 let position = entries.last().expect("Apply is never empty").position;
                 assert_eq!(entries[0].position.index, self.single.raft.applied() + 1, "seed {}", self.seed);
-                self.owed.push_back(Input::Applied { position });
+                self.completions.push_back(Input::Applied { position });
             }
             Output::Fetch(fetch) => {
                 let wanted = |entry: &&consensus::Entry| (fetch.first..=fetch.last).contains(&entry.position.index);
                 let entries = self.disk.log.iter().filter(wanted).cloned().collect();
-                self.owed.push_back(Input::Fetched { reader: fetch.reader, entries });
+                self.completions.push_back(Input::Fetched { reader: fetch.reader, entries });
             }
             Output::SendSnapshot { to, .. } => {
-                let delivered = self.chance.one_in(1, 2);
-                self.owed.push_back(Input::SnapshotSent { to, delivered });
+                let delivered = self.rng.one_in(1, 2);
+                self.completions.push_back(Input::SnapshotSent { to, delivered });
             }
-            Output::InstallSnapshot { snapshot, .. } => self.owed.push_back(Input::Installed { snapshot }),
+            Output::InstallSnapshot { snapshot, .. } => self.completions.push_back(Input::Installed { snapshot }),
             Output::Send { to, .. } => {
                 assert!(to != id(1) && self.configuration.contains(to), "seed {}: sends to {to}", self.seed);
             }
@@ -80,51 +80,51 @@ impl Member {
     }
 
     fn peer(&mut self) -> consensus::NodeId {
-        id(2 + self.chance.below(self.configuration.voters.len() as u64 - 1))
+        id(2 + self.rng.below(self.configuration.voters.len() as u64 - 1))
     }
 
     /// Returns a number close to `near`, or an extreme value.
     fn number(&mut self, near: u64) -> u64 {
-        match self.chance.below(12) {
+        match self.rng.below(12) {
             0 => 0,
             1 => u64::MAX,
             2 => 1 << 62,
-            3 => (1 << 61) + self.chance.below(3),
-            4 => self.chance.draw(),
-            _ => near.saturating_add(self.chance.below(5)).saturating_sub(2),
+            3 => (1 << 61) + self.rng.below(3),
+            4 => self.rng.draw(),
+            _ => near.saturating_add(self.rng.below(5)).saturating_sub(2),
         }
     }
 
     fn position(&mut self, near: u64) -> Position {
-        let index = if self.chance.one_in(3, 4) { near } else { self.number(near) };
-        let true_term = self.single.raft.term_at(index).filter(|_| self.chance.one_in(3, 4));
+        let index = if self.rng.one_in(3, 4) { near } else { self.number(near) };
+        let true_term = self.single.raft.term_at(index).filter(|_| self.rng.one_in(3, 4));
         let near = self.single.raft.term();
         Position::new(true_term.unwrap_or_else(|| self.number(near)), index)
     }
 
     fn body(&mut self) -> Body {
         let (last, committed) = (self.single.raft.last().index, self.single.raft.commit_index());
-        let context = match self.chance.below(3) {
+        let context = match self.rng.below(3) {
             0 => Bytes::new(),
-            1 => Bytes::from(self.chance.draw().to_be_bytes().to_vec()),
-            _ => self.echo(),
+            1 => Bytes::from(self.rng.draw().to_be_bytes().to_vec()),
+            _ => self.last_context(),
         };
-        let granted = self.chance.one_in(2, 3);
-        let near = committed + self.chance.below(last - committed + 1);
-        match self.chance.below(16) {
+        let granted = self.rng.one_in(2, 3);
+        let near = committed + self.rng.below(last - committed + 1);
+        match self.rng.below(16) {
             0 => Body::RequestPreVote { last: self.position(last) },
             1 => Body::PreVote { granted },
-            2 => Body::RequestVote { last: self.position(last), transfer: self.chance.one_in(1, 4) },
+            2 => Body::RequestVote { last: self.position(last), transfer: self.rng.one_in(1, 4) },
             3 => Body::Vote { granted },
             4..=6 => {
                 let previous = self.position(near);
                 let mut term = previous.epoch.max(1);
-                let count = self.chance.below(4);
+                let count = self.rng.below(4);
                 let entries = (1..=count).map(|offset| {
-                    if self.chance.one_in(1, 3) {
+                    if self.rng.one_in(1, 3) {
                         term = self.number(self.single.raft.term());
                     }
-                    let index = if self.chance.one_in(1, 30) { self.number(near) } else { previous.index.saturating_add(offset) };
+                    let index = if self.rng.one_in(1, 30) { self.number(near) } else { previous.index.saturating_add(offset) };
                     entry(term, index, "x")
                 });
                 let entries = entries.collect();
@@ -138,7 +138,7 @@ impl Member {
                 snapshot: Snapshot { position: self.position(last), configuration: self.configuration.clone() },
             },
             12 => Body::Propose { proposals: Vec::new() },
-            13 if self.chance.one_in(1, 2) => Body::ReadIndex { context },
+            13 if self.rng.one_in(1, 2) => Body::ReadIndex { context },
             13 => Body::ReadIndexReady { context, index: self.number(committed) },
             14 => Body::TransferLeadership { to: id(self.number(2)) },
             _ => Body::TimeoutNow,
@@ -146,7 +146,7 @@ impl Member {
     }
 
     /// Returns a context generated by the member, as any peer that has seen one can guess the counter.
-    fn echo(&mut self) -> Bytes {
+    fn last_context(&mut self) -> Bytes {
         let contexts = self.single.out.iter().filter_map(|out| match out {
             Output::Send {
                 message: Message { body: Body::Heartbeat { context, .. } | Body::ReadIndex { context }, .. }, ..
@@ -156,43 +156,43 @@ impl Member {
         contexts.last().cloned().unwrap_or_default()
     }
 
-    fn act(&mut self) {
-        match self.chance.below(40) {
+    fn random_action(&mut self) {
+        match self.rng.below(40) {
             0 => self.restart(),
             1..=3 => {
-                let wait = self.chance.between(millis(0), millis(1_500));
+                let wait = self.rng.between(millis(0), millis(1_500));
                 self.single.now = self.single.now + wait;
                 self.step(Input::Timeout);
             }
             4..=7 => self.sync(),
-            8..=11 => self.pay(),
+            8..=11 => self.complete_next(),
             12 => {
                 self.reads += 1;
                 self.step(Input::Read { id: ReadId(self.reads) });
             }
             13 => {
-                let count = self.chance.below(3) as usize;
+                let count = self.rng.below(3) as usize;
                 self.step(Input::Propose { commands: vec![Bytes::from_static(b"c"); count] });
             }
             14 => {
-                let (peer, incarnation) = (self.peer(), self.chance.below(3));
+                let (peer, incarnation) = (self.peer(), self.rng.below(3));
                 self.step(Input::Connected { peer, link: LinkKind::Peer, incarnation });
             }
             15 => {
-                let how = if self.chance.one_in(1, 2) { LinkLoss::Refused } else { LinkLoss::Lost };
+                let how = if self.rng.one_in(1, 2) { LinkLoss::Refused } else { LinkLoss::Lost };
                 let peer = self.peer();
                 self.step(Input::Disconnected { peer, link: LinkKind::Peer, how });
             }
             16 => {
-                let to = self.chance.one_in(1, 2).then(|| id(1 + self.chance.below(4)));
+                let to = self.rng.one_in(1, 2).then(|| id(1 + self.rng.below(4)));
                 self.step(Input::TransferLeadership { to });
             }
             17 => self.cut(),
-            18..=20 => self.help(),
+            18..=20 => self.cooperate(),
             _ => {
                 let from = self.peer();
                 let near = self.single.raft.term();
-                let term = if self.chance.one_in(24, 25) { near } else { self.number(near) };
+                let term = if self.rng.one_in(24, 25) { near } else { self.number(near) };
                 let message = Message { term, body: self.body() };
                 if matches!(message.body, Body::InstallSnapshot { .. }) {
                     self.step(Input::SnapshotArrived { from, message });
@@ -212,7 +212,7 @@ impl Member {
     }
 
     /// Helps the member win elections, which random messages alone would not achieve.
-    fn help(&mut self) {
+    fn cooperate(&mut self) {
         while !self.writes.is_empty() {
             self.sync();
         }
@@ -230,8 +230,8 @@ impl Member {
         }
     }
 
-    fn pay(&mut self) {
-        match self.owed.pop_front() {
+    fn complete_next(&mut self) {
+        match self.completions.pop_front() {
             None => {}
             Some(Input::Applied { position }) => {
                 self.disk.applied = self.disk.applied.max(position);
@@ -254,22 +254,22 @@ impl Member {
         let applied = self.single.raft.applied();
         let Some(term) = self.single.raft.term_at(applied) else { return };
         let snapshot = Snapshot { position: Position::new(term, applied), configuration: self.configuration.clone() };
-        let cut = applied.saturating_sub(self.chance.below(2));
+        let cut = applied.saturating_sub(self.rng.below(2));
         if cut > self.disk.base.index {
             self.step(Input::SnapshotTaken { snapshot, cut });
-            self.disk.cut(cut);
+            self.disk.compact(cut);
         }
     }
 }
 
-fn config(chance: &mut Chance) -> Config {
+fn config(rng: &mut Rng) -> Config {
     let mut config = Config::new(id(1));
-    config.pre_vote = chance.one_in(3, 4);
-    config.check_quorum = chance.one_in(3, 4);
-    config.vote_lease = chance.one_in(3, 4);
-    config.lease_reads = config.check_quorum && config.vote_lease && chance.one_in(1, 3);
-    config.abstains = chance.one_in(1, 8);
-    config.cache_bytes_max = if chance.one_in(1, 2) { 100 } else { 1 << 20 };
+    config.pre_vote = rng.one_in(3, 4);
+    config.check_quorum = rng.one_in(3, 4);
+    config.vote_lease = rng.one_in(3, 4);
+    config.lease_reads = config.check_quorum && config.vote_lease && rng.one_in(1, 3);
+    config.abstains = rng.one_in(1, 8);
+    config.cache_bytes_max = if rng.one_in(1, 2) { 100 } else { 1 << 20 };
     config.inflight_messages_max = 2;
     config.message_bytes_max = 2;
     config.apply_bytes_max = 2;
@@ -277,13 +277,13 @@ fn config(chance: &mut Chance) -> Config {
 }
 
 #[test]
-fn a_member_keeps_its_promises_whatever_it_is_told() {
+fn invariants_hold_under_arbitrary_messages() {
     let seeds = std::env::var("SEEDS").ok().and_then(|seeds| seeds.parse().ok()).unwrap_or(300);
     for seed in 0..seeds {
         let mut member = Member::new(seed);
         member.single.now = Instant::ZERO + millis(1);
         for _ in 0..400 {
-            member.act();
+            member.random_action();
         }
     }
 }

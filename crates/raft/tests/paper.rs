@@ -1,14 +1,14 @@
 //! One test for each rule in §5 of the Raft paper (Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm",
 //! extended version). Pre-Vote, Check Quorum and leases are disabled, since the paper does not have them.
 
-use crate::support::{Cluster, Disk, Out, Single, at, entry, id, millis};
+use crate::support::{Cluster, Disk, Out, SingleMember, at, entry, id, millis};
 use bytes::Bytes;
 use consensus::{Append, Configuration, Consensus as _, Input, Instant, Output, Position, Role};
 use raft::{Body, Config, Message, Raft};
 use std::collections::BTreeSet;
 
 /// Configures Raft as described in the paper.
-fn plain(config: &mut Config) {
+fn disable_extensions(config: &mut Config) {
     config.pre_vote = false;
     config.check_quorum = false;
     config.vote_lease = false;
@@ -16,14 +16,14 @@ fn plain(config: &mut Config) {
 }
 
 /// Member 1 of `members`, whose log has these terms.
-fn member(members: u64, terms: &[u64]) -> Single {
+fn member(members: u64, terms: &[u64]) -> SingleMember {
     let mut config = Config::new(id(1));
-    plain(&mut config);
-    Single::new(config, Disk::with_terms(terms).recovered(Configuration::of((1..=members).map(id))))
+    disable_extensions(&mut config);
+    SingleMember::new(config, Disk::with_terms(terms).recovered(Configuration::of((1..=members).map(id))))
 }
 
 /// Like `member`, but elected leader of the next term. Its no-op entry is synced only locally.
-fn leader(members: u64, terms: &[u64]) -> Single {
+fn leader(members: u64, terms: &[u64]) -> SingleMember {
     let mut member = member(members, terms);
     member.elect();
     member.sync();
@@ -41,8 +41,8 @@ fn applied(out: &[Out]) -> Vec<u64> {
 
 // §5.1: "Current terms are exchanged whenever servers communicate"
 #[test]
-fn a_smaller_term_gives_way_to_a_greater_one() {
-    let greater = [
+fn higher_term_is_adopted() {
+    let bodies = [
         Body::RequestVote { last: at(9, 9), transfer: false },
         Body::Vote { granted: false },
         append(Position::ZERO, &[], 0),
@@ -51,7 +51,7 @@ fn a_smaller_term_gives_way_to_a_greater_one() {
         Body::Heartbeat { commit: 0, context: Bytes::new() },
         Body::HeartbeatAck { context: Bytes::new() },
     ];
-    for body in greater {
+    for body in bodies {
         let mut follower = member(3, &[1]);
         follower.receive(2, 9, body.clone());
         assert_eq!(follower.raft.term(), 9, "{body:?}");
@@ -74,7 +74,7 @@ fn a_leader_or_candidate_of_an_old_term_becomes_follower() {
 
 // §5.1: "a request with a stale term number, it rejects the request"
 #[test]
-fn a_request_of_an_old_term_is_refused() {
+fn stale_term_request_is_rejected() {
     let mut follower = member(3, &[4]);
     follower.receive(2, 3, Body::RequestVote { last: at(9, 9), transfer: false });
     assert_eq!(follower.sent(), [(2, 4, Body::Vote { granted: false })]);
@@ -90,7 +90,7 @@ fn members_start_as_followers() {
 
 // §5.2: "remains in follower state as long as it receives valid RPCs"
 #[test]
-fn a_follower_that_hears_its_leader_stays_one() {
+fn heartbeats_prevent_campaign() {
     let mut follower = member(3, &[]);
     for _ in 0..100 {
         follower.now = follower.now + millis(900);
@@ -121,7 +121,7 @@ fn a_leader_sends_heartbeats_to_all() {
 // §5.2: "a follower increments its current term and transitions to candidate state"
 // §5.2: "votes for itself and issues RequestVote RPCs in parallel"
 #[test]
-fn a_follower_that_hears_nothing_stands_with_its_own_vote() {
+fn follower_campaigns_and_votes_for_itself_on_timeout() {
     let mut follower = member(3, &[1, 1]);
     follower.time_out();
     assert_eq!((follower.raft.role(), follower.raft.term(), follower.raft.vote()), (Role::Candidate, 2, Some(id(1))));
@@ -148,30 +148,30 @@ fn a_majority_of_votes_elects() {
         (5, 2, 2, Role::Leader),
         (5, 1, 3, follower),
     ];
-    for (members, votes, refusals, expected) in cases {
+    for (members, votes, rejections, expected) in cases {
         let mut candidate = member(members, &[]);
         candidate.time_out();
         candidate.sync();
-        for voter in 2..2 + votes + refusals {
-            candidate.receive(voter, 1, Body::Vote { granted: voter >= 2 + refusals });
+        for voter in 2..2 + votes + rejections {
+            candidate.receive(voter, 1, Body::Vote { granted: voter >= 2 + rejections });
         }
-        assert_eq!(candidate.raft.role(), expected, "{votes} for and {refusals} against of {members}");
+        assert_eq!(candidate.raft.role(), expected, "{votes} for and {rejections} against of {members}");
     }
 }
 
 // §5.2: a candidate's own vote also counts only once it is durable (thesis §3.8).
 #[test]
 fn a_candidate_counts_itself_only_once_its_vote_is_on_disk() {
-    let mut alone = member(1, &[]);
-    alone.time_out();
-    assert_eq!(alone.raft.role(), Role::Candidate);
-    alone.sync();
-    assert_eq!(alone.raft.role(), Role::Leader);
+    let mut sole_voter = member(1, &[]);
+    sole_voter.time_out();
+    assert_eq!(sole_voter.raft.role(), Role::Candidate);
+    sole_voter.sync();
+    assert_eq!(sole_voter.raft.role(), Role::Leader);
 }
 
 // §5.2: "at most one candidate in a given term, on a first-come-first-served basis"
 #[test]
-fn a_member_votes_once_a_term() {
+fn member_votes_once_per_term() {
     let request = Body::RequestVote { last: Position::ZERO, transfer: false };
     let mut voter = member(3, &[]);
     voter.receive(2, 1, request.clone());
@@ -186,7 +186,7 @@ fn a_member_votes_once_a_term() {
 
 // §5.2: "It then sends heartbeat messages to all of the other servers"
 #[test]
-fn a_new_leader_makes_itself_known_at_once() {
+fn new_leader_contacts_peers_immediately() {
     let mut leader = member(3, &[]);
     leader.elect();
     let to: BTreeSet<u64> = leader.sent().into_iter().map(|(to, _, _)| to).collect();
@@ -224,32 +224,32 @@ fn a_split_vote_is_followed_by_another_election() {
 
 // §5.2: "election timeouts are chosen randomly from a fixed interval"
 #[test]
-fn election_timeouts_are_random_and_drawn_anew() {
+fn election_timeout_is_randomized_on_each_reset() {
     let timeout = Config::new(id(1)).election_timeout;
     let recovered = Disk::default().recovered(Configuration::of((1..=3).map(id)));
-    let mut drawn = BTreeSet::new();
+    let mut timeouts = BTreeSet::new();
     for seed in 0..50 {
         let mut config = Config::new(id(1));
-        plain(&mut config);
+        disable_extensions(&mut config);
         let mut raft = Raft::new(config, recovered.clone(), seed, Instant::ZERO);
         for _ in 0..10 {
             let (now, mut out) = (raft.deadline(), Vec::new());
             raft.step(now, Input::Timeout, &mut out);
-            let span = raft.deadline().since(now);
-            assert!(timeout <= span && span < timeout * 2, "{span:?}");
-            drawn.insert(span);
+            let delay = raft.deadline().since(now);
+            assert!(timeout <= delay && delay < timeout * 2, "{delay:?}");
+            timeouts.insert(delay);
             // Complete the write, because a member with a stalled disk stops campaigning.
             let ticket = out.iter().find_map(|out| if let Output::Persist(persist) = out { Some(persist.ticket) } else { None });
             raft.step(now, Input::Persisted { ticket: ticket.unwrap() }, &mut out);
         }
     }
-    assert!(drawn.len() > 490, "only {} distinct timeouts", drawn.len());
+    assert!(timeouts.len() > 490, "only {} distinct timeouts", timeouts.len());
 }
 
 // §5.3: "The leader appends the command to its log as a new entry"
 // §5.3: "issues AppendEntries RPCs in parallel"
 #[test]
-fn a_command_is_written_and_sent_at_once() {
+fn command_is_written_and_sent_in_parallel() {
     let mut leader = leader(3, &[]);
     for follower in [2, 3] {
         leader.receive(follower, 1, Body::Appended { upto: 1 });
@@ -268,7 +268,7 @@ fn a_command_is_written_and_sent_at_once() {
 
 // §5.3: "committed once the leader … has replicated it on a majority"
 #[test]
-fn an_entry_is_committed_at_a_majority_of_those_who_synced_it() {
+fn entry_commits_once_majority_has_synced_it() {
     // (members, follower acks, whether the leader synced the entry, committed)
     let cases = [
         (1, 0, true, true),
@@ -284,7 +284,7 @@ fn an_entry_is_committed_at_a_majority_of_those_who_synced_it() {
         (5, 2, false, false),
         (5, 3, false, true),
     ];
-    for (members, holders, synced, committed) in cases {
+    for (members, acks, synced, committed) in cases {
         let mut leader = leader(members, &[]);
         for follower in 2..=members {
             leader.receive(follower, 1, Body::Appended { upto: 1 });
@@ -293,16 +293,20 @@ fn an_entry_is_committed_at_a_majority_of_those_who_synced_it() {
         if synced {
             leader.sync();
         }
-        for follower in 2..2 + holders {
+        for follower in 2..2 + acks {
             leader.receive(follower, 1, Body::Appended { upto: 2 });
         }
-        assert_eq!(leader.raft.commit_index() == 2, committed, "{holders} follower acks, {members} members, leader synced: {synced}");
+        assert_eq!(
+            leader.raft.commit_index() == 2,
+            committed,
+            "{acks} follower acks, {members} members, leader synced: {synced}"
+        );
     }
 }
 
 // §5.3: "also commits all preceding entries in the leader's log"
 #[test]
-fn what_precedes_a_committed_entry_is_committed_with_it() {
+fn commit_includes_preceding_entries() {
     for terms in [&[][..], &[2], &[1, 2], &[1]] {
         let mut leader = leader(3, terms);
         let last = leader.raft.last().index;
@@ -324,7 +328,7 @@ fn what_precedes_a_committed_entry_is_committed_with_it() {
 // §5.3: "it includes that index in future AppendEntries RPCs"
 // §5.3: "applies the entry to its local state machine (in log order)"
 #[test]
-fn followers_learn_what_is_committed_and_apply_it_in_order() {
+fn follower_applies_committed_entries_in_order() {
     let mut follower = member(3, &[]);
     follower.receive(2, 1, append(Position::ZERO, &[(1, 1), (1, 2)], 1));
     assert_eq!(applied(&follower.out), [] as [u64; 0], "unsynced entries are not applied");
@@ -337,37 +341,37 @@ fn followers_learn_what_is_committed_and_apply_it_in_order() {
 
 // §5.3: "the leader retries AppendEntries RPCs indefinitely"
 #[test]
-fn a_follower_that_is_down_is_sent_entries_until_it_answers() {
-    let mut cluster = Cluster::with(3, plain);
+fn leader_retries_appends_until_follower_responds() {
+    let mut cluster = Cluster::with(3, disable_extensions);
     let leader = cluster.elect();
-    let lost = leader % 3 + 1;
-    cluster.isolate(lost);
+    let isolated = leader % 3 + 1;
+    cluster.isolate(isolated);
     cluster.propose(leader, "a");
     cluster.run(millis(500));
     assert_eq!(cluster.data(leader), ["a"], "writes are not blocked");
     // Without Pre-Vote, the isolated member has incremented its term and forces one election.
     cluster.heal();
     cluster.run(millis(5_000));
-    assert_eq!(cluster.data(lost), ["a"]);
+    assert_eq!(cluster.data(isolated), ["a"]);
 }
 
 // §5.3: "then it refuses the new entries"
 #[test]
-fn an_append_that_does_not_fit_is_refused() {
+fn mismatched_append_is_rejected() {
     // (previous, whether the log with terms 1 1 2 contains it)
     let cases = [(at(1, 2), true), (at(2, 3), true), (at(0, 0), true), (at(1, 3), false), (at(2, 4), false), (at(3, 2), false)];
-    for (previous, fits) in cases {
+    for (previous, accepted) in cases {
         let mut follower = member(3, &[1, 1, 2]);
         follower.receive(2, 4, append(previous, &[], 0));
         follower.sync();
-        let refused = follower.sent().iter().any(|(_, _, body)| matches!(body, Body::Refused { .. }));
-        assert_eq!(refused, !fits, "{previous}");
+        let rejected = follower.sent().iter().any(|(_, _, body)| matches!(body, Body::Refused { .. }));
+        assert_eq!(rejected, !accepted, "{previous}");
     }
 }
 
 // §5.3: "conflicting entries in follower logs will be overwritten"
 #[test]
-fn a_conflicting_tail_is_overwritten_and_nothing_else() {
+fn only_conflicting_suffix_is_overwritten() {
     // (previous, entries, resulting terms of the log 1 1 2)
     let cases = [
         (at(2, 3), vec![(3, 4)], vec![1, 1, 2, 3]),
@@ -389,8 +393,8 @@ fn a_conflicting_tail_is_overwritten_and_nothing_else() {
 
 // §5.3, figure 7: a new leader makes every log equal to its own.
 #[test]
-fn a_leader_brings_every_follower_to_its_own_log() {
-    let own = [1, 1, 1, 4, 4, 5, 5, 6, 6, 6];
+fn follower_logs_converge_to_leader_log() {
+    let leader_terms = [1, 1, 1, 4, 4, 5, 5, 6, 6, 6];
     let others: [&[u64]; 6] = [
         &[1, 1, 1, 4, 4, 5, 5, 6, 6],
         &[1, 1, 1, 4],
@@ -399,10 +403,10 @@ fn a_leader_brings_every_follower_to_its_own_log() {
         &[1, 1, 1, 4, 4, 4, 4],
         &[1, 1, 1, 2, 2, 2, 3, 3, 3, 3, 3],
     ];
-    let mut disks = vec![Disk::with_terms(&own)];
+    let mut disks = vec![Disk::with_terms(&leader_terms)];
     disks.extend(others.iter().map(|terms| Disk::with_terms(terms)));
-    disks[0].promise.epoch = 7;
-    let mut cluster = Cluster::with_disks(disks, plain);
+    disks[0].hard_state.epoch = 7;
+    let mut cluster = Cluster::with_disks(disks, disable_extensions);
     cluster.time_out(1);
     cluster.settle();
     assert_eq!((cluster.leader(), cluster.raft(1).term()), (Some(1), 8));
@@ -415,23 +419,23 @@ fn a_leader_brings_every_follower_to_its_own_log() {
 // §5.3: "one AppendEntries RPC will be required for each term with conflicting entries"
 #[test]
 fn backtracking_takes_one_probe_for_each_divergent_term() {
-    let mut own = vec![1; 10];
-    own.extend([2; 10]);
-    own.extend([6; 10]);
+    let mut leader_terms = vec![1; 10];
+    leader_terms.extend([2; 10]);
+    leader_terms.extend([6; 10]);
     let mut other = vec![1; 10];
     other.extend([3; 20]);
     other.extend([4; 20]);
     other.extend([5; 20]);
-    let mut disks = vec![Disk::with_terms(&own), Disk::with_terms(&other), Disk::with_terms(&own)];
-    disks[0].promise.epoch = 6;
-    let mut cluster = Cluster::with_disks(disks, plain);
+    let mut disks = vec![Disk::with_terms(&leader_terms), Disk::with_terms(&other), Disk::with_terms(&leader_terms)];
+    disks[0].hard_state.epoch = 6;
+    let mut cluster = Cluster::with_disks(disks, disable_extensions);
     cluster.time_out(1);
     cluster.settle();
     assert_eq!(cluster.log(2), cluster.log(1));
-    let refused = cluster.members[&id(2)].seen.iter();
-    let refused =
-        refused.filter(|out| matches!(out, Output::Send { message: Message { body: Body::Refused { .. }, .. }, .. })).count();
-    assert!(refused <= 3, "{refused} probes were rejected");
+    let rejected = cluster.members[&id(2)].outputs.iter();
+    let rejected =
+        rejected.filter(|out| matches!(out, Output::Send { message: Message { body: Body::Refused { .. }, .. }, .. })).count();
+    assert!(rejected <= 3, "{rejected} probes were rejected");
 }
 
 // §5.3: "A leader never overwrites or deletes entries in its own log"
@@ -445,7 +449,7 @@ fn a_leader_only_appends() {
 
 // §5.3: "nextIndex … the index just after the last one in its log"
 #[test]
-fn a_new_leader_guesses_that_all_logs_equal_its_own() {
+fn next_index_starts_after_last_entry() {
     let mut leader = member(3, &[1, 1, 2]);
     leader.elect();
     for (_, progress) in leader.raft.progress() {
@@ -455,7 +459,7 @@ fn a_new_leader_guesses_that_all_logs_equal_its_own() {
 
 // §5.4.1: "denies its vote if its own log is more up-to-date"
 #[test]
-fn only_a_log_as_recent_gets_the_vote() {
+fn vote_requires_up_to_date_log() {
     // The voter's log ends at (2, 3): (candidate's last, vote)
     let cases = [
         (at(2, 3), true),
@@ -477,7 +481,7 @@ fn only_a_log_as_recent_gets_the_vote() {
 
 // §5.4.2: "Only log entries from the leader's current term are committed by counting replicas"
 #[test]
-fn an_old_terms_entry_commits_only_with_a_new_one() {
+fn old_term_entry_commits_only_with_current_term_entry() {
     // Figure 8: entry 2 of term 2 is on a majority, and must not be counted by the leader of term 4.
     let mut leader = leader(5, &[1, 2]);
     let term = leader.raft.term();
@@ -493,7 +497,7 @@ fn an_old_terms_entry_commits_only_with_a_new_one() {
 
 // §5.5: "Raft RPCs are idempotent, so this causes no harm."
 #[test]
-fn messages_may_come_twice() {
+fn duplicate_messages_are_idempotent() {
     let mut follower = member(3, &[]);
     for _ in 0..3 {
         follower.receive(2, 1, append(Position::ZERO, &[(1, 1), (1, 2)], 2));

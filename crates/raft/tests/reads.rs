@@ -1,22 +1,22 @@
 //! Linearizable reads, and edge cases of leadership transfer.
 
-use crate::support::{Cluster, Disk, Out, Single, at, id, millis};
+use crate::support::{Cluster, Disk, Out, SingleMember, at, id, millis};
 use bytes::Bytes;
 use consensus::{Configuration, Consensus as _, DropReason, Dropped, Input, NodeId, Output, Position, ReadId, Role};
 use raft::{Body, Config};
 
-fn elected(members: u64, change: impl Fn(&mut Config)) -> Single {
+fn elected(members: u64, configure: impl Fn(&mut Config)) -> SingleMember {
     let mut config = Config::new(id(1));
-    change(&mut config);
-    let mut leader = Single::new(config, Disk::default().recovered(Configuration::of((1..=members).map(NodeId))));
+    configure(&mut config);
+    let mut leader = SingleMember::new(config, Disk::default().recovered(Configuration::of((1..=members).map(NodeId))));
     leader.elect();
     leader.sync();
     leader
 }
 
 /// Returns a leader that has committed and applied its no-op entry.
-fn established(members: u64, change: impl Fn(&mut Config)) -> Single {
-    let mut leader = elected(members, change);
+fn established(members: u64, configure: impl Fn(&mut Config)) -> SingleMember {
+    let mut leader = elected(members, configure);
     for follower in 2..=members {
         leader.receive(follower, 1, Body::Appended { upto: 1 });
     }
@@ -24,7 +24,7 @@ fn established(members: u64, change: impl Fn(&mut Config)) -> Single {
     leader
 }
 
-fn contexts(member: &Single) -> Vec<(u64, Bytes)> {
+fn contexts(member: &SingleMember) -> Vec<(u64, Bytes)> {
     let context = |(to, _, body)| match body {
         Body::Heartbeat { context, .. } | Body::ReadIndex { context } => Some((to, context)),
         _ => None,
@@ -36,17 +36,17 @@ fn ready(out: &[Out]) -> Vec<u64> {
     out.iter().filter_map(|out| if let Output::ReadReady { id } = out { Some(id.0) } else { None }).collect()
 }
 
-fn read(member: &mut Single, id: u64) -> Vec<u64> {
+fn read(member: &mut SingleMember, id: u64) -> Vec<u64> {
     ready(member.step(Input::Read { id: ReadId(id) }))
 }
 
 #[test]
-fn a_read_is_confirmed_by_a_quorum_that_was_asked_after_it_came() {
+fn read_needs_quorum_round_started_after_it() {
     let mut leader = established(5, |_| {});
     assert_eq!(read(&mut leader, 1), []);
-    let asked = contexts(&leader);
-    assert_eq!(asked.iter().map(|(to, _)| *to).collect::<Vec<_>>(), [2, 3, 4, 5]);
-    let context = asked[0].1.clone();
+    let requests = contexts(&leader);
+    assert_eq!(requests.iter().map(|(to, _)| *to).collect::<Vec<_>>(), [2, 3, 4, 5]);
+    let context = requests[0].1.clone();
     // A later read waits for the next round.
     assert_eq!(read(&mut leader, 2), []);
     assert_eq!(contexts(&leader), []);
@@ -61,7 +61,7 @@ fn a_read_is_confirmed_by_a_quorum_that_was_asked_after_it_came() {
 }
 
 #[test]
-fn a_lost_round_is_asked_again_with_the_heartbeat() {
+fn heartbeat_retries_lost_round() {
     let mut leader = established(3, |_| {});
     read(&mut leader, 1);
     let context = contexts(&leader)[0].1.clone();
@@ -70,7 +70,7 @@ fn a_lost_round_is_asked_again_with_the_heartbeat() {
 }
 
 #[test]
-fn a_new_leader_answers_only_after_its_first_commit() {
+fn new_leader_serves_reads_only_after_first_commit() {
     let mut leader = elected(3, |_| {});
     assert_eq!(read(&mut leader, 1), []);
     assert_eq!(contexts(&leader), []);
@@ -81,15 +81,15 @@ fn a_new_leader_answers_only_after_its_first_commit() {
 }
 
 #[test]
-fn a_single_member_answers_at_once() {
-    let mut alone = elected(1, |_| {});
-    alone.step(Input::Applied { position: at(1, 1) });
-    assert_eq!(read(&mut alone, 1), [1]);
+fn sole_voter_serves_reads_immediately() {
+    let mut sole_voter = elected(1, |_| {});
+    sole_voter.step(Input::Applied { position: at(1, 1) });
+    assert_eq!(read(&mut sole_voter, 1), [1]);
 }
 
 #[test]
-fn a_follower_asks_its_leader_and_asks_again() {
-    let mut follower = Single::of_three(&[]);
+fn follower_retries_read_index() {
+    let mut follower = SingleMember::of_three(&[]);
     assert_eq!(read(&mut follower, 1), []);
     assert_eq!(contexts(&follower), [], "no leader is known");
     let heartbeat = || Body::Heartbeat { commit: 0, context: Bytes::new() };
@@ -111,33 +111,33 @@ fn a_follower_asks_its_leader_and_asks_again() {
 }
 
 #[test]
-fn an_answer_that_takes_longer_than_a_followers_patience_counts() {
-    let mut follower = Single::of_three(&[]);
+fn response_after_retry_is_accepted() {
+    let mut follower = SingleMember::of_three(&[]);
     let heartbeat = || Body::Heartbeat { commit: 0, context: Bytes::new() };
     follower.receive(2, 1, heartbeat());
     read(&mut follower, 1);
-    let asked = contexts(&follower);
+    let requests = contexts(&follower);
     read(&mut follower, 2);
     for _ in 0..7 {
         follower.now = follower.now + millis(100);
         follower.receive(2, 1, heartbeat());
     }
-    let late = Body::ReadIndexReady { context: asked[0].1.clone(), index: 0 };
+    let late = Body::ReadIndexReady { context: requests[0].1.clone(), index: 0 };
     assert_eq!(ready(follower.receive(2, 1, late.clone())), [1], "read 2 arrived after the request was sent");
     let next = contexts(&follower);
-    assert!(next.len() == 1 && next[0].1 != asked[0].1);
+    assert!(next.len() == 1 && next[0].1 != requests[0].1);
     assert_eq!(ready(follower.receive(2, 1, late)), [], "the response to the retry does not confirm read 2");
     assert_eq!(ready(follower.receive(2, 1, Body::ReadIndexReady { context: next[0].1.clone(), index: 0 })), [2]);
 }
 
 #[test]
-fn a_follower_answers_only_what_it_has_applied() {
+fn follower_read_waits_for_apply() {
     let mut cluster = Cluster::new(3);
     let leader = cluster.elect();
     let follower = leader % 3 + 1;
     cluster.propose(leader, "a");
     // Delay the follower's fsync.
-    cluster.slow.insert(id(follower));
+    cluster.slow_disks.insert(id(follower));
     cluster.settle();
     cluster.step(follower, Input::Read { id: ReadId(1) });
     cluster.settle();
@@ -147,23 +147,23 @@ fn a_follower_answers_only_what_it_has_applied() {
 }
 
 #[test]
-fn a_foreign_followers_question_is_echoed_byte_for_byte() {
+fn foreign_context_is_echoed_verbatim() {
     let mut leader = established(3, |_| {});
-    let question = Bytes::from_static(&[0, 255, 7]);
-    leader.receive(3, 0, Body::ReadIndex { context: question.clone() });
+    let request_context = Bytes::from_static(&[0, 255, 7]);
+    leader.receive(3, 0, Body::ReadIndex { context: request_context.clone() });
     let context = contexts(&leader)[0].1.clone();
     leader.receive(2, 1, Body::HeartbeatAck { context });
-    assert!(leader.sent().contains(&(3, 1, Body::ReadIndexReady { context: question, index: 1 })));
+    assert!(leader.sent().contains(&(3, 1, Body::ReadIndexReady { context: request_context, index: 1 })));
 }
 
 #[test]
-fn reads_outlive_the_leader_that_they_were_asked_of() {
+fn reads_survive_leader_change() {
     let mut leader = established(3, |_| {});
     read(&mut leader, 1);
     leader.receive(2, 2, Body::Heartbeat { commit: 1, context: Bytes::new() });
-    let asked = contexts(&leader);
-    assert_eq!((asked.len(), asked[0].0), (1, 2));
-    assert_eq!(ready(leader.receive(2, 2, Body::ReadIndexReady { context: asked[0].1.clone(), index: 1 })), [1]);
+    let requests = contexts(&leader);
+    assert_eq!((requests.len(), requests[0].0), (1, 2));
+    assert_eq!(ready(leader.receive(2, 2, Body::ReadIndexReady { context: requests[0].1.clone(), index: 1 })), [1]);
 }
 
 #[test]
@@ -187,7 +187,7 @@ fn lease_reads_need_no_round_while_the_lease_holds() {
 }
 
 #[test]
-fn a_transfer_waits_until_its_target_has_everything() {
+fn transfer_waits_for_target_to_catch_up() {
     let mut leader = established(3, |_| {});
     leader.step(Input::Propose { commands: vec![Bytes::from_static(b"x")] });
     leader.step(Input::TransferLeadership { to: Some(id(2)) });
@@ -200,7 +200,7 @@ fn a_transfer_waits_until_its_target_has_everything() {
 }
 
 #[test]
-fn a_transfer_ends_in_time() {
+fn transfer_times_out() {
     let mut leader = established(3, |_| {});
     let start = leader.now;
     leader.step(Input::TransferLeadership { to: Some(id(2)) });
@@ -217,14 +217,14 @@ fn a_transfer_ends_in_time() {
 }
 
 #[test]
-fn leadership_goes_only_to_another_voter() {
+fn transfer_target_must_be_another_voter() {
     let dropped = |reason| Output::Drop { what: Dropped::Transfer, reason };
     let mut leader = established(3, |_| {});
     for target in [1, 9] {
         leader.step(Input::TransferLeadership { to: Some(id(target)) });
         assert!(leader.out.contains(&dropped(DropReason::BadTarget)));
     }
-    let mut follower = Single::of_three(&[]);
+    let mut follower = SingleMember::of_three(&[]);
     follower.step(Input::TransferLeadership { to: Some(id(2)) });
     assert!(follower.out.contains(&dropped(DropReason::NoLeader)));
     follower.receive(3, 1, Body::Heartbeat { commit: 0, context: Bytes::new() });
@@ -236,7 +236,7 @@ fn leadership_goes_only_to_another_voter() {
 }
 
 #[test]
-fn without_a_target_whoever_is_furthest_ahead_takes_over() {
+fn transfer_defaults_to_most_up_to_date_voter() {
     let mut leader = established(5, |_| {});
     leader.step(Input::Propose { commands: vec![Bytes::from_static(b"x")] });
     leader.receive(4, 1, Body::Appended { upto: 2 });
@@ -245,8 +245,8 @@ fn without_a_target_whoever_is_furthest_ahead_takes_over() {
 }
 
 #[test]
-fn a_leader_that_answers_nonsense_spoils_no_read_but_the_one_it_answered() {
-    let mut follower = Single::of_three(&[]);
+fn bogus_read_index_does_not_block_later_reads() {
+    let mut follower = SingleMember::of_three(&[]);
     follower.receive(2, 2, Body::Append { previous: Position::ZERO, entries: vec![crate::support::entry(2, 1, "")], commit: 1 });
     follower.sync();
     follower.step(Input::Applied { position: at(2, 1) });
@@ -259,7 +259,7 @@ fn a_leader_that_answers_nonsense_spoils_no_read_but_the_one_it_answered() {
 }
 
 #[test]
-fn a_question_too_long_to_be_kept_is_not() {
+fn oversized_context_is_rejected() {
     let mut leader = established(3, |_| {});
     leader.receive(2, 0, Body::ReadIndex { context: vec![0; 1 << 20].into() });
     assert_eq!(leader.decisions(), ["ignored a message from 2: ReadIndex context is too long"]);

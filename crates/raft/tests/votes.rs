@@ -1,21 +1,21 @@
 //! Pre-Vote, leases and early elections, and the decisions that they report.
 
-use crate::support::{Cluster, Disk, Single, at, id, millis};
+use crate::support::{Cluster, Disk, SingleMember, at, id, millis};
 use bytes::Bytes;
 use consensus::{Configuration, Consensus as _, Input, LinkKind, LinkLoss, NodeId, Position, Role};
 use raft::{Body, Config, Message, Recovered};
 
-const ASK: Body = Body::RequestPreVote { last: Position::new(9, 9) };
-const REQUEST: Body = Body::RequestVote { last: Position::new(9, 9), transfer: false };
+const PRE_VOTE_REQUEST: Body = Body::RequestPreVote { last: Position::new(9, 9) };
+const VOTE_REQUEST: Body = Body::RequestVote { last: Position::new(9, 9), transfer: false };
 
 fn heartbeat() -> Body {
     Body::Heartbeat { commit: 0, context: Bytes::new() }
 }
 
-fn with(change: impl Fn(&mut Config), terms: &[u64]) -> Single {
+fn member_with(configure: impl Fn(&mut Config), terms: &[u64]) -> SingleMember {
     let mut config = Config::new(id(1));
-    change(&mut config);
-    Single::new(config, Disk::with_terms(terms).recovered(Configuration::of((1..=3).map(NodeId))))
+    configure(&mut config);
+    SingleMember::new(config, Disk::with_terms(terms).recovered(Configuration::of((1..=3).map(NodeId))))
 }
 
 fn refused_link(peer: u64) -> Input<raft::Message> {
@@ -24,9 +24,9 @@ fn refused_link(peer: u64) -> Input<raft::Message> {
 
 #[test]
 fn a_pre_vote_changes_neither_term_nor_vote() {
-    let mut voter = Single::of_three(&[1, 1]);
+    let mut voter = SingleMember::of_three(&[1, 1]);
     for (candidate, term) in [(2, 2), (3, 2), (2, 7)] {
-        voter.receive(candidate, term, ASK);
+        voter.receive(candidate, term, PRE_VOTE_REQUEST);
         // The grant echoes the request's term, is not exclusive, and needs no fsync.
         assert_eq!(voter.sent(), [(candidate, term, Body::PreVote { granted: true })]);
         assert_eq!((voter.raft.term(), voter.raft.vote()), (1, None));
@@ -34,9 +34,9 @@ fn a_pre_vote_changes_neither_term_nor_vote() {
 }
 
 #[test]
-fn a_pre_vote_looks_at_the_log_as_a_vote_does() {
+fn pre_vote_requires_up_to_date_log() {
     for (last, granted) in [(at(1, 2), true), (at(1, 3), true), (at(2, 1), true), (at(1, 1), false), (at(0, 0), false)] {
-        let mut voter = Single::of_three(&[1, 1]);
+        let mut voter = SingleMember::of_three(&[1, 1]);
         voter.receive(2, 2, Body::RequestPreVote { last });
         // A rejection carries the voter's term.
         let term = if granted { 2 } else { 1 };
@@ -46,7 +46,7 @@ fn a_pre_vote_looks_at_the_log_as_a_vote_does() {
 
 #[test]
 fn a_pre_candidate_raises_its_term_only_when_it_can_win() {
-    let mut candidate = Single::of(5, &[1]);
+    let mut candidate = SingleMember::of(5, &[1]);
     candidate.time_out();
     assert_eq!((candidate.raft.role(), candidate.raft.term(), candidate.raft.leader()), (Role::PreCandidate, 1, None));
     assert_eq!(candidate.sent().len(), 4);
@@ -62,34 +62,34 @@ fn a_pre_candidate_raises_its_term_only_when_it_can_win() {
 }
 
 #[test]
-fn a_pre_candidate_that_hears_of_a_higher_term_adopts_it() {
-    let mut candidate = Single::of_three(&[1]);
+fn pre_candidate_adopts_higher_term() {
+    let mut candidate = SingleMember::of_three(&[1]);
     candidate.time_out();
     candidate.receive(2, 5, Body::PreVote { granted: false });
     assert_eq!((candidate.raft.role(), candidate.raft.term()), (Role::Follower { leader: None }, 5));
 }
 
 #[test]
-fn a_lower_term_is_told_ours_and_not_ignored() {
-    let mut voter = Single::of_three(&[4]);
-    voter.receive(2, 3, ASK);
+fn stale_sender_receives_current_term() {
+    let mut voter = SingleMember::of_three(&[4]);
+    voter.receive(2, 3, PRE_VOTE_REQUEST);
     assert_eq!(voter.sent(), [(2, 4, Body::PreVote { granted: false })]);
-    voter.receive(2, 3, REQUEST);
+    voter.receive(2, 3, VOTE_REQUEST);
     assert_eq!(voter.sent(), [(2, 4, Body::Vote { granted: false })]);
     // A stale leader gets an empty append response, which unblocks a stuck candidate.
     voter.receive(2, 3, heartbeat());
     assert_eq!(voter.sent(), [(2, 4, Body::Appended { upto: 0 })]);
-    let mut plain = with(|config| (config.pre_vote, config.check_quorum, config.vote_lease) = (false, false, false), &[4]);
+    let mut plain = member_with(|config| (config.pre_vote, config.check_quorum, config.vote_lease) = (false, false, false), &[4]);
     plain.receive(2, 3, heartbeat());
     assert_eq!(plain.sent(), []);
 }
 
 #[test]
-fn a_voter_in_lease_answers_nobody() {
-    let mut voter = Single::of_three(&[1]);
+fn voter_ignores_requests_during_lease() {
+    let mut voter = SingleMember::of_three(&[1]);
     voter.receive(3, 1, heartbeat());
     voter.now = voter.now + millis(260);
-    voter.receive(2, 9, REQUEST);
+    voter.receive(2, 9, VOTE_REQUEST);
     assert_eq!(voter.sent(), []);
     assert_eq!(voter.raft.term(), 1);
     assert_eq!(voter.decisions(), ["refused 2 the vote of term 9: lease of 3 has 740 ms left"]);
@@ -100,20 +100,20 @@ fn a_voter_in_lease_answers_nobody() {
 }
 
 #[test]
-fn without_the_lease_a_voter_elects_whoever_asks() {
-    let mut voter = with(|config| config.vote_lease = false, &[1]);
+fn vote_is_granted_when_lease_is_disabled() {
+    let mut voter = member_with(|config| config.vote_lease = false, &[1]);
     voter.receive(3, 1, heartbeat());
-    voter.receive(2, 2, REQUEST);
+    voter.receive(2, 2, VOTE_REQUEST);
     voter.sync();
     assert_eq!(voter.sent(), [(2, 2, Body::Vote { granted: true })]);
 }
 
 #[test]
-fn a_kept_pre_vote_is_answered_when_the_lease_ends() {
-    let mut voter = Single::of_three(&[1]);
+fn deferred_pre_vote_is_granted_when_lease_expires() {
+    let mut voter = SingleMember::of_three(&[1]);
     voter.receive(3, 1, heartbeat());
     voter.now = voter.now + millis(600);
-    voter.receive(2, 2, ASK);
+    voter.receive(2, 2, PRE_VOTE_REQUEST);
     assert_eq!(voter.decisions(), ["keeps 2 waiting: lease of 3 has 400 ms left"]);
     voter.time_out();
     assert_eq!(voter.now.as_nanos(), 1_000_000_000);
@@ -121,10 +121,10 @@ fn a_kept_pre_vote_is_answered_when_the_lease_ends() {
 }
 
 #[test]
-fn a_kept_pre_vote_is_forgotten_when_the_leader_lives_on() {
-    let mut voter = Single::of_three(&[1]);
+fn deferred_pre_vote_expires_while_leader_is_alive() {
+    let mut voter = SingleMember::of_three(&[1]);
     voter.receive(2, 1, heartbeat());
-    voter.receive(3, 2, ASK);
+    voter.receive(3, 2, PRE_VOTE_REQUEST);
     for _ in 0..20 {
         voter.now = voter.now + millis(100);
         voter.receive(2, 1, heartbeat());
@@ -134,8 +134,8 @@ fn a_kept_pre_vote_is_forgotten_when_the_leader_lives_on() {
 }
 
 #[test]
-fn a_refused_link_starts_an_election_at_once() {
-    let mut follower = Single::of_three(&[1]);
+fn refused_connection_starts_election_immediately() {
+    let mut follower = SingleMember::of_three(&[1]);
     follower.receive(3, 1, heartbeat());
     follower.step(Input::Disconnected { peer: id(3), link: LinkKind::Peer, how: LinkLoss::Lost });
     assert_eq!(follower.raft.role(), Role::Follower { leader: Some(id(3)) }, "a lost link does not prove that the leader exited");
@@ -150,8 +150,8 @@ fn a_refused_link_starts_an_election_at_once() {
         // Without Pre-Vote, a single false report would depose a healthy leader.
         |config| config.pre_vote = false,
     ];
-    for change in off {
-        let mut follower = with(change, &[1]);
+    for configure in off {
+        let mut follower = member_with(configure, &[1]);
         follower.receive(3, 1, heartbeat());
         follower.step(refused_link(3));
         assert_eq!(follower.raft.role(), Role::Follower { leader: Some(id(3)) });
@@ -159,8 +159,8 @@ fn a_refused_link_starts_an_election_at_once() {
 }
 
 #[test]
-fn who_noticed_first_gets_the_word() {
-    let mut follower = Single::of_three(&[1]);
+fn first_member_to_detect_failure_gets_pre_vote() {
+    let mut follower = SingleMember::of_three(&[1]);
     follower.receive(3, 1, heartbeat());
     follower.receive(2, 2, Body::RequestPreVote { last: at(1, 1) });
     assert_eq!(follower.sent(), []);
@@ -173,38 +173,44 @@ fn who_noticed_first_gets_the_word() {
 }
 
 #[test]
-fn of_two_that_notice_at_once_the_better_ranked_goes_first() {
+fn higher_ranked_concurrent_pre_candidate_proceeds() {
     // (local log, the other candidate's last entry, whether this member withdraws)
     let cases = [(&[1, 1][..], at(1, 2), true), (&[1], at(1, 2), true), (&[1, 1], at(1, 1), false)];
-    for (terms, last, back) in cases {
-        let mut follower = Single::of_three(terms);
+    for (terms, last, withdraws) in cases {
+        let mut follower = SingleMember::of_three(terms);
         follower.receive(3, 1, heartbeat());
         follower.step(refused_link(3));
         assert_eq!(follower.raft.role(), Role::PreCandidate);
         follower.receive(2, 2, Body::RequestPreVote { last });
-        assert_eq!(follower.raft.role() == Role::Follower { leader: None }, back, "{terms:?} and {last}");
-        let answers =
-            if back { vec![(2, 2, Body::PreVote { granted: true })] } else { vec![(2, 1, Body::PreVote { granted: false })] };
-        assert_eq!(follower.sent(), answers);
+        assert_eq!(follower.raft.role() == Role::Follower { leader: None }, withdraws, "{terms:?} and {last}");
+        let responses = if withdraws {
+            vec![(2, 2, Body::PreVote { granted: true })]
+        } else {
+            vec![(2, 1, Body::PreVote { granted: false })]
+        };
+        assert_eq!(follower.sent(), responses);
     }
     // With equal logs, the higher id wins.
     let configuration = Configuration::of((1..=3).map(NodeId));
-    let mut follower = Single::new(Config::new(id(2)), Disk::with_terms(&[1]).recovered(configuration));
+    let mut follower = SingleMember::new(Config::new(id(2)), Disk::with_terms(&[1]).recovered(configuration));
     follower.receive(3, 1, heartbeat());
     follower.step(refused_link(3));
     follower.receive(1, 2, Body::RequestPreVote { last: at(1, 1) });
     assert_eq!(follower.raft.role(), Role::PreCandidate);
     assert_eq!(follower.sent(), [(1, 1, Body::PreVote { granted: false })]);
-    assert_eq!(follower.decisions(), ["refused 1 the pre-vote of term 2: this member is also campaigning, with an equal log and a higher id"]);
+    assert_eq!(
+        follower.decisions(),
+        ["refused 1 the pre-vote of term 2: this member is also campaigning, with an equal log and a higher id"]
+    );
 }
 
 #[test]
-fn a_learner_answers_but_never_stands() {
+fn learner_grants_votes_but_never_campaigns() {
     let mut configuration = Configuration::of([2, 3].map(NodeId));
     configuration.learners.insert(id(1));
-    let mut learner = Single::new(Config::new(id(1)), Disk::with_terms(&[1]).recovered(configuration));
+    let mut learner = SingleMember::new(Config::new(id(1)), Disk::with_terms(&[1]).recovered(configuration));
     assert_eq!(learner.raft.role(), Role::Learner { leader: None });
-    learner.receive(2, 2, REQUEST);
+    learner.receive(2, 2, VOTE_REQUEST);
     learner.sync();
     assert_eq!(learner.sent(), [(2, 2, Body::Vote { granted: true })]);
     learner.receive(2, 2, heartbeat());
@@ -217,7 +223,7 @@ fn a_learner_answers_but_never_stands() {
 
 #[test]
 fn a_joining_member_without_a_configuration_follows() {
-    let mut joining = Single::new(Config::new(id(9)), Recovered::default());
+    let mut joining = SingleMember::new(Config::new(id(9)), Recovered::default());
     joining.now = joining.now + millis(100_000);
     joining.step(Input::Timeout);
     assert_eq!(joining.raft.role(), Role::Follower { leader: None });
@@ -227,8 +233,8 @@ fn a_joining_member_without_a_configuration_follows() {
 }
 
 #[test]
-fn a_leader_steps_down_when_it_hears_too_few() {
-    let mut leader = Single::of(5, &[]);
+fn leader_steps_down_without_quorum_contact() {
+    let mut leader = SingleMember::of(5, &[]);
     leader.elect();
     leader.sync();
     let start = leader.now;
@@ -241,17 +247,17 @@ fn a_leader_steps_down_when_it_hears_too_few() {
     leader.receive(3, 1, Body::HeartbeatAck { context: Bytes::new() });
     assert_eq!((leader.raft.role(), leader.raft.term()), (Role::Follower { leader: None }, 1));
     assert_eq!(leader.decisions(), ["stepped down in term 1: heard from 2 of 5 for 1.0 s"]);
-    let mut careless = with(|config| config.check_quorum = false, &[]);
-    careless.elect();
-    careless.sync();
-    careless.now = careless.now + millis(100_000);
-    careless.step(Input::Timeout);
-    assert_eq!(careless.raft.role(), Role::Leader);
+    let mut unchecked = member_with(|config| config.check_quorum = false, &[]);
+    unchecked.elect();
+    unchecked.sync();
+    unchecked.now = unchecked.now + millis(100_000);
+    unchecked.step(Input::Timeout);
+    assert_eq!(unchecked.raft.role(), Role::Leader);
 }
 
 #[test]
-fn a_leader_that_stood_still_waits_for_an_answer_however_far_away_the_others_are() {
-    let mut leader = Single::of_three(&[]);
+fn paused_leader_waits_for_worst_case_round_trip() {
+    let mut leader = SingleMember::of_three(&[]);
     leader.elect();
     leader.sync();
     leader.now = leader.now + millis(5_000);
@@ -264,18 +270,18 @@ fn a_leader_that_stood_still_waits_for_an_answer_however_far_away_the_others_are
         leader.step(Input::Timeout);
         assert_eq!(leader.raft.role(), Role::Leader);
     }
-    let mut answered = leader.raft.clone();
+    let mut acked = leader.raft.clone();
     let ack = Message { term: 1, body: Body::HeartbeatAck { context: Bytes::new() } };
-    answered.step(leader.now, Input::Receive { from: id(2), message: ack }, &mut Vec::new());
+    acked.step(leader.now, Input::Receive { from: id(2), message: ack }, &mut Vec::new());
     leader.now = leader.now + millis(101);
     leader.step(Input::Timeout);
     assert_eq!(leader.raft.role(), Role::Follower { leader: None }, "no follower responded");
-    answered.step(leader.now, Input::Timeout, &mut Vec::new());
-    assert_eq!(answered.role(), Role::Leader);
+    acked.step(leader.now, Input::Timeout, &mut Vec::new());
+    assert_eq!(acked.role(), Role::Leader);
 }
 
 #[test]
-fn members_that_stand_still_together_keep_their_leader() {
+fn cluster_wide_pause_keeps_leader() {
     for pause in [1_100, 1_500, 2_000, 60_000] {
         let mut cluster = Cluster::new(3);
         let leader = cluster.elect();
@@ -293,8 +299,8 @@ fn members_that_stand_still_together_keep_their_leader() {
 }
 
 #[test]
-fn who_is_always_late_stands_all_the_same() {
-    let mut follower = Single::of_three(&[]);
+fn repeatedly_paused_follower_still_campaigns() {
+    let mut follower = SingleMember::of_three(&[]);
     follower.receive(2, 1, Body::Heartbeat { commit: 0, context: Bytes::new() });
     follower.sync();
     for _ in 0..2 {
@@ -306,8 +312,8 @@ fn who_is_always_late_stands_all_the_same() {
 
 /// Runs a leader whose first entry never syncs for `heartbeats` intervals. The followers acknowledge the entry starting at
 /// interval `from`.
-fn with_a_hanging_disk(heartbeats: u64, from: u64) -> Single {
-    let mut leader = Single::of_three(&[]);
+fn leader_with_stalled_disk(heartbeats: u64, from: u64) -> SingleMember {
+    let mut leader = SingleMember::of_three(&[]);
     leader.elect();
     for beat in 1..=heartbeats {
         leader.now = leader.now + millis(100);
@@ -320,8 +326,8 @@ fn with_a_hanging_disk(heartbeats: u64, from: u64) -> Single {
 }
 
 #[test]
-fn a_leader_whose_disk_alone_hangs_hands_over_and_then_steps_down() {
-    let mut leader = with_a_hanging_disk(10, 1);
+fn leader_with_stalled_disk_tries_transfer_then_steps_down() {
+    let mut leader = leader_with_stalled_disk(10, 1);
     assert!(leader.raft.role() == Role::Leader && leader.raft.next().is_some());
     leader.time_out();
     assert!(leader.decisions().contains(&"hands over leadership: its log write has been open for 1.0 s".into()));
@@ -339,39 +345,39 @@ fn a_leader_whose_disk_alone_hangs_hands_over_and_then_steps_down() {
 }
 
 #[test]
-fn a_leader_stays_where_all_disks_are_slow() {
-    assert_eq!(with_a_hanging_disk(50, 51).raft.role(), Role::Leader, "no follower has a faster disk");
+fn leader_stays_when_all_disks_are_slow() {
+    assert_eq!(leader_with_stalled_disk(50, 51).raft.role(), Role::Leader, "no follower has a faster disk");
     // The followers took 600 ms, which extends the leader's deadline.
-    let mut leader = with_a_hanging_disk(18, 6);
+    let mut leader = leader_with_stalled_disk(18, 6);
     assert_eq!(leader.raft.role(), Role::Leader);
-    let mut hands_over = false;
+    let mut transferred = false;
     for _ in 0..4 {
         leader.now = leader.now + millis(100);
         leader.step(Input::Timeout);
-        hands_over |= leader.sent().contains(&(2, 1, Body::TimeoutNow));
+        transferred |= leader.sent().contains(&(2, 1, Body::TimeoutNow));
     }
-    assert!(hands_over, "leadership is eventually transferred");
+    assert!(transferred, "leadership is eventually transferred");
 }
 
 #[test]
-fn members_without_terms_vote_at_once_and_a_restarted_voter_waits_only_for_lease_reads() {
-    let mut voter = Single::of_three(&[1]);
-    voter.receive(2, 2, REQUEST);
+fn restarted_voter_waits_only_with_lease_reads() {
+    let mut voter = SingleMember::of_three(&[1]);
+    voter.receive(2, 2, VOTE_REQUEST);
     voter.sync();
     assert_eq!(voter.sent().len(), 1);
-    let mut voter = with(|config| config.lease_reads = true, &[1]);
-    voter.receive(2, 2, REQUEST);
+    let mut voter = member_with(|config| config.lease_reads = true, &[1]);
+    voter.receive(2, 2, VOTE_REQUEST);
     assert_eq!(voter.decisions(), ["refused 2 the vote of term 2: a previously granted lease may have 1.0 s left"]);
     voter.now = voter.now + millis(1_000);
-    voter.receive(2, 2, REQUEST);
+    voter.receive(2, 2, VOTE_REQUEST);
     voter.sync();
     assert_eq!(voter.sent().len(), 1);
 }
 
 #[test]
-fn a_member_that_lost_its_memory_abstains_until_a_leader_brought_it_up_to_date() {
-    let mut wiped = with(|config| config.abstains = true, &[]);
-    wiped.receive(2, 5, REQUEST);
+fn wiped_member_abstains_until_caught_up() {
+    let mut wiped = member_with(|config| config.abstains = true, &[]);
+    wiped.receive(2, 5, VOTE_REQUEST);
     assert_eq!((wiped.sent(), wiped.raft.vote()), (vec![], None));
     wiped.now = wiped.now + millis(100_000);
     wiped.step(Input::Timeout);
@@ -397,7 +403,7 @@ fn a_member_that_lost_its_memory_abstains_until_a_leader_brought_it_up_to_date()
 }
 
 #[test]
-fn a_leadership_transfer_passes_lease_and_pre_vote() {
+fn transfer_bypasses_lease_and_pre_vote() {
     for target in 1..=3 {
         let mut cluster = Cluster::new(3);
         let leader = cluster.elect();
@@ -410,8 +416,8 @@ fn a_leadership_transfer_passes_lease_and_pre_vote() {
 }
 
 #[test]
-fn a_message_from_oneself_or_of_no_term_is_ignored() {
-    let mut member = Single::of_three(&[1]);
+fn message_from_self_or_with_invalid_term_is_ignored() {
+    let mut member = SingleMember::of_three(&[1]);
     for (from, term) in [(1, 9), (2, 0), (2, u64::MAX)] {
         member.receive(from, term, heartbeat());
         assert_eq!((member.raft.term(), member.raft.leader()), (1, None), "term {term} from {from}");
@@ -419,17 +425,17 @@ fn a_message_from_oneself_or_of_no_term_is_ignored() {
 }
 
 #[test]
-fn nobody_answers_before_anybody_was_asked() {
+fn unsolicited_votes_are_ignored() {
     let mut config = Config::new(id(1));
     config.pre_vote = false;
-    let mut candidate = Single::new(config, Disk::default().recovered(Configuration::of((1..=3).map(NodeId))));
+    let mut candidate = SingleMember::new(config, Disk::default().recovered(Configuration::of((1..=3).map(NodeId))));
     candidate.time_out();
-    let stood = candidate.out.clone();
-    for liar in [2, 3] {
-        candidate.receive(liar, 1, Body::Vote { granted: true });
+    let campaign_outputs = candidate.out.clone();
+    for peer in [2, 3] {
+        candidate.receive(peer, 1, Body::Vote { granted: true });
     }
     assert_eq!(candidate.raft.role(), Role::Candidate, "no requests are sent before the candidate's vote is durable");
-    candidate.out = stood;
+    candidate.out = campaign_outputs;
     candidate.sync();
     candidate.receive(2, 1, Body::Vote { granted: true });
     assert_eq!(candidate.raft.role(), Role::Leader);

@@ -6,7 +6,7 @@
 
 use bytes::Bytes;
 use consensus::{
-    Append, Configuration, Consensus, Entry, Input, Instant, LinkKind, LinkLoss, NodeId, Output, Persist, Position, Promise,
+    Append, Configuration, Consensus, Entry, HardState, Input, Instant, LinkKind, LinkLoss, NodeId, Output, Persist, Position,
 };
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -20,19 +20,19 @@ fn main() {
         ensemble.start(id);
     }
     let first = ensemble.propose(&["red", "green", "blue"]);
-    ensemble.wait_until_all_hold(3);
+    ensemble.wait_until_applied(3);
 
     ensemble.kill(first);
     ensemble.propose(&["cyan", "pink"]);
-    ensemble.wait_until_all_hold(5);
+    ensemble.wait_until_applied(5);
 
     ensemble.start(first);
-    ensemble.wait_until_all_hold(5);
+    ensemble.wait_until_applied(5);
 
     for id in SERVERS {
-        let held = &ensemble.running[&id].machine;
-        ensemble.tell(id, &format!("has applied {}", held.join(", ")));
-        assert_eq!(*held, ["red", "green", "blue", "cyan", "pink"]);
+        let applied = &ensemble.running[&id].machine;
+        ensemble.log(id, &format!("has applied {}", applied.join(", ")));
+        assert_eq!(*applied, ["red", "green", "blue", "cyan", "pink"]);
     }
 }
 
@@ -58,7 +58,7 @@ struct Server {
 
 impl Ensemble {
     /// Handles one event. If there is none, advances the clock to the earliest deadline.
-    fn turn(&mut self) {
+    fn step(&mut self) {
         self.now = self.now + Duration::from_micros(100);
         assert!(self.now < Instant::ZERO + Duration::from_secs(60), "timed out");
         let (id, input) = self.events.pop_front().unwrap_or_else(|| {
@@ -71,11 +71,11 @@ impl Ensemble {
         let mut outputs = Vec::new();
         server.zab.step(self.now, input, &mut outputs);
         for output in outputs {
-            self.carry_out(id, output);
+            self.execute(id, output);
         }
     }
 
-    fn carry_out(&mut self, id: NodeId, output: Output<Message, zab::Decision>) {
+    fn execute(&mut self, id: NodeId, output: Output<Message, zab::Decision>) {
         match output {
             // Report `Persisted` only after the fsync: it releases the acknowledgements that depend on this write.
             Output::Persist(persist) => {
@@ -98,7 +98,7 @@ impl Ensemble {
             }
             Output::Connect { peer, link } => self.events.push_back((id, refused(peer, link))),
             Output::Disconnect { peer, why, .. } => self.close(id, peer, why),
-            Output::Explain(decision) => self.tell(id, &decision.to_string()),
+            Output::Explain(decision) => self.log(id, &decision.to_string()),
             Output::ChangeRole { .. } => {}
             // The log is too short to need `Fetch` or snapshots, and no input in this example results in `ReadReady`, `Drop` or
             // `Told`.
@@ -129,7 +129,7 @@ impl Ensemble {
 
     /// Starts a server from its disk, which is empty on the first start.
     fn start(&mut self, id: NodeId) {
-        self.tell(id, "starts");
+        self.log(id, "starts");
         let recovered = self.disks.entry(id).or_default().recovered();
         let zab = Zab::new(Config::new(id, Configuration::of(SERVERS)), recovered, id.0, self.now);
         self.running.insert(id, Server { zab, machine: Vec::new() });
@@ -137,7 +137,7 @@ impl Ensemble {
 
     /// Kills a server. Its leader or followers see their connections refused.
     fn kill(&mut self, id: NodeId) {
-        self.tell(id, "dies");
+        self.log(id, "dies");
         self.running.remove(&id);
         self.events.retain(|&(to, _)| to != id);
         for peer in SERVERS {
@@ -150,23 +150,23 @@ impl Ensemble {
         let leader = loop {
             match self.running.values().find(|server| server.zab.next().is_some()) {
                 Some(leader) => break leader.zab.id(),
-                None => self.turn(),
+                None => self.step(),
             }
         };
-        self.tell(leader, &format!("proposes {}", commands.join(", ")));
+        self.log(leader, &format!("proposes {}", commands.join(", ")));
         let commands = commands.iter().map(|&command| Bytes::from(command)).collect();
         self.events.push_back((leader, Input::Propose { commands }));
         leader
     }
 
-    fn wait_until_all_hold(&mut self, commands: usize) {
+    fn wait_until_applied(&mut self, commands: usize) {
         while self.running.values().any(|server| server.machine.len() < commands) {
-            self.turn();
+            self.step();
         }
     }
 
-    fn tell(&self, id: NodeId, what: &str) {
-        println!("{:>12}  server {id}: {what}", self.now.to_string());
+    fn log(&self, id: NodeId, message: &str) {
+        println!("{:>12}  server {id}: {message}", self.now.to_string());
     }
 }
 
@@ -178,7 +178,7 @@ fn refused(peer: NodeId, link: LinkKind) -> Input<Message> {
 /// A server's durable state.
 #[derive(Default)]
 struct Disk {
-    promise: Promise,
+    hard_state: HardState,
     log: Vec<Entry>,
 }
 
@@ -189,17 +189,17 @@ impl Disk {
             self.log.retain(|entry| entry.position <= after);
             self.log.extend(entries);
         }
-        self.promise = persist.promise.unwrap_or(self.promise);
+        self.hard_state = persist.promise.unwrap_or(self.hard_state);
     }
 
     fn recovered(&self) -> Recovered {
         let last = self.log.last().map_or(Position::ZERO, |entry| entry.position);
-        Recovered { promise: self.promise, last, tail: self.log.clone(), ..Recovered::default() }
+        Recovered { promise: self.hard_state, last, tail: self.log.clone(), ..Recovered::default() }
     }
 }
 
 /// `cargo test` runs the example, too: the crate's test program has this file as a module.
 #[test]
-fn three_servers_hold_the_same_in_the_end() {
+fn three_servers_converge() {
     main();
 }

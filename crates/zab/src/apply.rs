@@ -20,7 +20,7 @@ pub(crate) struct PendingReadForApply {
     /// Maximum number of bytes.
     budget: usize,
     /// Set if a snapshot replaced the log during the read.
-    pub(crate) void: bool,
+    pub(crate) stale: bool,
 }
 
 impl Zab {
@@ -32,11 +32,11 @@ impl Zab {
     /// Passes the next batch of entries to the state machine.
     pub(crate) fn advance_apply(&mut self) {
         let upto = self.apply_limit();
-        if self.applying.is_some() || self.applied >= upto || self.installing.is_some() || self.reading.is_some() {
+        if self.applying.is_some() || self.applied >= upto || self.installing.is_some() || self.apply_fetch.is_some() {
             return;
         }
         if self.applied < self.history.before() {
-            return self.read_for_machine(self.history.before().min(upto), self.config.apply_bytes_max);
+            return self.fetch_for_apply(self.history.before().min(upto), self.config.apply_bytes_max);
         }
         let mut bytes = 0;
         let budget = self.config.apply_bytes_max;
@@ -60,26 +60,25 @@ impl Zab {
         }
     }
 
-    fn read_for_machine(&mut self, last: Position, budget: usize) {
-        self.reading = Some(PendingReadForApply { last, budget, void: false });
+    fn fetch_for_apply(&mut self, last: Position, budget: usize) {
+        self.apply_fetch = Some(PendingReadForApply { last, budget, stale: false });
         let (first, last) = (self.applied.zxid(), last.zxid());
         self.out.push(Output::Fetch(Fetch { reader: FetchRecipient::Machine, first, last, budget }));
     }
 
-    pub(crate) fn on_fetched_for_machine(&mut self, mut entries: Vec<Entry>) {
-        let Some(PendingReadForApply { last, budget, void: false }) = self.reading.take() else { return };
+    pub(crate) fn on_fetched_for_apply(&mut self, mut entries: Vec<Entry>) {
+        let Some(PendingReadForApply { last, budget, stale: false }) = self.apply_fetch.take() else { return };
         let applied = self.applied;
-        let reaches_back = entries.first().is_some_and(|entry| entry.position <= applied);
+        let overlaps = entries.first().is_some_and(|entry| entry.position <= applied);
         entries.retain(|entry| entry.position > applied && entry.position <= last);
         // Entries that are already applied may have exhausted the budget. Retry with a larger one.
-        if entries.is_empty() && reaches_back && budget < READ_BYTES_LIMIT {
-            return self.read_for_machine(last, budget.saturating_mul(16));
+        if entries.is_empty() && overlaps && budget < READ_BYTES_LIMIT {
+            return self.fetch_for_apply(last, budget.saturating_mul(16));
         }
         // Skipping a gap in the local log would make this server diverge.
-        let continues = entries
-            .first()
-            .map_or(reaches_back || last.index == 0, |entry| reaches_back || applied.precedes_zxid(entry.position));
-        assert!(continues, "log has a gap after {applied}");
+        let is_contiguous =
+            entries.first().map_or(overlaps || last.index == 0, |entry| overlaps || applied.precedes_zxid(entry.position));
+        assert!(is_contiguous, "log has a gap after {applied}");
         self.apply(entries, last);
     }
 
@@ -94,7 +93,7 @@ impl Zab {
 
     /// Whether clients may be served: the broadcast phase has begun and all earlier entries are applied.
     pub(crate) fn is_serving(&self) -> bool {
-        match &self.is {
+        match &self.role {
             RoleState::Looking(_) => false,
             RoleState::Leading(leading) => leading.is_established() && self.applied >= leading.initial,
             RoleState::Following(following) => following.stage == follow::Stage::Serving && self.applied >= following.serves_from,
@@ -103,13 +102,13 @@ impl Zab {
 
     /// Prunes obsolete server lists once this server is serving. An observer connected to a master cannot be sure of the leader,
     /// so it relies on the lists that its peers report.
-    pub(crate) fn let_go_of_lists(&mut self) {
+    pub(crate) fn prune_lists(&mut self) {
         if self.memberships.is_none()
             && self.is_serving()
             && self.observer_master().is_none()
             && let Some(leader) = self.leader()
         {
-            self.lists.let_go(leader);
+            self.lists.prune(leader);
         }
     }
 
@@ -123,10 +122,10 @@ impl Zab {
     /// Evicts old entries from memory. Keeps unsynced entries, which cannot be read back, and uncommitted ones, which are later
     /// sent to observers from memory.
     pub(crate) fn shrink_history(&mut self) {
-        let upto = match &self.is {
+        let upto = match &self.role {
             RoleState::Leading(leading) if leading.is_established() => self.disk.synced().min(self.committed),
-            RoleState::Following(following) if self.observing.masters && !following.open.is_empty() => {
-                self.disk.synced().min(following.told_committed)
+            RoleState::Following(following) if self.observer_config.masters && !following.uncommitted.is_empty() => {
+                self.disk.synced().min(following.leader_committed)
             }
             _ => self.disk.synced(),
         };

@@ -16,16 +16,16 @@ const PINGS_PER_INFLIGHT_LIMIT: usize = 8;
 impl Zab {
     /// The position of the next proposal.
     pub(crate) fn next_position(&self) -> Option<Position> {
-        let RoleState::Leading(leading) = &self.is else { return None };
+        let RoleState::Leading(leading) = &self.role else { return None };
         // Entries from earlier epochs must be applied before new transactions can be prepared.
         if !leading.is_established() || self.applied < leading.initial || leading.successor.is_some() {
             return None;
         }
-        let beginning = leading.beginning();
-        let next = Position::new(beginning.epoch, self.history.last().max(beginning).index + 1);
+        let epoch_start = leading.epoch_start();
+        let next = Position::new(epoch_start.epoch, self.history.last().max(epoch_start).index + 1);
         let uncommitted = self.history.bytes() - self.history.bytes_upto(self.committed);
-        let open = uncommitted < self.config.uncommitted_bytes_max as u64 && next.index <= self.config.epoch_entries_max;
-        (open && !self.waits_for_forwarder(leading)).then_some(next)
+        let has_capacity = uncommitted < self.config.uncommitted_bytes_max as u64 && next.index <= self.config.epoch_entries_max;
+        (has_capacity && !self.waits_for_forwarder(leading)).then_some(next)
     }
 
     /// Sends proposals to all synchronized followers, in parallel with the local write (Zab paper, step l.3.1).
@@ -39,49 +39,51 @@ impl Zab {
         }
         for data in commands {
             let entry = Entry { position, kind: EntryKind::Command, data };
-            self.note_change(&entry);
-            let RoleState::Leading(leading) = &mut self.is else { return };
+            self.track_reconfig(&entry);
+            let RoleState::Leading(leading) = &mut self.role else { return };
             self.disk.on_append(self.history.last(), entry.clone());
             self.history.push(entry.clone());
             for (&to, learner) in &leading.learners {
-                if learner.counts && learner.stage.is_forwarding() {
+                if learner.is_participant && learner.stage.is_forwarding() {
                     self.outbox.push(packet_to(to, Packet::Proposal { entry: entry.clone() }));
                 }
             }
             position.index += 1;
         }
-        let RoleState::Leading(leading) = &mut self.is else { return };
+        let RoleState::Leading(leading) = &mut self.role else { return };
         leading.proposed.push_back((self.history.last(), self.now));
-        self.dismiss_who_lags();
+        self.drop_lagging_learners();
     }
 
     /// Handles a learner's cumulative ACK.
     pub(crate) fn on_ack(&mut self, from: NodeId, position: Position) {
         let last = self.history.last();
-        let RoleState::Leading(leading) = &mut self.is else { return };
-        let beginning = leading.beginning();
+        let RoleState::Leading(leading) = &mut self.role else { return };
+        let epoch_start = leading.epoch_start();
         let Some(learner) = leading.learners.get_mut(&from) else { return };
         match learner.stage {
-            Stage::Synchronized if position == beginning => {
+            Stage::Synchronized if position == epoch_start => {
                 learner.stage = Stage::Acked;
                 learner.acked = position.max(learner.acked);
-                learner.acked_since = self.now;
+                learner.synced_at = self.now;
                 learner.acked_bytes = self.history.bytes_upto(self.committed.max(leading.initial));
                 self.establish();
-                self.let_serve();
+                self.send_up_to_date();
             }
             // Ignore the redundant ACK of UPTODATE, and ACKs from observers.
-            Stage::Acked | Stage::Serving if position.index == 0 || !learner.counts => {}
+            Stage::Acked | Stage::Serving if position.index == 0 || !learner.is_participant => {}
             // Java followers up to 3.8.4 acknowledge every transaction received during synchronization, including those of
             // earlier epochs, and sometimes before NEWLEADER (ZOOKEEPER-4646). These transactions are durable, but their ACKs do
             // not affect the commit position.
-            Stage::Synchronized | Stage::Acked | Stage::Serving if position.index > 0 && learner.counts && position <= last => {
-                if position.epoch == beginning.epoch && position > learner.acked {
+            Stage::Synchronized | Stage::Acked | Stage::Serving
+                if position.index > 0 && learner.is_participant && position <= last =>
+            {
+                if position.epoch == epoch_start.epoch && position > learner.acked {
                     learner.acked = position;
                     learner.acked_bytes = self.history.bytes_upto(position);
                 }
             }
-            _ => return self.dismiss(from, DropLearnerReason::Nonsense { what: "unexpected ACK" }),
+            _ => return self.drop_learner(from, DropLearnerReason::Nonsense { what: "unexpected ACK" }),
         }
         self.advance_commit();
     }
@@ -90,36 +92,36 @@ impl Zab {
     /// COMMIT per transaction, in order, to followers, and an INFORM to observers.
     pub(crate) fn advance_commit(&mut self) {
         // Entries after a reconfig need a quorum of the new membership only, and are committed by the designated leader.
-        while let Some(reached) = self.reached() {
-            let change = self.memberships.as_ref().and_then(Memberships::next_change).filter(|&change| change <= reached);
+        while let Some(committable) = self.committable() {
+            let change = self.memberships.as_ref().and_then(Memberships::next_change).filter(|&change| change <= committable);
             if let Some(change) = change {
-                self.name_successor(change);
+                self.designate_leader(change);
             }
-            self.commit(change.unwrap_or(reached), change);
-            if change.is_none_or(|change| !self.put_into_force(change)) {
+            self.commit(change.unwrap_or(committable), change);
+            if change.is_none_or(|change| !self.activate_committed(change)) {
                 return;
             }
         }
     }
 
     /// The highest position that is durable on a quorum, if it exceeds the commit position.
-    fn reached(&self) -> Option<Position> {
+    fn committable(&self) -> Option<Position> {
         let me = self.id();
-        let RoleState::Leading(leading) = &self.is else { return None };
+        let RoleState::Leading(leading) = &self.role else { return None };
         if !leading.is_established() || leading.successor.is_some() {
             return None;
         }
-        let own = self.disk.synced();
-        let reached = self.lists.reached(|id| if id == me { own } else { leading.acked(id) });
-        Some(reached.min(self.history.last())).filter(|&reached| reached > self.committed)
+        let local = self.disk.synced();
+        let committable = self.lists.reached(|id| if id == me { local } else { leading.acked(id) });
+        Some(committable.min(self.history.last())).filter(|&committable| committable > self.committed)
     }
 
-    fn commit(&mut self, reached: Position, change: Option<Position>) {
-        let RoleState::Leading(leading) = &mut self.is else { return };
-        for entry in self.history.between(self.committed, reached) {
+    fn commit(&mut self, upto: Position, change: Option<Position>) {
+        let RoleState::Leading(leading) = &mut self.role else { return };
+        for entry in self.history.between(self.committed, upto) {
             let position = entry.position;
             for (&to, learner) in leading.learners.iter_mut().filter(|(_, learner)| learner.stage.is_forwarding()) {
-                let packet = match learner.counts {
+                let packet = match learner.is_participant {
                     true if change == Some(position) => Packet::Activate { position },
                     true => Packet::Commit { position },
                     false => Packet::Inform { entry: entry.clone() },
@@ -134,34 +136,34 @@ impl Zab {
             }
             leading.bytes_since_ping += entry.data.len();
         }
-        self.committed = reached;
+        self.committed = upto;
         if leading.bytes_since_ping > self.config.inflight_bytes_max / PINGS_PER_INFLIGHT_LIMIT {
             self.ping();
         }
     }
 
     /// Once the leader is serving, sends UPTODATE to each learner that has acknowledged NEWLEADER.
-    pub(crate) fn let_serve(&mut self) {
+    pub(crate) fn send_up_to_date(&mut self) {
         if !self.is_serving() {
             return;
         }
-        let RoleState::Leading(leading) = &mut self.is else { return };
+        let RoleState::Leading(leading) = &mut self.role else { return };
         for (&to, learner) in leading.learners.iter_mut().filter(|(_, learner)| learner.stage == Stage::Acked) {
             learner.stage = Stage::Serving;
-            learner.heard = self.now;
+            learner.last_contact = self.now;
             self.outbox.push(packet_to(to, Packet::UpToDate));
         }
     }
 
     /// Handles a ping reply and the sessions that it touches (`LearnerHandler.run`).
-    pub(crate) fn on_ping_answer(&mut self, from: NodeId, last: Position, touched: Vec<(i64, i32)>) {
-        let RoleState::Leading(leading) = &mut self.is else { return };
+    pub(crate) fn on_ping_reply(&mut self, from: NodeId, last: Position, touched: Vec<(i64, i32)>) {
+        let RoleState::Leading(leading) = &mut self.role else { return };
         let Some(learner) = leading.learners.get_mut(&from).filter(|learner| learner.stage.has_acked()) else {
-            return self.dismiss(from, DropLearnerReason::Nonsense { what: "unexpected PING" });
+            return self.drop_learner(from, DropLearnerReason::Nonsense { what: "unexpected PING" });
         };
         learner.probe.on_ping(last);
         // Observers send no ACKs, but a ping reply shows that all earlier packets arrived.
-        if !learner.counts && last > learner.acked && last <= self.history.last() {
+        if !learner.is_participant && last > learner.acked && last <= self.history.last() {
             learner.acked = last;
             learner.acked_bytes = self.history.bytes_upto(last);
         }
@@ -171,35 +173,35 @@ impl Zab {
     }
 
     /// Passes a client request from a learner to the driver.
-    pub(crate) fn on_learner_note(&mut self, from: NodeId, note: SideMessage) {
-        if self.serves(from) {
-            self.out.push(Output::Told { from, note });
+    pub(crate) fn on_side_message(&mut self, from: NodeId, message: SideMessage) {
+        if self.serving(from) {
+            self.out.push(Output::Told { from, note: message });
         }
     }
 
-    pub(crate) fn serves(&mut self, learner: NodeId) -> bool {
-        let RoleState::Leading(leading) = &self.is else { return false };
-        let serves = leading.learners.get(&learner).is_some_and(|learner| learner.stage == Stage::Serving);
-        if !serves {
-            self.dismiss(learner, DropLearnerReason::Nonsense { what: "received a client request before UPTODATE" });
+    pub(crate) fn serving(&mut self, learner: NodeId) -> bool {
+        let RoleState::Leading(leading) = &self.role else { return false };
+        let serving = leading.learners.get(&learner).is_some_and(|learner| learner.stage == Stage::Serving);
+        if !serving {
+            self.drop_learner(learner, DropLearnerReason::Nonsense { what: "received a client request before UPTODATE" });
         }
-        serves
+        serving
     }
 
     /// Drops learners with too much unacknowledged data. They reconnect and catch up in chunks.
-    pub(crate) fn dismiss_who_lags(&mut self) {
-        let RoleState::Leading(leading) = &self.is else { return };
+    pub(crate) fn drop_lagging_learners(&mut self) {
+        let RoleState::Leading(leading) = &self.role else { return };
         let bytes = self.history.bytes();
-        let lags = |acked_bytes: u64| (bytes - acked_bytes) as usize;
+        let lag = |acked_bytes: u64| (bytes - acked_bytes) as usize;
         let lagging: Vec<(NodeId, usize)> = leading
             .learners
             .iter()
             .filter(|(_, learner)| learner.stage.has_acked())
-            .map(|(&id, learner)| (id, lags(learner.acked_bytes)))
+            .map(|(&id, learner)| (id, lag(learner.acked_bytes)))
             .filter(|&(_, bytes)| bytes > self.config.inflight_bytes_max)
             .collect();
         for (learner, bytes) in lagging {
-            self.dismiss(learner, DropLearnerReason::Lags { bytes });
+            self.drop_learner(learner, DropLearnerReason::Lags { bytes });
         }
     }
 }

@@ -34,70 +34,71 @@ impl Zab {
         let last = self.history.last();
         let Some(leader) = self.begin_catching_up(to) else { return };
         if to > last {
-            return self.leave(LeaveReason::Nonsense { what: "TRUNC is past the end of the local log" });
+            return self.stop_following(LeaveReason::Nonsense { what: "TRUNC is past the end of the local log" });
         }
         // An epoch has one leader, so a master with fewer of its entries is merely lagging (`LearnerHandler.syncFollower` sends
         // TRUNC regardless).
         if self.observer_master().is_some() && last.epoch == self.accepted && last.index > 0 && to < last {
-            return self.leave(LeaveReason::Nonsense { what: "observer master is behind this server in the current epoch" });
+            return self
+                .stop_following(LeaveReason::Nonsense { what: "observer master is behind this server in the current epoch" });
         }
         // The truncation point can be verified only in memory, and applied entries cannot be undone. Uncommitted entries may have
         // been applied through a snapshot from a leader that was never established, a snapshot taken by Java, or read-only mode.
-        if to < self.applied_or_applying() || to < self.committed || !self.history.holds(to) {
-            return self.ask_for_snapshot(to);
+        if to < self.applied_or_applying() || to < self.committed || !self.history.contains(to) {
+            return self.request_snapshot(to);
         }
         self.explain(Decision::IsBroughtUpToDate { leader, from: last, sync: SyncMode::Truncate { to } });
         if to < last {
             self.history.truncate(to);
-            self.disk.on_cut(to);
+            self.disk.on_truncate(to);
             self.read_only.on_truncate(to);
-            self.forget_changes(to);
+            self.truncate_reconfigs(to);
         }
     }
 
     /// Handles a fully received SNAP. Installation is deferred until NEWLEADER.
     pub(crate) fn on_snapshot_arrived(&mut self, from: NodeId, message: Message) {
         let Message::Packet(Packet::Snapshot { position }) = message else {
-            return self.refuse_snapshot();
+            return self.reject_snapshot();
         };
-        let sane = position.epoch <= self.accepted && position.index <= u64::from(u32::MAX);
+        let is_valid = position.epoch <= self.accepted && position.index <= u64::from(u32::MAX);
         let expected =
-            matches!(&self.is, RoleState::Following(following) if following.leader == from && following.stage == Stage::Sync);
-        if !expected || !sane {
-            self.refuse_snapshot();
-            if matches!(&self.is, RoleState::Following(following) if following.leader == from) {
-                self.leave(LeaveReason::Nonsense { what: "unexpected SNAP" });
+            matches!(&self.role, RoleState::Following(following) if following.leader == from && following.stage == Stage::Sync);
+        if !expected || !is_valid {
+            self.reject_snapshot();
+            if matches!(&self.role, RoleState::Following(following) if following.leader == from) {
+                self.stop_following(LeaveReason::Nonsense { what: "unexpected SNAP" });
             }
             return;
         }
         let last = self.history.last();
         let Some(leader) = self.begin_catching_up(position) else { return };
         self.explain(Decision::IsBroughtUpToDate { leader, from: last, sync: SyncMode::Snapshot { position } });
-        let RoleState::Following(following) = &mut self.is else { return };
+        let RoleState::Following(following) = &mut self.role else { return };
         following.snapshot = Some(position);
         following.skip_upto = position;
     }
 
-    fn refuse_snapshot(&mut self) {
+    fn reject_snapshot(&mut self) {
         self.out.push(Output::Drop { what: Dropped::Snapshot, reason: DropReason::Stale });
     }
 
     fn begin_catching_up(&mut self, from: Position) -> Option<NodeId> {
-        let RoleState::Following(following) = &mut self.is else { return None };
+        let RoleState::Following(following) = &mut self.role else { return None };
         if following.stage != Stage::Sync {
-            self.leave(LeaveReason::Nonsense { what: "unexpected DIFF or TRUNC" });
+            self.stop_following(LeaveReason::Nonsense { what: "unexpected DIFF or TRUNC" });
             return None;
         }
         following.stage = Stage::CatchingUp;
-        following.told_committed = from;
+        following.leader_committed = from;
         Some(following.leader)
     }
 
     pub(crate) fn on_proposal(&mut self, entry: Entry) {
-        let RoleState::Following(following) = &self.is else { return };
+        let RoleState::Following(following) = &self.role else { return };
         // After UPTODATE, an observer receives transactions only as INFORM.
-        if !self.takes_part && following.stage == Stage::Serving {
-            return self.leave(LeaveReason::Nonsense { what: "observer received PROPOSAL" });
+        if !self.is_participant && following.stage == Stage::Serving {
+            return self.stop_following(LeaveReason::Nonsense { what: "observer received PROPOSAL" });
         }
         self.log(entry);
     }
@@ -105,10 +106,10 @@ impl Zab {
     /// Validates the leader's next transaction and appends it to the log.
     fn log(&mut self, entry: Entry) {
         let position = entry.position;
-        let (observes, end) = (!self.takes_part, self.end_of_history());
-        let RoleState::Following(following) = &mut self.is else { return };
+        let (is_observer, end) = (!self.is_participant, self.end_of_history());
+        let RoleState::Following(following) = &mut self.role else { return };
         if matches!(following.stage, Stage::Connecting { .. } | Stage::Discovery | Stage::Sync) {
-            return self.leave(LeaveReason::Nonsense { what: "unexpected PROPOSAL" });
+            return self.stop_following(LeaveReason::Nonsense { what: "unexpected PROPOSAL" });
         }
         // Java starts forwarding before it serializes the snapshot, so entries in the snapshot may arrive again.
         if position <= following.skip_upto {
@@ -117,19 +118,19 @@ impl Zab {
         // A Java leader proposes an unparsable request as a no-op error transaction that reuses the last zxid
         // (`PrepRequestProcessor.pRequestHelper`). Followers log and acknowledge it, but it gets no separate COMMIT.
         if position == end {
-            if !observes {
+            if !is_observer {
                 following.to_ack.push_back(position);
             }
             return self.acknowledge();
         }
         if position.epoch > following.epoch || position.index > u64::from(u32::MAX) || !end.precedes_zxid(position) {
-            return self.leave(LeaveReason::Nonsense { what: "PROPOSAL leaves a gap in the log" });
+            return self.stop_following(LeaveReason::Nonsense { what: "PROPOSAL leaves a gap in the log" });
         }
-        self.note_change(&entry);
-        let RoleState::Following(following) = &mut self.is else { return };
-        following.open.push_back(position);
+        self.track_reconfig(&entry);
+        let RoleState::Following(following) = &mut self.role else { return };
+        following.uncommitted.push_back(position);
         // The ACK of NEWLEADER covers the committed entries that precede it.
-        if !observes && following.stage != Stage::CatchingUp {
+        if !is_observer && following.stage != Stage::CatchingUp {
             following.to_ack.push_back(position);
         }
         if following.snapshot.is_some() {
@@ -141,7 +142,7 @@ impl Zab {
 
     /// The last log position, including a pending snapshot and buffered entries.
     fn end_of_history(&self) -> Position {
-        let RoleState::Following(following) = &self.is else { return self.history.last() };
+        let RoleState::Following(following) = &self.role else { return self.history.last() };
         match following.snapshot {
             Some(snapshot) => {
                 // At NEWLEADER, the buffered committed entries are merged into the snapshot.
@@ -159,24 +160,24 @@ impl Zab {
 
     /// Handles COMMIT, which must match the oldest outstanding proposal (a Java follower exits otherwise).
     pub(crate) fn on_commit(&mut self, position: Position) {
-        let RoleState::Following(following) = &mut self.is else { return };
+        let RoleState::Following(following) = &mut self.role else { return };
         if position <= following.skip_upto {
             return;
         }
         // An error transaction for the first request of an epoch gets no separate COMMIT.
-        if following.open.front().is_some_and(|open| open.index == 0 && *open < position) {
-            following.open.pop_front();
+        if following.uncommitted.front().is_some_and(|oldest| oldest.index == 0 && *oldest < position) {
+            following.uncommitted.pop_front();
         }
-        if following.open.front() != Some(&position) {
-            return self.leave(LeaveReason::Nonsense { what: "COMMIT does not match the oldest outstanding proposal" });
+        if following.uncommitted.front() != Some(&position) {
+            return self.stop_following(LeaveReason::Nonsense { what: "COMMIT does not match the oldest outstanding proposal" });
         }
-        following.open.pop_front();
-        following.told_committed = position;
+        following.uncommitted.pop_front();
+        following.leader_committed = position;
         if following.stage == Stage::Serving {
             let before = core::mem::replace(&mut self.committed, position);
             self.inform_observers(before);
-            if self.put_into_force(position) {
-                self.take_new_place();
+            if self.activate_committed(position) {
+                self.update_role_after_reconfig();
             }
         }
     }
@@ -185,19 +186,21 @@ impl Zab {
     /// reconfig designates a new leader, which will send UPTODATE instead (`Learner.syncWithLeader`).
     pub(crate) fn on_activate(&mut self, position: Position) {
         if self.memberships.is_none() {
-            return self.leave(LeaveReason::Nonsense { what: "leader committed a reconfig, but reconfigEnabled is false on this server" });
+            return self.stop_following(LeaveReason::Nonsense {
+                what: "leader committed a reconfig, but reconfigEnabled is false on this server",
+            });
         }
         self.on_commit(position);
-        if self.is_handed_on() {
-            self.put_into_force(position);
-            self.take_new_place();
+        if self.designates_other_leader() {
+            self.activate_committed(position);
+            self.update_role_after_reconfig();
         }
     }
 
     /// INFORM: proposal and commit in one, for observers.
     pub(crate) fn on_inform(&mut self, entry: Entry) {
-        if self.takes_part {
-            return self.leave(LeaveReason::Nonsense { what: "voter received INFORM" });
+        if self.is_participant {
+            return self.stop_following(LeaveReason::Nonsense { what: "voter received INFORM" });
         }
         let position = entry.position;
         self.log(entry);
@@ -206,17 +209,17 @@ impl Zab {
 
     /// Handles NEWLEADER: the leader has sent its entire history.
     pub(crate) fn on_new_leader(&mut self, epoch: u64) {
-        self.hear_of_leaders_membership();
-        let RoleState::Following(following) = &mut self.is else { return };
+        self.record_announced_membership();
+        let RoleState::Following(following) = &mut self.role else { return };
         if following.stage != Stage::CatchingUp || epoch != following.epoch {
-            return self.leave(LeaveReason::Nonsense { what: "unexpected NEWLEADER" });
+            return self.stop_following(LeaveReason::Nonsense { what: "unexpected NEWLEADER" });
         }
         // Uncommitted proposals are acknowledged individually.
-        if self.takes_part {
-            following.to_ack = following.open.clone();
+        if self.is_participant {
+            following.to_ack = following.uncommitted.clone();
         }
         let Some(position) = following.snapshot else { return self.persist_epoch() };
-        let committed = following.pending.iter().take_while(|entry| entry.position <= following.told_committed).count();
+        let committed = following.pending.iter().take_while(|entry| entry.position <= following.leader_committed).count();
         let entries: Vec<Entry> = following.pending.drain(..committed).collect();
         following.stage = Stage::Installing;
         self.installing = Some(entries.last().map_or(position, |entry| entry.position));
@@ -230,23 +233,23 @@ impl Zab {
         self.history.reset(position);
         self.disk.on_installed(position);
         self.read_only.on_truncate(position);
-        self.doubt_changes();
+        self.mark_all_reconfigs_unlogged();
         self.snapshot = position;
         self.applied = position;
         self.applying = None;
-        if let Some(reading) = &mut self.reading {
-            reading.void = true;
+        if let Some(fetch) = &mut self.apply_fetch {
+            fetch.stale = true;
         }
         // Decreases only if the old snapshot was ahead of the leader's; the excess was never committed.
         self.committed = self.committed.min(position);
         self.trusted = true;
-        let RoleState::Following(following) = &mut self.is else { return };
+        let RoleState::Following(following) = &mut self.role else { return };
         if following.stage != Stage::Installing {
             return;
         }
         following.snapshot = None;
         for entry in core::mem::take(&mut following.pending) {
-            self.note_change(&entry);
+            self.track_reconfig(&entry);
             self.append(entry);
         }
         self.persist_epoch();
@@ -254,26 +257,26 @@ impl Zab {
 
     /// Persists currentEpoch, ordered after the pending log writes.
     fn persist_epoch(&mut self) {
-        let RoleState::Following(following) = &mut self.is else { return };
+        let RoleState::Following(following) = &mut self.role else { return };
         let (leader, epoch) = (following.leader, following.epoch);
         self.current = epoch;
-        self.disk.on_promise();
-        if self.config.is_bent(Mutant::NewLeaderAckedBeforeSync) {
+        self.disk.on_hard_state_changed();
+        if self.config.has_mutation(Mutant::NewLeaderAckedBeforeSync) {
             following.stage = Stage::Acked;
             self.outbox.push(packet_to(leader, Packet::Ack { position: Position::new(epoch, 0) }));
             return;
         }
-        following.stage = Stage::Persisting { until: self.disk.newest() };
+        following.stage = Stage::Persisting { until: self.disk.latest_ticket() };
     }
 
     /// Sends the ACKs for newly durable data.
-    pub(crate) fn follow_on_persisted(&mut self) {
-        let RoleState::Following(following) = &mut self.is else { return };
+    pub(crate) fn learner_on_persisted(&mut self) {
+        let RoleState::Following(following) = &mut self.role else { return };
         if let Stage::Persisting { until } = following.stage
             && self.disk.is_synced(until)
         {
             following.stage = Stage::Acked;
-            following.heard = self.now;
+            following.last_contact = self.now;
             self.trusted = true;
             let position = Position::new(following.epoch, 0);
             self.outbox.push(packet_to(following.leader, Packet::Ack { position }));
@@ -283,7 +286,7 @@ impl Zab {
 
     /// Sends one ACK per durable proposal, in order, once the leader expects them (`SendAckRequestProcessor`).
     fn acknowledge(&mut self) {
-        let RoleState::Following(following) = &mut self.is else { return };
+        let RoleState::Following(following) = &mut self.role else { return };
         if following.stage != Stage::Serving {
             return;
         }
@@ -295,28 +298,28 @@ impl Zab {
 
     /// UPTODATE: a quorum has this history, so all of it is committed.
     pub(crate) fn on_up_to_date(&mut self) {
-        let RoleState::Following(following) = &mut self.is else { return };
+        let RoleState::Following(following) = &mut self.role else { return };
         if following.stage != Stage::Acked {
-            return self.leave(LeaveReason::Nonsense { what: "unexpected UPTODATE" });
+            return self.stop_following(LeaveReason::Nonsense { what: "unexpected UPTODATE" });
         }
         let (leader, elected, epoch) = (following.leader, following.elected, following.epoch);
         following.stage = Stage::Serving;
-        following.serves_from = following.told_committed;
-        self.committed = self.committed.max(following.told_committed);
+        following.serves_from = following.leader_committed;
+        self.committed = self.committed.max(following.leader_committed);
         // From now on, all servers must report the same epoch in their notifications (ZOOKEEPER-1732).
         self.vote.epoch = epoch as i64;
         self.explain(Decision::Serves { leader: elected, epoch });
         self.send(leader, Packet::Ack { position: Position::new(epoch, 0) });
         self.acknowledge();
-        self.follow_by_announced(epoch);
-        self.put_into_force(self.committed);
-        self.take_new_place();
+        self.activate_announced(epoch);
+        self.activate_committed(self.committed);
+        self.update_role_after_reconfig();
     }
 
     /// Replies to a PING with the touched sessions (`Learner.ping`). Does nothing before UPTODATE, when the leader expects only
     /// an ACK.
     pub(crate) fn on_ping(&mut self, last: Position) {
-        let RoleState::Following(following) = &self.is else { return };
+        let RoleState::Following(following) = &self.role else { return };
         if following.stage == Stage::Serving {
             // A probe for a sync (see `read`) needs only the echo.
             if last.epoch > following.epoch {

@@ -2,7 +2,7 @@
 
 use crate::ReconfigSetup;
 use alloc::vec::Vec;
-use consensus::{Configuration, Entry, NodeId, Position, Promise};
+use consensus::{Configuration, Entry, HardState, NodeId, Position};
 use core::time::Duration;
 
 /// A server's settings.
@@ -101,17 +101,17 @@ impl Config {
     }
 
     /// Timeout for discovery and synchronization (initLimit).
-    pub(crate) fn init_time(&self) -> Duration {
+    pub(crate) fn init_timeout(&self) -> Duration {
         self.tick * self.init_limit
     }
 
     /// Timeout for an unresponsive peer (syncLimit).
-    pub(crate) fn sync_time(&self) -> Duration {
+    pub(crate) fn sync_timeout(&self) -> Duration {
         self.tick * self.sync_limit
     }
 
     /// Time for which an early learner stays connected, and for which a contested new leader waits for a quorum.
-    pub(crate) fn patience(&self) -> Duration {
+    pub(crate) fn connect_timeout(&self) -> Duration {
         self.connect_retry * self.connect_attempts
     }
 }
@@ -120,7 +120,7 @@ impl Config {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Recovered {
     /// The last persisted hard state: acceptedEpoch in `epoch`, currentEpoch in `current`. The other fields are unused.
-    pub promise: Promise,
+    pub promise: HardState,
     /// The last transaction in the newest snapshot, or [`Position::ZERO`] if there is none. The state machine starts from that
     /// snapshot, and later transactions are reapplied.
     pub snapshot: Position,
@@ -138,7 +138,7 @@ pub struct Recovered {
 impl Default for Recovered {
     fn default() -> Recovered {
         Recovered {
-            promise: Promise::default(),
+            promise: HardState::default(),
             snapshot: Position::ZERO,
             last: Position::ZERO,
             tail: Vec::new(),

@@ -2,7 +2,7 @@
 
 use crate::Vote;
 use crate::reason::{
-    DropLearnerReason, FinalizeWaitEndReason, LeaveReason, ShownDuration, StepDownReason, SyncMode, ZxidDisplay,
+    DropLearnerReason, DurationDisplay, FinalizeWaitEndReason, LeaveReason, StepDownReason, SyncMode, ZxidDisplay,
 };
 use consensus::{NodeId, Position};
 use core::fmt;
@@ -175,12 +175,12 @@ impl fmt::Display for Decision {
                 write!(f, "started election round {round} without voting: the empty database is untrusted")
             }
             Decision::WasAway { lasted } => {
-                write!(f, "paused for at least {}: waiting for the next heartbeat", ShownDuration(*lasted))
+                write!(f, "paused for at least {}: waiting for the next heartbeat", DurationDisplay(*lasted))
             }
             Decision::JoinedRound { round, left, from: NodeId(from) } => {
                 write!(f, "advanced from round {left} to round {round} of server {from}")
             }
-            Decision::Prefers { vote, over } => better(f, *vote, *over),
+            Decision::Prefers { vote, over } => fmt_vote_change(f, *vote, *over),
             Decision::NotEnough { agree, of } => write!(f, "no quorum: {agree} of {of} voters agree"),
             Decision::Elected { leader: NodeId(leader), round, agree, of, because } => {
                 write!(f, "{leader} is elected in round {round}: {agree} of {of} voters agree, and {because}")
@@ -189,12 +189,14 @@ impl fmt::Display for Decision {
                 write!(f, "joining {leader}: leader since round {round}, with a quorum of followers")
             }
             Decision::KeepsAway { leader: NodeId(leader), times, pause } => {
-                write!(f, "rejected by leader {leader} {times} times in a row: retrying in {}", ShownDuration(*pause))
+                write!(f, "rejected by leader {leader} {times} times in a row: retrying in {}", DurationDisplay(*pause))
             }
             Decision::Leads { epoch, last, have, of } => {
                 write!(f, "leading epoch {epoch}: {have} of {of} voters are synced up to {}", ZxidDisplay(*last))
             }
-            Decision::Serves { leader: NodeId(leader), epoch } => write!(f, "following {leader} in epoch {epoch} and serving clients"),
+            Decision::Serves { leader: NodeId(leader), epoch } => {
+                write!(f, "following {leader} in epoch {epoch} and serving clients")
+            }
             Decision::BringsUpToDate { learner: NodeId(learner), from: Some(from), sync } => {
                 write!(f, "syncing learner {learner} from {}: {sync}", ZxidDisplay(*from))
             }
@@ -224,15 +226,15 @@ impl fmt::Display for Decision {
 }
 
 /// Explains a vote change by the first field that differs.
-fn better(f: &mut fmt::Formatter<'_>, vote: Vote, over: Vote) -> fmt::Result {
-    if over.leader < 0 {
+fn fmt_vote_change(f: &mut fmt::Formatter<'_>, vote: Vote, previous: Vote) -> fmt::Result {
+    if previous.leader < 0 {
         return write!(f, "voting for {}", vote.leader);
     }
-    write!(f, "changed vote to {} from {}: ", vote.leader, over.leader)?;
-    if vote.epoch != over.epoch {
-        write!(f, "later epoch, {} > {}", vote.epoch, over.epoch)
-    } else if vote.zxid != over.zxid {
-        write!(f, "newer data, zxid {:#x} > {:#x}", vote.zxid, over.zxid)
+    write!(f, "changed vote to {} from {}: ", vote.leader, previous.leader)?;
+    if vote.epoch != previous.epoch {
+        write!(f, "later epoch, {} > {}", vote.epoch, previous.epoch)
+    } else if vote.zxid != previous.zxid {
+        write!(f, "newer data, zxid {:#x} > {:#x}", vote.zxid, previous.zxid)
     } else {
         f.write_str("same data, larger id")
     }
@@ -254,7 +256,7 @@ mod tests {
     use core::time::Duration;
 
     #[test]
-    fn decisions_read_as_sentences() {
+    fn display_formats_decisions() {
         let vote = |leader, zxid| Vote { epoch: 2, zxid, leader };
         let prefers = Decision::Prefers { vote: vote(2, 0x2_0000_0005), over: vote(3, 0x2_0000_0003) };
         assert_eq!(prefers.to_string(), "changed vote to 2 from 3: newer data, zxid 0x200000005 > 0x200000003");

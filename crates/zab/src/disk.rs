@@ -7,7 +7,7 @@
 use crate::Packet;
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
-use consensus::{Append, Entry, Instant, NodeId, Persist, Position, Promise, Ticket};
+use consensus::{Append, Entry, HardState, Instant, NodeId, Persist, Position, Ticket};
 use core::mem;
 use core::time::Duration;
 
@@ -17,12 +17,12 @@ pub(crate) struct PersistTracker {
     /// The ticket for the next `Persist`.
     next: Ticket,
     confirmed: Ticket,
-    open: VecDeque<PendingWrite>,
+    pending: VecDeque<PendingWrite>,
     withheld: Vec<MessageAwaitingSync>,
     /// The last durable log position.
     synced: Position,
     /// Whether the current step must persist the hard state.
-    promise_changed: bool,
+    hard_state_changed: bool,
     append: Option<Append>,
 }
 
@@ -46,10 +46,10 @@ impl PersistTracker {
         PersistTracker {
             next: Ticket(1),
             confirmed: Ticket(0),
-            open: VecDeque::new(),
+            pending: VecDeque::new(),
             withheld: Vec::new(),
             synced,
-            promise_changed: false,
+            hard_state_changed: false,
             append: None,
         }
     }
@@ -60,26 +60,26 @@ impl PersistTracker {
     }
 
     /// Start time of the oldest pending write.
-    pub(crate) fn open_since(&self) -> Option<Instant> {
-        self.open.front().map(|open| open.since)
+    pub(crate) fn pending_since(&self) -> Option<Instant> {
+        self.pending.front().map(|pending| pending.since)
     }
 
-    pub(crate) fn open_for(&self, now: Instant) -> Duration {
-        self.open_since().map_or(Duration::ZERO, |since| now.since(since))
+    pub(crate) fn oldest_write_age(&self, now: Instant) -> Duration {
+        self.pending_since().map_or(Duration::ZERO, |since| now.since(since))
     }
 
     /// Caps the age of pending writes after a process pause, during which completions could not be received.
-    pub(crate) fn forgive(&mut self, most: Duration, now: Instant) {
-        for open in &mut self.open {
-            if now.since(open.since) > most {
-                open.since = now - most;
+    pub(crate) fn clamp_write_ages(&mut self, age_max: Duration, now: Instant) {
+        for pending in &mut self.pending {
+            if now.since(pending.since) > age_max {
+                pending.since = now - age_max;
             }
         }
     }
 
     /// Records an epoch change. Returns the ticket that makes it, and all earlier writes, durable.
-    pub(crate) fn on_promise(&mut self) -> Ticket {
-        self.promise_changed = true;
+    pub(crate) fn on_hard_state_changed(&mut self) -> Ticket {
+        self.hard_state_changed = true;
         self.next
     }
 
@@ -92,11 +92,11 @@ impl PersistTracker {
     }
 
     /// Adds a truncation to this step's `Persist`, and invalidates pending writes past `after`.
-    pub(crate) fn on_cut(&mut self, after: Position) {
+    pub(crate) fn on_truncate(&mut self, after: Position) {
         assert!(self.append.is_none(), "truncation must precede appends within a step");
         self.synced = self.synced.min(after);
-        for open in &mut self.open {
-            open.upto = open.upto.map(|upto| upto.min(after));
+        for pending in &mut self.pending {
+            pending.upto = pending.upto.map(|upto| upto.min(after));
         }
         self.append = Some(Append { after, entries: Vec::new() });
     }
@@ -104,15 +104,15 @@ impl PersistTracker {
     /// Records that a durable snapshot replaced the log.
     pub(crate) fn on_installed(&mut self, position: Position) {
         self.synced = position;
-        for open in &mut self.open {
-            open.upto = None;
+        for pending in &mut self.pending {
+            pending.upto = None;
         }
     }
 
     /// The ticket that covers all writes requested so far.
-    pub(crate) fn newest(&self) -> Ticket {
-        let nothing_new = !self.promise_changed && self.append.is_none();
-        if nothing_new { Ticket(self.next.0 - 1) } else { self.next }
+    pub(crate) fn latest_ticket(&self) -> Ticket {
+        let is_clean = !self.hard_state_changed && self.append.is_none();
+        if is_clean { Ticket(self.next.0 - 1) } else { self.next }
     }
 
     /// Whether this ticket was confirmed.
@@ -126,39 +126,40 @@ impl PersistTracker {
     }
 
     /// Discards the packets withheld for a disconnected peer.
-    pub(crate) fn forget(&mut self, to: NodeId) {
+    pub(crate) fn remove_peer(&mut self, to: NodeId) {
         self.withheld.retain(|withheld| withheld.to != to);
     }
 
     /// Combines this step's changes into one `Persist`.
-    pub(crate) fn flush(&mut self, now: Instant, promise: Promise) -> Option<Persist> {
-        if !self.promise_changed && self.append.is_none() {
+    pub(crate) fn flush(&mut self, now: Instant, hard_state: HardState) -> Option<Persist> {
+        if !self.hard_state_changed && self.append.is_none() {
             return None;
         }
-        let promise = self.promise_changed.then_some(promise);
-        self.promise_changed = false;
+        let hard_state = self.hard_state_changed.then_some(hard_state);
+        self.hard_state_changed = false;
         let ticket = self.next;
         self.next = Ticket(ticket.0 + 1);
         let append = self.append.take();
         let upto = append.as_ref().map(|append| append.entries.last().map_or(append.after, |entry| entry.position));
-        self.open.push_back(PendingWrite { ticket, since: now, upto });
-        Some(Persist { ticket, promise, append })
+        self.pending.push_back(PendingWrite { ticket, since: now, upto });
+        Some(Persist { ticket, promise: hard_state, append })
     }
 
     /// Confirms all writes up to `ticket`. Returns the released packets, in order.
     pub(crate) fn on_persisted(&mut self, ticket: Ticket) -> Vec<(NodeId, Packet)> {
         assert!(ticket < self.next, "{ticket:?} was never issued");
         self.confirmed = self.confirmed.max(ticket);
-        while let Some(open) = self.open.front() {
-            if open.ticket > ticket {
+        while let Some(pending) = self.pending.front() {
+            if pending.ticket > ticket {
                 break;
             }
-            self.synced = self.synced.max(open.upto.unwrap_or(Position::ZERO));
-            self.open.pop_front();
+            self.synced = self.synced.max(pending.upto.unwrap_or(Position::ZERO));
+            self.pending.pop_front();
         }
-        let (free, kept) = mem::take(&mut self.withheld).into_iter().partition::<Vec<_>, _>(|withheld| withheld.until <= ticket);
+        let (released, kept) =
+            mem::take(&mut self.withheld).into_iter().partition::<Vec<_>, _>(|withheld| withheld.until <= ticket);
         self.withheld = kept;
-        free.into_iter().map(|withheld| (withheld.to, withheld.packet)).collect()
+        released.into_iter().map(|withheld| (withheld.to, withheld.packet)).collect()
     }
 
     /// Whether every withheld packet depends on a pending write.
@@ -177,34 +178,34 @@ mod tests {
     fn append(disk: &mut PersistTracker, after: Position, position: Position) -> Ticket {
         let entry = Entry { position, kind: EntryKind::Command, data: Bytes::new() };
         disk.on_append(after, entry);
-        disk.flush(Instant::ZERO, Promise::default()).unwrap().ticket
+        disk.flush(Instant::ZERO, HardState::default()).unwrap().ticket
     }
 
     #[test]
-    fn what_was_cut_is_not_synced_by_an_older_write() {
+    fn older_write_does_not_mark_truncated_entries_synced() {
         let at = Position::new;
         let mut disk = PersistTracker::new(at(1, 1));
         let first = append(&mut disk, at(1, 1), at(1, 2));
-        disk.on_cut(at(1, 1));
-        let cut = disk.flush(Instant::ZERO, Promise::default()).unwrap().ticket;
+        disk.on_truncate(at(1, 1));
+        let truncation = disk.flush(Instant::ZERO, HardState::default()).unwrap().ticket;
         let second = append(&mut disk, at(1, 1), at(2, 1));
         disk.on_persisted(first);
         assert_eq!(disk.synced(), at(1, 1));
-        disk.on_persisted(cut);
+        disk.on_persisted(truncation);
         assert_eq!(disk.synced(), at(1, 1));
         disk.on_persisted(second);
         assert_eq!(disk.synced(), at(2, 1));
     }
 
     #[test]
-    fn a_packet_leaves_with_the_sync_that_it_waits_for() {
+    fn packet_is_released_when_its_write_completes() {
         let mut disk = PersistTracker::new(Position::ZERO);
-        let until = disk.on_promise();
+        let until = disk.on_hard_state_changed();
         disk.withhold(until, NodeId(2), Packet::LeaderInfo { epoch: 3 });
-        assert_eq!(disk.newest(), until);
-        let persist = disk.flush(Instant::ZERO, Promise { epoch: 3, ..Promise::default() }).unwrap();
+        assert_eq!(disk.latest_ticket(), until);
+        let persist = disk.flush(Instant::ZERO, HardState { epoch: 3, ..HardState::default() }).unwrap();
         assert_eq!((persist.ticket, persist.promise.unwrap().epoch), (until, 3));
-        assert!(disk.flush(Instant::ZERO, Promise::default()).is_none());
+        assert!(disk.flush(Instant::ZERO, HardState::default()).is_none());
         assert_eq!(disk.on_persisted(until), [(NodeId(2), Packet::LeaderInfo { epoch: 3 })]);
         assert!(disk.is_synced(until));
     }

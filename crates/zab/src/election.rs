@@ -19,7 +19,7 @@ const ROUND_MAX: i64 = i64::MAX - (1 << 32);
 pub(crate) struct Looking {
     /// When to send the first notification.
     begin_at: Instant,
-    begun: Option<ElectionVotes>,
+    election: Option<ElectionVotes>,
 }
 
 /// An election in which this server has voted.
@@ -37,46 +37,46 @@ struct ElectionVotes {
     corrected: SmallMap<NodeId, Instant>,
     resend_at: Instant,
     /// When the rejoin backoff ends and the vote is resent to rediscover the leader.
-    ask_at: Instant,
+    rejoin_at: Instant,
     interval: Duration,
     /// When the current vote reached a quorum.
-    agreed: Option<Instant>,
+    quorum_since: Option<Instant>,
 }
 
 impl Looking {
     pub(crate) fn new(begin_at: Instant) -> Looking {
-        Looking { begin_at, begun: None }
+        Looking { begin_at, election: None }
     }
 }
 
 impl ElectionVotes {
     /// Returns a predicate for the servers whose vote matches `expected` (`getVoteTracker`).
-    fn agree(votes: &SmallMap<NodeId, Notification>, like: &Notification) -> impl Fn(NodeId) -> bool {
-        move |id| votes.get(&id).is_some_and(|vote| is_same(vote, like))
+    fn agree(votes: &SmallMap<NodeId, Notification>, expected: &Notification) -> impl Fn(NodeId) -> bool {
+        move |id| votes.get(&id).is_some_and(|vote| votes_match(vote, expected))
     }
 
-    fn own(&self, round: i64) -> Notification {
+    fn notification(&self, round: i64) -> Notification {
         Notification { state: State::Looking, vote: self.proposal, round }
     }
 }
 
 /// `Vote.equals`: if both senders have finished the election, only leader and epoch are compared.
-fn is_same(one: &Notification, other: &Notification) -> bool {
-    if one.state == State::Looking || other.state == State::Looking {
-        one.vote == other.vote && one.round == other.round
+fn votes_match(first: &Notification, second: &Notification) -> bool {
+    if first.state == State::Looking || second.state == State::Looking {
+        first.vote == second.vote && first.round == second.round
     } else {
-        one.vote.leader == other.vote.leader && one.vote.epoch == other.vote.epoch
+        first.vote.leader == second.vote.leader && first.vote.epoch == second.vote.epoch
     }
 }
 
 impl Zab {
     pub(crate) fn looking_deadline(&self, looking: &Looking) -> Instant {
-        match &looking.begun {
+        match &looking.election {
             None if self.may_begin() => looking.begin_at,
             None => Instant::NEVER,
-            Some(begun) => {
-                let believe = begun.agreed.map_or(Instant::NEVER, |since| since + self.config.finalize_wait);
-                begun.resend_at.min(begun.ask_at).min(believe)
+            Some(election) => {
+                let finalize_at = election.quorum_since.map_or(Instant::NEVER, |since| since + self.config.finalize_wait);
+                election.resend_at.min(election.rejoin_at).min(finalize_at)
             }
         }
     }
@@ -84,33 +84,33 @@ impl Zab {
     /// Voting must wait during a snapshot install, when the last zxid is uncertain, and during a disk stall, when this server
     /// could not lead.
     fn may_begin(&self) -> bool {
-        self.installing.is_none() && self.disk.open_for(self.now) < self.config.sync_time()
+        self.installing.is_none() && self.disk.oldest_write_age(self.now) < self.config.sync_timeout()
     }
 
     /// Starts a round, resends the vote or finalizes the election when due.
-    pub(crate) fn look_on_time(&mut self) {
-        let RoleState::Looking(looking) = &self.is else { return };
-        let Some(begun) = &looking.begun else {
+    pub(crate) fn check_election_timers(&mut self) {
+        let RoleState::Looking(looking) = &self.role else { return };
+        let Some(election) = &looking.election else {
             if looking.begin_at <= self.now && self.may_begin() {
                 self.begin_round();
             }
             return;
         };
-        if begun.agreed.is_some_and(|since| since + self.config.finalize_wait <= self.now) {
-            return self.believe(FinalizeWaitEndReason::Silence { lasted: self.config.finalize_wait });
+        if election.quorum_since.is_some_and(|since| since + self.config.finalize_wait <= self.now) {
+            return self.finalize(FinalizeWaitEndReason::Silence { lasted: self.config.finalize_wait });
         }
-        if begun.ask_at <= self.now {
-            self.asks_again_at(Instant::NEVER);
-            self.say_again();
+        if election.rejoin_at <= self.now {
+            self.schedule_rejoin(Instant::NEVER);
+            self.resend_vote();
         }
-        let RoleState::Looking(Looking { begun: Some(begun), .. }) = &self.is else { return };
-        if begun.resend_at <= self.now {
-            let proposed = u64::try_from(begun.proposal.leader).map(NodeId);
+        let RoleState::Looking(Looking { election: Some(election), .. }) = &self.role else { return };
+        if election.resend_at <= self.now {
+            let proposed = u64::try_from(election.proposal.leader).map(NodeId);
             if proposed.is_ok_and(|leader| leader != self.id() && !self.may_lead(leader)) {
                 // The server lists that made the candidate eligible were pruned, so it cannot gain further votes.
                 return self.begin_round();
             }
-            self.repeat_vote();
+            self.on_resend_timeout();
         }
     }
 
@@ -121,35 +121,35 @@ impl Zab {
         // The new notifications will show again which voters are down.
         self.refused.clear();
         let interval = self.config.notification_interval_min;
-        let begun = ElectionVotes {
+        let election = ElectionVotes {
             initial,
             proposal: initial,
             votes: SmallMap::new(),
             decided: SmallMap::new(),
             corrected: SmallMap::new(),
             resend_at: self.now + interval,
-            ask_at: Instant::NEVER,
+            rejoin_at: Instant::NEVER,
             interval,
-            agreed: None,
+            quorum_since: None,
         };
         self.explain(if initial.zxid == -1 {
             Decision::LooksUntrusted { round: self.round }
         } else {
             Decision::Looks { round: self.round, vote: initial }
         });
-        let RoleState::Looking(looking) = &mut self.is else { return };
-        looking.begun = Some(begun);
-        self.say_vote();
+        let RoleState::Looking(looking) = &mut self.role else { return };
+        looking.election = Some(election);
+        self.broadcast_vote();
         self.count_votes();
     }
 
     /// A voter initially votes for itself, and an observer abstains (`getInitId`, `getInitLastLoggedZxid`, `getPeerEpoch`).
     fn initial_vote(&mut self) -> Vote {
-        if !self.votes {
-            return Vote::NOBODY;
+        if !self.is_voter {
+            return Vote::NONE;
         }
         // After a leadership transfer, vote for the successor in one election.
-        if let Some(vote) = self.hands_over_to.take() {
+        if let Some(vote) = self.successor_vote.take() {
             return vote;
         }
         let zxid = if self.trusted { self.history.last().zxid() as i64 } else { -1 };
@@ -157,61 +157,62 @@ impl Zab {
     }
 
     /// Sends the vote to all other voters and records it locally (Java loops it through its queue).
-    fn say_vote(&mut self) {
-        let RoleState::Looking(Looking { begun: Some(begun), .. }) = &mut self.is else { return };
-        let notification = begun.own(self.round);
+    fn broadcast_vote(&mut self) {
+        let RoleState::Looking(Looking { election: Some(election), .. }) = &mut self.role else { return };
+        let notification = election.notification(self.round);
         let me = self.config.id;
         for voter in self.lists.voters() {
             if voter != me {
                 self.outbox.push(Output::Send { to: voter, message: Message::Notification(notification) });
-            } else if begun.initial.zxid != -1 {
-                begun.votes.insert(me, notification);
+            } else if election.initial.zxid != -1 {
+                election.votes.insert(me, notification);
             }
         }
         // Also notify a candidate that is a voter only in a peer's list, to learn whether it is leading.
-        let candidate = u64::try_from(begun.proposal.leader).ok().map(NodeId).filter(|&it| it != me && !self.lists.is_voter(it));
-        begun.agreed = None;
-        if let Some(to) = candidate.filter(|&it| self.may_lead(it)) {
+        let candidate =
+            u64::try_from(election.proposal.leader).ok().map(NodeId).filter(|&id| id != me && !self.lists.is_voter(id));
+        election.quorum_since = None;
+        if let Some(to) = candidate.filter(|&id| self.may_lead(id)) {
             self.outbox.push(Output::Send { to, message: Message::Notification(notification) });
         }
     }
 
     /// Resends the vote with exponential backoff, in case notifications were lost.
-    fn repeat_vote(&mut self) {
-        let (agree, of) = (self.agreeing(), self.voters());
+    fn on_resend_timeout(&mut self) {
+        let (agree, of) = (self.matching_vote_count(), self.voter_count());
         // Peers do not announce a new leader to observers or unlisted servers, so these poll at least once per tick.
-        let observes = !self.votes || self.lists.is_stranger_to_somebody();
+        let must_poll = !self.is_voter || self.lists.is_unknown_to_any_peer();
         let max = self.config.notification_interval_max;
-        let max = if observes { max.min(self.config.tick) } else { max };
-        let RoleState::Looking(Looking { begun: Some(begun), .. }) = &mut self.is else { return };
-        begun.interval = (begun.interval * 2).min(max);
-        begun.resend_at = self.now + begun.interval;
-        if begun.agreed.is_none() {
+        let max = if must_poll { max.min(self.config.tick) } else { max };
+        let RoleState::Looking(Looking { election: Some(election), .. }) = &mut self.role else { return };
+        election.interval = (election.interval * 2).min(max);
+        election.resend_at = self.now + election.interval;
+        if election.quorum_since.is_none() {
             self.explain(Decision::NotEnough { agree, of });
         }
-        self.say_again();
+        self.resend_vote();
     }
 
     /// Resends the vote without restarting the finalize wait.
-    fn say_again(&mut self) {
-        let RoleState::Looking(Looking { begun: Some(begun), .. }) = &self.is else { return };
-        let agreed = begun.agreed;
-        self.say_vote();
-        if let RoleState::Looking(Looking { begun: Some(begun), .. }) = &mut self.is {
-            begun.agreed = agreed;
+    fn resend_vote(&mut self) {
+        let RoleState::Looking(Looking { election: Some(election), .. }) = &self.role else { return };
+        let quorum_since = election.quorum_since;
+        self.broadcast_vote();
+        if let RoleState::Looking(Looking { election: Some(election), .. }) = &mut self.role {
+            election.quorum_since = quorum_since;
         }
     }
 
     /// Schedules the next query for the current leader. Returns whether the time changed.
-    pub(crate) fn asks_again_at(&mut self, at: Instant) -> bool {
-        let RoleState::Looking(Looking { begun: Some(begun), .. }) = &mut self.is else { return false };
-        core::mem::replace(&mut begun.ask_at, at) != at
+    pub(crate) fn schedule_rejoin(&mut self, at: Instant) -> bool {
+        let RoleState::Looking(Looking { election: Some(election), .. }) = &mut self.role else { return false };
+        core::mem::replace(&mut election.rejoin_at, at) != at
     }
 
-    fn agreeing(&self) -> usize {
-        let RoleState::Looking(Looking { begun: Some(begun), .. }) = &self.is else { return 0 };
-        let like = begun.own(self.round);
-        let agree = ElectionVotes::agree(&begun.votes, &like);
+    fn matching_vote_count(&self) -> usize {
+        let RoleState::Looking(Looking { election: Some(election), .. }) = &self.role else { return 0 };
+        let expected = election.notification(self.round);
+        let agree = ElectionVotes::agree(&election.votes, &expected);
         self.config.configuration.voters.iter().filter(|&&id| agree(id)).count()
     }
 
@@ -220,10 +221,10 @@ impl Zab {
         if !u64::try_from(new.leader).is_ok_and(|id| self.may_lead(NodeId(id))) {
             return false;
         }
-        if self.config.is_bent(Mutant::VoteComparesIdBeforeZxid) {
+        if self.config.has_mutation(Mutant::VoteComparesIdBeforeZxid) {
             return (new.leader, new.epoch, new.zxid) > (current.leader, current.epoch, current.zxid);
         }
-        self.is_better_by_list(new, current)
+        self.outranks(new, current)
     }
 
     pub(crate) fn on_notification(&mut self, from: NodeId, notification: Notification) {
@@ -234,33 +235,33 @@ impl Zab {
         if self.learn_membership(from) {
             return;
         }
-        self.consider_followers_lists(from, &notification);
-        let looks = notification.state == State::Looking;
+        self.pin_follower_lists(from, &notification);
+        let sender_is_looking = notification.state == State::Looking;
         if !self.lists.is_voter(from) && !self.may_lead(from) {
             // Reply, but do not count the vote (`WorkerReceiver`: not a valid voter). If both servers are LOOKING and the sender
             // is in a later round, replies would loop forever, so defer the reply until our state changes.
-            let in_later_round = matches!(self.is, RoleState::Looking(_)) && notification.round > self.round;
+            let in_later_round = matches!(self.role, RoleState::Looking(_)) && notification.round > self.round;
             // Two LOOKING non-voters would also loop.
-            let has_a_say = self.votes || !matches!(self.is, RoleState::Looking(_));
-            if looks && has_a_say && !in_later_round {
-                self.tell_vote(from);
+            let may_reply = self.is_voter || !matches!(self.role, RoleState::Looking(_));
+            if sender_is_looking && may_reply && !in_later_round {
+                self.send_vote(from);
             }
             return;
         }
-        match &self.is {
-            RoleState::Looking(Looking { begun: Some(_), .. }) => {
+        match &self.role {
+            RoleState::Looking(Looking { election: Some(_), .. }) => {
                 // Also correct a sender that is in an earlier round. An observer does not do this, because its vote does not count.
-                if looks && notification.round < self.round && self.votes {
-                    self.correct(from);
+                if sender_is_looking && notification.round < self.round && self.is_voter {
+                    self.reply_to_stale_vote(from);
                 }
                 self.on_vote(from, notification);
             }
             // The vote is broadcast when the round starts.
             RoleState::Looking(_) => {}
             RoleState::Following(_) | RoleState::Leading(_) => {
-                if looks {
-                    self.tell_vote(from);
-                    self.on_voter_looks(from, notification);
+                if sender_is_looking {
+                    self.send_vote(from);
+                    self.on_voter_looking(from, notification);
                 }
             }
         }
@@ -269,8 +270,8 @@ impl Zab {
     /// Handles a new link to a peer's election port. Notifications sent while the link was down may be lost.
     pub(crate) fn on_election_link(&mut self, peer: NodeId) {
         self.refused.remove(&peer);
-        if self.lists.is_voter(peer) && matches!(self.is, RoleState::Looking(Looking { begun: Some(_), .. })) {
-            self.tell_vote(peer);
+        if self.lists.is_voter(peer) && matches!(self.role, RoleState::Looking(Looking { election: Some(_), .. })) {
+            self.send_vote(peer);
         }
     }
 
@@ -283,9 +284,9 @@ impl Zab {
     }
 
     /// Sends the current proposal, or the result of the last election, to one peer.
-    pub(crate) fn tell_vote(&mut self, to: NodeId) {
-        let notification = match &self.is {
-            RoleState::Looking(Looking { begun: Some(begun), .. }) => begun.own(self.round),
+    pub(crate) fn send_vote(&mut self, to: NodeId) {
+        let notification = match &self.role {
+            RoleState::Looking(Looking { election: Some(election), .. }) => election.notification(self.round),
             RoleState::Looking(_) => return,
             _ => Notification { state: self.public_state(), vote: self.vote, round: self.vote_round },
         };
@@ -298,8 +299,8 @@ impl Zab {
             // The sender is an observer without a candidate. If a previous list makes it a voter, its vote is needed. It ignores
             // lower rounds, so join its round.
             let later = notification.round > self.round && self.lists.is_voter(from);
-            if notification.state == State::Looking && notification.vote == Vote::NOBODY && later {
-                self.join_round(from, notification.round, Vote::NOBODY);
+            if notification.state == State::Looking && notification.vote == Vote::NONE && later {
+                self.join_round(from, notification.round, Vote::NONE);
             }
             return;
         };
@@ -314,15 +315,15 @@ impl Zab {
     }
 
     fn on_looking_vote(&mut self, from: NodeId, notification: Notification) {
-        let RoleState::Looking(Looking { begun: Some(begun), .. }) = &self.is else { return };
-        let (initial, proposal) = (begun.initial, begun.proposal);
+        let RoleState::Looking(Looking { election: Some(election), .. }) = &self.role else { return };
+        let (initial, proposal) = (election.initial, election.proposal);
         // A server with an untrusted database neither casts nor receives votes.
         if initial.zxid == -1 || notification.vote.zxid == -1 {
             return;
         }
         // An observer must not vote for a candidate with older data, because its vote may count under a previous list.
-        let own = (self.current as i64, self.history.last().zxid() as i64);
-        if !self.votes && (notification.vote.epoch, notification.vote.zxid) < own {
+        let local = (self.current as i64, self.history.last().zxid() as i64);
+        if !self.is_voter && (notification.vote.epoch, notification.vote.zxid) < local {
             return;
         }
         let round = notification.round;
@@ -333,28 +334,28 @@ impl Zab {
             self.join_round(from, round, notification.vote);
         } else if self.is_better(notification.vote, proposal) {
             self.explain(Decision::Prefers { vote: notification.vote, over: proposal });
-            let RoleState::Looking(Looking { begun: Some(begun), .. }) = &mut self.is else { return };
-            begun.proposal = notification.vote;
-            self.say_vote();
+            let RoleState::Looking(Looking { election: Some(election), .. }) = &mut self.role else { return };
+            election.proposal = notification.vote;
+            self.broadcast_vote();
         }
-        let RoleState::Looking(Looking { begun: Some(begun), .. }) = &mut self.is else { return };
-        let earlier = begun.votes.insert(from, notification);
-        let proposal = begun.proposal;
+        let RoleState::Looking(Looking { election: Some(election), .. }) = &mut self.role else { return };
+        let previous = election.votes.insert(from, notification);
+        let proposal = election.proposal;
         // A peer that repeats or reverts to an outdated vote missed ours because of a disconnect or restart. Without a reply it
         // would wait up to a minute for the next resend. (Java resends the last message on each new connection.)
-        let repeats = earlier.is_some_and(|earlier| earlier.vote >= notification.vote);
+        let repeats = previous.is_some_and(|previous| previous.vote >= notification.vote);
         // A peer that was still following a leader when our vote arrived has discarded it: servers notice the leader's death at different times.
-        let was_asked_too_early = earlier.is_none() && begun.decided.contains_key(&from);
-        if (repeats || was_asked_too_early) && self.votes && self.is_better(proposal, notification.vote) {
-            self.correct(from);
+        let discarded_our_vote = previous.is_none() && election.decided.contains_key(&from);
+        if (repeats || discarded_our_vote) && self.is_voter && self.is_better(proposal, notification.vote) {
+            self.reply_to_stale_vote(from);
         }
         self.count_votes();
     }
 
     /// Advances to the later `round`, in which `from` cast `vote`.
     fn join_round(&mut self, from: NodeId, round: i64, vote: Vote) {
-        let RoleState::Looking(Looking { begun: Some(begun), .. }) = &self.is else { return };
-        let initial = begun.initial;
+        let RoleState::Looking(Looking { election: Some(election), .. }) = &self.role else { return };
+        let initial = election.initial;
         if initial.zxid == -1 {
             return;
         }
@@ -365,65 +366,65 @@ impl Zab {
         if better {
             self.explain(Decision::Prefers { vote: proposal, over: initial });
         }
-        let RoleState::Looking(Looking { begun: Some(begun), .. }) = &mut self.is else { return };
-        begun.votes.clear();
-        begun.proposal = proposal;
-        self.say_vote();
+        let RoleState::Looking(Looking { election: Some(election), .. }) = &mut self.role else { return };
+        election.votes.clear();
+        election.proposal = proposal;
+        self.broadcast_vote();
     }
 
     /// Replies to an outdated vote or round. Rate-limited, because a peer that does not list this server responds with the same
     /// vote again.
-    fn correct(&mut self, whom: NodeId) {
-        let (now, pause) = (self.now, self.config.notification_interval_min);
-        let RoleState::Looking(Looking { begun: Some(begun), .. }) = &mut self.is else { return };
-        if begun.corrected.get(&whom).is_none_or(|&told| now >= told + pause) {
-            begun.corrected.insert(whom, now);
-            self.tell_vote(whom);
+    fn reply_to_stale_vote(&mut self, peer: NodeId) {
+        let (now, interval) = (self.now, self.config.notification_interval_min);
+        let RoleState::Looking(Looking { election: Some(election), .. }) = &mut self.role else { return };
+        if election.corrected.get(&peer).is_none_or(|&sent_at| now >= sent_at + interval) {
+            election.corrected.insert(peer, now);
+            self.send_vote(peer);
         }
     }
 
     /// Starts the finalize wait if the current vote has a quorum, and ends it early if possible.
     pub(crate) fn count_votes(&mut self) {
-        let RoleState::Looking(Looking { begun: Some(begun), .. }) = &mut self.is else { return };
-        let like = begun.own(self.round);
-        if !self.lists.is_quorum(ElectionVotes::agree(&begun.votes, &like)) {
-            begun.agreed = None;
+        let RoleState::Looking(Looking { election: Some(election), .. }) = &mut self.role else { return };
+        let expected = election.notification(self.round);
+        if !self.lists.is_quorum(ElectionVotes::agree(&election.votes, &expected)) {
+            election.quorum_since = None;
             return;
         }
         // A better vote may still be in flight (`finalizeWait`).
-        begun.agreed.get_or_insert(self.now);
+        election.quorum_since.get_or_insert(self.now);
         // The wait can end once every voter has either voted in this round or refused the connection. A server that refused may
         // just be starting, with a newer history than the winner. Discovery detects that, as it does when the 200 ms are too
         // short. Safety depends on the discovery quorum, never on this wait (DESIGN 14).
         //
         // A winner missing from the local list implies that peers use a newer list, which may contain unknown voters.
-        let knows_all = u64::try_from(begun.proposal.leader).is_ok_and(|leader| self.lists.is_voter(NodeId(leader)));
-        if self.config.early_finalize && knows_all {
-            let voted = self.lists.voters().filter(|id| begun.votes.contains_key(id)).count();
-            let absent = self.lists.voters().filter(|id| !begun.votes.contains_key(id) && self.refused.contains(id)).count();
+        let all_voters_known = u64::try_from(election.proposal.leader).is_ok_and(|leader| self.lists.is_voter(NodeId(leader)));
+        if self.config.early_finalize && all_voters_known {
+            let voted = self.lists.voters().filter(|id| election.votes.contains_key(id)).count();
+            let absent = self.lists.voters().filter(|id| !election.votes.contains_key(id) && self.refused.contains(id)).count();
             if voted + absent == self.lists.voters().count() {
-                self.believe(FinalizeWaitEndReason::NobodyLeft { voted, absent });
+                self.finalize(FinalizeWaitEndReason::NobodyLeft { voted, absent });
             }
         }
     }
 
-    fn believe(&mut self, because: FinalizeWaitEndReason) {
-        let (agree, of) = (self.agreeing(), self.voters());
-        let RoleState::Looking(Looking { begun: Some(begun), .. }) = &self.is else { return };
-        let (vote, round) = (begun.proposal, self.round);
+    fn finalize(&mut self, reason: FinalizeWaitEndReason) {
+        let (agree, of) = (self.matching_vote_count(), self.voter_count());
+        let RoleState::Looking(Looking { election: Some(election), .. }) = &self.role else { return };
+        let (vote, round) = (election.proposal, self.round);
         let leader = NodeId(vote.leader as u64);
-        self.explain(Decision::Elected { leader, round, agree, of, because });
+        self.explain(Decision::Elected { leader, round, agree, of, because: reason });
         self.become_elected(vote, round);
     }
 
     /// Handles the notification of a peer that has finished its election and now follows or leads (`receivedFollowingNotification`,
     /// `receivedLeadingNotification`).
     fn on_decided_vote(&mut self, from: NodeId, leader: NodeId, notification: Notification) {
-        let (me, round, may_lead) = (self.id(), self.round, self.trusted && self.votes);
-        let RoleState::Looking(Looking { begun: Some(begun), .. }) = &mut self.is else { return };
+        let (me, round, may_lead) = (self.id(), self.round, self.trusted && self.is_voter);
+        let RoleState::Looking(Looking { election: Some(election), .. }) = &mut self.role else { return };
         // The leader itself must report LEADING, because its followers may not have noticed a crash yet. This server accepts
         // itself as leader only in the round in which it was elected (`checkLeader`).
-        let leads = |votes: &SmallMap<NodeId, Notification>| {
+        let is_leading = |votes: &SmallMap<NodeId, Notification>| {
             if leader == me {
                 notification.round == round && may_lead
             } else {
@@ -432,14 +433,16 @@ impl Zab {
         };
         let mut joins = false;
         if notification.round == round {
-            begun.votes.insert(from, notification);
-            joins = self.lists.may_join(leader, ElectionVotes::agree(&begun.votes, &notification)) && leads(&begun.votes);
+            election.votes.insert(from, notification);
+            joins =
+                self.lists.may_join(leader, ElectionVotes::agree(&election.votes, &notification)) && is_leading(&election.votes);
         }
         if !joins {
-            begun.decided.insert(from, notification);
-            joins = self.lists.may_join(leader, ElectionVotes::agree(&begun.decided, &notification)) && leads(&begun.decided);
+            election.decided.insert(from, notification);
+            joins = self.lists.may_join(leader, ElectionVotes::agree(&election.decided, &notification))
+                && is_leading(&election.decided);
         }
-        if joins && self.keeps_away_from(leader).is_none() {
+        if joins && self.defer_rejoin(leader).is_none() {
             self.explain(Decision::Joins { leader, round: notification.round });
             self.become_elected(notification.vote, notification.round);
         } else {

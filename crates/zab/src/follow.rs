@@ -3,7 +3,7 @@
 use crate::master::{ObserverMaster, SyncRequester};
 use crate::mutant::Mutant;
 use crate::role::RoleState;
-use crate::{Decision, EPOCH_LEAP_MAX, EPOCH_MAX, LeaveReason, Packet, Zab};
+use crate::{Decision, EPOCH_JUMP_MAX, EPOCH_MAX, LeaveReason, Packet, Zab};
 use alloc::collections::VecDeque;
 use consensus::{Entry, Instant, LinkKind, LinkLoss, NodeId, Output, Position, ReadId, Ticket};
 
@@ -15,7 +15,7 @@ pub(crate) struct Following {
     /// The elected leader.
     pub(crate) elected: NodeId,
     pub(crate) since: Instant,
-    pub(crate) heard: Instant,
+    pub(crate) last_contact: Instant,
     pub(crate) stage: Stage,
     /// Number of failed connection attempts.
     attempts: u32,
@@ -27,11 +27,11 @@ pub(crate) struct Following {
     pub(crate) snapshot: Option<Position>,
     pub(crate) pending: VecDeque<Entry>,
     /// Uncommitted proposals received on this connection.
-    pub(crate) open: VecDeque<Position>,
+    pub(crate) uncommitted: VecDeque<Position>,
     /// The snapshot position. COMMITs up to it may still arrive and are ignored.
     pub(crate) skip_upto: Position,
     /// The last COMMIT.
-    pub(crate) told_committed: Position,
+    pub(crate) leader_committed: Position,
     /// Proposals to acknowledge once they are on disk.
     pub(crate) to_ack: VecDeque<Position>,
     /// The position that must be applied before serving clients.
@@ -47,9 +47,7 @@ pub(crate) struct Following {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Stage {
     /// Connecting, or waiting to retry.
-    Connecting {
-        retry_at: Option<Instant>,
-    },
+    Connecting { retry_at: Option<Instant> },
     /// Sent FOLLOWERINFO or OBSERVERINFO; waiting for LEADERINFO.
     Discovery,
     /// Accepted the epoch; waiting for DIFF, TRUNC or SNAP.
@@ -72,19 +70,19 @@ pub(crate) enum Stage {
 impl Following {
     pub(crate) fn take_reads(&mut self) -> impl Iterator<Item = ReadId> + use<> {
         let ready = core::mem::take(&mut self.ready).into_iter().map(|(id, _)| id);
-        let own = |asker| if let SyncRequester::Client(id) = asker { Some(id) } else { None };
-        core::mem::take(&mut self.reads).into_iter().filter_map(own).chain(ready)
+        let local_read = |requester| if let SyncRequester::Client(id) = requester { Some(id) } else { None };
+        core::mem::take(&mut self.reads).into_iter().filter_map(local_read).chain(ready)
     }
 
     /// Clears the per-connection state.
-    fn start_over(&mut self, stage: Stage) {
+    fn reset(&mut self, stage: Stage) {
         self.stage = stage;
         self.snapshot = None;
         self.pending.clear();
-        self.open.clear();
+        self.uncommitted.clear();
         self.to_ack.clear();
         self.skip_upto = Position::ZERO;
-        self.told_committed = Position::ZERO;
+        self.leader_committed = Position::ZERO;
     }
 }
 
@@ -92,20 +90,20 @@ impl Zab {
     pub(crate) fn become_learner(&mut self, elected: NodeId) {
         let (leader, delay) = self.choose_master(elected);
         let retry_at = (!delay.is_zero()).then(|| self.now + delay);
-        self.is = RoleState::Following(Following {
+        self.role = RoleState::Following(Following {
             leader,
             elected,
             since: self.now + delay,
-            heard: self.now,
+            last_contact: self.now,
             stage: Stage::Connecting { retry_at },
             attempts: 0,
             wants_snapshot: false,
             epoch: 0,
             snapshot: None,
             pending: VecDeque::new(),
-            open: VecDeque::new(),
+            uncommitted: VecDeque::new(),
             skip_upto: Position::ZERO,
-            told_committed: Position::ZERO,
+            leader_committed: Position::ZERO,
             to_ack: VecDeque::new(),
             serves_from: Position::ZERO,
             reads: VecDeque::new(),
@@ -123,31 +121,33 @@ impl Zab {
 
     pub(crate) fn following_deadline(&self, following: &Following) -> Instant {
         match following.stage {
-            Stage::Connecting { retry_at } => retry_at.unwrap_or(Instant::NEVER).min(following.since + self.config.init_time()),
+            Stage::Connecting { retry_at } => {
+                retry_at.unwrap_or(Instant::NEVER).min(following.since + self.config.init_timeout())
+            }
             // The leader waits for this server.
             Stage::Installing | Stage::Persisting { .. } => Instant::NEVER,
             Stage::Serving => {
-                let stuck = self.disk.open_since().map_or(Instant::NEVER, |since| since + self.config.sync_time());
-                stuck.min(following.heard + self.silence_limit(Stage::Serving))
+                let disk_deadline = self.disk.pending_since().map_or(Instant::NEVER, |since| since + self.config.sync_timeout());
+                disk_deadline.min(following.last_contact + self.leader_timeout(Stage::Serving))
             }
-            stage => following.heard + self.silence_limit(stage),
+            stage => following.last_contact + self.leader_timeout(stage),
         }
     }
 
     /// initLimit before UPTODATE, syncLimit afterwards.
-    fn silence_limit(&self, stage: Stage) -> core::time::Duration {
-        if stage == Stage::Serving { self.config.sync_time() } else { self.config.init_time() }
+    fn leader_timeout(&self, stage: Stage) -> core::time::Duration {
+        if stage == Stage::Serving { self.config.sync_timeout() } else { self.config.init_timeout() }
     }
 
-    pub(crate) fn follow_on_time(&mut self) {
-        let RoleState::Following(following) = &mut self.is else { return };
+    pub(crate) fn check_learner_timers(&mut self) {
+        let RoleState::Following(following) = &mut self.role else { return };
         let (leader, stage) = (following.leader, following.stage);
         match stage {
             Stage::Connecting { retry_at } => {
-                if self.now.since(following.since) >= self.config.init_time() {
+                if self.now.since(following.since) >= self.config.init_timeout() {
                     let attempts = following.attempts + 1;
                     self.disconnect(leader);
-                    self.leave(LeaveReason::Unreachable { attempts });
+                    self.stop_following(LeaveReason::Unreachable { attempts });
                 } else if retry_at.is_some_and(|at| at <= self.now) {
                     following.stage = Stage::Connecting { retry_at: None };
                     self.connect(leader);
@@ -155,38 +155,38 @@ impl Zab {
             }
             Stage::Installing | Stage::Persisting { .. } => {}
             _ => {
-                let lasted = self.now.since(following.heard);
-                let stuck = self.disk.open_for(self.now);
-                if lasted >= self.silence_limit(stage) {
-                    self.leave(LeaveReason::Silence { lasted });
-                } else if stage == Stage::Serving && stuck >= self.config.sync_time() {
+                let idle = self.now.since(following.last_contact);
+                let write_age = self.disk.oldest_write_age(self.now);
+                if idle >= self.leader_timeout(stage) {
+                    self.stop_following(LeaveReason::Silence { lasted: idle });
+                } else if stage == Stage::Serving && write_age >= self.config.sync_timeout() {
                     // During a disk stall, clients see stale data and the leader's packets accumulate. On an observer, no peer
                     // would detect the stall.
-                    self.leave(LeaveReason::DiskStuck { lasted: stuck });
+                    self.stop_following(LeaveReason::DiskStuck { lasted: write_age });
                 }
             }
         }
     }
 
-    pub(crate) fn on_leader_link(&mut self) {
+    pub(crate) fn on_leader_connected(&mut self) {
         let info = Packet::LearnerInfo {
             accepted: self.accepted,
-            observer: !self.takes_part,
+            observer: !self.is_participant,
             config_version: self.config.configuration_version,
         };
-        let RoleState::Following(following) = &mut self.is else { return };
+        let RoleState::Following(following) = &mut self.role else { return };
         let leader = following.leader;
         if !matches!(following.stage, Stage::Connecting { .. }) {
             return;
         }
-        following.heard = self.now;
-        following.start_over(Stage::Discovery);
+        following.last_contact = self.now;
+        following.reset(Stage::Discovery);
         self.send(leader, info);
     }
 
     /// Handles a lost connection or a failed connection attempt.
-    pub(crate) fn on_leader_link_lost(&mut self, how: LinkLoss) {
-        let RoleState::Following(following) = &mut self.is else { return };
+    pub(crate) fn on_leader_disconnected(&mut self, loss: LinkLoss) {
+        let RoleState::Following(following) = &mut self.role else { return };
         match following.stage {
             // This server closed the connection deliberately.
             Stage::Connecting { retry_at: Some(_) } => {}
@@ -195,28 +195,28 @@ impl Zab {
                 following.attempts += 1;
                 let attempts = following.attempts;
                 if attempts >= self.config.connect_attempts || self.refused.contains(&following.leader) {
-                    return self.leave(LeaveReason::Unreachable { attempts });
+                    return self.stop_following(LeaveReason::Unreachable { attempts });
                 }
                 following.stage = Stage::Connecting { retry_at: Some(self.now + self.config.connect_retry) };
             }
-            _ => self.leave(if how == LinkLoss::Refused { LeaveReason::LinkRefused } else { LeaveReason::LinkLost }),
+            _ => self.stop_following(if loss == LinkLoss::Refused { LeaveReason::LinkRefused } else { LeaveReason::LinkLost }),
         }
     }
 
     /// Reconnects in order to request a snapshot.
-    pub(crate) fn ask_for_snapshot(&mut self, cut: Position) {
-        self.doubt_unlogged();
+    pub(crate) fn request_snapshot(&mut self, truncate_to: Position) {
+        self.mark_buffered_reconfigs_unlogged();
         let applied = self.applied_or_applying();
-        let RoleState::Following(following) = &mut self.is else { return };
+        let RoleState::Following(following) = &mut self.role else { return };
         let leader = following.leader;
         if following.wants_snapshot {
-            return self.leave(LeaveReason::Nonsense { what: "received TRUNC after reporting an empty log" });
+            return self.stop_following(LeaveReason::Nonsense { what: "received TRUNC after reporting an empty log" });
         }
         following.wants_snapshot = true;
         following.since = self.now;
-        following.start_over(Stage::Connecting { retry_at: Some(self.now + self.config.connect_retry) });
-        self.disk.forget(leader);
-        self.explain(Decision::WantsSnapshot { leader, cut, applied });
+        following.reset(Stage::Connecting { retry_at: Some(self.now + self.config.connect_retry) });
+        self.disk.remove_peer(leader);
+        self.explain(Decision::WantsSnapshot { leader, cut: truncate_to, applied });
         self.disconnect(leader);
     }
 
@@ -224,15 +224,15 @@ impl Zab {
     pub(crate) fn on_leader_info(&mut self, epoch: u64) {
         let (accepted, current) = (self.accepted, self.current);
         let last = (self.trusted).then_some(self.history.last());
-        let RoleState::Following(following) = &mut self.is else { return };
+        let RoleState::Following(following) = &mut self.role else { return };
         if following.stage != Stage::Discovery {
-            return self.leave(LeaveReason::Nonsense { what: "unexpected LEADERINFO" });
+            return self.stop_following(LeaveReason::Nonsense { what: "unexpected LEADERINFO" });
         }
-        if epoch > EPOCH_MAX.min(accepted + EPOCH_LEAP_MAX) {
-            return self.leave(LeaveReason::Nonsense { what: "leader's epoch is out of range" });
+        if epoch > EPOCH_MAX.min(accepted + EPOCH_JUMP_MAX) {
+            return self.stop_following(LeaveReason::Nonsense { what: "leader's epoch is out of range" });
         }
         if epoch < accepted {
-            return self.leave(LeaveReason::OldEpoch { theirs: epoch, accepted });
+            return self.stop_following(LeaveReason::OldEpoch { theirs: epoch, accepted });
         }
         following.epoch = epoch;
         following.stage = Stage::Sync;
@@ -241,18 +241,18 @@ impl Zab {
         let leader = following.leader;
         // Refresh the leader's view of our server lists, which may stem from a delayed notification or from a clone of this
         // server. Only the process that the leader accepted reaches this point.
-        self.tell_vote(leader);
+        self.send_vote(leader);
         // Accepting an epoch counts only once: an earlier acceptance may have gone to another leader.
         let current = (epoch > accepted).then_some(current);
         if epoch > accepted {
             self.accepted = epoch;
-            self.disk.on_promise();
-            self.show();
+            self.disk.on_hard_state_changed();
+            self.report_role();
         }
-        if self.config.is_bent(Mutant::CurrentEpochBeforeHistory) {
+        if self.config.has_mutation(Mutant::CurrentEpochBeforeHistory) {
             self.current = epoch;
-            self.disk.on_promise();
+            self.disk.on_hard_state_changed();
         }
-        self.send_after(self.disk.newest(), leader, Packet::AckEpoch { current, last });
+        self.send_after(self.disk.latest_ticket(), leader, Packet::AckEpoch { current, last });
     }
 }

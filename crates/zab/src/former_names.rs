@@ -18,3 +18,35 @@ pub use crate::ReconfigSetup as Reconfiguration;
 pub use crate::StepDownReason as Downfall;
 #[deprecated = "renamed to `SyncMode`"]
 pub use crate::SyncMode as Sync;
+
+impl crate::Vote {
+    /// Former name of [`Self::NONE`].
+    #[deprecated = "renamed to `NONE`"]
+    pub const NOBODY: Self = Self::NONE;
+}
+
+impl crate::Zab {
+    /// Former name of [`Self::reconfig_info`].
+    #[deprecated = "renamed to `reconfig_info`"]
+    pub fn beside(&self, message: &crate::Message) -> crate::ReconfigInfo {
+        self.reconfig_info(message)
+    }
+
+    /// Former name of [`Self::receive_reconfig_info`].
+    #[deprecated = "renamed to `receive_reconfig_info`"]
+    pub fn hear_beside(&mut self, info: crate::ReconfigInfo) {
+        self.receive_reconfig_info(info);
+    }
+
+    /// Former name of [`Self::record_peer_lists`].
+    #[deprecated = "renamed to `record_peer_lists`"]
+    pub fn hear_lists(&mut self, server: consensus::NodeId, lists: &[consensus::Configuration]) {
+        self.record_peer_lists(server, lists);
+    }
+
+    /// Former name of [`Self::write_pending_since`].
+    #[deprecated = "renamed to `write_pending_since`"]
+    pub fn writes_since(&self) -> Option<consensus::Instant> {
+        self.write_pending_since()
+    }
+}

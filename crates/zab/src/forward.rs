@@ -6,14 +6,14 @@ use crate::{Decision, Packet, Zab};
 use consensus::{DropReason, Dropped, EntryKind, NodeId, Output, SessionNote, SideMessage};
 
 impl Zab {
-    pub(crate) fn on_tell(&mut self, to: NodeId, note: SideMessage) {
-        match (&self.is, note) {
-            (RoleState::Following(following), note) if following.leader == to && following.stage == Stage::Serving => {
-                self.tell_leader(to, note);
+    pub(crate) fn on_tell(&mut self, to: NodeId, message: SideMessage) {
+        match (&self.role, message) {
+            (RoleState::Following(following), message) if following.leader == to && following.stage == Stage::Serving => {
+                self.forward_to_leader(to, message);
             }
-            (RoleState::Leading(leading), SideMessage::Sessions(answer @ SessionNote::Revalidated { .. })) => {
+            (RoleState::Leading(leading), SideMessage::Sessions(reply @ SessionNote::Revalidated { .. })) => {
                 if leading.learners.get(&to).is_some_and(|learner| learner.stage == crate::learner::Stage::Serving) {
-                    self.send(to, Packet::Revalidate(answer));
+                    self.send(to, Packet::Revalidate(reply));
                 }
             }
             (_, SideMessage::Request(_)) => {
@@ -24,8 +24,8 @@ impl Zab {
         }
     }
 
-    fn tell_leader(&mut self, leader: NodeId, note: SideMessage) {
-        match note {
+    fn forward_to_leader(&mut self, leader: NodeId, message: SideMessage) {
+        match message {
             SideMessage::Request(requests) => {
                 if requests.iter().any(|(kind, _)| *kind != EntryKind::Command) {
                     return self.out.push(Output::Drop { what: Dropped::Note, reason: DropReason::Unsupported });
@@ -41,24 +41,24 @@ impl Zab {
                 Some(last) => self.send(leader, Packet::Ping { last, touched }),
                 None => self.touched.extend(touched),
             },
-            SideMessage::Sessions(note @ SessionNote::Revalidate { session, .. }) => {
-                if let RoleState::Following(following) = &mut self.is {
-                    following.hosted.ask(session, None);
+            SideMessage::Sessions(message @ SessionNote::Revalidate { session, .. }) => {
+                if let RoleState::Following(following) = &mut self.role {
+                    following.hosted.track_revalidation(session, None);
                 }
-                self.send(leader, Packet::Revalidate(note));
+                self.send(leader, Packet::Revalidate(message));
             }
             SideMessage::Sessions(SessionNote::Revalidated { .. }) => {}
         }
     }
 
     /// Handles a REVALIDATE request from a learner, or the leader's reply.
-    pub(crate) fn on_revalidate(&mut self, from: NodeId, note: SessionNote) {
-        match (&mut self.is, &note) {
-            (RoleState::Leading(_), SessionNote::Revalidate { .. }) => self.on_learner_note(from, SideMessage::Sessions(note)),
+    pub(crate) fn on_revalidate(&mut self, from: NodeId, message: SessionNote) {
+        match (&mut self.role, &message) {
+            (RoleState::Leading(_), SessionNote::Revalidate { .. }) => self.on_side_message(from, SideMessage::Sessions(message)),
             (RoleState::Following(following), &SessionNote::Revalidated { session, .. }) if following.stage == Stage::Serving => {
-                match following.hosted.answered(session) {
-                    Some(observer) => self.answer_observer(observer, Packet::Revalidate(note)),
-                    None => self.out.push(Output::Told { from, note: SideMessage::Sessions(note) }),
+                match following.hosted.complete_revalidation(session) {
+                    Some(observer) => self.reply_to_observer(observer, Packet::Revalidate(message)),
+                    None => self.out.push(Output::Told { from, note: SideMessage::Sessions(message) }),
                 }
             }
             _ => self.explain(Decision::Nonsense { from, what: "unexpected REVALIDATE" }),
@@ -67,30 +67,31 @@ impl Zab {
 
     /// Emulates leadership transfer, which ZooKeeper lacks. The leader steps down, disconnects its learners to trigger an
     /// immediate election, and votes for the successor in that election.
-    pub(crate) fn on_transfer_wanted(&mut self, to: Option<NodeId>) {
-        let decline = |reason| Output::Drop { what: Dropped::Transfer, reason };
+    pub(crate) fn on_transfer_request(&mut self, to: Option<NodeId>) {
+        let reject = |reason| Output::Drop { what: Dropped::Transfer, reason };
         let last = self.history.last();
-        let RoleState::Leading(leading) = &self.is else { return self.out.push(decline(DropReason::NotLeader)) };
+        let RoleState::Leading(leading) = &self.role else { return self.out.push(reject(DropReason::NotLeader)) };
         let configuration = &self.config.configuration;
         let others = configuration.voters.iter().filter(|&&id| id != self.config.id && configuration.weight(id) > 0);
-        let fit = |id: NodeId| leading.learners.get(&id).is_some_and(|learner| learner.counts && learner.stage.has_acked());
+        let is_eligible =
+            |id: NodeId| leading.learners.get(&id).is_some_and(|learner| learner.is_participant && learner.stage.has_acked());
         match to {
-            Some(to) if !others.clone().any(|&id| id == to) => return self.out.push(decline(DropReason::BadTarget)),
+            Some(to) if !others.clone().any(|&id| id == to) => return self.out.push(reject(DropReason::BadTarget)),
             // A transfer without a target precedes a shutdown. Unless the other voters form a quorum, the successor could not
             // establish an epoch, and this server would find no followers after restarting either.
-            None if !configuration.is_quorum(|id| id != self.config.id && fit(id)) => {
-                return self.out.push(decline(DropReason::BadTarget));
+            None if !configuration.is_quorum(|id| id != self.config.id && is_eligible(id)) => {
+                return self.out.push(reject(DropReason::BadTarget));
             }
             _ => {}
         }
         // The successor's data should be as new as ours. Choose the named server, or else the one that has acknowledged most.
-        let furthest = others.copied().filter(|&id| fit(id)).max_by_key(|&id| (leading.acked(id), id));
-        let heir = to.filter(|&to| fit(to)).or(furthest);
+        let most_up_to_date = others.copied().filter(|&id| is_eligible(id)).max_by_key(|&id| (leading.acked(id), id));
+        let successor = to.filter(|&to| is_eligible(to)).or(most_up_to_date);
         let epoch = self.current as i64;
-        self.hands_over_to = heir.map(|heir| {
-            let zxid = if leading.acked(heir).index == 0 { leading.initial } else { leading.acked(heir) };
-            crate::Vote { epoch, zxid: zxid.min(last).zxid() as i64, leader: heir.0 as i64 }
+        self.successor_vote = successor.map(|successor| {
+            let zxid = if leading.acked(successor).index == 0 { leading.initial } else { leading.acked(successor) };
+            crate::Vote { epoch, zxid: zxid.min(last).zxid() as i64, leader: successor.0 as i64 }
         });
-        self.stop_leading(crate::StepDownReason::HandsOver { to: heir });
+        self.stop_leading(crate::StepDownReason::HandsOver { to: successor });
     }
 }

@@ -14,7 +14,7 @@ use alloc::vec::Vec;
 use consensus::{Entry, Position};
 
 /// Approximate memory overhead per entry, in bytes: the window slot plus allocator overhead.
-const OVERHEAD: usize = 128;
+const ENTRY_OVERHEAD_BYTES: usize = 128;
 
 /// The newest entries of the log.
 #[derive(Clone, Debug)]
@@ -67,7 +67,7 @@ impl LogTail {
     }
 
     /// Whether `position` is in the window or equals `before`.
-    pub(crate) fn holds(&self, position: Position) -> bool {
+    pub(crate) fn contains(&self, position: Position) -> bool {
         self.floor(position) == Some(position)
     }
 
@@ -87,7 +87,7 @@ impl LogTail {
 
     /// Removes the entries after `position`, which must be in the window.
     pub(crate) fn truncate(&mut self, position: Position) {
-        assert!(self.holds(position), "cannot truncate to {position}: not in the window");
+        assert!(self.contains(position), "cannot truncate to {position}: not in the window");
         self.window.truncate(self.index_after(position));
     }
 
@@ -101,8 +101,8 @@ impl LogTail {
     /// Evicts the oldest entries, no further than `upto`, until memory use is at most `bytes`.
     pub(crate) fn shrink(&mut self, bytes: usize, upto: Position) {
         while let Some((bytes_upto, first)) = self.window.front() {
-            let taken = self.bytes() - self.bytes_before + (self.window.len() * OVERHEAD) as u64;
-            if taken <= bytes as u64 || first.position > upto {
+            let used = self.bytes() - self.bytes_before + (self.window.len() * ENTRY_OVERHEAD_BYTES) as u64;
+            if used <= bytes as u64 || first.position > upto {
                 return;
             }
             (self.bytes_before, self.before) = (*bytes_upto, first.position);
@@ -115,8 +115,8 @@ impl LogTail {
         // cache.
         let behind = self.window.back().and_then(|(_, last)| last.position.index.checked_sub(position.index));
         let guess = behind.and_then(|behind| (self.window.len() - 1).checked_sub(usize::try_from(behind).ok()?));
-        match guess.filter(|&at| self.window[at].1.position == position) {
-            Some(at) => at + 1,
+        match guess.filter(|&index| self.window[index].1.position == position) {
+            Some(index) => index + 1,
             None => self.window.partition_point(|(_, entry)| entry.position <= position),
         }
     }
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn a_window_begins_after_a_gap() {
+    fn window_starts_after_gap() {
         let history = LogTail::new(Position::ZERO, vec![entry(2, 5), entry(2, 6)]);
         assert_eq!((history.before(), history.last()), (Position::new(2, 4), Position::new(2, 6)));
         let history = LogTail::new(Position::new(1, 3), vec![entry(1, 4), entry(2, 5)]);
@@ -142,15 +142,15 @@ mod tests {
     }
 
     #[test]
-    fn the_window_shrinks_from_the_front_and_is_cut_from_the_back() {
+    fn window_evicts_prefix_and_truncates_suffix() {
         let mut history = LogTail::new(Position::new(1, 3), vec![entry(1, 4), entry(2, 1), entry(2, 2), entry(5, 1)]);
         assert_eq!(history.last(), Position::new(5, 1));
         assert_eq!(history.floor(Position::new(3, 9)), Some(Position::new(2, 2)));
         assert_eq!(history.floor(Position::new(1, 2)), None);
-        assert!(history.holds(Position::new(1, 3)) && !history.holds(Position::new(3, 0)));
+        assert!(history.contains(Position::new(1, 3)) && !history.contains(Position::new(3, 0)));
         assert_eq!(history.between(Position::new(1, 9), Position::new(4, 0)).count(), 2);
         history.truncate(Position::new(2, 2));
-        history.shrink((5 + OVERHEAD) * 2 - 1, Position::new(9, 9));
+        history.shrink((5 + ENTRY_OVERHEAD_BYTES) * 2 - 1, Position::new(9, 9));
         assert_eq!((history.before(), history.last()), (Position::new(2, 1), Position::new(2, 2)));
         assert_eq!((history.bytes(), history.bytes_upto(Position::new(2, 1))), (15, 10));
         history.reset(Position::new(7, 0));

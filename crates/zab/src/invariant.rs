@@ -21,17 +21,20 @@ impl Zab {
         assert!(self.outbox.is_empty() && self.out.is_empty(), "step left outputs unflushed");
         // All expired timers were handled, so the driver cannot busy-loop.
         assert!(self.deadline() > self.now, "the next deadline is not in the future");
-        match &self.is {
+        match &self.role {
             RoleState::Leading(leading) => {
-                assert!(self.votes, "leader is not a voter");
+                assert!(self.is_voter, "leader is not a voter");
                 assert!(self.installing.is_none(), "leader is installing a snapshot");
                 if leading.is_established() {
                     let epoch = leading.epoch.expect("established leader has an epoch");
-                    assert!(self.current == epoch && self.accepted == epoch, "leader's epoch differs from acceptedEpoch or currentEpoch");
+                    assert!(
+                        self.current == epoch && self.accepted == epoch,
+                        "leader's epoch differs from acceptedEpoch or currentEpoch"
+                    );
                     assert!(self.committed >= leading.initial, "leader's initial history is uncommitted");
                 }
                 for (id, learner) in &leading.learners {
-                    assert!(learner.acked <= last.max(leading.beginning()), "{id} acknowledged past the end of the log");
+                    assert!(learner.acked <= last.max(leading.epoch_start()), "{id} acknowledged past the end of the log");
                     assert!(*id != self.id(), "leader is its own learner");
                 }
             }

@@ -15,7 +15,7 @@ use crate::learner::{Learner, Stage};
 use crate::mutant::Mutant;
 use crate::read::PendingSync;
 use crate::role::RoleState;
-use crate::{Decision, DropLearnerReason, EPOCH_LEAP_MAX, EPOCH_MAX, EpochPhase, Packet, StepDownReason, Zab};
+use crate::{Decision, DropLearnerReason, EPOCH_JUMP_MAX, EPOCH_MAX, EpochPhase, Packet, StepDownReason, Zab};
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use consensus::{Instant, NodeId, Position, ReadId, SmallMap, SmallSet, Ticket};
@@ -26,19 +26,19 @@ pub(crate) struct Leading {
     /// Time of the election.
     pub(crate) since: Instant,
     /// `None` once the epoch is established.
-    pub(crate) step: Option<EpochPhase>,
-    pub(crate) step_since: Instant,
+    pub(crate) phase: Option<EpochPhase>,
+    pub(crate) phase_started_at: Instant,
     /// The new epoch, chosen once a quorum has connected.
     pub(crate) epoch: Option<u64>,
     /// The highest acceptedEpoch among the learners that connected.
-    highest: u64,
+    highest_accepted: u64,
     /// Voters that have connected.
     connecting: SmallSet<NodeId>,
     /// Voters that have accepted the epoch.
     electing: SmallSet<NodeId>,
     /// The writes that persist the leader's acceptedEpoch and currentEpoch.
-    own_accepted: Option<Ticket>,
-    own_current: Option<Ticket>,
+    accepted_epoch_write: Option<Ticket>,
+    current_epoch_write: Option<Ticket>,
     /// currentEpoch and last transaction at election time. No follower may be ahead of them.
     pub(crate) summary: (u64, Position),
     /// The last position of the epoch's initial history.
@@ -57,7 +57,7 @@ pub(crate) struct Leading {
     /// stop.
     pub(crate) successor: Option<NodeId>,
     /// Deadline for followers to move to the successor.
-    pub(crate) retires_at: Instant,
+    pub(crate) step_down_at: Instant,
     /// Syncs from local clients.
     pub(crate) reads: VecDeque<(ReadId, PendingSync)>,
     /// The sequence number of the latest sync.
@@ -68,7 +68,7 @@ pub(crate) struct Leading {
 
 impl Leading {
     pub(crate) fn is_established(&self) -> bool {
-        self.step.is_none()
+        self.phase.is_none()
     }
 
     pub(crate) fn peers(&self) -> Vec<NodeId> {
@@ -80,7 +80,7 @@ impl Leading {
     }
 
     /// The position (epoch, 0), which identifies NEWLEADER.
-    pub(crate) fn beginning(&self) -> Position {
+    pub(crate) fn epoch_start(&self) -> Position {
         Position::new(self.epoch.unwrap_or(0), 0)
     }
 }
@@ -88,17 +88,17 @@ impl Leading {
 impl Zab {
     pub(crate) fn become_leader(&mut self) {
         let last = self.history.last();
-        self.is = RoleState::Leading(Leading {
+        self.role = RoleState::Leading(Leading {
             since: self.now,
-            step: Some(EpochPhase::Epoch),
-            step_since: self.now,
+            phase: Some(EpochPhase::Epoch),
+            phase_started_at: self.now,
             epoch: None,
             // Include epochs that peers reported too late during a previous leadership.
-            highest: self.accepted.max(self.epoch_floor),
+            highest_accepted: self.accepted.max(self.epoch_floor),
             connecting: SmallSet::from([self.id()]),
             electing: SmallSet::new(),
-            own_accepted: None,
-            own_current: None,
+            accepted_epoch_write: None,
+            current_epoch_write: None,
             summary: (self.current, last),
             initial: last,
             learners: SmallMap::new(),
@@ -108,12 +108,12 @@ impl Zab {
             full_tick: false,
             proposed: VecDeque::new(),
             successor: None,
-            retires_at: Instant::NEVER,
+            step_down_at: Instant::NEVER,
             reads: VecDeque::new(),
             sync_sequence: 0,
             bytes_since_ping: 0,
         });
-        self.show();
+        self.report_role();
         self.choose_epoch();
         let waiting: Vec<_> = self.early.iter().filter_map(|(&peer, early)| Some((peer, early.info.clone()?))).collect();
         for (peer, info) in waiting {
@@ -127,13 +127,13 @@ impl Zab {
         let Packet::LearnerInfo { accepted, observer, config_version } = info else { return };
         self.early.remove(&from);
         // A single bogus value must not exhaust the epoch range.
-        if accepted >= EPOCH_MAX || accepted > self.accepted + EPOCH_LEAP_MAX {
-            return self.dismiss(from, DropLearnerReason::Nonsense { what: "learner's epoch is out of range" });
+        if accepted >= EPOCH_MAX || accepted > self.accepted + EPOCH_JUMP_MAX {
+            return self.drop_learner(from, DropLearnerReason::Nonsense { what: "learner's epoch is out of range" });
         }
         // Unlisted peers can be participants too: they may have started with a newer list (`LearnerHandler.run`: "not in the
         // current config"). The server lists determine which quorums they count toward.
-        let counts = !observer;
-        let RoleState::Leading(leading) = &mut self.is else { return };
+        let is_participant = !observer;
+        let RoleState::Leading(leading) = &mut self.role else { return };
         // A learner that has accepted a later epoch would reject ours on every connection. In Java it stays disconnected until
         // the next election; we step down to start a higher epoch.
         if leading.epoch.is_some_and(|epoch| accepted > epoch) {
@@ -145,85 +145,87 @@ impl Zab {
         if self.memberships.is_some() && config_version > self.config.configuration_version {
             let version = Position::from_zxid(config_version);
             if leading.is_established() || self.lists.weight(from) == 0 {
-                return self.dismiss(from, DropLearnerReason::LaterList { version });
+                return self.drop_learner(from, DropLearnerReason::LaterList { version });
             }
             return self.stop_leading(StepDownReason::OldList { peer: from, version });
         }
         leading.looking.remove(&from);
         self.connections += 1;
-        leading.learners.insert(from, Learner::new(self.now, self.connections, counts));
+        leading.learners.insert(from, Learner::new(self.now, self.connections, is_participant));
         match leading.epoch {
             None => {
-                leading.highest = leading.highest.max(accepted);
+                leading.highest_accepted = leading.highest_accepted.max(accepted);
                 // Include observers: they accept epochs too, and may be voters under a previous list.
                 leading.connecting.insert(from);
                 self.choose_epoch();
             }
-            Some(epoch) => self.say_epoch(from, epoch),
+            Some(epoch) => self.send_leader_info(from, epoch),
         }
     }
 
     /// Once a quorum has connected, picks an epoch that none of its members has accepted (`getEpochToPropose`; Zab paper, step
     /// l.1.1). Any later leader's quorum intersects this quorum.
     fn choose_epoch(&mut self) {
-        let RoleState::Leading(leading) = &mut self.is else { return };
+        let RoleState::Leading(leading) = &mut self.role else { return };
         if leading.epoch.is_some() || !self.lists.is_quorum(|id| leading.connecting.contains(&id)) {
             return;
         }
         let has_room = self.history.last().index < self.config.epoch_entries_max;
-        let epoch = if self.config.goes_on && has_room { leading.highest } else { leading.highest + 1 };
+        let epoch = if self.config.goes_on && has_room { leading.highest_accepted } else { leading.highest_accepted + 1 };
         // The epoch does not fit in a zxid, so this server cannot lead.
         if epoch > EPOCH_MAX {
             return;
         }
         leading.epoch = Some(epoch);
-        leading.step = Some(EpochPhase::AckEpoch);
-        leading.step_since = self.now;
+        leading.phase = Some(EpochPhase::AckEpoch);
+        leading.phase_started_at = self.now;
         // The epoch must be durable before any peer learns of it (`QuorumPeer.setAcceptedEpoch`).
         self.accepted = epoch;
-        leading.own_accepted = Some(self.disk.on_promise());
-        self.number_first_membership(epoch);
-        let RoleState::Leading(leading) = &self.is else { return };
+        leading.accepted_epoch_write = Some(self.disk.on_hard_state_changed());
+        self.assign_initial_version(epoch);
+        let RoleState::Leading(leading) = &self.role else { return };
         for peer in leading.peers() {
-            self.say_epoch(peer, epoch);
+            self.send_leader_info(peer, epoch);
         }
     }
 
-    fn say_epoch(&mut self, to: NodeId, epoch: u64) {
-        let RoleState::Leading(leading) = &mut self.is else { return };
-        let (Some(learner), Some(until)) = (leading.learners.get_mut(&to), leading.own_accepted) else { return };
+    fn send_leader_info(&mut self, to: NodeId, epoch: u64) {
+        let RoleState::Leading(leading) = &mut self.role else { return };
+        let (Some(learner), Some(until)) = (leading.learners.get_mut(&to), leading.accepted_epoch_write) else { return };
         learner.stage = Stage::AckEpoch;
-        learner.heard = self.now;
+        learner.last_contact = self.now;
         self.send_after(until, to, Packet::LeaderInfo { epoch });
     }
 
     /// Handles ACKEPOCH, which reports the learner's currentEpoch and last transaction (`Leader.waitForEpochAck`).
     pub(crate) fn on_ack_epoch(&mut self, from: NodeId, current: Option<u64>, last: Option<Position>) {
         let voter = self.lists.weight(from) > 0;
-        let RoleState::Leading(leading) = &mut self.is else { return };
+        let RoleState::Leading(leading) = &mut self.role else { return };
         let mine = leading.summary;
         let Some(epoch) = leading.epoch else { return };
         let Some(learner) = leading.learners.get_mut(&from).filter(|learner| learner.stage == Stage::AckEpoch) else {
-            return self.dismiss(from, DropLearnerReason::Nonsense { what: "unexpected ACKEPOCH" });
+            return self.drop_learner(from, DropLearnerReason::Nonsense { what: "unexpected ACKEPOCH" });
         };
         if current.is_some_and(|current| current > epoch) || last.is_some_and(|last| last.epoch > epoch) {
-            return self
-                .dismiss(from, DropLearnerReason::Nonsense { what: "learner has data from an epoch after its acceptedEpoch" });
+            return self.drop_learner(
+                from,
+                DropLearnerReason::Nonsense { what: "learner has data from an epoch after its acceptedEpoch" },
+            );
         }
         learner.stage = Stage::Elected { last };
-        if leading.step != Some(EpochPhase::AckEpoch) {
+        if leading.phase != Some(EpochPhase::AckEpoch) {
             return self.begin_sync(from);
         }
         // `None` (-1 on the wire) means that the epoch was already accepted, which does not count toward the quorum.
         if let Some(current) = current {
             let theirs = (current, last.unwrap_or(Position::ZERO));
-            if is_ahead(theirs, mine) && !self.config.is_bent(Mutant::VoteComparesIdBeforeZxid) {
+            if is_ahead(theirs, mine) && !self.config.has_mutation(Mutant::VoteComparesIdBeforeZxid) {
                 // A follower with newer data should lead. Java only disconnects it and waits for others, which times out if the
                 // quorum needs that follower.
                 if voter {
                     return self.stop_leading(StepDownReason::FollowerAhead { follower: from, theirs, mine });
                 }
-                return self.dismiss(from, DropLearnerReason::Ahead { theirs });
+                return self.drop_learner(from, DropLearnerReason::Ahead { theirs });
             }
             // An untrusted empty database may have lost committed data, so it does not count.
             if last.is_some() {
@@ -236,35 +238,35 @@ impl Zab {
     /// Once a quorum has accepted the epoch, makes the leader's history the epoch's initial history (Zab paper, step l.1.2).
     fn count_epoch_acks(&mut self) {
         let me = self.id();
-        let RoleState::Leading(leading) = &mut self.is else { return };
-        let Some(epoch) = leading.epoch.filter(|_| leading.step == Some(EpochPhase::AckEpoch)) else { return };
-        if leading.own_accepted.is_some_and(|ticket| self.disk.is_synced(ticket)) {
+        let RoleState::Leading(leading) = &mut self.role else { return };
+        let Some(epoch) = leading.epoch.filter(|_| leading.phase == Some(EpochPhase::AckEpoch)) else { return };
+        if leading.accepted_epoch_write.is_some_and(|ticket| self.disk.is_synced(ticket)) {
             leading.electing.insert(me);
         }
         let electing = &leading.electing;
         if !electing.contains(&me) || !self.lists.is_quorum(|id| electing.contains(&id)) {
             return;
         }
-        leading.step = Some(EpochPhase::NewLeader);
-        leading.step_since = self.now;
+        leading.phase = Some(EpochPhase::NewLeader);
+        leading.phase_started_at = self.now;
         // Pending log writes are ordered before currentEpoch (ZOOKEEPER-4643).
         self.current = epoch;
-        leading.own_current = Some(self.disk.on_promise());
+        leading.current_epoch_write = Some(self.disk.on_hard_state_changed());
         for peer in leading.peers() {
             self.begin_sync(peer);
         }
     }
 
-    pub(crate) fn lead_on_persisted(&mut self) {
+    pub(crate) fn leader_on_persisted(&mut self) {
         self.count_epoch_acks();
         self.establish();
         self.advance_commit();
     }
 
     /// The leader's implicit ACK: zero until currentEpoch is durable, then the durable log position.
-    pub(crate) fn own_ack(&self, leading: &Leading) -> Position {
-        if leading.own_current.is_some_and(|ticket| self.disk.is_synced(ticket)) {
-            leading.beginning().max(self.disk.synced())
+    pub(crate) fn local_ack(&self, leading: &Leading) -> Position {
+        if leading.current_epoch_write.is_some_and(|ticket| self.disk.is_synced(ticket)) {
+            leading.epoch_start().max(self.disk.synced())
         } else {
             Position::ZERO
         }
@@ -273,27 +275,27 @@ impl Zab {
     /// Establishes the epoch and commits its initial history once a quorum has acknowledged NEWLEADER (`waitForNewLeaderAck`; Zab
     /// paper, step l.2.2).
     pub(crate) fn establish(&mut self) {
-        let (me, of) = (self.id(), self.voters());
-        let RoleState::Leading(leading) = &self.is else { return };
-        if leading.step != Some(EpochPhase::NewLeader) {
+        let (me, of) = (self.id(), self.voter_count());
+        let RoleState::Leading(leading) = &self.role else { return };
+        if leading.phase != Some(EpochPhase::NewLeader) {
             return;
         }
-        let (beginning, own) = (leading.beginning(), self.own_ack(leading));
-        let has = |id: NodeId| if id == me { own >= beginning } else { leading.has_history(id) };
-        if own < beginning || !self.lists.is_quorum(has) {
+        let (epoch_start, local) = (leading.epoch_start(), self.local_ack(leading));
+        let is_synced = |id: NodeId| if id == me { local >= epoch_start } else { leading.has_history(id) };
+        if local < epoch_start || !self.lists.is_quorum(is_synced) {
             return;
         }
-        let have = self.config.configuration.voters.iter().filter(|&&id| has(id)).count();
-        let (epoch, last) = (beginning.epoch, leading.initial);
+        let have = self.config.configuration.voters.iter().filter(|&&id| is_synced(id)).count();
+        let (epoch, last) = (epoch_start.epoch, leading.initial);
         self.explain(Decision::Leads { epoch, last, have, of });
-        let RoleState::Leading(leading) = &mut self.is else { return };
-        leading.step = None;
+        let RoleState::Leading(leading) = &mut self.role else { return };
+        leading.phase = None;
         // LOOKING voters can join now that this leader has a quorum.
         leading.looking.clear();
         leading.quorum_at = self.now;
         leading.half_tick_at = self.now + self.config.tick / 2;
         self.committed = self.committed.max(last);
-        self.lead_by_latest();
+        self.activate_latest();
         self.trusted = true;
         // From now on, all servers must report the same epoch in their notifications (ZOOKEEPER-1732).
         self.vote.epoch = epoch as i64;
@@ -302,7 +304,7 @@ impl Zab {
 
 /// Whether a follower is ahead of the leader, by currentEpoch and then by zxid (`StateSummary.isMoreRecentThan`). Java reports
 /// (epoch, 0) after leading or joining an empty epoch, which does not count as newer data.
-fn is_ahead(theirs: (u64, Position), mine: (u64, Position)) -> bool {
-    let no_data = theirs.1.index == 0 && theirs.1.epoch == mine.0;
-    theirs.0 > mine.0 || theirs.0 == mine.0 && theirs.1 > mine.1 && !no_data
+fn is_ahead(follower: (u64, Position), leader: (u64, Position)) -> bool {
+    let no_data = follower.1.index == 0 && follower.1.epoch == leader.0;
+    follower.0 > leader.0 || follower.0 == leader.0 && follower.1 > leader.1 && !no_data
 }

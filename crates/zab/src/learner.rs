@@ -12,17 +12,17 @@ use consensus::{Instant, NodeId, Position, SmallMap};
 pub(crate) struct Learner {
     /// Whether the learner registered as a follower. If so, it receives proposals, and its ACKs count in every server list that
     /// includes it.
-    pub(crate) counts: bool,
+    pub(crate) is_participant: bool,
     /// The connection id.
     pub(crate) connection: u64,
     pub(crate) stage: Stage,
     /// Time of the last packet, or when the wait for a reply began.
-    pub(crate) heard: Instant,
+    pub(crate) last_contact: Instant,
     /// The last position acknowledged on this connection; for an observer, the last one known to be received. Entries
     /// acknowledged on an earlier connection may have been truncated since.
     pub(crate) acked: Position,
     /// When the learner acknowledged NEWLEADER.
-    pub(crate) acked_since: Instant,
+    pub(crate) synced_at: Instant,
     /// Cumulative log size at `acked`.
     pub(crate) acked_bytes: u64,
     /// Cumulative log size at which the credit for forwarded writes runs out; see `pacing`.
@@ -45,7 +45,7 @@ pub(crate) enum Stage {
         last: Option<Position>,
     },
     /// Looking up the learner's last transaction on disk, to choose the sync mode.
-    Choosing {
+    ChoosingMode {
         /// The learner's last transaction.
         last: Position,
     },
@@ -57,7 +57,7 @@ pub(crate) enum Stage {
         sent: bool,
     },
     /// Receiving missing transactions.
-    Feeding {
+    Streaming {
         /// The last transaction sent.
         sent: Position,
     },
@@ -86,20 +86,20 @@ impl Stage {
     }
 
     /// Whether a packet is expected from the learner.
-    pub(crate) fn is_awaited(self) -> bool {
+    pub(crate) fn expects_reply(self) -> bool {
         matches!(self, Stage::AckEpoch) || self.is_forwarding()
     }
 }
 
 impl Learner {
-    pub(crate) fn new(now: Instant, connection: u64, counts: bool) -> Learner {
+    pub(crate) fn new(now: Instant, connection: u64, is_participant: bool) -> Learner {
         Learner {
-            counts,
+            is_participant,
             connection,
             stage: Stage::Epoch,
-            heard: now,
+            last_contact: now,
             acked: Position::ZERO,
-            acked_since: Instant::NEVER,
+            synced_at: Instant::NEVER,
             acked_bytes: 0,
             credit_until: 0,
             syncs: VecDeque::new(),
@@ -109,7 +109,7 @@ impl Learner {
 
     pub(crate) fn status(&self) -> crate::LearnerStatus {
         let (synced, pending_syncs) = (self.stage.has_acked(), self.syncs.len());
-        crate::LearnerStatus { observer: !self.counts, synced, acked: self.acked, pending_syncs }
+        crate::LearnerStatus { observer: !self.is_participant, synced, acked: self.acked, pending_syncs }
     }
 }
 
@@ -132,7 +132,7 @@ impl RoleState {
         }
     }
 
-    pub(crate) fn forget_learner(&mut self, id: NodeId) {
+    pub(crate) fn remove_learner(&mut self, id: NodeId) {
         if let Some(learners) = self.learners_mut() {
             learners.remove(&id);
         }
@@ -147,39 +147,39 @@ impl Leading {
 
     /// The last position that a voter has acknowledged.
     pub(crate) fn acked(&self, id: NodeId) -> Position {
-        self.learners.get(&id).filter(|learner| learner.counts).map_or(Position::ZERO, |learner| learner.acked)
+        self.learners.get(&id).filter(|learner| learner.is_participant).map_or(Position::ZERO, |learner| learner.acked)
     }
 }
 
 impl Zab {
     /// Removes and disconnects a learner.
-    pub(crate) fn dismiss(&mut self, learner: NodeId, because: DropLearnerReason) {
-        self.is.forget_learner(learner);
-        self.disk.forget(learner);
-        self.turn_away(learner, because);
+    pub(crate) fn drop_learner(&mut self, learner: NodeId, reason: DropLearnerReason) {
+        self.role.remove_learner(learner);
+        self.disk.remove_peer(learner);
+        self.reject_learner(learner, reason);
     }
 
     /// Pins the server lists in a connected follower's notification (see `lists`). Ignores peers that name this server as leader
     /// but are not connected.
-    pub(crate) fn consider_followers_lists(&mut self, from: NodeId, notification: &Notification) {
+    pub(crate) fn pin_follower_lists(&mut self, from: NodeId, notification: &Notification) {
         let follows = matches!(notification.state, State::Following | State::Observing);
-        if follows && notification.vote.leader == self.id().0 as i64 && has_link(&self.is, from) {
-            self.lists.hold(from, self.is_blank());
+        if follows && notification.vote.leader == self.id().0 as i64 && is_connected(&self.role, from) {
+            self.lists.pin(from, self.is_fresh());
         }
     }
 
     /// Unpins the server lists of disconnected followers, so that deferred reports take effect.
-    pub(crate) fn release_lists_of_lost(&mut self) {
-        let blank = self.is_blank();
-        self.lists.release_lost(|id| has_link(&self.is, id), blank);
+    pub(crate) fn unpin_disconnected_lists(&mut self) {
+        let is_fresh = self.is_fresh();
+        self.lists.unpin_disconnected(|id| is_connected(&self.role, id), is_fresh);
     }
 
-    pub(crate) fn learners_seen(&self) -> impl Iterator<Item = (NodeId, crate::LearnerStatus)> {
-        let leading = if let RoleState::Leading(leading) = &self.is { Some(leading) } else { None };
+    pub(crate) fn learner_statuses(&self) -> impl Iterator<Item = (NodeId, crate::LearnerStatus)> {
+        let leading = if let RoleState::Leading(leading) = &self.role { Some(leading) } else { None };
         leading.into_iter().flat_map(|leading| &leading.learners).map(|(&id, learner)| (id, learner.status()))
     }
 }
 
-fn has_link(is: &RoleState, learner: NodeId) -> bool {
-    matches!(is, RoleState::Leading(leading) if leading.learners.contains_key(&learner))
+fn is_connected(role: &RoleState, learner: NodeId) -> bool {
+    matches!(role, RoleState::Leading(leading) if leading.learners.contains_key(&learner))
 }

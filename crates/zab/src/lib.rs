@@ -114,7 +114,6 @@ extern crate alloc;
 #[cfg(test)]
 extern crate std;
 
-mod absence;
 mod apply;
 mod broadcast;
 mod catch_up;
@@ -124,9 +123,11 @@ mod disk;
 mod election;
 mod follow;
 mod former_names;
+mod forward;
 mod history;
 mod invariant;
 mod lead;
+mod leader_timers;
 mod learner;
 mod lists;
 mod master;
@@ -135,6 +136,7 @@ mod message;
 mod mutant;
 mod observe;
 mod pacing;
+mod pause;
 mod read;
 mod read_only;
 mod reason;
@@ -142,9 +144,7 @@ mod rejection;
 mod role;
 mod status;
 mod sync;
-mod tell;
 mod vote;
-mod watch;
 
 pub use config::{Config, Recovered};
 pub use decision::Decision;
@@ -163,7 +163,7 @@ use alloc::vec::Vec;
 use apply::PendingReadForApply;
 use broadcast::packet_to;
 use consensus::{
-    Chance, Consensus, DropReason, Dropped, FetchRecipient, Input, Instant, LinkKind, NodeId, Output, Position, Promise,
+    Consensus, DropReason, Dropped, FetchRecipient, HardState, Input, Instant, LinkKind, NodeId, Output, Position, Rng,
     SideMessage, SmallMap, SmallSet, Ticket,
 };
 use core::mem;
@@ -183,25 +183,25 @@ type ZabOutput = Output<Message, Decision>;
 /// Maximum epoch. The epoch is the upper half of a zxid, which Java compares as a signed integer.
 const EPOCH_MAX: u64 = i32::MAX as u64;
 /// Maximum plausible lead of a peer's epoch over ours. An election raises the epoch only slightly.
-const EPOCH_LEAP_MAX: u64 = 1 << 24;
+const EPOCH_JUMP_MAX: u64 = 1 << 24;
 
 /// Maximum number of timer passes per step. Zero timeouts would otherwise cause an infinite loop.
-const SETTLE_MAX: usize = 16;
+const TIMER_PASSES_MAX: usize = 16;
 
 /// One server of a ZooKeeper ensemble. Its driver steps it through [`Consensus`].
 #[derive(Clone, Debug)]
 pub struct Zab {
     config: Config,
-    observing: ObserverConfig,
+    observer_config: ObserverConfig,
     read_only: ReadOnlyMode,
     lists: ServerLists,
     /// `Some` if dynamic reconfiguration is enabled.
     memberships: Option<Memberships>,
-    chance: Chance,
+    rng: Rng,
     /// Time of the last step.
     now: Instant,
     /// When this server last detected a process pause.
-    returned: Instant,
+    resumed_at: Instant,
 
     // Persistent state; see `disk`.
     /// acceptedEpoch: the last epoch accepted in discovery.
@@ -215,11 +215,11 @@ pub struct Zab {
     /// The newest durable snapshot.
     snapshot: Position,
 
-    is: RoleState,
+    role: RoleState,
     /// Whether this server votes and may lead. Recomputed at the start of each election.
-    votes: bool,
+    is_voter: bool,
     /// Cached result of `is_participant()`, updated together with `is_voter`.
-    takes_part: bool,
+    is_participant: bool,
     /// The logical clock.
     round: i64,
     /// The winning vote of the last election, and its round.
@@ -228,11 +228,11 @@ pub struct Zab {
     /// Voters whose election port refused the connection.
     refused: SmallSet<NodeId>,
     /// Backoff for the previous leader, if it rejected this server.
-    rebuff: Option<RejoinBackoff>,
+    rejoin_backoff: Option<RejoinBackoff>,
     /// The followers that this observer has tried as its master.
-    search: Option<MasterSearch>,
+    master_search: Option<MasterSearch>,
     /// Initial vote for the election that follows a leadership transfer.
-    hands_over_to: Option<Vote>,
+    successor_vote: Option<Vote>,
     /// The next epoch that this server proposes must exceed this value. Raised when a peer cannot follow because it accepted a
     /// later epoch.
     epoch_floor: u64,
@@ -244,13 +244,13 @@ pub struct Zab {
     /// The last entry of the in-flight `Output::Apply`.
     applying: Option<Position>,
     /// The in-flight log read for the state machine.
-    reading: Option<PendingReadForApply>,
+    apply_fetch: Option<PendingReadForApply>,
     /// Counter for learner connection ids, which keep a stale response from reaching a new connection.
     connections: u64,
     /// In-flight log reads for peers.
-    asked: SmallMap<NodeId, PendingLogRead>,
+    peer_fetches: SmallMap<NodeId, PendingLogRead>,
     /// Peers that are receiving a snapshot.
-    sending: SmallSet<NodeId>,
+    snapshots_in_flight: SmallSet<NodeId>,
     /// Position of the snapshot being installed.
     installing: Option<Position>,
     /// Touched sessions and their timeouts, to report in the next ping reply.
@@ -259,7 +259,7 @@ pub struct Zab {
     pinged: Option<Position>,
 
     /// Epoch and role last reported to the driver.
-    shown: (u64, consensus::Role),
+    reported_role: (u64, consensus::Role),
     /// Network outputs of the current step.
     outbox: Vec<ZabOutput>,
     /// Other outputs of the current step.
@@ -286,52 +286,52 @@ impl Zab {
         // The epoch files may be missing (Java recreates them from the last zxid). currentEpoch may also lag the log after a
         // crash between the two fsyncs; the stored currentEpoch remains authoritative in that case.
         let accepted = promise.epoch.max(promise.current).max(last.epoch);
-        let earlier = if config.is_bent(mutant::Mutant::OnlyOneListCounts) { Vec::new() } else { config.earlier.clone() };
+        let earlier = if config.has_mutation(mutant::Mutant::OnlyOneListCounts) { Vec::new() } else { config.earlier.clone() };
         let lists = ServerLists::new(config.id, config.configuration.clone(), earlier);
         let mut zab = Zab {
-            votes: false,
-            takes_part: false,
+            is_voter: false,
+            is_participant: false,
             lists,
             memberships,
             config,
-            observing: ObserverConfig::default(),
+            observer_config: ObserverConfig::default(),
             read_only: ReadOnlyMode::disabled(now),
-            chance: Chance::new(seed),
+            rng: Rng::new(seed),
             now,
-            returned: Instant::ZERO,
+            resumed_at: Instant::ZERO,
             accepted,
             current: promise.current,
             disk: PersistTracker::new(last),
             history,
             trusted,
             snapshot,
-            is: RoleState::Looking(Looking::new(now)),
+            role: RoleState::Looking(Looking::new(now)),
             round: 0,
-            vote: Vote::NOBODY,
+            vote: Vote::NONE,
             vote_round: 0,
             refused: SmallSet::new(),
-            rebuff: None,
-            search: None,
-            hands_over_to: None,
+            rejoin_backoff: None,
+            master_search: None,
+            successor_vote: None,
             epoch_floor: 0,
             early: SmallMap::new(),
             committed: snapshot,
             applied: snapshot,
             applying: None,
-            reading: None,
+            apply_fetch: None,
             connections: 0,
-            asked: SmallMap::new(),
-            sending: SmallSet::new(),
+            peer_fetches: SmallMap::new(),
+            snapshots_in_flight: SmallSet::new(),
             installing: None,
             touched: BTreeMap::new(),
             pinged: None,
             // The role that a replica assumes before the first `ChangeRole`.
-            shown: (accepted, consensus::Role::Follower { leader: None }),
+            reported_role: (accepted, consensus::Role::Follower { leader: None }),
             outbox: Vec::new(),
             out: Vec::new(),
         };
-        zab.count_by_memberships();
-        zab.settle_part();
+        zab.update_quorum_config();
+        zab.update_voter_status();
         zab
     }
 }
@@ -343,13 +343,13 @@ impl Consensus for Zab {
     fn step(&mut self, now: Instant, input: Input<Message>, out: &mut Vec<ZabOutput>) {
         mem::swap(&mut self.out, out);
         self.now = self.now.max(now);
-        self.notice_absence();
-        self.on_time();
+        self.detect_pause();
+        self.check_timers();
         match input {
             Input::Timeout => {}
             Input::Receive { from, message } => {
                 self.receive(from, message);
-                self.forget_beside();
+                self.clear_reconfig_info();
             }
             Input::Connected { peer, link, .. } => self.on_connected(peer, link),
             Input::Disconnected { peer, link, how } => self.on_disconnected(peer, link, how),
@@ -357,8 +357,8 @@ impl Consensus for Zab {
             Input::Read { id } => self.on_read(id),
             Input::Persisted { ticket } => self.on_persisted(ticket),
             Input::Applied { position } => self.on_applied(position),
-            Input::Fetched { reader: FetchRecipient::Machine, entries } => self.on_fetched_for_machine(entries),
-            Input::Fetched { reader: FetchRecipient::Peer(peer), entries } => self.on_fetched_for(peer, entries),
+            Input::Fetched { reader: FetchRecipient::Machine, entries } => self.on_fetched_for_apply(entries),
+            Input::Fetched { reader: FetchRecipient::Peer(peer), entries } => self.on_fetched_for_peer(peer, entries),
             Input::SnapshotTaken { snapshot, .. } => self.on_snapshot_taken(&snapshot),
             Input::SnapshotSent { to, delivered } => self.on_snapshot_sent(to, delivered),
             Input::SnapshotArrived { from, message } => self.on_snapshot_arrived(from, message),
@@ -367,9 +367,9 @@ impl Consensus for Zab {
             Input::Reconfigure { .. } => {
                 self.out.push(Output::Drop { what: Dropped::Reconfiguration, reason: DropReason::Unsupported });
             }
-            Input::TransferLeadership { to } => self.on_transfer_wanted(to),
+            Input::TransferLeadership { to } => self.on_transfer_request(to),
         }
-        self.settle();
+        self.finish_step();
         mem::swap(&mut self.out, out);
         if cfg!(debug_assertions) {
             self.check();
@@ -377,7 +377,7 @@ impl Consensus for Zab {
     }
 
     fn deadline(&self) -> Instant {
-        let role = match &self.is {
+        let role = match &self.role {
             RoleState::Looking(looking) => self.looking_deadline(looking).min(self.read_only.deadline(self.now)),
             RoleState::Leading(leading) => self.leading_deadline(leading),
             RoleState::Following(following) => self.following_deadline(following),
@@ -391,7 +391,7 @@ impl Consensus for Zab {
 
     fn is_sure(&self) -> bool {
         // After a pause, wait for ping replies, which carry the followers' session keep-alives.
-        self.returned == Instant::ZERO || self.now.since(self.returned) >= self.config.tick / 2
+        self.resumed_at == Instant::ZERO || self.now.since(self.resumed_at) >= self.config.tick / 2
     }
 
     fn epoch(&self) -> u64 {
@@ -408,11 +408,11 @@ impl Consensus for Zab {
 }
 
 impl Zab {
-    fn on_time(&mut self) {
-        self.look_on_time();
-        self.lead_on_time();
-        self.follow_on_time();
-        self.turn_away_early();
+    fn check_timers(&mut self) {
+        self.check_election_timers();
+        self.check_leader_timers();
+        self.check_learner_timers();
+        self.expire_early_learners();
     }
 
     fn receive(&mut self, from: NodeId, message: Message) {
@@ -421,15 +421,15 @@ impl Zab {
         }
         match message {
             Message::Notification(notification) => self.on_notification(from, notification),
-            Message::Packet(packet) => match &mut self.is {
+            Message::Packet(packet) => match &mut self.role {
                 RoleState::Leading(leading) if leading.learners.contains_key(&from) => {
                     if let Some(learner) = leading.learners.get_mut(&from) {
-                        learner.heard = self.now;
+                        learner.last_contact = self.now;
                     }
                     self.on_learner_packet(from, packet);
                 }
                 RoleState::Following(following) if following.leader == from => {
-                    following.heard = self.now;
+                    following.last_contact = self.now;
                     self.on_leader_packet(from, packet);
                 }
                 RoleState::Following(following) if following.hosted.observers.contains_key(&from) => {
@@ -444,19 +444,19 @@ impl Zab {
         match packet {
             Packet::AckEpoch { current, last } => self.on_ack_epoch(from, current, last),
             Packet::Ack { position } => self.on_ack(from, position),
-            Packet::Ping { last, touched } => self.on_ping_answer(from, last, touched),
+            Packet::Ping { last, touched } => self.on_ping_reply(from, last, touched),
             Packet::Revalidate(note) => self.on_revalidate(from, note),
             Packet::Request(request) => {
                 self.credit_forwarded(from, request.len());
-                self.on_learner_note(from, SideMessage::Request(Vec::from([(consensus::EntryKind::Command, request)])));
+                self.on_side_message(from, SideMessage::Request(Vec::from([(consensus::EntryKind::Command, request)])));
             }
             Packet::SyncRequest => self.on_sync_request(from),
-            _ => self.dismiss(from, DropLearnerReason::Nonsense { what: "received a leader-only packet from a learner" }),
+            _ => self.drop_learner(from, DropLearnerReason::Nonsense { what: "received a leader-only packet from a learner" }),
         }
     }
 
     fn on_leader_packet(&mut self, from: NodeId, packet: Packet) {
-        let RoleState::Following(following) = &self.is else { return };
+        let RoleState::Following(following) = &self.role else { return };
         if matches!(following.stage, follow::Stage::Connecting { .. }) {
             return;
         }
@@ -473,12 +473,14 @@ impl Zab {
             Packet::Revalidate(note) => self.on_revalidate(from, note),
             Packet::Sync => self.on_sync(from),
             Packet::Activate { position } => self.on_activate(position),
-            Packet::Snapshot { .. } => self.leave(LeaveReason::Nonsense { what: "received SNAP without snapshot data" }),
+            Packet::Snapshot { .. } => self.stop_following(LeaveReason::Nonsense { what: "received SNAP without snapshot data" }),
             Packet::LearnerInfo { .. }
             | Packet::AckEpoch { .. }
             | Packet::Ack { .. }
             | Packet::Request(_)
-            | Packet::SyncRequest => self.leave(LeaveReason::Nonsense { what: "received a learner-only packet from the leader" }),
+            | Packet::SyncRequest => {
+                self.stop_following(LeaveReason::Nonsense { what: "received a learner-only packet from the leader" })
+            }
         }
     }
 
@@ -488,7 +490,7 @@ impl Zab {
             // A late packet from a closed connection.
             return self.explain(Decision::Nonsense { from, what: "sender is neither the leader nor a connected learner" });
         };
-        match &self.is {
+        match &self.role {
             RoleState::Leading(_) => self.on_learner_info(from, packet),
             RoleState::Following(_) if observer && self.is_observer_master() => {
                 self.on_observer_info(from, accepted, config_version)
@@ -499,64 +501,64 @@ impl Zab {
                 let early = self.early.get_or_insert_with(from, || EarlyLearner { since: self.now, info: None });
                 early.info = Some(packet);
             }
-            _ => self.turn_away(from, DropLearnerReason::DoesNotLead),
+            _ => self.reject_learner(from, DropLearnerReason::DoesNotLead),
         }
     }
 
     /// Whether this server may soon lead: a peer that treats it as leader may have newer information.
     fn may_lead_soon(&self) -> bool {
-        self.votes && (self.memberships.is_some() || matches!(self.is, RoleState::Looking(_)))
+        self.is_voter && (self.memberships.is_some() || matches!(self.role, RoleState::Looking(_)))
     }
 
     fn on_connected(&mut self, peer: NodeId, link: LinkKind) {
-        match (link, &self.is) {
+        match (link, &self.role) {
             (LinkKind::Election, _) => self.on_election_link(peer),
-            (LinkKind::Quorum, RoleState::Following(following)) if following.leader == peer => self.on_leader_link(),
+            (LinkKind::Quorum, RoleState::Following(following)) if following.leader == peer => self.on_leader_connected(),
             (LinkKind::Quorum, RoleState::Following(_)) if !self.may_lead_soon() && !self.is_observer_master() => {
-                self.turn_away(peer, DropLearnerReason::DoesNotLead)
+                self.reject_learner(peer, DropLearnerReason::DoesNotLead)
             }
             (LinkKind::Quorum, _) => {
-                self.forget_learner(peer);
+                self.remove_learner(peer);
                 self.early.insert(peer, EarlyLearner { since: self.now, info: None });
             }
             (LinkKind::Peer, _) => {}
         }
     }
 
-    fn on_disconnected(&mut self, peer: NodeId, link: LinkKind, how: consensus::LinkLoss) {
+    fn on_disconnected(&mut self, peer: NodeId, link: LinkKind, loss: consensus::LinkLoss) {
         if link == LinkKind::Quorum {
             // The driver reports nothing about a closed connection, so no result will come for a snapshot that was being sent.
-            self.sending.remove(&peer);
+            self.snapshots_in_flight.remove(&peer);
         }
-        match (link, &self.is) {
-            (LinkKind::Election, _) if how == consensus::LinkLoss::Refused => self.on_election_refused(peer),
-            (LinkKind::Quorum, RoleState::Following(following)) if following.leader == peer => self.on_leader_link_lost(how),
+        match (link, &self.role) {
+            (LinkKind::Election, _) if loss == consensus::LinkLoss::Refused => self.on_election_refused(peer),
+            (LinkKind::Quorum, RoleState::Following(following)) if following.leader == peer => self.on_leader_disconnected(loss),
             (LinkKind::Quorum, _) => {
                 self.early.remove(&peer);
-                self.forget_learner(peer);
+                self.remove_learner(peer);
             }
             _ => {}
         }
     }
 
     /// Removes a disconnected learner. Its ACKs no longer count, because it may later have to truncate those entries.
-    fn forget_learner(&mut self, peer: NodeId) {
+    fn remove_learner(&mut self, peer: NodeId) {
         // Discard packets queued for the old connection.
         self.outbox.retain(|out| !matches!(out, Output::Send { to, message: Message::Packet(_) } if *to == peer));
-        self.disk.forget(peer);
-        self.is.forget_learner(peer);
+        self.disk.remove_peer(peer);
+        self.role.remove_learner(peer);
     }
 
     fn early_deadline(&self) -> Instant {
-        self.early.values().map(|early| early.since + self.config.patience()).min().unwrap_or(Instant::NEVER)
+        self.early.values().map(|early| early.since + self.config.connect_timeout()).min().unwrap_or(Instant::NEVER)
     }
 
     /// Disconnects early learners that have waited for as long as a Java learner retries its connection.
-    fn turn_away_early(&mut self) {
-        let waited = self.config.patience();
-        let over = self.early.iter().filter(|(_, early)| self.now.since(early.since) >= waited);
-        for peer in over.map(|(&peer, _)| peer).collect::<Vec<_>>() {
-            self.turn_away(peer, DropLearnerReason::CameTooEarly { waited });
+    fn expire_early_learners(&mut self) {
+        let waited = self.config.connect_timeout();
+        let expired = self.early.iter().filter(|(_, early)| self.now.since(early.since) >= waited);
+        for peer in expired.map(|(&peer, _)| peer).collect::<Vec<_>>() {
+            self.reject_learner(peer, DropLearnerReason::CameTooEarly { waited });
         }
     }
 
@@ -565,30 +567,30 @@ impl Zab {
         for (to, packet) in self.disk.on_persisted(ticket) {
             self.outbox.push(packet_to(to, packet));
         }
-        self.lead_on_persisted();
-        self.follow_on_persisted();
+        self.leader_on_persisted();
+        self.learner_on_persisted();
     }
 
     /// Advances derived state and emits the step's outputs in order.
-    fn settle(&mut self) {
-        self.release_lists_of_lost();
-        self.let_go_of_lists();
-        self.retire();
+    fn finish_step(&mut self) {
+        self.unpin_disconnected_lists();
+        self.prune_lists();
+        self.step_down_if_replaced();
         // A deadline of the new role may already have expired: a server elected during a disk stall must step down.
-        self.consider_voters_who_look();
-        for _ in 0..SETTLE_MAX {
+        self.check_looking_voters();
+        for _ in 0..TIMER_PASSES_MAX {
             if self.deadline() > self.now {
                 break;
             }
-            self.on_time();
+            self.check_timers();
         }
         self.read_only.on_step(self.is_serving(), self.now);
         self.advance_apply();
-        self.let_serve();
+        self.send_up_to_date();
         self.release_reads();
-        self.show();
-        let promise = Promise { epoch: self.accepted, current: self.current, vote: None, committed: 0 };
-        if let Some(persist) = self.disk.flush(self.now, promise) {
+        self.report_role();
+        let hard_state = HardState { epoch: self.accepted, current: self.current, vote: None, committed: 0 };
+        if let Some(persist) = self.disk.flush(self.now, hard_state) {
             self.out.push(Output::Persist(persist));
         }
         self.out.append(&mut self.outbox);

@@ -25,106 +25,107 @@ use consensus::{Configuration, NodeId, Position, SmallMap};
 #[derive(Clone, Debug)]
 pub(crate) struct ServerLists {
     me: NodeId,
-    present: Configuration,
-    earlier: Vec<Configuration>,
+    current: Configuration,
+    previous: Vec<Configuration>,
     /// The lists that each peer uses, starting with its current list.
-    others: SmallMap<NodeId, Vec<Configuration>>,
+    peers: SmallMap<NodeId, Vec<Configuration>>,
     /// Followers whose lists are pinned, each with the latest deferred report received under its id.
-    held: SmallMap<NodeId, Vec<Configuration>>,
+    pinned: SmallMap<NodeId, Vec<Configuration>>,
     /// Whether all known lists are equivalent to the current list.
-    is_one: bool,
+    is_uniform: bool,
 }
 
-fn count_alike(one: &Configuration, other: &Configuration) -> bool {
+fn same_quorums(first: &Configuration, second: &Configuration) -> bool {
     let group = |list: &Configuration, id: &NodeId| list.hierarchy.as_ref().map(|hierarchy| hierarchy.groups.get(id).copied());
-    let alike = |id: &NodeId| group(one, id) == group(other, id) && one.weight(*id) == other.weight(*id);
-    one.voters == other.voters && one.voters.iter().all(alike)
+    let same_group_and_weight = |id: &NodeId| group(first, id) == group(second, id) && first.weight(*id) == second.weight(*id);
+    first.voters == second.voters && first.voters.iter().all(same_group_and_weight)
 }
 
 impl ServerLists {
-    pub(crate) fn new(me: NodeId, present: Configuration, earlier: Vec<Configuration>) -> ServerLists {
-        let earlier = earlier.into_iter().filter(|earlier| !count_alike(earlier, &present)).collect();
-        let (others, held) = (SmallMap::new(), SmallMap::new());
-        let mut lists = ServerLists { me, present, earlier, others, held, is_one: false };
-        lists.compare();
+    pub(crate) fn new(me: NodeId, current: Configuration, previous: Vec<Configuration>) -> ServerLists {
+        let previous = previous.into_iter().filter(|previous| !same_quorums(previous, &current)).collect();
+        let (peers, pinned) = (SmallMap::new(), SmallMap::new());
+        let mut lists = ServerLists { me, current, previous, peers, pinned, is_uniform: false };
+        lists.update_uniform();
         lists
     }
 
     /// Replaces the local lists with those from dynamic reconfiguration.
-    pub(crate) fn replace(&mut self, present: Configuration, pending: Vec<Configuration>) {
-        self.earlier = pending.into_iter().filter(|pending| !count_alike(pending, &present)).collect();
-        self.present = present;
-        self.compare();
+    pub(crate) fn replace(&mut self, current: Configuration, pending: Vec<Configuration>) {
+        self.previous = pending.into_iter().filter(|pending| !same_quorums(pending, &current)).collect();
+        self.current = current;
+        self.update_uniform();
     }
 
     /// Previous lists that still apply.
-    pub(crate) fn earlier(&self) -> &[Configuration] {
-        &self.earlier
+    pub(crate) fn previous(&self) -> &[Configuration] {
+        &self.previous
     }
 
     /// Records the lists that a peer uses. A server without history (`is_fresh`) also adopts them, so that it cannot help to
     /// overwrite data committed under them.
-    pub(crate) fn hear(&mut self, server: NodeId, lists: &[Configuration], blank: bool) {
+    pub(crate) fn record(&mut self, server: NodeId, lists: &[Configuration], is_fresh: bool) {
         let lists: Vec<Configuration> = lists.iter().filter(|list| !list.voters.is_empty()).cloned().collect();
         if lists.is_empty() {
             return;
         }
-        if let Some(since) = self.held.get_mut(&server) {
-            *since = lists;
+        if let Some(deferred) = self.pinned.get_mut(&server) {
+            *deferred = lists;
             return;
         }
-        if self.others.get(&server) == Some(&lists) {
+        if self.peers.get(&server) == Some(&lists) {
             return;
         }
-        if blank && self.present.contains(server) {
+        if is_fresh && self.current.contains(server) {
             for list in &lists {
-                if !self.own().any(|own| count_alike(own, list)) {
-                    self.earlier.push(list.clone());
+                if !self.local().any(|local| same_quorums(local, list)) {
+                    self.previous.push(list.clone());
                 }
             }
         }
-        self.others.insert(server, lists);
-        self.let_go_as_others_did();
-        self.compare();
+        self.peers.insert(server, lists);
+        self.prune_dropped_by_peers();
+        self.update_uniform();
     }
 
     /// Pins the lists that a connected follower has just reported. A server reads its list only at startup, so they are valid for
     /// the whole connection. A conflicting report is delayed, comes from a clone, or comes from a restarted process whose old
     /// connection is about to close.
-    pub(crate) fn hold(&mut self, follower: NodeId, blank: bool) {
-        self.release(follower, blank);
-        self.held.insert(follower, Vec::new());
+    pub(crate) fn pin(&mut self, follower: NodeId, is_fresh: bool) {
+        self.unpin(follower, is_fresh);
+        self.pinned.insert(follower, Vec::new());
     }
 
     /// Applies the deferred reports of disconnected followers, which may have restarted with a different list.
-    pub(crate) fn release_lost(&mut self, has_link: impl Fn(NodeId) -> bool, blank: bool) {
-        let lost: Vec<NodeId> = self.held.keys().copied().filter(|&id| !has_link(id)).collect();
-        for lost in lost {
-            self.release(lost, blank);
+    pub(crate) fn unpin_disconnected(&mut self, is_connected: impl Fn(NodeId) -> bool, is_fresh: bool) {
+        let disconnected: Vec<NodeId> = self.pinned.keys().copied().filter(|&id| !is_connected(id)).collect();
+        for disconnected in disconnected {
+            self.unpin(disconnected, is_fresh);
         }
     }
 
-    fn release(&mut self, follower: NodeId, blank: bool) {
-        if let Some(said) = self.held.remove(&follower) {
-            self.hear(follower, &said, blank);
+    fn unpin(&mut self, follower: NodeId, is_fresh: bool) {
+        if let Some(reported) = self.pinned.remove(&follower) {
+            self.record(follower, &reported, is_fresh);
         }
     }
 
     /// Drops a previous list if a quorum of its voters has already found it safe to drop. Also adopts the lists of that quorum,
     /// because data committed under the dropped list may exist only on a quorum of an intermediate list.
-    fn let_go_as_others_did(&mut self) {
-        for index in (0..self.earlier.len()).rev() {
-            let list = &self.earlier[index];
-            let did = |id: &NodeId| {
-                self.agrees(*id) && !self.others.get(id).is_none_or(|lists| lists.iter().any(|said| count_alike(said, list)))
+    fn prune_dropped_by_peers(&mut self) {
+        for index in (0..self.previous.len()).rev() {
+            let list = &self.previous[index];
+            let dropped_by = |id: &NodeId| {
+                self.uses_current(*id)
+                    && !self.peers.get(id).is_none_or(|lists| lists.iter().any(|reported| same_quorums(reported, list)))
             };
-            let did: Vec<NodeId> = list.voters.iter().copied().filter(did).collect();
-            if list.is_quorum(|id| did.contains(&id)) {
-                self.earlier.remove(index);
-                let theirs: Vec<Configuration> = did.iter().flat_map(|id| self.strange(*id)).cloned().collect();
-                for list in theirs {
-                    if !self.own().any(|own| count_alike(own, &list)) {
-                        self.earlier.push(list);
+            let dropped_by: Vec<NodeId> = list.voters.iter().copied().filter(dropped_by).collect();
+            if list.is_quorum(|id| dropped_by.contains(&id)) {
+                self.previous.remove(index);
+                let peer_lists: Vec<Configuration> = dropped_by.iter().flat_map(|id| self.foreign(*id)).cloned().collect();
+                for list in peer_lists {
+                    if !self.local().any(|local| same_quorums(local, &list)) {
+                        self.previous.push(list);
                     }
                 }
             }
@@ -136,100 +137,101 @@ impl ServerLists {
     /// If the leader uses the current list, all data committed under previous lists is on a quorum of the current one. If a
     /// quorum of a previous list also uses the current list, each of its quorums contains a server that requires a current quorum
     /// for further commits. That previous list is then obsolete for all servers.
-    pub(crate) fn let_go(&mut self, leader: NodeId) {
-        if self.is_one || !self.agrees(leader) {
+    pub(crate) fn prune(&mut self, leader: NodeId) {
+        if self.is_uniform || !self.uses_current(leader) {
             return;
         }
-        let agree: Vec<NodeId> = self.others.keys().copied().chain([self.me]).filter(|&id| self.agrees(id)).collect();
-        let counts = |list: &Configuration| !list.is_quorum(|id| agree.contains(&id));
-        self.earlier.retain(counts);
-        for (_, lists) in self.others.iter_mut().filter(|(id, _)| agree.contains(id)) {
-            let present = lists.remove(0);
-            lists.retain(counts);
-            lists.insert(0, present);
+        let updated: Vec<NodeId> = self.peers.keys().copied().chain([self.me]).filter(|&id| self.uses_current(id)).collect();
+        let still_applies = |list: &Configuration| !list.is_quorum(|id| updated.contains(&id));
+        self.previous.retain(still_applies);
+        for (_, lists) in self.peers.iter_mut().filter(|(id, _)| updated.contains(id)) {
+            let current = lists.remove(0);
+            lists.retain(still_applies);
+            lists.insert(0, current);
         }
-        self.compare();
+        self.update_uniform();
     }
 
-    fn compare(&mut self) {
-        let mut others = self.others.values().flatten();
-        self.is_one = self.earlier.is_empty() && others.all(|list| count_alike(list, &self.present));
+    fn update_uniform(&mut self) {
+        let mut peers = self.peers.values().flatten();
+        self.is_uniform = self.previous.is_empty() && peers.all(|list| same_quorums(list, &self.current));
     }
 
     /// Whether a server is known to use the current list.
-    fn agrees(&self, id: NodeId) -> bool {
-        let said = |lists: &Vec<Configuration>| lists.first().is_some_and(|list| count_alike(list, &self.present));
-        id == self.me || self.others.get(&id).is_some_and(said)
+    fn uses_current(&self, id: NodeId) -> bool {
+        let starts_with_current =
+            |lists: &Vec<Configuration>| lists.first().is_some_and(|list| same_quorums(list, &self.current));
+        id == self.me || self.peers.get(&id).is_some_and(starts_with_current)
     }
 
-    fn own(&self) -> impl Iterator<Item = &Configuration> {
-        core::iter::once(&self.present).chain(&self.earlier)
+    fn local(&self) -> impl Iterator<Item = &Configuration> {
+        core::iter::once(&self.current).chain(&self.previous)
     }
 
     /// The lists that a peer uses and this server does not.
-    fn strange(&self, id: NodeId) -> impl Iterator<Item = &Configuration> {
-        let lists = self.others.get(&id).into_iter().flatten();
-        lists.filter(|list| !self.own().any(|own| count_alike(own, list)))
+    fn foreign(&self, id: NodeId) -> impl Iterator<Item = &Configuration> {
+        let lists = self.peers.get(&id).into_iter().flatten();
+        lists.filter(|list| !self.local().any(|local| same_quorums(local, list)))
     }
 
     /// Whether a server is a voter in any local list.
     pub(crate) fn is_voter(&self, id: NodeId) -> bool {
-        self.own().any(|list| list.voters.contains(&id))
+        self.local().any(|list| list.voters.contains(&id))
     }
 
     /// A server's maximum weight across the local lists.
     pub(crate) fn weight(&self, id: NodeId) -> u64 {
-        self.own().map(|list| list.weight(id)).max().unwrap_or(0)
+        self.local().map(|list| list.weight(id)).max().unwrap_or(0)
     }
 
     /// Whether a server is eligible as leader. A voter that has not yet dropped a list may need a leader from it, and all votes
     /// must converge, so every list in use by a voter applies.
     pub(crate) fn may_lead(&self, id: NodeId) -> bool {
-        let theirs = self.others.iter().filter(|&(&other, _)| self.is_voter(other)).flat_map(|(_, lists)| lists);
-        self.own().chain(theirs).any(|list| list.weight(id) > 0)
+        let peer_lists = self.peers.iter().filter(|&(&other, _)| self.is_voter(other)).flat_map(|(_, lists)| lists);
+        self.local().chain(peer_lists).any(|list| list.weight(id) > 0)
     }
 
     /// The voters of all local lists.
     pub(crate) fn voters(&self) -> impl Iterator<Item = NodeId> {
-        let earlier = self.earlier.iter().enumerate().flat_map(move |(index, list)| {
+        let previous = self.previous.iter().enumerate().flat_map(move |(index, list)| {
             let known = move |id: &NodeId| {
-                self.present.voters.contains(id) || self.earlier[..index].iter().any(|list| list.voters.contains(id))
+                self.current.voters.contains(id) || self.previous[..index].iter().any(|list| list.voters.contains(id))
             };
             list.voters.iter().filter(move |id| !known(id))
         });
-        self.present.voters.iter().chain(earlier).copied()
+        self.current.voters.iter().chain(previous).copied()
     }
 
     /// Whether some peer does not list this server as a voter. Such a peer replies, but sends no unsolicited notifications.
-    pub(crate) fn is_stranger_to_somebody(&self) -> bool {
-        self.others.values().any(|lists| !lists.iter().any(|list| list.voters.contains(&self.me)))
+    pub(crate) fn is_unknown_to_any_peer(&self) -> bool {
+        self.peers.values().any(|lists| !lists.iter().any(|list| list.voters.contains(&self.me)))
     }
 
     /// Whether the servers that satisfy `predicate` form a quorum.
-    pub(crate) fn is_quorum(&self, holds: impl Fn(NodeId) -> bool) -> bool {
-        if !self.own().all(|list| list.is_quorum(&holds)) {
+    pub(crate) fn is_quorum(&self, predicate: impl Fn(NodeId) -> bool) -> bool {
+        if !self.local().all(|list| list.is_quorum(&predicate)) {
             return false;
         }
         // Either they form a quorum of all their lists, or the subset that uses only local lists forms a quorum alone.
-        let mut strange = self.others.keys().filter(|&&id| holds(id)).flat_map(|&id| self.strange(id));
-        self.is_one
-            || strange.all(|list| list.is_quorum(&holds))
-            || self.own().all(|list| list.is_quorum(|id| holds(id) && self.strange(id).next().is_none()))
+        let mut foreign = self.peers.keys().filter(|&&id| predicate(id)).flat_map(|&id| self.foreign(id));
+        self.is_uniform
+            || foreign.all(|list| list.is_quorum(&predicate))
+            || self.local().all(|list| list.is_quorum(|id| predicate(id) && self.foreign(id).next().is_none()))
     }
 
     /// Whether the servers that satisfy `predicate` suffice for this server to join their leader. Joining can only enlarge a
     /// quorum.
-    pub(crate) fn may_join(&self, leader: NodeId, holds: impl Fn(NodeId) -> bool) -> bool {
-        let leaders = self.others.get(&leader).into_iter().flatten();
-        self.own().chain(leaders).any(|list| list.is_quorum(&holds))
+    pub(crate) fn may_join(&self, leader: NodeId, predicate: impl Fn(NodeId) -> bool) -> bool {
+        let leader_lists = self.peers.get(&leader).into_iter().flatten();
+        self.local().chain(leader_lists).any(|list| list.is_quorum(&predicate))
     }
 
     /// The greatest position that a quorum has reached.
     pub(crate) fn reached(&self, value: impl Fn(NodeId) -> Position) -> Position {
-        if self.is_one {
-            return self.present.reached(value).unwrap_or(Position::ZERO);
+        if self.is_uniform {
+            return self.current.reached(value).unwrap_or(Position::ZERO);
         }
-        let lists = self.own().chain(self.others.values().flatten());
+        let lists = self.local().chain(self.peers.values().flatten());
         let mut values: Vec<Position> = lists.flat_map(|list| &list.voters).map(|&id| value(id)).collect();
         values.sort_unstable();
         values.dedup();
@@ -241,17 +243,17 @@ impl ServerLists {
 mod tests {
     use super::*;
 
-    fn of(ids: &[u64]) -> Configuration {
+    fn config(ids: &[u64]) -> Configuration {
         Configuration::of(ids.iter().map(|&id| NodeId(id)))
     }
 
-    fn lists(me: u64, present: &[u64], earlier: &[&[u64]]) -> ServerLists {
-        ServerLists::new(NodeId(me), of(present), earlier.iter().map(|ids| of(ids)).collect())
+    fn lists(me: u64, current: &[u64], previous: &[&[u64]]) -> ServerLists {
+        ServerLists::new(NodeId(me), config(current), previous.iter().map(|ids| config(ids)).collect())
     }
 
     /// Records a peer's lists on a server that has history.
-    fn hear(lists: &mut ServerLists, server: u64, said: &[&[u64]]) {
-        lists.hear(NodeId(server), &said.iter().map(|ids| of(ids)).collect::<Vec<_>>(), false);
+    fn record(lists: &mut ServerLists, server: u64, reported: &[&[u64]]) {
+        lists.record(NodeId(server), &reported.iter().map(|ids| config(ids)).collect::<Vec<_>>(), false);
     }
 
     fn quorum(lists: &ServerLists, ids: &[u64]) -> bool {
@@ -259,10 +261,10 @@ mod tests {
     }
 
     #[test]
-    fn who_was_restarted_with_five_still_asks_for_a_majority_of_the_three() {
+    fn expanded_list_still_requires_old_majority() {
         let mut one = lists(1, &[1, 2, 3, 4, 5], &[&[1, 2, 3]]);
-        hear(&mut one, 2, &[&[1, 2, 3]]);
-        hear(&mut one, 3, &[&[1, 2, 3]]);
+        record(&mut one, 2, &[&[1, 2, 3]]);
+        record(&mut one, 3, &[&[1, 2, 3]]);
         assert!(!quorum(&one, &[1, 4, 5]), "2 and 3 could elect another leader");
         assert!(quorum(&one, &[1, 2, 4]));
         assert!(!quorum(&one, &[1, 2]));
@@ -271,55 +273,55 @@ mod tests {
     }
 
     #[test]
-    fn an_earlier_list_counts_until_a_quorum_of_it_goes_by_the_present_one() {
+    fn previous_list_applies_until_its_quorum_has_switched() {
         let mut one = lists(1, &[1, 2, 3, 4, 5], &[&[1, 2, 3]]);
-        assert_eq!(one.earlier().len(), 1);
-        hear(&mut one, 4, &[&[1, 2, 3, 4, 5]]);
-        assert_eq!(one.earlier().len(), 1, "4 is not in the old list");
-        one.let_go(NodeId(4));
-        hear(&mut one, 2, &[&[1, 2, 3, 4, 5], &[1, 2, 3]]);
-        one.let_go(NodeId(3));
-        assert_eq!(one.earlier().len(), 1, "leader 3 uses the old list, so its commits may lack a quorum of the new list");
-        one.let_go(NodeId(4));
-        assert!(one.earlier().is_empty());
+        assert_eq!(one.previous().len(), 1);
+        record(&mut one, 4, &[&[1, 2, 3, 4, 5]]);
+        assert_eq!(one.previous().len(), 1, "4 is not in the old list");
+        one.prune(NodeId(4));
+        record(&mut one, 2, &[&[1, 2, 3, 4, 5], &[1, 2, 3]]);
+        one.prune(NodeId(3));
+        assert_eq!(one.previous().len(), 1, "leader 3 uses the old list, so its commits may lack a quorum of the new list");
+        one.prune(NodeId(4));
+        assert!(one.previous().is_empty());
         assert!(quorum(&one, &[1, 4, 5]));
     }
 
     #[test]
-    fn who_was_away_hears_that_an_earlier_list_was_let_go() {
+    fn list_dropped_by_peers_is_pruned() {
         let mut one = lists(1, &[1, 3], &[&[1, 2, 3]]);
-        hear(&mut one, 2, &[&[1, 3], &[1, 2, 3]]);
-        hear(&mut one, 3, &[&[1, 3]]);
-        assert_eq!(one.earlier().len(), 1);
-        hear(&mut one, 2, &[&[1, 3]]);
-        assert!(one.earlier().is_empty());
+        record(&mut one, 2, &[&[1, 3], &[1, 2, 3]]);
+        record(&mut one, 3, &[&[1, 3]]);
+        assert_eq!(one.previous().len(), 1);
+        record(&mut one, 2, &[&[1, 3]]);
+        assert!(one.previous().is_empty());
     }
 
     #[test]
-    fn who_was_away_for_several_lists_goes_by_what_counts_for_the_others() {
+    fn lagging_server_adopts_intermediate_lists() {
         // Servers 2 and 3 moved to {2, 5} and then to {1, 2, 4}. Data committed in between may exist nowhere else.
         let mut one = lists(1, &[1, 2, 4], &[&[2, 3]]);
-        hear(&mut one, 2, &[&[1, 2, 4], &[2, 5]]);
+        record(&mut one, 2, &[&[1, 2, 4], &[2, 5]]);
         assert!(!quorum(&one, &[1, 2, 4]), "2 alone is not enough to drop the list");
-        hear(&mut one, 3, &[&[1, 2, 4], &[2, 5]]);
+        record(&mut one, 3, &[&[1, 2, 4], &[2, 5]]);
         assert!(!quorum(&one, &[1, 2, 4]) && quorum(&one, &[1, 2, 5]));
-        assert_eq!(one.earlier(), [of(&[2, 5])]);
+        assert_eq!(one.previous(), [config(&[2, 5])]);
     }
 
     #[test]
-    fn who_needs_a_leader_of_an_earlier_list_gets_the_others_votes_for_it() {
+    fn previous_list_of_a_voter_makes_candidate_eligible() {
         let mut three = lists(3, &[2, 3], &[]);
         assert!(!three.may_lead(NodeId(4)));
-        hear(&mut three, 4, &[&[2, 3], &[1, 2, 3, 4]]);
+        record(&mut three, 4, &[&[2, 3], &[1, 2, 3, 4]]);
         assert!(!three.may_lead(NodeId(4)), "a non-voter cannot make itself eligible");
-        hear(&mut three, 2, &[&[2, 3], &[1, 2, 3, 4]]);
+        record(&mut three, 2, &[&[2, 3], &[1, 2, 3, 4]]);
         assert!(three.may_lead(NodeId(4)) && !three.is_voter(NodeId(4)));
     }
 
     #[test]
-    fn a_leader_counts_its_followers_by_their_lists_too() {
+    fn leader_requires_quorum_of_follower_lists() {
         let mut three = lists(3, &[1, 2, 3], &[]);
-        hear(&mut three, 1, &[&[1, 2, 3, 4, 5]]);
+        record(&mut three, 1, &[&[1, 2, 3, 4, 5]]);
         assert!(!quorum(&three, &[1, 3]), "2, 4 and 5 could elect another leader");
         assert!(quorum(&three, &[2, 3]));
         assert!(quorum(&three, &[1, 3, 4]));
@@ -328,7 +330,7 @@ mod tests {
         assert_eq!(reached([0, 9, 0, 9, 0, 7]), Position::new(1, 7));
         assert_eq!(reached([0, 9, 8, 9, 0, 7]), Position::new(1, 8));
         // Server 1 restarts with the common list.
-        hear(&mut three, 1, &[&[1, 2, 3]]);
+        record(&mut three, 1, &[&[1, 2, 3]]);
         assert_eq!(reached_of(&three, [0, 9, 0, 9, 0, 0]), Position::new(1, 9));
     }
 
@@ -337,48 +339,48 @@ mod tests {
     }
 
     #[test]
-    fn what_a_follower_says_itself_holds_as_long_as_its_link() {
+    fn follower_lists_are_pinned_while_connected() {
         let mut one = lists(1, &[1, 3, 5], &[]);
         // A report from before the restart of 5, or from a clone: 2, 3 and 5 could elect another leader.
-        hear(&mut one, 5, &[&[1, 2, 3, 5]]);
+        record(&mut one, 5, &[&[1, 2, 3, 5]]);
         assert!(!quorum(&one, &[1, 5]));
-        hear(&mut one, 5, &[&[1, 3, 5]]);
-        one.hold(NodeId(5), false);
-        hear(&mut one, 5, &[&[1, 2, 3, 5]]);
-        one.release_lost(|id| id == NodeId(5), false);
+        record(&mut one, 5, &[&[1, 3, 5]]);
+        one.pin(NodeId(5), false);
+        record(&mut one, 5, &[&[1, 2, 3, 5]]);
+        one.unpin_disconnected(|id| id == NodeId(5), false);
         assert!(quorum(&one, &[1, 5]), "lists stay pinned while the follower is connected");
         // The follower repeats its report.
-        hear(&mut one, 5, &[&[1, 3, 5]]);
-        one.hold(NodeId(5), false);
+        record(&mut one, 5, &[&[1, 3, 5]]);
+        one.pin(NodeId(5), false);
         assert!(quorum(&one, &[1, 5]));
         // The follower has restarted and not yet reconnected.
-        hear(&mut one, 5, &[&[2, 3, 5]]);
-        one.release_lost(|_| false, false);
+        record(&mut one, 5, &[&[2, 3, 5]]);
+        one.unpin_disconnected(|_| false, false);
         assert!(!quorum(&one, &[1, 5]), "2 and 3 could elect another leader");
     }
 
     #[test]
-    fn a_list_that_counts_alike_is_no_other() {
+    fn equivalent_lists_are_deduplicated() {
         let mut one = lists(1, &[1, 2, 3], &[&[1, 2, 3]]);
-        assert!(one.earlier().is_empty() && one.is_one);
-        one.hear(NodeId(2), &[Configuration { learners: [NodeId(9)].into(), ..of(&[1, 2, 3]) }], false);
-        assert!(one.is_one);
+        assert!(one.previous().is_empty() && one.is_uniform);
+        one.record(NodeId(2), &[Configuration { learners: [NodeId(9)].into(), ..config(&[1, 2, 3]) }], false);
+        assert!(one.is_uniform);
         assert_eq!(one.voters().count(), 3);
         assert_eq!(lists(1, &[1, 2, 4], &[&[1, 2, 3], &[1, 3, 5]]).voters().count(), 5);
     }
 
     #[test]
-    fn a_new_server_does_not_help_to_overrule_what_others_may_have_committed() {
+    fn new_server_requires_quorum_of_old_list() {
         // Server 4 replaces 3 and knows only the new list. Server 1 has switched too, but 2 and 3 can still commit without them.
         let mut four = lists(4, &[1, 2, 4], &[]);
-        hear(&mut four, 1, &[&[1, 2, 4], &[1, 2, 3]]);
+        record(&mut four, 1, &[&[1, 2, 4], &[1, 2, 3]]);
         assert!(!quorum(&four, &[1, 4]) && quorum(&four, &[1, 2, 4]));
         // A server without history adopts the old list, so it can follow 3.
-        let mut blank = lists(4, &[1, 2, 4], &[]);
-        blank.hear(NodeId(1), &[of(&[1, 2, 4]), of(&[1, 2, 3])], true);
-        assert!(blank.is_voter(NodeId(3)) && blank.may_join(NodeId(3), |id| [1, 3].contains(&id.0)));
+        let mut fresh = lists(4, &[1, 2, 4], &[]);
+        fresh.record(NodeId(1), &[config(&[1, 2, 4]), config(&[1, 2, 3])], true);
+        assert!(fresh.is_voter(NodeId(3)) && fresh.may_join(NodeId(3), |id| [1, 3].contains(&id.0)));
         // Lists from an unknown server are not adopted.
-        blank.hear(NodeId(9), &[of(&[8, 9])], true);
-        assert_eq!(blank.earlier().len(), 1);
+        fresh.record(NodeId(9), &[config(&[8, 9])], true);
+        assert_eq!(fresh.previous().len(), 1);
     }
 }

@@ -46,15 +46,15 @@ pub(crate) enum SyncRequester {
 
 impl ObserverMaster {
     /// Records a REVALIDATE request sent to the leader.
-    pub(crate) fn ask(&mut self, session: i64, asker: Option<ObserverConnectionId>) {
-        self.revalidations.push_back((session, asker));
+    pub(crate) fn track_revalidation(&mut self, session: i64, requester: Option<ObserverConnectionId>) {
+        self.revalidations.push_back((session, requester));
     }
 
     /// Returns the observer, if any, that awaits the reply for `session` (`ObserverMaster.revalidateLearnerSession`). The leader
     /// replies in order, so older pending requests are discarded.
-    pub(crate) fn answered(&mut self, session: i64) -> Option<ObserverConnectionId> {
-        let at = self.revalidations.iter().position(|&(asked, _)| asked == session)?;
-        self.revalidations.drain(..=at).next_back()?.1
+    pub(crate) fn complete_revalidation(&mut self, session: i64) -> Option<ObserverConnectionId> {
+        let index = self.revalidations.iter().position(|&(pending, _)| pending == session)?;
+        self.revalidations.drain(..=index).next_back()?.1
     }
 }
 
@@ -63,12 +63,12 @@ impl Zab {
     /// [`ObserverConfig::masters`](crate::ObserverConfig::masters) is set. While this is true, the driver must listen for
     /// observers (`Follower.followLeader`) and report their connections as quorum links.
     pub fn is_observer_master(&self) -> bool {
-        self.observing.masters && self.takes_part && matches!(self.is, RoleState::Following(_)) && self.is_serving()
+        self.observer_config.masters && self.is_participant && matches!(self.role, RoleState::Following(_)) && self.is_serving()
     }
 
     /// The status of this follower's observers, in id order. A leader lists its observers in [`learners`](Zab::learners).
     pub fn observers(&self) -> impl Iterator<Item = (NodeId, LearnerStatus)> + '_ {
-        let following = if let RoleState::Following(following) = &self.is { Some(following) } else { None };
+        let following = if let RoleState::Following(following) = &self.role { Some(following) } else { None };
         following.into_iter().flat_map(|following| &following.hosted.observers).map(|(&id, observer)| (id, observer.status()))
     }
 
@@ -78,12 +78,12 @@ impl Zab {
         self.early.remove(&from);
         // `LearnerHandler.run`: "Follower is ahead of the leader".
         if self.memberships.is_some() && config_version > self.config.configuration_version {
-            return self.dismiss(from, DropLearnerReason::LaterList { version: Position::from_zxid(config_version) });
+            return self.drop_learner(from, DropLearnerReason::LaterList { version: Position::from_zxid(config_version) });
         }
-        let RoleState::Following(following) = &mut self.is else { return };
+        let RoleState::Following(following) = &mut self.role else { return };
         let epoch = following.epoch;
         if accepted > epoch {
-            return self.dismiss(
+            return self.drop_learner(
                 from,
                 DropLearnerReason::Nonsense { what: "observer has accepted a later epoch than this server" },
             );
@@ -96,11 +96,11 @@ impl Zab {
 
     /// A packet from an observer of this follower (`LearnerHandler.run`).
     pub(crate) fn on_observer_packet(&mut self, from: NodeId, packet: Packet) {
-        let RoleState::Following(following) = &mut self.is else { return };
+        let RoleState::Following(following) = &mut self.role else { return };
         let (leader, epoch) = (following.leader, following.epoch);
         let Some(observer) = following.hosted.observers.get_mut(&from) else { return };
-        observer.heard = self.now;
-        let guest = ObserverConnectionId { id: from, connection: observer.connection };
+        observer.last_contact = self.now;
+        let requester = ObserverConnectionId { id: from, connection: observer.connection };
         match (observer.stage, packet) {
             (Stage::AckEpoch, Packet::AckEpoch { last, .. }) if last.is_none_or(|last| last.epoch <= epoch) => {
                 observer.stage = Stage::Elected { last };
@@ -126,21 +126,21 @@ impl Zab {
             }
             (Stage::Serving, Packet::Request(request)) => self.send(leader, Packet::Request(request)),
             (Stage::Serving, Packet::SyncRequest) => {
-                following.reads.push_back(SyncRequester::Observer(guest));
+                following.reads.push_back(SyncRequester::Observer(requester));
                 self.send(leader, Packet::SyncRequest);
             }
             (Stage::Serving, Packet::Revalidate(note @ SessionNote::Revalidate { session, .. })) => {
-                following.hosted.ask(session, Some(guest));
+                following.hosted.track_revalidation(session, Some(requester));
                 self.send(leader, Packet::Revalidate(note));
             }
-            _ => self.dismiss(from, DropLearnerReason::Nonsense { what: "unexpected packet from an observer" }),
+            _ => self.drop_learner(from, DropLearnerReason::Nonsense { what: "unexpected packet from an observer" }),
         }
     }
 
     /// Starts to synchronize waiting observers. An observer that switched from a faster master waits until the local commit
     /// position catches up. (Java sends TRUNC, which rolls back data that clients have seen.)
     fn sync_observers(&mut self) {
-        let RoleState::Following(following) = &self.is else { return };
+        let RoleState::Following(following) = &self.role else { return };
         let is_ahead = |last: Position| last.epoch == following.epoch && last.index > 0 && last > self.committed;
         let may_begin = |observer: &Learner| matches!(observer.stage, Stage::Elected { last } if !last.is_some_and(is_ahead));
         let due = following.hosted.observers.iter().filter(|(_, observer)| may_begin(observer));
@@ -151,7 +151,7 @@ impl Zab {
 
     /// Sends observers the newly committed entries that follow `after` (`ObserverMaster.proposalCommitted`).
     pub(crate) fn inform_observers(&mut self, after: Position) {
-        let RoleState::Following(following) = &self.is else { return };
+        let RoleState::Following(following) = &self.role else { return };
         let observers = &following.hosted.observers;
         if observers.is_empty() {
             return;
@@ -161,51 +161,53 @@ impl Zab {
                 self.outbox.push(packet_to(to, Packet::Inform { entry: entry.clone() }));
             }
         }
-        self.repeat_successor();
+        self.relay_designated_leader();
         self.sync_observers();
-        self.dismiss_observers();
+        self.drop_unhealthy_observers();
     }
 
     /// Forwards the leader's reply, unless the requesting connection has closed.
-    pub(crate) fn answer_observer(&mut self, guest: ObserverConnectionId, packet: Packet) {
-        if self.is.learner(guest.id).is_some_and(|observer| observer.connection == guest.connection) {
-            self.send(guest.id, packet);
+    pub(crate) fn reply_to_observer(&mut self, requester: ObserverConnectionId, packet: Packet) {
+        if self.role.learner(requester.id).is_some_and(|observer| observer.connection == requester.connection) {
+            self.send(requester.id, packet);
         }
     }
 
     /// Relays the leader's ping.
     pub(crate) fn ping_observers(&mut self) {
-        self.dismiss_observers();
-        let RoleState::Following(Following { hosted, .. }) = &self.is else { return };
+        self.drop_unhealthy_observers();
+        let RoleState::Following(Following { hosted, .. }) = &self.role else { return };
         for (&to, _) in hosted.observers.iter().filter(|(_, observer)| observer.stage.is_forwarding()) {
             self.outbox.push(packet_to(to, Packet::Ping { last: self.committed, touched: Vec::new() }));
         }
     }
 
     /// Drops observers that time out, lag too far, or stay ahead of this follower.
-    fn dismiss_observers(&mut self) {
-        let RoleState::Following(following) = &self.is else { return };
+    fn drop_unhealthy_observers(&mut self) {
+        let RoleState::Following(following) = &self.role else { return };
         let sent = self.history.bytes_upto(self.committed);
-        let fault = |observer: &Learner| {
-            let (lasted, bytes) = (self.now.since(observer.heard), sent.saturating_sub(observer.acked_bytes) as usize);
+        let drop_reason = |observer: &Learner| {
+            let (idle, bytes) = (self.now.since(observer.last_contact), sent.saturating_sub(observer.acked_bytes) as usize);
             match observer.stage {
                 Stage::Serving if bytes > self.config.inflight_bytes_max => Some(DropLearnerReason::Lags { bytes }),
-                Stage::Elected { last: Some(last) } if lasted >= self.config.sync_time() => {
+                Stage::Elected { last: Some(last) } if idle >= self.config.sync_timeout() => {
                     Some(DropLearnerReason::Ahead { theirs: (last.epoch, last) })
                 }
-                stage if stage.is_awaited() && lasted >= self.limit(stage) => Some(DropLearnerReason::Silence { lasted }),
+                stage if stage.expects_reply() && idle >= self.learner_timeout(stage) => {
+                    Some(DropLearnerReason::Silence { lasted: idle })
+                }
                 _ => None,
             }
         };
-        let faulty = following.hosted.observers.iter().filter_map(|(&id, observer)| Some((id, fault(observer)?)));
-        for (id, because) in faulty.collect::<Vec<_>>() {
-            self.dismiss(id, because);
+        let unhealthy = following.hosted.observers.iter().filter_map(|(&id, observer)| Some((id, drop_reason(observer)?)));
+        for (id, reason) in unhealthy.collect::<Vec<_>>() {
+            self.drop_learner(id, reason);
         }
     }
 
     /// Disconnects all observers when this server stops following (`ObserverMaster.stop`).
-    pub(crate) fn release_observers(&mut self) {
-        let RoleState::Following(following) = &mut self.is else { return };
+    pub(crate) fn disconnect_observers(&mut self) {
+        let RoleState::Following(following) = &mut self.role else { return };
         for id in core::mem::take(&mut following.hosted).observers.into_keys() {
             self.disconnect(id);
         }

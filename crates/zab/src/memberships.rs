@@ -12,7 +12,7 @@
 //! membership, but cannot become leader: every old quorum contains a server that has the reconfig and thus a newer log.
 
 use crate::role::RoleState;
-use crate::{Decision, EPOCH_LEAP_MAX, LeaveReason, Message, Packet, Vote, Zab};
+use crate::{Decision, EPOCH_JUMP_MAX, LeaveReason, Message, Packet, Vote, Zab};
 use alloc::vec::Vec;
 use bytes::Bytes;
 use consensus::{Configuration, Entry, NodeId, Position, SmallMap};
@@ -59,13 +59,13 @@ pub(crate) struct Memberships {
     present: Membership,
     pending: Vec<PendingReconfig>,
     /// Metadata of the next incoming message.
-    heard: ReconfigInfo,
+    received: ReconfigInfo,
     /// The version announced in NEWLEADER.
     announced: Position,
     /// Pending configurations that other voters reported during the election.
-    others: SmallMap<NodeId, Vec<Configuration>>,
+    peer_pending: SmallMap<NodeId, Vec<Configuration>>,
     /// The last reconfig that this server committed or relayed to observers, and its designated leader.
-    named: Option<(Position, NodeId)>,
+    designated: Option<(Position, NodeId)>,
 }
 
 #[derive(Clone, Debug)]
@@ -80,22 +80,29 @@ impl Memberships {
     /// Restores the state of a server whose log ends at `last` and whose currentEpoch is `current`.
     pub(crate) fn new(reconfiguration: &ReconfigSetup, current: u64, last: Position, tail: &[Entry]) -> Memberships {
         let ReconfigSetup { read, present, pending } = reconfiguration.clone();
-        let (heard, announced) = (ReconfigInfo::default(), Position::ZERO);
-        let mut memberships =
-            Memberships { read, present, pending: Vec::new(), heard, announced, others: SmallMap::new(), named: None };
+        let (received, announced) = (ReconfigInfo::default(), Position::ZERO);
+        let mut memberships = Memberships {
+            read,
+            present,
+            pending: Vec::new(),
+            received,
+            announced,
+            peer_pending: SmallMap::new(),
+            designated: None,
+        };
         // A membership that was persisted without its transaction was never acknowledged, so it can be dropped.
         let is_lost = |version: Position| version.index > 0 && version.epoch == current && version > last;
         for membership in pending.into_iter().filter(|pending| !is_lost(pending.version)) {
             memberships.add(membership, false);
         }
         for entry in tail {
-            memberships.note(entry);
+            memberships.track(entry);
         }
         memberships
     }
 
     /// Records `entry` if it is a reconfig. Returns whether a membership was added.
-    fn note(&mut self, entry: &Entry) -> bool {
+    fn track(&mut self, entry: &Entry) -> bool {
         let changed = (self.read)(entry).filter(|new| !new.configuration.voters.is_empty());
         changed.is_some_and(|membership| self.add(membership, true))
     }
@@ -105,12 +112,12 @@ impl Memberships {
             return false;
         }
         match self.pending.binary_search_by_key(&membership.version, |pending| pending.membership.version) {
-            Ok(at) => {
-                self.pending[at].is_logged |= is_logged;
+            Ok(index) => {
+                self.pending[index].is_logged |= is_logged;
                 false
             }
-            Err(at) => {
-                self.pending.insert(at, PendingReconfig { membership, is_logged });
+            Err(index) => {
+                self.pending.insert(index, PendingReconfig { membership, is_logged });
                 true
             }
         }
@@ -140,9 +147,10 @@ impl Zab {
     }
 
     /// The metadata to send with `message`, which this server has just emitted. Empty unless dynamic reconfiguration is enabled.
-    pub fn beside(&self, message: &Message) -> ReconfigInfo {
+    pub fn reconfig_info(&self, message: &Message) -> ReconfigInfo {
         let Some(memberships) = &self.memberships else { return ReconfigInfo::default() };
-        let named = |at: Position| memberships.named.filter(|(change, _)| *change == at).map(|(_, successor)| successor);
+        let designated =
+            |at: Position| memberships.designated.filter(|(change, _)| *change == at).map(|(_, successor)| successor);
         match message {
             Message::Notification(_) => {
                 let pending = memberships.pending.iter().map(|pending| pending.membership.configuration.clone());
@@ -151,84 +159,84 @@ impl Zab {
             // Once the epoch is established, a Java learner would mistake a pending membership for a committed one
             // (`Learner.syncWithLeader`, UPTODATE).
             Message::Packet(Packet::NewLeader { .. }) => {
-                let leads = self.established().is_some() || self.is_observer_master();
-                let membership = if leads { &memberships.present } else { memberships.latest() };
+                let is_established = self.established().is_some() || self.is_observer_master();
+                let membership = if is_established { &memberships.present } else { memberships.latest() };
                 ReconfigInfo { membership: Some(membership.clone()), ..ReconfigInfo::default() }
             }
             Message::Packet(Packet::Activate { position }) => {
-                ReconfigInfo { successor: named(*position), ..ReconfigInfo::default() }
+                ReconfigInfo { successor: designated(*position), ..ReconfigInfo::default() }
             }
             Message::Packet(Packet::Inform { entry }) => {
-                ReconfigInfo { successor: named(entry.position), ..ReconfigInfo::default() }
+                ReconfigInfo { successor: designated(entry.position), ..ReconfigInfo::default() }
             }
             Message::Packet(_) => ReconfigInfo::default(),
         }
     }
 
     /// Supplies the metadata of an incoming message. Call it just before the step that delivers the message.
-    pub fn hear_beside(&mut self, beside: ReconfigInfo) {
+    pub fn receive_reconfig_info(&mut self, info: ReconfigInfo) {
         if let Some(memberships) = &mut self.memberships {
-            memberships.heard = beside;
+            memberships.received = info;
         }
     }
 
     /// Discards metadata that the message handler did not consume.
-    pub(crate) fn forget_beside(&mut self) {
+    pub(crate) fn clear_reconfig_info(&mut self) {
         if let Some(memberships) = &mut self.memberships {
-            memberships.heard = ReconfigInfo::default();
+            memberships.received = ReconfigInfo::default();
         }
     }
 
     /// Updates the pending memberships for an appended entry.
-    pub(crate) fn note_change(&mut self, entry: &Entry) {
-        if self.memberships.as_mut().is_some_and(|memberships| memberships.note(entry)) {
-            self.count_by_memberships();
+    pub(crate) fn track_reconfig(&mut self, entry: &Entry) {
+        if self.memberships.as_mut().is_some_and(|memberships| memberships.track(entry)) {
+            self.update_quorum_config();
         }
     }
 
     /// Discards the reconfigs logged after `to`. Truncated entries were never committed.
-    pub(crate) fn forget_changes(&mut self, to: Position) {
+    pub(crate) fn truncate_reconfigs(&mut self, to: Position) {
         let Some(memberships) = &mut self.memberships else { return };
         memberships.pending.retain(|pending| !pending.is_logged || pending.membership.version <= to);
-        self.count_by_memberships();
+        self.update_quorum_config();
     }
 
     /// Marks reconfigs as unlogged if they were buffered behind an abandoned snapshot.
-    pub(crate) fn doubt_unlogged(&mut self) {
-        let (Some(memberships), RoleState::Following(following)) = (&mut self.memberships, &self.is) else { return };
-        let is_given_up = |version: Position| following.pending.iter().any(|entry| entry.position == version);
-        for pending in memberships.pending.iter_mut().filter(|pending| is_given_up(pending.membership.version)) {
+    pub(crate) fn mark_buffered_reconfigs_unlogged(&mut self) {
+        let (Some(memberships), RoleState::Following(following)) = (&mut self.memberships, &self.role) else { return };
+        let is_buffered = |version: Position| following.pending.iter().any(|entry| entry.position == version);
+        for pending in memberships.pending.iter_mut().filter(|pending| is_buffered(pending.membership.version)) {
             pending.is_logged = false;
         }
     }
 
     /// Called after a snapshot install: only the leader knows which reconfigs the snapshot contains.
-    pub(crate) fn doubt_changes(&mut self) {
+    pub(crate) fn mark_all_reconfigs_unlogged(&mut self) {
         for pending in self.memberships.iter_mut().flat_map(|memberships| &mut memberships.pending) {
             pending.is_logged = false;
         }
     }
 
     /// Recomputes the quorum configuration from the active and pending memberships.
-    pub(crate) fn count_by_memberships(&mut self) {
+    pub(crate) fn update_quorum_config(&mut self) {
         let Some(memberships) = &self.memberships else { return };
         // After a restore the membership is newer than the log, and a reconfig with a zxid below its version would be ignored
         // (`QuorumPeer.setQuorumVerifier`). So the next epoch must exceed the version's epoch, unless learners would reject the
         // jump.
         let epoch = memberships.latest().version.epoch;
-        if epoch < self.accepted + EPOCH_LEAP_MAX / 2 {
+        if epoch < self.accepted + EPOCH_JUMP_MAX / 2 {
             self.epoch_floor = self.epoch_floor.max(epoch);
         }
         let present = memberships.present.configuration.clone();
         self.config.configuration_version = memberships.present.version.zxid();
         self.config.configuration = present.clone();
-        let counts = !self.config.is_bent(crate::mutant::Mutant::PendingListDoesNotCount);
-        let pending = memberships.pending.iter().filter(|_| counts);
+        let include_pending = !self.config.has_mutation(crate::mutant::Mutant::PendingListDoesNotCount);
+        let pending = memberships.pending.iter().filter(|_| include_pending);
         self.lists.replace(present, pending.map(|pending| pending.membership.configuration.clone()).collect());
     }
 
     /// Activates the latest reconfig committed up to `upto`. Returns whether the membership changed.
-    pub(crate) fn put_into_force(&mut self, upto: Position) -> bool {
+    pub(crate) fn activate_committed(&mut self, upto: Position) -> bool {
         let Some(memberships) = &self.memberships else { return false };
         let is_committed = |pending: &&PendingReconfig| pending.is_logged && pending.membership.version <= upto;
         let committed = memberships.pending.iter().rfind(is_committed).map(|pending| pending.membership.clone());
@@ -236,7 +244,7 @@ impl Zab {
     }
 
     /// Activates the latest pending membership once the leader is established (`Leader.startZkServer`).
-    pub(crate) fn lead_by_latest(&mut self) {
+    pub(crate) fn activate_latest(&mut self) {
         let Some(memberships) = &self.memberships else { return };
         let latest = memberships.latest().clone();
         if latest.version > memberships.present.version {
@@ -247,19 +255,19 @@ impl Zab {
     /// On UPTODATE, activates the membership announced in NEWLEADER (`Learner.syncWithLeader`), unless it was proposed in this
     /// epoch and still awaits its COMMIT. Discards announcements of earlier leaders that the current leader does not know, since
     /// they never reached a quorum.
-    pub(crate) fn follow_by_announced(&mut self, epoch: u64) {
+    pub(crate) fn activate_announced(&mut self, epoch: u64) {
         let Some(memberships) = &mut self.memberships else { return };
-        let (beginning, committed) = (Position::new(epoch, 0), self.committed);
+        let (epoch_start, committed) = (Position::new(epoch, 0), self.committed);
         let announced = memberships.announced;
-        let is_meant =
-            |pending: &&PendingReconfig| pending.membership.version == announced && announced <= beginning.max(committed);
-        let meant = memberships.pending.iter().find(is_meant).map(|pending| pending.membership.clone());
+        let should_activate =
+            |pending: &&PendingReconfig| pending.membership.version == announced && announced <= epoch_start.max(committed);
+        let to_activate = memberships.pending.iter().find(should_activate).map(|pending| pending.membership.clone());
         // A version from a later epoch is left over from before a restore.
-        let is_of_this_epoch = |version: Position| version > beginning && version.epoch == epoch;
+        let is_of_this_epoch = |version: Position| version > epoch_start && version.epoch == epoch;
         memberships.pending.retain(|pending| pending.is_logged || is_of_this_epoch(pending.membership.version));
-        match meant {
+        match to_activate {
             Some(membership) => self.adopt(membership),
-            None => self.count_by_memberships(),
+            None => self.update_quorum_config(),
         }
     }
 
@@ -268,50 +276,50 @@ impl Zab {
         let (version, voters) = (membership.version, membership.configuration.voters.len());
         memberships.pending.retain(|pending| pending.membership.version > version);
         memberships.present = membership;
-        self.count_by_memberships();
+        self.update_quorum_config();
         self.explain(Decision::Reconfigured { version, voters });
     }
 
     /// Assigns the first leader's epoch as the version of a membership from zoo.cfg, so that it takes precedence over the initial
     /// configuration of joining servers (ZOOKEEPER-1783, `Leader.lead`).
-    pub(crate) fn number_first_membership(&mut self, epoch: u64) {
+    pub(crate) fn assign_initial_version(&mut self, epoch: u64) {
         let Some(memberships) = &mut self.memberships else { return };
         if memberships.latest().version == Position::ZERO {
             let membership = Membership { version: Position::new(epoch, 0), ..memberships.present.clone() };
             memberships.add(membership, false);
-            self.count_by_memberships();
+            self.update_quorum_config();
         }
     }
 
     /// Records the membership announced in NEWLEADER.
-    pub(crate) fn hear_of_leaders_membership(&mut self) {
+    pub(crate) fn record_announced_membership(&mut self) {
         let Some(memberships) = &mut self.memberships else { return };
         memberships.announced = Position::ZERO;
-        let Some(membership) = memberships.heard.membership.take() else { return };
+        let Some(membership) = memberships.received.membership.take() else { return };
         memberships.announced = membership.version;
         if !membership.configuration.voters.is_empty() && memberships.add(membership, false) {
-            self.count_by_memberships();
+            self.update_quorum_config();
         }
     }
 
     /// Processes the metadata of a notification. Returns whether the election restarted.
     pub(crate) fn learn_membership(&mut self, from: NodeId) -> bool {
-        let begins_anew = self.take_over_membership();
+        let restarted = self.adopt_newer_membership();
         let Some(memberships) = &mut self.memberships else { return false };
         // A candidate that is only on a pending list can be elected if one of our voters needs it (see `may_lead`). So keep only the lists of voters,
         // and only the latest that each one sent.
-        memberships.others.insert(from, core::mem::take(&mut memberships.heard.pending));
-        memberships.others.retain(|&other, pending| !pending.is_empty() && self.lists.is_voter(other));
-        begins_anew
+        memberships.peer_pending.insert(from, core::mem::take(&mut memberships.received.pending));
+        memberships.peer_pending.retain(|&other, pending| !pending.is_empty() && self.lists.is_voter(other));
+        restarted
     }
 
     /// While LOOKING, adopts a newer active membership from any peer (`FastLeaderElection`, `WorkerReceiver`). Returns whether
     /// the election restarted.
-    fn take_over_membership(&mut self) -> bool {
+    fn adopt_newer_membership(&mut self) -> bool {
         let Some(memberships) = &mut self.memberships else { return false };
-        let Some(membership) = memberships.heard.membership.take() else { return false };
+        let Some(membership) = memberships.received.membership.take() else { return false };
         let is_later = membership.version > memberships.present.version && !membership.configuration.voters.is_empty();
-        if !is_later || !matches!(self.is, RoleState::Looking(_)) {
+        if !is_later || !matches!(self.role, RoleState::Looking(_)) {
             return false;
         }
         let differs = membership.configuration != memberships.present.configuration || !memberships.pending.is_empty();
@@ -325,101 +333,101 @@ impl Zab {
     /// Whether a server is eligible as leader. This includes a voter known only from another voter's pending configuration: it
     /// may have data that no other server has, and must then win the election.
     pub(crate) fn may_lead(&self, id: NodeId) -> bool {
-        let others = self.memberships.iter().flat_map(|memberships| &memberships.others);
+        let peer_pending = self.memberships.iter().flat_map(|memberships| &memberships.peer_pending);
         // The voter set may have changed since these reports.
-        let mut pending = others.filter(|&(&other, _)| self.lists.is_voter(other)).flat_map(|(_, lists)| lists);
+        let mut pending = peer_pending.filter(|&(&other, _)| self.lists.is_voter(other)).flat_map(|(_, lists)| lists);
         self.lists.may_lead(id) || pending.any(|list| list.weight(id) > 0)
     }
 
     /// Compares votes. For equal data, prefers a voter of the active membership, because Java votes only for those
     /// (`totalOrderPredicate`).
-    pub(crate) fn is_better_by_list(&self, new: Vote, current: Vote) -> bool {
-        let votes = |vote: Vote| u64::try_from(vote.leader).is_ok_and(|id| self.config.configuration.weight(NodeId(id)) > 0);
-        let rank = |vote: Vote| (vote.epoch, vote.zxid, self.memberships.is_some() && votes(vote), vote.leader);
+    pub(crate) fn outranks(&self, new: Vote, current: Vote) -> bool {
+        let is_voter = |vote: Vote| u64::try_from(vote.leader).is_ok_and(|id| self.config.configuration.weight(NodeId(id)) > 0);
+        let rank = |vote: Vote| (vote.epoch, vote.zxid, self.memberships.is_some() && is_voter(vote), vote.leader);
         rank(new) > rank(current)
     }
 
     /// Whether this server connects as a follower rather than an observer. An unlisted server does, so that a reconfig can make
     /// it a voter.
-    pub(crate) fn takes_part(&self) -> bool {
+    pub(crate) fn is_participant(&self) -> bool {
         let is_observer = |memberships: &Memberships| memberships.present.configuration.learners.contains(&self.config.id);
         self.lists.is_voter(self.id()) || self.memberships.as_ref().is_some_and(|memberships| !is_observer(memberships))
     }
 
     /// Chooses the leader after the reconfig at `position`: this server if it remains a voter, otherwise the voter with the
     /// highest ACK (`Leader.getDesignatedLeader`).
-    pub(crate) fn name_successor(&mut self, position: Position) -> NodeId {
+    pub(crate) fn designate_leader(&mut self, position: Position) -> NodeId {
         let me = self.id();
         let Some(memberships) = &mut self.memberships else { return me };
-        let RoleState::Leading(leading) = &mut self.is else { return me };
+        let RoleState::Leading(leading) = &mut self.role else { return me };
         let change = memberships.pending.iter().find(|pending| pending.membership.version == position);
         let voters = change.map(|change| &change.membership.configuration);
         let successor = match voters {
             Some(new) if new.weight(me) == 0 => {
-                let fit = new.voters.iter().copied().filter(|&id| new.weight(id) > 0);
-                fit.max_by_key(|&id| (leading.acked(id), id)).unwrap_or(me)
+                let eligible = new.voters.iter().copied().filter(|&id| new.weight(id) > 0);
+                eligible.max_by_key(|&id| (leading.acked(id), id)).unwrap_or(me)
             }
             _ => me,
         };
-        memberships.named = Some((position, successor));
+        memberships.designated = Some((position, successor));
         if successor != me {
             leading.successor = Some(successor);
-            leading.retires_at = self.now + self.config.tick;
+            leading.step_down_at = self.now + self.config.tick;
         }
         successor
     }
 
     /// Records the designated leader for a reconfig that was just relayed to observers (`ObserverMaster.informAndActivate`).
-    pub(crate) fn repeat_successor(&mut self) {
-        let (Some(memberships), RoleState::Following(following)) = (&mut self.memberships, &self.is) else { return };
+    pub(crate) fn relay_designated_leader(&mut self) {
+        let (Some(memberships), RoleState::Following(following)) = (&mut self.memberships, &self.role) else { return };
         if let Some(change) = memberships.next_change().filter(|&change| change <= self.committed) {
-            memberships.named = Some((change, memberships.heard.successor.unwrap_or(following.elected)));
+            memberships.designated = Some((change, memberships.received.successor.unwrap_or(following.elected)));
         }
     }
 
     /// Whether the current message designates a different leader.
-    pub(crate) fn is_handed_on(&self) -> bool {
-        let successor = self.memberships.as_ref().and_then(|memberships| memberships.heard.successor);
-        matches!((&self.is, successor), (RoleState::Following(following), Some(next)) if next != following.elected)
+    pub(crate) fn designates_other_leader(&self) -> bool {
+        let successor = self.memberships.as_ref().and_then(|memberships| memberships.received.successor);
+        matches!((&self.role, successor), (RoleState::Following(following), Some(next)) if next != following.elected)
     }
 
     /// Reconnects if a reconfig changed the leader or this server's learner type.
-    pub(crate) fn take_new_place(&mut self) {
-        let successor = self.memberships.as_mut().and_then(|memberships| memberships.heard.successor.take());
-        let RoleState::Following(following) = &self.is else { return };
+    pub(crate) fn update_role_after_reconfig(&mut self) {
+        let successor = self.memberships.as_mut().and_then(|memberships| memberships.received.successor.take());
+        let RoleState::Following(following) = &self.role else { return };
         let leader = following.elected;
         let next = successor.unwrap_or(leader);
         if next != leader {
-            self.part(LeaveReason::HandsOver { to: next });
-        } else if self.takes_part() != self.takes_part {
-            self.part(LeaveReason::OtherPart);
+            self.detach_from_leader(LeaveReason::HandsOver { to: next });
+        } else if self.is_participant() != self.is_participant {
+            self.detach_from_leader(LeaveReason::OtherPart);
         } else {
             // The voter status may still have changed.
-            return self.settle_part();
+            return self.update_voter_status();
         }
-        self.go_to(next);
+        self.switch_leader(next);
     }
 
     /// Makes a removed leader step down and follow its successor, once all learners have disconnected or a tick has passed.
-    pub(crate) fn retire(&mut self) {
-        let RoleState::Leading(leading) = &mut self.is else { return };
+    pub(crate) fn step_down_if_replaced(&mut self) {
+        let RoleState::Leading(leading) = &mut self.role else { return };
         let Some(successor) = leading.successor else { return };
-        if !leading.learners.is_empty() && leading.retires_at > self.now {
+        if !leading.learners.is_empty() && leading.step_down_at > self.now {
             return;
         }
         // Apply the reconfig first, so that the client gets its reply.
         if self.applied < self.committed {
-            leading.retires_at = self.now + self.config.tick;
+            leading.step_down_at = self.now + self.config.tick;
             return;
         }
         self.step_down(crate::StepDownReason::Replaced { by: successor });
-        self.go_to(successor);
+        self.switch_leader(successor);
     }
 
     /// Follows the designated leader without an election, or leads if that is this server.
-    fn go_to(&mut self, leader: NodeId) {
-        self.settle_part();
-        if leader == self.id() && !self.votes {
+    fn switch_leader(&mut self, leader: NodeId) {
+        self.update_voter_status();
+        if leader == self.id() && !self.is_voter {
             return self.become_looking(self.now);
         }
         let vote = Vote { epoch: self.current as i64, zxid: self.committed.zxid() as i64, leader: leader.0 as i64 };

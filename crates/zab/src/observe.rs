@@ -28,7 +28,7 @@ pub struct ObserverConfig {
 #[derive(Clone, Debug)]
 pub(crate) struct MasterSearch {
     since: Instant,
-    until: Instant,
+    last_attempt_at: Instant,
     /// Followers tried in this round.
     tried: SmallSet<NodeId>,
 }
@@ -36,15 +36,15 @@ pub(crate) struct MasterSearch {
 impl Zab {
     /// Configures observer connections. Call before the first step.
     #[must_use]
-    pub fn with_observing(mut self, observing: ObserverConfig) -> Zab {
-        self.observing = observing;
+    pub fn with_observing(mut self, config: ObserverConfig) -> Zab {
+        self.observer_config = config;
         self
     }
 
     /// This observer's master, if any. The driver must open the quorum link to that server's observer master port.
     /// [`role`](Zab::role) reports the master as the leader, because it handles requests like one.
     pub fn observer_master(&self) -> Option<NodeId> {
-        match &self.is {
+        match &self.role {
             RoleState::Following(following) if following.leader != following.elected => Some(following.leader),
             _ => None,
         }
@@ -52,38 +52,44 @@ impl Zab {
 
     /// Returns the peer to connect to after `leader` is elected, and the delay before connecting.
     pub(crate) fn choose_master(&mut self, leader: NodeId) -> (NodeId, Duration) {
-        if self.takes_part {
+        if self.is_participant {
             return (leader, Duration::ZERO);
         }
-        let delay = self.chance.between(Duration::ZERO, self.observing.reconnect_delay);
+        let delay = self.rng.between(Duration::ZERO, self.observer_config.reconnect_delay);
         let followers: Vec<NodeId> = self.config.configuration.voters.iter().copied().filter(|&id| id != leader).collect();
-        if !self.observing.masters || followers.is_empty() {
+        if !self.observer_config.masters || followers.is_empty() {
             return (leader, delay);
         }
         // Time without a leader does not count toward the search timeout.
-        let (now, limit) = (self.now, self.config.init_time());
-        let search = self.search.take().filter(|search| now.since(search.until) < limit);
-        let search = self.search.insert(search.unwrap_or(MasterSearch { since: now, until: now, tried: SmallSet::new() }));
+        let (now, limit) = (self.now, self.config.init_timeout());
+        let search = self.master_search.take().filter(|search| now.since(search.last_attempt_at) < limit);
+        let search = self.master_search.insert(search.unwrap_or(MasterSearch {
+            since: now,
+            last_attempt_at: now,
+            tried: SmallSet::new(),
+        }));
         let running = followers.iter().copied().filter(|id| !self.refused.contains(id));
-        let mut open: Vec<NodeId> = running.filter(|id| !search.tried.contains(id)).collect();
-        let is_round_over = open.is_empty();
+        let mut candidates: Vec<NodeId> = running.filter(|id| !search.tried.contains(id)).collect();
+        let is_round_over = candidates.is_empty();
         if is_round_over {
             search.tried.clear();
             if now.since(search.since) >= limit {
                 return (leader, delay);
             }
-            open = followers;
+            candidates = followers;
         }
-        let master = open[self.chance.below(open.len() as u64) as usize];
+        let master = candidates[self.rng.below(candidates.len() as u64) as usize];
         search.tried.insert(master);
         (master, if is_round_over { delay } else { Duration::ZERO })
     }
 
     /// Records the end of a connection. If the master had been serving this observer, starts a new search that tries the other
     /// followers first.
-    pub(crate) fn go_on_searching(&mut self) {
-        let (RoleState::Following(Following { leader, stage, .. }), Some(search)) = (&self.is, &mut self.search) else { return };
-        search.until = self.now;
+    pub(crate) fn end_master_attempt(&mut self) {
+        let (RoleState::Following(Following { leader, stage, .. }), Some(search)) = (&self.role, &mut self.master_search) else {
+            return;
+        };
+        search.last_attempt_at = self.now;
         if *stage == Stage::Serving {
             (search.since, search.tried) = (self.now, SmallSet::from([*leader]));
         }

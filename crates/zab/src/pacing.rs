@@ -17,7 +17,7 @@ impl Zab {
     /// Credits a learner for a forwarded write.
     pub(crate) fn credit_forwarded(&mut self, from: NodeId, bytes: usize) {
         let (proposed, credit_max) = (self.history.bytes(), CREDIT_MAX.saturating_mul(self.config.inflight_bytes_max as u64));
-        if let Some(learner) = self.is.learners_mut().and_then(|learners| learners.get_mut(&from)) {
+        if let Some(learner) = self.role.learners_mut().and_then(|learners| learners.get_mut(&from)) {
             let credit = learner.credit_until.saturating_sub(proposed) + CREDIT_PER_BYTE * bytes as u64;
             learner.credit_until = proposed + credit.min(credit_max);
         }
@@ -29,7 +29,7 @@ impl Zab {
         leading.learners.values().any(|learner| {
             learner.credit_until.saturating_sub(proposed) > limit
                 && proposed - learner.acked_bytes > limit - limit / 4
-                && self.now.since(learner.heard) < self.config.tick
+                && self.now.since(learner.last_contact) < self.config.tick
         })
     }
 }

@@ -13,52 +13,53 @@ use consensus::Instant;
 use core::time::Duration;
 
 /// Clamps `time` to at most `age_max` before `now`.
-fn at_most(most: Duration, moment: Instant, now: Instant) -> Instant {
-    if now.since(moment) > most { now - most } else { moment }
+fn clamp_age(age_max: Duration, time: Instant, now: Instant) -> Instant {
+    if now.since(time) > age_max { now - age_max } else { time }
 }
 
 impl Zab {
     /// Extends peer and disk timeouts if a timer is so overdue that the process must have been paused.
-    pub(crate) fn notice_absence(&mut self) {
-        if self.config.is_bent(Mutant::BlamesOthersForAbsence) {
+    pub(crate) fn detect_pause(&mut self) {
+        if self.config.has_mutation(Mutant::BlamesOthersForAbsence) {
             return;
         }
-        let half = self.config.tick / 2;
-        let (now, returned) = (self.now, self.returned);
-        let (serving, joining) = (self.config.sync_time() / 2, self.config.init_time() / 2);
-        let lasted = match &mut self.is {
+        let half_tick = self.config.tick / 2;
+        let (now, resumed_at) = (self.now, self.resumed_at);
+        let (serving, joining) = (self.config.sync_timeout() / 2, self.config.init_timeout() / 2);
+        let overdue = match &mut self.role {
             RoleState::Leading(leading) if leading.is_established() => {
-                let lasted = now.since(leading.half_tick_at);
+                let overdue = now.since(leading.half_tick_at);
                 let me = self.config.id;
-                let heard = |id| id == me || leading.learners.get(&id).is_some_and(|learner| learner.heard >= returned);
-                if lasted <= half || !self.lists.is_quorum(heard) {
+                let responded =
+                    |id| id == me || leading.learners.get(&id).is_some_and(|learner| learner.last_contact >= resumed_at);
+                if overdue <= half_tick || !self.lists.is_quorum(responded) {
                     return;
                 }
                 for learner in leading.learners.values_mut() {
-                    let most = if learner.stage == Stage::Serving { serving } else { joining };
-                    learner.heard = at_most(most, learner.heard, now);
+                    let age_max = if learner.stage == Stage::Serving { serving } else { joining };
+                    learner.last_contact = clamp_age(age_max, learner.last_contact, now);
                 }
                 for (_, proposed) in &mut leading.proposed {
-                    *proposed = at_most(serving, *proposed, now);
+                    *proposed = clamp_age(serving, *proposed, now);
                 }
-                lasted
+                overdue
             }
             RoleState::Following(following) if following.stage == follow::Stage::Serving => {
-                let lasted = now.since(following.heard + self.config.sync_time());
-                if lasted <= half / 10 || following.heard < returned {
+                let overdue = now.since(following.last_contact + self.config.sync_timeout());
+                if overdue <= half_tick / 10 || following.last_contact < resumed_at {
                     return;
                 }
-                following.heard = at_most(serving, following.heard, now);
+                following.last_contact = clamp_age(serving, following.last_contact, now);
                 for observer in following.hosted.observers.values_mut() {
-                    let most = if observer.stage == Stage::Serving { serving } else { joining };
-                    observer.heard = at_most(most, observer.heard, now);
+                    let age_max = if observer.stage == Stage::Serving { serving } else { joining };
+                    observer.last_contact = clamp_age(age_max, observer.last_contact, now);
                 }
-                lasted
+                overdue
             }
             _ => return,
         };
-        self.disk.forgive(serving, now);
-        self.returned = now;
-        self.explain(Decision::WasAway { lasted });
+        self.disk.clamp_write_ages(serving, now);
+        self.resumed_at = now;
+        self.explain(Decision::WasAway { lasted: overdue });
     }
 }

@@ -57,7 +57,7 @@ impl Zab {
     /// Handles a sync from a local client.
     pub(crate) fn on_read(&mut self, id: ReadId) {
         let (serving, last) = (self.is_serving(), self.history.last());
-        match &mut self.is {
+        match &mut self.role {
             RoleState::Leading(leading) if serving => {
                 leading.sync_sequence += 1;
                 leading.reads.push_back((id, PendingSync { last, sequence: leading.sync_sequence }));
@@ -72,10 +72,10 @@ impl Zab {
 
     /// Handles a sync forwarded by a learner.
     pub(crate) fn on_sync_request(&mut self, from: NodeId) {
-        if !self.serves(from) {
+        if !self.serving(from) {
             return;
         }
-        let RoleState::Leading(leading) = &mut self.is else { return };
+        let RoleState::Leading(leading) = &mut self.role else { return };
         let Some(learner) = leading.learners.get_mut(&from) else { return };
         leading.sync_sequence += 1;
         learner.syncs.push_back(PendingSync { last: self.history.last(), sequence: leading.sync_sequence });
@@ -84,11 +84,11 @@ impl Zab {
     /// Handles SYNC: the COMMITs for all proposals that preceded the oldest pending read have arrived.
     pub(crate) fn on_sync(&mut self, from: NodeId) {
         let committed = self.committed;
-        let RoleState::Following(following) = &mut self.is else { return };
+        let RoleState::Following(following) = &mut self.role else { return };
         match following.reads.pop_front() {
             Some(SyncRequester::Client(id)) => following.ready.push_back((id, committed)),
             // All locally committed entries were already sent to the observer (`FollowerZooKeeperServer.sync`).
-            Some(SyncRequester::Observer(observer)) => self.answer_observer(observer, Packet::Sync),
+            Some(SyncRequester::Observer(observer)) => self.reply_to_observer(observer, Packet::Sync),
             None => self.explain(Decision::Nonsense { from, what: "unsolicited SYNC" }),
         }
     }
@@ -105,12 +105,12 @@ impl Zab {
     }
 
     fn take_ready_read(&mut self) -> Option<ReadId> {
-        if let RoleState::Leading(leading) = &self.is
+        if let RoleState::Leading(leading) = &self.role
             && !self.is_confirmed(leading, self.id(), leading.reads.front()?.1)
         {
             return None;
         }
-        match &mut self.is {
+        match &mut self.role {
             RoleState::Leading(leading) if leading.reads.front()?.1.last <= self.applied => Some(leading.reads.pop_front()?.0),
             RoleState::Following(following) if following.ready.front()?.1 <= self.applied => Some(following.ready.pop_front()?.0),
             _ => None,
@@ -118,24 +118,24 @@ impl Zab {
     }
 
     fn take_ready_sync(&mut self) -> Option<NodeId> {
-        let RoleState::Leading(leading) = &self.is else { return None };
+        let RoleState::Leading(leading) = &self.role else { return None };
         let is_ready = |id, sync: PendingSync| sync.last <= self.committed && self.is_confirmed(leading, id, sync);
         let (&id, _) =
             leading.learners.iter().find(|&(&id, learner)| learner.syncs.front().is_some_and(|&sync| is_ready(id, sync)))?;
-        self.is.learners_mut()?.get_mut(&id)?.syncs.pop_front();
+        self.role.learners_mut()?.get_mut(&id)?.syncs.pop_front();
         Some(id)
     }
 
     fn send_probes(&mut self) {
-        let RoleState::Leading(leading) = &self.is else { return };
+        let RoleState::Leading(leading) = &self.role else { return };
         let forwarded = leading.learners.iter().filter_map(|(&id, learner)| Some((id, *learner.syncs.back()?)));
         let newest = forwarded.chain(leading.reads.back().map(|&(_, sync)| (self.id(), sync)));
         let unconfirmed = newest.filter(|&(requester, sync)| !self.is_confirmed(leading, requester, sync));
         let Some(sequence) = unconfirmed.map(|(_, sync)| sync.sequence).max() else { return };
-        let RoleState::Leading(leading) = &mut self.is else { return };
-        for (&to, Learner { counts, stage, probe, .. }) in leading.learners.iter_mut() {
+        let RoleState::Leading(leading) = &mut self.role else { return };
+        for (&to, Learner { is_participant, stage, probe, .. }) in leading.learners.iter_mut() {
             // A learner ignores PING before UPTODATE (`Learner.syncWithLeader`).
-            if *counts && *stage == Stage::Serving && probe.echoed == probe.sent && probe.sent < sequence {
+            if *is_participant && *stage == Stage::Serving && probe.echoed == probe.sent && probe.sent < sequence {
                 probe.sent = sequence;
                 self.outbox.push(packet_to(to, Packet::Ping { last: probe.zxid(), touched: Vec::new() }));
             }
@@ -146,7 +146,7 @@ impl Zab {
     /// because a server leaves its leader before it accepts another epoch (Zab paper, step f.1.1).
     fn is_confirmed(&self, leading: &Leading, requester: NodeId, sync: PendingSync) -> bool {
         let follows = |id: NodeId| {
-            let learner = leading.learners.get(&id).filter(|learner| learner.counts);
+            let learner = leading.learners.get(&id).filter(|learner| learner.is_participant);
             learner.is_some_and(|learner| id == requester || learner.probe.echoed >= sync.sequence)
         };
         self.committed > sync.last || self.lists.is_quorum(|id| id == self.id() || follows(id))

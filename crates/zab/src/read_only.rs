@@ -69,6 +69,6 @@ impl Zab {
 
     /// A server that may have lost its data has nothing to serve.
     fn wants_read_only(&self) -> bool {
-        matches!(self.is, RoleState::Looking(_)) && self.trusted && self.read_only.begins_at().is_some_and(|at| at <= self.now)
+        matches!(self.role, RoleState::Looking(_)) && self.trusted && self.read_only.begins_at().is_some_and(|at| at <= self.now)
     }
 }

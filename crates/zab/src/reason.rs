@@ -226,7 +226,7 @@ pub enum DropLearnerReason {
 impl fmt::Display for FinalizeWaitEndReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            FinalizeWaitEndReason::Silence { lasted } => write!(f, "no better vote arrived within {}", ShownDuration(*lasted)),
+            FinalizeWaitEndReason::Silence { lasted } => write!(f, "no better vote arrived within {}", DurationDisplay(*lasted)),
             FinalizeWaitEndReason::NobodyLeft { voted, absent: 0 } => write!(f, "all {voted} have voted"),
             FinalizeWaitEndReason::NobodyLeft { voted, absent } => {
                 write!(f, "no better vote is possible: {voted} voted, {absent} not running")
@@ -251,8 +251,10 @@ impl fmt::Display for LeaveReason {
             LeaveReason::LinkLost => f.write_str("quorum connection lost"),
             LeaveReason::LinkRefused => f.write_str("connection refused"),
             LeaveReason::Unreachable { attempts } => write!(f, "could not connect in {attempts} attempts"),
-            LeaveReason::Silence { lasted } => write!(f, "no message for {}", ShownDuration(*lasted)),
-            LeaveReason::DiskStuck { lasted } => write!(f, "local transaction log write pending for {}", ShownDuration(*lasted)),
+            LeaveReason::Silence { lasted } => write!(f, "no message for {}", DurationDisplay(*lasted)),
+            LeaveReason::DiskStuck { lasted } => {
+                write!(f, "local transaction log write pending for {}", DurationDisplay(*lasted))
+            }
             LeaveReason::HandsOver { to: NodeId(to) } => write!(f, "reconfig designated server {to} as leader"),
             LeaveReason::OtherPart => f.write_str("reconfig changed this server's role, reconnecting"),
             LeaveReason::OldEpoch { theirs, accepted } => {
@@ -267,10 +269,10 @@ impl fmt::Display for StepDownReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             StepDownReason::QuorumLost { heard, of, lasted } => {
-                write!(f, "only {heard} of {of} voters active in the last {}", ShownDuration(*lasted))
+                write!(f, "only {heard} of {of} voters active in the last {}", DurationDisplay(*lasted))
             }
             StepDownReason::NotEnoughCame { step, came, of, waited } => {
-                write!(f, "only {came} of {of} voters {step} within {}", ShownDuration(*waited))
+                write!(f, "only {came} of {of} voters {step} within {}", DurationDisplay(*waited))
             }
             StepDownReason::VoterLooksElsewhere { voter: NodeId(voter), connected, of } => {
                 write!(f, "server {voter} is looking for another leader, and only {connected} of {of} voters are connected")
@@ -282,7 +284,7 @@ impl fmt::Display for StepDownReason {
             StepDownReason::PromisedElsewhere { peer: NodeId(peer), accepted } => {
                 write!(f, "server {peer} has accepted epoch {accepted}, so a higher epoch is required")
             }
-            StepDownReason::DiskStuck { lasted } => write!(f, "transaction log write pending for {}", ShownDuration(*lasted)),
+            StepDownReason::DiskStuck { lasted } => write!(f, "transaction log write pending for {}", DurationDisplay(*lasted)),
             StepDownReason::EpochFull { last } => write!(f, "zxid counter exhausted at {}", ZxidDisplay(*last)),
             StepDownReason::Replaced { by: NodeId(by) } => write!(f, "reconfig designated server {by} as leader"),
             StepDownReason::OldList { peer: NodeId(peer), version } => {
@@ -297,7 +299,7 @@ impl fmt::Display for StepDownReason {
 impl fmt::Display for EpochPhase {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            EpochPhase::Epoch => "came",
+            EpochPhase::Epoch => "connected",
             EpochPhase::AckEpoch => "accepted the epoch",
             EpochPhase::NewLeader => "acknowledged NEWLEADER",
         })
@@ -308,19 +310,23 @@ impl fmt::Display for DropLearnerReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             DropLearnerReason::DoesNotLead => f.write_str("this server is not the leader"),
-            DropLearnerReason::CameTooEarly { waited } => write!(f, "this server was not elected within {}", ShownDuration(*waited)),
+            DropLearnerReason::CameTooEarly { waited } => {
+                write!(f, "this server was not elected within {}", DurationDisplay(*waited))
+            }
             DropLearnerReason::Ahead { theirs } => {
                 write!(f, "learner is ahead, at epoch {} zxid {}, but not eligible to lead", theirs.0, ZxidDisplay(theirs.1))
             }
             DropLearnerReason::LaterList { version } => {
                 write!(f, "learner has the newer configuration {}", ZxidDisplay(*version))
             }
-            DropLearnerReason::Silence { lasted } => write!(f, "no message for {}", ShownDuration(*lasted)),
+            DropLearnerReason::Silence { lasted } => write!(f, "no message for {}", DurationDisplay(*lasted)),
             DropLearnerReason::NoAck { oldest, lasted } => {
-                write!(f, "proposal {} unacknowledged for {}", ZxidDisplay(*oldest), ShownDuration(*lasted))
+                write!(f, "proposal {} unacknowledged for {}", ZxidDisplay(*oldest), DurationDisplay(*lasted))
             }
             DropLearnerReason::Lags { bytes } => write!(f, "too far behind, {bytes} bytes unacknowledged"),
-            DropLearnerReason::LogTooShort { after } => write!(f, "transactions after {} are no longer in the log", ZxidDisplay(*after)),
+            DropLearnerReason::LogTooShort { after } => {
+                write!(f, "transactions after {} are no longer in the log", ZxidDisplay(*after))
+            }
             DropLearnerReason::SnapshotLost => f.write_str("snapshot transfer failed"),
             DropLearnerReason::Nonsense { what } => f.write_str(what),
         }
@@ -337,9 +343,9 @@ impl fmt::Display for ZxidDisplay {
 }
 
 /// Displays a duration: milliseconds below a second, then seconds with one decimal.
-pub(crate) struct ShownDuration(pub(crate) Duration);
+pub(crate) struct DurationDisplay(pub(crate) Duration);
 
-impl fmt::Display for ShownDuration {
+impl fmt::Display for DurationDisplay {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.0.as_millis() {
             millis @ ..1_000 => write!(f, "{millis} ms"),

@@ -22,27 +22,27 @@ pub(crate) struct RejoinBackoff {
 
 impl Zab {
     /// Maximum backoff: one second at the default tickTime. A connection that lasted longer does not count as a rejection.
-    fn pause_max(&self) -> Duration {
+    fn backoff_max(&self) -> Duration {
         self.config.tick / 2
     }
 
     /// Computes the backoff on leaving a leader. `None` if the connection was healthy.
-    pub(crate) fn rebuffed(&self, following: &Following) -> Option<RejoinBackoff> {
-        let (leader, max) = (following.elected, self.pause_max());
+    pub(crate) fn next_backoff(&self, following: &Following) -> Option<RejoinBackoff> {
+        let (leader, max) = (following.elected, self.backoff_max());
         if following.stage == Stage::Serving && self.now.since(following.since) >= max {
             return None;
         }
-        let earlier = self.rebuff.filter(|rebuff| rebuff.leader == leader && self.now.since(rebuff.until) < max);
-        let times = earlier.map_or(0, |rebuff| rebuff.times).saturating_add(1);
-        let pause = if times == 1 { Duration::ZERO } else { max.min(max / 20 * 2_u32.saturating_pow(times - 2).min(20)) };
-        Some(RejoinBackoff { leader, times, until: self.now + pause })
+        let previous = self.rejoin_backoff.filter(|backoff| backoff.leader == leader && self.now.since(backoff.until) < max);
+        let times = previous.map_or(0, |backoff| backoff.times).saturating_add(1);
+        let delay = if times == 1 { Duration::ZERO } else { max.min(max / 20 * 2_u32.saturating_pow(times - 2).min(20)) };
+        Some(RejoinBackoff { leader, times, until: self.now + delay })
     }
 
     /// Returns the end of the backoff for `leader`, if one is active, and schedules the retry.
-    pub(crate) fn keeps_away_from(&mut self, leader: NodeId) -> Option<Instant> {
+    pub(crate) fn defer_rejoin(&mut self, leader: NodeId) -> Option<Instant> {
         let RejoinBackoff { times, until, .. } =
-            self.rebuff.filter(|rebuff| rebuff.leader == leader && rebuff.until > self.now)?;
-        if self.asks_again_at(until) {
+            self.rejoin_backoff.filter(|backoff| backoff.leader == leader && backoff.until > self.now)?;
+        if self.schedule_rejoin(until) {
             self.explain(Decision::KeepsAway { leader, times, pause: until.since(self.now) });
         }
         Some(until)

@@ -34,24 +34,24 @@ pub(crate) struct EarlyLearner {
 
 impl Zab {
     pub(crate) fn public_role(&self) -> Role {
-        match &self.is {
+        match &self.role {
             RoleState::Looking(_) => Role::Candidate,
             RoleState::Leading(_) => Role::Leader,
-            RoleState::Following(following) if self.takes_part => Role::Follower { leader: Some(following.leader) },
+            RoleState::Following(following) if self.is_participant => Role::Follower { leader: Some(following.leader) },
             RoleState::Following(following) => Role::Learner { leader: Some(following.leader) },
         }
     }
 
     pub(crate) fn public_state(&self) -> State {
-        match &self.is {
+        match &self.role {
             RoleState::Looking(_) => State::Looking,
             RoleState::Leading(_) => State::Leading,
-            RoleState::Following(_) if self.takes_part => State::Following,
+            RoleState::Following(_) if self.is_participant => State::Following,
             RoleState::Following(_) => State::Observing,
         }
     }
 
-    pub(crate) fn voters(&self) -> usize {
+    pub(crate) fn voter_count(&self) -> usize {
         self.config.configuration.voters.len()
     }
 
@@ -65,84 +65,84 @@ impl Zab {
             Ok(leader) => {
                 // Disconnect peers that expected this server to win.
                 for peer in self.early.keys().copied().collect::<alloc::vec::Vec<_>>() {
-                    self.turn_away(peer, DropLearnerReason::DoesNotLead);
+                    self.reject_learner(peer, DropLearnerReason::DoesNotLead);
                 }
                 self.become_learner(leader);
             }
             Err(_) => unreachable!("winning vote has no candidate"),
         }
-        self.show();
+        self.report_role();
     }
 
     /// Recomputes `is_voter` and `is_participant` from the server lists.
-    pub(crate) fn settle_part(&mut self) {
-        self.votes = self.lists.is_voter(self.id());
-        self.takes_part = self.takes_part();
+    pub(crate) fn update_voter_status(&mut self) {
+        self.is_voter = self.lists.is_voter(self.id());
+        self.is_participant = self.is_participant();
     }
 
     /// Enters LOOKING. Voting starts no earlier than `begin_at`.
     pub(crate) fn become_looking(&mut self, begin_at: Instant) {
-        self.settle_part();
-        self.is = RoleState::Looking(Looking::new(begin_at));
-        self.show();
+        self.update_voter_status();
+        self.role = RoleState::Looking(Looking::new(begin_at));
+        self.report_role();
     }
 
     /// Leaves the leader and starts an election, after a random delay on an observer (`Observer.waitForObserverElectionDelay`).
-    pub(crate) fn leave(&mut self, because: LeaveReason) {
-        if !matches!(self.is, RoleState::Following(_)) {
+    pub(crate) fn stop_following(&mut self, reason: LeaveReason) {
+        if !matches!(self.role, RoleState::Following(_)) {
             return;
         }
-        self.part(because);
-        let delay = if self.votes {
+        self.detach_from_leader(reason);
+        let delay = if self.is_voter {
             core::time::Duration::ZERO
         } else {
-            self.chance.between(core::time::Duration::ZERO, self.config.observer_election_delay)
+            self.rng.between(core::time::Duration::ZERO, self.config.observer_election_delay)
         };
         self.become_looking(self.now + delay);
     }
 
     /// Disconnects from the leader. The caller must set the next role.
-    pub(crate) fn part(&mut self, because: LeaveReason) {
-        self.doubt_unlogged();
-        self.release_observers();
-        self.go_on_searching();
-        let RoleState::Following(following) = &mut self.is else { return };
+    pub(crate) fn detach_from_leader(&mut self, reason: LeaveReason) {
+        self.mark_buffered_reconfigs_unlogged();
+        self.disconnect_observers();
+        self.end_master_attempt();
+        let RoleState::Following(following) = &mut self.role else { return };
         let leader = following.leader;
         let reads = following.take_reads();
-        if let RoleState::Following(following) = &self.is {
-            self.rebuff = self.rebuffed(following);
+        if let RoleState::Following(following) = &self.role {
+            self.rejoin_backoff = self.next_backoff(following);
         }
         for id in reads {
             self.out.push(Output::Drop { what: Dropped::Read(id), reason: DropReason::LeaderChanged });
         }
-        self.explain(Decision::Left { leader, because });
-        if !matches!(because, LeaveReason::LinkLost | LeaveReason::LinkRefused | LeaveReason::Unreachable { .. }) {
+        self.explain(Decision::Left { leader, because: reason });
+        if !matches!(reason, LeaveReason::LinkLost | LeaveReason::LinkRefused | LeaveReason::Unreachable { .. }) {
             self.disconnect(leader);
         }
-        self.disk.forget(leader);
+        self.disk.remove_peer(leader);
         self.touched.clear();
         self.pinged = None;
     }
 
     /// Steps down and starts an election (`Leader.shutdown`).
-    pub(crate) fn stop_leading(&mut self, because: StepDownReason) {
-        if matches!(self.is, RoleState::Leading(_)) {
-            self.step_down(because);
+    pub(crate) fn stop_leading(&mut self, reason: StepDownReason) {
+        if matches!(self.role, RoleState::Leading(_)) {
+            self.step_down(reason);
             self.become_looking(self.now);
         }
     }
 
     /// Disconnects all learners. The caller must set the next role.
-    pub(crate) fn step_down(&mut self, because: StepDownReason) {
-        let RoleState::Leading(leading) = &mut self.is else { return };
+    pub(crate) fn step_down(&mut self, reason: StepDownReason) {
+        let RoleState::Leading(leading) = &mut self.role else { return };
         let (epoch, peers) = (leading.epoch, leading.peers());
         for id in leading.take_reads() {
             self.out.push(Output::Drop { what: Dropped::Read(id), reason: DropReason::LeaderChanged });
         }
-        self.explain(Decision::StoppedLeading { epoch, because });
+        self.explain(Decision::StoppedLeading { epoch, because: reason });
         for peer in peers {
             self.disconnect(peer);
-            self.disk.forget(peer);
+            self.disk.remove_peer(peer);
         }
         for peer in core::mem::take(&mut self.early).into_keys() {
             self.disconnect(peer);
@@ -150,9 +150,9 @@ impl Zab {
     }
 
     /// Disconnects a peer that treats this server as its leader.
-    pub(crate) fn turn_away(&mut self, peer: NodeId, because: DropLearnerReason) {
+    pub(crate) fn reject_learner(&mut self, peer: NodeId, reason: DropLearnerReason) {
         self.early.remove(&peer);
-        self.explain(Decision::Dismissed { learner: peer, because });
+        self.explain(Decision::Dismissed { learner: peer, because: reason });
         self.disconnect(peer);
     }
 
@@ -161,11 +161,11 @@ impl Zab {
     }
 
     /// Reports the role and epoch to the driver if they changed.
-    pub(crate) fn show(&mut self) {
-        let shown = (self.accepted, self.public_role());
-        if shown != self.shown {
-            self.shown = shown;
-            self.out.push(Output::ChangeRole { epoch: shown.0, role: shown.1 });
+    pub(crate) fn report_role(&mut self) {
+        let current = (self.accepted, self.public_role());
+        if current != self.reported_role {
+            self.reported_role = current;
+            self.out.push(Output::ChangeRole { epoch: current.0, role: current.1 });
         }
     }
 }

@@ -39,21 +39,21 @@ impl Zab {
     ///
     /// Needed only for membership changes by rolling restart: the driver sends [`configuration`](Zab::configuration) and
     /// [`earlier_lists`](Zab::earlier_lists) with each notification. Ignored if dynamic reconfiguration is enabled.
-    pub fn hear_lists(&mut self, server: NodeId, lists: &[Configuration]) {
-        if self.memberships.is_none() && server != self.id() && !self.config.is_bent(Mutant::OnlyOneListCounts) {
-            self.lists.hear(server, lists, self.is_blank());
+    pub fn record_peer_lists(&mut self, server: NodeId, lists: &[Configuration]) {
+        if self.memberships.is_none() && server != self.id() && !self.config.has_mutation(Mutant::OnlyOneListCounts) {
+            self.lists.record(server, lists, self.is_fresh());
         }
     }
 
     /// Whether this server has no history.
-    pub(crate) fn is_blank(&self) -> bool {
+    pub(crate) fn is_fresh(&self) -> bool {
         self.history.last() == Position::ZERO && self.current == 0
     }
 
     /// Previous server lists that still apply to quorums. The driver must persist them, restore them after a restart
     /// ([`Config::earlier`]) and send them to peers ([`record_peer_lists`](Zab::record_peer_lists)).
     pub fn earlier_lists(&self) -> &[Configuration] {
-        self.lists.earlier()
+        self.lists.previous()
     }
 
     /// This server's role.
@@ -68,7 +68,7 @@ impl Zab {
 
     /// The elected leader, if known; never the [`observer_master`](Zab::observer_master).
     pub fn leader(&self) -> Option<NodeId> {
-        if let RoleState::Following(following) = &self.is { Some(following.elected) } else { self.role().leader(self.id()) }
+        if let RoleState::Following(following) = &self.role { Some(following.elected) } else { self.role().leader(self.id()) }
     }
 
     /// The current or most recent election round (logical clock).
@@ -108,8 +108,8 @@ impl Zab {
     }
 
     /// Start time of the oldest pending write; `None` if all writes are durable.
-    pub fn writes_since(&self) -> Option<Instant> {
-        self.disk.open_since()
+    pub fn write_pending_since(&self) -> Option<Instant> {
+        self.disk.pending_since()
     }
 
     /// The last transaction that was applied, as the driver reported with `Input::Applied` or `Input::Installed`.
@@ -119,7 +119,7 @@ impl Zab {
 
     /// The epoch that this server leads, once a quorum holds its history; `None` otherwise.
     pub fn established(&self) -> Option<u64> {
-        match &self.is {
+        match &self.role {
             RoleState::Leading(leading) if leading.is_established() => leading.epoch,
             _ => None,
         }
@@ -127,12 +127,12 @@ impl Zab {
 
     /// The status of each learner, in id order. Empty unless this server is the leader.
     pub fn learners(&self) -> impl Iterator<Item = (NodeId, LearnerStatus)> + '_ {
-        self.learners_seen()
+        self.learner_statuses()
     }
 
     /// The number of uncommitted proposals. 0 unless this server is the leader.
     pub fn outstanding(&self) -> usize {
-        match &self.is {
+        match &self.role {
             RoleState::Leading(leading) if leading.is_established() => {
                 self.history.between(self.committed, self.history.last()).count()
             }

@@ -37,28 +37,28 @@ pub(crate) struct PendingLogRead {
 impl Zab {
     /// Starts to synchronize a learner that has accepted the epoch.
     pub(crate) fn begin_sync(&mut self, to: NodeId) {
-        let Some(Stage::Elected { last }) = self.is.learner(to).map(|learner| learner.stage) else { return };
+        let Some(Stage::Elected { last }) = self.role.learner(to).map(|learner| learner.stage) else { return };
         let Some(last) = last else { return self.begin_snapshot(to, None) };
         if last < self.history.before() {
-            self.set_stage(to, Stage::Choosing { last });
-            return self.feed(to);
+            self.set_stage(to, Stage::ChoosingMode { last });
+            return self.stream_log(to);
         }
-        self.choose_from(to, last, self.history.floor(last), None);
+        self.choose_sync_mode(to, last, self.history.floor(last), None);
     }
 
     /// The last position to send as committed.
     fn committed_end(&self) -> Position {
-        let RoleState::Leading(leading) = &self.is else { return self.committed };
+        let RoleState::Leading(leading) = &self.role else { return self.committed };
         if leading.is_established() { self.committed } else { self.history.last() }
     }
 
     /// Chooses DIFF, TRUNC or SNAP. `floor` is the last local transaction at or before the learner's `last`. If the log was read
     /// from disk, `after` is the first transaction past `last`.
-    fn choose_from(&mut self, to: NodeId, last: Position, floor: Option<Position>, after: Option<Position>) {
+    fn choose_sync_mode(&mut self, to: NodeId, last: Position, floor: Option<Position>, after: Option<Position>) {
         let upto = self.committed_end();
-        let held = floor == Some(last);
-        let continued = floor.is_none() && after.is_some_and(|after| after.epoch == last.epoch && last.precedes_zxid(after));
-        let sync = if continued || last.index == 0 && floor.is_some() || held && last <= upto {
+        let in_log = floor == Some(last);
+        let precedes_log = floor.is_none() && after.is_some_and(|after| after.epoch == last.epoch && last.precedes_zxid(after));
+        let sync = if precedes_log || last.index == 0 && floor.is_some() || in_log && last <= upto {
             SyncMode::Diff { upto }
         } else {
             // Also truncate and resend uncommitted entries that both logs have: a Java learner would treat their COMMIT as out of
@@ -72,14 +72,14 @@ impl Zab {
             }
         };
         let (packet, sent) = match sync {
-            SyncMode::Truncate { to } if !self.config.is_bent(Mutant::DiffWhereTruncWasDue) => (Packet::Truncate { to }, to),
+            SyncMode::Truncate { to } if !self.config.has_mutation(Mutant::DiffWhereTruncWasDue) => (Packet::Truncate { to }, to),
             SyncMode::Truncate { to } => (Packet::Diff { upto }, to),
             _ => (Packet::Diff { upto }, last),
         };
         self.explain(Decision::BringsUpToDate { learner: to, from: Some(last), sync });
         self.send(to, packet);
-        self.set_stage(to, Stage::Feeding { sent });
-        self.feed(to);
+        self.set_stage(to, Stage::Streaming { sent });
+        self.stream_log(to);
     }
 
     fn begin_snapshot(&mut self, to: NodeId, from: Option<Position>) {
@@ -92,79 +92,79 @@ impl Zab {
     /// Starts a snapshot transfer, unless one for an earlier connection of the peer is still in flight.
     fn send_snapshot(&mut self, to: NodeId) {
         let position = self.snapshot;
-        if self.sending.contains(&to) {
+        if self.snapshots_in_flight.contains(&to) {
             return;
         }
-        self.sending.insert(to);
+        self.snapshots_in_flight.insert(to);
         self.set_stage(to, Stage::Snapshot { position, sent: true });
         let message = Message::Packet(Packet::Snapshot { position });
         self.outbox.push(Output::SendSnapshot { to, message });
     }
 
     pub(crate) fn on_snapshot_sent(&mut self, to: NodeId, delivered: bool) {
-        self.sending.remove(&to);
-        match self.is.learner(to).map(|learner| learner.stage) {
+        self.snapshots_in_flight.remove(&to);
+        match self.role.learner(to).map(|learner| learner.stage) {
             Some(Stage::Snapshot { sent: false, .. }) => self.send_snapshot(to),
-            Some(Stage::Snapshot { .. }) if !delivered => self.dismiss(to, DropLearnerReason::SnapshotLost),
+            Some(Stage::Snapshot { .. }) if !delivered => self.drop_learner(to, DropLearnerReason::SnapshotLost),
             Some(Stage::Snapshot { position, .. }) => {
-                self.set_stage(to, Stage::Feeding { sent: position });
-                self.feed(to);
+                self.set_stage(to, Stage::Streaming { sent: position });
+                self.stream_log(to);
             }
             _ => {}
         }
     }
 
     fn set_stage(&mut self, to: NodeId, stage: Stage) {
-        if let Some(learner) = self.is.learners_mut().and_then(|learners| learners.get_mut(&to)) {
+        if let Some(learner) = self.role.learners_mut().and_then(|learners| learners.get_mut(&to)) {
             learner.stage = stage;
-            learner.heard = self.now;
+            learner.last_contact = self.now;
         }
     }
 
     /// Sends the missing entries, first from disk in chunks and then from memory, followed by NEWLEADER and the outstanding
     /// proposals. The driver completes each `Fetch` only after the link has accepted the previous chunk.
-    fn feed(&mut self, to: NodeId) {
-        self.feed_up_to(to, self.config.fetch_bytes_max);
+    fn stream_log(&mut self, to: NodeId) {
+        self.stream_log_with_budget(to, self.config.fetch_bytes_max);
     }
 
-    fn feed_up_to(&mut self, to: NodeId, budget: usize) {
-        let Some(learner) = self.is.learner(to) else { return };
+    fn stream_log_with_budget(&mut self, to: NodeId, budget: usize) {
+        let Some(learner) = self.role.learner(to) else { return };
         let first = match learner.stage {
-            Stage::Choosing { last } => last,
-            Stage::Feeding { sent } if sent < self.history.before() => sent,
-            Stage::Feeding { sent } => return self.finish_feeding(to, sent),
+            Stage::ChoosingMode { last } => last,
+            Stage::Streaming { sent } if sent < self.history.before() => sent,
+            Stage::Streaming { sent } => return self.finish_sync(to, sent),
             _ => return,
         };
         let (connection, last) = (learner.connection, self.history.before());
-        if self.asked.contains_key(&to) {
+        if self.peer_fetches.contains_key(&to) {
             return;
         }
-        self.asked.insert(to, PendingLogRead { connection, last, budget });
+        self.peer_fetches.insert(to, PendingLogRead { connection, last, budget });
         let (first, last) = (first.zxid(), last.zxid());
         self.out.push(Output::Fetch(Fetch { reader: FetchRecipient::Peer(to), first, last, budget }));
     }
 
     /// Sends the remaining entries from memory, and NEWLEADER.
-    fn finish_feeding(&mut self, to: NodeId, sent: Position) {
+    fn finish_sync(&mut self, to: NodeId, sent: Position) {
         let committed = self.committed_end();
-        let Some(learner) = self.is.learner(to) else { return };
+        let Some(learner) = self.role.learner(to) else { return };
         // A server that synchronizes learners has accepted the epoch itself.
         let epoch = self.accepted;
-        let pairs: Vec<Entry> = self.history.between(sent, committed).cloned().collect();
+        let committed_entries: Vec<Entry> = self.history.between(sent, committed).cloned().collect();
         // Only participants receive uncommitted proposals.
-        let upto = if learner.counts { self.history.last() } else { committed };
-        let open: Vec<Entry> = self.history.between(sent.max(committed), upto).cloned().collect();
-        self.send_pairs(to, pairs);
+        let upto = if learner.is_participant { self.history.last() } else { committed };
+        let uncommitted: Vec<Entry> = self.history.between(sent.max(committed), upto).cloned().collect();
+        self.send_committed(to, committed_entries);
         self.send(to, Packet::NewLeader { epoch });
         // A Java leader sends these before NEWLEADER. A 3.8.0 follower then fails on their COMMIT (ZOOKEEPER-4394) and logs them
         // twice after reconnecting.
-        for entry in open {
+        for entry in uncommitted {
             self.send(to, Packet::Proposal { entry });
         }
         self.set_stage(to, Stage::Synchronized);
     }
 
-    fn send_pairs(&mut self, to: NodeId, entries: Vec<Entry>) {
+    fn send_committed(&mut self, to: NodeId, entries: Vec<Entry>) {
         for entry in entries {
             let position = entry.position;
             self.send(to, Packet::Proposal { entry });
@@ -172,39 +172,39 @@ impl Zab {
         }
     }
 
-    pub(crate) fn on_fetched_for(&mut self, to: NodeId, entries: Vec<Entry>) {
-        let Some(asked) = self.asked.remove(&to) else { return };
-        let Some(learner) = self.is.learner(to) else { return };
-        if learner.connection != asked.connection {
-            return self.feed(to);
+    pub(crate) fn on_fetched_for_peer(&mut self, to: NodeId, entries: Vec<Entry>) {
+        let Some(fetch) = self.peer_fetches.remove(&to) else { return };
+        let Some(learner) = self.role.learner(to) else { return };
+        if learner.connection != fetch.connection {
+            return self.stream_log(to);
         }
         match learner.stage {
-            Stage::Choosing { last } => {
+            Stage::ChoosingMode { last } => {
                 let floor = entries.first().map(|entry| entry.position).filter(|&first| first <= last);
                 let after = entries.iter().map(|entry| entry.position).find(|&position| position > last);
-                self.choose_from(to, last, floor, after);
+                self.choose_sync_mode(to, last, floor, after);
             }
-            Stage::Feeding { sent } => self.feed_from(to, sent, asked, entries),
+            Stage::Streaming { sent } => self.send_fetched(to, sent, fetch, entries),
             _ => {}
         }
     }
 
-    fn feed_from(&mut self, to: NodeId, sent: Position, asked: PendingLogRead, mut entries: Vec<Entry>) {
-        let reaches_back = entries.first().is_some_and(|entry| entry.position <= sent);
-        entries.retain(|entry| entry.position > sent && entry.position <= asked.last);
+    fn send_fetched(&mut self, to: NodeId, sent: Position, fetch: PendingLogRead, mut entries: Vec<Entry>) {
+        let overlaps = entries.first().is_some_and(|entry| entry.position <= sent);
+        entries.retain(|entry| entry.position > sent && entry.position <= fetch.last);
         // Entries that were already sent may have exhausted the budget. Retry with a larger one.
-        if entries.is_empty() && reaches_back && asked.budget < READ_BYTES_LIMIT {
-            return self.feed_up_to(to, asked.budget.saturating_mul(16));
+        if entries.is_empty() && overlaps && fetch.budget < READ_BYTES_LIMIT {
+            return self.stream_log_with_budget(to, fetch.budget.saturating_mul(16));
         }
         // The range is empty if the window starts after a snapshot at (epoch, 0).
-        let nothing = reaches_back && asked.last.index == 0;
-        let continues = entries.first().map_or(nothing, |entry| reaches_back || sent.precedes_zxid(entry.position));
-        if !continues {
-            return self.dismiss(to, DropLearnerReason::LogTooShort { after: sent });
+        let is_empty_range = overlaps && fetch.last.index == 0;
+        let is_contiguous = entries.first().map_or(is_empty_range, |entry| overlaps || sent.precedes_zxid(entry.position));
+        if !is_contiguous {
+            return self.drop_learner(to, DropLearnerReason::LogTooShort { after: sent });
         }
-        let sent = entries.last().map_or(asked.last, |entry| entry.position);
-        self.send_pairs(to, entries);
-        self.set_stage(to, Stage::Feeding { sent });
-        self.feed(to);
+        let sent = entries.last().map_or(fetch.last, |entry| entry.position);
+        self.send_committed(to, entries);
+        self.set_stage(to, Stage::Streaming { sent });
+        self.stream_log(to);
     }
 }

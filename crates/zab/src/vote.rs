@@ -18,5 +18,5 @@ pub struct Vote {
 
 impl Vote {
     /// An observer's initial vote, which has no candidate. Orders below all other votes.
-    pub const NOBODY: Vote = Vote { epoch: i64::MIN, zxid: i64::MIN, leader: i64::MIN };
+    pub const NONE: Vote = Vote { epoch: i64::MIN, zxid: i64::MIN, leader: i64::MIN };
 }

@@ -3,12 +3,12 @@
 mod chaos;
 mod election;
 mod former_names;
+mod fuzz;
 mod leader;
 mod learner;
 mod masters;
 #[cfg(feature = "mutants")]
 mod mutants;
-mod noise;
 mod overload;
 mod reads;
 mod support;

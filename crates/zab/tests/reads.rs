@@ -1,6 +1,6 @@
 //! Linearizable reads, and read-only mode.
 
-use crate::support::single::Single;
+use crate::support::single::TestServer;
 use crate::support::{Durable, at, entry, id, millis};
 use consensus::{Configuration, Consensus as _, Input, Instant, Output, ReadId};
 use zab::{Config, Packet, Recovered, Zab};
@@ -10,124 +10,124 @@ fn disk() -> Durable {
 }
 
 /// Server 5 of five leads epoch 5. 1 and 2 follow, and 6 observes.
-pub(crate) fn leader(configure: fn(&mut Config)) -> Single {
+pub(crate) fn leader(configure: fn(&mut Config)) -> TestServer {
     let mut config = Config::new(id(5), Configuration { learners: [id(6)].into(), ..Configuration::of((1..=5).map(id)) });
     configure(&mut config);
-    let mut single = Single::of(config, &disk(), 9);
-    single.elect_me();
-    join(&mut single, &[1, 2, 6]);
-    single.out.clear();
-    single
+    let mut server = TestServer::with_config(config, &disk(), 9);
+    server.win_election();
+    join(&mut server, &[1, 2, 6]);
+    server.out.clear();
+    server
 }
 
-fn join(single: &mut Single, learners: &[u64]) {
+fn join(server: &mut TestServer, learners: &[u64]) {
     for &learner in learners {
-        single.link(learner);
-        single.hear(learner, Packet::LearnerInfo { accepted: 4, observer: learner == 6, config_version: 0 });
+        server.connect(learner);
+        server.receive(learner, Packet::LearnerInfo { accepted: 4, observer: learner == 6, config_version: 0 });
     }
     for packet in [Packet::AckEpoch { current: Some(4), last: Some(at(4, 2)) }, Packet::Ack { position: at(5, 0) }] {
-        single.sync();
-        learners.iter().for_each(|&learner| single.hear(learner, packet.clone()));
+        server.sync();
+        learners.iter().for_each(|&learner| server.receive(learner, packet.clone()));
     }
-    single.apply();
+    server.apply();
 }
 
 /// Echoes the pings to a learner, and returns them.
-pub(crate) fn echo(single: &mut Single, learner: u64) -> Vec<Packet> {
-    let mut pings = single.packets(learner);
+pub(crate) fn echo(server: &mut TestServer, learner: u64) -> Vec<Packet> {
+    let mut pings = server.packets(learner);
     pings.retain(|packet| matches!(packet, Packet::Ping { .. }));
-    pings.iter().for_each(|ping| single.hear(learner, ping.clone()));
+    pings.iter().for_each(|ping| server.receive(learner, ping.clone()));
     pings
 }
 
-fn ready(single: &Single) -> usize {
-    single.out.iter().filter(|out| matches!(out, Output::ReadReady { .. })).count()
+fn ready(server: &TestServer) -> usize {
+    server.out.iter().filter(|out| matches!(out, Output::ReadReady { .. })).count()
 }
 
 #[test]
 fn reads_that_arrive_during_a_probe_share_the_next_one() {
-    let mut single = leader(|_| {});
-    (1..=10).for_each(|read| single.step(Input::Read { id: ReadId(read) }));
+    let mut server = leader(|_| {});
+    (1..=10).for_each(|read| server.step(Input::Read { id: ReadId(read) }));
     for (before, after) in [(0, 1), (1, 10)] {
-        assert_eq!((echo(&mut single, 1).len(), ready(&single)), (1, before));
-        assert_eq!((echo(&mut single, 2).len(), ready(&single)), (1, after));
+        assert_eq!((echo(&mut server, 1).len(), ready(&server)), (1, before));
+        assert_eq!((echo(&mut server, 2).len(), ready(&server)), (1, after));
     }
-    assert_eq!([1, 2, 6].map(|learner| single.packets(learner).len()), [0; 3]);
+    assert_eq!([1, 2, 6].map(|learner| server.packets(learner).len()), [0; 3]);
 }
 
 #[test]
 fn neither_a_heartbeat_nor_an_earlier_probe_confirms_a_read() {
-    let mut single = leader(|_| {});
-    single.step(Input::Read { id: ReadId(1) });
-    single.wait(millis(1_000));
-    echo(&mut single, 1);
-    let earlier = echo(&mut single, 2);
-    single.step(Input::Read { id: ReadId(2) });
-    echo(&mut single, 1);
+    let mut server = leader(|_| {});
+    server.step(Input::Read { id: ReadId(1) });
+    server.wait(millis(1_000));
+    echo(&mut server, 1);
+    let earlier = echo(&mut server, 2);
+    server.step(Input::Read { id: ReadId(2) });
+    echo(&mut server, 1);
     assert_eq!(earlier.len(), 2);
-    earlier.into_iter().for_each(|ping| single.hear(2, ping));
-    assert_eq!(ready(&single), 1);
+    earlier.into_iter().for_each(|ping| server.receive(2, ping));
+    assert_eq!(ready(&server), 1);
     // A follower that joins later is probed, too.
-    join(&mut single, &[3]);
-    echo(&mut single, 3);
-    assert_eq!(ready(&single), 2);
+    join(&mut server, &[3]);
+    echo(&mut server, 3);
+    assert_eq!(ready(&server), 2);
 }
 
 #[test]
 fn a_follower_counts_for_its_own_sync_and_an_observer_does_not() {
-    for (requester, is_answered) in [(1, true), (6, false)] {
-        let mut single = leader(|_| {});
-        single.hear(requester, Packet::SyncRequest);
-        assert!(!single.packets(requester).contains(&Packet::Sync));
-        echo(&mut single, 2);
-        assert_eq!(single.packets(requester).contains(&Packet::Sync), is_answered);
+    for (requester, is_confirmed) in [(1, true), (6, false)] {
+        let mut server = leader(|_| {});
+        server.receive(requester, Packet::SyncRequest);
+        assert!(!server.packets(requester).contains(&Packet::Sync));
+        echo(&mut server, 2);
+        assert_eq!(server.packets(requester).contains(&Packet::Sync), is_confirmed);
     }
 }
 
 #[test]
 fn only_the_commit_of_a_later_proposal_confirms_a_sync() {
-    let mut single = leader(|_| {});
-    single.propose(&["x"]);
-    single.hear(6, Packet::SyncRequest);
-    single.propose(&["y"]);
-    single.sync();
-    (1..=2).for_each(|follower| single.hear(follower, Packet::Ack { position: at(5, 1) }));
-    assert_eq!(single.packets(6), [Packet::Inform { entry: entry(5, 1, "x") }]);
-    (1..=2).for_each(|follower| single.hear(follower, Packet::Ack { position: at(5, 2) }));
-    assert_eq!(single.packets(6), [Packet::Sync, Packet::Inform { entry: entry(5, 2, "y") }]);
+    let mut server = leader(|_| {});
+    server.propose(&["x"]);
+    server.receive(6, Packet::SyncRequest);
+    server.propose(&["y"]);
+    server.sync();
+    (1..=2).for_each(|follower| server.receive(follower, Packet::Ack { position: at(5, 1) }));
+    assert_eq!(server.packets(6), [Packet::Inform { entry: entry(5, 1, "x") }]);
+    (1..=2).for_each(|follower| server.receive(follower, Packet::Ack { position: at(5, 2) }));
+    assert_eq!(server.packets(6), [Packet::Sync, Packet::Inform { entry: entry(5, 2, "y") }]);
 }
 
-fn restarted(trusted: bool) -> Single {
-    let mut single = Single::new(1, 3, 0, &disk(), 9);
+fn restarted(trusted: bool) -> TestServer {
+    let mut server = TestServer::new(1, 3, 0, &disk(), 9);
     let recovered = Recovered { trusted, ..disk().recovered(9) };
-    single.zab = Zab::new(single.zab.config().clone(), recovered, 1, Instant::ZERO).with_read_only_after(Some(millis(2_000)));
-    single.step(Input::Timeout);
-    single
+    server.zab = Zab::new(server.zab.config().clone(), recovered, 1, Instant::ZERO).with_read_only_after(Some(millis(2_000)));
+    server.step(Input::Timeout);
+    server
 }
 
 #[test]
 fn read_only_mode_needs_trusted_data_and_the_whole_log_applied() {
     for trusted in [true, false] {
-        let mut single = restarted(trusted);
-        single.wait(millis(2_000));
-        assert!(!single.zab.serves_read_only());
-        single.apply();
-        assert_eq!(single.zab.serves_read_only(), trusted);
+        let mut server = restarted(trusted);
+        server.wait(millis(2_000));
+        assert!(!server.zab.serves_read_only());
+        server.apply();
+        assert_eq!(server.zab.serves_read_only(), trusted);
     }
 }
 
 #[test]
 fn read_only_mode_without_a_restart_shows_no_uncommitted_proposal() {
-    let mut single = restarted(true);
-    single.lead_with(2, 4, Some(at(4, 2)));
-    single.hear(2, Packet::Ack { position: at(5, 0) });
-    single.apply();
-    single.propose(&["x"]);
-    single.sync();
-    while single.zab.serving() {
-        single.wait(millis(1_000));
+    let mut server = restarted(true);
+    server.lead_with(2, 4, Some(at(4, 2)));
+    server.receive(2, Packet::Ack { position: at(5, 0) });
+    server.apply();
+    server.propose(&["x"]);
+    server.sync();
+    while server.zab.serving() {
+        server.wait(millis(1_000));
     }
-    assert!(!single.zab.serves_read_only());
-    single.wait(millis(2_000));
-    assert!(single.apply().is_empty() && single.zab.serves_read_only());
+    assert!(!server.zab.serves_read_only());
+    server.wait(millis(2_000));
+    assert!(server.apply().is_empty() && server.zab.serves_read_only());
 }

@@ -17,7 +17,7 @@ use std::time::Duration;
 const CASES: &str = include_str!("certificate_chains/cases.txt");
 
 #[test]
-fn quorate_admits_no_chain_that_an_original_rejects() {
+fn quorate_accepts_no_chain_that_upstream_rejects() {
     if !zookeeper::peers() || peer("etcd-3.5.16").is_none() {
         return;
     }
@@ -30,22 +30,22 @@ fn quorate_admits_no_chain_that_an_original_rejects() {
     fs::write(pki.path("server.pem"), read("server.key") + &read("server.crt")).unwrap();
     fs::write(pki.path("trusted.pem"), chains.iter().fold(read("ca.crt"), |all, chain| all + &chain.trusted)).unwrap();
 
-    let etcd = [Kind::Go, Kind::Quorate].map(|kind| ask_etcd(kind, &pki, &chains));
-    let zookeeper = [zookeeper::Kind::Java393, zookeeper::Kind::Quorate].map(|kind| ask_zookeeper(kind, &pki, &chains));
-    let mut wrong = Vec::new();
+    let etcd = [Kind::Go, Kind::Quorate].map(|kind| probe_etcd(kind, &pki, &chains));
+    let zookeeper = [zookeeper::Kind::Java393, zookeeper::Kind::Quorate].map(|kind| probe_zookeeper(kind, &pki, &chains));
+    let mut mismatches = Vec::new();
     for (id, case) in cases.iter().enumerate() {
         let results =
             [&etcd, &zookeeper].map(|[theirs, ours]| [0, 1].map(|port| symbol(theirs[id][port], ours[id][port])).concat());
         let results = results.join(" ");
         if results != case[0] || results.contains('!') {
-            wrong.push(format!("{}: expected {}, got {results}", case[1], case[0]));
+            mismatches.push(format!("{}: expected {}, got {results}", case[1], case[0]));
         }
     }
-    assert!(wrong.is_empty(), "! means that only Quorate accepts the chain\n{}", wrong.join("\n"));
+    assert!(mismatches.is_empty(), "! means that only Quorate accepts the chain\n{}", mismatches.join("\n"));
 }
 
-fn symbol(original_admits: bool, quorate_admits: bool) -> &'static str {
-    match (original_admits, quorate_admits) {
+fn symbol(upstream_accepts: bool, quorate_accepts: bool) -> &'static str {
+    match (upstream_accepts, quorate_accepts) {
         (true, true) => "+",
         (false, false) => "-",
         (true, false) => "s",
@@ -53,7 +53,7 @@ fn symbol(original_admits: bool, quorate_admits: bool) -> &'static str {
     }
 }
 
-fn ask_etcd(kind: Kind, pki: &Pki, chains: &[Chain]) -> Vec<[bool; 2]> {
+fn probe_etcd(kind: Kind, pki: &Pki, chains: &[Chain]) -> Vec<[bool; 2]> {
     let ports = free_ports(2);
     let [client, peer] = [0, 1].map(|index| format!("https://127.0.0.1:{}", ports[index]));
     let mut flags = Vec::new();
@@ -67,12 +67,12 @@ fn ask_etcd(kind: Kind, pki: &Pki, chains: &[Chain]) -> Vec<[bool; 2]> {
     let mut cluster = Cluster::assemble(&[kind], &[Addresses::plain(client, peer)], &flags, &[]);
     cluster.members[0].spawn();
     let request = b"GET /version HTTP/1.1\r\nHost: localhost\r\n\r\n";
-    let results = ask_all(chains, |chain| [0, 1].map(|index| is_answered(ports[index], chain, b"", request)));
-    assert!(!cluster.members[0].has_ended());
+    let results = probe_all(chains, |chain| [0, 1].map(|index| gets_response(ports[index], chain, b"", request)));
+    assert!(!cluster.members[0].has_exited());
     results
 }
 
-fn ask_zookeeper(kind: zookeeper::Kind, pki: &Pki, chains: &[Chain]) -> Vec<[bool; 2]> {
+fn probe_zookeeper(kind: zookeeper::Kind, pki: &Pki, chains: &[Chain]) -> Vec<[bool; 2]> {
     let mut settings = vec!["sslQuorum=true".to_owned(), "fips-mode=false".to_owned()];
     settings.push("serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory".to_owned());
     for prefix in ["ssl", "ssl.quorum"] {
@@ -90,13 +90,13 @@ fn ask_zookeeper(kind: zookeeper::Kind, pki: &Pki, chains: &[Chain]) -> Vec<[boo
     ensemble.servers[0].wait_serving();
 
     let election_port = |index: usize| ensemble.servers[index].line.split(':').nth(2).unwrap().parse::<u16>().unwrap();
-    let sized = |bytes: &[u8]| [&u32::try_from(bytes.len()).unwrap().to_be_bytes(), bytes].concat();
+    let length_prefixed = |bytes: &[u8]| [&u32::try_from(bytes.len()).unwrap().to_be_bytes(), bytes].concat();
     // `QuorumCnxManager.InitialMessage`, and the notification of a server that is looking for a leader.
-    let address = sized(format!("127.0.0.1:{}", election_port(2)).as_bytes());
+    let address = length_prefixed(format!("127.0.0.1:{}", election_port(2)).as_bytes());
     let greeting = [&(-65536_i64).to_be_bytes()[..], &3_i64.to_be_bytes(), &address].concat();
-    let notification = sized(&[0; 40]);
-    let results = ask_all(chains, |chain| {
-        [is_answered(client_port, chain, b"ruok", b""), is_answered(election_port(0), chain, &greeting, &notification)]
+    let notification = length_prefixed(&[0; 40]);
+    let results = probe_all(chains, |chain| {
+        [gets_response(client_port, chain, b"ruok", b""), gets_response(election_port(0), chain, &greeting, &notification)]
     });
     for reason in ["is signed with SHA-1, which is broken", "has an RSA key of 1024 bits, which is too weak"] {
         assert!(kind.is_java() || ensemble.servers[0].log().contains(reason), "{reason}");
@@ -105,13 +105,13 @@ fn ask_zookeeper(kind: zookeeper::Kind, pki: &Pki, chains: &[Chain]) -> Vec<[boo
 }
 
 /// The first chain is valid, so it shows when the server is ready.
-fn ask_all(chains: &[Chain], ask: impl Fn(&Chain) -> [bool; 2]) -> Vec<[bool; 2]> {
-    wait("both ports to accept a valid chain", || ask(&chains[0]) == [true; 2]);
-    chains.iter().map(ask).collect()
+fn probe_all(chains: &[Chain], probe: impl Fn(&Chain) -> [bool; 2]) -> Vec<[bool; 2]> {
+    wait("both ports to accept a valid chain", || probe(&chains[0]) == [true; 2]);
+    chains.iter().map(probe).collect()
 }
 
 /// Sends `greeting`, then repeats `request` until the server responds or closes the connection.
-fn is_answered(port: u16, chain: &Chain, greeting: &[u8], request: &[u8]) -> bool {
+fn gets_response(port: u16, chain: &Chain, greeting: &[u8], request: &[u8]) -> bool {
     let mut context = SslContext::builder(SslMethod::tls_client()).unwrap();
     context.set_security_level(0);
     let mut certificates = X509::stack_from_pem(chain.presented.as_bytes()).unwrap().into_iter();

@@ -1,6 +1,6 @@
 //! Runs the commands in docs/etcd and docs/zookeeper on unusual keys and values, and README.md's etcdctl and zkCli commands.
 
-use crate::deployment::manual::is_left_out;
+use crate::deployment::manual::is_skipped;
 use crate::support::pages::{Shell, commands, file, guide, page};
 use crate::support::zookeeper::{Ensemble, Kind as Server, java, peers, succeeded};
 use crate::support::{Cluster, Kind, Member, http_get, peer, wait};
@@ -12,16 +12,18 @@ use std::path::Path;
 use std::process::Command;
 
 /// Prefixes of the commands to skip in both manuals, with reasons.
-const LEFT_OUT: [(&str, &str); 1] = [("cargo build --release", "would rebuild the binary under test")];
+const SKIPPED: [(&str, &str); 1] = [("cargo build --release", "would rebuild the binary under test")];
 
 /// Key-value pairs, sorted by key.
 type Store = Vec<(Vec<u8>, Vec<u8>)>;
 
 /// Allowance for the encoding overhead of a put, which etcd counts toward the request size limit.
-const ENVELOPE: usize = 40;
+const PUT_OVERHEAD_BYTES: usize = 40;
 
-fn odd_data() -> Store {
-    let large = |byte: u8| (0..1_572_864 - ENVELOPE).map(|at| if at % 997 == 0 { 0 } else { byte }).collect::<Vec<u8>>();
+fn edge_case_data() -> Store {
+    let large = |byte: u8| {
+        (0..1_572_864 - PUT_OVERHEAD_BYTES).map(|offset| if offset % 997 == 0 { 0 } else { byte }).collect::<Vec<u8>>()
+    };
     let mut data: Store = vec![
         (b"empty".to_vec(), Vec::new()),
         (b"-dash".to_vec(), b"--value".to_vec()),
@@ -42,8 +44,8 @@ fn odd_data() -> Store {
     data
 }
 
-fn block_on<T>(work: impl Future<Output = T>) -> T {
-    tokio::runtime::Builder::new_current_thread().enable_all().build().expect("build runtime").block_on(work)
+fn block_on<T>(future: impl Future<Output = T>) -> T {
+    tokio::runtime::Builder::new_current_thread().enable_all().build().expect("build runtime").block_on(future)
 }
 
 async fn kv(url: &str) -> KvClient<tonic::transport::Channel> {
@@ -63,52 +65,55 @@ fn fill(url: &str, data: &Store) {
 }
 
 /// Returns a member's key-value pairs and revision.
-fn store(url: &str) -> (Store, i64) {
+fn read_store(url: &str) -> (Store, i64) {
     block_on(async {
         let all = RangeRequest { key: vec![0].into(), range_end: vec![0].into(), ..RangeRequest::default() };
-        let answer = kv(url).await.range(all).await.expect("range succeeds").into_inner();
+        let response = kv(url).await.range(all).await.expect("range succeeds").into_inner();
         (
-            answer.kvs.into_iter().map(|kv| (kv.key.to_vec(), kv.value.to_vec())).collect(),
-            answer.header.expect("response has a header").revision,
+            response.kvs.into_iter().map(|kv| (kv.key.to_vec(), kv.value.to_vec())).collect(),
+            response.header.expect("response has a header").revision,
         )
     })
 }
 
 /// Returns whether a member serves linearizable reads, which a learner does not.
-fn serves(url: &str) -> bool {
+fn is_voter(url: &str) -> bool {
     block_on(async {
         let Ok(channel) = tonic::transport::Endpoint::from_shared(url.to_owned()).expect("valid URL").connect().await else {
             return false;
         };
-        let one = RangeRequest { key: b"x"[..].into(), ..RangeRequest::default() };
-        KvClient::new(channel).range(one).await.is_ok()
+        let request = RangeRequest { key: b"x"[..].into(), ..RangeRequest::default() };
+        KvClient::new(channel).range(request).await.is_ok()
     })
 }
 
-fn assert_same(url: &str, expected: &Store, after: &str) {
-    let (found, _) = store(url);
-    let names = |data: &Store| {
+fn assert_store_eq(url: &str, expected: &Store, after: &str) {
+    let (actual, _) = read_store(url);
+    let summarize = |data: &Store| {
         data.iter().map(|(key, value)| (String::from_utf8_lossy(key).into_owned(), value.len())).collect::<Vec<_>>()
     };
-    assert!(found == *expected, "after {after}: got {:?}\nexpected {:?}", names(&found), names(expected));
+    assert!(actual == *expected, "after {after}: got {:?}\nexpected {:?}", summarize(&actual), summarize(expected));
 }
 
 fn hash(member: &str) -> u32 {
     block_on(async {
-        let channel =
-            tonic::transport::Endpoint::from_shared(member.to_owned()).expect("valid URL").connect().await.expect("connect to member");
+        let channel = tonic::transport::Endpoint::from_shared(member.to_owned())
+            .expect("valid URL")
+            .connect()
+            .await
+            .expect("connect to member");
         MaintenanceClient::new(channel).hash_kv(HashKvRequest { revision: 0 }).await.expect("HashKV succeeds").into_inner().hash
     })
 }
 
 fn wait_healthy(url: &str) {
     wait(&format!("{url} to be healthy"), || {
-        http_get(url, "/health").is_some_and(|answer| answer.contains(r#""health":"true""#))
+        http_get(url, "/health").is_some_and(|response| response.contains(r#""health":"true""#))
     });
 }
 
 /// Runs the commands in docs/etcd.
-struct Operator {
+struct EtcdOperator {
     page: String,
     shell: Shell,
     data: Store,
@@ -116,66 +121,66 @@ struct Operator {
     members: [String; 3],
 }
 
-impl Operator {
-    fn new(etcdctl: &Path) -> Operator {
+impl EtcdOperator {
+    fn new(etcdctl: &Path) -> EtcdOperator {
         let page = guide("etcd");
         let mut shell = Shell::open(&page);
         shell.program("etcdctl", etcdctl);
         shell.replace("/usr/local/bin", &shell.path("installed").display().to_string());
         shell.replace("target/release/quorate", env!("CARGO_BIN_EXE_quorate"));
         std::fs::create_dir(shell.path("installed")).expect("create directory");
-        let members = ["2379", "2479", "2579"].map(|port| shell.here(&format!("http://127.0.0.1:{port}")));
-        Operator { page, shell, data: odd_data(), members }
+        let members = ["2379", "2479", "2579"].map(|port| shell.substituted(&format!("http://127.0.0.1:{port}")));
+        EtcdOperator { page, shell, data: edge_case_data(), members }
     }
 
     /// Starts all three members, deriving their commands from `line`, the command for m1.
     fn start_members(&mut self, line: &str) {
         for (name, ports) in [("m1", None), ("m2", Some(("2479", "2480"))), ("m3", Some(("2579", "2580")))] {
-            let shown = file(&self.page, "m1.yml");
+            let template = file(&self.page, "m1.yml");
             // The files differ only in the name, the data directory and the ports.
-            let own = shown.lines().map(|text| match (ports, text.starts_with("initial-cluster:")) {
+            let config = template.lines().map(|text| match (ports, text.starts_with("initial-cluster:")) {
                 (Some((client, peer)), false) => {
                     text.replace("m1", name).replace(":2379", &format!(":{client}")).replace(":2380", &format!(":{peer}"))
                 }
                 _ => text.to_owned(),
             });
-            let own = self.shell.here(&own.collect::<Vec<_>>().join("\n"));
-            std::fs::write(self.shell.path(&format!("{name}.yml")), own).expect("write config file");
-            self.shell.go(name, &line.replace("m1", name));
+            let config = self.shell.substituted(&config.collect::<Vec<_>>().join("\n"));
+            std::fs::write(self.shell.path(&format!("{name}.yml")), config).expect("write config file");
+            self.shell.spawn(name, &line.replace("m1", name));
         }
         self.members.iter().for_each(|member| wait_healthy(member));
     }
 
     fn stop_members(&mut self) {
-        ["m1", "m2", "m3"].into_iter().for_each(|name| self.shell.end(name));
+        ["m1", "m2", "m3"].into_iter().for_each(|name| self.shell.stop(name));
     }
 
     /// Runs a mirror until `target` matches `source`.
     fn mirror(&mut self, line: &str, source: &str, target: &str) {
-        self.shell.go("mirror", line);
-        let expected = store(source).0;
-        wait("the mirror to catch up", || store(target).0.len() == expected.len());
-        assert_same(target, &expected, line);
-        self.shell.end("mirror");
+        self.shell.spawn("mirror", line);
+        let expected = read_store(source).0;
+        wait("the mirror to catch up", || read_store(target).0.len() == expected.len());
+        assert_store_eq(target, &expected, line);
+        self.shell.stop("mirror");
     }
 
-    fn type_all(&mut self) {
+    fn run_all(&mut self) {
         let lines = commands(&self.page);
         let (mut restored, mut before_recovery) = (0, None);
         for line in &lines {
-            if is_left_out("docs/etcd", line, &LEFT_OUT) {
+            if is_skipped("docs/etcd", line, &SKIPPED) {
                 continue;
             }
             match line.as_str() {
                 "quorate recover m1" => {
-                    before_recovery = Some(store(&self.members[0]));
+                    before_recovery = Some(read_store(&self.members[0]));
                     self.stop_members();
                     self.shell.run(line);
                 }
                 line if line.starts_with("quorate etcd --config-file") && before_recovery.is_some() => {
-                    self.shell.go("m1", line);
+                    self.shell.spawn("m1", line);
                     wait_healthy(&self.members[0]);
-                    assert!(Some(store(&self.members[0])) == before_recovery, "recovery changed the data or the revision");
+                    assert!(Some(read_store(&self.members[0])) == before_recovery, "recovery changed the data or the revision");
                 }
                 line if line.starts_with("quorate etcd --config-file") => {
                     self.start_members(line);
@@ -205,16 +210,16 @@ impl Operator {
                     self.start_members("quorate etcd --config-file m1.yml");
                 }
                 line if line.starts_with("quorate member add m4") => {
-                    let said = self.shell.run(line);
-                    let (_, command) = said.split_once("\n\n").expect("output includes a start command");
+                    let output = self.shell.run(line);
+                    let (_, command) = output.split_once("\n\n").expect("output includes a start command");
                     // The printed ports are already remapped, so run the command from a script.
                     std::fs::write(self.shell.path("m4.sh"), format!("exec {}", command.trim())).expect("write script");
-                    self.shell.go("m4", "bash m4.sh");
-                    let client = self.shell.here("http://127.0.0.1:2679");
-                    wait("the new member to become a voter", || serves(&client));
+                    self.shell.spawn("m4", "bash m4.sh");
+                    let client = self.shell.substituted("http://127.0.0.1:2679");
+                    wait("the new member to become a voter", || is_voter(&client));
                 }
                 "quorate member remove m3" => {
-                    self.shell.end("m3");
+                    self.shell.stop("m3");
                     std::fs::remove_dir_all(self.shell.path("m3")).expect("remove data directory");
                     self.shell.run(line);
                 }
@@ -224,18 +229,18 @@ impl Operator {
                     self.shell.run(&line.replace("2680", "2580"));
                 }
                 line if line.starts_with("quorate etcd --name m3 --data-dir m3") => {
-                    self.shell.go("m3", line);
-                    wait("the new member to become a voter", || serves(&self.members[2]));
-                    wait("the new member to catch up", || store(&self.members[0]).0 == store(&self.members[2]).0);
+                    self.shell.spawn("m3", line);
+                    wait("the new member to become a voter", || is_voter(&self.members[2]));
+                    wait("the new member to catch up", || read_store(&self.members[0]).0 == read_store(&self.members[2]).0);
                 }
                 line if line.starts_with("quorate etcd --name m") => {
                     restored += 1;
-                    self.shell.go(&format!("restored-{restored}"), line);
+                    self.shell.spawn(&format!("restored-{restored}"), line);
                     if restored == 3 {
                         self.check_restored();
                     }
                 }
-                line if line.starts_with("python3 restore.py") => self.put_back(line),
+                line if line.starts_with("python3 restore.py") => self.restore_json_backup(line),
                 line => drop(self.shell.run(line)),
             }
         }
@@ -244,39 +249,39 @@ impl Operator {
 
     /// Checks that the restored cluster has the source cluster's data and is independent of it.
     fn check_restored(&mut self) {
-        let new = ["3379", "3479", "3579"].map(|port| self.shell.here(&format!("http://127.0.0.1:{port}")));
+        let new = ["3379", "3479", "3579"].map(|port| self.shell.substituted(&format!("http://127.0.0.1:{port}")));
         new.iter().for_each(|member| wait_healthy(member));
-        let (expected, revision) = store(&self.members[0]);
-        assert_same(&new[0], &expected, "quorate restore");
-        assert_eq!(store(&new[1]).1, revision);
+        let (expected, revision) = read_store(&self.members[0]);
+        assert_store_eq(&new[0], &expected, "quorate restore");
+        assert_eq!(read_store(&new[1]).1, revision);
         let hashes: Vec<u32> = new.iter().chain(&self.members).map(|member| hash(member)).collect();
         assert!(hashes.iter().all(|hash| *hash == hashes[0]), "{hashes:?}");
         fill(&new[2], &vec![(b"only here".to_vec(), b"x".to_vec())]);
-        assert_same(&self.members[0], &expected, "a write to the new cluster");
+        assert_store_eq(&self.members[0], &expected, "a write to the new cluster");
     }
 
     /// Restores the JSON backup into an empty cluster.
-    fn put_back(&mut self, line: &str) {
+    fn restore_json_backup(&mut self, line: &str) {
         let script = file(&self.page, "restore.py");
         std::fs::write(self.shell.path("restore.py"), script).expect("write script");
         let empty = Cluster::start(&[Kind::Quorate]);
         let url = &empty.members[0].client;
         self.shell.replace("<the empty cluster>", url);
         self.shell.run(&format!("ETCDCTL_ENDPOINTS=<the empty cluster> {line}"));
-        assert_same(url, &store(&self.members[0]).0, line);
+        assert_store_eq(url, &read_store(&self.members[0]).0, line);
     }
 }
 
 #[test]
-fn operators_of_etcd_can_type_what_their_page_says() {
+fn etcd_guide_commands_work() {
     let (Some(_), Some(etcdctl)) = (peer("etcd-3.5.16/etcd"), peer("etcdctl-3.5.16/etcdctl")) else { return };
-    Operator::new(&etcdctl).type_all();
+    EtcdOperator::new(&etcdctl).run_all();
 }
 
 #[test]
-fn an_empty_store_is_backed_up_and_restored_like_any_other() {
+fn empty_store_can_be_backed_up_and_restored() {
     let (Some(_), Some(etcdctl)) = (peer("etcd-3.5.16/etcd"), peer("etcdctl-3.5.16/etcdctl")) else { return };
-    let mut operator = Operator::new(&etcdctl);
+    let mut operator = EtcdOperator::new(&etcdctl);
     let lines = commands(&operator.page);
     let backup = lines.iter().find(|line| line.ends_with("> backup.json")).expect("guide has a backup command");
     let restore = lines.iter().find(|line| line.starts_with("python3 restore.py")).expect("guide has a restore command");
@@ -284,11 +289,11 @@ fn an_empty_store_is_backed_up_and_restored_like_any_other() {
     operator.members[0].clone_from(&empty.members[0].client);
     operator.shell.replace("<the first cluster>", &empty.members[0].client);
     operator.shell.run(&format!("ETCDCTL_ENDPOINTS=<the first cluster> {backup}"));
-    operator.put_back(restore);
+    operator.restore_json_backup(restore);
 }
 
 #[test]
-fn the_readmes_lines_for_the_original_clients_can_be_typed() {
+fn readme_commands_for_upstream_clients_work() {
     let Some(etcdctl) = peer("etcdctl-3.5.16/etcdctl") else { return };
     if !peers() {
         return;
@@ -296,141 +301,147 @@ fn the_readmes_lines_for_the_original_clients_can_be_typed() {
     let text = page("README.md");
     let mut shell = Shell::open(&text);
     shell.program("etcdctl", &etcdctl);
-    know_zk_cli(&shell);
+    install_zk_cli(&shell);
     let cluster = Cluster::start(&[Kind::Quorate; 3]);
     let ensemble = Ensemble::start(&[Server::Quorate; 3]);
-    let bare = |url: &str| url.replace("http://", "");
-    for (member, port) in cluster.members.iter().map(|member: &Member| bare(&member.client)).zip(["2379", "2479", "2579"]) {
-        let page = shell.here(&format!("127.0.0.1:{port}"));
+    let strip_scheme = |url: &str| url.replace("http://", "");
+    for (member, port) in cluster.members.iter().map(|member: &Member| strip_scheme(&member.client)).zip(["2379", "2479", "2579"])
+    {
+        let page = shell.substituted(&format!("127.0.0.1:{port}"));
         shell.replace(&page, &member);
     }
     for (server, port) in ensemble.servers.iter().map(|server| server.address()).zip(["2181", "2281", "2381"]) {
-        let page = shell.here(&format!("127.0.0.1:{port}"));
+        let page = shell.substituted(&format!("127.0.0.1:{port}"));
         shell.replace(&page, &server);
     }
     let originals = ["export ETCDCTL_ENDPOINTS", "etcdctl", "zkCli.sh"];
     let lines: Vec<String> =
-        commands(&text).into_iter().filter(|line| originals.iter().any(|begin| line.starts_with(begin))).collect();
+        commands(&text).into_iter().filter(|line| originals.iter().any(|prefix| line.starts_with(prefix))).collect();
     assert!(lines.len() >= 4, "{lines:?}");
     lines.iter().for_each(|line| drop(shell.run(line)));
 }
 
 /// Installs a `zkCli.sh` that runs the Java client.
-fn know_zk_cli(shell: &Shell) {
+fn install_zk_cli(shell: &Shell) {
     let command = java("zookeeper-3.9.3", &[], "org.apache.zookeeper.ZooKeeperMain");
-    let words: Vec<String> = std::iter::once(command.get_program())
+    let args: Vec<String> = std::iter::once(command.get_program())
         .chain(command.get_args())
-        .map(|word| format!("'{}'", word.to_string_lossy()))
+        .map(|arg| format!("'{}'", arg.to_string_lossy()))
         .collect();
     let script = shell.path("bin/zkCli.sh");
-    std::fs::write(&script, format!("#!/bin/sh\nexec {} \"$@\"\n", words.join(" "))).expect("write script");
+    std::fs::write(&script, format!("#!/bin/sh\nexec {} \"$@\"\n", args.join(" "))).expect("write script");
     std::fs::set_permissions(&script, std::fs::Permissions::from_mode(0o755)).expect("set permissions");
 }
 
 /// Runs the commands in docs/zookeeper.
-struct Keeper {
+struct ZookeeperOperator {
     page: String,
     shell: Shell,
 }
 
-impl Keeper {
-    fn new() -> Keeper {
+impl ZookeeperOperator {
+    fn new() -> ZookeeperOperator {
         let page = guide("zookeeper");
         let mut shell = Shell::open(&page);
-        know_zk_cli(&shell);
+        install_zk_cli(&shell);
         shell.program("zkServer.sh", Path::new(env!("CARGO_BIN_EXE_quorate")));
         shell.replace("/usr/local/bin", &shell.path("installed").display().to_string());
         shell.replace("target/release/quorate", env!("CARGO_BIN_EXE_quorate"));
         std::fs::create_dir(shell.path("installed")).expect("create directory");
-        Keeper { page, shell }
+        ZookeeperOperator { page, shell }
     }
 
     /// Writes the guide's `z1.cfg` with this server's `dataDir` and first three ports.
-    fn write_file(&self, server: u16) {
-        let moved =
-            self.shell.here("127.0.0.1:2181").rsplit(':').next().and_then(|port| port.parse::<u16>().ok()).expect("numeric port")
-                - 2181;
+    fn write_config(&self, server: u16) {
+        let port_offset = self
+            .shell
+            .substituted("127.0.0.1:2181")
+            .rsplit(':')
+            .next()
+            .and_then(|port| port.parse::<u16>().ok())
+            .expect("numeric port")
+            - 2181;
         let port = regex::Regex::new(r"(Port=|:)(\d{4})").expect("valid regex");
-        let shown = file(&self.page, "z1.cfg");
-        let text = port.replace_all(&shown, |found: &regex::Captures<'_>| {
-            let own = if &found[1] == "Port=" { 100 * (server - 1) } else { 0 };
-            format!("{}{}", &found[1], found[2].parse::<u16>().expect("numeric port") + own + moved)
+        let template = file(&self.page, "z1.cfg");
+        let text = port.replace_all(&template, |captures: &regex::Captures<'_>| {
+            let server_offset = if &captures[1] == "Port=" { 100 * (server - 1) } else { 0 };
+            format!("{}{}", &captures[1], captures[2].parse::<u16>().expect("numeric port") + server_offset + port_offset)
         });
         let text = text.replace("dataDir=z1", &format!("dataDir=z{server}"));
         std::fs::write(self.shell.path(&format!("z{server}.cfg")), text).expect("write config file");
     }
 
     fn start(&mut self, server: u16) {
-        self.shell.go(&format!("z{server}"), &format!("quorate zookeeper z{server}.cfg"));
+        self.shell.spawn(&format!("z{server}"), &format!("quorate zookeeper z{server}.cfg"));
     }
 
     fn wait_serving(&self) {
         ["z1", "z2", "z3"].into_iter().for_each(|name| drop(self.shell.wait_for(name, "ready to serve client requests")));
     }
 
-    fn type_all(&mut self) {
+    fn run_all(&mut self) {
         let lines = commands(&self.page);
         let old = Ensemble::start(&[Server::Quorate]);
         self.shell.replace("old1:2181,old2:2181", &old.hosts());
         let mut restored = false;
         for line in &lines {
-            if is_left_out("docs/zookeeper", line, &LEFT_OUT) {
+            if is_skipped("docs/zookeeper", line, &SKIPPED) {
                 continue;
             }
             match line.as_str() {
                 // Covered by `documented_migration_replaces_java_servers`.
                 line if line.starts_with("quorate zookeeper /etc/") => {}
                 line if line.starts_with("quorate zookeeper z1.cfg") => {
-                    (1..=3).for_each(|server| self.write_file(server));
+                    (1..=3).for_each(|server| self.write_config(server));
                     (1..=3).for_each(|server| self.start(server));
                     self.wait_serving();
                 }
                 line if line.starts_with("cp -a z1 backup") => {
-                    self.shell.end("z1");
+                    self.shell.stop("z1");
                     self.shell.run(line);
                     self.start(1);
                     self.wait_serving();
                     self.shell.run("quorate zk set /greeting later --servers $servers");
                 }
                 "mkdir old" => {
-                    ["z1", "z2", "z3"].into_iter().for_each(|name| self.shell.end(name));
+                    ["z1", "z2", "z3"].into_iter().for_each(|name| self.shell.stop(name));
                     self.shell.run(line);
                     restored = true;
                 }
                 line => {
-                    let told = self.shell.run(line);
-                    assert!(!line.contains("zk get /greeting") || told.contains("hello"), "{line}: {told}");
+                    let output = self.shell.run(line);
+                    assert!(!line.contains("zk get /greeting") || output.contains("hello"), "{line}: {output}");
                 }
             }
         }
         assert!(lines.len() > 25 && restored, "{lines:#?}");
         (1..=3).for_each(|server| self.start(server));
         self.wait_serving();
-        let told = self.shell.run("quorate zk get /greeting --servers $servers");
-        assert!(told.contains("hello"), "expected the value from the backup: {told}");
+        let output = self.shell.run("quorate zk get /greeting --servers $servers");
+        assert!(output.contains("hello"), "expected the value from the backup: {output}");
     }
 }
 
 #[test]
-fn operators_of_zookeeper_can_type_what_their_page_says() {
+fn zookeeper_guide_commands_work() {
     if peers() {
-        Keeper::new().type_all();
+        ZookeeperOperator::new().run_all();
     }
 }
 
 #[test]
-fn java_servers_are_replaced_as_the_page_says() {
+fn documented_migration_replaces_java_servers() {
     if !peers() {
         return;
     }
-    let mut keeper = Keeper::new();
-    let lines = commands(&keeper.page);
+    let mut operator = ZookeeperOperator::new();
+    let lines = commands(&operator.page);
     let line = lines.iter().find(|line| line.starts_with("quorate zookeeper /etc/")).expect("guide has a migration command");
     let mut ensemble = Ensemble::start(&[Server::Java393; 3]);
     let hosts = ensemble.hosts();
     // Bypass the guide's shell, which remaps ports.
-    let zk = |words: &[&str]| {
-        let output = Command::new(env!("CARGO_BIN_EXE_quorate")).arg("zk").args(words).args(["--servers", &hosts]).output();
+    let zk = |args: &[&str]| {
+        let output = Command::new(env!("CARGO_BIN_EXE_quorate")).arg("zk").args(args).args(["--servers", &hosts]).output();
         succeeded("quorate zk", &output.expect("run quorate"))
     };
     zk(&["create", "/greeting", "hello"]);
@@ -439,8 +450,8 @@ fn java_servers_are_replaced_as_the_page_says() {
     for index in [(leader + 1) % 3, (leader + 2) % 3, leader] {
         let server = &mut ensemble.servers[index];
         server.terminate();
-        keeper.shell.replace("/etc/zookeeper/conf/zoo.cfg", &server.dir.with_extension("cfg").display().to_string());
-        keeper.shell.go(&server.name, line);
+        operator.shell.replace("/etc/zookeeper/conf/zoo.cfg", &server.dir.with_extension("cfg").display().to_string());
+        operator.shell.spawn(&server.name, line);
         wait("the server to start serving", || server.mode().is_some());
     }
     assert_eq!(zk(&["get", "/greeting"]), "hello\n");

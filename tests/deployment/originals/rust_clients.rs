@@ -9,16 +9,16 @@ use std::process::Command;
 
 #[test]
 #[ignore = "takes minutes to build: `cargo xtask prove` runs it"]
-fn the_etcd_client_crate_hears_the_same_from_both() {
+fn etcd_client_crate_output_matches_go_etcd() {
     let Some(program) = peer("etcd-client-check") else { return };
-    etcd_clients::hears_the_same(|| Command::new(&program), "balanced: balanced = 5");
+    etcd_clients::assert_same_output(|| Command::new(&program), "balanced: balanced = 5");
 }
 
 #[test]
 #[ignore = "takes minutes to build: `cargo xtask prove` runs it"]
-fn the_zookeeper_client_crate_hears_the_same_from_both() {
+fn zookeeper_client_crate_output_matches_java() {
     let Some(program) = peer("zookeeper-client-check").filter(|_| peers()) else { return };
-    zookeeper_clients::both_print_the_same("zookeeper-client", |ensemble| {
+    zookeeper_clients::assert_same_output("zookeeper-client", |ensemble| {
         let mut command = Command::new(&program);
         command.arg(ensemble.hosts());
         zookeeper_clients::run("zookeeper-client-check", command)

@@ -6,25 +6,25 @@ use std::path::Path;
 use std::process::Command;
 
 /// Runs `command` with the endpoints of a new cluster, leader first.
-fn drive(mut command: Command, kind: Kind) -> String {
+fn run_client(mut command: Command, kind: Kind) -> String {
     let cluster = Cluster::start(&[kind; 3]);
     let leader = cluster.leader();
     command.args((0..3).map(|i| &cluster.members[(leader + i) % 3].client));
     let output = command.output().expect("run client");
-    let printed = format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-    assert!(output.status.success(), "{kind:?}:\n{printed}");
-    printed
+    let transcript = format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    assert!(output.status.success(), "{kind:?}:\n{transcript}");
+    transcript
 }
 
 /// Compares a client's output against both servers. `marker` is a line that proves the client ran to completion.
-pub fn hears_the_same(command: impl Fn() -> Command, knows: &str) {
+pub fn assert_same_output(command: impl Fn() -> Command, marker: &str) {
     if peer("etcd-3.5.16/etcd").is_none() {
         return;
     }
-    let (go, ours) = (drive(command(), Kind::Go), drive(command(), Kind::Quorate));
-    assert!(go.contains(knows), "{go}");
-    let differs = go.lines().zip(ours.lines()).find(|(go, ours)| go != ours);
-    assert!(go == ours, "first difference: {differs:?}\nGo etcd:\n{go}\nQuorate:\n{ours}");
+    let (go, ours) = (run_client(command(), Kind::Go), run_client(command(), Kind::Quorate));
+    assert!(go.contains(marker), "{go}");
+    let difference = go.lines().zip(ours.lines()).find(|(go, ours)| go != ours);
+    assert!(go == ours, "first difference: {difference:?}\nGo etcd:\n{go}\nQuorate:\n{ours}");
 }
 
 fn source(path: &str) -> std::path::PathBuf {
@@ -38,24 +38,24 @@ fn python(library: &Path, program: &str) -> Command {
 }
 
 #[test]
-fn pythons_etcd3_hears_the_same_from_both() {
+fn python_etcd3_output_matches_go_etcd() {
     let Some(library) = peer("python-etcd3") else { return };
-    hears_the_same(|| python(&library, "etcd/python/etcd3_check.py"), "third, after a death: [True]");
+    assert_same_output(|| python(&library, "etcd/python/etcd3_check.py"), "third, after a death: [True]");
 }
 
 #[test]
-fn pythons_aetcd_hears_the_same_from_both() {
+fn python_aetcd_output_matches_go_etcd() {
     let Some(library) = peer("python-aetcd") else { return };
-    hears_the_same(|| python(&library, "etcd/python/aetcd_check.py"), "third, after a death: True");
+    assert_same_output(|| python(&library, "etcd/python/aetcd_check.py"), "third, after a death: True");
 }
 
 #[test]
-fn nodes_etcd3_hears_the_same_from_both() {
+fn node_etcd3_output_matches_go_etcd() {
     let Some(library) = peer("node-etcd3/node_modules") else { return };
     let command = || {
         let mut node = Command::new("node");
         node.arg(source("etcd/node/etcd3_check.cjs")).env("NODE_PATH", &library);
         node
     };
-    hears_the_same(command, "leader: one, still");
+    assert_same_output(command, "leader: one, still");
 }

@@ -1,16 +1,16 @@
 //! Differential tests: unmodified etcdctl must print the same output against Quorate and Go etcd.
 
-pub mod access;
+pub mod auth;
 pub mod leases;
+pub mod maintenance;
 pub mod members;
 pub mod raw;
 pub mod side;
 pub mod streams;
-pub mod upkeep;
 
-use self::side::{Side, Step, differences, differences_with, grant, sorted, step, typed};
+use self::side::{Side, Step, compare_clusters, compare_clusters_with, grant, sorted, step, with_stdin};
 use self::streams::{Stream, Watch};
-use crate::support::compare::{Printed, etcdctl, mask};
+use crate::support::compare::{CommandOutput, etcdctl, mask};
 use crate::support::{Cluster, Kind, etcdctls, peer};
 use std::fmt::Write;
 use std::path::Path;
@@ -35,8 +35,8 @@ fn puts_and_gets() -> Vec<Step> {
         step("get foo --consistency=s"),
         step("get foo --consistency=l"),
         step("get foo --consistency=x"),
-        typed("put typed", "from standard input"),
-        typed("put typed/lines", "one\ntwo\n"),
+        with_stdin("put typed", "from standard input"),
+        with_stdin("put typed/lines", "one\ntwo\n"),
         step("get typed --prefix"),
         step("put ''"),
         step("put '' x"),
@@ -49,9 +49,9 @@ fn puts_and_gets() -> Vec<Step> {
         step("put foo x --lease=1234"),
         step("put foo x --lease=zz"),
         step("put"),
-        typed("put large", "x".repeat(1_500_000)),
-        typed("put larger", "x".repeat(1_600_000)),
-        typed("put largest", "x".repeat(2_500_000)),
+        with_stdin("put large", "x".repeat(1_500_000)),
+        with_stdin("put larger", "x".repeat(1_600_000)),
+        with_stdin("put largest", "x".repeat(2_500_000)),
         step("get large --keys-only"),
     ];
     for i in 1..=9 {
@@ -115,28 +115,28 @@ fn transactions() -> Vec<Step> {
         }) + "\n\n"
     };
     vec![
-        typed("txn", "value(\"tk\") = \"x\"\n\nput tk success\n\nput tk failure\n\n"),
-        typed("txn", "value(\"tk\") = \"failure\"\n\nput tk success\nget tk\n\nput tk failure\n\n"),
-        typed("txn -w json", "version(\"tk\") = \"2\"\n\nget tk\nput other 1\nget other\n\nget tk\n\n"),
-        typed("txn -w json", "version(\"tk\") > \"2\"\n\nget tk\n\nget other\n\n"),
-        typed("txn", "create(\"tk\") < \"9999\"\nmod(\"tk\") > \"0\"\n\ndel other\nget other\n\n\n"),
-        typed("txn", "create(\"none\") = \"0\"\n\nput none 1\n\nput none 2\n\n"),
-        typed("txn", "create(\"none\") = \"0\"\n\nput none 1\n\nput none 2\n\n"),
-        typed("txn", "value(\"absent\") = \"\"\n\nput absent 1\n\nput absent 2\n\n"),
-        typed("txn", "lease(\"tk\") = \"0\"\n\nget tk\n\n\n"),
-        typed("txn", "value(\"tk\") != \"zz\"\n\nget tk --limit=1\n\n\n"),
-        typed("txn", "\nput dup 1\nput dup 2\n\n\n"),
-        typed("txn", "\nput dup 1\ndel dup\n\n\n"),
-        typed("txn", "\ndel dup --prefix\nput duplicate 1\n\n\n"),
-        typed("txn", "\nput left 1\n\nput left 2\n\n"),
-        typed("txn", "\nget tk --rev=999\n\n\n"),
-        typed("txn", "\nput '' x\n\n\n"),
-        typed("txn", "nonsense\n\n\n\n"),
-        typed("txn", many(128)),
-        typed("txn", many(129)),
+        with_stdin("txn", "value(\"tk\") = \"x\"\n\nput tk success\n\nput tk failure\n\n"),
+        with_stdin("txn", "value(\"tk\") = \"failure\"\n\nput tk success\nget tk\n\nput tk failure\n\n"),
+        with_stdin("txn -w json", "version(\"tk\") = \"2\"\n\nget tk\nput other 1\nget other\n\nget tk\n\n"),
+        with_stdin("txn -w json", "version(\"tk\") > \"2\"\n\nget tk\n\nget other\n\n"),
+        with_stdin("txn", "create(\"tk\") < \"9999\"\nmod(\"tk\") > \"0\"\n\ndel other\nget other\n\n\n"),
+        with_stdin("txn", "create(\"none\") = \"0\"\n\nput none 1\n\nput none 2\n\n"),
+        with_stdin("txn", "create(\"none\") = \"0\"\n\nput none 1\n\nput none 2\n\n"),
+        with_stdin("txn", "value(\"absent\") = \"\"\n\nput absent 1\n\nput absent 2\n\n"),
+        with_stdin("txn", "lease(\"tk\") = \"0\"\n\nget tk\n\n\n"),
+        with_stdin("txn", "value(\"tk\") != \"zz\"\n\nget tk --limit=1\n\n\n"),
+        with_stdin("txn", "\nput dup 1\nput dup 2\n\n\n"),
+        with_stdin("txn", "\nput dup 1\ndel dup\n\n\n"),
+        with_stdin("txn", "\ndel dup --prefix\nput duplicate 1\n\n\n"),
+        with_stdin("txn", "\nput left 1\n\nput left 2\n\n"),
+        with_stdin("txn", "\nget tk --rev=999\n\n\n"),
+        with_stdin("txn", "\nput '' x\n\n\n"),
+        with_stdin("txn", "nonsense\n\n\n\n"),
+        with_stdin("txn", many(128)),
+        with_stdin("txn", many(129)),
         step("get many --prefix --count-only -w fields"),
         step("del many --prefix"),
-        typed("txn", "\n\n\n"),
+        with_stdin("txn", "\n\n\n"),
         step("get tk -w json"),
     ]
 }
@@ -150,7 +150,7 @@ fn compactions() -> Vec<Step> {
         step("get foo --rev=3"),
         step("get foo --rev=7"),
         step("get foo --rev=3 -w json"),
-        typed("txn", "\nget foo --rev=3\n\n\n"),
+        with_stdin("txn", "\nget foo --rev=3\n\n\n"),
     ]
 }
 
@@ -178,11 +178,11 @@ fn cluster() -> Vec<Step> {
 }
 
 /// Creates the history that watches from a past revision replay.
-fn past() -> Vec<Step> {
+fn watch_history() -> Vec<Step> {
     vec![
         step("put past/a 1"),
         step("put past/a 2"),
-        typed("txn", "\nput past/b 1\ndel past/a\nput past/c 1\n\n\n"),
+        with_stdin("txn", "\nput past/b 1\ndel past/a\nput past/c 1\n\n\n"),
         step("del past/ --prefix"),
         step("put past/z END"),
     ]
@@ -198,10 +198,10 @@ fn watches() -> Vec<Watch> {
             step(&format!("put {key} END")),
         ]
     };
-    let plain = |line: &str, meanwhile: Vec<Step>| Watch::new(step(line), meanwhile, "END");
+    let plain = |line: &str, writes: Vec<Step>| Watch::new(step(line), writes, "END");
     // JSON output encodes "END" in base64.
-    let json = |line: &str, meanwhile: Vec<Step>| Watch::new(step(line), meanwhile, "RU5E");
-    let several = "\nput wa 1\nput wb 2\ndel wc\nput w9 END\n\n\n";
+    let json = |line: &str, writes: Vec<Step>| Watch::new(step(line), writes, "RU5E");
+    let multi_key_txn = "\nput wa 1\nput wb 2\ndel wc\nput w9 END\n\n\n";
     vec![
         plain("watch w1", changes("w1")),
         plain("watch w1 --prev-kv", changes("w1")),
@@ -212,9 +212,9 @@ fn watches() -> Vec<Watch> {
         plain("watch w1 w3", [changes("w3"), changes("w2")].concat()),
         plain("watch w1 w3 --prev-kv", changes("w2")),
         plain("watch '' --prefix", changes("elsewhere")),
-        plain("watch w --prefix", vec![step("put wc c"), typed("txn", several)]),
-        json("watch w --prefix -w json", vec![typed("txn", several)]),
-        plain("watch w --prefix --prev-kv", vec![step("put wc c"), typed("txn", several)]),
+        plain("watch w --prefix", vec![step("put wc c"), with_stdin("txn", multi_key_txn)]),
+        json("watch w --prefix -w json", vec![with_stdin("txn", multi_key_txn)]),
+        plain("watch w --prefix --prev-kv", vec![step("put wc c"), with_stdin("txn", multi_key_txn)]),
         plain("watch w1 --progress-notify", changes("w1")),
         plain("--endpoints={2} watch w1", changes("w1")),
         // Past, future and compacted start revisions.
@@ -226,12 +226,12 @@ fn watches() -> Vec<Watch> {
         plain("watch w1 --rev=3", Vec::new()),
         json("watch w1 --rev=3 -w json", Vec::new()),
         // Interactive mode: multiple watches per stream, and progress requests.
-        Watch::new(typed("watch -i", "watch w1\n"), changes("w1"), "END"),
+        Watch::new(with_stdin("watch -i", "watch w1\n"), changes("w1"), "END"),
         // The output of two watchers interleaves in any order.
-        Watch::new(typed("watch -i", "watch --prefix w\nwatch w5\n"), changes("w5"), "END").twice().only(""),
-        Watch::new(typed("watch -i", "watch w1\nprogress\n"), Vec::new(), "progress notify"),
-        Watch::new(typed("watch -i", "nonsense\nwatch w1\n"), changes("w1"), "END"),
-        Watch::new(typed("watch -i", "watch --rev=x w\nwatch w1\n"), changes("w1"), "END"),
+        Watch::new(with_stdin("watch -i", "watch --prefix w\nwatch w5\n"), changes("w5"), "END").twice().only(""),
+        Watch::new(with_stdin("watch -i", "watch w1\nprogress\n"), Vec::new(), "progress notify"),
+        Watch::new(with_stdin("watch -i", "nonsense\nwatch w1\n"), changes("w1"), "END"),
+        Watch::new(with_stdin("watch -i", "watch --rev=x w\nwatch w1\n"), changes("w1"), "END"),
         // Execute a command for each event.
         Watch::new(step("watch w1 -- echo heard"), vec![step("put w1 a"), step("put w1 END")], "heard").twice(),
         Watch::new(step("watch w1 --prefix -- env"), vec![step("put w1 END")], "ETCD_WATCH_VALUE").only("ETCD_WATCH_"),
@@ -243,23 +243,23 @@ fn watches() -> Vec<Watch> {
 }
 
 #[test]
-fn etcdctl_prints_the_same_against_go_etcd() {
-    prints_the_same("3.5.16");
+fn etcdctl_output_matches_go_etcd() {
+    compare_output("3.5.16");
 }
 
 #[test]
 #[ignore = "spawns a thousand processes: `cargo xtask prove` runs it"]
-fn an_older_etcdctl_prints_the_same_against_go_etcd() {
-    prints_the_same("3.4.23");
+fn output_of_an_older_etcdctl_matches_go_etcd() {
+    compare_output("3.4.23");
 }
 
-fn prints_the_same(version: &str) {
-    differences_with(&[version], &[], |program, go, ours, wrong| {
-        for step in [puts_and_gets(), transactions(), compactions(), cluster(), upkeep::hashes()].iter().flatten() {
-            wrong.compare(&step.to_string(), &go.run(program, step), &ours.run(program, step));
+fn compare_output(version: &str) {
+    compare_clusters_with(&[version], &[], |program, go, ours, diffs| {
+        for step in [puts_and_gets(), transactions(), compactions(), cluster(), maintenance::hashes()].iter().flatten() {
+            diffs.compare(&step.to_string(), &go.run(program, step), &ours.run(program, step));
         }
-        for step in past() {
-            wrong.compare(&step.to_string(), &go.run(program, &step), &ours.run(program, &step));
+        for step in watch_history() {
+            diffs.compare(&step.to_string(), &go.run(program, &step), &ours.run(program, &step));
         }
         for watch in watches() {
             // Delete leftover keys so that END is printed only once.
@@ -267,95 +267,99 @@ fn prints_the_same(version: &str) {
                 side.run(program, &step("del w --prefix"));
                 side.run(program, &step("del elsewhere"));
             }
-            wrong.compare(&watch.step.to_string(), &watch.run(program, go), &watch.run(program, ours));
+            diffs.compare(&watch.step.to_string(), &watch.run(program, go), &watch.run(program, ours));
         }
-        for step in [leases::leases(), upkeep::upkeep()].iter().flatten() {
-            wrong.compare(&step.to_string(), &go.run(program, step), &ours.run(program, step));
+        for step in [leases::leases(), maintenance::steps()].iter().flatten() {
+            diffs.compare(&step.to_string(), &go.run(program, step), &ours.run(program, step));
         }
     });
 }
 
 #[test]
-fn streams_that_go_on_print_the_same_against_go_etcd() {
-    differences(|program, go, ours, wrong| {
-        wrong.compare("lease keep-alive", &keep_alive(program, go), &keep_alive(program, ours));
-        wrong.compare("expiry", &expiry(program, go), &expiry(program, ours));
-        wrong.compare("lock", &locks(program, go), &locks(program, ours));
-        wrong.compare("elect", &elections(program, go), &elections(program, ours));
+fn streaming_commands_match_go_etcd() {
+    compare_clusters(|program, go, ours, diffs| {
+        diffs.compare("lease keep-alive", &keep_alive(program, go), &keep_alive(program, ours));
+        diffs.compare("expiry", &expiry(program, go), &expiry(program, ours));
+        diffs.compare("lock", &locks(program, go), &locks(program, ours));
+        diffs.compare("elect", &elections(program, go), &elections(program, ours));
     });
 }
 
 /// `lease keep-alive` renews at a third of the TTL until the lease is revoked.
-fn keep_alive(program: &Path, side: &Side) -> Printed {
+fn keep_alive(program: &Path, side: &Side) -> CommandOutput {
     side.run(program, &grant("kept", "lease grant 6"));
     let mut stream = Stream::start(program, side, &step("lease keep-alive {kept}"));
     let renewed = stream.wait_for("keepalived with TTL(6)", 2);
     side.run(program, &step("lease revoke {kept}"));
-    let mut printed = stream.join(side);
+    let mut output = stream.join(side);
     // The number of renewals depends on timing.
-    let mut lines: Vec<&str> = printed.stdout.lines().collect();
+    let mut lines: Vec<&str> = output.stdout.lines().collect();
     lines.dedup();
-    printed.stdout = format!("renewed twice: {renewed}\n{}", lines.join("\n"));
-    printed
+    output.stdout = format!("renewed twice: {renewed}\n{}", lines.join("\n"));
+    output
 }
 
 /// A watcher receives the deletions when a lease expires.
-fn expiry(program: &Path, side: &Side) -> Printed {
+fn expiry(program: &Path, side: &Side) -> CommandOutput {
     side.run(program, &grant("short", "lease grant 2"));
     let puts = [step("put short/1 x --lease={short}"), step("put short/2 y --lease={short}")];
     let mut stream = Stream::start(program, side, &step("watch short/ --prefix --rev=1"));
     puts.iter().for_each(|put| drop(side.run(program, put)));
     stream.wait_for("DELETE", 2);
-    stream.end(side)
+    stream.stop(side)
 }
 
 /// Two clients contend for a lock.
-fn locks(program: &Path, side: &Side) -> Printed {
+fn locks(program: &Path, side: &Side) -> CommandOutput {
     let once = side.run(program, &step("lock door echo held once"));
     let mut first = Stream::start(program, side, &step("lock door"));
-    let got = first.wait_for("door/", 1);
-    let waits = Stream::start(program, side, &step("--endpoints={2} lock door echo held in time"));
+    let acquired = first.wait_for("door/", 1);
+    let waiter = Stream::start(program, side, &step("--endpoints={2} lock door echo held in time"));
     crate::support::wait("the second client to queue", || {
         side.run(program, &step("get door/ --prefix --keys-only")).stdout.matches("door/").count() == 2
     });
-    let first = first.end(side);
-    let second = waits.join(side);
-    let left = side.run(program, &step("get door/ --prefix --keys-only"));
+    let first = first.stop(side);
+    let second = waiter.join(side);
+    let remaining = side.run(program, &step("get door/ --prefix --keys-only"));
     let lease = side.run(program, &step("lock door --ttl=0 echo x"));
-    Printed { code: second.code, stdout: format!("{once}\n{got}\n{first}\n{second}\n{left}\n{lease}"), stderr: String::new() }
+    CommandOutput {
+        code: second.code,
+        stdout: format!("{once}\n{acquired}\n{first}\n{second}\n{remaining}\n{lease}"),
+        stderr: String::new(),
+    }
 }
 
 /// Two candidates campaign while a third client observes.
-fn elections(program: &Path, side: &Side) -> Printed {
+fn elections(program: &Path, side: &Side) -> CommandOutput {
     let mut first = Stream::start(program, side, &step("elect throne one"));
     first.wait_for("one", 1);
-    let mut looks = Stream::start(program, side, &step("--endpoints={3} elect throne -l"));
-    looks.wait_for("one", 1);
+    let mut observer = Stream::start(program, side, &step("--endpoints={3} elect throne -l"));
+    observer.wait_for("one", 1);
     let mut second = Stream::start(program, side, &step("--endpoints={2} elect throne two"));
     crate::support::wait("the second candidate to queue", || {
         side.run(program, &step("get throne/ --prefix --keys-only")).stdout.matches("throne/").count() == 2
     });
-    let first = first.end(side);
+    let first = first.stop(side);
     second.wait_for("two", 1);
-    looks.wait_for("two", 1);
-    let (second, looks) = (second.end(side), looks.end(side));
-    Printed { code: None, stdout: format!("{first}\n{second}\n{looks}"), stderr: String::new() }
+    observer.wait_for("two", 1);
+    let (second, observer) = (second.stop(side), observer.stop(side));
+    CommandOutput { code: None, stdout: format!("{first}\n{second}\n{observer}"), stderr: String::new() }
 }
 
 #[test]
-fn what_etcdctl_cannot_ask_is_answered_alike() {
-    differences(|program, go, ours, wrong| {
+fn raw_grpc_responses_match_go_etcd() {
+    compare_clusters(|program, go, ours, diffs| {
         for side in [go, ours] {
             (0..5).for_each(|i| drop(side.run(program, &step(&format!("put before {i}")))));
             side.run(program, &step("compaction 4"));
         }
-        raw::compare(go, ours, wrong);
+        raw::compare(go, ours, diffs);
     });
 }
 
 /// `member list` sorts by id, and ids differ between the clusters, so the comparison ignores order.
 #[test]
-fn member_lists_say_the_same_in_every_format() {
+fn member_list_matches_in_every_format() {
     let (Some(etcdctls), Some(_)) = (etcdctls(), peer("etcd-3.5.16/etcd")) else { return };
     let (go, ours) = (Cluster::start(&[Kind::Go; 3]), Cluster::start(&[Kind::Quorate; 3]));
     for (version, program) in &etcdctls {
@@ -380,7 +384,7 @@ fn member_lists_say_the_same_in_every_format() {
 }
 
 #[test]
-fn move_leader_moves_the_leader() {
+fn move_leader_transfers_leadership() {
     let Some(etcdctls) = etcdctls() else { return };
     for kind in [Kind::Go, Kind::Quorate] {
         if kind == Kind::Go && peer("etcd-3.5.16/etcd").is_none() {
@@ -396,9 +400,9 @@ fn move_leader_moves_the_leader() {
             assert!(moved.stdout.starts_with("Leadership transferred from "), "{kind:?}: {moved}");
             assert_eq!(cluster.leader(), target, "{kind:?}, etcdctl {version}");
             // On a follower, the command fails with the same error for both implementations.
-            let refused = etcdctl(program, &cluster.members[leader].client, &["move-leader", &id], "");
-            assert_ne!(refused.code, Some(0));
-            assert!(refused.stderr.contains("no leader endpoint given at"), "{kind:?}: {refused}");
+            let rejected = etcdctl(program, &cluster.members[leader].client, &["move-leader", &id], "");
+            assert_ne!(rejected.code, Some(0));
+            assert!(rejected.stderr.contains("no leader endpoint given at"), "{kind:?}: {rejected}");
         }
     }
 }

@@ -7,7 +7,7 @@ use serde_json::Value;
 use std::process::{Command, Stdio};
 
 /// Path and body of each request, in order. Keys and values are base64.
-const QUESTIONS: [(&str, &str); 31] = [
+const REQUESTS: [(&str, &str); 31] = [
     ("/v3/kv/put", r#"{"key":"Zm9v","value":"YmFy"}"#),
     ("/v3/kv/range", r#"{"key":"Zm9v"}"#),
     ("/v3beta/kv/range", r#"{"key":"Zm9v","keys_only":true}"#),
@@ -51,15 +51,15 @@ fn post(member: &Member, path: &str, body: &str) -> (String, Value) {
         .args(["-s", "-m", "20", "-w", "\n%{http_code}", "-d", body, &format!("{}{path}", member.client)])
         .output()
         .expect("run curl");
-    let told = String::from_utf8(output.stdout).expect("UTF-8 output");
-    let (answer, status) = told.trim_end().rsplit_once('\n').expect("output ends with the status code");
-    (status.to_owned(), serde_json::from_str(answer.trim()).unwrap_or_else(|_| Value::from(answer.trim())))
+    let stdout = String::from_utf8(output.stdout).expect("UTF-8 output");
+    let (response, status) = stdout.trim_end().rsplit_once('\n').expect("output ends with the status code");
+    (status.to_owned(), serde_json::from_str(response.trim()).unwrap_or_else(|_| Value::from(response.trim())))
 }
 
 /// Removes cluster-specific fields (ids, terms, sizes, URLs) and fields that only some gateway versions emit (default values, the
 /// duplicate error text).
-fn comparable(answer: Value) -> Value {
-    const OWN: [&str; 15] = [
+fn normalize(response: Value) -> Value {
+    const IGNORED_FIELDS: [&str; 15] = [
         "cluster_id",
         "member_id",
         "raft_term",
@@ -76,12 +76,12 @@ fn comparable(answer: Value) -> Value {
         "error",
         "details",
     ];
-    match answer {
+    match response {
         Value::Object(fields) => {
             let kept = fields
                 .into_iter()
-                .filter(|(name, _)| !OWN.contains(&name.as_str()))
-                .map(|(name, value)| (name, comparable(value)));
+                .filter(|(name, _)| !IGNORED_FIELDS.contains(&name.as_str()))
+                .map(|(name, value)| (name, normalize(value)));
             let is_default = |value: &Value| {
                 matches!(value, Value::Null | Value::Bool(false))
                     || [Value::from(""), Value::from("0"), Value::from(0)].contains(value)
@@ -89,57 +89,57 @@ fn comparable(answer: Value) -> Value {
             };
             Value::Object(kept.filter(|(_, value)| !is_default(value)).collect())
         }
-        Value::Array(values) => values.into_iter().map(comparable).collect(),
+        Value::Array(values) => values.into_iter().map(normalize).collect(),
         other => other,
     }
 }
 
 #[test]
-fn curl_hears_the_same_from_both() {
+fn gateway_responses_match_go_etcd() {
     if peer("etcd-3.5.16/etcd").is_none() {
         return;
     }
     let clusters = [Kind::Go, Kind::Quorate].map(|kind| Cluster::start(&[kind]));
-    let mut differ = Vec::new();
-    for (path, body) in QUESTIONS {
+    let mut mismatches = Vec::new();
+    for (path, body) in REQUESTS {
         let [go, ours] = clusters.each_ref().map(|cluster| post(&cluster.members[0], path, body));
         println!("{path} {body}\n  {} {}\n  {} {}", go.0, go.1, ours.0, ours.1);
         // JSON syntax errors are library-specific, so they are checked separately below.
-        let same = go.0 == ours.0 && comparable(go.1.clone()) == comparable(ours.1.clone());
+        let same = go.0 == ours.0 && normalize(go.1.clone()) == normalize(ours.1.clone());
         if !same {
-            differ.push(format!("{path} {body}\n  Go etcd: {go:?}\n  Quorate: {ours:?}"));
+            mismatches.push(format!("{path} {body}\n  Go etcd: {go:?}\n  Quorate: {ours:?}"));
         }
     }
-    assert!(differ.is_empty(), "{}", differ.join("\n"));
+    assert!(mismatches.is_empty(), "{}", mismatches.join("\n"));
 
     let ours = &clusters[1].members[0];
-    for (path, body, sentence) in
+    for (path, body, expected) in
         [("/v3/kv/put", "{\"key\":{}}", "map"), ("/v3/kv/put", "{\"key\"", "EOF"), ("/v3/kv/put", "{\"key\":\"?\"}", "base64")]
     {
-        let (status, answer) = post(ours, path, body);
+        let (status, response) = post(ours, path, body);
         assert!(
-            status == "400" && answer["code"] == 3 && answer["message"].to_string().contains(sentence),
-            "{body}: {status} {answer}"
+            status == "400" && response["code"] == 3 && response["message"].to_string().contains(expected),
+            "{body}: {status} {response}"
         );
     }
     assert_eq!(post(ours, "/v3/nothing", "{}").0, "404");
     // Unterminated input must not be buffered without limit.
-    let endless = format!("{{\"ID\":\"{}", "7".repeat(100_000));
+    let unterminated = format!("{{\"ID\":\"{}", "7".repeat(100_000));
     for path in ["/v3/lease/keepalive", "/v3/lease/grant"] {
-        let (status, answer) = post(ours, path, &endless);
-        assert!(status == "429" && answer["code"] == 8, "{path}: {status} {answer}");
+        let (status, response) = post(ours, path, &unterminated);
+        assert!(status == "429" && response["code"] == 8, "{path}: {status} {response}");
     }
 
     // A watch streams one line per response.
-    let asked = r#"{"create_request":{"key":"dw=="}}"#;
-    let folder = tempfile::tempdir().expect("create temp dir");
-    let told = folder.path().join("watch");
+    let request = r#"{"create_request":{"key":"dw=="}}"#;
+    let dir = tempfile::tempdir().expect("create temp dir");
+    let output_path = dir.path().join("watch");
     let mut curl = Command::new("curl")
-        .args(["-s", "-N", "-o", told.to_str().expect("UTF-8 path"), "-d", asked, &format!("{}/v3/watch", ours.client)])
+        .args(["-s", "-N", "-o", output_path.to_str().expect("UTF-8 path"), "-d", request, &format!("{}/v3/watch", ours.client)])
         .stdout(Stdio::null())
         .spawn()
         .expect("spawn curl");
-    let lines = || std::fs::read_to_string(&told).unwrap_or_default();
+    let lines = || std::fs::read_to_string(&output_path).unwrap_or_default();
     wait("the watch to be created", || lines().contains(r#""created":true"#));
     post(ours, "/v3/kv/put", r#"{"key":"dw==","value":"MQ=="}"#);
     let event = Regex::new(r#"\{"result":\{"header":\{[^}]*\},"events":\[\{"kv":\{"key":"dw=="[^}]*"value":"MQ=="\}\}\]\}\}\n"#)
@@ -159,7 +159,7 @@ fn a_certificate_authenticates_a_user_only_over_grpc() {
     let addresses = Addresses { listen_client: url.clone(), listen_peer: peer.clone(), client: url.clone(), peer };
     let mut cluster = Cluster::assemble(&[Kind::Quorate], &[addresses], &["--client-cert-auth", "--host-whitelist=other"], &[]);
     for (flag, file) in [("--cert-file", "member.crt"), ("--key-file", "member.key"), ("--trusted-ca-file", "ca.crt")] {
-        cluster.members[0].tell(flag, Some(&pki.path(file)));
+        cluster.members[0].set_flag(flag, Some(&pki.path(file)));
     }
     cluster.members[0].spawn();
     let post = |path: &str, body: &str, options: &[&str]| {

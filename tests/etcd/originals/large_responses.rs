@@ -1,6 +1,6 @@
 //! Streamed responses must equal the responses that Go etcd builds in memory.
 
-use crate::support::dice::ops;
+use crate::support::random::ops;
 use crate::support::watching::connect;
 use crate::support::{Cluster, Kind, peer};
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
@@ -12,7 +12,7 @@ fn txn(steps: Vec<Op>) -> TxnRequest {
 }
 
 /// Writes 120 keys of 100 KB, runs a transaction that mixes reads, deletes and puts, then deletes the remaining keys.
-async fn answers(kind: Kind) -> (TxnResponse, DeleteRangeResponse) {
+async fn collect_responses(kind: Kind) -> (TxnResponse, DeleteRangeResponse) {
     let cluster = Cluster::start(&[kind]);
     let mut kv = KvClient::new(connect(&cluster.members[0]).await).max_decoding_message_size(usize::MAX);
     let put = |number: usize, bytes: usize| {
@@ -35,18 +35,21 @@ async fn answers(kind: Kind) -> (TxnResponse, DeleteRangeResponse) {
         Op::RequestRange(RangeRequest { min_mod_revision: 14, ..all() }),
         Op::RequestRange(RangeRequest { revision: 3, ..all() }),
     ];
-    let done = kv.txn(txn(steps)).await.expect("transaction succeeds").into_inner();
+    let txn_response = kv.txn(txn(steps)).await.expect("transaction succeeds").into_inner();
     let deleted = kv.delete_range(delete("k/")).await.expect("delete succeeds").into_inner();
-    assert_eq!([&done.header, &deleted.header].map(|header| header.as_ref().expect("response has a header").revision), [14, 15]);
-    (TxnResponse { header: None, ..done }, DeleteRangeResponse { header: None, ..deleted })
+    assert_eq!(
+        [&txn_response.header, &deleted.header].map(|header| header.as_ref().expect("response has a header").revision),
+        [14, 15]
+    );
+    (TxnResponse { header: None, ..txn_response }, DeleteRangeResponse { header: None, ..deleted })
 }
 
 #[tokio::test]
-async fn long_answers_of_writes_are_those_of_go() {
+async fn large_write_responses_match_go_etcd() {
     if peer("etcd-3.5.16/etcd").is_none() {
         return;
     }
-    let (ours, theirs) = (answers(Kind::Quorate).await, answers(Kind::Go).await);
+    let (ours, theirs) = (collect_responses(Kind::Quorate).await, collect_responses(Kind::Go).await);
     assert_eq!((ours.0.responses.len(), ours.1.prev_kvs.len()), (9, 100));
     for (step, (ours, theirs)) in ours.0.responses.iter().zip(&theirs.0.responses).enumerate() {
         assert!(ours == theirs, "step {step} differs");

@@ -9,67 +9,67 @@ use std::time::{Duration, Instant};
 /// Extra time allowed for observing an expiry on a busy machine.
 const SLACK: Duration = Duration::from_secs(2);
 
-struct Leased {
+struct Fixture {
     cluster: Cluster,
     etcdctl: PathBuf,
 }
 
-impl Leased {
-    fn start(kinds: &[Kind]) -> Option<Leased> {
+impl Fixture {
+    fn start(kinds: &[Kind]) -> Option<Fixture> {
         let (Some(_), Some(etcdctl)) = (peer("etcd-3.5.16/etcd"), peer("etcdctl-3.5.16/etcdctl")) else { return None };
-        Some(Leased { cluster: Cluster::start(kinds), etcdctl })
+        Some(Fixture { cluster: Cluster::start(kinds), etcdctl })
     }
 
     /// Runs a space-separated etcdctl command against `member` and returns its stdout.
-    fn say(&self, member: usize, line: &str) -> String {
-        let words: Vec<&str> = line.split(' ').collect();
-        let printed = etcdctl(&self.etcdctl, &self.cluster.members[member].client, &words, "");
-        assert_eq!(printed.code, Some(0), "{line}: {printed}");
-        printed.stdout
+    fn run(&self, member: usize, line: &str) -> String {
+        let args: Vec<&str> = line.split(' ').collect();
+        let output = etcdctl(&self.etcdctl, &self.cluster.members[member].client, &args, "");
+        assert_eq!(output.code, Some(0), "{line}: {output}");
+        output.stdout
     }
 
     /// Grants a lease and attaches a key named after the lease id.
     fn grant(&self, member: usize, ttl: u64) -> String {
-        let said = self.say(member, &format!("lease grant {ttl}"));
-        let id = said.split(' ').nth(1).expect("output has a lease id").to_owned();
-        self.say(member, &format!("put --lease={id} {id} held"));
+        let stdout = self.run(member, &format!("lease grant {ttl}"));
+        let id = stdout.split(' ').nth(1).expect("output has a lease id").to_owned();
+        self.run(member, &format!("put --lease={id} {id} held"));
         id
     }
 
     fn renew(&self, member: usize, id: &str) {
-        let said = self.say(member, &format!("lease keep-alive --once {id}"));
-        assert!(said.contains("keepalived with TTL("), "{said}");
+        let stdout = self.run(member, &format!("lease keep-alive --once {id}"));
+        assert!(stdout.contains("keepalived with TTL("), "{stdout}");
     }
 
     /// Remaining TTL in seconds, queried through `member`.
-    fn left(&self, member: usize, id: &str) -> i64 {
-        let said = self.say(member, &format!("lease timetolive {id} -w json"));
-        let answer: serde_json::Value = serde_json::from_str(&said).expect("valid JSON");
-        answer["ttl"].as_i64().unwrap_or(0)
+    fn remaining_ttl(&self, member: usize, id: &str) -> i64 {
+        let stdout = self.run(member, &format!("lease timetolive {id} -w json"));
+        let response: serde_json::Value = serde_json::from_str(&stdout).expect("valid JSON");
+        response["ttl"].as_i64().unwrap_or(0)
     }
 
     /// Checks for the lease's key with a serializable read on `member`.
-    fn holds(&self, member: usize, id: &str) -> bool {
-        self.say(member, &format!("get --consistency=s {id}")).contains("held")
+    fn has_key(&self, member: usize, id: &str) -> bool {
+        self.run(member, &format!("get --consistency=s {id}")).contains("held")
     }
 
-    fn lead(&self, target: usize) {
+    fn move_leader(&self, target: usize) {
         let leader = self.cluster.leader();
         if leader != target {
             let id = format!("{:x}", self.cluster.members[target].status().expect("member reports status").id);
-            self.say(leader, &format!("move-leader {id}"));
+            self.run(leader, &format!("move-leader {id}"));
         }
         assert_eq!(self.cluster.leader(), target);
     }
 
     /// Waits until the key is deleted on all running members. Returns the time since `started`.
-    fn wait_gone(&self, id: &str, begin: Instant) -> Duration {
+    fn wait_deleted(&self, id: &str, started: Instant) -> Duration {
         for (i, member) in self.cluster.members.iter().enumerate() {
             if member.is_running() {
-                wait("the leased key to be deleted", || !self.holds(i, id));
+                wait("the leased key to be deleted", || !self.has_key(i, id));
             }
         }
-        begin.elapsed()
+        started.elapsed()
     }
 
     fn signal(&self, member: usize, name: &str) {
@@ -79,120 +79,123 @@ impl Leased {
 }
 
 #[test]
-fn members_of_both_kinds_hand_keep_alives_to_a_leader_of_the_other() {
-    let Some(leased) = Leased::start(&[Kind::Go, Kind::Quorate, Kind::Quorate]) else { return };
+fn keep_alives_are_forwarded_in_mixed_cluster() {
+    let Some(fixture) = Fixture::start(&[Kind::Go, Kind::Quorate, Kind::Quorate]) else { return };
     for (leader, follower) in [(0, 1), (1, 0), (1, 2)] {
-        leased.lead(leader);
-        let id = leased.grant(follower, 4);
-        let begin = Instant::now();
-        while begin.elapsed() < Duration::from_secs(6) {
-            leased.renew(follower, &id);
-            let left = leased.left(follower, &id);
-            assert!((2..=4).contains(&left), "member {follower} reports a TTL of {left} s under leader {leader}");
+        fixture.move_leader(leader);
+        let id = fixture.grant(follower, 4);
+        let started = Instant::now();
+        while started.elapsed() < Duration::from_secs(6) {
+            fixture.renew(follower, &id);
+            let remaining_ttl = fixture.remaining_ttl(follower, &id);
+            assert!(
+                (2..=4).contains(&remaining_ttl),
+                "member {follower} reports a TTL of {remaining_ttl} s under leader {leader}"
+            );
             std::thread::sleep(Duration::from_millis(700));
         }
-        assert!(leased.holds(follower, &id), "lease expired despite keep-alives via member {follower} under leader {leader}");
-        assert_eq!(leased.left(follower, "12345"), -1, "TTL of an unknown lease");
-        leased.say(follower, &format!("lease revoke {id}"));
-        leased.wait_gone(&id, begin);
+        assert!(fixture.has_key(follower, &id), "lease expired despite keep-alives via member {follower} under leader {leader}");
+        assert_eq!(fixture.remaining_ttl(follower, "12345"), -1, "TTL of an unknown lease");
+        fixture.run(follower, &format!("lease revoke {id}"));
+        fixture.wait_deleted(&id, started);
     }
     // Without keep-alives, a lease expires under either kind of leader.
     for leader in [0, 1] {
-        leased.lead(leader);
-        let begin = Instant::now();
-        let id = leased.grant(2, 2);
-        let took = leased.wait_gone(&id, begin);
-        assert!(took >= Duration::from_secs(2), "expired after {took:?}");
-        assert!(took <= Duration::from_secs(3) + SLACK, "expired after {took:?}");
+        fixture.move_leader(leader);
+        let started = Instant::now();
+        let id = fixture.grant(2, 2);
+        let elapsed = fixture.wait_deleted(&id, started);
+        assert!(elapsed >= Duration::from_secs(2), "expired after {elapsed:?}");
+        assert!(elapsed <= Duration::from_secs(3) + SLACK, "expired after {elapsed:?}");
     }
 }
 
 #[test]
-fn a_key_goes_with_its_lease_in_time_even_if_the_leader_dies() {
-    let Some(mut leased) = Leased::start(&[Kind::Quorate; 3]) else { return };
-    let begin = Instant::now();
-    let id = leased.grant(0, 3);
-    let took = leased.wait_gone(&id, begin);
-    assert!((Duration::from_secs(3)..Duration::from_secs(4) + SLACK).contains(&took), "expired after {took:?}");
+fn lease_expires_on_time_despite_leader_crash() {
+    let Some(mut fixture) = Fixture::start(&[Kind::Quorate; 3]) else { return };
+    let started = Instant::now();
+    let id = fixture.grant(0, 3);
+    let elapsed = fixture.wait_deleted(&id, started);
+    assert!((Duration::from_secs(3)..Duration::from_secs(4) + SLACK).contains(&elapsed), "expired after {elapsed:?}");
 
     // The new leader grants the full TTL, plus an election timeout for clients that could not renew during the election.
-    let leader = leased.cluster.leader();
-    let begin = Instant::now();
-    let id = leased.grant(leader, 3);
-    leased.cluster.members[leader].kill();
-    let died = Instant::now();
+    let leader = fixture.cluster.leader();
+    let started = Instant::now();
+    let id = fixture.grant(leader, 3);
+    fixture.cluster.members[leader].kill();
+    let killed_at = Instant::now();
     let survivor = (leader + 1) % 3;
-    leased.wait_gone(&id, begin);
-    let after = died.elapsed();
-    assert!(begin.elapsed() >= Duration::from_secs(3));
+    fixture.wait_deleted(&id, started);
+    let after = killed_at.elapsed();
+    assert!(started.elapsed() >= Duration::from_secs(3));
     assert!(after <= Duration::from_secs(3 + 1 + 1 + 1) + SLACK, "expired {after:?} after the leader was killed");
-    assert!(!leased.say(survivor, "lease list").contains(&id));
+    assert!(!fixture.run(survivor, "lease list").contains(&id));
 }
 
 #[test]
-fn what_is_left_of_a_lease_survives_its_leaders() {
-    let Some(mut leased) = Leased::start(&[Kind::Quorate; 3]) else { return };
-    let leader = leased.cluster.leader();
-    let begin = Instant::now();
-    let id = leased.grant(leader, 20);
-    let renewed = leased.grant(leader, 20);
-    wait("half of the TTL to elapse", || leased.left(leader, &id) < 10);
-    leased.renew(leader, &renewed);
-    leased.cluster.members[leader].kill();
-    let survivor = leased.cluster.leader();
-    let left = leased.left(survivor, &id);
-    assert!((8..=11).contains(&left), "remaining TTL is {left} s of 20 s");
-    let left = leased.left(survivor, &renewed);
-    assert!((18..=21).contains(&left), "remaining TTL of the renewed lease is {left} s");
+fn remaining_ttl_survives_leader_changes() {
+    let Some(mut fixture) = Fixture::start(&[Kind::Quorate; 3]) else { return };
+    let leader = fixture.cluster.leader();
+    let started = Instant::now();
+    let id = fixture.grant(leader, 20);
+    let renewed = fixture.grant(leader, 20);
+    wait("half of the TTL to elapse", || fixture.remaining_ttl(leader, &id) < 10);
+    fixture.renew(leader, &renewed);
+    fixture.cluster.members[leader].kill();
+    let survivor = fixture.cluster.leader();
+    let remaining_ttl = fixture.remaining_ttl(survivor, &id);
+    assert!((8..=11).contains(&remaining_ttl), "remaining TTL is {remaining_ttl} s of 20 s");
+    let remaining_ttl = fixture.remaining_ttl(survivor, &renewed);
+    assert!((18..=21).contains(&remaining_ttl), "remaining TTL of the renewed lease is {remaining_ttl} s");
 
     // Repeat with a leadership transfer.
-    leased.cluster.members[leader].spawn();
-    leased.cluster.wait_healthy();
+    fixture.cluster.members[leader].spawn();
+    fixture.cluster.wait_healthy();
     let next = (survivor + 1) % 3;
-    leased.lead(next);
-    let left = leased.left(survivor, &id);
-    assert!(left <= 11, "remaining TTL is {left} s");
-    let took = leased.wait_gone(&id, begin);
-    assert!(took >= Duration::from_secs(20), "expired after {took:?}");
-    assert!(leased.holds(survivor, &renewed));
+    fixture.move_leader(next);
+    let remaining_ttl = fixture.remaining_ttl(survivor, &id);
+    assert!(remaining_ttl <= 11, "remaining TTL is {remaining_ttl} s");
+    let elapsed = fixture.wait_deleted(&id, started);
+    assert!(elapsed >= Duration::from_secs(20), "expired after {elapsed:?}");
+    assert!(fixture.has_key(survivor, &renewed));
 }
 
 #[test]
-fn a_leader_that_was_paused_ends_no_lease_that_another_leader_renewed() {
-    let Some(leased) = Leased::start(&[Kind::Quorate; 3]) else { return };
-    let leader = leased.cluster.leader();
+fn paused_leader_does_not_expire_renewed_lease() {
+    let Some(fixture) = Fixture::start(&[Kind::Quorate; 3]) else { return };
+    let leader = fixture.cluster.leader();
     let other = (leader + 1) % 3;
-    let id = leased.grant(leader, 3);
-    leased.signal(leader, "-STOP");
-    let begin = Instant::now();
+    let id = fixture.grant(leader, 3);
+    fixture.signal(leader, "-STOP");
+    let started = Instant::now();
     wait("a new leader", || {
-        leased.cluster.members[other].status().is_some_and(|status| status.leader != 0) && {
-            let words = ["--command-timeout=1s", "lease", "keep-alive", "--once", &id];
-            etcdctl(&leased.etcdctl, &leased.cluster.members[other].client, &words, "").code == Some(0)
+        fixture.cluster.members[other].status().is_some_and(|status| status.leader != 0) && {
+            let args = ["--command-timeout=1s", "lease", "keep-alive", "--once", &id];
+            etcdctl(&fixture.etcdctl, &fixture.cluster.members[other].client, &args, "").code == Some(0)
         }
     });
-    while begin.elapsed() < Duration::from_secs(5) {
-        leased.renew(other, &id);
+    while started.elapsed() < Duration::from_secs(5) {
+        fixture.renew(other, &id);
         std::thread::sleep(Duration::from_millis(500));
     }
     // By the paused leader's clock, the lease expired long ago.
-    leased.signal(leader, "-CONT");
+    fixture.signal(leader, "-CONT");
     let resumed = Instant::now();
     while resumed.elapsed() < Duration::from_secs(3) {
-        leased.renew(other, &id);
+        fixture.renew(other, &id);
         std::thread::sleep(Duration::from_millis(500));
     }
     for member in 0..3 {
-        assert!(leased.holds(member, &id), "member {member} lost the key");
+        assert!(fixture.has_key(member, &id), "member {member} lost the key");
     }
 }
 
 #[test]
-fn etcdctl_says_of_leases_what_it_says_against_go() {
+fn etcdctl_lease_output_matches_go_etcd() {
     let Some(programs) = etcdctls() else { return };
-    let (Some(ours), Some(theirs)) = (Leased::start(&[Kind::Quorate]), Leased::start(&[Kind::Go])) else { return };
+    let (Some(ours), Some(theirs)) = (Fixture::start(&[Kind::Quorate]), Fixture::start(&[Kind::Go])) else { return };
     for (version, program) in programs {
-        let [ours, theirs] = [&ours, &theirs].map(|leased| converse(leased, &program));
+        let [ours, theirs] = [&ours, &theirs].map(|fixture| lease_transcript(fixture, &program));
         for (ours, theirs) in ours.iter().zip(&theirs) {
             assert_eq!(ours, theirs, "etcdctl {version}");
         }
@@ -200,7 +203,7 @@ fn etcdctl_says_of_leases_what_it_says_against_go() {
 }
 
 /// Returns the masked output of each command. `{lease}` expands to the last lease granted.
-fn converse(leased: &Leased, program: &Path) -> Vec<String> {
+fn lease_transcript(fixture: &Fixture, program: &Path) -> Vec<String> {
     let lines = [
         "lease list",
         "lease list -w json",
@@ -237,23 +240,23 @@ fn converse(leased: &Leased, program: &Path) -> Vec<String> {
         "put --lease=1234 a 1",
         "lease revoke 0",
     ];
-    let endpoint = &leased.cluster.members[0].client;
+    let endpoint = &fixture.cluster.members[0].client;
     let mut lease = "none yet".to_owned();
-    let mut said = Vec::new();
+    let mut transcript = Vec::new();
     for line in lines {
         let line = line.replace("{lease}", &lease);
-        let words: Vec<&str> = line.split(' ').collect();
-        let printed = etcdctl(program, endpoint, &words, "");
-        if let Some(id) = printed.stdout.strip_prefix("lease ").and_then(|rest| rest.split_once(" granted")) {
+        let args: Vec<&str> = line.split(' ').collect();
+        let output = etcdctl(program, endpoint, &args, "");
+        if let Some(id) = output.stdout.strip_prefix("lease ").and_then(|rest| rest.split_once(" granted")) {
             lease = id.0.to_owned();
         }
         // Mask TTLs, which can differ by a second.
-        let printed = mask(&printed, &[(endpoint.replace("http://", ""), "ENDPOINT".into()), (lease.clone(), "LEASE".into())]);
-        let mut text = format!("{line}\n{printed}").replace(&lease, "LEASE");
+        let output = mask(&output, &[(endpoint.replace("http://", ""), "ENDPOINT".into()), (lease.clone(), "LEASE".into())]);
+        let mut text = format!("{line}\n{output}").replace(&lease, "LEASE");
         for (pattern, replacement) in [(r#"("ttl":|"TTL" : )\d\d+"#, "${1}N"), (r"\b\d{15,}\b", "ID")] {
             text = regex::Regex::new(pattern).expect("valid regex").replace_all(&text, replacement).into_owned();
         }
-        said.push(text);
+        transcript.push(text);
     }
-    said
+    transcript
 }

@@ -15,10 +15,10 @@ use tonic::transport::Channel;
 use tonic::{Response, Status};
 
 /// Delay for an observer to subscribe or be notified, neither of which the test can detect.
-const A_WHILE: Duration = Duration::from_millis(300);
+const OBSERVER_DELAY: Duration = Duration::from_millis(300);
 
 #[test]
-fn both_kinds_tell_the_same_story() {
+fn locks_and_elections_match_go_etcd() {
     if peer("etcd-3.5.16/etcd").is_none() {
         return;
     }
@@ -27,7 +27,7 @@ fn both_kinds_tell_the_same_story() {
         let cluster = Cluster::start(&[kind]);
         runtime.block_on(async {
             let endpoint = Channel::from_shared(cluster.members[0].client.clone()).expect("valid URL");
-            story(endpoint.connect().await.expect("connect to member")).await
+            transcript(endpoint.connect().await.expect("connect to member")).await
         })
     });
     assert!(theirs.len() > 15, "{theirs:#?}");
@@ -35,88 +35,88 @@ fn both_kinds_tell_the_same_story() {
 }
 
 /// Formats a result without the cluster-specific header fields.
-fn told<T: Debug>(answer: Result<Response<T>, Status>, header: impl Fn(&mut T) -> &mut Option<ResponseHeader>) -> String {
-    match answer.map(Response::into_inner) {
-        Ok(mut answer) => {
-            let revision = header(&mut answer).take().map(|header| header.revision);
-            format!("{answer:?} at {revision:?}")
+fn describe<T: Debug>(response: Result<Response<T>, Status>, header: impl Fn(&mut T) -> &mut Option<ResponseHeader>) -> String {
+    match response.map(Response::into_inner) {
+        Ok(mut response) => {
+            let revision = header(&mut response).take().map(|header| header.revision);
+            format!("{response:?} at {revision:?}")
         }
         Err(status) => format!("{:?}: {}", status.code(), status.message()),
     }
 }
 
 /// Waits until `count` clients hold or wait for `name`.
-async fn line_up(channel: &Channel, name: &str, count: i64) {
+async fn wait_for_contenders(channel: &Channel, name: &str, count: i64) {
     let mut kv = KvClient::new(channel.clone());
     let (key, range_end) = (format!("{name}/").into(), format!("{name}0").into());
     let request = RangeRequest { key, range_end, count_only: true, ..Default::default() };
-    let begin = Instant::now();
+    let started = Instant::now();
     while kv.range(request.clone()).await.expect("range succeeds").into_inner().count != count {
-        assert!(begin.elapsed() < Duration::from_secs(60), "timed out waiting for {count} contenders for {name}");
+        assert!(started.elapsed() < Duration::from_secs(60), "timed out waiting for {count} contenders for {name}");
         sleep(Duration::from_millis(10)).await;
     }
 }
 
-async fn story(channel: Channel) -> Vec<String> {
-    let mut story = Vec::new();
+async fn transcript(channel: Channel) -> Vec<String> {
+    let mut transcript = Vec::new();
     let mut leases = LeaseClient::new(channel.clone());
     for id in [7, 8, 9] {
         leases.lease_grant(LeaseGrantRequest { id, ttl: 60 }).await.expect("grant lease");
     }
     let lock = |lease: i64| {
         let mut client = LockClient::new(channel.clone());
-        tokio::spawn(
-            async move { told(client.lock(LockRequest { name: "door".into(), lease }).await, |answer| &mut answer.header) },
-        )
+        tokio::spawn(async move {
+            describe(client.lock(LockRequest { name: "door".into(), lease }).await, |response| &mut response.header)
+        })
     };
     let mut unlock = LockClient::new(channel.clone());
-    story.push(lock(1234).await.expect("join task"));
-    story.push(lock(7).await.expect("join task"));
-    story.push(lock(7).await.expect("join task"));
+    transcript.push(lock(1234).await.expect("join task"));
+    transcript.push(lock(7).await.expect("join task"));
+    transcript.push(lock(7).await.expect("join task"));
     let second = lock(8);
-    line_up(&channel, "door", 2).await;
+    wait_for_contenders(&channel, "door", 2).await;
     let third = lock(9);
-    line_up(&channel, "door", 3).await;
-    story.push(format!("{} {}", second.is_finished(), third.is_finished()));
+    wait_for_contenders(&channel, "door", 3).await;
+    transcript.push(format!("{} {}", second.is_finished(), third.is_finished()));
     leases.lease_revoke(LeaseRevokeRequest { id: 8 }).await.expect("revoke lease");
-    story.push(told(unlock.unlock(UnlockRequest { key: "door/7".into() }).await, |answer| &mut answer.header));
-    story.push(second.await.expect("join task"));
-    story.push(third.await.expect("join task"));
-    story.push(told(unlock.unlock(UnlockRequest { key: "nothing".into() }).await, |answer| &mut answer.header));
-    story.push(told(unlock.unlock(UnlockRequest::default()).await, |answer| &mut answer.header));
+    transcript.push(describe(unlock.unlock(UnlockRequest { key: "door/7".into() }).await, |response| &mut response.header));
+    transcript.push(second.await.expect("join task"));
+    transcript.push(third.await.expect("join task"));
+    transcript.push(describe(unlock.unlock(UnlockRequest { key: "nothing".into() }).await, |response| &mut response.header));
+    transcript.push(describe(unlock.unlock(UnlockRequest::default()).await, |response| &mut response.header));
 
     let mut election = ElectionClient::new(channel.clone());
     let leader = || LeaderRequest { name: "mayor".into() };
     let campaign = |lease: i64, value: &str| CampaignRequest { name: "mayor".into(), lease, value: value.to_owned().into() };
-    story.push(told(election.leader(leader()).await, |answer| &mut answer.header));
+    transcript.push(describe(election.leader(leader()).await, |response| &mut response.header));
     // In Go etcd, `observe` does not return until there is a first message.
     let mut observer = election.clone();
     let request = leader();
     let observing = tokio::spawn(async move { observer.observe(request).await });
-    sleep(A_WHILE).await;
-    story.push(told(election.campaign(campaign(1234, "nobody")).await, |answer| &mut answer.header));
+    sleep(OBSERVER_DELAY).await;
+    transcript.push(describe(election.campaign(campaign(1234, "nobody")).await, |response| &mut response.header));
     let won = election.campaign(campaign(7, "one")).await.map(Response::into_inner).expect("uncontested campaign succeeds");
     let key = won.leader.clone();
-    story.push(format!("{key:?}"));
-    story.push(told(election.campaign(campaign(7, "one again")).await, |answer| &mut answer.header));
+    transcript.push(format!("{key:?}"));
+    transcript.push(describe(election.campaign(campaign(7, "one again")).await, |response| &mut response.header));
     let mut rival = election.clone();
     let request = campaign(9, "two");
-    let second = tokio::spawn(async move { told(rival.campaign(request).await, |answer| &mut answer.header) });
-    line_up(&channel, "mayor", 2).await;
-    story.push(told(election.leader(leader()).await, |answer| &mut answer.header));
+    let second = tokio::spawn(async move { describe(rival.campaign(request).await, |response| &mut response.header) });
+    wait_for_contenders(&channel, "mayor", 2).await;
+    transcript.push(describe(election.leader(leader()).await, |response| &mut response.header));
     let proclaim = |leader: Option<LeaderKey>| ProclaimRequest { leader, value: "one still".into() };
-    story.push(told(election.proclaim(proclaim(key.clone())).await, |answer| &mut answer.header));
-    sleep(A_WHILE).await;
-    story.push(told(election.resign(ResignRequest { leader: key.clone() }).await, |answer| &mut answer.header));
-    story.push(second.await.expect("join task"));
-    story.push(told(election.proclaim(proclaim(key.clone())).await, |answer| &mut answer.header));
-    story.push(told(election.proclaim(proclaim(None)).await, |answer| &mut answer.header));
-    story.push(told(election.resign(ResignRequest { leader: key }).await, |answer| &mut answer.header));
-    story.push(told(election.resign(ResignRequest { leader: None }).await, |answer| &mut answer.header));
+    transcript.push(describe(election.proclaim(proclaim(key.clone())).await, |response| &mut response.header));
+    sleep(OBSERVER_DELAY).await;
+    transcript.push(describe(election.resign(ResignRequest { leader: key.clone() }).await, |response| &mut response.header));
+    transcript.push(second.await.expect("join task"));
+    transcript.push(describe(election.proclaim(proclaim(key.clone())).await, |response| &mut response.header));
+    transcript.push(describe(election.proclaim(proclaim(None)).await, |response| &mut response.header));
+    transcript.push(describe(election.resign(ResignRequest { leader: key }).await, |response| &mut response.header));
+    transcript.push(describe(election.resign(ResignRequest { leader: None }).await, |response| &mut response.header));
     let mut observed = observing.await.expect("join task").expect("observe succeeds").into_inner();
     for _ in 0..4 {
-        let seen = observed.message().await.map(|seen| Response::new(seen.expect("stream is open")));
-        story.push(told(seen, |answer| &mut answer.header));
+        let message = observed.message().await.map(|message| Response::new(message.expect("stream is open")));
+        transcript.push(describe(message, |response| &mut response.header));
     }
-    story
+    transcript
 }

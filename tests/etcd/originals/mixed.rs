@@ -4,13 +4,13 @@ use crate::support::compare::etcdctl;
 use crate::support::{Cluster, Kind, peer, wait};
 use std::path::Path;
 
-struct Mixed {
+struct MixedCluster {
     cluster: Cluster,
     etcdctl: std::path::PathBuf,
     written: u32,
 }
 
-impl Mixed {
+impl MixedCluster {
     /// Writes through each running member and reads it back through the next.
     fn write_through_each(&mut self) {
         let running: Vec<String> =
@@ -28,7 +28,7 @@ impl Mixed {
         }
     }
 
-    fn lead(&mut self, target: usize) {
+    fn move_leader(&mut self, target: usize) {
         let leader = self.cluster.leader();
         if leader != target {
             let id = format!("{:x}", self.cluster.members[target].status().expect("member reports status").id);
@@ -40,27 +40,27 @@ impl Mixed {
 
     /// Waits until serializable reads return the same keys, values and revisions on every running member.
     fn assert_agreement(&self) {
-        let own_account = |endpoint: &str| {
+        let local_state = |endpoint: &str| {
             let got = etcdctl(&self.etcdctl, endpoint, &["get", "", "--prefix", "--consistency=s", "-w", "json"], "");
-            let answer: serde_json::Value = serde_json::from_str(&got.stdout).unwrap_or_else(|_| panic!("{endpoint}: {got}"));
-            (answer["header"]["revision"].clone(), answer["kvs"].clone(), answer["count"].clone())
+            let response: serde_json::Value = serde_json::from_str(&got.stdout).unwrap_or_else(|_| panic!("{endpoint}: {got}"));
+            (response["header"]["revision"].clone(), response["kvs"].clone(), response["count"].clone())
         };
         let running: Vec<&crate::support::Member> = self.cluster.members.iter().filter(|member| member.is_running()).collect();
         wait("all members to agree", || {
-            let first = own_account(&running[0].client);
-            running.iter().all(|member| own_account(&member.client) == first)
+            let first = local_state(&running[0].client);
+            running.iter().all(|member| local_state(&member.client) == first)
         });
     }
 }
 
 #[test]
-fn go_and_quorate_members_make_one_cluster_and_each_kind_leads() {
+fn mixed_cluster_works_under_either_leader() {
     let (Some(_), Some(etcdctl)) = (peer("etcd-3.5.16/etcd"), peer("etcdctl-3.5.16/etcdctl")) else { return };
     let cluster = Cluster::start(&[Kind::Go, Kind::Quorate, Kind::Quorate]);
-    let mut mixed = Mixed { cluster, etcdctl, written: 0 };
+    let mut mixed = MixedCluster { cluster, etcdctl, written: 0 };
     mixed.write_through_each();
     for leader in [1, 0, 2] {
-        mixed.lead(leader);
+        mixed.move_leader(leader);
         mixed.write_through_each();
         mixed.assert_agreement();
         // Go etcd proposes even this read through the log, whichever implementation leads.
@@ -70,7 +70,7 @@ fn go_and_quorate_members_make_one_cluster_and_each_kind_leads() {
 
     // Kill a leader of each kind. The survivors keep serving, and the restarted member catches up.
     for victim in [0, 1] {
-        mixed.lead(victim);
+        mixed.move_leader(victim);
         mixed.cluster.members[victim].kill();
         wait("a survivor to accept a write", || put(&mixed.etcdctl, &mixed.cluster, victim));
         mixed.write_through_each();

@@ -1,40 +1,40 @@
 //! In a mixed cluster, Go etcd and Quorate members must agree on users, roles and authorization decisions.
 
-use crate::support::compare::{Printed, etcdctl};
+use crate::support::compare::{CommandOutput, etcdctl};
 use crate::support::{Cluster, Kind, Member, peer, wait};
 use serde_json::Value;
 use std::path::PathBuf;
 use std::process::Command;
 
-struct Access {
+struct Fixture {
     cluster: Cluster,
     etcdctl: PathBuf,
 }
 
-impl Access {
-    fn ask(&self, member: &Member, line: &str) -> Printed {
+impl Fixture {
+    fn try_run(&self, member: &Member, line: &str) -> CommandOutput {
         etcdctl(&self.etcdctl, &member.client, &line.split(' ').collect::<Vec<_>>(), "")
     }
 
-    fn tell(&self, member: &Member, line: &str) -> String {
-        let printed = self.ask(member, line);
-        assert_eq!(printed.code, Some(0), "{line}: {printed}");
-        printed.stdout
+    fn run(&self, member: &Member, line: &str) -> String {
+        let output = self.try_run(member, line);
+        assert_eq!(output.code, Some(0), "{line}: {output}");
+        output.stdout
     }
 
-    fn hash(&self, member: &Member) -> Value {
-        let output = self.tell(member, "--user=root:root endpoint hashkv -w json");
-        let answer: Value = serde_json::from_str(&output).expect("valid JSON");
-        answer[0]["HashKV"]["hash"].clone()
+    fn hash_kv(&self, member: &Member) -> Value {
+        let output = self.run(member, "--user=root:root endpoint hashkv -w json");
+        let response: Value = serde_json::from_str(&output).expect("valid JSON");
+        response[0]["HashKV"]["hash"].clone()
     }
 }
 
 #[test]
-fn members_of_both_kinds_know_the_same_users_and_judge_alike() {
+fn mixed_cluster_agrees_on_users_and_permissions() {
     let (Some(_), Some(etcdctl)) = (peer("etcd-3.5.16/etcd"), peer("etcdctl-3.5.16/etcdctl")) else { return };
     // Mix both implementations, so that each must agree with the other.
     let cluster = Cluster::start_with(&[Kind::Go, Kind::Quorate, Kind::Go], &["--bcrypt-cost=4"], &[]);
-    let mut access = Access { cluster, etcdctl };
+    let mut fixture = Fixture { cluster, etcdctl };
     let lines = [
         "role add owner",
         "role grant-permission owner readwrite own/ --prefix",
@@ -45,61 +45,61 @@ fn members_of_both_kinds_know_the_same_users_and_judge_alike() {
         "put secret x",
         "auth enable",
     ];
-    for (number, line) in lines.into_iter().enumerate() {
-        access.tell(&access.cluster.members[number % 3], line);
+    for (index, line) in lines.into_iter().enumerate() {
+        fixture.run(&fixture.cluster.members[index % 3], line);
     }
-    let judge = |access: &Access, password: &str| {
-        for (number, member) in access.cluster.members.iter().enumerate() {
+    let check_permissions = |fixture: &Fixture, password: &str| {
+        for (index, member) in fixture.cluster.members.iter().enumerate() {
             let alice = |line: &str| format!("--user=alice:{password} {line}");
-            access.tell(member, &alice(&format!("put own/{number} x")));
+            fixture.run(member, &alice(&format!("put own/{index} x")));
             for line in ["put secret y", "get secret", "del own/ --prefix --from-key", "user list"] {
-                assert_ne!(access.ask(member, &alice(line)).code, Some(0), "{line}");
+                assert_ne!(fixture.try_run(member, &alice(line)).code, Some(0), "{line}");
             }
-            assert!(access.ask(member, "put own/x x").stderr.contains("user name is empty"));
+            assert!(fixture.try_run(member, "put own/x x").stderr.contains("user name is empty"));
             // A client that uses one token across all members.
-            let all = access.cluster.endpoints().join(",");
-            access.tell(member, &alice(&format!("--endpoints={all} get own/0")));
+            let all = fixture.cluster.endpoints().join(",");
+            fixture.run(member, &alice(&format!("--endpoints={all} get own/0")));
         }
     };
-    judge(&access, "alice");
-    nobody_does_through_others_what_he_may_not(&access);
-    ranges_that_end_before_they_begin_are_judged_alike(&access);
+    check_permissions(&fixture, "alice");
+    check_no_bypass_via_go_members(&fixture);
+    check_inverted_ranges(&fixture);
     // A token issued by either implementation is valid on the other.
-    for number in [0, 1] {
-        let (gives, takes) = (&access.cluster.members[number], &access.cluster.members[1 - number]);
-        let token = token(gives, "alice");
-        let answer = ask_with(takes, &token);
-        assert_eq!(answer, Ok(1), "token issued by {:?}, used on {:?}", gives.kind, takes.kind);
+    for index in [0, 1] {
+        let (issuer, verifier) = (&fixture.cluster.members[index], &fixture.cluster.members[1 - index]);
+        let token = token(issuer, "alice");
+        let response = count_with_token(verifier, &token);
+        assert_eq!(response, Ok(1), "token issued by {:?}, used on {:?}", issuer.kind, verifier.kind);
     }
 
-    for member in &access.cluster.members {
-        access.tell(member, "--user=root:root role grant-permission owner read shared");
-        access.tell(member, "--user=root:root role revoke-permission owner shared");
+    for member in &fixture.cluster.members {
+        fixture.run(member, "--user=root:root role grant-permission owner read shared");
+        fixture.run(member, "--user=root:root role revoke-permission owner shared");
     }
     // A member that missed changes while down enforces the same permissions after restarting.
-    access.cluster.members[1].kill();
-    let away = "--user=root:root --new-user-password=new user add carol";
-    wait("a user to be added while a member is down", || access.ask(&access.cluster.members[0], away).code == Some(0));
-    access.cluster.respawn_all();
-    judge(&access, "alice");
-    for member in &access.cluster.members {
-        assert_eq!(access.tell(member, "--user=root:root user list"), "alice\nbob\ncarol\nroot\n");
+    fixture.cluster.members[1].kill();
+    let add_user = "--user=root:root --new-user-password=new user add carol";
+    wait("a user to be added while a member is down", || fixture.try_run(&fixture.cluster.members[0], add_user).code == Some(0));
+    fixture.cluster.respawn_all();
+    check_permissions(&fixture, "alice");
+    for member in &fixture.cluster.members {
+        assert_eq!(fixture.run(member, "--user=root:root user list"), "alice\nbob\ncarol\nroot\n");
     }
     wait("matching KV hashes", || {
-        let hashes: Vec<Value> = access.cluster.members.iter().map(|member| access.hash(member)).collect();
-        hashes.iter().all(|hash| *hash == hashes[0])
+        let hashes: Vec<Value> = fixture.cluster.members.iter().map(|member| fixture.hash_kv(member)).collect();
+        hashes.iter().all(|hash_kv| *hash_kv == hashes[0])
     });
     // Quorate's client prints the same output as etcdctl.
     let ours = |line: &str| {
-        let words = ["--user=root:root", "--endpoints", &access.cluster.members[1].client];
-        let output = Command::new(env!("CARGO_BIN_EXE_quorate")).args(line.split(' ')).args(words).output().expect("run quorate");
+        let args = ["--user=root:root", "--endpoints", &fixture.cluster.members[1].client];
+        let output = Command::new(env!("CARGO_BIN_EXE_quorate")).args(line.split(' ')).args(args).output().expect("run quorate");
         String::from_utf8_lossy(&output.stdout).into_owned()
     };
     for line in ["user list", "user get alice", "user get alice --detail", "role get owner", "role list", "auth status"] {
-        assert_eq!(ours(line), access.tell(&access.cluster.members[0], &format!("--user=root:root {line}")), "{line}");
+        assert_eq!(ours(line), fixture.run(&fixture.cluster.members[0], &format!("--user=root:root {line}")), "{line}");
     }
     assert_eq!(ours("auth disable"), "Authentication Disabled\n");
-    access.tell(&access.cluster.members[2], "get secret");
+    fixture.run(&fixture.cluster.members[2], "get secret");
 }
 
 fn runtime() -> tokio::runtime::Runtime {
@@ -108,12 +108,12 @@ fn runtime() -> tokio::runtime::Runtime {
 
 /// Go members strip a transaction's reads before checking permissions, and skip the checks while an alarm is active. Neither may
 /// be exploitable through a Quorate member.
-fn nobody_does_through_others_what_he_may_not(access: &Access) {
-    let [go, ours, _] = &access.cluster.members[..] else { panic!("expected three members") };
+fn check_no_bypass_via_go_members(fixture: &Fixture) {
+    let [go, ours, _] = &fixture.cluster.members[..] else { panic!("expected three members") };
     for line in ["role add writer", "role grant-permission writer write log", "user add bob:bob", "user grant-role bob writer"] {
-        access.tell(go, &format!("--user=root:root {line}"));
+        fixture.run(go, &format!("--user=root:root {line}"));
     }
-    let txn = etcdctl(&access.etcdctl, &ours.client, &["--user=bob:bob", "txn"], "\nput log x\nget log\n\n\n");
+    let txn = etcdctl(&fixture.etcdctl, &ours.client, &["--user=bob:bob", "txn"], "\nput log x\nget log\n\n\n");
     assert!(txn.stderr.contains("permission denied"), "{txn}");
 
     let alarm = |action| {
@@ -127,37 +127,37 @@ fn nobody_does_through_others_what_he_may_not(access: &Access) {
     for line in
         ["auth disable", "--user=bob:bob auth disable", "--user=bob:bob user grant-role bob root", "--user=bob:bob del secret"]
     {
-        assert_ne!(access.ask(ours, line).code, Some(0), "{line}");
+        assert_ne!(fixture.try_run(ours, line).code, Some(0), "{line}");
     }
     alarm("DEACTIVATE");
-    for member in &access.cluster.members {
-        assert!(access.ask(member, "get secret").stderr.contains("user name is empty"));
+    for member in &fixture.cluster.members {
+        assert!(fixture.try_run(member, "get secret").stderr.contains("user name is empty"));
         for (key, value) in [("secret", "x\n"), ("log", "")] {
-            assert_eq!(access.tell(member, &format!("--user=root:root get {key} --print-value-only")), value);
+            assert_eq!(fixture.run(member, &format!("--user=root:root get {key} --print-value-only")), value);
         }
-        assert!(!access.tell(member, "--user=root:root user get bob").contains("root"));
+        assert!(!fixture.run(member, "--user=root:root user get bob").contains("root"));
     }
 }
 
 /// An inverted range matches no keys, but its permission check decides whether the rest of the transaction is applied.
-fn ranges_that_end_before_they_begin_are_judged_alike(access: &Access) {
-    let [go, ..] = &access.cluster.members[..] else { panic!("expected three members") };
-    access.tell(go, "--user=root:root role add parts");
+fn check_inverted_ranges(fixture: &Fixture) {
+    let [go, ..] = &fixture.cluster.members[..] else { panic!("expected three members") };
+    fixture.run(go, "--user=root:root role add parts");
     for part in ["a b", "c d", "e f"] {
-        access.tell(go, &format!("--user=root:root role grant-permission parts readwrite {part}"));
+        fixture.run(go, &format!("--user=root:root role grant-permission parts readwrite {part}"));
     }
-    access.tell(go, "--user=root:root user grant-role bob parts");
-    for (number, member) in access.cluster.members.iter().enumerate() {
+    fixture.run(go, "--user=root:root user grant-role bob parts");
+    for (index, member) in fixture.cluster.members.iter().enumerate() {
         let txn = |range: &str, key: &str| {
-            let words = format!("\ndel {range}\nput {key} {number}\n\n\n");
-            etcdctl(&access.etcdctl, &member.client, &["--user=bob:bob", "txn"], &words)
+            let input = format!("\ndel {range}\nput {key} {index}\n\n\n");
+            etcdctl(&fixture.etcdctl, &member.client, &["--user=bob:bob", "txn"], &input)
         };
-        assert!(txn("e b", "a").stderr.contains("permission denied"), "member {number}");
-        assert_eq!(txn("e d", "c").code, Some(0), "member {number}");
+        assert!(txn("e b", "a").stderr.contains("permission denied"), "member {index}");
+        assert_eq!(txn("e d", "c").code, Some(0), "member {index}");
     }
-    for member in &access.cluster.members {
+    for member in &fixture.cluster.members {
         for (key, value) in [("a", ""), ("c", "2\n")] {
-            assert_eq!(access.tell(member, &format!("--user=root:root get {key} --print-value-only")), value);
+            assert_eq!(fixture.run(member, &format!("--user=root:root get {key} --print-value-only")), value);
         }
     }
 }
@@ -173,12 +173,12 @@ fn token(member: &Member, user: &str) -> String {
 }
 
 /// Reads `own/0` with `token` and returns the key count.
-fn ask_with(member: &Member, token: &str) -> Result<i64, String> {
+fn count_with_token(member: &Member, token: &str) -> Result<i64, String> {
     use etcd_wire::pb::etcdserverpb::{RangeRequest, kv_client::KvClient};
     runtime().block_on(async {
         let mut client = KvClient::new(crate::support::watching::connect(member).await);
         let mut request = tonic::Request::new(RangeRequest { key: "own/0".into(), ..RangeRequest::default() });
         request.metadata_mut().insert("token", token.parse().expect("ASCII token"));
-        client.range(request).await.map(|answer| answer.into_inner().count).map_err(|status| status.message().to_owned())
+        client.range(request).await.map(|response| response.into_inner().count).map_err(|status| status.message().to_owned())
     })
 }

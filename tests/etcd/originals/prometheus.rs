@@ -9,7 +9,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 /// Metrics used by the etcd mixin's alert rules, then by its dashboard.
-const ASKED_FOR: [&str; 25] = [
+const MIXIN_METRICS: [&str; 25] = [
     "etcd_network_peer_sent_failures_total",
     "etcd_server_has_leader",
     "etcd_server_leader_changes_seen_total",
@@ -41,22 +41,22 @@ const ASKED_FOR: [&str; 25] = [
 struct Prometheus {
     child: Child,
     url: String,
-    _folder: tempfile::TempDir,
+    _dir: tempfile::TempDir,
 }
 
 impl Prometheus {
     /// Starts Prometheus with the shipped alert rules, with each `for` duration reduced to 1 s.
-    fn watch(program: &std::path::Path, cluster: &Cluster) -> Prometheus {
-        let folder = tempfile::tempdir().expect("create temp dir");
+    fn start(program: &std::path::Path, cluster: &Cluster) -> Prometheus {
+        let dir = tempfile::tempdir().expect("create temp dir");
         let rules = include_str!("../../../docs/prometheus/etcd-alerts.yml");
-        let impatient: Vec<&str> =
+        let fast_rules: Vec<&str> =
             rules.lines().map(|line| if line.trim_start().starts_with("for: ") { "        for: 1s" } else { line }).collect();
         let write = |name: &str, text: String| {
-            let path = folder.path().join(name);
+            let path = dir.path().join(name);
             fs::write(&path, text).expect("write config file");
             path
         };
-        let rules = write("rules.yml", impatient.join("\n"));
+        let rules = write("rules.yml", fast_rules.join("\n"));
         let targets: Vec<String> = cluster.members.iter().map(|member| member.client.replace("http://", "")).collect();
         let config = format!(
             "global: {{ scrape_interval: 1s, evaluation_interval: 1s }}\n\
@@ -67,50 +67,50 @@ impl Prometheus {
         let url = format!("http://127.0.0.1:{}", free_ports(1)[0]);
         let child = Command::new(program)
             .arg(format!("--config.file={}", config.display()))
-            .arg(format!("--storage.tsdb.path={}", folder.path().join("data").display()))
+            .arg(format!("--storage.tsdb.path={}", dir.path().join("data").display()))
             .arg(format!("--web.listen-address={}", url.replace("http://", "")))
             .stdin(Stdio::null())
             .stdout(Stdio::null())
-            .stderr(fs::File::create(folder.path().join("log")).expect("create log file"))
+            .stderr(fs::File::create(dir.path().join("log")).expect("create log file"))
             .spawn()
             .expect("spawn Prometheus");
-        Prometheus { child, url, _folder: folder }
+        Prometheus { child, url, _dir: dir }
     }
 
     /// Returns the `data` field of an API response, or `None` if the request fails.
-    fn ask(&self, path: &str) -> Option<serde_json::Value> {
+    fn api_get(&self, path: &str) -> Option<serde_json::Value> {
         let address = self.url.strip_prefix("http://")?;
         let mut stream = TcpStream::connect(address).ok()?;
         stream.set_read_timeout(Some(Duration::from_secs(10))).ok()?;
         // HTTP/1.0 avoids chunked encoding.
         write!(stream, "GET {path} HTTP/1.0\r\nHost: {address}\r\n\r\n").ok()?;
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).ok()?;
-        let (_, body) = answer.split_once("\r\n\r\n")?;
-        let answer: serde_json::Value = serde_json::from_str(body).ok()?;
-        (answer["status"] == "success").then(|| answer["data"].clone())
+        let mut response = String::new();
+        stream.read_to_string(&mut response).ok()?;
+        let (_, body) = response.split_once("\r\n\r\n")?;
+        let response: serde_json::Value = serde_json::from_str(body).ok()?;
+        (response["status"] == "success").then(|| response["data"].clone())
     }
 
     /// Counts the members that export `metric`.
-    fn told_by(&self, metric: &str) -> u64 {
+    fn instance_count(&self, metric: &str) -> u64 {
         let query: String = format!("count(count by (instance) ({metric}))").bytes().map(|byte| format!("%{byte:02x}")).collect();
-        let told = self.ask(&format!("/api/v1/query?query={query}"));
-        told.and_then(|told| told["result"][0]["value"][1].as_str()?.parse().ok()).unwrap_or(0)
+        let data = self.api_get(&format!("/api/v1/query?query={query}"));
+        data.and_then(|data| data["result"][0]["value"][1].as_str()?.parse().ok()).unwrap_or(0)
     }
 
     fn rules(&self) -> Vec<serde_json::Value> {
-        self.ask("/api/v1/rules").and_then(|rules| rules["groups"][0]["rules"].as_array().cloned()).unwrap_or_default()
+        self.api_get("/api/v1/rules").and_then(|rules| rules["groups"][0]["rules"].as_array().cloned()).unwrap_or_default()
     }
 
-    fn firing(&self) -> Vec<String> {
+    fn firing_alerts(&self) -> Vec<String> {
         let rules = self.rules();
-        let mut firing: Vec<String> = rules
+        let mut firing_alerts: Vec<String> = rules
             .iter()
             .filter(|rule| rule["state"] == "firing")
             .filter_map(|rule| Some(rule["name"].as_str()?.to_owned()))
             .collect();
-        firing.dedup();
-        firing
+        firing_alerts.dedup();
+        firing_alerts
     }
 }
 
@@ -122,13 +122,13 @@ impl Drop for Prometheus {
 }
 
 #[test]
-fn etcds_alert_rules_see_a_cluster_that_is_well_and_one_that_is_not() {
+fn etcd_alerts_fire_only_on_unhealthy_cluster() {
     let (Some(prometheus), Some(ctl)) = (peer("prometheus-2.42.0/usr/bin/prometheus"), peer("etcdctl-3.5.16/etcdctl")) else {
         return;
     };
     let flags = ["--quota-backend-bytes=1000000000", "--metrics=extensive"];
     let mut cluster = Cluster::start_with(&[Kind::Quorate; 3], &flags, &[]);
-    let prometheus = Prometheus::watch(&prometheus, &cluster);
+    let prometheus = Prometheus::start(&prometheus, &cluster);
     for member in &cluster.members {
         let put = etcdctl(&ctl, &member.client, &["put", "key", "value"], "");
         assert_eq!(put.stdout, "OK\n", "{put}");
@@ -143,9 +143,9 @@ fn etcds_alert_rules_see_a_cluster_that_is_well_and_one_that_is_not() {
         watch.wait().expect("wait for etcdctl");
     }
 
-    wait("three members to be scraped", || prometheus.told_by("up == 1") == 3);
-    for metric in ASKED_FOR {
-        wait(&format!("{metric} of all members"), || prometheus.told_by(metric) == 3);
+    wait("three members to be scraped", || prometheus.instance_count("up == 1") == 3);
+    for metric in MIXIN_METRICS {
+        wait(&format!("{metric} of all members"), || prometheus.instance_count(metric) == 3);
     }
     wait("every rule to be evaluated", || {
         let rules = prometheus.rules();
@@ -154,17 +154,17 @@ fn etcds_alert_rules_see_a_cluster_that_is_well_and_one_that_is_not() {
     for rule in prometheus.rules() {
         assert_eq!(rule["health"], "ok", "{rule}");
     }
-    assert_eq!(prometheus.firing(), Vec::<String>::new(), "no alert may fire on a healthy cluster");
+    assert_eq!(prometheus.firing_alerts(), Vec::<String>::new(), "no alert may fire on a healthy cluster");
 
     let follower = (cluster.leader() + 1) % 3;
     cluster.members[follower].kill();
-    wait("etcdMembersDown to fire", || prometheus.firing().contains(&"etcdMembersDown".to_owned()));
-    assert!(!prometheus.firing().contains(&"etcdInsufficientMembers".to_owned()), "two of three are a quorum");
+    wait("etcdMembersDown to fire", || prometheus.firing_alerts().contains(&"etcdMembersDown".to_owned()));
+    assert!(!prometheus.firing_alerts().contains(&"etcdInsufficientMembers".to_owned()), "two of three are a quorum");
 
     let other = (follower + 1) % 3;
     cluster.members[other].kill();
-    wait("etcdInsufficientMembers to fire", || prometheus.firing().contains(&"etcdInsufficientMembers".to_owned()));
-    wait("etcdNoLeader to fire", || prometheus.firing().contains(&"etcdNoLeader".to_owned()));
+    wait("etcdInsufficientMembers to fire", || prometheus.firing_alerts().contains(&"etcdInsufficientMembers".to_owned()));
+    wait("etcdNoLeader to fire", || prometheus.firing_alerts().contains(&"etcdNoLeader".to_owned()));
     for rule in prometheus.rules() {
         assert_eq!(rule["health"], "ok", "{rule}");
     }

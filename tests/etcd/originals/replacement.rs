@@ -12,29 +12,32 @@ fn running(cluster: &Cluster) -> String {
 
 /// Adds a member of `kind`, waits until it is a voter, and removes `old`.
 fn replace(program: &Path, cluster: &mut Cluster, old: usize, kind: Kind, writer: &Writer) {
-    let at = running(cluster);
+    let endpoints = running(cluster);
     let old_id = format!("{:x}", cluster.members[old].status().expect("member reports status").id);
     let new = cluster.joiner(kind);
     let (name, url) = (cluster.members[new].name.clone(), format!("--peer-urls={}", cluster.members[new].peer));
-    let mut said = String::new();
+    let mut stdout = String::new();
     wait("`member add` to succeed", || {
-        let added = etcdctl(program, &at, &["member", "add", &name, &url], "");
-        said = added.stdout;
+        let added = etcdctl(program, &endpoints, &["member", "add", &name, &url], "");
+        stdout = added.stdout;
         added.code == Some(0)
     });
-    let initial = said.lines().find_map(|line| line.strip_prefix("ETCD_INITIAL_CLUSTER=")).expect("output has ETCD_INITIAL_CLUSTER");
-    cluster.members[new].tell("--initial-cluster", Some(Path::new(initial.trim_matches('"'))));
+    let initial =
+        stdout.lines().find_map(|line| line.strip_prefix("ETCD_INITIAL_CLUSTER=")).expect("output has ETCD_INITIAL_CLUSTER");
+    cluster.members[new].set_flag("--initial-cluster", Some(Path::new(initial.trim_matches('"'))));
     cluster.members[new].spawn();
     cluster.members[new].wait_healthy();
     let client = cluster.members[new].client.clone();
-    wait("the new member to become a voter", || etcdctl(program, &client, &["get", "load/000001"], "").stdout.contains("load/000001"));
+    wait("the new member to become a voter", || {
+        etcdctl(program, &client, &["get", "load/000001"], "").stdout.contains("load/000001")
+    });
     *writer.endpoints.lock().unwrap() = client.clone();
 
     // etcd counts a peer as active only after it has been connected for 5 s.
     wait("`member remove` to succeed", || {
         etcdctl(program, &client, &["member", "remove", &old_id], "").stdout.contains("removed from cluster")
     });
-    wait("the removed member to stop", || cluster.members[old].has_ended());
+    wait("the removed member to stop", || cluster.members[old].has_exited());
     *writer.endpoints.lock().unwrap() = running(cluster);
 }
 
@@ -48,7 +51,7 @@ fn assert_agreement(program: &Path, cluster: &Cluster) {
 }
 
 #[test]
-fn three_go_members_become_quorate_and_gos_again() {
+fn go_members_are_replaced_with_quorate_and_back() {
     let (Some(_), Some(program)) = (peer("etcd-3.5.16/etcd"), peer("etcdctl-3.5.16/etcdctl")) else { return };
     let mut cluster = Cluster::start(&[Kind::Go, Kind::Go, Kind::Go]);
     let lease = etcdctl(&program, &running(&cluster), &["lease", "grant", "600"], "").stdout;
@@ -62,10 +65,10 @@ fn three_go_members_become_quorate_and_gos_again() {
             assert_agreement(&program, &cluster);
         }
     }
-    let written = writer.end(6);
-    let at = running(&cluster);
-    let keys = etcdctl(&program, &at, &["get", "load/", "--prefix", "--keys-only"], "").stdout;
+    let written = writer.finish(6);
+    let endpoints = running(&cluster);
+    let keys = etcdctl(&program, &endpoints, &["get", "load/", "--prefix", "--keys-only"], "").stdout;
     assert_eq!(written.lost(&keys), Vec::<&String>::new());
-    let left = etcdctl(&program, &at, &["lease", "timetolive", &lease, "--keys"], "").stdout;
-    assert!(left.contains("attached keys([leased])"), "{left}");
+    let lease_info = etcdctl(&program, &endpoints, &["lease", "timetolive", &lease, "--keys"], "").stdout;
+    assert!(lease_info.contains("attached keys([leased])"), "{lease_info}");
 }

@@ -1,29 +1,30 @@
 //! Snapshot compatibility between Quorate and Go etcd, in both directions.
 
-use crate::support::compare::{Printed, etcdctl};
-use crate::support::{Addresses, Cluster, Kind, Member, free_ports, peer, said, wait};
+use crate::support::compare::{CommandOutput, etcdctl};
+use crate::support::{Addresses, Cluster, Kind, Member, free_ports, peer, stderr_text, wait};
 use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 /// Member flags that `snapshot restore` also accepts.
-const FLAGS: [&str; 5] =
+const RESTORE_FLAGS: [&str; 5] =
     ["--name=", "--data-dir=", "--initial-cluster=", "--initial-cluster-token=", "--initial-advertise-peer-urls="];
 
-struct Go {
+struct GoTools {
     etcdctl: PathBuf,
     etcdutl: PathBuf,
 }
 
-impl Go {
-    fn find() -> Option<Go> {
+impl GoTools {
+    fn find() -> Option<GoTools> {
         peer("etcd-3.5.16/etcd")?;
-        Some(Go { etcdctl: peer("etcdctl-3.5.16/etcdctl")?, etcdutl: peer("etcd-3.5.16/usr/bin/etcdutl")? })
+        Some(GoTools { etcdctl: peer("etcdctl-3.5.16/etcdctl")?, etcdutl: peer("etcd-3.5.16/usr/bin/etcdutl")? })
     }
 
     fn ctl(&self, member: &Member, line: &str) -> String {
-        let Printed { code, stdout, stderr } = etcdctl(&self.etcdctl, &member.client, &line.split(' ').collect::<Vec<_>>(), "");
+        let CommandOutput { code, stdout, stderr } =
+            etcdctl(&self.etcdctl, &member.client, &line.split(' ').collect::<Vec<_>>(), "");
         assert_eq!(code, Some(0), "{line}: {stderr}");
         stdout
     }
@@ -33,8 +34,8 @@ impl Go {
     }
 
     /// Returns the keys and leases, without cluster-specific fields.
-    fn everything(&self, member: &Member) -> Vec<Value> {
-        let mut found = vec![self.json(member, "get --from-key a")["kvs"].clone()];
+    fn visible_state(&self, member: &Member) -> Vec<Value> {
+        let mut state = vec![self.json(member, "get --from-key a")["kvs"].clone()];
         let leases = self.json(member, "lease list");
         // Go followers list leases in arbitrary order.
         let mut ids: Vec<i64> =
@@ -42,25 +43,29 @@ impl Go {
         ids.sort_unstable();
         for id in ids {
             let id = format!("{id:x}");
-            let terms = self.json(member, &format!("lease timetolive {id} --keys"));
-            found.push(Value::from(vec![terms["id"].clone(), terms["granted-ttl"].clone(), terms["keys"].clone()]));
+            let lease_info = self.json(member, &format!("lease timetolive {id} --keys"));
+            state.push(Value::from(vec![
+                lease_info["id"].clone(),
+                lease_info["granted-ttl"].clone(),
+                lease_info["keys"].clone(),
+            ]));
         }
-        found
+        state
     }
 
-    fn hash(&self, member: &Member) -> Value {
+    fn hash_kv(&self, member: &Member) -> Value {
         self.json(member, "endpoint hashkv")[0]["HashKV"]["hash"].clone()
     }
 }
 
-fn run(program: &Path, words: &[&str], more: &[String]) -> Output {
-    let output = Command::new(program).args(words).args(more).output().expect("run program");
-    assert!(output.status.success(), "{words:?}: {}{}", said(&output), String::from_utf8_lossy(&output.stdout));
+fn run(program: &Path, args: &[&str], extra_args: &[String]) -> Output {
+    let output = Command::new(program).args(args).args(extra_args).output().expect("run program");
+    assert!(output.status.success(), "{args:?}: {}{}", stderr_text(&output), String::from_utf8_lossy(&output.stdout));
     output
 }
 
 /// Prepares an unstarted single-member cluster on new ports.
-fn successor(kind: Kind) -> Cluster {
+fn restore_target(kind: Kind) -> Cluster {
     let [client, peer] = free_ports(2)[..] else { panic!("expected two ports") };
     let [client, peer] = [client, peer].map(|port| format!("http://127.0.0.1:{port}"));
     let addresses = Addresses { listen_client: client.clone(), listen_peer: peer.clone(), client, peer };
@@ -68,11 +73,11 @@ fn successor(kind: Kind) -> Cluster {
 }
 
 fn restore_flags(member: &Member) -> Vec<String> {
-    member.flags().iter().filter(|flag| FLAGS.iter().any(|name| flag.starts_with(name))).cloned().collect()
+    member.flags().iter().filter(|flag| RESTORE_FLAGS.iter().any(|name| flag.starts_with(name))).cloned().collect()
 }
 
 /// Writes overwritten, leased, deleted and large keys, then compacts.
-fn write(go: &Go, member: &Member) {
+fn populate(go: &GoTools, member: &Member) {
     (0..5).for_each(|n| drop(go.ctl(member, &format!("put key {n}"))));
     let granted = go.ctl(member, "lease grant 6000");
     let lease = granted.split(' ').nth(1).expect("output has a lease id");
@@ -86,31 +91,33 @@ fn write(go: &Go, member: &Member) {
 }
 
 #[test]
-fn a_go_member_begins_with_a_snapshot_of_ours() {
-    let Some(go) = Go::find() else { return };
+fn go_etcd_restores_quorate_snapshot() {
+    let Some(go) = GoTools::find() else { return };
     let old = Cluster::start(&[Kind::Quorate; 3]);
     let member = &old.members[1];
-    write(&go, member);
-    let (expected, hash) = (go.everything(member), go.hash(member));
-    let folder = tempfile::tempdir().expect("create temp dir");
-    let file = folder.path().join("backup.db");
+    populate(&go, member);
+    let (expected, hash) = (go.visible_state(member), go.hash_kv(member));
+    let dir = tempfile::tempdir().expect("create temp dir");
+    let file = dir.path().join("backup.db");
     let file = file.to_str().expect("UTF-8 path");
     go.ctl(member, &format!("snapshot save {file}"));
     assert_eq!(fs::metadata(file).expect("snapshot exists").len() % 4096, 32, "expected whole pages plus a checksum");
     // No temporary file remains in the data directory.
-    wait("the temporary snapshot to be removed", || fs::read_dir(member.data_dir().join("member/snap")).expect("list directory").count() == 1);
+    wait("the temporary snapshot to be removed", || {
+        fs::read_dir(member.data_dir().join("member/snap")).expect("list directory").count() == 1
+    });
 
     let status = run(&go.etcdutl, &["snapshot", "status", file, "-w", "json"], &[]);
     let status: Value = serde_json::from_slice(&status.stdout).expect("valid JSON");
     assert_eq!(status["revision"], 11, "{status}");
 
-    let mut new = successor(Kind::Go);
+    let mut new = restore_target(Kind::Go);
     run(&go.etcdutl, &["snapshot", "restore", file], &restore_flags(&new.members[0]));
     new.members[0].spawn();
     new.wait_healthy();
     let member = &new.members[0];
-    assert_eq!(go.everything(member), expected);
-    assert_eq!(go.hash(member), hash);
+    assert_eq!(go.visible_state(member), expected);
+    assert_eq!(go.hash_kv(member), hash);
     // Go etcd can write to, compact and defragment the restored database.
     let written = go.json(member, "put another x");
     assert_eq!(written["header"]["revision"], 12);
@@ -120,21 +127,21 @@ fn a_go_member_begins_with_a_snapshot_of_ours() {
 }
 
 #[test]
-fn a_member_of_ours_begins_with_a_snapshot_of_gos() {
-    let Some(go) = Go::find() else { return };
+fn quorate_restores_go_snapshot() {
+    let Some(go) = GoTools::find() else { return };
     let quorate = Path::new(env!("CARGO_BIN_EXE_quorate"));
     let mut old = Cluster::start(&[Kind::Go]);
     let member = &old.members[0];
-    write(&go, member);
-    let (expected, hash) = (go.everything(member), go.hash(member));
-    let folder = tempfile::tempdir().expect("create temp dir");
-    let file = folder.path().join("backup.db");
+    populate(&go, member);
+    let (expected, hash) = (go.visible_state(member), go.hash_kv(member));
+    let dir = tempfile::tempdir().expect("create temp dir");
+    let file = dir.path().join("backup.db");
     let file = file.to_str().expect("UTF-8 path");
     let saved = run(quorate, &["snapshot", "save", file, "--endpoints", &member.client], &[]);
     assert_eq!(String::from_utf8_lossy(&saved.stdout), format!("Snapshot saved at {file}\n"));
-    for form in ["simple", "json"] {
+    for format in ["simple", "json"] {
         let [ours, theirs] =
-            [quorate, &go.etcdutl].map(|program| run(program, &["snapshot", "status", file, "-w", form], &[]).stdout);
+            [quorate, &go.etcdutl].map(|program| run(program, &["snapshot", "status", file, "-w", format], &[]).stdout);
         assert_eq!(String::from_utf8_lossy(&ours), String::from_utf8_lossy(&theirs));
     }
 
@@ -142,38 +149,38 @@ fn a_member_of_ours_begins_with_a_snapshot_of_gos() {
     let db = member.data_dir().join("member/snap/db");
     old.kill_all();
     let db = db.to_str().expect("UTF-8 path");
-    for (file, more) in [(file, &[][..]), (db, &["--skip-hash-check".to_owned()])] {
-        let mut new = successor(Kind::Quorate);
-        run(quorate, &["snapshot", "restore", file], &[&restore_flags(&new.members[0]), more].concat());
+    for (file, extra_args) in [(file, &[][..]), (db, &["--skip-hash-check".to_owned()])] {
+        let mut new = restore_target(Kind::Quorate);
+        run(quorate, &["snapshot", "restore", file], &[&restore_flags(&new.members[0]), extra_args].concat());
         new.members[0].spawn();
         new.wait_healthy();
         let member = &new.members[0];
-        assert_eq!(go.everything(member), expected);
-        assert_eq!(go.hash(member), hash);
+        assert_eq!(go.visible_state(member), expected);
+        assert_eq!(go.hash_kv(member), hash);
         assert_eq!(go.json(member, "put another x")["header"]["revision"], 12);
     }
 }
 
 #[test]
-fn a_folder_that_an_older_etcdctl_restored_is_taken_over() {
-    let (Some(go), Some(older)) = (Go::find(), peer("etcdctl-3.4.23/etcdctl")) else { return };
+fn data_dir_restored_by_an_older_etcdctl_is_imported() {
+    let (Some(go), Some(older)) = (GoTools::find(), peer("etcdctl-3.4.23/etcdctl")) else { return };
     let old = Cluster::start(&[Kind::Go]);
-    write(&go, &old.members[0]);
-    let expected = go.everything(&old.members[0]);
-    let folder = tempfile::tempdir().expect("create temp dir");
-    let file = folder.path().join("backup.db");
+    populate(&go, &old.members[0]);
+    let expected = go.visible_state(&old.members[0]);
+    let dir = tempfile::tempdir().expect("create temp dir");
+    let file = dir.path().join("backup.db");
     let file = file.to_str().expect("UTF-8 path");
     go.ctl(&old.members[0], &format!("snapshot save {file}"));
-    let mut new = successor(Kind::Quorate);
+    let mut new = restore_target(Kind::Quorate);
     run(&older, &["snapshot", "restore", file], &restore_flags(&new.members[0]));
     new.members[0].spawn();
     new.wait_healthy();
-    assert_eq!(go.everything(&new.members[0]), expected);
+    assert_eq!(go.visible_state(&new.members[0]), expected);
 }
 
 #[test]
-fn users_and_roles_come_along_both_ways() {
-    let Some(go) = Go::find() else { return };
+fn snapshots_preserve_users_and_roles_both_ways() {
+    let Some(go) = GoTools::find() else { return };
     let old = Cluster::start_with(&[Kind::Go], &["--bcrypt-cost=4"], &[]);
     let member = &old.members[0];
     for line in [
@@ -188,9 +195,9 @@ fn users_and_roles_come_along_both_ways() {
     ] {
         go.ctl(member, line);
     }
-    let folder = tempfile::tempdir().expect("create temp dir");
-    let [gos, ours] = ["go.db", "ours.db"].map(|name| folder.path().join(name).display().to_string());
-    go.ctl(member, &format!("--user=root:secret snapshot save {gos}"));
+    let dir = tempfile::tempdir().expect("create temp dir");
+    let [go_snapshot, ours] = ["go.db", "ours.db"].map(|name| dir.path().join(name).display().to_string());
+    go.ctl(member, &format!("--user=root:secret snapshot save {go_snapshot}"));
     let check = |member: &Member| {
         assert_eq!(go.ctl(member, "--user=alice:secret get key"), "key\nx\n");
         for (line, reason) in [
@@ -198,18 +205,18 @@ fn users_and_roles_come_along_both_ways() {
             ("--user=alice:secret put key y", "permission denied"),
             ("--user=alice:Secret get key", "authentication failed"),
         ] {
-            let refused = etcdctl(&go.etcdctl, &member.client, &line.split(' ').collect::<Vec<_>>(), "");
-            assert!(refused.stderr.contains(reason), "{line}: {refused}");
+            let rejected = etcdctl(&go.etcdctl, &member.client, &line.split(' ').collect::<Vec<_>>(), "");
+            assert!(rejected.stderr.contains(reason), "{line}: {rejected}");
         }
     };
-    let mut new = successor(Kind::Quorate);
+    let mut new = restore_target(Kind::Quorate);
     let binary = Path::new(env!("CARGO_BIN_EXE_quorate"));
-    run(binary, &["snapshot", "restore", &gos], &restore_flags(&new.members[0]));
+    run(binary, &["snapshot", "restore", &go_snapshot], &restore_flags(&new.members[0]));
     new.members[0].spawn();
     new.members[0].wait_healthy();
     check(&new.members[0]);
     go.ctl(&new.members[0], &format!("--user=root:secret snapshot save {ours}"));
-    let mut newest = successor(Kind::Go);
+    let mut newest = restore_target(Kind::Go);
     run(&go.etcdutl, &["snapshot", "restore", &ours], &restore_flags(&newest.members[0]));
     newest.members[0].spawn();
     newest.members[0].wait_healthy();
@@ -217,37 +224,38 @@ fn users_and_roles_come_along_both_ways() {
 }
 
 #[test]
-fn members_of_either_kind_catch_up_with_a_snapshot_of_the_other() {
-    let Some(go) = Go::find() else { return };
+fn each_implementation_catches_up_from_the_others_snapshot() {
+    let Some(go) = GoTools::find() else { return };
     let old = Cluster::start(&[Kind::Go]);
-    write(&go, &old.members[0]);
-    let folder = tempfile::tempdir().expect("create temp dir");
-    let file = folder.path().join("backup.db").display().to_string();
+    populate(&go, &old.members[0]);
+    let dir = tempfile::tempdir().expect("create temp dir");
+    let file = dir.path().join("backup.db").display().to_string();
     go.ctl(&old.members[0], &format!("snapshot save {file}"));
 
     // The restored log starts after the snapshot, so every new member needs a snapshot.
-    let mut cluster = successor(Kind::Go);
+    let mut cluster = restore_target(Kind::Go);
     run(&go.etcdutl, &["snapshot", "restore", &file], &restore_flags(&cluster.members[0]));
     cluster.members[0].spawn();
     cluster.wait_healthy();
-    let (expected, hash) = (go.everything(&cluster.members[0]), go.hash(&cluster.members[0]));
+    let (expected, hash) = (go.visible_state(&cluster.members[0]), go.hash_kv(&cluster.members[0]));
     for (leader, kind) in [(0, Kind::Quorate), (1, Kind::Go)] {
         let joiner = cluster.joiner(kind);
         let (name, peer) = (cluster.members[joiner].name.clone(), cluster.members[joiner].peer.clone());
-        let mut said = String::new();
+        let mut stdout = String::new();
         wait("`member add` to succeed", || {
             let line = ["member", "add", &name, &format!("--peer-urls={peer}")];
             let added = etcdctl(&go.etcdctl, &cluster.members[leader].client, &line, "");
-            said = added.stdout;
+            stdout = added.stdout;
             added.code == Some(0)
         });
-        let initial = said.lines().find_map(|line| line.strip_prefix("ETCD_INITIAL_CLUSTER=")).expect("output has ETCD_INITIAL_CLUSTER");
-        cluster.members[joiner].tell("--initial-cluster", Some(Path::new(initial.trim_matches('"'))));
+        let initial =
+            stdout.lines().find_map(|line| line.strip_prefix("ETCD_INITIAL_CLUSTER=")).expect("output has ETCD_INITIAL_CLUSTER");
+        cluster.members[joiner].set_flag("--initial-cluster", Some(Path::new(initial.trim_matches('"'))));
         cluster.members[joiner].spawn();
         cluster.members[joiner].wait_healthy();
         let member = &cluster.members[joiner];
-        assert_eq!(go.everything(member), expected);
-        assert_eq!(go.hash(member), hash);
+        assert_eq!(go.visible_state(member), expected);
+        assert_eq!(go.hash_kv(member), hash);
         assert!(member.log_contains(&["received a snapshot", "applied snapshot"]), "{name} did not receive a snapshot");
         if kind == Kind::Quorate {
             // Transfer leadership to the Quorate member, so that it sends the next snapshot.
@@ -259,5 +267,5 @@ fn members_of_either_kind_catch_up_with_a_snapshot_of_the_other() {
         }
     }
     go.ctl(&cluster.members[2], "put together x");
-    wait("matching KV hashes", || cluster.members.iter().all(|member| go.hash(member) == go.hash(&cluster.members[2])));
+    wait("matching KV hashes", || cluster.members.iter().all(|member| go.hash_kv(member) == go.hash_kv(&cluster.members[2])));
 }

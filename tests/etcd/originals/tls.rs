@@ -1,7 +1,7 @@
 //! Clusters with mutual TLS, configured as kubeadm and the usual guides do.
 
 use crate::support::certificates::{CLIENT, ECDSA, MEMBER, Pki, RSA};
-use crate::support::compare::{Printed, command};
+use crate::support::compare::{CommandOutput, command};
 use crate::support::{Addresses, Cluster, Kind, free_ports, http_get, peer, wait};
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -13,14 +13,14 @@ struct Etcdctl<'a> {
 }
 
 impl Etcdctl<'_> {
-    fn run(&self, endpoints: &str, certificate: &str, arguments: &[&str]) -> Printed {
+    fn run(&self, endpoints: &str, certificate: &str, arguments: &[&str]) -> CommandOutput {
         let mut command = command(&self.program, endpoints, arguments);
         command.env("ETCDCTL_CACERT", self.pki.path("ca.crt"));
         command.env("ETCDCTL_CERT", self.pki.path(&format!("{certificate}.crt")));
         command.env("ETCDCTL_KEY", self.pki.path(&format!("{certificate}.key")));
         let output = command.output().expect("run etcdctl");
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-        Printed { code: output.status.code(), stdout: text(&output.stdout), stderr: text(&output.stderr) }
+        CommandOutput { code: output.status.code(), stdout: text(&output.stdout), stderr: text(&output.stderr) }
     }
 
     /// Writes through each endpoint and reads it back through the next.
@@ -36,7 +36,7 @@ impl Etcdctl<'_> {
 }
 
 /// Formats a flag whose value is a file in `pki`.
-fn file(flag: &str, pki: &Pki, name: &str) -> String {
+fn file_flag(flag: &str, pki: &Pki, name: &str) -> String {
     format!("--{flag}={}", pki.path(name).display())
 }
 
@@ -47,7 +47,7 @@ fn address(url: &str) -> &str {
 
 /// Uses the flags from kubeadm's etcd manifest, with different directories and ports.
 #[test]
-fn kubeadms_etcd_serves_who_has_a_certificate_and_nobody_else() {
+fn kubeadm_setup_requires_client_certificates() {
     let Some(program) = peer("etcdctl-3.5.16/etcdctl") else { return };
     let pki = Pki::new("etcd-ca", RSA);
     pki.issue("server", "node", MEMBER, "365");
@@ -64,33 +64,33 @@ fn kubeadms_etcd_serves_who_has_a_certificate_and_nobody_else() {
         })
         .collect();
     let flags = [
-        file("cert-file", &pki, "server.crt"),
+        file_flag("cert-file", &pki, "server.crt"),
         "--client-cert-auth=true".to_owned(),
         "--experimental-initial-corrupt-check=true".to_owned(),
         "--experimental-watch-progress-notify-interval=5s".to_owned(),
-        file("key-file", &pki, "server.key"),
-        file("peer-cert-file", &pki, "peer.crt"),
+        file_flag("key-file", &pki, "server.key"),
+        file_flag("peer-cert-file", &pki, "peer.crt"),
         "--peer-client-cert-auth=true".to_owned(),
-        file("peer-key-file", &pki, "peer.key"),
-        file("peer-trusted-ca-file", &pki, "ca.crt"),
+        file_flag("peer-key-file", &pki, "peer.key"),
+        file_flag("peer-trusted-ca-file", &pki, "ca.crt"),
         "--snapshot-count=10000".to_owned(),
-        file("trusted-ca-file", &pki, "ca.crt"),
+        file_flag("trusted-ca-file", &pki, "ca.crt"),
     ];
     let flags: Vec<&str> = flags.iter().map(String::as_str).collect();
     let mut cluster = Cluster::assemble(&[Kind::Quorate; 3], &addresses, &flags, &[]);
     let metrics: Vec<String> = (0..3).map(|i| format!("http://127.0.0.1:{}", ports[3 * i + 2])).collect();
     for (member, metrics) in cluster.members.iter_mut().zip(&metrics) {
-        member.tell("--listen-metrics-urls", Some(Path::new(metrics)));
+        member.set_flag("--listen-metrics-urls", Some(Path::new(metrics)));
         member.spawn();
     }
-    let is_well = |url: &String| {
-        http_get(url, "/health?exclude=NOSPACE&serializable=true").is_some_and(|answer| answer.contains(r#""health":"true""#))
-            && http_get(url, "/readyz").is_some_and(|answer| answer.starts_with("HTTP/1.1 200"))
+    let is_healthy = |url: &String| {
+        http_get(url, "/health?exclude=NOSPACE&serializable=true").is_some_and(|response| response.contains(r#""health":"true""#))
+            && http_get(url, "/readyz").is_some_and(|response| response.starts_with("HTTP/1.1 200"))
     };
-    wait("kubeadm's probes to succeed", || metrics.iter().all(is_well));
-    assert!(http_get(&metrics[0], "/metrics").is_some_and(|answer| answer.contains("etcd_server_has_leader 1")));
+    wait("kubeadm's probes to succeed", || metrics.iter().all(is_healthy));
+    assert!(http_get(&metrics[0], "/metrics").is_some_and(|response| response.contains("etcd_server_has_leader 1")));
 
-    let endpoints: Vec<String> = addresses.iter().map(|at| at.client.clone()).collect();
+    let endpoints: Vec<String> = addresses.iter().map(|urls| urls.client.clone()).collect();
     let etcdctl = Etcdctl { program, pki: &pki };
     etcdctl.write_through_each(&endpoints, "healthcheck-client");
     let through_localhost = format!("https://localhost:{}", ports[0]);
@@ -102,32 +102,35 @@ fn kubeadms_etcd_serves_who_has_a_certificate_and_nobody_else() {
         .arg(pki.path("ca.crt"))
         .output()
         .expect("run quorate");
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert!(!output.status.success() && said.contains("it wants a certificate"), "{said}");
-    let members = |shown: Option<&Path>| pki.get(address(&addresses[0].peer), "/members", shown);
-    let known = members(Some(&pki.path("peer.crt")));
-    assert!(String::from_utf8_lossy(&known.stdout).contains("peerURLs"), "{}", String::from_utf8_lossy(&known.stderr));
-    let unknown = members(None);
-    assert!(unknown.stdout.is_empty() && String::from_utf8_lossy(&unknown.stderr).contains("certificate required"));
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(!output.status.success() && stderr.contains("it wants a certificate"), "{stderr}");
+    let members = |client_cert: Option<&Path>| pki.get(address(&addresses[0].peer), "/members", client_cert);
+    let with_cert = members(Some(&pki.path("peer.crt")));
+    assert!(String::from_utf8_lossy(&with_cert.stdout).contains("peerURLs"), "{}", String::from_utf8_lossy(&with_cert.stderr));
+    let without_cert = members(None);
+    assert!(without_cert.stdout.is_empty() && String::from_utf8_lossy(&without_cert.stderr).contains("certificate required"));
     // The handshake thread notifies the client before the rejection is logged.
-    for words in ["rejected connection on client endpoint", "rejected connection on peer endpoint"] {
-        wait(words, || cluster.members[0].log_contains(&[words]));
+    for message in ["rejected connection on client endpoint", "rejected connection on peer endpoint"] {
+        wait(message, || cluster.members[0].log_contains(&[message]));
     }
 
     // A leader crash is detected immediately, as it is without TLS.
-    let leads = |url: &String| http_get(url, "/metrics").is_some_and(|answer| answer.contains("etcd_server_is_leader 1"));
-    let leader = metrics.iter().position(leads).expect("cluster has a leader");
+    let is_leader = |url: &String| http_get(url, "/metrics").is_some_and(|response| response.contains("etcd_server_is_leader 1"));
+    let leader = metrics.iter().position(is_leader).expect("cluster has a leader");
     cluster.members[leader].kill();
-    let rest: Vec<String> = (0..3).filter(|i| *i != leader).map(|i| endpoints[i].clone()).collect();
-    etcdctl.write_through_each(&rest, "healthcheck-client");
-    assert!((0..3).any(|i| i != leader && cluster.members[i].log_contains(&["was refused"])), "the crash must be detected through a refused connection");
+    let survivors: Vec<String> = (0..3).filter(|i| *i != leader).map(|i| endpoints[i].clone()).collect();
+    etcdctl.write_through_each(&survivors, "healthcheck-client");
+    assert!(
+        (0..3).any(|i| i != leader && cluster.members[i].log_contains(&["was refused"])),
+        "the crash must be detected through a refused connection"
+    );
 }
 
 /// Quorate accepts exactly the certificates that Go etcd accepts.
 #[test]
-fn go_and_quorate_members_trust_each_other_and_the_same_clients() {
+fn mixed_tls_cluster_accepts_same_certificates() {
     let (Some(_), Some(program)) = (peer("etcd-3.5.16/etcd"), peer("etcdctl-3.5.16/etcdctl")) else { return };
-    let (pki, foreign) = (Pki::new("authority", ECDSA), Pki::new("authority", ECDSA));
+    let (pki, other_pki) = (Pki::new("authority", ECDSA), Pki::new("authority", ECDSA));
     pki.issue("member", "member", MEMBER, "365");
     pki.issue("expired", "client", CLIENT, "0");
     for (name, extensions) in [
@@ -139,7 +142,7 @@ fn go_and_quorate_members_trust_each_other_and_the_same_clients() {
     ] {
         pki.issue(name, "client", extensions, "365");
     }
-    foreign.issue("good", "client", CLIENT, "365");
+    other_pki.issue("good", "client", CLIENT, "365");
     pki.revoke("revoked");
     let ports = free_ports(6);
     let url = |port: u16| format!("https://127.0.0.1:{port}");
@@ -152,14 +155,14 @@ fn go_and_quorate_members_trust_each_other_and_the_same_clients() {
         .collect();
     let flags: Vec<String> = ["", "peer-"]
         .into_iter()
-        .flat_map(|side| {
+        .flat_map(|prefix| {
             [("cert-file", "member.crt"), ("key-file", "member.key"), ("trusted-ca-file", "ca.crt")]
-                .map(|(flag, name)| file(&format!("{side}{flag}"), &pki, name))
+                .map(|(flag, name)| file_flag(&format!("{prefix}{flag}"), &pki, name))
         })
         .chain([
             "--client-cert-auth".to_owned(),
             "--peer-client-cert-auth".to_owned(),
-            file("client-crl-file", &pki, "revoked.pem"),
+            file_flag("client-crl-file", &pki, "revoked.pem"),
         ])
         .collect();
     let flags: Vec<&str> = flags.iter().map(String::as_str).collect();
@@ -174,15 +177,18 @@ fn go_and_quorate_members_trust_each_other_and_the_same_clients() {
     // Each implementation leads once, over connections opened by the other.
     for target in [0, 1] {
         let status = |endpoint: &str| {
-            let told = etcdctl.run(endpoint, "good", &["endpoint", "status", "-w", "json"]).stdout;
-            let told: serde_json::Value = serde_json::from_str(&told).expect("valid JSON");
-            let status = &told[0]["Status"];
-            (status["header"]["member_id"].as_u64().expect("numeric member id"), status["leader"].as_u64().expect("numeric leader id"))
+            let output = etcdctl.run(endpoint, "good", &["endpoint", "status", "-w", "json"]).stdout;
+            let output: serde_json::Value = serde_json::from_str(&output).expect("valid JSON");
+            let status = &output[0]["Status"];
+            (
+                status["header"]["member_id"].as_u64().expect("numeric member id"),
+                status["leader"].as_u64().expect("numeric leader id"),
+            )
         };
         let (id, leader) = status(&endpoints[target]);
         if id != leader {
-            let leading = endpoints.iter().find(|endpoint| status(endpoint).0 == leader).expect("leader is a member");
-            let moved = etcdctl.run(leading, "good", &["move-leader", &format!("{id:x}")]);
+            let leader_endpoint = endpoints.iter().find(|endpoint| status(endpoint).0 == leader).expect("leader is a member");
+            let moved = etcdctl.run(leader_endpoint, "good", &["move-leader", &format!("{id:x}")]);
             assert_eq!(moved.code, Some(0), "{moved}");
         }
         etcdctl.write_through_each(&endpoints, "good");
@@ -193,20 +199,24 @@ fn go_and_quorate_members_trust_each_other_and_the_same_clients() {
         assert_eq!(http_get(&endpoint.replace("https://", "http://"), "/version").unwrap_or_default(), "", "{endpoint}");
     }
     let certificate = |pki: &Pki, name: &str| Some(pki.path(&format!("{name}.crt")));
-    for (shown, is_good) in [
+    for (client_cert, is_valid) in [
         (certificate(&pki, "good"), true),
         (certificate(&pki, "version-1"), true),
         (certificate(&pki, "authority-itself"), true),
         (certificate(&pki, "for-servers"), false),
         (certificate(&pki, "expired"), false),
         (certificate(&pki, "revoked"), false),
-        (certificate(&foreign, "good"), false),
+        (certificate(&other_pki, "good"), false),
         (None, false),
     ] {
         for (kind, endpoint) in [("Go", &endpoints[0]), ("Quorate", &endpoints[1])] {
-            let answer = pki.get(address(endpoint), "/version", shown.as_deref());
-            let (answer, said) = (String::from_utf8_lossy(&answer.stdout), String::from_utf8_lossy(&answer.stderr));
-            assert_eq!(answer.contains("etcdserver"), is_good, "{kind} with certificate {shown:?}: {answer}\n{said}");
+            let response = pki.get(address(endpoint), "/version", client_cert.as_deref());
+            let (response, stderr) = (String::from_utf8_lossy(&response.stdout), String::from_utf8_lossy(&response.stderr));
+            assert_eq!(
+                response.contains("etcdserver"),
+                is_valid,
+                "{kind} with certificate {client_cert:?}: {response}\n{stderr}"
+            );
         }
     }
 }

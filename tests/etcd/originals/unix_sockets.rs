@@ -6,28 +6,28 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
 #[test]
-fn etcdctl_finds_both_at_a_file() {
+fn etcdctl_connects_over_unix_socket() {
     let (Some(program), Some(_)) = (peer("etcdctl-3.5.16/etcdctl"), peer("etcd-3.5.16/etcd")) else { return };
     for kind in [Kind::Go, Kind::Quorate] {
-        let folder = tempfile::tempdir().expect("create temp dir");
-        let url = |name: &str| format!("unix://{}", folder.path().join(name).display());
+        let dir = tempfile::tempdir().expect("create temp dir");
+        let url = |name: &str| format!("unix://{}", dir.path().join(name).display());
         let ports = free_ports(2);
-        let [client, peer] = [0, 1].map(|number| format!("http://127.0.0.1:{}", ports[number]));
+        let [client, peer] = [0, 1].map(|index| format!("http://127.0.0.1:{}", ports[index]));
         // Go etcd requires a port in a peer URL, and treats it as part of the socket's file name.
         let peer = if kind == Kind::Quorate { url("peer") } else { peer };
         let mut cluster = Cluster::assemble(&[kind], &[Addresses::plain(client.clone(), peer)], &[], &[]);
-        cluster.members[0].tell("--listen-client-urls", Some(Path::new(&format!("{client},{}", url("client")))));
-        let ask = |words: &[&str]| {
-            let printed = etcdctl(&program, &url("client"), words, "");
-            assert_eq!(printed.code, Some(0), "{kind:?}: {printed}");
-            printed.stdout
+        cluster.members[0].set_flag("--listen-client-urls", Some(Path::new(&format!("{client},{}", url("client")))));
+        let run = |args: &[&str]| {
+            let output = etcdctl(&program, &url("client"), args, "");
+            assert_eq!(output.code, Some(0), "{kind:?}: {output}");
+            output.stdout
         };
         cluster.respawn_all();
-        ask(&["put", "key", "value"]);
+        run(&["put", "key", "value"]);
         // Restart with stale socket files present.
         cluster.kill_all();
         cluster.respawn_all();
-        assert_eq!(ask(&["get", "key"]), "key\nvalue\n");
+        assert_eq!(run(&["get", "key"]), "key\nvalue\n");
     }
 }
 
@@ -43,13 +43,13 @@ impl Drop for Members {
 }
 
 #[test]
-fn members_find_each_other_at_files_where_they_are_started() {
-    let folder = tempfile::tempdir().expect("create temp dir");
+fn peers_connect_over_relative_unix_sockets() {
+    let dir = tempfile::tempdir().expect("create temp dir");
     let clients: Vec<String> = free_ports(3).into_iter().map(|port| format!("http://127.0.0.1:{port}")).collect();
-    let start = |(number, client): (usize, &String)| {
-        let peer = format!("unix://localhost:{number}");
+    let start = |(index, client): (usize, &String)| {
+        let peer = format!("unix://localhost:{index}");
         let flags = [
-            format!("--name=m{number}"),
+            format!("--name=m{index}"),
             format!("--listen-client-urls={client}"),
             format!("--advertise-client-urls={client}"),
             format!("--listen-peer-urls={peer}"),
@@ -57,12 +57,12 @@ fn members_find_each_other_at_files_where_they_are_started() {
             "--initial-cluster=m0=unix://localhost:0,m1=unix://localhost:1,m2=unix://localhost:2".to_owned(),
         ];
         let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
-        command.arg("etcd").args(flags).current_dir(folder.path()).stdout(Stdio::null()).stderr(Stdio::null());
+        command.arg("etcd").args(flags).current_dir(dir.path()).stdout(Stdio::null()).stderr(Stdio::null());
         command.spawn().expect("spawn member")
     };
     let _members = Members(clients.iter().enumerate().map(start).collect());
     for client in &clients {
-        wait("a member to be healthy", || http_get(client, "/health").is_some_and(|answer| answer.contains("true")));
+        wait("a member to be healthy", || http_get(client, "/health").is_some_and(|response| response.contains("true")));
     }
-    assert!(folder.path().join("localhost:1").exists());
+    assert!(dir.path().join("localhost:1").exists());
 }

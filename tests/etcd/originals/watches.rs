@@ -1,13 +1,13 @@
 //! Watch compatibility with Go etcd across compactions and restarts.
 
-use crate::support::watching::{Watching, connect, put};
+use crate::support::watching::{WatchStream, connect, put};
 use crate::support::{Cluster, Kind, peer};
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
 use etcd_wire::pb::etcdserverpb::watch_request::RequestUnion;
 use etcd_wire::pb::etcdserverpb::{CompactionRequest, WatchProgressRequest, WatchResponse};
 
 /// Collects the responses and progress notifications of watchers that start before, at and after the compact revision.
-async fn compacted(kind: Kind) -> Vec<WatchResponse> {
+async fn watch_after_compaction(kind: Kind) -> Vec<WatchResponse> {
     let cluster = Cluster::start(&[kind]);
     let member = &cluster.members[0];
     let mut kv = KvClient::new(connect(member).await);
@@ -15,49 +15,49 @@ async fn compacted(kind: Kind) -> Vec<WatchResponse> {
         put(&mut kv, "a", vec![b'0' + value]).await.expect("put succeeds");
     }
     kv.compact(CompactionRequest { revision: 4, physical: true }).await.expect("compaction succeeds");
-    let mut told = Vec::new();
+    let mut responses = Vec::new();
     // Future start revisions are omitted: Go etcd withholds progress from such watchers only since 3.5.22.
     for start in [3, 4, 0] {
-        let mut watching = Watching::open(connect(member).await, false, ("a", "", start)).await.expect("open watch stream");
+        let mut watch = WatchStream::open(connect(member).await, false, ("a", "", start)).await.expect("open watch stream");
         if start == 3 || start == 4 {
-            told.push(watching.next().await.expect("receive watch response"));
+            responses.push(watch.next().await.expect("receive watch response"));
         }
         if start != 3 {
-            watching.ask(RequestUnion::ProgressRequest(WatchProgressRequest {}));
-            told.push(watching.next().await.expect("receive progress notification"));
+            watch.send(RequestUnion::ProgressRequest(WatchProgressRequest {}));
+            responses.push(watch.next().await.expect("receive progress notification"));
         }
     }
-    for response in &mut told {
+    for response in &mut responses {
         let header = response.header.as_mut().expect("response has a header");
         (header.cluster_id, header.member_id, header.raft_term) = (0, 0, 0);
     }
-    told
+    responses
 }
 
 #[tokio::test]
-async fn a_watcher_from_before_a_compaction_is_told_the_same_by_both() {
+async fn compacted_watch_responses_match_go_etcd() {
     if peer("etcd-3.5.16/etcd").is_none() {
         return;
     }
-    let (ours, gos) = (compacted(Kind::Quorate).await, compacted(Kind::Go).await);
-    assert_eq!(ours, gos);
+    let (ours, theirs) = (watch_after_compaction(Kind::Quorate).await, watch_after_compaction(Kind::Go).await);
+    assert_eq!(ours, theirs);
     assert_eq!((ours[0].canceled, ours[0].compact_revision), (true, 4));
 }
 
 #[test]
-fn a_watch_survives_a_restart_of_all_members_in_which_its_member_is_long_without_a_leader() {
-    use crate::support::{compare::etcdctl, load::Ongoing, peer, wait};
+fn watch_survives_restart_with_long_leaderless_period() {
+    use crate::support::{compare::etcdctl, load::BackgroundEtcdctl, peer, wait};
     let Some(program) = peer("etcdctl-3.5.16/etcdctl") else { return };
     let mut cluster = Cluster::start_with(&[Kind::Quorate; 2], &["--bcrypt-cost=4"], &[]);
     let endpoint = cluster.members[0].client.clone();
     for command in [&["user", "add", "root:secret"][..], &["auth", "enable"]] {
         assert_eq!(etcdctl(&program, &endpoint, command, "").code, Some(0));
     }
-    let watch = Ongoing::start(&program, &endpoint, &["--user=root:secret", "watch", "key"]);
+    let watch = BackgroundEtcdctl::start(&program, &endpoint, &["--user=root:secret", "watch", "key"]);
     let put_until_seen = |value: &str| {
         wait(&format!("the event {value}"), || {
             etcdctl(&program, &endpoint, &["--user=root:secret", "put", "key", value], "");
-            watch.printed().iter().any(|line| line == value)
+            watch.output().iter().any(|line| line == value)
         });
     };
     put_until_seen("before");

@@ -28,27 +28,32 @@ impl Reply {
 
     /// Asserts the status code and that the error message contains `expected`.
     #[track_caller]
-    pub fn assert_refused(&self, status: u16, words: &str) {
-        let said = self.json();
-        assert!(self.status == status && said["error"].as_str().is_some_and(|why| why.contains(words)), "{} {said}", self.status);
+    pub fn assert_rejected(&self, status: u16, expected: &str) {
+        let body = self.json();
+        assert!(
+            self.status == status && body["error"].as_str().is_some_and(|error| error.contains(expected)),
+            "{} {body}",
+            self.status
+        );
     }
 }
 
 /// Sends a request to the admin server on `port`. `length` is the declared Content-Length, which may exceed the size of `body`.
-pub fn request(port: u16, line: &str, login: &str, length: usize, body: &[u8]) -> Reply {
+pub fn request(port: u16, line: &str, auth_header: &str, length: usize, body: &[u8]) -> Reply {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).expect("connect to admin server");
     stream.set_read_timeout(Some(Duration::from_secs(60))).expect("set read timeout");
-    let head = format!("{line} HTTP/1.0\r\n{login}Content-Type: application/octet-stream\r\nContent-Length: {length}\r\n\r\n");
+    let head =
+        format!("{line} HTTP/1.0\r\n{auth_header}Content-Type: application/octet-stream\r\nContent-Length: {length}\r\n\r\n");
     stream.write_all(&[head.as_bytes(), body].concat()).expect("send request");
     if body.len() < length {
         stream.shutdown(Shutdown::Write).expect("shut down write half");
     }
-    let mut all = Vec::new();
+    let mut raw = Vec::new();
     // The read fails if the server is killed.
-    let _ = stream.read_to_end(&mut all);
-    let Some(end) = all.windows(4).position(|window| window == b"\r\n\r\n") else { return Reply::default() };
-    let head = String::from_utf8_lossy(&all[..end]).into_owned();
-    Reply { status: head[9..12].parse().expect("valid status code"), head, body: all.split_off(end + 4) }
+    let _ = stream.read_to_end(&mut raw);
+    let Some(end) = raw.windows(4).position(|window| window == b"\r\n\r\n") else { return Reply::default() };
+    let head = String::from_utf8_lossy(&raw[..end]).into_owned();
+    Reply { status: head[9..12].parse().expect("valid status code"), head, body: raw.split_off(end + 4) }
 }
 
 /// Sends a snapshot to the admin server at `port`.
@@ -71,8 +76,8 @@ impl Server {
     #[track_caller]
     pub fn restore(&self, snapshot: &[u8]) -> i64 {
         let reply = upload(self.admin, snapshot);
-        let said = reply.json();
-        assert!(reply.status == 200 && said["command"] == "restore" && said["error"].is_null(), "{}: {said}", self.name);
-        said["last_zxid"].as_i64().expect("last_zxid is an integer")
+        let body = reply.json();
+        assert!(reply.status == 200 && body["command"] == "restore" && body["error"].is_null(), "{}: {body}", self.name);
+        body["last_zxid"].as_i64().expect("last_zxid is an integer")
     }
 }

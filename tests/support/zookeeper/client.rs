@@ -12,7 +12,7 @@ use znodes::{Acl, CreateMode, Id, OpResponse, Permissions, QueryOp, WriteOp};
 use zookeeper_wire::client::{ConnectRequest, FrameFromServer, ReplyBody, RequestWithHeader, decode, frame};
 use zookeeper_wire::opcode;
 
-pub const PATIENCE: Duration = Duration::from_secs(60);
+pub const CLIENT_TIMEOUT: Duration = Duration::from_secs(60);
 /// Time without progress after which a socket counts as blocked.
 const BLOCKED_AFTER: Duration = Duration::from_millis(200);
 
@@ -25,7 +25,7 @@ pub struct Client {
 
 impl Client {
     pub fn new(server: &Server) -> Client {
-        Client::connect(server.client, None, PATIENCE)
+        Client::connect(server.client, None, CLIENT_TIMEOUT)
     }
 
     pub fn connect(port: u16, tls: Option<&Connector>, session_timeout: Duration) -> Client {
@@ -33,7 +33,7 @@ impl Client {
     }
 
     pub fn read_only(server: &Server) -> Client {
-        Client::open(server.client, None, PATIENCE, true)
+        Client::open(server.client, None, CLIENT_TIMEOUT, true)
     }
 
     fn open(port: u16, tls: Option<&Connector>, session_timeout: Duration, read_only: bool) -> Client {
@@ -79,34 +79,34 @@ impl Client {
                 return Some(frame);
             }
             self.unread.reserve(64 << 10);
-            let read = self.runtime.block_on(async { timeout(PATIENCE, self.stream.read_buf(&mut self.unread)).await });
+            let read = self.runtime.block_on(async { timeout(CLIENT_TIMEOUT, self.stream.read_buf(&mut self.unread)).await });
             read.expect("reply or EOF before timeout").ok().filter(|&read| read > 0)?;
         }
     }
 
-    pub fn hear(&mut self, call: &RequestWithHeader) -> Option<FrameFromServer> {
+    pub fn receive(&mut self, call: &RequestWithHeader) -> Option<FrameFromServer> {
         Some(decode(&self.frame()?, |_| Some(call.op)).expect("valid reply or watch event"))
     }
 
     /// Reads the next frame, which must be the reply to `call`.
-    pub fn answer(&mut self, call: &RequestWithHeader) -> Option<Result<ReplyBody, i32>> {
-        match self.hear(call)? {
+    pub fn read_reply(&mut self, call: &RequestWithHeader) -> Option<Result<ReplyBody, i32>> {
+        match self.receive(call)? {
             FrameFromServer::Reply { xid, reply, .. } if xid == call.xid => Some(reply),
             other => panic!("got {other:?} instead of the reply to {call:?}"),
         }
     }
 
-    pub fn ask(&mut self, call: RequestWithHeader) -> Option<Result<ReplyBody, i32>> {
+    pub fn request(&mut self, call: RequestWithHeader) -> Option<Result<ReplyBody, i32>> {
         self.send(std::slice::from_ref(&call));
-        self.answer(&call)
+        self.read_reply(&call)
     }
 
     pub fn write(&mut self, op: WriteOp) {
-        self.ask(RequestWithHeader::write(1, op)).expect("receive reply").expect("write succeeds");
+        self.request(RequestWithHeader::write(1, op)).expect("receive reply").expect("write succeeds");
     }
 
     pub fn version(&mut self, path: &str) -> Option<i32> {
-        self.ask(get(2, path)).map(version)
+        self.request(get(2, path)).map(version)
     }
 }
 
@@ -136,7 +136,7 @@ pub fn get(xid: i32, path: &str) -> RequestWithHeader {
 
 pub fn version(reply: Result<ReplyBody, i32>) -> i32 {
     match reply {
-        Ok(ReplyBody::Answer(OpResponse::Data { stat, .. } | OpResponse::Stat(stat))) => stat.version,
+        Ok(ReplyBody::Response(OpResponse::Data { stat, .. } | OpResponse::Stat(stat))) => stat.version,
         other => panic!("no version in {other:?}"),
     }
 }

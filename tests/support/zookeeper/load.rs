@@ -4,23 +4,23 @@ use super::{Ensemble, python};
 use std::io::{BufRead, BufReader, Read, Write};
 use std::process::{Child, ChildStdout, Stdio};
 
-pub struct Load {
+pub struct Workload {
     child: Child,
     lines: BufReader<ChildStdout>,
 }
 
-impl Load {
-    pub fn start(ensemble: &Ensemble) -> Load {
-        Load::start_on(&ensemble.hosts())
+impl Workload {
+    pub fn start(ensemble: &Ensemble) -> Workload {
+        Workload::start_on(&ensemble.hosts())
     }
 
-    pub fn start_on(hosts: &str) -> Load {
+    pub fn start_on(hosts: &str) -> Workload {
         let mut command = python("load.py", &[hosts]);
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("spawn python3");
         let lines = BufReader::new(child.stdout.take().expect("stdout is piped"));
-        let mut load = Load { child, lines };
-        assert_eq!(load.line(), "running");
-        load
+        let mut workload = Workload { child, lines };
+        assert_eq!(workload.line(), "running");
+        workload
     }
 
     fn line(&mut self) -> String {
@@ -38,15 +38,15 @@ impl Load {
     /// Stops the workload and asserts that its consistency checks passed.
     pub fn finish(mut self) {
         drop(self.child.stdin.take());
-        let mut printed = String::new();
-        self.lines.read_to_string(&mut printed).expect("read workload output");
+        let mut output = String::new();
+        self.lines.read_to_string(&mut output).expect("read workload output");
         let status = self.child.wait().expect("wait for workload");
-        assert!(status.success(), "{printed}");
-        println!("{}", printed.trim_end());
+        assert!(status.success(), "{output}");
+        println!("{}", output.trim_end());
     }
 }
 
-impl Drop for Load {
+impl Drop for Workload {
     fn drop(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();

@@ -67,8 +67,8 @@ impl Server {
             lines.push("clientPortAddress=127.0.0.1".to_owned());
         }
         lines.push(format!("admin.serverPort={admin}"));
-        let own = format!("server.{id}=");
-        let line = lines.iter().find(|line| line.starts_with(&own)).cloned().unwrap_or_default();
+        let prefix = format!("server.{id}=");
+        let line = lines.iter().find(|line| line.starts_with(&prefix)).cloned().unwrap_or_default();
         let config = root.join(format!("{name}.cfg"));
         let template = lines.join("\n") + "\n";
         fs::write(&config, &template).expect("write zoo.cfg");
@@ -125,7 +125,7 @@ impl Server {
 
     /// Replaces all `server.N` lines in zoo.cfg with `lines`, which also override other settings with the same key. Applies at
     /// the next start.
-    pub fn set_list(&self, lines: &[String]) {
+    pub fn set_membership(&self, lines: &[String]) {
         let key = |line: &str| line.split('=').next().unwrap_or_default().to_owned();
         let text = fs::read_to_string(&self.config).expect("read zoo.cfg");
         let others = text.lines().filter(|line| !line.starts_with("server.") && !lines.iter().any(|new| key(new) == key(line)));
@@ -190,28 +190,28 @@ impl Server {
     }
 
     /// Sends a four-letter word and returns the response.
-    pub fn say(&self, word: &str) -> Option<String> {
+    pub fn four_letter_word(&self, word: &str) -> Option<String> {
         let mut stream = TcpStream::connect(self.address()).ok()?;
         stream.set_read_timeout(Some(Duration::from_secs(10))).ok()?;
         stream.write_all(word.as_bytes()).ok()?;
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).ok()?;
-        Some(answer)
+        let mut response = String::new();
+        stream.read_to_string(&mut response).ok()?;
+        Some(response)
     }
 
     /// Returns `leader`, `follower`, `observer` or `standalone`, or `None` if the server is not serving.
     pub fn mode(&self) -> Option<String> {
-        Some(self.say("srvr")?.lines().find_map(|line| line.strip_prefix("Mode: "))?.to_owned())
+        Some(self.four_letter_word("srvr")?.lines().find_map(|line| line.strip_prefix("Mode: "))?.to_owned())
     }
 
     /// Returns the value of an `mntr` key.
-    pub fn monitored(&self, key: &str) -> Option<String> {
-        Some(self.say("mntr")?.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix('\t'))?.to_owned())
+    pub fn metric(&self, key: &str) -> Option<String> {
+        Some(self.four_letter_word("mntr")?.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix('\t'))?.to_owned())
     }
 
     pub fn wait_serving(&self) {
         wait(&format!("{} ({:?}) to serve", self.name, self.kind), || {
-            assert!(self.is_alive(), "{} ({:?}) exited; log tail:\n{}", self.name, self.kind, self.end_of_log(3_000));
+            assert!(self.is_alive(), "{} ({:?}) exited; log tail:\n{}", self.name, self.kind, self.log_tail(3_000));
             self.mode().is_some()
         });
     }
@@ -228,7 +228,7 @@ impl Server {
     }
 
     /// Whether this Java server hit ZOOKEEPER-4394: a proposal arrived before NEWLEADER, and its COMMIT after it.
-    pub fn failed_at_an_open_proposal(&self) -> bool {
+    pub fn hit_zookeeper_4394(&self) -> bool {
         self.log().contains(r#"because "pif" is null"#)
     }
 
@@ -244,25 +244,25 @@ impl Server {
             .flatten()
             .map(|file| file.path())
             .filter(|path| path.file_name().is_some_and(|name| name.to_string_lossy().starts_with("log.")));
-        let holds = |bytes: Vec<u8>| bytes.windows(text.len()).any(|window| window == text.as_bytes());
-        logs.flat_map(fs::read).any(holds)
+        let contains_text = |bytes: Vec<u8>| bytes.windows(text.len()).any(|window| window == text.as_bytes());
+        logs.flat_map(fs::read).any(contains_text)
     }
 
-    pub fn end_of_log(&self, bytes: usize) -> String {
+    pub fn log_tail(&self, bytes: usize) -> String {
         tail(&self.log, bytes)
     }
 }
 
 /// Builds a Java command with the classpath of `bundle` plus `extra_classpath`, tuned for low memory use and fast startup.
-pub fn java(bundle: &str, more: &[PathBuf], class: &str) -> Command {
-    let needed = |name: &str| peer(name).expect("Java and ZooKeeper are available");
-    let folder = needed(bundle);
-    let jars = fs::read_to_string(folder.join("classpath")).expect("read classpath file");
-    let jars = jars.lines().map(|jar| folder.join(jar)).chain(more.iter().cloned());
-    let mut command = Command::new(needed("java/bin/java"));
+pub fn java(bundle: &str, extra_classpath: &[PathBuf], class: &str) -> Command {
+    let require = |name: &str| peer(name).expect("Java and ZooKeeper are available");
+    let dir = require(bundle);
+    let jars = fs::read_to_string(dir.join("classpath")).expect("read classpath file");
+    let jars = jars.lines().map(|jar| dir.join(jar)).chain(extra_classpath.iter().cloned());
+    let mut command = Command::new(require("java/bin/java"));
     command
         .args(["-Xmx128m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Dorg.slf4j.simpleLogger.showDateTime=true"])
-        .arg(format!("-XX:SharedArchiveFile={}", folder.join("classes.jsa").display()))
+        .arg(format!("-XX:SharedArchiveFile={}", dir.join("classes.jsa").display()))
         // No test uses Java's admin server, and enabling it adds a third to the CPU time at startup.
         .arg("-Dzookeeper.admin.enableServer=false")
         // TRUNC is logged only at debug level.

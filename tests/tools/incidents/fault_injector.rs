@@ -7,26 +7,26 @@ use std::process::Command;
 use tempfile::TempDir;
 
 /// Controls the faults of processes started with [`Self::environment`].
-pub struct Saboteur {
-    folder: TempDir,
-    orders: File,
+pub struct FaultInjector {
+    dir: TempDir,
+    control_file: File,
 }
 
-impl Saboteur {
-    pub fn new() -> Saboteur {
-        let folder = tempfile::tempdir().expect("create temp dir");
+impl FaultInjector {
+    pub fn new() -> FaultInjector {
+        let dir = tempfile::tempdir().expect("create temp dir");
         let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/tools/incidents/saboteur.c");
         let compiler = std::env::var_os("CC").unwrap_or_else(|| "cc".into());
-        let library = folder.path().join("saboteur.so");
+        let library = dir.path().join("saboteur.so");
         let compiled = Command::new(compiler).args(["-O1", "-shared", "-fPIC", "-o"]).arg(&library).arg(source).status();
         assert!(compiled.expect("run C compiler").success());
-        fs::write(folder.path().join("orders"), [0; 32]).expect("create control file");
-        let orders = File::options().write(true).open(folder.path().join("orders")).expect("open control file");
-        Saboteur { folder, orders }
+        fs::write(dir.path().join("orders"), [0; 32]).expect("create control file");
+        let control_file = File::options().write(true).open(dir.path().join("orders")).expect("open control file");
+        FaultInjector { dir, control_file }
     }
 
     fn path(&self, name: &str) -> PathBuf {
-        self.folder.path().join(name)
+        self.dir.path().join(name)
     }
 
     /// Environment variables that enable injection in a process.
@@ -36,27 +36,27 @@ impl Saboteur {
     }
 
     /// Blocks every fsync of process `pid`.
-    pub fn hang_disk_of(&self, pid: u32) {
-        self.order(0, i64::from(pid));
+    pub fn stall_disk(&self, pid: u32) {
+        self.write_slot(0, i64::from(pid));
     }
 
     /// Unblocks all fsyncs.
     pub fn release_disks(&self) {
-        self.order(0, 0);
+        self.write_slot(0, 0);
     }
 
     /// Simulates a full disk for process `pid`.
-    pub fn fill_disk_of(&self, pid: u32) {
-        self.order(3, i64::from(pid));
+    pub fn fill_disk(&self, pid: u32) {
+        self.write_slot(3, i64::from(pid));
     }
 
     /// Shifts the clock of process `pid` by `seconds`.
-    pub fn set_clock_of(&self, pid: u32, seconds: i64) {
-        self.order(2, seconds);
-        self.order(1, i64::from(pid));
+    pub fn shift_clock(&self, pid: u32, seconds: i64) {
+        self.write_slot(2, seconds);
+        self.write_slot(1, i64::from(pid));
     }
 
-    fn order(&self, place: u64, what: i64) {
-        self.orders.write_all_at(&what.to_ne_bytes(), 8 * place).expect("write control file");
+    fn write_slot(&self, slot: u64, value: i64) {
+        self.control_file.write_all_at(&value.to_ne_bytes(), 8 * slot).expect("write control file");
     }
 }

@@ -1,6 +1,6 @@
 //! Clusters whose peer traffic passes through the test proxy.
 
-use crate::etcd::under_load::chaos::proxy::{Door, Flow, Flows, MEMBERS, Network, OPEN};
+use crate::etcd::under_load::chaos::proxy::{Flow, Flows, MEMBERS, Network, OPEN, Route};
 use crate::support::zookeeper::{Ensemble, Setup};
 use crate::support::{Addresses, Cluster, Kind, free_ports, zookeeper};
 use std::net::TcpListener;
@@ -10,26 +10,26 @@ use std::sync::atomic::{AtomicU32, Ordering};
 pub type Pids = Arc<[AtomicU32; MEMBERS]>;
 
 /// Adds a proxy listener in front of `port` and returns the listener's port.
-fn door(doors: &mut Vec<Door>, member: usize, port: u16) -> u16 {
+fn add_route(routes: &mut Vec<Route>, member: usize, port: u16) -> u16 {
     let listener = TcpListener::bind(("127.0.0.1", 0)).expect("bind listener");
-    let known = listener.local_addr().expect("get local address").port();
-    doors.push(Door { listener, port, member, of_peers: true });
-    known
+    let proxy_port = listener.local_addr().expect("get local address").port();
+    routes.push(Route { listener, port, member, is_peer: true });
+    proxy_port
 }
 
 /// Starts an etcd cluster behind the proxy.
 pub fn cluster(kinds: &[Kind; MEMBERS], flags: &[&str]) -> (Cluster, Network) {
-    let (ports, pids, mut doors) = (free_ports(2 * MEMBERS), Pids::default(), Vec::new());
+    let (ports, pids, mut routes) = (free_ports(2 * MEMBERS), Pids::default(), Vec::new());
     let url = |port: u16| format!("http://127.0.0.1:{port}");
     let addresses: Vec<Addresses> = (0..MEMBERS)
         .map(|member| Addresses {
             listen_client: url(ports[2 * member]),
             listen_peer: url(ports[2 * member + 1]),
             client: url(ports[2 * member]),
-            peer: url(door(&mut doors, member, ports[2 * member + 1])),
+            peer: url(add_route(&mut routes, member, ports[2 * member + 1])),
         })
         .collect();
-    let network = Network::open(doors, &pids);
+    let network = Network::open(routes, &pids);
     let mut cluster = Cluster::assemble(kinds, &addresses, flags, &[]);
     for (member, pid) in cluster.members.iter_mut().zip(pids.iter()) {
         member.spawn();
@@ -41,22 +41,23 @@ pub fn cluster(kinds: &[Kind; MEMBERS], flags: &[&str]) -> (Cluster, Network) {
 
 /// Starts an ensemble behind the proxy. Each server's configuration has real ports for itself and proxy ports for its peers.
 pub fn ensemble(kinds: &[zookeeper::Kind; MEMBERS], setup: &Setup<'_>) -> (Ensemble, Network) {
-    let (mut ensemble, pids, mut doors) = (Ensemble::prepare(kinds, setup), Pids::default(), Vec::new());
+    let (mut ensemble, pids, mut routes) = (Ensemble::prepare(kinds, setup), Pids::default(), Vec::new());
     let lines: Vec<String> = ensemble.servers.iter().map(|server| server.line.clone()).collect();
-    let beyond: Vec<String> = lines
+    let proxied_lines: Vec<String> = lines
         .iter()
         .enumerate()
         .map(|(member, line)| {
-            let (name, place) = line.split_once('=').expect("server.N=…");
-            let parts: Vec<&str> = place.split(':').collect();
-            let [quorum, election] = [parts[1], parts[2]].map(|port| door(&mut doors, member, port.parse().expect("numeric port")));
+            let (name, address) = line.split_once('=').expect("server.N=…");
+            let parts: Vec<&str> = address.split(':').collect();
+            let [quorum, election] =
+                [parts[1], parts[2]].map(|port| add_route(&mut routes, member, port.parse().expect("numeric port")));
             format!("{name}={}:{quorum}:{election}:{}", parts[0], parts[3])
         })
         .collect();
-    let network = Network::open(doors, &pids);
+    let network = Network::open(routes, &pids);
     for (member, server) in ensemble.servers.iter_mut().enumerate() {
-        let list = |other: usize| if other == member { lines[other].clone() } else { beyond[other].clone() };
-        server.set_list(&(0..MEMBERS).map(list).collect::<Vec<_>>());
+        let line_for = |other: usize| if other == member { lines[other].clone() } else { proxied_lines[other].clone() };
+        server.set_membership(&(0..MEMBERS).map(line_for).collect::<Vec<_>>());
         server.spawn();
         pids[member].store(server.pid(), Ordering::SeqCst);
     }
@@ -66,21 +67,21 @@ pub fn ensemble(kinds: &[zookeeper::Kind; MEMBERS], setup: &Setup<'_>) -> (Ensem
 
 /// The traffic direction that a partition blocks.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Way {
+pub enum Direction {
     Both,
-    Outward,
-    Inward,
+    Outbound,
+    Inbound,
 }
 
 /// Blocks `member`'s peer traffic as if packets were dropped: connections are not closed, and new ones are neither refused nor
 /// established.
-pub fn cut(network: &Network, member: usize, way: Way) {
+pub fn partition(network: &Network, member: usize, direction: Direction) {
     let mut flows: Flows = OPEN;
     for other in (0..MEMBERS).filter(|&other| other != member) {
-        if way != Way::Inward {
+        if direction != Direction::Inbound {
             flows[member][other] = Flow::Lost;
         }
-        if way != Way::Outward {
+        if direction != Direction::Outbound {
             flows[other][member] = Flow::Lost;
         }
     }

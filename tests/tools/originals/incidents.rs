@@ -4,63 +4,63 @@
 use crate::etcd::under_load::chaos::proxy::OPEN;
 use crate::support::zookeeper::{Ensemble, Kind as Server, peers};
 use crate::support::{Cluster, Kind, peer, signal, wait};
-use crate::tools::incidents::etcd::{self, folders, pause, try_to_move};
-use crate::tools::incidents::network::{self, Way, cut};
-use crate::tools::incidents::{Cause, assert_end_names, while_it_lasts, zookeeper};
+use crate::tools::incidents::etcd::{self, journal_dirs, pause, try_move_leader};
+use crate::tools::incidents::network::{self, Direction, partition};
+use crate::tools::incidents::{Cause, assert_leader_loss_causes, hold_fault, zookeeper};
 use rustix::process::Signal;
 
 /// Starts a cluster led by the member at index `leader`.
 fn led_by(leader: usize, kinds: &[Kind; 3]) -> Option<Cluster> {
     peer("etcd-3.5.16/etcd")?;
     let cluster = Cluster::start(kinds);
-    hand_to(&cluster, leader);
+    transfer_leadership(&cluster, leader);
     Some(cluster)
 }
 
-fn hand_to(cluster: &Cluster, leader: usize) {
+fn transfer_leadership(cluster: &Cluster, leader: usize) {
     wait("the leadership transfer", || {
-        let now = cluster.leader();
-        if now != leader {
-            try_to_move(cluster, now, leader);
+        let current = cluster.leader();
+        if current != leader {
+            try_move_leader(cluster, current, leader);
         }
-        now == leader
+        current == leader
     });
 }
 
-const TWO_OURS: [Kind; 3] = [Kind::Quorate, Kind::Quorate, Kind::Go];
-const TWO_OF_GO: [Kind; 3] = [Kind::Quorate, Kind::Go, Kind::Go];
+const QUORATE_MAJORITY: [Kind; 3] = [Kind::Quorate, Kind::Quorate, Kind::Go];
+const GO_MAJORITY: [Kind; 3] = [Kind::Quorate, Kind::Go, Kind::Go];
 
 #[test]
 #[ignore = "slow: run by `cargo xtask prove`"]
-fn a_leader_of_go_that_was_killed() {
-    let Some(mut cluster) = led_by(2, &TWO_OURS) else { return };
-    etcd::tells(&mut cluster, &[Cause::Killed], |cluster, leader| cluster.members[leader].kill());
+fn go_leader_killed() {
+    let Some(mut cluster) = led_by(2, &QUORATE_MAJORITY) else { return };
+    etcd::check_incident(&mut cluster, &[Cause::Killed], |cluster, leader| cluster.members[leader].kill());
 }
 
 #[test]
-fn a_leader_of_go_that_was_paused() {
-    let Some(mut cluster) = led_by(2, &TWO_OURS) else { return };
-    etcd::tells(&mut cluster, &[Cause::Paused], |cluster, leader| pause(cluster.members[leader].pid(), 6));
+fn go_leader_paused() {
+    let Some(mut cluster) = led_by(2, &QUORATE_MAJORITY) else { return };
+    etcd::check_incident(&mut cluster, &[Cause::Paused], |cluster, leader| pause(cluster.members[leader].pid(), 6));
 }
 
 #[test]
 #[ignore = "slow: run by `cargo xtask prove`"]
-fn a_leader_of_go_that_was_told_to_stop() {
-    let Some(mut cluster) = led_by(2, &TWO_OURS) else { return };
-    etcd::tells(&mut cluster, &[Cause::HandedOver], |cluster, leader| {
+fn go_leader_stopped() {
+    let Some(mut cluster) = led_by(2, &QUORATE_MAJORITY) else { return };
+    etcd::check_incident(&mut cluster, &[Cause::LeadershipTransferred], |cluster, leader| {
         signal(cluster.members[leader].pid(), Signal::TERM);
-        wait("the leader to exit", || cluster.members[leader].has_ended());
+        wait("the leader to exit", || cluster.members[leader].has_exited());
     });
 }
 
 #[test]
 #[ignore = "slow: run by `cargo xtask prove`"]
-fn a_leader_among_members_of_go_that_was_killed() {
-    let Some(mut cluster) = led_by(0, &TWO_OF_GO) else { return };
+fn leader_with_go_followers_killed() {
+    let Some(mut cluster) = led_by(0, &GO_MAJORITY) else { return };
     // Only the killed leader keeps a journal, so the explanation appears after it restarts.
-    etcd::tells(&mut cluster, &[Cause::Killed], |cluster, leader| {
+    etcd::check_incident(&mut cluster, &[Cause::Killed], |cluster, leader| {
         cluster.members[leader].kill();
-        while_it_lasts(3);
+        hold_fault(3);
         cluster.members[leader].spawn();
         cluster.members[leader].wait_healthy();
     });
@@ -68,15 +68,15 @@ fn a_leader_among_members_of_go_that_was_killed() {
 
 #[test]
 #[ignore = "slow: run by `cargo xtask prove`"]
-fn a_leader_among_members_of_go_that_was_cut_off() {
+fn leader_with_go_followers_partitioned() {
     if peer("etcd-3.5.16/etcd").is_none() {
         return;
     }
-    let (mut cluster, network) = network::cluster(&TWO_OF_GO, &[]);
-    hand_to(&cluster, 0);
-    etcd::tells(&mut cluster, &[Cause::Cut], |_, leader| {
-        cut(&network, leader, Way::Both);
-        while_it_lasts(5);
+    let (mut cluster, network) = network::cluster(&GO_MAJORITY, &[]);
+    transfer_leadership(&cluster, 0);
+    etcd::check_incident(&mut cluster, &[Cause::Partitioned], |_, leader| {
+        partition(&network, leader, Direction::Both);
+        hold_fault(5);
         network.set(OPEN);
     });
 }
@@ -85,7 +85,7 @@ fn led_by_java() -> Option<Ensemble> {
     if !peers() {
         return None;
     }
-    let mut ensemble = Ensemble::start_with(&[Server::Quorate, Server::Quorate, Server::Java393], &zookeeper::QUICK);
+    let mut ensemble = Ensemble::start_with(&[Server::Quorate, Server::Quorate, Server::Java393], &zookeeper::SHORT_SYNC_LIMIT);
     if ensemble.leader() != 2 {
         // With equal data, the server with the higher id wins the election.
         let leader = ensemble.leader();
@@ -98,26 +98,26 @@ fn led_by_java() -> Option<Ensemble> {
 
 #[test]
 #[ignore = "slow: run by `cargo xtask prove`"]
-fn a_leader_of_java_that_was_killed() {
+fn java_leader_killed() {
     let Some(mut ensemble) = led_by_java() else { return };
-    zookeeper::tells(&mut ensemble, &[Cause::Ended], |ensemble, leader| ensemble.servers[leader].kill());
+    zookeeper::check_incident(&mut ensemble, &[Cause::Exited], |ensemble, leader| ensemble.servers[leader].kill());
 }
 
 #[test]
 #[ignore = "slow: run by `cargo xtask prove`"]
-fn a_leader_of_java_that_was_paused() {
+fn java_leader_paused() {
     let Some(mut ensemble) = led_by_java() else { return };
-    zookeeper::tells(&mut ensemble, &[Cause::Paused], |ensemble, leader| pause(ensemble.servers[leader].pid(), 6));
+    zookeeper::check_incident(&mut ensemble, &[Cause::Paused], |ensemble, leader| pause(ensemble.servers[leader].pid(), 6));
 }
 
 #[test]
 #[ignore = "slow: run by `cargo xtask prove`"]
-fn a_majority_of_go_that_was_lost() {
-    let Some(mut cluster) = led_by(0, &TWO_OF_GO) else { return };
-    let folders = folders(&cluster);
+fn go_majority_lost() {
+    let Some(mut cluster) = led_by(0, &GO_MAJORITY) else { return };
+    let dirs = journal_dirs(&cluster);
     cluster.members[1].kill();
     cluster.members[2].kill();
-    while_it_lasts(4);
+    hold_fault(4);
     cluster.respawn_all();
-    assert_end_names(&[Cause::LostQuorum], "m1", &folders);
+    assert_leader_loss_causes(&[Cause::LostQuorum], "m1", &dirs);
 }

@@ -1,46 +1,45 @@
 //! When symlinked as `etcdctl` or `zkCli.sh`, the binary must match the upstream client's output.
 
-use crate::etcd::originals::etcdctl::side::{Side, Step, Wrong, differences_with, grant, step, typed};
-use crate::etcd::originals::etcdctl::{leases, upkeep};
-use crate::support::compare::Printed;
+use crate::etcd::originals::etcdctl::side::{Differences, Side, Step, compare_clusters_with, grant, step, with_stdin};
+use crate::etcd::originals::etcdctl::{leases, maintenance};
+use crate::support::compare::CommandOutput;
 use crate::support::zookeeper::{Ensemble, Kind, java, peers};
 use regex::Regex;
 use std::io::Write;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-fn linked(folder: &Path, name: &str) -> std::path::PathBuf {
-    let link = folder.join(name);
+fn symlink_as(dir: &Path, name: &str) -> std::path::PathBuf {
+    let link = dir.join(name);
     std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_quorate"), &link).expect("create symlink");
     link
 }
 
 /// Keeps only the exit code, stdout and server errors, because Quorate's client adds error details and etcdctl prints its log.
-fn essence(printed: &Printed) -> Printed {
-    let told = |line: &&str| {
+fn normalize(output: &CommandOutput) -> CommandOutput {
+    let is_server_error = |line: &&str| {
         !line.starts_with('{') && (line.contains("etcdserver: ") || line.contains("unhealthy") || line.starts_with("Failed to"))
     };
     // Client-side error details and error prefixes differ between the clients.
-    let reason =
-        Regex::new(r"(failed to commit proposal: |endpoint \S+ \()(context deadline exceeded).*").expect("valid regex");
-    let own =
+    let reason = Regex::new(r"(failed to commit proposal: |endpoint \S+ \()(context deadline exceeded).*").expect("valid regex");
+    let strip =
         |line: &str| reason.replace(line.trim_start_matches("Error: ").trim_start_matches("quorate: "), "$1$2").into_owned();
-    let stderr: Vec<String> = printed.stderr.lines().filter(told).map(own).collect();
+    let stderr: Vec<String> = output.stderr.lines().filter(is_server_error).map(strip).collect();
     // etcdctl prints its usage after an invalid flag.
-    let stdout = if printed.stdout.contains("GLOBAL OPTIONS:") { "" } else { printed.stdout.trim_end() };
-    Printed { code: printed.code, stdout: stdout.to_owned(), stderr: stderr.join("\n") }
+    let stdout = if output.stdout.contains("GLOBAL OPTIONS:") { "" } else { output.stdout.trim_end() };
+    CommandOutput { code: output.code, stdout: stdout.to_owned(), stderr: stderr.join("\n") }
 }
 
 /// Commands commonly used by operators, probes and backup scripts.
-fn everyday() -> Vec<Step> {
+fn common_commands() -> Vec<Step> {
     let mut steps = vec![
         step("get nothing"),
         step("put foo bar"),
         step("put foo bar2 --prev-kv"),
         step("put fresh value --prev-kv -w json"),
         step("put fresh value2 --prev-kv -w fields"),
-        typed("put typed", "from standard input\n"),
-        typed("put nothing", ""),
+        with_stdin("put typed", "from standard input\n"),
+        with_stdin("put nothing", ""),
         step("put foo x --ignore-value"),
         step("put foo --ignore-value"),
         step("put missing --ignore-value"),
@@ -87,8 +86,8 @@ fn everyday() -> Vec<Step> {
         step("get k4 --from-key"),
         step("get '' --prefix --keys-only"),
         step("get '' --from-key --keys-only --limit=2"),
-        typed("txn", "value(\"foo\") = \"x\"\n\nput foo success\n\nput foo failure\nget foo\n\n"),
-        typed("txn", "version(\"foo\") > \"1\"\n\nget foo\nput other 1\n\nget other\n\n"),
+        with_stdin("txn", "value(\"foo\") = \"x\"\n\nput foo success\n\nput foo failure\nget foo\n\n"),
+        with_stdin("txn", "version(\"foo\") > \"1\"\n\nget foo\nput other 1\n\nget other\n\n"),
         step("del nothing"),
         step("del k1 --prev-kv"),
         step("del k2 k4 --prev-kv -w json"),
@@ -129,7 +128,7 @@ fn everyday() -> Vec<Step> {
         step("user add root:secret"),
         step("user add root:secret"),
         step("user add alice --new-user-password=pw -w json"),
-        typed("user add bob --interactive=false", "pw"),
+        with_stdin("user add bob --interactive=false", "pw"),
         step("user add :x"),
         step("user add"),
         step("role add reader"),
@@ -169,29 +168,29 @@ fn everyday() -> Vec<Step> {
     steps
 }
 
-fn compare(own: &Path, steps: &[Step], theirs: (&Path, &Side), ours: &Side, wrong: &mut Wrong) {
+fn compare(quorate_client: &Path, steps: &[Step], theirs: (&Path, &Side), ours: &Side, diffs: &mut Differences) {
     for step in steps {
-        wrong.compare(&step.to_string(), &essence(&theirs.1.run(theirs.0, step)), &essence(&ours.run(own, step)));
+        diffs.compare(&step.to_string(), &normalize(&theirs.1.run(theirs.0, step)), &normalize(&ours.run(quorate_client, step)));
     }
 }
 
 #[test]
-fn as_etcdctl_it_prints_what_etcdctl_prints() {
-    let folder = tempfile::tempdir().expect("create temp dir");
-    let own = linked(folder.path(), "etcdctl");
-    differences_with(&["3.5.16"], &[], |program, go, ours, wrong| {
+fn etcdctl_symlink_matches_upstream() {
+    let dir = tempfile::tempdir().expect("create temp dir");
+    let quorate_client = symlink_as(dir.path(), "etcdctl");
+    compare_clusters_with(&["3.5.16"], &[], |program, go, ours, diffs| {
         // `check` is not supported, and etcdctl crashes on a transaction that compares leases.
-        let is_elsewhere = |step: &Step| step.arguments.iter().any(|word| word == "check" || word == "txn");
-        compare(&own, &everyday(), (program, go), ours, wrong);
-        for steps in [upkeep::hashes(), leases::leases(), upkeep::upkeep()] {
-            let steps: Vec<Step> = steps.into_iter().filter(|step| !is_elsewhere(step)).collect();
-            compare(&own, &steps, (program, go), ours, wrong);
+        let is_skipped = |step: &Step| step.arguments.iter().any(|arg| arg == "check" || arg == "txn");
+        compare(&quorate_client, &common_commands(), (program, go), ours, diffs);
+        for steps in [maintenance::hashes(), leases::leases(), maintenance::steps()] {
+            let steps: Vec<Step> = steps.into_iter().filter(|step| !is_skipped(step)).collect();
+            compare(&quorate_client, &steps, (program, go), ours, diffs);
         }
-        let saved = folder.path().join("saved.db").display().to_string();
+        let saved = dir.path().join("saved.db").display().to_string();
         let backup = [grant("unused", "lease grant 600"), step(&format!("snapshot save {saved}")), step("snapshot save")];
-        compare(&own, &backup, (program, go), ours, wrong);
+        compare(&quorate_client, &backup, (program, go), ours, diffs);
         // Quorate's `etcdutl` accepts the saved snapshot.
-        let status = Command::new(linked(folder.path(), "etcdutl")).args(["snapshot", "status", &saved, "-w", "json"]).output();
+        let status = Command::new(symlink_as(dir.path(), "etcdutl")).args(["snapshot", "status", &saved, "-w", "json"]).output();
         assert!(status.expect("run etcdutl").status.success());
     });
 }
@@ -303,7 +302,7 @@ ls /
 ";
 
 /// Runs a client with `input`, and masks times and ids.
-fn ask(mut command: Command, server: &str, arguments: &[&str], input: &str) -> Printed {
+fn run_zk_cli(mut command: Command, server: &str, arguments: &[&str], input: &str) -> CommandOutput {
     command.args(["-server", server]).args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut client = command.spawn().expect("spawn client");
     client.stdin.take().expect("stdin is piped").write_all(input.as_bytes()).expect("write to stdin");
@@ -317,63 +316,63 @@ fn ask(mut command: Command, server: &str, arguments: &[&str], input: &str) -> P
             line.is_empty()
                 || ["Picked up", "WATCHER::", "WatchedEvent state:SyncConnected type:None"]
                     .iter()
-                    .any(|begin| line.starts_with(begin))
+                    .any(|prefix| line.starts_with(prefix))
         };
         let text: String = text.lines().filter(|line| !is_noise(line)).map(|line| line.to_owned() + "\n").collect();
         masks
             .iter()
             .fold(text, |text, (mask, name)| Regex::new(mask).expect("valid regex").replace_all(&text, *name).into_owned())
     };
-    Printed { code: output.status.code(), stdout: masked(output.stdout), stderr: masked(output.stderr) }
+    CommandOutput { code: output.status.code(), stdout: masked(output.stdout), stderr: masked(output.stderr) }
 }
 
-fn javas() -> Command {
+fn java_zk_cli() -> Command {
     let mut command = java("zookeeper-3.9.3", &[], "org.apache.zookeeper.ZooKeeperMain");
     command.env("JAVA_TOOL_OPTIONS", "-Dorg.slf4j.simpleLogger.defaultLogLevel=off");
     command
 }
 
 #[test]
-fn as_zkcli_it_prints_what_javas_client_prints() {
+fn zkcli_symlink_matches_upstream() {
     if !peers() {
         return;
     }
-    let folder = tempfile::tempdir().expect("create temp dir");
-    let own = linked(folder.path(), "zkCli.sh");
+    let dir = tempfile::tempdir().expect("create temp dir");
+    let quorate_client = symlink_as(dir.path(), "zkCli.sh");
     let [theirs, ours] = [Kind::Quorate; 2].map(|kind| Ensemble::start(&[kind]));
-    let mut wrong = String::new();
+    let mut diffs = String::new();
     for line in COMMANDS.lines() {
-        let words: Vec<&str> = line.split(' ').collect();
-        let expected = ask(javas(), &theirs.hosts(), &words, "");
-        let got = ask(Command::new(&own), &ours.hosts(), &words, "");
+        let args: Vec<&str> = line.split(' ').collect();
+        let expected = run_zk_cli(java_zk_cli(), &theirs.hosts(), &args, "");
+        let got = run_zk_cli(Command::new(&quorate_client), &ours.hosts(), &args, "");
         if expected != got {
-            wrong += &format!("=== {line}\n=== Java: {expected}\n=== Quorate: {got}\n");
+            diffs += &format!("=== {line}\n=== Java: {expected}\n=== Quorate: {got}\n");
         }
     }
-    assert!(wrong.is_empty(), "{wrong}");
+    assert!(diffs.is_empty(), "{diffs}");
 }
 
 /// Separates watch events from command output. Java prints events from another thread, so their position varies.
-fn apart(printed: &Printed) -> (Vec<String>, Vec<String>, String) {
-    let (mut events, answers): (Vec<String>, Vec<String>) =
-        printed.stdout.lines().map(str::to_owned).partition(|line| line.starts_with("WatchedEvent"));
+fn split_events(output: &CommandOutput) -> (Vec<String>, Vec<String>, String) {
+    let (mut events, replies): (Vec<String>, Vec<String>) =
+        output.stdout.lines().map(str::to_owned).partition(|line| line.starts_with("WatchedEvent"));
     events.sort();
     // The clients' banners differ.
-    let answers = answers.into_iter().filter(|line| !line.starts_with("JLine"));
-    (answers.collect(), events, printed.stderr.clone())
+    let replies = replies.into_iter().filter(|line| !line.starts_with("JLine"));
+    (replies.collect(), events, output.stderr.clone())
 }
 
 #[test]
-fn a_session_of_zkcli_is_the_same_with_either_client_and_either_server() {
+fn zkcli_session_matches_upstream_on_both_servers() {
     if !peers() {
         return;
     }
-    let folder = tempfile::tempdir().expect("create temp dir");
-    let own = linked(folder.path(), "zkCli.sh");
+    let dir = tempfile::tempdir().expect("create temp dir");
+    let quorate_client = symlink_as(dir.path(), "zkCli.sh");
     for kind in [Kind::Quorate, Kind::Java393] {
         let [theirs, ours] = [kind; 2].map(|kind| Ensemble::start(&[kind]));
-        let expected = ask(javas(), &theirs.hosts(), &[], SESSION);
-        let got = ask(Command::new(&own), &ours.hosts(), &[], SESSION);
-        assert_eq!(apart(&expected), apart(&got), "{kind:?}:\n{expected}\n{got}");
+        let expected = run_zk_cli(java_zk_cli(), &theirs.hosts(), &[], SESSION);
+        let got = run_zk_cli(Command::new(&quorate_client), &ours.hosts(), &[], SESSION);
+        assert_eq!(split_events(&expected), split_events(&got), "{kind:?}:\n{expected}\n{got}");
     }
 }

@@ -8,18 +8,18 @@ use std::net::TcpStream;
 const SETTINGS: [&str; 2] = ["admin.enableServer=true", "admin.rateLimiterIntervalInMS=0"];
 
 #[test]
-fn snapshots_go_from_java_to_quorate_and_back() {
+fn snapshots_restore_between_java_and_quorate() {
     if !peers() {
         return;
     }
     let setup = Setup { settings: &SETTINGS, ..Setup::default() };
     let mut ours = Ensemble::start_with(&[Kind::Quorate; 3], &setup);
-    let javas = Ensemble::start_with(&[Kind::Java393], &setup);
-    let java = &javas.servers[0];
+    let java_ensemble = Ensemble::start_with(&[Kind::Java393], &setup);
+    let java = &java_ensemble.servers[0];
     wait("Java's admin server", || TcpStream::connect(("127.0.0.1", java.admin)).is_ok());
     run_python("write.py", &[&java.address(), "/javas", "100"]);
 
-    for (line, login, body) in [
+    for (line, auth_header, body) in [
         ("GET /commands/snapshot", "", ""),
         ("GET /commands/snap", "Authorization: nonsense a:b\r\n", ""),
         ("GET /commands/snap", "Authorization: digest a b\r\n", ""),
@@ -28,16 +28,16 @@ fn snapshots_go_from_java_to_quorate_and_back() {
         ("POST /commands/rest", "", ""),
         ("POST /commands/restore", SUPER, "no snapshot"),
     ] {
-        let [of_java, of_ours] = [java, &ours.servers[0]].map(|server| {
-            let reply = request(server.admin, line, login, body.len(), body.as_bytes());
-            let mut said = reply.json();
+        let [expected, actual] = [java, &ours.servers[0]].map(|server| {
+            let reply = request(server.admin, line, auth_header, body.len(), body.as_bytes());
+            let mut json = reply.json();
             if reply.status == 500 {
                 // Java's error message omits the reason.
-                said["error"].take();
+                json["error"].take();
             }
-            (reply.status, ["last_zxid", "snapshot_size"].map(|name| reply.header(name).is_some()), said)
+            (reply.status, ["last_zxid", "snapshot_size"].map(|name| reply.header(name).is_some()), json)
         });
-        assert_eq!(of_ours, of_java, "{line} {login}");
+        assert_eq!(actual, expected, "{line} {auth_header}");
     }
 
     // Skip the config node, which differs between the ensembles.
@@ -54,7 +54,7 @@ fn snapshots_go_from_java_to_quorate_and_back() {
     ours.wait_serving();
     let snapshot = ours.servers[1].snapshot();
     for server in &ours.servers[1..] {
-        upload(server.admin, &snapshot).assert_refused(503, "server 1 is a Java server");
+        upload(server.admin, &snapshot).assert_rejected(503, "server 1 is a Java server");
     }
     run_python("tree.py", &[&ours.servers[0].address(), &ours.servers[1].address()]);
 }

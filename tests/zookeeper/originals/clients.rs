@@ -8,7 +8,7 @@ use std::io::Write;
 use std::process::{Command, Output, Stdio};
 
 /// Runs `client` against a Java ensemble and a Quorate ensemble, and compares the output.
-pub fn both_print_the_same(name: &str, client: impl Fn(&Ensemble) -> String) {
+pub fn assert_same_output(name: &str, client: impl Fn(&Ensemble) -> String) {
     let [theirs, ours] = [Kind::Java393, Kind::Quorate].map(|kind| client(&Ensemble::start(&[kind; 3])));
     assert!(theirs == ours, "{name} output with Java:\n{theirs}\nwith Quorate:\n{ours}");
 }
@@ -83,8 +83,8 @@ quit
 fn command_line(ensemble: &Ensemble) -> String {
     let mut command = java("zookeeper-3.9.3", &[], "org.apache.zookeeper.ZooKeeperMain");
     command.args(["-server", &ensemble.servers[0].address()]);
-    let output = typed(command, COMMANDS);
-    let mut printed = succeeded("zkCli", &output);
+    let output = run_with_stdin(command, COMMANDS);
+    let mut stdout = succeeded("zkCli", &output);
     let masks = [
         // Another thread prints each event in two parts, possibly in the middle of a line.
         (r"\nWATCHER::\n", ""),
@@ -97,20 +97,20 @@ fn command_line(ensemble: &Ensemble) -> String {
         (r"(?m)^server\.\d.*$", "SERVER"),
     ];
     for (pattern, replacement) in masks {
-        printed = Regex::new(pattern).expect("valid regex").replace_all(&printed, replacement).into_owned();
+        stdout = Regex::new(pattern).expect("valid regex").replace_all(&stdout, replacement).into_owned();
     }
-    format!("{printed}\n{}", complaints(&output))
+    format!("{stdout}\n{}", error_lines(&output))
 }
 
 /// Runs zkCli with `lines` on stdin.
-pub fn typed(mut command: Command, lines: &str) -> Output {
+pub fn run_with_stdin(mut command: Command, lines: &str) -> Output {
     let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("spawn zkCli");
     child.stdin.take().expect("piped").write_all(lines.as_bytes()).expect("write to stdin");
     child.wait_with_output().expect("wait for zkCli")
 }
 
 /// Returns stderr without log lines.
-pub fn complaints(output: &Output) -> String {
+pub fn error_lines(output: &Output) -> String {
     let is_log =
         |line: &&str| line.starts_with('[') || line.starts_with('\t') || line.chars().next().is_none_or(|c| c.is_ascii_digit());
     String::from_utf8_lossy(&output.stderr).lines().filter(|line| !is_log(line)).map(|line| format!("{line}\n")).collect()
@@ -119,20 +119,20 @@ pub fn complaints(output: &Output) -> String {
 #[test]
 fn kazoo_recipes() {
     if peers() {
-        both_print_the_same("kazoo", recipes);
+        assert_same_output("kazoo", recipes);
     }
 }
 
 #[test]
 fn zookeeper_command_line() {
     if peers() {
-        both_print_the_same("zkCli", command_line);
+        assert_same_output("zkCli", command_line);
     }
 }
 
 #[test]
 fn curator_recipes() {
     if peers() && peer("curator-check").is_some() {
-        both_print_the_same("Curator", curator);
+        assert_same_output("Curator", curator);
     }
 }

@@ -1,15 +1,15 @@
 //! Advanced `quorate zk` commands: ACLs, quotas, multi and reconfig. The output must be the same against Java and Quorate
 //! servers.
 
-use crate::support::said;
+use crate::support::stderr_text;
 use crate::support::zookeeper::{Ensemble, Kind, Setup, peers};
 use std::process::Command;
 
 /// Runs `quorate zk` and returns its exit code, stdout and stderr.
-fn zk(hosts: &str, words: &[&str]) -> (Option<i32>, String, String) {
-    let output = Command::new(env!("CARGO_BIN_EXE_quorate")).arg("zk").args(words).args(["--servers", hosts]).output();
+fn zk(hosts: &str, args: &[&str]) -> (Option<i32>, String, String) {
+    let output = Command::new(env!("CARGO_BIN_EXE_quorate")).arg("zk").args(args).args(["--servers", hosts]).output();
     let output = output.expect("run quorate");
-    (output.status.code(), String::from_utf8_lossy(&output.stdout).into_owned(), said(&output))
+    (output.status.code(), String::from_utf8_lossy(&output.stdout).into_owned(), stderr_text(&output))
 }
 
 /// Arguments, expected exit code, and text expected in stdout or stderr.
@@ -51,43 +51,43 @@ const STEPS: [(&[&str], i32, &str); 26] = [
 ];
 
 #[test]
-fn every_command_does_the_same_with_either_server() {
+fn commands_behave_the_same_on_java_and_quorate() {
     if !peers() {
         return;
     }
     for kind in [Kind::Quorate, Kind::Java393] {
         let ensemble = Ensemble::start(&[kind]);
-        for (words, code, told) in STEPS {
-            let (found, printed, complaint) = zk(&ensemble.hosts(), words);
-            let is_told = printed.contains(told) || complaint.contains(told);
-            assert!(found == Some(code) && is_told, "{kind:?}: {words:?}: {found:?}\n{printed}{complaint}");
+        for (args, code, expected) in STEPS {
+            let (exit_code, stdout, stderr) = zk(&ensemble.hosts(), args);
+            let has_expected = stdout.contains(expected) || stderr.contains(expected);
+            assert!(exit_code == Some(code) && has_expected, "{kind:?}: {args:?}: {exit_code:?}\n{stdout}{stderr}");
         }
     }
 }
 
 #[test]
-fn the_list_of_servers_is_shown_and_changed() {
+fn config_shows_and_reconfig_changes_membership() {
     let ensemble = Ensemble::start_with(&[Kind::Quorate; 3], &Setup { settings: &["reconfigEnabled=true"], ..Setup::default() });
     let hosts = ensemble.servers[0].address();
     let (_, before, _) = zk(&hosts, &["config"]);
     let version = before.trim_end().rsplit("version=").next().expect("config has a version");
     assert!(before.contains("server.3=") && i64::from_str_radix(version, 16).is_ok(), "{before}");
-    let (code, _, complaint) = zk(&hosts, &["reconfig", "--remove", "3"]);
-    assert!(code == Some(1) && complaint.contains("not allowed"), "{complaint}");
+    let (code, _, stderr) = zk(&hosts, &["reconfig", "--remove", "3"]);
+    assert!(code == Some(1) && stderr.contains("not allowed"), "{stderr}");
     let admin = "--auth=digest:super:super";
-    let (code, after, complaint) = zk(&hosts, &["reconfig", "--remove", "3", "--version", version, admin]);
-    assert!(code == Some(0) && !after.contains("server.3="), "{after}{complaint}");
-    let (code, _, complaint) = zk(&hosts, &["reconfig", "--remove", "2", "--version", version, admin]);
-    assert!(code == Some(1) && complaint.contains("another version"), "{complaint}");
+    let (code, after, stderr) = zk(&hosts, &["reconfig", "--remove", "3", "--version", version, admin]);
+    assert!(code == Some(0) && !after.contains("server.3="), "{after}{stderr}");
+    let (code, _, stderr) = zk(&hosts, &["reconfig", "--remove", "2", "--version", version, admin]);
+    assert!(code == Some(1) && stderr.contains("another version"), "{stderr}");
 
     // Replace the whole membership from a file in the format that `config` prints.
-    let folder = tempfile::tempdir().expect("create temp dir");
-    let file = folder.path().join("servers");
+    let dir = tempfile::tempdir().expect("create temp dir");
+    let file = dir.path().join("servers");
     std::fs::write(&file, &before).expect("write file");
     let file = file.to_str().expect("UTF-8 path");
-    let (code, again, complaint) = zk(&hosts, &["reconfig", "--file", file, admin]);
-    assert!(code == Some(0) && again.contains("server.3="), "{again}{complaint}");
+    let (code, again, stderr) = zk(&hosts, &["reconfig", "--file", file, admin]);
+    assert!(code == Some(0) && again.contains("server.3="), "{again}{stderr}");
     std::fs::write(file, "tickTime=1\n").expect("write file");
-    let (code, _, complaint) = zk(&hosts, &["reconfig", "--file", file, admin]);
-    assert!(code == Some(1) && complaint.contains("line 1: tickTime: should be server.N"), "{complaint}");
+    let (code, _, stderr) = zk(&hosts, &["reconfig", "--file", file, admin]);
+    assert!(code == Some(1) && stderr.contains("line 1: tickTime: should be server.N"), "{stderr}");
 }

@@ -1,7 +1,7 @@
 //! `quorate zk copy` between Java and Quorate ensembles, in both directions.
 
-use crate::support::zookeeper::{Ensemble, Kind, Load, Setup, peers, run_python};
-use crate::support::{said, signal};
+use crate::support::zookeeper::{Ensemble, Kind, Setup, Workload, peers, run_python};
+use crate::support::{signal, stderr_text};
 use rustix::process::Signal;
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Output, Stdio};
@@ -16,25 +16,20 @@ fn run(from: &str, to: &str, options: &[&str]) -> Output {
     copy(from, to, options).output().expect("run quorate")
 }
 
-fn zk(hosts: &str, words: &[&str]) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_quorate"))
-        .arg("zk")
-        .args(words)
-        .args(["--servers", hosts])
-        .output()
-        .expect("run quorate")
+fn zk(hosts: &str, args: &[&str]) -> Output {
+    Command::new(env!("CARGO_BIN_EXE_quorate")).arg("zk").args(args).args(["--servers", hosts]).output().expect("run quorate")
 }
 
 /// Asserts success and returns stdout.
-fn printed(output: &Output) -> String {
-    assert!(output.status.success(), "{}{}", String::from_utf8_lossy(&output.stdout), said(output));
+fn stdout(output: &Output) -> String {
+    assert!(output.status.success(), "{}{}", String::from_utf8_lossy(&output.stdout), stderr_text(output));
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
 const SUPER: &str = "--auth=digest:super:super";
 
 #[test]
-fn a_tree_arrives_whole() {
+fn copies_complete_tree() {
     if !peers() {
         return;
     }
@@ -42,35 +37,39 @@ fn a_tree_arrives_whole() {
         let [source, target] = [from, to].map(|kind| Ensemble::start(&[kind]));
         let (from, to) = (source.hosts(), format!("{}/moved/here", target.hosts()));
         run_python("copied.py", &["fill", &from]);
-        printed(&zk(&from, &["create", "/container", "--container"]));
-        printed(&zk(&from, &["create", "/container/child", "x"]));
-        printed(&zk(&from, &["create", "/year", "--ttl", "31536000000"]));
-        printed(&zk(&from, &["quota", "set", "/queue", "-n", "20", "-B", "5000"]));
-        let told = printed(&run(&from, &to, &[SUPER, "--quotas"]));
-        assert!(told.contains("compared and are the same") && told.contains("quotas: 1"), "{told}");
+        stdout(&zk(&from, &["create", "/container", "--container"]));
+        stdout(&zk(&from, &["create", "/container/child", "x"]));
+        stdout(&zk(&from, &["create", "/year", "--ttl", "31536000000"]));
+        stdout(&zk(&from, &["quota", "set", "/queue", "-n", "20", "-B", "5000"]));
+        let report = stdout(&run(&from, &to, &[SUPER, "--quotas"]));
+        assert!(report.contains("compared and are the same") && report.contains("quotas: 1"), "{report}");
         println!("{}", run_python("copied.py", &["compare", &from, &to]).trim_end());
-        let quotas = printed(&zk(&target.hosts(), &["quota", "list"]));
+        let quotas = stdout(&zk(&target.hosts(), &["quota", "list"]));
         assert!(quotas.contains("/moved/here/queue") && quotas.contains("5000"), "{quotas}");
         // Sequence counters are preserved.
-        let next = printed(&zk(&target.hosts(), &["create", "-s", "/moved/here/queue/item-"]));
+        let next = stdout(&zk(&target.hosts(), &["create", "-s", "/moved/here/queue/item-"]));
         assert_eq!(next, "/moved/here/queue/item-0000000012\n");
 
         // Without credentials, the protected node is reported as not copied, and all other nodes are copied.
-        let partly = run(&from, &format!("{}/partly", target.hosts()), &[]);
-        assert_eq!(partly.status.code(), Some(1));
-        assert!(said(&partly).contains("1 node was not copied") && said(&partly).contains("/guarded: "), "{}", said(&partly));
-        assert_eq!(printed(&zk(&target.hosts(), &["get", "/partly/wide-2/999"])), "999\n");
+        let partial = run(&from, &format!("{}/partly", target.hosts()), &[]);
+        assert_eq!(partial.status.code(), Some(1));
+        assert!(
+            stderr_text(&partial).contains("1 node was not copied") && stderr_text(&partial).contains("/guarded: "),
+            "{}",
+            stderr_text(&partial)
+        );
+        assert_eq!(stdout(&zk(&target.hosts(), &["get", "/partly/wide-2/999"])), "999\n");
     }
 }
 
 /// Writes continue during the copy, and one server of each ensemble is killed.
 #[test]
-fn what_changes_meanwhile_arrives_too() {
+fn follow_copies_concurrent_changes() {
     if !peers() {
         return;
     }
     let [mut source, mut target] = [Kind::Java393, Kind::Quorate].map(|kind| Ensemble::start(&[kind; 3]));
-    let mut load = Load::start(&source);
+    let mut load = Workload::start(&source);
     load.wait_progress();
     let mut command = copy(&source.hosts(), &target.hosts(), &[SUPER, "--follow"]);
     let mut copy = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("spawn zk copy");
@@ -89,63 +88,71 @@ fn what_changes_meanwhile_arrives_too() {
     load.finish();
     signal(copy.id(), Signal::INT);
     let output = copy.wait_with_output().expect("wait for zk copy");
-    println!("{}", printed(&output).trim_end());
+    println!("{}", stdout(&output).trim_end());
     println!("{}", run_python("copied.py", &["compare", &source.hosts(), &target.hosts()]).trim_end());
 }
 
 #[test]
-fn nothing_is_replaced_or_deleted_unless_it_is_asked_for() {
+fn overwrite_and_delete_require_flags() {
     let [source, target] = [Kind::Quorate; 2].map(|kind| Ensemble::start(&[kind]));
     let (from, to) = (source.hosts(), target.hosts());
     for (hosts, path, data) in
         [(&from, "/a", "1"), (&from, "/a/b", "2"), (&to, "/a", "other"), (&to, "/a/old", "3"), (&to, "/a/old/x", "4")]
     {
-        printed(&zk(hosts, &["create", path, data]));
+        stdout(&zk(hosts, &["create", path, data]));
     }
     for options in [&[][..], &["--dry-run"]] {
-        let refused = run(&from, &to, options);
-        assert_eq!(refused.status.code(), Some(1));
-        assert!(said(&refused).contains("nothing was copied") && said(&refused).contains("1 node: /a\n"), "{}", said(&refused));
+        let rejected = run(&from, &to, options);
+        assert_eq!(rejected.status.code(), Some(1));
+        assert!(
+            stderr_text(&rejected).contains("nothing was copied") && stderr_text(&rejected).contains("1 node: /a\n"),
+            "{}",
+            stderr_text(&rejected)
+        );
     }
-    let told = printed(&run(&from, &to, &["--dry-run", "--delete", "--overwrite"]));
+    let report = stdout(&run(&from, &to, &["--dry-run", "--delete", "--overwrite"]));
     for line in ["set    /a\n", "create /a/b\n", "delete /a/old/x\ndelete /a/old\n", "nothing was written"] {
-        assert!(told.contains(line), "{told}");
+        assert!(report.contains(line), "{report}");
     }
-    assert_eq!(printed(&zk(&to, &["ls", "-R", "/a"])), "/a\n/a/old\n/a/old/x\n");
+    assert_eq!(stdout(&zk(&to, &["ls", "-R", "/a"])), "/a\n/a/old\n/a/old/x\n");
 
-    let told = printed(&run(&from, &to, &["--overwrite"]));
+    let report = stdout(&run(&from, &to, &["--overwrite"]));
     assert!(
-        told.contains("created 1 node") && told.contains("only at the target, where --delete deletes them: 1 node: /a/old"),
-        "{told}"
+        report.contains("created 1 node") && report.contains("only at the target, where --delete deletes them: 1 node: /a/old"),
+        "{report}"
     );
-    let told = printed(&run(&from, &to, &["--delete"]));
-    assert!(told.contains("deleted 2"), "{told}");
-    assert_eq!(printed(&zk(&to, &["ls", "-R", "/a"])), "/a\n/a/b\n");
+    let report = stdout(&run(&from, &to, &["--delete"]));
+    assert!(report.contains("deleted 2"), "{report}");
+    assert_eq!(stdout(&zk(&to, &["ls", "-R", "/a"])), "/a\n/a/b\n");
 
-    for (from, to, why) in [
+    for (from, to, expected) in [
         (format!("{from}/none"), to.clone(), "there is no node /none"),
         (from.clone(), format!("{from}/a"), "a tree cannot be copied into itself"),
         (from.clone(), format!("{}/new", from.replace("127.0.0.1", "localhost")), "a tree cannot be copied into itself"),
         ("/a".to_owned(), to.clone(), "names no server"),
     ] {
-        let refused = run(&from, &to, &[]);
-        assert!(!refused.status.success() && said(&refused).contains(why), "{}", said(&refused));
+        let rejected = run(&from, &to, &[]);
+        assert!(!rejected.status.success() && stderr_text(&rejected).contains(expected), "{}", stderr_text(&rejected));
     }
 }
 
 /// A target with a lower size limit than the source rejects a node by closing the connection.
 #[test]
-fn what_the_target_does_not_take_is_named() {
+fn oversized_node_is_reported() {
     let source = Ensemble::start(&[Kind::Quorate]);
     let environment = [("JVMFLAGS", "-Djute.maxbuffer=20000 -Dzookeeper.extendedTypesEnabled=false")];
     let target = Ensemble::start_with(&[Kind::Quorate], &Setup { environment: &environment, ..Setup::default() });
     let (from, to) = (source.hosts(), target.hosts());
     for (path, data) in [("/small", "x"), ("/large", &"x".repeat(30_000)), ("/small/also", "y")] {
-        printed(&zk(&from, &["create", path, data]));
+        stdout(&zk(&from, &["create", path, data]));
     }
     let output = run(&from, &to, &[]);
     assert_eq!(output.status.code(), Some(1));
-    let why = "/large: the target does not take its 30000 bytes of data";
-    assert!(said(&output).contains(why) && said(&output).contains("jute.maxbuffer"), "{}", said(&output));
-    assert_eq!(printed(&zk(&to, &["ls", "-R", "/small"])), "/small\n/small/also\n");
+    let expected = "/large: the target does not take its 30000 bytes of data";
+    assert!(
+        stderr_text(&output).contains(expected) && stderr_text(&output).contains("jute.maxbuffer"),
+        "{}",
+        stderr_text(&output)
+    );
+    assert_eq!(stdout(&zk(&to, &["ls", "-R", "/small"])), "/small\n/small/also\n");
 }

@@ -18,11 +18,11 @@ fn transcripts(kind: Kind, servers: usize) -> Vec<String> {
     if servers > 1 {
         addresses.rotate_left(ensemble.leader() + 1);
     }
-    let ask = |topic: &&str| {
+    let run_topic = |topic: &&str| {
         let arguments: Vec<&str> = std::iter::once(*topic).chain(addresses.iter().map(String::as_str)).collect();
         run_python("differential.py", &arguments)
     };
-    topics(servers).iter().map(ask).collect()
+    topics(servers).iter().map(run_topic).collect()
 }
 
 /// Returns a line diff of two transcripts.
@@ -36,19 +36,19 @@ pub fn differences(theirs: &str, ours: &str) -> String {
             common[i][j] = if theirs[i] == ours[j] { common[i + 1][j + 1] + 1 } else { skipped };
         }
     }
-    let (mut i, mut j, mut shown) = (0, 0, String::new());
+    let (mut i, mut j, mut diff) = (0, 0, String::new());
     while i < theirs.len() || j < ours.len() {
         if i < theirs.len() && j < ours.len() && theirs[i] == ours[j] {
             (i, j) = (i + 1, j + 1);
         } else if j == ours.len() || i < theirs.len() && common[i + 1][j] >= common[i][j + 1] {
-            shown.push_str(&format!("  Java     {}\n", theirs[i]));
+            diff.push_str(&format!("  Java     {}\n", theirs[i]));
             i += 1;
         } else {
-            shown.push_str(&format!("  Quorate  {}\n", ours[j]));
+            diff.push_str(&format!("  Quorate  {}\n", ours[j]));
             j += 1;
         }
     }
-    shown
+    diff
 }
 
 fn compare(servers: usize) {
@@ -59,34 +59,34 @@ fn compare(servers: usize) {
     let ours = transcripts(Kind::Quorate, servers);
     let mut all = String::new();
     for ((topic, theirs), ours) in topics(servers).iter().zip(&theirs).zip(&ours) {
-        let different = differences(theirs, ours);
-        if !different.is_empty() {
-            all.push_str(&format!("{topic} ({servers} servers):\n{different}"));
+        let diff = differences(theirs, ours);
+        if !diff.is_empty() {
+            all.push_str(&format!("{topic} ({servers} servers):\n{diff}"));
         }
     }
     assert!(all.is_empty(), "{all}");
 }
 
 #[test]
-fn one_server_answers_as_java_does() {
+fn standalone_replies_match_java() {
     compare(1);
 }
 
 #[test]
-fn three_servers_answer_as_java_does() {
+fn ensemble_replies_match_java() {
     compare(3);
 }
 
 #[test]
 #[ignore = "validates the test operations, not Quorate: run after adding any"]
-fn java_answers_as_java_does() {
+fn java_transcripts_are_deterministic() {
     if !peers() {
         return;
     }
     for servers in [1, 3] {
-        let (once, twice) = (transcripts(Kind::Java393, servers), transcripts(Kind::Java393, servers));
-        for ((topic, once), twice) in topics(servers).iter().zip(&once).zip(&twice) {
-            assert!(once == twice, "{topic} ({servers} servers):\n{}", differences(once, twice));
+        let (first, second) = (transcripts(Kind::Java393, servers), transcripts(Kind::Java393, servers));
+        for ((topic, first), second) in topics(servers).iter().zip(&first).zip(&second) {
+            assert!(first == second, "{topic} ({servers} servers):\n{}", differences(first, second));
         }
     }
 }

@@ -18,18 +18,18 @@ fn acknowledged_writes_survive(kind: Kind, kills: u32, environment: &[(&str, &st
     let addresses: Vec<String> = ensemble.servers.iter().map(|server| server.address()).collect();
     let mut command = python("survivors.py", &addresses.iter().map(String::as_str).collect::<Vec<_>>());
     let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("spawn python3");
-    let mut said = BufReader::new(child.stdout.take().expect("piped")).lines();
-    let mut tell = |word: &str| {
-        writeln!(child.stdin.as_mut().expect("piped"), "{word}").expect("send command to clients");
-        said.next().unwrap_or_else(|| panic!("the clients failed; see above")).expect("read client output")
+    let mut lines = BufReader::new(child.stdout.take().expect("piped")).lines();
+    let mut send = |line: &str| {
+        writeln!(child.stdin.as_mut().expect("piped"), "{line}").expect("send command to clients");
+        lines.next().unwrap_or_else(|| panic!("the clients failed; see above")).expect("read client output")
     };
     for round in 0..kills {
-        assert_eq!(tell("load"), "loading");
+        assert_eq!(send("load"), "loading");
         // Vary the time of the crash between rounds.
         std::thread::sleep(Duration::from_millis(300 + u64::from(round) * 137 % 700));
         ensemble.kill_all();
         ensemble.respawn_all();
-        let checked = tell("check");
+        let checked = send("check");
         println!("round {round}: {checked} writes");
     }
     drop(child.stdin.take());
@@ -37,18 +37,18 @@ fn acknowledged_writes_survive(kind: Kind, kills: u32, environment: &[(&str, &st
 }
 
 #[test]
-fn acknowledged_writes_survive_the_death_of_all() {
+fn acknowledged_writes_survive_ensemble_crash() {
     acknowledged_writes_survive(Kind::Quorate, count("QUORATE_KILLS", 5), &[]);
 }
 
 #[test]
-fn acknowledged_writes_survive_a_power_failure_of_all() {
+fn acknowledged_writes_survive_ensemble_power_failure() {
     acknowledged_writes_survive(Kind::Quorate, count("QUORATE_KILLS", 5), &[("QUORATE_TEST_DISK", "lossy")]);
 }
 
 /// Confirms that the test requires no more than Java guarantees.
 #[test]
 #[ignore = "validates the scenarios, not Quorate: run after changing them"]
-fn java_alone() {
+fn java_baseline() {
     acknowledged_writes_survive(Kind::Java393, 2, &[]);
 }

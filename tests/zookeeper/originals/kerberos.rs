@@ -16,14 +16,14 @@ const USERS: [&str; 3] = ["bob", "app/host", "boss/admin"];
 /// One host and principal per server.
 const SERVERS: [&str; 3] = ["zk/127.0.0.1", "zk/127.0.0.2", "zk/127.0.0.3"];
 const PROVIDER: &str = "authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider";
-const BETWEEN_SERVERS: [&str; 4] = [
+const QUORUM_AUTH: [&str; 4] = [
     "quorum.auth.enableSasl=true",
     "quorum.auth.learnerRequireSasl=true",
     "quorum.auth.serverRequireSasl=true",
     "quorum.auth.kerberos.servicePrincipal=zk/_HOST",
 ];
 
-fn realm_of_clients() -> Option<Realm> {
+fn client_realm() -> Option<Realm> {
     let realm = Realm::start(&[&USERS[..], &[SERVICE]].concat(), "1h").filter(|_| peers())?;
     for user in USERS {
         realm.kinit(user);
@@ -40,7 +40,7 @@ fn standalone(realm: &Realm, kind: Kind, settings: &[&str]) -> Ensemble {
 
 fn transcript(realm: &Realm, ensemble: &Ensemble, topic: &str) -> String {
     let mut client = python("differential.py", &[topic, &ensemble.hosts()]);
-    succeeded(topic, &realm.join(&mut client).env("TICKETS", realm.file("")).output().expect("run python3"))
+    succeeded(topic, &realm.configure(&mut client).env("TICKETS", realm.file("")).output().expect("run python3"))
 }
 
 /// Runs zkCli's `whoami` with the given jaas.conf section.
@@ -54,7 +54,7 @@ fn whoami(realm: &Realm, ensemble: &Ensemble, jaas: &str) -> String {
 }
 
 /// Asserts that Java and Quorate produce the same transcript. Returns it with the running Quorate server.
-fn both_say_the_same(realm: &Realm, settings: &[&str], topic: &str) -> (String, Ensemble) {
+fn assert_same_transcript(realm: &Realm, settings: &[&str], topic: &str) -> (String, Ensemble) {
     let theirs = transcript(realm, &standalone(realm, Kind::Java393, settings), topic);
     let ensemble = standalone(realm, Kind::Quorate, settings);
     let ours = transcript(realm, &ensemble, topic);
@@ -64,104 +64,113 @@ fn both_say_the_same(realm: &Realm, settings: &[&str], topic: &str) -> (String, 
 }
 
 #[test]
-fn tickets_are_judged_and_names_are_shortened_as_at_javas_server() {
-    let Some(realm) = realm_of_clients() else { return };
+fn ticket_validation_and_name_mapping_match_java() {
+    let Some(realm) = client_realm() else { return };
     let settings = [
         "kerberos.removeHostFromPrincipal=true",
         "kerberos.removeRealmFromPrincipal=true",
         "security.auth_to_local=RULE:[2:$1;$2](.*;admin)s/(.*);.*/$1_root/ DEFAULT",
         "superUser.1=boss_root",
     ];
-    let (said, ensemble) = both_say_the_same(&realm, &settings, "kerberos");
-    assert!(said.contains("boss/admin: get /bob: 0") && said.contains("app/host: get /bob: -102"), "{said}");
-    let printed = whoami(&realm, &ensemble, &realm.section("Client", "app/host"));
-    assert!(printed.contains("\nsasl: app\n"), "{printed}");
+    let (output, ensemble) = assert_same_transcript(&realm, &settings, "kerberos");
+    assert!(output.contains("boss/admin: get /bob: 0") && output.contains("app/host: get /bob: -102"), "{output}");
+    let cli_output = whoami(&realm, &ensemble, &realm.section("Client", "app/host"));
+    assert!(cli_output.contains("\nsasl: app\n"), "{cli_output}");
     let log = ensemble.servers[0].log();
-    for why in ["not with DIGEST-MD5", "no good ticket for zookeeper/localhost@HOME.TEST: Request is a replay"] {
-        assert!(log.contains(why), "{why}: {log}");
+    for reason in ["not with DIGEST-MD5", "no good ticket for zookeeper/localhost@HOME.TEST: Request is a replay"] {
+        assert!(log.contains(reason), "{reason}: {log}");
     }
 }
 
 #[test]
-fn who_has_to_show_a_ticket_is_served_only_then_also_with_a_new_key() {
-    let Some(realm) = realm_of_clients() else { return };
+fn required_kerberos_auth_survives_key_rotation() {
+    let Some(realm) = client_realm() else { return };
     let settings = ["sessionRequireClientSASLAuth=true", "superUser=boss/admin@HOME.TEST"];
-    let (said, ensemble) = both_say_the_same(&realm, &settings, "kerberos_required");
-    assert!(said.contains("no ticket: sasl: -124"), "{said}");
+    let (output, ensemble) = assert_same_transcript(&realm, &settings, "kerberos_required");
+    assert!(output.contains("no ticket: sasl: -124"), "{output}");
 
     // Rotate the service key while the server runs, then get bob a ticket for the new key.
-    realm.new_key(SERVICE, &realm.keytab(SERVICE));
+    realm.rotate_key(SERVICE, &realm.keytab(SERVICE));
     let from_cache = |cache: &str| section("Client", &format!("useTicketCache=true doNotPrompt=true ticketCache=\"{cache}\""));
-    let printed = whoami(&realm, &ensemble, &from_cache(&realm.kinit("bob")));
-    assert!(printed.contains("\nsasl: bob@HOME.TEST\n"), "{printed}");
-    let printed = whoami(&realm, &ensemble, &from_cache(&realm.file("no.tickets")));
-    assert!(printed.contains("state:AuthFailed") && !printed.contains("\nip: "), "{printed}");
+    let cli_output = whoami(&realm, &ensemble, &from_cache(&realm.kinit("bob")));
+    assert!(cli_output.contains("\nsasl: bob@HOME.TEST\n"), "{cli_output}");
+    let cli_output = whoami(&realm, &ensemble, &from_cache(&realm.file("no.tickets")));
+    assert!(cli_output.contains("state:AuthFailed") && !cli_output.contains("\nip: "), "{cli_output}");
 }
 
 /// Java accepts the claimed identity in this case.
 #[test]
-fn a_principal_that_no_rule_fits_is_not_who_it_claims_to_be() {
-    let Some(realm) = realm_of_clients() else { return };
+fn unmapped_principal_cannot_claim_another_identity() {
+    let Some(realm) = client_realm() else { return };
     let ensemble = standalone(&realm, Kind::Quorate, &["security.auth_to_local=RULE:[2:$1]", "superUser=boss/admin@HOME.TEST"]);
-    let said = transcript(&realm, &ensemble, "kerberos");
-    let who = said.lines().find(|line| line.starts_with("bob, who claims to be another: who")).expect("transcript has the whoami line");
-    assert!(who.contains("bob@HOME.TEST") && !who.contains("boss") && !who.contains("super"), "{who}");
+    let output = transcript(&realm, &ensemble, "kerberos");
+    let identity = output
+        .lines()
+        .find(|line| line.starts_with("bob, who claims to be another: who"))
+        .expect("transcript has the whoami line");
+    assert!(identity.contains("bob@HOME.TEST") && !identity.contains("boss") && !identity.contains("super"), "{identity}");
 }
 
 /// Opens a session and sends `token` in a SASL request.
-fn shows(server: &Server, token: &[u8]) -> TcpStream {
-    let sized = |bytes: &[u8]| [&(bytes.len() as u32).to_be_bytes(), bytes].concat();
+fn send_token(server: &Server, token: &[u8]) -> TcpStream {
+    let length_prefixed = |bytes: &[u8]| [&(bytes.len() as u32).to_be_bytes(), bytes].concat();
     let mut client = TcpStream::connect(server.address()).expect("connect to server");
     client.set_read_timeout(Some(Duration::from_secs(20))).expect("set read timeout");
-    let greeting = [&[0; 12][..], &60_000_u32.to_be_bytes(), &[0; 8], &sized(&[0; 16]), &[0]].concat();
-    client.write_all(&sized(&greeting)).and_then(|()| client.read_exact(&mut [0; 41])).expect("establish session");
+    let connect_request = [&[0; 12][..], &60_000_u32.to_be_bytes(), &[0; 8], &length_prefixed(&[0; 16]), &[0]].concat();
+    client
+        .write_all(&length_prefixed(&connect_request))
+        .and_then(|()| client.read_exact(&mut [0; 41]))
+        .expect("establish session");
     let (xid, sasl) = (1_u32.to_be_bytes(), 102_u32.to_be_bytes());
-    client.write_all(&sized(&[&xid[..], &sasl, &sized(token)].concat())).expect("send SASL request");
+    client.write_all(&length_prefixed(&[&xid[..], &sasl, &length_prefixed(token)].concat())).expect("send SASL request");
     client
 }
 
 #[test]
-fn tokens_that_are_too_long_or_whose_clients_have_left_wait_for_no_thread() {
+fn oversized_and_abandoned_tokens_skip_worker_threads() {
     let Some(realm) = Realm::start(&[SERVICE], "1h") else { return };
     let ensemble = standalone(&realm, Kind::Quorate, &[]);
     let (server, keytab) = (&ensemble.servers[0], realm.keytab(SERVICE));
     // A FIFO simulates a keytab on a stalled disk.
-    let hang = || {
+    let stall_keytab = || {
         fs::remove_file(&keytab).expect("remove keytab");
         succeeded("mkfifo", &Command::new("mkfifo").arg(&keytab).output().expect("run mkfifo"));
     };
     let busy = [(); 2].map(|()| {
-        hang();
-        (shows(server, b"ticket"), File::options().write(true).open(&keytab).expect("server opens the keytab"))
+        stall_keytab();
+        (send_token(server, b"ticket"), File::options().write(true).open(&keytab).expect("server opens the keytab"))
     });
-    hang();
-    let in_line = [(); 2].map(|()| shows(server, b"ticket"));
-    let is_let_go = |mut client: TcpStream| client.read_to_end(&mut Vec::new()).is_ok();
-    assert!(is_let_go(shows(server, &vec![0; 200_000])), "an oversized token must be rejected while all threads are busy");
+    stall_keytab();
+    let queued = [(); 2].map(|()| send_token(server, b"ticket"));
+    let is_disconnected = |mut client: TcpStream| client.read_to_end(&mut Vec::new()).is_ok();
+    assert!(
+        is_disconnected(send_token(server, &vec![0; 200_000])),
+        "an oversized token must be rejected while all threads are busy"
+    );
     wait_for_line(&ensemble.servers, "its token is longer than any ticket");
 
-    for leaves in in_line {
-        leaves.shutdown(Shutdown::Write).expect("shut down socket");
-        assert!(is_let_go(leaves));
+    for client in queued {
+        client.shutdown(Shutdown::Write).expect("shut down socket");
+        assert!(is_disconnected(client));
     }
     drop(busy);
-    assert!(is_let_go(shows(server, b"")), "tokens of disconnected clients must not occupy the threads");
+    assert!(is_disconnected(send_token(server, b"")), "tokens of disconnected clients must not occupy the threads");
     wait_for_line(&ensemble.servers, "it shows no ticket");
 }
 
 /// Prepares an unstarted ensemble on three hosts.
 fn ensemble(realm: &Realm, kinds: [Kind; 3], settings: &[&str]) -> Ensemble {
-    let mut ensemble = Ensemble::prepare(&kinds, &Setup { settings: &[&BETWEEN_SERVERS, settings].concat(), ..Setup::default() });
+    let mut ensemble = Ensemble::prepare(&kinds, &Setup { settings: &[&QUORUM_AUTH, settings].concat(), ..Setup::default() });
     for (server, principal) in ensemble.servers.iter_mut().zip(SERVERS) {
         server.line = server.line.replace("127.0.0.1", &principal["zk/".len()..]);
-        logs_in(realm, server, principal, &realm.section("QuorumLearner", principal));
+        configure_jaas(realm, server, principal, &realm.section("QuorumLearner", principal));
     }
     let lines: Vec<String> = ensemble.servers.iter().map(|server| server.line.clone()).collect();
-    ensemble.servers.iter().for_each(|server| server.set_list(&lines));
+    ensemble.servers.iter().for_each(|server| server.set_membership(&lines));
     ensemble
 }
 
-fn logs_in(realm: &Realm, server: &mut Server, principal: &str, learner: &str) {
+fn configure_jaas(realm: &Realm, server: &mut Server, principal: &str, learner: &str) {
     server.environment = realm.environment(&server.name, &(realm.section("QuorumServer", principal) + learner));
 }
 
@@ -170,7 +179,7 @@ fn wait_for_line(servers: &[Server], line: &str) {
 }
 
 #[test]
-fn servers_of_both_kinds_show_tickets_to_each_other_whoever_leads() {
+fn quorum_kerberos_works_under_either_leader() {
     let Some(realm) = Realm::start(&SERVERS, "1h").filter(|_| peers()) else { return };
     let mut ensemble = ensemble(&realm, [Kind::Java380, Kind::Quorate, Kind::Java393], &[]);
     ensemble.servers[..2].iter_mut().for_each(Server::spawn);
@@ -187,21 +196,21 @@ fn servers_of_both_kinds_show_tickets_to_each_other_whoever_leads() {
 }
 
 #[test]
-fn only_principals_of_listed_hosts_are_servers() {
+fn only_principals_of_member_hosts_may_join() {
     let Some(realm) = Realm::start(&[&SERVERS[..], &["bob"]].concat(), "1h") else { return };
     let mut ensemble = ensemble(&realm, [Kind::Quorate; 3], &["reconfigEnabled=true", "skipACL=yes"]);
     let lines: Vec<String> = ensemble.servers[..2].iter().map(|server| server.line.clone()).collect();
     for server in &mut ensemble.servers[..2] {
-        server.set_list(&lines);
+        server.set_membership(&lines);
         server.spawn();
     }
     ensemble.wait_serving();
     let cache = section("QuorumLearner", &format!("useTicketCache=true ticketCache=\"{}\"", realm.kinit(SERVERS[2])));
-    for (learner, who) in [(realm.section("QuorumLearner", "bob"), "bob"), (cache, SERVERS[2])] {
-        logs_in(&realm, &mut ensemble.servers[2], SERVERS[2], &learner);
+    for (learner, identity) in [(realm.section("QuorumLearner", "bob"), "bob"), (cache, SERVERS[2])] {
+        configure_jaas(&realm, &mut ensemble.servers[2], SERVERS[2], &learner);
         ensemble.servers[2].restart_as(Kind::Quorate);
-        let right = "should be NAME/HOST@REALM with a host of the server.N lines: 127.0.0.1, 127.0.0.2";
-        wait_for_line(&ensemble.servers[..2], &format!("it is {who}@HOME.TEST, and {right}"));
+        let hint = "should be NAME/HOST@REALM with a host of the server.N lines: 127.0.0.1, 127.0.0.2";
+        wait_for_line(&ensemble.servers[..2], &format!("it is {identity}@HOME.TEST, and {hint}"));
         assert_eq!(ensemble.servers[2].mode(), None);
     }
     wait_for_line(&ensemble.servers[2..], "it refuses this server's ticket for zk/127.0.0.");
@@ -214,12 +223,12 @@ fn only_principals_of_listed_hosts_are_servers() {
 }
 
 #[test]
-fn a_host_is_let_in_from_the_first_restart_that_adds_it_until_the_last_that_removes_it() {
+fn host_is_authorized_throughout_rolling_membership_change() {
     let Some(realm) = Realm::start(&SERVERS, "1h") else { return };
     let mut ensemble = ensemble(&realm, [Kind::Quorate; 3], &[]);
     let lines: Vec<String> = ensemble.servers.iter().map(|server| server.line.clone()).collect();
     let restart = |ensemble: &mut Ensemble, index: usize, listed: usize| {
-        ensemble.servers[index].set_list(&lines[..listed]);
+        ensemble.servers[index].set_membership(&lines[..listed]);
         ensemble.servers[index].restart_as(Kind::Quorate);
     };
     restart(&mut ensemble, 0, 2);
@@ -236,8 +245,8 @@ fn a_host_is_let_in_from_the_first_restart_that_adds_it_until_the_last_that_remo
     ensemble.servers[2].kill();
     ensemble.wait_serving();
     for server in &ensemble.servers[..2] {
-        let kept = server.dir.join("version-2/quorate.servers");
-        wait("the old membership to be dropped", || fs::read_to_string(&kept).is_ok_and(|kept| !kept.contains("server.3")));
+        let stored = server.dir.join("version-2/quorate.servers");
+        wait("the old membership to be dropped", || fs::read_to_string(&stored).is_ok_and(|stored| !stored.contains("server.3")));
     }
     let before = ensemble.servers[0].log().len();
     ensemble.servers[2].spawn();
@@ -247,19 +256,19 @@ fn a_host_is_let_in_from_the_first_restart_that_adds_it_until_the_last_that_remo
 }
 
 #[test]
-fn a_silent_kdc_holds_up_no_election_while_old_tickets_are_valid() {
-    const LIFE: Duration = Duration::from_secs(50);
-    let Some(realm) = Realm::start(&SERVERS, &format!("{}s", LIFE.as_secs())) else { return };
+fn unresponsive_kdc_does_not_delay_election_with_valid_tickets() {
+    const TICKET_LIFETIME: Duration = Duration::from_secs(50);
+    let Some(realm) = Realm::start(&SERVERS, &format!("{}s", TICKET_LIFETIME.as_secs())) else { return };
     let mut ensemble = ensemble(&realm, [Kind::Quorate; 3], &[]);
     let lines: Vec<String> = ensemble.servers.iter().map(|server| server.line.clone()).collect();
     // With a shared principal, a ticket for one peer is valid for all of them.
     for server in &mut ensemble.servers {
-        logs_in(&realm, server, SERVERS[0], &realm.section("QuorumLearner", SERVERS[0]));
-        server.set_list(&[&lines[..], &[format!("quorum.auth.kerberos.servicePrincipal={}", SERVERS[0])]].concat());
+        configure_jaas(&realm, server, SERVERS[0], &realm.section("QuorumLearner", SERVERS[0]));
+        server.set_membership(&[&lines[..], &[format!("quorum.auth.kerberos.servicePrincipal={}", SERVERS[0])]].concat());
     }
     ensemble.respawn_all();
     let fetched = Instant::now();
-    wait("half of the ticket lifetime to elapse", || fetched.elapsed() > LIFE / 2 + Duration::from_secs(1));
+    wait("half of the ticket lifetime to elapse", || fetched.elapsed() > TICKET_LIFETIME / 2 + Duration::from_secs(1));
     realm.pause_kdc();
     let logged: Vec<usize> = ensemble.servers.iter().map(|server| server.log().len()).collect();
     let leader = ensemble.leader();
@@ -271,27 +280,27 @@ fn a_silent_kdc_holds_up_no_election_while_old_tickets_are_valid() {
 }
 
 #[test]
-fn servers_outlive_their_tickets_and_a_kdc_that_is_away() {
+fn ensemble_survives_ticket_expiry_and_kdc_outage() {
     let Some(mut realm) = Realm::start(&SERVERS, "3s") else { return };
     let mut ensemble = ensemble(&realm, [Kind::Quorate; 3], &[]);
-    let outlive_tickets = |realm: &Realm| {
+    let wait_for_expiry = |realm: &Realm| {
         let latest = realm.kinit(SERVERS[0]);
         wait("all tickets to expire", || realm.has_expired(&latest));
     };
     ensemble.respawn_all();
-    outlive_tickets(&realm);
+    wait_for_expiry(&realm);
     let leader = ensemble.leader();
     ensemble.servers[leader].kill();
     ensemble.wait_serving();
     ensemble.respawn_all();
 
-    outlive_tickets(&realm);
+    wait_for_expiry(&realm);
     realm.pause_kdc();
     let leader = ensemble.leader();
     ensemble.servers[leader].kill();
     wait_for_line(&ensemble.servers, "waits for the KDC, for a ticket for zk/127.0.0.");
     for server in ensemble.servers.iter().filter(|server| server.is_running()) {
-        assert_eq!(server.say("ruok").as_deref(), Some("imok"), "the server must not block on the KDC");
+        assert_eq!(server.four_letter_word("ruok").as_deref(), Some("imok"), "the server must not block on the KDC");
     }
     realm.stop_kdc();
     wait_for_line(&ensemble.servers, "gets no ticket with its keytab: Cannot contact any KDC");
@@ -300,44 +309,44 @@ fn servers_outlive_their_tickets_and_a_kdc_that_is_away() {
 }
 
 #[test]
-fn check_names_what_kerberos_lacks() {
+fn check_reports_kerberos_misconfiguration() {
     let Some(mut realm) = Realm::start(&[SERVICE, SERVERS[0]], "1h") else { return };
     realm.stop_kdc();
     realm.write("myid", "1");
     let servers = "initLimit=5\nsyncLimit=5\nserver.1=127.0.0.1:1:2\nserver.2=127.0.0.2:3:4";
-    let config = realm.write("zoo.cfg", &format!("dataDir={}\n{servers}\n{}", realm.file(""), BETWEEN_SERVERS.join("\n")));
+    let config = realm.write("zoo.cfg", &format!("dataDir={}\n{servers}\n{}", realm.file(""), QUORUM_AUTH.join("\n")));
     let check = |jaas: &str, libraries: Option<String>| {
         let mut check = Command::new(env!("CARGO_BIN_EXE_quorate"));
         check
             .args(["check", &config])
             .envs(realm.environment("server", &(jaas.to_owned() + &realm.section("QuorumServer", SERVERS[0]))));
-        let output = check.envs(libraries.map(|folder| ("LD_LIBRARY_PATH", folder))).output().expect("run quorate");
+        let output = check.envs(libraries.map(|dir| ("LD_LIBRARY_PATH", dir))).output().expect("run quorate");
         (output.status.code(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
     };
-    let keys = |keytab: &str, principal: &str| {
+    let server_section = |keytab: &str, principal: &str| {
         section("Server", &format!("useKeyTab=true keyTab=\"{keytab}\" principal=\"{principal}\""))
     };
-    let good = realm.section("Server", SERVICE) + &realm.section("QuorumLearner", SERVERS[0]);
+    let valid = realm.section("Server", SERVICE) + &realm.section("QuorumLearner", SERVERS[0]);
     let cache = section("QuorumLearner", &format!("useTicketCache=true ticketCache=\"{}\"", realm.file("no.tickets")));
-    for (jaas, code, told) in [
-        (good.clone(), 0, "clients show tickets for zookeeper/localhost@HOME.TEST"),
-        (good.clone(), 0, "this server is zk/127.0.0.1@HOME.TEST, and asks for tickets for zk/127.0.0.2 (server.2)"),
+    for (jaas, code, expected) in [
+        (valid.clone(), 0, "clients show tickets for zookeeper/localhost@HOME.TEST"),
+        (valid.clone(), 0, "this server is zk/127.0.0.1@HOME.TEST, and asks for tickets for zk/127.0.0.2 (server.2)"),
         (cache, 0, "cannot log in to others now: kinit should keep a ticket in"),
-        (keys(&realm.file("no.keytab"), SERVICE), 2, "no.keytab cannot be used: No such file"),
-        (keys(&config, SERVICE), 2, "zoo.cfg cannot be used: it should be written by kadmin's ktadd"),
+        (server_section(&realm.file("no.keytab"), SERVICE), 2, "no.keytab cannot be used: No such file"),
+        (server_section(&config, SERVICE), 2, "zoo.cfg cannot be used: it should be written by kadmin's ktadd"),
         (
-            keys(&realm.keytab(SERVICE), "zk/other"),
+            server_section(&realm.keytab(SERVICE), "zk/other"),
             2,
             "a key of zk/other@HOME.TEST, and has only keys of zookeeper/localhost@HOME.TEST",
         ),
     ] {
-        let said = check(&jaas, None);
-        assert!(said.0 == Some(code) && said.1.contains(told), "{told}: {said:?}");
+        let output = check(&jaas, None);
+        assert!(output.0 == Some(code) && output.1.contains(expected), "{expected}: {output:?}");
     }
     realm.write("libgssapi_krb5.so.2", "");
-    let said = check(&good, Some(realm.file("")));
-    assert!(said.0 == Some(2) && said.1.contains("server.jaas, line 2: Kerberos needs MIT's library"), "{said:?}");
+    let output = check(&valid, Some(realm.file("")));
+    assert!(output.0 == Some(2) && output.1.contains("server.jaas, line 2: Kerberos needs MIT's library"), "{output:?}");
     fs::remove_file(realm.file("krb5.conf")).expect("remove krb5.conf");
-    let said = check(&good, None);
-    assert!(said.0 == Some(2) && said.1.contains("krb5.conf should name a file that can be read"), "{said:?}");
+    let output = check(&valid, None);
+    assert!(output.0 == Some(2) && output.1.contains("krb5.conf should name a file that can be read"), "{output:?}");
 }

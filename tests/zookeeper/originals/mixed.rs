@@ -1,9 +1,11 @@
 //! Mixed ensembles of Java and Quorate servers, under a workload that verifies acknowledged writes.
 
-use crate::support::zookeeper::{Ensemble, Kind, Load, Server, Setup, assert_equal_trees, assert_equal_trees_but, peers, python};
+use crate::support::zookeeper::{
+    Ensemble, Kind, Server, Setup, Workload, assert_equal_trees, assert_equal_trees_except, peers, python,
+};
 
 /// Restarts each server as `kinds[index]` under `load`, with the leader last.
-fn roll(ensemble: &mut Ensemble, load: &mut Load, kinds: [Kind; 3]) {
+fn rolling_restart(ensemble: &mut Ensemble, load: &mut Workload, kinds: [Kind; 3]) {
     let leader = ensemble.leader();
     for index in (0..ensemble.servers.len()).filter(|&index| index != leader).chain([leader]) {
         ensemble.servers[index].restart_as(kinds[index]);
@@ -15,42 +17,42 @@ fn roll(ensemble: &mut Ensemble, load: &mut Load, kinds: [Kind; 3]) {
 /// Validates the harness and sets the baseline for a rolling migration.
 #[test]
 #[ignore = "validates the harness, not Quorate: run after changing it"]
-fn a_rolling_restart_from_java_to_java_keeps_all() {
+fn java_rolling_upgrade_loses_nothing() {
     if !peers() {
         return;
     }
     let mut ensemble = Ensemble::start(&[Kind::Java380; 3]);
-    let mut load = Load::start(&ensemble);
-    roll(&mut ensemble, &mut load, [Kind::Java393; 3]);
+    let mut load = Workload::start(&ensemble);
+    rolling_restart(&mut ensemble, &mut load, [Kind::Java393; 3]);
     load.finish();
     assert_equal_trees(&ensemble);
 }
 
 /// Migrates three Java servers of both versions to Quorate on the same data directories, then rolls back.
 #[test]
-fn a_rolling_replacement_and_back_keeps_all() {
+fn rolling_migration_and_rollback_lose_nothing() {
     if !peers() {
         return;
     }
-    let javas = [Kind::Java380, Kind::Java393, Kind::Java380];
-    let mut ensemble = Ensemble::start(&javas);
-    let mut load = Load::start(&ensemble);
-    roll(&mut ensemble, &mut load, [Kind::Quorate; 3]);
-    roll(&mut ensemble, &mut load, javas);
+    let java_kinds = [Kind::Java380, Kind::Java393, Kind::Java380];
+    let mut ensemble = Ensemble::start(&java_kinds);
+    let mut load = Workload::start(&ensemble);
+    rolling_restart(&mut ensemble, &mut load, [Kind::Quorate; 3]);
+    rolling_restart(&mut ensemble, &mut load, java_kinds);
     load.finish();
     assert_equal_trees(&ensemble);
 }
 
 /// Java 3.8.0 fails if a proposal comes before NEWLEADER and its COMMIT after it (ZOOKEEPER-4394).
 #[test]
-fn an_old_java_server_joins_our_leader_under_load_at_the_first_try() {
+fn java_3_8_joins_loaded_quorate_leader_on_first_attempt() {
     if !peers() {
         return;
     }
     let mut ensemble = Ensemble::prepare(&[Kind::Quorate, Kind::Quorate, Kind::Java380], &Setup::default());
     ensemble.servers[..2].iter_mut().for_each(Server::spawn);
     ensemble.wait_serving();
-    let mut load = Load::start(&ensemble);
+    let mut load = Workload::start(&ensemble);
     for _ in 0..3 {
         ensemble.servers[2].spawn();
         ensemble.wait_serving();
@@ -58,18 +60,18 @@ fn an_old_java_server_joins_our_leader_under_load_at_the_first_try() {
         ensemble.servers[2].kill();
     }
     load.finish();
-    assert!(!ensemble.servers[2].failed_at_an_open_proposal());
+    assert!(!ensemble.servers[2].hit_zookeeper_4394());
     assert_equal_trees(&ensemble);
 }
 
 /// With the Java follower down, the Java leader needs Quorate's acknowledgement for a quorum.
 #[test]
-fn a_quorate_follower_makes_the_quorum() {
+fn quorate_follower_counts_toward_java_quorum() {
     if !peers() {
         return;
     }
     let mut ensemble = Ensemble::start(&[Kind::Quorate, Kind::Java393, Kind::Java380]);
-    let mut load = Load::start(&ensemble);
+    let mut load = Workload::start(&ensemble);
     let leader = ensemble.leader();
     assert_ne!(leader, 0, "with equal zxids, the highest id must lead");
     let other = 3 - leader;
@@ -92,7 +94,7 @@ fn java_servers_elect_quorate_and_serve_through_it() {
     let mut ensemble = Ensemble::start(&[Kind::Java393, Kind::Java380, Kind::Quorate]);
     assert_eq!(ensemble.leader(), 2);
     let hosts = format!("{},{}", ensemble.servers[0].address(), ensemble.servers[1].address());
-    let mut load = Load::start_on(&hosts);
+    let mut load = Workload::start_on(&hosts);
     load.wait_progress();
     // Kill the leader. A Java server takes over, and Quorate rejoins as a follower.
     ensemble.servers[2].kill();
@@ -107,7 +109,7 @@ fn java_servers_elect_quorate_and_serve_through_it() {
 
 /// Each implementation can observe an ensemble of the other.
 #[test]
-fn each_observes_the_other() {
+fn observers_work_across_implementations() {
     if !peers() {
         return;
     }
@@ -117,7 +119,7 @@ fn each_observes_the_other() {
         let mut ensemble = Ensemble::start_with(kinds, &setup);
         let observers = &ensemble.servers[3..];
         assert!(observers.iter().all(|server| server.mode().as_deref() == Some("observer")));
-        let mut load = Load::start_on(&observers.iter().map(Server::address).collect::<Vec<_>>().join(","));
+        let mut load = Workload::start_on(&observers.iter().map(Server::address).collect::<Vec<_>>().join(","));
         load.wait_progress();
         let leader = ensemble.leader();
         ensemble.servers[leader].kill();
@@ -128,25 +130,25 @@ fn each_observes_the_other() {
         load.finish();
         // Java 3.8.0 sometimes loses transactions if its connection to a Java leader drops during sync. It logs them as
         // duplicates.
-        assert_equal_trees_but(&ensemble, (kinds[leader] == old).then_some(leader));
+        assert_equal_trees_except(&ensemble, (kinds[leader] == old).then_some(leader));
     }
 }
 
 /// A request that a Java leader cannot deserialize blocks all further commits.
 #[test]
-fn writes_that_lack_a_name_do_not_stop_a_java_leader() {
+fn writes_with_null_names_do_not_stall_java_leader() {
     if !peers() {
         return;
     }
     let ensemble = Ensemble::start(&[Kind::Quorate, Kind::Java393, Kind::Java393]);
     let leader = ensemble.leader();
     assert_ne!(leader, 0, "with equal zxids, the highest id must lead");
-    let [ours, javas] = [0, 3 - leader].map(|follower| {
+    let [ours, theirs] = [0, 3 - leader].map(|follower| {
         let output = python("nameless.py", &[&ensemble.servers[follower].address(), &format!("/n{follower}")]).output();
         let output = output.expect("run python3");
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         String::from_utf8(output.stdout).expect("UTF-8 output")
     });
     assert!(ours.ends_with("to end with: 0\n"), "{ours}");
-    assert_eq!(ours, javas, "results must match those through a Java follower");
+    assert_eq!(ours, theirs, "results must match those through a Java follower");
 }

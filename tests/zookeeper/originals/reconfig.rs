@@ -1,7 +1,7 @@
 //! Dynamic reconfiguration (`reconfig`) of mixed Java and Quorate ensembles.
 
-use super::clients::{complaints, typed};
-use crate::support::zookeeper::{Ensemble, Kind, Load, Setup, assert_equal_trees, java, peers, run_python, succeeded};
+use super::clients::{error_lines, run_with_stdin};
+use crate::support::zookeeper::{Ensemble, Kind, Setup, Workload, assert_equal_trees, java, peers, run_python, succeeded};
 use regex::Regex;
 use std::collections::BTreeMap;
 
@@ -19,10 +19,10 @@ fn lines(ensemble: &Ensemble, ids: &[usize]) -> Vec<String> {
 }
 
 /// Starts joining servers, each configured with the current members and itself.
-fn start_beside(ensemble: &mut Ensemble, present: &[usize], new: &[usize]) {
+fn start_joiners(ensemble: &mut Ensemble, current: &[usize], new: &[usize]) {
     for &id in new {
-        let lines = lines(ensemble, &[present, &[id]].concat());
-        ensemble.servers[id - 1].set_list(&lines);
+        let lines = lines(ensemble, &[current, &[id]].concat());
+        ensemble.servers[id - 1].set_membership(&lines);
         ensemble.servers[id - 1].spawn();
     }
     for &id in new {
@@ -31,8 +31,8 @@ fn start_beside(ensemble: &mut Ensemble, present: &[usize], new: &[usize]) {
 }
 
 /// Replaces `old` with `new` in one reconfig, then stops `old`.
-fn replace(ensemble: &mut Ensemble, load: &mut Load, old: &[usize], new: &[usize]) {
-    start_beside(ensemble, old, new);
+fn replace(ensemble: &mut Ensemble, load: &mut Workload, old: &[usize], new: &[usize]) {
+    start_joiners(ensemble, old, new);
     load.wait_progress();
     let leaving = old.iter().map(usize::to_string).collect::<Vec<_>>().join(",");
     let hosts = ensemble.servers[new[0] - 1].address();
@@ -46,14 +46,14 @@ fn replace(ensemble: &mut Ensemble, load: &mut Load, old: &[usize], new: &[usize
 }
 
 /// Checks the server logs for two leaders in the same epoch.
-fn assert_one_leader_an_epoch(ensemble: &Ensemble) {
+fn assert_one_leader_per_epoch(ensemble: &Ensemble) {
     let java = Regex::new(r"starting up and setting last processed zxid: 0x([0-9a-f]+)00000000").expect("valid regex");
     let ours = Regex::new(r"leads epoch (\d+): ").expect("valid regex");
     let mut leaders = BTreeMap::new();
     for server in &ensemble.servers {
         let log = server.log();
         let (pattern, radix) = if server.kind.is_java() { (&java, 16) } else { (&ours, 10) };
-        let epochs = pattern.captures_iter(&log).map(|found| u64::from_str_radix(&found[1], radix).expect("numeric epoch"));
+        let epochs = pattern.captures_iter(&log).map(|captures| u64::from_str_radix(&captures[1], radix).expect("numeric epoch"));
         for epoch in epochs {
             let first = leaders.entry(epoch).or_insert(&server.name);
             assert!(*first == &server.name, "{first} and {} both led epoch {epoch}", server.name);
@@ -63,7 +63,7 @@ fn assert_one_leader_an_epoch(ensemble: &Ensemble) {
 }
 
 #[test]
-fn three_java_servers_become_five_of_ours_and_three_java_servers_again() {
+fn reconfig_migrates_java_to_quorate_and_back() {
     if !peers() {
         return;
     }
@@ -72,16 +72,16 @@ fn three_java_servers_become_five_of_ours_and_three_java_servers_again() {
     let mut ensemble = Ensemble::prepare(&kinds, &Setup { settings: SETTINGS, ..Setup::default() });
     let lines = lines(&ensemble, &[1, 2, 3]);
     for id in [1, 2, 3] {
-        ensemble.servers[id - 1].set_list(&lines);
+        ensemble.servers[id - 1].set_membership(&lines);
         ensemble.servers[id - 1].spawn();
     }
     ensemble.wait_serving();
-    let mut load = Load::start(&ensemble);
+    let mut load = Workload::start(&ensemble);
     replace(&mut ensemble, &mut load, &[1, 2, 3], &[4, 5, 6, 7, 8]);
     replace(&mut ensemble, &mut load, &[4, 5, 6, 7, 8], &[9, 10, 11]);
     load.finish();
     assert_equal_trees(&ensemble);
-    assert_one_leader_an_epoch(&ensemble);
+    assert_one_leader_per_epoch(&ensemble);
 }
 
 /// zkCli input. `LEADER`, `GOING` (removed and re-added) and `THIRD` expand to server ids, or with `@` to server lines.
@@ -110,7 +110,7 @@ fn command_line(kind: Kind) -> String {
     let mut ensemble = Ensemble::prepare(&[kind; 3], &Setup { settings: SETTINGS, ..Setup::default() });
     let lines = lines(&ensemble, &[1, 2, 3]);
     for server in &mut ensemble.servers {
-        server.set_list(&lines);
+        server.set_membership(&lines);
         server.spawn();
     }
     ensemble.wait_serving();
@@ -121,8 +121,8 @@ fn command_line(kind: Kind) -> String {
     }
     let mut command = java("zookeeper-3.9.3", &[], "org.apache.zookeeper.ZooKeeperMain");
     command.args(["-server", &ensemble.servers[leader - 1].address()]);
-    let output = typed(command, &commands);
-    let printed = succeeded("zkCli", &output) + &complaints(&output);
+    let output = run_with_stdin(command, &commands);
+    let transcript = succeeded("zkCli", &output) + &error_lines(&output);
     let masks = [
         (r"127\.0\.0\.1:\d+(:\d+)?", "ADDRESS"),
         (r"0x[0-9a-f]+", "HEX"),
@@ -133,14 +133,13 @@ fn command_line(kind: Kind) -> String {
         (r"version=[0-9a-f]+", "version=V"),
         (r"(?m)^\n?(WATCHER::|WatchedEvent).*\n", ""),
     ];
-    let masked = |text: String, (mask, name): (&str, &str)| {
-        Regex::new(mask).expect("valid regex").replace_all(&text, name).into_owned()
-    };
-    masks.into_iter().fold(printed, masked)
+    let masked =
+        |text: String, (mask, name): (&str, &str)| Regex::new(mask).expect("valid regex").replace_all(&text, name).into_owned();
+    masks.into_iter().fold(transcript, masked)
 }
 
 #[test]
-fn zkcli_prints_the_same_of_every_reconfiguration() {
+fn zkcli_reconfig_output_matches_java() {
     if peers() {
         let [theirs, ours] = [Kind::Java393, Kind::Quorate].map(command_line);
         assert!(theirs == ours, "zkCli output with Java:\n{theirs}\nwith Quorate:\n{ours}");

@@ -1,7 +1,7 @@
 //! zoo.cfg settings shared with Java servers. With the same file on all servers, no data may be lost under either kind of leader.
 
 use crate::support::wait;
-use crate::support::zookeeper::{Ensemble, Kind, Load, Setup, assert_equal_trees, peers, run_python, succeeded};
+use crate::support::zookeeper::{Ensemble, Kind, Setup, Workload, assert_equal_trees, peers, run_python, succeeded};
 use std::fs;
 use std::process::Command;
 
@@ -15,7 +15,7 @@ fn led_by_quorate(settings: &[&str]) -> Ensemble {
 
 /// A Java server keeps a session local until it creates an ephemeral node.
 #[test]
-fn local_sessions_of_java_write_through_a_quorate_leader() {
+fn java_local_sessions_write_through_quorate_leader() {
     if !peers() {
         return;
     }
@@ -23,7 +23,7 @@ fn local_sessions_of_java_write_through_a_quorate_leader() {
     for java in [0, 1] {
         run_python("ends.py", &[&ensemble.servers[java].address()]);
     }
-    let mut load = Load::start_on(&ensemble.servers[0].address());
+    let mut load = Workload::start_on(&ensemble.servers[0].address());
     load.wait_progress();
     load.finish();
     assert_equal_trees(&ensemble);
@@ -40,10 +40,10 @@ fn local_sessions_are_the_same_on_all_servers() {
         let upgrades = format!("localSessionsUpgradingEnabled={upgrading}");
         let settings = ["localSessionsEnabled=true", &upgrades];
         let ensemble = Ensemble::start_with(&kinds, &Setup { settings: &settings, ..Setup::default() });
-        let how = if upgrading { "upgrading" } else { "fixed" };
-        for at in 0..3 {
-            let [address, other] = [at, (at + 1) % 3].map(|at| ensemble.servers[at].address());
-            run_python("local.py", &[&address, &other, how, &format!("/of{at}")]);
+        let mode = if upgrading { "upgrading" } else { "fixed" };
+        for index in 0..3 {
+            let [address, other] = [index, (index + 1) % 3].map(|index| ensemble.servers[index].address());
+            run_python("local.py", &[&address, &other, mode, &format!("/of{index}")]);
         }
         assert_equal_trees(&ensemble);
     }
@@ -52,19 +52,19 @@ fn local_sessions_are_the_same_on_all_servers() {
 /// Java ignores `jute.maxbuffer` in zoo.cfg. A leader that honored it would send proposals large enough to disconnect its Java
 /// followers.
 #[test]
-fn no_large_write_drives_java_out() {
+fn large_write_does_not_disconnect_java_followers() {
     if !peers() {
         return;
     }
     let ensemble = led_by_quorate(&["jute.maxbuffer=8388608"]);
     run_python("large.py", &[&ensemble.servers[2].address(), "4000000"]);
-    assert_eq!(ensemble.servers[2].monitored("zk_synced_followers").as_deref(), Some("2"));
+    assert_eq!(ensemble.servers[2].metric("zk_synced_followers").as_deref(), Some("2"));
     assert_equal_trees(&ensemble);
 }
 
 /// With this setting, Java would misread the ephemeral paths in a closeSession transaction as the tree digest.
 #[test]
-fn ends_of_sessions_are_told_as_java_is_told_to_read_them() {
+fn close_session_txn_setting_is_honored() {
     if !peers() {
         return;
     }
@@ -76,7 +76,7 @@ fn ends_of_sessions_are_told_as_java_is_told_to_read_them() {
 /// Only the Java servers enable TTL nodes. Creating one must not stop the Quorate server, but it cannot restart without the
 /// setting.
 #[test]
-fn nodes_with_a_time_to_live_that_come_from_java_are_told_of() {
+fn ttl_node_from_java_warns_and_blocks_restart() {
     if !peers() {
         return;
     }

@@ -6,10 +6,10 @@
 mod replay;
 mod socket;
 
-use super::{which_binary, write};
+use super::{build_footer, write};
 use crate::shell::root;
 use replay::{ReplayedConnection, replay};
-use socket::{KEY_STORE, certify, connect};
+use socket::{KEY_STORE, connect, create_certificate};
 use std::fmt::Write as _;
 use std::fs;
 use std::net::{TcpListener, TcpStream};
@@ -19,11 +19,11 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 const ROUNDS: usize = 5;
-const SPAN: Duration = Duration::from_secs(3);
+const ROUND_DURATION: Duration = Duration::from_secs(3);
 /// Connections per client-serving thread.
-const CONNECTIONS: usize = 4;
+const CONNECTIONS_PER_THREAD: usize = 4;
 
-const HEAD: &str = "# Multi-core scaling\n\n\
+const INTRO: &str = "# Multi-core scaling\n\n\
     This measures the read throughput of a single Quorate server pinned to the first 1, 2, 4, … cores.\n\
     `cargo xtask bench cores` regenerates this page, and requires `taskset` and `openssl`.\n\n\
     Load generators replay pre-encoded reads of 256 bytes, with 128 in flight per connection. Each connection has its own keys\n\
@@ -91,15 +91,16 @@ struct ThreadUsage {
 }
 
 pub(super) fn measure(program: &Path) -> Result<(), String> {
-    let all = std::thread::available_parallelism().map_or(1, usize::from);
-    let place = |cores| Placement { servers: 1, cores, threads: cores, is_shared: cores == all };
-    let mut rows: Vec<Placement> = (0..).map(|power| 1 << power).take_while(|&cores| cores <= all).map(place).collect();
-    rows.insert(1, Placement { is_shared: true, ..place(1) });
-    if all < 4 {
-        rows.push(Placement { threads: 3, ..place(all) });
+    let total_cores = std::thread::available_parallelism().map_or(1, usize::from);
+    let placement_for = |cores| Placement { servers: 1, cores, threads: cores, is_shared: cores == total_cores };
+    let mut rows: Vec<Placement> =
+        (0..).map(|power| 1 << power).take_while(|&cores| cores <= total_cores).map(placement_for).collect();
+    rows.insert(1, Placement { is_shared: true, ..placement_for(1) });
+    if total_cores < 4 {
+        rows.push(Placement { threads: 3, ..placement_for(total_cores) });
     }
-    rows.push(Placement { servers: all, is_shared: true, ..place(1) });
-    let mut text = HEAD.to_owned();
+    rows.push(Placement { servers: total_cores, is_shared: true, ..placement_for(1) });
+    let mut text = INTRO.to_owned();
     for (title, product, has_tls) in TABLES {
         let _ = write!(
             text,
@@ -111,13 +112,13 @@ pub(super) fn measure(program: &Path) -> Result<(), String> {
         for round in 1..=ROUNDS {
             eprintln!("xtask: round {round} of {ROUNDS}: {title}");
             for (&placement, rounds) in rows.iter().zip(&mut measured) {
-                let round = run(program, product, has_tls, placement, all);
+                let round = run(program, product, has_tls, placement, total_cores);
                 rounds.push(round.map_err(|error| format!("cannot measure {title}: {error}"))?);
             }
         }
         for (&Placement { servers, cores, threads, is_shared }, rounds) in rows.iter().zip(&measured) {
-            let [over_alone, over_sharing] = [0, 1].map(|row| speed_ups(rounds, &measured[row]));
-            let each: Vec<String> = over_alone.iter().map(|ratio| format!("{ratio:.2}")).collect();
+            let [vs_dedicated, vs_shared] = [0, 1].map(|row| speed_ups(rounds, &measured[row]));
+            let per_round: Vec<String> = vs_dedicated.iter().map(|ratio| format!("{ratio:.2}")).collect();
             let _ = writeln!(
                 text,
                 "| {} | {} | {} | {:.0} | {:.2} | {} | {:.2} | {:.2} | {:.1} | {:.2} | {:.2} |",
@@ -125,9 +126,9 @@ pub(super) fn measure(program: &Path) -> Result<(), String> {
                 if servers > 1 { format!("{servers} servers with {threads}") } else { threads.to_string() },
                 if is_shared { "same cores" } else { "other cores" },
                 median(rounds, |round| round.rate),
-                median(&over_alone, |&ratio| ratio),
-                each.join(", "),
-                median(&over_sharing, |&ratio| ratio),
+                median(&vs_dedicated, |&ratio| ratio),
+                per_round.join(", "),
+                median(&vs_shared, |&ratio| ratio),
                 median(rounds, |round| round.server.nanoseconds / 1e3 / round.requests),
                 median(rounds, |round| 100.0 * round.server.serial_nanoseconds / round.server.nanoseconds),
                 median(rounds, |round| 1e3 * round.server.sleeps / round.requests),
@@ -135,50 +136,51 @@ pub(super) fn measure(program: &Path) -> Result<(), String> {
             );
         }
     }
-    let _ = writeln!(text, "\nMedians of {ROUNDS} rounds on a machine with {all} cores.");
-    write(root().join("docs/bench-cores.md"), &(text + which_binary(program)?))
+    let _ = writeln!(text, "\nMedians of {ROUNDS} rounds on a machine with {total_cores} cores.");
+    write(root().join("docs/bench-cores.md"), &(text + build_footer(program)?))
 }
 
-fn speed_ups(rounds: &[Round], over: &[Round]) -> Vec<f64> {
-    rounds.iter().zip(over).map(|(round, base)| round.rate / base.rate).collect()
+fn speed_ups(rounds: &[Round], baseline: &[Round]) -> Vec<f64> {
+    rounds.iter().zip(baseline).map(|(round, base)| round.rate / base.rate).collect()
 }
 
-fn median<T>(rounds: &[T], figure: fn(&T) -> f64) -> f64 {
-    let mut values: Vec<f64> = rounds.iter().map(figure).collect();
+fn median<T>(rounds: &[T], metric: fn(&T) -> f64) -> f64 {
+    let mut values: Vec<f64> = rounds.iter().map(metric).collect();
     values.sort_by(f64::total_cmp);
     values[values.len() / 2]
 }
 
-fn run(program: &Path, product: Product, has_tls: bool, placement: Placement, all: usize) -> std::io::Result<Round> {
+fn run(program: &Path, product: Product, has_tls: bool, placement: Placement, total_cores: usize) -> std::io::Result<Round> {
     let Placement { servers: count, cores, threads, is_shared } = placement;
-    let folder = std::env::temp_dir().join(format!("quorate-cores-{}", std::process::id()));
+    let dir = std::env::temp_dir().join(format!("quorate-cores-{}", std::process::id()));
     let serving = if threads < 3 { threads } else { threads - 1 };
     let (mut servers, mut loads) = (Vec::new(), Vec::new());
     for number in 0..count {
-        let own = number * cores..(number + 1) * cores;
-        let folder = folder.join(number.to_string());
-        fs::create_dir_all(&folder)?;
-        let tls = has_tls.then(|| certify(&folder)).transpose()?;
-        let (server, address) = start(program, product, has_tls, &own, threads, &folder)?;
+        let server_cores = number * cores..(number + 1) * cores;
+        let dir = dir.join(number.to_string());
+        fs::create_dir_all(&dir)?;
+        let tls = has_tls.then(|| create_certificate(&dir)).transpose()?;
+        let (server, address) = start(program, product, has_tls, &server_cores, threads, &dir)?;
         let open =
             |number| ReplayedConnection::open(product, connect(&address, tls.clone())?, &format!("quorate-bench-{number}"));
-        let free = if is_shared { own } else { cores..all };
+        let generator_cores = if is_shared { server_cores } else { cores..total_cores };
         // Assign round-robin, as the server does with its threads.
-        let mut shares: Vec<_> = free.clone().take(CONNECTIONS * serving).map(|_| Vec::new()).collect();
-        for number in 0..CONNECTIONS * serving {
-            shares[number % free.len()].push(open(number)?);
+        let mut shares: Vec<_> = generator_cores.clone().take(CONNECTIONS_PER_THREAD * serving).map(|_| Vec::new()).collect();
+        for number in 0..CONNECTIONS_PER_THREAD * serving {
+            shares[number % generator_cores.len()].push(open(number)?);
         }
         servers.push(server);
-        loads.extend(shares.into_iter().map(|share| (share, free.clone())));
+        loads.extend(shares.into_iter().map(|share| (share, generator_cores.clone())));
     }
-    let (before, begun) = (usage(&servers)?, Instant::now());
+    let (before, started) = (usage(&servers)?, Instant::now());
     let generated: std::io::Result<Vec<_>> = std::thread::scope(|scope| {
-        let generators: Vec<_> = loads.iter_mut().map(|(share, free)| scope.spawn(|| generate(share, free))).collect();
+        let generators: Vec<_> =
+            loads.iter_mut().map(|(share, generator_cores)| scope.spawn(|| generate(share, generator_cores))).collect();
         generators.into_iter().map(|generator| generator.join().expect("generator panicked")).collect()
     });
-    let (seconds, after) = (begun.elapsed().as_secs_f64(), usage(&servers)?);
+    let (seconds, after) = (started.elapsed().as_secs_f64(), usage(&servers)?);
     drop(servers);
-    fs::remove_dir_all(&folder)?;
+    fs::remove_dir_all(&dir)?;
     let (requests, generator_nanoseconds) = generated?.iter().fold((0.0, 0.0), |sum, one| (sum.0 + one.0, sum.1 + one.1));
     let server = ThreadUsage {
         nanoseconds: after.nanoseconds - before.nanoseconds,
@@ -190,12 +192,12 @@ fn run(program: &Path, product: Product, has_tls: bool, placement: Placement, al
 
 /// Pins the current thread and generates load. Returns the response count and the thread's CPU time in nanoseconds.
 fn generate(connections: &mut [ReplayedConnection], cores: &Range<usize>) -> std::io::Result<(f64, f64)> {
-    let this = fs::canonicalize("/proc/thread-self")?;
-    let id = this.file_name().unwrap_or_default();
+    let thread_dir = fs::canonicalize("/proc/thread-self")?;
+    let id = thread_dir.file_name().unwrap_or_default();
     if !Command::new("taskset").args(["--pid", "--cpu-list", &cpu_list(cores)]).arg(id).output()?.status.success() {
         return Err(std::io::Error::other(format!("taskset failed to pin a thread to cores {}", cpu_list(cores))));
     }
-    Ok((replay(connections, SPAN)? as f64, nanoseconds(&this)?))
+    Ok((replay(connections, ROUND_DURATION)? as f64, nanoseconds(&thread_dir)?))
 }
 
 /// Starts a server and returns it with its client address.
@@ -205,11 +207,11 @@ fn start(
     has_tls: bool,
     cores: &Range<usize>,
     threads: usize,
-    folder: &Path,
+    dir: &Path,
 ) -> std::io::Result<(Server, String)> {
-    let free = [TcpListener::bind("127.0.0.1:0")?, TcpListener::bind("127.0.0.1:0")?];
-    let (client, peer) = (free[0].local_addr()?, free[1].local_addr()?);
-    drop(free);
+    let listeners = [TcpListener::bind("127.0.0.1:0")?, TcpListener::bind("127.0.0.1:0")?];
+    let (client, peer) = (listeners[0].local_addr()?, listeners[1].local_addr()?);
+    drop(listeners);
     let mut command = Command::new("taskset");
     command.args(["--cpu-list", &cpu_list(cores)]).arg(program);
     if product == Product::Etcd {
@@ -226,13 +228,13 @@ fn start(
         if has_tls {
             keys += &format!("\nssl.keyStore.location={KEY_STORE}\nssl.clientAuth=none");
         }
-        fs::write(folder.join("zoo.cfg"), format!("{keys}\n{port}={}\nthreads={threads}\n", client.port()))?;
+        fs::write(dir.join("zoo.cfg"), format!("{keys}\n{port}={}\nthreads={threads}\n", client.port()))?;
         command.args(["zookeeper", "zoo.cfg"]);
     }
-    let server = Server(command.current_dir(folder).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?);
-    let begun = Instant::now();
+    let server = Server(command.current_dir(dir).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?);
+    let started = Instant::now();
     while let Err(error) = TcpStream::connect(client) {
-        if begun.elapsed() > Duration::from_secs(30) {
+        if started.elapsed() > Duration::from_secs(30) {
             return Err(error);
         }
         std::thread::sleep(Duration::from_millis(50));
@@ -251,10 +253,10 @@ fn usage(servers: &[Server]) -> std::io::Result<ThreadUsage> {
     let processes = servers.iter().map(|server| fs::read_dir(format!("/proc/{}/task", server.0.id())));
     for thread in processes.collect::<Result<Vec<_>, _>>()?.into_iter().flatten() {
         let thread = thread?.path();
-        let ran = nanoseconds(&thread)?;
-        usage.nanoseconds += ran;
+        let cpu_time = nanoseconds(&thread)?;
+        usage.nanoseconds += cpu_time;
         if !fs::read_to_string(thread.join("comm"))?.contains("-clients-") {
-            usage.serial_nanoseconds += ran;
+            usage.serial_nanoseconds += cpu_time;
         }
         let status = fs::read_to_string(thread.join("status"))?;
         usage.sleeps += first_number(status.lines().find_map(|line| line.strip_prefix("voluntary_ctxt_switches:")))?;

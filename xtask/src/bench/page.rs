@@ -1,6 +1,6 @@
 //! Renders a benchmark page for `docs/`, with one table per workload.
 
-use super::{Compared, Load, picture};
+use super::{Comparison, Workload, chart};
 use std::fmt::Write as _;
 
 /// A benchmark page and its workloads.
@@ -12,27 +12,27 @@ pub(super) struct Page {
     /// Display name of the original.
     pub(super) original: &'static str,
     /// Arguments passed to every workload.
-    pub(super) more: &'static [&'static str],
-    pub(super) loads: &'static [Load],
-    pub(super) head: &'static str,
+    pub(super) extra_args: &'static [&'static str],
+    pub(super) workloads: &'static [Workload],
+    pub(super) intro: &'static str,
     /// Chart entries: workload index, metric index and unit label.
     pub(super) bars: &'static [(usize, usize, &'static str)],
 }
 
 impl Page {
-    pub(super) fn text(&self, compared: &[Compared]) -> String {
-        let mut text = self.head.to_owned();
+    pub(super) fn text(&self, compared: &[Comparison]) -> String {
+        let mut text = self.intro.to_owned();
         for compared in compared {
-            let load = compared.load;
-            write!(text, "\n## {}\n\n| | {} | Quorate | ratio | per round |\n", load.title, self.original)
+            let workload = compared.workload;
+            write!(text, "\n## {}\n\n| | {} | Quorate | ratio | per round |\n", workload.title, self.original)
                 .expect("writing to a String cannot fail");
             text.push_str("|---|---:|---:|---:|---|\n");
-            for (index, figure) in load.figures.iter().enumerate() {
+            for (index, metric) in workload.metrics.iter().enumerate() {
                 let (theirs, ours) = (round(compared.theirs(index)), round(compared.ours(index)));
-                let ratio = ratio(compared.median(|round| round.ratio(index, figure.better)));
-                let each = compared.rounds.iter().map(|round| self::ratio(round.ratio(index, figure.better)));
-                let each = each.collect::<Vec<_>>().join(", ");
-                writeln!(text, "| {} | {theirs} | {ours} | {ratio} x | {each} |", figure.what)
+                let ratio = ratio(compared.median(|round| round.ratio(index, metric.better)));
+                let per_round = compared.rounds.iter().map(|round| self::ratio(round.ratio(index, metric.better)));
+                let per_round = per_round.collect::<Vec<_>>().join(", ");
+                writeln!(text, "| {} | {theirs} | {ours} | {ratio} x | {per_round} |", metric.label)
                     .expect("writing to a String cannot fail");
             }
         }
@@ -42,13 +42,13 @@ impl Page {
         text
     }
 
-    pub(super) fn picture(&self, compared: &[Compared]) -> String {
-        let pair = |(load, figure, unit): &(usize, usize, &str)| {
-            let compared = &compared[*load];
-            let (theirs, ours) = (compared.theirs(*figure), compared.ours(*figure));
-            picture::Pair { title: format!("{}: {unit}", compared.load.title), theirs, ours }
+    pub(super) fn chart(&self, compared: &[Comparison]) -> String {
+        let pair = |(workload, metric, unit): &(usize, usize, &str)| {
+            let compared = &compared[*workload];
+            let (theirs, ours) = (compared.theirs(*metric), compared.ours(*metric));
+            chart::Pair { title: format!("{}: {unit}", compared.workload.title), theirs, ours }
         };
-        picture::draw(self.original, &self.bars.iter().map(pair).collect::<Vec<_>>())
+        chart::draw(self.original, &self.bars.iter().map(pair).collect::<Vec<_>>())
     }
 }
 
@@ -66,17 +66,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_page_has_a_table_for_each_load_and_a_picture_of_what_costs_money() {
+    fn page_has_a_table_per_workload_and_a_chart() {
         for page in [&etcd::PAGE, &zookeeper::PAGE] {
-            let figures = |load: &Load, value: f64| vec![value; load.figures.len()];
-            let round = |load, theirs| Round { theirs: figures(load, theirs), ours: figures(load, 10.0) };
-            let rounds = |load| vec![round(load, 20.0), round(load, 90.0), round(load, 30.0)];
-            let compared: Vec<Compared> = page.loads.iter().map(|load| Compared { load, rounds: rounds(load) }).collect();
+            let metrics = |workload: &Workload, value: f64| vec![value; workload.metrics.len()];
+            let round = |workload, theirs| Round { theirs: metrics(workload, theirs), ours: metrics(workload, 10.0) };
+            let rounds = |workload| vec![round(workload, 20.0), round(workload, 90.0), round(workload, 30.0)];
+            let compared: Vec<Comparison> =
+                page.workloads.iter().map(|workload| Comparison { workload, rounds: rounds(workload) }).collect();
             let text = page.text(&compared);
-            assert_eq!(text.matches("\n## ").count(), page.loads.len());
+            assert_eq!(text.matches("\n## ").count(), page.workloads.len());
             assert!(text.contains("| 30.00 | 10.00 | 3.0 x | 2.0, 9.0, 3.0 |"), "{text}");
             assert!(text.contains("| 30.00 | 10.00 | 0.3 x | 0.5, 0.1, 0.3 |"), "{text}");
-            assert_eq!(page.picture(&compared).matches(page.original).count(), page.bars.len());
+            assert_eq!(page.chart(&compared).matches(page.original).count(), page.bars.len());
         }
     }
 }

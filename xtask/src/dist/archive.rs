@@ -1,6 +1,6 @@
 //! The distribution-independent tarball.
 
-use super::{Release, copy, empty_folder, folder, papers};
+use super::{Release, copy, dist_dir, docs, empty_dir};
 use crate::shell::run;
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -11,7 +11,7 @@ use std::process::Command;
 const LINKS: [&str; 6] = ["etcd", "etcdctl", "etcdutl", "zookeeper", "zkCli.sh", "zkServer.sh"];
 
 /// The documentation, every file that it links to, and example configurations.
-const PAGES: [&str; 10] = [
+const DOCUMENTS: [&str; 10] = [
     "LICENSE",
     "README.md",
     "ARCHITECTURE.md",
@@ -25,26 +25,26 @@ const PAGES: [&str; 10] = [
 ];
 
 /// Stages the archive's contents, except for third-party licenses and the SBOM.
-pub(super) fn lay_out(release: &Release, binary: &Path) -> Result<PathBuf, String> {
-    let content = empty_folder("archive")?.join(release.archive());
-    super::make_folder(&content)?;
+pub(super) fn stage(release: &Release, binary: &Path) -> Result<PathBuf, String> {
+    let content = empty_dir("archive")?.join(release.archive());
+    super::create_dir(&content)?;
     copy(binary, &content.join("quorate"))?;
     for name in LINKS {
         symlink("quorate", content.join(name)).map_err(|error| format!("cannot link {name}: {error}"))?;
     }
-    papers::of_binary(&content)?;
-    PAGES.iter().try_for_each(|page| copy(&release.tree.join(page), &content))?;
-    units(release, &content, "/usr/local/bin")?;
+    docs::write_man_and_completions(&content)?;
+    DOCUMENTS.iter().try_for_each(|document| copy(&release.tree.join(document), &content))?;
+    write_units(release, &content, "/usr/local/bin")?;
     Ok(content)
 }
 
 /// Writes the systemd units for a binary installed in `bin_dir`.
-pub(super) fn units(release: &Release, content: &Path, place: &str) -> Result<(), String> {
+pub(super) fn write_units(release: &Release, content: &Path, bin_dir: &str) -> Result<(), String> {
     let (from, to) = (release.tree.join("packaging/systemd"), content.join("systemd"));
-    super::make_folder(&to)?;
+    super::create_dir(&to)?;
     for name in ["etcd.service", "zookeeper.service"] {
         let text = fs::read_to_string(from.join(name)).map_err(|error| format!("cannot read {name}: {error}"))?;
-        fs::write(to.join(name), text.replace("/usr/bin", place)).map_err(|error| format!("cannot write {name}: {error}"))?;
+        fs::write(to.join(name), text.replace("/usr/bin", bin_dir)).map_err(|error| format!("cannot write {name}: {error}"))?;
     }
     Ok(())
 }
@@ -52,7 +52,7 @@ pub(super) fn units(release: &Release, content: &Path, place: &str) -> Result<()
 /// Writes a reproducible archive: sorted by name, owned by root, with the commit's timestamp.
 pub(super) fn pack(release: &Release, content: &Path) -> Result<(), String> {
     let parent = content.parent().ok_or("cannot archive the root directory")?;
-    let archive = folder().join(format!("{}.tar.gz", release.archive()));
+    let archive = dist_dir().join(format!("{}.tar.gz", release.archive()));
     let mut tar = Command::new("tar");
     tar.args(["--create", "--sort=name", "--format=ustar", "--owner=root:0", "--group=root:0", "--mode=u+rw,go=rX"]);
     tar.args([&format!("--mtime=@{}", release.time), "--use-compress-program=gzip --best --no-name", "--file"]);

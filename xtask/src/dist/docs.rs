@@ -1,7 +1,7 @@
 //! Files shipped with the binary: man pages, shell completions, third-party licenses and the SBOM.
 
-use super::{Release, make_folder, tools};
-use crate::shell::{cargo, quietly, read, run};
+use super::{Release, create_dir, tools};
+use crate::shell::{cargo, read, run, run_quiet};
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -10,22 +10,22 @@ use std::process::Command;
 const COMPLETIONS: [(&str, &str); 3] = [("bash", "quorate"), ("zsh", "_quorate"), ("fish", "quorate.fish")];
 
 /// Runs the binary to generate man pages and shell completions.
-pub(super) fn of_binary(content: &Path) -> Result<(), String> {
+pub(super) fn write_man_and_completions(content: &Path) -> Result<(), String> {
     let quorate = content.join("quorate");
-    make_folder(&content.join("man"))?;
-    quietly(Command::new(&quorate).arg("manual").arg(content.join("man")))?;
+    create_dir(&content.join("man"))?;
+    run_quiet(Command::new(&quorate).arg("manual").arg(content.join("man")))?;
     for (shell, name) in COMPLETIONS {
-        let folder = content.join("completions").join(shell);
-        make_folder(&folder)?;
+        let dir = content.join("completions").join(shell);
+        create_dir(&dir)?;
         let script = read(Command::new(&quorate).args(["completion", shell]))?;
-        let path = folder.join(name);
+        let path = dir.join(name);
         fs::write(&path, script).map_err(|error| format!("cannot write {}: {error}", path.display()))?;
     }
     Ok(())
 }
 
 /// Writes the license texts and the CycloneDX SBOM of the linked libraries.
-pub(super) fn of_libraries(release: &Release, content: &Path) -> Result<(), String> {
+pub(super) fn write_licenses_and_sbom(release: &Release, content: &Path) -> Result<(), String> {
     // cargo-about inspects the crates of all platforms, but the build fetched only the host's.
     run(cargo("fetch").arg("--locked").current_dir(&release.tree))?;
     let mut about = Command::new(tools::ABOUT.path()?);
@@ -36,14 +36,14 @@ pub(super) fn of_libraries(release: &Release, content: &Path) -> Result<(), Stri
         .arg(content.join("THIRD-PARTY.txt"));
     run(about.arg("packaging/licenses.hbs").current_dir(&release.tree))?;
 
-    let mut list = Command::new(tools::CYCLONEDX.path()?);
-    list.args(["cyclonedx", "--manifest-path", "crates/quorate/Cargo.toml", "--format", "json", "--no-build-deps"]);
-    list.args(["--spec-version", "1.5", "--target", &super::product::target(), "--override-filename", "list"]);
-    run(list.env("SOURCE_DATE_EPOCH", &release.time).current_dir(&release.tree))?;
+    let mut cyclonedx = Command::new(tools::CYCLONEDX.path()?);
+    cyclonedx.args(["cyclonedx", "--manifest-path", "crates/quorate/Cargo.toml", "--format", "json", "--no-build-deps"]);
+    cyclonedx.args(["--spec-version", "1.5", "--target", &super::product::target(), "--override-filename", "list"]);
+    run(cyclonedx.env("SOURCE_DATE_EPOCH", &release.time).current_dir(&release.tree))?;
     // cargo-cyclonedx writes next to each manifest and embeds the source path.
-    let made = release.tree.join("crates/quorate/list.json");
-    let text = fs::read_to_string(&made).map_err(|error| format!("cannot read {}: {error}", made.display()))?;
-    let place = release.tree.display().to_string();
+    let generated = release.tree.join("crates/quorate/list.json");
+    let text = fs::read_to_string(&generated).map_err(|error| format!("cannot read {}: {error}", generated.display()))?;
+    let source_path = release.tree.display().to_string();
     let path = content.join("quorate.cdx.json");
-    fs::write(&path, text.replace(&place, "/quorate")).map_err(|error| format!("cannot write {}: {error}", path.display()))
+    fs::write(&path, text.replace(&source_path, "/quorate")).map_err(|error| format!("cannot write {}: {error}", path.display()))
 }

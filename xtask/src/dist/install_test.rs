@@ -4,7 +4,7 @@
 //! Each sandbox is a Debian root with a temporary overlay. Separate PID and network namespaces isolate its processes from the
 //! host and kill them on exit.
 
-use super::{Release, archive, copy, empty_folder, folder, package};
+use super::{Release, archive, copy, dist_dir, empty_dir, package};
 use crate::peers;
 use crate::shell::{built, exists, is_ci, is_root, root, run};
 use std::fs;
@@ -16,7 +16,7 @@ const REPLACED: [&str; 3] = ["etcd-server", "zookeeper", "zookeeperd"];
 
 /// Mounts the overlay and runs the test in it. Arguments: the base root, a directory for the overlay, the directory to mount at
 /// `/trial`, and the test's arguments.
-const INSIDE: &str = r#"
+const SANDBOX_SCRIPT: &str = r#"
 set -e
 below=$1 layer=$2 trial=$3
 shift 3
@@ -44,69 +44,73 @@ exec chroot . sh /trial/trial.sh "$@"
 const SUITES: [&str; 2] = ["bookworm", "trixie"];
 
 /// Tests a package built from the test binary, on an overlay of the host.
-pub(super) fn package_of_tests(release: &Release) -> Result<(), String> {
+pub(super) fn check_test_package(release: &Release) -> Result<(), String> {
     if !is_root() && !is_ci() {
         eprintln!("xtask: skipped the package installation test: it requires root");
         return Ok(());
     }
-    let content = archive::lay_out(release, &built("quorate")?)?;
+    let content = archive::stage(release, &built("quorate")?)?;
     let package = package::pack(release, &content, "none")?;
-    let trial = prepare(&package)?;
-    tell(Path::new("/"), &trial, "dpkg")
+    let test_dir = prepare(&package)?;
+    run_in_sandbox(Path::new("/"), &test_dir, "dpkg")
 }
 
 /// Tests the release package on each of [`SUITES`].
 pub(super) fn release(release: &Release) -> Result<(), String> {
-    let package = folder().join(release.package());
+    let package = dist_dir().join(release.package());
     if !package.is_file() {
         return Err(format!("{} is missing: run `cargo xtask dist` first", package.display()));
     }
     if !(is_root() && exists("mmdebstrap")) {
         return Err("the package installation test requires root and the Debian package mmdebstrap".to_owned());
     }
-    let trial = prepare(&package)?;
-    SUITES.iter().try_for_each(|suite| tell(&debian(suite)?, &trial, "apt"))
+    let test_dir = prepare(&package)?;
+    SUITES.iter().try_for_each(|suite| run_in_sandbox(&bootstrap_debian(suite)?, &test_dir, "apt"))
 }
 
 /// Populates the directory that is mounted at `/trial`.
 fn prepare(package: &Path) -> Result<PathBuf, String> {
-    let trial = empty_folder("trial")?;
-    copy(package, &trial.join("quorate.deb"))?;
-    copy(&root().join("packaging/trial.sh"), &trial)?;
-    super::make_folder(&trial.join("peers"))?;
-    super::make_folder(&trial.join("originals"))?;
-    peers::download("trixie", &REPLACED, &trial.join("originals"))?;
-    Ok(trial)
+    let test_dir = empty_dir("trial")?;
+    copy(package, &test_dir.join("quorate.deb"))?;
+    copy(&root().join("packaging/trial.sh"), &test_dir)?;
+    super::create_dir(&test_dir.join("peers"))?;
+    super::create_dir(&test_dir.join("originals"))?;
+    peers::download("trixie", &REPLACED, &test_dir.join("originals"))?;
+    Ok(test_dir)
 }
 
-fn tell(below: &Path, trial: &Path, how: &str) -> Result<(), String> {
-    let mut inside = Command::new("unshare");
-    inside.args(["--mount", "--net", "--pid", "--uts", "--fork", "--kill-child", "--propagation", "private"]);
-    inside.args(["sh", "-c", INSIDE, "sh"]).arg(below).arg(empty_folder("layer")?).arg(trial).arg(how);
-    let log = super::workshop().join("trial.log");
+fn run_in_sandbox(base: &Path, test_dir: &Path, installer: &str) -> Result<(), String> {
+    let mut sandbox = Command::new("unshare");
+    sandbox.args(["--mount", "--net", "--pid", "--uts", "--fork", "--kill-child", "--propagation", "private"]);
+    sandbox.args(["sh", "-c", SANDBOX_SCRIPT, "sh"]).arg(base).arg(empty_dir("layer")?).arg(test_dir).arg(installer);
+    let log = super::work_dir().join("trial.log");
     let output = fs::File::create(&log).map_err(|error| format!("cannot create {}: {error}", log.display()))?;
     let errors = output.try_clone().map_err(|error| error.to_string())?;
-    eprintln!("xtask: testing the replacement of Debian's packages on an overlay of {}; see {} for details", below.display(), log.display());
-    run(inside.stdout(output).stderr(errors).stdin(Stdio::null())).map_err(|_| {
+    eprintln!(
+        "xtask: testing the replacement of Debian's packages on an overlay of {}; see {} for details",
+        base.display(),
+        log.display()
+    );
+    run(sandbox.stdout(output).stderr(errors).stdin(Stdio::null())).map_err(|_| {
         let text = fs::read(&log).unwrap_or_default();
         let text = String::from_utf8_lossy(&text);
         let failed = text.lines().skip_while(|line| !line.starts_with("FAILED")).take(60).collect::<Vec<_>>();
         let last = text.lines().last().unwrap_or_default();
         format!(
             "the package test failed on an overlay of {}: {}",
-            below.display(),
+            base.display(),
             if failed.is_empty() { last.to_owned() } else { failed.join("\n") }
         )
     })
 }
 
 /// Bootstraps a Debian root with etcd and ZooKeeper installed.
-fn debian(suite: &str) -> Result<PathBuf, String> {
-    let place = super::workshop().join(suite);
-    if !place.join("usr/bin/etcd").exists() {
-        let _ = fs::remove_dir_all(&place);
+fn bootstrap_debian(suite: &str) -> Result<PathBuf, String> {
+    let rootfs = super::work_dir().join(suite);
+    if !rootfs.join("usr/bin/etcd").exists() {
+        let _ = fs::remove_dir_all(&rootfs);
         let packages = format!("--include={},systemd", REPLACED.join(","));
-        run(Command::new("mmdebstrap").args(["--variant=apt", &packages, suite]).arg(&place).arg(peers::mirror()?))?;
+        run(Command::new("mmdebstrap").args(["--variant=apt", &packages, suite]).arg(&rootfs).arg(peers::mirror()?))?;
     }
-    Ok(place)
+    Ok(rootfs)
 }

@@ -1,6 +1,6 @@
 //! Builds the Debian package with debhelper, which also generates the scripts that start and stop the systemd units.
 
-use super::{Release, archive, copy, empty_folder, floor, folder};
+use super::{Release, archive, copy, dist_dir, empty_dir, glibc};
 use crate::shell::{exists, is_ci, is_root, read, root, run};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -9,9 +9,9 @@ use std::process::Command;
 /// Packages the staged archive contents and places the result next to the archive.
 pub(super) fn pack(release: &Release, content: &Path, compression: &str) -> Result<PathBuf, String> {
     install_tools()?;
-    let source = empty_folder("package")?.join("quorate");
+    let source = empty_dir("package")?.join("quorate");
     copy(content, &source)?;
-    archive::units(release, &source, "/usr/bin")?;
+    archive::write_units(release, &source, "/usr/bin")?;
     copy(&release.tree.join("packaging/debian"), &source)?;
     for name in ["etcd", "zookeeper"] {
         copy(&source.join(format!("systemd/{name}.service")), &source.join(format!("debian/quorate.{name}.service")))?;
@@ -22,8 +22,8 @@ pub(super) fn pack(release: &Release, content: &Path, compression: &str) -> Resu
     let maintainer = committer.trim();
     let control = fs::read_to_string(source.join("debian/control")).map_err(|error| format!("cannot read control: {error}"))?;
     let control = control.replacen("\n", &format!("\nMaintainer: {maintainer}\n"), 1);
-    let library = format!("\nDepends: libc6 (>= {}), ", floor::needed(&source.join("quorate"))?);
-    let control = control.replacen("\nDepends: ", &library, 1);
+    let depends = format!("\nDepends: libc6 (>= {}), ", glibc::required_version(&source.join("quorate"))?);
+    let control = control.replacen("\nDepends: ", &depends, 1);
     fs::write(source.join("debian/control"), control).map_err(|error| format!("cannot write control: {error}"))?;
     let changes = format!(
         "quorate ({}) unstable; urgency=medium\n\n  * See CHANGELOG.md.\n\n -- {maintainer}  {}\n",
@@ -34,10 +34,10 @@ pub(super) fn pack(release: &Release, content: &Path, compression: &str) -> Resu
     let mut build = Command::new("dpkg-buildpackage");
     build.args(["--build=binary", "--no-sign", "--no-pre-clean", "--no-check-builddeps"]).env("COMPRESSION", compression);
     run(build.env("SOURCE_DATE_EPOCH", &release.time).env("LC_ALL", "C").current_dir(&source))?;
-    super::make_folder(&folder())?;
-    let package = folder().join(release.package());
-    let made = source.with_file_name(release.package());
-    fs::rename(&made, &package).map_err(|error| format!("cannot move {}: {error}", made.display()))?;
+    super::create_dir(&dist_dir())?;
+    let package = dist_dir().join(release.package());
+    let built = source.with_file_name(release.package());
+    fs::rename(&built, &package).map_err(|error| format!("cannot move {}: {error}", built.display()))?;
     Ok(package)
 }
 

@@ -1,7 +1,7 @@
 //! Builds the release binary: with LTO and PGO, linked against an old glibc, and free of build host paths.
 
-use super::{Release, floor, layout, tools};
-use crate::shell::{cargo, quietly, run};
+use super::{Release, glibc, layout, tools};
+use crate::shell::{cargo, run, run_quiet};
 use std::env;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -20,7 +20,7 @@ pub(super) fn build(release: &Release, profile: &Path) -> Result<PathBuf, String
     let mut path = vec![tools::zig()?];
     path.extend(env::var_os("PATH").iter().flat_map(env::split_paths));
     let mut build = cargo("zigbuild");
-    build.args(["--target", &format!("{}.{}", target(), floor::GLIBC)]);
+    build.args(["--target", &format!("{}.{}", target(), glibc::GLIBC_MIN)]);
     // Restore cargo's default. cargo-zigbuild disables it, which would make symbol names differ from the instrumented build's.
     build.args(["--config", "target-applies-to-host=true"]);
     build.env("PATH", env::join_paths(path).map_err(|error| error.to_string())?);
@@ -29,18 +29,21 @@ pub(super) fn build(release: &Release, profile: &Path) -> Result<PathBuf, String
     let profile_use = format!("-Cprofile-use={}", profile.display());
     // PGO places code in `.text.hot.*` and `.text.unlikely.*`. Sorting sections by name groups the hot code.
     let sorted = "-Clink-arg=-Wl,--sort-section=name";
-    let script = format!("-Clink-arg=-Wl,-T,{}", layout::beside(profile).display());
+    let script = format!("-Clink-arg=-Wl,-T,{}", layout::script_path(profile).display());
     let product = compile(build, release, &[&profile_use, NO_VALUE_PROFILE, sorted, &script], "build")?;
-    check_fit(profile, &product.with_file_name("deps"))?;
+    check_profile_matches(profile, &product.with_file_name("deps"))?;
     Ok(product)
 }
 
 /// Checks that the profile matches the build, because rustc silently ignores mismatched symbols. A crate's id is part of all its
 /// symbols and depends on the Rust version, the settings and its dependencies' ids, so checking one high-level crate is enough.
-fn check_fit(profile: &Path, libraries: &Path) -> Result<(), String> {
+fn check_profile_matches(profile: &Path, libraries: &Path) -> Result<(), String> {
     let script = r#"id=$(grep -ao 'etcd_server\.[0-9a-f]*-cgu' "$1" | head -1); test -n "$id" && grep -qaF "$id" "$2"/libetcd_server-*.rlib"#;
-    quietly(Command::new("sh").args(["-c", script, "sh"]).arg(profile).arg(libraries).env("LC_ALL", "C")).map_err(|_| {
-        format!("{} does not match this build; expected a profile made with the same Rust version and settings", profile.display())
+    run_quiet(Command::new("sh").args(["-c", script, "sh"]).arg(profile).arg(libraries).env("LC_ALL", "C")).map_err(|_| {
+        format!(
+            "{} does not match this build; expected a profile made with the same Rust version and settings",
+            profile.display()
+        )
     })
 }
 
@@ -54,11 +57,11 @@ pub(super) fn instrumented(release: &Release) -> Result<PathBuf, String> {
 
 /// Compiles with the release settings. Both builds must use the same ones, because they affect the symbol names that key the
 /// profile.
-fn compile(mut build: Command, release: &Release, flags: &[&str], folder: &str) -> Result<PathBuf, String> {
+fn compile(mut build: Command, release: &Release, flags: &[&str], dir: &str) -> Result<PathBuf, String> {
     let home = env::var_os("CARGO_HOME").map(PathBuf::from).or_else(|| Some(PathBuf::from(env::var_os("HOME")?).join(".cargo")));
     let home = home.ok_or("neither CARGO_HOME nor HOME is set")?;
-    let traces = [(release.tree.clone(), "/quorate"), (home, "/cargo")];
-    let remapped = traces.iter().map(|(from, to)| format!("--remap-path-prefix={}={to}", from.display()));
+    let host_paths = [(release.tree.clone(), "/quorate"), (home, "/cargo")];
+    let remapped = host_paths.iter().map(|(from, to)| format!("--remap-path-prefix={}={to}", from.display()));
     let flags: Vec<String> = remapped.chain(flags.iter().map(ToString::to_string)).collect();
     build.current_dir(&release.tree).args(["--release", "--locked", "--package", "quorate"]);
     // Remove the Clippy wrapper that test builds set.
@@ -68,9 +71,9 @@ fn compile(mut build: Command, release: &Release, flags: &[&str], folder: &str) 
     build.env("SOURCE_DATE_EPOCH", &release.time);
     // `quorate --version --verbose` prints the commit.
     build.env("CARGO_PROFILE_RELEASE_STRIP", "symbols").env("QUORATE_COMMIT", &release.commit);
-    let folder = super::workshop().join(folder);
-    run(build.env("CARGO_ENCODED_RUSTFLAGS", flags.join("\u{1f}")).env("CARGO_TARGET_DIR", &folder))?;
-    Ok(folder.join(target()).join("release/quorate"))
+    let dir = super::work_dir().join(dir);
+    run(build.env("CARGO_ENCODED_RUSTFLAGS", flags.join("\u{1f}")).env("CARGO_TARGET_DIR", &dir))?;
+    Ok(dir.join(target()).join("release/quorate"))
 }
 
 #[cfg(test)]
@@ -79,16 +82,17 @@ mod tests {
     use std::fs;
 
     #[test]
-    fn a_profile_with_other_symbols_is_refused() {
-        let folder = env::temp_dir().join(format!("quorate-profile-{}", std::process::id()));
-        fs::create_dir_all(&folder).unwrap();
-        fs::write(folder.join("libetcd_server-1.rlib"), b"\xff\0etcd_server.7814-cgu.0.rcgu.o").unwrap();
-        let fits = |profile: &[u8]| {
-            fs::write(folder.join("profile"), profile).unwrap();
-            check_fit(&folder.join("profile"), &folder).is_ok()
+    fn mismatched_profile_is_rejected() {
+        let dir = env::temp_dir().join(format!("quorate-profile-{}", std::process::id()));
+        fs::create_dir_all(&dir).unwrap();
+        fs::write(dir.join("libetcd_server-1.rlib"), b"\xff\0etcd_server.7814-cgu.0.rcgu.o").unwrap();
+        let is_match = |profile: &[u8]| {
+            fs::write(dir.join("profile"), profile).unwrap();
+            check_profile_matches(&dir.join("profile"), &dir).is_ok()
         };
-        let found = [fits(b"\xff\0etcd_server.7814-cgu.0;_ZN"), fits(b"\xff\0etcd_server.99ab-cgu.0;_ZN"), fits(b"\xff\0")];
-        fs::remove_dir_all(&folder).unwrap();
-        assert_eq!(found, [true, false, false]);
+        let results =
+            [is_match(b"\xff\0etcd_server.7814-cgu.0;_ZN"), is_match(b"\xff\0etcd_server.99ab-cgu.0;_ZN"), is_match(b"\xff\0")];
+        fs::remove_dir_all(&dir).unwrap();
+        assert_eq!(results, [true, false, false]);
     }
 }

@@ -1,14 +1,14 @@
 //! Profile-guided optimization: runs training workloads on an instrumented binary to collect a profile.
 
-use super::{Release, empty_folder, layout, product, tools};
-use crate::shell::{quietly, read, root};
+use super::{Release, empty_dir, layout, product, tools};
+use crate::shell::{read, root, run_quiet};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 /// Arguments to `quorate bench`. Branches that no workload takes are treated as cold, so every performance-critical path needs
 /// one.
-const LOADS: [&str; 21] = [
+const WORKLOADS: [&str; 21] = [
     "etcd put --clients 100 --total 60000",
     "etcd put --clients 1000 --total 40000 --tls",
     "etcd put --clients 1 --total 3000",
@@ -33,7 +33,7 @@ const LOADS: [&str; 21] = [
 ];
 
 /// Members start, elect a leader and wait. See [`layout`].
-const IDLE: &str = "etcd idle --seconds 5 --watchers 0";
+const IDLE_WORKLOAD: &str = "etcd idle --seconds 5 --watchers 0";
 
 /// Magic bytes of an LLVM indexed profile.
 const PROFDATA_MAGIC: &[u8] = b"\xfflprofi\x81";
@@ -42,63 +42,66 @@ const PROFDATA_MAGIC: &[u8] = b"\xfflprofi\x81";
 pub(super) fn profile(release: &Release) -> Result<PathBuf, String> {
     let llvm_profdata = tools::llvm_profdata()?;
     let instrumented = product::instrumented(release)?;
-    let merged = place(release)?;
-    write_layout(&instrumented, &llvm_profdata, &layout::beside(&merged))?;
+    let merged = fresh_profile_path(release)?;
+    write_layout(&instrumented, &llvm_profdata, &layout::script_path(&merged))?;
     // A sparse profile omits functions that never ran, so they are optimized normally rather than for size.
-    merge(&llvm_profdata, &train(&instrumented, &LOADS)?, &["--sparse"], &merged)?;
+    merge(&llvm_profdata, &train(&instrumented, &WORKLOADS)?, &["--sparse"], &merged)?;
     Ok(merged)
 }
 
 fn write_layout(instrumented: &Path, llvm_profdata: &Path, to: &Path) -> Result<(), String> {
-    let (raw, merged) = (train(instrumented, &[IDLE])?, to.with_file_name("idle.profdata"));
+    let (raw, merged) = (train(instrumented, &[IDLE_WORKLOAD])?, to.with_file_name("idle.profdata"));
     let list = |flags: &[&str]| {
         merge(llvm_profdata, &raw, flags, &merged)?;
         read(Command::new(llvm_profdata).args(["show", "--all-functions"]).arg(&merged))
     };
-    let script = layout::script(&list(&["--sparse"])?, &list(&[])?).ok_or("llvm-profdata lists no functions for the idle workload")?;
+    let script =
+        layout::script(&list(&["--sparse"])?, &list(&[])?).ok_or("llvm-profdata lists no functions for the idle workload")?;
     fs::write(to, script).map_err(|error| format!("cannot write {}: {error}", to.display()))
 }
 
 /// Runs `workloads` and returns the directory with their raw profiles.
-fn train(instrumented: &Path, loads: &[&str]) -> Result<PathBuf, String> {
-    let raw = empty_folder("raw-profiles")?;
-    for load in loads {
-        eprintln!("xtask: training with `quorate bench {load}`");
-        run_load(instrumented, load, &raw).map_err(|why| format!("`quorate bench {load}` failed: {why}"))?;
+fn train(instrumented: &Path, workloads: &[&str]) -> Result<PathBuf, String> {
+    let raw = empty_dir("raw-profiles")?;
+    for workload in workloads {
+        eprintln!("xtask: training with `quorate bench {workload}`");
+        run_workload(instrumented, workload, &raw).map_err(|reason| format!("`quorate bench {workload}` failed: {reason}"))?;
     }
     Ok(raw)
 }
 
 /// Merges raw profiles, skipping the truncated ones left by servers killed during startup.
 fn merge(llvm_profdata: &Path, raw: &Path, flags: &[&str], to: &Path) -> Result<(), String> {
-    quietly(Command::new(llvm_profdata).args(["merge", "--failure-mode=all"]).args(flags).arg("--output").arg(to).arg(raw))
+    run_quiet(Command::new(llvm_profdata).args(["merge", "--failure-mode=all"]).args(flags).arg("--output").arg(to).arg(raw))
 }
 
 /// Validates a released profile, since the compiler would accept a wrong one. Returns a copy, because the original may be in
 /// `target/dist`, which gets cleared.
 pub(super) fn import(release: &Release, file: &Path) -> Result<PathBuf, String> {
-    let refusal = |why: &str| format!("cannot use --profdata {}: {why}", file.display());
-    let bytes = fs::read(file).map_err(|error| refusal(&error.to_string()))?;
+    let invalid = |reason: &str| format!("cannot use --profdata {}: {reason}", file.display());
+    let bytes = fs::read(file).map_err(|error| invalid(&error.to_string()))?;
     if !file.ends_with(release.profile()) || !bytes.starts_with(PROFDATA_MAGIC) {
-        return Err(refusal(&format!("expected the file {} that was released with this commit", release.profile())));
+        return Err(invalid(&format!("expected the file {} that was released with this commit", release.profile())));
     }
-    let script = fs::read(layout::beside(file)).ok().filter(|script| script.starts_with(layout::SCRIPT_HEAD.as_bytes()));
-    let script = script.ok_or_else(|| refusal(&format!("expected the released {} in the same directory", layout::beside(file).display())))?;
-    let copy = place(release)?;
-    for (to, bytes) in [(&copy, bytes), (&layout::beside(&copy), script)] {
+    let script = fs::read(layout::script_path(file)).ok().filter(|script| script.starts_with(layout::SCRIPT_HEAD.as_bytes()));
+    let script = script.ok_or_else(|| {
+        invalid(&format!("expected the released {} in the same directory", layout::script_path(file).display()))
+    })?;
+    let copy = fresh_profile_path(release)?;
+    for (to, bytes) in [(&copy, bytes), (&layout::script_path(&copy), script)] {
         fs::write(to, bytes).map_err(|error| format!("cannot write {}: {error}", to.display()))?;
     }
     Ok(copy)
 }
 
-fn place(release: &Release) -> Result<PathBuf, String> {
-    Ok(empty_folder("profile")?.join(release.profile()))
+fn fresh_profile_path(release: &Release) -> Result<PathBuf, String> {
+    Ok(empty_dir("profile")?.join(release.profile()))
 }
 
 /// Runs a workload and keeps only the servers' profiles in `raw`.
-fn run_load(instrumented: &Path, load: &str, raw: &Path) -> Result<(), String> {
+fn run_workload(instrumented: &Path, workload: &str, raw: &Path) -> Result<(), String> {
     let mut command = Command::new(instrumented);
-    command.arg("bench").args(load.split(' ')).current_dir(root()).stdin(Stdio::null()).stdout(Stdio::null());
+    command.arg("bench").args(workload.split(' ')).current_dir(root()).stdin(Stdio::null()).stdout(Stdio::null());
     // Continuous mode (%c) keeps the counters in one file per process (%p). The benchmark kills its servers, so they cannot write
     // a profile at exit.
     let mut generator = command.env("LLVM_PROFILE_FILE", raw.join("%p%c.profraw")).spawn().map_err(|error| error.to_string())?;
@@ -106,6 +109,6 @@ fn run_load(instrumented: &Path, load: &str, raw: &Path) -> Result<(), String> {
     if !status.success() {
         return Err(status.to_string());
     }
-    let of_generator = raw.join(format!("{}.profraw", generator.id()));
-    fs::remove_file(&of_generator).map_err(|error| format!("cannot remove {}: {error}", of_generator.display()))
+    let generator_profile = raw.join(format!("{}.profraw", generator.id()));
+    fs::remove_file(&generator_profile).map_err(|error| format!("cannot remove {}: {error}", generator_profile.display()))
 }

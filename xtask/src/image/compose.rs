@@ -1,16 +1,16 @@
 //! Runs the services of a compose file with the Quorate image substituted. docker-compose parses the file; this module creates an
 //! isolated network in place of a container engine's.
 
-use super::empty_folder;
-use super::trial::{Case, Engine, PLAIN, Running};
-use crate::shell::{quietly, read, root};
+use super::empty_dir;
+use super::smoke_test::{Case, Container, DEFAULT_CASE, Engine};
+use crate::shell::{read, root, run_quiet};
 use serde_json::{Value, json};
 use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
 /// Prints the services of a compose file as JSON, as resolved by docker-compose.
-const READ: &str = r#"
+const PARSE_SCRIPT: &str = r#"
 python3 -B -m compose --file "$1" config | python3 -B -c '
 import json, shlex, sys, yaml
 words = lambda said: shlex.split(said) if isinstance(said, str) else said
@@ -35,7 +35,7 @@ json.dump([dict(
 "#;
 
 /// Connects a container to the bridge with a veth pair. Arguments: the namespace holder's PID and the container's number.
-const CONNECT: &str = r#"
+const CONNECT_SCRIPT: &str = r#"
 set -e
 ip link add port$2 type veth peer name eth0 netns $1
 ip link set port$2 master bridge up
@@ -45,63 +45,63 @@ exec nsenter --net=/proc/$1/ns/net sh -c "ip address add 192.0.2.$2/24 dev eth0 
 /// Starts all services, checks that they are healthy and form one cluster, then stops them.
 pub(super) fn check(engine: &Engine, file: &Path) -> Result<(), String> {
     let mut python = Command::new("sh");
-    python.args(["-c", READ, "sh"]).arg(file).env("PYTHONPATH", root().join("target/peers/docker-compose"));
+    python.args(["-c", PARSE_SCRIPT, "sh"]).arg(file).env("PYTHONPATH", root().join("target/peers/docker-compose"));
     let services: Vec<Value> = serde_json::from_str(&read(&mut python)?)
         .map_err(|error| format!("cannot parse the file with docker-compose (installed by `cargo xtask peers`): {error}"))?;
-    let hub = Space::new("ip link add bridge type bridge && ip link set bridge up")?;
+    let hub = NetNamespace::new("ip link add bridge type bridge && ip link set bridge up")?;
     let names: Vec<&str> = services.iter().map(|service| text(&service["name"])).collect();
     let hosts = (1..).zip(&services).map(|(i, service)| {
         let names = [text(&service["name"]), text(&service["hostname"])];
         format!("192.0.2.{i} {}\n", names.join(" "))
     });
-    let known = empty_folder("trial-network")?.join("hosts");
-    super::write(&known, "127.0.0.1 localhost\n".to_owned() + &hosts.collect::<String>())?;
-    let (mut spaces, mut running) = (Vec::new(), Vec::new());
+    let hosts_file = empty_dir("trial-network")?.join("hosts");
+    super::write(&hosts_file, "127.0.0.1 localhost\n".to_owned() + &hosts.collect::<String>())?;
+    let (mut namespaces, mut running) = (Vec::new(), Vec::new());
     for (i, service) in (1..).zip(&services) {
-        let space = Space::new("ip link set lo up")?;
-        hub.run(CONNECT, &[&space.process(), &i.to_string()])?;
+        let netns = NetNamespace::new("ip link set lo up")?;
+        hub.run(CONNECT_SCRIPT, &[&netns.pid(), &i.to_string()])?;
         let bundle = engine.unpack(text(&service["name"]))?;
-        configure(service, &bundle, &space, &known)?;
+        configure(service, &bundle, &netns, &hosts_file)?;
         running.push(engine.start(text(&service["name"]), &bundle)?);
-        spaces.push(space);
+        namespaces.push(netns);
     }
     for (container, service) in running.iter().zip(&services) {
-        container.ask(&format!("({}) && echo is-well", text(&service["probe"])), "is-well")?;
+        container.wait_for_output(&format!("({}) && echo is-well", text(&service["probe"])), "is-well")?;
     }
-    is_one_cluster(&running, &names)?;
-    running.iter().try_for_each(Running::terminate)?;
-    running.iter_mut().try_for_each(Running::wait)
+    check_single_cluster(&running, &names)?;
+    running.iter().try_for_each(Container::terminate)?;
+    running.iter_mut().try_for_each(Container::wait)
 }
 
 /// Checks that a write to one member is visible on another, and that the members form a single cluster.
-fn is_one_cluster(running: &[Running<'_>], names: &[&str]) -> Result<(), String> {
+fn check_single_cluster(running: &[Container<'_>], names: &[&str]) -> Result<(), String> {
     let (first, last) = (&running[0], &running[running.len() - 1]);
-    let is_etcd = first.hear("ps").is_ok_and(|said| said.contains("etcd"));
+    let is_etcd = first.exec("ps").is_ok_and(|output| output.contains("etcd"));
     if is_etcd {
-        first.ask("etcdctl put greeting hello", "OK")?;
-        last.ask("etcdctl get greeting", "hello")?;
-        return first.ask("etcdctl member list | grep -c started", &names.len().to_string());
+        first.wait_for_output("etcdctl put greeting hello", "OK")?;
+        last.wait_for_output("etcdctl get greeting", "hello")?;
+        return first.wait_for_output("etcdctl member list | grep -c started", &names.len().to_string());
     }
-    first.ask("zkCli.sh create /greeting hello; zkCli.sh get /greeting", "\nhello\n")?;
-    last.ask("zkCli.sh sync /; zkCli.sh get /greeting", "\nhello\n")?;
-    let modes: Vec<String> = running.iter().map(|server| server.hear("zkServer.sh status")).collect::<Result<_, _>>()?;
+    first.wait_for_output("zkCli.sh create /greeting hello; zkCli.sh get /greeting", "\nhello\n")?;
+    last.wait_for_output("zkCli.sh sync /; zkCli.sh get /greeting", "\nhello\n")?;
+    let modes: Vec<String> = running.iter().map(|server| server.exec("zkServer.sh status")).collect::<Result<_, _>>()?;
     let leaders = modes.iter().filter(|mode| mode.contains("Mode: leader") || mode.contains("Mode: standalone")).count();
     if leaders == 1 { Ok(()) } else { Err(format!("expected exactly one leader among {names:?}, got {modes:?}")) }
 }
 
 /// Translates a compose service into runc's configuration.
-fn configure(service: &Value, bundle: &Path, space: &Space, hosts: &Path) -> Result<(), String> {
-    let (variables, words) = (texts(&service["variables"]), texts(&service["command"]));
-    let case = Case { variables: &variables, words: &words, ..PLAIN };
+fn configure(service: &Value, bundle: &Path, netns: &NetNamespace, hosts: &Path) -> Result<(), String> {
+    let (variables, args) = (texts(&service["variables"]), texts(&service["command"]));
+    let case = Case { variables: &variables, args: &args, ..DEFAULT_CASE };
     case.configure(&bundle.join("config.json"), |settings| {
         if let Some(entrypoint) = service["entrypoint"].as_array() {
             settings["process"]["args"] =
                 entrypoint.iter().chain(service["command"].as_array().into_iter().flatten()).cloned().collect();
         }
         settings["hostname"] = service["hostname"].clone();
-        for known in settings["linux"]["namespaces"].as_array_mut().into_iter().flatten() {
-            if known["type"] == "network" {
-                known["path"] = format!("/proc/{}/ns/net", space.process()).into();
+        for namespace in settings["linux"]["namespaces"].as_array_mut().into_iter().flatten() {
+            if namespace["type"] == "network" {
+                namespace["path"] = format!("/proc/{}/ns/net", netns.pid()).into();
             }
         }
         let mounts = settings["mounts"].as_array_mut().ok_or("the image has no mounts")?;
@@ -121,14 +121,14 @@ fn configure(service: &Value, bundle: &Path, space: &Space, hosts: &Path) -> Res
 
 /// Creates a volume with the contents and owner that the image has at its mount point.
 fn volume(bundle: &Path, number: usize, target: &str) -> Result<PathBuf, String> {
-    let folder = bundle.join(format!("volume-{number}"));
-    let place = bundle.join("rootfs").join(target.trim_start_matches('/'));
-    if place.is_dir() {
-        quietly(Command::new("cp").arg("-a").arg(place).arg(&folder))?;
+    let dir = bundle.join(format!("volume-{number}"));
+    let image_path = bundle.join("rootfs").join(target.trim_start_matches('/'));
+    if image_path.is_dir() {
+        run_quiet(Command::new("cp").arg("-a").arg(image_path).arg(&dir))?;
     } else {
-        super::make_folder(&folder)?;
+        super::create_dir(&dir)?;
     }
-    Ok(folder)
+    Ok(dir)
 }
 
 fn text(value: &Value) -> &str {
@@ -140,32 +140,32 @@ fn texts(list: &Value) -> Vec<&str> {
 }
 
 /// A network namespace that is destroyed on drop.
-struct Space(Child);
+struct NetNamespace(Child);
 
-impl Space {
+impl NetNamespace {
     /// Creates a namespace and runs `command` in it.
-    fn new(command: &str) -> Result<Space, String> {
+    fn new(command: &str) -> Result<NetNamespace, String> {
         let mut holder = Command::new("unshare");
         // `cat` exits when its stdin closes, so it cannot outlive this process.
         holder.args(["--net", "sh", "-c", &format!("{command} && echo && exec cat")]);
         let holder = holder.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
-        let mut space = Space(holder.map_err(|error| format!("cannot run unshare: {error}"))?);
-        let output = space.0.stdout.as_mut().ok_or("cannot capture the output of unshare")?;
+        let mut netns = NetNamespace(holder.map_err(|error| format!("cannot run unshare: {error}"))?);
+        let output = netns.0.stdout.as_mut().ok_or("cannot capture the output of unshare")?;
         output.read_exact(&mut [0]).map_err(|_| format!("cannot set up a network namespace: `{command}` failed"))?;
-        Ok(space)
+        Ok(netns)
     }
 
-    fn process(&self) -> String {
+    fn pid(&self) -> String {
         self.0.id().to_string()
     }
 
     fn run(&self, script: &str, arguments: &[&str]) -> Result<(), String> {
-        let place = format!("--net=/proc/{}/ns/net", self.process());
-        quietly(Command::new("nsenter").args([&place, "sh", "-c", script, "sh"]).args(arguments))
+        let net_flag = format!("--net=/proc/{}/ns/net", self.pid());
+        run_quiet(Command::new("nsenter").args([&net_flag, "sh", "-c", script, "sh"]).args(arguments))
     }
 }
 
-impl Drop for Space {
+impl Drop for NetNamespace {
     fn drop(&mut self) {
         drop(self.0.stdin.take());
         let _ = self.0.wait();

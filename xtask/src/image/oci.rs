@@ -5,7 +5,7 @@
 //!   manifest.json                                           legacy manifest for pre-OCI engines
 //! ```
 
-use super::{Release, empty_folder, write as write_file};
+use super::{Release, empty_dir, write as write_file};
 use crate::shell::{read, run};
 use serde_json::{Value, json};
 use std::fs;
@@ -29,48 +29,48 @@ impl Blob {
 }
 
 pub(super) fn write(release: &Release, layers: &[PathBuf], packages: &str, archive: &Path) -> Result<(), String> {
-    let folder = empty_folder("layout")?;
-    super::make_folder(&folder.join("blobs/sha256"))?;
-    let contents: Vec<String> = layers.iter().map(|layer| sum(layer)).collect::<Result<_, _>>()?;
-    let layers: Vec<Blob> = layers.iter().map(|layer| compressed(&folder, layer)).collect::<Result<_, _>>()?;
-    let config = keep(&folder, &configuration(release, &contents, packages))?;
-    let compressed: Vec<Value> = layers.iter().map(|layer| layer.descriptor("layer.v1.tar+gzip")).collect();
-    let manifest = keep(
-        &folder,
+    let dir = empty_dir("layout")?;
+    super::create_dir(&dir.join("blobs/sha256"))?;
+    let diff_ids: Vec<String> = layers.iter().map(|layer| sha256(layer)).collect::<Result<_, _>>()?;
+    let layers: Vec<Blob> = layers.iter().map(|layer| add_layer(&dir, layer)).collect::<Result<_, _>>()?;
+    let config = add_json(&dir, &configuration(release, &diff_ids, packages))?;
+    let layer_descriptors: Vec<Value> = layers.iter().map(|layer| layer.descriptor("layer.v1.tar+gzip")).collect();
+    let manifest = add_json(
+        &dir,
         &json!({
             "schemaVersion": 2,
             "mediaType": "application/vnd.oci.image.manifest.v1+json",
             "config": config.descriptor("config.v1+json"),
-            "layers": compressed,
+            "layers": layer_descriptors,
         }),
     )?;
     let name = format!("quorate:{}", release.version);
-    let mut described = manifest.descriptor("manifest.v1+json");
-    described["platform"] = json!({ "architecture": release.architecture, "os": "linux" });
-    described["annotations"] = json!({
+    let mut descriptor = manifest.descriptor("manifest.v1+json");
+    descriptor["platform"] = json!({ "architecture": release.architecture, "os": "linux" });
+    descriptor["annotations"] = json!({
         "io.containerd.image.name": format!("docker.io/library/{name}"),
         "org.opencontainers.image.ref.name": release.version,
     });
-    let index = json!({ "schemaVersion": 2, "mediaType": "application/vnd.oci.image.index.v1+json", "manifests": [described] });
+    let index = json!({ "schemaVersion": 2, "mediaType": "application/vnd.oci.image.index.v1+json", "manifests": [descriptor] });
     let paths: Vec<String> = layers.iter().map(Blob::path).collect();
-    let older = json!([{ "Config": config.path(), "RepoTags": [name], "Layers": paths }]);
+    let legacy_manifest = json!([{ "Config": config.path(), "RepoTags": [name], "Layers": paths }]);
     for (name, text) in
-        [("oci-layout", json!({ "imageLayoutVersion": "1.0.0" })), ("index.json", index), ("manifest.json", older)]
+        [("oci-layout", json!({ "imageLayoutVersion": "1.0.0" })), ("index.json", index), ("manifest.json", legacy_manifest)]
     {
-        write_file(&folder.join(name), text.to_string())?;
+        write_file(&dir.join(name), text.to_string())?;
     }
     let mut tar = Command::new("tar");
     tar.args(["--create", "--sort=name", "--format=ustar", "--owner=root:0", "--group=root:0", "--mode=u+rw,go=rX"]);
-    tar.arg(format!("--mtime=@{}", release.seconds)).arg("--file").arg(archive).arg("--directory").arg(&folder);
+    tar.arg(format!("--mtime=@{}", release.seconds)).arg("--file").arg(archive).arg("--directory").arg(&dir);
     run(tar.args(["blobs", "index.json", "manifest.json", "oci-layout"]).env("LC_ALL", "C"))
 }
 
 /// Returns the image configuration. It matches the official images, so deployments only need to change the image name.
-fn configuration(release: &Release, contents: &[String], packages: &str) -> Value {
-    let contents: Vec<String> = contents.iter().map(|digest| format!("sha256:{digest}")).collect();
+fn configuration(release: &Release, diff_ids: &[String], packages: &str) -> Value {
+    let diff_ids: Vec<String> = diff_ids.iter().map(|digest| format!("sha256:{digest}")).collect();
     let ports = [2379, 2380, 2181, 2888, 3888, 8080].map(|port| (format!("{port}/tcp"), json!({})));
-    let volumes = ["/data", "/datalog", "/logs"].map(|folder| (folder.to_owned(), json!({})));
-    let history = |what: &str| json!({ "created": release.date, "created_by": what });
+    let volumes = ["/data", "/datalog", "/logs"].map(|dir| (dir.to_owned(), json!({})));
+    let history = |created_by: &str| json!({ "created": release.date, "created_by": created_by });
     json!({
         "architecture": release.architecture,
         "os": "linux",
@@ -105,32 +105,32 @@ fn configuration(release: &Release, contents: &[String], packages: &str) -> Valu
             "Volumes": Value::Object(volumes.into_iter().collect()),
             "WorkingDir": "/var/lib/etcd",
         },
-        "rootfs": { "type": "layers", "diff_ids": contents },
+        "rootfs": { "type": "layers", "diff_ids": diff_ids },
         "history": [history("Debian packages"), history("quorate")],
     })
 }
 
 /// Compresses a layer and adds it as a blob.
-fn compressed(folder: &Path, layer: &Path) -> Result<Blob, String> {
+fn add_layer(dir: &Path, layer: &Path) -> Result<Blob, String> {
     run(Command::new("gzip").args(["--best", "--no-name", "--force", "--keep"]).arg(layer))?;
-    take(folder, &layer.with_extension("tar.gz"))
+    add_blob(dir, &layer.with_extension("tar.gz"))
 }
 
 /// Adds a JSON document as a blob.
-fn keep(folder: &Path, text: &Value) -> Result<Blob, String> {
-    let path = folder.join("new.json");
+fn add_json(dir: &Path, text: &Value) -> Result<Blob, String> {
+    let path = dir.join("new.json");
     write_file(&path, text.to_string())?;
-    take(folder, &path)
+    add_blob(dir, &path)
 }
 
-fn take(folder: &Path, file: &Path) -> Result<Blob, String> {
+fn add_blob(dir: &Path, file: &Path) -> Result<Blob, String> {
     let size = fs::metadata(file).map_err(|error| format!("cannot stat {}: {error}", file.display()))?.len();
-    let blob = Blob { digest: sum(file)?, size };
-    fs::rename(file, folder.join(blob.path())).map_err(|error| format!("cannot move {}: {error}", file.display()))?;
+    let blob = Blob { digest: sha256(file)?, size };
+    fs::rename(file, dir.join(blob.path())).map_err(|error| format!("cannot move {}: {error}", file.display()))?;
     Ok(blob)
 }
 
-fn sum(file: &Path) -> Result<String, String> {
+fn sha256(file: &Path) -> Result<String, String> {
     let line = read(Command::new("sha256sum").arg(file))?;
     line.split_whitespace().next().map(str::to_owned).ok_or_else(|| format!("sha256sum printed no digest for {}", file.display()))
 }

@@ -1,9 +1,9 @@
 //! Smoke-tests the image without a container engine, using Debian's umoci and runc. Each container gets a separate network
 //! namespace.
 
-use super::{compose, empty_folder};
+use super::{compose, empty_dir};
 use crate::peers;
-use crate::shell::{is_root, quietly, read, run};
+use crate::shell::{is_root, read, run, run_quiet};
 use serde_json::{Value, json};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -23,17 +23,17 @@ pub(super) struct Case<'a> {
     pub(super) user: u32,
     pub(super) read_only: bool,
     pub(super) variables: &'a [&'a str],
-    pub(super) words: &'a [&'a str],
+    pub(super) args: &'a [&'a str],
     /// Commands to run in the container, each with a substring of its expected output.
-    pub(super) asked: &'a [(&'a str, &'a str)],
+    pub(super) checks: &'a [(&'a str, &'a str)],
 }
 
-pub(super) const PLAIN: Case<'_> = Case { name: "", user: 0, read_only: false, variables: &[], words: &[], asked: &[] };
+pub(super) const DEFAULT_CASE: Case<'_> = Case { name: "", user: 0, read_only: false, variables: &[], args: &[], checks: &[] };
 
 const CASES: [Case<'_>; 7] = [
     Case {
         name: "zookeeper",
-        asked: &[
+        checks: &[
             ("zkServer.sh status", "Mode: standalone"),
             ("echo srvr | nc localhost 2181", "Mode: standalone"),
             ("bash -c 'nc -z localhost 2181 && echo ${HOSTNAME:+open}'", "open"),
@@ -43,15 +43,15 @@ const CASES: [Case<'_>; 7] = [
             // PID 1 must reap orphans.
             ("sh -c 'sleep 0.1 &'; sleep 1; ps -o stat | grep Z || echo none", "none"),
         ],
-        ..PLAIN
+        ..DEFAULT_CASE
     },
     Case {
         name: "zookeeper-another-user",
         user: 1234,
         read_only: true,
         variables: &["ZOO_SERVERS=server.7=localhost:2888:3888;2182", "ZOO_MY_ID=7", "ZOO_4LW_COMMANDS_WHITELIST=ruok"],
-        words: &["zkServer.sh", "start-foreground"],
-        asked: &[
+        args: &["zkServer.sh", "start-foreground"],
+        checks: &[
             ("cat /data/myid; id -u", "7\n1234"),
             ("zkServer.sh status", "port found: 2182"),
             ("echo ruok | nc localhost 2182", "imok"),
@@ -59,17 +59,17 @@ const CASES: [Case<'_>; 7] = [
     },
     Case {
         name: "etcd",
-        words: &[
+        args: &[
             "/usr/local/bin/etcd",
             "--listen-client-urls=http://0.0.0.0:2379",
             "--advertise-client-urls=http://localhost:2379",
         ],
-        asked: &[
+        checks: &[
             ("etcdctl endpoint health", "is healthy"),
             ("etcdctl put a b && etcdctl snapshot save /tmp/saved && etcdutl snapshot status /tmp/saved", "saved"),
             ("wget -qO- http://localhost:2379/health", r#""health":"true""#),
         ],
-        ..PLAIN
+        ..DEFAULT_CASE
     },
     Case {
         name: "etcd-by-variables",
@@ -80,23 +80,23 @@ const CASES: [Case<'_>; 7] = [
             "ETCD_LISTEN_CLIENT_URLS=http://0.0.0.0:2379",
             "ETCD_ADVERTISE_CLIENT_URLS=http://localhost:2379",
         ],
-        asked: &[("etcdctl member list", "started, default")],
-        ..PLAIN
+        checks: &[("etcdctl member list", "started, default")],
+        ..DEFAULT_CASE
     },
     Case {
         name: "kubernetes-script",
-        words: &["bash", "-c", "ZOO_MY_ID=$((${POD##*-} + 1)) exec /docker-entrypoint.sh zkServer.sh start-foreground"],
+        args: &["bash", "-c", "ZOO_MY_ID=$((${POD##*-} + 1)) exec /docker-entrypoint.sh zkServer.sh start-foreground"],
         variables: &["POD=zk-0"],
-        asked: &[("zkServer.sh status", "Mode: standalone"), ("cat /conf/zoo.cfg", "server.1=localhost:2888:3888;2181")],
-        ..PLAIN
+        checks: &[("zkServer.sh status", "Mode: standalone"), ("cat /conf/zoo.cfg", "server.1=localhost:2888:3888;2181")],
+        ..DEFAULT_CASE
     },
     Case {
         name: "script-that-adds-settings",
-        words: &["bash", "-c", "echo snapCount=5000 >>/conf/zoo.cfg && exec zkServer.sh start-foreground"],
-        asked: &[("zkServer.sh status", "Mode: standalone"), ("cat /conf/zoo.cfg", "snapCount=5000")],
-        ..PLAIN
+        args: &["bash", "-c", "echo snapCount=5000 >>/conf/zoo.cfg && exec zkServer.sh start-foreground"],
+        checks: &[("zkServer.sh status", "Mode: standalone"), ("cat /conf/zoo.cfg", "snapCount=5000")],
+        ..DEFAULT_CASE
     },
-    Case { name: "another-program", words: &["sleep", "60"], asked: &[("ps", "sleep 60")], ..PLAIN },
+    Case { name: "another-program", args: &["sleep", "60"], checks: &[("ps", "sleep 60")], ..DEFAULT_CASE },
 ];
 
 /// The image and the tools that run it.
@@ -119,11 +119,11 @@ pub(super) fn check(archive: &Path, files: &[PathBuf]) -> Result<(), String> {
     }
     let engine = Engine::of(archive)?;
     for case in &CASES {
-        engine.try_out(case).map_err(|why| format!("{}: {why}", case.name))?;
+        engine.run_case(case).map_err(|error| format!("{}: {error}", case.name))?;
         println!("image: {} works", case.name);
     }
     for file in files {
-        compose::check(&engine, file).map_err(|why| format!("{}: {why}", file.display()))?;
+        compose::check(&engine, file).map_err(|error| format!("{}: {error}", file.display()))?;
         println!("image: {} works", file.display());
     }
     Ok(())
@@ -131,22 +131,25 @@ pub(super) fn check(archive: &Path, files: &[PathBuf]) -> Result<(), String> {
 
 impl Engine {
     fn of(archive: &Path) -> Result<Engine, String> {
-        let (downloads, folder) = (empty_folder("trial-downloads")?, empty_folder("trial-tools")?);
+        let (downloads, dir) = (empty_dir("trial-downloads")?, empty_dir("trial-tools")?);
         peers::download(SUITE, &["umoci", "runc"], &downloads)?;
         for file in fs::read_dir(&downloads).map_err(|error| error.to_string())?.flatten() {
-            quietly(Command::new("dpkg").arg("-x").arg(file.path()).arg(&folder))?;
+            run_quiet(Command::new("dpkg").arg("-x").arg(file.path()).arg(&dir))?;
         }
         let find = |name: &str| {
-            let places = ["usr/bin", "usr/sbin"].map(|place| folder.join(place).join(name));
-            places.into_iter().find(|place| place.is_file()).ok_or_else(|| format!("{name} not found in the downloaded Debian packages"))
+            let candidates = ["usr/bin", "usr/sbin"].map(|path| dir.join(path).join(name));
+            candidates
+                .into_iter()
+                .find(|path| path.is_file())
+                .ok_or_else(|| format!("{name} not found in the downloaded Debian packages"))
         };
-        let layout = empty_folder("trial-layout")?;
+        let layout = empty_dir("trial-layout")?;
         run(Command::new("tar").arg("--extract").arg("--file").arg(archive).arg("--directory").arg(&layout))?;
         let index = fs::read_to_string(layout.join("index.json")).map_err(|error| format!("cannot read index.json: {error}"))?;
         let index: Value = serde_json::from_str(&index).map_err(|error| format!("index.json: {error}"))?;
         let name = &index["manifests"][0]["annotations"]["org.opencontainers.image.ref.name"];
         let image = format!("{}:{}", layout.display(), name.as_str().ok_or("the image has no name")?);
-        Ok(Engine { umoci: find("umoci")?, runc: find("runc")?, state: empty_folder("trial-state")?, image })
+        Ok(Engine { umoci: find("umoci")?, runc: find("runc")?, state: empty_dir("trial-state")?, image })
     }
 
     fn runc(&self) -> Command {
@@ -157,85 +160,88 @@ impl Engine {
 
     /// Unpacks the image for one container.
     pub(super) fn unpack(&self, name: &str) -> Result<PathBuf, String> {
-        let bundle = empty_folder(&format!("trial-{name}"))?.join("bundle");
-        quietly(Command::new(&self.umoci).args(["unpack", "--image", &self.image]).arg(&bundle))?;
+        let bundle = empty_dir(&format!("trial-{name}"))?.join("bundle");
+        run_quiet(Command::new(&self.umoci).args(["unpack", "--image", &self.image]).arg(&bundle))?;
         Ok(bundle)
     }
 
     /// Starts a container from an unpacked bundle.
-    pub(super) fn start<'a>(&'a self, name: &'a str, bundle: &Path) -> Result<Running<'a>, String> {
+    pub(super) fn start<'a>(&'a self, name: &'a str, bundle: &Path) -> Result<Container<'a>, String> {
         let path = bundle.join("log");
         let log = fs::File::create(&path).map_err(|error| format!("cannot create the container log: {error}"))?;
         let output = log.try_clone().map_err(|error| error.to_string())?;
         let mut start = self.runc();
         start.args(["run", "--bundle"]).arg(bundle).arg(name).stdin(Stdio::null()).stdout(output).stderr(log);
         let child = start.spawn().map_err(|error| format!("cannot run runc: {error}"))?;
-        Ok(Running { child, engine: self, name, log: path })
+        Ok(Container { child, engine: self, name, log: path })
     }
 
-    fn try_out(&self, case: &Case<'_>) -> Result<(), String> {
+    fn run_case(&self, case: &Case<'_>) -> Result<(), String> {
         let bundle = self.unpack("alone")?;
         case.configure(&bundle.join("config.json"), |_| Ok(()))?;
-        let mut running = self.start(case.name, &bundle)?;
-        for (command, wanted) in case.asked {
-            running.ask(command, wanted)?;
+        let mut container = self.start(case.name, &bundle)?;
+        for (command, expected) in case.checks {
+            container.wait_for_output(command, expected)?;
         }
         if case.name == "another-program" {
             // PID 1 receives only the signals that it has handlers for, and `sleep` has none.
             return Ok(());
         }
-        running.terminate()?;
-        running.wait()
+        container.terminate()?;
+        container.wait()
     }
 }
 
 /// A running container that is killed on drop.
-pub(super) struct Running<'a> {
+pub(super) struct Container<'a> {
     child: Child,
     engine: &'a Engine,
     name: &'a str,
     log: PathBuf,
 }
 
-impl Running<'_> {
+impl Container<'_> {
     /// Retries a command in the container until its output contains `expected`.
-    pub(super) fn ask(&self, command: &str, wanted: &str) -> Result<(), String> {
-        let begun = Instant::now();
+    pub(super) fn wait_for_output(&self, command: &str, expected: &str) -> Result<(), String> {
+        let started = Instant::now();
         loop {
-            let said = self.hear(command);
-            if said.as_ref().is_ok_and(|said| said.contains(wanted)) {
+            let output = self.exec(command);
+            if output.as_ref().is_ok_and(|output| output.contains(expected)) {
                 return Ok(());
             }
-            if begun.elapsed() > Duration::from_secs(30) {
+            if started.elapsed() > Duration::from_secs(30) {
                 let log = fs::read_to_string(&self.log).unwrap_or_default();
-                return Err(format!("{}: expected the output of `{command}` to contain {wanted:?}, got {said:?}\n{log}", self.name));
+                return Err(format!(
+                    "{}: expected the output of `{command}` to contain {expected:?}, got {output:?}\n{log}",
+                    self.name
+                ));
             }
             std::thread::sleep(Duration::from_millis(200));
         }
     }
 
     /// Runs a command in the container and returns its output.
-    pub(super) fn hear(&self, command: &str) -> Result<String, String> {
+    pub(super) fn exec(&self, command: &str) -> Result<String, String> {
         read(self.engine.runc().args(["exec", self.name, "sh", "-c", &format!("({command}) 2>&1")]))
     }
 
     /// Sends SIGTERM, as container engines do.
     pub(super) fn terminate(&self) -> Result<(), String> {
-        quietly(self.engine.runc().args(["kill", self.name, "TERM"]))
+        run_quiet(self.engine.runc().args(["kill", self.name, "TERM"]))
     }
 
     /// Waits for the container to exit, and checks that it did so promptly and successfully.
     pub(super) fn wait(&mut self) -> Result<(), String> {
-        let begun = Instant::now();
-        let ended = self.child.wait().map_err(|error| error.to_string())?;
-        if !ended.success() || begun.elapsed() > Duration::from_secs(10) {
-            return Err(format!("{} exited with {ended}, {:?} after SIGTERM", self.name, begun.elapsed()));
+        let started = Instant::now();
+        let status = self.child.wait().map_err(|error| error.to_string())?;
+        if !status.success() || started.elapsed() > Duration::from_secs(10) {
+            return Err(format!("{} exited with {status}, {:?} after SIGTERM", self.name, started.elapsed()));
         }
         Ok(())
     }
 }
 
-impl Drop for Running<'_> {
+impl Drop for Container<'_> {
     fn drop(&mut self) {
         let _ = self.engine.runc().args(["kill", self.name, "KILL"]).stderr(Stdio::null()).status();
         let _ = self.child.wait();
@@ -244,7 +250,7 @@ impl Drop for Running<'_> {
 
 impl Case<'_> {
     /// Applies this case to runc's `config.json`, then calls `customize`.
-    pub(super) fn configure(&self, path: &Path, more: impl FnOnce(&mut Value) -> Result<(), String>) -> Result<(), String> {
+    pub(super) fn configure(&self, path: &Path, customize: impl FnOnce(&mut Value) -> Result<(), String>) -> Result<(), String> {
         let text = fs::read_to_string(path).map_err(|error| format!("cannot read {}: {error}", path.display()))?;
         let mut settings: Value = serde_json::from_str(&text).map_err(|error| format!("{}: {error}", path.display()))?;
         settings["root"]["readonly"] = self.read_only.into();
@@ -256,14 +262,14 @@ impl Case<'_> {
             *kind = json!(capabilities);
         }
         add(&mut process["env"], self.variables)?;
-        add(&mut process["args"], self.words)?;
-        more(&mut settings)?;
+        add(&mut process["args"], self.args)?;
+        customize(&mut settings)?;
         fs::write(path, settings.to_string()).map_err(|error| format!("cannot write {}: {error}", path.display()))
     }
 }
 
-fn add(list: &mut Value, more: &[&str]) -> Result<(), String> {
+fn add(list: &mut Value, items: &[&str]) -> Result<(), String> {
     let list = list.as_array_mut().ok_or("expected an array in config.json")?;
-    list.extend(more.iter().map(|&word| word.into()));
+    list.extend(items.iter().map(|&item| item.into()));
     Ok(())
 }

@@ -1,19 +1,19 @@
 //! Debian packages, downloaded with Debian's tools and unpacked without being installed.
 
-use super::{make_folder, sources};
-use crate::shell::{exists, quietly, read, root};
+use super::{create_dir, sources};
+use crate::shell::{exists, read, root, run_quiet};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::{Mutex, PoisonError};
 
 /// Suites whose package lists this process has already updated.
-static READ: Mutex<Vec<&str>> = Mutex::new(Vec::new());
+static UPDATED_SUITES: Mutex<Vec<&str>> = Mutex::new(Vec::new());
 
 /// An apt instance restricted to one suite and isolated from the system's state.
 pub(super) struct Apt {
     suite: &'static str,
-    folder: PathBuf,
+    dir: PathBuf,
 }
 
 impl Apt {
@@ -26,19 +26,19 @@ impl Apt {
             }
         }
         let mirror = sources::debian_mirror()?;
-        let folder = root().join("target/peers/.apt").join(suite);
+        let dir = root().join("target/peers/.apt").join(suite);
         for sub in ["state/lists/partial", "cache/archives/partial", "etc"] {
-            make_folder(&folder.join(sub))?;
+            create_dir(&dir.join(sub))?;
         }
         let line = format!("deb [signed-by={}] {} {suite} main\n", mirror.keyring.display(), mirror.uri);
-        let list = folder.join("etc/sources.list");
+        let list = dir.join("etc/sources.list");
         fs::write(&list, line).map_err(|error| format!("cannot write {}: {error}", list.display()))?;
-        let apt = Apt { suite, folder };
-        let mut read = READ.lock().unwrap_or_else(PoisonError::into_inner);
-        if !read.contains(&suite) {
+        let apt = Apt { suite, dir };
+        let mut updated = UPDATED_SUITES.lock().unwrap_or_else(PoisonError::into_inner);
+        if !updated.contains(&suite) {
             println!("peers: updating the package list for Debian {suite}");
-            quietly(apt.command("apt-get").args(["-qq", "update"]))?;
-            read.push(suite);
+            run_quiet(apt.command("apt-get").args(["-qq", "update"]))?;
+            updated.push(suite);
         }
         Ok(apt)
     }
@@ -47,23 +47,23 @@ impl Apt {
     ///
     /// The first package is pinned to `version`, which the tests expect.
     pub(super) fn unpack(&self, version: &str, packages: &[&str], into: &Path) -> Result<(), String> {
-        let version = self.offered(packages[0], version)?;
-        let download = self.folder.join("download");
-        let wanted: Vec<String> = std::iter::once(format!("{}={version}", packages[0]))
+        let version = self.full_version(packages[0], version)?;
+        let download = self.dir.join("download");
+        let specs: Vec<String> = std::iter::once(format!("{}={version}", packages[0]))
             .chain(packages[1..].iter().map(|package| (*package).to_owned()))
             .collect();
         let _ = fs::remove_dir_all(&download);
-        make_folder(&download)?;
-        let files = self.download(&wanted, &download)?;
+        create_dir(&download)?;
+        let files = self.download(&specs, &download)?;
         for file in files {
-            quietly(Command::new("dpkg").arg("-x").arg(file).arg(into))?;
+            run_quiet(Command::new("dpkg").arg("-x").arg(file).arg(into))?;
         }
         fs::remove_dir_all(&download).map_err(|error| format!("cannot remove {}: {error}", download.display()))
     }
 
     /// Downloads packages into an empty directory.
     pub(super) fn download(&self, packages: &[String], into: &Path) -> Result<Vec<PathBuf>, String> {
-        quietly(self.command("apt-get").args(["-qq", "download"]).args(packages).current_dir(into))?;
+        run_quiet(self.command("apt-get").args(["-qq", "download"]).args(packages).current_dir(into))?;
         let entries = fs::read_dir(into).map_err(|error| format!("cannot read {}: {error}", into.display()))?;
         let files: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
         if files.len() == packages.len() {
@@ -73,23 +73,23 @@ impl Apt {
     }
 
     fn command(&self, program: &str) -> Command {
-        let at = |sub: &str| self.folder.join(sub).display().to_string();
+        let path = |sub: &str| self.dir.join(sub).display().to_string();
         let options = [
-            format!("Dir::State={}", at("state")),
+            format!("Dir::State={}", path("state")),
             // Ignore the packages installed on the host.
-            format!("Dir::State::status={}", at("state/status")),
-            format!("Dir::Cache={}", at("cache")),
-            format!("Dir::Etc::sourcelist={}", at("etc/sources.list")),
+            format!("Dir::State::status={}", path("state/status")),
+            format!("Dir::Cache={}", path("cache")),
+            format!("Dir::Etc::sourcelist={}", path("etc/sources.list")),
             "Dir::Etc::sourceparts=-".to_owned(),
             "Dir::Etc::preferences=-".to_owned(),
-            format!("Dir::Etc::preferencesparts={}", at("etc")),
+            format!("Dir::Etc::preferencesparts={}", path("etc")),
             // apt's sandbox user cannot read a checkout in a home directory.
             "APT::Sandbox::User=root".to_owned(),
             "Acquire::Languages=none".to_owned(),
             "Acquire::IndexTargets::deb::DEP-11::DefaultEnabled=false".to_owned(),
             "Acquire::Retries=3".to_owned(),
         ];
-        let _ = fs::OpenOptions::new().create(true).append(true).open(self.folder.join("state/status"));
+        let _ = fs::OpenOptions::new().create(true).append(true).open(self.dir.join("state/status"));
         let mut command = Command::new(program);
         for option in options {
             command.arg("-o").arg(option);
@@ -98,11 +98,11 @@ impl Apt {
     }
 
     /// Resolves `version` to the suite's full version string.
-    fn offered(&self, package: &str, version: &str) -> Result<String, String> {
+    fn full_version(&self, package: &str, version: &str) -> Result<String, String> {
         let table = read(self.command("apt-cache").args(["madison", package]))?;
         let versions: Vec<&str> = table.lines().filter_map(|line| line.split('|').nth(1)).map(str::trim).collect();
-        let exact = |offered: &&&str| {
-            offered.strip_prefix(version).is_some_and(|rest| rest.is_empty() || rest.starts_with(['-', '+', '~', '.']))
+        let exact = |full_version: &&&str| {
+            full_version.strip_prefix(version).is_some_and(|rest| rest.is_empty() || rest.starts_with(['-', '+', '~', '.']))
         };
         versions.iter().find(exact).map(|version| (*version).to_owned()).ok_or_else(|| {
             format!(

@@ -1,8 +1,8 @@
 //! Creates class data sharing (CDS) archives for Java ZooKeeper. The tests start more than a hundred servers, and each uses about
 //! a quarter less CPU time with an archive.
 
-use super::{aside, folder};
-use crate::shell::quietly;
+use super::{peer_dir, staging_dir};
+use crate::shell::run_quiet;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
@@ -16,8 +16,8 @@ const BUNDLES: [&str; 2] = ["zookeeper-3.9.3", "zookeeper-3.8.0"];
 const ARCHIVE: &str = "classes.jsa";
 
 pub(super) fn write() -> Result<(), String> {
-    for bundle in BUNDLES.map(folder).iter().filter(|bundle| !bundle.join(ARCHIVE).is_file()) {
-        write_for(bundle).map_err(|why| format!("peers: cannot create the class archive for {}: {why}", bundle.display()))?;
+    for bundle in BUNDLES.map(peer_dir).iter().filter(|bundle| !bundle.join(ARCHIVE).is_file()) {
+        write_for(bundle).map_err(|error| format!("peers: cannot create the class archive for {}: {error}", bundle.display()))?;
         println!("peers: class archive is ready at {}", bundle.join(ARCHIVE).display());
     }
     Ok(())
@@ -25,14 +25,14 @@ pub(super) fn write() -> Result<(), String> {
 
 /// Runs a server that dumps the archive on exit. It forms a one-server ensemble, so that the leader's classes are loaded.
 fn write_for(bundle: &Path) -> Result<(), String> {
-    let aside = aside("archive")?;
-    let archive = aside.join(ARCHIVE);
-    let log = aside.join("log");
+    let staging = staging_dir("archive")?;
+    let archive = staging.join(ARCHIVE);
+    let log = staging.join("log");
     let start = || -> io::Result<(Child, u16)> {
         let classpath = fs::read_to_string(bundle.join("classpath"))?;
         let jars: Vec<String> = classpath.lines().map(|jar| bundle.join(jar).display().to_string()).collect();
         let [client, peers, election] = free_ports()?;
-        let data = aside.join("data");
+        let data = staging.join("data");
         fs::create_dir(&data)?;
         fs::write(data.join("myid"), "1")?;
         let config = format!(
@@ -40,45 +40,45 @@ fn write_for(bundle: &Path) -> Result<(), String> {
              standaloneEnabled=false\ninitLimit=10\nsyncLimit=5\nserver.1=127.0.0.1:{peers}:{election}\n",
             data.display()
         );
-        let place = aside.join("zoo.cfg");
-        fs::write(&place, config)?;
+        let config_path = staging.join("zoo.cfg");
+        fs::write(&config_path, config)?;
         let output = File::create(&log)?;
-        let mut server = Command::new(folder("java").join("bin/java"));
+        let mut server = Command::new(peer_dir("java").join("bin/java"));
         server
             .args(["-XX:+UseSerialGC", &format!("-XX:ArchiveClassesAtExit={}", archive.display())])
             .args(["-cp", &jars.join(":"), "org.apache.zookeeper.server.quorum.QuorumPeerMain"])
-            .arg(place)
+            .arg(config_path)
             .stdin(Stdio::null())
             .stdout(output.try_clone()?)
             .stderr(output);
         Ok((server.spawn()?, client))
     };
     let (mut server, port) = start().map_err(|error| error.to_string())?;
-    let begun = Instant::now();
-    while !serves(port) && begun.elapsed() < Duration::from_secs(60) {
+    let started = Instant::now();
+    while !is_serving(port) && started.elapsed() < Duration::from_secs(60) {
         std::thread::sleep(Duration::from_millis(50));
     }
-    quietly(Command::new("kill").arg(server.id().to_string()))?;
+    run_quiet(Command::new("kill").arg(server.id().to_string()))?;
     server.wait().map_err(|error| error.to_string())?;
     fs::rename(archive, bundle.join(ARCHIVE)).map_err(|_| fs::read_to_string(log).unwrap_or_default())?;
-    fs::remove_dir_all(aside).map_err(|error| error.to_string())
+    fs::remove_dir_all(staging).map_err(|error| error.to_string())
 }
 
 /// An open port is not enough: the server listens before it becomes leader.
-fn serves(port: u16) -> bool {
-    let ask = || -> io::Result<String> {
+fn is_serving(port: u16) -> bool {
+    let query = || -> io::Result<String> {
         let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
         stream.set_read_timeout(Some(Duration::from_secs(1)))?;
         stream.write_all(b"srvr")?;
         io::read_to_string(stream)
     };
-    ask().is_ok_and(|answer| answer.contains("Mode: "))
+    query().is_ok_and(|reply| reply.contains("Mode: "))
 }
 
 fn free_ports() -> io::Result<[u16; 3]> {
     let listen = || TcpListener::bind((Ipv4Addr::LOCALHOST, 0));
     // Hold all listeners at once, so that the ports are distinct.
-    let held = [listen()?, listen()?, listen()?];
-    let [client, peers, election] = held.map(|listener| listener.local_addr().map(|address| address.port()));
+    let listeners = [listen()?, listen()?, listen()?];
+    let [client, peers, election] = listeners.map(|listener| listener.local_addr().map(|address| address.port()));
     Ok([client?, peers?, election?])
 }

@@ -1,7 +1,7 @@
 //! Fetches Go etcd and etcdctl.
 
 use super::apt::Apt;
-use super::{aside, folder, into_place};
+use super::{commit_staging, peer_dir, staging_dir};
 use std::path::PathBuf;
 
 /// An upstream binary that the tests use.
@@ -25,13 +25,13 @@ const PEERS: [Peer; 4] = [
 ];
 
 impl Peer {
-    fn folder(&self) -> String {
+    fn dir_name(&self) -> String {
         format!("{}-{}", self.name, self.version)
     }
 
     /// The path that tests use.
     fn binary(&self) -> PathBuf {
-        folder(&self.folder()).join(self.name)
+        peer_dir(&self.dir_name()).join(self.name)
     }
 }
 
@@ -54,13 +54,13 @@ pub(super) fn fetch() -> Result<(), String> {
 }
 
 fn unpack(peer: &Peer, apt: &Apt) -> Result<(), String> {
-    let name = peer.folder();
-    let aside = aside(&name)?;
-    apt.unpack(peer.version, &[peer.package], &aside)?;
-    if !aside.join(peer.program).is_file() {
+    let name = peer.dir_name();
+    let staging = staging_dir(&name)?;
+    apt.unpack(peer.version, &[peer.package], &staging)?;
+    if !staging.join(peer.program).is_file() {
         return Err(format!("peers: package {} does not contain {}", peer.package, peer.program));
     }
-    let link = aside.join(peer.name);
+    let link = staging.join(peer.name);
     std::os::unix::fs::symlink(peer.program, &link).map_err(|error| format!("cannot link {}: {error}", link.display()))?;
-    into_place(&name)
+    commit_staging(&name)
 }

@@ -1,8 +1,8 @@
 //! Provides a JDK (the host's if recent enough, otherwise unpacked from Debian) and builds the Curator test driver.
 
 use super::apt::Apt;
-use super::{aside, folder, into_place};
-use crate::shell::{exists, quietly, read, root};
+use super::{commit_staging, peer_dir, staging_dir};
+use crate::shell::{exists, read, root, run_quiet};
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
@@ -13,7 +13,7 @@ const VERSION: u32 = 17;
 
 /// Makes `target/peers/java` a Java home.
 pub(super) fn fetch() -> Result<(), String> {
-    let home = folder("java");
+    let home = peer_dir("java");
     if home.join("bin/javac").is_file() {
         println!("peers: JDK is ready at {}", home.display());
         return Ok(());
@@ -23,8 +23,8 @@ pub(super) fn fetch() -> Result<(), String> {
         symlink(&installed, &home).map_err(|error| format!("cannot link {}: {error}", home.display()))?;
     } else {
         println!("peers: fetching JDK {VERSION} from Debian bookworm");
-        unpack().map_err(|why| {
-            format!("{why}\npeers: alternatively, install JDK {VERSION} or newer (Debian: default-jdk-headless)")
+        unpack().map_err(|error| {
+            format!("{error}\npeers: alternatively, install JDK {VERSION} or newer (Debian: default-jdk-headless)")
         })?;
     }
     println!("peers: JDK is ready at {}", home.display());
@@ -36,10 +36,10 @@ fn installed() -> Option<PathBuf> {
     if !(exists("java") && exists("javac")) {
         return None;
     }
-    let said = Command::new("java").args(["-XshowSettings:properties", "-version"]).output().ok()?;
-    let said = String::from_utf8_lossy(&said.stderr).into_owned();
+    let output = Command::new("java").args(["-XshowSettings:properties", "-version"]).output().ok()?;
+    let output = String::from_utf8_lossy(&output.stderr).into_owned();
     let property =
-        |name: &str| said.lines().find_map(|line| line.trim().strip_prefix(name)?.trim().strip_prefix("= ").map(str::to_owned));
+        |name: &str| output.lines().find_map(|line| line.trim().strip_prefix(name)?.trim().strip_prefix("= ").map(str::to_owned));
     let version: u32 = property("java.specification.version")?.parse().ok()?;
     let home = PathBuf::from(property("java.home")?);
     (version >= VERSION && home.join("bin/javac").is_file()).then_some(home)
@@ -47,35 +47,35 @@ fn installed() -> Option<PathBuf> {
 
 fn unpack() -> Result<(), String> {
     let jdk = format!("java-{VERSION}");
-    let aside = aside(&jdk)?;
+    let staging = staging_dir(&jdk)?;
     let packages = [format!("openjdk-{VERSION}-jre-headless"), format!("openjdk-{VERSION}-jdk-headless")];
-    Apt::open("bookworm")?.unpack(&VERSION.to_string(), &[&packages[0], &packages[1]], &aside)?;
-    let homes = aside.join("usr/lib/jvm");
+    Apt::open("bookworm")?.unpack(&VERSION.to_string(), &[&packages[0], &packages[1]], &staging)?;
+    let homes = staging.join("usr/lib/jvm");
     let name = fs::read_dir(&homes)
         .map_err(|error| format!("cannot read {}: {error}", homes.display()))?
         .flatten()
         .map(|entry| entry.file_name())
         .find(|name| homes.join(name).join("bin/java").is_file())
         .ok_or_else(|| format!("peers: no java binary found in {}", homes.display()))?;
-    into_place(&jdk)?;
-    let home = folder(&jdk).join("usr/lib/jvm").join(name);
-    keep_within(&home, &folder(&jdk))?;
-    symlink(&home, folder("java")).map_err(|error| format!("cannot link {}: {error}", folder("java").display()))?;
-    quietly(Command::new(folder("java").join("bin/java")).arg("-version"))
+    commit_staging(&jdk)?;
+    let home = peer_dir(&jdk).join("usr/lib/jvm").join(name);
+    rebase_symlinks(&home, &peer_dir(&jdk))?;
+    symlink(&home, peer_dir("java")).map_err(|error| format!("cannot link {}: {error}", peer_dir("java").display()))?;
+    run_quiet(Command::new(peer_dir("java").join("bin/java")).arg("-version"))
 }
 
 /// Redirects absolute symlinks into `root`, because Debian links a JDK's configuration to /etc.
-fn keep_within(folder: &Path, root: &Path) -> Result<(), String> {
-    let entries = fs::read_dir(folder).map_err(|error| format!("cannot read {}: {error}", folder.display()))?;
+fn rebase_symlinks(dir: &Path, root: &Path) -> Result<(), String> {
+    let entries = fs::read_dir(dir).map_err(|error| format!("cannot read {}: {error}", dir.display()))?;
     for path in entries.flatten().map(|entry| entry.path()) {
         match fs::read_link(&path) {
             Ok(target) if target.is_absolute() => {
-                let within = root.join(target.strip_prefix("/").expect("an absolute path"));
+                let rebased = root.join(target.strip_prefix("/").expect("an absolute path"));
                 fs::remove_file(&path)
-                    .and_then(|()| symlink(within, &path))
+                    .and_then(|()| symlink(rebased, &path))
                     .map_err(|error| format!("cannot link {}: {error}", path.display()))?;
             }
-            Err(_) if path.is_dir() => keep_within(&path, root)?,
+            Err(_) if path.is_dir() => rebase_symlinks(&path, root)?,
             _ => {}
         }
     }
@@ -85,20 +85,20 @@ fn keep_within(folder: &Path, root: &Path) -> Result<(), String> {
 /// Compiles the Curator driver into `target/peers/curator-check` if it is missing or out of date.
 pub(super) fn build() -> Result<(), String> {
     let source = root().join("tests/zookeeper/curator/CuratorCheck.java");
-    let (curator, compiled) = (folder("curator-5.7.1"), folder("curator-check"));
+    let (curator, compiled) = (peer_dir("curator-5.7.1"), peer_dir("curator-check"));
     if !source.is_file() {
         return Ok(());
     }
-    let changed = |path: &Path| fs::metadata(path).and_then(|metadata| metadata.modified()).ok();
-    if changed(&compiled.join("CuratorCheck.class")) <= changed(&source) {
+    let mtime = |path: &Path| fs::metadata(path).and_then(|metadata| metadata.modified()).ok();
+    if mtime(&compiled.join("CuratorCheck.class")) <= mtime(&source) {
         println!("peers: compiling the Curator driver");
         let classpath = fs::read_to_string(curator.join("classpath"))
             .map_err(|error| format!("cannot read {}/classpath: {error}", curator.display()))?;
         let jars: Vec<String> = classpath.lines().map(|jar| curator.join(jar).display().to_string()).collect();
-        let aside = aside("curator-check")?;
-        let mut javac = Command::new(folder("java").join("bin/javac"));
-        read(javac.args(["-cp", &jars.join(":"), "-d"]).arg(&aside).arg(&source))?;
-        into_place("curator-check")?;
+        let staging = staging_dir("curator-check")?;
+        let mut javac = Command::new(peer_dir("java").join("bin/javac"));
+        read(javac.args(["-cp", &jars.join(":"), "-d"]).arg(&staging).arg(&source))?;
+        commit_staging("curator-check")?;
     }
     println!("peers: Curator driver is ready at {}", compiled.display());
     Ok(())

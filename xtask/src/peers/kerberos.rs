@@ -1,7 +1,7 @@
 //! Fetches MIT Kerberos: the KDC, its admin tools, and the library that servers and clients authenticate with.
 
 use super::apt::Apt;
-use super::{aside, folder, into_place};
+use super::{commit_staging, peer_dir, staging_dir};
 
 /// The upstream version, which is constant across Debian bookworm updates.
 const VERSION: &str = "1.20.1";
@@ -31,15 +31,15 @@ const PACKAGES: [&str; 17] = [
 pub(super) fn fetch() -> Result<(), String> {
     const NAME: &str = "kerberos";
     const KDC: &str = "usr/sbin/krb5kdc";
-    if !folder(NAME).join(KDC).is_file() {
+    if !peer_dir(NAME).join(KDC).is_file() {
         println!("peers: fetching MIT Kerberos {VERSION} from Debian bookworm");
-        let aside = aside(NAME)?;
-        Apt::open("bookworm")?.unpack(VERSION, &PACKAGES, &aside)?;
-        if !aside.join(KDC).is_file() {
+        let staging = staging_dir(NAME)?;
+        Apt::open("bookworm")?.unpack(VERSION, &PACKAGES, &staging)?;
+        if !staging.join(KDC).is_file() {
             return Err(format!("peers: package {} does not contain {KDC}", PACKAGES[0]));
         }
-        into_place(NAME)?;
+        commit_staging(NAME)?;
     }
-    println!("peers: MIT Kerberos {VERSION} is ready at {}", folder(NAME).display());
+    println!("peers: MIT Kerberos {VERSION} is ready at {}", peer_dir(NAME).display());
     Ok(())
 }

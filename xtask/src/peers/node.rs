@@ -1,7 +1,7 @@
 //! Fetches the npm packages that the tests use, pinned by checked-in lock files.
 
-use super::{aside, folder, into_place};
-use crate::shell::{exists, quietly, root};
+use super::{commit_staging, peer_dir, staging_dir};
+use crate::shell::{exists, root, run_quiet};
 use std::fs;
 use std::process::Command;
 
@@ -22,7 +22,7 @@ pub(crate) fn fetch_one(name: &str, source: &str, package: &str) -> Result<(), S
     if !source.join("package.json").is_file() {
         return Ok(());
     }
-    if !folder(name).join("node_modules").join(package).join("package.json").is_file() {
+    if !peer_dir(name).join("node_modules").join(package).join("package.json").is_file() {
         println!("peers: fetching npm package {package}");
         for program in ["node", "npm"] {
             if !exists(program) {
@@ -31,13 +31,15 @@ pub(crate) fn fetch_one(name: &str, source: &str, package: &str) -> Result<(), S
                 ));
             }
         }
-        let aside = aside(name)?;
+        let staging = staging_dir(name)?;
         for file in ["package.json", "package-lock.json"] {
-            fs::copy(source.join(file), aside.join(file)).map_err(|error| format!("cannot copy {file}: {error}"))?;
+            fs::copy(source.join(file), staging.join(file)).map_err(|error| format!("cannot copy {file}: {error}"))?;
         }
-        quietly(Command::new("npm").args(["ci", "--silent", "--no-audit", "--no-fund", "--ignore-scripts"]).current_dir(&aside))?;
-        into_place(name)?;
+        run_quiet(
+            Command::new("npm").args(["ci", "--silent", "--no-audit", "--no-fund", "--ignore-scripts"]).current_dir(&staging),
+        )?;
+        commit_staging(name)?;
     }
-    println!("peers: npm package {package} is ready at {}", folder(name).display());
+    println!("peers: npm package {package} is ready at {}", peer_dir(name).display());
     Ok(())
 }

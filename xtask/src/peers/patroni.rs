@@ -2,11 +2,11 @@
 
 use super::apt::Apt;
 use super::python::Library;
-use super::{aside, folder, into_place};
+use super::{commit_staging, peer_dir, staging_dir};
 
 const PATRONI: Library = Library {
     name: "patroni",
-    shows: "patroni/__main__.py",
+    marker: "patroni/__main__.py",
     packages: &[
         "patroni==4.1.5",
         "python-etcd==0.4.5",
@@ -21,7 +21,7 @@ const PATRONI: Library = Library {
 };
 
 /// The major version, which is constant across Debian bookworm updates.
-const POSTGRESQL: &str = "15";
+const POSTGRESQL_VERSION: &str = "15";
 
 /// PostgreSQL, and the libraries that a host with curl and openssl may still lack.
 const PACKAGES: [&str; 7] =
@@ -30,17 +30,17 @@ const PACKAGES: [&str; 7] =
 /// Installs Patroni into `target/peers/patroni` and PostgreSQL into `target/peers/postgresql-<version>`.
 pub(super) fn fetch() -> Result<(), String> {
     PATRONI.fetch()?;
-    let name = format!("postgresql-{POSTGRESQL}");
-    let programs = format!("usr/lib/postgresql/{POSTGRESQL}/bin");
-    if !folder(&name).join(&programs).join("postgres").is_file() {
-        println!("peers: fetching PostgreSQL {POSTGRESQL} from Debian bookworm");
-        let aside = aside(&name)?;
-        Apt::open("bookworm")?.unpack(POSTGRESQL, &PACKAGES, &aside)?;
-        if !aside.join(&programs).join("postgres").is_file() {
-            return Err(format!("peers: package {} does not contain {programs}/postgres", PACKAGES[0]));
+    let name = format!("postgresql-{POSTGRESQL_VERSION}");
+    let bin_dir = format!("usr/lib/postgresql/{POSTGRESQL_VERSION}/bin");
+    if !peer_dir(&name).join(&bin_dir).join("postgres").is_file() {
+        println!("peers: fetching PostgreSQL {POSTGRESQL_VERSION} from Debian bookworm");
+        let staging = staging_dir(&name)?;
+        Apt::open("bookworm")?.unpack(POSTGRESQL_VERSION, &PACKAGES, &staging)?;
+        if !staging.join(&bin_dir).join("postgres").is_file() {
+            return Err(format!("peers: package {} does not contain {bin_dir}/postgres", PACKAGES[0]));
         }
-        into_place(&name)?;
+        commit_staging(&name)?;
     }
-    println!("peers: PostgreSQL {POSTGRESQL} is ready at {}", folder(&name).join(&programs).display());
+    println!("peers: PostgreSQL {POSTGRESQL_VERSION} is ready at {}", peer_dir(&name).join(&bin_dir).display());
     Ok(())
 }

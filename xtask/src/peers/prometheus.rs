@@ -1,22 +1,22 @@
 //! Fetches Prometheus, to test the members' metrics against etcd's alert rules.
 
 use super::apt::Apt;
-use super::{aside, folder, into_place};
+use super::{commit_staging, peer_dir, staging_dir};
 
 const VERSION: &str = "2.42.0";
 
 /// Unpacks Debian's Prometheus into `target/peers/prometheus-<version>`.
 pub(super) fn fetch() -> Result<(), String> {
     let name = format!("prometheus-{VERSION}");
-    let program = folder(&name).join("usr/bin/prometheus");
+    let program = peer_dir(&name).join("usr/bin/prometheus");
     if !program.is_file() {
         println!("peers: fetching prometheus {VERSION} from Debian bookworm");
-        let aside = aside(&name)?;
-        Apt::open("bookworm")?.unpack(VERSION, &["prometheus"], &aside)?;
-        if !aside.join("usr/bin/prometheus").is_file() {
+        let staging = staging_dir(&name)?;
+        Apt::open("bookworm")?.unpack(VERSION, &["prometheus"], &staging)?;
+        if !staging.join("usr/bin/prometheus").is_file() {
             return Err("peers: package prometheus does not contain usr/bin/prometheus".to_owned());
         }
-        into_place(&name)?;
+        commit_staging(&name)?;
     }
     println!("peers: prometheus {VERSION} is ready at {}", program.display());
     Ok(())

@@ -1,7 +1,7 @@
 //! Fetches client libraries from PyPI, and tools that validate the manifests in docs/deploy.
 
-use super::{aside, folder, into_place};
-use crate::shell::{exists, quietly};
+use super::{commit_staging, peer_dir, staging_dir};
+use crate::shell::{exists, run_quiet};
 use std::process::Command;
 
 /// A Python package and its dependencies, installed for use with `PYTHONPATH`.
@@ -9,16 +9,16 @@ pub(crate) struct Library {
     /// Directory name in `target/peers`.
     pub(crate) name: &'static str,
     /// A file whose presence indicates that the library is installed.
-    pub(crate) shows: &'static str,
+    pub(crate) marker: &'static str,
     /// All packages to install, with pinned versions.
     pub(crate) packages: &'static [&'static str],
 }
 
 const LIBRARIES: [Library; 5] = [
-    Library { name: "kazoo", shows: "kazoo/client.py", packages: &["kazoo==2.11.0"] },
+    Library { name: "kazoo", marker: "kazoo/client.py", packages: &["kazoo==2.11.0"] },
     Library {
         name: "python-etcd3",
-        shows: "etcd3/client.py",
+        marker: "etcd3/client.py",
         // etcd3's generated code predates protobuf 4, and its retry logic needs tenacity < 7.
         packages: &[
             "etcd3==0.12.0",
@@ -31,13 +31,13 @@ const LIBRARIES: [Library; 5] = [
     },
     Library {
         name: "python-aetcd",
-        shows: "aetcd/client.py",
+        marker: "aetcd/client.py",
         packages: &["aetcd==1.0.0", "protobuf==7.36.2", "grpcio==1.85.1", "typing_extensions==4.16.0"],
     },
     Library {
         // The last Python release, which parses a file without a container engine.
         name: "docker-compose",
-        shows: "compose/__main__.py",
+        marker: "compose/__main__.py",
         packages: &[
             "docker-compose==1.29.2",
             "PyYAML==6.0.2",
@@ -63,7 +63,7 @@ const LIBRARIES: [Library; 5] = [
     Library {
         // Bundles the official Kubernetes schemas.
         name: "kubernetes-validate",
-        shows: "kubernetes_validate/__main__.py",
+        marker: "kubernetes_validate/__main__.py",
         packages: &[
             "kubernetes-validate==1.37.0",
             "PyYAML==6.0.2",
@@ -86,20 +86,20 @@ pub(crate) fn fetch() -> Result<(), String> {
 
 impl Library {
     pub(crate) fn fetch(&self) -> Result<(), String> {
-        let Library { name, shows, packages } = self;
-        if !folder(name).join(shows).is_file() {
+        let Library { name, marker, packages } = self;
+        if !peer_dir(name).join(marker).is_file() {
             println!("peers: fetching {}", packages[0]);
             if !exists("python3") {
                 return Err(format!("peers: {name} requires python3 (3.8 or newer), which was not found"));
             }
-            let aside = aside(name)?;
+            let staging = staging_dir(name)?;
             let mut pip = Command::new("python3");
             pip.args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--no-deps", "--target"]);
-            quietly(pip.arg(&aside).args(*packages))
-                .map_err(|why| format!("peers: cannot install {name} with pip (Debian: python3-pip): {why}"))?;
-            into_place(name)?;
+            run_quiet(pip.arg(&staging).args(*packages))
+                .map_err(|error| format!("peers: cannot install {name} with pip (Debian: python3-pip): {error}"))?;
+            commit_staging(name)?;
         }
-        println!("peers: {name} is ready at {}", folder(name).display());
+        println!("peers: {name} is ready at {}", peer_dir(name).display());
         Ok(())
     }
 }

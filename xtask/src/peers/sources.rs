@@ -26,9 +26,8 @@ pub(super) fn debian_mirror() -> Result<Mirror, String> {
         let entries = if path.extension().is_some_and(|e| e == "sources") { deb822(&text) } else { one_line(&text) };
         entries.into_iter().find(|entry| entry.is_main_archive(codename))
     });
-    let entry = found.ok_or_else(|| {
-        format!("peers: cannot find a Debian mirror: apt's sources have no entry for {codename} main")
-    })?;
+    let entry =
+        found.ok_or_else(|| format!("peers: cannot find a Debian mirror: apt's sources have no entry for {codename} main"))?;
     let keyring = entry.signed_by.map_or_else(|| PathBuf::from(KEYRING), PathBuf::from);
     if !keyring.is_file() {
         return Err(format!("peers: Debian archive keyring not found at {}", keyring.display()));
@@ -125,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn reads_deb822_entries_and_tells_the_archive_from_its_security_updates() {
+    fn reads_deb822_entries_and_skips_security_archive() {
         let text = "Types: deb\n# why\nURIs: http://mirror.example/debian\nSuites: bookworm bookworm-updates\nComponents: main\n\n\
                     Types: deb\nURIs: http://mirror.example/security\nSuites: bookworm-security\nComponents: main\n";
         let sources = deb822(text);
@@ -134,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn passes_over_other_vendors() {
+    fn skips_third_party_repositories() {
         let text = "deb https://vendor.example/apt vendor-bookworm main\n";
         assert!(!one_line(text)[0].is_main_archive("bookworm"));
     }

@@ -1,7 +1,7 @@
 //! Fetches two versions of Java ZooKeeper, and Curator, each with its dependencies on a separate classpath.
 
 use super::apt::Apt;
-use super::{aside, folder, into_place};
+use super::{commit_staging, peer_dir, staging_dir};
 use std::fs;
 use std::path::Path;
 
@@ -85,29 +85,29 @@ const JARS: [&str; 28] = [
 pub(super) fn fetch() -> Result<(), String> {
     for bundle in &BUNDLES {
         let name = format!("{}-{}", bundle.name, bundle.version);
-        if !folder(&name).join("classpath").is_file() {
+        if !peer_dir(&name).join("classpath").is_file() {
             println!("peers: fetching {} {} from Debian {}", bundle.name, bundle.version, bundle.suite);
-            let aside = aside(&name)?;
+            let staging = staging_dir(&name)?;
             let packages: Vec<&str> = bundle.packages.iter().chain(&PACKAGES).copied().collect();
-            Apt::open(bundle.suite)?.unpack(bundle.version, &packages, &aside)?;
-            write_classpath(&aside, bundle)?;
-            into_place(&name)?;
+            Apt::open(bundle.suite)?.unpack(bundle.version, &packages, &staging)?;
+            write_classpath(&staging, bundle)?;
+            commit_staging(&name)?;
         }
-        println!("peers: {} {} is ready at {}", bundle.name, bundle.version, folder(&name).display());
+        println!("peers: {} {} is ready at {}", bundle.name, bundle.version, peer_dir(&name).display());
     }
     Ok(())
 }
 
 /// Writes one jar path per line, relative to `dir`.
-fn write_classpath(folder: &Path, bundle: &Bundle) -> Result<(), String> {
+fn write_classpath(dir: &Path, bundle: &Bundle) -> Result<(), String> {
     let mut lines = String::new();
     for jar in bundle.jars.iter().chain(&JARS) {
         let path = format!("usr/share/java/{jar}.jar");
-        if !folder.join(&path).is_file() {
+        if !dir.join(&path).is_file() {
             return Err(format!("peers: the packages for {} {} do not contain {path}", bundle.name, bundle.version));
         }
         lines.push_str(&path);
         lines.push('\n');
     }
-    fs::write(folder.join("classpath"), lines).map_err(|error| format!("cannot write {}/classpath: {error}", folder.display()))
+    fs::write(dir.join("classpath"), lines).map_err(|error| format!("cannot write {}/classpath: {error}", dir.display()))
 }

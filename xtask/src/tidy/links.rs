@@ -5,15 +5,15 @@ use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
 use std::process::Command;
 
-pub(super) fn check(wrong: &mut Vec<String>) -> Result<(), String> {
+pub(super) fn check(errors: &mut Vec<String>) -> Result<(), String> {
     let tracked =
         read(Command::new("git").args(["ls-files", "--cached", "--others", "--exclude-standard", "*.md"]).current_dir(root()))?;
     let text = |path: &str| Some((PathBuf::from(path), std::fs::read_to_string(root().join(path)).ok()?));
     let pages: BTreeMap<PathBuf, String> = tracked.lines().filter_map(text).collect();
     for (page, text) in &pages {
         for link in links(text) {
-            if let Some(what) = missing(&pages, page, link) {
-                wrong.push(format!("{}: broken link {link}: no such {what}", page.display()));
+            if let Some(kind) = missing(&pages, page, link) {
+                errors.push(format!("{}: broken link {link}: no such {kind}", page.display()));
             }
         }
     }
@@ -23,7 +23,7 @@ pub(super) fn check(wrong: &mut Vec<String>) -> Result<(), String> {
 /// Returns which part of a link's target is missing, if any.
 fn missing(pages: &BTreeMap<PathBuf, String>, page: &Path, link: &str) -> Option<&'static str> {
     let (file, heading) = link.split_once('#').map_or((link, None), |(file, heading)| (file, Some(heading)));
-    let target = if file.is_empty() { page.to_owned() } else { plain(&page.parent()?.join(file)) };
+    let target = if file.is_empty() { page.to_owned() } else { normalized(&page.parent()?.join(file)) };
     if !root().join(&target).exists() {
         return Some("file");
     }
@@ -32,14 +32,14 @@ fn missing(pages: &BTreeMap<PathBuf, String>, page: &Path, link: &str) -> Option
 }
 
 /// Resolves `..` components, to match the paths that git lists.
-fn plain(path: &Path) -> PathBuf {
-    path.components().fold(PathBuf::new(), |mut plain, part| {
+fn normalized(path: &Path) -> PathBuf {
+    path.components().fold(PathBuf::new(), |mut normalized, part| {
         if part == Component::ParentDir {
-            plain.pop();
+            normalized.pop();
         } else {
-            plain.push(part);
+            normalized.push(part);
         }
-        plain
+        normalized
     })
 }
 
@@ -69,13 +69,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_link_to_nothing_is_found() {
+    fn detects_broken_links() {
         let text =
             "# Four-letter words, `srvr`\n[a](#four-letter-words-srvr) [b](#none) [c](https://example.com/#x)\n    [d](#code)\n";
         let pages = BTreeMap::from([(PathBuf::from("README.md"), text.to_owned())]);
-        let wrong: Vec<_> =
+        let errors: Vec<_> =
             links(text).into_iter().filter(|link| missing(&pages, Path::new("README.md"), link).is_some()).collect();
-        assert_eq!(wrong, ["#none"]);
+        assert_eq!(errors, ["#none"]);
         assert_eq!(missing(&pages, Path::new("docs/none.md"), "../README.md#none"), Some("heading"));
         assert_eq!(missing(&pages, Path::new("docs/none.md"), "README.md"), Some("file"));
     }

@@ -4,13 +4,13 @@
 use crate::shell::root;
 use std::fs;
 
-pub(super) fn check(wrong: &mut Vec<String>) -> Result<(), String> {
+pub(super) fn check(errors: &mut Vec<String>) -> Result<(), String> {
     let text = |path: &str| fs::read_to_string(root().join(path)).map_err(|error| format!("cannot read {path}: {error}"));
     let page = text("docs/reference/etcd-rpcs.md")?;
     for file in fs::read_dir(root().join("crates/etcd/wire/proto")).into_iter().flatten().flatten() {
         let file = fs::read_to_string(file.path()).unwrap_or_default();
         for method in methods(&file).into_iter().filter(|method| !page.contains(&format!("| `{method}` |"))) {
-            wrong.push(format!("the table in crates/quorate/src/reference/methods.rs lacks {method}"));
+            errors.push(format!("the table in crates/quorate/src/reference/methods.rs lacks {method}"));
         }
     }
     let page = text("docs/reference/zookeeper-operations.md")?;
@@ -18,7 +18,7 @@ pub(super) fn check(wrong: &mut Vec<String>) -> Result<(), String> {
     let numbers = operations.lines().filter_map(|line| line.strip_prefix("pub const ")?.split_once(": i32 = "));
     for (name, number) in numbers.filter(|(name, _)| !["ERROR", "CREATE_SESSION"].contains(name)) {
         if !page.contains(&format!("` | {} |", number.trim_end_matches(';'))) {
-            wrong.push(format!("the table in crates/quorate/src/reference/operations.rs lacks {name}"));
+            errors.push(format!("the table in crates/quorate/src/reference/operations.rs lacks {name}"));
         }
     }
     Ok(())

@@ -50,7 +50,7 @@ pub struct DevTlsFiles {
 /// `default`.
 pub fn select_dev(kind: Product, default: &str) -> Option<DevEndpointsFile> {
     static NOTICE: Once = Once::new();
-    let dev = read_dev(&note_path(kind))?;
+    let dev = read_dev(&endpoints_file_path(kind))?;
     if !dev.listens_at(default) {
         NOTICE.call_once(|| eprintln!("quorate: using the `quorate dev` cluster at {}, not {default}", dev.endpoints.join(",")));
     }
@@ -58,25 +58,25 @@ pub fn select_dev(kind: Product, default: &str) -> Option<DevEndpointsFile> {
 }
 
 /// Publishes a dev cluster's endpoints to local clients.
-pub fn remember_dev(kind: Product, state: &DevEndpointsFile) -> io::Result<()> {
-    write_note(&note_path(kind), state)
+pub fn register_dev(kind: Product, state: &DevEndpointsFile) -> io::Result<()> {
+    write_file(&endpoints_file_path(kind), state)
 }
 
-fn write_note(path: &Path, state: &DevEndpointsFile) -> io::Result<()> {
-    let aside = path.with_extension(state.pid.to_string());
+fn write_file(path: &Path, state: &DevEndpointsFile) -> io::Result<()> {
+    let temp_path = path.with_extension(state.pid.to_string());
     // The directory may be shared with other users: never write through an existing file or link.
-    let _ = fs::remove_file(&aside);
-    fs::File::options().write(true).create_new(true).mode(0o600).open(&aside)?.write_all(&serde_json::to_vec(state)?)?;
-    fs::rename(&aside, path).inspect_err(|_| drop(fs::remove_file(&aside)))
+    let _ = fs::remove_file(&temp_path);
+    fs::File::options().write(true).create_new(true).mode(0o600).open(&temp_path)?.write_all(&serde_json::to_vec(state)?)?;
+    fs::rename(&temp_path, path).inspect_err(|_| drop(fs::remove_file(&temp_path)))
 }
 
 /// Removes this process's endpoints file, unless another `quorate dev` has replaced it.
-pub fn forget_dev(kind: Product) {
-    forget(&note_path(kind));
+pub fn unregister_dev(kind: Product) {
+    remove_own_file(&endpoints_file_path(kind));
 }
 
-fn forget(path: &Path) {
-    if read_note(path).is_some_and(|dev| dev.pid == std::process::id()) {
+fn remove_own_file(path: &Path) {
+    if read_trusted_file(path).is_some_and(|dev| dev.pid == std::process::id()) {
         // Best effort: a leftover file is ignored once this process exits.
         let _ = fs::remove_file(path);
     }
@@ -84,24 +84,26 @@ fn forget(path: &Path) {
 
 /// Reads an endpoints file. Returns `None` if its supervisor has exited.
 pub fn read_dev(path: &Path) -> Option<DevEndpointsFile> {
-    read_note(path).filter(|dev| crate::processes::exists(dev.pid) && !dev.endpoints.is_empty())
+    read_trusted_file(path).filter(|dev| crate::processes::exists(dev.pid) && !dev.endpoints.is_empty())
 }
 
 /// Reads the file only if no other user can have written it.
-fn read_note(path: &Path) -> Option<DevEndpointsFile> {
+fn read_trusted_file(path: &Path) -> Option<DevEndpointsFile> {
     let flags = (OFlags::NOFOLLOW | OFlags::NONBLOCK).bits().cast_signed();
     let file = fs::File::options().read(true).custom_flags(flags).open(path).ok()?;
-    file.metadata().ok().filter(|found| found.is_file() && found.uid() == geteuid().as_raw() && found.mode() & 0o022 == 0)?;
+    file.metadata()
+        .ok()
+        .filter(|metadata| metadata.is_file() && metadata.uid() == geteuid().as_raw() && metadata.mode() & 0o022 == 0)?;
     serde_json::from_reader(BufReader::new(file)).ok()
 }
 
-pub fn note_path(kind: Product) -> PathBuf {
+pub fn endpoints_file_path(kind: Product) -> PathBuf {
     let name = match kind {
         Product::Etcd => "quorate-dev",
         Product::Zookeeper => "quorate-dev-zookeeper",
     };
-    match env::var_os("XDG_RUNTIME_DIR").map(PathBuf::from).filter(|folder| folder.is_dir()) {
-        Some(folder) => folder.join(format!("{name}.json")),
+    match env::var_os("XDG_RUNTIME_DIR").map(PathBuf::from).filter(|dir| dir.is_dir()) {
+        Some(dir) => dir.join(format!("{name}.json")),
         None => env::temp_dir().join(format!("{name}-{}.json", rustix::process::getuid().as_raw())),
     }
 }
@@ -111,44 +113,44 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_note_counts_while_its_writer_runs() {
-        let folder = tempfile::tempdir().expect("create temp dir");
-        let path = folder.path().join("note");
+    fn file_is_valid_while_supervisor_runs() {
+        let dir = tempfile::tempdir().expect("create temp dir");
+        let path = dir.path().join("note");
         let state = |pid| DevEndpointsFile { pid, endpoints: vec!["http://127.0.0.1:1".to_owned()], tls: None };
-        for (pid, counts) in [(std::process::id(), true), (u32::MAX, false)] {
-            write_note(&path, &state(pid)).expect("write endpoints file");
-            assert_eq!(read_dev(&path).is_some(), counts, "{pid}");
+        for (pid, is_valid) in [(std::process::id(), true), (u32::MAX, false)] {
+            write_file(&path, &state(pid)).expect("write endpoints file");
+            assert_eq!(read_dev(&path).is_some(), is_valid, "{pid}");
         }
         fs::write(&path, "{").expect("write malformed file");
         assert_eq!(read_dev(&path), None);
     }
 
     #[test]
-    fn a_note_that_another_user_can_have_written_is_ignored() {
+    fn file_writable_by_other_users_is_ignored() {
         use std::os::unix::fs::{PermissionsExt, chown, symlink};
         let root = tempfile::tempdir().unwrap();
         let (path, link) = (root.path().join("note"), root.path().join("link"));
         let state = DevEndpointsFile { pid: std::process::id(), endpoints: vec!["http://127.0.0.1:1".to_owned()], tls: None };
-        write_note(&path, &state).unwrap();
+        write_file(&path, &state).unwrap();
         symlink(&path, &link).unwrap();
         assert_eq!((read_dev(&path), read_dev(&link)), (Some(state.clone()), None));
         fs::set_permissions(&path, fs::Permissions::from_mode(0o666)).unwrap();
         assert_eq!(read_dev(&path), None);
-        write_note(&path, &state).unwrap();
+        write_file(&path, &state).unwrap();
         // Only root can change a file's owner.
-        let is_given_away = chown(&path, Some(geteuid().as_raw() + 1), None).is_ok();
-        assert_eq!(read_dev(&path).is_none(), is_given_away);
+        let owner_changed = chown(&path, Some(geteuid().as_raw() + 1), None).is_ok();
+        assert_eq!(read_dev(&path).is_none(), owner_changed);
     }
 
     #[test]
-    fn a_dev_takes_back_its_own_note_and_no_other() {
-        let folder = tempfile::tempdir().expect("create temp dir");
-        let path = folder.path().join("note");
-        for (pid, stays) in [(std::process::id(), false), (u32::MAX, true)] {
+    fn supervisor_removes_only_its_own_file() {
+        let dir = tempfile::tempdir().expect("create temp dir");
+        let path = dir.path().join("note");
+        for (pid, is_kept) in [(std::process::id(), false), (u32::MAX, true)] {
             let state = DevEndpointsFile { pid, endpoints: vec!["http://127.0.0.1:1".to_owned()], tls: None };
-            write_note(&path, &state).expect("write endpoints file");
-            forget(&path);
-            assert_eq!(path.exists(), stays, "{pid}");
+            write_file(&path, &state).expect("write endpoints file");
+            remove_own_file(&path);
+            assert_eq!(path.exists(), is_kept, "{pid}");
         }
     }
 }

@@ -6,17 +6,17 @@
 
 use std::process::ExitCode;
 
-const VARIABLE: &str = "QUORATE_FATAL_EXIT_CODE";
+const ENV_VAR: &str = "QUORATE_FATAL_EXIT_CODE";
 
 /// Returns the exit code for an error that requires fixing the configuration or data directory. `upstream` is etcd's or
 /// ZooKeeper's code.
-pub fn for_good(original: u8) -> ExitCode {
-    let Some(wanted) = std::env::var_os(VARIABLE) else { return ExitCode::from(original) };
-    match wanted.to_str().and_then(|code| code.parse::<u8>().ok()) {
+pub fn fatal(upstream: u8) -> ExitCode {
+    let Some(value) = std::env::var_os(ENV_VAR) else { return ExitCode::from(upstream) };
+    match value.to_str().and_then(|code| code.parse::<u8>().ok()) {
         Some(code) if code > 0 => ExitCode::from(code),
         _ => {
-            eprintln!("quorate: invalid {VARIABLE}={}: expected an integer from 1 to 255", wanted.display());
-            ExitCode::from(original)
+            eprintln!("quorate: invalid {ENV_VAR}={}: expected an integer from 1 to 255", value.display());
+            ExitCode::from(upstream)
         }
     }
 }

@@ -30,7 +30,7 @@ use tracing_subscriber::registry::LookupSpan;
 pub struct Settings {
     /// debug, info, warn or error.
     pub level: String,
-    pub form: LogFormat,
+    pub format: LogFormat,
     /// File paths, `stdout` or `stderr`.
     pub outputs: Vec<String>,
 }
@@ -65,7 +65,7 @@ pub fn start(settings: &Settings) -> Result<(), String> {
     let subscriber = tracing_subscriber::fmt()
         .with_max_level(level)
         .with_writer(Outputs(Mutex::new(outputs)))
-        .event_format(LineFormatter(settings.form.clone()))
+        .event_format(LineFormatter(settings.format.clone()))
         .finish();
     tracing::subscriber::set_global_default(subscriber).map_err(|error| error.to_string())
 }
@@ -145,21 +145,21 @@ impl LineFormatter {
         let mut fields = Fields::default();
         event.record(&mut fields);
         if let LogFormat::Zookeeper { myid } = &self.0 {
-            return javas(writer, myid, metadata, &fields);
+            return write_zookeeper_line(writer, myid, metadata, &fields);
         }
         let mut time = String::new();
         SystemTime.format_time(&mut Writer::new(&mut time))?;
         let (level, caller) = (level(metadata), caller(metadata));
         if self.0 == LogFormat::Console {
             write!(writer, "{time}\t{level}\t{caller}\t{}", escape_controls(&fields.message, &[]))?;
-            if !fields.others.is_empty() {
-                write!(writer, "\t{}", Value::Object(fields.others))?;
+            if !fields.extra.is_empty() {
+                write!(writer, "\t{}", Value::Object(fields.extra))?;
             }
             return Ok(());
         }
         let text = |text: String| Value::String(text);
         write!(writer, r#"{{"level":"{level}","ts":{},"caller":{},"msg":{}"#, text(time), text(caller), text(fields.message))?;
-        for (name, value) in fields.others {
+        for (name, value) in fields.extra {
             write!(writer, ",{}:{value}", text(name))?;
         }
         write!(writer, "}}")
@@ -167,14 +167,14 @@ impl LineFormatter {
 }
 
 /// The pattern of ZooKeeper's logback.xml: `%d{ISO8601} [myid:%X{myid}] - %-5p [%t:%C{1}@%L] - %m%n`.
-fn javas(writer: &mut String, myid: &str, metadata: &Metadata<'_>, fields: &Fields) -> fmt::Result {
+fn write_zookeeper_line(writer: &mut String, myid: &str, metadata: &Metadata<'_>, fields: &Fields) -> fmt::Result {
     let time = Zoned::now().strftime("%Y-%m-%d %H:%M:%S,%3f").to_string();
     let thread = std::thread::current();
     let file = metadata.file().and_then(|file| file.rsplit('/').next()).unwrap_or_default().trim_end_matches(".rs");
     let (level, line) = (metadata.level(), metadata.line().unwrap_or(0));
     write!(writer, "{time} [myid:{myid}] - {level:<5} [{}:{file}@{line}] - ", thread.name().unwrap_or("main"))?;
     write!(writer, "{}", escape_controls(&fields.message, &[]))?;
-    for (name, value) in &fields.others {
+    for (name, value) in &fields.extra {
         match value {
             Value::String(text) if !text.contains(|c: char| c == '"' || c.is_whitespace() || needs_escape(c)) => {
                 write!(writer, " {name}={text}")?
@@ -204,13 +204,13 @@ fn caller(metadata: &Metadata<'_>) -> String {
 #[derive(Default)]
 struct Fields {
     message: String,
-    others: Map<String, Value>,
+    extra: Map<String, Value>,
 }
 
 impl Fields {
     fn put(&mut self, field: &Field, value: Value) {
         // etcd's keys use hyphens (`member-id`), which Rust identifiers cannot contain.
-        self.others.insert(field.name().replace('_', "-"), value);
+        self.extra.insert(field.name().replace('_', "-"), value);
     }
 }
 
@@ -251,22 +251,22 @@ mod tests {
     use super::*;
 
     /// Logs a sample event to a file and returns the line.
-    fn line(form: LogFormat) -> String {
-        capture(form, || tracing::info!(member_id = "8e9e05c52164694d", term = 2, "ready to serve \"client\" requests"))
+    fn line(format: LogFormat) -> String {
+        capture(format, || tracing::info!(member_id = "8e9e05c52164694d", term = 2, "ready to serve \"client\" requests"))
     }
 
-    fn capture(form: LogFormat, log: impl FnOnce()) -> String {
+    fn capture(format: LogFormat, log: impl FnOnce()) -> String {
         let folder = tempfile::tempdir().expect("create temp dir");
         let path = folder.path().join("log");
         let output = Output::open(path.to_str().expect("path is UTF-8")).expect("open log file");
         let subscriber =
-            tracing_subscriber::fmt().with_writer(Outputs(Mutex::new(vec![output]))).event_format(LineFormatter(form)).finish();
+            tracing_subscriber::fmt().with_writer(Outputs(Mutex::new(vec![output]))).event_format(LineFormatter(format)).finish();
         tracing::subscriber::with_default(subscriber, log);
         std::fs::read_to_string(&path).expect("read log file")
     }
 
     #[test]
-    fn a_line_has_etcds_keys_in_etcds_order() {
+    fn json_line_has_etcd_keys_in_order() {
         let line = line(LogFormat::Json);
         let parsed: Value = serde_json::from_str(&line).expect("valid JSON");
         assert_eq!(parsed["msg"], "ready to serve \"client\" requests");
@@ -280,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_for_people_has_its_parts_apart_by_tabs() {
+    fn console_line_is_tab_separated() {
         let line = line(LogFormat::Console);
         let parts: Vec<&str> = line.trim_end().split('\t').collect();
         assert_eq!(
@@ -290,14 +290,14 @@ mod tests {
     }
 
     #[test]
-    fn a_line_in_zookeepers_place_is_what_collectors_of_zookeepers_log_expect() {
+    fn zookeeper_line_matches_logback_pattern() {
         let line = line(LogFormat::Zookeeper { myid: "2".to_owned() });
         let (time, rest) = line.split_at(23);
         assert!(jiff::civil::DateTime::strptime("%Y-%m-%d %H:%M:%S,%f", time).is_ok(), "{line}");
         let (head, message) = rest.split_once("] - ").expect("line has a myid field");
         assert_eq!(head, " [myid:2");
-        let (place, message) = message.split_once("] - ").expect("line has a source location");
-        assert!(place.starts_with("INFO  [") && place.contains(":logging@"), "{line}");
+        let (location, message) = message.split_once("] - ").expect("line has a source location");
+        assert!(location.starts_with("INFO  [") && location.contains(":logging@"), "{line}");
         assert_eq!(message, "ready to serve \"client\" requests member-id=8e9e05c52164694d term=2\n");
     }
 
@@ -305,10 +305,10 @@ mod tests {
     fn client_text_cannot_add_lines_columns_or_terminal_commands() {
         let text = "é\r\n\t\0\x1b[2J\x7f\u{85}\u{9b}\u{2028}\u{202e}";
         let escaped = r"é\r\n\t\u0000\u001b[2J\u007f\u0085\u009b\u2028\u202e";
-        for form in [LogFormat::Json, LogFormat::Console, LogFormat::Zookeeper { myid: String::new() }] {
-            let line = capture(form.clone(), || tracing::info!(user = text, path = %text, "{text}"));
+        for format in [LogFormat::Json, LogFormat::Console, LogFormat::Zookeeper { myid: String::new() }] {
+            let line = capture(format.clone(), || tracing::info!(user = text, path = %text, "{text}"));
             assert_eq!(line.matches(escaped).count(), 3, "{line:?}");
-            if form == LogFormat::Json {
+            if format == LogFormat::Json {
                 assert_eq!(serde_json::from_str::<Value>(&line).unwrap()["user"], text);
             }
         }

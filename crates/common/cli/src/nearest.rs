@@ -1,9 +1,9 @@
 //! Finds the known name that is closest to a mistyped one.
 
 /// Returns the known name closest to `input`, if it is close enough to suggest.
-pub fn nearest<'a>(given: &str, known: impl Iterator<Item = &'a str>) -> Option<&'a str> {
-    let worth_a_guess = (given.len() / 3).max(2);
-    known.map(|name| (distance(given, name), name)).min().filter(|(far, _)| *far <= worth_a_guess).map(|(_, name)| name)
+pub fn nearest<'a>(input: &str, known: impl Iterator<Item = &'a str>) -> Option<&'a str> {
+    let distance_max = (input.len() / 3).max(2);
+    known.map(|name| (distance(input, name), name)).min().filter(|(edits, _)| *edits <= distance_max).map(|(_, name)| name)
 }
 
 /// Optimal string alignment distance: the number of insertions, deletions, substitutions and adjacent transpositions from `a` to
@@ -31,15 +31,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn guesses_what_was_meant() {
+    fn suggests_closest_name() {
         let known = ["name", "data-dir", "listen-client-urls", "advertise-client-urls"];
-        for (given, meant) in [
+        for (input, expected) in [
             ("nmae", Some("name")),
             ("datadir", Some("data-dir")),
             ("listen-client-url", Some("listen-client-urls")),
             ("frobnicate", None),
         ] {
-            assert_eq!(nearest(given, known.into_iter()), meant, "{given}");
+            assert_eq!(nearest(input, known.into_iter()), expected, "{input}");
         }
     }
 }

@@ -3,7 +3,7 @@
 mod ports;
 mod watchdog;
 
-pub use ports::{becomes_free, free_ports, holder, listener};
+pub use ports::{free_ports, listener, port_owner, wait_until_free};
 
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, getppid, kill_process, test_kill_process};
@@ -13,10 +13,10 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
 /// The hidden subcommand that executes a program so that it dies with its parent.
-pub const LEASHED: &str = "leashed";
+pub const SUPERVISED_SUBCOMMAND: &str = "leashed";
 
 /// Returns the path of the running executable.
-pub fn this_program() -> PathBuf {
+pub fn current_executable() -> PathBuf {
     // The path is stale if the file has been replaced, for example by a build. Fall back to /proc/self/exe, which exists only on
     // Linux.
     std::env::current_exe()
@@ -29,16 +29,16 @@ pub fn this_program() -> PathBuf {
 /// On other systems a watchdog process kills it when this process exits.
 ///
 /// The child has to set this up itself, so this binary starts first and then executes `program`.
-pub fn leashed<A: AsRef<OsStr>>(program: &Path, arguments: impl IntoIterator<Item = A>) -> Command {
-    let mut command = Command::new(this_program());
-    command.arg(LEASHED).arg(std::process::id().to_string()).arg(program).args(arguments);
+pub fn supervised_command<A: AsRef<OsStr>>(program: &Path, arguments: impl IntoIterator<Item = A>) -> Command {
+    let mut command = Command::new(current_executable());
+    command.arg(SUPERVISED_SUBCOMMAND).arg(std::process::id().to_string()).arg(program).args(arguments);
     // Use a separate process group, so that Ctrl-C reaches only the parent, which then stops the members in order.
     command.process_group(0);
     command
 }
 
 /// The child side of [`supervised_command`]. `arguments` holds the parent's pid, the program and its arguments.
-pub fn become_leashed(arguments: &[String]) -> ExitCode {
+pub fn exec_supervised(arguments: &[String]) -> ExitCode {
     if let [flag, supervisor, member] = arguments
         && flag == watchdog::FLAG
     {
@@ -48,7 +48,7 @@ pub fn become_leashed(arguments: &[String]) -> ExitCode {
     #[cfg(target_os = "linux")]
     let armed = rustix::process::set_parent_process_death_signal(Some(Signal::KILL));
     #[cfg(not(target_os = "linux"))]
-    let armed = watchdog::spawn(&this_program(), LEASHED, parent);
+    let armed = watchdog::spawn(&current_executable(), SUPERVISED_SUBCOMMAND, parent);
     if let Err(error) = armed {
         eprintln!("quorate: not starting {program}: cannot ensure that it exits with its parent: {error}");
         return ExitCode::FAILURE;

@@ -29,7 +29,7 @@ impl Signals {
     }
 
     /// Waits for SIGTERM or SIGINT.
-    pub async fn asked_to_end(&mut self) {
+    pub async fn wait_for_shutdown(&mut self) {
         let Some([terminate, interrupt]) = &mut self.0 else { return pending().await };
         tokio::select! {
             _ = terminate.recv() => info!("received SIGTERM; shutting down"),
@@ -40,6 +40,6 @@ impl Signals {
 
 /// Logs that startup was aborted. Exiting immediately is safe: there is no leadership to transfer, and changes to the data
 /// directory are crash-safe.
-pub fn give_up_starting() {
+pub fn log_startup_aborted() {
     info!("shutdown requested during startup; aborting startup");
 }

@@ -65,11 +65,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_is_the_same_whichever_way_it_was_saved() {
+    fn all_encodings_decode_to_same_text() {
         let text = "# für m1\r\nname=m1\r\n";
         let little: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
         let big: Vec<u8> = text.encode_utf16().flat_map(u16::to_be_bytes).collect();
-        let saved = [
+        let encodings = [
             text.as_bytes().to_vec(),
             [b"\xef\xbb\xbf", text.as_bytes()].concat(),
             [b"\xff\xfe", &little[..]].concat(),
@@ -77,14 +77,14 @@ mod tests {
             little,
             big,
         ];
-        for bytes in saved {
+        for bytes in encodings {
             assert_eq!(utf8(&bytes), text.as_bytes(), "{bytes:?}");
         }
         assert_eq!((utf8(b""), utf8(b"1")), (vec![], b"1".to_vec()));
     }
 
     #[test]
-    fn terminal_output_keeps_its_layout_and_loses_its_control_sequences() {
+    fn escapes_controls_except_newline_and_tab() {
         assert_eq!(printable(b"\xc3\xa9\t\n\x1b]0;x\x07\r\xc2\x9b\x9b"), "é\t\n\\u001b]0;x\\u0007\\r\\u009b\\x9b");
     }
 }

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 /// Parses a number of seconds, such as `2.5` or `2.5s`.
 pub fn seconds(text: &str) -> Result<Duration, String> {
-    let seconds: f64 = text.trim_end_matches('s').parse().map_err(|_| format!("invalid duration {text:?}: expected seconds, such as 2.5"))?;
+    let seconds: f64 =
+        text.trim_end_matches('s').parse().map_err(|_| format!("invalid duration {text:?}: expected seconds, such as 2.5"))?;
     Duration::try_from_secs_f64(seconds).map_err(|error| error.to_string())
 }
 
@@ -27,13 +28,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sizes_are_etcdutls() {
+    fn sizes_match_etcdutl() {
         let sizes = [7, 999, 1000, 24_576, 131_072, 9_949_999, 2_147_483_648].map(size);
         assert_eq!(sizes, ["7 B", "999 B", "1.0 kB", "25 kB", "131 kB", "9.9 MB", "2.1 GB"]);
     }
 
     #[test]
-    fn seconds_may_be_fractions() {
+    fn parses_fractional_seconds() {
         assert_eq!(seconds("2.5s"), Ok(Duration::from_millis(2500)));
         assert!(seconds("soon").is_err() && seconds("-1").is_err());
     }

@@ -30,7 +30,7 @@ impl Body for RequestBody {
     type Error = Cancelled;
 
     fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Cancelled>>> {
-        self.shared.change(|state| {
+        self.shared.update(|state| {
             Poll::Ready(match ready!(state.poll_unread(self.stream, 1, cx.waker())) {
                 None => Some(Err(Cancelled)),
                 Some([]) => None,

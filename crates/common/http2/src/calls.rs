@@ -31,10 +31,10 @@ impl SharedConnectionState {
     }
 
     /// Updates the state, and wakes the connection's task if the update produced output.
-    pub(crate) fn change<T>(&self, change: impl FnOnce(&mut ConnectionState) -> T) -> T {
+    pub(crate) fn update<T>(&self, update: impl FnOnce(&mut ConnectionState) -> T) -> T {
         let mut state = self.state();
         let was_empty = state.out.is_empty();
-        let result = change(&mut state);
+        let result = update(&mut state);
         if was_empty && !state.out.is_empty() {
             drop(state);
             self.wake(None);
@@ -97,24 +97,25 @@ impl OpenCalls {
         self.running.remove(&stream);
     }
 
-    pub(crate) fn waiting(&self) -> usize {
+    pub(crate) fn unpolled_count(&self) -> usize {
         self.new.len()
     }
 
     /// Polls up to `limit` runnable calls.
-    pub(crate) fn run(&mut self, most: usize) {
+    pub(crate) fn run(&mut self, limit: usize) {
         let mut woken = self.shared.woken();
         woken.task = None;
         self.ready.append(&mut woken.streams);
         drop(woken);
-        for turn in 0..most {
+        for iteration in 0..limit {
             // Once the task's coop budget is exhausted, tokio's channels always return `Pending`.
             if !has_budget_remaining() {
                 return;
             }
             // Alternate between woken and new calls, so that neither queue starves.
-            let (one, other) = if turn % 2 == 0 { (&mut self.ready, &mut self.new) } else { (&mut self.new, &mut self.ready) };
-            let Some(stream) = one.pop_front().or_else(|| other.pop_front()) else { return };
+            let (first, second) =
+                if iteration % 2 == 0 { (&mut self.ready, &mut self.new) } else { (&mut self.new, &mut self.ready) };
+            let Some(stream) = first.pop_front().or_else(|| second.pop_front()) else { return };
             let Some((call, waker)) = self.running.get_mut(&stream) else { continue };
             // Confine a panic to its call, as spawning a task would.
             let polled = catch_unwind(AssertUnwindSafe(|| call.as_mut().poll(&mut Context::from_waker(waker))));
@@ -125,7 +126,7 @@ impl OpenCalls {
     }
 
     /// Registers `task` to be woken with the next call. Returns false if a call is already runnable.
-    pub(crate) fn sleep(&self, task: &Waker) -> bool {
+    pub(crate) fn try_park(&self, task: &Waker) -> bool {
         let mut woken = self.shared.woken();
         let is_idle = self.new.is_empty() && self.ready.is_empty() && woken.streams.is_empty();
         if is_idle {

@@ -23,15 +23,15 @@ const READS_MAX: usize = 4;
 /// Maximum calls polled per iteration. Reading pauses while this many calls await their first poll.
 const CALLS_MAX: usize = 1024;
 /// Maximum iterations before yielding to other tasks.
-const ROUNDS_MAX: usize = 4;
+const ITERATIONS_MAX: usize = 4;
 /// Bytes written before yielding, so that a large response delays the thread's other connections by only one write.
-const TURN_BYTES: usize = 48 << 10;
+const YIELD_AFTER_BYTES: usize = 48 << 10;
 /// Write backlog, in bytes, at which reading pauses. Applies backpressure to a client that sends but never reads.
-const UNWRITTEN_MAX: usize = 1 << 20;
+const WRITE_BACKLOG_MAX: usize = 1 << 20;
 /// Maximum write buffer capacity that a connection retains between responses. There may be 10,000 connections.
-const KEPT_BYTES: usize = 4 << 10;
+const IDLE_BUFFER_BYTES_MAX: usize = 4 << 10;
 /// Maximum capacity of the thread-local write buffer.
-const LENT_BYTES_MAX: usize = 128 << 10;
+const SHARED_BUFFER_BYTES_MAX: usize = 128 << 10;
 /// Timeout for writing the final frames.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -65,14 +65,14 @@ pub struct Connection {
     written_bytes: usize,
     /// Memory charged for unwritten frames.
     charged_bytes: usize,
-    heard: Instant,
+    last_received: Instant,
     pinged: bool,
     /// The next keep-alive check, or the close deadline once `close_result` is set.
     timer: Option<Pin<Box<Sleep>>>,
     /// See [`Connection::delay_handshake`].
     handshake_delay: Option<CallFuture>,
     /// The result to return once the final frames are written.
-    ending: Option<Result<()>>,
+    close_result: Option<Result<()>>,
 }
 
 impl Connection {
@@ -88,11 +88,11 @@ impl Connection {
             unflushed: false,
             written_bytes: 0,
             charged_bytes: 0,
-            heard: Instant::now(),
+            last_received: Instant::now(),
             pinged: false,
             timer: settings.pings.map(|pings| Box::pin(sleep(pings.interval))),
             handshake_delay: None,
-            ending: None,
+            close_result: None,
         }
     }
 
@@ -110,13 +110,13 @@ impl Connection {
     /// Starts a graceful shutdown with GOAWAY. The connection closes once its in-flight calls complete.
     pub fn shut_down(&mut self) {
         if self.handshake_delay.is_some() {
-            return self.end(Ok(()));
+            return self.close(Ok(()));
         }
-        self.shared.change(ConnectionState::begin_shutdown);
+        self.shared.update(ConnectionState::begin_shutdown);
     }
 
     /// Runs one iteration. Returns whether more work is ready.
-    fn round(&mut self, cx: &mut Context<'_>) -> Result<bool> {
+    fn run_iteration(&mut self, cx: &mut Context<'_>) -> Result<bool> {
         let mut done_reading = false;
         for _ in 0..READS_MAX {
             done_reading = !self.may_read() || self.read(cx)?.is_pending();
@@ -124,8 +124,8 @@ impl Connection {
                 break;
             }
         }
-        let held_up = !self.may_read();
-        if self.ending.is_some() {
+        let read_paused = !self.may_read();
+        if self.close_result.is_some() {
             return Ok(true);
         }
         if self.handshake_delay.as_mut().is_some_and(|until| until.as_mut().poll(cx).is_pending()) {
@@ -138,21 +138,21 @@ impl Connection {
         // Write responses even if the calls have exhausted the task's coop budget.
         let is_written = pin!(unconstrained(poll_fn(|cx| self.write(cx)))).poll(cx)?.is_ready();
         let mut state = self.shared.state();
-        let backlog = state.out.len().saturating_sub(LENT_BYTES_MAX);
+        let backlog = state.out.len().saturating_sub(SHARED_BUFFER_BYTES_MAX);
         state.memory.release(std::mem::replace(&mut self.charged_bytes, backlog));
         if !state.memory.charge(backlog) {
             return Err(Error::new(ErrorKind::OutOfMemory, "memory limit reached: the client is not reading its responses"));
         }
         if state.phase == ConnectionPhase::Draining && state.streams.is_empty() {
             drop(state);
-            self.end(Ok(()));
+            self.close(Ok(()));
             return Ok(true);
         }
         state.unblock();
         // Hold the state lock until the waker is registered: another task may queue output.
-        let is_idle = (!is_written || state.out.is_empty()) && self.calls.sleep(cx.waker());
+        let is_idle = (!is_written || state.out.is_empty()) && self.calls.try_park(cx.waker());
         drop(state);
-        Ok(!is_idle || !done_reading || (held_up && self.may_read()))
+        Ok(!is_idle || !done_reading || (read_paused && self.may_read()))
     }
 
     /// Takes the thread-local buffer if the connection released its buffer after a large write.
@@ -164,11 +164,13 @@ impl Connection {
     }
 
     fn may_read(&self) -> bool {
-        self.ending.is_none() && self.calls.waiting() < CALLS_MAX && self.shared.state().out.len() < UNWRITTEN_MAX
+        self.close_result.is_none()
+            && self.calls.unpolled_count() < CALLS_MAX
+            && self.shared.state().out.len() < WRITE_BACKLOG_MAX
     }
 
     fn read(&mut self, cx: &mut Context<'_>) -> Poll<Result<()>> {
-        let ended = ready!(READ_BUFFER.with_borrow_mut(|buffer| {
+        let closed = ready!(READ_BUFFER.with_borrow_mut(|buffer| {
             let mut buffer = ReadBuf::new(buffer);
             ready!(Pin::new(&mut self.socket).poll_read(cx, &mut buffer))?;
             Poll::Ready(Ok::<_, Error>(match buffer.filled() {
@@ -176,19 +178,19 @@ impl Connection {
                 bytes => self.receive(bytes).err().map(Err),
             }))
         }))?;
-        match ended {
-            None => self.begin_calls(),
-            Some(Ok(())) => self.end(Ok(())),
+        match closed {
+            None => self.start_calls(),
+            Some(Ok(())) => self.close(Ok(())),
             Some(Err(violation)) => {
-                self.shared.state().refuse(violation);
-                self.end(Err(Error::new(ErrorKind::InvalidData, violation.1)));
+                self.shared.state().send_connection_error(violation);
+                self.close(Err(Error::new(ErrorKind::InvalidData, violation.1)));
             }
         }
         Poll::Ready(Ok(()))
     }
 
     fn receive(&mut self, mut bytes: &[u8]) -> std::result::Result<(), ConnectionError> {
-        self.heard = Instant::now();
+        self.last_received = Instant::now();
         if std::mem::take(&mut self.pinged) {
             // Fire immediately, so that `keep_alive` schedules the next ping.
             self.timer = Some(Box::pin(sleep(Duration::ZERO)));
@@ -202,12 +204,12 @@ impl Connection {
                 self.partial = Vec::new();
             }
         }
-        let taken = self.shared.state().receive(bytes)?;
-        self.partial.extend_from_slice(&bytes[taken..]);
+        let consumed = self.shared.state().receive(bytes)?;
+        self.partial.extend_from_slice(&bytes[consumed..]);
         Ok(())
     }
 
-    fn begin_calls(&mut self) {
+    fn start_calls(&mut self) {
         let events = std::mem::take(&mut self.shared.state().events);
         for event in events {
             match event {
@@ -231,9 +233,9 @@ impl Connection {
             }
             self.unflushed = true;
         }
-        if state.out.capacity() > KEPT_BYTES && state.blocked.is_empty() {
+        if state.out.capacity() > IDLE_BUFFER_BYTES_MAX && state.blocked.is_empty() {
             let buffer = std::mem::take(&mut state.out);
-            if buffer.capacity() <= LENT_BYTES_MAX {
+            if buffer.capacity() <= SHARED_BUFFER_BYTES_MAX {
                 WRITE_BUFFER.set(buffer);
             }
         }
@@ -253,33 +255,33 @@ impl Connection {
             if self.pinged {
                 return Err(Error::new(ErrorKind::TimedOut, "keep-alive ping timed out"));
             }
-            let left = pings.interval.saturating_sub(self.heard.elapsed());
-            if left.is_zero() {
+            let remaining = pings.interval.saturating_sub(self.last_received.elapsed());
+            if remaining.is_zero() {
                 state.ping();
                 self.pinged = true;
             }
-            timer.set(sleep(if self.pinged { pings.timeout } else { left }));
+            timer.set(sleep(if self.pinged { pings.timeout } else { remaining }));
         }
         Ok(())
     }
 
-    fn end(&mut self, how: Result<()>) {
+    fn close(&mut self, result: Result<()>) {
         if self.handshake_delay.take().is_some() {
             self.shared.state().out.clear();
         }
         self.shared.state().close_all();
         self.shared.state().events.clear();
         self.calls = OpenCalls::new(self.shared.clone());
-        self.ending = Some(how);
+        self.close_result = Some(result);
         self.timer = Some(Box::pin(sleep(CLOSE_TIMEOUT)));
     }
 
     /// Writes the final frames. Gives up if the client has disconnected or is not reading.
-    fn poll_end(&mut self, cx: &mut Context<'_>) -> Poll<Result<()>> {
+    fn poll_close(&mut self, cx: &mut Context<'_>) -> Poll<Result<()>> {
         if self.timer.as_mut().is_some_and(|timer| timer.as_mut().poll(cx).is_pending()) && ready!(self.write(cx)).is_ok() {
             let _ = ready!(Pin::new(&mut self.socket).poll_shutdown(cx));
         }
-        Poll::Ready(self.ending.take().unwrap_or(Ok(())))
+        Poll::Ready(self.close_result.take().unwrap_or(Ok(())))
     }
 }
 
@@ -288,14 +290,14 @@ impl Future for Connection {
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<()>> {
         self.written_bytes = 0;
-        for _ in 0..ROUNDS_MAX {
-            if self.ending.is_some() {
-                return self.poll_end(cx);
+        for _ in 0..ITERATIONS_MAX {
+            if self.close_result.is_some() {
+                return self.poll_close(cx);
             }
-            if !self.round(cx)? {
+            if !self.run_iteration(cx)? {
                 return Poll::Pending;
             }
-            if self.written_bytes >= TURN_BYTES {
+            if self.written_bytes >= YIELD_AFTER_BYTES {
                 break;
             }
         }

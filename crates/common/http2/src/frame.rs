@@ -7,11 +7,11 @@
 /// The first bytes that a client sends (§3.4).
 pub const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
-pub(crate) const HEAD_BYTES: usize = 9;
+pub(crate) const HEADER_BYTES: usize = 9;
 /// The default maximum payload size (§4.2). We never advertise or send more.
 pub(crate) const PAYLOAD_MAX: usize = 16 << 10;
 /// Maximum window size and stream id.
-pub(crate) const NUMBER_MAX: u32 = (1 << 31) - 1;
+pub(crate) const U31_MAX: u32 = (1 << 31) - 1;
 
 // Frame types (§6).
 pub(crate) const DATA: u8 = 0;
@@ -70,32 +70,32 @@ pub(crate) struct Frame<'a> {
 impl<'a> Frame<'a> {
     /// Parses the first frame in `bytes`. Returns `None` if it is incomplete.
     pub(crate) fn read(bytes: &'a [u8]) -> Result<Option<Frame<'a>>, ConnectionError> {
-        let Some((&[a, b, c, kind, flags, ref stream @ ..], rest)) = bytes.split_first_chunk::<HEAD_BYTES>() else {
+        let Some((&[a, b, c, kind, flags, ref stream @ ..], rest)) = bytes.split_first_chunk::<HEADER_BYTES>() else {
             return Ok(None);
         };
         let length = u32::from_be_bytes([0, a, b, c]) as usize;
         if length > PAYLOAD_MAX {
             return Err(ConnectionError(ErrorCode::FrameSize, "a frame is longer than 16,384 bytes"));
         }
-        let stream = u32::from_be_bytes(*stream) & NUMBER_MAX;
+        let stream = u32::from_be_bytes(*stream) & U31_MAX;
         Ok(rest.get(..length).map(|payload| Frame { kind, flags, stream, payload }))
     }
 
     /// Returns the number of bytes needed to complete the frame header or, once that is complete, the payload.
-    pub(crate) fn missing_bytes(begun: &[u8]) -> usize {
-        let payload = begun.first_chunk::<HEAD_BYTES>().map_or(0, |&[a, b, c, ..]| u32::from_be_bytes([0, a, b, c]));
-        HEAD_BYTES + payload as usize - begun.len()
+    pub(crate) fn missing_bytes(partial: &[u8]) -> usize {
+        let payload = partial.first_chunk::<HEADER_BYTES>().map_or(0, |&[a, b, c, ..]| u32::from_be_bytes([0, a, b, c]));
+        HEADER_BYTES + payload as usize - partial.len()
     }
 
-    pub(crate) fn has(&self, flag: u8) -> bool {
+    pub(crate) fn has_flag(&self, flag: u8) -> bool {
         self.flags & flag != 0
     }
 
     /// The payload of DATA or HEADERS, without padding and priority (§6.1, §6.2).
     pub(crate) fn content(&self) -> Result<&'a [u8], ConnectionError> {
         let content = || {
-            let (padding, rest) = if self.has(PADDED) { self.payload.split_first()? } else { (&0, self.payload) };
-            let rest = if self.kind == HEADERS && self.has(HAS_PRIORITY) { rest.get(5..)? } else { rest };
+            let (padding, rest) = if self.has_flag(PADDED) { self.payload.split_first()? } else { (&0, self.payload) };
+            let rest = if self.kind == HEADERS && self.has_flag(HAS_PRIORITY) { rest.get(5..)? } else { rest };
             rest.get(..rest.len().checked_sub(usize::from(*padding))?)
         };
         content().ok_or(ConnectionError(ErrorCode::Protocol, "a frame is shorter than its padding"))
@@ -104,15 +104,15 @@ impl<'a> Frame<'a> {
     /// Whether a HEADERS or PRIORITY frame makes its stream depend on itself (RFC 7540 §5.3.1).
     pub(crate) fn depends_on_itself(&self) -> bool {
         let priority = match self.kind {
-            HEADERS if self.has(HAS_PRIORITY) => self.payload.get(usize::from(self.has(PADDED))..),
+            HEADERS if self.has_flag(HAS_PRIORITY) => self.payload.get(usize::from(self.has_flag(PADDED))..),
             PRIORITY => Some(self.payload),
             _ => None,
         };
-        priority.and_then(<[u8]>::first_chunk).is_some_and(|&parent| u32::from_be_bytes(parent) & NUMBER_MAX == self.stream)
+        priority.and_then(<[u8]>::first_chunk).is_some_and(|&parent| u32::from_be_bytes(parent) & U31_MAX == self.stream)
     }
 
     /// Returns the payload of a fixed-length frame type.
-    pub(crate) fn fixed<const N: usize>(&self) -> Result<[u8; N], ConnectionError> {
+    pub(crate) fn fixed_payload<const N: usize>(&self) -> Result<[u8; N], ConnectionError> {
         self.payload.try_into().map_err(|_| ConnectionError(ErrorCode::FrameSize, "invalid length for frame type"))
     }
 }

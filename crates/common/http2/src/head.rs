@@ -41,7 +41,7 @@ enum HeaderKind {
     /// Specific to HTTP/1.1 connections (§8.2.2).
     HopByHop,
     /// Makes the request malformed.
-    Refused,
+    Forbidden,
 }
 
 impl ClassifiedName {
@@ -54,8 +54,8 @@ impl ClassifiedName {
             b"te" => HeaderKind::Te,
             b"content-length" => HeaderKind::ContentLength,
             b"keep-alive" | b"proxy-connection" | b"transfer-encoding" | b"upgrade" => HeaderKind::HopByHop,
-            b"connection" => HeaderKind::Refused,
-            _ => HeaderName::from_lowercase(name).map_or(HeaderKind::Refused, HeaderKind::Field),
+            b"connection" => HeaderKind::Forbidden,
+            _ => HeaderName::from_lowercase(name).map_or(HeaderKind::Forbidden, HeaderKind::Field),
         };
         ClassifiedName { kind, bytes: name.len() }
     }
@@ -67,7 +67,7 @@ impl Header {
     }
 
     /// Creates a static table entry. Its clones share no reference count across threads.
-    pub(crate) fn fixed(name: &'static str, value: &'static str) -> Header {
+    pub(crate) fn from_static(name: &'static str, value: &'static str) -> Header {
         Header {
             name: ClassifiedName::new(name.as_bytes()),
             value: Some(HeaderValue::from_static(value)),
@@ -107,8 +107,8 @@ impl Head {
     }
 
     /// The value of the first field with this name.
-    pub fn field(&self, wanted: &str) -> Option<&HeaderValue> {
-        self.fields.iter().find(|(name, _)| name.as_str() == wanted).map(|(_, value)| value)
+    pub fn field(&self, field_name: &str) -> Option<&HeaderValue> {
+        self.fields.iter().find(|(name, _)| name.as_str() == field_name).map(|(_, value)| value)
     }
 
     /// The raw path and query.
@@ -172,7 +172,7 @@ impl HeadBuilder {
     fn accept(&mut self, header: &Header) -> bool {
         let Some(value) = &header.value else { return false };
         match &header.name.kind {
-            HeaderKind::Refused => return false,
+            HeaderKind::Forbidden => return false,
             // Pseudo-headers come first, and once each (§8.3).
             HeaderKind::Method | HeaderKind::Path | HeaderKind::Authority | HeaderKind::Scheme if self.field_count > 0 => {
                 return false;

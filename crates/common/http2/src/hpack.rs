@@ -19,10 +19,10 @@ pub(crate) const EMPTY_TABLE: u8 = 0x20;
 /// First byte of a `:path` literal without indexing (§6.2.2). The h2 crate encodes every path this way.
 const UNINDEXED_PATH: u8 = 4;
 /// Maximum encoded size of a cached path.
-const PATH_BYTES_KEPT: usize = 64;
+const CACHED_PATH_BYTES_MAX: usize = 64;
 
 /// Connection-specific HTTP/1.1 headers (RFC 9113 §8.2.2).
-const OF_CONNECTION: [&str; 5] = ["connection", "keep-alive", "proxy-connection", "transfer-encoding", "upgrade"];
+const HOP_BY_HOP_HEADERS: [&str; 5] = ["connection", "keep-alive", "proxy-connection", "transfer-encoding", "upgrade"];
 
 /// The static table (Appendix A).
 const STATIC: [(&str, &str); 61] = [
@@ -90,7 +90,7 @@ const STATIC: [(&str, &str); 61] = [
 ];
 
 static STATIC_HEADERS: LazyLock<Vec<Header>> =
-    LazyLock::new(|| STATIC.iter().map(|(name, value)| Header::fixed(name, value)).collect());
+    LazyLock::new(|| STATIC.iter().map(|(name, value)| Header::from_static(name, value)).collect());
 
 /// The decoder's dynamic table (§2.3.2), newest entry first.
 #[derive(Debug)]
@@ -110,50 +110,50 @@ impl Default for DynamicTable {
 
 impl DynamicTable {
     /// Decodes a complete header block. Returns `None` if it is malformed.
-    pub(crate) fn read(&mut self, block: &[u8], mut found: impl FnMut(&Header)) -> Option<()> {
+    pub(crate) fn read(&mut self, block: &[u8], mut on_header: impl FnMut(&Header)) -> Option<()> {
         let mut rest = Reader(block);
         while let Some(0x20..=0x3f) = rest.0.first() {
             self.bytes_max = Some(rest.integer(5)?).filter(|&size| size <= TABLE_BYTES)?;
-            self.shrink();
+            self.evict();
         }
         while let Some(&first) = rest.0.first() {
             // The leading bits select the field's representation (§6).
             match first {
-                0x80.. => found(self.get(rest.integer(7)?)?),
+                0x80.. => on_header(self.get(rest.integer(7)?)?),
                 0x40..=0x7f => {
                     let header = self.literal(&mut rest, 6)?;
-                    found(&header);
-                    self.remember(header);
+                    on_header(&header);
+                    self.insert(header);
                 }
                 // Size updates must precede all fields (§4.2).
                 0x20..=0x3f => return None,
-                UNINDEXED_PATH => self.unindexed_path(&mut rest, &mut found)?,
-                0x00..=0x1f => found(&self.literal(&mut rest, 4)?),
+                UNINDEXED_PATH => self.unindexed_path(&mut rest, &mut on_header)?,
+                0x00..=0x1f => on_header(&self.literal(&mut rest, 4)?),
             }
         }
         Some(())
     }
 
     /// Decodes a path only if it differs from the last one. The bytes include its length, so a longer path does not match.
-    fn unindexed_path(&mut self, rest: &mut Reader<'_>, found: &mut impl FnMut(&Header)) -> Option<()> {
-        if let Some((sent, header)) = &self.last_path
-            && let Some(behind) = rest.0.strip_prefix(&sent[..])
+    fn unindexed_path(&mut self, rest: &mut Reader<'_>, on_header: &mut impl FnMut(&Header)) -> Option<()> {
+        if let Some((encoded, header)) = &self.last_path
+            && let Some(remaining) = rest.0.strip_prefix(&encoded[..])
         {
-            rest.0 = behind;
-            found(header);
+            rest.0 = remaining;
+            on_header(header);
             return Some(());
         }
         let before = rest.0;
         let header = self.literal(rest, 4)?;
-        found(&header);
-        let sent = &before[..before.len() - rest.0.len()];
-        self.last_path = (sent.len() <= PATH_BYTES_KEPT).then(|| (sent.to_vec(), header));
+        on_header(&header);
+        let encoded = &before[..before.len() - rest.0.len()];
+        self.last_path = (encoded.len() <= CACHED_PATH_BYTES_MAX).then(|| (encoded.to_vec(), header));
         Some(())
     }
 
     fn get(&self, index: usize) -> Option<&Header> {
-        let before = index.checked_sub(1)?;
-        STATIC_HEADERS.get(before).or_else(|| self.headers.get(before - STATIC.len()))
+        let offset = index.checked_sub(1)?;
+        STATIC_HEADERS.get(offset).or_else(|| self.headers.get(offset - STATIC.len()))
     }
 
     fn literal(&self, rest: &mut Reader<'_>, prefix: u32) -> Option<Header> {
@@ -164,14 +164,14 @@ impl DynamicTable {
         Some(Header::new(name, &rest.string()?))
     }
 
-    fn remember(&mut self, header: Header) {
+    fn insert(&mut self, header: Header) {
         self.bytes += header.bytes();
         self.headers.push_front(header);
-        self.shrink();
+        self.evict();
     }
 
     /// Evicts the oldest entries until the table fits (§4.4).
-    fn shrink(&mut self) {
+    fn evict(&mut self) {
         while self.bytes > self.bytes_max
             && let Some(oldest) = self.headers.pop_back()
         {
@@ -208,11 +208,11 @@ impl<'a> Reader<'a> {
 
     /// Decodes a string literal, which may be Huffman-encoded (§5.2).
     fn string(&mut self) -> Option<Cow<'a, [u8]>> {
-        let coded = self.0.first()? & 0x80 != 0;
+        let is_huffman = self.0.first()? & 0x80 != 0;
         let length = self.integer(7)?;
         let (text, rest) = self.0.split_at_checked(length)?;
         self.0 = rest;
-        if !coded {
+        if !is_huffman {
             return Some(Cow::Borrowed(text));
         }
         let mut plain = Vec::with_capacity(length * 2);
@@ -246,7 +246,7 @@ impl EncodedResponseHeaders {
     }
 
     fn with(mut self, headers: &HeaderMap) -> EncodedResponseHeaders {
-        for (name, value) in headers.iter().filter(|(name, _)| !OF_CONNECTION.contains(&name.as_str())) {
+        for (name, value) in headers.iter().filter(|(name, _)| !HOP_BY_HOP_HEADERS.contains(&name.as_str())) {
             self.add(name.as_ref(), value.as_bytes());
         }
         self
@@ -289,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn a_path_is_read_alike_whatever_came_before_it() {
+    fn path_cache_does_not_affect_decoding() {
         let (mut table, long) = (DynamicTable::default(), "/".repeat(100));
         for path in ["/a", "/a", "/ab", "/ac", "/a", &long, &long, "/a"] {
             let block = [&[UNINDEXED_PATH, path.len() as u8], path.as_bytes(), &[0x83, 0x86]].concat();
@@ -301,19 +301,19 @@ mod tests {
     }
 
     #[test]
-    fn it_reads_what_the_rfc_writes() {
+    fn decodes_rfc_examples() {
         // Appendix C.3 and C.4: the same three requests, without and with Huffman coding.
         let plain = [
             "8286 8441 0f77 7777 2e65 7861 6d70 6c65 2e63 6f6d",
             "8286 84be 5808 6e6f 2d63 6163 6865",
             "8287 85bf 400a 6375 7374 6f6d 2d6b 6579 0c63 7573 746f 6d2d 7661 6c75 65",
         ];
-        let coded = [
+        let huffman = [
             "8286 8441 8cf1 e3c2 e5f2 3a6b a0ab 90f4 ff",
             "8286 84be 5886 a8eb 1064 9cbf",
             "8287 85bf 4088 25a8 49e9 5ba9 7d7f 8925 a849 e95b b8e8 b4bf",
         ];
-        for blocks in [plain, coded] {
+        for blocks in [plain, huffman] {
             let mut table = DynamicTable::default();
             let [_, _, third] = blocks.map(|block| request(&mut table, &bytes(block)));
             assert_eq!((third.method().as_str(), third.uri().path()), ("GET", "/index.html"));
@@ -324,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_headers_are_forgotten() {
+    fn evicts_oldest_entries() {
         let mut table = DynamicTable::default();
         let header = |value: u8| [&[0x40, 1, b'a', 0x7f, 0x81, 0x06][..], &[value; 896]].concat(); // 896 = 127 + 1 + 6 * 128
         for value in *b"12345" {
@@ -340,7 +340,7 @@ mod tests {
     }
 
     #[test]
-    fn what_it_writes_it_reads() {
+    fn encoded_headers_round_trip() {
         for length in [0, 1, 126, 127, 128, 254, 255, 300, 20_000] {
             let mut block = EncodedResponseHeaders(vec![0x82, 0x86, 0x84]);
             block.add(b"name", &vec![b'v'; length]);

@@ -1,39 +1,39 @@
 //! Handles the frames that a client sends (RFC 9113 §6).
 
 use crate::frame::{
-    self, ACK, CONTINUATION, ConnectionError, DATA, ENABLE_PUSH, END_HEADERS, END_STREAM, ErrorCode, Frame, GOAWAY, HEAD_BYTES,
-    HEADER_TABLE_SIZE, HEADERS, INITIAL_WINDOW_SIZE, MAX_FRAME_SIZE, NUMBER_MAX, PAYLOAD_MAX, PING, PRIORITY, PUSH_PROMISE,
-    RST_STREAM, SETTINGS, WINDOW_UPDATE,
+    self, ACK, CONTINUATION, ConnectionError, DATA, ENABLE_PUSH, END_HEADERS, END_STREAM, ErrorCode, Frame, GOAWAY, HEADER_BYTES,
+    HEADER_TABLE_SIZE, HEADERS, INITIAL_WINDOW_SIZE, MAX_FRAME_SIZE, PAYLOAD_MAX, PING, PRIORITY, PUSH_PROMISE, RST_STREAM,
+    SETTINGS, U31_MAX, WINDOW_UPDATE,
 };
 use crate::head::HeadBuilder;
-use crate::send::WARNING_PING;
+use crate::send::SHUTDOWN_PING;
 use crate::state::{BlockStart, ConnectionPhase, ConnectionState, Event, Stream, UnfinishedHead, wake};
 
 /// Header bytes per stream that are not charged: the service limits the number of ordinary calls.
 const UNCHARGED_HEAD_BYTES: usize = 2 << 10;
 
-const fn wrong(why: &'static str) -> ConnectionError {
-    ConnectionError(ErrorCode::Protocol, why)
+const fn protocol_error(message: &'static str) -> ConnectionError {
+    ConnectionError(ErrorCode::Protocol, message)
 }
 
 impl ConnectionState {
     /// Processes the complete frames at the start of `bytes`. Returns the number of bytes consumed.
     pub(crate) fn receive(&mut self, bytes: &[u8]) -> Result<usize, ConnectionError> {
-        let (mut taken, send_window) = (0, self.initial_send_window);
-        while let Some(frame) = Frame::read(&bytes[taken..])? {
-            taken += HEAD_BYTES + frame.payload.len();
+        let (mut consumed, send_window) = (0, self.initial_send_window);
+        while let Some(frame) = Frame::read(&bytes[consumed..])? {
+            consumed += HEADER_BYTES + frame.payload.len();
             self.on_frame(&frame)?;
         }
         if self.initial_send_window > send_window {
             self.streams.values_mut().for_each(|stream| wake(&mut stream.writer));
         }
-        Ok(taken)
+        Ok(consumed)
     }
 
     fn on_frame(&mut self, frame: &Frame<'_>) -> Result<(), ConnectionError> {
-        if self.phase == ConnectionPhase::Greeting {
+        if self.phase == ConnectionPhase::AwaitingSettings {
             if frame.kind != SETTINGS {
-                return Err(wrong("the first frame is not SETTINGS"));
+                return Err(protocol_error("the first frame is not SETTINGS"));
             }
             self.phase = ConnectionPhase::Open;
         }
@@ -41,18 +41,18 @@ impl ConnectionState {
             return self.on_continuation(unfinished, frame);
         }
         match (frame.kind, frame.stream) {
-            (DATA | HEADERS | PRIORITY | RST_STREAM, 0) => Err(wrong("frame requires a nonzero stream id")),
-            (SETTINGS | PING | GOAWAY, 1..) => Err(wrong("connection-level frame has a stream id")),
-            (DATA | RST_STREAM | WINDOW_UPDATE, id) if id > self.last_stream => Err(wrong("frame on an idle stream")),
+            (DATA | HEADERS | PRIORITY | RST_STREAM, 0) => Err(protocol_error("frame requires a nonzero stream id")),
+            (SETTINGS | PING | GOAWAY, 1..) => Err(protocol_error("connection-level frame has a stream id")),
+            (DATA | RST_STREAM | WINDOW_UPDATE, id) if id > self.last_stream => Err(protocol_error("frame on an idle stream")),
             (DATA, _) => self.on_data(frame),
             (HEADERS, _) => self.on_headers(frame),
-            (RST_STREAM, id) => frame.fixed::<4>().map(|_| self.cancel(id)),
+            (RST_STREAM, id) => frame.fixed_payload::<4>().map(|_| self.cancel(id)),
             (SETTINGS, _) => self.on_settings(frame),
             (PING, _) => self.on_ping(frame),
             (WINDOW_UPDATE, _) => self.on_window_update(frame),
             (PRIORITY, _) => self.on_priority(frame),
-            (PUSH_PROMISE, _) => Err(wrong("a client cannot push")),
-            (CONTINUATION, _) => Err(wrong("CONTINUATION without HEADERS")),
+            (PUSH_PROMISE, _) => Err(protocol_error("a client cannot push")),
+            (CONTINUATION, _) => Err(protocol_error("CONTINUATION without HEADERS")),
             // A client's GOAWAY only affects server-initiated streams. Unknown frame types are ignored (§4.1).
             _ => Ok(()),
         }
@@ -60,24 +60,24 @@ impl ConnectionState {
 
     fn on_data(&mut self, frame: &Frame<'_>) -> Result<(), ConnectionError> {
         // Padding counts toward flow control (§6.9.1).
-        let (id, counted, content) = (frame.stream, frame.payload.len(), frame.content()?);
-        if !self.window.admit(counted) {
+        let (id, payload_bytes, content) = (frame.stream, frame.payload.len(), frame.content()?);
+        if !self.window.admit(payload_bytes) {
             return Err(ConnectionError(ErrorCode::FlowControl, "more data than the connection's window allows"));
         }
-        let mut dropped = counted;
+        let mut dropped = payload_bytes;
         if let Some(stream) = self.streams.get_mut(&id) {
             if stream.ended {
                 self.reset(id, ErrorCode::StreamClosed);
-            } else if !stream.window.admit(counted) {
+            } else if !stream.window.admit(payload_bytes) {
                 self.reset(id, ErrorCode::FlowControl);
-            } else if !stream.count_content(content.len(), frame.has(END_STREAM)) {
+            } else if !stream.count_content(content.len(), frame.has_flag(END_STREAM)) {
                 self.reset(id, ErrorCode::Protocol);
             } else if !self.memory.charge(content.len()) {
                 self.reset(id, ErrorCode::EnhanceYourCalm);
             } else {
                 dropped -= content.len();
                 stream.unread.extend_from_slice(content);
-                stream.ended = frame.has(END_STREAM);
+                stream.ended = frame.has_flag(END_STREAM);
                 stream.window.release(dropped, id, &mut self.out);
                 wake(&mut stream.reader);
             }
@@ -89,12 +89,12 @@ impl ConnectionState {
     }
 
     fn on_headers(&mut self, frame: &Frame<'_>) -> Result<(), ConnectionError> {
-        let (stream, ends_stream, block) = (frame.stream, frame.has(END_STREAM), frame.content()?);
+        let (stream, ends_stream, block) = (frame.stream, frame.has_flag(END_STREAM), frame.content()?);
         if stream.is_multiple_of(2) {
-            return Err(wrong("client stream ids must be odd"));
+            return Err(protocol_error("client stream ids must be odd"));
         }
         let start = BlockStart { stream, ends_stream, depends_on_itself: frame.depends_on_itself() };
-        if frame.has(END_HEADERS) {
+        if frame.has_flag(END_HEADERS) {
             return self.on_block(start, block);
         }
         self.await_continuation(UnfinishedHead { start, block: block.to_vec() }, block.len())
@@ -102,16 +102,13 @@ impl ConnectionState {
 
     fn on_continuation(&mut self, mut head: UnfinishedHead, frame: &Frame<'_>) -> Result<(), ConnectionError> {
         if (frame.kind, frame.stream) != (CONTINUATION, head.start.stream) {
-            return Err(wrong("header block interrupted by another frame"));
+            return Err(protocol_error("header block interrupted by another frame"));
         }
         if head.block.len() + frame.payload.len() > self.settings.head_bytes_max as usize {
-            return Err(ConnectionError(
-                ErrorCode::EnhanceYourCalm,
-                "header block exceeds SETTINGS_MAX_HEADER_LIST_SIZE",
-            ));
+            return Err(ConnectionError(ErrorCode::EnhanceYourCalm, "header block exceeds SETTINGS_MAX_HEADER_LIST_SIZE"));
         }
         head.block.extend_from_slice(frame.payload);
-        if frame.has(END_HEADERS) {
+        if frame.has_flag(END_HEADERS) {
             self.memory.release(head.block.len() - frame.payload.len());
             return self.on_block(head.start, &head.block);
         }
@@ -162,9 +159,9 @@ impl ConnectionState {
         match self.streams.get_mut(&id) {
             None if id <= self.last_reset => {}
             None if id == self.last_stream => return Err(ConnectionError(ErrorCode::StreamClosed, "HEADERS on a closed stream")),
-            None => return Err(wrong("stream ids must increase")),
+            None => return Err(protocol_error("stream ids must increase")),
             Some(stream) if stream.ended => self.reset(id, ErrorCode::StreamClosed),
-            Some(stream) if !is_valid || stream.expected_bytes.is_some_and(|left| left > 0) => {
+            Some(stream) if !is_valid || stream.expected_bytes.is_some_and(|remaining| remaining > 0) => {
                 self.reset(id, ErrorCode::Protocol)
             }
             Some(stream) => {
@@ -177,28 +174,28 @@ impl ConnectionState {
 
     /// Priorities are validated and ignored (§5.3.2). The stream may be idle, where RST_STREAM is not allowed (§6.4).
     fn on_priority(&self, frame: &Frame<'_>) -> Result<(), ConnectionError> {
-        frame.fixed::<5>()?;
-        if frame.depends_on_itself() { Err(wrong("a stream depends on itself")) } else { Ok(()) }
+        frame.fixed_payload::<5>()?;
+        if frame.depends_on_itself() { Err(protocol_error("a stream depends on itself")) } else { Ok(()) }
     }
 
     fn on_settings(&mut self, frame: &Frame<'_>) -> Result<(), ConnectionError> {
-        if frame.has(ACK) {
-            return frame.fixed::<0>().map(drop);
+        if frame.has_flag(ACK) {
+            return frame.fixed_payload::<0>().map(drop);
         }
         let (settings, []) = frame.payload.as_chunks::<6>() else {
             return Err(ConnectionError(ErrorCode::FrameSize, "SETTINGS length is not a multiple of 6"));
         };
         for &[a, b, ref value @ ..] in settings {
             match (u16::from_be_bytes([a, b]), u32::from_be_bytes(*value)) {
-                (HEADER_TABLE_SIZE, _) => self.owes_table_size = true,
-                (ENABLE_PUSH, 2..) => return Err(wrong("SETTINGS_ENABLE_PUSH is neither 0 nor 1")),
-                (INITIAL_WINDOW_SIZE, size) if size > NUMBER_MAX => {
+                (HEADER_TABLE_SIZE, _) => self.needs_table_size_update = true,
+                (ENABLE_PUSH, 2..) => return Err(protocol_error("SETTINGS_ENABLE_PUSH is neither 0 nor 1")),
+                (INITIAL_WINDOW_SIZE, size) if size > U31_MAX => {
                     return Err(ConnectionError(ErrorCode::FlowControl, "SETTINGS_INITIAL_WINDOW_SIZE is 2^31 or more"));
                 }
                 // Also adjusts the windows of open streams (§6.9.2).
                 (INITIAL_WINDOW_SIZE, size) => self.initial_send_window = size.into(),
                 (MAX_FRAME_SIZE, size) if !(PAYLOAD_MAX..1 << 24).contains(&(size as usize)) => {
-                    return Err(wrong("SETTINGS_MAX_FRAME_SIZE is not between 2^14 and 2^24"));
+                    return Err(protocol_error("SETTINGS_MAX_FRAME_SIZE is not between 2^14 and 2^24"));
                 }
                 _ => {}
             }
@@ -208,32 +205,32 @@ impl ConnectionState {
     }
 
     fn on_ping(&mut self, frame: &Frame<'_>) -> Result<(), ConnectionError> {
-        let payload = frame.fixed::<8>()?;
-        if !frame.has(ACK) {
+        let payload = frame.fixed_payload::<8>()?;
+        if !frame.has_flag(ACK) {
             frame::write(&mut self.out, PING, ACK, 0, &payload);
-        } else if self.phase == ConnectionPhase::Warned && payload == WARNING_PING {
+        } else if self.phase == ConnectionPhase::GoAwaySent && payload == SHUTDOWN_PING {
             self.drain();
         }
         Ok(())
     }
 
     fn on_window_update(&mut self, frame: &Frame<'_>) -> Result<(), ConnectionError> {
-        let (id, more) = (frame.stream, i64::from(u32::from_be_bytes(frame.fixed()?) & NUMBER_MAX));
+        let (id, increment) = (frame.stream, i64::from(u32::from_be_bytes(frame.fixed_payload()?) & U31_MAX));
         if id == 0 {
-            self.send_window += more;
-            return match more {
-                0 => Err(wrong("WINDOW_UPDATE with zero increment")),
-                _ if self.send_window > NUMBER_MAX.into() => {
+            self.send_window += increment;
+            return match increment {
+                0 => Err(protocol_error("WINDOW_UPDATE with zero increment")),
+                _ if self.send_window > U31_MAX.into() => {
                     Err(ConnectionError(ErrorCode::FlowControl, "flow-control window overflow"))
                 }
                 _ => Ok(()),
             };
         }
         let Some(stream) = self.streams.get_mut(&id) else { return Ok(()) };
-        stream.send_window += more;
-        match more {
+        stream.send_window += increment;
+        match increment {
             0 => self.reset(id, ErrorCode::Protocol),
-            _ if stream.send_window + self.initial_send_window > NUMBER_MAX.into() => self.reset(id, ErrorCode::FlowControl),
+            _ if stream.send_window + self.initial_send_window > U31_MAX.into() => self.reset(id, ErrorCode::FlowControl),
             _ => wake(&mut stream.writer),
         }
         Ok(())

@@ -27,7 +27,7 @@ impl Responder {
 
     /// Charges memory to the connection until the response is sent. If the budget is exhausted, resets the stream and returns false.
     pub fn charge(&self, bytes: usize) -> bool {
-        self.shared.change(|state| state.charge(self.stream, bytes))
+        self.shared.update(|state| state.charge(self.stream, bytes))
     }
 
     /// A handle that can end the response while the call owns the responder.
@@ -44,7 +44,7 @@ impl Responder {
         if let Some(length) = body.size_hint().exact() {
             head.headers.entry(CONTENT_LENGTH).or_insert(length.into());
         }
-        self.begin(&EncodedResponseHeaders::head(head.status, &head.headers));
+        self.send_headers(&EncodedResponseHeaders::head(head.status, &head.headers));
         drop(head);
         loop {
             // Keep an always-ready body from starving other calls.
@@ -64,37 +64,37 @@ impl Responder {
     }
 
     /// Sends a complete response if flow control allows it. Otherwise sends nothing and returns false.
-    pub fn try_whole(&mut self, head: &EncodedResponseHeaders, data: &[u8], trailers: &EncodedResponseHeaders) -> bool {
-        self.ended = self.shared.change(|state| state.send_whole(self.stream, head, data, trailers));
+    pub fn try_send_response(&mut self, head: &EncodedResponseHeaders, data: &[u8], trailers: &EncodedResponseHeaders) -> bool {
+        self.ended = self.shared.update(|state| state.try_send_response(self.stream, head, data, trailers));
         self.ended
     }
 
     /// Sends the response headers.
-    pub fn begin(&mut self, head: &EncodedResponseHeaders) {
-        self.shared.change(|state| state.send_headers(self.stream, head, false));
+    pub fn send_headers(&mut self, head: &EncodedResponseHeaders) {
+        self.shared.update(|state| state.send_headers(self.stream, head, false));
     }
 
     /// Sends `data`, advancing it past the bytes sent. Returns `Ready` once it is empty.
     pub fn poll_send(&mut self, cx: &Context<'_>, data: &mut Bytes) -> Poll<()> {
-        self.shared.change(|state| state.poll_send(self.stream, data, cx.waker()))
+        self.shared.update(|state| state.poll_send(self.stream, data, cx.waker()))
     }
 
     /// Ends the response with trailers, or sends a headers-only response.
     pub fn end_with(mut self, block: &EncodedResponseHeaders) {
         self.ended = true;
-        self.shared.change(|state| state.send_headers(self.stream, block, true));
+        self.shared.update(|state| state.send_headers(self.stream, block, true));
     }
 
     fn end(mut self) {
         self.ended = true;
-        self.shared.change(|state| state.send_end(self.stream));
+        self.shared.update(|state| state.send_end(self.stream));
     }
 }
 
 impl Drop for Responder {
     fn drop(&mut self) {
         if !self.ended {
-            self.shared.change(|state| {
+            self.shared.update(|state| {
                 if state.streams.contains_key(&self.stream) {
                     state.reset(self.stream, ErrorCode::Internal);
                 }
@@ -111,13 +111,13 @@ pub struct AbortHandle {
 
 impl AbortHandle {
     /// Whether the response's headers have been sent.
-    pub fn has_begun(&self) -> bool {
-        self.shared.change(|state| state.streams.get(&self.stream).is_some_and(|stream| stream.has_sent_headers))
+    pub fn has_sent_headers(&self) -> bool {
+        self.shared.update(|state| state.streams.get(&self.stream).is_some_and(|stream| stream.has_sent_headers))
     }
 
     /// Sends `head` if the response has not begun, or else `trailers`. A stream that is blocked in the middle of its data is reset.
     pub fn abort(self, head: &EncodedResponseHeaders, trailers: &EncodedResponseHeaders) {
-        self.shared.change(|state| match state.streams.get(&self.stream) {
+        self.shared.update(|state| match state.streams.get(&self.stream) {
             None => {}
             Some(stream) if stream.writer.is_some() => state.reset(self.stream, ErrorCode::Cancel),
             Some(stream) if stream.has_sent_headers => state.send_headers(self.stream, trailers, true),

@@ -2,10 +2,10 @@
 
 use crate::frame::{
     self, CONTINUATION, ConnectionError, DATA, END_HEADERS, END_STREAM, ErrorCode, GOAWAY, HEADERS, INITIAL_WINDOW_SIZE,
-    MAX_CONCURRENT_STREAMS, MAX_HEADER_LIST_SIZE, NUMBER_MAX, PAYLOAD_MAX, PING, SETTINGS, WINDOW_UPDATE,
+    MAX_CONCURRENT_STREAMS, MAX_HEADER_LIST_SIZE, PAYLOAD_MAX, PING, SETTINGS, U31_MAX, WINDOW_UPDATE,
 };
 use crate::hpack::{EMPTY_TABLE, EncodedResponseHeaders};
-use crate::state::{ConnectionPhase, ConnectionState, FIRST_WINDOW, wake};
+use crate::state::{ConnectionPhase, ConnectionState, DEFAULT_WINDOW, wake};
 use bytes::{Buf, Bytes};
 use std::task::{Poll, Waker};
 
@@ -13,7 +13,7 @@ use std::task::{Poll, Waker};
 const BUFFERED_MAX: usize = 64 << 10;
 
 /// Payload of the ping that follows the first GOAWAY. Its ACK shows that the client has read the GOAWAY.
-pub(crate) const WARNING_PING: [u8; 8] = *b"good-bye";
+pub(crate) const SHUTDOWN_PING: [u8; 8] = *b"good-bye";
 
 impl ConnectionState {
     /// Sends the server connection preface (RFC 9113 §3.4).
@@ -32,8 +32,8 @@ impl ConnectionState {
             payload.extend_from_slice(&value.to_be_bytes());
         }
         frame::write(&mut self.out, SETTINGS, 0, 0, &payload);
-        if let more @ 1.. = self.settings.connection_window - FIRST_WINDOW {
-            frame::write(&mut self.out, WINDOW_UPDATE, 0, 0, &more.to_be_bytes());
+        if let increment @ 1.. = self.settings.connection_window - DEFAULT_WINDOW {
+            frame::write(&mut self.out, WINDOW_UPDATE, 0, 0, &increment.to_be_bytes());
         }
     }
 
@@ -41,7 +41,7 @@ impl ConnectionState {
     pub(crate) fn send_headers(&mut self, id: u32, EncodedResponseHeaders(block): &EncodedResponseHeaders, ends_stream: bool) {
         let Some(stream) = self.streams.get_mut(&id) else { return };
         stream.has_sent_headers = true;
-        let with_size = std::mem::take(&mut self.owes_table_size).then(|| [&[EMPTY_TABLE], &block[..]].concat());
+        let with_size = std::mem::take(&mut self.needs_table_size_update).then(|| [&[EMPTY_TABLE], &block[..]].concat());
         let mut rest = with_size.as_deref().unwrap_or(block);
         let (mut kind, mut flags) = (HEADERS, if ends_stream { END_STREAM } else { 0 });
         while rest.len() > PAYLOAD_MAX {
@@ -50,19 +50,19 @@ impl ConnectionState {
         }
         frame::write(&mut self.out, kind, flags | END_HEADERS, id, rest);
         if ends_stream {
-            self.answered(id);
+            self.finish_response(id);
         }
     }
 
     /// Sends as much of `data` as capacity allows, and advances it. Returns `Ready` once it is empty or the stream is closed.
     pub(crate) fn poll_send(&mut self, id: u32, data: &mut Bytes, waker: &Waker) -> Poll<()> {
-        let room = self.room();
+        let send_capacity = self.send_capacity();
         let Some(stream) = self.streams.get_mut(&id) else { return Poll::Ready(()) };
         let allowed = data.len().min(usize::try_from(stream.send_window + self.initial_send_window).unwrap_or(0));
-        let count = allowed.min(room);
-        self.out.reserve(count + count.div_ceil(PAYLOAD_MAX) * frame::HEAD_BYTES);
-        for piece in data[..count].chunks(PAYLOAD_MAX) {
-            frame::write(&mut self.out, DATA, 0, id, piece);
+        let count = allowed.min(send_capacity);
+        self.out.reserve(count + count.div_ceil(PAYLOAD_MAX) * frame::HEADER_BYTES);
+        for chunk in data[..count].chunks(PAYLOAD_MAX) {
+            frame::write(&mut self.out, DATA, 0, id, chunk);
         }
         data.advance(count);
         stream.send_window -= count as i64;
@@ -79,7 +79,7 @@ impl ConnectionState {
     }
 
     /// Sends a complete response if there is capacity for all of it. Otherwise sends nothing and returns false.
-    pub(crate) fn send_whole(
+    pub(crate) fn try_send_response(
         &mut self,
         id: u32,
         head: &EncodedResponseHeaders,
@@ -87,12 +87,12 @@ impl ConnectionState {
         trailers: &EncodedResponseHeaders,
     ) -> bool {
         let Some(stream) = self.streams.get(&id) else { return true };
-        if data.len() > self.room() || data.len() as i64 > stream.send_window + self.initial_send_window {
+        if data.len() > self.send_capacity() || data.len() as i64 > stream.send_window + self.initial_send_window {
             return false;
         }
         self.send_headers(id, head, false);
-        for piece in data.chunks(PAYLOAD_MAX) {
-            frame::write(&mut self.out, DATA, 0, id, piece);
+        for chunk in data.chunks(PAYLOAD_MAX) {
+            frame::write(&mut self.out, DATA, 0, id, chunk);
         }
         self.send_window -= data.len() as i64;
         self.send_headers(id, trailers, true);
@@ -103,13 +103,13 @@ impl ConnectionState {
     pub(crate) fn send_end(&mut self, id: u32) {
         if self.streams.contains_key(&id) {
             frame::write(&mut self.out, DATA, END_STREAM, id, &[]);
-            self.answered(id);
+            self.finish_response(id);
         }
     }
 
     /// Closes a stream after its response. If the client is still sending its request, RST_STREAM with NO_ERROR asks it to stop
     /// (§8.1).
-    fn answered(&mut self, id: u32) {
+    fn finish_response(&mut self, id: u32) {
         if self.close(id) == Some(false) {
             self.reset(id, ErrorCode::NoError);
         }
@@ -117,21 +117,21 @@ impl ConnectionState {
 
     /// Wakes blocked streams in FIFO order, up to the available send capacity.
     pub(crate) fn unblock(&mut self) {
-        let mut room = self.room();
-        while room > 0
+        let mut send_capacity = self.send_capacity();
+        while send_capacity > 0
             && let Some(id) = self.blocked.pop_front()
         {
             if let Some(stream) = self.streams.get_mut(&id) {
                 // The stream may have been woken for another reason and already sent its data.
                 let bytes = std::mem::take(&mut stream.blocked_bytes);
-                room = room.saturating_sub(if stream.writer.is_some() { bytes } else { 0 });
+                send_capacity = send_capacity.saturating_sub(if stream.writer.is_some() { bytes } else { 0 });
                 wake(&mut stream.writer);
             }
         }
     }
 
     /// The number of DATA bytes that can be sent now, across all streams.
-    fn room(&self) -> usize {
+    fn send_capacity(&self) -> usize {
         BUFFERED_MAX.saturating_sub(self.out.len()).min(usize::try_from(self.send_window).unwrap_or(0))
     }
 
@@ -141,10 +141,10 @@ impl ConnectionState {
 
     /// First phase of a graceful shutdown (§6.8): requests already in flight are still accepted.
     pub(crate) fn begin_shutdown(&mut self) {
-        if matches!(self.phase, ConnectionPhase::Greeting | ConnectionPhase::Open) {
-            self.phase = ConnectionPhase::Warned;
-            self.go_away(NUMBER_MAX, ErrorCode::NoError, "");
-            frame::write(&mut self.out, PING, 0, 0, &WARNING_PING);
+        if matches!(self.phase, ConnectionPhase::AwaitingSettings | ConnectionPhase::Open) {
+            self.phase = ConnectionPhase::GoAwaySent;
+            self.go_away(U31_MAX, ErrorCode::NoError, "");
+            frame::write(&mut self.out, PING, 0, 0, &SHUTDOWN_PING);
         }
     }
 
@@ -155,12 +155,12 @@ impl ConnectionState {
     }
 
     /// Reports a connection error to the client with GOAWAY.
-    pub(crate) fn refuse(&mut self, ConnectionError(code, why): ConnectionError) {
-        self.go_away(self.last_stream, code, why);
+    pub(crate) fn send_connection_error(&mut self, ConnectionError(code, message): ConnectionError) {
+        self.go_away(self.last_stream, code, message);
     }
 
-    fn go_away(&mut self, last: u32, code: ErrorCode, why: &str) {
-        let payload = [&last.to_be_bytes(), &(code as u32).to_be_bytes(), why.as_bytes()].concat();
+    fn go_away(&mut self, last: u32, code: ErrorCode, message: &str) {
+        let payload = [&last.to_be_bytes(), &(code as u32).to_be_bytes(), message.as_bytes()].concat();
         frame::write(&mut self.out, GOAWAY, 0, 0, &payload);
     }
 }

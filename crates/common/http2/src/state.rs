@@ -10,7 +10,7 @@ use std::collections::{HashMap, VecDeque};
 use std::task::{Poll, Waker};
 
 /// The initial flow-control window, before any SETTINGS or WINDOW_UPDATE (RFC 9113 §6.9.2).
-pub(crate) const FIRST_WINDOW: u32 = 65_535;
+pub(crate) const DEFAULT_WINDOW: u32 = 65_535;
 
 /// A map from stream id to a value.
 pub(crate) type ByStream<T> = HashMap<u32, T, foldhash::fast::RandomState>;
@@ -43,16 +43,16 @@ pub(crate) struct ConnectionState {
     /// FIFO queue of streams waiting for connection-level credit or for space in `out`.
     pub(crate) blocked: VecDeque<u32>,
     /// The client set its header table size, so the next block must start with a size update (RFC 7541 §4.2).
-    pub(crate) owes_table_size: bool,
+    pub(crate) needs_table_size_update: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum ConnectionPhase {
     /// The client's first SETTINGS frame has not arrived.
-    Greeting,
+    AwaitingSettings,
     Open,
     /// The first GOAWAY was sent. New streams may still be in flight.
-    Warned,
+    GoAwaySent,
     /// The client has seen the GOAWAY. The connection closes after the last call.
     Draining,
 }
@@ -100,31 +100,31 @@ pub(crate) enum Event {
 pub(crate) struct ReceiveWindow {
     size: u32,
     /// Bytes received and not yet credited back with WINDOW_UPDATE.
-    arrived: u32,
+    received: u32,
     /// The part of `received` that has been consumed.
-    read: u32,
+    consumed: u32,
 }
 
 impl ReceiveWindow {
     pub(crate) fn new(size: u32) -> ReceiveWindow {
-        ReceiveWindow { size, arrived: 0, read: 0 }
+        ReceiveWindow { size, received: 0, consumed: 0 }
     }
 
     /// Accounts for received bytes. Returns false if they exceed the window.
     pub(crate) fn admit(&mut self, bytes: usize) -> bool {
-        let fits = bytes <= (self.size - self.arrived) as usize;
+        let fits = bytes <= (self.size - self.received) as usize;
         if fits {
-            self.arrived += bytes as u32;
+            self.received += bytes as u32;
         }
         fits
     }
 
     /// Marks bytes as consumed. Sends WINDOW_UPDATE once they reach a quarter of the window.
     pub(crate) fn release(&mut self, bytes: usize, stream: u32, out: &mut Vec<u8>) {
-        self.read += bytes as u32;
-        if self.read >= self.size / 4 {
-            frame::write(out, WINDOW_UPDATE, 0, stream, &self.read.to_be_bytes());
-            self.arrived -= std::mem::take(&mut self.read);
+        self.consumed += bytes as u32;
+        if self.consumed >= self.size / 4 {
+            frame::write(out, WINDOW_UPDATE, 0, stream, &self.consumed.to_be_bytes());
+            self.received -= std::mem::take(&mut self.consumed);
         }
     }
 }
@@ -150,16 +150,19 @@ impl Stream {
     pub(crate) fn count_content(&mut self, bytes: usize, is_last: bool) -> bool {
         let Some(expected) = self.expected_bytes else { return true };
         self.expected_bytes = expected.checked_sub(bytes as u64);
-        self.expected_bytes.is_some_and(|left| left == 0 || !is_last)
+        self.expected_bytes.is_some_and(|remaining| remaining == 0 || !is_last)
     }
 }
 
 impl ConnectionState {
     pub(crate) fn new(settings: ConnectionSettings) -> ConnectionState {
-        assert!(settings.stream_window.min(settings.connection_window) >= FIRST_WINDOW, "windows must be at least the default size: {settings:?}");
+        assert!(
+            settings.stream_window.min(settings.connection_window) >= DEFAULT_WINDOW,
+            "windows must be at least the default size: {settings:?}"
+        );
         let mut state = ConnectionState {
             settings,
-            phase: ConnectionPhase::Greeting,
+            phase: ConnectionPhase::AwaitingSettings,
             streams: ByStream::default(),
             last_stream: 0,
             last_reset: 0,
@@ -169,10 +172,10 @@ impl ConnectionState {
             events: Vec::new(),
             window: ReceiveWindow::new(settings.connection_window),
             out: Vec::new(),
-            send_window: FIRST_WINDOW.into(),
-            initial_send_window: FIRST_WINDOW.into(),
+            send_window: DEFAULT_WINDOW.into(),
+            initial_send_window: DEFAULT_WINDOW.into(),
             blocked: VecDeque::new(),
-            owes_table_size: false,
+            needs_table_size_update: false,
         };
         state.send_preface();
         state

@@ -9,19 +9,19 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
 
-const ANSWER_BYTES: usize = 16 << 20;
+const RESPONSE_BYTES: usize = 16 << 20;
 /// Response offset at which a second client sends a byte.
-const MEANWHILE_BYTES: usize = 1 << 20;
+const TRIGGER_BYTES: usize = 1 << 20;
 
 /// A mock socket that accepts every write immediately.
-struct QuickClient {
+struct FastClient {
     unsent: Vec<u8>,
-    taken: Arc<AtomicUsize>,
+    received: Arc<AtomicUsize>,
     writes: Arc<AtomicUsize>,
     other: Option<UnixStream>,
 }
 
-impl AsyncRead for QuickClient {
+impl AsyncRead for FastClient {
     fn poll_read(mut self: Pin<&mut Self>, _: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<std::io::Result<()>> {
         if self.unsent.is_empty() {
             return Poll::Pending;
@@ -31,11 +31,11 @@ impl AsyncRead for QuickClient {
     }
 }
 
-impl AsyncWrite for QuickClient {
+impl AsyncWrite for FastClient {
     fn poll_write(mut self: Pin<&mut Self>, _: &mut Context<'_>, bytes: &[u8]) -> Poll<std::io::Result<usize>> {
         self.writes.fetch_add(1, Ordering::Relaxed);
-        let taken = self.taken.fetch_add(bytes.len(), Ordering::Relaxed);
-        if let Some(mut other) = self.other.take_if(|_| taken >= MEANWHILE_BYTES) {
+        let received = self.received.fetch_add(bytes.len(), Ordering::Relaxed);
+        if let Some(mut other) = self.other.take_if(|_| received >= TRIGGER_BYTES) {
             other.write_all(b"x")?;
         }
         Poll::Ready(Ok(bytes.len()))
@@ -51,7 +51,7 @@ impl AsyncWrite for QuickClient {
 }
 
 #[tokio::test]
-async fn another_socket_is_read_within_a_few_writes_of_a_long_answer() {
+async fn large_response_does_not_starve_other_sockets() {
     let (other, socket) = UnixStream::pair().unwrap();
     socket.set_nonblocking(true).unwrap();
     let mut socket = tokio::net::UnixStream::from_std(socket).unwrap();
@@ -59,24 +59,24 @@ async fn another_socket_is_read_within_a_few_writes_of_a_long_answer() {
     let unsent = [
         frame(SETTINGS, 0, 0, &[&[0, 4], &window[..]].concat()),
         frame(WINDOW_UPDATE, 0, 0, &window),
-        ask(1, &format!("/bytes/{ANSWER_BYTES}")),
+        request_frame(1, &format!("/bytes/{RESPONSE_BYTES}")),
     ];
-    let taken = Arc::new(AtomicUsize::new(0));
-    let client = QuickClient { unsent: unsent.concat(), taken: taken.clone(), writes: Arc::default(), other: Some(other) };
-    tokio::spawn(http2::Connection::new(Box::new(client), USUAL, service(&Arc::default())));
-    let heard = tokio::spawn(async move { socket.read_u8().await.map(|_| taken.load(Ordering::Relaxed)) });
-    let waited = heard.await.unwrap().unwrap() - MEANWHILE_BYTES;
-    assert!(waited <= 300 << 10, "{waited} bytes were written first");
+    let received = Arc::new(AtomicUsize::new(0));
+    let client = FastClient { unsent: unsent.concat(), received: received.clone(), writes: Arc::default(), other: Some(other) };
+    tokio::spawn(http2::Connection::new(Box::new(client), DEFAULT_SETTINGS, service(&Arc::default())));
+    let reader = tokio::spawn(async move { socket.read_u8().await.map(|_| received.load(Ordering::Relaxed)) });
+    let delay_bytes = reader.await.unwrap().unwrap() - TRIGGER_BYTES;
+    assert!(delay_bytes <= 300 << 10, "{delay_bytes} bytes were written first");
 }
 
 #[tokio::test]
-async fn calls_that_arrive_together_are_answered_in_one_write() {
-    let calls = (0..20).flat_map(|call| ask(1 + 2 * call, "/bytes/1000"));
+async fn concurrent_responses_share_one_write() {
+    let calls = (0..20).flat_map(|call| request_frame(1 + 2 * call, "/bytes/1000"));
     let unsent = frame(SETTINGS, 0, 0, &[]).into_iter().chain(calls).collect();
-    let (taken, writes) = (Arc::<AtomicUsize>::default(), Arc::<AtomicUsize>::default());
-    let client = QuickClient { unsent, taken: taken.clone(), writes: writes.clone(), other: None };
-    tokio::spawn(http2::Connection::new(Box::new(client), USUAL, service(&Arc::default())));
-    while taken.load(Ordering::Relaxed) < 20_000 {
+    let (received, writes) = (Arc::<AtomicUsize>::default(), Arc::<AtomicUsize>::default());
+    let client = FastClient { unsent, received: received.clone(), writes: writes.clone(), other: None };
+    tokio::spawn(http2::Connection::new(Box::new(client), DEFAULT_SETTINGS, service(&Arc::default())));
+    while received.load(Ordering::Relaxed) < 20_000 {
         tokio::task::yield_now().await;
     }
     assert_eq!(writes.load(Ordering::Relaxed), 1);

@@ -1,6 +1,6 @@
 //! Interoperability with hyper's client, which closes the connection on any protocol violation.
 
-use crate::support::{USUAL, serve};
+use crate::support::{DEFAULT_SETTINGS, serve};
 use bytes::Bytes;
 use http::Request;
 use http_body_util::{BodyExt, Full};
@@ -21,17 +21,17 @@ fn request(path: &str, body: Bytes) -> Request<Full<Bytes>> {
 }
 
 #[tokio::test]
-async fn bodies_of_every_size_come_back_whole_through_small_windows() {
+async fn bodies_round_trip_through_small_windows() {
     for window in [1_000, 65_535, 1 << 20] {
-        let (socket, _server) = serve(USUAL);
+        let (socket, _server) = serve(DEFAULT_SETTINGS);
         let client = connect(socket, window).await;
         let calls = [0, 1, 16_383, 16_384, 16_385, 65_535, 65_536, 300_000].repeat(3).into_iter().map(|size: usize| {
             let body: Bytes = (0..size).map(|number| (number % 251) as u8).collect();
-            let answer = client.clone().send_request(request("/echo", body.clone()));
+            let response = client.clone().send_request(request("/echo", body.clone()));
             tokio::spawn(async move {
-                let answer = answer.await.unwrap().into_body().collect().await.unwrap();
-                assert_eq!(answer.trailers().unwrap()["end"], "yes");
-                assert!(answer.to_bytes() == body, "{size} bytes through a window of {window}");
+                let response = response.await.unwrap().into_body().collect().await.unwrap();
+                assert_eq!(response.trailers().unwrap()["end"], "yes");
+                assert!(response.to_bytes() == body, "{size} bytes through a window of {window}");
             })
         });
         for call in calls.collect::<Vec<_>>() {
@@ -41,8 +41,8 @@ async fn bodies_of_every_size_come_back_whole_through_small_windows() {
 }
 
 #[tokio::test]
-async fn an_answer_that_is_not_read_holds_up_no_other() {
-    let (socket, _server) = serve(USUAL);
+async fn unread_response_does_not_block_other_streams() {
+    let (socket, _server) = serve(DEFAULT_SETTINGS);
     let mut client = connect(socket, 1_000).await;
     let unread = client.send_request(request("/bytes/1000000", Bytes::new())).await.unwrap();
     assert_eq!(unread.headers()["content-length"], "1000000");
@@ -51,8 +51,8 @@ async fn an_answer_that_is_not_read_holds_up_no_other() {
 }
 
 #[tokio::test]
-async fn a_panic_ends_its_own_call_only() {
-    let (socket, _server) = serve(USUAL);
+async fn panic_affects_only_its_call() {
+    let (socket, _server) = serve(DEFAULT_SETTINGS);
     let mut client = connect(socket, 65_535).await;
     assert!(client.send_request(request("/unknown", Bytes::new())).await.is_err());
     assert!(client.send_request(request("/bytes/1", Bytes::new())).await.is_ok());

@@ -27,7 +27,7 @@ pub(crate) const END_HEADERS: u8 = 4;
 /// The memory budget of each connection.
 pub(crate) const MEMORY_BYTES: usize = 2 << 20;
 
-pub(crate) const USUAL: ConnectionSettings = ConnectionSettings {
+pub(crate) const DEFAULT_SETTINGS: ConnectionSettings = ConnectionSettings {
     stream_window: 65_535,
     connection_window: 1 << 20,
     streams_max: u32::MAX,
@@ -73,14 +73,14 @@ pub(crate) fn service(waiting: &Arc<()>) -> Service {
 pub(crate) fn serve(settings: ConnectionSettings) -> (DuplexStream, Server) {
     let (client, mut socket) = duplex(8 << 10);
     let (waiting, shut_down) = (Arc::new(()), Arc::new(Notify::new()));
-    let (service, told) = (service(&waiting), shut_down.clone());
+    let (service, shutdown_signal) = (service(&waiting), shut_down.clone());
     let task = tokio::spawn(async move {
         socket.read_exact(&mut [0; PREFACE.len()]).await?;
         let mut connection = Connection::new(Box::new(socket), settings, service);
         connection.limit_memory(Box::new(|bytes| bytes <= MEMORY_BYTES));
         tokio::select! {
-            ended = &mut connection => return ended,
-            () = told.notified() => connection.shut_down(),
+            result = &mut connection => return result,
+            () = shutdown_signal.notified() => connection.shut_down(),
         }
         connection.await
     });
@@ -101,7 +101,7 @@ pub(crate) fn block(headers: &[(&str, &str)]) -> Vec<u8> {
 }
 
 /// A request without a body.
-pub(crate) fn ask(stream: u32, path: &str) -> Vec<u8> {
+pub(crate) fn request_frame(stream: u32, path: &str) -> Vec<u8> {
     frame(HEADERS, END_HEADERS | END_STREAM, stream, &block(&[(":path", path)]))
 }
 
@@ -120,12 +120,12 @@ impl Client {
     pub(crate) async fn connect(settings: ConnectionSettings) -> (Client, Server) {
         let (socket, server) = serve(settings);
         let mut client = Client(socket);
-        client.say(&[PREFACE, &frame(SETTINGS, 0, 0, &[])].concat()).await;
-        client.until(|frame| (frame.kind, frame.flags) == (SETTINGS, ACK)).await;
+        client.send(&[PREFACE, &frame(SETTINGS, 0, 0, &[])].concat()).await;
+        client.read_until(|frame| (frame.kind, frame.flags) == (SETTINGS, ACK)).await;
         (client, server)
     }
 
-    pub(crate) async fn say(&mut self, bytes: &[u8]) {
+    pub(crate) async fn send(&mut self, bytes: &[u8]) {
         self.0.write_all(bytes).await.unwrap();
     }
 
@@ -139,18 +139,18 @@ impl Client {
         Some(Frame { kind, flags, stream: u32::from_be_bytes(stream), payload })
     }
 
-    pub(crate) async fn until(&mut self, wanted: impl Fn(&Frame) -> bool) -> Frame {
+    pub(crate) async fn read_until(&mut self, predicate: impl Fn(&Frame) -> bool) -> Frame {
         loop {
             let frame = self.next().await.expect("connection is open");
-            if wanted(&frame) {
+            if predicate(&frame) {
                 return frame;
             }
         }
     }
 
     /// Returns the response body, or the error code if the stream was reset.
-    pub(crate) async fn answer(&mut self, stream: u32) -> Result<String, u8> {
-        let frame = self.until(|frame| frame.stream == stream && [DATA, RST_STREAM].contains(&frame.kind)).await;
+    pub(crate) async fn response(&mut self, stream: u32) -> Result<String, u8> {
+        let frame = self.read_until(|frame| frame.stream == stream && [DATA, RST_STREAM].contains(&frame.kind)).await;
         if frame.kind == DATA { Ok(String::from_utf8(frame.payload).unwrap()) } else { Err(frame.payload[3]) }
     }
 
@@ -158,7 +158,7 @@ impl Client {
     pub(crate) async fn settle(&mut self) -> Vec<Frame> {
         let mut frames = Vec::new();
         for _ in 0..2 {
-            self.say(&frame(PING, 0, 0, &[1; 8])).await;
+            self.send(&frame(PING, 0, 0, &[1; 8])).await;
             while let Some(frame) = self.next().await.filter(|frame| (frame.kind, frame.flags) != (PING, ACK)) {
                 frames.push(frame);
             }

@@ -254,7 +254,7 @@ mod tests {
         for ballot in [raft::VoteKind::Real, raft::VoteKind::Pre] {
             for (decision, granted) in [
                 (raft::Decision::Voted { candidate, ballot, term }, true),
-                (raft::Decision::RefusedVote { candidate, ballot, term, because: raft::Refusal::Leads }, false),
+                (raft::Decision::RefusedVote { candidate, ballot, term, because: raft::VoteRejection::Leads }, false),
                 (raft::Decision::KeptWaiting { candidate, leader: NodeId(1), left: Duration::ZERO }, false),
             ] {
                 assert_eq!(Event::from(&decision).vote(), Some(("8e9e05c5", granted)), "{decision}");

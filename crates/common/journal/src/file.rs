@@ -10,7 +10,7 @@
 //! Syncing is best effort. A power failure may tear the last line or lose the last few; nothing depends on them.
 
 use std::{fmt, io};
-use storage::{Disk, DiskOperation, Fault, File, escape_controls, fault};
+use storage::{Disk, DiskError, DiskOperation, File, disk_error, escape_controls};
 
 const LOCK: &str = "lock";
 const FILE: &str = "journal";
@@ -40,26 +40,26 @@ pub struct Journal {
     unsynced: Option<File>,
     length: u64,
     /// The first line of each new file.
-    heading: Option<String>,
+    header: Option<String>,
     /// Whether the file's directory entry still needs a sync.
-    is_new: bool,
+    needs_dir_sync: bool,
 }
 
 impl Journal {
     /// Opens a member's journal for appending.
-    pub fn open(disk: &Disk) -> Result<Journal, Fault> {
+    pub fn open(disk: &Disk) -> Result<Journal, DiskError> {
         Journal::open_as(disk, FILE)
     }
 
     /// Like [`Journal::open`], with a custom file name.
-    pub fn open_as(disk: &Disk, name: &'static str) -> Result<Journal, Fault> {
-        let (file, is_new) = match disk.open(name) {
+    pub fn open_as(disk: &Disk, name: &'static str) -> Result<Journal, DiskError> {
+        let (file, needs_dir_sync) = match disk.open(name) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => (disk.create(name), true),
             opened => (opened, false),
         };
-        let file = file.map_err(fault(disk, DiskOperation::Open, name))?;
-        let length = file.len().map_err(fault(disk, DiskOperation::Read, name))?;
-        let mut journal = Journal { disk: disk.clone(), name, file, unsynced: None, length, heading: None, is_new };
+        let file = file.map_err(disk_error(disk, DiskOperation::Open, name))?;
+        let length = file.len().map_err(disk_error(disk, DiskOperation::Read, name))?;
+        let mut journal = Journal { disk: disk.clone(), name, file, unsynced: None, length, header: None, needs_dir_sync };
         if length > 0 {
             // Terminate the last line, which may be torn.
             journal.write(b"\n")?;
@@ -69,12 +69,12 @@ impl Journal {
 
     /// Appends a line to the journal of a stopped member, for example to record a startup failure. Does nothing if there is no
     /// journal or the directory is locked. Skips a duplicate of the last line, so that a restart loop cannot fill the journal.
-    pub fn add(disk: &Disk, time: &str, text: &str) -> Result<(), Fault> {
-        Journal::add_as(disk, LOCK, FILE, time, text)
+    pub fn append_offline(disk: &Disk, time: &str, text: &str) -> Result<(), DiskError> {
+        Journal::append_offline_as(disk, LOCK, FILE, time, text)
     }
 
     /// Like [`Journal::append_offline`], with custom lock and journal file names.
-    pub fn add_as(disk: &Disk, lock: &str, name: &'static str, time: &str, text: &str) -> Result<(), Fault> {
+    pub fn append_offline_as(disk: &Disk, lock: &str, name: &'static str, time: &str, text: &str) -> Result<(), DiskError> {
         let Some(last) = Journal::tail_of(disk, name, 1)?.pop() else { return Ok(()) };
         let Ok(_lock) = disk.lock(lock) else { return Ok(()) };
         if last.text != one_line(text) {
@@ -86,48 +86,52 @@ impl Journal {
     }
 
     /// Appends a line. Line breaks in `text` become spaces.
-    pub fn append(&mut self, time: &str, text: &str) -> Result<(), Fault> {
+    pub fn append(&mut self, time: &str, text: &str) -> Result<(), DiskError> {
         if self.length >= BYTES_MAX {
-            self.disk.rename(self.name, &old(self.name)).map_err(fault(&self.disk, DiskOperation::Rename, self.name))?;
-            let file = self.disk.create(self.name).map_err(fault(&self.disk, DiskOperation::Create, self.name))?;
+            self.disk.rename(self.name, &rotated_name(self.name)).map_err(disk_error(
+                &self.disk,
+                DiskOperation::Rename,
+                self.name,
+            ))?;
+            let file = self.disk.create(self.name).map_err(disk_error(&self.disk, DiskOperation::Create, self.name))?;
             self.unsynced = Some(std::mem::replace(&mut self.file, file));
-            (self.length, self.is_new) = (0, true);
-            if let Some(heading) = self.heading.clone() {
-                self.write(heading.as_bytes())?;
+            (self.length, self.needs_dir_sync) = (0, true);
+            if let Some(header) = self.header.clone() {
+                self.write(header.as_bytes())?;
             }
         }
         self.write(line(time, text).as_bytes())
     }
 
     /// Appends a line that also begins each later file, so that the newest file alone identifies its member.
-    pub fn begin(&mut self, time: &str, text: &str) -> Result<(), Fault> {
+    pub fn append_header(&mut self, time: &str, text: &str) -> Result<(), DiskError> {
         self.append(time, text)?;
-        self.heading = Some(line(time, text));
+        self.header = Some(line(time, text));
         Ok(())
     }
 
     /// Makes all appended lines durable.
-    pub fn sync(&mut self) -> Result<(), Fault> {
+    pub fn sync(&mut self) -> Result<(), DiskError> {
         if let Some(file) = self.unsynced.take() {
-            file.sync().map_err(fault(&self.disk, DiskOperation::Sync, &old(self.name)))?;
+            file.sync().map_err(disk_error(&self.disk, DiskOperation::Sync, &rotated_name(self.name)))?;
         }
-        self.file.sync().map_err(fault(&self.disk, DiskOperation::Sync, self.name))?;
-        if self.is_new {
-            self.disk.sync_dir("").map_err(fault(&self.disk, DiskOperation::Sync, ""))?;
-            self.is_new = false;
+        self.file.sync().map_err(disk_error(&self.disk, DiskOperation::Sync, self.name))?;
+        if self.needs_dir_sync {
+            self.disk.sync_dir("").map_err(disk_error(&self.disk, DiskOperation::Sync, ""))?;
+            self.needs_dir_sync = false;
         }
         Ok(())
     }
 
     /// The last `count` lines of a member's journal, oldest first. Needs no lock: the member may be running.
-    pub fn tail(disk: &Disk, count: usize) -> Result<Vec<JournalLine>, Fault> {
+    pub fn tail(disk: &Disk, count: usize) -> Result<Vec<JournalLine>, DiskError> {
         Journal::tail_of(disk, FILE, count)
     }
 
     /// Like [`Journal::tail`], with a custom file name.
-    pub fn tail_of(disk: &Disk, name: &str, count: usize) -> Result<Vec<JournalLine>, Fault> {
+    pub fn tail_of(disk: &Disk, name: &str, count: usize) -> Result<Vec<JournalLine>, DiskError> {
         let mut lines = Vec::new();
-        for path in [&*old(name), name] {
+        for path in [&*rotated_name(name), name] {
             let bytes = match disk.open(path) {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
                 opened => opened.and_then(|file| {
@@ -137,15 +141,15 @@ impl Journal {
                     Ok(bytes)
                 }),
             };
-            let bytes = bytes.map_err(fault(disk, DiskOperation::Read, path))?;
+            let bytes = bytes.map_err(disk_error(disk, DiskOperation::Read, path))?;
             lines.extend(bytes.split(|&byte| byte == b'\n').filter_map(parse));
         }
         lines.drain(..lines.len().saturating_sub(count));
         Ok(lines)
     }
 
-    fn write(&mut self, bytes: &[u8]) -> Result<(), Fault> {
-        self.file.write_at(self.length, bytes).map_err(fault(&self.disk, DiskOperation::Write, self.name))?;
+    fn write(&mut self, bytes: &[u8]) -> Result<(), DiskError> {
+        self.file.write_at(self.length, bytes).map_err(disk_error(&self.disk, DiskOperation::Write, self.name))?;
         self.length += bytes.len() as u64;
         Ok(())
     }
@@ -159,7 +163,7 @@ fn one_line(text: &str) -> String {
     escape_controls(&text.replace(['\n', '\r'], " "), &['\t'])
 }
 
-fn old(name: &str) -> String {
+fn rotated_name(name: &str) -> String {
     format!("{name}.old")
 }
 

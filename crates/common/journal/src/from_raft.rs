@@ -2,15 +2,15 @@
 
 use crate::{Event, Reason, millis};
 use consensus::NodeId;
-use raft::{CampaignReason, Decision, Ineligibility, Refusal, StepDownReason, VoteKind};
+use raft::{CampaignReason, Decision, Ineligibility, StepDownReason, VoteKind, VoteRejection};
 
 impl From<&Decision> for Event {
     fn from(decision: &Decision) -> Event {
         match *decision {
-            Decision::Stood { ballot, term, why } => {
-                Event::Campaigned { term, pre_vote: ballot == VoteKind::Pre, reason: why.into() }
+            Decision::Stood { ballot, term, why: reason } => {
+                Event::Campaigned { term, pre_vote: ballot == VoteKind::Pre, reason: reason.into() }
             }
-            Decision::DidNotStand(because) => Event::CampaignSkipped { reason: because.into() },
+            Decision::DidNotStand(reason) => Event::CampaignSkipped { reason: reason.into() },
             Decision::StoodBack { before, asked_first: true, .. } => {
                 Event::CampaignWithdrawn { candidate: before.to_string(), reason: Reason::PeerCampaignedFirst }
             }
@@ -25,16 +25,16 @@ impl From<&Decision> for Event {
             Decision::Voted { candidate, ballot, term } => {
                 Event::VoteGranted { candidate: candidate.to_string(), term, pre_vote: ballot == VoteKind::Pre }
             }
-            Decision::RefusedVote { candidate, ballot, term, because } => Event::VoteRejected {
+            Decision::RefusedVote { candidate, ballot, term, because: reason } => Event::VoteRejected {
                 candidate: candidate.to_string(),
                 term,
                 pre_vote: ballot == VoteKind::Pre,
-                reason: because.into(),
+                reason: reason.into(),
             },
             Decision::KeptWaiting { candidate, .. } => Event::VoteDeferred { candidate: candidate.to_string() },
             Decision::AdoptedTerm { term, from } => Event::TermAdopted { peer: from.to_string(), term },
-            Decision::SteppedDown { term, because } => Event::SteppedDown { term: Some(term), reason: because.into() },
-            Decision::HandsOver { because } => Event::TransferNeeded { reason: because.into() },
+            Decision::SteppedDown { term, because: reason } => Event::SteppedDown { term: Some(term), reason: reason.into() },
+            Decision::HandsOver { because: reason } => Event::TransferNeeded { reason: reason.into() },
             Decision::WasAway { lasted } => Event::Paused { elapsed_ms: millis(lasted) },
             Decision::ToldOfTerm { leader, mine, .. } => Event::TermReported { leader: leader.to_string(), term: mine },
             Decision::RefusedAppend { leader, previous, .. } => {
@@ -93,18 +93,18 @@ impl From<Ineligibility> for Reason {
     }
 }
 
-impl From<Refusal> for Reason {
-    fn from(reason: Refusal) -> Reason {
+impl From<VoteRejection> for Reason {
+    fn from(reason: VoteRejection) -> Reason {
         match reason {
-            Refusal::Lease { .. } => Reason::LeaseActive,
-            Refusal::Leads => Reason::IsLeader,
-            Refusal::PromisedBefore { .. } => Reason::RecentlyRestarted,
-            Refusal::LogBehind { .. } => Reason::PeerBehind,
-            Refusal::AlreadyVoted { .. } => Reason::AlreadyVoted,
-            Refusal::LeaderKnown { .. } => Reason::LeaderKnown,
-            Refusal::LowerTerm { .. } => Reason::StaleTerm,
-            Refusal::StandsItself => Reason::IsCandidate,
-            Refusal::Abstains => Reason::DataLost,
+            VoteRejection::Lease { .. } => Reason::LeaseActive,
+            VoteRejection::Leads => Reason::IsLeader,
+            VoteRejection::PromisedBefore { .. } => Reason::RecentlyRestarted,
+            VoteRejection::LogBehind { .. } => Reason::PeerBehind,
+            VoteRejection::AlreadyVoted { .. } => Reason::AlreadyVoted,
+            VoteRejection::LeaderKnown { .. } => Reason::LeaderKnown,
+            VoteRejection::LowerTerm { .. } => Reason::StaleTerm,
+            VoteRejection::StandsItself => Reason::IsCandidate,
+            VoteRejection::Abstains => Reason::DataLost,
         }
     }
 }

@@ -15,8 +15,8 @@ impl From<&Decision> for Event {
             Decision::JoinedRound { round, from, .. } => Event::RoundJoined { peer: decimal(from), round },
             Decision::Prefers { vote, .. } => Event::VoteChanged { candidate: vote.leader.to_string() },
             Decision::NotEnough { agree, of } => Event::NoQuorum { votes: agree, voters: of },
-            Decision::Elected { leader, round, agree, of, because } => {
-                Event::ElectionEnded { leader: decimal(leader), round, votes: agree, voters: of, down: voters_down(because) }
+            Decision::Elected { leader, round, agree, of, because: reason } => {
+                Event::ElectionEnded { leader: decimal(leader), round, votes: agree, voters: of, down: voters_down(reason) }
             }
             Decision::Joins { leader, round } => Event::LeaderFound { leader: decimal(leader), round },
             Decision::Leads { epoch, have, of, .. } => Event::Leading { term: epoch, votes: have, voters: of },
@@ -32,9 +32,11 @@ impl From<&Decision> for Event {
             }
             Decision::WantsSnapshot { leader, .. } => Event::SnapshotRequested { leader: decimal(leader) },
             Decision::Reconfigured { version, voters } => Event::Reconfigured { zxid: zxid(version), voters },
-            Decision::Left { leader, because } => Event::LeaderLeft { leader: decimal(leader), reason: because.into() },
-            Decision::StoppedLeading { epoch, because } => Event::SteppedDown { term: epoch, reason: because.into() },
-            Decision::Dismissed { learner, because } => Event::LearnerDropped { peer: decimal(learner), reason: because.into() },
+            Decision::Left { leader, because: reason } => Event::LeaderLeft { leader: decimal(leader), reason: reason.into() },
+            Decision::StoppedLeading { epoch, because: reason } => Event::SteppedDown { term: epoch, reason: reason.into() },
+            Decision::Dismissed { learner, because: reason } => {
+                Event::LearnerDropped { peer: decimal(learner), reason: reason.into() }
+            }
             Decision::Nonsense { from, .. } => Event::MessageIgnored { peer: decimal(from), reason: Reason::ProtocolViolation },
         }
     }

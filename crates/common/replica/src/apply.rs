@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 use consensus::{Entry, EntryKind, Position, Role, StateMachine};
 
 /// Bytes of entries and responses after which the replica yields to the driver.
-const APPLY_BYTES_PER_PAUSE: usize = 4 << 20;
+const APPLY_BYTES_PER_YIELD: usize = 4 << 20;
 
 /// The queue of entries to apply.
 pub(crate) struct ApplyQueue<Event> {
@@ -18,7 +18,7 @@ pub(crate) struct ApplyQueue<Event> {
     entries: VecDeque<Entry>,
     unfinished: Option<UnfinishedCommand<Event>>,
     /// Whether an incremental step has run in this loop iteration.
-    had_part: bool,
+    stepped: bool,
 }
 
 /// A partially applied command.
@@ -30,14 +30,14 @@ struct UnfinishedCommand<Event> {
 
 impl<Event> Default for ApplyQueue<Event> {
     fn default() -> Self {
-        ApplyQueue { entries: VecDeque::new(), unfinished: None, had_part: false }
+        ApplyQueue { entries: VecDeque::new(), unfinished: None, stepped: false }
     }
 }
 
 impl<Event> ApplyQueue<Event> {
     /// Allows the next incremental step.
-    pub(crate) fn begin_turn(&mut self) {
-        self.had_part = false;
+    pub(crate) fn begin_iteration(&mut self) {
+        self.stepped = false;
     }
 
     pub(crate) fn is_unfinished(&self) -> bool {
@@ -54,7 +54,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
 
     /// Runs the next step of a partially applied command. If that completes it, applies the queued entries.
     pub(crate) fn continue_applying(&mut self, effects: &mut Effects<M>) {
-        if self.applying.had_part {
+        if self.applying.stepped {
             return;
         }
         let Some(mut unfinished) = self.applying.unfinished.take() else { return };
@@ -74,13 +74,13 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
             }
         }
         let position = self.machine.applied();
-        if self.applied_bytes > APPLY_BYTES_PER_PAUSE {
+        if self.applied_bytes > APPLY_BYTES_PER_YIELD {
             (self.unreported_applied, self.applied_bytes) = (Some(position), 0);
         } else {
             effects.push(Effect::Command(ProtocolCommand::Applied(position)));
         }
         if !self.applying.is_unfinished() {
-            self.consider_snapshot(effects);
+            self.maybe_snapshot(effects);
         }
     }
 
@@ -91,9 +91,9 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         assert!(position.index == before.index + 1 || position.epoch > before.epoch, "applied {position} after {before}");
         let DecodedEntry { id, command } = match self.codec.decode(entry) {
             Ok(decoded) => decoded,
-            Err(why) => {
+            Err(error) => {
                 self.stopped = true;
-                effects.push(Effect::Stop(format!("cannot apply log entry {position}: {why}")));
+                effects.push(Effect::Stop(format!("cannot apply log entry {position}: {error}")));
                 return false;
             }
         };
@@ -110,10 +110,10 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         }
         // The initial membership is complete once the epoch of the bootstrap entries ends.
         if begins_epoch || entry.kind == EntryKind::Configuration {
-            self.note_members(effects);
+            self.update_membership(effects);
         }
         if begins_epoch {
-            self.settle_before(position.epoch, effects);
+            self.resolve_before_epoch(position.epoch, effects);
         }
         true
     }
@@ -122,14 +122,14 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
     /// iteration.
     fn finish(&mut self, applied: UnfinishedCommand<M::Event>, response: Option<M::Response>, effects: &mut Effects<M>) -> bool {
         let Some(response) = response else {
-            self.applying.had_part = true;
+            self.applying.stepped = true;
             self.applying.unfinished = Some(applied);
             return false;
         };
         let UnfinishedCommand { id, position, events } = applied;
         self.applied_bytes += M::response_weight(&response);
         if !events.is_empty() {
-            effects.push(Effect::Happened { position, events });
+            effects.push(Effect::Notify { position, events });
         }
         if let Some(id) = id {
             self.respond(id, response, effects);
@@ -139,7 +139,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
 
     /// Notifies the state machine of leadership once all entries of earlier epochs are applied. In Raft, that is when the
     /// leader's no-op is applied. A Zab epoch has no such entry, so there it is when the epoch's first proposal is allowed.
-    pub(crate) fn begin_to_lead(&mut self) {
+    pub(crate) fn maybe_start_leading(&mut self) {
         if self.leading || self.role != Role::Leader {
             return;
         }

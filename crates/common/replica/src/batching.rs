@@ -40,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nothing_waits_before_the_first_commit_of_an_epoch() {
+    fn no_delay_before_first_commit_of_epoch() {
         let round = ReplicationRound::begin(Position::new(3, 11), 5, Instant::ZERO, Duration::from_millis(3));
         assert!(!round.delays_next(Instant::ZERO, Position::new(2, 9)));
         assert!(round.delays_next(Instant::ZERO, Position::new(3, 10)));

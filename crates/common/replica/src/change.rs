@@ -1,20 +1,20 @@
 //! Membership changes. They go into the log one at a time, and take effect when they are applied (as in etcd).
 
 use crate::request::{UnsentRequests, WriteRequest};
-use crate::respond::refuse;
-use crate::{Codec, Effect, Effects, ProtocolCommand, Refusal, Replica};
+use crate::respond::reject;
+use crate::{Codec, Effect, Effects, ProtocolCommand, Rejection, Replica};
 use consensus::{DropReason, Position, StateMachine};
 
 /// A leader's membership changes that the protocol has not accepted yet.
 pub(crate) struct PendingMemberChanges<R> {
     pub(crate) waiting: UnsentRequests<R>,
-    offered: Option<OfferedChange<R>>,
+    submitted: Option<SubmittedChange<R>>,
     /// The applied position when the protocol rejected the first queued change because an earlier one was still unapplied.
-    refused_at: Option<Position>,
+    rejected_at: Option<Position>,
 }
 
 /// A membership change that awaits the protocol's decision.
-struct OfferedChange<R> {
+struct SubmittedChange<R> {
     request: WriteRequest<R>,
     epoch: u64,
     /// The applied position at submission.
@@ -23,43 +23,44 @@ struct OfferedChange<R> {
 
 impl<R> Default for PendingMemberChanges<R> {
     fn default() -> Self {
-        PendingMemberChanges { waiting: UnsentRequests::default(), offered: None, refused_at: None }
+        PendingMemberChanges { waiting: UnsentRequests::default(), submitted: None, rejected_at: None }
     }
 }
 
 impl<R> PendingMemberChanges<R> {
     pub(crate) fn len(&self) -> usize {
-        self.waiting.len() + usize::from(self.offered.is_some())
+        self.waiting.len() + usize::from(self.submitted.is_some())
     }
 }
 
 impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
     /// Submits the next change if the protocol can accept one.
-    pub(crate) fn hand_over_change(&mut self, effects: &mut Effects<M>) {
+    pub(crate) fn submit_change(&mut self, effects: &mut Effects<M>) {
         let Some(next) = self.next() else {
             // The next leader may accept them.
-            self.changes.refused_at = None;
+            self.changes.rejected_at = None;
             self.unsent.append(&mut self.changes.waiting);
             return;
         };
         let applied = self.machine.applied();
         // The protocol learns the applied position at the next event.
         if self.unreported_applied.is_some()
-            || self.changes.offered.is_some()
-            || self.changes.refused_at.is_some_and(|at| applied <= at)
+            || self.changes.submitted.is_some()
+            || self.changes.rejected_at.is_some_and(|at| applied <= at)
         {
             return;
         }
         let Some(request) = self.changes.waiting.pop() else { return };
         let change = request.encoded.clone();
         effects.push(Effect::Command(ProtocolCommand::Reconfigure { leadership: self.leadership, change }));
-        self.changes.refused_at = None;
-        self.changes.offered = Some(OfferedChange { request, epoch: next.epoch, applied });
+        self.changes.rejected_at = None;
+        self.changes.submitted = Some(SubmittedChange { request, epoch: next.epoch, applied });
     }
 
-    pub(crate) fn on_change_judged(&mut self, judged: Result<(), DropReason>, effects: &mut Effects<M>) {
-        let OfferedChange { request, epoch, applied } = self.changes.offered.take().expect("a membership change was submitted");
-        match judged {
+    pub(crate) fn on_reconfigure_result(&mut self, result: Result<(), DropReason>, effects: &mut Effects<M>) {
+        let SubmittedChange { request, epoch, applied } =
+            self.changes.submitted.take().expect("a membership change was submitted");
+        match result {
             Ok(()) => {
                 let WriteRequest { id, token, deadline, encoded, .. } = request;
                 self.waiting.insert(id, token, epoch, None, deadline, encoded);
@@ -72,15 +73,15 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
             // Retry if a new leader is still applying inherited entries. Otherwise a concurrent change may have invalidated the
             // request, so the client must check again.
             Err(DropReason::Busy) if applied.epoch < epoch => {
-                self.changes.refused_at = Some(applied);
+                self.changes.rejected_at = Some(applied);
                 self.changes.waiting.push_front(request);
             }
-            Err(_) => refuse(request.token, Refusal::TooManyRequests, effects),
+            Err(_) => reject(request.token, Rejection::TooManyRequests, effects),
         }
     }
 
     /// Propagates the membership after applying an entry that may have changed it.
-    pub(crate) fn note_members(&mut self, effects: &mut Effects<M>) {
+    pub(crate) fn update_membership(&mut self, effects: &mut Effects<M>) {
         let Some(configuration) = self.machine.configuration() else { return };
         if configuration != self.configuration {
             self.configuration = configuration.clone();

@@ -19,7 +19,7 @@ pub trait Codec {
 
     /// Whether this member issued the id, in this or an earlier process. `None` if ids do not identify their origin; forwarded
     /// requests are then never returned to their sender.
-    fn is_own(&self, _id: RequestId) -> Option<bool> {
+    fn is_local_id(&self, _id: RequestId) -> Option<bool> {
         None
     }
 

@@ -39,7 +39,7 @@ pub enum Event<Machine, Request, Query> {
         machine: Box<Machine>,
     },
     /// Sends a session message to the leader, which may be this member. Dropped if there is no leader.
-    TellOfSessions(SessionNote),
+    SendSessionMessage(SessionNote),
     /// Transfers leadership. The response is sent when the outcome is known.
     TransferLeadership {
         /// Identifies the request.
@@ -55,21 +55,21 @@ pub enum Effect<Response, Event> {
     /// A message for the protocol runner.
     Command(ProtocolCommand),
     /// A response for a client.
-    Answer {
+    Respond {
         /// Identifies the request.
         token: RequestToken,
         /// The request's outcome.
-        answer: Answer<Response>,
+        result: RequestResult<Response>,
     },
     /// The watch events of an applied command. Emitted before the command's response.
-    Happened {
+    Notify {
         /// The command's log position.
         position: Position,
         /// The events.
         events: Vec<Event>,
     },
     /// A session message from the leader.
-    HeardOfSession(SessionNote),
+    SessionMessage(SessionNote),
     /// The new cluster membership.
     Reconfigured(Configuration),
     /// The member started or stopped serving clients.
@@ -80,7 +80,7 @@ pub enum Effect<Response, Event> {
 
 /// The outcome of a request.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Answer<R> {
+pub enum RequestResult<R> {
     /// A write's log position and response.
     Applied(Position, R),
     /// The applied position at the time of a read, and the response.
@@ -88,12 +88,12 @@ pub enum Answer<R> {
     /// Leadership was transferred.
     Transferred,
     /// The request was rejected, or its outcome is unknown.
-    Refused(Refusal),
+    Rejected(Rejection),
 }
 
 /// Why a request got no response from the state machine.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Refusal {
+pub enum Rejection {
     /// Too many requests are pending. The request was not executed.
     TooManyRequests,
     /// Leadership changed while the request was in flight. The outcome is unknown.

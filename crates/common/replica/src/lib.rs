@@ -28,7 +28,6 @@ mod apply;
 mod batching;
 mod change;
 mod codec;
-mod due;
 mod event;
 mod messages;
 mod overload;
@@ -39,10 +38,11 @@ mod request;
 mod respond;
 mod snapshot;
 mod stall;
+mod timers;
 mod transfer;
 
 pub use codec::{Codec, DecodedEntry, RequestId, Undecodable};
-pub use event::{Answer, Effect, Event, Refusal, RequestToken};
+pub use event::{Effect, Event, Rejection, RequestResult, RequestToken};
 pub use messages::{EncodedRequest, ProtocolCommand, ProtocolReport, ProtocolState};
 pub use overload::OverloadPolicy;
 pub use protocol::ProtocolRunner;
@@ -54,14 +54,14 @@ use apply::ApplyQueue;
 use change::PendingMemberChanges;
 use consensus::{Configuration, Instant, NodeId, Position, Role, SmallSet, Snapshot, StateMachine, WallTime};
 use core::time::Duration;
-use due::TimerCommands;
 use read::PendingReads;
 use request::UnsentRequests;
 use respond::PendingWrites;
+use timers::TimerCommands;
 use transfer::LeaderTransfer;
 
 /// Number of acknowledgements per `backlog_bytes_max` of consumed reports. Avoids one message per report.
-const TAKEN_NOTES_PER_BACKLOG: usize = 256;
+const ACKS_PER_BACKLOG: usize = 256;
 
 /// Settings for the replica and the protocol runner.
 #[derive(Clone, Debug)]
@@ -170,23 +170,23 @@ pub struct Replica<M: StateMachine, K: Codec<Machine = M>> {
     /// Whether the state machine has been notified that this member is the leader.
     leading: bool,
     /// Peers with an open connection for forwarding requests.
-    linked: SmallSet<NodeId>,
+    connected_peers: SmallSet<NodeId>,
     /// Peers whose forwarded writes are dropped until they reconnect.
     closing_links: SmallSet<NodeId>,
     configuration: Configuration,
 
     unsent: UnsentRequests<M::Request>,
     /// The epoch whose leader returned forwarded requests, and so has stepped down.
-    given_back_in: Option<u64>,
+    returned_in_epoch: Option<u64>,
     /// Requests that this member returned in the current epoch. Go members resend them while they still consider it the leader.
-    given_back: BTreeSet<RequestId>,
+    returned_requests: BTreeSet<RequestId>,
     /// Backlog bytes consumed but not yet acknowledged to the protocol runner.
-    taken_bytes: usize,
-    due: TimerCommands<M::Request>,
+    consumed_bytes: usize,
+    timer_commands: TimerCommands<M::Request>,
     /// When the pending `CheckTimers` command was sent.
-    check_asked_at: Option<Instant>,
+    timer_check_sent_at: Option<Instant>,
     /// After a stall, state machine timers are suspended until this time.
-    timers_rest_until: Instant,
+    timers_suspended_until: Instant,
     /// Arrival time of the last late probe.
     late_probe_at: Option<Instant>,
     changes: PendingMemberChanges<M::Request>,
@@ -194,7 +194,7 @@ pub struct Replica<M: StateMachine, K: Codec<Machine = M>> {
     reads: PendingReads<M::Query>,
     transfer: Option<LeaderTransfer>,
     /// The snapshot that the driver is saving.
-    taking: Option<Snapshot>,
+    saving_snapshot: Option<Snapshot>,
     /// Entries and bytes applied since the last snapshot.
     since_snapshot: snapshot::SinceSnapshot,
 
@@ -230,22 +230,22 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
             wall: WallTime::default(),
             role: Role::Follower { leader: None },
             leading: false,
-            linked: SmallSet::new(),
+            connected_peers: SmallSet::new(),
             closing_links: SmallSet::new(),
             configuration,
             unsent: UnsentRequests::default(),
-            given_back_in: None,
-            given_back: BTreeSet::new(),
+            returned_in_epoch: None,
+            returned_requests: BTreeSet::new(),
             changes: PendingMemberChanges::default(),
-            taken_bytes: 0,
-            due: TimerCommands::new(),
-            check_asked_at: None,
-            timers_rest_until: Instant::ZERO,
+            consumed_bytes: 0,
+            timer_commands: TimerCommands::new(),
+            timer_check_sent_at: None,
+            timers_suspended_until: Instant::ZERO,
             late_probe_at: None,
             waiting: PendingWrites::default(),
             reads: PendingReads::default(),
             transfer: None,
-            taking: None,
+            saving_snapshot: None,
             since_snapshot: snapshot::SinceSnapshot::default(),
             applying: ApplyQueue::default(),
             unreported_applied: None,
@@ -261,13 +261,13 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         }
         // All events in a driver's batch share a timestamp and count as one loop iteration.
         if now > self.now || matches!(event, Event::Timeout) {
-            self.reads.begin_turn();
-            self.applying.begin_turn();
+            self.reads.begin_iteration();
+            self.applying.begin_iteration();
         }
         (self.now, self.wall) = (now, wall);
         self.machine.tell_time(now, wall);
-        let is_time = matches!(event, Event::Timeout);
-        self.answer_ready(effects);
+        let is_timeout = matches!(event, Event::Timeout);
+        self.serve_ready_reads(effects);
         if let Some(position) = self.unreported_applied.take() {
             effects.push(Effect::Command(ProtocolCommand::Applied(position)));
         }
@@ -281,18 +281,18 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
             Event::SnapshotSaved(snapshot) => self.on_snapshot_saved(snapshot, effects),
             Event::Durable(snapshot) => effects.push(Effect::Command(ProtocolCommand::Durable(snapshot))),
             Event::Installed { snapshot, machine } => self.on_installed(snapshot, *machine, effects),
-            Event::TellOfSessions(note) => self.tell_of_sessions(note, effects),
+            Event::SendSessionMessage(message) => self.report_sessions(message, effects),
             Event::TransferLeadership { token, to } => self.on_transfer(token, to, effects),
         }
-        if is_time {
+        if is_timeout {
             self.check_timers(effects);
         }
         self.continue_applying(effects);
         if !self.stopped {
-            self.hand_over(effects);
+            self.dispatch_unsent(effects);
         }
-        self.refuse_overdue(effects);
-        self.pass_barriers(effects);
+        self.reject_expired(effects);
+        self.release_barriers(effects);
     }
 
     /// When to handle `Event::Timeout`.
@@ -311,13 +311,13 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
             .min(self.changes.waiting.deadline())
             .min(self.reads.deadline())
             .min(transfer);
-        self.due_deadline().min(clients)
+        self.timer_deadline().min(clients)
     }
 
     /// Sets whether queued queries ([`StateMachine::takes_turns`]) are rejected when they reach the front of the queue. The
     /// driver enables this while its buffers are full of responses that clients have not read.
     pub fn shed_queries(&mut self, shedding: bool) {
-        self.reads.shed(shedding);
+        self.reads.set_shedding(shedding);
     }
 
     /// Returns the member's current status.
@@ -355,20 +355,20 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
     }
 
     /// Stops this replica so that another can replace it. Rejects all pending requests and ignores later events.
-    pub fn end(&mut self, effects: &mut Effects<M>) {
-        self.refuse_all(effects);
-        self.end_transfer(Answer::Refused(Refusal::LeaderChanged), effects);
+    pub fn stop(&mut self, effects: &mut Effects<M>) {
+        self.reject_all(effects);
+        self.end_transfer(RequestResult::Rejected(Rejection::LeaderChanged), effects);
         (self.protocol.serving, self.stopped) = (false, true);
         effects.push(Effect::Serving(false));
     }
 
     /// Whether a snapshot is being taken.
-    pub fn takes_snapshot(&self) -> bool {
-        self.taking.is_some()
+    pub fn is_snapshotting(&self) -> bool {
+        self.saving_snapshot.is_some()
     }
 
     /// The metadata for a snapshot of the current state.
-    pub fn standing(&self) -> Snapshot {
+    pub fn snapshot_metadata(&self) -> Snapshot {
         Snapshot { position: self.machine.applied(), configuration: self.configuration.clone() }
     }
 
@@ -378,35 +378,35 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
 
     /// The position of the next proposal, if proposals are accepted.
     fn next(&self) -> Option<Position> {
-        self.protocol.accepts_from.map(|open| open.max(self.proposed_until))
+        self.protocol.accepts_from.map(|first| first.max(self.proposed_until))
     }
 
     fn on_report(&mut self, report: ProtocolReport, effects: &mut Effects<M>) {
-        self.taken_bytes += report.backlog_bytes();
-        if self.taken_bytes > self.options.backlog_bytes_max / TAKEN_NOTES_PER_BACKLOG {
-            effects.push(Effect::Command(ProtocolCommand::TookReports(core::mem::take(&mut self.taken_bytes))));
+        self.consumed_bytes += report.backlog_bytes();
+        if self.consumed_bytes > self.options.backlog_bytes_max / ACKS_PER_BACKLOG {
+            effects.push(Effect::Command(ProtocolCommand::BacklogConsumed(core::mem::take(&mut self.consumed_bytes))));
         }
         match report {
             ProtocolReport::State(state) => self.on_state(state, effects),
             ProtocolReport::Role { leadership, epoch, role } => self.on_role(leadership, epoch, role, effects),
             ProtocolReport::Link { peer, is_up: true } => {
-                self.linked.insert(peer);
+                self.connected_peers.insert(peer);
                 self.closing_links.remove(&peer);
             }
             ProtocolReport::Link { peer, is_up: false } => {
-                self.linked.remove(&peer);
+                self.connected_peers.remove(&peer);
                 if self.leader() == Some(peer) {
-                    self.waiting.hurry_forwarded(self.now + self.options.lost_link_timeout);
+                    self.waiting.shorten_forwarded_deadlines(self.now + self.options.lost_link_timeout);
                 }
             }
             ProtocolReport::Apply(entries) => self.on_apply(entries, effects),
             ProtocolReport::ReadReady(id) => self.on_read_ready(id, effects),
             ProtocolReport::ReadDropped(id, reason) => self.on_read_dropped(id, reason, effects),
-            ProtocolReport::TransferDropped(reason) => self.end_transfer(transfer::refusal(reason), effects),
+            ProtocolReport::TransferDropped(reason) => self.end_transfer(transfer::rejection(reason), effects),
             ProtocolReport::NotSent(requests) => self.on_not_sent(requests, effects),
-            ProtocolReport::ForwardRefused(ids, reason) => self.refuse_forwarded(ids, reason, effects),
-            ProtocolReport::ChangeJudged(judged) => self.on_change_judged(judged, effects),
-            ProtocolReport::Told(from, note) => self.on_told(from, note, effects),
+            ProtocolReport::ForwardRejected(ids, reason) => self.reject_forwarded(ids, reason, effects),
+            ProtocolReport::ReconfigureResult(result) => self.on_reconfigure_result(result, effects),
+            ProtocolReport::SideMessage(from, message) => self.on_side_message(from, message, effects),
             ProtocolReport::Installing => self.on_install(),
             ProtocolReport::TimersChecked => self.on_timers_checked(),
             ProtocolReport::Probe(sent) => self.on_probe(sent, effects),
@@ -416,27 +416,27 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
     }
 
     fn on_state(&mut self, state: ProtocolState, effects: &mut Effects<M>) {
-        let served = core::mem::replace(&mut self.protocol, state).serving;
-        if served && !state.serving {
-            self.refuse_all(effects);
+        let was_serving = core::mem::replace(&mut self.protocol, state).serving;
+        if was_serving && !state.serving {
+            self.reject_all(effects);
         }
-        if served != state.serving {
+        if was_serving != state.serving {
             effects.push(Effect::Serving(state.serving));
         }
     }
 
     fn on_role(&mut self, leadership: u64, epoch: u64, role: Role, effects: &mut Effects<M>) {
         if epoch != self.epoch {
-            self.given_back.clear();
+            self.returned_requests.clear();
         }
         (self.epoch, self.role) = (epoch, role);
         if core::mem::replace(&mut self.leadership, leadership) != leadership {
             (self.protocol.accepts_from, self.proposed_until) = (None, Position::ZERO);
-            self.due.clear();
+            self.timer_commands.clear();
             if core::mem::take(&mut self.leading) {
                 self.machine.abandon();
             }
         }
-        self.note_leader_for_transfer(effects);
+        self.maybe_finish_transfer(effects);
     }
 }

@@ -47,7 +47,7 @@ pub enum ProtocolCommand {
         change: Bytes,
     },
     /// Sends a session message.
-    TellOfSessions {
+    SendSessionMessage {
         /// The expected leadership.
         leadership: u64,
         /// The receiver.
@@ -81,11 +81,11 @@ pub enum ProtocolCommand {
     /// Before anything expires, the protocol checks its own timers. A lost leadership is reported before [`ProtocolReport::TimersChecked`].
     CheckTimers,
     /// The response to [`ProtocolReport::Probe`].
-    ProbeAnswer,
+    ProbeResponse,
     /// The response to [`ProtocolReport::Barrier`].
     BarrierPassed,
     /// The replica has consumed this number of backlog bytes.
-    TookReports(usize),
+    BacklogConsumed(usize),
 }
 
 /// A message from the protocol to the replica.
@@ -121,11 +121,11 @@ pub enum ProtocolReport {
     /// leader.
     NotSent(Vec<EncodedRequest>),
     /// The protocol rejected these requests instead of forwarding them.
-    ForwardRefused(Vec<RequestId>, DropReason),
+    ForwardRejected(Vec<RequestId>, DropReason),
     /// A membership change was appended or rejected.
-    ChangeJudged(Result<(), DropReason>),
+    ReconfigureResult(Result<(), DropReason>),
     /// A peer message outside the log.
-    Told(NodeId, SideMessage),
+    SideMessage(NodeId, SideMessage),
     /// A peer's snapshot is about to replace the machine.
     Installing,
     /// The protocol has checked its timers and reported all messages received until then.
@@ -142,11 +142,13 @@ impl ProtocolReport {
     /// The memory that this report uses while queued, or 0 if peers cannot generate an unbounded number of its kind.
     pub(crate) fn backlog_bytes(&self) -> usize {
         match self {
-            ProtocolReport::Told(_, SideMessage::Request(requests)) => requests.iter().map(|(_, encoded)| weight(encoded)).sum(),
-            ProtocolReport::Told(_, SideMessage::Sessions(SessionNote::Touched(sessions))) => {
+            ProtocolReport::SideMessage(_, SideMessage::Request(requests)) => {
+                requests.iter().map(|(_, encoded)| weight(encoded)).sum()
+            }
+            ProtocolReport::SideMessage(_, SideMessage::Sessions(SessionNote::Touched(sessions))) => {
                 BOOKKEEPING_BYTES + size_of_val(sessions.as_slice())
             }
-            ProtocolReport::Told(..) | ProtocolReport::Link { .. } | ProtocolReport::Pinged => BOOKKEEPING_BYTES,
+            ProtocolReport::SideMessage(..) | ProtocolReport::Link { .. } | ProtocolReport::Pinged => BOOKKEEPING_BYTES,
             _ => 0,
         }
     }
@@ -164,7 +166,7 @@ pub struct ProtocolState {
     /// See [`consensus::Consensus::serving`].
     pub serving: bool,
     /// Whether the state machine's timers may fire. See [`consensus::Consensus::is_sure`].
-    pub is_sure: bool,
+    pub timers_enabled: bool,
 }
 
 /// A write request, encoded for forwarding.

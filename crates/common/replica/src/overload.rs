@@ -1,6 +1,6 @@
 //! Decides which requests are admitted when more arrive than the log accepts.
 
-use crate::{Codec, Effect, Effects, ProtocolCommand, Refusal, Replica};
+use crate::{Codec, Effect, Effects, ProtocolCommand, Rejection, Replica};
 use consensus::{Instant, NodeId, StateMachine};
 
 /// The behavior of a member under overload.
@@ -19,13 +19,12 @@ pub enum OverloadPolicy {
 
 impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
     /// The reason, if any, to reject a write from a local client.
-    pub(crate) fn write_refusal(&self) -> Option<Refusal> {
+    pub(crate) fn write_rejection(&self) -> Option<Rejection> {
         match self.options.overload {
-            OverloadPolicy::Shed => {
-                (self.waiting.bytes() + self.unsent.bytes() > self.options.waiting_bytes_max).then_some(Refusal::TooManyRequests)
-            }
+            OverloadPolicy::Shed => (self.waiting.bytes() + self.unsent.bytes() > self.options.waiting_bytes_max)
+                .then_some(Rejection::TooManyRequests),
             // Earlier writes were dropped when the member stopped serving.
-            OverloadPolicy::Backpressure { .. } => (!self.serving()).then_some(Refusal::LeaderChanged),
+            OverloadPolicy::Backpressure { .. } => (!self.serving()).then_some(Rejection::LeaderChanged),
         }
     }
 

@@ -17,7 +17,7 @@ use consensus::{
 
 /// A replica command that is waiting for log capacity, for the previous [round](crate::batching), or behind another queued
 /// command.
-enum HeldCommand {
+enum QueuedCommand {
     Propose(Vec<Bytes>, Vec<EncodedRequest>),
     Barrier,
 }
@@ -34,10 +34,10 @@ pub struct ProtocolRunner<C: Consensus> {
     /// The number of changes of epoch or leader so far.
     leadership: u64,
     /// Peers with an established link that can carry requests.
-    linked: SmallSet<NodeId>,
+    connected_peers: SmallSet<NodeId>,
     /// The state last reported to the replica.
     reported: ProtocolState,
-    held: VecDeque<HeldCommand>,
+    queued: VecDeque<QueuedCommand>,
     round: ReplicationRound,
     /// Messages that each wait for a [`ProtocolCommand::BarrierPassed`]. Set to `None` when the link closes or leadership
     /// changes.
@@ -45,7 +45,7 @@ pub struct ProtocolRunner<C: Consensus> {
     probes: ReplicaProbes,
     apply_wait: ApplyWait,
     /// Why the protocol rejected the side message or membership change in the last step.
-    refusal: Option<DropReason>,
+    drop_reason: Option<DropReason>,
     /// A peer's snapshot is being installed, so the replica's commands about local snapshots are stale.
     installing: bool,
 
@@ -54,7 +54,7 @@ pub struct ProtocolRunner<C: Consensus> {
     /// Bytes that were logged while the replica was busy, and not yet sent to it.
     undelivered_bytes: usize,
     /// Total [`ProtocolReport::backlog_bytes`] of the reports that the replica has not consumed yet.
-    untaken_bytes: usize,
+    unconsumed_bytes: usize,
 }
 
 impl<C: Consensus> ProtocolRunner<C> {
@@ -69,18 +69,18 @@ impl<C: Consensus> ProtocolRunner<C> {
             epoch,
             role: Role::Follower { leader: None },
             leadership: 0,
-            linked: SmallSet::new(),
-            reported: ProtocolState { accepts_from: None, epoch, committed, serving: false, is_sure: true },
-            held: VecDeque::new(),
+            connected_peers: SmallSet::new(),
+            reported: ProtocolState { accepts_from: None, epoch, committed, serving: false, timers_enabled: true },
+            queued: VecDeque::new(),
             round: ReplicationRound::NONE,
             deferred: VecDeque::new(),
             probes: ReplicaProbes::default(),
             apply_wait: ApplyWait::default(),
-            refusal: None,
+            drop_reason: None,
             installing: false,
             applying: None,
             undelivered_bytes: 0,
-            untaken_bytes: 0,
+            unconsumed_bytes: 0,
         }
     }
 
@@ -92,7 +92,7 @@ impl<C: Consensus> ProtocolRunner<C> {
             _ => {}
         }
         self.step(now, input, effects);
-        self.settle(now, effects);
+        self.flush(now, effects);
     }
 
     /// Handles a message that must stay ordered with the peer's forwarded requests. Those pass through the replica before they
@@ -104,14 +104,14 @@ impl<C: Consensus> ProtocolRunner<C> {
 
     /// Notifies the replica that the leader requested its active sessions. ZooKeeper only.
     pub fn report_ping(&mut self, effects: &mut ProtocolEffects<C>) {
-        effects.push(self.counted(ProtocolReport::Pinged));
+        effects.push(self.track_backlog(ProtocolReport::Pinged));
     }
 
     /// Handles a command from the replica.
     pub fn on_command(&mut self, now: Instant, command: ProtocolCommand, effects: &mut ProtocolEffects<C>) {
         match command {
             ProtocolCommand::Propose { leadership, commands, requests } if self.is_current(leadership) => {
-                self.held.push_back(HeldCommand::Propose(commands, requests));
+                self.queued.push_back(QueuedCommand::Propose(commands, requests));
             }
             ProtocolCommand::Propose { requests, .. } => effects.push(ProtocolEffect::Report(ProtocolReport::NotSent(requests))),
             ProtocolCommand::Forward { leadership, requests } => self.forward(now, leadership, requests, effects),
@@ -119,7 +119,7 @@ impl<C: Consensus> ProtocolRunner<C> {
                 self.step(now, Input::Tell { to, note: SideMessage::Request(requests) }, effects);
             }
             ProtocolCommand::Reconfigure { leadership, change } => self.reconfigure(now, leadership, change, effects),
-            ProtocolCommand::TellOfSessions { leadership, to, note } if self.is_current(leadership) => {
+            ProtocolCommand::SendSessionMessage { leadership, to, note } if self.is_current(leadership) => {
                 self.step(now, Input::Tell { to, note: SideMessage::Sessions(note) }, effects);
             }
             ProtocolCommand::CloseLink { leadership, peer, .. } if self.is_current(leadership) => {
@@ -127,7 +127,7 @@ impl<C: Consensus> ProtocolRunner<C> {
                 // Disconnect immediately: a later SYNC on this link would imply that the write succeeded.
                 self.handle(now, Input::Disconnected { peer, link: LinkKind::Quorum, how: LinkLoss::Lost }, effects);
             }
-            ProtocolCommand::TellOfSessions { .. } | ProtocolCommand::CloseLink { .. } => {}
+            ProtocolCommand::SendSessionMessage { .. } | ProtocolCommand::CloseLink { .. } => {}
             ProtocolCommand::Read(id) => self.step(now, Input::Read { id }, effects),
             ProtocolCommand::TransferLeadership(to) => {
                 self.propose_without_delay(now, effects);
@@ -140,14 +140,14 @@ impl<C: Consensus> ProtocolRunner<C> {
             }
             ProtocolCommand::MembersChanged(configuration) => {
                 self.consensus.reconfigure(now, configuration, &mut self.outputs);
-                self.carry_out(effects);
+                self.process_outputs(effects);
             }
             ProtocolCommand::SaveSnapshot(..) | ProtocolCommand::Durable(_) if self.installing => {}
             ProtocolCommand::SaveSnapshot(snapshot, chunks) => effects.push(ProtocolEffect::SaveSnapshot { snapshot, chunks }),
             ProtocolCommand::Durable(snapshot) => {
                 // Entries that the protocol still needs are left for a later compaction.
                 let cut = snapshot.position.index.saturating_sub(self.options.entries_kept).min(self.consensus.log_held_after());
-                effects.push(ProtocolEffect::CutLog { upto: cut });
+                effects.push(ProtocolEffect::CompactLog { upto: cut });
                 self.step(now, Input::SnapshotTaken { snapshot, cut }, effects);
             }
             ProtocolCommand::Installed(snapshot) => {
@@ -158,26 +158,26 @@ impl<C: Consensus> ProtocolRunner<C> {
                 self.handle(now, Input::Timeout, effects);
                 return effects.push(ProtocolEffect::Report(ProtocolReport::TimersChecked));
             }
-            ProtocolCommand::ProbeAnswer => self.probes.on_answer(),
-            ProtocolCommand::BarrierPassed => self.held.push_back(HeldCommand::Barrier),
-            ProtocolCommand::TookReports(bytes) => self.untaken_bytes -= bytes,
+            ProtocolCommand::ProbeResponse => self.probes.on_ack(),
+            ProtocolCommand::BarrierPassed => self.queued.push_back(QueuedCommand::Barrier),
+            ProtocolCommand::BacklogConsumed(bytes) => self.unconsumed_bytes -= bytes,
         }
-        self.settle(now, effects);
+        self.flush(now, effects);
     }
 
     /// The time at which the next [`Input::Timeout`] is due.
     pub fn deadline(&self) -> Instant {
         // Under backpressure, steps are so rare that `ApplyWait` would mistake each gap for a process pause.
-        let look_at = if self.is_full() { self.apply_wait.deadline(self.options.stall_timeout) } else { Instant::NEVER };
-        let waits_for_round = !self.held.is_empty() && self.consensus.next().is_some();
-        self.consensus.deadline().min(look_at).min(if waits_for_round { self.round.deadline } else { Instant::NEVER })
+        let apply_check_at = if self.is_full() { self.apply_wait.deadline(self.options.stall_timeout) } else { Instant::NEVER };
+        let waits_for_round = !self.queued.is_empty() && self.consensus.next().is_some();
+        self.consensus.deadline().min(apply_check_at).min(if waits_for_round { self.round.deadline } else { Instant::NEVER })
     }
 
     /// Whether the replica's backlog exceeds its limit. If so, the driver must stop reading from peers to bound memory use.
     pub fn is_full(&self) -> bool {
         let unapplied = if self.applying.is_some() { self.undelivered_bytes } else { 0 };
         let deferred = self.deferred.len() * BOOKKEEPING_BYTES;
-        unapplied + self.untaken_bytes + deferred > self.options.backlog_bytes_max
+        unapplied + self.unconsumed_bytes + deferred > self.options.backlog_bytes_max
     }
 
     /// This member's role.
@@ -201,8 +201,8 @@ impl<C: Consensus> ProtocolRunner<C> {
     }
 
     /// Counts a peer-triggered report toward the backlog until the replica consumes it.
-    fn counted(&mut self, report: ProtocolReport) -> ProtocolEffect<C::Message, C::Decision> {
-        self.untaken_bytes += report.backlog_bytes();
+    fn track_backlog(&mut self, report: ProtocolReport) -> ProtocolEffect<C::Message, C::Decision> {
+        self.unconsumed_bytes += report.backlog_bytes();
         ProtocolEffect::Report(report)
     }
 
@@ -221,44 +221,45 @@ impl<C: Consensus> ProtocolRunner<C> {
         }
         self.deferred.iter_mut().for_each(|message| drop(message.take_if(|(from, _)| *from == peer)));
         if is_up {
-            self.linked.insert(peer);
+            self.connected_peers.insert(peer);
         } else {
-            self.linked.remove(&peer);
+            self.connected_peers.remove(&peer);
         }
-        effects.push(self.counted(ProtocolReport::Link { peer, is_up }));
+        effects.push(self.track_backlog(ProtocolReport::Link { peer, is_up }));
     }
 
     fn forward(&mut self, now: Instant, leadership: u64, requests: Vec<EncodedRequest>, effects: &mut ProtocolEffects<C>) {
-        self.look_at_timers(now, effects);
+        self.fire_expired_timers(now, effects);
         // Forward only over an established link: unsent requests can still go to the next leader.
-        let leader = self.role.leader(self.me).filter(|leader| self.is_current(leadership) && self.linked.contains(leader));
+        let leader =
+            self.role.leader(self.me).filter(|leader| self.is_current(leadership) && self.connected_peers.contains(leader));
         let Some(to) = leader else { return effects.push(ProtocolEffect::Report(ProtocolReport::NotSent(requests))) };
         let (ids, proposals): (Vec<RequestId>, _) = requests.into_iter().map(|it| (it.id, (it.kind, it.encoded))).unzip();
-        if let Err(reason) = self.offer(now, Input::Tell { to, note: SideMessage::Request(proposals) }, effects) {
-            effects.push(ProtocolEffect::Report(ProtocolReport::ForwardRefused(ids, reason)));
+        if let Err(reason) = self.try_step(now, Input::Tell { to, note: SideMessage::Request(proposals) }, effects) {
+            effects.push(ProtocolEffect::Report(ProtocolReport::ForwardRejected(ids, reason)));
         }
     }
 
     fn reconfigure(&mut self, now: Instant, leadership: u64, change: Bytes, effects: &mut ProtocolEffects<C>) {
         // The replica has already assigned positions to its earlier proposals, so the change must not overtake them.
         self.propose_without_delay(now, effects);
-        let judged = if self.is_current(leadership) && self.reported.accepts_from.is_some() {
-            self.offer(now, Input::Reconfigure { change }, effects)
+        let result = if self.is_current(leadership) && self.reported.accepts_from.is_some() {
+            self.try_step(now, Input::Reconfigure { change }, effects)
         } else {
             Err(DropReason::NotLeader)
         };
-        effects.push(ProtocolEffect::Report(ProtocolReport::ChangeJudged(judged)));
+        effects.push(ProtocolEffect::Report(ProtocolReport::ReconfigureResult(result)));
     }
 
     /// Steps with an input that the protocol may reject immediately.
-    fn offer(&mut self, now: Instant, input: Input<C::Message>, effects: &mut ProtocolEffects<C>) -> Result<(), DropReason> {
-        self.refusal = None;
+    fn try_step(&mut self, now: Instant, input: Input<C::Message>, effects: &mut ProtocolEffects<C>) -> Result<(), DropReason> {
+        self.drop_reason = None;
         self.step(now, input, effects);
-        self.refusal.take().map_or(Ok(()), Err)
+        self.drop_reason.take().map_or(Ok(()), Err)
     }
 
     /// A paused member may have to step down. `next()` is accurate only after expired timers have fired.
-    fn look_at_timers(&mut self, now: Instant, effects: &mut ProtocolEffects<C>) {
+    fn fire_expired_timers(&mut self, now: Instant, effects: &mut ProtocolEffects<C>) {
         if self.consensus.deadline() <= now {
             self.step(now, Input::Timeout, effects);
             self.report_state(effects);
@@ -266,25 +267,25 @@ impl<C: Consensus> ProtocolRunner<C> {
     }
 
     /// Proposes the queued commands that are ready, and reports state changes to the replica.
-    fn settle(&mut self, now: Instant, effects: &mut ProtocolEffects<C>) {
-        if !self.held.is_empty() {
-            self.propose_held(now, effects);
+    fn flush(&mut self, now: Instant, effects: &mut ProtocolEffects<C>) {
+        if !self.queued.is_empty() {
+            self.propose_queued(now, effects);
         }
-        self.watch_replica(now, effects);
+        self.monitor_replica(now, effects);
         self.report_state(effects);
     }
 
     fn propose_without_delay(&mut self, now: Instant, effects: &mut ProtocolEffects<C>) {
         self.round = ReplicationRound::NONE;
-        self.settle(now, effects);
+        self.flush(now, effects);
     }
 
-    fn watch_replica(&mut self, now: Instant, effects: &mut ProtocolEffects<C>) {
+    fn monitor_replica(&mut self, now: Instant, effects: &mut ProtocolEffects<C>) {
         if self.role == Role::Leader {
-            match self.probes.look(now, self.options.stall_timeout) {
+            match self.probes.poll(now, self.options.stall_timeout) {
                 Some(ProbeAction::Send) => effects.push(ProtocolEffect::Report(ProtocolReport::Probe(now))),
-                Some(ProbeAction::HandOver(silence)) => {
-                    effects.push(ProtocolEffect::ReplicaHangs(silence));
+                Some(ProbeAction::TransferLeadership(unresponsive_for)) => {
+                    effects.push(ProtocolEffect::ReplicaUnresponsive(unresponsive_for));
                     self.step(now, Input::TransferLeadership { to: None }, effects);
                 }
                 None => {}
@@ -293,25 +294,25 @@ impl<C: Consensus> ProtocolRunner<C> {
         if self.role == Role::Leader || self.applying.is_none() {
             self.apply_wait.restart(now);
         } else {
-            effects.extend(self.apply_wait.look(now, self.options.stall_timeout).map(ProtocolEffect::NothingApplied));
+            effects.extend(self.apply_wait.poll(now, self.options.stall_timeout).map(ProtocolEffect::ApplyStalled));
         }
     }
 
-    fn propose_held(&mut self, now: Instant, effects: &mut ProtocolEffects<C>) {
-        self.look_at_timers(now, effects);
+    fn propose_queued(&mut self, now: Instant, effects: &mut ProtocolEffects<C>) {
+        self.fire_expired_timers(now, effects);
         // This also delays barriers.
         if self.round.delays_next(now, self.consensus.committed()) {
             return;
         }
-        while let Some(command) = self.held.pop_front() {
+        while let Some(command) = self.queued.pop_front() {
             match (command, self.consensus.next()) {
-                (command @ HeldCommand::Propose(..), None) => return self.held.push_front(command),
-                (HeldCommand::Propose(mut commands, _), Some(first)) => {
-                    self.join_held(&mut commands);
+                (command @ QueuedCommand::Propose(..), None) => return self.queued.push_front(command),
+                (QueuedCommand::Propose(mut commands, _), Some(first)) => {
+                    self.merge_queued(&mut commands);
                     self.round = ReplicationRound::begin(first, commands.len(), now, self.options.batch_delay_max);
                     self.step(now, Input::Propose { commands }, effects);
                 }
-                (HeldCommand::Barrier, _) => {
+                (QueuedCommand::Barrier, _) => {
                     if let Some(Some((from, message))) = self.deferred.pop_front() {
                         self.step(now, Input::Receive { from, message }, effects);
                     }
@@ -321,16 +322,16 @@ impl<C: Consensus> ProtocolRunner<C> {
     }
 
     /// Merges consecutive queued proposals into `commands`, up to the batch size limit.
-    fn join_held(&mut self, commands: &mut Vec<Bytes>) {
+    fn merge_queued(&mut self, commands: &mut Vec<Bytes>) {
         let size = |commands: &[Bytes]| commands.iter().map(Bytes::len).sum::<usize>();
         let mut bytes = size(commands);
-        while let Some(HeldCommand::Propose(more, _)) = self.held.front_mut() {
+        while let Some(QueuedCommand::Propose(more, _)) = self.queued.front_mut() {
             bytes += size(more);
             if bytes > self.options.batch_bytes_max {
                 return;
             }
             commands.append(more);
-            self.held.pop_front();
+            self.queued.pop_front();
         }
     }
 
@@ -338,11 +339,12 @@ impl<C: Consensus> ProtocolRunner<C> {
         let next = self.consensus.next();
         let state = ProtocolState {
             // The replica tracks positions itself, so a proposal needs no report.
-            accepts_from: next.map(|next| self.reported.accepts_from.filter(|open| open.epoch == next.epoch).unwrap_or(next)),
+            accepts_from: next
+                .map(|next| self.reported.accepts_from.filter(|reported| reported.epoch == next.epoch).unwrap_or(next)),
             epoch: self.consensus.epoch(),
             committed: self.consensus.committed(),
             serving: self.consensus.serving(),
-            is_sure: self.consensus.is_sure(),
+            timers_enabled: self.consensus.is_sure(),
         };
         if state != self.reported {
             self.reported = state;
@@ -353,11 +355,11 @@ impl<C: Consensus> ProtocolRunner<C> {
     fn step(&mut self, now: Instant, input: Input<C::Message>, effects: &mut ProtocolEffects<C>) {
         self.consensus.step(now, input, &mut self.outputs);
         if !self.outputs.is_empty() {
-            self.carry_out(effects);
+            self.process_outputs(effects);
         }
     }
 
-    fn carry_out(&mut self, effects: &mut ProtocolEffects<C>) {
+    fn process_outputs(&mut self, effects: &mut ProtocolEffects<C>) {
         let mut outputs = core::mem::take(&mut self.outputs);
         for output in outputs.drain(..) {
             let report = ProtocolEffect::Report;
@@ -369,7 +371,7 @@ impl<C: Consensus> ProtocolRunner<C> {
                 Output::Send { to, message } => ProtocolEffect::Send { to, message },
                 Output::Apply { entries } => {
                     self.applying = entries.last().map(|entry| entry.position);
-                    self.undelivered_bytes = self.undelivered_bytes.saturating_sub(bytes_of(&entries));
+                    self.undelivered_bytes = self.undelivered_bytes.saturating_sub(total_weight(&entries));
                     report(ProtocolReport::Apply(entries))
                 }
                 Output::ReadReady { id } => report(ProtocolReport::ReadReady(id)),
@@ -380,7 +382,7 @@ impl<C: Consensus> ProtocolRunner<C> {
                     // `flush` proposes only if `next()` is `Some`, which guarantees acceptance.
                     Dropped::Proposal => unreachable!("a proposal was dropped although next() was Some: {reason:?}"),
                     Dropped::Note | Dropped::Reconfiguration => {
-                        self.refusal = Some(reason);
+                        self.drop_reason = Some(reason);
                         continue;
                     }
                 },
@@ -393,7 +395,7 @@ impl<C: Consensus> ProtocolRunner<C> {
                     effects.push(report(ProtocolReport::Installing));
                     ProtocolEffect::InstallSnapshot { snapshot, entries }
                 }
-                Output::Told { from, note } => self.counted(ProtocolReport::Told(from, note)),
+                Output::Told { from, note } => self.track_backlog(ProtocolReport::SideMessage(from, note)),
                 Output::ChangeRole { epoch, role } => {
                     self.on_role(epoch, role, effects);
                     ProtocolEffect::ChangeRole { epoch, role }
@@ -409,31 +411,33 @@ impl<C: Consensus> ProtocolRunner<C> {
         if self.applying.is_none() {
             self.undelivered_bytes = 0;
         }
-        self.undelivered_bytes += persist.append.as_ref().map_or(0, |append| bytes_of(&append.entries));
+        self.undelivered_bytes += persist.append.as_ref().map_or(0, |append| total_weight(&append.entries));
     }
 
     fn on_role(&mut self, epoch: u64, role: Role, effects: &mut ProtocolEffects<C>) {
         // A ZooKeeper follower that becomes an observer, or the reverse, reconnects to the same leader. Writes may be lost with the old link.
         let reconnects = self.options.overload != OverloadPolicy::Shed && role != self.role;
-        let is_new = reconnects || epoch != self.epoch || role.leader(self.me) != self.role.leader(self.me);
+        let leadership_changed = reconnects || epoch != self.epoch || role.leader(self.me) != self.role.leader(self.me);
         (self.epoch, self.role) = (epoch, role);
-        self.leadership += u64::from(is_new);
+        self.leadership += u64::from(leadership_changed);
         effects.push(ProtocolEffect::Report(ProtocolReport::Role { leadership: self.leadership, epoch, role }));
-        if is_new {
+        if leadership_changed {
             // The replica resets its copy too.
             self.reported.accepts_from = None;
             self.round = ReplicationRound::NONE;
             self.deferred.iter_mut().for_each(|message| *message = None);
-            for command in self.held.drain(..) {
+            for command in self.queued.drain(..) {
                 match command {
-                    HeldCommand::Propose(_, requests) => effects.push(ProtocolEffect::Report(ProtocolReport::NotSent(requests))),
-                    HeldCommand::Barrier => drop(self.deferred.pop_front()),
+                    QueuedCommand::Propose(_, requests) => {
+                        effects.push(ProtocolEffect::Report(ProtocolReport::NotSent(requests)))
+                    }
+                    QueuedCommand::Barrier => drop(self.deferred.pop_front()),
                 }
             }
         }
     }
 }
 
-fn bytes_of(entries: &[Entry]) -> usize {
+fn total_weight(entries: &[Entry]) -> usize {
     entries.iter().map(|entry| weight(&entry.data)).sum()
 }

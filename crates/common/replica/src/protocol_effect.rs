@@ -43,7 +43,7 @@ pub enum ProtocolEffect<M, D> {
         chunks: DetachedSnapshot,
     },
     /// Compact the log when convenient. A durable snapshot covers these entries, and followers no longer need them.
-    CutLog {
+    CompactLog {
         /// The last index that may be discarded.
         upto: u64,
     },
@@ -74,9 +74,9 @@ pub enum ProtocolEffect<M, D> {
     /// Record a protocol decision in the journal.
     Explain(D),
     /// Journal event: the leader is transferring leadership because its replica has been unresponsive for this duration.
-    ReplicaHangs(Duration),
+    ReplicaUnresponsive(Duration),
     /// Journal event: a non-leader's replica has applied none of its committed entries for this duration.
-    NothingApplied(Duration),
+    ApplyStalled(Duration),
 }
 
 /// The effects of protocol `C`.

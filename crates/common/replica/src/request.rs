@@ -1,14 +1,14 @@
 //! The path of a write into the log. The leader prepares and proposes it; other members forward it.
 
-use crate::respond::refuse;
-use crate::{Codec, Effect, Effects, EncodedRequest, ProtocolCommand, Refusal, Replica, RequestId, RequestToken};
+use crate::respond::reject;
+use crate::{Codec, Effect, Effects, EncodedRequest, ProtocolCommand, Rejection, Replica, RequestId, RequestToken};
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 use bytes::Bytes;
 use consensus::{EntryKind, Instant, NodeId, Position, Role, SessionNote, SideMessage, StateMachine};
 
 /// Maximum number of requests returned to their forwarders per epoch. Members learn of a new leader long before it is reached.
-const GIVEN_BACK_MAX: usize = 100_000;
+const RETURNED_REQUESTS_MAX: usize = 100_000;
 
 /// Approximate memory overhead of tracking one request, response or message.
 pub(crate) const BOOKKEEPING_BYTES: usize = 256;
@@ -95,27 +95,27 @@ impl<R> UnsentRequests<R> {
         self.barriers.front().is_some_and(|&after| after <= self.popped)
     }
 
-    pub(crate) fn pop_overdue(&mut self, now: Instant) -> Option<WriteRequest<R>> {
+    pub(crate) fn pop_expired(&mut self, now: Instant) -> Option<WriteRequest<R>> {
         if self.deadline() <= now { self.pop() } else { None }
     }
 
     /// Removes the requests forwarded by other members. They must not be forwarded again, because their origin tracks them.
-    fn take_foreign(&mut self) -> Vec<WriteRequest<R>> {
+    fn take_remote(&mut self) -> Vec<WriteRequest<R>> {
         if self.queue.iter().all(|request| request.token.is_some()) {
             return Vec::new();
         }
-        let (own, foreign) = core::mem::take(&mut self.queue).into_iter().partition(|request| request.token.is_some());
-        self.queue = own;
+        let (local, remote) = core::mem::take(&mut self.queue).into_iter().partition(|request| request.token.is_some());
+        self.queue = local;
         self.bytes = self.queue.iter().map(|request| weight(&request.encoded)).sum();
-        Vec::from(foreign)
+        Vec::from(remote)
     }
 }
 
 impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
     pub(crate) fn on_requests(&mut self, requests: Vec<(RequestToken, M::Request)>, effects: &mut Effects<M>) {
         for (token, request) in requests {
-            if let Some(refusal) = self.write_refusal() {
-                refuse(Some(token), refusal, effects);
+            if let Some(rejection) = self.write_rejection() {
+                reject(Some(token), rejection, effects);
                 continue;
             }
             let request = self.begin_request(Some(token), request);
@@ -124,18 +124,18 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
     }
 
     /// Handles writes forwarded to this leader, or local writes returned by a former leader that will never propose them.
-    pub(crate) fn on_told(&mut self, from: NodeId, note: SideMessage, effects: &mut Effects<M>) {
-        let proposals = match note {
+    pub(crate) fn on_side_message(&mut self, from: NodeId, message: SideMessage, effects: &mut Effects<M>) {
+        let proposals = match message {
             SideMessage::Request(proposals) => proposals,
-            SideMessage::Sessions(note) => return self.hear_of_sessions(from, note, effects),
+            SideMessage::Sessions(message) => return self.on_session_message(from, message, effects),
         };
         for (kind, data) in proposals {
             let Ok((id, request)) = self.codec.decode_request(kind, &data) else {
                 self.on_forwarded_dropped(from, "a forwarded write is malformed", effects);
                 continue;
             };
-            if self.codec.is_own(id) == Some(true) {
-                self.take_back(id, kind, data, request);
+            if self.codec.is_local_id(id) == Some(true) {
+                self.requeue_returned(id, kind, data, request);
                 continue;
             }
             if !self.admit_forwarded(from, effects) {
@@ -147,10 +147,10 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
     }
 
     /// Requeues a forwarded request that the leader returned unproposed, unless its client already has a response.
-    fn take_back(&mut self, id: RequestId, kind: EntryKind, encoded: Bytes, request: M::Request) {
+    fn requeue_returned(&mut self, id: RequestId, kind: EntryKind, encoded: Bytes, request: M::Request) {
         let Some((token, deadline, epoch)) = self.waiting.take_forwarded(id) else { return };
         // That epoch has ended, even if the local protocol has not learned it yet.
-        self.given_back_in = self.given_back_in.max(epoch);
+        self.returned_in_epoch = self.returned_in_epoch.max(epoch);
         self.unsent.push(WriteRequest { id, token, from: self.me, deadline, encoded, kind, request });
     }
 
@@ -158,26 +158,26 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
     pub(crate) fn on_not_sent(&mut self, requests: Vec<EncodedRequest>, effects: &mut Effects<M>) {
         for EncodedRequest { id, from, kind, encoded } in requests {
             // Drop local requests without a waiting caller, including those generated by timers.
-            let waited = if from == self.me {
+            let waiter = if from == self.me {
                 self.waiting.take_unsent(id)
             } else {
                 Some((None, self.now + self.options.request_timeout))
             };
-            let Some((token, deadline)) = waited else { continue };
+            let Some((token, deadline)) = waiter else { continue };
             // ZooKeeper's requests never go to another leader: later ones of their session could overtake them.
-            match self.codec.is_own(id).and_then(|_| self.codec.decode_request(kind, &encoded).ok()) {
+            match self.codec.is_local_id(id).and_then(|_| self.codec.decode_request(kind, &encoded).ok()) {
                 Some((_, request)) => self.unsent.push(WriteRequest { id, token, from, deadline, encoded, kind, request }),
-                None => refuse(token, Refusal::LeaderChanged, effects),
+                None => reject(token, Rejection::LeaderChanged, effects),
             }
         }
     }
 
     /// Returns unproposed requests to the members that forwarded them, which can retry with the next leader.
-    fn give_back_foreign(&mut self, effects: &mut Effects<M>) {
+    fn return_to_forwarders(&mut self, effects: &mut Effects<M>) {
         let mut by_member: BTreeMap<NodeId, Vec<(EntryKind, Bytes)>> = BTreeMap::new();
-        for WriteRequest { id, from, encoded, kind, .. } in self.unsent.take_foreign() {
-            let is_known = self.codec.is_own(id).is_some() && self.linked.contains(&from);
-            if is_known && self.given_back.len() < GIVEN_BACK_MAX && self.given_back.insert(id) {
+        for WriteRequest { id, from, encoded, kind, .. } in self.unsent.take_remote() {
+            let can_return = self.codec.is_local_id(id).is_some() && self.connected_peers.contains(&from);
+            if can_return && self.returned_requests.len() < RETURNED_REQUESTS_MAX && self.returned_requests.insert(id) {
                 by_member.entry(from).or_default().push((kind, encoded));
             }
         }
@@ -187,65 +187,65 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
     }
 
     /// Notifies the leader of local session activity, or of a client that reconnected with an existing session.
-    pub(crate) fn tell_of_sessions(&mut self, note: SessionNote, effects: &mut Effects<M>) {
+    pub(crate) fn report_sessions(&mut self, note: SessionNote, effects: &mut Effects<M>) {
         match self.leader() {
-            Some(leader) if leader == self.me => self.hear_of_sessions(self.me, note, effects),
-            Some(leader) => self.send_session_note(leader, note, effects),
+            Some(leader) if leader == self.me => self.on_session_message(self.me, note, effects),
+            Some(leader) => self.send_session_message(leader, note, effects),
             None => {}
         }
     }
 
-    fn hear_of_sessions(&mut self, from: NodeId, note: SessionNote, effects: &mut Effects<M>) {
+    fn on_session_message(&mut self, from: NodeId, note: SessionNote, effects: &mut Effects<M>) {
         if !self.leading {
             if matches!(note, SessionNote::Revalidated { .. }) && self.leader() == Some(from) {
-                effects.push(Effect::HeardOfSession(note));
+                effects.push(Effect::SessionMessage(note));
             }
             return;
         }
         match self.machine.hear(self.now, from, note) {
-            Some(answer) if from == self.me => effects.push(Effect::HeardOfSession(answer)),
-            Some(answer) => self.send_session_note(from, answer, effects),
+            Some(reply) if from == self.me => effects.push(Effect::SessionMessage(reply)),
+            Some(reply) => self.send_session_message(from, reply, effects),
             None => {}
         }
     }
 
-    fn send_session_note(&self, to: NodeId, note: SessionNote, effects: &mut Effects<M>) {
-        effects.push(Effect::Command(ProtocolCommand::TellOfSessions { leadership: self.leadership, to, note }));
+    fn send_session_message(&self, to: NodeId, note: SessionNote, effects: &mut Effects<M>) {
+        effects.push(Effect::Command(ProtocolCommand::SendSessionMessage { leadership: self.leadership, to, note }));
     }
 
     /// Proposes or forwards the unsent requests, if a leader can accept them.
-    pub(crate) fn hand_over(&mut self, effects: &mut Effects<M>) {
-        self.begin_to_lead();
-        if self.role != Role::Leader && !self.forwards_due() {
-            self.give_back_foreign(effects);
+    pub(crate) fn dispatch_unsent(&mut self, effects: &mut Effects<M>) {
+        self.maybe_start_leading();
+        if self.role != Role::Leader && !self.forwards_timer_requests() {
+            self.return_to_forwarders(effects);
         }
-        self.pass_barriers(effects);
-        while !self.due.is_empty() || self.unsent.len() > 0 {
+        self.release_barriers(effects);
+        while !self.timer_commands.is_empty() || self.unsent.len() > 0 {
             match (self.next(), self.leader()) {
                 (Some(next), _) => self.propose(next, effects),
                 // Forward only over an established link: unsent requests can still go to the next leader.
-                (None, Some(leader)) if self.takes_forwarded(leader) => self.forward(leader, effects),
+                (None, Some(leader)) if self.can_forward_to(leader) => self.forward(leader, effects),
                 _ => break,
             }
-            self.pass_barriers(effects);
+            self.release_barriers(effects);
         }
-        self.hand_over_change(effects);
+        self.submit_change(effects);
     }
 
     /// Releases the barriers with no request ahead of them, or all barriers if this member is no longer the leader.
-    pub(crate) fn pass_barriers(&mut self, effects: &mut Effects<M>) {
+    pub(crate) fn release_barriers(&mut self, effects: &mut Effects<M>) {
         while (self.role != Role::Leader || self.unsent.is_at_barrier()) && self.unsent.barriers.pop_front().is_some() {
             effects.push(Effect::Command(ProtocolCommand::BarrierPassed));
         }
     }
 
     /// Whether a request forwarded now could reach `leader` while it is still the leader.
-    fn takes_forwarded(&self, leader: NodeId) -> bool {
-        leader != self.me && self.linked.contains(&leader) && self.given_back_in != Some(self.epoch)
+    fn can_forward_to(&self, leader: NodeId) -> bool {
+        leader != self.me && self.connected_peers.contains(&leader) && self.returned_in_epoch != Some(self.epoch)
     }
 
     /// Injected bug for mutation testing: timer-generated requests outlive their term.
-    fn forwards_due(&self) -> bool {
+    fn forwards_timer_requests(&self) -> bool {
         #[cfg(feature = "mutants")]
         return self.options.mutant == Some(crate::Mutant::ForwardDue);
         #[cfg(not(feature = "mutants"))]
@@ -261,15 +261,15 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
     }
 
     /// Timer-generated requests take priority over client requests.
-    fn next_for_log(&mut self) -> Option<WriteRequest<M::Request>> {
-        self.due.pop_front().or_else(|| self.unsent.pop())
+    fn next_to_propose(&mut self) -> Option<WriteRequest<M::Request>> {
+        self.timer_commands.pop_front().or_else(|| self.unsent.pop())
     }
 
     fn propose(&mut self, next: Position, effects: &mut Effects<M>) {
         let (mut commands, mut requests) = (Vec::new(), Vec::new());
         let mut bytes = 0;
         while bytes < self.options.batch_bytes_max && !self.unsent.is_at_barrier() {
-            let Some(request) = self.next_for_log() else { break };
+            let Some(request) = self.next_to_propose() else { break };
             if request.kind == EntryKind::Configuration {
                 self.changes.waiting.push(request);
                 continue;

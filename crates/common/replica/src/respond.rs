@@ -1,14 +1,14 @@
 //! Matches entries with waiting requests, and detects requests that will never be applied.
 
 use crate::request::weight;
-use crate::{Answer, Codec, Effect, Effects, Refusal, Replica, RequestId, RequestToken};
+use crate::{Codec, Effect, Effects, Rejection, Replica, RequestId, RequestResult, RequestToken};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use bytes::Bytes;
 use consensus::{DropReason, Instant, NodeId, SmallSet, StateMachine};
 
 /// A former leader has `lost_link_timeout` divided by this value to return unproposed requests.
-const RETURN_PART: u32 = 4;
+const RETURN_TIMEOUT_DIVISOR: u32 = 4;
 
 /// Requests that were proposed or forwarded, and are not applied yet.
 #[derive(Default)]
@@ -24,16 +24,21 @@ struct PendingWrite {
     /// The epoch of the leader that the request was submitted to.
     epoch: u64,
     /// The leader that the request was forwarded to. `None` if proposed locally.
-    forwarded: Option<NodeId>,
+    forwarded_to: Option<NodeId>,
     /// The epoch has ended, but its leader may still return the request.
-    is_late: bool,
+    awaiting_return: bool,
     deadline: Instant,
     /// The initial value of `deadline`, which may since have been shortened.
-    until: Instant,
+    original_deadline: Instant,
     encoded: Bytes,
 }
 
-fn hurry(deadlines: &mut BTreeSet<(Instant, RequestId)>, id: RequestId, pending: &mut PendingWrite, deadline: Instant) {
+fn shorten_deadline(
+    deadlines: &mut BTreeSet<(Instant, RequestId)>,
+    id: RequestId,
+    pending: &mut PendingWrite,
+    deadline: Instant,
+) {
     if pending.deadline > deadline {
         deadlines.remove(&(pending.deadline, id));
         pending.deadline = deadline;
@@ -59,7 +64,7 @@ impl PendingWrites {
         id: RequestId,
         token: Option<RequestToken>,
         epoch: u64,
-        forwarded: Option<NodeId>,
+        forwarded_to: Option<NodeId>,
         deadline: Instant,
         encoded: Bytes,
     ) {
@@ -69,9 +74,11 @@ impl PendingWrites {
         }
         self.bytes += weight(&encoded);
         self.deadlines.insert((deadline, id));
-        let earlier =
-            self.pending.insert(id, PendingWrite { token, epoch, forwarded, is_late: false, deadline, until: deadline, encoded });
-        assert!(earlier.is_none(), "duplicate request id {id:?}");
+        let previous = self.pending.insert(
+            id,
+            PendingWrite { token, epoch, forwarded_to, awaiting_return: false, deadline, original_deadline: deadline, encoded },
+        );
+        assert!(previous.is_none(), "duplicate request id {id:?}");
     }
 
     fn remove(&mut self, id: RequestId) -> Option<PendingWrite> {
@@ -82,36 +89,37 @@ impl PendingWrites {
     }
 
     /// Called when the link to the leader drops, since forwarded requests may have been lost with it.
-    pub(crate) fn hurry_forwarded(&mut self, deadline: Instant) {
-        for (&id, pending) in self.pending.iter_mut().filter(|(_, pending)| pending.forwarded.is_some()) {
-            hurry(&mut self.deadlines, id, pending, deadline);
+    pub(crate) fn shorten_forwarded_deadlines(&mut self, deadline: Instant) {
+        for (&id, pending) in self.pending.iter_mut().filter(|(_, pending)| pending.forwarded_to.is_some()) {
+            shorten_deadline(&mut self.deadlines, id, pending, deadline);
         }
     }
 
     /// Removes a request that the leader returned. Yields its token, its original deadline, and the leader's epoch unless that is
     /// known to have ended.
     pub(crate) fn take_forwarded(&mut self, id: RequestId) -> Option<(Option<RequestToken>, Instant, Option<u64>)> {
-        self.pending.get(&id)?.forwarded?;
-        self.remove(id).map(|pending| (pending.token, pending.until, (!pending.is_late).then_some(pending.epoch)))
+        self.pending.get(&id)?.forwarded_to?;
+        self.remove(id)
+            .map(|pending| (pending.token, pending.original_deadline, (!pending.awaiting_return).then_some(pending.epoch)))
     }
 
     /// Removes a request that was never sent. Returns its token and original deadline.
     pub(crate) fn take_unsent(&mut self, id: RequestId) -> Option<(Option<RequestToken>, Instant)> {
-        self.remove(id).map(|pending| (pending.token, pending.until))
+        self.remove(id).map(|pending| (pending.token, pending.original_deadline))
     }
 
     /// Gives the former leader until `deadline` to return the request, provided it is in `connected_peers`.
-    fn wait_for_return(&mut self, id: RequestId, epoch: u64, linked: &SmallSet<NodeId>, deadline: Instant) -> bool {
+    fn wait_for_return(&mut self, id: RequestId, epoch: u64, connected_peers: &SmallSet<NodeId>, deadline: Instant) -> bool {
         let Some(pending) = self.pending.get_mut(&id) else { return false };
-        if pending.is_late || !pending.forwarded.is_some_and(|leader| linked.contains(&leader)) {
+        if pending.awaiting_return || !pending.forwarded_to.is_some_and(|leader| connected_peers.contains(&leader)) {
             return false;
         }
-        (pending.is_late, pending.epoch) = (true, epoch);
-        hurry(&mut self.deadlines, id, pending, deadline);
+        (pending.awaiting_return, pending.epoch) = (true, epoch);
+        shorten_deadline(&mut self.deadlines, id, pending, deadline);
         true
     }
 
-    fn of_epochs_before(&self, epoch: u64) -> Vec<RequestId> {
+    fn ids_before_epoch(&self, epoch: u64) -> Vec<RequestId> {
         self.pending.iter().filter(|(_, pending)| pending.epoch < epoch).map(|(&id, _)| id).collect()
     }
 }
@@ -120,7 +128,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
     /// Responds to request `id` after its entry was applied.
     pub(crate) fn respond(&mut self, id: RequestId, response: M::Response, effects: &mut Effects<M>) {
         if let Some(PendingWrite { token: Some(token), .. }) = self.waiting.remove(id) {
-            effects.push(Effect::Answer { token, answer: Answer::Applied(self.machine.applied(), response) });
+            effects.push(Effect::Respond { token, result: RequestResult::Applied(self.machine.applied(), response) });
         }
     }
 
@@ -129,86 +137,88 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
     /// has not proposed ([`Self::on_side_message`]), so requests forwarded to it get a grace period.
     ///
     /// Only returned requests are retried. For any other, a copy may still be in flight to a leader, and both would be applied.
-    pub(crate) fn settle_before(&mut self, epoch: u64, effects: &mut Effects<M>) {
-        let patience = self.now + self.options.lost_link_timeout / RETURN_PART;
-        for id in self.waiting.of_epochs_before(epoch) {
-            if self.codec.is_own(id).is_none() || !self.waiting.wait_for_return(id, epoch, &self.linked, patience) {
-                self.refuse_one(id, effects);
+    pub(crate) fn resolve_before_epoch(&mut self, epoch: u64, effects: &mut Effects<M>) {
+        let return_deadline = self.now + self.options.lost_link_timeout / RETURN_TIMEOUT_DIVISOR;
+        for id in self.waiting.ids_before_epoch(epoch) {
+            if self.codec.is_local_id(id).is_none()
+                || !self.waiting.wait_for_return(id, epoch, &self.connected_peers, return_deadline)
+            {
+                self.reject_pending(id, effects);
             }
         }
     }
 
     /// Like [`Self::resolve_before_epoch`], without the grace period.
-    pub(crate) fn refuse_before(&mut self, epoch: u64, effects: &mut Effects<M>) {
-        for id in self.waiting.of_epochs_before(epoch) {
-            self.refuse_one(id, effects);
+    pub(crate) fn reject_before_epoch(&mut self, epoch: u64, effects: &mut Effects<M>) {
+        for id in self.waiting.ids_before_epoch(epoch) {
+            self.reject_pending(id, effects);
         }
     }
 
-    fn refuse_one(&mut self, id: RequestId, effects: &mut Effects<M>) {
+    fn reject_pending(&mut self, id: RequestId, effects: &mut Effects<M>) {
         let pending = self.waiting.remove(id).expect("request is pending");
         #[cfg(feature = "mutants")]
-        if self.options.mutant == Some(crate::Mutant::ForwardTwice) && pending.forwarded.is_some() {
+        if self.options.mutant == Some(crate::Mutant::ForwardTwice) && pending.forwarded_to.is_some() {
             self.forward_again(id, pending.token, pending.deadline, pending.encoded);
             return;
         }
-        refuse(pending.token, Refusal::LeaderChanged, effects);
+        reject(pending.token, Rejection::LeaderChanged, effects);
     }
 
     /// Rejects all pending requests when the member stops serving, whether or not they took effect.
-    pub(crate) fn refuse_all(&mut self, effects: &mut Effects<M>) {
+    pub(crate) fn reject_all(&mut self, effects: &mut Effects<M>) {
         let ids: Vec<RequestId> = self.waiting.pending.keys().copied().collect();
         for id in ids {
             let pending = self.waiting.remove(id).expect("request is pending");
-            refuse(pending.token, Refusal::LeaderChanged, effects);
+            reject(pending.token, Rejection::LeaderChanged, effects);
         }
         self.unsent.append(&mut self.changes.waiting);
         while let Some(request) = self.unsent.pop() {
-            refuse(request.token, Refusal::LeaderChanged, effects);
+            reject(request.token, Rejection::LeaderChanged, effects);
         }
-        self.refuse_all_reads(effects);
+        self.reject_all_reads(effects);
     }
 
     /// Rejects requests that the protocol failed to forward.
-    pub(crate) fn refuse_forwarded(&mut self, ids: Vec<RequestId>, reason: DropReason, effects: &mut Effects<M>) {
+    pub(crate) fn reject_forwarded(&mut self, ids: Vec<RequestId>, reason: DropReason, effects: &mut Effects<M>) {
         // `NoLeader`: the leader was just elected and is not active yet.
-        let refusal = if reason == DropReason::NoLeader { Refusal::LeaderChanged } else { Refusal::TooManyRequests };
+        let rejection = if reason == DropReason::NoLeader { Rejection::LeaderChanged } else { Rejection::TooManyRequests };
         for id in ids {
             if let Some(pending) = self.waiting.remove(id) {
-                refuse(pending.token, refusal, effects);
+                reject(pending.token, rejection, effects);
             }
         }
     }
 
-    pub(crate) fn refuse_overdue(&mut self, effects: &mut Effects<M>) {
+    pub(crate) fn reject_expired(&mut self, effects: &mut Effects<M>) {
         while let Some(&(deadline, id)) = self.waiting.deadlines.first() {
             if deadline > self.now {
                 break;
             }
             let pending = self.waiting.remove(id).expect("every deadline has a pending request");
-            let linked = self.leader().is_none_or(|leader| leader == self.me || self.linked.contains(&leader));
-            let refusal = match pending.forwarded {
-                _ if pending.is_late => Refusal::LeaderChanged,
-                Some(_) if !linked => Refusal::ConnectionLost,
-                _ => Refusal::TimedOut,
+            let is_connected = self.leader().is_none_or(|leader| leader == self.me || self.connected_peers.contains(&leader));
+            let rejection = match pending.forwarded_to {
+                _ if pending.awaiting_return => Rejection::LeaderChanged,
+                Some(_) if !is_connected => Rejection::ConnectionLost,
+                _ => Rejection::TimedOut,
             };
-            refuse(pending.token, refusal, effects);
+            reject(pending.token, rejection, effects);
         }
-        while let Some(request) = self.unsent.pop_overdue(self.now) {
-            refuse(request.token, Refusal::NeverSent, effects);
+        while let Some(request) = self.unsent.pop_expired(self.now) {
+            reject(request.token, Rejection::NeverSent, effects);
         }
-        while let Some(request) = self.changes.waiting.pop_overdue(self.now) {
-            refuse(request.token, Refusal::TimedOut, effects);
+        while let Some(request) = self.changes.waiting.pop_expired(self.now) {
+            reject(request.token, Rejection::TimedOut, effects);
         }
-        self.refuse_overdue_reads(effects);
+        self.reject_expired_reads(effects);
         if self.transfer.as_ref().is_some_and(|transfer| transfer.deadline <= self.now) {
-            self.end_transfer(Answer::Refused(Refusal::TimedOut), effects);
+            self.end_transfer(RequestResult::Rejected(Rejection::TimedOut), effects);
         }
     }
 }
 
-pub(crate) fn refuse<R, E>(token: Option<RequestToken>, refusal: Refusal, effects: &mut Vec<Effect<R, E>>) {
+pub(crate) fn reject<R, E>(token: Option<RequestToken>, rejection: Rejection, effects: &mut Vec<Effect<R, E>>) {
     if let Some(token) = token {
-        effects.push(Effect::Answer { token, answer: Answer::Refused(refusal) });
+        effects.push(Effect::Respond { token, result: RequestResult::Rejected(rejection) });
     }
 }

@@ -20,7 +20,7 @@ impl SinceSnapshot {
 
 impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
     /// Starts a snapshot once the entry or byte threshold is reached.
-    pub(crate) fn consider_snapshot(&mut self, effects: &mut Effects<M>) {
+    pub(crate) fn maybe_snapshot(&mut self, effects: &mut Effects<M>) {
         let SinceSnapshot { entries, bytes } = self.since_snapshot;
         let due = entries >= self.options.snapshot_entries || bytes >= self.options.snapshot_bytes;
         if due {
@@ -30,40 +30,40 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
 
     /// Starts a snapshot unless one is in progress.
     pub(crate) fn begin_snapshot(&mut self, effects: &mut Effects<M>) {
-        if self.taking.is_some() {
+        if self.saving_snapshot.is_some() {
             return;
         }
         self.since_snapshot = SinceSnapshot::default();
-        let snapshot = self.standing();
-        self.taking = Some(snapshot.clone());
+        let snapshot = self.snapshot_metadata();
+        self.saving_snapshot = Some(snapshot.clone());
         let chunks = self.machine.detached_snapshot(self.options.snapshot_chunk_bytes);
         effects.push(Effect::Command(ProtocolCommand::SaveSnapshot(snapshot, chunks)));
     }
 
     /// Lets the protocol compact the log up to the snapshot, except for a tail kept for lagging followers.
     pub(crate) fn on_snapshot_saved(&mut self, snapshot: Snapshot, effects: &mut Effects<M>) {
-        if self.taking.as_ref() != Some(&snapshot) {
+        if self.saving_snapshot.as_ref() != Some(&snapshot) {
             return;
         }
-        self.taking = None;
+        self.saving_snapshot = None;
         effects.push(Effect::Command(ProtocolCommand::Durable(snapshot)));
     }
 
     /// The leader's snapshot supersedes all local state, including a snapshot in progress.
     pub(crate) fn on_install(&mut self) {
-        self.taking = None;
+        self.saving_snapshot = None;
     }
 
     pub(crate) fn on_installed(&mut self, snapshot: Snapshot, machine: M, effects: &mut Effects<M>) {
         assert_eq!(machine.applied(), snapshot.position, "snapshot data does not match its metadata");
-        self.refuse_long(effects);
+        self.abort_long_reads(effects);
         self.machine = machine;
         self.applying = ApplyQueue::default();
-        self.taking = None;
+        self.saving_snapshot = None;
         self.configuration = snapshot.configuration.clone();
         self.since_snapshot = SinceSnapshot::default();
         // Requests submitted to earlier leaders are either in the snapshot or lost. This member cannot determine which.
-        self.refuse_before(snapshot.position.epoch, effects);
+        self.reject_before_epoch(snapshot.position.epoch, effects);
         effects.push(Effect::Command(ProtocolCommand::Installed(snapshot)));
     }
 }

@@ -17,53 +17,53 @@ use core::time::Duration;
 /// Number of probes per stall timeout.
 const PROBES_PER_STALL: u32 = 2;
 /// Gap between steps, in stall timeouts, above which the process is considered to have been paused.
-const STALLS_PER_PAUSE: u32 = 4;
+const PAUSE_THRESHOLD_FACTOR: u32 = 4;
 /// Minimum gap between delayed probes, in stall timeouts, to count as a new stall. Without it, nothing would expire under
 /// sustained load.
-const STALLS_APART: u32 = 2;
+const STALL_GAP_FACTOR: u32 = 2;
 /// Time, in stall timeouts, after which a stalled replica is considered hung.
-const STALLS_PER_HANG: u32 = 20;
+const HANG_TIMEOUT_FACTOR: u32 = 20;
 /// Minimum hang timeout. Short configured timeouts do not make commands any faster.
-const HANG_MIN: Duration = Duration::from_secs(20);
+const HANG_TIMEOUT_MIN: Duration = Duration::from_secs(20);
 
 /// The leader's probe state.
 #[derive(Default)]
 pub(crate) struct ReplicaProbes {
-    sent: Instant,
+    sent_at: Instant,
     /// Time of the leader's last step.
-    looked: Instant,
+    polled_at: Instant,
     /// Deadline for the outstanding probe, after which leadership is transferred.
-    hangs_at: Option<Instant>,
+    hang_deadline: Option<Instant>,
 }
 
 pub(crate) enum ProbeAction {
     Send,
     /// The replica has been unresponsive for this duration.
-    HandOver(Duration),
+    TransferLeadership(Duration),
 }
 
 impl ReplicaProbes {
     /// Called after each step of a leader.
-    pub(crate) fn look(&mut self, now: Instant, stall: Duration) -> Option<ProbeAction> {
-        let gap = now.since(core::mem::replace(&mut self.looked, now));
-        if gap > stall * STALLS_PER_PAUSE {
+    pub(crate) fn poll(&mut self, now: Instant, stall_timeout: Duration) -> Option<ProbeAction> {
+        let gap = now.since(core::mem::replace(&mut self.polled_at, now));
+        if gap > stall_timeout * PAUSE_THRESHOLD_FACTOR {
             // The whole process was paused, so do not count the gap against the replica.
-            self.hangs_at = self.hangs_at.map(|at| at + gap);
+            self.hang_deadline = self.hang_deadline.map(|at| at + gap);
         }
-        let action = match self.hangs_at {
-            None if now.since(self.sent) >= stall / PROBES_PER_STALL => {
-                self.sent = now;
+        let action = match self.hang_deadline {
+            None if now.since(self.sent_at) >= stall_timeout / PROBES_PER_STALL => {
+                self.sent_at = now;
                 ProbeAction::Send
             }
-            Some(at) if at <= now => ProbeAction::HandOver(now.since(self.sent)),
+            Some(at) if at <= now => ProbeAction::TransferLeadership(now.since(self.sent_at)),
             _ => return None,
         };
-        self.hangs_at = Some(now + hang_timeout(stall));
+        self.hang_deadline = Some(now + hang_timeout(stall_timeout));
         Some(action)
     }
 
-    pub(crate) fn on_answer(&mut self) {
-        self.hangs_at = None;
+    pub(crate) fn on_ack(&mut self) {
+        self.hang_deadline = None;
     }
 }
 
@@ -71,7 +71,7 @@ impl ReplicaProbes {
 #[derive(Default)]
 pub(crate) struct ApplyWait {
     /// Time of the member's last step.
-    looked: Instant,
+    polled_at: Instant,
     /// Time since the last apply, excluding process pauses.
     waited: Duration,
     /// The value of `waited` at the last report.
@@ -81,12 +81,12 @@ pub(crate) struct ApplyWait {
 impl ApplyWait {
     /// Called after each step while entries are pending. Returns the wait so far, first at the hang timeout and then each time it
     /// doubles.
-    pub(crate) fn look(&mut self, now: Instant, stall: Duration) -> Option<Duration> {
-        let gap = now.since(core::mem::replace(&mut self.looked, now));
-        if gap <= stall * STALLS_PER_PAUSE {
+    pub(crate) fn poll(&mut self, now: Instant, stall_timeout: Duration) -> Option<Duration> {
+        let gap = now.since(core::mem::replace(&mut self.polled_at, now));
+        if gap <= stall_timeout * PAUSE_THRESHOLD_FACTOR {
             self.waited += gap;
         }
-        if self.waited < hang_timeout(stall).max(2 * self.reported) {
+        if self.waited < hang_timeout(stall_timeout).max(2 * self.reported) {
             return None;
         }
         self.reported = self.waited;
@@ -94,33 +94,33 @@ impl ApplyWait {
     }
 
     /// Time of the next poll, early enough that the gap is not mistaken for a pause.
-    pub(crate) fn deadline(&self, stall: Duration) -> Instant {
-        self.looked + stall
+    pub(crate) fn deadline(&self, stall_timeout: Duration) -> Instant {
+        self.polled_at + stall_timeout
     }
 
     /// Called when the replica makes progress, is idle, or belongs to a leader, which uses probes instead.
     pub(crate) fn restart(&mut self, now: Instant) {
-        *self = ApplyWait { looked: now, ..ApplyWait::default() };
+        *self = ApplyWait { polled_at: now, ..ApplyWait::default() };
     }
 }
 
 /// Time after which a stalled replica is considered hung.
-fn hang_timeout(stall: Duration) -> Duration {
-    (stall * STALLS_PER_HANG).max(HANG_MIN)
+fn hang_timeout(stall_timeout: Duration) -> Duration {
+    (stall_timeout * HANG_TIMEOUT_FACTOR).max(HANG_TIMEOUT_MIN)
 }
 
 impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
-    pub(crate) fn on_probe(&mut self, sent: Instant, effects: &mut Effects<M>) {
-        let (late, stall) = (self.now.since(sent), self.options.stall_timeout);
-        if self.leading && late >= stall / PROBES_PER_STALL {
-            let was_late = self.late_probe_at.replace(self.now);
-            if was_late.is_none_or(|at| at + stall * STALLS_APART <= sent) {
+    pub(crate) fn on_probe(&mut self, sent_at: Instant, effects: &mut Effects<M>) {
+        let (delay, stall_timeout) = (self.now.since(sent_at), self.options.stall_timeout);
+        if self.leading && delay >= stall_timeout / PROBES_PER_STALL {
+            let previous_late_at = self.late_probe_at.replace(self.now);
+            if previous_late_at.is_none_or(|at| at + stall_timeout * STALL_GAP_FACTOR <= sent_at) {
                 // The stall may have begun right after the previous probe.
-                self.machine.stalled(late + stall / PROBES_PER_STALL);
+                self.machine.stalled(delay + stall_timeout / PROBES_PER_STALL);
                 // After a slow command, the other members' reports of client activity are delayed too.
-                self.timers_rest_until = self.now + stall;
+                self.timers_suspended_until = self.now + stall_timeout;
             }
         }
-        effects.push(Effect::Command(ProtocolCommand::ProbeAnswer));
+        effects.push(Effect::Command(ProtocolCommand::ProbeResponse));
     }
 }

@@ -17,30 +17,34 @@ pub(crate) type TimerCommands<R> = VecDeque<WriteRequest<R>>;
 
 impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
     /// When to check the state machine's timers. Never while earlier timer commands are still waiting to be proposed.
-    pub(crate) fn due_deadline(&self) -> Instant {
-        let is_ready = self.leading && self.due.is_empty() && self.check_asked_at.is_none() && self.protocol.is_sure;
-        if is_ready { self.machine.deadline().max(self.timers_rest_until) } else { Instant::NEVER }
+    pub(crate) fn timer_deadline(&self) -> Instant {
+        let is_ready =
+            self.leading && self.timer_commands.is_empty() && self.timer_check_sent_at.is_none() && self.protocol.timers_enabled;
+        if is_ready { self.machine.deadline().max(self.timers_suspended_until) } else { Instant::NEVER }
     }
 
     /// Starts a timer check if one is due. The round trip lets a paused leader first see a lost leadership or queued keep-alives.
     pub(crate) fn check_timers(&mut self, effects: &mut Effects<M>) {
-        if self.due_deadline() <= self.now {
-            self.check_asked_at = Some(self.now);
+        if self.timer_deadline() <= self.now {
+            self.timer_check_sent_at = Some(self.now);
             effects.push(Effect::Command(ProtocolCommand::CheckTimers));
         }
     }
 
     /// Fires the timers that were due when the check started.
     pub(crate) fn on_timers_checked(&mut self) {
-        let Some(since) = self.check_asked_at.take().filter(|&since| self.due_deadline() <= since) else { return };
-        for request in self.machine.due(since) {
+        let Some(requested_at) = self.timer_check_sent_at.take().filter(|&requested_at| self.timer_deadline() <= requested_at)
+        else {
+            return;
+        };
+        for request in self.machine.due(requested_at) {
             let request = self.begin_request(None, request);
             #[cfg(feature = "mutants")]
             if self.options.mutant == Some(crate::Mutant::ForwardDue) {
                 self.unsent.push(request);
                 continue;
             }
-            self.due.push_back(request);
+            self.timer_commands.push_back(request);
         }
     }
 }

@@ -19,40 +19,40 @@ fn with_five_writes(options: Options) -> (Cluster, NodeId, [RequestToken; 5]) {
 }
 
 /// The entry count of each append in flight to one follower.
-fn appends(cluster: &mut Cluster) -> Vec<usize> {
+fn append_sizes(cluster: &mut Cluster) -> Vec<usize> {
     let follower = cluster.follower();
     let count = |(_, to, message): &(NodeId, NodeId, Message)| match &message.body {
         Body::Append { entries, .. } if *to == follower => Some(entries.len()),
         _ => None,
     };
-    cluster.mail.iter().filter_map(count).collect()
+    cluster.in_flight.iter().filter_map(count).collect()
 }
 
 #[test]
-fn two_writes_leave_at_once_and_the_others_with_the_commit() {
+fn first_two_writes_are_sent_immediately_and_rest_on_commit() {
     let (mut cluster, leader, tokens) = with_five_writes(Options::default());
-    assert_eq!(appends(&mut cluster), [1, 1]);
+    assert_eq!(append_sizes(&mut cluster), [1, 1]);
     // No time passes.
     cluster.deliver();
-    assert!(tokens.iter().all(|&token| is_applied(cluster.answer(leader, token))));
+    assert!(tokens.iter().all(|&token| is_applied(cluster.response(leader, token))));
     assert_eq!(cluster.items(leader), ITEMS);
 }
 
 #[test]
-fn without_a_commit_they_leave_after_the_delay_in_proposals_of_the_usual_size() {
+fn queued_writes_are_sent_in_bounded_batches_after_delay() {
     // Each command is 17 bytes.
-    for (batch_bytes_max, wanted) in [(1 << 20, &[1, 1, 3][..]), (34, &[1, 1, 2, 1])] {
+    for (batch_bytes_max, expected) in [(1 << 20, &[1, 1, 3][..]), (34, &[1, 1, 2, 1])] {
         let (mut cluster, leader, _) = with_five_writes(Options { batch_bytes_max, ..Options::default() });
         cluster.now = cluster.now + DELAY;
         assert_eq!(cluster.members[&leader].protocol.deadline(), cluster.now);
         cluster.step(leader, Input::Timeout);
-        assert_eq!(appends(&mut cluster), wanted);
+        assert_eq!(append_sizes(&mut cluster), expected);
         assert!(cluster.members[&leader].protocol.deadline() > cluster.now);
     }
 }
 
 #[test]
-fn a_change_of_members_does_not_overtake_writes_that_wait() {
+fn membership_change_does_not_overtake_queued_writes() {
     let (mut cluster, leader, _) = with_five_writes(Options::default());
     let (now, mut effects) = (cluster.now, Vec::new());
     let member = cluster.member(leader);
@@ -69,18 +69,18 @@ fn a_change_of_members_does_not_overtake_writes_that_wait() {
 }
 
 #[test]
-fn a_transfer_does_not_overtake_writes_that_wait() {
+fn transfer_does_not_overtake_queued_writes() {
     let (mut cluster, leader, tokens) = with_five_writes(Options::default());
     let successor = cluster.follower();
-    cluster.tell(leader, Event::TransferLeadership { token: RequestToken(99), to: Some(successor) });
-    assert_eq!(appends(&mut cluster)[..3], [1, 1, 3]);
+    cluster.send_event(leader, Event::TransferLeadership { token: RequestToken(99), to: Some(successor) });
+    assert_eq!(append_sizes(&mut cluster)[..3], [1, 1, 3]);
     cluster.advance(Duration::from_millis(500));
     assert_eq!(cluster.leader(), successor);
-    assert!(tokens.iter().all(|&token| is_applied(cluster.answer(leader, token))));
+    assert!(tokens.iter().all(|&token| is_applied(cluster.response(leader, token))));
 }
 
 #[test]
-fn writes_that_wait_when_the_leader_is_deposed_go_to_the_next_one() {
+fn deposed_leader_forwards_queued_writes() {
     let (mut cluster, leader, _) = with_five_writes(Options::default());
     let (from, term) = (cluster.follower(), cluster.members[&leader].protocol.state().epoch + 1);
     cluster.step(leader, Input::Receive { from, message: Message { term, body: Body::Appended { upto: 0 } } });

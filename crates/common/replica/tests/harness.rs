@@ -7,8 +7,8 @@ use consensus::{
 };
 use raft::{Config, Message, Raft, Recovered};
 use replica::{
-    Answer, Codec, DecodedEntry, Effect, Event, Options, ProtocolCommand, ProtocolEffect, ProtocolRunner, Replica, RequestId,
-    RequestToken, Undecodable,
+    Codec, DecodedEntry, Effect, Event, Options, ProtocolCommand, ProtocolEffect, ProtocolRunner, Replica, RequestId,
+    RequestResult, RequestToken, Undecodable,
 };
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -18,38 +18,38 @@ use std::time::Duration;
 #[derive(Debug)]
 pub(crate) struct List {
     /// Remaining steps and log position of the "long" command being applied.
-    pub(crate) long: Option<(usize, Position)>,
+    pub(crate) long_apply: Option<(usize, Position)>,
     /// Remaining steps of each incremental read.
-    pub(crate) slow: Vec<usize>,
+    pub(crate) long_reads: Vec<usize>,
     pub(crate) items: Vec<Bytes>,
     pub(crate) applied: Position,
-    pub(crate) rings: Instant,
+    pub(crate) alarm_at: Instant,
     pub(crate) stalled: Duration,
 }
 
 /// Number of steps in an incremental command or read.
-pub(crate) const PARTS: usize = 50;
+pub(crate) const STEPS: usize = 50;
 
 #[derive(Clone, Debug)]
-pub(crate) enum Look {
+pub(crate) enum ListQuery {
     /// Returns all items.
     Items,
     /// Liveness check with an empty response.
-    Alive,
+    Ping,
     /// Returns all items after [`STEPS`] steps.
-    Slowly,
+    Incremental,
     /// Like `Items`, with a large request payload.
-    Long(Bytes),
+    Large(Bytes),
 }
 
 impl Default for List {
     fn default() -> List {
         List {
-            long: None,
-            slow: Vec::new(),
+            long_apply: None,
+            long_reads: Vec::new(),
             items: Vec::new(),
             applied: Position::ZERO,
-            rings: Instant::NEVER,
+            alarm_at: Instant::NEVER,
             stalled: Duration::ZERO,
         }
     }
@@ -58,7 +58,7 @@ impl Default for List {
 impl StateMachine for List {
     type Request = Bytes;
     type Command = Bytes;
-    type Query = Look;
+    type Query = ListQuery;
     type Response = Vec<Bytes>;
     type Event = std::convert::Infallible;
     type Cursor = VecDeque<Bytes>;
@@ -74,15 +74,15 @@ impl StateMachine for List {
     }
     fn begin_apply(&mut self, position: Position, command: Bytes, events: &mut Vec<Self::Event>) -> Option<Vec<Bytes>> {
         if command == "long" {
-            self.long = Some((PARTS, position));
+            self.long_apply = Some((STEPS, position));
             return self.continue_apply(events);
         }
         Some(self.apply(position, command, events))
     }
     fn continue_apply(&mut self, events: &mut Vec<Self::Event>) -> Option<Vec<Bytes>> {
-        let (left, position) = self.long.take().expect("incremental apply is in progress");
-        if left > 1 {
-            self.long = Some((left - 1, position));
+        let (remaining, position) = self.long_apply.take().expect("incremental apply is in progress");
+        if remaining > 1 {
+            self.long_apply = Some((remaining - 1, position));
             return None;
         }
         Some(self.apply(position, "long".into(), events))
@@ -93,29 +93,29 @@ impl StateMachine for List {
     fn applied(&self) -> Position {
         self.applied
     }
-    fn read(&self, look: Look) -> Vec<Bytes> {
-        if matches!(look, Look::Alive) { Vec::new() } else { self.items.clone() }
+    fn read(&self, query: ListQuery) -> Vec<Bytes> {
+        if matches!(query, ListQuery::Ping) { Vec::new() } else { self.items.clone() }
     }
-    fn begin_attend(&mut self, look: Look) -> Result<Vec<Bytes>, LongQueryId> {
-        if matches!(look, Look::Slowly) {
-            self.slow.push(PARTS);
-            return Err(LongQueryId(self.slow.len() as u64 - 1));
+    fn begin_attend(&mut self, query: ListQuery) -> Result<Vec<Bytes>, LongQueryId> {
+        if matches!(query, ListQuery::Incremental) {
+            self.long_reads.push(STEPS);
+            return Err(LongQueryId(self.long_reads.len() as u64 - 1));
         }
-        Ok(self.attend(look))
+        Ok(self.attend(query))
     }
     fn continue_attend(&mut self, query: LongQueryId) -> Option<Vec<Bytes>> {
-        let left = &mut self.slow[query.0 as usize];
-        *left -= 1;
-        (*left == 0).then(|| self.items.clone())
+        let remaining = &mut self.long_reads[query.0 as usize];
+        *remaining -= 1;
+        (*remaining == 0).then(|| self.items.clone())
     }
     fn end_attend(&mut self, query: LongQueryId) {
-        assert_ne!(self.slow[query.0 as usize], 0, "query already completed");
+        assert_ne!(self.long_reads[query.0 as usize], 0, "query already completed");
     }
-    fn takes_turns(look: &Look) -> bool {
-        !matches!(look, Look::Alive)
+    fn takes_turns(query: &ListQuery) -> bool {
+        !matches!(query, ListQuery::Ping)
     }
-    fn query_bytes(look: &Look) -> usize {
-        if let Look::Long(text) = look { text.len() } else { 0 }
+    fn query_bytes(query: &ListQuery) -> usize {
+        if let ListQuery::Large(text) = query { text.len() } else { 0 }
     }
     fn response_weight(items: &Vec<Bytes>) -> usize {
         items.iter().map(Bytes::len).sum()
@@ -125,11 +125,11 @@ impl StateMachine for List {
         self.stalled += time;
     }
     fn deadline(&self) -> Instant {
-        self.rings
+        self.alarm_at
     }
     fn due(&mut self, now: Instant) -> Vec<Bytes> {
-        assert!(self.rings <= now);
-        self.rings = Instant::NEVER;
+        assert!(self.alarm_at <= now);
+        self.alarm_at = Instant::NEVER;
         vec!["ring".into()]
     }
     fn begin_snapshot(&mut self) -> VecDeque<Bytes> {
@@ -148,18 +148,18 @@ impl Restore for List {
 }
 
 /// Encodes a 16-byte id followed by the item. Decoding the item "poison" fails.
-pub(crate) struct Plain {
+pub(crate) struct ListCodec {
     pub(crate) next: u128,
 }
 
-impl Codec for Plain {
+impl Codec for ListCodec {
     type Machine = List;
 
     fn id(&mut self, _: &Bytes) -> RequestId {
         self.next += 1;
         RequestId(self.next)
     }
-    fn is_own(&self, id: RequestId) -> Option<bool> {
+    fn is_local_id(&self, id: RequestId) -> Option<bool> {
         Some(id.0 >> 64 == self.next >> 64)
     }
     fn encode_request(&self, id: RequestId, request: &Bytes) -> Bytes {
@@ -188,32 +188,34 @@ impl Codec for Plain {
 
 pub(crate) struct Member {
     pub(crate) protocol: ProtocolRunner<Raft>,
-    pub(crate) replica: Replica<List, Plain>,
+    pub(crate) replica: Replica<List, ListCodec>,
     pub(crate) commands: VecDeque<ProtocolCommand>,
     /// The replica's inbox.
-    pub(crate) events: VecDeque<Event<List, Bytes, Look>>,
+    pub(crate) events: VecDeque<Event<List, Bytes, ListQuery>>,
     /// Simulates a busy replica thread that consumes no events.
     pub(crate) is_busy: bool,
     pub(crate) log: Vec<Entry>,
-    pub(crate) answers: BTreeMap<RequestToken, Answer<Vec<Bytes>>>,
+    pub(crate) responses: BTreeMap<RequestToken, RequestResult<Vec<Bytes>>>,
     pub(crate) chunks: Vec<Bytes>,
-    pub(crate) cut: u64,
-    pub(crate) leaving: Vec<(NodeId, Message)>,
+    pub(crate) compacted: u64,
+    pub(crate) outgoing_snapshots: Vec<(NodeId, Message)>,
     pub(crate) stopped: Option<String>,
     /// Durations of the reported apply stalls, in seconds.
-    pub(crate) nothing_applied: Vec<u64>,
+    pub(crate) apply_stalls: Vec<u64>,
 }
 
 impl Member {
     /// Runs the replica on one event and queues the resulting commands.
-    pub(crate) fn run_replica(&mut self, now: Instant, event: Event<List, Bytes, Look>) {
+    pub(crate) fn run_replica(&mut self, now: Instant, event: Event<List, Bytes, ListQuery>) {
         let mut effects = Vec::new();
         self.replica.handle(now, WallTime::default(), event, &mut effects);
         for effect in effects {
             match effect {
                 Effect::Command(command) => self.commands.push_back(command),
-                Effect::Answer { token, answer } => assert!(self.answers.insert(token, answer).is_none(), "duplicate response"),
-                Effect::Stop(why) => self.stopped = Some(why),
+                Effect::Respond { token, result: response } => {
+                    assert!(self.responses.insert(token, response).is_none(), "duplicate response")
+                }
+                Effect::Stop(reason) => self.stopped = Some(reason),
                 Effect::Serving(_) => {}
                 other => panic!("unexpected effect: {other:?}"),
             }
@@ -222,8 +224,12 @@ impl Member {
 
     /// The earliest timer deadline, and whether it belongs to the replica.
     fn deadline(&self) -> (Instant, bool) {
-        let replicas = if self.is_busy { Instant::NEVER } else { self.replica.deadline() };
-        if self.stopped.is_some() { (Instant::NEVER, true) } else { (self.protocol.deadline(), false).min((replicas, true)) }
+        let replica_deadline = if self.is_busy { Instant::NEVER } else { self.replica.deadline() };
+        if self.stopped.is_some() {
+            (Instant::NEVER, true)
+        } else {
+            (self.protocol.deadline(), false).min((replica_deadline, true))
+        }
     }
 }
 
@@ -232,8 +238,8 @@ pub(crate) struct Cluster {
     pub(crate) members: BTreeMap<NodeId, Member>,
     pub(crate) dead: BTreeSet<NodeId>,
     /// Links that silently drop all messages.
-    pub(crate) silent: BTreeSet<(NodeId, NodeId)>,
-    pub(crate) mail: VecDeque<(NodeId, NodeId, Message)>,
+    pub(crate) blocked_links: BTreeSet<(NodeId, NodeId)>,
+    pub(crate) in_flight: VecDeque<(NodeId, NodeId, Message)>,
     pub(crate) token: u64,
 }
 
@@ -247,10 +253,10 @@ impl Cluster {
         let members = ids().map(|id| {
             let recovered = Recovered { configuration: configuration.clone(), ..Recovered::default() };
             let raft = Raft::new(Config::new(id), recovered, id.0, Instant::ZERO);
-            let codec = Plain { next: u128::from(id.0) << 64 };
+            let codec = ListCodec { next: u128::from(id.0) << 64 };
             let protocol = ProtocolRunner::new(id, raft, options.clone());
             let replica = Replica::new(id, protocol.state(), List::default(), codec, configuration.clone(), options.clone());
-            let (log, chunks, leaving, answers) = (Vec::new(), Vec::new(), Vec::new(), BTreeMap::new());
+            let (log, chunks, outgoing_snapshots, responses) = (Vec::new(), Vec::new(), Vec::new(), BTreeMap::new());
             let (commands, events) = (VecDeque::new(), VecDeque::new());
             (
                 id,
@@ -261,12 +267,12 @@ impl Cluster {
                     events,
                     is_busy: false,
                     log,
-                    answers,
+                    responses,
                     chunks,
-                    cut: 0,
-                    leaving,
+                    compacted: 0,
+                    outgoing_snapshots,
                     stopped: None,
-                    nothing_applied: Vec::new(),
+                    apply_stalls: Vec::new(),
                 },
             )
         });
@@ -274,8 +280,8 @@ impl Cluster {
             now: Instant::ZERO,
             members: members.into(),
             dead: BTreeSet::new(),
-            silent: BTreeSet::new(),
-            mail: VecDeque::new(),
+            blocked_links: BTreeSet::new(),
+            in_flight: VecDeque::new(),
             token: 0,
         };
         for id in ids() {
@@ -291,7 +297,7 @@ impl Cluster {
     }
 
     /// Delivers an event to a member's replica and runs the member until it is idle.
-    pub(crate) fn tell(&mut self, id: NodeId, event: Event<List, Bytes, Look>) {
+    pub(crate) fn send_event(&mut self, id: NodeId, event: Event<List, Bytes, ListQuery>) {
         self.member(id).events.push_back(event);
         self.run(id, VecDeque::new());
     }
@@ -327,17 +333,17 @@ impl Cluster {
                         }
                         inputs.push_back(Input::Persisted { ticket });
                     }
-                    ProtocolEffect::Send { to, message } => self.mail.push_back((id, to, message)),
+                    ProtocolEffect::Send { to, message } => self.in_flight.push_back((id, to, message)),
                     ProtocolEffect::SaveSnapshot { snapshot, chunks } => {
                         member.chunks.extend(chunks);
                         member.events.push_back(Event::SnapshotSaved(snapshot));
                     }
-                    ProtocolEffect::CutLog { upto } => member.cut = upto,
-                    ProtocolEffect::SendSnapshot { to, message } => member.leaving.push((to, message)),
-                    ProtocolEffect::NothingApplied(waited) => member.nothing_applied.push(waited.as_secs()),
+                    ProtocolEffect::CompactLog { upto } => member.compacted = upto,
+                    ProtocolEffect::SendSnapshot { to, message } => member.outgoing_snapshots.push((to, message)),
+                    ProtocolEffect::ApplyStalled(waited) => member.apply_stalls.push(waited.as_secs()),
                     ProtocolEffect::ChangeRole { .. }
                     | ProtocolEffect::Explain(_)
-                    | ProtocolEffect::ReplicaHangs(_)
+                    | ProtocolEffect::ReplicaUnresponsive(_)
                     | ProtocolEffect::InstallSnapshot { .. } => {}
                     other => panic!("unexpected effect: {other:?}"),
                 }
@@ -346,26 +352,27 @@ impl Cluster {
     }
 
     pub(crate) fn deliver(&mut self) {
-        while let Some((from, to, message)) = self.mail.pop_front() {
-            if !self.dead.contains(&from) && !self.dead.contains(&to) && !self.silent.contains(&(from, to)) {
+        while let Some((from, to, message)) = self.in_flight.pop_front() {
+            if !self.dead.contains(&from) && !self.dead.contains(&to) && !self.blocked_links.contains(&(from, to)) {
                 self.step(to, Input::Receive { from, message });
             }
         }
     }
 
     /// Advances the clock, firing timers in order.
-    pub(crate) fn advance(&mut self, span: Duration) {
-        let end = self.now + span;
+    pub(crate) fn advance(&mut self, duration: Duration) {
+        let end = self.now + duration;
         self.deliver();
         loop {
-            let living = self.members.iter().filter(|(id, _)| !self.dead.contains(id));
-            let ((due, is_replicas), id) = living.map(|(&id, member)| (member.deadline(), id)).min().expect("a member is alive");
+            let alive = self.members.iter().filter(|(id, _)| !self.dead.contains(id));
+            let ((due, is_replica_timer), id) =
+                alive.map(|(&id, member)| (member.deadline(), id)).min().expect("a member is alive");
             if due > end {
                 break;
             }
             self.now = self.now.max(due);
-            if is_replicas {
-                self.tell(id, Event::Timeout);
+            if is_replica_timer {
+                self.send_event(id, Event::Timeout);
             } else {
                 self.step(id, Input::Timeout);
             }
@@ -376,8 +383,8 @@ impl Cluster {
 
     pub(crate) fn leader(&mut self) -> NodeId {
         for _ in 0..100 {
-            let leads = |id: &NodeId| self.members[id].replica.status().role == Role::Leader && !self.dead.contains(id);
-            if let Some(leader) = ids().into_iter().find(leads) {
+            let is_leader = |id: &NodeId| self.members[id].replica.status().role == Role::Leader && !self.dead.contains(id);
+            if let Some(leader) = ids().into_iter().find(is_leader) {
                 return leader;
             }
             self.advance(Duration::from_millis(100));
@@ -399,22 +406,22 @@ impl Cluster {
 
     /// Partitions a member from all peers without reporting a disconnect.
     pub(crate) fn isolate(&mut self, id: NodeId) {
-        self.silent.extend(ids().into_iter().flat_map(|peer| [(id, peer), (peer, id)]));
+        self.blocked_links.extend(ids().into_iter().flat_map(|peer| [(id, peer), (peer, id)]));
     }
 
     pub(crate) fn set_alarm(&mut self, id: NodeId, after: Duration) {
-        let rings = self.now + after;
-        self.members.get_mut(&id).expect("member exists").replica.machine_mut().rings = rings;
+        let alarm_at = self.now + after;
+        self.members.get_mut(&id).expect("member exists").replica.machine_mut().alarm_at = alarm_at;
     }
 
     pub(crate) fn write(&mut self, id: NodeId, item: impl Into<Bytes>) -> RequestToken {
         self.token += 1;
-        self.tell(id, Event::Requests(vec![(RequestToken(self.token), item.into())]));
+        self.send_event(id, Event::Requests(vec![(RequestToken(self.token), item.into())]));
         RequestToken(self.token)
     }
 
-    pub(crate) fn answer(&self, id: NodeId, token: RequestToken) -> Option<&Answer<Vec<Bytes>>> {
-        self.members[&id].answers.get(&token)
+    pub(crate) fn response(&self, id: NodeId, token: RequestToken) -> Option<&RequestResult<Vec<Bytes>>> {
+        self.members[&id].responses.get(&token)
     }
 
     pub(crate) fn items(&self, id: NodeId) -> &[Bytes] {
@@ -422,6 +429,6 @@ impl Cluster {
     }
 }
 
-pub(crate) fn is_applied(answer: Option<&Answer<Vec<Bytes>>>) -> bool {
-    matches!(answer, Some(Answer::Applied(..)))
+pub(crate) fn is_applied(response: Option<&RequestResult<Vec<Bytes>>>) -> bool {
+    matches!(response, Some(RequestResult::Applied(..)))
 }

@@ -1,6 +1,6 @@
 //! A leader under backpressure. The tests stand in for the protocol half.
 
-use crate::harness::{List, Plain, ids};
+use crate::harness::{List, ListCodec, ids};
 use bytes::Bytes;
 use consensus::{Configuration, EntryKind, Instant, NodeId, Position, Role, SideMessage, WallTime};
 use replica::{
@@ -9,11 +9,11 @@ use replica::{
 use std::time::Duration;
 
 const LOG_FULL: ProtocolState =
-    ProtocolState { accepts_from: None, epoch: 1, committed: Position::ZERO, serving: true, is_sure: true };
+    ProtocolState { accepts_from: None, epoch: 1, committed: Position::ZERO, serving: true, timers_enabled: true };
 
 /// Member 1, whose log is initially full.
 struct Leader {
-    replica: Replica<List, Plain>,
+    replica: Replica<List, ListCodec>,
     now: Instant,
     effects: Effects<List>,
 }
@@ -23,7 +23,7 @@ impl Leader {
         let options =
             Options { overload: OverloadPolicy::Backpressure { queued_bytes_max }, waiting_bytes_max: 0, ..Options::default() };
         let replica =
-            Replica::new(NodeId(1), LOG_FULL, List::default(), Plain { next: 1 << 64 }, Configuration::of(ids()), options);
+            Replica::new(NodeId(1), LOG_FULL, List::default(), ListCodec { next: 1 << 64 }, Configuration::of(ids()), options);
         let mut leader = Leader { replica, now: Instant::ZERO, effects: Vec::new() };
         leader.report(ProtocolReport::Role { leadership: 1, epoch: 1, role: Role::Leader });
         leader
@@ -34,7 +34,7 @@ impl Leader {
     }
 
     fn forward_bytes(&mut self, from: u64, request: Bytes) {
-        self.report(ProtocolReport::Told(NodeId(from), SideMessage::Request(vec![(EntryKind::Command, request)])));
+        self.report(ProtocolReport::SideMessage(NodeId(from), SideMessage::Request(vec![(EntryKind::Command, request)])));
     }
 
     fn forward(&mut self, from: u64, item: &str) {
@@ -62,8 +62,8 @@ impl Leader {
 fn queued_writes_are_not_rejected_and_do_not_expire() {
     let mut leader = Leader::new(1 << 20);
     leader.forward(2, "a");
-    let own = Event::Requests(vec![(RequestToken(1), "b".into())]);
-    leader.replica.handle(leader.now, WallTime::default(), own, &mut leader.effects);
+    let local_write = Event::Requests(vec![(RequestToken(1), "b".into())]);
+    leader.replica.handle(leader.now, WallTime::default(), local_write, &mut leader.effects);
     leader.now = leader.now + Duration::from_secs(60);
     leader.forward(2, "c");
     leader.open_log();
@@ -71,7 +71,7 @@ fn queued_writes_are_not_rejected_and_do_not_expire() {
 }
 
 #[test]
-fn after_a_dropped_write_nothing_more_from_that_link_is_proposed() {
+fn dropped_write_blocks_later_writes_from_same_link() {
     let mut leader = Leader::new(1);
     leader.forward(2, "a");
     leader.forward(2, "overflow");

@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 #[test]
-fn a_leader_stays_while_all_machines_are_busy_for_five_election_timeouts() {
+fn leader_survives_busy_state_machines() {
     let mut cluster = Cluster::new(&Options::default());
     let leader = cluster.leader();
     cluster.advance(Duration::from_millis(500));
@@ -15,7 +15,7 @@ fn a_leader_stays_while_all_machines_are_busy_for_five_election_timeouts() {
     let token = cluster.write(leader, "slow");
     ids().into_iter().for_each(|id| cluster.member(id).is_busy = true);
     cluster.advance(Duration::from_secs(5));
-    assert_eq!(cluster.answer(leader, token), None);
+    assert_eq!(cluster.response(leader, token), None);
     assert_eq!(cluster.members[&leader].protocol.role(), Role::Leader);
     for id in ids() {
         assert_eq!(cluster.members[&id].protocol.state().epoch, epoch);
@@ -23,19 +23,19 @@ fn a_leader_stays_while_all_machines_are_busy_for_five_election_timeouts() {
         cluster.run(id, VecDeque::new());
         assert_eq!(cluster.items(id), ["slow"]);
     }
-    assert!(is_applied(cluster.answer(leader, token)));
+    assert!(is_applied(cluster.response(leader, token)));
 }
 
 #[test]
-fn what_a_replica_proposes_too_late_goes_to_the_next_leader_or_is_refused() {
-    for (missed, is_done) in [(Duration::ZERO, true), (Duration::from_millis(500), false)] {
+fn stale_proposal_is_forwarded_or_rejected() {
+    for (lag, expect_applied) in [(Duration::ZERO, true), (Duration::from_millis(500), false)] {
         let mut cluster = Cluster::new(&Options::default());
         let (old, new) = (cluster.leader(), cluster.follower());
         cluster.advance(Duration::from_millis(500));
         cluster.member(old).is_busy = true;
         cluster.step(old, Input::TransferLeadership { to: Some(new) });
-        if !missed.is_zero() {
-            cluster.advance(missed);
+        if !lag.is_zero() {
+            cluster.advance(lag);
         }
         let now = cluster.now;
         assert_eq!(cluster.members[&old].replica.status().role, Role::Leader, "replica's role should be stale");
@@ -44,13 +44,13 @@ fn what_a_replica_proposes_too_late_goes_to_the_next_leader_or_is_refused() {
         cluster.run(old, VecDeque::new());
         cluster.advance(Duration::from_millis(500));
         assert_eq!(cluster.leader(), new);
-        assert_eq!(is_applied(Some(cluster.answer(old, RequestToken(2000)).expect("request completed"))), is_done);
-        assert_eq!(cluster.items(new).len(), usize::from(is_done));
+        assert_eq!(is_applied(Some(cluster.response(old, RequestToken(2000)).expect("request completed"))), expect_applied);
+        assert_eq!(cluster.items(new).len(), usize::from(expect_applied));
     }
 }
 
 #[test]
-fn after_a_stall_clients_can_call_again_before_anything_runs_out() {
+fn clients_can_renew_after_stall() {
     let mut cluster = Cluster::new(&Options::default());
     let leader = cluster.leader();
     cluster.advance(Duration::from_millis(500));
@@ -60,7 +60,7 @@ fn after_a_stall_clients_can_call_again_before_anything_runs_out() {
     cluster.member(leader).is_busy = false;
     cluster.run(leader, VecDeque::new());
     cluster.advance(Duration::from_millis(900));
-    assert_ne!(cluster.members[&leader].replica.machine().rings, Instant::NEVER);
+    assert_ne!(cluster.members[&leader].replica.machine().alarm_at, Instant::NEVER);
     cluster.advance(Duration::from_millis(500));
     assert_eq!(cluster.items(leader), ["ring"]);
     let stalled = cluster.members[&leader].replica.machine().stalled;
@@ -68,7 +68,7 @@ fn after_a_stall_clients_can_call_again_before_anything_runs_out() {
 }
 
 #[test]
-fn timers_run_out_though_the_replica_is_always_late() {
+fn timers_fire_under_sustained_stalls() {
     let mut cluster = Cluster::new(&Options::default());
     let leader = cluster.leader();
     cluster.advance(Duration::from_millis(500));
@@ -77,14 +77,14 @@ fn timers_run_out_though_the_replica_is_always_late() {
         cluster.member(leader).is_busy = true;
         cluster.advance(Duration::from_millis(700));
         cluster.member(leader).is_busy = false;
-        cluster.tell(leader, Event::Timeout);
+        cluster.send_event(leader, Event::Timeout);
     }
     assert_eq!(cluster.items(leader), ["ring"]);
     assert!(cluster.members[&leader].replica.machine().stalled < Duration::from_secs(2));
 }
 
 #[test]
-fn a_pause_of_all_is_no_reason_to_hand_over() {
+fn process_pause_does_not_trigger_transfer() {
     let mut cluster = Cluster::new(&Options::default());
     let leader = cluster.leader();
     cluster.member(leader).is_busy = true;
@@ -95,7 +95,7 @@ fn a_pause_of_all_is_no_reason_to_hand_over() {
 }
 
 #[test]
-fn a_leader_whose_replica_hangs_hands_over_but_no_sooner_because_timeouts_are_short() {
+fn hung_replica_triggers_transfer_after_minimum_timeout() {
     let mut cluster = Cluster::new(&Options { stall_timeout: Duration::from_millis(50), ..Options::default() });
     let (leader, follower) = (cluster.leader(), cluster.follower());
     cluster.member(leader).is_busy = true;
@@ -105,11 +105,11 @@ fn a_leader_whose_replica_hangs_hands_over_but_no_sooner_because_timeouts_are_sh
     assert_ne!(cluster.members[&leader].protocol.role(), Role::Leader);
     let token = cluster.write(follower, "again");
     cluster.advance(Duration::from_millis(200));
-    assert!(is_applied(cluster.answer(follower, token)));
+    assert!(is_applied(cluster.response(follower, token)));
 }
 
 #[test]
-fn a_follower_whose_replica_hangs_says_so_until_it_applies_again() {
+fn follower_reports_hung_replica_until_it_recovers() {
     let mut cluster = Cluster::new(&Options::default());
     let (leader, follower) = (cluster.leader(), cluster.follower());
     cluster.advance(Duration::from_secs(1));
@@ -118,17 +118,17 @@ fn a_follower_whose_replica_hangs_says_so_until_it_applies_again() {
     cluster.advance(Duration::from_secs(30));
     cluster.write(leader, "waits");
     cluster.advance(Duration::from_secs(19));
-    assert_eq!(cluster.members[&follower].nothing_applied, []);
+    assert_eq!(cluster.members[&follower].apply_stalls, []);
     cluster.advance(Duration::from_secs(63));
-    assert_eq!(cluster.members[&follower].nothing_applied, [20, 40, 80]);
+    assert_eq!(cluster.members[&follower].apply_stalls, [20, 40, 80]);
     cluster.member(follower).is_busy = false;
     cluster.run(follower, VecDeque::new());
     cluster.advance(Duration::from_secs(60));
-    assert_eq!(cluster.members.values().map(|member| member.nothing_applied.len()).sum::<usize>(), 3);
+    assert_eq!(cluster.members.values().map(|member| member.apply_stalls.len()).sum::<usize>(), 3);
 }
 
 #[test]
-fn a_follower_that_reads_no_peers_any_more_still_looks_at_its_replica() {
+fn follower_under_backpressure_detects_hung_replica() {
     let stall_timeout = Duration::from_millis(50);
     let mut cluster = Cluster::new(&Options { backlog_bytes_max: 1 << 20, stall_timeout, ..Options::default() });
     let (leader, follower) = (cluster.leader(), cluster.follower());
@@ -139,13 +139,13 @@ fn a_follower_that_reads_no_peers_any_more_still_looks_at_its_replica() {
     }
     assert!(cluster.members[&follower].protocol.is_full());
     // The election timer alone fires so rarely that each gap would count as a pause.
-    cluster.silent.extend(cluster.members.keys().map(|&other| (other, follower)));
+    cluster.blocked_links.extend(cluster.members.keys().map(|&other| (other, follower)));
     cluster.advance(Duration::from_secs(25));
-    assert_eq!(cluster.members[&follower].nothing_applied, [20]);
+    assert_eq!(cluster.members[&follower].apply_stalls, [20]);
 }
 
 #[test]
-fn a_pause_of_all_is_not_reported_as_a_replica_that_hangs() {
+fn process_pause_is_not_reported_as_hang() {
     let mut cluster = Cluster::new(&Options::default());
     let (leader, follower) = (cluster.leader(), cluster.follower());
     cluster.member(follower).is_busy = true;
@@ -153,13 +153,13 @@ fn a_pause_of_all_is_not_reported_as_a_replica_that_hangs() {
     cluster.advance(Duration::from_secs(1));
     cluster.now = cluster.now + Duration::from_secs(60);
     cluster.advance(Duration::from_secs(18));
-    assert_eq!(cluster.members[&follower].nothing_applied, []);
+    assert_eq!(cluster.members[&follower].apply_stalls, []);
     cluster.advance(Duration::from_secs(3));
-    assert_eq!(cluster.members[&follower].nothing_applied, [20]);
+    assert_eq!(cluster.members[&follower].apply_stalls, [20]);
 }
 
 #[test]
-fn peers_are_not_heard_while_too_much_waits_for_a_busy_machine() {
+fn apply_backlog_triggers_backpressure() {
     let mut cluster = Cluster::new(&Options { backlog_bytes_max: 2 << 20, ..Options::default() });
     let (leader, follower) = (cluster.leader(), cluster.follower());
     cluster.advance(Duration::from_millis(500));
@@ -177,7 +177,7 @@ fn peers_are_not_heard_while_too_much_waits_for_a_busy_machine() {
 }
 
 #[test]
-fn entries_count_as_backlog_while_a_command_is_applied_in_parts() {
+fn entries_count_as_backlog_during_incremental_apply() {
     let mut cluster = Cluster::new(&Options { backlog_bytes_max: 2 << 20, ..Options::default() });
     let (leader, follower) = (cluster.leader(), cluster.follower());
     cluster.advance(Duration::from_millis(500));
@@ -188,7 +188,7 @@ fn entries_count_as_backlog_while_a_command_is_applied_in_parts() {
     while let Some(event) = member.events.pop_front() {
         member.run_replica(now, event);
     }
-    assert!(member.replica.machine().long.is_some());
+    assert!(member.replica.machine().long_apply.is_some());
     for _ in 0..3 {
         cluster.write(leader, vec![0; 900 << 10]);
         cluster.advance(Duration::from_millis(200));
@@ -197,7 +197,7 @@ fn entries_count_as_backlog_while_a_command_is_applied_in_parts() {
 }
 
 #[test]
-fn news_of_links_counts_as_backlog_until_it_is_taken() {
+fn link_reports_count_as_backlog_until_consumed() {
     let mut cluster = Cluster::new(&Options { backlog_bytes_max: 64 << 10, ..Options::default() });
     let (peer, follower) = (cluster.leader(), cluster.follower());
     cluster.member(follower).is_busy = true;
@@ -211,7 +211,7 @@ fn news_of_links_counts_as_backlog_until_it_is_taken() {
 }
 
 #[test]
-fn a_barrier_keeps_its_place_among_requests_that_wait_for_room_in_the_log() {
+fn barrier_stays_ordered_while_log_is_full() {
     let mut cluster = Cluster::new(&Options::default());
     let leader = cluster.leader();
     cluster.advance(Duration::from_millis(500));

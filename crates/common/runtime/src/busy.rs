@@ -7,33 +7,37 @@ use std::time::{Duration, Instant};
 use tracing::info;
 
 /// Duration after which a step is logged as slow.
-const PATIENCE: Duration = Duration::from_secs(1);
+const SLOW_THRESHOLD: Duration = Duration::from_secs(1);
 /// Interval between subsequent progress messages.
-const AGAIN: Duration = Duration::from_secs(30);
+const REPORT_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Runs `work` on the current thread, and logs `description` if it is slow.
-pub fn busy<T>(what: impl Display, work: impl FnOnce() -> T) -> T {
-    let (what, began) = (what.to_string(), Instant::now());
-    let begun = what.clone();
-    let result = telling(PATIENCE, move || info!("still {begun}; the server cannot serve requests until this completes"), work);
-    if began.elapsed() > PATIENCE {
-        info!("finished {what} in {:.1} s", began.elapsed().as_secs_f64());
+pub fn log_if_slow<T>(description: impl Display, work: impl FnOnce() -> T) -> T {
+    let (description, start) = (description.to_string(), Instant::now());
+    let step = description.clone();
+    let result = with_progress_reports(
+        SLOW_THRESHOLD,
+        move || info!("still {step}; the server cannot serve requests until this completes"),
+        work,
+    );
+    if start.elapsed() > SLOW_THRESHOLD {
+        info!("finished {description} in {:.1} s", start.elapsed().as_secs_f64());
     }
     result
 }
 
 /// Runs `work`. Until it completes, calls `report` after `delay` and then periodically.
-fn telling<T>(patience: Duration, tell: impl Fn() + Send + 'static, work: impl FnOnce() -> T) -> T {
-    let (done, waiting) = channel::<()>();
-    let watch = move || {
-        let mut patience = patience;
-        while waiting.recv_timeout(patience) == Err(RecvTimeoutError::Timeout) {
-            tell();
-            patience = AGAIN;
+fn with_progress_reports<T>(delay: Duration, report: impl Fn() + Send + 'static, work: impl FnOnce() -> T) -> T {
+    let (done, done_rx) = channel::<()>();
+    let reporter = move || {
+        let mut delay = delay;
+        while done_rx.recv_timeout(delay) == Err(RecvTimeoutError::Timeout) {
+            report();
+            delay = REPORT_INTERVAL;
         }
     };
     // If the thread cannot be started, the work runs without these reports.
-    let _ = Builder::new().name("busy".to_owned()).spawn(watch);
+    let _ = Builder::new().name("busy".to_owned()).spawn(reporter);
     let result = work();
     drop(done);
     result
@@ -44,10 +48,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn work_that_takes_long_is_told_of_while_it_goes_on() {
-        let (tell, told) = channel();
-        let tell = move || tell.send("busy").expect("receiver is alive");
-        let word = telling(Duration::from_millis(1), tell, || told.recv());
-        assert_eq!(word, Ok("busy"));
+    fn slow_work_is_reported_while_running() {
+        let (report, reports) = channel();
+        let report = move || report.send("busy").expect("receiver is alive");
+        let message = with_progress_reports(Duration::from_millis(1), report, || reports.recv());
+        assert_eq!(message, Ok("busy"));
     }
 }

@@ -26,31 +26,31 @@ use tokio::sync::watch;
 use tracing::{info, warn};
 
 /// Environment variable that enables link commands. Its value is a space-separated list of addresses that are cut at startup.
-pub const CUT: &str = "QUORATE_DEV_CUT";
+pub const CUT_ENV_VAR: &str = "QUORATE_DEV_CUT";
 
-static WAYS: LazyLock<Option<CutSwitches>> = LazyLock::new(CutSwitches::of_this_process);
+static SWITCHES: LazyLock<Option<CutSwitches>> = LazyLock::new(CutSwitches::from_env);
 
 /// Returns the switch for the link to an address, or `None` if simulated partitions are disabled.
-pub fn way(to: SocketAddr) -> Option<CutSwitch> {
-    WAYS.as_ref().map(|ways| ways.to(to))
+pub fn switch(to: SocketAddr) -> Option<CutSwitch> {
+    SWITCHES.as_ref().map(|switches| switches.to(to))
 }
 
 /// Waits until the link to an address is not cut.
-pub async fn passable(to: SocketAddr) {
-    if let Some(way) = way(to) {
-        way.healed().await;
+pub async fn wait_until_reachable(to: SocketAddr) {
+    if let Some(switch) = switch(to) {
+        switch.healed().await;
     }
 }
 
 /// Relays the connection through a task if simulated partitions are enabled. For low-traffic callers that need a plain
 /// `TcpStream`.
 pub fn relayed(socket: TcpStream) -> io::Result<TcpStream> {
-    let Some(way) = way(socket.peer_addr()?) else { return Ok(socket) };
-    let mut far = way.hold(socket);
-    let (near, mut inner) = UnixStream::pair()?;
-    tokio::spawn(async move { copy_bidirectional(&mut inner, &mut far).await });
+    let Some(switch) = switch(socket.peer_addr()?) else { return Ok(socket) };
+    let mut remote = switch.wrap(socket);
+    let (local, mut inner) = UnixStream::pair()?;
+    tokio::spawn(async move { copy_bidirectional(&mut inner, &mut remote).await });
     // Unix and TCP sockets use the same read and write system calls.
-    TcpStream::from_std(std::os::fd::OwnedFd::from(near.into_std()?).into())
+    TcpStream::from_std(std::os::fd::OwnedFd::from(local.into_std()?).into())
 }
 
 /// The cut switches of all addresses.
@@ -58,28 +58,28 @@ pub fn relayed(socket: TcpStream) -> io::Result<TcpStream> {
 struct CutSwitches(Arc<Mutex<SmallMap<SocketAddr, CutSwitch>>>);
 
 impl CutSwitches {
-    fn of_this_process() -> Option<CutSwitches> {
-        let cut = std::env::var(CUT).ok()?;
+    fn from_env() -> Option<CutSwitches> {
+        let cut = std::env::var(CUT_ENV_VAR).ok()?;
         let input = rustix::fs::fstat(io::stdin()).ok()?;
         if rustix::fs::FileType::from_raw_mode(input.st_mode) != rustix::fs::FileType::Fifo {
             return None;
         }
-        let ways = CutSwitches::default();
-        cut.split_whitespace().for_each(|address| ways.obey(&format!("cut {address}")));
-        let told = ways.clone();
-        let listening = thread::Builder::new().name("cuts".to_owned());
-        let listening =
-            listening.spawn(move || io::stdin().lock().lines().map_while(Result::ok).for_each(|order| told.obey(&order)));
-        listening.ok().map(|_| ways)
+        let switches = CutSwitches::default();
+        cut.split_whitespace().for_each(|address| switches.execute(&format!("cut {address}")));
+        let shared = switches.clone();
+        let reader = thread::Builder::new().name("cuts".to_owned());
+        let reader =
+            reader.spawn(move || io::stdin().lock().lines().map_while(Result::ok).for_each(|command| shared.execute(&command)));
+        reader.ok().map(|_| switches)
     }
 
     fn to(&self, address: SocketAddr) -> CutSwitch {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).get_or_default(address).clone()
     }
 
-    fn obey(&self, order: &str) {
-        let (what, address) = order.split_once(' ').unwrap_or_default();
-        match (what, address.parse()) {
+    fn execute(&self, command: &str) {
+        let (verb, address) = command.split_once(' ').unwrap_or_default();
+        match (verb, address.parse()) {
             ("cut", Ok(address)) => {
                 info!(%address, "link to peer cut by `quorate dev`");
                 self.to(address).cut();
@@ -88,35 +88,35 @@ impl CutSwitches {
                 info!(%address, "link to peer healed by `quorate dev`");
                 self.to(address).heal();
             }
-            _ => warn!(order, "invalid link command: expected \"cut ADDRESS\" or \"heal ADDRESS\""),
+            _ => warn!(command, "invalid link command: expected \"cut ADDRESS\" or \"heal ADDRESS\""),
         }
     }
 }
 
 /// The switch that cuts the link to one address. Clones share it.
 #[derive(Clone, Debug, Default)]
-pub struct CutSwitch(Arc<OneLinkCutState>);
+pub struct CutSwitch(Arc<CutState>);
 
 #[derive(Debug)]
-struct OneLinkCutState {
+struct CutState {
     is_cut: watch::Sender<bool>,
     /// Connections dropped during the partition. They stay open until it heals, so that the peer does not see them close.
-    given_up: Mutex<Vec<Box<dyn Any + Send>>>,
+    abandoned: Mutex<Vec<Box<dyn Any + Send>>>,
 }
 
-impl Default for OneLinkCutState {
-    fn default() -> OneLinkCutState {
-        OneLinkCutState { is_cut: watch::Sender::new(false), given_up: Mutex::default() }
+impl Default for CutState {
+    fn default() -> CutState {
+        CutState { is_cut: watch::Sender::new(false), abandoned: Mutex::default() }
     }
 }
 
 impl CutSwitch {
     /// Wraps a connection so that this switch controls it.
-    pub fn hold<S>(&self, socket: S) -> CuttableStream<S>
+    pub fn wrap<S>(&self, socket: S) -> CuttableStream<S>
     where
         S: Send + 'static,
     {
-        let gate = || CuttableDirection { way: self.clone(), healing: None };
+        let gate = || CuttableDirection { switch: self.clone(), healing: None };
         CuttableStream { socket: Some(socket), reads: gate(), writes: gate() }
     }
 
@@ -137,20 +137,20 @@ impl CutSwitch {
 
     fn heal(&self) {
         self.0.is_cut.send_replace(false);
-        let given_up = std::mem::take(&mut *self.given_up());
-        drop(given_up);
+        let abandoned = std::mem::take(&mut *self.abandoned());
+        drop(abandoned);
     }
 
     /// Closes a connection. If the link is cut, the close is deferred until it heals.
     pub fn close(&self, socket: impl Any + Send) {
-        let mut given_up = self.given_up();
+        let mut abandoned = self.abandoned();
         if self.is_cut() {
-            given_up.push(Box::new(socket));
+            abandoned.push(Box::new(socket));
         }
     }
 
-    fn given_up(&self) -> MutexGuard<'_, Vec<Box<dyn Any + Send>>> {
-        self.0.given_up.lock().unwrap_or_else(PoisonError::into_inner)
+    fn abandoned(&self) -> MutexGuard<'_, Vec<Box<dyn Any + Send>>> {
+        self.0.abandoned.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -165,22 +165,22 @@ pub struct CuttableStream<S: Send + 'static> {
 
 /// One direction of a connection.
 struct CuttableDirection {
-    way: CutSwitch,
+    switch: CutSwitch,
     /// Set while waiting for the link to heal.
     healing: Option<Pin<Box<dyn Future<Output = ()> + Send>>>,
 }
 
 impl Debug for CuttableDirection {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_tuple("Gate").field(&self.way.is_cut()).finish()
+        f.debug_tuple("Gate").field(&self.switch.is_cut()).finish()
     }
 }
 
 impl CuttableDirection {
     fn poll_open(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        while self.healing.is_some() || self.way.is_cut() {
-            let way = self.way.clone();
-            let healing = self.healing.get_or_insert_with(|| Box::pin(async move { way.healed().await }));
+        while self.healing.is_some() || self.switch.is_cut() {
+            let switch = self.switch.clone();
+            let healing = self.healing.get_or_insert_with(|| Box::pin(async move { switch.healed().await }));
             ready!(healing.as_mut().poll(cx));
             self.healing = None;
         }
@@ -197,7 +197,7 @@ impl<S: Unpin + Send + 'static> CuttableStream<S> {
 impl<S: Send + 'static> Drop for CuttableStream<S> {
     fn drop(&mut self) {
         if let Some(socket) = self.socket.take() {
-            self.reads.way.close(socket);
+            self.reads.switch.close(socket);
         }
     }
 }
@@ -222,7 +222,7 @@ impl<S: AsyncWrite + Unpin + Send + 'static> AsyncWrite for CuttableStream<S> {
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         // Closing a connection does not wait for the network.
-        if self.writes.way.is_cut() { Poll::Ready(Ok(())) } else { self.socket()?.poll_shutdown(cx) }
+        if self.writes.switch.is_cut() { Poll::Ready(Ok(())) } else { self.socket()?.poll_shutdown(cx) }
     }
 }
 
@@ -234,51 +234,51 @@ mod tests {
     use tokio::time::timeout;
 
     /// Time to wait before concluding that an operation is blocked.
-    const MOMENT: Duration = Duration::from_millis(30);
+    const SHORT_WAIT: Duration = Duration::from_millis(30);
 
     #[tokio::test]
-    async fn nothing_passes_while_the_way_is_cut_and_nothing_is_lost_of_what_waited() {
-        let way = CutSwitch::default();
-        let (near, mut far) = duplex(64);
-        let mut near = way.hold(near);
-        near.write_all(b"a").await.expect("write before cut");
-        way.cut();
-        far.write_all(b"b").await.expect("write from peer");
-        assert!(timeout(MOMENT, near.read_u8()).await.is_err() && timeout(MOMENT, near.write_u8(b'c')).await.is_err());
-        assert!(timeout(MOMENT, way.healed()).await.is_err(), "new connections must block too");
-        way.heal();
-        assert_eq!(near.read_u8().await.expect("read after heal"), b'b');
-        near.write_u8(b'd').await.expect("write after heal");
-        let mut heard = [0; 2];
-        far.read_exact(&mut heard).await.expect("read on peer");
-        assert_eq!(&heard, b"ad");
+    async fn cut_blocks_traffic_without_losing_buffered_data() {
+        let switch = CutSwitch::default();
+        let (local, mut remote) = duplex(64);
+        let mut local = switch.wrap(local);
+        local.write_all(b"a").await.expect("write before cut");
+        switch.cut();
+        remote.write_all(b"b").await.expect("write from peer");
+        assert!(timeout(SHORT_WAIT, local.read_u8()).await.is_err() && timeout(SHORT_WAIT, local.write_u8(b'c')).await.is_err());
+        assert!(timeout(SHORT_WAIT, switch.healed()).await.is_err(), "new connections must block too");
+        switch.heal();
+        assert_eq!(local.read_u8().await.expect("read after heal"), b'b');
+        local.write_u8(b'd').await.expect("write after heal");
+        let mut received = [0; 2];
+        remote.read_exact(&mut received).await.expect("read on peer");
+        assert_eq!(&received, b"ad");
     }
 
     #[tokio::test]
-    async fn the_other_side_hears_of_an_end_only_when_the_way_is_healed() {
-        let way = CutSwitch::default();
-        let (near, mut far) = duplex(64);
-        let mut near = way.hold(near);
-        way.cut();
-        near.shutdown().await.expect("shutdown succeeds during a partition");
-        drop(near);
-        assert!(timeout(MOMENT, far.read_u8()).await.is_err());
-        way.heal();
-        assert!(far.read_u8().await.is_err_and(|error| error.kind() == ErrorKind::UnexpectedEof));
+    async fn peer_sees_close_only_after_heal() {
+        let switch = CutSwitch::default();
+        let (local, mut remote) = duplex(64);
+        let mut local = switch.wrap(local);
+        switch.cut();
+        local.shutdown().await.expect("shutdown succeeds during a partition");
+        drop(local);
+        assert!(timeout(SHORT_WAIT, remote.read_u8()).await.is_err());
+        switch.heal();
+        assert!(remote.read_u8().await.is_err_and(|error| error.kind() == ErrorKind::UnexpectedEof));
     }
 
     #[test]
-    fn an_order_names_what_and_whom() {
-        let ways = CutSwitches::default();
+    fn command_requires_verb_and_address() {
+        let switches = CutSwitches::default();
         let address: SocketAddr = "127.0.0.1:2480".parse().expect("valid address");
-        for (order, is_cut) in [("cut 127.0.0.1:2480", true), ("heal m1", true), ("", true), ("heal 127.0.0.1:2480", false)] {
-            ways.obey(order);
-            assert_eq!(ways.to(address).is_cut(), is_cut, "{order}");
+        for (command, is_cut) in [("cut 127.0.0.1:2480", true), ("heal m1", true), ("", true), ("heal 127.0.0.1:2480", false)] {
+            switches.execute(command);
+            assert_eq!(switches.to(address).is_cut(), is_cut, "{command}");
         }
     }
 
     #[test]
-    fn a_process_that_was_not_given_a_pipe_has_no_way_to_cut_anything() {
-        assert!(way("127.0.0.1:2480".parse().expect("valid address")).is_none());
+    fn partitions_are_disabled_by_default() {
+        assert!(switch("127.0.0.1:2480".parse().expect("valid address")).is_none());
     }
 }

@@ -19,14 +19,14 @@ impl<Command: Send + 'static> DiskThread<Command> {
     /// not wait for the disk forever.
     pub fn start<E>(
         name: String,
-        failed: impl Fn(Option<E>) + Send + 'static,
+        on_failure: impl Fn(Option<E>) + Send + 'static,
         work: impl FnOnce(&Receiver<Command>) -> Result<(), E> + Send + 'static,
     ) -> io::Result<DiskThread<Command>> {
-        let (commands, received) = channel();
+        let (commands, receiver) = channel();
         let handle = Builder::new().name(name).spawn(move || {
-            let guard = PanicGuard(|| failed(None));
-            if let Err(error) = work(&received) {
-                failed(Some(error));
+            let guard = PanicGuard(|| on_failure(None));
+            if let Err(error) = work(&receiver) {
+                on_failure(Some(error));
             }
             drop(guard);
         })?;
@@ -49,25 +49,25 @@ pub trait LogWriter {
     /// A command for the thread.
     type Command;
     /// An error that stops the thread.
-    type Fault;
+    type Error;
 
     /// Extracts the records from a write command. Returns any other command as `Err`.
     fn writes(command: Self::Command) -> Result<Vec<Persist>, Self::Command>;
     /// Writes the batch, syncs once, and reports it as durable.
-    fn persist(&mut self, batch: &[Persist]) -> Result<(), Self::Fault>;
+    fn persist(&mut self, batch: &[Persist]) -> Result<(), Self::Error>;
     /// Executes a command other than a write.
-    fn carry_out(&mut self, command: Self::Command) -> Result<(), Self::Fault>;
+    fn execute(&mut self, command: Self::Command) -> Result<(), Self::Error>;
     /// Removes one obsolete file, if any. Returns whether more remain.
-    fn remove_one(&mut self) -> Result<bool, Self::Fault>;
+    fn remove_one(&mut self) -> Result<bool, Self::Error>;
 }
 
 /// Runs the log writer until all command senders are dropped.
-pub fn write_log<W: LogWriter>(writer: &mut W, commands: &Receiver<W::Command>) -> Result<(), W::Fault> {
+pub fn write_log<W: LogWriter>(writer: &mut W, commands: &Receiver<W::Command>) -> Result<(), W::Error> {
     let mut schedule = LogSchedule::default();
     loop {
         if !step(writer, &mut schedule, commands)? {
             let Ok(command) = commands.recv() else { return Ok(()) };
-            schedule.begin(command);
+            schedule.resume_with(command);
         }
     }
 }
@@ -77,10 +77,10 @@ pub fn step<W: LogWriter>(
     writer: &mut W,
     schedule: &mut LogSchedule<W::Command>,
     commands: &Receiver<W::Command>,
-) -> Result<bool, W::Fault> {
+) -> Result<bool, W::Error> {
     match schedule.next(|| commands.try_recv().ok(), W::writes) {
         LogStep::Write(batch) => writer.persist(&batch)?,
-        LogStep::CarryOut(command) => writer.carry_out(command)?,
+        LogStep::Execute(command) => writer.execute(command)?,
         LogStep::Remove => schedule.removed(writer.remove_one()?),
         LogStep::Wait => return Ok(false),
     }
@@ -93,15 +93,16 @@ mod tests {
     use std::sync::Mutex;
 
     #[test]
-    fn an_error_and_a_panic_are_told_and_an_end_is_not() {
-        static TOLD: Mutex<Vec<Option<u32>>> = Mutex::new(Vec::new());
-        let failed = |error| TOLD.lock().expect("lock is not poisoned").push(error);
-        for end in [Ok(()), Err(7)] {
-            let thread = DiskThread::<()>::start("test".to_owned(), failed, move |_| end).expect("spawn thread");
+    fn reports_errors_and_panics_but_not_clean_exit() {
+        static FAILURES: Mutex<Vec<Option<u32>>> = Mutex::new(Vec::new());
+        let on_failure = |error| FAILURES.lock().expect("lock is not poisoned").push(error);
+        for result in [Ok(()), Err(7)] {
+            let thread = DiskThread::<()>::start("test".to_owned(), on_failure, move |_| result).expect("spawn thread");
             thread.handle.join().expect("join thread");
         }
-        let thread = DiskThread::<()>::start("test".to_owned(), failed, |_| panic!("intentional panic")).expect("spawn thread");
+        let thread =
+            DiskThread::<()>::start("test".to_owned(), on_failure, |_| panic!("intentional panic")).expect("spawn thread");
         assert!(thread.handle.join().is_err());
-        assert_eq!(*TOLD.lock().expect("lock is not poisoned"), [Some(7), None]);
+        assert_eq!(*FAILURES.lock().expect("lock is not poisoned"), [Some(7), None]);
     }
 }

@@ -8,13 +8,13 @@ use std::time::Duration;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum SilentLeaderDiagnosis {
     /// The process responded after this delay.
-    Answers(Duration),
+    Responded(Duration),
     /// The host accepted the connection, but the process did not respond.
-    StandsStill,
+    Unresponsive,
     /// The host accepts the connection. There is no way to check on that port whether the process responds.
-    Accepts,
+    Connected,
     /// The connection was refused.
-    Gone,
+    Refused,
     /// The connection could not be established.
     Unreachable,
 }
@@ -22,9 +22,9 @@ pub enum SilentLeaderDiagnosis {
 impl From<SilentLeaderDiagnosis> for ProbeResult {
     fn from(diagnosis: SilentLeaderDiagnosis) -> ProbeResult {
         match diagnosis {
-            SilentLeaderDiagnosis::Answers(_) => ProbeResult::Responded,
-            SilentLeaderDiagnosis::StandsStill | SilentLeaderDiagnosis::Accepts => ProbeResult::Connected,
-            SilentLeaderDiagnosis::Gone => ProbeResult::Refused,
+            SilentLeaderDiagnosis::Responded(_) => ProbeResult::Responded,
+            SilentLeaderDiagnosis::Unresponsive | SilentLeaderDiagnosis::Connected => ProbeResult::Connected,
+            SilentLeaderDiagnosis::Refused => ProbeResult::Refused,
             SilentLeaderDiagnosis::Unreachable => ProbeResult::Unreachable,
         }
     }
@@ -33,10 +33,10 @@ impl From<SilentLeaderDiagnosis> for ProbeResult {
 impl fmt::Display for SilentLeaderDiagnosis {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            SilentLeaderDiagnosis::Answers(after) => write!(f, "responded after {} ms", after.as_millis()),
-            SilentLeaderDiagnosis::StandsStill => f.write_str("host accepts connections, but the process does not respond"),
-            SilentLeaderDiagnosis::Accepts => f.write_str("host accepts connections"),
-            SilentLeaderDiagnosis::Gone => f.write_str("connection refused"),
+            SilentLeaderDiagnosis::Responded(elapsed) => write!(f, "responded after {} ms", elapsed.as_millis()),
+            SilentLeaderDiagnosis::Unresponsive => f.write_str("host accepts connections, but the process does not respond"),
+            SilentLeaderDiagnosis::Connected => f.write_str("host accepts connections"),
+            SilentLeaderDiagnosis::Refused => f.write_str("connection refused"),
             SilentLeaderDiagnosis::Unreachable => f.write_str("host unreachable"),
         }
     }

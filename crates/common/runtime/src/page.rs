@@ -27,7 +27,7 @@ pub const HEADERS: [(&str, &str); 4] = [
 ];
 
 /// Interval at which the browser polls a member.
-const AGAIN_MS: u32 = 100;
+const POLL_INTERVAL_MS: u32 = 100;
 
 const JAVASCRIPT: &str = "text/javascript; charset=utf-8";
 /// Static assets: name, content type and content.
@@ -46,28 +46,28 @@ const FILES: [(&str, &str, &str); 8] = [
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct PageResource {
     /// The `Content-Type` value.
-    pub kind: &'static str,
+    pub content_type: &'static str,
     /// The response body.
     pub text: Cow<'static, str>,
 }
 
 /// Looks up a static asset. The empty name selects the index page.
 pub fn file(name: &str) -> Option<PageResource> {
-    let (_, kind, text) = FILES.iter().find(|(known, ..)| *known == name)?;
-    Some(PageResource { kind, text: Cow::Borrowed(text) })
+    let (_, content_type, text) = FILES.iter().find(|(known, ..)| *known == name)?;
+    Some(PageResource { content_type, text: Cow::Borrowed(text) })
 }
 
 /// Returns the resource at `path`, if it belongs to the status page. Calls `view` only for the event stream.
 ///
 /// Each response carries one event, after which the browser reconnects, so it never ties up a connection on a monitoring port.
-pub async fn at(path: &str, view: impl AsyncFnOnce() -> ClusterView) -> Option<PageResource> {
+pub async fn route(path: &str, view: impl AsyncFnOnce() -> ClusterView) -> Option<PageResource> {
     let name = path.strip_prefix(PATH)?;
     if name != "events" {
         return file(name);
     }
     let json = serde_json::to_string(&view().await).expect("a view is valid JSON");
-    let event = format!("retry: {AGAIN_MS}\ndata: {json}\n\n");
-    Some(PageResource { kind: "text/event-stream", text: event.into() })
+    let event = format!("retry: {POLL_INTERVAL_MS}\ndata: {json}\n\n");
+    Some(PageResource { content_type: "text/event-stream", text: event.into() })
 }
 
 #[cfg(test)]
@@ -75,18 +75,18 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_browser_finds_every_file_that_the_page_names() {
+    async fn serves_only_page_assets_and_events() {
         let page = file("").expect("index page exists").text;
         let scripts = FILES.iter().map(|(.., text)| *text).collect::<String>();
         for (name, ..) in FILES.iter().filter(|(name, ..)| !name.is_empty()) {
             assert!(page.contains(name) || scripts.contains(&format!("\"./{name}\"")), "{name}");
         }
-        let event = at("/quorate/events", async || ClusterView { title: "m1".to_owned(), ..ClusterView::default() })
+        let event = route("/quorate/events", async || ClusterView { title: "m1".to_owned(), ..ClusterView::default() })
             .await
             .expect("event stream exists");
         assert!(event.text.starts_with("retry: 100\ndata: {\"title\":\"m1\"") && event.text.ends_with("}\n\n"), "{event:?}");
         for other in ["/quorate/status", "/quorate", "/metrics", "/quorate/../etc/passwd"] {
-            assert_eq!(at(other, async || ClusterView::default()).await, None, "{other}");
+            assert_eq!(route(other, async || ClusterView::default()).await, None, "{other}");
         }
     }
 }

@@ -55,17 +55,17 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_panic_is_told_and_an_end_is_not() {
+    async fn reports_panic_but_not_completion_or_abort() {
         let panic_watch = PanicWatch::default();
-        let ends = tokio::spawn(panic_watch.task(async {}));
-        let goes = tokio::spawn(panic_watch.task(std::future::pending::<()>()));
-        goes.abort();
-        assert!(ends.await.is_ok() && goes.await.is_err());
-        let told = panic_watch.clone();
-        let told = tokio::spawn(async move { told.panicked().await });
+        let completed = tokio::spawn(panic_watch.task(async {}));
+        let aborted = tokio::spawn(panic_watch.task(std::future::pending::<()>()));
+        aborted.abort();
+        assert!(completed.await.is_ok() && aborted.await.is_err());
+        let waiter = panic_watch.clone();
+        let waiter = tokio::spawn(async move { waiter.panicked().await });
         tokio::task::yield_now().await;
-        assert!(!told.is_finished());
+        assert!(!waiter.is_finished());
         assert!(tokio::spawn(panic_watch.task(async { panic!("intentional panic") })).await.is_err());
-        told.await.expect("panic is reported");
+        waiter.await.expect("panic is reported");
     }
 }

@@ -51,13 +51,13 @@ impl ProcessUsage {
     /// See proc(5). The second field is the command name in parentheses and may contain any character, so fields are counted from
     /// its end.
     fn parse(stat: &str, boot: Option<f64>) -> Option<ProcessUsage> {
-        let (_, behind) = stat.rsplit_once(')')?;
-        let fields: Vec<&str> = behind.split_ascii_whitespace().collect();
+        let (_, rest) = stat.rsplit_once(')')?;
+        let fields: Vec<&str> = rest.split_ascii_whitespace().collect();
         let field = |number: usize| fields.get(number - 3)?.parse::<f64>().ok();
-        let second = clock_ticks_per_second() as f64;
+        let ticks_per_second = clock_ticks_per_second() as f64;
         Some(ProcessUsage {
-            cpu_seconds: (field(14)? + field(15)?) / second,
-            started: boot.zip(field(22)).map(|(boot, ticks)| boot + ticks / second),
+            cpu_seconds: (field(14)? + field(15)?) / ticks_per_second,
+            started: boot.zip(field(22)).map(|(boot, ticks)| boot + ticks / ticks_per_second),
             virtual_bytes: field(23)?,
             resident_bytes: field(24)? * page_size() as f64,
         })
@@ -74,19 +74,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_program_may_have_any_name() {
+    fn parses_command_name_with_parentheses() {
         let stat = "4711 (a) b (c) S 1 4711 4711 0 -1 4194304 2000 0 0 0 250 50 0 0 20 0 3 0 12345 104857600 2560 184467";
         let stat = ProcessUsage::parse(stat, boot_time("cpu 1 2 3\nbtime 1000000\n")).expect("valid stat line");
-        let second = clock_ticks_per_second() as f64;
-        assert_eq!(stat.cpu_seconds, 300.0 / second);
-        assert_eq!(stat.started, Some(1_000_000.0 + 12345.0 / second));
+        let ticks_per_second = clock_ticks_per_second() as f64;
+        assert_eq!(stat.cpu_seconds, 300.0 / ticks_per_second);
+        assert_eq!(stat.started, Some(1_000_000.0 + 12345.0 / ticks_per_second));
         assert_eq!((stat.virtual_bytes, stat.resident_bytes), (104_857_600.0, 2560.0 * page_size() as f64));
         assert!(ProcessUsage::parse("4711 (short) S 1", None).is_none());
     }
 
     #[test]
     #[cfg(target_os = "linux")]
-    fn this_process_can_be_read() {
+    fn reads_usage_of_current_process() {
         let stat = ProcessUsage::read().expect("read /proc/self/stat");
         assert!(stat.resident_bytes > 0.0 && stat.virtual_bytes > stat.resident_bytes);
         assert!(stat.started.is_some_and(|at| at > 1.6e9), "{stat:?}");

@@ -1,6 +1,6 @@
 //! Collects the inputs for each iteration of the protocol loop.
 
-use crate::task::gather;
+use crate::task::poll_batch;
 use crate::timer::LoopTimer;
 use std::future::poll_fn;
 use std::task::Poll;
@@ -39,10 +39,10 @@ impl<Peer, Disk, Replica> ProtocolInputQueues<Peer, Disk, Replica> {
     /// Waits for any input, then adds everything that is ready to `batch`. Peer messages stay queued unless `reads_peers` is set.
     pub async fn fill(&mut self, batch: &mut ProtocolInputBatch<Peer, Disk, Replica>, timer: &mut LoopTimer, reads_peers: bool) {
         poll_fn(|cx| {
-            let peers = reads_peers && gather(&mut self.peers, cx, &mut batch.peers);
-            let disk = gather(&mut self.disk, cx, &mut batch.disk);
-            let replica = gather(&mut self.replica, cx, &mut batch.replica);
-            batch.timeout = timer.has_rung(cx);
+            let peers = reads_peers && poll_batch(&mut self.peers, cx, &mut batch.peers);
+            let disk = poll_batch(&mut self.disk, cx, &mut batch.disk);
+            let replica = poll_batch(&mut self.replica, cx, &mut batch.replica);
+            batch.timeout = timer.has_fired(cx);
             if peers || disk || replica || batch.timeout { Poll::Ready(()) } else { Poll::Pending }
         })
         .await;

@@ -22,14 +22,14 @@ impl RuntimeThread {
     /// Spawns the thread and runs the task that `make` returns on it. `blocking_max` limits the size of its blocking pool.
     pub(crate) fn start(name: String, blocking_max: usize, make: Option<MakeLocalTask>) -> io::Result<RuntimeThread> {
         let (running, stopped) = oneshot::channel::<()>();
-        let (tell, told) = std::sync::mpsc::channel();
+        let (handle_tx, handle_rx) = std::sync::mpsc::channel();
         // Create and drop the runtime on the new thread: neither is allowed inside another runtime.
         let thread = std::thread::Builder::new().name(name).spawn(move || {
             let runtime = match Builder::new_current_thread().enable_all().max_blocking_threads(blocking_max).build() {
                 Ok(runtime) => runtime,
-                Err(error) => return drop(tell.send(Err(error))),
+                Err(error) => return drop(handle_tx.send(Err(error))),
             };
-            let _ = tell.send(Ok(runtime.handle().clone()));
+            let _ = handle_tx.send(Ok(runtime.handle().clone()));
             LocalSet::new().block_on(&runtime, async {
                 if let Some(make) = make {
                     crate::task::spawn_local(make());
@@ -38,7 +38,7 @@ impl RuntimeThread {
             });
             runtime.shutdown_background();
         })?;
-        let runtime = told.recv().map_err(io::Error::other)??;
+        let runtime = handle_rx.recv().map_err(io::Error::other)??;
         Ok(RuntimeThread { runtime, running: Some((running, thread)) })
     }
 }

@@ -24,7 +24,7 @@ pub struct SpawnedLoopHandle {
 
 impl SpawnedLoopHandle {
     /// Wraps a loop that runs as a task on the server's main thread.
-    pub fn of_task(task: &tokio::task::JoinHandle<()>) -> SpawnedLoopHandle {
+    pub fn from_task(task: &tokio::task::JoinHandle<()>) -> SpawnedLoopHandle {
         SpawnedLoopHandle { task: Some(task.abort_handle()), _thread: None }
     }
 

@@ -10,7 +10,7 @@ use serde::Deserialize;
 use std::time::Duration;
 use tls::{Connector, HttpConnector};
 
-const PATIENCE: Duration = Duration::from_secs(1);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A member's status report.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
@@ -80,25 +80,25 @@ pub struct StatusClient {
 
 impl StatusClient {
     pub fn new(tls: Connector) -> StatusClient {
-        StatusClient { client: Client::builder(TokioExecutor::new()).build(HttpConnector::new(tls, PATIENCE)) }
+        StatusClient { client: Client::builder(TokioExecutor::new()).build(HttpConnector::new(tls, CONNECT_TIMEOUT)) }
     }
 
     /// Fetches a member's status. Returns `None` on error or timeout.
-    pub async fn ask(&self, client_url: &str, patience: Duration) -> Option<MemberReport> {
-        serde_json::from_slice(&self.get(client_url, "/quorate/status", patience).await?).ok()
+    pub async fn status(&self, client_url: &str, timeout: Duration) -> Option<MemberReport> {
+        serde_json::from_slice(&self.get(client_url, "/quorate/status", timeout).await?).ok()
     }
 
     /// Fetches a member's journal. Earlier releases do not serve it.
-    pub async fn journal(&self, client_url: &str, patience: Duration) -> Option<String> {
-        String::from_utf8(self.get(client_url, "/quorate/journal", patience).await?.to_vec()).ok()
+    pub async fn journal(&self, client_url: &str, timeout: Duration) -> Option<String> {
+        String::from_utf8(self.get(client_url, "/quorate/journal", timeout).await?.to_vec()).ok()
     }
 
-    async fn get(&self, client_url: &str, path: &str, patience: Duration) -> Option<Bytes> {
+    async fn get(&self, client_url: &str, path: &str, timeout: Duration) -> Option<Bytes> {
         let uri = format!("{client_url}{path}").parse().ok()?;
-        let asked = async {
-            let answer = self.client.get(uri).await.ok().filter(|answer| answer.status().is_success())?;
-            Some(answer.into_body().collect().await.ok()?.to_bytes())
+        let request = async {
+            let response = self.client.get(uri).await.ok().filter(|response| response.status().is_success())?;
+            Some(response.into_body().collect().await.ok()?.to_bytes())
         };
-        tokio::time::timeout(patience, asked).await.ok().flatten()
+        tokio::time::timeout(timeout, request).await.ok().flatten()
     }
 }

@@ -6,12 +6,12 @@ use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::task::JoinHandle;
 
 /// Maximum messages taken from one queue per loop iteration.
-const BATCH: usize = 1024;
+const BATCH_MAX: usize = 1024;
 
 /// Moves ready messages from `queue` to `batch`. Returns whether there were any.
-pub fn gather<T>(queue: &mut UnboundedReceiver<T>, cx: &mut Context<'_>, batch: &mut Vec<T>) -> bool {
+pub fn poll_batch<T>(queue: &mut UnboundedReceiver<T>, cx: &mut Context<'_>, batch: &mut Vec<T>) -> bool {
     // A closed queue is always ready, with zero messages.
-    matches!(queue.poll_recv_many(cx, batch, BATCH), Poll::Ready(count) if count > 0)
+    matches!(queue.poll_recv_many(cx, batch, BATCH_MAX), Poll::Ready(count) if count > 0)
 }
 
 /// The boxed future of a task.

@@ -22,7 +22,7 @@ const BLOCKING_MAX: usize = 4;
 
 /// The default number of server threads: one per available core. With two cores the default is one, because the disk threads and
 /// the kernel need the other core, and a second thread costs more CPU time per request.
-pub fn usual_count() -> NonZeroUsize {
+pub fn default_count() -> NonZeroUsize {
     std::thread::available_parallelism().ok().filter(|cores| cores.get() > 2).unwrap_or(NonZeroUsize::MIN)
 }
 
@@ -30,7 +30,7 @@ pub fn usual_count() -> NonZeroUsize {
 pub struct ClientThreads {
     name: String,
     /// Maximum number of threads that serve clients, including the main thread if it does.
-    most: usize,
+    threads_max: usize,
     started: Mutex<Vec<ClientThread>>,
 }
 
@@ -45,17 +45,17 @@ struct ClientThread {
 impl ClientThreads {
     /// Creates the pool for a server with `threads` threads in total. Must be called on the server's main thread.
     pub fn new(name: &str, threads: NonZeroUsize) -> ClientThreads {
-        let servers_own = ClientThread { runtime: Handle::current(), connections: Arc::default(), _thread: None };
-        let (most, started) = match threads.get() {
-            few @ ..=2 => (few, vec![servers_own]),
+        let main_thread = ClientThread { runtime: Handle::current(), connections: Arc::default(), _thread: None };
+        let (threads_max, started) = match threads.get() {
+            few @ ..=2 => (few, vec![main_thread]),
             many => (many - 1, Vec::new()),
         };
-        ClientThreads { name: name.to_owned(), most, started: Mutex::new(started) }
+        ClientThreads { name: name.to_owned(), threads_max, started: Mutex::new(started) }
     }
 
     /// Moves a connection to a thread, and serves it there.
     pub fn serve(&self, socket: TcpStream, serve: impl FnOnce(TcpStream) -> Task + Send + 'static) {
-        let (runtime, counted) = self.choose();
+        let (runtime, connection_guard) = self.choose();
         // A socket is registered with the runtime that created it, so re-register it on the target.
         let socket = socket.into_std();
         runtime.spawn(async move {
@@ -63,30 +63,30 @@ impl ClientThreads {
                 Ok(socket) => serve(socket).await,
                 Err(error) => warn!(%error, "failed to register client connection"),
             }
-            drop(counted);
+            drop(connection_guard);
         });
     }
 
     /// Waits until every thread has read the data that was pending on its sockets at the time of the call.
     pub async fn catch_up(&self) {
-        let look = |thread: &ClientThread| {
+        let barrier = |thread: &ClientThread| {
             // The first yield resumes after the runtime has polled for I/O, and the second after the woken tasks have run.
-            let look: Task = Box::pin(async {
+            let barrier: Task = Box::pin(async {
                 tokio::task::yield_now().await;
                 tokio::task::yield_now().await;
             });
-            thread.runtime.spawn(look)
+            thread.runtime.spawn(barrier)
         };
-        let looks: Vec<_> = self.started.lock().unwrap_or_else(PoisonError::into_inner).iter().map(look).collect();
-        for look in looks {
-            let _ = look.await;
+        let barriers: Vec<_> = self.started.lock().unwrap_or_else(PoisonError::into_inner).iter().map(barrier).collect();
+        for barrier in barriers {
+            let _ = barrier.await;
         }
     }
 
     fn choose(&self) -> (Handle, Arc<()>) {
         let mut started = self.started.lock().unwrap_or_else(PoisonError::into_inner);
         let load = |thread: &ClientThread| Arc::strong_count(&thread.connections) - 1;
-        if started.len() < self.most && started.iter().all(|thread| load(thread) > 0) {
+        if started.len() < self.threads_max && started.iter().all(|thread| load(thread) > 0) {
             match RuntimeThread::start(format!("{}-clients-{}", self.name, started.len() + 1), BLOCKING_MAX, None) {
                 Ok(thread) => started.push(ClientThread {
                     runtime: thread.runtime.clone(),
@@ -113,33 +113,33 @@ mod tests {
     /// Opens `count` persistent connections, and returns the names of the threads that serve them.
     async fn served_by(threads: &ClientThreads, count: usize) -> (Vec<String>, Vec<TcpStream>) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let (tell, mut told) = mpsc::unbounded_channel();
+        let (name_tx, mut name_rx) = mpsc::unbounded_channel();
         let (mut names, mut clients) = (Vec::new(), Vec::new());
         for _ in 0..count {
             clients.push(TcpStream::connect(listener.local_addr().unwrap()).await.unwrap());
-            let tell = tell.clone();
+            let name_tx = name_tx.clone();
             threads.serve(listener.accept().await.unwrap().0, |mut socket| {
                 Box::pin(async move {
                     let name = std::thread::current().name().and_then(|name| name.strip_prefix("m-clients-")).map(str::to_owned);
-                    tell.send(name.unwrap_or("own".to_owned())).unwrap();
+                    name_tx.send(name.unwrap_or("own".to_owned())).unwrap();
                     let _ = socket.read_u8().await;
                 })
             });
-            names.push(told.recv().await.unwrap());
+            names.push(name_rx.recv().await.unwrap());
         }
         (names, clients)
     }
 
     #[tokio::test]
-    async fn connections_are_spread_evenly_and_spare_the_servers_thread_where_there_are_enough() {
-        for (count, wanted) in [(1, ["own"; 4]), (2, ["own", "2", "own", "2"]), (4, ["1", "2", "3", "1"])] {
+    async fn connections_are_balanced_across_client_threads() {
+        for (count, expected) in [(1, ["own"; 4]), (2, ["own", "2", "own", "2"]), (4, ["1", "2", "3", "1"])] {
             let threads = ClientThreads::new("m", NonZeroUsize::new(count).unwrap());
-            assert_eq!(served_by(&threads, 4).await.0, wanted);
+            assert_eq!(served_by(&threads, 4).await.0, expected);
         }
     }
 
     #[tokio::test]
-    async fn connections_end_with_their_threads() {
+    async fn dropping_pool_closes_connections() {
         let threads = ClientThreads::new("m", NonZeroUsize::new(3).unwrap());
         let (_, clients) = served_by(&threads, 2).await;
         drop(threads);

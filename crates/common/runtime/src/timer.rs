@@ -24,7 +24,7 @@ impl LoopTimer {
     /// Arms the timer. Does nothing if the deadline is unchanged.
     pub fn set(&mut self, deadline: Instant) {
         if self.at.replace(deadline) != Some(deadline)
-            && let Some(at) = self.clock.timer(deadline)
+            && let Some(at) = self.clock.tokio_deadline(deadline)
         {
             self.sleep.as_mut().reset(at);
         }
@@ -32,15 +32,15 @@ impl LoopTimer {
 
     /// Returns true, once, when the deadline has passed. [`Instant::ZERO`] fires immediately, without waiting for tokio's next
     /// millisecond tick.
-    pub fn has_rung(&mut self, cx: &mut Context<'_>) -> bool {
-        let has_rung = match self.at {
+    pub fn has_fired(&mut self, cx: &mut Context<'_>) -> bool {
+        let has_fired = match self.at {
             None | Some(Instant::NEVER) => false,
             Some(Instant::ZERO) => true,
             Some(_) => self.sleep.as_mut().poll(cx).is_ready(),
         };
-        if has_rung {
+        if has_fired {
             self.at = None;
         }
-        has_rung
+        has_fired
     }
 }

@@ -5,7 +5,7 @@
 mod memory;
 
 use bytes::Bytes;
-use consensus::{Append, Entry, EntryKind, NodeId, Persist, Position, Promise, Ticket};
+use consensus::{Append, Entry, EntryKind, HardState, NodeId, Persist, Position, Ticket};
 use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
 use memory::MemoryDisk;
 use storage::{Disk, Identity, Log, LogOptions};
@@ -27,7 +27,7 @@ impl Writer {
     fn new(disk: &Disk) -> Writer {
         disk.create_dir("").expect("create directory");
         let identity = Identity::of(1, NodeId(1));
-        let log = Log::create(disk, LogOptions::default(), identity, Position::ZERO, Promise::default()).expect("create log");
+        let log = Log::create(disk, LogOptions::default(), identity, Position::ZERO, HardState::default()).expect("create log");
         Writer { log, last: 0, data: Bytes::from(vec![7; ENTRY_BYTES]) }
     }
 
@@ -57,8 +57,8 @@ fn log(criterion: &mut Criterion) {
             });
         });
         group.bench_function(BenchmarkId::new("batch on disk", size), |bencher| {
-            let folder = tempfile::tempdir().expect("create temp dir");
-            let mut writer = Writer::new(&Disk::real(folder.path()));
+            let dir = tempfile::tempdir().expect("create temp dir");
+            let mut writer = Writer::new(&Disk::real(dir.path()));
             bencher.iter(|| writer.write(size));
         });
         group.finish();

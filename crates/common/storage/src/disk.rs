@@ -28,11 +28,11 @@ mod read_buffer;
 mod real;
 
 pub use access::make_private;
-pub use overwrite::{write_again, write_zeros};
+pub use overwrite::{rewrite_range, write_zeros};
 pub use read_buffer::ReadBuffer;
 pub use real::FileLock;
 
-use crate::error::{DiskOperation, Fault};
+use crate::error::{DiskError, DiskOperation};
 use real::RealFiles;
 use std::ops::{Deref, Range};
 use std::path::Path;
@@ -109,7 +109,7 @@ pub trait FileSystem: Send + Sync + 'static {
     fn create(&self, path: &str) -> io::Result<File>;
 
     /// Returns the sorted names of a directory's entries. Fails with [`io::ErrorKind::NotFound`] if the directory does not exist.
-    fn list(&self, folder: &str) -> io::Result<Vec<String>>;
+    fn list(&self, dir: &str) -> io::Result<Vec<String>>;
 
     /// Renames a file within its directory, replacing `to` if it exists.
     fn rename(&self, from: &str, to: &str) -> io::Result<()>;
@@ -127,7 +127,7 @@ pub trait FileSystem: Send + Sync + 'static {
     fn create_dir(&self, path: &str) -> io::Result<()>;
 
     /// Makes all earlier creates, renames and removes in a directory durable.
-    fn sync_dir(&self, folder: &str) -> io::Result<()>;
+    fn sync_dir(&self, dir: &str) -> io::Result<()>;
 
     /// Opens or creates a file and locks it exclusively, until the returned lock is dropped or the process ends. Fails with
     /// [`io::ErrorKind::WouldBlock`] if the file is locked already.
@@ -140,14 +140,14 @@ pub trait FileSystem: Send + Sync + 'static {
 
     /// Opens another directory, given a path returned by [`FileSystem::describe`]. Returns `None` if the implementation is
     /// confined to its root.
-    fn other(&self, _folder: &str) -> Option<Disk> {
+    fn open_other(&self, _dir: &str) -> Option<Disk> {
         None
     }
 
     /// Returns a unique, path-independent id of a directory. Fails with [`io::ErrorKind::NotFound`] if the directory does not
     /// exist.
-    fn inode(&self, folder: &str) -> io::Result<String> {
-        Ok(self.describe(folder))
+    fn inode(&self, dir: &str) -> io::Result<String> {
+        Ok(self.describe(dir))
     }
 }
 
@@ -176,16 +176,16 @@ pub trait DiskFile: Send + Sync + 'static {
 
     /// Returns the first range at or after `offset` that may contain data. Skipped bytes read as zeros, as does the rest of the
     /// file if the range is empty. The default implementation reports no holes.
-    fn written(&self, offset: u64) -> io::Result<Range<u64>> {
+    fn next_data_range(&self, offset: u64) -> io::Result<Range<u64>> {
         let length = self.len()?;
         Ok(offset.min(length)..length)
     }
 
     /// Deallocates a byte range without changing the file length. The caller must not read the range until it is rewritten. The
     /// default implementation writes zeros.
-    fn punch(&self, bytes: Range<u64>) -> io::Result<()> {
-        let length = bytes.end.min(self.len()?).saturating_sub(bytes.start);
-        if length == 0 { Ok(()) } else { self.write_at(bytes.start, &vec![0; length as usize]) }
+    fn punch_hole(&self, range: Range<u64>) -> io::Result<()> {
+        let length = range.end.min(self.len()?).saturating_sub(range.start);
+        if length == 0 { Ok(()) } else { self.write_at(range.start, &vec![0; length as usize]) }
     }
 }
 
@@ -219,29 +219,29 @@ pub fn copy_unsynced(from: &File, to: &File) -> io::Result<()> {
 }
 
 /// Returns a `map_err` adapter that adds the operation and path to an I/O error.
-pub fn fault(disk: &Disk, action: DiskOperation, path: &str) -> impl FnOnce(io::Error) -> Fault {
-    move |source| Fault { action, path: disk.describe(path), source }
+pub fn disk_error(disk: &Disk, operation: DiskOperation, path: &str) -> impl FnOnce(io::Error) -> DiskError {
+    move |source| DiskError { operation, path: disk.describe(path), source }
 }
 
 /// Atomically and durably creates or replaces the file `name`, via the temporary file `temp_name`.
-pub fn replace_file(disk: &Disk, unfinished: &str, name: &str, bytes: &[u8]) -> Result<(), Fault> {
-    match disk.remove(unfinished) {
+pub fn replace_file(disk: &Disk, temp_name: &str, name: &str, bytes: &[u8]) -> Result<(), DiskError> {
+    match disk.remove(temp_name) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => {
-            return Err(fault(disk, DiskOperation::Remove, unfinished)(error));
+            return Err(disk_error(disk, DiskOperation::Remove, temp_name)(error));
         }
         _ => {}
     }
-    let file = disk.create(unfinished).map_err(fault(disk, DiskOperation::Create, unfinished))?;
-    file.write_at(0, bytes).map_err(fault(disk, DiskOperation::Write, unfinished))?;
-    file.sync().map_err(fault(disk, DiskOperation::Sync, unfinished))?;
-    disk.rename(unfinished, name).map_err(fault(disk, DiskOperation::Rename, unfinished))?;
-    disk.sync_dir("").map_err(fault(disk, DiskOperation::Sync, ""))
+    let file = disk.create(temp_name).map_err(disk_error(disk, DiskOperation::Create, temp_name))?;
+    file.write_at(0, bytes).map_err(disk_error(disk, DiskOperation::Write, temp_name))?;
+    file.sync().map_err(disk_error(disk, DiskOperation::Sync, temp_name))?;
+    disk.rename(temp_name, name).map_err(disk_error(disk, DiskOperation::Rename, temp_name))?;
+    disk.sync_dir("").map_err(disk_error(disk, DiskOperation::Sync, ""))
 }
 
 /// Lists a directory. Returns `None` if it does not exist or is a file.
-pub fn list_dir(disk: &Disk, path: &str) -> Result<Option<Vec<String>>, Fault> {
+pub fn list_dir(disk: &Disk, path: &str) -> Result<Option<Vec<String>>, DiskError> {
     match disk.list(path) {
         Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => Ok(None),
-        listed => listed.map(Some).map_err(fault(disk, DiskOperation::List, path)),
+        result => result.map(Some).map_err(disk_error(disk, DiskOperation::List, path)),
     }
 }

@@ -8,19 +8,19 @@ use std::io;
 /// In particular, a failed sync is never retried. The kernel may have dropped the dirty pages that it could not write, so a retry
 /// could falsely report success.
 #[derive(Debug, thiserror::Error)]
-#[error("could not {action} {path}: {source}")]
-pub struct Fault {
+#[error("could not {operation} {path}: {source}")]
+pub struct DiskError {
     /// The operation that failed.
-    pub action: DiskOperation,
+    pub operation: DiskOperation,
     /// The path, formatted for display.
     pub path: String,
     /// The underlying I/O error.
     pub source: io::Error,
 }
 
-impl Fault {
+impl DiskError {
     /// Whether this is a permission or file type error, which persists until the operator fixes it.
-    pub fn is_lasting(&self) -> bool {
+    pub fn is_permanent(&self) -> bool {
         use io::ErrorKind::{IsADirectory, NotADirectory, PermissionDenied, ReadOnlyFilesystem};
         matches!(self.source.kind(), IsADirectory | NotADirectory | PermissionDenied | ReadOnlyFilesystem)
     }

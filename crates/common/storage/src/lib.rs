@@ -21,10 +21,10 @@ mod pacing;
 mod wal;
 
 pub use disk::{
-    Disk, DiskFile, File, FileLock, FileSystem, Lock, ReadBuffer, copy_unsynced, fault, list_dir, make_private, replace_file,
-    write_again, write_zeros,
+    Disk, DiskFile, File, FileLock, FileSystem, Lock, ReadBuffer, copy_unsynced, disk_error, list_dir, make_private,
+    replace_file, rewrite_range, write_zeros,
 };
-pub use error::{DiskOperation, Fault};
+pub use error::{DiskError, DiskOperation};
 pub use escape::{escape_controls, needs_escape};
 pub use identity::Identity;
 pub use pacing::{pace, paced};

@@ -11,13 +11,13 @@ use std::cell::Cell;
 use std::time::{Duration, Instant};
 
 /// Minimum run time between two yields.
-const SLICE: Duration = Duration::from_micros(150);
+const TIME_SLICE: Duration = Duration::from_micros(150);
 /// After a yield, a read runs for the time it waited divided by this ratio, so that CPU-bound threads cannot starve it.
-const WAIT_OVER_WORK: u32 = 8;
+const WAIT_TO_WORK_RATIO: u32 = 8;
 /// Bytes of work between clock reads.
-const CLOCK_BYTES: usize = 16 << 10;
+const CLOCK_CHECK_BYTES: usize = 16 << 10;
 /// Fixed cost, in bytes, charged for each call to [`pace`].
-const STEP_BYTES: usize = 128;
+const CALL_OVERHEAD_BYTES: usize = 128;
 
 thread_local! {
     /// Time of this thread's next yield, or `None` if pacing is disabled.
@@ -27,7 +27,7 @@ thread_local! {
 
 /// Runs `work` with [`pace`] enabled.
 pub fn paced<T>(work: impl FnOnce() -> T) -> T {
-    let outer = YIELD_AT.replace(Some(Instant::now() + SLICE));
+    let outer = YIELD_AT.replace(Some(Instant::now() + TIME_SLICE));
     let result = work();
     YIELD_AT.set(outer);
     result
@@ -41,15 +41,15 @@ pub fn pace(bytes: usize) {
 
 fn pace_with(bytes: usize, now: impl Fn() -> Instant, yield_core: impl FnOnce()) {
     let Some(yield_at) = YIELD_AT.get() else { return };
-    let bytes = BYTES_SINCE_CLOCK.take() + STEP_BYTES + bytes;
-    if bytes < CLOCK_BYTES {
+    let bytes = BYTES_SINCE_CLOCK.take() + CALL_OVERHEAD_BYTES + bytes;
+    if bytes < CLOCK_CHECK_BYTES {
         return BYTES_SINCE_CLOCK.set(bytes);
     }
     let before = now();
     if before >= yield_at {
         yield_core();
         let after = now();
-        YIELD_AT.set(Some(after + SLICE.max((after - before) / WAIT_OVER_WORK)));
+        YIELD_AT.set(Some(after + TIME_SLICE.max((after - before) / WAIT_TO_WORK_RATIO)));
     }
 }
 
@@ -61,24 +61,24 @@ mod tests {
     fn yields(wait: Duration) -> u32 {
         let (clock, mut count) = (Cell::new(Instant::now()), 0);
         for _ in 0..10_000 {
-            clock.update(|now| now + SLICE / 10);
+            clock.update(|now| now + TIME_SLICE / 10);
             let yield_core = || {
                 count += 1;
                 clock.update(|now| now + wait);
             };
-            pace_with(CLOCK_BYTES, || clock.get(), yield_core);
+            pace_with(CLOCK_CHECK_BYTES, || clock.get(), yield_core);
         }
         count
     }
 
     #[test]
-    fn only_paced_work_yields_and_once_a_slice() {
+    fn yields_once_per_slice_only_when_paced() {
         assert_eq!(paced(|| yields(Duration::ZERO)), 1000);
         assert_eq!(yields(Duration::ZERO), 0);
     }
 
     #[test]
-    fn work_that_waits_long_for_its_core_keeps_it_longer() {
-        assert_eq!(paced(|| yields(10 * WAIT_OVER_WORK * SLICE)), 100);
+    fn long_wait_extends_next_slice() {
+        assert_eq!(paced(|| yields(10 * WAIT_TO_WORK_RATIO * TIME_SLICE)), 100);
     }
 }

@@ -18,7 +18,6 @@
 //! batch of [`Persist`]s into one write, and [`Log::sync`] makes all earlier writes durable.
 
 mod compaction;
-mod evidence;
 mod header;
 mod history;
 mod index;
@@ -28,6 +27,7 @@ mod recovery;
 mod relocation;
 mod schedule;
 mod segment;
+mod tail_scan;
 
 pub use compaction::DurablePosition;
 pub use reader::LogReader;
@@ -35,30 +35,30 @@ pub use recovery::RecoveryError;
 pub use relocation::remove_segments;
 pub use schedule::{LogSchedule, LogStep};
 
-use crate::disk::{Disk, Lock, fault};
-use crate::error::{DiskOperation, Fault};
+use crate::disk::{Disk, Lock, disk_error};
+use crate::error::{DiskError, DiskOperation};
 use crate::identity::Identity;
 use bytes::BufMut;
-use consensus::{Append, Entry, EntrySink, GatherBuffer, Persist, Position, Promise};
-use header::{HEADER, Header, SECTOR};
+use consensus::{Append, Entry, EntrySink, GatherBuffer, HardState, Persist, Position};
+use header::{HEADER_BYTES, Header, SECTOR};
 use history::EpochHistory;
 use index::Index;
 use record::{ChecksumSeed, RECORD_HEADER, RecordContext, encode, encode_mark, entry_bytes};
 use recovery::recover;
-use segment::{FOLDER, Segment};
+use segment::{DIR, Segment};
 use std::collections::VecDeque;
 use std::io;
 use std::sync::{Arc, Mutex};
 
 /// Space reserved after the last record for a sync mark.
-const MARK_ROOM: u64 = 2 * SECTOR as u64;
+const MARK_RESERVE_BYTES: u64 = 2 * SECTOR as u64;
 
 /// Preallocation writes chunks of this size. Linux may cache a large write as a single folio, and then visits all of its blocks
 /// on every later write and sync.
 static ZEROS: [u8; 32 << 10] = [0; _];
 
 /// Maximum write buffer capacity retained between batches.
-const BUFFER_KEPT: usize = 4 << 20;
+const BUFFER_RETAINED_BYTES_MAX: usize = 4 << 20;
 
 /// WAL layout settings. They may change between restarts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -66,14 +66,14 @@ pub struct LogOptions {
     /// Segment size at which the log rolls over. Default: 64 MiB.
     pub segment_bytes: u64,
     /// Preallocation increment. Zero-filling ahead avoids a metadata write on most syncs. Default: 512 KiB.
-    pub step_bytes: u64,
+    pub preallocate_bytes: u64,
     /// Size above which an append is split into several records. A crash may preserve only a prefix of them. Default: 256 KiB.
     pub record_bytes: usize,
 }
 
 impl Default for LogOptions {
     fn default() -> LogOptions {
-        LogOptions { segment_bytes: 64 << 20, step_bytes: 512 << 10, record_bytes: 256 << 10 }
+        LogOptions { segment_bytes: 64 << 20, preallocate_bytes: 512 << 10, record_bytes: 256 << 10 }
     }
 }
 
@@ -83,7 +83,7 @@ pub struct RecoveredLogMetadata {
     /// The member that owns the log.
     pub identity: Identity,
     /// The latest hard state.
-    pub promise: Promise,
+    pub hard_state: HardState,
     /// The position preceding the first entry.
     pub base: Position,
     /// The terms of the entries after `base`: (first index of the run, its term), ascending.
@@ -102,15 +102,15 @@ pub struct Log {
     identity: Identity,
     segments: Vec<Segment>,
     /// Numbers of the compacted segments awaiting removal, in ascending order.
-    cut_off: VecDeque<u64>,
+    pending_removal: VecDeque<u64>,
     history: EpochHistory,
-    promise: Promise,
+    hard_state: HardState,
     index: Arc<Mutex<Index>>,
     pending: PendingRecords,
     /// The last segment's length.
     allocated: u64,
     /// The next record's number.
-    next: u64,
+    next_record: u64,
     /// Number of the last record known to be durable.
     synced: u64,
     /// Segments that were written to since the last sync.
@@ -139,21 +139,27 @@ impl PendingRecords {
 
 impl Log {
     /// Durably creates a log that starts after `base`. The directory must not contain a log.
-    pub fn create(disk: &Disk, options: LogOptions, identity: Identity, base: Position, promise: Promise) -> Result<Log, Fault> {
-        disk.create_dir(FOLDER).map_err(fault(disk, DiskOperation::Create, FOLDER))?;
-        disk.sync_dir("").map_err(fault(disk, DiskOperation::Sync, ""))?;
+    pub fn create(
+        disk: &Disk,
+        options: LogOptions,
+        identity: Identity,
+        base: Position,
+        hard_state: HardState,
+    ) -> Result<Log, DiskError> {
+        disk.create_dir(DIR).map_err(disk_error(disk, DiskOperation::Create, DIR))?;
+        disk.sync_dir("").map_err(disk_error(disk, DiskOperation::Sync, ""))?;
         let mut log = Log {
             disk: disk.clone(),
             options,
             identity,
             segments: Vec::new(),
-            cut_off: VecDeque::new(),
+            pending_removal: VecDeque::new(),
             history: EpochHistory::after(base),
-            promise,
+            hard_state,
             index: Arc::new(Mutex::new(Index::after(base.index))),
             pending: PendingRecords { offset: 0, bytes: GatherBuffer::default(), appends: Vec::new() },
             allocated: 0,
-            next: 1,
+            next_record: 1,
             synced: 0,
             dirty: Vec::new(),
             created: false,
@@ -168,20 +174,20 @@ impl Log {
 
     /// Opens the log and truncates any torn tail.
     pub fn open(disk: &Disk, options: LogOptions, identity: Identity) -> Result<Log, RecoveryError> {
-        let found = recover(disk, identity)?;
+        let recovered = recover(disk, identity)?;
         let mut log = Log {
             disk: disk.clone(),
             options,
             identity,
-            segments: found.segments,
-            cut_off: VecDeque::new(),
-            history: found.history,
-            promise: found.promise,
-            index: Arc::new(Mutex::new(found.index)),
-            pending: PendingRecords { offset: found.tail, bytes: GatherBuffer::default(), appends: Vec::new() },
-            allocated: found.allocated,
-            next: found.next,
-            synced: found.next - 1,
+            segments: recovered.segments,
+            pending_removal: VecDeque::new(),
+            history: recovered.history,
+            hard_state: recovered.hard_state,
+            index: Arc::new(Mutex::new(recovered.index)),
+            pending: PendingRecords { offset: recovered.tail, bytes: GatherBuffer::default(), appends: Vec::new() },
+            allocated: recovered.allocated,
+            next_record: recovered.next,
+            synced: recovered.next - 1,
             dirty: Vec::new(),
             created: false,
             failed: false,
@@ -192,7 +198,7 @@ impl Log {
     }
 
     /// Writes `batch` in order. It is durable once the next [`Log::sync`] returns.
-    pub fn write(&mut self, batch: &[Persist]) -> Result<(), Fault> {
+    pub fn write(&mut self, batch: &[Persist]) -> Result<(), DiskError> {
         self.unless_failed(|log| {
             for persist in batch {
                 log.add(persist)?;
@@ -202,19 +208,19 @@ impl Log {
     }
 
     /// Makes everything written so far durable.
-    pub fn sync(&mut self) -> Result<(), Fault> {
+    pub fn sync(&mut self) -> Result<(), DiskError> {
         self.unless_failed(|log| {
             if log.dirty.is_empty() && !log.created {
                 return Ok(());
             }
             // Sync in order, so that a crash leaves a prefix.
             for number in std::mem::take(&mut log.dirty) {
-                log.segment(number).file.sync().map_err(log.fault_in(DiskOperation::Sync, number))?;
+                log.segment(number).file.sync().map_err(log.segment_error(DiskOperation::Sync, number))?;
             }
             if std::mem::take(&mut log.created) {
-                log.disk.sync_dir(FOLDER).map_err(fault(&log.disk, DiskOperation::Sync, FOLDER))?;
+                log.disk.sync_dir(DIR).map_err(disk_error(&log.disk, DiskOperation::Sync, DIR))?;
             }
-            log.synced = log.next - 1;
+            log.synced = log.next_record - 1;
             log.write_mark()
         })
     }
@@ -223,35 +229,39 @@ impl Log {
     /// resets the WAL to `position`. The hard state is kept unless the snapshot has a later epoch.
     ///
     /// After a crash between the last two steps, recovery must call [`Log::reset_to`].
-    pub fn install_snapshot<T>(&mut self, position: Position, publish: impl FnOnce() -> Result<T, Fault>) -> Result<T, Fault> {
+    pub fn install_snapshot<T>(
+        &mut self,
+        position: Position,
+        publish: impl FnOnce() -> Result<T, DiskError>,
+    ) -> Result<T, DiskError> {
         // Sync first: if recovery has to complete the installation, it must not see a stale hard state.
         self.sync()?;
         self.unless_failed(|log| {
             let published = publish()?;
-            log.begin_anew(position)?;
+            log.reset(position)?;
             Ok(published)
         })
     }
 
     /// Discards all entries and continues after `covered`, which must be durable outside the WAL.
-    pub fn reset_to(&mut self, covered: Position) -> Result<(), Fault> {
-        self.unless_failed(|log| log.begin_anew(covered))
+    pub fn reset_to(&mut self, covered: Position) -> Result<(), DiskError> {
+        self.unless_failed(|log| log.reset(covered))
     }
 
     /// Closes the log cleanly: syncs all records and then the final sync mark.
-    pub fn close(mut self) -> Result<(), Fault> {
+    pub fn close(mut self) -> Result<(), DiskError> {
         self.sync()?;
         self.unless_failed(|log| {
             let Segment { number, file, .. } = log.last_segment();
-            file.sync().map_err(fault(&log.disk, DiskOperation::Sync, &segment::path(*number)))
+            file.sync().map_err(disk_error(&log.disk, DiskOperation::Sync, &segment::path(*number)))
         })
     }
 
     /// Returns the current metadata, including unsynced writes. Directly after [`Log::open`], this is the recovered state.
-    pub fn contents(&self) -> RecoveredLogMetadata {
+    pub fn metadata(&self) -> RecoveredLogMetadata {
         RecoveredLogMetadata {
             identity: self.identity,
-            promise: self.promise,
+            hard_state: self.hard_state,
             base: self.history.base(),
             terms: self.history.runs().to_vec(),
             last: self.history.last().index,
@@ -264,8 +274,8 @@ impl Log {
     }
 
     /// The latest hard state, which may not be synced yet.
-    pub fn promise(&self) -> Promise {
-        self.promise
+    pub fn hard_state(&self) -> HardState {
+        self.hard_state
     }
 
     /// The position preceding the first entry.
@@ -279,8 +289,8 @@ impl Log {
     }
 
     /// Whether `position` is an entry in the log or its base.
-    pub fn holds(&self, position: Position) -> bool {
-        self.history.holds(position)
+    pub fn contains(&self, position: Position) -> bool {
+        self.history.contains(position)
     }
 
     /// Returns a reader that can be used from any thread.
@@ -288,10 +298,10 @@ impl Log {
         LogReader::new(self.disk.clone(), self.identity, Arc::clone(&self.index))
     }
 
-    fn unless_failed<T>(&mut self, work: impl FnOnce(&mut Log) -> Result<T, Fault>) -> Result<T, Fault> {
+    fn unless_failed<T>(&mut self, work: impl FnOnce(&mut Log) -> Result<T, DiskError>) -> Result<T, DiskError> {
         if self.failed {
             let source = io::Error::other("an earlier write or sync failed");
-            return Err(fault(&self.disk, DiskOperation::Continue, FOLDER)(source));
+            return Err(disk_error(&self.disk, DiskOperation::Continue, DIR)(source));
         }
         let result = work(self);
         self.failed = result.is_err();
@@ -299,27 +309,27 @@ impl Log {
     }
 
     /// Encodes `persist` into pending records.
-    fn add(&mut self, persist: &Persist) -> Result<(), Fault> {
+    fn add(&mut self, persist: &Persist) -> Result<(), DiskError> {
         let Some(Append { after, entries }) = &persist.append else {
             return match &persist.promise {
-                Some(promise) => self.add_record(Some(promise), None),
+                Some(hard_state) => self.add_record(Some(hard_state), None),
                 None => Ok(()),
             };
         };
-        assert!(self.history.holds(*after), "log ends at {} and does not contain {after}", self.history.last());
-        let (mut promise, mut after, mut rest) = (persist.promise.as_ref(), *after, &entries[..]);
+        assert!(self.history.contains(*after), "log ends at {} and does not contain {after}", self.history.last());
+        let (mut hard_state, mut after, mut rest) = (persist.promise.as_ref(), *after, &entries[..]);
         loop {
-            let (part, later) = rest.split_at(self.fitting(rest));
-            self.add_record(promise.take(), Some((after, part)))?;
-            let (Some(last), false) = (part.last(), later.is_empty()) else {
+            let (chunk, remaining) = rest.split_at(self.entries_per_record(rest));
+            self.add_record(hard_state.take(), Some((after, chunk)))?;
+            let (Some(last), false) = (chunk.last(), remaining.is_empty()) else {
                 return Ok(());
             };
-            (after, rest) = (last.position, later);
+            (after, rest) = (last.position, remaining);
         }
     }
 
     /// Returns the number of leading `entries` that fit in one record. The first entry always fits.
-    fn fitting(&self, entries: &[Entry]) -> usize {
+    fn entries_per_record(&self, entries: &[Entry]) -> usize {
         let mut bytes = 0;
         let fits = entries.iter().take_while(|entry| {
             bytes += entry_bytes(entry);
@@ -328,20 +338,20 @@ impl Log {
         fits.count().max(1).min(entries.len())
     }
 
-    fn add_record(&mut self, promise: Option<&Promise>, append: Option<(Position, &[Entry])>) -> Result<(), Fault> {
+    fn add_record(&mut self, hard_state: Option<&HardState>, append: Option<(Position, &[Entry])>) -> Result<(), DiskError> {
         let entries = append.map_or(&[][..], |append| append.1);
-        let at_most = 2 * RECORD_HEADER + 64 + entries.iter().map(entry_bytes).sum::<usize>();
-        if self.pending.end() > HEADER && self.pending.end() + at_most as u64 > self.options.segment_bytes {
+        let size_max = 2 * RECORD_HEADER + 64 + entries.iter().map(entry_bytes).sum::<usize>();
+        if self.pending.end() > HEADER_BYTES && self.pending.end() + size_max as u64 > self.options.segment_bytes {
             self.flush()?;
             self.begin_segment(false)?;
         }
         let offset = self.pending.end();
         let seed = ChecksumSeed::of(self.identity, self.last_segment().number);
-        let place = RecordContext { seed, offset, number: self.next, synced: self.synced };
-        encode(&mut self.pending.bytes, place, promise, append);
-        self.next += 1;
-        if let Some(promise) = promise {
-            self.promise = *promise;
+        let context = RecordContext { seed, offset, number: self.next_record, synced: self.synced };
+        encode(&mut self.pending.bytes, context, hard_state, append);
+        self.next_record += 1;
+        if let Some(hard_state) = hard_state {
+            self.hard_state = *hard_state;
         }
         if let Some((after, entries)) = append {
             self.history.truncate(after);
@@ -359,43 +369,43 @@ impl Log {
     }
 
     /// Creates the next segment and buffers its header with the pending records.
-    fn begin_segment(&mut self, fresh: bool) -> Result<(), Fault> {
+    fn begin_segment(&mut self, is_reset: bool) -> Result<(), DiskError> {
         debug_assert_eq!(self.pending.bytes.written(), 0, "pending records must be flushed before rolling over");
         let number = self.segments.last().map_or(1, |last| last.number + 1);
         let path = segment::path(number);
-        let file = Arc::new(self.disk.create(&path).map_err(fault(&self.disk, DiskOperation::Create, &path))?);
+        let file = Arc::new(self.disk.create(&path).map_err(disk_error(&self.disk, DiskOperation::Create, &path))?);
         let base = self.history.last();
         self.index.lock().expect("index lock poisoned").add_segment(number, Arc::clone(&file));
         self.segments.push(Segment { number, base, file });
         self.created = true;
         self.allocated = 0;
         self.pending.offset = 0;
-        let (identity, promise) = (self.identity, self.promise);
-        Header { identity, segment: number, first: self.next, synced: self.synced, base, promise, fresh }
+        let (identity, hard_state) = (self.identity, self.hard_state);
+        Header { identity, segment: number, first: self.next_record, synced: self.synced, base, hard_state, is_reset }
             .encode(self.pending.bytes.own());
         Ok(())
     }
 
     /// Writes all pending records in one call and makes them visible to readers.
-    fn flush(&mut self) -> Result<(), Fault> {
+    fn flush(&mut self) -> Result<(), DiskError> {
         if self.pending.bytes.written() == 0 {
             return Ok(());
         }
         let (from, end) = (self.pending.offset, self.pending.end());
         // Zeros up to this offset share a write with the records.
         let mut zeroed = self.allocated;
-        if end + MARK_ROOM > self.allocated {
-            self.allocated = (end + MARK_ROOM).next_multiple_of(self.options.step_bytes);
-            zeroed = (end + MARK_ROOM).next_multiple_of(ZEROS.len() as u64).min(self.allocated);
+        if end + MARK_RESERVE_BYTES > self.allocated {
+            self.allocated = (end + MARK_RESERVE_BYTES).next_multiple_of(self.options.preallocate_bytes);
+            zeroed = (end + MARK_RESERVE_BYTES).next_multiple_of(ZEROS.len() as u64).min(self.allocated);
             self.pending.bytes.own().put_bytes(0, (zeroed - end) as usize);
         }
         let Segment { number, file, .. } = self.last_segment();
         let number = *number;
         let slices: Vec<&[u8]> = self.pending.bytes.slices(0).collect();
-        file.write_vectored_at(from, &slices).map_err(self.fault_in(DiskOperation::Write, number))?;
+        file.write_vectored_at(from, &slices).map_err(self.segment_error(DiskOperation::Write, number))?;
         for offset in (zeroed..self.allocated).step_by(ZEROS.len()) {
             let zeros = &ZEROS[..ZEROS.len().min((self.allocated - offset) as usize)];
-            file.write_at(offset, zeros).map_err(self.fault_in(DiskOperation::Write, number))?;
+            file.write_at(offset, zeros).map_err(self.segment_error(DiskOperation::Write, number))?;
         }
         if self.dirty.last() != Some(&number) {
             self.dirty.push(number);
@@ -405,48 +415,48 @@ impl Log {
             index.append(number, offset, after, count);
         }
         self.pending.offset = end;
-        self.pending.bytes.clear(BUFFER_KEPT);
+        self.pending.bytes.clear(BUFFER_RETAINED_BYTES_MAX);
         Ok(())
     }
 
     /// Writes a sync mark to the next sector, recording that all preceding records are durable. It prevents corruption of the
     /// last records from being mistaken for a torn tail. The mark is not synced, so it is cheap.
-    fn write_mark(&mut self) -> Result<(), Fault> {
+    fn write_mark(&mut self) -> Result<(), DiskError> {
         let Segment { number, file, .. } = self.last_segment();
         let offset = self.pending.offset.next_multiple_of(SECTOR as u64);
         if offset + RECORD_HEADER as u64 > self.allocated {
             return Ok(());
         }
         let seed = ChecksumSeed::of(self.identity, *number);
-        let mark = encode_mark(RecordContext { seed, offset, number: self.next, synced: self.synced });
-        file.write_at(offset, &mark).map_err(self.fault_in(DiskOperation::Write, *number))
+        let mark = encode_mark(RecordContext { seed, offset, number: self.next_record, synced: self.synced });
+        file.write_at(offset, &mark).map_err(self.segment_error(DiskOperation::Write, *number))
     }
 
-    fn begin_anew(&mut self, base: Position) -> Result<(), Fault> {
+    fn reset(&mut self, base: Position) -> Result<(), DiskError> {
         self.history = EpochHistory::after(base);
-        if self.promise.epoch < base.epoch {
+        if self.hard_state.epoch < base.epoch {
             // Votes are persisted before they are granted, so this member has not voted in that epoch.
-            self.promise = Promise { epoch: base.epoch, vote: None, ..self.promise };
+            self.hard_state = HardState { epoch: base.epoch, vote: None, ..self.hard_state };
         }
-        self.promise.committed = self.promise.committed.max(base.index);
+        self.hard_state.committed = self.hard_state.committed.max(base.index);
         // The new segment's header invalidates all earlier records and carries the hard state.
-        self.synced = self.next - 1;
+        self.synced = self.next_record - 1;
         self.dirty.clear();
         self.index.lock().expect("index lock poisoned").reset(base.index);
         self.begin_segment(true)?;
         self.flush()?;
         self.sync()?;
         let last = self.segments.len() - 1;
-        for number in self.cut_off.drain(..).chain(self.segments.drain(..last).map(|gone| gone.number)) {
+        for number in self.pending_removal.drain(..).chain(self.segments.drain(..last).map(|obsolete| obsolete.number)) {
             let path = segment::path(number);
-            self.disk.remove(&path).map_err(fault(&self.disk, DiskOperation::Remove, &path))?;
+            self.disk.remove(&path).map_err(disk_error(&self.disk, DiskOperation::Remove, &path))?;
         }
-        self.disk.sync_dir(FOLDER).map_err(fault(&self.disk, DiskOperation::Sync, FOLDER))
+        self.disk.sync_dir(DIR).map_err(disk_error(&self.disk, DiskOperation::Sync, DIR))
     }
 
     /// Like [`disk_error`], but formats the segment path lazily because this is on the write path.
-    fn fault_in(&self, action: DiskOperation, number: u64) -> impl FnOnce(std::io::Error) -> Fault {
-        move |error| fault(&self.disk, action, &segment::path(number))(error)
+    fn segment_error(&self, operation: DiskOperation, number: u64) -> impl FnOnce(std::io::Error) -> DiskError {
+        move |error| disk_error(&self.disk, operation, &segment::path(number))(error)
     }
 
     fn last_segment(&self) -> &Segment {

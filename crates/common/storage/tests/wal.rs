@@ -3,18 +3,18 @@
 use crate::memory::MemoryDisk;
 use crate::workload::{IDENTITY, SMALL, State, Writer};
 use bytes::Bytes;
-use consensus::{Append, Chance, Entry, EntryKind, Persist, Position, Promise, Ticket};
+use consensus::{Append, Entry, EntryKind, HardState, Persist, Position, Rng, Ticket};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use storage::{FileSystem, Log};
 
 fn create(disk: &MemoryDisk) -> Log {
     disk.create_dir("").unwrap();
-    Log::create(&disk.disk(), SMALL, IDENTITY, Position::ZERO, Promise::default()).unwrap()
+    Log::create(&disk.disk(), SMALL, IDENTITY, Position::ZERO, HardState::default()).unwrap()
 }
 
 #[test]
-fn what_was_written_is_read_back_and_found_again() {
+fn writes_are_readable_before_and_after_reopen() {
     for seed in 0..200 {
         let disk = MemoryDisk::new();
         let mut log = create(&disk);
@@ -23,10 +23,10 @@ fn what_was_written_is_read_back_and_found_again() {
             let persist = writer.next(&state, 0);
             state.apply(&persist);
             log.write(&[persist]).unwrap();
-            if writer.chance().one_in(1, 3) {
+            if writer.rng().one_in(1, 3) {
                 log.sync().unwrap();
             }
-            if writer.chance().one_in(1, 10) {
+            if writer.rng().one_in(1, 10) {
                 drop(log);
                 log = Log::open(&disk.disk(), SMALL, IDENTITY).unwrap();
             }
@@ -38,21 +38,21 @@ fn what_was_written_is_read_back_and_found_again() {
 }
 
 /// Injects power failures during writes and recovery. Recovery must return all synced data and nothing that was never written.
-fn story(seed: u64, failures: usize) {
+fn run_scenario(seed: u64, failures: usize) {
     let mut disk = MemoryDisk::new();
     let mut log = create(&disk);
-    let (mut writer, mut chance) = (Writer::new(seed), Chance::new(!seed));
+    let (mut writer, mut rng) = (Writer::new(seed), Rng::new(!seed));
     let mut durable = State::new();
     for _ in 0..failures {
         // The valid outcomes of the next recovery: the last synced state or any later one.
         let mut possible = vec![durable.clone()];
         let mut state = durable.clone();
-        disk.die_after(chance.below(40));
+        disk.crash_after(rng.below(40));
         'alive: loop {
             let mut batch = Vec::new();
-            for _ in 0..=chance.below(3) {
+            for _ in 0..=rng.below(3) {
                 let persist = writer.next(&state, 0);
-                possible.extend(state.beginnings(&persist));
+                possible.extend(state.partial_states(&persist));
                 state.apply(&persist);
                 possible.push(state.clone());
                 batch.push(persist);
@@ -60,7 +60,7 @@ fn story(seed: u64, failures: usize) {
             if log.write(&batch).is_err() {
                 break 'alive;
             }
-            if chance.one_in(1, 2) {
+            if rng.one_in(1, 2) {
                 // A failed sync may still have persisted some writes.
                 if log.sync().is_err() {
                     break 'alive;
@@ -69,16 +69,16 @@ fn story(seed: u64, failures: usize) {
             }
         }
         loop {
-            disk = if chance.one_in(1, 5) { disk.after_death() } else { disk.after_power_failure(&mut chance) };
-            if chance.one_in(1, 2) {
-                disk.die_after(chance.below(6));
+            disk = if rng.one_in(1, 5) { disk.after_crash() } else { disk.after_power_failure(&mut rng) };
+            if rng.one_in(1, 2) {
+                disk.crash_after(rng.below(6));
             }
             match Log::open(&disk.disk(), SMALL, IDENTITY) {
                 Ok(reopened) => {
                     log = reopened;
                     break;
                 }
-                Err(storage::RecoveryError::Fault(_)) => {}
+                Err(storage::RecoveryError::Disk(_)) => {}
                 Err(error) => panic!("seed {seed}: {error}"),
             }
         }
@@ -86,7 +86,7 @@ fn story(seed: u64, failures: usize) {
         assert!(possible.contains(&durable), "seed {seed}: unexpected recovered state {durable:?}");
         disk = {
             // The recovered state must be durable.
-            let after = disk.after_power_failure(&mut chance);
+            let after = disk.after_power_failure(&mut rng);
             log = Log::open(&after.disk(), SMALL, IDENTITY).unwrap();
             assert_eq!(State::of(&log), durable, "seed {seed}: recovered state was lost in a second power failure");
             after
@@ -95,9 +95,9 @@ fn story(seed: u64, failures: usize) {
 }
 
 #[test]
-fn a_power_failure_takes_nothing_that_was_synced_and_invents_nothing() {
+fn power_failure_neither_loses_nor_fabricates_data() {
     for seed in 0..250 {
-        story(seed, 6);
+        run_scenario(seed, 6);
     }
 }
 
@@ -110,7 +110,7 @@ fn append(epoch: u64, index: u64) -> Persist {
 }
 
 #[test]
-fn what_is_cut_with_a_torn_tail_never_comes_back() {
+fn truncated_torn_tail_never_reappears() {
     let disk = MemoryDisk::new();
     let mut log = create(&disk);
     log.write(&[append(1, 1)]).unwrap();
@@ -120,7 +120,7 @@ fn what_is_cut_with_a_torn_tail_never_comes_back() {
     log.write(&[append(1, 2), append(1, 3)]).unwrap();
     // The third record reached the disk, but the second did not.
     let third = 512 + 2 * 64;
-    disk.damage(&path, |bytes| bytes[..third].copy_from_slice(&durable[..third]));
+    disk.corrupt(&path, |bytes| bytes[..third].copy_from_slice(&durable[..third]));
     assert!(disk.bytes(&path)[third..third + 24].iter().any(|&byte| byte != 0), "third record is not at the expected offset");
     let mut log = Log::open(&disk.disk(), SMALL, IDENTITY).unwrap();
     assert_eq!(log.last(), Position::new(1, 1));
@@ -131,7 +131,7 @@ fn what_is_cut_with_a_torn_tail_never_comes_back() {
 }
 
 #[test]
-fn what_a_start_found_is_durable_even_if_an_earlier_sync_failed() {
+fn recovered_state_is_durable_after_failed_sync() {
     let disk = MemoryDisk::new();
     let mut log = create(&disk);
     log.write(&[append(1, 1)]).unwrap();
@@ -140,7 +140,7 @@ fn what_a_start_found_is_durable_even_if_an_earlier_sync_failed() {
     disk.fail_syncs();
     assert!(log.sync().is_err());
     // The process restarts without a reboot, so the page cache still serves the data that failed to sync.
-    let disk = disk.after_death();
+    let disk = disk.after_crash();
     let log = Log::open(&disk.disk(), SMALL, IDENTITY).unwrap();
     assert_eq!(log.last(), Position::new(1, 3));
     let log = Log::open(&disk.after_the_worst_power_failure().disk(), SMALL, IDENTITY).unwrap();
@@ -148,7 +148,7 @@ fn what_a_start_found_is_durable_even_if_an_earlier_sync_failed() {
 }
 
 #[test]
-fn an_entry_that_is_larger_than_a_segment_has_one_to_itself() {
+fn oversized_entry_gets_its_own_segment() {
     let disk = MemoryDisk::new();
     let mut log = create(&disk);
     let large = |index| Entry { position: Position::new(1, index), kind: EntryKind::Command, data: Bytes::from(vec![7; 50_000]) };
@@ -165,7 +165,7 @@ fn an_entry_that_is_larger_than_a_segment_has_one_to_itself() {
 }
 
 #[test]
-fn a_reader_sees_what_is_written_before_it_is_synced_and_not_what_was_cut_off() {
+fn reader_sees_unsynced_but_not_truncated_entries() {
     let disk = MemoryDisk::new();
     let mut log = create(&disk);
     let reader = log.reader();
@@ -178,7 +178,7 @@ fn a_reader_sees_what_is_written_before_it_is_synced_and_not_what_was_cut_off() 
 }
 
 #[test]
-fn a_reader_on_another_thread_never_mixes_what_was_cut_off_with_what_replaced_it() {
+fn concurrent_reader_never_mixes_truncated_and_new_entries() {
     let disk = MemoryDisk::new();
     let mut log = create(&disk);
     let reader = log.reader();

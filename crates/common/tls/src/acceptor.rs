@@ -26,14 +26,14 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl fmt::Debug for Acceptor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Acceptor").field(self.port.settings()).finish()
+        f.debug_tuple("Acceptor").field(self.context.settings()).finish()
     }
 }
 
 /// Accepts TLS connections.
 #[derive(Clone)]
 pub struct Acceptor {
-    port: Arc<Reloading<TlsContext>>,
+    context: Arc<Reloading<TlsContext>>,
     thread: HandshakeThread,
     expiry: ExpiryMonitor,
 }
@@ -48,10 +48,10 @@ pub struct ClientCertificateIdentity {
 impl Acceptor {
     /// Loads the configured files and starts monitoring certificate expiry.
     pub fn new(settings: Settings, thread: HandshakeThread) -> std::result::Result<Acceptor, TlsSetupError> {
-        let port = Arc::new(Reloading::new(settings.clone(), LoadedTlsFiles::of_server, TlsContext::for_server)?);
+        let context = Arc::new(Reloading::new(settings.clone(), LoadedTlsFiles::for_server, TlsContext::for_server)?);
         let (expiry, task) = ExpiryMonitor::new(settings)?;
         thread.spawn(task);
-        Ok(Acceptor { port, thread, expiry })
+        Ok(Acceptor { context, thread, expiry })
     }
 
     /// The expiry monitor for the local certificates.
@@ -63,40 +63,40 @@ impl Acceptor {
     pub async fn accept<S: Socket + 'static>(
         &self,
         socket: TcpStream,
-        from: IpAddr,
-        carry: impl FnOnce(TcpStream) -> S,
+        peer_ip: IpAddr,
+        wrap_socket: impl FnOnce(TcpStream) -> S,
     ) -> Result<(Stream, ClientCertificateIdentity)> {
-        let (session, socket, client) = self.thread.run(handshake(self.port.clone(), socket.into_std()?, from)).await??;
-        let stream = Stream::secure(session, carry(TcpStream::from_std(socket)?), LastAlert::default());
+        let (session, socket, client) = self.thread.run(handshake(self.context.clone(), socket.into_std()?, peer_ip)).await??;
+        let stream = Stream::secure(session, wrap_socket(TcpStream::from_std(socket)?), LastAlert::default());
         Ok((stream, ClientCertificateIdentity { common_name: client.and_then(|client| client.common_name()) }))
     }
 
     /// Like `accept`, for callers that use non-blocking writes. Also returns the client's certificate.
-    pub async fn secure(&self, socket: TcpStream, from: IpAddr) -> Result<(EncryptedSocket, Option<VerifiedPeerCertificate>)> {
-        let (session, socket, client) = self.thread.run(handshake(self.port.clone(), socket.into_std()?, from)).await??;
+    pub async fn secure(&self, socket: TcpStream, peer_ip: IpAddr) -> Result<(EncryptedSocket, Option<VerifiedPeerCertificate>)> {
+        let (session, socket, client) = self.thread.run(handshake(self.context.clone(), socket.into_std()?, peer_ip)).await??;
         Ok((EncryptedSocket::new(TcpStream::from_std(socket)?, session), client.map(VerifiedPeerCertificate)))
     }
 }
 
 /// Runs on the handshake thread.
 async fn handshake(
-    port: Arc<Reloading<TlsContext>>,
+    context: Arc<Reloading<TlsContext>>,
     socket: StdStream,
-    from: IpAddr,
+    peer_ip: IpAddr,
 ) -> Result<(Session, StdStream, Option<Certificate>)> {
-    let (mut ssl, verdict) = port.get().connection(None)?;
+    let (mut ssl, verification) = context.get().connection(None)?;
     ssl.set_accept_state();
-    let result = timeout(HANDSHAKE_TIMEOUT, Session::handshake(ssl, verdict, TcpStream::from_std(socket)?)).await;
+    let result = timeout(HANDSHAKE_TIMEOUT, Session::handshake(ssl, verification, TcpStream::from_std(socket)?)).await;
     let (session, socket, client) = result.map_err(|_| Error::new(ErrorKind::TimedOut, "TLS handshake timed out"))??;
-    let settings = port.settings();
+    let settings = context.settings();
     if settings.check_client_addresses
         && let Some(client) = &client
-        && !check_address(settings, client, from).await?
+        && !check_address(settings, client, peer_ip).await?
     {
         let reason = format!(
             "peer certificate is valid for {}, but the connection comes from {}",
             settings.policy.describe_hosts(client),
-            from.to_canonical()
+            peer_ip.to_canonical()
         );
         return Err(Error::new(ErrorKind::PermissionDenied, reason));
     }

@@ -37,10 +37,10 @@ pub(crate) fn check_key(certificate: &Certificate, policy: Policy) -> Result<(),
 /// The error completes the sentence "the certificate …".
 pub(crate) fn check_signature(certificate: &Certificate, policy: Policy) -> Result<(), String> {
     let algorithm = certificate.x509.signature_algorithm().object();
-    let broken = |name: &str| Err(format!("is signed with {name}, which is insecure; reissue it with SHA-256"));
+    let insecure = |name: &str| Err(format!("is signed with {name}, which is insecure; reissue it with SHA-256"));
     let is_supported = match algorithm.nid().signature_algorithms().map(|parts| (parts.digest, parts.pkey)) {
-        Some((Nid::SHA1, _)) => return broken("SHA-1"),
-        Some((Nid::MD5, _)) => return broken("MD5"),
+        Some((Nid::SHA1, _)) => return insecure("SHA-1"),
+        Some((Nid::MD5, _)) => return insecure("MD5"),
         Some((Nid::SHA256 | Nid::SHA384 | Nid::SHA512, _)) => true,
         Some((_, Nid::RSASSAPSS)) => has_supported_pss_parameters(certificate, policy),
         Some((_, key)) => Id::from_raw(key.as_raw()) == Id::ED25519,

@@ -51,7 +51,10 @@ impl Certificate {
 /// Unlike OpenSSL's test, this ignores the serial number in the authority key identifier, which changes when a CA is renewed.
 pub(crate) fn is_issuer_candidate(issuer: &X509Ref, child: &X509Ref) -> bool {
     issuer.subject_name().try_cmp(child.issuer_name()).is_ok_and(|order| order.is_eq())
-        && issuer.subject_key_id().zip(child.authority_key_id()).is_none_or(|(own, named)| own.as_slice() == named.as_slice())
+        && issuer
+            .subject_key_id()
+            .zip(child.authority_key_id())
+            .is_none_or(|(subject_id, authority_id)| subject_id.as_slice() == authority_id.as_slice())
 }
 
 fn address(bytes: &[u8]) -> Option<IpAddr> {

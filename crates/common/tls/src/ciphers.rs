@@ -15,7 +15,7 @@ const TLS12_CIPHERS: [&str; 6] = [
 ];
 
 /// Weak cipher suites that Go recognizes but Quorate does not support.
-const GONE: [&str; 16] = [
+const WEAK_CIPHERS: [&str; 16] = [
     "TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA",
     "TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA256",
     "TLS_ECDHE_ECDSA_WITH_AES_256_CBC_SHA",
@@ -53,35 +53,37 @@ impl Default for ProtocolSettings {
 impl ProtocolSettings {
     /// Builds the settings from etcd's flags. Ignored entries of `ciphers` are reported in `warnings`.
     pub fn new(min: &str, max: &str, ciphers: &[String], warnings: &mut Vec<String>) -> Result<ProtocolSettings, TlsSetupError> {
-        let wrong = |sentence: String| Err(TlsSetupError::Settings(sentence));
+        let invalid = |message: String| Err(TlsSetupError::Settings(message));
         for (flag, version) in [("min", min), ("max", max)] {
             if !["", "TLS1.2", "TLS1.3"].contains(&version) {
-                return wrong(format!("--tls-{flag}-version={version}: unexpected TLS version (must be one of: TLS1.2, TLS1.3)"));
+                return invalid(format!(
+                    "--tls-{flag}-version={version}: unexpected TLS version (must be one of: TLS1.2, TLS1.3)"
+                ));
             }
         }
-        let (older, newer) = (min != "TLS1.3", max != "TLS1.2");
-        if !older && !newer {
-            return wrong(format!("min version ({min}) is greater than max version ({max})"));
+        let (tls12_enabled, tls13_enabled) = (min != "TLS1.3", max != "TLS1.2");
+        if !tls12_enabled && !tls13_enabled {
+            return invalid(format!("min version ({min}) is greater than max version ({max})"));
         }
         let names: Vec<&str> = ciphers.iter().map(String::as_str).filter(|name| !name.is_empty()).collect();
-        if !older && !names.is_empty() {
-            return wrong("cipher suites cannot be configured when only TLS1.3 is enabled".to_owned());
+        if !tls12_enabled && !names.is_empty() {
+            return invalid("cipher suites cannot be configured when only TLS1.3 is enabled".to_owned());
         }
-        let gone = unsupported(&names);
-        if let Some(name) = gone.iter().find(|name| !GONE.contains(name)) {
+        let ignored = unsupported(&names);
+        if let Some(name) = ignored.iter().find(|name| !WEAK_CIPHERS.contains(name)) {
             let known = [&TLS13_CIPHERS[..], &TLS12_CIPHERS].concat();
-            return wrong(format!("unexpected TLS cipher suite {name:?}; supported: {}", known.join(", ")));
+            return invalid(format!("unexpected TLS cipher suite {name:?}; supported: {}", known.join(", ")));
         }
-        let chosen = select(&TLS12_CIPHERS, older, &names);
-        let only_weak = !gone.is_empty() && chosen.is_empty();
-        if !gone.is_empty() && !only_weak {
-            warnings.push(format!("--cipher-suites: ignoring weak, unsupported cipher suites: {}", gone.join(", ")));
+        let chosen = select(&TLS12_CIPHERS, tls12_enabled, &names);
+        let only_weak = !ignored.is_empty() && chosen.is_empty();
+        if !ignored.is_empty() && !only_weak {
+            warnings.push(format!("--cipher-suites: ignoring weak, unsupported cipher suites: {}", ignored.join(", ")));
         }
         Ok(ProtocolSettings {
-            tls12: if chosen.is_empty() { select(&TLS12_CIPHERS, older, &[]) } else { chosen },
+            tls12: if chosen.is_empty() { select(&TLS12_CIPHERS, tls12_enabled, &[]) } else { chosen },
             // Go does not let these be configured.
-            tls13: select(&TLS13_CIPHERS, newer, &[]),
-            only_weak: if only_weak { gone.join(", ") } else { String::new() },
+            tls13: select(&TLS13_CIPHERS, tls13_enabled, &[]),
+            only_weak: if only_weak { ignored.join(", ") } else { String::new() },
         })
     }
 
@@ -146,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn gos_ciphers_are_known_by_their_names() {
+    fn parses_go_cipher_suite_names() {
         let (chosen, warnings) = protocol("TLS1.2", "", "TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305,TLS_RSA_WITH_AES_128_CBC_SHA");
         let chosen = chosen.unwrap();
         assert_eq!((chosen.tls12, chosen.tls13.len()), (vec!["TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256"], 3));
@@ -156,25 +158,25 @@ mod tests {
     }
 
     #[test]
-    fn javas_list_restricts_both_versions_and_may_have_unsupported_names() {
+    fn java_list_restricts_both_versions_and_skips_unsupported() {
         let names = ["TLS_DHE_RSA_WITH_AES_256_GCM_SHA384", "TLS_AES_256_GCM_SHA384"];
-        let (chosen, left_out) = ProtocolSettings::for_java(true, true, &names).unwrap();
-        assert_eq!((chosen.tls12, chosen.tls13, left_out), (vec![], vec![names[1]], vec![names[0]]));
+        let (chosen, ignored) = ProtocolSettings::for_java(true, true, &names).unwrap();
+        assert_eq!((chosen.tls12, chosen.tls13, ignored), (vec![], vec![names[1]], vec![names[0]]));
         let error = ProtocolSettings::for_java(true, false, &names).unwrap_err().to_string();
         assert!(error.contains("add one of TLS_ECDHE"), "{error}");
     }
 
     #[test]
-    fn what_does_not_go_together_is_refused_in_gos_words() {
-        for (min, max, ciphers, words) in [
+    fn invalid_settings_fail_with_go_messages() {
+        for (min, max, ciphers, expected) in [
             ("TLS1.1", "", "", "unexpected TLS version"),
             ("TLS1.3", "TLS1.2", "", "min version (TLS1.3) is greater than max version (TLS1.2)"),
             ("TLS1.3", "", "TLS_AES_128_GCM_SHA256", "cannot be configured when only TLS1.3 is enabled"),
             ("", "", "TLS_FAST", "unexpected TLS cipher suite \"TLS_FAST\""),
             ("", "", "TLS_RSA_WITH_RC4_128_SHA", "lists only weak cipher suites"),
         ] {
-            let said = protocol(min, max, ciphers).0.and_then(|protocol| protocol.check()).unwrap_err().to_string();
-            assert!(said.contains(words), "{said}");
+            let message = protocol(min, max, ciphers).0.and_then(|protocol| protocol.check()).unwrap_err().to_string();
+            assert!(message.contains(expected), "{message}");
         }
     }
 }

@@ -21,7 +21,7 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 /// Same value as etcd's handshake timeout.
-const PATIENCE: Duration = Duration::from_secs(10);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Opens TLS connections.
 #[derive(Clone)]
@@ -29,7 +29,7 @@ pub struct Connector {
     settings: Arc<Settings>,
     config: Arc<OnceLock<Reloading<TlsContext>>>,
     thread: Option<HandshakeThread>,
-    last_words: LastAlert,
+    last_alert: LastAlert,
 }
 
 impl fmt::Debug for Connector {
@@ -41,10 +41,10 @@ impl fmt::Debug for Connector {
 impl Connector {
     /// Creates a connector. Files are read on `thread`, if given. The system CA bundle is loaded lazily.
     pub fn new(settings: Settings, thread: Option<HandshakeThread>) -> std::result::Result<Connector, TlsSetupError> {
-        let named = settings.own.is_some() || settings.own_to_servers.is_some() || settings.authorities.is_some();
+        let has_files = settings.identity.is_some() || settings.client_identity.is_some() || settings.ca_file.is_some();
         let connector =
-            Connector { settings: Arc::new(settings), config: Arc::default(), thread, last_words: LastAlert::default() };
-        if named {
+            Connector { settings: Arc::new(settings), config: Arc::default(), thread, last_alert: LastAlert::default() };
+        if has_files {
             connector.config()?;
         }
         Ok(connector)
@@ -52,22 +52,22 @@ impl Connector {
 
     /// Rereads the files and returns the current context.
     fn config(&self) -> std::result::Result<Arc<TlsContext>, TlsSetupError> {
-        if let Some(known) = self.config.get() {
-            return Ok(known.get());
+        if let Some(loaded) = self.config.get() {
+            return Ok(loaded.get());
         }
-        let first = Reloading::new(Settings::clone(&self.settings), LoadedTlsFiles::of_client, TlsContext::for_client)?;
-        Ok(self.config.get_or_init(|| first).get())
+        let initial = Reloading::new(Settings::clone(&self.settings), LoadedTlsFiles::for_client, TlsContext::for_client)?;
+        Ok(self.config.get_or_init(|| initial).get())
     }
 
     /// Takes the last TLS alert that a server sent to this connector or one of its clones.
-    pub fn last_words(&self) -> Option<String> {
-        self.last_words.take()
+    pub fn last_alert(&self) -> Option<String> {
+        self.last_alert.take()
     }
 
     /// Runs the TLS handshake and verifies the server against `host`, a DNS name or IP address.
     pub async fn connect(&self, socket: TcpStream, host: &str) -> Result<Stream> {
         let (session, socket, _) = self.handshake(socket, Some(host.trim_matches(['[', ']']))).await?;
-        Ok(Stream::secure(session, socket, self.last_words.clone()))
+        Ok(Stream::secure(session, socket, self.last_alert.clone()))
     }
 
     /// Like `connect`, for ZooKeeper's servers, which use non-blocking writes. With `hosts`, the certificate must be for one of
@@ -76,18 +76,21 @@ impl Connector {
         let (session, socket, server) = self.handshake(socket, None).await?;
         if let (Some(hosts), Some(server)) = (hosts, server) {
             let policy = self.settings.policy;
-            let is_match = hosts.iter().any(|host| policy.is_for(&server, host))
+            let is_match = hosts.iter().any(|host| policy.matches_host(&server, host))
                 || match socket.peer_addr().map(|address| address.ip().to_canonical()) {
                     // Use DNS only for a server that is configured by IP address.
                     Ok(address) if hosts.iter().any(|host| host.parse() == Ok(address)) => {
                         check_address(&self.settings, &server, address).await?
                     }
-                    Ok(address) => policy.is_for(&server, &address.to_string()),
+                    Ok(address) => policy.matches_host(&server, &address.to_string()),
                     Err(_) => false,
                 };
             if !is_match {
-                let reason =
-                    format!("peer certificate does not match {}: it is valid for {}", hosts.join(" or "), policy.describe_hosts(&server));
+                let reason = format!(
+                    "peer certificate does not match {}: it is valid for {}",
+                    hosts.join(" or "),
+                    policy.describe_hosts(&server)
+                );
                 return Err(Error::new(ErrorKind::PermissionDenied, reason));
             }
         }
@@ -98,12 +101,12 @@ impl Connector {
         let config = match &self.thread {
             Some(thread) => {
                 let this = self.clone();
-                let read = timeout(PATIENCE, thread.run(async move { this.config() })).await;
+                let read = timeout(HANDSHAKE_TIMEOUT, thread.run(async move { this.config() })).await;
                 read.map_err(|_| Error::new(ErrorKind::TimedOut, "timed out reading the certificate files"))??
             }
             None => self.config(),
         };
-        let (mut ssl, verdict) = config.map_err(Error::other)?.connection(host.map(str::to_owned))?;
+        let (mut ssl, verification) = config.map_err(Error::other)?.connection(host.map(str::to_owned))?;
         ssl.set_connect_state();
         // RFC 6066 §3: no addresses, and no trailing dot. A name that Java would reject is not sent.
         let is_name = |name: &&str| {
@@ -112,7 +115,7 @@ impl Connector {
         if let Some(name) = host.map(|host| host.trim_end_matches('.')).filter(is_name) {
             ssl.set_hostname(name)?;
         }
-        let result = timeout(PATIENCE, Session::handshake(ssl, verdict, socket)).await;
+        let result = timeout(HANDSHAKE_TIMEOUT, Session::handshake(ssl, verification, socket)).await;
         result.map_err(|_| Error::new(ErrorKind::TimedOut, "TLS handshake timed out"))?
     }
 }

@@ -4,7 +4,7 @@ use super::error::TlsSetupError;
 use super::material::LoadedTlsFiles;
 use super::policy::Usage;
 use super::settings::Settings;
-use super::verifier::{Verdict, Verifier};
+use super::verifier::{VerificationResult, Verifier};
 use openssl::error::ErrorStack;
 use openssl::ssl::{
     AlpnError, NameType, SniError, Ssl, SslContext, SslContextBuilder, SslMethod, SslMode, SslOptions, SslSessionCacheMode,
@@ -25,11 +25,12 @@ pub(crate) struct TlsContext {
 
 impl TlsContext {
     pub(crate) fn for_server(settings: &Settings, files: &LoadedTlsFiles) -> Result<TlsContext, TlsSetupError> {
-        if files.own.is_none() {
+        if files.identity.is_none() {
             return Err(TlsSetupError::Settings("serving TLS requires a certificate and its private key".to_owned()));
         }
         let mut builder = builder(SslMethod::tls_server(), settings, files)?;
-        let verifier = settings.asks_clients().then(|| Verifier::new(settings, files, Usage::Client)).transpose()?;
+        let verifier =
+            settings.requests_client_certificate().then(|| Verifier::new(settings, files, Usage::Client)).transpose()?;
         if let Some(verifier) = &verifier {
             verifier.trust.certificates().iter().try_for_each(|trusted| builder.add_client_ca(&trusted.x509))?;
             // A resumed session would skip the verification, and a ticket does not hold the chain.
@@ -54,15 +55,15 @@ impl TlsContext {
     pub(crate) fn for_client(settings: &Settings, files: &LoadedTlsFiles) -> Result<TlsContext, TlsSetupError> {
         let mut builder = builder(SslMethod::tls_client(), settings, files)?;
         builder.set_alpn_protos(&alpn_list(settings.application_protocols))?;
-        let verifier = (!settings.trust_any_server).then(|| Verifier::new(settings, files, Usage::Server)).transpose()?;
+        let verifier = (!settings.insecure_skip_verify).then(|| Verifier::new(settings, files, Usage::Server)).transpose()?;
         Ok(TlsContext { ssl: builder.build(), verifier: verifier.map(Arc::new) })
     }
 
     /// The state for a new connection. See [`Verifier::attach`] for `host`.
-    pub(crate) fn connection(&self, host: Option<String>) -> Result<(Ssl, Verdict), ErrorStack> {
+    pub(crate) fn connection(&self, host: Option<String>) -> Result<(Ssl, VerificationResult), ErrorStack> {
         let mut ssl = Ssl::new(&self.ssl)?;
-        let verdict = self.verifier.clone().map(|verifier| verifier.attach(&mut ssl, host)).unwrap_or_default();
-        Ok((ssl, verdict))
+        let verification = self.verifier.clone().map(|verifier| verifier.attach(&mut ssl, host)).unwrap_or_default();
+        Ok((ssl, verification))
     }
 }
 
@@ -75,10 +76,10 @@ fn builder(method: SslMethod, settings: &Settings, files: &LoadedTlsFiles) -> Re
     builder.set_session_cache_mode(SslSessionCacheMode::OFF);
     builder.set_read_ahead(true);
     settings.protocol.apply(&mut builder)?;
-    if let Some(own) = files.own()? {
-        builder.set_certificate(&own.chain[0].x509)?;
-        builder.set_private_key(&own.key)?;
-        own.chain[1..].iter().try_for_each(|issuer| builder.add_extra_chain_cert(issuer.x509.clone()))?;
+    if let Some(identity) = files.identity()? {
+        builder.set_certificate(&identity.chain[0].x509)?;
+        builder.set_private_key(&identity.key)?;
+        identity.chain[1..].iter().try_for_each(|issuer| builder.add_extra_chain_cert(issuer.x509.clone()))?;
     }
     Ok(builder)
 }

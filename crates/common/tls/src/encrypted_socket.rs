@@ -15,7 +15,7 @@ use tokio::sync::Notify;
 use tokio::time::timeout;
 
 /// Timeout for the peer to accept more buffered data after a local close.
-const PATIENCE: Duration = Duration::from_secs(5);
+const LINGER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A TCP socket and its TLS session.
 pub struct EncryptedSocket {
@@ -25,16 +25,16 @@ pub struct EncryptedSocket {
     may_have_input: Cell<bool>,
     /// Wakes the task that runs `flush_loop`.
     wake: Notify,
-    end: Cell<ShutdownState>,
+    state: Cell<ShutdownState>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum ShutdownState {
     Open,
     /// Writing has finished. The peer sees EOF after the buffered data.
-    Said,
+    WriteClosed,
     /// Both reading and writing have finished.
-    Left,
+    Closed,
 }
 
 impl EncryptedSocket {
@@ -46,7 +46,7 @@ impl EncryptedSocket {
             session: RefCell::new(session),
             may_have_input: Cell::new(true),
             wake: Notify::new(),
-            end: Cell::new(ShutdownState::Open),
+            state: Cell::new(ShutdownState::Open),
         }
     }
 
@@ -97,37 +97,38 @@ impl EncryptedSocket {
     }
 
     /// Shuts down the write half once buffered data is sent.
-    pub fn hang_up(&self) {
-        self.finish(ShutdownState::Said);
+    pub fn shutdown_write(&self) {
+        self.finish(ShutdownState::WriteClosed);
     }
 
     /// Closes the connection for both reading and writing.
-    pub fn leave(&self) {
-        self.finish(ShutdownState::Left);
+    pub fn close(&self) {
+        self.finish(ShutdownState::Closed);
     }
 
-    fn finish(&self, end: ShutdownState) {
-        if self.end.replace(end) == ShutdownState::Open {
+    fn finish(&self, state: ShutdownState) {
+        if self.state.replace(state) == ShutdownState::Open {
             self.session.borrow_mut().close();
         }
         self.wake.notify_one();
     }
 
     /// Flushes buffered data in the background. The owner must keep this running while the connection is in use.
-    pub async fn send_rest(&self) {
+    pub async fn flush_loop(&self) {
         loop {
             self.wake.notified().await;
             while !self.session.borrow_mut().send().unwrap_or(true) {
-                let writable = timeout(PATIENCE, self.socket.writable()).await;
-                if writable.is_err() && self.end.get() == ShutdownState::Left || writable.is_ok_and(|writable| writable.is_err())
+                let writable = timeout(LINGER_TIMEOUT, self.socket.writable()).await;
+                if writable.is_err() && self.state.get() == ShutdownState::Closed
+                    || writable.is_ok_and(|writable| writable.is_err())
                 {
                     return;
                 }
             }
-            if self.end.get() != ShutdownState::Open {
+            if self.state.get() != ShutdownState::Open {
                 let _ = rustix::net::shutdown(&self.socket, rustix::net::Shutdown::Write);
             }
-            if self.end.get() == ShutdownState::Left {
+            if self.state.get() == ShutdownState::Closed {
                 return;
             }
         }

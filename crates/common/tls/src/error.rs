@@ -17,12 +17,12 @@ pub enum TlsSetupError {
         source: std::io::Error,
     },
     /// A file's contents are invalid.
-    #[error("{}: {why}", path.display())]
+    #[error("{}: {reason}", path.display())]
     File {
         /// The file's path.
         path: PathBuf,
         /// The problem and the expected contents.
-        why: String,
+        reason: String,
     },
     /// A file cannot be written.
     #[error("cannot write {}: {source}", path.display())]
@@ -41,8 +41,8 @@ pub enum TlsSetupError {
 }
 
 impl TlsSetupError {
-    pub(crate) fn file(path: &Path, why: impl Into<String>) -> TlsSetupError {
-        TlsSetupError::File { path: path.to_owned(), why: why.into() }
+    pub(crate) fn file(path: &Path, reason: impl Into<String>) -> TlsSetupError {
+        TlsSetupError::File { path: path.to_owned(), reason: reason.into() }
     }
 }
 
@@ -60,7 +60,7 @@ impl Rejection {
     }
 
     /// Rejects the certificate at `depth` in a path. The leaf has depth 0.
-    pub(crate) fn of(certificate: &Certificate, depth: usize, problem: &str) -> Rejection {
+    pub(crate) fn at_depth(certificate: &Certificate, depth: usize, problem: &str) -> Rejection {
         Rejection::new(match depth {
             0 => format!("peer certificate {problem}"),
             _ => format!("CA certificate {:?} in the peer's chain {problem}", certificate.common_name().unwrap_or_default()),

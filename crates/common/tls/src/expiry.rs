@@ -24,7 +24,7 @@ impl ExpiryMonitor {
     /// Returns the monitor and its task, which ends after the monitor is dropped. The task reads files.
     pub(crate) fn new(settings: Settings) -> Result<(ExpiryMonitor, impl Future<Output = ()> + Send), TlsSetupError> {
         let initial = validities(&settings)?;
-        let monitor = ExpiryMonitor(Arc::new(AtomicI64::new(earliest_end(&initial))));
+        let monitor = ExpiryMonitor(Arc::new(AtomicI64::new(earliest_expiry(&initial))));
         let shared = Arc::downgrade(&monitor.0);
         // The initial warnings are logged with the configuration warnings.
         let (mut logged, mut logged_at) = (warnings(&initial), Instant::now());
@@ -34,11 +34,11 @@ impl ExpiryMonitor {
                 let Some(expiry) = shared.upgrade() else { return };
                 // Invalid files do not replace the certificates in use.
                 let Ok(current) = validities(&settings) else { continue };
-                expiry.store(earliest_end(&current), Ordering::Relaxed);
-                let due = warnings(&current);
-                if due != logged || logged_at.elapsed() >= REPEAT_INTERVAL {
-                    due.iter().for_each(|warning| warn!("{warning}"));
-                    (logged, logged_at) = (due, Instant::now());
+                expiry.store(earliest_expiry(&current), Ordering::Relaxed);
+                let current_warnings = warnings(&current);
+                if current_warnings != logged || logged_at.elapsed() >= REPEAT_INTERVAL {
+                    current_warnings.iter().for_each(|warning| warn!("{warning}"));
+                    (logged, logged_at) = (current_warnings, Instant::now());
                 }
             }
         };
@@ -60,8 +60,9 @@ pub fn expiry_warnings(settings: &Settings) -> Vec<String> {
 /// For each local certificate file, the period in which its entire chain is valid.
 fn validities(settings: &Settings) -> Result<Vec<(PathBuf, Validity)>, TlsSetupError> {
     let mut all = Vec::new();
-    for paths in settings.own.iter().chain(&settings.own_to_servers) {
-        let chain = LoadedTlsFiles::read(settings, Some(paths), None, None)?.own()?.into_iter().flat_map(|own| own.chain);
+    for paths in settings.identity.iter().chain(&settings.client_identity) {
+        let chain =
+            LoadedTlsFiles::read(settings, Some(paths), None, None)?.identity()?.into_iter().flat_map(|identity| identity.chain);
         let common = chain.map(|certificate| certificate.fields().validity().clone()).reduce(|one, other| Validity {
             not_before: one.not_before.max(other.not_before),
             not_after: one.not_after.min(other.not_after),
@@ -71,7 +72,7 @@ fn validities(settings: &Settings) -> Result<Vec<(PathBuf, Validity)>, TlsSetupE
     Ok(all)
 }
 
-fn earliest_end(validities: &[(PathBuf, Validity)]) -> i64 {
+fn earliest_expiry(validities: &[(PathBuf, Validity)]) -> i64 {
     validities.iter().map(|(_, validity)| validity.not_after.timestamp()).min().unwrap_or_default()
 }
 

@@ -14,13 +14,13 @@ pub(crate) struct ProtocolError(String);
 pub(crate) fn explain(error: openssl::ssl::Error) -> Error {
     error.into_io_error().unwrap_or_else(|error| {
         let first = error.ssl_error().and_then(|stack| stack.errors().first());
-        Error::new(ErrorKind::InvalidData, ProtocolError(first.map_or_else(|| error.to_string(), sentence)))
+        Error::new(ErrorKind::InvalidData, ProtocolError(first.map_or_else(|| error.to_string(), describe_error)))
     })
 }
 
-fn sentence(error: &openssl::error::Error) -> String {
+fn describe_error(error: &openssl::error::Error) -> String {
     if let Ok(alert) = u8::try_from(error.reason_code() - ALERT_OFFSET) {
-        return received(alert);
+        return describe_alert(alert);
     }
     match error.reason().unwrap_or("unknown error") {
         "peer did not return a certificate" => "client did not present the required certificate".to_owned(),
@@ -39,8 +39,8 @@ fn sentence(error: &openssl::error::Error) -> String {
 }
 
 /// Describes an alert (RFC 8446 §6) and appends Go's error text, which operators search for.
-fn received(alert: u8) -> String {
-    let (why, gos) = match alert {
+fn describe_alert(alert: u8) -> String {
+    let (reason, go_message) = match alert {
         40 => ("peer requires a different cipher suite or a client certificate", "handshake failure"),
         // Go does not distinguish these alerts.
         42 | 43 | 46 | 49 => ("peer rejected our certificate or received none", "bad certificate"),
@@ -52,5 +52,5 @@ fn received(alert: u8) -> String {
         120 => ("peer uses a different application protocol; check the port", "no application protocol"),
         _ => return format!("peer closed the connection (remote error: tls: alert {alert})"),
     };
-    format!("{why} (remote error: tls: {gos})")
+    format!("{reason} (remote error: tls: {go_message})")
 }

@@ -13,7 +13,9 @@ use tokio::time::timeout;
 pub(crate) async fn check_address(settings: &Settings, certificate: &Certificate, address: IpAddr) -> Result<bool> {
     let (policy, certificate, address) = (settings.policy, certificate.clone(), address.to_canonical());
     // In etcd, a certificate without hosts matches any address.
-    if policy == Policy::Go && certificate.hosts() == Default::default() || policy.is_for(&certificate, &address.to_string()) {
+    if policy == Policy::Go && certificate.hosts() == Default::default()
+        || policy.matches_host(&certificate, &address.to_string())
+    {
         return Ok(true);
     }
     if settings.skip_dns_lookups {
@@ -25,7 +27,7 @@ pub(crate) async fn check_address(settings: &Settings, certificate: &Certificate
 
 impl Policy {
     /// Whether a certificate is valid for a host name or IP address (Go: `VerifyHostname`; Java: `ZKHostnameVerifier`).
-    pub(crate) fn is_for(self, certificate: &Certificate, host: &str) -> bool {
+    pub(crate) fn matches_host(self, certificate: &Certificate, host: &str) -> bool {
         let (names, addresses) = certificate.hosts();
         if self == Policy::Java && names.is_empty() && addresses.is_empty() {
             return certificate.common_name().is_some_and(|name| self.matches(&name, host));
@@ -51,12 +53,12 @@ impl Policy {
     }
 
     /// Blocks on DNS (etcd: `isHostInDNS`; ZooKeeper: `ZKTrustManager`).
-    fn resolves_to(self, certificate: &Certificate, from: IpAddr) -> bool {
-        let resolves = |name: &str| (name, 0).to_socket_addrs().is_ok_and(|mut found| found.any(|found| found.ip() == from));
-        let reverse = || dns_lookup::lookup_addr(&from).map(|name| name.trim_end_matches('.').to_owned());
+    fn resolves_to(self, certificate: &Certificate, peer_ip: IpAddr) -> bool {
+        let resolves = |name: &str| (name, 0).to_socket_addrs().is_ok_and(|mut found| found.any(|found| found.ip() == peer_ip));
+        let reverse = || dns_lookup::lookup_addr(&peer_ip).map(|name| name.trim_end_matches('.').to_owned());
         // `InetAddress.getHostName` confirms a reverse lookup with a forward one.
         if self == Policy::Java {
-            return reverse().is_ok_and(|name| self.is_for(certificate, &name) && resolves(&name));
+            return reverse().is_ok_and(|name| self.matches_host(certificate, &name) && resolves(&name));
         }
         let (wildcards, exact): (Vec<String>, Vec<String>) =
             certificate.hosts().0.into_iter().partition(|name| name.starts_with("*."));
@@ -89,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn wildcards_match_as_in_each_original() {
+    fn wildcards_match_like_go_and_java() {
         for (pattern, host, go, java) in [
             ("zk1", "ZK1", true, true),
             ("*.example.org", "zk1.Example.org.", true, true),

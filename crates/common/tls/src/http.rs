@@ -21,11 +21,11 @@ pub struct HttpConnector {
 
 impl HttpConnector {
     /// Creates a connector with the given TLS settings and TCP connect timeout.
-    pub fn new(tls: Connector, patience: Duration) -> HttpConnector {
+    pub fn new(tls: Connector, connect_timeout: Duration) -> HttpConnector {
         let mut tcp = Tcp::new();
         tcp.enforce_http(false);
         tcp.set_nodelay(true);
-        tcp.set_connect_timeout(Some(patience));
+        tcp.set_connect_timeout(Some(connect_timeout));
         tcp.set_keepalive(Some(Duration::from_secs(30)));
         HttpConnector { tcp, tls }
     }
@@ -44,12 +44,15 @@ impl Service<Uri> for HttpConnector {
 
     fn call(&mut self, uri: Uri) -> Self::Future {
         let secure = matches!(uri.scheme_str(), Some("https" | "unixs"));
-        let file = uri.authority().filter(|_| matches!(uri.scheme_str(), Some("unix" | "unixs"))).map(|file| file.to_string());
+        let socket_path = uri
+            .authority()
+            .filter(|_| matches!(uri.scheme_str(), Some("unix" | "unixs")))
+            .map(|socket_path| socket_path.to_string());
         let host = uri.host().unwrap_or_default().to_owned();
         let (mut tcp, tls) = (self.tcp.clone(), self.tls.clone());
         Box::pin(async move {
-            let socket = match file {
-                Some(file) => connect_unix(&file).await?,
+            let socket = match socket_path {
+                Some(socket_path) => connect_unix(&socket_path).await?,
                 None => tcp.call(uri).await?.into_inner(),
             };
             let stream = if secure { tls.connect(socket, &host).await? } else { Stream::plain(socket) };

@@ -21,9 +21,9 @@ use std::time::Duration;
 use x509_parser::time::ASN1Time;
 
 /// Time by which `notBefore` is backdated to tolerate clock skew.
-const EARLIER: i64 = 60 * 60;
+const BACKDATE_SECONDS: i64 = 60 * 60;
 /// Latest timestamp that X.509 can represent.
-const FOREVER: i64 = 253_402_300_799;
+const TIMESTAMP_MAX: i64 = 253_402_300_799;
 
 /// A certificate and its key, in PEM.
 #[derive(Clone, Debug)]
@@ -42,7 +42,7 @@ pub struct CertificateParams<'a> {
     /// DNS names and IP addresses for the subject alternative names.
     pub hosts: &'a [String],
     /// The validity period.
-    pub good_for: Duration,
+    pub validity: Duration,
 }
 
 /// A newly generated certificate authority.
@@ -55,41 +55,41 @@ pub struct Issuer {
 
 impl IssuedCertificate {
     /// Writes `NAME.pem` and `NAME-key.pem` to `dir`. Only the owner can read the key.
-    pub fn write(&self, folder: &Path, name: &str) -> Result<Files, TlsSetupError> {
-        self.write_as(folder, &format!("{name}.pem"), &format!("{name}-key.pem"))
+    pub fn write(&self, dir: &Path, name: &str) -> Result<Files, TlsSetupError> {
+        self.write_as(dir, &format!("{name}.pem"), &format!("{name}-key.pem"))
     }
 
-    fn write_as(&self, folder: &Path, certificate: &str, key: &str) -> Result<Files, TlsSetupError> {
-        let failed = |path: &Path| {
+    fn write_as(&self, dir: &Path, certificate: &str, key: &str) -> Result<Files, TlsSetupError> {
+        let write_error = |path: &Path| {
             let path = path.to_owned();
             move |source| TlsSetupError::Write { path, source }
         };
-        DirBuilder::new().recursive(true).mode(0o700).create(folder).map_err(failed(folder))?;
+        DirBuilder::new().recursive(true).mode(0o700).create(dir).map_err(write_error(dir))?;
         for (name, text, mode) in [(certificate, &self.certificate, 0o644), (key, &self.key, 0o600)] {
-            let path = folder.join(name);
+            let path = dir.join(name);
             let file = OpenOptions::new().write(true).create(true).truncate(true).mode(mode).open(&path);
-            file.and_then(|mut file| file.write_all(text.as_bytes())).map_err(failed(&path))?;
+            file.and_then(|mut file| file.write_all(text.as_bytes())).map_err(write_error(&path))?;
         }
-        Ok(Files { certificate: folder.join(certificate), key: folder.join(key) })
+        Ok(Files { certificate: dir.join(certificate), key: dir.join(key) })
     }
 }
 
 /// Returns the self-signed certificate in `dir` (`cert.pem` and `key.pem`, as in etcd). Generates a new one if it is missing or
 /// no longer valid.
-pub fn keep_self_signed(folder: &Path, wanted: CertificateParams<'_>) -> Result<Files, TlsSetupError> {
-    let files = Files { certificate: folder.join("cert.pem"), key: folder.join("key.pem") };
-    let settings = Settings { own: Some(files.clone()), ..Settings::default() };
-    let known = LoadedTlsFiles::of_server(&settings).and_then(|known| known.own());
-    if known.is_ok_and(|known| known.is_some_and(|known| known.chain[0].fields().validity().is_valid())) {
+pub fn ensure_self_signed(dir: &Path, params: CertificateParams<'_>) -> Result<Files, TlsSetupError> {
+    let files = Files { certificate: dir.join("cert.pem"), key: dir.join("key.pem") };
+    let settings = Settings { identity: Some(files.clone()), ..Settings::default() };
+    let existing = LoadedTlsFiles::for_server(&settings).and_then(|existing| existing.identity());
+    if existing.is_ok_and(|existing| existing.is_some_and(|existing| existing.chain[0].fields().validity().is_valid())) {
         return Ok(files);
     }
-    issue(wanted, None)?.write_as(folder, "cert.pem", "key.pem")
+    issue(params, None)?.write_as(dir, "cert.pem", "key.pem")
 }
 
 impl Issuer {
     /// Generates a CA.
-    pub fn new(common_name: &str, good_for: Duration) -> Result<Issuer, TlsSetupError> {
-        let (mut builder, key) = template(common_name, good_for)?;
+    pub fn new(common_name: &str, validity: Duration) -> Result<Issuer, TlsSetupError> {
+        let (mut builder, key) = template(common_name, validity)?;
         builder.append_extension(BasicConstraints::new().critical().ca().build()?)?;
         builder.append_extension(KeyUsage::new().critical().key_cert_sign().crl_sign().build()?)?;
         builder.sign(&key, MessageDigest::sha256())?;
@@ -98,20 +98,20 @@ impl Issuer {
     }
 
     /// Issues a certificate for servers and clients.
-    pub fn issue(&self, wanted: CertificateParams<'_>) -> Result<IssuedCertificate, TlsSetupError> {
-        Ok(issue(wanted, Some(self))?)
+    pub fn issue(&self, params: CertificateParams<'_>) -> Result<IssuedCertificate, TlsSetupError> {
+        Ok(issue(params, Some(self))?)
     }
 }
 
 /// Without an issuer, the certificate is self-signed.
-fn issue(wanted: CertificateParams<'_>, issuer: Option<&Issuer>) -> Result<IssuedCertificate, ErrorStack> {
-    let (mut builder, key) = template(wanted.common_name, wanted.good_for)?;
+fn issue(params: CertificateParams<'_>, issuer: Option<&Issuer>) -> Result<IssuedCertificate, ErrorStack> {
+    let (mut builder, key) = template(params.common_name, params.validity)?;
     builder.append_extension(BasicConstraints::new().critical().build()?)?;
     builder.append_extension(KeyUsage::new().critical().digital_signature().build()?)?;
     builder.append_extension(ExtendedKeyUsage::new().server_auth().client_auth().build()?)?;
-    if !wanted.hosts.is_empty() {
+    if !params.hosts.is_empty() {
         let mut names = SubjectAlternativeName::new();
-        for host in wanted.hosts {
+        for host in params.hosts {
             if host.parse::<IpAddr>().is_ok() {
                 names.ip(host)
             } else {
@@ -131,7 +131,7 @@ fn issue(wanted: CertificateParams<'_>, issuer: Option<&Issuer>) -> Result<Issue
 }
 
 /// A new key, and an unsigned self-issued certificate for it.
-fn template(common_name: &str, good_for: Duration) -> Result<(X509Builder, PKey<Private>), ErrorStack> {
+fn template(common_name: &str, validity: Duration) -> Result<(X509Builder, PKey<Private>), ErrorStack> {
     let key = PKey::ec_gen("P-256")?;
     let mut name = X509Name::builder()?;
     name.append_entry_by_text("O", "quorate")?;
@@ -147,8 +147,8 @@ fn template(common_name: &str, good_for: Duration) -> Result<(X509Builder, PKey<
     builder.set_serial_number(&*serial.to_asn1_integer()?)?;
     builder.set_subject_name(&name)?;
     builder.set_issuer_name(&name)?;
-    builder.set_not_before(&*Asn1Time::from_unix(now - EARLIER)?)?;
-    builder.set_not_after(&*Asn1Time::from_unix(now.saturating_add_unsigned(good_for.as_secs()).min(FOREVER))?)?;
+    builder.set_not_before(&*Asn1Time::from_unix(now - BACKDATE_SECONDS)?)?;
+    builder.set_not_after(&*Asn1Time::from_unix(now.saturating_add_unsigned(validity.as_secs()).min(TIMESTAMP_MAX))?)?;
     builder.set_pubkey(&key)?;
     builder.append_extension(SubjectKeyIdentifier::new().build(&builder.x509v3_context(None, None))?)?;
     Ok((builder, key))

@@ -12,45 +12,45 @@ use super::store::KeyStoreContents;
 use openssl::sha::Sha1;
 use x509_parser::asn1_rs::{Any, FromDer, Sequence};
 
-const KEY: u32 = 1;
-const TRUSTED: u32 = 2;
+const TAG_PRIVATE_KEY: u32 = 1;
+const TAG_TRUSTED_CERT: u32 = 2;
 const DIGEST_BYTES: usize = 20;
 
-const DAMAGED: &str = "key store is truncated or corrupt";
+const CORRUPT: &str = "key store is truncated or corrupt";
 const WRONG_PASSWORD: &str = "wrong password, or corrupt key store";
 
 /// Reads a key store. Without a password, encrypted entries are skipped.
 pub(crate) fn read(bytes: &[u8], password: &str) -> Result<KeyStoreContents, String> {
     let password: Vec<u8> = password.encode_utf16().flat_map(u16::to_be_bytes).collect();
-    let mut rest = JksReader(bytes);
-    rest.number(); // the magic number
-    let (all, digest) = bytes.split_at_checked(bytes.len().saturating_sub(DIGEST_BYTES)).ok_or(DAMAGED)?;
-    if !password.is_empty() && sha1(&[&password, b"Mighty Aphrodite", all]) != digest {
+    let mut reader = JksReader(bytes);
+    reader.read_u32(); // the magic number
+    let (body, digest) = bytes.split_at_checked(bytes.len().saturating_sub(DIGEST_BYTES)).ok_or(CORRUPT)?;
+    if !password.is_empty() && sha1(&[&password, b"Mighty Aphrodite", body]) != digest {
         return Err(WRONG_PASSWORD.to_owned());
     }
-    entries(&mut rest, &password).ok_or_else(|| DAMAGED.to_owned())?
+    read_entries(&mut reader, &password).ok_or_else(|| CORRUPT.to_owned())?
 }
 
 /// Returns `None` if the store is corrupt.
-fn entries(rest: &mut JksReader<'_>, password: &[u8]) -> Option<Result<KeyStoreContents, String>> {
+fn read_entries(reader: &mut JksReader<'_>, password: &[u8]) -> Option<Result<KeyStoreContents, String>> {
     let mut contents = KeyStoreContents::default();
-    let version = rest.number()?;
-    for _ in 0..rest.number()? {
-        let kind = rest.number()?;
-        rest.text()?; // alias
-        rest.take(8)?; // creation date
+    let version = reader.read_u32()?;
+    for _ in 0..reader.read_u32()? {
+        let kind = reader.read_u32()?;
+        reader.read_string()?; // alias
+        reader.take(8)?; // creation date
         match kind {
-            KEY => {
-                let sealed = rest.sized()?;
-                let count = rest.number()?;
-                let certificates = (0..count).map(|_| rest.certificate(version)).collect::<Option<Vec<_>>>()?;
+            TAG_PRIVATE_KEY => {
+                let encrypted = reader.read_bytes()?;
+                let count = reader.read_u32()?;
+                let certificates = (0..count).map(|_| reader.read_certificate(version)).collect::<Option<Vec<_>>>()?;
                 if password.is_empty() {
                     continue;
                 }
-                let Some(key) = open(sealed, password) else { return Some(Err(WRONG_PASSWORD.to_owned())) };
+                let Some(key) = decrypt_key(encrypted, password) else { return Some(Err(WRONG_PASSWORD.to_owned())) };
                 contents.keys.push((key, certificates));
             }
-            TRUSTED => contents.trusted.push(rest.certificate(version)?),
+            TAG_TRUSTED_CERT => contents.trusted.push(reader.read_certificate(version)?),
             _ => return None,
         }
     }
@@ -59,16 +59,16 @@ fn entries(rest: &mut JksReader<'_>, password: &[u8]) -> Option<Result<KeyStoreC
 
 /// Decrypts a key in the format of Java's `KeyProtector`: the salt, the key XORed with a SHA-1 keystream, and a digest of the
 /// key.
-fn open(sealed: &[u8], password: &[u8]) -> Option<Vec<u8>> {
-    let (_, info) = Sequence::from_der(sealed).ok()?;
+fn decrypt_key(encrypted: &[u8], password: &[u8]) -> Option<Vec<u8>> {
+    let (_, info) = Sequence::from_der(encrypted).ok()?;
     let (data, _algorithm) = Any::from_der(&info.content).ok()?;
-    let (_, sealed) = <&[u8]>::from_der(data).ok()?;
-    let (salt, rest) = sealed.split_at_checked(DIGEST_BYTES)?;
-    let (hidden, digest) = rest.split_at_checked(rest.len().checked_sub(DIGEST_BYTES)?)?;
-    let (mut stream, mut key) = (salt.to_vec(), Vec::with_capacity(hidden.len()));
-    for piece in hidden.chunks(DIGEST_BYTES) {
-        stream = sha1(&[password, &stream]);
-        key.extend(piece.iter().zip(&stream).map(|(hidden, mask)| hidden ^ mask));
+    let (_, encrypted) = <&[u8]>::from_der(data).ok()?;
+    let (salt, rest) = encrypted.split_at_checked(DIGEST_BYTES)?;
+    let (ciphertext, digest) = rest.split_at_checked(rest.len().checked_sub(DIGEST_BYTES)?)?;
+    let (mut keystream, mut key) = (salt.to_vec(), Vec::with_capacity(ciphertext.len()));
+    for chunk in ciphertext.chunks(DIGEST_BYTES) {
+        keystream = sha1(&[password, &keystream]);
+        key.extend(chunk.iter().zip(&keystream).map(|(ciphertext, mask)| ciphertext ^ mask));
     }
     (sha1(&[password, &key]) == digest).then_some(key)
 }
@@ -89,26 +89,26 @@ impl<'a> JksReader<'a> {
         Some(taken)
     }
 
-    fn number(&mut self) -> Option<u32> {
+    fn read_u32(&mut self) -> Option<u32> {
         self.take(4)?.try_into().ok().map(u32::from_be_bytes)
     }
 
     /// Reads bytes with a `u32` length prefix.
-    fn sized(&mut self) -> Option<&'a [u8]> {
-        let length = self.number()?;
+    fn read_bytes(&mut self) -> Option<&'a [u8]> {
+        let length = self.read_u32()?;
         self.take(usize::try_from(length).ok()?)
     }
 
     /// Reads a string with a `u16` length prefix.
-    fn text(&mut self) -> Option<&'a [u8]> {
+    fn read_string(&mut self) -> Option<&'a [u8]> {
         let length = self.take(2)?;
         self.take(usize::from(length[0]) << 8 | usize::from(length[1]))
     }
 
-    fn certificate(&mut self, version: u32) -> Option<Vec<u8>> {
+    fn read_certificate(&mut self, version: u32) -> Option<Vec<u8>> {
         if version > 1 {
-            self.text()?; // certificate type, always X.509
+            self.read_string()?; // certificate type, always X.509
         }
-        self.sized().map(<[u8]>::to_vec)
+        self.read_bytes().map(<[u8]>::to_vec)
     }
 }

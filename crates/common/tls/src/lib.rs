@@ -50,7 +50,7 @@ pub use error::TlsSetupError;
 pub use expiry::{ExpiryMonitor, expiry_warnings};
 pub use ffi::ignore_system_configuration;
 pub use http::HttpConnector;
-pub use issue::{CertificateParams, IssuedCertificate, Issuer, keep_self_signed};
+pub use issue::{CertificateParams, IssuedCertificate, Issuer, ensure_self_signed};
 pub use pem::{private_key_as_pkcs8, public_key_bits};
 pub use policy::Policy;
 pub use settings::{AllowedNames, CertificateAndKeyPaths, Settings};

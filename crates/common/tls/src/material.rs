@@ -12,7 +12,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// A private key and its certificate, followed by intermediates.
-pub(crate) struct OwnIdentity {
+pub(crate) struct LocalIdentity {
     pub(crate) key: PKey<Private>,
     pub(crate) chain: Vec<Certificate>,
 }
@@ -20,9 +20,9 @@ pub(crate) struct OwnIdentity {
 /// The bytes of all files that one side of a connection needs.
 #[derive(PartialEq, Eq)]
 pub(crate) struct LoadedTlsFiles {
-    pub(crate) own: Option<(LoadedFile, LoadedFile)>,
-    pub(crate) authorities: Option<LoadedFile>,
-    pub(crate) revoked: Option<LoadedFile>,
+    pub(crate) identity: Option<(LoadedFile, LoadedFile)>,
+    pub(crate) ca_file: Option<LoadedFile>,
+    pub(crate) crl_file: Option<LoadedFile>,
 }
 
 #[derive(PartialEq, Eq)]
@@ -41,7 +41,7 @@ impl LoadedFile {
     /// Parses the file as a trust store or CA bundle.
     pub(crate) fn trusted(&self) -> Result<Vec<Certificate>, TlsSetupError> {
         if self.store.kind == StoreKind::Pem {
-            return pem::certificates(&self.bytes).map_err(|why| self.error(why));
+            return pem::certificates(&self.bytes).map_err(|reason| self.error(reason));
         }
         let trusted = self.open_store()?.trusted;
         if trusted.is_empty() {
@@ -51,7 +51,7 @@ impl LoadedFile {
     }
 
     fn open_store(&self) -> Result<KeyStoreContents, TlsSetupError> {
-        KeyStoreContents::read(&self.bytes, &self.store.password.read()?).map_err(|why| self.error(why))
+        KeyStoreContents::read(&self.bytes, &self.store.password.read()?).map_err(|reason| self.error(reason))
     }
 
     fn parse(&self, certificates: &[Vec<u8>]) -> Result<Vec<Certificate>, TlsSetupError> {
@@ -61,70 +61,73 @@ impl LoadedFile {
             .collect()
     }
 
-    fn error(&self, why: impl Into<String>) -> TlsSetupError {
-        TlsSetupError::file(&self.path, why)
+    fn error(&self, reason: impl Into<String>) -> TlsSetupError {
+        TlsSetupError::file(&self.path, reason)
     }
 }
 
 impl LoadedTlsFiles {
     /// Reads the files for the server side.
-    pub(crate) fn of_server(settings: &Settings) -> Result<LoadedTlsFiles, TlsSetupError> {
-        let authorities = settings.asks_clients().then(|| settings.authorities()).flatten();
-        LoadedTlsFiles::read(settings, settings.own.as_ref(), authorities, settings.revoked.as_deref())
+    pub(crate) fn for_server(settings: &Settings) -> Result<LoadedTlsFiles, TlsSetupError> {
+        let ca_file = settings.requests_client_certificate().then(|| settings.ca_file()).flatten();
+        LoadedTlsFiles::read(settings, settings.identity.as_ref(), ca_file, settings.crl_file.as_deref())
     }
 
     /// Reads the files for the client side.
-    pub(crate) fn of_client(settings: &Settings) -> Result<LoadedTlsFiles, TlsSetupError> {
-        let authorities = (!settings.trust_any_server).then(|| settings.authorities()).flatten();
-        let revoked = settings.revoked.as_deref().filter(|_| settings.are_servers_revoked);
-        LoadedTlsFiles::read(settings, settings.own_to_servers.as_ref().or(settings.own.as_ref()), authorities, revoked)
+    pub(crate) fn for_client(settings: &Settings) -> Result<LoadedTlsFiles, TlsSetupError> {
+        let ca_file = (!settings.insecure_skip_verify).then(|| settings.ca_file()).flatten();
+        let crl_file = settings.crl_file.as_deref().filter(|_| settings.check_server_revocation);
+        LoadedTlsFiles::read(settings, settings.client_identity.as_ref().or(settings.identity.as_ref()), ca_file, crl_file)
     }
 
     pub(crate) fn read(
         settings: &Settings,
-        own: Option<&CertificateAndKeyPaths>,
-        authorities: Option<PathBuf>,
-        revoked: Option<&Path>,
+        identity: Option<&CertificateAndKeyPaths>,
+        ca_file: Option<PathBuf>,
+        crl_file: Option<&Path>,
     ) -> Result<LoadedTlsFiles, TlsSetupError> {
-        let own_file = |path| LoadedFile::read(path, &settings.own_store);
-        let own = own.map(|own| Ok::<_, TlsSetupError>((own_file(&own.certificate)?, own_file(&own.key)?))).transpose()?;
+        let read_identity_file = |path| LoadedFile::read(path, &settings.key_store);
+        let identity = identity
+            .map(|identity| {
+                Ok::<_, TlsSetupError>((read_identity_file(&identity.certificate)?, read_identity_file(&identity.key)?))
+            })
+            .transpose()?;
         Ok(LoadedTlsFiles {
-            own,
-            authorities: authorities.map(|path| LoadedFile::read(&path, &settings.authorities_store)).transpose()?,
-            revoked: revoked.map(|path| LoadedFile::read(path, &StoreFormatAndPassword::default())).transpose()?,
+            identity,
+            ca_file: ca_file.map(|path| LoadedFile::read(&path, &settings.trust_store)).transpose()?,
+            crl_file: crl_file.map(|path| LoadedFile::read(path, &StoreFormatAndPassword::default())).transpose()?,
         })
     }
 
     /// Parses the local certificate chain and private key, and checks that they match.
-    pub(crate) fn own(&self) -> Result<Option<OwnIdentity>, TlsSetupError> {
-        let Some((certificate, key)) = &self.own else { return Ok(None) };
-        let own = identity(certificate, key)?;
+    pub(crate) fn identity(&self) -> Result<Option<LocalIdentity>, TlsSetupError> {
+        let Some((certificate, key)) = &self.identity else { return Ok(None) };
+        let identity = parse_identity(certificate, key)?;
         // Acceptance is up to the peer, so fail only on certificates that both policies reject.
-        for (number, link) in (1..).zip(&own.chain) {
-            let signature = if link.has_issuer_name_of(link) { Ok(()) } else { check_signature(link, Policy::Java) };
-            let checked = check_key(link, Policy::Java).and(signature);
+        for (number, chain_cert) in (1..).zip(&identity.chain) {
+            let signature =
+                if chain_cert.has_issuer_name_of(chain_cert) { Ok(()) } else { check_signature(chain_cert, Policy::Java) };
+            let checked = check_key(chain_cert, Policy::Java).and(signature);
             checked.map_err(|problem| certificate.error(format!("certificate {number} {problem}")))?;
         }
-        if !own.chain[0].x509.public_key()?.public_eq(&own.key) {
-            let first = if own.chain.len() > 1 { " (the first of several in that file)" } else { "" };
-            return Err(
-                key.error(format!("private key does not match the certificate in {}{first}", certificate.path.display()))
-            );
+        if !identity.chain[0].x509.public_key()?.public_eq(&identity.key) {
+            let hint = if identity.chain.len() > 1 { " (the first of several in that file)" } else { "" };
+            return Err(key.error(format!("private key does not match the certificate in {}{hint}", certificate.path.display())));
         }
-        Ok(Some(own))
+        Ok(Some(identity))
     }
 }
 
-fn identity(certificate: &LoadedFile, key: &LoadedFile) -> Result<OwnIdentity, TlsSetupError> {
+fn parse_identity(certificate: &LoadedFile, key: &LoadedFile) -> Result<LocalIdentity, TlsSetupError> {
     if key.store.kind == StoreKind::Pem {
-        return Ok(OwnIdentity {
-            key: pem::private_key(&key.bytes, &key.store.password.read()?).map_err(|why| key.error(why))?,
-            chain: pem::certificates(&certificate.bytes).map_err(|why| certificate.error(why))?,
+        return Ok(LocalIdentity {
+            key: pem::private_key(&key.bytes, &key.store.password.read()?).map_err(|reason| key.error(reason))?,
+            chain: pem::certificates(&certificate.bytes).map_err(|reason| certificate.error(reason))?,
         });
     }
     let entry = key.open_store()?.keys.into_iter().find(|(_, chain)| !chain.is_empty());
     let (pkcs8, chain) =
         entry.ok_or_else(|| key.error("no private key with a certificate found; create one with keytool -genkeypair"))?;
     let private = PKey::private_key_from_pkcs8(&pkcs8).map_err(|_| key.error("private key is corrupt"))?;
-    Ok(OwnIdentity { key: private, chain: key.parse(&chain)? })
+    Ok(LocalIdentity { key: private, chain: key.parse(&chain)? })
 }

@@ -32,10 +32,7 @@ pub(crate) fn certificates(file: &[u8]) -> Result<Vec<Certificate>, String> {
     if found.is_empty() {
         return Err("no certificate found; expected PEM with a -----BEGIN CERTIFICATE----- line".to_owned());
     }
-    (1..)
-        .zip(found)
-        .map(|(number, x509)| Certificate::new(x509).ok_or(format!("certificate {number} is corrupt")))
-        .collect()
+    (1..).zip(found).map(|(number, x509)| Certificate::new(x509).ok_or(format!("certificate {number} is corrupt"))).collect()
 }
 
 pub(crate) fn revocation_lists(file: &[u8]) -> Result<Vec<X509Crl>, ErrorStack> {
@@ -48,17 +45,19 @@ pub(crate) fn private_key(file: &[u8], password: &str) -> Result<PKey<Private>, 
     let text = normalize(file);
     let is_encrypted = text.contains("BEGIN ENCRYPTED PRIVATE KEY") || text.contains("Proc-Type: 4,ENCRYPTED");
     if is_encrypted && password.is_empty() {
-        return Err("private key is encrypted, but no password is configured; decrypt it: openssl pkey -in FILE -out NEW".to_owned());
+        return Err(
+            "private key is encrypted, but no password is configured; decrypt it: openssl pkey -in FILE -out NEW".to_owned()
+        );
     }
     if is_encrypted {
         load_legacy_ciphers();
     }
-    let supply = |buffer: &mut [u8]| {
+    let password_callback = |buffer: &mut [u8]| {
         let length = password.len().min(buffer.len());
         buffer[..length].copy_from_slice(&password.as_bytes()[..length]);
         Ok(length)
     };
-    PKey::private_key_from_pem_callback(text.as_bytes(), supply).map_err(|_| {
+    PKey::private_key_from_pem_callback(text.as_bytes(), password_callback).map_err(|_| {
         if is_encrypted {
             "wrong password, or corrupt private key".to_owned()
         } else if text.contains("PRIVATE KEY-----") {
@@ -94,15 +93,15 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn the_encoding_and_line_endings_do_not_matter() {
+    fn ignores_encoding_and_line_endings() {
         let issued = Issuer::new("ca", Duration::from_secs(60)).unwrap().issued;
         let text = issued.certificate + &issued.key;
         let read =
             |file: &[u8]| (certificates(file).unwrap(), private_key_as_pkcs8(file).unwrap(), public_key_bits(file).unwrap());
-        let marked = format!("\u{feff}{text}");
-        let wide = [u16::to_le_bytes, u16::to_be_bytes].map(|unit| marked.encode_utf16().flat_map(unit).collect());
+        let with_bom = format!("\u{feff}{text}");
+        let utf16 = [u16::to_le_bytes, u16::to_be_bytes].map(|unit| with_bom.encode_utf16().flat_map(unit).collect());
         let endings = ["\r\n", "\r", " \n", "\n  ", "\n\n"].map(|ending| text.replace('\n', ending).into_bytes());
-        for saved in wide.into_iter().chain(endings).chain([marked.clone().into_bytes(), text.trim_end().into()]) {
+        for saved in utf16.into_iter().chain(endings).chain([with_bom.clone().into_bytes(), text.trim_end().into()]) {
             assert_eq!(read(&saved), read(text.as_bytes()));
         }
     }

@@ -29,7 +29,7 @@ impl Policy {
     /// Checks a path that starts with the peer's certificate and ends with a trusted one.
     pub(crate) fn check(self, path: &[&Certificate], usage: Usage) -> Result<(), Rejection> {
         (0..path.len()).try_for_each(|depth| {
-            self.check_at(path, depth, usage).map_err(|problem| Rejection::of(path[depth], depth, &problem))
+            self.check_at(path, depth, usage).map_err(|problem| Rejection::at_depth(path[depth], depth, &problem))
         })
     }
 
@@ -44,10 +44,10 @@ impl Policy {
             Policy::Go => check_for_go(&fields, &path[..depth], usage),
             // `AdaptableX509CertSelector`
             Policy::Java if is_anchor => {
-                let named = path[..depth].last().and_then(|child| child.x509.authority_serial());
-                let is_named = named.is_none_or(|serial| serial == path[depth].x509.serial_number());
+                let authority_serial = path[..depth].last().and_then(|child| child.x509.authority_serial());
+                let serial_matches = authority_serial.is_none_or(|serial| serial == path[depth].x509.serial_number());
                 require(
-                    is_named || fields.version() != X509Version::V3,
+                    serial_matches || fields.version() != X509Version::V3,
                     "has a serial number that does not match the issued certificate's authority key identifier",
                 )
             }
@@ -67,13 +67,13 @@ fn check_for_go(fields: &X509Certificate<'_>, below: &[&Certificate], usage: Usa
     let is_known = |name: &GeneralName<'_>| {
         matches!(name, GeneralName::DNSName(_) | GeneralName::IPAddress(_) | GeneralName::RFC822Name(_) | GeneralName::URI(_))
     };
-    require(allows(fields, usage), WRONG_USAGE)?;
+    require(allows_usage(fields, usage), WRONG_USAGE)?;
     require(fields.raw_serial().first().is_some_and(|first| *first < 0x80), "has a negative serial number")?;
     let names = fields.subject_alternative_name();
     let are_well_formed = names.is_ok_and(|names| names.is_none_or(|names| names.value.general_names.iter().all(is_well_formed)));
     require(are_well_formed, "has a malformed alternative name")?;
-    let is_named_exactly = below.last().is_none_or(|child| child.fields().issuer().as_raw() == fields.subject().as_raw());
-    require(is_named_exactly, "has a subject that is encoded differently in the certificate that it issued")?;
+    let issuer_matches_exactly = below.last().is_none_or(|child| child.fields().issuer().as_raw() == fields.subject().as_raw());
+    require(issuer_matches_exactly, "has a subject that is encoded differently in the certificate that it issued")?;
     check_extensions(fields, |extension| match extension {
         ParsedExtension::SubjectAlternativeName(names) => names.general_names.iter().any(is_known),
         ParsedExtension::NameConstraints(all) => {
@@ -126,7 +126,7 @@ fn check_for_java(fields: &X509Certificate<'_>, below: &[&Certificate], usage: U
         let is_permitted = below.iter().all(|child| permits_common_name(fields, child));
         return require(is_permitted, "does not permit the common name of a certificate below it (name constraints)");
     }
-    require(allows(fields, usage), WRONG_USAGE)?;
+    require(allows_usage(fields, usage), WRONG_USAGE)?;
     fields.extensions().iter().try_for_each(|extension| match extension.parsed_extension() {
         ParsedExtension::KeyUsage(key) => require(key.digital_signature(), "lacks the key usage digitalSignature"),
         ParsedExtension::NSCertType(kind) => require(
@@ -174,7 +174,7 @@ fn check_extensions(fields: &X509Certificate<'_>, is_processed: impl Fn(&ParsedE
 }
 
 /// Unlike OpenSSL, Go and Java honor anyExtendedKeyUsage.
-fn allows(fields: &X509Certificate<'_>, usage: Usage) -> bool {
+fn allows_usage(fields: &X509Certificate<'_>, usage: Usage) -> bool {
     fields.extended_key_usage().is_ok_and(|extension| {
         let allowed = extension.map(|extension| extension.value);
         allowed

@@ -14,23 +14,23 @@ type BuildFn<T> = fn(&Settings, &LoadedTlsFiles) -> Result<T, TlsSetupError>;
 pub(crate) struct Reloading<T> {
     settings: Settings,
     read: ReadFilesFn,
-    make: BuildFn<T>,
+    build: BuildFn<T>,
     state: Mutex<State<T>>,
 }
 
 struct State<T> {
-    material: LoadedTlsFiles,
-    made: Arc<T>,
+    files: LoadedTlsFiles,
+    value: Arc<T>,
     /// The last logged reload error, used to suppress duplicates.
-    complaint: String,
+    last_error: String,
 }
 
 impl<T> Reloading<T> {
-    pub(crate) fn new(settings: Settings, read: ReadFilesFn, make: BuildFn<T>) -> Result<Reloading<T>, TlsSetupError> {
-        let material = read(&settings)?;
-        let made = Arc::new(make(&settings, &material)?);
-        let state = Mutex::new(State { material, made, complaint: String::new() });
-        Ok(Reloading { settings, read, make, state })
+    pub(crate) fn new(settings: Settings, read: ReadFilesFn, build: BuildFn<T>) -> Result<Reloading<T>, TlsSetupError> {
+        let files = read(&settings)?;
+        let value = Arc::new(build(&settings, &files)?);
+        let state = Mutex::new(State { files, value, last_error: String::new() });
+        Ok(Reloading { settings, read, build, state })
     }
 
     pub(crate) fn settings(&self) -> &Settings {
@@ -41,28 +41,28 @@ impl<T> Reloading<T> {
     pub(crate) fn get(&self) -> Arc<T> {
         let read = (self.read)(&self.settings);
         let mut state = self.state.lock().expect("lock is not poisoned");
-        let made = match read {
-            Ok(material) if material == state.material => {
-                state.complaint.clear();
-                return state.made.clone();
+        let value = match read {
+            Ok(files) if files == state.files => {
+                state.last_error.clear();
+                return state.value.clone();
             }
-            Ok(material) => (self.make)(&self.settings, &material).map(|made| (material, made)),
+            Ok(files) => (self.build)(&self.settings, &files).map(|value| (files, value)),
             Err(error) => Err(error),
         };
-        match made {
-            Ok((material, made)) => {
-                let path = material.own.as_ref().map_or(String::new(), |(own, _)| own.path.display().to_string());
+        match value {
+            Ok((files, value)) => {
+                let path = files.identity.as_ref().map_or(String::new(), |(own, _)| own.path.display().to_string());
                 info!(path, "reloaded TLS certificates");
-                *state = State { material, made: Arc::new(made), complaint: String::new() };
+                *state = State { files, value: Arc::new(value), last_error: String::new() };
             }
             Err(error) => {
-                let complaint = error.to_string();
-                if complaint != state.complaint {
-                    warn!(error = complaint, "failed to reload TLS certificates; keeping the previous ones");
-                    state.complaint = complaint;
+                let message = error.to_string();
+                if message != state.last_error {
+                    warn!(error = message, "failed to reload TLS certificates; keeping the previous ones");
+                    state.last_error = message;
                 }
             }
         }
-        state.made.clone()
+        state.value.clone()
     }
 }

@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 pub(crate) struct RevocationList(BTreeSet<BigNum>);
 
 impl RevocationList {
-    pub(crate) fn of(file: &LoadedFile) -> Result<RevocationList, TlsSetupError> {
+    pub(crate) fn parse(file: &LoadedFile) -> Result<RevocationList, TlsSetupError> {
         let lists = X509Crl::from_der(&file.bytes).map(|list| vec![list]).or_else(|_| pem::revocation_lists(&file.bytes));
         let Some(lists) = lists.ok().filter(|lists| !lists.is_empty()) else {
             return Err(TlsSetupError::file(

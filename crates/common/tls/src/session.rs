@@ -7,7 +7,7 @@ use super::certificate::Certificate;
 use super::explain::explain;
 use super::ffi;
 use super::stream::Socket;
-use super::verifier::Verdict;
+use super::verifier::VerificationResult;
 use openssl::error::ErrorStack;
 use openssl::ssl::{ErrorCode, Ssl, SslStream};
 use std::io::{Error, ErrorKind, IoSlice, Read, Result, Write};
@@ -58,14 +58,14 @@ struct BufferedTransport {
     /// Bytes read during the current call into OpenSSL.
     received: usize,
     handshake_messages: usize,
-    is_at_end: bool,
+    is_eof: bool,
 }
 
 impl Session {
     /// Runs the handshake. Returns a detached session, its socket, and the peer's certificate if one was verified.
     pub(crate) async fn handshake(
         mut ssl: Ssl,
-        verdict: Verdict,
+        verification: VerificationResult,
         socket: TcpStream,
     ) -> Result<(Session, TcpStream, Option<Certificate>)> {
         ffi::count_handshake_messages(&mut ssl);
@@ -75,7 +75,7 @@ impl Session {
             outgoing: Vec::new(),
             received: 0,
             handshake_messages: 0,
-            is_at_end: false,
+            is_eof: false,
         };
         let mut session = Session { ssl: SslStream::new(ssl, io)?, deferred_error: None, has_failed: false };
         let stalled = |_| Error::new(ErrorKind::TimedOut, "TLS handshake timed out waiting for the peer");
@@ -86,7 +86,7 @@ impl Session {
                 Err(error) => {
                     // Send the alert on a best-effort basis.
                     let _ = session.send();
-                    return Err(match verdict.get() {
+                    return Err(match verification.get() {
                         Some(Err(rejection)) => Error::new(ErrorKind::PermissionDenied, rejection.reason.clone()),
                         _ => error,
                     });
@@ -102,7 +102,7 @@ impl Session {
         }
         session.attach(Transport::Detached);
         let socket = Arc::into_inner(socket).expect("the session has released the socket");
-        Ok((session, socket, verdict.get().cloned().and_then(std::result::Result::ok)))
+        Ok((session, socket, verification.get().cloned().and_then(std::result::Result::ok)))
     }
 
     pub(crate) fn attach(&mut self, transport: Transport) {
@@ -210,7 +210,7 @@ impl Session {
         let result = operation(&mut self.ssl);
         self.ssl.get_mut().handshake_messages += ffi::take_handshake_messages();
         result.map_err(|error| match error.code() {
-            ErrorCode::WANT_READ if !self.ssl.get_ref().is_at_end => ErrorKind::WouldBlock.into(),
+            ErrorCode::WANT_READ if !self.ssl.get_ref().is_eof => ErrorKind::WouldBlock.into(),
             ErrorCode::WANT_READ | ErrorCode::ZERO_RETURN => Error::new(ErrorKind::UnexpectedEof, "peer closed the connection"),
             _ => {
                 self.has_failed = true;
@@ -260,8 +260,8 @@ impl Read for BufferedTransport {
         let length = self.transport.read(buffer)?;
         self.received += length;
         // OpenSSL would treat EOF as fatal, but a half-closed connection is still writable.
-        self.is_at_end = length == 0;
-        if self.is_at_end { Err(ErrorKind::WouldBlock.into()) } else { Ok(length) }
+        self.is_eof = length == 0;
+        if self.is_eof { Err(ErrorKind::WouldBlock.into()) } else { Ok(length) }
     }
 }
 

@@ -9,23 +9,23 @@ use std::path::PathBuf;
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Settings {
     /// The certificate presented to clients. It is also presented to servers, unless `client_identity` is set.
-    pub own: Option<CertificateAndKeyPaths>,
+    pub identity: Option<CertificateAndKeyPaths>,
     /// Format and password of the certificate and key files.
-    pub own_store: StoreFormatAndPassword,
+    pub key_store: StoreFormatAndPassword,
     /// The certificate presented to servers instead of `identity`.
-    pub own_to_servers: Option<CertificateAndKeyPaths>,
+    pub client_identity: Option<CertificateAndKeyPaths>,
     /// The trusted CA certificates. Defaults to the system CA bundle.
-    pub authorities: Option<PathBuf>,
+    pub ca_file: Option<PathBuf>,
     /// Format and password of `ca_file`.
-    pub authorities_store: StoreFormatAndPassword,
+    pub trust_store: StoreFormatAndPassword,
     /// Accept clients that present no certificate when one is requested.
     pub is_client_certificate_optional: bool,
     /// Require clients to present a certificate.
     pub require_client_certificate: bool,
     /// The revocation list for client certificates, in PEM or DER.
-    pub revoked: Option<PathBuf>,
+    pub crl_file: Option<PathBuf>,
     /// Also check server certificates against `crl_file`.
-    pub are_servers_revoked: bool,
+    pub check_server_revocation: bool,
     /// Restricts which valid certificates are accepted.
     pub allowed: AllowedNames,
     /// The validation rules for certificates and host names.
@@ -35,7 +35,7 @@ pub struct Settings {
     /// Check client addresses without DNS lookups.
     pub skip_dns_lookups: bool,
     /// Skip verification of the server certificate.
-    pub trust_any_server: bool,
+    pub insecure_skip_verify: bool,
     /// TLS versions and cipher suites.
     pub protocol: ProtocolSettings,
     /// ALPN protocols in order of preference, such as `h2` and `http/1.1`.
@@ -56,7 +56,7 @@ pub struct CertificateAndKeyPaths {
 pub enum AllowedNames {
     /// Any name.
     #[default]
-    Anyone,
+    Any,
     /// The common name must be in this list.
     CommonNames(Vec<String>),
     /// The certificate must be valid for one of these DNS names or IP addresses.
@@ -64,7 +64,7 @@ pub enum AllowedNames {
 }
 
 /// Locations of the system CA bundle, in Go's search order.
-const SYSTEM: [&str; 6] = [
+const SYSTEM_CA_BUNDLES: [&str; 6] = [
     "/etc/ssl/certs/ca-certificates.crt",
     "/etc/pki/tls/certs/ca-bundle.crt",
     "/etc/ssl/ca-bundle.pem",
@@ -75,16 +75,16 @@ const SYSTEM: [&str; 6] = [
 
 impl Settings {
     /// The configured CA file, or else the system bundle if one exists.
-    pub(crate) fn authorities(&self) -> Option<PathBuf> {
+    pub(crate) fn ca_file(&self) -> Option<PathBuf> {
         let system = || {
-            let named = std::env::var_os("SSL_CERT_FILE").map(PathBuf::from);
-            named.into_iter().chain(SYSTEM.map(PathBuf::from)).find(|path| path.is_file())
+            let from_env = std::env::var_os("SSL_CERT_FILE").map(PathBuf::from);
+            from_env.into_iter().chain(SYSTEM_CA_BUNDLES.map(PathBuf::from)).find(|path| path.is_file())
         };
-        self.authorities.clone().or_else(system)
+        self.ca_file.clone().or_else(system)
     }
 
     /// Whether the server requests a client certificate. As in etcd, configuring a CA file implies this.
-    pub fn asks_clients(&self) -> bool {
-        self.require_client_certificate || self.authorities.is_some()
+    pub fn requests_client_certificate(&self) -> bool {
+        self.require_client_certificate || self.ca_file.is_some()
     }
 }

@@ -19,7 +19,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send + Debug> Socket for S {}
 #[derive(Debug)]
 pub struct Stream {
     kind: PlainOrTls,
-    last_words: LastAlert,
+    last_alert: LastAlert,
 }
 
 /// The TLS alert that the peer sent before it closed the connection. HTTP clients report a lost connection, but not always the reason.
@@ -31,8 +31,8 @@ impl LastAlert {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).take()
     }
 
-    fn keep(&self, words: String) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(words);
+    fn set(&self, message: String) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(message);
     }
 }
 
@@ -45,12 +45,12 @@ enum PlainOrTls {
 impl Stream {
     /// Wraps a socket without encryption.
     pub fn plain(socket: impl Socket + 'static) -> Stream {
-        Stream { kind: PlainOrTls::Plain(Box::new(socket)), last_words: LastAlert::default() }
+        Stream { kind: PlainOrTls::Plain(Box::new(socket)), last_alert: LastAlert::default() }
     }
 
-    pub(crate) fn secure(mut session: Session, socket: impl Socket + 'static, last_words: LastAlert) -> Stream {
+    pub(crate) fn secure(mut session: Session, socket: impl Socket + 'static, last_alert: LastAlert) -> Stream {
         session.attach(Transport::Polled(Box::new(socket), Waker::noop().clone()));
-        Stream { kind: PlainOrTls::Secure(Box::new(session)), last_words }
+        Stream { kind: PlainOrTls::Secure(Box::new(session)), last_alert }
     }
 
     /// Whether the connection uses TLS.
@@ -66,23 +66,23 @@ impl Stream {
     }
 
     /// Records a TLS error for `LastAlert`.
-    fn heard(&self, error: Error) -> Error {
+    fn record_alert(&self, error: Error) -> Error {
         if error.get_ref().is_some_and(|cause| cause.is::<ProtocolError>()) {
-            self.last_words.keep(error.to_string());
+            self.last_alert.set(error.to_string());
         }
         error
     }
 
     /// Looks for a TLS alert that explains a write error. In TLS 1.3, a server may reject a client that has already started
     /// writing: it sends an alert and closes the connection.
-    fn why(&mut self, cx: &mut Context<'_>, error: Error) -> Poll<Error> {
+    fn poll_error_cause(&mut self, cx: &mut Context<'_>, error: Error) -> Poll<Error> {
         let mut bytes = [0; 1024];
         while let PlainOrTls::Secure(stream) = &mut self.kind {
             let mut buffer = ReadBuf::new(&mut bytes);
             match Pin::new(&mut **stream).poll_read(cx, &mut buffer) {
                 Poll::Ready(Ok(())) if !buffer.filled().is_empty() => {}
-                Poll::Ready(Err(said)) if said.get_ref().is_some_and(|cause| cause.is::<ProtocolError>()) => {
-                    return Poll::Ready(self.heard(said));
+                Poll::Ready(Err(read_error)) if read_error.get_ref().is_some_and(|cause| cause.is::<ProtocolError>()) => {
+                    return Poll::Ready(self.record_alert(read_error));
                 }
                 Poll::Ready(_) => break,
                 // The socket's EOF is readable too, but the runtime has not noticed yet. When it does, the caller retries the write and fails again.
@@ -96,29 +96,29 @@ impl Stream {
         Poll::Ready(error)
     }
 
-    fn told<T>(&mut self, cx: &mut Context<'_>, written: Poll<Result<T>>) -> Poll<Result<T>> {
-        match written {
-            Poll::Ready(Err(error)) => self.why(cx, error).map(Err),
-            written => written,
+    fn map_write_error<T>(&mut self, cx: &mut Context<'_>, result: Poll<Result<T>>) -> Poll<Result<T>> {
+        match result {
+            Poll::Ready(Err(error)) => self.poll_error_cause(cx, error).map(Err),
+            result => result,
         }
     }
 }
 
 impl AsyncRead for Stream {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<Result<()>> {
-        self.inner().poll_read(cx, buffer).map_err(|error| self.heard(error))
+        self.inner().poll_read(cx, buffer).map_err(|error| self.record_alert(error))
     }
 }
 
 impl AsyncWrite for Stream {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<Result<usize>> {
-        let written = self.inner().poll_write(cx, bytes);
-        self.told(cx, written)
+        let result = self.inner().poll_write(cx, bytes);
+        self.map_write_error(cx, result)
     }
 
     fn poll_write_vectored(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[IoSlice<'_>]) -> Poll<Result<usize>> {
-        let written = self.inner().poll_write_vectored(cx, bytes);
-        self.told(cx, written)
+        let result = self.inner().poll_write_vectored(cx, bytes);
+        self.map_write_error(cx, result)
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -129,8 +129,8 @@ impl AsyncWrite for Stream {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<()>> {
-        let written = self.inner().poll_flush(cx);
-        self.told(cx, written)
+        let result = self.inner().poll_flush(cx);
+        self.map_write_error(cx, result)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<()>> {
@@ -166,17 +166,17 @@ impl AsyncWrite for Session {
     }
 
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<()>> {
-        ready!(drained(self.get_mut(), cx))?.poll_flush(cx)
+        ready!(poll_drain(self.get_mut(), cx))?.poll_flush(cx)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<()>> {
         self.close();
-        ready!(drained(self.get_mut(), cx))?.poll_shutdown(cx)
+        ready!(poll_drain(self.get_mut(), cx))?.poll_shutdown(cx)
     }
 }
 
 /// Flushes all buffered records, then returns the session's socket.
-fn drained<'a>(session: &'a mut Session, cx: &Context<'_>) -> Poll<Result<Pin<&'a mut dyn Socket>>> {
+fn poll_drain<'a>(session: &'a mut Session, cx: &Context<'_>) -> Poll<Result<Pin<&'a mut dyn Socket>>> {
     session.set_waker(cx.waker());
     if !session.send()? {
         return Poll::Pending;

@@ -43,7 +43,7 @@ fn attribute(attribute: &AttributeTypeAndValue<'_>) -> String {
         _ => None,
     };
     match (KEYWORDS.iter().find(|(known, _)| *known == id).map(|(_, keyword)| *keyword), text) {
-        (Some(keyword), Some(text)) => format!("{keyword}={}", escaped(&text)),
+        (Some(keyword), Some(text)) => format!("{keyword}={}", escape(&text)),
         // Any other value is written as its encoding (§2.4).
         (keyword, _) => {
             let hex: Vec<String> = value.to_der_vec().iter().flatten().map(|byte| format!("{byte:02x}")).collect();
@@ -53,18 +53,18 @@ fn attribute(attribute: &AttributeTypeAndValue<'_>) -> String {
 }
 
 /// Escapes the characters that are special in distinguished names.
-fn escaped(text: &str) -> String {
+fn escape(text: &str) -> String {
     let inner = text.trim_matches(' ');
     let start = text.len() - text.trim_start_matches(' ').len();
     let end = if inner.is_empty() { 0 } else { text.len() - text.trim_end_matches(' ').len() };
-    let mut written = "\\ ".repeat(start);
-    for letter in inner.chars() {
-        if ",=+<>#;\"\\".contains(letter) {
-            written.push('\\');
+    let mut output = "\\ ".repeat(start);
+    for character in inner.chars() {
+        if ",=+<>#;\"\\".contains(character) {
+            output.push('\\');
         }
-        written.push(letter);
+        output.push(character);
     }
-    written + &"\\ ".repeat(end)
+    output + &"\\ ".repeat(end)
 }
 
 #[cfg(test)]
@@ -73,15 +73,15 @@ mod tests {
     use x509_parser::asn1_rs::Any;
 
     #[test]
-    fn names_are_written_as_java_writes_them() {
-        for (id, tag, value, written) in [
+    fn formats_names_like_java() {
+        for (id, tag, value, expected) in [
             ("2.5.4.3", Tag::Utf8String, "alice", "CN=alice"),
             ("2.5.4.3", Tag::BmpString, "\0a\0b", "CN=ab"),
             ("2.5.4.10", Tag::Utf8String, " A, B + C ", "O=\\ A\\, B \\+ C\\ "),
             ("1.2.840.113549.1.9.1", Tag::Ia5String, "a@b", "1.2.840.113549.1.9.1=#1603614062"),
         ] {
             let value = Any::from_tag_and_data(tag, value.as_bytes());
-            assert_eq!(attribute(&AttributeTypeAndValue::new(id.parse().unwrap(), value)), written);
+            assert_eq!(attribute(&AttributeTypeAndValue::new(id.parse().unwrap(), value)), expected);
         }
     }
 }

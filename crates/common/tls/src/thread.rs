@@ -10,7 +10,7 @@ use tokio::sync::oneshot;
 use tokio::task::AbortHandle;
 
 /// Maximum number of threads blocked on DNS lookups.
-const WAITING: usize = 4;
+const DNS_THREADS_MAX: usize = 4;
 
 /// A handle to the handshake thread. The thread ends when the last clone is dropped.
 #[derive(Clone, Debug)]
@@ -30,11 +30,11 @@ impl Drop for AbortOnDrop {
 impl HandshakeThread {
     /// Spawns the thread.
     pub fn start(name: &str) -> Result<HandshakeThread> {
-        let runtime = Builder::new_current_thread().enable_all().max_blocking_threads(WAITING).build()?;
+        let runtime = Builder::new_current_thread().enable_all().max_blocking_threads(DNS_THREADS_MAX).build()?;
         let handle = runtime.handle().clone();
-        let (alive, gone) = oneshot::channel::<()>();
+        let (alive, shutdown) = oneshot::channel::<()>();
         std::thread::Builder::new().name(name.to_owned()).spawn(move || {
-            let _ = runtime.block_on(gone);
+            let _ = runtime.block_on(shutdown);
             runtime.shutdown_background();
         })?;
         Ok(HandshakeThread { runtime: handle, _alive: Arc::new(alive) })
@@ -48,7 +48,7 @@ impl HandshakeThread {
     /// Runs `work` on the handshake thread and awaits the result. Dropping the future aborts the task.
     pub(crate) async fn run<T: Send + 'static>(&self, work: impl Future<Output = T> + Send + 'static) -> Result<T> {
         let task = self.runtime.spawn(work);
-        let _ends = AbortOnDrop(task.abort_handle());
+        let _abort_guard = AbortOnDrop(task.abort_handle());
         task.await.map_err(Error::other)
     }
 }

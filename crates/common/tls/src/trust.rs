@@ -44,7 +44,7 @@ impl TrustStore {
         let Some(leaf) = presented.first().filter(|_| presented.len() <= MAX_PRESENTED) else {
             return Err(Rejection::new(format!("peer sent {} certificates; the maximum is {MAX_PRESENTED}", presented.len())));
         };
-        check_key(leaf, self.policy).map_err(|problem| Rejection::of(leaf, 0, &problem))?;
+        check_key(leaf, self.policy).map_err(|problem| Rejection::at_depth(leaf, 0, &problem))?;
         match self.policy {
             Policy::Go if self.trusted.contains(leaf) => {
                 validate_path(&leaf.x509, &[], &leaf.x509)?;
@@ -54,7 +54,7 @@ impl TrustStore {
             Policy::Java if self.trusted.iter().any(|trusted| has_same_subject_and_key(trusted, leaf)) => return Ok(()),
             Policy::Go | Policy::Java => {}
         }
-        check_signature(leaf, self.policy).map_err(|problem| Rejection::of(leaf, 0, &problem))?;
+        check_signature(leaf, self.policy).map_err(|problem| Rejection::at_depth(leaf, 0, &problem))?;
         let mut rejection = unknown_issuer();
         for child in presented {
             for trusted in self.trusted.iter().filter(|trusted| trusted.has_issuer_name_of(child)) {
@@ -194,5 +194,5 @@ fn explain(context: &X509StoreContextRef) -> Rejection {
         }
         _ => (codes::X509_V_ERR_CERT_REJECTED, format!("is invalid: {error}")),
     };
-    Rejection { code, ..Rejection::of(&certificate, context.error_depth() as usize, &problem) }
+    Rejection { code, ..Rejection::at_depth(&certificate, context.error_depth() as usize, &problem) }
 }

@@ -14,7 +14,7 @@ use openssl::x509::X509;
 use std::sync::{Arc, OnceLock};
 
 /// The result for one connection. It stays empty if the peer presents no certificate.
-pub(crate) type Verdict = Arc<OnceLock<Result<Certificate, Rejection>>>;
+pub(crate) type VerificationResult = Arc<OnceLock<Result<Certificate, Rejection>>>;
 
 pub(crate) struct Verifier {
     pub(crate) trust: TrustStore,
@@ -27,12 +27,12 @@ pub(crate) struct Verifier {
 
 impl Verifier {
     pub(crate) fn new(settings: &Settings, files: &LoadedTlsFiles, usage: Usage) -> Result<Verifier, TlsSetupError> {
-        let trusted = files.authorities.as_ref().map(LoadedFile::trusted).transpose()?.unwrap_or_default();
+        let trusted = files.ca_file.as_ref().map(LoadedFile::trusted).transpose()?.unwrap_or_default();
         let mut mode = SslVerifyMode::PEER;
         mode.set(SslVerifyMode::FAIL_IF_NO_PEER_CERT, !settings.is_client_certificate_optional);
         Ok(Verifier {
             trust: TrustStore::new(trusted, settings.policy)?,
-            revoked: files.revoked.as_ref().map(RevocationList::of).transpose()?.unwrap_or_default(),
+            revoked: files.crl_file.as_ref().map(RevocationList::parse).transpose()?.unwrap_or_default(),
             allowed: settings.allowed.clone(),
             policy: settings.policy,
             usage,
@@ -41,9 +41,9 @@ impl Verifier {
     }
 
     /// Installs this verifier on a connection. If `host` is given, the certificate must be valid for it.
-    pub(crate) fn attach(self: Arc<Self>, ssl: &mut Ssl, host: Option<String>) -> Verdict {
-        let verdict = Verdict::default();
-        let shared = verdict.clone();
+    pub(crate) fn attach(self: Arc<Self>, ssl: &mut Ssl, host: Option<String>) -> VerificationResult {
+        let verification = VerificationResult::default();
+        let shared = verification.clone();
         // The connection's own trust store is empty, so its result is ignored. Renegotiation is off: there is one chain.
         ssl.set_verify_callback(self.mode, move |_, context| {
             let result = shared.get_or_init(|| self.verify(ffi::presented_certificates(context), host.as_deref()));
@@ -52,7 +52,7 @@ impl Verifier {
             ffi::set_error(context, result.as_ref().map_or_else(|rejection| rejection.code, |_| openssl_sys::X509_V_OK));
             result.is_ok()
         });
-        verdict
+        verification
     }
 
     fn verify(&self, presented: Vec<X509>, host: Option<&str>) -> Result<Certificate, Rejection> {
@@ -67,9 +67,9 @@ impl Verifier {
         }
         let leaf = presented.swap_remove(0);
         self.check_allowed(&leaf)?;
-        if let Some(host) = host.filter(|host| !self.policy.is_for(&leaf, host)) {
-            let named = self.policy.describe_hosts(&leaf);
-            return Err(Rejection::new(format!("peer certificate is valid for {named}, not {host}")));
+        if let Some(host) = host.filter(|host| !self.policy.matches_host(&leaf, host)) {
+            let valid_hosts = self.policy.describe_hosts(&leaf);
+            return Err(Rejection::new(format!("peer certificate is valid for {valid_hosts}, not {host}")));
         }
         Ok(leaf)
     }
@@ -79,8 +79,8 @@ impl Verifier {
             AllowedNames::CommonNames(names) if !leaf.common_name().is_some_and(|name| names.contains(&name)) => {
                 ("common names", names)
             }
-            AllowedNames::Hosts(hosts) if !hosts.iter().any(|host| self.policy.is_for(leaf, host)) => ("hosts", hosts),
-            AllowedNames::Anyone | AllowedNames::CommonNames(_) | AllowedNames::Hosts(_) => return Ok(()),
+            AllowedNames::Hosts(hosts) if !hosts.iter().any(|host| self.policy.matches_host(leaf, host)) => ("hosts", hosts),
+            AllowedNames::Any | AllowedNames::CommonNames(_) | AllowedNames::Hosts(_) => return Ok(()),
         };
         let (name, (hosts, addresses)) = (leaf.common_name().unwrap_or_default(), leaf.hosts());
         Err(Rejection::new(format!(

@@ -11,7 +11,7 @@ use std::io::{ErrorKind, IoSlice, Result, Write};
 use std::net::TcpStream;
 use std::sync::mpsc;
 use std::time::Duration;
-use tls::{Acceptor, CertificateParams, EncryptedSocket, HandshakeThread, Settings, keep_self_signed};
+use tls::{Acceptor, CertificateParams, EncryptedSocket, HandshakeThread, Settings, ensure_self_signed};
 
 const HANDSHAKE: u8 = 22;
 const DATA: u8 = 23;
@@ -52,8 +52,9 @@ impl RawClient {
 
 async fn connect() -> (RawClient, EncryptedSocket) {
     let directory = tempfile::tempdir().unwrap();
-    let own = keep_self_signed(directory.path(), CertificateParams { common_name: "", hosts: &[], good_for: Duration::MAX });
-    let settings = Settings { own: Some(own.unwrap()), ..Settings::default() };
+    let identity =
+        ensure_self_signed(directory.path(), CertificateParams { common_name: "", hosts: &[], validity: Duration::MAX });
+    let settings = Settings { identity: Some(identity.unwrap()), ..Settings::default() };
     let acceptor = Acceptor::new(settings, HandshakeThread::start("test").unwrap()).unwrap();
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let socket = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
@@ -97,7 +98,7 @@ async fn key_updates_work_up_to_a_limit() {
 }
 
 #[tokio::test]
-async fn an_incomplete_handshake_message_fails_a_write_instead_of_blocking_it() {
+async fn incomplete_handshake_message_fails_write() {
     let (mut client, server) = connect().await;
     client.send(&[(DATA, b"request"), (HANDSHAKE, &KEY_UPDATE[..4])]);
     assert_eq!(read(&server).await.unwrap(), 7);

@@ -10,7 +10,7 @@ use tls::{
 };
 use tokio::net::{TcpListener, TcpStream};
 
-fn captured(name: &str) -> PathBuf {
+fn fixture(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/captured").join(name)
 }
 
@@ -21,16 +21,16 @@ fn kind(name: &str) -> StoreKind {
     }
 }
 
-fn settings(own: &Path, trusted: &Path, password: &str) -> Settings {
+fn settings(key_store: &Path, trust_store: &Path, password: &str) -> Settings {
     let store = |path: &Path| StoreFormatAndPassword {
         kind: kind(&path.display().to_string()),
         password: PasswordSource::Text(password.to_owned()),
     };
     Settings {
-        own: Some(CertificateAndKeyPaths { certificate: own.to_owned(), key: own.to_owned() }),
-        own_store: store(own),
-        authorities: Some(trusted.to_owned()),
-        authorities_store: store(trusted),
+        identity: Some(CertificateAndKeyPaths { certificate: key_store.to_owned(), key: key_store.to_owned() }),
+        key_store: store(key_store),
+        ca_file: Some(trust_store.to_owned()),
+        trust_store: store(trust_store),
         policy: tls::Policy::Java,
         ..Settings::default()
     }
@@ -43,62 +43,64 @@ fn acceptor(settings: Settings) -> Result<Acceptor, TlsSetupError> {
 /// Returns the server and client ends of a new connection.
 async fn connect(settings: &Settings) -> (EncryptedSocket, EncryptedSocket) {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.expect("bind");
-    let there = listener.local_addr().expect("local address");
+    let remote = listener.local_addr().expect("local address");
     let (acceptor, connector) =
         (acceptor(settings.clone()).expect("create acceptor"), Connector::new(settings.clone(), None).expect("create connector"));
-    let called = async {
+    let server_task = async {
         let (socket, from) = listener.accept().await.expect("accept");
         acceptor.secure(socket, from.ip()).await.expect("server handshake")
     };
-    let calls = async { connector.secure(TcpStream::connect(there).await.expect("connect"), None).await.expect("client handshake") };
-    let ((here, client), there) = tokio::join!(called, calls);
+    let client_task =
+        async { connector.secure(TcpStream::connect(remote).await.expect("connect"), None).await.expect("client handshake") };
+    let ((local, client), remote) = tokio::join!(server_task, client_task);
     assert_eq!(client.expect("client certificate").subject(), "CN=zk,O=Example");
-    (here, there)
+    (local, remote)
 }
 
 #[tokio::test]
-async fn every_kind_of_store_opens() {
+async fn loads_every_store_format() {
     // `openssl.p12` partly uses OpenSSL's current encryption schemes. The `old.*` files use only legacy ones.
-    for own in ["server.jks", "server.p12", "openssl.p12", "old.p12", "server.pem", "old.pem"] {
-        for trusted in ["trusted.jks", "trusted.p12"] {
-            connect(&settings(&captured(own), &captured(trusted), "secret")).await;
+    for key_store in ["server.jks", "server.p12", "openssl.p12", "old.p12", "server.pem", "old.pem"] {
+        for trust_store in ["trusted.jks", "trusted.p12"] {
+            connect(&settings(&fixture(key_store), &fixture(trust_store), "secret")).await;
         }
     }
 }
 
 #[tokio::test]
-async fn a_store_is_recognized_by_its_content() {
+async fn store_format_is_detected_by_content() {
     let directory = tempfile::tempdir().unwrap();
-    let (own, trusted) = (directory.path().join("own.jks"), directory.path().join("trusted.p12"));
-    std::fs::copy(captured("server.p12"), &own).unwrap();
-    std::fs::copy(captured("trusted.jks"), &trusted).unwrap();
-    connect(&settings(&own, &trusted, "secret")).await;
+    let (key_store, trust_store) = (directory.path().join("own.jks"), directory.path().join("trusted.p12"));
+    std::fs::copy(fixture("server.p12"), &key_store).unwrap();
+    std::fs::copy(fixture("trusted.jks"), &trust_store).unwrap();
+    connect(&settings(&key_store, &trust_store, "secret")).await;
 }
 
 #[test]
-fn the_chain_of_a_key_entry_is_not_trusted() {
+fn key_entry_chain_is_not_trusted() {
     for name in ["server.p12", "server.jks"] {
-        let error = acceptor(settings(&captured(name), &captured(name), "secret")).unwrap_err().to_string();
+        let error = acceptor(settings(&fixture(name), &fixture(name), "secret")).unwrap_err().to_string();
         assert!(error.contains("no trusted certificate found"), "{error}");
     }
 }
 
 #[test]
-fn what_does_not_open_is_named() {
-    let folder = tempfile::tempdir().expect("create temp dir");
-    let good = captured("trusted.jks");
+fn store_errors_name_the_file() {
+    let dir = tempfile::tempdir().expect("create temp dir");
+    let trust_store = fixture("trusted.jks");
     for name in ["server.jks", "server.p12", "openssl.p12", "old.p12", "server.pem", "old.pem"] {
-        let own = captured(name);
-        let refused = acceptor(settings(&own, &good, "wrong")).err().map(|error| error.to_string()).unwrap_or_default();
-        assert!(refused.contains(name) && refused.contains("password"), "{name}: {refused:?}");
-        let bytes = std::fs::read(&own).expect("read fixture");
+        let key_store = fixture(name);
+        let message =
+            acceptor(settings(&key_store, &trust_store, "wrong")).err().map(|error| error.to_string()).unwrap_or_default();
+        assert!(message.contains(name) && message.contains("password"), "{name}: {message:?}");
+        let bytes = std::fs::read(&key_store).expect("read fixture");
         for length in [0, 3, 30, bytes.len() / 2, bytes.len() - 1] {
-            let cut = folder.path().join(name);
-            std::fs::write(&cut, &bytes[..length]).expect("write truncated file");
-            let refused = acceptor(settings(&cut, &good, "secret")).err().map(|error| error.to_string());
+            let truncated = dir.path().join(name);
+            std::fs::write(&truncated, &bytes[..length]).expect("write truncated file");
+            let message = acceptor(settings(&truncated, &trust_store, "secret")).err().map(|error| error.to_string());
             assert!(
-                name.ends_with(".pem") || refused.as_ref().is_some_and(|refused| refused.contains(name)),
-                "{name}: {refused:?}"
+                name.ends_with(".pem") || message.as_ref().is_some_and(|message| message.contains(name)),
+                "{name}: {message:?}"
             );
         }
     }
@@ -106,26 +108,26 @@ fn what_does_not_open_is_named() {
 
 /// Sends more than the socket buffers hold in both directions. The tail must arrive without another write.
 #[tokio::test]
-async fn what_the_socket_does_not_take_at_once_arrives_later() {
+async fn buffered_data_is_flushed_in_background() {
     const BYTES: usize = 20 << 20;
-    let (one, other) = connect(&settings(&captured("server.p12"), &captured("trusted.p12"), "secret")).await;
+    let (one, other) = connect(&settings(&fixture("server.p12"), &fixture("trusted.p12"), "secret")).await;
     let ends = [Rc::new(one), Rc::new(other)];
     let local = tokio::task::LocalSet::new();
     for end in &ends {
         let end = end.clone();
-        local.spawn_local(async move { end.send_rest().await });
+        local.spawn_local(async move { end.flush_loop().await });
     }
     let write = async |end: &EncryptedSocket| {
-        let piece = vec![7; 100_000];
-        let mut left = BYTES;
-        while left > 0 {
+        let chunk = vec![7; 100_000];
+        let mut remaining = BYTES;
+        while remaining > 0 {
             std::future::poll_fn(|context| end.poll_write_ready(context)).await.expect("socket is open");
-            match end.try_write_vectored(&[IoSlice::new(&piece[..left.min(piece.len())])]) {
-                Ok(written) => left -= written,
+            match end.try_write_vectored(&[IoSlice::new(&chunk[..remaining.min(chunk.len())])]) {
+                Ok(written) => remaining -= written,
                 Err(error) => assert_eq!(error.kind(), ErrorKind::WouldBlock),
             }
         }
-        end.hang_up();
+        end.shutdown_write();
     };
     let read = async |end: &EncryptedSocket| {
         let (mut buffer, mut read) = (vec![0; 50_000], 0);
@@ -133,13 +135,13 @@ async fn what_the_socket_does_not_take_at_once_arrives_later() {
             std::future::poll_fn(|context| end.poll_read_ready(context)).await.expect("socket is open");
             match end.try_read(&mut buffer) {
                 Ok(0) => return read,
-                Ok(more) => read += more,
+                Ok(length) => read += length,
                 Err(error) => assert_eq!(error.kind(), ErrorKind::WouldBlock),
             }
         }
     };
     let [one, other] = &ends;
     let all = async { tokio::join!(write(one), write(other), read(one), read(other)) };
-    let (_, _, here, there) = local.run_until(all).await;
-    assert_eq!((here, there), (BYTES, BYTES));
+    let (_, _, first_read, second_read) = local.run_until(all).await;
+    assert_eq!((first_read, second_read), (BYTES, BYTES));
 }

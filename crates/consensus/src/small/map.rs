@@ -92,7 +92,7 @@ impl<K: Ord, V> SmallMap<K, V> {
     where
         K: Borrow<Q>,
     {
-        self.find(key).ok().map(|at| &self.0[at].1)
+        self.find(key).ok().map(|index| &self.0[index].1)
     }
 
     /// Returns a mutable reference to the value for `key`.
@@ -100,16 +100,16 @@ impl<K: Ord, V> SmallMap<K, V> {
     where
         K: Borrow<Q>,
     {
-        self.find(key).ok().map(|at| &mut self.0[at].1)
+        self.find(key).ok().map(|index| &mut self.0[index].1)
     }
 
     /// Returns the value for `key`, inserting the result of `make` if it is absent.
     pub fn get_or_insert_with(&mut self, key: K, make: impl FnOnce() -> V) -> &mut V {
-        let at = self.find(&key).unwrap_or_else(|at| {
-            self.0.insert(at, (key, make()));
-            at
+        let index = self.find(&key).unwrap_or_else(|index| {
+            self.0.insert(index, (key, make()));
+            index
         });
-        &mut self.0[at].1
+        &mut self.0[index].1
     }
 
     /// Returns the value for `key`, inserting the default if it is absent.
@@ -131,9 +131,9 @@ impl<K: Ord, V> SmallMap<K, V> {
     /// Inserts a value and returns the previous one, if any.
     pub fn insert(&mut self, key: K, value: V) -> Option<V> {
         match self.find(&key) {
-            Ok(at) => Some(core::mem::replace(&mut self.0[at].1, value)),
-            Err(at) => {
-                self.0.insert(at, (key, value));
+            Ok(index) => Some(core::mem::replace(&mut self.0[index].1, value)),
+            Err(index) => {
+                self.0.insert(index, (key, value));
                 None
             }
         }
@@ -144,13 +144,13 @@ impl<K: Ord, V> SmallMap<K, V> {
     where
         K: Borrow<Q>,
     {
-        self.find(key).ok().map(|at| self.0.remove(at).1)
+        self.find(key).ok().map(|index| self.0.remove(index).1)
     }
 
     /// The entries whose keys are in `range`.
     pub fn range(&self, range: impl RangeBounds<K>) -> impl DoubleEndedIterator<Item = (&K, &V)> {
-        let before = |key| self.find(key).unwrap_or_else(|at| at);
-        let after = |key| self.find(key).map_or_else(|at| at, |at| at + 1);
+        let before = |key| self.find(key).unwrap_or_else(|index| index);
+        let after = |key| self.find(key).map_or_else(|index| index, |index| index + 1);
         let start = match range.start_bound() {
             Bound::Included(key) => before(key),
             Bound::Excluded(key) => after(key),

@@ -61,7 +61,7 @@ impl<T: Ord> SmallSet<T> {
 
     /// Adds `item`. Returns false if it was already present.
     pub fn insert(&mut self, item: T) -> bool {
-        self.find(&item).map_err(|at| self.0.insert(at, item)).is_err()
+        self.find(&item).map_err(|index| self.0.insert(index, item)).is_err()
     }
 
     /// Removes `item`. Returns false if it was absent.
@@ -69,7 +69,7 @@ impl<T: Ord> SmallSet<T> {
     where
         T: Borrow<Q>,
     {
-        self.find(item).map(|at| self.0.remove(at)).is_ok()
+        self.find(item).map(|index| self.0.remove(index)).is_ok()
     }
 
     fn find<Q: Ord + ?Sized>(&self, item: &Q) -> Result<usize, usize>

@@ -31,7 +31,7 @@ fn scattered(number: u64) -> u64 {
 }
 
 impl Store {
-    fn filled() -> Store {
+    fn populated() -> Store {
         let mut store = Store { machine: Keyspace::new(), applied: 0, value: Bytes::from(vec![7; 256]) };
         for number in 0..KEYS {
             store.apply(store.put(key(number)));
@@ -45,8 +45,8 @@ impl Store {
 
     fn apply(&mut self, command: Command) {
         self.applied += 1;
-        let answer = self.machine.apply(Position::new(1, self.applied), command, &mut Vec::new());
-        black_box(answer.expect("command succeeds"));
+        let response = self.machine.apply(Position::new(1, self.applied), command, &mut Vec::new());
+        black_box(response.expect("command succeeds"));
     }
 
     fn read(&self, query: Query) {
@@ -58,7 +58,7 @@ fn commands(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("keyspace");
     group.throughput(Throughput::Elements(1));
 
-    let mut store = Store::filled();
+    let mut store = Store::populated();
     let mut number = 0;
     group.bench_function("put of a key that exists", |bencher| {
         bencher.iter(|| {
@@ -66,20 +66,20 @@ fn commands(criterion: &mut Criterion) {
             store.apply(store.put(key(scattered(number))));
         });
     });
-    let mut store = Store::filled();
+    let mut store = Store::populated();
     group.bench_function("put of a new key", |bencher| {
         bencher.iter(|| {
             number += 1;
             store.apply(store.put(key(KEYS + number)));
         });
     });
-    let mut store = Store::filled();
+    let mut store = Store::populated();
     group.bench_function("txn that creates or updates", |bencher| {
         bencher.iter(|| {
             number += 1;
             let key = key(scattered(number));
             let absent = Compare {
-                relation: CompareOperator::Equal,
+                operator: CompareOperator::Equal,
                 operand: CompareFieldAndValue::Create(0),
                 key: key.clone(),
                 range_end: Bytes::new(),
@@ -89,7 +89,7 @@ fn commands(criterion: &mut Criterion) {
             store.apply(Command::Txn(txn));
         });
     });
-    let store = Store::filled();
+    let store = Store::populated();
     group.bench_function("range of one key", |bencher| {
         bencher.iter(|| {
             number += 1;

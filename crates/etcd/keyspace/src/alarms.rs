@@ -8,15 +8,15 @@ use consensus::SmallSet;
 /// The active alarms. They affect how later commands are applied, so they are replicated through the log.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Alarms {
-    raised: SmallSet<Alarm>,
-    guard: AlarmRestriction,
+    active: SmallSet<Alarm>,
+    restriction: AlarmRestriction,
 }
 
 /// The restriction that the active alarms impose.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) enum AlarmRestriction {
     #[default]
-    Open,
+    Unrestricted,
     /// Rejects commands that add data.
     Capped,
     /// Rejects all key operations, lease grants and revocations.
@@ -25,73 +25,73 @@ pub(crate) enum AlarmRestriction {
 
 impl AlarmRestriction {
     /// The restriction that a Go member derives at startup, when the activation order is no longer known (etcd's restoreAlarms).
-    pub(crate) fn after_a_start(raised: &SmallSet<Alarm>) -> AlarmRestriction {
-        let is_raised = |kind| raised.iter().any(|raised| raised.alarm == kind);
-        if is_raised(AlarmKind::Corrupt) {
+    pub(crate) fn at_startup(active: &SmallSet<Alarm>) -> AlarmRestriction {
+        let is_active = |kind| active.iter().any(|active| active.alarm == kind);
+        if is_active(AlarmKind::Corrupt) {
             AlarmRestriction::Corrupt
-        } else if is_raised(AlarmKind::NoSpace) {
+        } else if is_active(AlarmKind::NoSpace) {
             AlarmRestriction::Capped
         } else {
-            AlarmRestriction::Open
+            AlarmRestriction::Unrestricted
         }
     }
 }
 
 impl Alarms {
-    pub(crate) fn from_parts(raised: SmallSet<Alarm>, guard: AlarmRestriction) -> Alarms {
-        Alarms { raised, guard }
+    pub(crate) fn from_parts(active: SmallSet<Alarm>, restriction: AlarmRestriction) -> Alarms {
+        Alarms { active, restriction }
     }
 
-    pub(crate) fn raised(&self) -> impl ExactSizeIterator<Item = &Alarm> {
-        self.raised.iter()
+    pub(crate) fn active(&self) -> impl ExactSizeIterator<Item = &Alarm> {
+        self.active.iter()
     }
 
-    pub(crate) fn guard(&self) -> AlarmRestriction {
-        self.guard
+    pub(crate) fn restriction(&self) -> AlarmRestriction {
+        self.restriction
     }
 
     /// Activates, deactivates or lists alarms. Exactly as in etcd, the first alarm of a kind replaces the current restriction,
     /// and clearing the last one of a kind lifts it, even if an alarm of the other kind is active.
     pub(crate) fn apply(&mut self, request: AlarmRequest) -> Vec<Alarm> {
         let AlarmRequest { action, member, alarm } = request;
-        let asked = Alarm { alarm, member };
+        let requested = Alarm { alarm, member };
         match action {
             AlarmAction::Get => {
-                self.raised.iter().filter(|raised| alarm == AlarmKind::None || raised.alarm == alarm).copied().collect()
+                self.active.iter().filter(|active| alarm == AlarmKind::None || active.alarm == alarm).copied().collect()
             }
             AlarmAction::Activate => {
-                let guard = match alarm {
+                let restriction = match alarm {
                     AlarmKind::None => return Vec::new(),
                     AlarmKind::NoSpace => AlarmRestriction::Capped,
                     AlarmKind::Corrupt => AlarmRestriction::Corrupt,
                 };
-                if !self.is_raised(alarm) {
-                    self.guard = guard;
+                if !self.is_active(alarm) {
+                    self.restriction = restriction;
                 }
-                self.raised.insert(asked);
-                vec![asked]
+                self.active.insert(requested);
+                vec![requested]
             }
             AlarmAction::Deactivate => {
-                if !self.raised.remove(&asked) {
+                if !self.active.remove(&requested) {
                     return Vec::new();
                 }
-                if !self.is_raised(alarm) {
-                    self.guard = AlarmRestriction::Open;
+                if !self.is_active(alarm) {
+                    self.restriction = AlarmRestriction::Unrestricted;
                 }
-                vec![asked]
+                vec![requested]
             }
         }
     }
 
     /// Returns the error if the restriction forbids `command`. For NOSPACE, only a transaction's top-level puts count: etcd does
     /// not inspect nested transactions.
-    pub(crate) fn refuse(&self, command: &Command) -> Option<KeyspaceError> {
-        match (self.guard, command) {
-            (AlarmRestriction::Open, _) => None,
+    pub(crate) fn rejection(&self, command: &Command) -> Option<KeyspaceError> {
+        match (self.restriction, command) {
+            (AlarmRestriction::Unrestricted, _) => None,
             (AlarmRestriction::Capped, Command::Put(_) | Command::LeaseGrant(_)) => Some(KeyspaceError::NoSpace),
             (AlarmRestriction::Capped, Command::Txn(txn)) => {
-                let puts = txn.success.iter().chain(&txn.failure).any(|op| matches!(op, Op::Put(_)));
-                puts.then_some(KeyspaceError::NoSpace)
+                let has_put = txn.success.iter().chain(&txn.failure).any(|op| matches!(op, Op::Put(_)));
+                has_put.then_some(KeyspaceError::NoSpace)
             }
             (AlarmRestriction::Capped, _) => None,
             (
@@ -108,8 +108,8 @@ impl Alarms {
         }
     }
 
-    fn is_raised(&self, alarm: AlarmKind) -> bool {
-        self.raised.iter().any(|raised| raised.alarm == alarm)
+    fn is_active(&self, alarm: AlarmKind) -> bool {
+        self.active.iter().any(|active| active.alarm == alarm)
     }
 }
 
@@ -123,18 +123,18 @@ mod tests {
     }
 
     #[test]
-    fn without_space_nothing_is_stored_but_deleting_goes_on() {
+    fn nospace_rejects_puts_but_allows_deletes() {
         let mut alarms = Alarms::default();
         let put = Command::Put(PutRequest::default());
-        assert_eq!(alarms.refuse(&put), None);
+        assert_eq!(alarms.rejection(&put), None);
         alarms.apply(alarm(AlarmAction::Activate, 1, AlarmKind::NoSpace));
         alarms.apply(alarm(AlarmAction::Activate, 2, AlarmKind::NoSpace));
-        assert_eq!(alarms.refuse(&put), Some(KeyspaceError::NoSpace));
-        assert_eq!(alarms.refuse(&Command::DeleteRange(DeleteRangeRequest::default())), None);
+        assert_eq!(alarms.rejection(&put), Some(KeyspaceError::NoSpace));
+        assert_eq!(alarms.rejection(&Command::DeleteRange(DeleteRangeRequest::default())), None);
         assert_eq!(alarms.apply(alarm(AlarmAction::Get, 0, AlarmKind::None)).len(), 2);
         alarms.apply(alarm(AlarmAction::Deactivate, 1, AlarmKind::NoSpace));
-        assert_eq!(alarms.refuse(&put), Some(KeyspaceError::NoSpace));
+        assert_eq!(alarms.rejection(&put), Some(KeyspaceError::NoSpace));
         alarms.apply(alarm(AlarmAction::Deactivate, 2, AlarmKind::NoSpace));
-        assert_eq!(alarms.refuse(&put), None);
+        assert_eq!(alarms.rejection(&put), None);
     }
 }

@@ -8,20 +8,20 @@
 use crate::txn::TxnCursor;
 use crate::write::{DeletionProgress, WriteInProgress};
 use crate::{
-    Answer, AnswerOrError, Caller, Command, DeleteRangeRequest, Keyspace, KeyspaceError, LeaseCheckpoint, LeaseGrantRequest,
-    Revision, ValueStore,
+    Caller, Command, DeleteRangeRequest, Keyspace, KeyspaceError, KeyspaceResponse, KeyspaceResult, LeaseCheckpoint,
+    LeaseGrantRequest, Revision, ValueStore,
 };
 use consensus::{Instant, Position};
 
 /// Default key budget per step. A step takes a few milliseconds, far less than any election timeout.
-pub(crate) const KEYS_PER_PART: usize = 4_096;
+pub(crate) const KEYS_PER_STEP: usize = 4_096;
 
 /// A partially applied command.
 pub(crate) struct UnfinishedCommand {
     position: Position,
     /// The number of live keys before the command.
-    pub(crate) keys: u64,
-    began: Instant,
+    pub(crate) key_count: u64,
+    started_at: Instant,
     /// The revision of the next change.
     at: Revision,
     work: RemainingWork,
@@ -29,7 +29,7 @@ pub(crate) struct UnfinishedCommand {
 
 /// The work that remains for a command after its first step.
 enum RemainingWork {
-    Done(Answer),
+    Done(KeyspaceResponse),
     DeleteRange(DeleteRangeRequest, DeletionProgress),
     Txn(TxnCursor),
     /// Revoke the lease with this id.
@@ -42,101 +42,101 @@ impl<V: ValueStore> Keyspace<V> {
         self.unfinished.is_some()
     }
 
-    pub(crate) fn check_next(&self, position: Position) {
+    pub(crate) fn assert_can_apply(&self, position: Position) {
         assert!(!self.is_unfinished(), "previous command is still being applied");
         assert!(self.applied < position, "entry applied out of order: {position} after {}", self.applied);
     }
 
-    pub(crate) fn begin_command(&mut self, position: Position, command: Command) -> Option<AnswerOrError> {
-        self.check_next(position);
-        self.undeferred_keys_left = self.undeferred_keys_max;
+    pub(crate) fn begin_command(&mut self, position: Position, command: Command) -> Option<KeyspaceResult> {
+        self.assert_can_apply(position);
+        self.inline_read_keys_left = self.inline_read_keys_max;
         let (caller, command) = match command {
-            Command::By(caller, command) => (Some(caller), *command),
+            Command::AsUser(caller, command) => (Some(caller), *command),
             command => (None, command),
         };
-        match self.carry_out(position, caller.as_ref(), command) {
-            Ok(RemainingWork::Done(answer)) => {
+        match self.execute(position, caller.as_ref(), command) {
+            Ok(RemainingWork::Done(response)) => {
                 self.applied = position;
-                Some(Ok(answer))
+                Some(Ok(response))
             }
             Ok(work) => {
-                let (keys, at) = (self.index.alive(), Revision::new(self.revision + 1, 0));
-                self.go_on(UnfinishedCommand { position, keys, began: self.expiry.now(), at, work })
+                let (key_count, at) = (self.index.live_keys(), Revision::new(self.revision + 1, 0));
+                self.apply_step(UnfinishedCommand { position, key_count, started_at: self.expiry.now(), at, work })
             }
-            Err(refusal) => {
+            Err(error) => {
                 self.applied = position;
-                Some(Err(refusal))
+                Some(Err(error))
             }
         }
     }
 
-    pub(crate) fn continue_command(&mut self) -> Option<AnswerOrError> {
-        self.room = self.keys_per_part;
+    pub(crate) fn continue_command(&mut self) -> Option<KeyspaceResult> {
+        self.step_budget = self.keys_per_step;
         let unfinished = self.unfinished.take().expect("a command is in progress");
-        self.go_on(unfinished)
+        self.apply_step(unfinished)
     }
 
     /// Runs one step of a command.
-    fn go_on(&mut self, UnfinishedCommand { position, keys, began, at, mut work }: UnfinishedCommand) -> Option<AnswerOrError> {
+    fn apply_step(
+        &mut self,
+        UnfinishedCommand { position, key_count, started_at, at, mut work }: UnfinishedCommand,
+    ) -> Option<KeyspaceResult> {
         let mut write = WriteInProgress::resume(self, at);
-        let answer = match &mut work {
+        let response = match &mut work {
             RemainingWork::Done(_) => unreachable!("completed commands are not resumed"),
-            RemainingWork::DeleteRange(request, so_far) => {
-                write.delete_range(request, so_far).map(|(answer, read)| Answer::DeleteRange(answer).with_deferred([read].into()))
+            RemainingWork::DeleteRange(request, progress) => write
+                .delete_range(request, progress)
+                .map(|(response, read)| KeyspaceResponse::DeleteRange(response).with_deferred([read].into())),
+            RemainingWork::Txn(cursor) => write.txn(cursor),
+            RemainingWork::Revoke(id) => {
+                write.delete_lease_keys(*id).then(|| KeyspaceResponse::LeaseRevoke { revision: write.revision() })
             }
-            RemainingWork::Txn(walk) => write.walk(walk),
-            RemainingWork::Revoke(id) => write.delete_keys_of(*id).then(|| Answer::LeaseRevoke { revision: write.revision() }),
         };
-        let Some(answer) = answer else {
+        let Some(response) = response else {
             let at = write.at();
-            self.unfinished = Some(UnfinishedCommand { position, keys, began, at, work });
+            self.unfinished = Some(UnfinishedCommand { position, key_count, started_at, at, work });
             return None;
         };
         write.finish();
         if let RemainingWork::Revoke(id) = work {
-            self.leases.end(id);
-            self.expiry.ended(id);
+            self.leases.remove(id);
+            self.expiry.on_revoked(id);
         }
         self.applied = position;
-        self.expiry.hold(self.expiry.now().since(began));
-        Some(Ok(answer))
+        self.expiry.extend_all(self.expiry.now().since(started_at));
+        Some(Ok(response))
     }
 
-    fn carry_out(
-        &mut self,
-        position: Position,
-        caller: Option<&Caller>,
-        command: Command,
-    ) -> Result<RemainingWork, KeyspaceError> {
+    fn execute(&mut self, position: Position, caller: Option<&Caller>, command: Command) -> Result<RemainingWork, KeyspaceError> {
         if let Command::LeaseRevoke { id } = command {
-            self.expiry.ending(id, position.index);
+            self.expiry.on_revoke_applied(id, position.index);
         }
-        let refusal = self.alarms.refuse(&command).map_or_else(|| self.judge(caller, &command), Err);
-        if let Err(refusal) = refusal {
+        let rejection = self.alarms.rejection(&command).map_or_else(|| self.authorize(caller, &command), Err);
+        if let Err(rejection) = rejection {
             if let Command::LeaseRevoke { id } = command {
-                self.expiry.not_ended(id);
+                self.expiry.on_revoke_rejected(id);
             }
-            return Err(refusal);
+            return Err(rejection);
         }
-        let answer = match command {
+        let response = match command {
             Command::Put(request) => {
                 self.check_put(&request)?;
                 let mut write = WriteInProgress::begin(self);
-                let answer = write.put(&request);
+                let response = write.put(&request);
                 write.finish();
-                Answer::Put(answer)
+                KeyspaceResponse::Put(response)
             }
             Command::DeleteRange(request) => return Ok(RemainingWork::DeleteRange(request, DeletionProgress::default())),
-            Command::Txn(request) => return self.decide(request).map(RemainingWork::Txn),
-            Command::Range(request) => Answer::Range(self.view().range(&request)?),
+            Command::Txn(request) => return self.plan_txn(request).map(RemainingWork::Txn),
+            Command::Range(request) => KeyspaceResponse::Range(self.view().range(&request)?),
             Command::Compact(request) => {
                 self.compact(request)?;
-                Answer::Compact { revision: self.revision }
+                KeyspaceResponse::Compact { revision: self.revision }
             }
             Command::LeaseGrant(LeaseGrantRequest { id, ttl }) => {
                 let ttl = self.leases.grant(id, ttl)?;
-                self.expiry.granted(id, ttl);
-                Answer::LeaseGrant { revision: self.revision, id, ttl }
+                self.expiry.on_granted(id, ttl);
+                KeyspaceResponse::LeaseGrant { revision: self.revision, id, ttl }
             }
             Command::LeaseRevoke { id } if self.leases.contains(id) => return Ok(RemainingWork::Revoke(id)),
             Command::LeaseRevoke { .. } => return Err(KeyspaceError::LeaseNotFound),
@@ -144,32 +144,32 @@ impl<V: ValueStore> Keyspace<V> {
                 for LeaseCheckpoint { id, remaining_ttl } in checkpoints {
                     self.leases.checkpoint(id, remaining_ttl);
                 }
-                Answer::LeaseCheckpoint { revision: self.revision }
+                KeyspaceResponse::LeaseCheckpoint { revision: self.revision }
             }
-            Command::Alarm(request) => Answer::Alarm(self.alarms.apply(request)),
+            Command::Alarm(request) => KeyspaceResponse::Alarm(self.alarms.apply(request)),
             Command::Member(change) => {
                 self.members.change(change)?;
-                Answer::Members(self.members.answer())
+                KeyspaceResponse::Members(self.members.list())
             }
             Command::MemberAttributes { id, name, client_urls } => {
                 self.members.set_attributes(id, name, client_urls);
-                Answer::Done
+                KeyspaceResponse::Done
             }
             Command::ClusterVersion(version) => {
                 self.cluster_version = Some(version);
-                Answer::Done
+                KeyspaceResponse::Done
             }
             Command::Downgrade(downgrade) => {
                 self.downgrade = downgrade;
-                Answer::Done
+                KeyspaceResponse::Done
             }
             Command::Auth(request) => {
-                let answer = self.auth.apply(position, request)?;
-                Answer::Auth { revision: self.revision, answer }
+                let response = self.auth.apply(position, request)?;
+                KeyspaceResponse::Auth { revision: self.revision, response }
             }
-            Command::By(..) => return Err(KeyspaceError::Unsupported("a command with two callers".into())),
+            Command::AsUser(..) => return Err(KeyspaceError::Unsupported("a command with two callers".into())),
             Command::Unsupported(name) => return Err(KeyspaceError::Unsupported(name)),
         };
-        Ok(RemainingWork::Done(answer))
+        Ok(RemainingWork::Done(response))
     }
 }

@@ -15,21 +15,21 @@
 //!
 //! The order of checks follows `server/auth/store.go` in etcd 3.5.33.
 
-mod answer;
 mod authorize;
 mod error;
 pub(crate) mod frames;
 mod login_event;
 mod request;
+mod response;
 mod reversed_range;
 mod role;
 mod spans;
 
-pub use answer::{AuthAnswer, StoredPasswordHash};
-pub(crate) use authorize::root;
+pub(crate) use authorize::root_caller;
 pub use error::AuthError;
 pub use login_event::LoginEvent;
 pub use request::{AuthRequest, Caller, PasswordHash, PermissionQuery};
+pub use response::{AuthResponse, StoredPasswordHash};
 pub use role::{Permission, PermissionKind, Role};
 
 use alloc::sync::Arc;
@@ -54,7 +54,7 @@ pub struct User {
 
 impl User {
     fn has_role(&self, role: &[u8]) -> bool {
-        self.roles.iter().any(|has| has == role)
+        self.roles.iter().any(|granted| granted == role)
     }
 
     fn is_root(&self) -> bool {
@@ -62,9 +62,9 @@ impl User {
     }
 
     /// Returns false if the user did not have the role.
-    fn lose(&mut self, role: &[u8]) -> bool {
+    fn remove_role(&mut self, role: &[u8]) -> bool {
         let before = self.roles.len();
-        self.roles.retain(|has| has != role);
+        self.roles.retain(|granted| granted != role);
         self.roles.len() < before
     }
 }
@@ -73,7 +73,7 @@ impl User {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct AuthStore {
     /// Whether auth is enabled. `None` if it never has been.
-    pub switch: Option<bool>,
+    pub enabled: Option<bool>,
     /// The auth revision. Starts at 1 and increases with each change.
     pub revision: u64,
     /// Users by name.
@@ -84,14 +84,14 @@ pub struct AuthStore {
 
 impl Default for AuthStore {
     fn default() -> AuthStore {
-        AuthStore { switch: None, revision: 1, users: SmallMap::new(), roles: SmallMap::new() }
+        AuthStore { enabled: None, revision: 1, users: SmallMap::new(), roles: SmallMap::new() }
     }
 }
 
 impl AuthStore {
     /// Whether auth is enabled.
     pub fn is_enabled(&self) -> bool {
-        self.switch == Some(true)
+        self.enabled == Some(true)
     }
 }
 
@@ -100,57 +100,60 @@ impl AuthStore {
 pub(crate) struct AuthStoreAndEvents {
     /// Shared with read views.
     pub(crate) store: Arc<AuthStore>,
-    pub(crate) account: LoginEventQueue,
+    pub(crate) events: LoginEventQueue,
 }
 
 impl AuthStoreAndEvents {
     /// Applies an already authorized request from the entry at `position`.
-    pub(crate) fn apply(&mut self, at: Position, request: AuthRequest) -> Result<AuthAnswer, AuthError> {
+    pub(crate) fn apply(&mut self, position: Position, request: AuthRequest) -> Result<AuthResponse, AuthError> {
         if let AuthRequest::Authenticate { user, token } = request {
             // Handled before `Arc::make_mut`, to avoid copying a store that does not change.
             self.store.check_login(&user)?;
-            self.account.note(LoginEvent::In { user, token });
+            self.events.record(LoginEvent::TokenIssued { user, token });
             // A token's suffix is the member's applied index when the token was issued.
-            return Ok(AuthAnswer::LoggedIn { revision: self.store.revision, after: at.index.saturating_sub(1) });
+            return Ok(AuthResponse::Authenticated {
+                revision: self.store.revision,
+                prev_index: position.index.saturating_sub(1),
+            });
         }
-        let (store, account) = (Arc::make_mut(&mut self.store), &mut self.account);
+        let (store, events) = (Arc::make_mut(&mut self.store), &mut self.events);
         match request {
             AuthRequest::Enable => store.enable(),
             AuthRequest::Disable => {
                 if store.is_enabled() {
-                    store.switch = Some(false);
-                    store.changed();
-                    account.note(LoginEvent::AllOut);
+                    store.enabled = Some(false);
+                    store.bump_revision();
+                    events.record(LoginEvent::AllTokensRevoked);
                 }
-                Ok(AuthAnswer::Done)
+                Ok(AuthResponse::Done)
             }
-            AuthRequest::Status => Ok(AuthAnswer::Status { enabled: store.is_enabled(), revision: store.revision }),
+            AuthRequest::Status => Ok(AuthResponse::Status { enabled: store.is_enabled(), revision: store.revision }),
             AuthRequest::Authenticate { .. } => unreachable!("handled above"),
             AuthRequest::UserAdd { name, password, no_password } => store.add_user(name, password, no_password),
             AuthRequest::UserDelete { name } => {
                 store.delete_user(&name)?;
-                account.note(LoginEvent::Out { user: name });
-                Ok(AuthAnswer::Done)
+                events.record(LoginEvent::TokensRevoked { user: name });
+                Ok(AuthResponse::Done)
             }
             AuthRequest::UserChangePassword { name, password } => {
                 store.change_password(&name, password)?;
-                account.note(LoginEvent::Out { user: name });
-                Ok(AuthAnswer::Done)
+                events.record(LoginEvent::TokensRevoked { user: name });
+                Ok(AuthResponse::Done)
             }
             AuthRequest::UserGrantRole { user, role } => store.grant_role(&user, role),
             AuthRequest::UserRevokeRole { user, role } => store.revoke_role(&user, &role),
             AuthRequest::UserGet { name } => {
                 let user = store.users.get(&name).ok_or(AuthError::UserNotFound)?;
-                Ok(AuthAnswer::Names(user.roles.clone()))
+                Ok(AuthResponse::Names(user.roles.clone()))
             }
-            AuthRequest::UserList => Ok(AuthAnswer::Names(store.users.keys().cloned().collect())),
+            AuthRequest::UserList => Ok(AuthResponse::Names(store.users.keys().cloned().collect())),
             AuthRequest::RoleAdd { name } => store.add_role(name),
             AuthRequest::RoleDelete { name } => store.delete_role(&name),
             AuthRequest::RoleGet { name } => {
                 let role = store.roles.get(&name).ok_or(AuthError::RoleNotFound)?;
-                Ok(AuthAnswer::Permissions(role.permissions().to_vec()))
+                Ok(AuthResponse::Permissions(role.permissions().to_vec()))
             }
-            AuthRequest::RoleList => Ok(AuthAnswer::Names(store.roles.keys().cloned().collect())),
+            AuthRequest::RoleList => Ok(AuthResponse::Names(store.roles.keys().cloned().collect())),
             AuthRequest::RoleGrantPermission { name, permission } => store.grant_permission(&name, permission),
             AuthRequest::RoleRevokePermission { name, key, range_end } => store.revoke_permission(&name, &key, &range_end),
         }
@@ -158,13 +161,13 @@ impl AuthStoreAndEvents {
 }
 
 impl AuthStore {
-    fn changed(&mut self) {
+    fn bump_revision(&mut self) {
         self.revision = self.revision.saturating_add(1);
     }
 
-    fn done(&mut self) -> Result<AuthAnswer, AuthError> {
-        self.changed();
-        Ok(AuthAnswer::Done)
+    fn commit_change(&mut self) -> Result<AuthResponse, AuthError> {
+        self.bump_revision();
+        Ok(AuthResponse::Done)
     }
 
     fn user_mut(&mut self, name: &[u8]) -> Result<&mut User, AuthError> {
@@ -176,15 +179,15 @@ impl AuthStore {
     }
 
     /// Require a root user, so that auth can be disabled again.
-    fn enable(&mut self) -> Result<AuthAnswer, AuthError> {
+    fn enable(&mut self) -> Result<AuthResponse, AuthError> {
         if !self.is_enabled() {
             let root = self.users.get(ROOT).ok_or(AuthError::RootUserNotExist)?;
             if !root.is_root() {
                 return Err(AuthError::RootRoleNotExist);
             }
-            self.switch = Some(true);
+            self.enabled = Some(true);
         }
-        Ok(AuthAnswer::Done)
+        Ok(AuthResponse::Done)
     }
 
     /// Checks that the user exists and may authenticate. The password has already been verified.
@@ -210,7 +213,7 @@ impl AuthStore {
         Ok(StoredPasswordHash { password: user.password.clone(), revision: self.revision })
     }
 
-    fn add_user(&mut self, name: Bytes, password: Option<PasswordHash>, no_password: bool) -> Result<AuthAnswer, AuthError> {
+    fn add_user(&mut self, name: Bytes, password: Option<PasswordHash>, no_password: bool) -> Result<AuthResponse, AuthError> {
         if name.is_empty() {
             return Err(AuthError::UserEmpty);
         }
@@ -219,52 +222,52 @@ impl AuthStore {
         }
         let password = if no_password { PasswordHash::default() } else { owned_hash(password)? };
         self.users.insert(owned(&name), User { password, roles: Vec::new(), no_password: Some(no_password) });
-        self.done()
+        self.commit_change()
     }
 
-    fn delete_user(&mut self, name: &[u8]) -> Result<AuthAnswer, AuthError> {
+    fn delete_user(&mut self, name: &[u8]) -> Result<AuthResponse, AuthError> {
         if self.is_enabled() && name == ROOT {
             return Err(AuthError::InvalidManagement);
         }
         self.users.remove(name).ok_or(AuthError::UserNotFound)?;
-        self.done()
+        self.commit_change()
     }
 
-    fn change_password(&mut self, name: &[u8], password: Option<PasswordHash>) -> Result<AuthAnswer, AuthError> {
+    fn change_password(&mut self, name: &[u8], password: Option<PasswordHash>) -> Result<AuthResponse, AuthError> {
         let user = self.user_mut(name)?;
         user.password = match user.no_password {
             Some(true) => PasswordHash::default(),
             _ => owned_hash(password)?,
         };
-        self.done()
+        self.commit_change()
     }
 
-    fn grant_role(&mut self, user: &[u8], role: Bytes) -> Result<AuthAnswer, AuthError> {
+    fn grant_role(&mut self, user: &[u8], role: Bytes) -> Result<AuthResponse, AuthError> {
         let exists = role == ROOT || self.roles.contains_key(&role);
         let user = self.user_mut(user)?;
         if !exists {
             return Err(AuthError::RoleNotFound);
         }
         match user.roles.binary_search(&role) {
-            Ok(_) => Ok(AuthAnswer::Done),
-            Err(place) => {
-                user.roles.insert(place, owned(&role));
-                self.done()
+            Ok(_) => Ok(AuthResponse::Done),
+            Err(index) => {
+                user.roles.insert(index, owned(&role));
+                self.commit_change()
             }
         }
     }
 
-    fn revoke_role(&mut self, name: &[u8], role: &[u8]) -> Result<AuthAnswer, AuthError> {
+    fn revoke_role(&mut self, name: &[u8], role: &[u8]) -> Result<AuthResponse, AuthError> {
         if self.is_enabled() && name == ROOT && role == ROOT {
             return Err(AuthError::InvalidManagement);
         }
-        if !self.user_mut(name)?.lose(role) {
+        if !self.user_mut(name)?.remove_role(role) {
             return Err(AuthError::RoleNotGranted);
         }
-        self.done()
+        self.commit_change()
     }
 
-    fn add_role(&mut self, name: Bytes) -> Result<AuthAnswer, AuthError> {
+    fn add_role(&mut self, name: Bytes) -> Result<AuthResponse, AuthError> {
         if name.is_empty() {
             return Err(AuthError::RoleEmpty);
         }
@@ -272,35 +275,35 @@ impl AuthStore {
             return Err(AuthError::RoleAlreadyExist);
         }
         self.roles.insert(owned(&name), Role::default());
-        self.done()
+        self.commit_change()
     }
 
-    fn delete_role(&mut self, name: &[u8]) -> Result<AuthAnswer, AuthError> {
+    fn delete_role(&mut self, name: &[u8]) -> Result<AuthResponse, AuthError> {
         if self.is_enabled() && name == ROOT {
             return Err(AuthError::InvalidManagement);
         }
         self.roles.remove(name).ok_or(AuthError::RoleNotFound)?;
         for user in self.users.values_mut() {
-            user.lose(name);
+            user.remove_role(name);
         }
-        self.done()
+        self.commit_change()
     }
 
-    fn grant_permission(&mut self, name: &[u8], permission: Option<Permission>) -> Result<AuthAnswer, AuthError> {
+    fn grant_permission(&mut self, name: &[u8], permission: Option<Permission>) -> Result<AuthResponse, AuthError> {
         let permission = permission.ok_or(AuthError::PermissionNotGiven)?;
         if !permission.is_valid() {
             return Err(AuthError::InvalidManagement);
         }
         let Permission { kind, key, range_end } = permission;
         self.role_mut(name)?.grant(Permission { kind, key: owned(&key), range_end: owned(&range_end) });
-        self.done()
+        self.commit_change()
     }
 
-    fn revoke_permission(&mut self, name: &[u8], key: &[u8], range_end: &[u8]) -> Result<AuthAnswer, AuthError> {
+    fn revoke_permission(&mut self, name: &[u8], key: &[u8], range_end: &[u8]) -> Result<AuthResponse, AuthError> {
         if !self.role_mut(name)?.revoke(key, range_end) {
             return Err(AuthError::PermissionNotGranted);
         }
-        self.done()
+        self.commit_change()
     }
 }
 

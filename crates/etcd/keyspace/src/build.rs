@@ -4,7 +4,7 @@
 //! key, and packed into full nodes. No values are read.
 
 use crate::history::{KeyHistory, KeyRevision};
-use crate::restore::{MAX_COUNT, SnapshotHead};
+use crate::restore::{COUNTER_MAX, SnapshotHead};
 use crate::row::{decode_lease, decode_mark};
 use crate::sweep::Sweep;
 use crate::{Keyspace, Revision, ValueStore};
@@ -48,21 +48,21 @@ pub struct KeyspaceBuilder {
     leases: Vec<(i64, Bytes)>,
     /// All keys, concatenated.
     keys: Vec<u8>,
-    marks: Vec<PendingIndexEntry>,
+    entries: Vec<PendingIndexEntry>,
 }
 
 #[derive(Debug)]
 struct PendingIndexEntry {
     key: usize,
     length: usize,
-    mark: KeyRevision,
+    key_rev: KeyRevision,
     lease: i64,
 }
 
 impl KeyspaceBuilder {
     /// Creates a builder from an encoded [`SnapshotHead`].
     pub fn new(head: &Bytes) -> Result<KeyspaceBuilder, RowError> {
-        Ok(KeyspaceBuilder { head: SnapshotHead::decode(head)?, leases: Vec::new(), keys: Vec::new(), marks: Vec::new() })
+        Ok(KeyspaceBuilder { head: SnapshotHead::decode(head)?, leases: Vec::new(), keys: Vec::new(), entries: Vec::new() })
     }
 
     /// Adds a lease.
@@ -72,46 +72,53 @@ impl KeyspaceBuilder {
 
     /// Adds the index row of a change. Rows must be added in revision order.
     pub fn mark(&mut self, at: Revision, row: &[u8]) -> Result<(), RowError> {
-        let wrong = |expected: &str| RowError { at: Some(at), expected: expected.into() };
-        let (mark, lease, key) = decode_mark(at, row).ok_or_else(|| wrong("a valid index row"))?;
-        let possible = (1..=self.head.revision).contains(&at.main) && (0..MAX_COUNT).contains(&at.sub);
-        if !possible || self.marks.last().is_some_and(|last| last.mark.at >= at) {
-            return Err(wrong("an increasing revision within range"));
+        let invalid = |expected: &str| RowError { at: Some(at), expected: expected.into() };
+        let (mark, lease, key) = decode_mark(at, row).ok_or_else(|| invalid("a valid index row"))?;
+        let in_range = (1..=self.head.revision).contains(&at.main) && (0..COUNTER_MAX).contains(&at.sub);
+        if !in_range || self.entries.last().is_some_and(|last| last.key_rev.at >= at) {
+            return Err(invalid("an increasing revision within range"));
         }
-        if mark.version > MAX_COUNT {
-            return Err(wrong("a key version within range"));
+        if mark.version > COUNTER_MAX {
+            return Err(invalid("a key version within range"));
         }
-        self.marks.push(PendingIndexEntry { key: self.keys.len(), length: key.len(), mark, lease });
+        self.entries.push(PendingIndexEntry { key: self.keys.len(), length: key.len(), key_rev: mark, lease });
         self.keys.extend_from_slice(key);
         Ok(())
     }
 
     /// Builds the keyspace on the value store that the index rows describe.
     pub fn finish<V: ValueStore>(self, values: V) -> Result<Keyspace<V>, RowError> {
-        let KeyspaceBuilder { head, leases, keys, marks } = self;
+        let KeyspaceBuilder { head, leases, keys, entries } = self;
         let compacted = head.compacted;
-        let mut keyspace = Keyspace::with(values);
-        head.put_into(&mut keyspace);
+        let mut keyspace = Keyspace::with_values(values);
+        head.install_into(&mut keyspace);
         for (id, row) in leases {
-            let terms = decode_lease(&row).ok_or_else(|| RowError { at: None, expected: format!("a valid TTL record for lease {id}") })?;
-            keyspace.leases.restore(id, terms);
+            let ttl = decode_lease(&row)
+                .ok_or_else(|| RowError { at: None, expected: format!("a valid TTL record for lease {id}") })?;
+            keyspace.leases.restore(id, ttl);
         }
-        let order = sorted(&keys, &marks);
+        let order = sorted_indexes(&keys, &entries);
         let mut current: Option<(&[u8], KeyHistory)> = None;
-        for number in order {
-            let PendingIndexEntry { key, length, mark, lease } = marks[number as usize];
+        for entry_index in order {
+            let PendingIndexEntry { key, length, key_rev: mark, lease } = entries[entry_index as usize];
             let key = &keys[key..key + length];
             match &mut current {
                 Some((last, history)) if *last == key => {
                     if !history.can_follow(mark) {
-                        return Err(RowError { at: Some(mark.at), expected: "a change consistent with the key's history".into() });
+                        return Err(RowError {
+                            at: Some(mark.at),
+                            expected: "a change consistent with the key's history".into(),
+                        });
                     }
                     history.push(mark);
                     history.lease = lease;
                 }
                 _ => {
                     if !KeyHistory::can_begin(mark, compacted) {
-                        return Err(RowError { at: Some(mark.at), expected: "the key's history to start with its creation".into() });
+                        return Err(RowError {
+                            at: Some(mark.at),
+                            expected: "the key's history to start with its creation".into(),
+                        });
                     }
                     let mut history = KeyHistory::new(mark);
                     history.lease = lease;
@@ -124,10 +131,10 @@ impl KeyspaceBuilder {
         if let Some((key, history)) = current {
             keyspace.index.add(key, history);
         }
-        drop((keys, marks));
+        drop((keys, entries));
         keyspace.attach_keys().map_err(|()| RowError { at: None, expected: "every attached lease to exist".into() })?;
         // The restored leases are already on disk, so they are not dirty.
-        keyspace.leases.take_touched();
+        keyspace.leases.take_dirty();
         Ok(keyspace)
     }
 }
@@ -136,26 +143,26 @@ impl KeyspaceBuilder {
 ///
 /// Most keys share a prefix (`/registry/…`) and differ soon after it. The next eight bytes are stored inline and compared first,
 /// for cache locality.
-fn sorted(keys: &[u8], marks: &[PendingIndexEntry]) -> Vec<u32> {
+fn sorted_indexes(keys: &[u8], entries: &[PendingIndexEntry]) -> Vec<u32> {
     let key = |row: &PendingIndexEntry| &keys[row.key..row.key + row.length];
-    let first = marks.first().map(key).unwrap_or_default();
-    let common = marks
+    let first = entries.first().map(key).unwrap_or_default();
+    let prefix_len = entries
         .iter()
         .map(key)
-        .fold(first.len(), |common, key| first[..common].iter().zip(key).take_while(|(a, b)| a == b).count());
-    let digits = |row: &PendingIndexEntry| {
-        let rest = &key(row)[common..];
-        let mut digits = [0; 8];
+        .fold(first.len(), |prefix_len, key| first[..prefix_len].iter().zip(key).take_while(|(a, b)| a == b).count());
+    let sort_prefix = |row: &PendingIndexEntry| {
+        let rest = &key(row)[prefix_len..];
+        let mut sort_prefix = [0; 8];
         let count = rest.len().min(8);
-        digits[..count].copy_from_slice(&rest[..count]);
-        u64::from_be_bytes(digits)
+        sort_prefix[..count].copy_from_slice(&rest[..count]);
+        u64::from_be_bytes(sort_prefix)
     };
-    let mut order: Vec<(u64, u32)> = (0u32..).zip(marks).map(|(number, row)| (digits(row), number)).collect();
+    let mut order: Vec<(u64, u32)> = (0u32..).zip(entries).map(|(entry_index, row)| (sort_prefix(row), entry_index)).collect();
     order.sort_unstable_by(|a, b| {
-        let by_key = || key(&marks[a.1 as usize]).cmp(key(&marks[b.1 as usize]));
+        let by_key = || key(&entries[a.1 as usize]).cmp(key(&entries[b.1 as usize]));
         a.0.cmp(&b.0).then_with(by_key).then(a.1.cmp(&b.1))
     });
-    order.into_iter().map(|(_, number)| number).collect()
+    order.into_iter().map(|(_, entry_index)| entry_index).collect()
 }
 
 impl<V: ValueStore> Keyspace<V> {

@@ -39,10 +39,10 @@ pub fn check_put(request: &PutRequest) -> Result<(), KeyspaceError> {
 pub fn check_txn(request: &TxnRequest, max_ops: usize) -> Result<(), KeyspaceError> {
     check_txn_requests(request, max_ops)?;
     // Run the superlinear checks only once the size is known to be bounded.
-    changes_of(&request.success)?;
-    changes_of(&request.failure)?;
-    check_gone(&request.success, None)?;
-    check_gone(&request.failure, None)?;
+    write_set(&request.success)?;
+    write_set(&request.failure)?;
+    check_put_after_open_delete(&request.success, None)?;
+    check_put_after_open_delete(&request.failure, None)?;
     Ok(())
 }
 
@@ -53,7 +53,7 @@ fn check_key(key: &Bytes) -> Result<(), KeyspaceError> {
 fn check_txn_requests(request: &TxnRequest, max_ops: usize) -> Result<(), KeyspaceError> {
     let ops = request.compare.len().max(request.success.len()).max(request.failure.len());
     // An empty level consumes no budget. The codec limits the nesting depth.
-    let Some(left) = max_ops.checked_sub(ops) else { return Err(KeyspaceError::TooManyOps) };
+    let Some(remaining) = max_ops.checked_sub(ops) else { return Err(KeyspaceError::TooManyOps) };
     for compare in &request.compare {
         check_key(&compare.key)?;
     }
@@ -62,7 +62,7 @@ fn check_txn_requests(request: &TxnRequest, max_ops: usize) -> Result<(), Keyspa
             Op::Range(range) => check_range(range)?,
             Op::Put(put) => check_put(put)?,
             Op::DeleteRange(delete) => check_delete_range(delete)?,
-            Op::Txn(txn) => check_txn_requests(txn, left)?,
+            Op::Txn(txn) => check_txn_requests(txn, remaining)?,
             Op::Empty => return Err(KeyspaceError::KeyNotFound),
         }
     }
@@ -94,41 +94,41 @@ impl<'a> DeletedSpans<'a> {
         }
     }
 
-    fn add_span(&mut self, mut first: &'a [u8], mut end: &'a [u8]) {
+    fn add_span(&mut self, mut start: &'a [u8], mut end: &'a [u8]) {
         // Merge overlapping and adjacent spans. They are disjoint, so each is merged once.
-        while let Some((other_first, other_end)) = self.span_before(end) {
-            if other_end < first {
+        while let Some((other_start, other_end)) = self.span_before(end) {
+            if other_end < start {
                 break;
             }
-            self.spans.remove(other_first);
-            first = first.min(other_first);
+            self.spans.remove(other_start);
+            start = start.min(other_start);
             end = end.max(other_end);
         }
-        self.spans.insert(first, end);
+        self.spans.insert(start, end);
     }
 
     fn union(&mut self, other: DeletedSpans<'a>) {
         self.single.extend(other.single);
-        for (first, end) in other.spans {
-            self.add_span(first, end);
+        for (start, end) in other.spans {
+            self.add_span(start, end);
         }
     }
 
-    fn cover(&self, key: &[u8]) -> bool {
+    fn contains(&self, key: &[u8]) -> bool {
         self.single.contains(key) || self.span_before(key).is_some_and(|(_, end)| key < end)
     }
 
     /// The last span that begins at or before `key`.
     fn span_before(&self, key: &[u8]) -> Option<(&'a [u8], &'a [u8])> {
         let bounds = (Bound::Unbounded, Bound::Included(key));
-        self.spans.range::<[u8], _>(bounds).next_back().map(|(&first, &end)| (first, end))
+        self.spans.range::<[u8], _>(bounds).next_back().map(|(&start, &end)| (start, end))
     }
 }
 
 /// Computes the write set of `ops`. Fails if a key may be put twice, or both put and deleted. Deletes may overlap. The branches
 /// of a nested transaction are mutually exclusive, so both may put the same key. As in etcd, a put in one nested transaction does
 /// not conflict with a delete in a later one.
-fn changes_of(ops: &[Op]) -> Result<TxnWriteSet<'_>, KeyspaceError> {
+fn write_set(ops: &[Op]) -> Result<TxnWriteSet<'_>, KeyspaceError> {
     let mut changes = TxnWriteSet::default();
     for op in ops {
         if let Op::DeleteRange(delete) = op {
@@ -137,21 +137,21 @@ fn changes_of(ops: &[Op]) -> Result<TxnWriteSet<'_>, KeyspaceError> {
     }
     for op in ops {
         let Op::Txn(txn) = op else { continue };
-        let then = changes_of(&txn.success)?;
-        let otherwise = changes_of(&txn.failure)?;
-        for &key in then.puts.iter().chain(&otherwise.puts) {
-            if changes.puts.contains(key) || changes.deletes.cover(key) {
+        let on_success = write_set(&txn.success)?;
+        let on_failure = write_set(&txn.failure)?;
+        for &key in on_success.puts.iter().chain(&on_failure.puts) {
+            if changes.puts.contains(key) || changes.deletes.contains(key) {
                 return Err(KeyspaceError::DuplicateKey);
             }
         }
-        changes.puts.extend(then.puts);
-        changes.puts.extend(otherwise.puts);
-        changes.deletes.union(then.deletes);
-        changes.deletes.union(otherwise.deletes);
+        changes.puts.extend(on_success.puts);
+        changes.puts.extend(on_failure.puts);
+        changes.deletes.union(on_success.deletes);
+        changes.deletes.union(on_failure.deletes);
     }
     for op in ops {
         let Op::Put(put) = op else { continue };
-        if changes.deletes.cover(&put.key) || !changes.puts.insert(&put.key[..]) {
+        if changes.deletes.contains(&put.key) || !changes.puts.insert(&put.key[..]) {
             return Err(KeyspaceError::DuplicateKey);
         }
     }
@@ -163,15 +163,22 @@ fn changes_of(ops: &[Op]) -> Result<TxnWriteSet<'_>, KeyspaceError> {
 /// compaction at exactly that revision loses the new value, and reading it crashes them.
 ///
 /// All keys from `deleted_from` on are already deleted. Returns the updated bound after `ops`.
-fn check_gone<'a>(ops: &'a [Op], mut gone: Option<&'a [u8]>) -> Result<Option<&'a [u8]>, KeyspaceError> {
-    let earlier = |a: Option<&'a [u8]>, b: Option<&'a [u8]>| if a.is_some() && b.is_some() { a.min(b) } else { a.or(b) };
+fn check_put_after_open_delete<'a>(ops: &'a [Op], mut deleted_from: Option<&'a [u8]>) -> Result<Option<&'a [u8]>, KeyspaceError> {
+    let min_bound = |a: Option<&'a [u8]>, b: Option<&'a [u8]>| if a.is_some() && b.is_some() { a.min(b) } else { a.or(b) };
     for op in ops {
         match op {
-            Op::DeleteRange(delete) if delete.range_end[..] == *b"\0" => gone = earlier(gone, Some(&delete.key)),
-            Op::Put(put) if gone.is_some_and(|first| first <= &put.key[..]) => return Err(KeyspaceError::DuplicateKey),
-            Op::Txn(txn) => gone = earlier(check_gone(&txn.success, gone)?, check_gone(&txn.failure, gone)?),
+            Op::DeleteRange(delete) if delete.range_end[..] == *b"\0" => {
+                deleted_from = min_bound(deleted_from, Some(&delete.key))
+            }
+            Op::Put(put) if deleted_from.is_some_and(|start| start <= &put.key[..]) => return Err(KeyspaceError::DuplicateKey),
+            Op::Txn(txn) => {
+                deleted_from = min_bound(
+                    check_put_after_open_delete(&txn.success, deleted_from)?,
+                    check_put_after_open_delete(&txn.failure, deleted_from)?,
+                )
+            }
             Op::Put(_) | Op::DeleteRange(_) | Op::Range(_) | Op::Empty => {}
         }
     }
-    Ok(gone)
+    Ok(deleted_from)
 }

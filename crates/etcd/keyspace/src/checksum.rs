@@ -23,7 +23,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_standard_check_value() {
+    fn matches_standard_check_value() {
         let mut checksum = Checksum::new();
         checksum.update(b"12345");
         checksum.update(b"6789");
@@ -31,15 +31,15 @@ mod tests {
     }
 
     #[test]
-    fn it_does_not_matter_how_the_bytes_come() {
+    fn result_is_independent_of_chunking() {
         let bytes: alloc::vec::Vec<u8> = (0..100u8).map(|i| i.wrapping_mul(37)).collect();
         let mut one_by_one = Checksum::new();
         bytes.iter().for_each(|&byte| one_by_one.update(&[byte]));
-        for cut in 0..bytes.len() {
+        for split in 0..bytes.len() {
             let mut checksum = Checksum::new();
-            checksum.update(&bytes[..cut]);
-            checksum.update(&bytes[cut..]);
-            assert_eq!(checksum.value(), one_by_one.value(), "split at {cut}");
+            checksum.update(&bytes[..split]);
+            checksum.update(&bytes[split..]);
+            assert_eq!(checksum.value(), one_by_one.value(), "split at {split}");
         }
     }
 }

@@ -50,7 +50,7 @@ pub enum Command {
     /// Reads or changes users and roles.
     Auth(AuthRequest),
     /// A command on behalf of a user. Permissions are checked when it is applied. Never nested.
-    By(Caller, Box<Command>),
+    AsUser(Caller, Box<Command>),
     /// The name of a command that this version cannot apply. The codec rejects these, because skipping one would make members
     /// diverge. If applied anyway, it fails with [`crate::KeyspaceError::Unsupported`] and has no effect.
     Unsupported(String),
@@ -58,9 +58,9 @@ pub enum Command {
 
 impl Command {
     /// The command without its [`Command::AsUser`] wrapper.
-    pub fn wanted(&self) -> &Command {
+    pub fn inner(&self) -> &Command {
         match self {
-            Command::By(_, command) => command,
+            Command::AsUser(_, command) => command,
             command => command,
         }
     }

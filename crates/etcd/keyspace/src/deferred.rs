@@ -5,7 +5,8 @@
 
 use crate::write::WriteInProgress;
 use crate::{
-    Answer, Command, DeleteRangeRequest, KeyRange, KeyValue, Op, OpAnswer, RangeRequest, Revision, TxnRequest, ValueStore,
+    Command, DeleteRangeRequest, KeyRange, KeyValue, KeyspaceResponse, Op, OpResult, RangeRequest, Revision, TxnRequest,
+    ValueStore,
 };
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -16,8 +17,8 @@ const SHORT_SCAN_KEYS: i64 = 1_000;
 
 /// A command's response with some keys still unread. [`crate::ReadView::begin_deferred`] reads them.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct DeferredAnswer {
-    pub(crate) answer: Answer,
+pub struct DeferredResponse {
+    pub(crate) response: KeyspaceResponse,
     /// One entry per list in [`KeyspaceResponse::key_lists`]. `None` if that list is complete.
     pub(crate) reads: Vec<Option<DeferredRead>>,
 }
@@ -39,7 +40,7 @@ pub struct KeyList<'a> {
     pub(crate) more: Option<&'a mut bool>,
 }
 
-impl DeferredAnswer {
+impl DeferredResponse {
     /// See [`crate::Query::is_scan`].
     pub fn is_scan(&self) -> bool {
         self.reads.iter().flatten().any(|read| !read.request.is_in_key_order() && read.count > SHORT_SCAN_KEYS)
@@ -49,7 +50,7 @@ impl DeferredAnswer {
 impl Command {
     /// Whether the command reads multi-key ranges, which may be deferred.
     pub fn may_defer(&self) -> bool {
-        match self.wanted() {
+        match self.inner() {
             Command::DeleteRange(deletion) => deletion.reads_span(),
             Command::Txn(txn) => txn.reads_spans(),
             _ => false,
@@ -74,30 +75,34 @@ impl TxnRequest {
     }
 }
 
-impl Answer {
+impl KeyspaceResponse {
     /// The key lists of all ranges and deletes at any depth, in request order.
     pub fn key_lists(&mut self) -> Vec<KeyList<'_>> {
         match self {
-            Answer::Range(range) => Vec::from([KeyList { kvs: &mut range.kvs, more: Some(&mut range.more) }]),
-            Answer::DeleteRange(deletion) => Vec::from([KeyList { kvs: &mut deletion.prev_kvs, more: None }]),
-            Answer::Txn(txn) => key_lists(&mut txn.responses),
+            KeyspaceResponse::Range(range) => Vec::from([KeyList { kvs: &mut range.kvs, more: Some(&mut range.more) }]),
+            KeyspaceResponse::DeleteRange(deletion) => Vec::from([KeyList { kvs: &mut deletion.prev_kvs, more: None }]),
+            KeyspaceResponse::Txn(txn) => key_lists(&mut txn.responses),
             _ => Vec::new(),
         }
     }
 
-    pub(crate) fn with_deferred(self, reads: Vec<Option<DeferredRead>>) -> Answer {
-        if reads.iter().all(Option::is_none) { self } else { Answer::Deferred(Box::new(DeferredAnswer { answer: self, reads })) }
+    pub(crate) fn with_deferred(self, reads: Vec<Option<DeferredRead>>) -> KeyspaceResponse {
+        if reads.iter().all(Option::is_none) {
+            self
+        } else {
+            KeyspaceResponse::Deferred(Box::new(DeferredResponse { response: self, reads }))
+        }
     }
 }
 
-fn key_lists(ops: &mut [OpAnswer]) -> Vec<KeyList<'_>> {
+fn key_lists(ops: &mut [OpResult]) -> Vec<KeyList<'_>> {
     let mut lists = Vec::new();
     for op in ops {
         match op {
-            OpAnswer::Range(range) => lists.push(KeyList { kvs: &mut range.kvs, more: Some(&mut range.more) }),
-            OpAnswer::DeleteRange(deletion) => lists.push(KeyList { kvs: &mut deletion.prev_kvs, more: None }),
-            OpAnswer::Txn(txn) => lists.append(&mut key_lists(&mut txn.responses)),
-            OpAnswer::Put(_) | OpAnswer::Empty => {}
+            OpResult::Range(range) => lists.push(KeyList { kvs: &mut range.kvs, more: Some(&mut range.more) }),
+            OpResult::DeleteRange(deletion) => lists.push(KeyList { kvs: &mut deletion.prev_kvs, more: None }),
+            OpResult::Txn(txn) => lists.append(&mut key_lists(&mut txn.responses)),
+            OpResult::Put(_) | OpResult::Empty => {}
         }
     }
     lists
@@ -116,15 +121,15 @@ impl<V: ValueStore> WriteInProgress<'_, V> {
             Revision { main, sub } => Revision::new(main, sub - 1),
         };
         let count = self.keyspace.index.count(KeyRange::new(&request.key, &request.range_end), upto.main);
-        if let Some(left) = self.keyspace.undeferred_keys_left.checked_sub(request.keys_to_find().min(count as usize)) {
-            self.keyspace.undeferred_keys_left = left;
+        if let Some(remaining) = self.keyspace.inline_read_keys_left.checked_sub(request.scan_limit().min(count as usize)) {
+            self.keyspace.inline_read_keys_left = remaining;
             return None;
         }
         Some(DeferredRead { request: request.clone(), upto, count })
     }
 
     /// Like `defer_range`, for the previous values of a delete that has not started yet.
-    pub(crate) fn defer_previous(&mut self, request: &DeleteRangeRequest) -> Option<DeferredRead> {
+    pub(crate) fn defer_prev_kvs(&mut self, request: &DeleteRangeRequest) -> Option<DeferredRead> {
         let DeleteRangeRequest { key, range_end, prev_kv: true } = request else { return None };
         self.defer_range(&RangeRequest { key: key.clone(), range_end: range_end.clone(), ..RangeRequest::default() })
     }

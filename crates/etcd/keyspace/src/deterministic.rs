@@ -15,16 +15,16 @@
 //! if true   then [ the transaction ]   else [ a put of one of its keys, or one of its deletes ]
 //! ```
 
-use crate::{DeleteRangeRequest, Op, OpAnswer, PutRequest, TxnAnswer, TxnRequest};
+use crate::{DeleteRangeRequest, Op, OpResult, PutRequest, TxnRequest, TxnResult};
 use alloc::vec::Vec;
 use bytes::Bytes;
 
 impl TxnRequest {
     /// Whether members could diverge if this transaction were logged unwrapped.
-    pub fn is_read_differently(&self, judged: bool) -> bool {
-        let mut outermost = self.success.iter().chain(&self.failure);
-        let reads = outermost.clone().any(|op| matches!(op, Op::Range(range) if judged || range.revision != 0));
-        reads || (!outermost.any(|op| matches!(op, Op::Put(_))) && self.put_key().is_some())
+    pub fn may_diverge(&self, auth_enabled: bool) -> bool {
+        let mut top_level = self.success.iter().chain(&self.failure);
+        let reads = top_level.clone().any(|op| matches!(op, Op::Range(range) if auth_enabled || range.revision != 0));
+        reads || (!top_level.any(|op| matches!(op, Op::Put(_))) && self.first_put_key().is_some())
     }
 
     /// Wraps the transaction so that all members apply it identically. Use [`TxnResult::unwrapped`] on the result.
@@ -32,35 +32,35 @@ impl TxnRequest {
         // The failure branch never runs. It only marks the transaction as putting or deleting, and requires no additional
         // permissions.
         let put = |key: &Bytes| Op::Put(PutRequest { key: key.clone(), ..PutRequest::default() });
-        let sign = self.put_key().map(put).or_else(|| self.deletion().cloned().map(Op::DeleteRange));
-        let failure = sign.into_iter().collect();
+        let marker = self.first_put_key().map(put).or_else(|| self.first_delete().cloned().map(Op::DeleteRange));
+        let failure = marker.into_iter().collect();
         TxnRequest { compare: Vec::new(), success: Vec::from([Op::Txn(self)]), failure }
     }
 
     /// The first delete at any depth.
-    fn deletion(&self) -> Option<&DeleteRangeRequest> {
+    fn first_delete(&self) -> Option<&DeleteRangeRequest> {
         self.success.iter().chain(&self.failure).find_map(|op| match op {
             Op::DeleteRange(delete) => Some(delete),
-            Op::Txn(txn) => txn.deletion(),
+            Op::Txn(txn) => txn.first_delete(),
             Op::Put(_) | Op::Range(_) | Op::Empty => None,
         })
     }
 
     /// The key of the first put at any depth.
-    fn put_key(&self) -> Option<&Bytes> {
+    fn first_put_key(&self) -> Option<&Bytes> {
         self.success.iter().chain(&self.failure).find_map(|op| match op {
             Op::Put(put) => Some(&put.key),
-            Op::Txn(txn) => txn.put_key(),
+            Op::Txn(txn) => txn.first_put_key(),
             Op::Range(_) | Op::DeleteRange(_) | Op::Empty => None,
         })
     }
 }
 
-impl TxnAnswer {
+impl TxnResult {
     /// Extracts the client's result from that of a [`TxnRequest::wrapped`] transaction.
-    pub fn unwrapped(mut self) -> TxnAnswer {
+    pub fn unwrapped(mut self) -> TxnResult {
         match self.responses.pop() {
-            Some(OpAnswer::Txn(answer)) if self.responses.is_empty() => TxnAnswer { revision: self.revision, ..answer },
+            Some(OpResult::Txn(inner)) if self.responses.is_empty() => TxnResult { revision: self.revision, ..inner },
             other => panic!("expected exactly one nested transaction result, got {other:?}"),
         }
     }

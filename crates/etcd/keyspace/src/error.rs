@@ -98,7 +98,7 @@ impl fmt::Display for KeyspaceError {
             KeyspaceError::MemberNotLearner => "etcdserver: can only promote a learner member",
             KeyspaceError::TooManyLearners => "etcdserver: too many learner members in cluster",
             KeyspaceError::Auth(error) => return error.fmt(f),
-            KeyspaceError::Unsupported(what) => return write!(f, "etcdserver: {what} is not supported"),
+            KeyspaceError::Unsupported(feature) => return write!(f, "etcdserver: {feature} is not supported"),
         })
     }
 }

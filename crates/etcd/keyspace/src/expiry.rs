@@ -22,26 +22,26 @@ use consensus::Instant;
 use core::time::Duration;
 
 /// Maximum number of expired leases revoked per batch.
-const ENDED_AT_A_TIME: usize = 100;
+const REVOKE_BATCH_MAX: usize = 100;
 /// Interval between batches. Allows 1,000 revocations per second, like etcd's leaseRevokeRate, with one log entry each.
-const PAUSE: Duration = Duration::from_millis(100);
+const BATCH_INTERVAL: Duration = Duration::from_millis(100);
 /// Maximum expirations per second after a leader change: three quarters of the revocation rate (etcd's Promote). This leaves time
 /// to renew leases that were due together.
-const ENDING_A_SECOND: usize = 750;
+const FAILOVER_EXPIRY_RATE_MAX: usize = 750;
 /// Maximum number of leases per checkpoint, as in etcd.
-const CHECKPOINTED_AT_A_TIME: usize = 1000;
+const CHECKPOINT_BATCH_MAX: usize = 1000;
 /// Maximum interval between checkpoints of an idle lease, as in etcd.
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(300);
 /// Minimum interval between checkpoints of a lease.
 const CHECKPOINT_INTERVAL_MIN: Duration = Duration::from_secs(1);
 /// Delay before retrying a rejected revocation, such as during a CORRUPT alarm.
-const REFUSED_PAUSE: Duration = Duration::from_secs(3);
+const REVOKE_RETRY_DELAY: Duration = Duration::from_secs(3);
 
 /// Minimum stall that extends leases. Shorter ones are no worse than network latency.
-const HEARD_LATE: Duration = Duration::from_millis(100);
+const STALL_THRESHOLD: Duration = Duration::from_millis(100);
 
 /// Placeholder log index for a checkpoint that has not been proposed yet.
-const DECIDED: u64 = u64::MAX;
+const PENDING_CHECKPOINT: u64 = u64::MAX;
 
 /// Settings for the leader's lease timers. Not replicated.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -112,38 +112,38 @@ impl LeaseCounts {
 #[derive(Debug, Default)]
 pub(crate) struct LeaseExpiryTracker {
     pub(crate) settings: LeaseFailoverSettings,
-    pub(crate) tally: LeaseCounts,
+    pub(crate) counts: LeaseCounts,
     now: Instant,
-    leading: Option<LeaseTimers>,
+    timers: Option<LeaseTimers>,
     #[cfg(feature = "mutants")]
-    pub(crate) begins_whole: bool,
+    pub(crate) resets_ttls: bool,
 }
 
 /// A leader's timers: one for each lease.
 #[derive(Debug, Default)]
 struct LeaseTimers {
-    clocks: BTreeMap<i64, LeaseTimer>,
+    by_lease: BTreeMap<i64, LeaseTimer>,
     /// The next check time of each lease that has no pending revocation.
-    agenda: BTreeSet<(Instant, i64)>,
+    schedule: BTreeSet<(Instant, i64)>,
     /// Leases whose revocation this leader has proposed, for any reason, with its log index.
-    ending: BTreeMap<i64, u64>,
+    pending_revokes: BTreeMap<i64, u64>,
     /// Earliest time for the next batch.
-    rest: Instant,
+    next_batch_at: Instant,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct LeaseTimer {
-    ends: Instant,
+    expires_at: Instant,
     /// The lease's time in `schedule`. `None` if its revocation is pending.
-    look: Option<Instant>,
+    check_at: Option<Instant>,
     /// Log index of the lease's last checkpoint in this term, or [`PENDING_CHECKPOINT`] if it is not in the log yet.
-    noted: u64,
+    checkpoint_index: u64,
     /// This leader expired the lease.
     expired: bool,
 }
 
 impl LeaseExpiryTracker {
-    pub(crate) fn tell_time(&mut self, now: Instant) {
+    pub(crate) fn set_time(&mut self, now: Instant) {
         self.now = now;
     }
 
@@ -152,97 +152,97 @@ impl LeaseExpiryTracker {
     }
 
     /// Extends every lease by the duration of a stall that blocked keep-alives.
-    pub(crate) fn hold(&mut self, time: Duration) {
-        if time < HEARD_LATE {
+    pub(crate) fn extend_all(&mut self, stall: Duration) {
+        if stall < STALL_THRESHOLD {
             return;
         }
-        let Some(clocks) = &mut self.leading else { return };
-        for clock in clocks.clocks.values_mut() {
-            clock.ends = clock.ends + time;
-            clock.look = clock.look.map(|look| look + time);
+        let Some(timers) = &mut self.timers else { return };
+        for timer in timers.by_lease.values_mut() {
+            timer.expires_at = timer.expires_at + stall;
+            timer.check_at = timer.check_at.map(|check_at| check_at + stall);
         }
-        clocks.agenda = clocks.agenda.iter().map(|&(look, id)| (look + time, id)).collect();
+        timers.schedule = timers.schedule.iter().map(|&(check_at, id)| (check_at + stall, id)).collect();
     }
 
     /// Starts the timers on becoming leader, from each lease's checkpointed TTL plus the extension.
-    pub(crate) fn lead(&mut self, now: Instant, leases: &Leases) {
+    pub(crate) fn promote(&mut self, now: Instant, leases: &Leases) {
         self.now = now;
         let settings = self.settings;
-        let left = |terms: StoredLeaseTtl| if self.begins_whole() { terms.ttl } else { terms.left() };
-        let mut ends: Vec<(Instant, i64)> =
-            leases.terms().map(|(id, terms)| (now + seconds(left(terms).max(1)) + settings.extension, id)).collect();
-        ends.sort_unstable();
-        for later in ENDING_A_SECOND..ends.len() {
-            ends[later].0 = ends[later].0.max(ends[later - ENDING_A_SECOND].0 + Duration::from_secs(1));
+        let remaining_secs = |stored: StoredLeaseTtl| if self.resets_ttls() { stored.ttl } else { stored.effective_ttl() };
+        let mut expiry: Vec<(Instant, i64)> =
+            leases.ttls().map(|(id, stored)| (now + seconds(remaining_secs(stored).max(1)) + settings.extension, id)).collect();
+        expiry.sort_unstable();
+        for index in FAILOVER_EXPIRY_RATE_MAX..expiry.len() {
+            expiry[index].0 = expiry[index].0.max(expiry[index - FAILOVER_EXPIRY_RATE_MAX].0 + Duration::from_secs(1));
         }
-        let mut clocks = LeaseTimers::default();
-        for (ends, id) in ends {
-            clocks.set(id, ends, now, settings.checkpoints);
+        let mut timers = LeaseTimers::default();
+        for (expiry, id) in expiry {
+            timers.set(id, expiry, now, settings.checkpoints);
         }
-        self.leading = Some(clocks);
+        self.timers = Some(timers);
     }
 
     /// Injected bug for mutation testing: a new leader resets every lease to its full TTL.
-    fn begins_whole(&self) -> bool {
+    fn resets_ttls(&self) -> bool {
         #[cfg(feature = "mutants")]
-        return self.begins_whole;
+        return self.resets_ttls;
         #[cfg(not(feature = "mutants"))]
         false
     }
 
     /// Discards all timers on losing leadership.
-    pub(crate) fn abandon(&mut self) {
-        self.leading = None;
+    pub(crate) fn demote(&mut self) {
+        self.timers = None;
     }
 
-    pub(crate) fn granted(&mut self, id: i64, ttl: i64) {
-        self.tally.grant(ttl);
-        let Some(clocks) = &mut self.leading else { return };
-        clocks.set(id, self.now + seconds(ttl), self.now, self.settings.checkpoints);
+    pub(crate) fn on_granted(&mut self, id: i64, ttl: i64) {
+        self.counts.grant(ttl);
+        let Some(timers) = &mut self.timers else { return };
+        timers.set(id, self.now + seconds(ttl), self.now, self.settings.checkpoints);
         // A client proposed the revocation before the grant was applied.
-        if clocks.ending.contains_key(&id) {
-            clocks.look_no_more(id);
+        if timers.pending_revokes.contains_key(&id) {
+            timers.unschedule(id);
         }
     }
 
     /// Called when the revocation at `index` is applied, whether or not it succeeds.
-    pub(crate) fn ending(&mut self, id: i64, index: u64) {
-        if let Some(clocks) = &mut self.leading
-            && clocks.ending.get(&id).is_some_and(|&last| last <= index)
+    pub(crate) fn on_revoke_applied(&mut self, id: i64, index: u64) {
+        if let Some(timers) = &mut self.timers
+            && timers.pending_revokes.get(&id).is_some_and(|&last| last <= index)
         {
-            clocks.ending.remove(&id);
+            timers.pending_revokes.remove(&id);
         }
     }
 
-    pub(crate) fn ended(&mut self, id: i64) {
-        self.tally.revoked += 1;
-        if let Some(clock) = self.leading.as_mut().and_then(|clocks| clocks.remove(id)) {
-            self.tally.expired += u64::from(clock.expired);
+    pub(crate) fn on_revoked(&mut self, id: i64) {
+        self.counts.revoked += 1;
+        if let Some(timer) = self.timers.as_mut().and_then(|timers| timers.remove(id)) {
+            self.counts.expired += u64::from(timer.expired);
         }
     }
 
     /// Schedules a retry after a revocation was rejected.
-    pub(crate) fn not_ended(&mut self, id: i64) {
-        if let Some(clocks) = &mut self.leading
-            && !clocks.ending.contains_key(&id)
+    pub(crate) fn on_revoke_rejected(&mut self, id: i64) {
+        if let Some(timers) = &mut self.timers
+            && !timers.pending_revokes.contains_key(&id)
         {
-            clocks.look_again(id, self.now + REFUSED_PAUSE);
+            timers.reschedule(id, self.now + REVOKE_RETRY_DELAY);
         }
     }
 
     /// Records that a command was proposed at `index`. A lease with a pending revocation, from any source, must not be revoked
     /// again: by then a new lease might have the same id.
-    pub(crate) fn proposed(&mut self, index: u64, command: &Command) {
-        let Some(clocks) = &mut self.leading else { return };
+    pub(crate) fn on_proposed(&mut self, index: u64, command: &Command) {
+        let Some(timers) = &mut self.timers else { return };
         match command {
             Command::LeaseRevoke { id } => {
-                clocks.ending.insert(*id, index);
-                clocks.look_no_more(*id);
+                timers.pending_revokes.insert(*id, index);
+                timers.unschedule(*id);
             }
             Command::LeaseCheckpoint(checkpoints) => {
-                for noted in checkpoints.iter().filter(|checkpoint| checkpoint.remaining_ttl > 0) {
-                    if let Some(clock) = clocks.clocks.get_mut(&noted.id) {
-                        clock.noted = index;
+                for checkpoint in checkpoints.iter().filter(|checkpoint| checkpoint.remaining_ttl > 0) {
+                    if let Some(timer) = timers.by_lease.get_mut(&checkpoint.id) {
+                        timer.checkpoint_index = index;
                     }
                 }
             }
@@ -251,38 +251,39 @@ impl LeaseExpiryTracker {
     }
 
     /// Handles a keep-alive. Call only after leadership is confirmed. `applied` is the last applied index.
-    pub(crate) fn renew(&mut self, id: i64, terms: StoredLeaseTtl, applied: u64) -> Renewal {
-        let Some(clocks) = &mut self.leading else { return Renewal::NotLeader };
-        let Some(&clock) = clocks.clocks.get(&id) else { return Renewal::NotLeader };
+    pub(crate) fn renew(&mut self, id: i64, stored: StoredLeaseTtl, applied: u64) -> Renewal {
+        let Some(timers) = &mut self.timers else { return Renewal::NotLeader };
+        let Some(&timer) = timers.by_lease.get(&id) else { return Renewal::NotLeader };
         // etcd's Renew waits for an expired lease to be revoked, whether or not the revocation has been issued yet.
-        if clock.ends <= self.now {
+        if timer.expires_at <= self.now {
             return Renewal::Expired;
         }
         // A lease with a pending revocation is not rescheduled.
-        clocks.renew(id, self.now + seconds(terms.ttl), self.now, self.settings.checkpoints);
-        self.tally.renewed += 1;
-        Renewal::Renewed { ttl: terms.ttl, checkpointed: terms.remaining_ttl > 0 || clock.noted > applied }
+        timers.renew(id, self.now + seconds(stored.ttl), self.now, self.settings.checkpoints);
+        self.counts.renewed += 1;
+        Renewal::Renewed { ttl: stored.ttl, checkpointed: stored.remaining_ttl > 0 || timer.checkpoint_index > applied }
     }
 
     /// Seconds until expiry, truncated toward zero and negative if overdue. `None` unless this member is the leader.
-    pub(crate) fn left(&self, id: i64) -> Option<i64> {
-        let clock = self.leading.as_ref()?.clocks.get(&id)?;
-        let (left, over) = (clock.ends.since(self.now).as_secs(), self.now.since(clock.ends).as_secs());
-        Some(left as i64 - over as i64)
+    pub(crate) fn remaining_secs(&self, id: i64) -> Option<i64> {
+        let timer = self.timers.as_ref()?.by_lease.get(&id)?;
+        let (remaining_secs, overdue_secs) =
+            (timer.expires_at.since(self.now).as_secs(), self.now.since(timer.expires_at).as_secs());
+        Some(remaining_secs as i64 - overdue_secs as i64)
     }
 
     /// Orders leases as etcd lists them: by remaining TTL on the leader, by id elsewhere.
-    pub(crate) fn in_order(&self, ids: impl Iterator<Item = i64>) -> Vec<i64> {
+    pub(crate) fn sorted_by_expiry(&self, ids: impl Iterator<Item = i64>) -> Vec<i64> {
         let mut ids: Vec<i64> = ids.collect();
-        if let Some(clocks) = &self.leading {
-            ids.sort_by_key(|id| clocks.clocks.get(id).map(|clock| clock.ends));
+        if let Some(timers) = &self.timers {
+            ids.sort_by_key(|id| timers.by_lease.get(id).map(|timer| timer.expires_at));
         }
         ids
     }
 
     pub(crate) fn deadline(&self) -> Instant {
-        let look = self.leading.as_ref().and_then(|clocks| Some((clocks.agenda.first()?.0, clocks.rest)));
-        look.map_or(Instant::NEVER, |(look, rest)| look.max(rest))
+        let check_at = self.timers.as_ref().and_then(|timers| Some((timers.schedule.first()?.0, timers.next_batch_at)));
+        check_at.map_or(Instant::NEVER, |(check_at, next_batch_at)| check_at.max(next_batch_at))
     }
 
     /// Returns the revocations and checkpoints to propose now.
@@ -290,89 +291,89 @@ impl LeaseExpiryTracker {
         self.now = now;
         let mut due = Vec::new();
         let mut checkpoints = Vec::new();
-        let Some(clocks) = &mut self.leading else { return due };
-        if now < clocks.rest {
+        let Some(timers) = &mut self.timers else { return due };
+        if now < timers.next_batch_at {
             return due;
         }
-        while due.len() < ENDED_AT_A_TIME
-            && checkpoints.len() < CHECKPOINTED_AT_A_TIME
-            && let Some(&(look, id)) = clocks.agenda.first()
-            && look <= now
+        while due.len() < REVOKE_BATCH_MAX
+            && checkpoints.len() < CHECKPOINT_BATCH_MAX
+            && let Some(&(check_at, id)) = timers.schedule.first()
+            && check_at <= now
         {
-            let ends = clocks.clocks[&id].ends;
-            if ends <= now {
-                clocks.look_no_more(id);
-                clocks.expire(id);
+            let expires_at = timers.by_lease[&id].expires_at;
+            if expires_at <= now {
+                timers.unschedule(id);
+                timers.expire(id);
                 due.push(Command::LeaseRevoke { id });
                 continue;
             }
-            clocks.look_again(id, next_look(now, ends, self.settings.checkpoints));
-            let remaining_ttl = ceil(ends.since(now));
-            if self.settings.checkpoints && leases.get(id).is_some_and(|terms| remaining_ttl < terms.left()) {
+            timers.reschedule(id, next_check_at(now, expires_at, self.settings.checkpoints));
+            let remaining_ttl = ceil_secs(expires_at.since(now));
+            if self.settings.checkpoints && leases.get(id).is_some_and(|stored| remaining_ttl < stored.effective_ttl()) {
                 checkpoints.push(LeaseCheckpoint { id, remaining_ttl });
-                clocks.note_decided(id);
+                timers.mark_checkpoint_pending(id);
             }
         }
         if !checkpoints.is_empty() {
             due.push(Command::LeaseCheckpoint(checkpoints));
         }
-        clocks.rest = now + PAUSE;
+        timers.next_batch_at = now + BATCH_INTERVAL;
         due
     }
 }
 
 impl LeaseTimers {
-    fn set(&mut self, id: i64, ends: Instant, now: Instant, checkpoints: bool) {
-        let look = next_look(now, ends, checkpoints);
-        self.clocks.insert(id, LeaseTimer { ends, look: Some(look), noted: 0, expired: false });
-        self.agenda.insert((look, id));
+    fn set(&mut self, id: i64, expires_at: Instant, now: Instant, checkpoints: bool) {
+        let check_at = next_check_at(now, expires_at, checkpoints);
+        self.by_lease.insert(id, LeaseTimer { expires_at, check_at: Some(check_at), checkpoint_index: 0, expired: false });
+        self.schedule.insert((check_at, id));
     }
 
-    fn renew(&mut self, id: i64, ends: Instant, now: Instant, checkpoints: bool) {
-        let Some(clock) = self.clocks.get_mut(&id) else { return };
-        clock.ends = ends;
-        if clock.look.is_some() {
-            self.look_again(id, next_look(now, ends, checkpoints));
+    fn renew(&mut self, id: i64, expires_at: Instant, now: Instant, checkpoints: bool) {
+        let Some(timer) = self.by_lease.get_mut(&id) else { return };
+        timer.expires_at = expires_at;
+        if timer.check_at.is_some() {
+            self.reschedule(id, next_check_at(now, expires_at, checkpoints));
         }
     }
 
-    fn look_again(&mut self, id: i64, at: Instant) {
-        self.look_no_more(id);
-        if let Some(clock) = self.clocks.get_mut(&id) {
-            clock.look = Some(at);
-            self.agenda.insert((at, id));
+    fn reschedule(&mut self, id: i64, at: Instant) {
+        self.unschedule(id);
+        if let Some(timer) = self.by_lease.get_mut(&id) {
+            timer.check_at = Some(at);
+            self.schedule.insert((at, id));
         }
     }
 
-    fn look_no_more(&mut self, id: i64) {
-        if let Some(look) = self.clocks.get_mut(&id).and_then(|clock| clock.look.take()) {
-            self.agenda.remove(&(look, id));
+    fn unschedule(&mut self, id: i64) {
+        if let Some(check_at) = self.by_lease.get_mut(&id).and_then(|timer| timer.check_at.take()) {
+            self.schedule.remove(&(check_at, id));
         }
     }
 
     fn expire(&mut self, id: i64) {
-        if let Some(clock) = self.clocks.get_mut(&id) {
-            clock.expired = true;
+        if let Some(timer) = self.by_lease.get_mut(&id) {
+            timer.expired = true;
         }
     }
 
     /// A checkpoint that is not logged yet would still shorten a renewal that arrives before it.
-    fn note_decided(&mut self, id: i64) {
-        if let Some(clock) = self.clocks.get_mut(&id) {
-            clock.noted = DECIDED;
+    fn mark_checkpoint_pending(&mut self, id: i64) {
+        if let Some(timer) = self.by_lease.get_mut(&id) {
+            timer.checkpoint_index = PENDING_CHECKPOINT;
         }
     }
 
     fn remove(&mut self, id: i64) -> Option<LeaseTimer> {
-        self.look_no_more(id);
-        self.clocks.remove(&id)
+        self.unschedule(id);
+        self.by_lease.remove(&id)
     }
 }
 
 /// The next checkpoint time, after half the remaining TTL, or else the expiry time.
-fn next_look(now: Instant, ends: Instant, checkpoints: bool) -> Instant {
-    let pause = (ends.since(now) / 2).min(CHECKPOINT_INTERVAL);
-    if checkpoints && pause >= CHECKPOINT_INTERVAL_MIN { now + pause } else { ends }
+fn next_check_at(now: Instant, expires_at: Instant, checkpoints: bool) -> Instant {
+    let interval = (expires_at.since(now) / 2).min(CHECKPOINT_INTERVAL);
+    if checkpoints && interval >= CHECKPOINT_INTERVAL_MIN { now + interval } else { expires_at }
 }
 
 fn seconds(seconds: i64) -> Duration {
@@ -380,8 +381,8 @@ fn seconds(seconds: i64) -> Duration {
 }
 
 /// Rounds up to whole seconds, so that a checkpoint never expires a lease early.
-fn ceil(span: Duration) -> i64 {
-    i64::try_from(span.as_secs()).unwrap_or(i64::MAX).saturating_add(i64::from(span.subsec_nanos() > 0))
+fn ceil_secs(duration: Duration) -> i64 {
+    i64::try_from(duration.as_secs()).unwrap_or(i64::MAX).saturating_add(i64::from(duration.subsec_nanos() > 0))
 }
 
 #[cfg(test)]
@@ -389,20 +390,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn grants_are_counted_by_how_long_they_are() {
-        let mut tally = LeaseCounts::default();
+    fn grants_are_bucketed_by_ttl() {
+        let mut counts = LeaseCounts::default();
         for ttl in [1, 2, 3, 4, 1 << 23, (1 << 23) + 1, 9_000_000_000] {
-            tally.grant(ttl);
+            counts.grant(ttl);
         }
         let mut ttls = [0; TTL_BUCKETS + 1];
         (ttls[0], ttls[1], ttls[2], ttls[23], ttls[24]) = (1, 1, 2, 1, 2);
-        assert_eq!((tally.granted, tally.ttls), (7, ttls));
+        assert_eq!((counts.granted, counts.ttls), (7, ttls));
     }
 
     #[test]
-    fn what_is_left_is_rounded_up() {
-        assert_eq!(ceil(Duration::from_millis(2001)), 3);
-        assert_eq!(ceil(Duration::from_secs(2)), 2);
-        assert_eq!(ceil(Duration::ZERO), 0);
+    fn remaining_ttl_is_rounded_up() {
+        assert_eq!(ceil_secs(Duration::from_millis(2001)), 3);
+        assert_eq!(ceil_secs(Duration::from_secs(2)), 2);
+        assert_eq!(ceil_secs(Duration::ZERO), 0);
     }
 }

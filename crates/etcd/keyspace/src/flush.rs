@@ -34,11 +34,11 @@ impl<V: ValueStore> Keyspace<V> {
     pub fn flush(&mut self) -> FlushBatch {
         assert!(!self.is_unfinished(), "cannot flush a partially applied command");
         let UnwrittenChanges { changes, removed } = self.values.take_unwritten();
-        FlushBatch { applied: self.applied, head: self.head().into(), leases: self.leases.take_touched(), changes, removed }
+        FlushBatch { applied: self.applied, head: self.head().into(), leases: self.leases.take_dirty(), changes, removed }
     }
 
     /// Marks the last flush as durable.
     pub fn flushed(&mut self) {
-        self.values.written();
+        self.values.mark_durable();
     }
 }

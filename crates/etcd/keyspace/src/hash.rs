@@ -31,9 +31,9 @@ use bytes::Bytes;
 pub use row::etcd_row;
 
 /// Maximum number of cached compaction hashes (etcd: hashStorageMaxSize).
-const KEPT: usize = 10;
+const CACHED_HASHES_MAX: usize = 10;
 /// Row bytes per additional unit of budget.
-const ROW_BYTES: usize = 1024;
+const BYTES_PER_BUDGET_UNIT: usize = 1024;
 
 /// A checksum in progress.
 #[derive(Debug)]
@@ -46,10 +46,10 @@ pub struct HashInProgress {
     compacted: i64,
     /// The last revision to include.
     upto: i64,
-    of: HashSubject,
+    subject: HashSubject,
     stage: Stage,
     /// Only a tombstone exactly at `upto` remained.
-    only_deletion: bool,
+    only_tombstone: bool,
     checksum: Checksum,
 }
 
@@ -70,94 +70,91 @@ enum HashSubject {
     /// The history, for a compaction. In this case etcd counts a tombstone exactly at `upto` as retained.
     Compaction,
     /// The entire database. Holds the bytes that follow the history.
-    Whole(Vec<u8>),
+    Full(Vec<u8>),
 }
 
 /// The stage of a checksum in progress.
 #[derive(Debug)]
 enum Stage {
     /// Searching from this key for any key that exists at `upto`.
-    Exists(Bytes),
+    FindLiveKey(Bytes),
     /// Hashing rows from this revision. The flag records whether any key exists.
     Rows(Revision, bool),
-    Known(HashKv),
+    Done(HashKv),
 }
 
 impl<V: ValueStore> Keyspace<V> {
     /// Starts hashing the history up to a revision, or 0 for the current one. Must be paired with [`Keyspace::end_hash`].
-    pub fn begin_hash(&mut self, asked: i64) -> Result<HashInProgress, KeyspaceError> {
-        let mut hashing = match self.hashes.iter().find(|known| known.hash.hash_revision == asked) {
-            Some(known) => self.known(known.hash),
-            None => self.hashing(asked)?,
+    pub fn begin_hash(&mut self, requested: i64) -> Result<HashInProgress, KeyspaceError> {
+        let mut hash_state = match self.hashes.iter().find(|cached_hash| cached_hash.hash.hash_revision == requested) {
+            Some(cached_hash) => self.cached_hash(cached_hash.hash),
+            None => self.hash_state(requested)?,
         };
-        hashing.pin = Some(self.pin(hashing.compacted));
-        Ok(hashing)
+        hash_state.pin = Some(self.pin(hash_state.compacted));
+        Ok(hash_state)
     }
 
     /// Starts hashing the entire current database: `prefix`, all rows that survive the last compaction, and `suffix`. Must be
     /// paired with [`Keyspace::end_hash`].
-    pub fn begin_whole_hash(&mut self, before: &[u8], behind: Vec<u8>) -> HashInProgress {
+    pub fn begin_full_hash(&mut self, prefix: &[u8], suffix: Vec<u8>) -> HashInProgress {
         let mut checksum = Checksum::new();
-        checksum.update(before);
+        checksum.update(prefix);
         checksum.update(b"key");
         HashInProgress {
             pin: Some(self.pin(self.compacted)),
             revision: self.revision,
             compacted: self.compacted,
             upto: self.revision,
-            of: HashSubject::Whole(behind),
+            subject: HashSubject::Full(suffix),
             stage: Stage::Rows(Revision::default(), true),
-            only_deletion: false,
+            only_tombstone: false,
             checksum,
         }
     }
 
     /// Releases a hash started by [`Keyspace::begin_hash`], whether or not it completed.
-    pub fn end_hash(&mut self, hashing: HashInProgress) {
-        if let Some(pin) = hashing.pin {
+    pub fn end_hash(&mut self, hash_state: HashInProgress) {
+        if let Some(pin) = hash_state.pin {
             self.pins.remove(&pin);
         }
     }
 
     /// Computes the hash in one step. Bypasses the cached compaction hashes, so the result depends only on the log.
-    pub(crate) fn hash_kv(&self, asked: i64) -> Result<HashKv, KeyspaceError> {
-        let mut hashing = self.hashing(asked)?;
-        Ok(self
-            .view()
-            .hash_on(&mut hashing, &mut usize::MAX.clone())
-            .expect("budget is unlimited"))
+    pub(crate) fn hash_kv(&self, requested: i64) -> Result<HashKv, KeyspaceError> {
+        let mut hash_state = self.hash_state(requested)?;
+        Ok(self.view().advance_hash(&mut hash_state, &mut usize::MAX.clone()).expect("budget is unlimited"))
     }
 
-    fn hashing(&self, asked: i64) -> Result<HashInProgress, KeyspaceError> {
-        if asked > 0 && asked < self.compacted {
+    fn hash_state(&self, requested: i64) -> Result<HashInProgress, KeyspaceError> {
+        if requested > 0 && requested < self.compacted {
             return Err(KeyspaceError::Compacted);
         }
-        if asked > self.revision {
+        if requested > self.revision {
             return Err(KeyspaceError::FutureRevision);
         }
-        let upto = if asked == 0 { self.revision } else { asked };
+        let upto = if requested == 0 { self.revision } else { requested };
         Ok(HashInProgress {
             pin: None,
             revision: self.revision,
             compacted: self.compacted,
             upto,
-            of: HashSubject::History,
-            stage: Stage::Exists(Bytes::new()),
-            only_deletion: false,
+            subject: HashSubject::History,
+            stage: Stage::FindLiveKey(Bytes::new()),
+            only_tombstone: false,
             checksum: Checksum::new(),
         })
     }
 
-    fn known(&self, known: HashKv) -> HashInProgress {
-        let known = HashKv { revision: self.revision, ..known };
+    fn cached_hash(&self, cached_hash: HashKv) -> HashInProgress {
+        let cached_hash = HashKv { revision: self.revision, ..cached_hash };
         HashInProgress {
             pin: None,
             revision: self.revision,
             compacted: self.compacted,
-            upto: known.hash_revision,
-            of: HashSubject::Compaction,
-            stage: Stage::Known(known),
-            only_deletion: false,
+            upto: cached_hash.hash_revision,
+            subject: HashSubject::Compaction,
+            stage: Stage::Done(cached_hash),
+            only_tombstone: false,
             checksum: Checksum::new(),
         }
     }
@@ -169,9 +166,9 @@ impl<V: ValueStore> Keyspace<V> {
             revision: self.revision,
             compacted: previous,
             upto,
-            of: HashSubject::Compaction,
-            stage: Stage::Exists(Bytes::new()),
-            only_deletion: false,
+            subject: HashSubject::Compaction,
+            stage: Stage::FindLiveKey(Bytes::new()),
+            only_tombstone: false,
             checksum: Checksum::new(),
         }
     }
@@ -183,17 +180,17 @@ impl<V: ValueStore> Keyspace<V> {
     }
 
     /// Finishes a compaction hash and caches it, evicting the oldest if necessary.
-    pub fn end_compaction_hash(&mut self, hashing: HashInProgress, hash: HashKv) {
-        if self.hashes.len() == KEPT {
+    pub fn end_compaction_hash(&mut self, hash_state: HashInProgress, hash: HashKv) {
+        if self.hashes.len() == CACHED_HASHES_MAX {
             self.hashes.pop_front();
         }
-        self.hashes.push_back(CompactionHash { hash, comparable: !hashing.only_deletion });
-        self.end_hash(hashing);
+        self.hashes.push_back(CompactionHash { hash, comparable: !hash_state.only_tombstone });
+        self.end_hash(hash_state);
     }
 
     /// The compaction hashes that any member reproduces, whether or not it has applied that compaction yet.
     pub(crate) fn comparable_hashes(&self) -> Vec<HashKv> {
-        self.hashes.iter().filter(|known| known.comparable).map(|known| known.hash).collect()
+        self.hashes.iter().filter(|cached_hash| cached_hash.comparable).map(|cached_hash| cached_hash.hash).collect()
     }
 
     /// Blocks the sweep of every compaction after `compacted`. Returns the pin id.
@@ -206,90 +203,97 @@ impl<V: ValueStore> Keyspace<V> {
 }
 
 impl<V: ReadValues> BorrowedKeyspaceView<'_, V> {
-    pub(crate) fn hash_on(&self, hashing: &mut HashInProgress, budget: &mut usize) -> Option<HashKv> {
-        if let Stage::Exists(from) = &hashing.stage {
+    pub(crate) fn advance_hash(&self, hash_state: &mut HashInProgress, budget: &mut usize) -> Option<HashKv> {
+        if let Stage::FindLiveKey(from) = &hash_state.stage {
             let from = from.clone();
-            let (next, exists) = self.exists(hashing, &from, budget);
-            hashing.checksum.update(b"key");
-            hashing.stage = match next {
-                None => Stage::Rows(Revision::default(), exists),
+            let (next, any_key_exists) = self.any_key_exists(hash_state, &from, budget);
+            hash_state.checksum.update(b"key");
+            hash_state.stage = match next {
+                None => Stage::Rows(Revision::default(), any_key_exists),
                 Some(next) => {
-                    hashing.checksum = Checksum::new();
-                    hashing.stage = Stage::Exists(next);
+                    hash_state.checksum = Checksum::new();
+                    hash_state.stage = Stage::FindLiveKey(next);
                     return None;
                 }
             };
         }
-        if let Stage::Rows(from, exists) = hashing.stage {
-            match self.rows(hashing, from, exists, budget) {
-                Some(next) => hashing.stage = Stage::Rows(next, exists),
+        if let Stage::Rows(from, any_key_exists) = hash_state.stage {
+            match self.hash_rows(hash_state, from, any_key_exists, budget) {
+                Some(next) => hash_state.stage = Stage::Rows(next, any_key_exists),
                 None => {
-                    if let HashSubject::Whole(behind) = &hashing.of {
-                        hashing.checksum.update(behind);
+                    if let HashSubject::Full(suffix) = &hash_state.subject {
+                        hash_state.checksum.update(suffix);
                     }
-                    hashing.stage = Stage::Known(HashKv {
-                        revision: hashing.revision,
-                        hash: hashing.checksum.value(),
-                        compact_revision: hashing.compacted,
-                        hash_revision: hashing.upto,
+                    hash_state.stage = Stage::Done(HashKv {
+                        revision: hash_state.revision,
+                        hash: hash_state.checksum.value(),
+                        compact_revision: hash_state.compacted,
+                        hash_revision: hash_state.upto,
                     });
                 }
             }
         }
-        match hashing.stage {
-            Stage::Known(known) => Some(known),
-            Stage::Exists(_) | Stage::Rows(..) => None,
+        match hash_state.stage {
+            Stage::Done(hash) => Some(hash),
+            Stage::FindLiveKey(_) | Stage::Rows(..) => None,
         }
     }
 
     /// Returns the key to resume from if the budget ran out, and whether etcd would retain any change at or before `upto`.
-    fn exists(&self, hashing: &mut HashInProgress, from: &Bytes, budget: &mut usize) -> (Option<Bytes>, bool) {
-        let upto = hashing.upto;
+    fn any_key_exists(&self, hash_state: &mut HashInProgress, from: &Bytes, budget: &mut usize) -> (Option<Bytes>, bool) {
+        let upto = hash_state.upto;
         for (key, history) in self.index.range(KeyRange::Span(from, None)) {
             if *budget == 0 {
                 return (Some(key.clone()), false);
             }
             *budget -= 1;
-            if history.hashed(upto).is_some() {
-                hashing.only_deletion = false;
+            if history.hashed_change(upto).is_some() {
+                hash_state.only_tombstone = false;
                 return (None, true);
             }
-            let ends_there = || history.newest_upto(upto).is_some_and(|mark| mark.is_deletion() && mark.at.main == upto);
-            hashing.only_deletion |= matches!(hashing.of, HashSubject::Compaction) && ends_there();
+            let deleted_at_end =
+                || history.newest_upto(upto).is_some_and(|key_rev| key_rev.is_deletion() && key_rev.at.main == upto);
+            hash_state.only_tombstone |= matches!(hash_state.subject, HashSubject::Compaction) && deleted_at_end();
         }
-        (None, hashing.only_deletion)
+        (None, hash_state.only_tombstone)
     }
 
     /// Hashes rows until the budget is spent. Returns the revision to resume from.
-    fn rows(&self, hashing: &mut HashInProgress, from: Revision, exists: bool, budget: &mut usize) -> Option<Revision> {
+    fn hash_rows(
+        &self,
+        hash_state: &mut HashInProgress,
+        from: Revision,
+        any_key_exists: bool,
+        budget: &mut usize,
+    ) -> Option<Revision> {
         let mut row = Vec::new();
-        for (at, change) in self.values.scan(from).take_while(|(at, _)| at.main <= hashing.upto) {
+        for (at, change) in self.values.scan(from).take_while(|(at, _)| at.main <= hash_state.upto) {
             if *budget == 0 {
                 return Some(at);
             }
             *budget -= 1;
-            if at.main <= hashing.compacted && !self.is_hashed(hashing, at, &change, exists) {
+            if at.main <= hash_state.compacted && !self.is_hashed(hash_state, at, &change, any_key_exists) {
                 continue;
             }
             row.clear();
             etcd_row(at, &change, &mut row);
-            hashing.checksum.update(&row);
-            *budget = budget.saturating_sub(row.len() / ROW_BYTES);
+            hash_state.checksum.update(&row);
+            *budget = budget.saturating_sub(row.len() / BYTES_PER_BUDGET_UNIT);
         }
         None
     }
 
     /// Whether a change at or below the compaction revision is included in the hash.
-    fn is_hashed(&self, hashing: &HashInProgress, at: Revision, change: &KeyChange, exists: bool) -> bool {
+    fn is_hashed(&self, hash_state: &HashInProgress, at: Revision, change: &KeyChange, any_key_exists: bool) -> bool {
         let Some(history) = self.index.history(change.key()) else { return false };
-        if matches!(hashing.of, HashSubject::Whole(_)) {
-            return history.needs(at, hashing.compacted);
+        if matches!(hash_state.subject, HashSubject::Full(_)) {
+            return history.survives_compaction(at, hash_state.compacted);
         }
-        let deleted_there = at.main == hashing.compacted && matches!(change, KeyChange::Delete { .. });
-        if exists {
-            history.hashed(hashing.upto).is_some_and(|mark| mark.at == at)
+        let deleted_at_compaction = at.main == hash_state.compacted && matches!(change, KeyChange::Delete { .. });
+        if any_key_exists {
+            history.hashed_change(hash_state.upto).is_some_and(|key_rev| key_rev.at == at)
         } else {
-            history.needs(at, hashing.compacted) && !deleted_there
+            history.survives_compaction(at, hash_state.compacted) && !deleted_at_compaction
         }
     }
 }

@@ -78,7 +78,7 @@ struct CreateRevisionAndVersion {
 
 impl Counted for CreateRevisionAndVersion {}
 
-fn mark(&(at, CreateRevisionAndVersion { created, version }): &(Revision, CreateRevisionAndVersion)) -> KeyRevision {
+fn key_rev(&(at, CreateRevisionAndVersion { created, version }): &(Revision, CreateRevisionAndVersion)) -> KeyRevision {
     KeyRevision { at, created, version }
 }
 
@@ -91,7 +91,7 @@ impl Counted for KeyHistory {
         }
     }
 
-    fn counts_at(&self, revision: i64) -> bool {
+    fn is_live_at(&self, revision: i64) -> bool {
         let LiveCount { alive, since } = self.count();
         if since <= revision { alive == 1 } else { self.get(revision).is_some() }
     }
@@ -99,18 +99,18 @@ impl Counted for KeyHistory {
 
 /// The outcome of [`KeyHistory::prune`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum ForgetOutcome {
+pub(crate) enum PruneOutcome {
     /// Readable changes remain.
-    Some,
+    Keep,
     /// No changes remain, so the key must be removed.
-    Nothing,
+    Remove,
     /// The budget ran out before pruning finished.
-    More,
+    Incomplete,
 }
 
 impl KeyHistory {
-    pub(crate) fn new(mark: KeyRevision) -> KeyHistory {
-        KeyHistory { latest: mark, older: SharedMap::default(), lease: 0, value_length: ValueLength::new(None) }
+    pub(crate) fn new(key_rev: KeyRevision) -> KeyHistory {
+        KeyHistory { latest: key_rev, older: SharedMap::default(), lease: 0, value_length: ValueLength::new(None) }
     }
 
     pub(crate) fn latest(&self) -> KeyRevision {
@@ -122,27 +122,27 @@ impl KeyHistory {
         !self.latest.is_deletion()
     }
 
-    pub(crate) fn push(&mut self, mark: KeyRevision) {
-        assert!(self.latest.at < mark.at, "key revision out of order: {} after {}", mark.at, self.latest.at);
-        let KeyRevision { at, created, version } = core::mem::replace(&mut self.latest, mark);
+    pub(crate) fn push(&mut self, key_rev: KeyRevision) {
+        assert!(self.latest.at < key_rev.at, "key revision out of order: {} after {}", key_rev.at, self.latest.at);
+        let KeyRevision { at, created, version } = core::mem::replace(&mut self.latest, key_rev);
         self.older.insert(&at, CreateRevisionAndVersion { created, version });
         self.value_length = ValueLength::new(None);
     }
 
     /// Whether `key_rev` is a valid first entry. After a compaction, a history may start mid-generation or with a tombstone.
-    pub(crate) fn can_begin(mark: KeyRevision, compacted: i64) -> bool {
-        mark.at.main <= compacted || mark == KeyRevision::creation(mark.at)
+    pub(crate) fn can_begin(key_rev: KeyRevision, compacted: i64) -> bool {
+        key_rev.at.main <= compacted || key_rev == KeyRevision::creation(key_rev.at)
     }
 
     /// Whether `key_rev` is a valid next entry.
-    pub(crate) fn can_follow(&self, mark: KeyRevision) -> bool {
-        let fits = if mark.is_deletion() { self.is_alive() } else { mark == self.latest.put(mark.at) };
-        fits && self.latest.at < mark.at
+    pub(crate) fn can_follow(&self, key_rev: KeyRevision) -> bool {
+        let is_consistent = if key_rev.is_deletion() { self.is_alive() } else { key_rev == self.latest.put(key_rev.at) };
+        is_consistent && self.latest.at < key_rev.at
     }
 
     /// Whether [`KeyHistory::prune`] has nothing to remove.
     pub(crate) fn is_swept(&self, compacted: i64) -> bool {
-        self.needs(self.older.first().map_or(self.latest, mark).at, compacted)
+        self.survives_compaction(self.older.first().map_or(self.latest, key_rev).at, compacted)
     }
 
     /// The newest change at or before `main`, deletions included.
@@ -150,7 +150,7 @@ impl KeyHistory {
         if self.latest.at.main <= main {
             return Some(self.latest);
         }
-        self.older.floor(&Revision::new(main, i64::MAX)).map(mark)
+        self.older.floor(&Revision::new(main, i64::MAX)).map(key_rev)
     }
 
     /// The key's last write as of `main`, if it existed then.
@@ -160,62 +160,62 @@ impl KeyHistory {
 
     /// Like `get`, at a sub-revision that may be in the middle of a transaction.
     pub(crate) fn get_upto(&self, upto: Revision) -> Option<KeyRevision> {
-        let newest = if self.latest.at <= upto { self.latest } else { mark(self.older.floor(&upto)?) };
+        let newest = if self.latest.at <= upto { self.latest } else { key_rev(self.older.floor(&upto)?) };
         (!newest.is_deletion()).then_some(newest)
     }
 
     /// The lease at `key_rev`, if that is the latest change. Earlier leases are only in the value store.
-    pub(crate) fn lease_at(&self, mark: KeyRevision) -> Option<i64> {
-        (mark.at == self.latest.at).then_some(self.lease)
+    pub(crate) fn lease_at(&self, key_rev: KeyRevision) -> Option<i64> {
+        (key_rev.at == self.latest.at).then_some(self.lease)
     }
 
     /// The value length at `key_rev`, if that is the latest change.
-    pub(crate) fn value_length_at(&self, mark: KeyRevision) -> Option<&ValueLength> {
-        (mark.at == self.latest.at).then_some(&self.value_length)
+    pub(crate) fn value_length_at(&self, key_rev: KeyRevision) -> Option<&ValueLength> {
+        (key_rev.at == self.latest.at).then_some(&self.value_length)
     }
 
     /// The change that etcd's HashKV includes for this key at `main`: the last put, if the key existed then. If the key was
     /// deleted and put again within `main`, etcd treats it as deleted.
-    pub(crate) fn hashed(&self, main: i64) -> Option<KeyRevision> {
-        let deleted_there = || {
+    pub(crate) fn hashed_change(&self, main: i64) -> Option<KeyRevision> {
+        let deleted_at_main = || {
             self.older
-                .from(&Revision::new(main, 0))
-                .map(mark)
-                .take_while(|mark| mark.at.main == main)
-                .any(|mark| mark.is_deletion())
+                .iter_from(&Revision::new(main, 0))
+                .map(key_rev)
+                .take_while(|key_rev| key_rev.at.main == main)
+                .any(|key_rev| key_rev.is_deletion())
         };
-        self.get(main).filter(|mark| mark.at.main < main || !deleted_there())
+        self.get(main).filter(|key_rev| key_rev.at.main < main || !deleted_at_main())
     }
 
     /// Whether the change at `at` survives a compaction at `compacted`. All newer changes survive, as does the latest of the rest
     /// unless it is an older tombstone. A tombstone exactly at `compacted` is kept for watchers that start there (etcd since
     /// 3.5.16).
-    pub(crate) fn needs(&self, at: Revision, compacted: i64) -> bool {
+    pub(crate) fn survives_compaction(&self, at: Revision, compacted: i64) -> bool {
         if at.main > compacted {
             return true;
         }
-        self.newest_upto(compacted).is_some_and(|mark| mark.at == at && !(mark.is_deletion() && at.main < compacted))
+        self.newest_upto(compacted).is_some_and(|key_rev| key_rev.at == at && !(key_rev.is_deletion() && at.main < compacted))
     }
 
     /// Removes the changes that do not survive a compaction at `compacted`, oldest first. Each costs one unit of `budget` and is
     /// passed to `on_pruned`.
-    pub(crate) fn forget(&mut self, compacted: i64, budget: &mut usize, forgotten: &mut impl FnMut(Revision)) -> ForgetOutcome {
+    pub(crate) fn prune(&mut self, compacted: i64, budget: &mut usize, on_pruned: &mut impl FnMut(Revision)) -> PruneOutcome {
         while let Some(&(oldest, _)) = self.older.first() {
-            if self.needs(oldest, compacted) {
-                return ForgetOutcome::Some;
+            if self.survives_compaction(oldest, compacted) {
+                return PruneOutcome::Keep;
             }
             if *budget == 0 {
-                return ForgetOutcome::More;
+                return PruneOutcome::Incomplete;
             }
             *budget -= 1;
             self.older.edit(&oldest, |leaf| leaf.entries.remove(leaf.at));
-            forgotten(oldest);
+            on_pruned(oldest);
         }
-        if self.needs(self.latest.at, compacted) {
-            return ForgetOutcome::Some;
+        if self.survives_compaction(self.latest.at, compacted) {
+            return PruneOutcome::Keep;
         }
-        forgotten(self.latest.at);
-        ForgetOutcome::Nothing
+        on_pruned(self.latest.at);
+        PruneOutcome::Remove
     }
 }
 
@@ -235,47 +235,47 @@ mod tests {
         history
     }
 
-    fn forget(history: &mut KeyHistory, compacted: i64) -> (ForgetOutcome, Vec<i64>) {
-        let mut forgotten = Vec::new();
-        let left = history.forget(compacted, &mut 100, &mut |at| forgotten.push(at.main));
-        (left, forgotten)
+    fn prune(history: &mut KeyHistory, compacted: i64) -> (PruneOutcome, Vec<i64>) {
+        let mut pruned = Vec::new();
+        let outcome = history.prune(compacted, &mut 100, &mut |at| pruned.push(at.main));
+        (outcome, pruned)
     }
 
     #[test]
-    fn a_key_is_seen_as_it_was() {
+    fn reads_key_at_past_revisions() {
         let history = history();
-        let seen = |main| history.get(main).map(|mark| (mark.at.main, mark.created, mark.version));
-        assert_eq!(seen(1), None);
-        assert_eq!(seen(2), Some((2, 2, 1)));
-        assert_eq!(seen(4), Some((3, 2, 2)));
-        assert_eq!(seen(5), None);
-        assert_eq!(seen(7), None);
-        assert_eq!(seen(8), Some((8, 8, 1)));
-        assert_eq!(seen(100), Some((9, 8, 2)));
+        let read_at = |main| history.get(main).map(|key_rev| (key_rev.at.main, key_rev.created, key_rev.version));
+        assert_eq!(read_at(1), None);
+        assert_eq!(read_at(2), Some((2, 2, 1)));
+        assert_eq!(read_at(4), Some((3, 2, 2)));
+        assert_eq!(read_at(5), None);
+        assert_eq!(read_at(7), None);
+        assert_eq!(read_at(8), Some((8, 8, 1)));
+        assert_eq!(read_at(100), Some((9, 8, 2)));
     }
 
     #[test]
-    fn a_compaction_keeps_what_was_seen_there_and_all_that_came_after() {
+    fn compaction_keeps_visible_and_later_changes() {
         for (compacted, expected) in
             [(1, vec![]), (2, vec![]), (3, vec![2]), (4, vec![2]), (5, vec![2, 3]), (6, vec![2, 3, 5]), (8, vec![2, 3, 5])]
         {
-            assert_eq!(forget(&mut history(), compacted), (ForgetOutcome::Some, expected), "at {compacted}");
+            assert_eq!(prune(&mut history(), compacted), (PruneOutcome::Keep, expected), "at {compacted}");
         }
-        assert_eq!(forget(&mut history(), 9), (ForgetOutcome::Some, vec![2, 3, 5, 8]));
+        assert_eq!(prune(&mut history(), 9), (PruneOutcome::Keep, vec![2, 3, 5, 8]));
     }
 
     #[test]
-    fn a_deleted_key_goes_once_the_compaction_is_past_its_deletion() {
+    fn compaction_past_tombstone_removes_key() {
         let mut history = KeyHistory::new(KeyRevision::creation(Revision::new(2, 0)));
         history.push(KeyRevision::deletion(Revision::new(4, 0)));
-        assert_eq!(forget(&mut history, 4), (ForgetOutcome::Some, vec![2]));
-        assert_eq!(forget(&mut history, 5), (ForgetOutcome::Nothing, vec![4]));
+        assert_eq!(prune(&mut history, 4), (PruneOutcome::Keep, vec![2]));
+        assert_eq!(prune(&mut history, 5), (PruneOutcome::Remove, vec![4]));
     }
 
     #[test]
-    fn forgetting_stops_where_the_budget_does() {
+    fn pruning_respects_budget() {
         let mut history = history();
-        assert_eq!(history.forget(9, &mut 2, &mut |_| {}), ForgetOutcome::More);
-        assert_eq!(forget(&mut history, 9), (ForgetOutcome::Some, vec![5, 8]));
+        assert_eq!(history.prune(9, &mut 2, &mut |_| {}), PruneOutcome::Incomplete);
+        assert_eq!(prune(&mut history, 9), (PruneOutcome::Keep, vec![5, 8]));
     }
 }

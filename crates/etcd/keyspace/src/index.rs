@@ -1,6 +1,6 @@
 //! The in-memory index from keys to their revision histories.
 
-use crate::history::{ForgetOutcome, KeyHistory, KeyRevision};
+use crate::history::{KeyHistory, KeyRevision, PruneOutcome};
 use crate::shared_map::{Counted, LeafMut, LiveCount, SharedMap};
 use crate::stored_key::copy_key;
 use crate::value_length::ValueLength;
@@ -19,7 +19,7 @@ pub(crate) struct Index {
 pub(crate) struct PutOutcome {
     /// The index's copy of the key.
     pub(crate) key: Bytes,
-    pub(crate) mark: KeyRevision,
+    pub(crate) key_rev: KeyRevision,
     /// The lease that the key was attached to.
     pub(crate) old_lease: i64,
 }
@@ -29,15 +29,15 @@ pub(crate) struct DeletedKey<'a> {
     /// The revision of the tombstone.
     pub(crate) at: Revision,
     /// The revision of the key's last put.
-    pub(crate) written: Revision,
+    pub(crate) last_put: Revision,
     /// The lease that the key was attached to.
     pub(crate) lease: i64,
 }
 
 impl Index {
     /// The number of live keys.
-    pub(crate) fn alive(&self) -> u64 {
-        self.keys.alive() as u64
+    pub(crate) fn live_keys(&self) -> u64 {
+        self.keys.live_count() as u64
     }
 
     pub(crate) fn history(&self, key: &[u8]) -> Option<&KeyHistory> {
@@ -52,12 +52,12 @@ impl Index {
     /// The history of each key in `range`, in order.
     pub(crate) fn range(&self, range: KeyRange<'_>) -> impl Iterator<Item = &(Bytes, KeyHistory)> {
         let (KeyRange::One(first) | KeyRange::Span(first, _)) = range;
-        self.keys.from(first).take_while(move |(key, _)| !is_behind(key, range))
+        self.keys.iter_from(first).take_while(move |(key, _)| !is_past_end(key, range))
     }
 
     /// All histories in key order.
     pub(crate) fn all(&self) -> impl Iterator<Item = &(Bytes, KeyHistory)> {
-        self.keys.from(&Bytes::new())
+        self.keys.iter_from(&Bytes::new())
     }
 
     /// The number of keys in `range` at revision `at`.
@@ -66,18 +66,18 @@ impl Index {
     }
 
     /// Like `count`, but returns `None` rather than visit more than `leaves_max` leaves.
-    pub(crate) fn count_within(&self, range: KeyRange<'_>, at: i64, leaves: usize) -> Option<i64> {
+    pub(crate) fn count_within(&self, range: KeyRange<'_>, at: i64, leaves_max: usize) -> Option<i64> {
         match range {
-            KeyRange::One(key) => Some(self.history(key).is_some_and(|history| history.counts_at(at)).into()),
-            KeyRange::Span(first, end) => self.keys.count(first, end, at, leaves),
+            KeyRange::One(key) => Some(self.history(key).is_some_and(|history| history.is_live_at(at)).into()),
+            KeyRange::Span(first, end) => self.keys.count(first, end, at, leaves_max),
         }
     }
 
     /// Puts a key and attaches it to `lease`.
     pub(crate) fn put(&mut self, key: &Bytes, at: Revision, lease: i64, value_bytes: usize) -> PutOutcome {
         self.keys.edit(key, |leaf| {
-            let mark = if leaf.has_key { leaf.entries[leaf.at].1.latest().put(at) } else { KeyRevision::creation(at) };
-            enter(leaf, key, mark, lease, Some(value_bytes))
+            let key_rev = if leaf.has_key { leaf.entries[leaf.at].1.latest().put(at) } else { KeyRevision::creation(at) };
+            push_change(leaf, key, key_rev, lease, Some(value_bytes))
         })
     }
 
@@ -88,22 +88,22 @@ impl Index {
         range: KeyRange<'_>,
         mut at: Revision,
         budget: &mut usize,
-        mut deleted: impl FnMut(DeletedKey<'_>),
+        mut on_deleted: impl FnMut(DeletedKey<'_>),
     ) -> (i64, Option<Bytes>) {
         let first = at.sub;
-        let next = self.walk(range, &mut |key, history, counted| {
+        let next = self.walk(range, &mut |key, history, count_delta| {
             if *budget == 0 {
-                return ForgetOutcome::More;
+                return PruneOutcome::Incomplete;
             }
             *budget -= 1;
             if history.is_alive() {
-                let written = history.latest().at;
+                let last_put = history.latest().at;
                 history.push(KeyRevision::deletion(at));
-                *counted += LiveCount { alive: -1, since: at.main };
-                deleted(DeletedKey { key, at, written, lease: core::mem::take(&mut history.lease) });
+                *count_delta += LiveCount { alive: -1, since: at.main };
+                on_deleted(DeletedKey { key, at, last_put, lease: core::mem::take(&mut history.lease) });
                 at.sub += 1;
             }
-            ForgetOutcome::Some
+            PruneOutcome::Keep
         });
         (at.sub - first, next)
     }
@@ -115,34 +115,37 @@ impl Index {
 
     /// Restores a change from a snapshot, in revision order. Returns the index's copy of the key, or `None` if the change is
     /// inconsistent with its history. Compacted but unswept changes are accepted.
-    pub(crate) fn restore(&mut self, key: &Bytes, mark: KeyRevision, lease: i64, compacted: i64) -> Option<Bytes> {
+    pub(crate) fn restore(&mut self, key: &Bytes, key_rev: KeyRevision, lease: i64, compacted: i64) -> Option<Bytes> {
         self.keys.edit(key, |leaf| {
-            let fits =
-                if leaf.has_key { leaf.entries[leaf.at].1.can_follow(mark) } else { KeyHistory::can_begin(mark, compacted) };
-            fits.then(|| enter(leaf, key, mark, lease, None).key)
+            let is_consistent = if leaf.has_key {
+                leaf.entries[leaf.at].1.can_follow(key_rev)
+            } else {
+                KeyHistory::can_begin(key_rev, compacted)
+            };
+            is_consistent.then(|| push_change(leaf, key, key_rev, lease, None).key)
         })
     }
 
     /// Prunes the keys in `from..end` after a compaction at `compacted`. Each pruned change, or each key with nothing to prune,
     /// costs one unit of `budget`. Returns the key to resume from, if unfinished.
-    pub(crate) fn forget(
+    pub(crate) fn prune(
         &mut self,
         compacted: i64,
         from: &Bytes,
         end: Option<&Bytes>,
         budget: &mut usize,
-        mut forgotten: impl FnMut(Revision),
+        mut on_pruned: impl FnMut(Revision),
     ) -> Option<Bytes> {
         // Counts need no update: a removed key has not existed since the compaction, and earlier revisions are unreadable.
         self.walk(KeyRange::Span(from, end), &mut |_, history, _| {
             if *budget == 0 {
-                return ForgetOutcome::More;
+                return PruneOutcome::Incomplete;
             }
             let before = *budget;
-            let left = history.forget(compacted, budget, &mut forgotten);
+            let outcome = history.prune(compacted, budget, &mut on_pruned);
             // Charge for the visit only if nothing was pruned, so that a budget of one makes progress.
             *budget -= usize::from(*budget == before);
-            left
+            outcome
         })
     }
 
@@ -151,59 +154,59 @@ impl Index {
     fn walk(
         &mut self,
         range: KeyRange<'_>,
-        visit: &mut dyn FnMut(&Bytes, &mut KeyHistory, &mut LiveCount) -> ForgetOutcome,
+        visit: &mut dyn FnMut(&Bytes, &mut KeyHistory, &mut LiveCount) -> PruneOutcome,
     ) -> Option<Bytes> {
         let (KeyRange::One(first) | KeyRange::Span(first, _)) = range;
-        let (mut next_leaf, mut later) = (None, None);
+        let (mut next_leaf, mut resume_key) = (None, None);
         loop {
             next_leaf =
-                self.keys.edit(next_leaf.as_ref().unwrap_or(first), |LeafMut { entries, mut at, next, counted, .. }| {
+                self.keys.edit(next_leaf.as_ref().unwrap_or(first), |LeafMut { entries, mut at, next, count_delta, .. }| {
                     while let Some((key, history)) = entries.get_mut(at) {
-                        if is_behind(key, range) {
+                        if is_past_end(key, range) {
                             return None;
                         }
-                        match visit(key, history, counted) {
-                            ForgetOutcome::Some => at += 1,
-                            ForgetOutcome::Nothing => drop(entries.remove(at)),
-                            ForgetOutcome::More => {
-                                later = Some(key.clone());
+                        match visit(key, history, count_delta) {
+                            PruneOutcome::Keep => at += 1,
+                            PruneOutcome::Remove => drop(entries.remove(at)),
+                            PruneOutcome::Incomplete => {
+                                resume_key = Some(key.clone());
                                 return None;
                             }
                         }
                     }
-                    next.filter(|next| !is_behind(next, range)).cloned()
+                    next.filter(|next| !is_past_end(next, range)).cloned()
                 });
             if next_leaf.is_none() {
-                return later;
+                return resume_key;
             }
         }
     }
 }
 
 /// Appends a change to a key's history, creating the history if needed.
-fn enter(
+fn push_change(
     leaf: LeafMut<'_, Bytes, KeyHistory>,
     key: &Bytes,
-    mark: KeyRevision,
+    key_rev: KeyRevision,
     lease: i64,
     value_bytes: Option<usize>,
 ) -> PutOutcome {
     let mut was_alive = false;
     if leaf.has_key {
         was_alive = leaf.entries[leaf.at].1.is_alive();
-        leaf.entries[leaf.at].1.push(mark);
+        leaf.entries[leaf.at].1.push(key_rev);
     } else {
-        leaf.entries.insert(leaf.at, (copy_key(key), KeyHistory::new(mark)));
+        leaf.entries.insert(leaf.at, (copy_key(key), KeyHistory::new(key_rev)));
     }
     let (key, history) = &mut leaf.entries[leaf.at];
     history.value_length = ValueLength::new(value_bytes);
     let LiveCount { alive, since } = history.count();
-    *leaf.counted += LiveCount { alive: alive - i64::from(was_alive), since };
-    PutOutcome { key: key.clone(), mark, old_lease: core::mem::replace(&mut history.lease, lease) }
+    *leaf.count_delta += LiveCount { alive: alive - i64::from(was_alive), since };
+    PutOutcome { key: key.clone(), key_rev, old_lease: core::mem::replace(&mut history.lease, lease) }
 }
 
 /// Whether `key`, which must not precede `range`, is past its end.
-fn is_behind(key: &Bytes, range: KeyRange<'_>) -> bool {
+fn is_past_end(key: &Bytes, range: KeyRange<'_>) -> bool {
     match range {
         KeyRange::One(one) => key != one,
         KeyRange::Span(_, end) => end.is_some_and(|end| key >= end),
@@ -214,54 +217,58 @@ fn is_behind(key: &Bytes, range: KeyRange<'_>) -> bool {
 mod tests {
     use super::*;
     use alloc::format;
-    use consensus::Chance;
+    use consensus::Rng;
 
     fn key(number: u64) -> Bytes {
         format!("{number:06}").into()
     }
 
-    fn counted(index: &Index, range: KeyRange<'_>, at: i64) -> i64 {
+    fn naive_count(index: &Index, range: KeyRange<'_>, at: i64) -> i64 {
         index.range(range).filter(|(_, history)| history.get(at).is_some()).count() as i64
     }
 
     #[test]
-    fn a_count_is_that_of_the_keys_whatever_came_and_went() {
-        let mut chance = Chance::new(1);
+    fn count_matches_naive_scan() {
+        let mut rng = Rng::new(1);
         let mut index = Index::default();
         let (mut compacted, keys) = (0, 6_000);
         for main in 2..30_000 {
-            let (first, second) = (key(chance.below(keys)), key(chance.below(keys)));
+            let (first, second) = (key(rng.below(keys)), key(rng.below(keys)));
             let at = Revision::new(main, 0);
-            match chance.below(3_000) {
+            match rng.below(3_000) {
                 0 => drop(index.delete(KeyRange::Span(&first, Some(&second)), at, &mut usize::MAX.clone(), |_| {})),
                 1 => drop(index.delete(KeyRange::Span(&first, None), at, &mut usize::MAX.clone(), |_| {})),
                 2..10 => {
-                    compacted = compacted.max(main - 1 - chance.below(500) as i64);
-                    index.forget(compacted, &Bytes::new(), None, &mut { usize::MAX }, |_| {});
+                    compacted = compacted.max(main - 1 - rng.below(500) as i64);
+                    index.prune(compacted, &Bytes::new(), None, &mut { usize::MAX }, |_| {});
                 }
                 10..500 => drop(index.delete(KeyRange::One(&first), at, &mut usize::MAX.clone(), |_| {})),
                 _ => drop(index.put(&first, at, 0, 0)),
             }
             if main % 50 == 0 {
-                let past = main - chance.below((main - compacted) as u64 + 1) as i64;
+                let past = main - rng.below((main - compacted) as u64 + 1) as i64;
                 for range in [KeyRange::Span(&first, Some(&second)), KeyRange::Span(&first, None), KeyRange::One(&first)] {
                     for at in [main, past] {
-                        assert_eq!(index.count(range, at), counted(&index, range, at), "{range:?} at revision {at}, current {main}");
+                        assert_eq!(
+                            index.count(range, at),
+                            naive_count(&index, range, at),
+                            "{range:?} at revision {at}, current {main}"
+                        );
                     }
                 }
             }
         }
-        let mut again = Index::default();
-        index.all().for_each(|(key, history)| again.add(key, history.clone()));
+        let mut rebuilt = Index::default();
+        index.all().for_each(|(key, history)| rebuilt.add(key, history.clone()));
         for at in [compacted, compacted + 100, 30_000] {
             let (first, end) = (key(1_000), key(4_321));
             let range = KeyRange::Span(&first, Some(&end));
-            assert_eq!(again.count(range, at), counted(&index, range, at), "at {at}");
+            assert_eq!(rebuilt.count(range, at), naive_count(&index, range, at), "at {at}");
         }
     }
 
     #[test]
-    fn few_keys_are_looked_at_however_many_there_are() {
+    fn count_visits_few_leaves() {
         let mut index = Index::default();
         let keys = 100_000;
         for number in 0..keys {

@@ -1,7 +1,7 @@
 //! Lease data: the granted leases and their attached keys. Their timers are kept elsewhere.
 
 use crate::row::encode_lease;
-use crate::{KeyspaceError, TimeToLiveAnswer};
+use crate::{KeyspaceError, TimeToLiveResult};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use bytes::Bytes;
@@ -22,14 +22,14 @@ pub struct StoredLeaseTtl {
 
 impl StoredLeaseTtl {
     /// The TTL in seconds from which a new leader starts the timer.
-    pub(crate) fn left(&self) -> i64 {
+    pub(crate) fn effective_ttl(&self) -> i64 {
         if self.remaining_ttl > 0 { self.remaining_ttl } else { self.ttl }
     }
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 struct Lease {
-    terms: StoredLeaseTtl,
+    ttls: StoredLeaseTtl,
     keys: BTreeSet<Bytes>,
 }
 
@@ -38,9 +38,9 @@ struct Lease {
 pub(crate) struct Leases {
     leases: BTreeMap<i64, Lease>,
     /// For each snapshot in progress, the prior state of the leases changed since it started. `None` if the lease did not exist.
-    before: SmallMap<u64, BTreeMap<i64, Option<StoredLeaseTtl>>>,
+    pre_images: SmallMap<u64, BTreeMap<i64, Option<StoredLeaseTtl>>>,
     /// The leases changed since the last flush. `None` if dirty tracking is disabled.
-    touched: Option<BTreeSet<i64>>,
+    dirty: Option<BTreeSet<i64>>,
     /// Minimum granted TTL in seconds.
     pub(crate) min_ttl: i64,
 }
@@ -48,7 +48,7 @@ pub(crate) struct Leases {
 impl Default for Leases {
     fn default() -> Leases {
         // 1.5 times the default election timeout of one second, rounded up.
-        Leases { leases: BTreeMap::new(), before: SmallMap::new(), touched: None, min_ttl: 2 }
+        Leases { leases: BTreeMap::new(), pre_images: SmallMap::new(), dirty: None, min_ttl: 2 }
     }
 }
 
@@ -58,12 +58,12 @@ impl Leases {
     }
 
     pub(crate) fn get(&self, id: i64) -> Option<StoredLeaseTtl> {
-        self.leases.get(&id).map(|lease| lease.terms)
+        self.leases.get(&id).map(|lease| lease.ttls)
     }
 
     /// All leases, ordered by id.
-    pub(crate) fn terms(&self) -> impl Iterator<Item = (i64, StoredLeaseTtl)> {
-        self.leases.iter().map(|(&id, lease)| (id, lease.terms))
+    pub(crate) fn ttls(&self) -> impl Iterator<Item = (i64, StoredLeaseTtl)> {
+        self.leases.iter().map(|(&id, lease)| (id, lease.ttls))
     }
 
     pub(crate) fn ids(&self) -> impl Iterator<Item = i64> {
@@ -75,14 +75,14 @@ impl Leases {
         self.leases.get(&id).into_iter().flat_map(|lease| &lease.keys)
     }
 
-    pub(crate) fn answer(&self, id: i64, keys: bool) -> Option<TimeToLiveAnswer> {
+    pub(crate) fn time_to_live(&self, id: i64, with_keys: bool) -> Option<TimeToLiveResult> {
         let lease = self.leases.get(&id)?;
-        Some(TimeToLiveAnswer {
+        Some(TimeToLiveResult {
             id,
-            granted_ttl: lease.terms.ttl,
-            remaining_ttl: lease.terms.remaining_ttl,
-            left: None,
-            keys: if keys { lease.keys.iter().cloned().collect() } else { Default::default() },
+            granted_ttl: lease.ttls.ttl,
+            remaining_ttl: lease.ttls.remaining_ttl,
+            expires_in: None,
+            keys: if with_keys { lease.keys.iter().cloned().collect() } else { Default::default() },
         })
     }
 
@@ -98,7 +98,7 @@ impl Leases {
             return Err(KeyspaceError::LeaseExists);
         }
         let ttl = ttl.max(self.min_ttl);
-        self.remember(id);
+        self.before_change(id);
         self.restore(id, StoredLeaseTtl { ttl, remaining_ttl: 0 });
         Ok(ttl)
     }
@@ -109,16 +109,16 @@ impl Leases {
     }
 
     /// Removes a lease whose keys have all been detached.
-    pub(crate) fn end(&mut self, id: i64) {
-        self.remember(id);
+    pub(crate) fn remove(&mut self, id: i64) {
+        self.before_change(id);
         self.leases.remove(&id);
     }
 
     /// Records a lease's remaining TTL. Ignores unknown leases.
     pub(crate) fn checkpoint(&mut self, id: i64, remaining_ttl: i64) {
-        self.remember(id);
+        self.before_change(id);
         if let Some(lease) = self.leases.get_mut(&id) {
-            lease.terms.remaining_ttl = remaining_ttl;
+            lease.ttls.remaining_ttl = remaining_ttl;
         }
     }
 
@@ -134,63 +134,63 @@ impl Leases {
     }
 
     /// Starts tracking changed leases for flushes.
-    pub(crate) fn keep_account(&mut self) {
-        self.touched = Some(BTreeSet::new());
+    pub(crate) fn enable_dirty_tracking(&mut self) {
+        self.dirty = Some(BTreeSet::new());
     }
 
     /// Takes the rows of the leases changed since the last call. `None` for revoked leases.
-    pub(crate) fn take_touched(&mut self) -> Vec<(i64, Option<Bytes>)> {
-        let touched = self.touched.as_mut().map(core::mem::take).unwrap_or_default();
-        let row = |terms: StoredLeaseTtl| {
+    pub(crate) fn take_dirty(&mut self) -> Vec<(i64, Option<Bytes>)> {
+        let dirty = self.dirty.as_mut().map(core::mem::take).unwrap_or_default();
+        let row = |ttls: StoredLeaseTtl| {
             let mut row = Vec::new();
-            encode_lease(terms, &mut row);
+            encode_lease(ttls, &mut row);
             Bytes::from(row)
         };
-        touched.into_iter().map(|id| (id, self.leases.get(&id).map(|lease| row(lease.terms)))).collect()
+        dirty.into_iter().map(|id| (id, self.leases.get(&id).map(|lease| row(lease.ttls)))).collect()
     }
 
     /// Restores a lease from a snapshot.
-    pub(crate) fn restore(&mut self, id: i64, terms: StoredLeaseTtl) {
-        if let Some(touched) = &mut self.touched {
-            touched.insert(id);
+    pub(crate) fn restore(&mut self, id: i64, ttls: StoredLeaseTtl) {
+        if let Some(dirty) = &mut self.dirty {
+            dirty.insert(id);
         }
-        self.leases.insert(id, Lease { terms, keys: BTreeSet::new() });
+        self.leases.insert(id, Lease { ttls, keys: BTreeSet::new() });
     }
 
     /// Starts preserving the prior state of changed leases for `snapshot`.
     pub(crate) fn pin(&mut self, snapshot: u64) {
-        self.before.insert(snapshot, BTreeMap::new());
+        self.pre_images.insert(snapshot, BTreeMap::new());
     }
 
     pub(crate) fn unpin(&mut self, snapshot: u64) {
-        self.before.remove(&snapshot);
+        self.pre_images.remove(&snapshot);
     }
 
     /// The first lease after `after` that existed when `snapshot` began, as it was then.
     pub(crate) fn next_pinned(&self, snapshot: u64, mut after: Option<i64>) -> Option<(i64, StoredLeaseTtl)> {
-        let before = self.before.get(&snapshot)?;
+        let pre_images = self.pre_images.get(&snapshot)?;
         loop {
             let bounds = (after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
-            let present = self.leases.range(bounds).next().map(|(&id, lease)| (id, Some(lease.terms)));
-            let remembered = before.range(bounds).next().map(|(&id, &terms)| (id, terms));
-            let (id, terms) = match (present, remembered) {
-                (Some(present), Some(remembered)) if present.0 < remembered.0 => present,
-                (_, Some(remembered)) => remembered,
-                (present, None) => present?,
+            let current = self.leases.range(bounds).next().map(|(&id, lease)| (id, Some(lease.ttls)));
+            let saved = pre_images.range(bounds).next().map(|(&id, &ttls)| (id, ttls));
+            let (id, ttls) = match (current, saved) {
+                (Some(current), Some(saved)) if current.0 < saved.0 => current,
+                (_, Some(saved)) => saved,
+                (current, None) => current?,
             };
-            if let Some(terms) = terms {
-                return Some((id, terms));
+            if let Some(ttls) = ttls {
+                return Some((id, ttls));
             }
             after = Some(id);
         }
     }
 
-    fn remember(&mut self, id: i64) {
-        if let Some(touched) = &mut self.touched {
-            touched.insert(id);
+    fn before_change(&mut self, id: i64) {
+        if let Some(dirty) = &mut self.dirty {
+            dirty.insert(id);
         }
-        for before in self.before.values_mut() {
-            before.entry(id).or_insert_with(|| self.leases.get(&id).map(|lease| lease.terms));
+        for pre_images in self.pre_images.values_mut() {
+            pre_images.entry(id).or_insert_with(|| self.leases.get(&id).map(|lease| lease.ttls));
         }
     }
 }
@@ -205,15 +205,15 @@ mod tests {
         let next = |after: Option<i64>| leases.next_pinned(7, after);
         let mut all = Vec::new();
         let mut found = next(None);
-        while let Some((id, terms)) = found {
-            all.push((id, terms.ttl + terms.remaining_ttl));
+        while let Some((id, ttls)) = found {
+            all.push((id, ttls.ttl + ttls.remaining_ttl));
             found = next(Some(id));
         }
         all
     }
 
     #[test]
-    fn a_grant_is_checked_and_rounded_up() {
+    fn grant_validates_and_applies_minimum_ttl() {
         let mut leases = Leases::default();
         assert_eq!(leases.grant(0, 10), Err(KeyspaceError::LeaseNotFound));
         assert_eq!(leases.grant(1, MAX_TTL + 1), Err(KeyspaceError::LeaseTtlTooLarge));
@@ -223,21 +223,21 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_sees_the_leases_of_its_beginning() {
+    fn snapshot_sees_leases_as_of_its_start() {
         let mut leases = Leases::default();
         for id in [1, 3, 5, 7] {
             leases.grant(id, id * 100).unwrap();
         }
-        let then = vec![(1, 100), (3, 300), (5, 500), (7, 700)];
+        let expected = vec![(1, 100), (3, 300), (5, 500), (7, 700)];
         leases.pin(7);
-        assert_eq!(pinned(&leases), then);
-        leases.end(1);
-        leases.end(5);
+        assert_eq!(pinned(&leases), expected);
+        leases.remove(1);
+        leases.remove(5);
         leases.grant(2, 200).unwrap();
         leases.grant(5, 555).unwrap();
         leases.checkpoint(7, 1);
-        leases.end(2);
-        assert_eq!(pinned(&leases), then);
+        leases.remove(2);
+        assert_eq!(pinned(&leases), expected);
         leases.unpin(7);
     }
 }

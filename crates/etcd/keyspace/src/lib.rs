@@ -24,7 +24,6 @@
 extern crate alloc;
 
 mod alarms;
-mod answer;
 mod apply;
 mod auth;
 mod build;
@@ -46,6 +45,7 @@ mod new_cluster;
 mod range;
 mod read_view;
 mod request;
+mod response;
 mod restore;
 mod revision;
 pub mod row;
@@ -64,20 +64,16 @@ mod view;
 mod watch;
 mod write;
 
-pub use answer::{
-    Answer, AnswerOrError, DeleteRangeAnswer, HashKv, KeyValue, MembersAnswer, OpAnswer, OperationCounts, PutAnswer, Query,
-    RangeAnswer, Status, TimeToLiveAnswer, TxnAnswer,
-};
 pub use auth::{
-    AuthAnswer, AuthError, AuthRequest, AuthStore, Caller, LoginEvent, PasswordHash, Permission, PermissionKind, PermissionQuery,
-    ROOT, Role, StoredPasswordHash, User,
+    AuthError, AuthRequest, AuthResponse, AuthStore, Caller, LoginEvent, PasswordHash, Permission, PermissionKind,
+    PermissionQuery, ROOT, Role, StoredPasswordHash, User,
 };
 pub use build::{KeyspaceBuilder, RowError};
 pub use check::{MAX_TXN_OPS, check_delete_range, check_put, check_range, check_txn};
 pub use command::{
     Alarm, AlarmAction, AlarmKind, AlarmRequest, Command, DowngradeState, LeaseCheckpoint, LeaseGrantRequest, MemberChange,
 };
-pub use deferred::{DeferredAnswer, KeyList};
+pub use deferred::{DeferredResponse, KeyList};
 pub use error::KeyspaceError;
 pub use expiry::{LeaseCounts, LeaseFailoverSettings, Renewal, TTL_BUCKETS};
 pub use flush::FlushBatch;
@@ -91,13 +87,17 @@ pub use request::{
     CompactRequest, Compare, CompareFieldAndValue, CompareOperator, DeleteRangeRequest, Op, PutRequest, RangeRequest, SortOrder,
     SortTarget, TxnRequest,
 };
+pub use response::{
+    DeleteRangeResult, HashKv, KeyValue, KeyspaceResponse, KeyspaceResult, MembersResult, OpResult, OperationCounts, PutResult,
+    Query, RangeResult, Status, TimeToLiveResult, TxnResult,
+};
 pub use restore::SnapshotHead;
 pub use revision::Revision;
 pub use shared_map::{Counted, LeafMut, LiveCount, SharedMap};
 pub use snapshot::SnapshotCursor;
 pub use values::{FreezableValueStore, KeyChange, KeyChangeList, MemoryValues, ReadValues, UnwrittenChanges, ValueStore};
 pub use watch::{
-    CreateWatchRequest, Page, PageRequest, StreamId, WatchDispatcher, WatchEvent, WatchPayload, WatchRefusal, WatchResponse,
+    CreateWatchRequest, Page, PageRequest, StreamId, WatchDispatcher, WatchEvent, WatchPayload, WatchRejection, WatchResponse,
     WatchServerSettings,
 };
 
@@ -120,7 +120,7 @@ use core::convert::Infallible;
 use core::fmt;
 
 /// The term of the bootstrap entries. It has no elected leader.
-const FIRST_TERM: u64 = 1;
+const BOOTSTRAP_TERM: u64 = 1;
 
 /// etcd's state machine.
 ///
@@ -144,16 +144,16 @@ pub struct Keyspace<V = MemoryValues> {
     /// The command being applied incrementally.
     unfinished: Option<UnfinishedCommand>,
     /// Incremental reads in progress, by pin id.
-    unanswered: SmallMap<u64, RangeFetch>,
-    tally: OperationCounts,
+    pending_reads: SmallMap<u64, RangeFetch>,
+    counts: OperationCounts,
     /// Maximum number of keys deleted per step.
-    keys_per_part: usize,
+    keys_per_step: usize,
     /// Remaining key budget of the current step.
-    room: usize,
+    step_budget: usize,
     /// See [`Keyspace::defer_reads_above`].
-    undeferred_keys_max: usize,
+    inline_read_keys_max: usize,
     /// The current command's remaining share of `inline_read_keys_max`.
-    undeferred_keys_left: usize,
+    inline_read_keys_left: usize,
     /// Pending garbage collection after a compaction.
     sweep: Option<Sweep>,
     /// The latest compaction revision whose sweep may have started. All changes from this revision on are still stored.
@@ -172,7 +172,7 @@ pub struct Keyspace<V = MemoryValues> {
 impl<V: ValueStore + Default> Keyspace<V> {
     /// Creates the empty keyspace of a new cluster.
     pub fn new() -> Keyspace<V> {
-        Keyspace::with(V::default())
+        Keyspace::with_values(V::default())
     }
 }
 
@@ -184,10 +184,10 @@ impl<V: ValueStore + Default> Default for Keyspace<V> {
 
 impl<V: ValueStore> Keyspace<V> {
     /// Creates an empty keyspace backed by `values`.
-    pub fn with(values: V) -> Keyspace<V> {
+    pub fn with_values(values: V) -> Keyspace<V> {
         let mut leases = Leases::default();
         if V::WRITES_BEHIND {
-            leases.keep_account();
+            leases.enable_dirty_tracking();
         }
         Keyspace {
             applied: Position::ZERO,
@@ -203,12 +203,12 @@ impl<V: ValueStore> Keyspace<V> {
             downgrade: DowngradeState::default(),
             auth: AuthStoreAndEvents::default(),
             unfinished: None,
-            unanswered: SmallMap::new(),
-            tally: OperationCounts::default(),
-            keys_per_part: apply::KEYS_PER_PART,
-            room: apply::KEYS_PER_PART,
-            undeferred_keys_max: usize::MAX,
-            undeferred_keys_left: 0,
+            pending_reads: SmallMap::new(),
+            counts: OperationCounts::default(),
+            keys_per_step: apply::KEYS_PER_STEP,
+            step_budget: apply::KEYS_PER_STEP,
+            inline_read_keys_max: usize::MAX,
+            inline_read_keys_left: 0,
             sweep: None,
             swept: -1,
             compaction_hash: None,
@@ -236,12 +236,12 @@ impl<V: ValueStore> Keyspace<V> {
             downgrade: self.downgrade,
             auth: self.auth,
             unfinished: self.unfinished,
-            unanswered: self.unanswered,
-            tally: self.tally,
-            keys_per_part: self.keys_per_part,
-            room: self.room,
-            undeferred_keys_max: self.undeferred_keys_max,
-            undeferred_keys_left: self.undeferred_keys_left,
+            pending_reads: self.pending_reads,
+            counts: self.counts,
+            keys_per_step: self.keys_per_step,
+            step_budget: self.step_budget,
+            inline_read_keys_max: self.inline_read_keys_max,
+            inline_read_keys_left: self.inline_read_keys_left,
             sweep: self.sweep,
             swept: self.swept,
             compaction_hash: self.compaction_hash,
@@ -276,42 +276,42 @@ impl<V: ValueStore> Keyspace<V> {
 
     /// Sets the number of keys deleted per step of a command ([`StateMachine::begin_apply`]), which also scales the number of
     /// values fetched per step of a read. Does not affect results.
-    pub fn set_keys_per_part(&mut self, keys: usize) {
-        self.keys_per_part = keys.max(1);
-        self.room = self.keys_per_part;
+    pub fn set_keys_per_step(&mut self, keys: usize) {
+        self.keys_per_step = keys.max(1);
+        self.step_budget = self.keys_per_step;
     }
 
     /// Makes a command return [`KeyspaceResponse::Deferred`] if its range reads total more than `keys` keys.
     pub fn defer_reads_above(&mut self, keys: usize) {
-        self.undeferred_keys_max = keys;
+        self.inline_read_keys_max = keys;
     }
 
     /// Injects a bug for mutation testing: a new leader resets every lease to its full TTL.
     #[cfg(feature = "mutants")]
-    pub fn begin_leases_whole(&mut self) {
-        self.expiry.begins_whole = true;
+    pub fn inject_lease_ttl_reset(&mut self) {
+        self.expiry.resets_ttls = true;
     }
 
     /// Injects a bug for mutation testing: values are fetched even if the response omits them.
     #[cfg(feature = "mutants")]
-    pub fn fetch_all(&mut self) {
+    pub fn inject_fetch_all(&mut self) {
         self.fetches_all = true;
     }
 
     /// Enables or disables lease checkpoints. See [`LeaseFailoverSettings::checkpoints`].
-    pub fn keep_lease_checkpoints(&mut self, checkpoints: bool) {
+    pub fn set_lease_checkpoints(&mut self, checkpoints: bool) {
         self.expiry.settings.checkpoints = checkpoints;
     }
 
     /// Copies settings and counters, which are not replicated, from the keyspace being replaced.
-    pub fn succeed(&mut self, before: &Keyspace<V>) {
-        self.leases.min_ttl = before.leases.min_ttl;
-        self.expiry.settings = before.expiry.settings;
-        self.expiry.tally = before.expiry.tally;
-        self.tally = before.tally;
-        self.keys_per_part = before.keys_per_part;
-        self.undeferred_keys_max = before.undeferred_keys_max;
-        self.auth.succeed(&before.auth);
+    pub fn inherit_from(&mut self, previous: &Keyspace<V>) {
+        self.leases.min_ttl = previous.leases.min_ttl;
+        self.expiry.settings = previous.expiry.settings;
+        self.expiry.counts = previous.expiry.counts;
+        self.counts = previous.counts;
+        self.keys_per_step = previous.keys_per_step;
+        self.inline_read_keys_max = previous.inline_read_keys_max;
+        self.auth.inherit_from(&previous.auth);
     }
 
     /// Users, roles, and whether auth is enabled.
@@ -320,8 +320,8 @@ impl<V: ValueStore> Keyspace<V> {
     }
 
     /// Whether any alarm is active.
-    pub fn is_alarmed(&self) -> bool {
-        self.alarms.raised().len() > 0
+    pub fn has_alarms(&self) -> bool {
+        self.alarms.active().len() > 0
     }
 
     /// The current revision.
@@ -331,7 +331,7 @@ impl<V: ValueStore> Keyspace<V> {
 
     /// The members, ordered by id.
     pub fn members(&self) -> impl ExactSizeIterator<Item = &Member> {
-        self.members.present()
+        self.members.current()
     }
 
     /// Validates a membership change as [`StateMachine::apply`] would.
@@ -341,7 +341,7 @@ impl<V: ValueStore> Keyspace<V> {
 
     /// The id and granted TTL, in seconds, of each lease.
     pub fn leases(&self) -> impl Iterator<Item = (i64, i64)> {
-        self.leases.terms().map(|(id, terms)| (id, terms.ttl))
+        self.leases.ttls().map(|(id, stored)| (id, stored.ttl))
     }
 
     /// Approximate size of the history in bytes.
@@ -357,10 +357,10 @@ impl<V: ValueStore> Keyspace<V> {
             applied: self.applied,
             db_size: self.values.bytes(),
             db_size_in_use: self.values.bytes(),
-            keys: self.unfinished.as_ref().map_or(self.index.alive(), |unfinished| unfinished.keys),
+            keys: self.unfinished.as_ref().map_or(self.index.live_keys(), |unfinished| unfinished.key_count),
             cluster_version: self.cluster_version.clone(),
             downgrade: self.downgrade.clone(),
-            alarms: self.alarms.raised().copied().collect(),
+            alarms: self.alarms.active().copied().collect(),
         }
     }
 
@@ -380,27 +380,27 @@ impl<V: ValueStore> StateMachine for Keyspace<V> {
     type Request = Command;
     type Command = Command;
     type Query = Query;
-    type Response = AnswerOrError;
+    type Response = KeyspaceResult;
     type Event = Infallible;
     type Cursor = SnapshotCursor;
 
     fn tell_time(&mut self, now: Instant, _wall: WallTime) {
         if now != self.expiry.now() {
-            self.room = self.keys_per_part;
+            self.step_budget = self.keys_per_step;
         }
-        self.expiry.tell_time(now);
+        self.expiry.set_time(now);
     }
 
     fn prepare(&mut self, next: Position, _wall: WallTime, _from: NodeId, request: Command) -> Command {
-        self.expiry.proposed(next.index, request.wanted());
+        self.expiry.on_proposed(next.index, request.inner());
         request
     }
 
     fn abandon(&mut self) {
-        self.expiry.abandon();
+        self.expiry.demote();
     }
 
-    fn apply(&mut self, position: Position, command: Command, events: &mut Vec<Infallible>) -> AnswerOrError {
+    fn apply(&mut self, position: Position, command: Command, events: &mut Vec<Infallible>) -> KeyspaceResult {
         let mut response = self.begin_apply(position, command, events);
         loop {
             match response {
@@ -410,16 +410,16 @@ impl<V: ValueStore> StateMachine for Keyspace<V> {
         }
     }
 
-    fn begin_apply(&mut self, position: Position, command: Command, _events: &mut Vec<Infallible>) -> Option<AnswerOrError> {
+    fn begin_apply(&mut self, position: Position, command: Command, _events: &mut Vec<Infallible>) -> Option<KeyspaceResult> {
         self.begin_command(position, command)
     }
 
-    fn continue_apply(&mut self, _events: &mut Vec<Infallible>) -> Option<AnswerOrError> {
+    fn continue_apply(&mut self, _events: &mut Vec<Infallible>) -> Option<KeyspaceResult> {
         self.continue_command()
     }
 
     fn skip(&mut self, position: Position) {
-        self.check_next(position);
+        self.assert_can_apply(position);
         self.applied = position;
     }
 
@@ -429,70 +429,73 @@ impl<V: ValueStore> StateMachine for Keyspace<V> {
 
     fn configuration(&self) -> Option<Configuration> {
         // Bootstrap writes one entry per initial member, so the membership is incomplete until all are applied.
-        (self.applied.epoch > FIRST_TERM).then(|| self.members.configuration())
+        (self.applied.epoch > BOOTSTRAP_TERM).then(|| self.members.configuration())
     }
 
-    fn read(&self, query: Query) -> AnswerOrError {
+    fn read(&self, query: Query) -> KeyspaceResult {
         let revision = self.revision;
         match query {
-            Query::Range(request) => self.view().range(&request).map(Answer::Range),
-            Query::Txn(request) => self.view().txn(&request).map(Answer::Txn),
-            Query::Members => Ok(Answer::Members(self.members.answer())),
-            Query::Status => Ok(Answer::Status(self.status())),
+            Query::Range(request) => self.view().range(&request).map(KeyspaceResponse::Range),
+            Query::Txn(request) => self.view().txn(&request).map(KeyspaceResponse::Txn),
+            Query::Members => Ok(KeyspaceResponse::Members(self.members.list())),
+            Query::Status => Ok(KeyspaceResponse::Status(self.status())),
             Query::Lease { id, keys } => {
-                let lease = self.leases.answer(id, keys).map(|lease| TimeToLiveAnswer { left: self.expiry.left(id), ..lease });
-                Ok(Answer::Lease { revision, lease })
+                let lease = self
+                    .leases
+                    .time_to_live(id, keys)
+                    .map(|lease| TimeToLiveResult { expires_in: self.expiry.remaining_secs(id), ..lease });
+                Ok(KeyspaceResponse::Lease { revision, lease })
             }
-            Query::LeaseCounts => Ok(Answer::LeaseCounts(Box::new(self.expiry.tally))),
-            Query::OperationCounts => Ok(Answer::OperationCounts(self.tally)),
+            Query::LeaseCounts => Ok(KeyspaceResponse::LeaseCounts(Box::new(self.expiry.counts))),
+            Query::OperationCounts => Ok(KeyspaceResponse::OperationCounts(self.counts)),
             // An immutable read cannot renew a lease.
-            Query::LeaseRenew { .. } => Ok(Answer::LeaseRenewal(Renewal::NotLeader)),
-            Query::Leases => Ok(Answer::Leases { revision, ids: self.expiry.in_order(self.leases.ids()) }),
-            Query::HashKv { revision } => self.hash_kv(revision).map(Answer::HashKv),
-            Query::CompactionHashes => Ok(Answer::CompactionHashes(self.comparable_hashes())),
-            Query::Credentials(user) => Ok(Answer::Credentials(self.auth.store.credentials(&user)?)),
-            Query::May(_) => Ok(Answer::Done),
-            Query::By { user, revision, query } => {
-                self.judge_query(&user, revision, &query)?;
+            Query::LeaseRenew { .. } => Ok(KeyspaceResponse::LeaseRenewal(Renewal::NotLeader)),
+            Query::Leases => Ok(KeyspaceResponse::Leases { revision, ids: self.expiry.sorted_by_expiry(self.leases.ids()) }),
+            Query::HashKv { revision } => self.hash_kv(revision).map(KeyspaceResponse::HashKv),
+            Query::CompactionHashes => Ok(KeyspaceResponse::CompactionHashes(self.comparable_hashes())),
+            Query::Credentials(user) => Ok(KeyspaceResponse::Credentials(self.auth.store.credentials(&user)?)),
+            Query::CheckPermission(_) => Ok(KeyspaceResponse::Done),
+            Query::AsUser { user, revision, query } => {
+                self.authorize_query(&user, revision, &query)?;
                 self.read(*query)
             }
         }
     }
 
-    fn attend(&mut self, query: Query) -> AnswerOrError {
+    fn attend(&mut self, query: Query) -> KeyspaceResult {
         if let Query::LeaseRenew { id } = query { self.renew(id) } else { self.read(query) }
     }
 
-    fn begin_attend(&mut self, query: Query) -> Result<AnswerOrError, LongQueryId> {
-        self.begin_answer(query)
+    fn begin_attend(&mut self, query: Query) -> Result<KeyspaceResult, LongQueryId> {
+        self.start_incremental_query(query)
     }
 
-    fn continue_attend(&mut self, query: LongQueryId) -> Option<AnswerOrError> {
-        self.continue_answer(query)
+    fn continue_attend(&mut self, query: LongQueryId) -> Option<KeyspaceResult> {
+        self.step_incremental_query(query)
     }
 
     fn end_attend(&mut self, query: LongQueryId) {
-        self.end_answer(query);
+        self.abort_incremental_query(query);
     }
 
     fn takes_turns(query: &Query) -> bool {
-        sizes::takes_turns(query)
+        sizes::is_throttled(query)
     }
 
     fn query_bytes(query: &Query) -> usize {
-        sizes::of_query(query)
+        sizes::query_bytes(query)
     }
 
-    fn response_weight(response: &AnswerOrError) -> usize {
-        sizes::of_response(response)
+    fn response_weight(response: &KeyspaceResult) -> usize {
+        sizes::response_weight(response)
     }
 
     fn lead(&mut self, now: Instant) {
-        self.expiry.lead(now, &self.leases);
+        self.expiry.promote(now, &self.leases);
     }
 
     fn stalled(&mut self, time: core::time::Duration) {
-        self.expiry.hold(time);
+        self.expiry.extend_all(time);
     }
 
     fn deadline(&self) -> Instant {
@@ -503,22 +506,22 @@ impl<V: ValueStore> StateMachine for Keyspace<V> {
     fn due(&mut self, now: Instant) -> Vec<Command> {
         let due = self.expiry.due(now, &self.leases);
         // Only root may revoke arbitrary leases.
-        match auth::root(&self.auth.store) {
-            Some(root) => due.into_iter().map(|command| Command::By(root.clone(), Box::new(command))).collect(),
+        match auth::root_caller(&self.auth.store) {
+            Some(root) => due.into_iter().map(|command| Command::AsUser(root.clone(), Box::new(command))).collect(),
             None => due,
         }
     }
 
     fn begin_snapshot(&mut self) -> SnapshotCursor {
-        self.begin()
+        self.open_snapshot()
     }
 
     fn snapshot_chunk(&self, cursor: &mut SnapshotCursor, budget: usize) -> Option<Bytes> {
-        self.chunk(cursor, budget)
+        self.encode_snapshot_chunk(cursor, budget)
     }
 
     fn end_snapshot(&mut self, cursor: SnapshotCursor) {
-        self.end(cursor);
+        self.close_snapshot(cursor);
     }
 }
 
@@ -534,7 +537,7 @@ impl<V: ValueStore> fmt::Debug for Keyspace<V> {
             .field("applied", &self.applied)
             .field("revision", &self.revision)
             .field("compacted", &self.compacted)
-            .field("keys", &self.index.alive())
+            .field("keys", &self.index.live_keys())
             .finish_non_exhaustive()
     }
 }

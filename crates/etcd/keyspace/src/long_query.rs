@@ -4,63 +4,63 @@
 //! applied before it completes. Only sweeps have to wait.
 
 use crate::view::RangeFetch;
-use crate::{Answer, AnswerOrError, KeyValue, Keyspace, KeyspaceError, Query, ValueStore};
+use crate::{KeyValue, Keyspace, KeyspaceError, KeyspaceResponse, KeyspaceResult, Query, ValueStore};
 use consensus::{LongQueryId, StateMachine};
 
 /// Maximum number of values fetched per batch, since values may be large.
-pub(crate) const FETCHED_AT_ONCE: usize = 64;
+pub(crate) const FETCH_BATCH_SIZE: usize = 64;
 
 /// Cost of fetching one value, in units of one key deletion.
-const FETCHED: usize = 8;
+const FETCH_COST: usize = 8;
 /// Value bytes per additional `FETCH_COST`.
-const VALUE_BYTES: usize = 8 << 10;
+const BYTES_PER_FETCH_COST: usize = 8 << 10;
 
 /// The cost of having fetched `kv`, in units of one key deletion.
-pub(crate) fn fetching_costs(kv: &KeyValue) -> usize {
-    FETCHED * (1 + kv.value.len() / VALUE_BYTES)
+pub(crate) fn fetch_cost(kv: &KeyValue) -> usize {
+    FETCH_COST * (1 + kv.value.len() / BYTES_PER_FETCH_COST)
 }
 
 impl<V: ValueStore> Keyspace<V> {
-    pub(crate) fn begin_answer(&mut self, query: Query) -> Result<AnswerOrError, LongQueryId> {
+    pub(crate) fn start_incremental_query(&mut self, query: Query) -> Result<KeyspaceResult, LongQueryId> {
         match query {
-            Query::By { user, revision, query } => match self.judge_query(&user, revision, &query) {
-                Ok(()) => self.begin_answer(*query),
-                Err(refusal) => Ok(Err(refusal)),
+            Query::AsUser { user, revision, query } => match self.authorize_query(&user, revision, &query) {
+                Ok(()) => self.start_incremental_query(*query),
+                Err(error) => Ok(Err(error)),
             },
             Query::Range(request) => match self.view().find(&request) {
-                Ok(found) => self.fetch(found, None),
-                Err(refusal) => Ok(Err(refusal)),
+                Ok(range_fetch) => self.fetch(range_fetch, None),
+                Err(error) => Ok(Err(error)),
             },
             Query::LeaseRenew { id } => Ok(self.renew(id)),
             query => Ok(self.read(query)),
         }
     }
 
-    pub(crate) fn continue_answer(&mut self, LongQueryId(pin): LongQueryId) -> Option<AnswerOrError> {
-        let found = self.unanswered.remove(&pin).expect("query is in progress");
-        self.fetch(found, Some(pin)).ok()
+    pub(crate) fn step_incremental_query(&mut self, LongQueryId(pin): LongQueryId) -> Option<KeyspaceResult> {
+        let range_fetch = self.pending_reads.remove(&pin).expect("query is in progress");
+        self.fetch(range_fetch, Some(pin)).ok()
     }
 
-    pub(crate) fn end_answer(&mut self, LongQueryId(pin): LongQueryId) {
-        self.unanswered.remove(&pin);
+    pub(crate) fn abort_incremental_query(&mut self, LongQueryId(pin): LongQueryId) {
+        self.pending_reads.remove(&pin);
         self.pins.remove(&pin);
     }
 
     /// Runs one fetch step. `pin` blocks sweeps, and is not needed if the first step completes the result.
-    fn fetch(&mut self, mut found: RangeFetch, pin: Option<u64>) -> Result<AnswerOrError, LongQueryId> {
-        if found.fetch(&self.values, &mut self.keys_per_part.clone()) {
+    fn fetch(&mut self, mut range_fetch: RangeFetch, pin: Option<u64>) -> Result<KeyspaceResult, LongQueryId> {
+        if range_fetch.fetch(&self.values, &mut self.keys_per_step.clone()) {
             if let Some(pin) = pin {
                 self.pins.remove(&pin);
             }
-            return Ok(Ok(Answer::Range(found.finish())));
+            return Ok(Ok(KeyspaceResponse::Range(range_fetch.finish())));
         }
         let pin = pin.unwrap_or_else(|| self.pin(self.compacted));
-        self.unanswered.insert(pin, found);
+        self.pending_reads.insert(pin, range_fetch);
         Err(LongQueryId(pin))
     }
 
-    pub(crate) fn renew(&mut self, id: i64) -> AnswerOrError {
-        let terms = self.leases.get(id).ok_or(KeyspaceError::LeaseNotFound)?;
-        Ok(Answer::LeaseRenewal(self.expiry.renew(id, terms, self.applied.index)))
+    pub(crate) fn renew(&mut self, id: i64) -> KeyspaceResult {
+        let ttl = self.leases.get(id).ok_or(KeyspaceError::LeaseNotFound)?;
+        Ok(KeyspaceResponse::LeaseRenewal(self.expiry.renew(id, ttl, self.applied.index)))
     }
 }

@@ -1,6 +1,6 @@
 //! The cluster's members, as recorded in the log.
 
-use crate::{KeyspaceError, MemberChange, MembersAnswer};
+use crate::{KeyspaceError, MemberChange, MembersResult};
 use alloc::string::String;
 use alloc::vec::Vec;
 use consensus::{Configuration, NodeId, SmallMap, SmallSet};
@@ -28,22 +28,22 @@ const MAX_LEARNERS: usize = 1;
 /// The table of members.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Members {
-    present: SmallMap<u64, Member>,
+    current: SmallMap<u64, Member>,
     removed: SmallSet<u64>,
 }
 
 impl Members {
-    pub(crate) fn from_parts(present: impl IntoIterator<Item = Member>, removed: SmallSet<u64>) -> Members {
-        Members { present: present.into_iter().map(|member| (member.id, member)).collect(), removed }
+    pub(crate) fn from_parts(current: impl IntoIterator<Item = Member>, removed: SmallSet<u64>) -> Members {
+        Members { current: current.into_iter().map(|member| (member.id, member)).collect(), removed }
     }
 
-    pub(crate) fn present(&self) -> impl ExactSizeIterator<Item = &Member> {
-        self.present.values()
+    pub(crate) fn current(&self) -> impl ExactSizeIterator<Item = &Member> {
+        self.current.values()
     }
 
     /// The voters and learners.
     pub(crate) fn configuration(&self) -> Configuration {
-        let ids = |learners| self.present().filter(move |member| member.is_learner == learners).map(|member| NodeId(member.id));
+        let ids = |learners| self.current().filter(move |member| member.is_learner == learners).map(|member| NodeId(member.id));
         Configuration { learners: ids(true).collect(), ..Configuration::of(ids(false)) }
     }
 
@@ -51,8 +51,8 @@ impl Members {
         &self.removed
     }
 
-    pub(crate) fn answer(&self) -> MembersAnswer {
-        MembersAnswer { members: self.present().cloned().collect(), removed: self.removed.iter().copied().collect() }
+    pub(crate) fn list(&self) -> MembersResult {
+        MembersResult { members: self.current().cloned().collect(), removed: self.removed.iter().copied().collect() }
     }
 
     /// Validates and applies a change. All members, including Go members, must agree or their configurations diverge, so the
@@ -61,22 +61,22 @@ impl Members {
         self.validate(&change)?;
         match change {
             MemberChange::Add(member) => {
-                self.present.insert(member.id, member);
+                self.current.insert(member.id, member);
             }
             MemberChange::Promote { id } => {
-                if let Some(member) = self.present.get_mut(&id) {
+                if let Some(member) = self.current.get_mut(&id) {
                     (member.is_learner, member.becomes_voter) = (false, false);
                 }
             }
             // Go members log `is_learner: false` even for a learner. This is not a promotion (etcd 3.5.31): their Raft layer
             // still treats it as a learner, and disagreeing on the voters can lose entries.
             MemberChange::Update { id, peer_urls, is_learner: _ } => {
-                if let Some(member) = self.present.get_mut(&id) {
+                if let Some(member) = self.current.get_mut(&id) {
                     member.peer_urls = peer_urls;
                 }
             }
             MemberChange::Remove { id } => {
-                self.present.remove(&id);
+                self.current.remove(&id);
                 self.removed.insert(id);
             }
         }
@@ -88,13 +88,13 @@ impl Members {
         if self.removed.contains(&id) {
             return Err(KeyspaceError::MemberNotFound);
         }
-        match (change, self.present.get(&id)) {
+        match (change, self.current.get(&id)) {
             (MemberChange::Add(_), Some(_)) => Err(KeyspaceError::MemberExists),
             (MemberChange::Add(member), None) => {
                 if self.has_peer_url(&member.peer_urls, id) {
                     return Err(KeyspaceError::PeerUrlExists);
                 }
-                let learners = self.present().filter(|member| member.is_learner).count();
+                let learners = self.current().filter(|member| member.is_learner).count();
                 if member.is_learner && learners >= MAX_LEARNERS {
                     return Err(KeyspaceError::TooManyLearners);
                 }
@@ -112,7 +112,7 @@ impl Members {
     /// Publishes a member's name and client URLs. Ignored for a removed member, and also for an unknown one, which should not
     /// occur and would crash etcd.
     pub(crate) fn set_attributes(&mut self, id: u64, name: String, client_urls: Vec<String>) {
-        if let Some(member) = self.present.get_mut(&id) {
+        if let Some(member) = self.current.get_mut(&id) {
             member.name = name;
             member.client_urls = client_urls;
         }
@@ -120,6 +120,6 @@ impl Members {
 
     /// Whether a member other than `except` has one of these peer URLs.
     fn has_peer_url(&self, urls: &[String], except: u64) -> bool {
-        self.present().any(|member| member.id != except && member.peer_urls.iter().any(|url| urls.contains(url)))
+        self.current().any(|member| member.id != except && member.peer_urls.iter().any(|url| urls.contains(url)))
     }
 }

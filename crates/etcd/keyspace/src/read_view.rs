@@ -3,18 +3,20 @@
 //! A view shares the index and values copy-on-write, so it needs no lock and does not block sweeps. It prevents the reuse of
 //! memory and data file pages, so it should be short-lived.
 
+mod chunks;
 mod listed;
-mod pieces;
 mod quick;
 mod value_order;
 
-pub use pieces::RangeCursor;
+pub use chunks::RangeCursor;
 
 use crate::auth::AuthStore;
 use crate::index::Index;
 use crate::leases::Leases;
 use crate::view::BorrowedKeyspaceView;
-use crate::{Answer, AnswerOrError, FreezableValueStore, HashInProgress, HashKv, Keyspace, KeyspaceError, Query, ReadValues};
+use crate::{
+    FreezableValueStore, HashInProgress, HashKv, Keyspace, KeyspaceError, KeyspaceResponse, KeyspaceResult, Query, ReadValues,
+};
 use alloc::sync::Arc;
 use consensus::Position;
 use core::fmt;
@@ -61,8 +63,8 @@ impl<V> fmt::Debug for ReadView<V> {
 
 impl Query {
     /// Whether a read view can serve this query.
-    pub fn is_about_keys(&self) -> bool {
-        matches!(self.asked(), Query::Range(_) | Query::Txn(_))
+    pub fn is_kv_read(&self) -> bool {
+        matches!(self.inner(), Query::Range(_) | Query::Txn(_))
     }
 }
 
@@ -78,33 +80,33 @@ impl<V: ReadValues> ReadView<V> {
     }
 
     /// Whether all value store reads so far have succeeded.
-    pub fn is_whole(&self) -> bool {
-        self.values.is_whole()
+    pub fn is_intact(&self) -> bool {
+        self.values.is_intact()
     }
 
     /// Serves a range or read-only transaction, with the same result as the state machine.
-    pub fn read(&self, query: &Query) -> AnswerOrError {
+    pub fn read(&self, query: &Query) -> KeyspaceResult {
         self.read_from(&self.values, query)
     }
 
-    fn read_from(&self, values: &impl ReadValues, query: &Query) -> AnswerOrError {
-        match self.judge(query)? {
-            Query::Range(request) => self.view_of(values).range(request).map(Answer::Range),
-            Query::Txn(request) => self.view_of(values).txn(request).map(Answer::Txn),
+    fn read_from(&self, values: &impl ReadValues, query: &Query) -> KeyspaceResult {
+        match self.authorize(query)? {
+            Query::Range(request) => self.view_of(values).range(request).map(KeyspaceResponse::Range),
+            Query::Txn(request) => self.view_of(values).txn(request).map(KeyspaceResponse::Txn),
             _ => Err(KeyspaceError::Unsupported("a non-KV query on a read view".into())),
         }
     }
 
     /// Advances a hash by about `budget` keys or rows. Returns the hash once it is complete.
-    pub fn hash_step(&self, hashing: &mut HashInProgress, mut budget: usize) -> Option<HashKv> {
-        self.view().hash_on(hashing, &mut budget)
+    pub fn hash_step(&self, hash_state: &mut HashInProgress, mut budget: usize) -> Option<HashKv> {
+        self.view().advance_hash(hash_state, &mut budget)
     }
 
     /// Checks the caller's permissions and returns the unwrapped query. KV queries never depend on leases.
-    fn judge<'q>(&self, query: &'q Query) -> Result<&'q Query, KeyspaceError> {
-        let Query::By { user, revision, query } = query else { return Ok(query) };
-        self.auth.judge_query(&Leases::default(), user, *revision, query)?;
-        self.judge(query)
+    fn authorize<'q>(&self, query: &'q Query) -> Result<&'q Query, KeyspaceError> {
+        let Query::AsUser { user, revision, query } = query else { return Ok(query) };
+        self.auth.authorize_query(&Leases::default(), user, *revision, query)?;
+        self.authorize(query)
     }
 
     fn view(&self) -> BorrowedKeyspaceView<'_, V> {

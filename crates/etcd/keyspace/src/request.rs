@@ -124,7 +124,7 @@ pub struct Compare {
     /// The end of the range; see [`crate::KeyRange`].
     pub range_end: Bytes,
     /// The operator, with the key's field on the left and the operand on the right.
-    pub relation: CompareOperator,
+    pub operator: CompareOperator,
     /// The field and the operand. If a client sends the operand of a different field, zero or the empty value is used.
     pub operand: CompareFieldAndValue,
 }

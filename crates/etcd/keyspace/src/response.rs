@@ -1,7 +1,7 @@
 //! Queries and response types.
 
 use crate::{
-    Alarm, AuthAnswer, DeferredAnswer, DowngradeState, KeyspaceError, LeaseCounts, Member, PermissionQuery, RangeRequest,
+    Alarm, AuthResponse, DeferredResponse, DowngradeState, KeyspaceError, LeaseCounts, Member, PermissionQuery, RangeRequest,
     Renewal, StoredPasswordHash, TxnRequest,
 };
 use alloc::boxed::Box;
@@ -11,7 +11,7 @@ use bytes::Bytes;
 use consensus::Position;
 
 /// The result of a command or query.
-pub type AnswerOrError = Result<Answer, KeyspaceError>;
+pub type KeyspaceResult = Result<KeyspaceResponse, KeyspaceError>;
 
 /// A request that does not go through the log.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -52,9 +52,9 @@ pub enum Query {
     /// Returns a user's password hash.
     Credentials(Bytes),
     /// Checks a permission of the caller. Always succeeds unless wrapped in [`Query::AsUser`].
-    May(PermissionQuery),
+    CheckPermission(PermissionQuery),
     /// A query on behalf of a user. Permissions are checked when it is served. Never nested.
-    By {
+    AsUser {
         /// The user name. Empty if unauthenticated.
         user: Bytes,
         /// The token's auth revision, or 0 if unauthenticated. `None` if the user was just looked up by name.
@@ -66,9 +66,9 @@ pub enum Query {
 
 impl Query {
     /// The query without its [`Query::AsUser`] wrapper.
-    pub fn asked(&self) -> &Query {
+    pub fn inner(&self) -> &Query {
         match self {
-            Query::By { query, .. } => query,
+            Query::AsUser { query, .. } => query,
             query => query,
         }
     }
@@ -76,17 +76,17 @@ impl Query {
 
 /// A successful response. The variant corresponds to the request.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Answer {
+pub enum KeyspaceResponse {
     /// Response to a range query or command.
-    Range(RangeAnswer),
+    Range(RangeResult),
     /// Response to a put.
-    Put(PutAnswer),
+    Put(PutResult),
     /// Response to a delete.
-    DeleteRange(DeleteRangeAnswer),
+    DeleteRange(DeleteRangeResult),
     /// Response to a transaction query or command.
-    Txn(TxnAnswer),
+    Txn(TxnResult),
     /// Response to a transaction or delete whose large reads were deferred. See [`crate::Keyspace::defer_reads_above`].
-    Deferred(Box<DeferredAnswer>),
+    Deferred(Box<DeferredResponse>),
     /// Response to a compaction.
     Compact {
         /// The current revision, not the compaction revision.
@@ -114,7 +114,7 @@ pub enum Answer {
     /// The alarms that were listed, activated or deactivated. As in etcd, it carries no revision.
     Alarm(Vec<Alarm>),
     /// Response to a membership change or `Query::Members`.
-    Members(MembersAnswer),
+    Members(MembersResult),
     /// Empty response to attribute, cluster version and downgrade commands, and to a successful `Query::CheckPermission`.
     Done,
     /// Response to an auth request.
@@ -122,7 +122,7 @@ pub enum Answer {
         /// The current revision.
         revision: i64,
         /// The request-specific payload.
-        answer: AuthAnswer,
+        response: AuthResponse,
     },
     /// Response to `Query::Credentials`.
     Credentials(StoredPasswordHash),
@@ -133,7 +133,7 @@ pub enum Answer {
         /// The current revision.
         revision: i64,
         /// `None` if the lease does not exist.
-        lease: Option<TimeToLiveAnswer>,
+        lease: Option<TimeToLiveResult>,
     },
     /// Response to `Query::LeaseRenew`. An unknown lease fails with [`KeyspaceError::LeaseNotFound`] instead.
     LeaseRenewal(Renewal),
@@ -174,7 +174,7 @@ pub struct KeyValue {
 
 /// The response to a range request.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct RangeAnswer {
+pub struct RangeResult {
     /// The current revision. After a write in the same transaction, the revision being created.
     pub revision: i64,
     /// The matching key-value pairs.
@@ -187,7 +187,7 @@ pub struct RangeAnswer {
 
 /// The response to a put.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct PutAnswer {
+pub struct PutResult {
     /// The revision created by the put.
     pub revision: i64,
     /// The previous key-value pair, if requested.
@@ -196,7 +196,7 @@ pub struct PutAnswer {
 
 /// The response to a delete.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct DeleteRangeAnswer {
+pub struct DeleteRangeResult {
     /// The new revision, or the unchanged one if nothing was deleted.
     pub revision: i64,
     /// The number of deleted keys.
@@ -207,33 +207,33 @@ pub struct DeleteRangeAnswer {
 
 /// The response to a transaction.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct TxnAnswer {
+pub struct TxnResult {
     /// The new revision, or the unchanged one if nothing was written. 0 for a nested transaction, whose header etcd leaves empty.
     pub revision: i64,
     /// Whether all comparisons succeeded.
     pub succeeded: bool,
     /// One result per executed operation.
-    pub responses: Vec<OpAnswer>,
+    pub responses: Vec<OpResult>,
 }
 
 /// The result of one operation in a transaction.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum OpAnswer {
+pub enum OpResult {
     /// Result of a range.
-    Range(RangeAnswer),
+    Range(RangeResult),
     /// Result of a put.
-    Put(PutAnswer),
+    Put(PutResult),
     /// Result of a delete.
-    DeleteRange(DeleteRangeAnswer),
+    DeleteRange(DeleteRangeResult),
     /// Result of a nested transaction.
-    Txn(TxnAnswer),
+    Txn(TxnResult),
     /// Result of an empty operation.
     Empty,
 }
 
 /// The member list of the cluster.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct MembersAnswer {
+pub struct MembersResult {
     /// The current members, ordered by id.
     pub members: Vec<Member>,
     /// Sorted ids of removed members. They are never reused.
@@ -242,7 +242,7 @@ pub struct MembersAnswer {
 
 /// The response to a lease query.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct TimeToLiveAnswer {
+pub struct TimeToLiveResult {
     /// The lease id.
     pub id: i64,
     /// The granted TTL in seconds.
@@ -251,7 +251,7 @@ pub struct TimeToLiveAnswer {
     pub remaining_ttl: i64,
     /// Whole seconds until expiry by the leader's clock; `None` on other members. Negative if the lease has expired and its
     /// revocation is pending.
-    pub left: Option<i64>,
+    pub expires_in: Option<i64>,
     /// The attached keys in order, if requested.
     pub keys: Vec<Bytes>,
 }

@@ -17,15 +17,15 @@ use bytes::{Buf, Bytes};
 use consensus::{Position, RestoreError, SmallSet};
 
 /// Maximum restored revision or version. Leaves headroom for further increments.
-pub(crate) const MAX_COUNT: i64 = i64::MAX / 2;
+pub(crate) const COUNTER_MAX: i64 = i64::MAX / 2;
 
 impl<V: ValueStore> Keyspace<V> {
     /// Restores a keyspace from a snapshot's chunks, which may be split at any boundary. Changes are streamed into `values`.
     pub fn restore_into(values: V, chunks: &mut dyn Iterator<Item = Bytes>) -> Result<Keyspace<V>, RestoreError> {
         let mut source = ChunkReader::begin(chunks)?;
-        let (head, mut frame, mut before) = SnapshotHead::read(&mut source)?;
-        let mut keyspace = Keyspace::with(values);
-        head.put_into(&mut keyspace);
+        let (head, mut frame, mut checksum) = SnapshotHead::read(&mut source)?;
+        let mut keyspace = Keyspace::with_values(values);
+        head.install_into(&mut keyspace);
         let mut restoring = RestoreInProgress { keyspace, last_lease: None, next: Revision::default() };
         let mut last_kind = kind::LEASE;
         loop {
@@ -39,12 +39,12 @@ impl<V: ValueStore> Keyspace<V> {
                 kind::LEASE => restoring.lease(&mut frame)?,
                 kind::PUT => restoring.put(&mut frame)?,
                 kind::DELETION => restoring.deletion(&mut frame)?,
-                kind::REACHED => restoring.advance(&mut frame)?,
+                kind::PROGRESS => restoring.advance(&mut frame)?,
                 kind::END => {
-                    if frame.u32()? != before {
+                    if frame.u32()? != checksum {
                         return Err(expected(frame.offset, "a matching checksum"));
                     }
-                    frame.end()?;
+                    frame.expect_end()?;
                     if !source.is_at_end() {
                         return Err(expected(source.offset, "no trailing data"));
                     }
@@ -55,8 +55,8 @@ impl<V: ValueStore> Keyspace<V> {
                 }
                 _ => return Err(expected(frame.offset, "a known frame kind")),
             }
-            frame.end()?;
-            before = source.checksum.value();
+            frame.expect_end()?;
+            checksum = source.checksum.value();
             frame = source.frame()?;
         }
     }
@@ -80,16 +80,16 @@ pub struct SnapshotHead {
     /// Users and roles.
     pub auth: AuthStore,
     pub(crate) alarms: SmallSet<Alarm>,
-    pub(crate) guard: AlarmRestriction,
+    pub(crate) restriction: AlarmRestriction,
     pub(crate) downgrade: DowngradeState,
 }
 
 impl SnapshotHead {
     /// Creates a head with no members.
     pub fn new(applied: Position, revision: i64, compacted: i64, alarms: SmallSet<Alarm>) -> SnapshotHead {
-        let guard = AlarmRestriction::after_a_start(&alarms);
+        let restriction = AlarmRestriction::at_startup(&alarms);
         let (members, removed, downgrade, cluster_version, auth) = Default::default();
-        SnapshotHead { applied, revision, compacted, members, removed, alarms, guard, downgrade, cluster_version, auth }
+        SnapshotHead { applied, revision, compacted, members, removed, alarms, restriction, downgrade, cluster_version, auth }
     }
 
     /// The active alarms.
@@ -113,36 +113,36 @@ impl SnapshotHead {
         if header.kind != kind::HEADER {
             return Err(expected(header.offset, "a header"));
         }
-        let mut head = SnapshotHead::begin(&mut header)?;
-        header.end()?;
-        let mut last_place = kind::HEADER;
+        let mut head = SnapshotHead::read_header(&mut header)?;
+        header.expect_end()?;
+        let mut last_order = kind::HEADER;
         loop {
-            let before = source.checksum.value();
+            let checksum = source.checksum.value();
             let mut frame = source.frame()?;
-            let place = kind::place(frame.kind);
-            if place <= kind::HEADER || place < last_place {
+            let order = kind::order(frame.kind);
+            if order <= kind::HEADER || order < last_order {
                 return Err(expected(frame.offset, "frames ordered by kind"));
             }
-            last_place = place;
+            last_order = order;
             match frame.kind {
                 kind::MEMBER => head.member(&mut frame)?,
                 kind::REMOVED => head.removed(&mut frame)?,
                 kind::ALARM => head.alarm(&mut frame)?,
-                kind::AUTH..=kind::USER => frames::take(&mut head.auth, &mut frame)?,
-                _ => return Ok((head, frame, before)),
+                kind::AUTH..=kind::USER => frames::decode(&mut head.auth, &mut frame)?,
+                _ => return Ok((head, frame, checksum)),
             }
-            frame.end()?;
+            frame.expect_end()?;
         }
     }
 
-    fn begin(header: &mut Frame) -> Result<SnapshotHead, RestoreError> {
+    fn read_header(header: &mut Frame) -> Result<SnapshotHead, RestoreError> {
         let applied = Position::new(header.u64()?, header.u64()?);
         let revision = header.i64()?;
         let compacted = header.i64()?;
-        header.check((1..=MAX_COUNT).contains(&revision), "a revision within range")?;
+        header.check((1..=COUNTER_MAX).contains(&revision), "a revision within range")?;
         header.check((-1..=revision).contains(&compacted), "a compaction revision between -1 and the current revision")?;
-        let guard = match header.u8()? {
-            0 => AlarmRestriction::Open,
+        let restriction = match header.u8()? {
+            0 => AlarmRestriction::Unrestricted,
             1 => AlarmRestriction::Capped,
             2 => AlarmRestriction::Corrupt,
             _ => return Err(expected(header.offset, "a valid alarm restriction")),
@@ -150,7 +150,7 @@ impl SnapshotHead {
         let downgrade = DowngradeState { enabled: header.flag()?, version: header.string()? };
         let cluster_version = Some(header.string()?).filter(|version| !version.is_empty());
         let (members, removed, alarms, auth) = (Vec::new(), SmallSet::new(), SmallSet::new(), AuthStore::default());
-        Ok(SnapshotHead { applied, revision, compacted, members, removed, alarms, guard, downgrade, cluster_version, auth })
+        Ok(SnapshotHead { applied, revision, compacted, members, removed, alarms, restriction, downgrade, cluster_version, auth })
     }
 
     fn member(&mut self, frame: &mut Frame) -> Result<(), RestoreError> {
@@ -171,7 +171,10 @@ impl SnapshotHead {
     fn removed(&mut self, frame: &mut Frame) -> Result<(), RestoreError> {
         let id = frame.u64()?;
         frame.check(self.removed.last().is_none_or(|&last| last < id), "removed members sorted by id")?;
-        frame.check(self.members.binary_search_by_key(&id, |member| member.id).is_err(), "a removed id that is not a current member")?;
+        frame.check(
+            self.members.binary_search_by_key(&id, |member| member.id).is_err(),
+            "a removed id that is not a current member",
+        )?;
         self.removed.insert(id);
         Ok(())
     }
@@ -186,12 +189,22 @@ impl SnapshotHead {
         Ok(())
     }
 
-    pub(crate) fn put_into<V: ValueStore>(self, keyspace: &mut Keyspace<V>) {
-        let SnapshotHead { applied, revision, compacted, members, removed, alarms, guard, downgrade, cluster_version, auth } =
-            self;
+    pub(crate) fn install_into<V: ValueStore>(self, keyspace: &mut Keyspace<V>) {
+        let SnapshotHead {
+            applied,
+            revision,
+            compacted,
+            members,
+            removed,
+            alarms,
+            restriction,
+            downgrade,
+            cluster_version,
+            auth,
+        } = self;
         (keyspace.applied, keyspace.revision, keyspace.compacted) = (applied, revision, compacted);
         keyspace.members = Members::from_parts(members, removed);
-        keyspace.alarms = Alarms::from_parts(alarms, guard);
+        keyspace.alarms = Alarms::from_parts(alarms, restriction);
         (keyspace.downgrade, keyspace.cluster_version) = (downgrade, cluster_version);
         keyspace.auth.store = auth.into();
     }
@@ -216,13 +229,13 @@ impl<V: ValueStore> RestoreInProgress<V> {
 
     fn put(&mut self, frame: &mut Frame) -> Result<(), RestoreError> {
         let at = self.revision(frame)?;
-        let mark = KeyRevision { at, created: frame.i64()?, version: frame.i64()? };
-        frame.check((1..=at.main).contains(&mark.created), "a create revision between 1 and the mod revision")?;
-        frame.check((1..=MAX_COUNT).contains(&mark.version), "a key version within range")?;
+        let key_rev = KeyRevision { at, created: frame.i64()?, version: frame.i64()? };
+        frame.check((1..=at.main).contains(&key_rev.created), "a create revision between 1 and the mod revision")?;
+        frame.check((1..=COUNTER_MAX).contains(&key_rev.version), "a key version within range")?;
         let lease = frame.i64()?;
-        let key = self.change(frame, mark, lease)?;
+        let key = self.change(frame, key_rev, lease)?;
         let value = Bytes::copy_from_slice(&frame.bytes()?);
-        let (create_revision, mod_revision, version) = (mark.created, at.main, mark.version);
+        let (create_revision, mod_revision, version) = (key_rev.created, at.main, key_rev.version);
         let kv = KeyValue { key, create_revision, mod_revision, version, value, lease };
         self.keyspace.values.put(at, KeyChange::Put(kv));
         Ok(())
@@ -236,11 +249,11 @@ impl<V: ValueStore> RestoreInProgress<V> {
     }
 
     /// Reads the key from `frame` and adds the change to the index.
-    fn change(&mut self, frame: &mut Frame, mark: KeyRevision, lease: i64) -> Result<Bytes, RestoreError> {
+    fn change(&mut self, frame: &mut Frame, key_rev: KeyRevision, lease: i64) -> Result<Bytes, RestoreError> {
         let key = frame.bytes()?;
-        let entered = self.keyspace.index.restore(&key, mark, lease, self.keyspace.compacted);
-        self.next = Revision::new(mark.at.main, mark.at.sub + 1);
-        entered.ok_or_else(|| expected(frame.offset, "a change consistent with the key's history"))
+        let indexed_key = self.keyspace.index.restore(&key, key_rev, lease, self.keyspace.compacted);
+        self.next = Revision::new(key_rev.at.main, key_rev.at.sub + 1);
+        indexed_key.ok_or_else(|| expected(frame.offset, "a change consistent with the key's history"))
     }
 
     fn advance(&mut self, frame: &mut Frame) -> Result<(), RestoreError> {
@@ -250,8 +263,8 @@ impl<V: ValueStore> RestoreInProgress<V> {
 
     fn revision(&self, frame: &mut Frame) -> Result<Revision, RestoreError> {
         let at = Revision::new(frame.i64()?, frame.i64()?);
-        let possible = (1..=self.keyspace.revision).contains(&at.main) && (0..MAX_COUNT).contains(&at.sub);
-        frame.check(possible && at >= self.next, "an increasing revision within range")?;
+        let in_range = (1..=self.keyspace.revision).contains(&at.main) && (0..COUNTER_MAX).contains(&at.sub);
+        frame.check(in_range && at >= self.next, "an increasing revision within range")?;
         Ok(at)
     }
 }
@@ -270,7 +283,7 @@ impl<'a> ChunkReader<'a> {
         if source.take(MAGIC.len())? != MAGIC[..] {
             return Err(expected(0, "a snapshot of a Quorate keyspace"));
         }
-        if source.number()? != VERSION {
+        if source.read_u32()? != VERSION {
             return Err(expected(MAGIC.len() as u64, "version 1"));
         }
         Ok(source)
@@ -279,31 +292,31 @@ impl<'a> ChunkReader<'a> {
     fn frame(&mut self) -> Result<Frame, RestoreError> {
         let offset = self.offset;
         let kind = self.take(1)?[0];
-        let length = self.number()?;
+        let length = self.read_u32()?;
         let payload = self.take(length as usize)?;
         Ok(Frame { kind, offset, payload })
     }
 
-    fn number(&mut self) -> Result<u32, RestoreError> {
+    fn read_u32(&mut self) -> Result<u32, RestoreError> {
         Ok(self.take(4)?.get_u32_le())
     }
 
     /// Reads `length` bytes. Allocates only as data arrives, since `length` is untrusted.
     fn take(&mut self, length: usize) -> Result<Bytes, RestoreError> {
-        let mut gathered = Vec::new();
+        let mut buffer = Vec::new();
         let taken = loop {
-            let missing = length - gathered.len();
-            if gathered.is_empty() && self.current.len() >= missing {
+            let missing = length - buffer.len();
+            if buffer.is_empty() && self.current.len() >= missing {
                 break self.current.split_to(missing);
             }
             let part = self.current.split_to(missing.min(self.current.len()));
-            gathered.extend_from_slice(&part);
-            if gathered.len() == length {
-                break gathered.into();
+            buffer.extend_from_slice(&part);
+            if buffer.len() == length {
+                break buffer.into();
             }
             match self.chunks.next() {
                 Some(chunk) => self.current = chunk,
-                None => return Err(expected(self.offset + gathered.len() as u64, "more bytes")),
+                None => return Err(expected(self.offset + buffer.len() as u64, "more bytes")),
             }
         };
         self.offset += length as u64;
@@ -373,15 +386,15 @@ impl Frame {
         self.payload.is_empty()
     }
 
-    fn end(&self) -> Result<(), RestoreError> {
+    fn expect_end(&self) -> Result<(), RestoreError> {
         self.check(self.payload.is_empty(), "a shorter frame")
     }
 
-    pub(crate) fn check(&self, holds: bool, what: &str) -> Result<(), RestoreError> {
-        if holds { Ok(()) } else { Err(expected(self.offset, what)) }
+    pub(crate) fn check(&self, condition: bool, description: &str) -> Result<(), RestoreError> {
+        if condition { Ok(()) } else { Err(expected(self.offset, description)) }
     }
 }
 
-fn expected(offset: u64, what: &str) -> RestoreError {
-    RestoreError { offset, expected: what.into() }
+fn expected(offset: u64, description: &str) -> RestoreError {
+    RestoreError { offset, expected: description.into() }
 }

@@ -14,7 +14,7 @@
 
 use crate::history::KeyRevision;
 use crate::leases::StoredLeaseTtl;
-use crate::snapshot::{frame, kind, text};
+use crate::snapshot::{frame, kind, put_bytes};
 use crate::varint::{put_varint, take_varint};
 use crate::{KeyChange, KeyValue, Revision};
 use alloc::vec::Vec;
@@ -28,12 +28,12 @@ pub fn encode_change(change: &KeyChange, out: &mut Vec<u8>) {
             out.put_i64_le(kv.create_revision);
             out.put_i64_le(kv.version);
             out.put_i64_le(kv.lease);
-            text(&kv.key, out);
-            text(&kv.value, out);
+            put_bytes(&kv.key, out);
+            put_bytes(&kv.value, out);
         }
         KeyChange::Delete { key } => {
             out.push(kind::DELETION);
-            text(key, out);
+            put_bytes(key, out);
         }
     }
 }
@@ -45,17 +45,17 @@ pub fn decode_change(at: Revision, mut row: Bytes) -> Option<KeyChange> {
             let create_revision = row.try_get_i64_le().ok()?;
             let version = row.try_get_i64_le().ok()?;
             let lease = row.try_get_i64_le().ok()?;
-            let key = take_text(&mut row)?;
-            let value = take_text(&mut row)?;
+            let key = take_bytes(&mut row)?;
+            let value = take_bytes(&mut row)?;
             KeyChange::Put(KeyValue { key, create_revision, mod_revision: at.main, version, value, lease })
         }
-        kind::DELETION => KeyChange::Delete { key: take_text(&mut row)? },
+        kind::DELETION => KeyChange::Delete { key: take_bytes(&mut row)? },
         _ => return None,
     };
     row.is_empty().then_some(change)
 }
 
-fn take_text(row: &mut Bytes) -> Option<Bytes> {
+fn take_bytes(row: &mut Bytes) -> Option<Bytes> {
     let length = row.try_get_u32_le().ok()? as usize;
     (length <= row.len()).then(|| row.split_to(length))
 }
@@ -84,8 +84,8 @@ pub(crate) fn decode_mark(at: Revision, mut row: &[u8]) -> Option<(KeyRevision, 
             let created = take_varint(&mut row)? as i64;
             let version = take_varint(&mut row)? as i64;
             let lease = take_varint(&mut row)? as i64;
-            let possible = (1..=at.main).contains(&created) && version > 0;
-            possible.then_some((KeyRevision { at, created, version }, lease, row))
+            let is_valid = (1..=at.main).contains(&created) && version > 0;
+            is_valid.then_some((KeyRevision { at, created, version }, lease, row))
         }
         kind::DELETION => Some((KeyRevision::deletion(at), 0, row)),
         _ => None,
@@ -93,15 +93,15 @@ pub(crate) fn decode_mark(at: Revision, mut row: &[u8]) -> Option<(KeyRevision, 
 }
 
 /// Appends a lease row.
-pub fn encode_lease(terms: StoredLeaseTtl, out: &mut Vec<u8>) {
-    out.put_i64_le(terms.ttl);
-    out.put_i64_le(terms.remaining_ttl);
+pub fn encode_lease(lease: StoredLeaseTtl, out: &mut Vec<u8>) {
+    out.put_i64_le(lease.ttl);
+    out.put_i64_le(lease.remaining_ttl);
 }
 
 /// Decodes a lease row.
 pub fn decode_lease(mut row: &[u8]) -> Option<StoredLeaseTtl> {
-    let terms = StoredLeaseTtl { ttl: row.try_get_i64_le().ok()?, remaining_ttl: row.try_get_i64_le().ok()? };
-    row.is_empty().then_some(terms)
+    let lease = StoredLeaseTtl { ttl: row.try_get_i64_le().ok()?, remaining_ttl: row.try_get_i64_le().ok()? };
+    row.is_empty().then_some(lease)
 }
 
 /// Appends a lease row as a snapshot frame.
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn a_row_says_what_the_change_said() {
+    fn rows_round_trip() {
         let at = Revision::new(1 << 40, 3);
         for change in changes() {
             let (mut row, mut mark) = (Vec::new(), Vec::new());
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn a_part_of_a_row_is_no_row() {
+    fn truncated_or_padded_row_is_rejected() {
         for change in changes() {
             let mut row = Vec::new();
             encode_change(&change, &mut row);

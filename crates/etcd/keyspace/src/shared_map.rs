@@ -26,7 +26,7 @@ use core::borrow::Borrow;
 use core::{fmt, slice};
 
 /// Number of entries or children at which a node is split.
-const FULL: usize = 32;
+const SPLIT_THRESHOLD: usize = 32;
 
 /// A copy-on-write ordered map. Invariants: all leaves are at the same depth, and no node is empty.
 #[derive(Clone)]
@@ -41,7 +41,7 @@ enum Node<K, V> {
 #[derive(Clone)]
 struct Child<K, V> {
     /// Inclusive lower bound of this subtree and exclusive upper bound of the previous one. Unused for the first child.
-    from: K,
+    lower_bound: K,
     count: LiveCount,
     node: Arc<Node<K, V>>,
 }
@@ -79,7 +79,7 @@ impl<K: Ord, V> SharedMap<K, V> {
     }
 
     /// Iterates in order, starting at `key`.
-    pub fn from(&self, key: &K) -> Iter<'_, K, V> {
+    pub fn iter_from(&self, key: &K) -> Iter<'_, K, V> {
         let (leaf, next) = self.leaf(key);
         Iter { map: self, entries: leaf[leaf.partition_point(|(other, _)| other < key)..].iter(), next }
     }
@@ -96,7 +96,7 @@ impl<K: Ord, V> SharedMap<K, V> {
                 Node::Leaf(entries) => return (entries, next),
                 Node::Branch(children) => {
                     let at = child_for(children, key);
-                    next = children.get(at + 1).map(|child| &child.from).or(next);
+                    next = children.get(at + 1).map(|child| &child.lower_bound).or(next);
                     node = &children[at].node;
                 }
             }
@@ -114,7 +114,7 @@ impl<K: Ord, V> Node<K, V> {
 }
 
 fn child_for<K: Borrow<Q>, V, Q: Ord + ?Sized>(children: &[Child<K, V>], key: &Q) -> usize {
-    children[1..].partition_point(|child| child.from.borrow() <= key)
+    children[1..].partition_point(|child| child.lower_bound.borrow() <= key)
 }
 
 /// An iterator over the entries, in order.

@@ -11,29 +11,29 @@ pub(crate) const SHARED_BYTES_MIN: usize = 1 << 10;
 
 impl Command {
     /// Copies the large values that are less than half of `retained_bytes`, the allocation that they would keep alive.
-    pub fn unshare_minor_values(&mut self, kept_bytes: usize) {
+    pub fn unshare_minor_values(&mut self, retained_bytes: usize) {
         match self {
-            _ if kept_bytes <= 2 * SHARED_BYTES_MIN => {}
-            Command::Put(put) => unshare(put, kept_bytes),
-            Command::Txn(txn) => unshare_all(txn, kept_bytes),
-            Command::By(_, command) => command.unshare_minor_values(kept_bytes),
+            _ if retained_bytes <= 2 * SHARED_BYTES_MIN => {}
+            Command::Put(put) => unshare(put, retained_bytes),
+            Command::Txn(txn) => unshare_all(txn, retained_bytes),
+            Command::AsUser(_, command) => command.unshare_minor_values(retained_bytes),
             _ => {}
         }
     }
 }
 
-fn unshare_all(txn: &mut TxnRequest, kept_bytes: usize) {
+fn unshare_all(txn: &mut TxnRequest, retained_bytes: usize) {
     for op in txn.success.iter_mut().chain(&mut txn.failure) {
         match op {
-            Op::Put(put) => unshare(put, kept_bytes),
-            Op::Txn(txn) => unshare_all(txn, kept_bytes),
+            Op::Put(put) => unshare(put, retained_bytes),
+            Op::Txn(txn) => unshare_all(txn, retained_bytes),
             _ => {}
         }
     }
 }
 
-fn unshare(put: &mut PutRequest, kept_bytes: usize) {
-    if (SHARED_BYTES_MIN..kept_bytes / 2).contains(&put.value.len()) {
+fn unshare(put: &mut PutRequest, retained_bytes: usize) {
+    if (SHARED_BYTES_MIN..retained_bytes / 2).contains(&put.value.len()) {
         put.value = Bytes::copy_from_slice(&put.value);
     }
 }

@@ -1,28 +1,28 @@
 //! Size and cost estimates for queries and responses, used to bound memory and work per iteration.
 
 use crate::{
-    Answer, AnswerOrError, Command, Compare, CompareFieldAndValue, KeyValue, Op, OpAnswer, PermissionQuery, Query, RangeAnswer,
-    RangeRequest, TimeToLiveAnswer, TxnRequest,
+    Command, Compare, CompareFieldAndValue, KeyValue, KeyspaceResponse, KeyspaceResult, Op, OpResult, PermissionQuery, Query,
+    RangeRequest, RangeResult, TimeToLiveResult, TxnRequest,
 };
 
 /// Cost of visiting one key, in equivalent bytes copied.
-const LOOKED_AT: usize = 64;
+const KEY_VISIT_COST: usize = 64;
 /// Cost of fetching one value, in equivalent bytes copied.
-const FETCHED: usize = 512;
+const FETCH_COST: usize = 512;
 
-impl Answer {
+impl KeyspaceResponse {
     /// Approximate size in bytes.
     pub fn bytes(&self) -> usize {
         match self {
-            Answer::Range(range) => range.bytes(),
-            Answer::Put(put) => kvs_bytes(put.prev_kv.iter()),
-            Answer::DeleteRange(deleted) => kvs_bytes(deleted.prev_kvs.iter()),
-            Answer::Txn(txn) => ops_bytes(&txn.responses),
-            Answer::Deferred(deferred) => deferred.answer.bytes() + size_of_val(&deferred.reads[..]),
-            Answer::Lease { lease: Some(TimeToLiveAnswer { keys, .. }), .. } => {
+            KeyspaceResponse::Range(range) => range.bytes(),
+            KeyspaceResponse::Put(put) => kvs_bytes(put.prev_kv.iter()),
+            KeyspaceResponse::DeleteRange(deleted) => kvs_bytes(deleted.prev_kvs.iter()),
+            KeyspaceResponse::Txn(txn) => ops_bytes(&txn.responses),
+            KeyspaceResponse::Deferred(deferred) => deferred.response.bytes() + size_of_val(&deferred.reads[..]),
+            KeyspaceResponse::Lease { lease: Some(TimeToLiveResult { keys, .. }), .. } => {
                 keys.iter().map(|key| size_of_val(key) + key.len()).sum()
             }
-            Answer::Leases { ids, .. } => size_of_val(&ids[..]),
+            KeyspaceResponse::Leases { ids, .. } => size_of_val(&ids[..]),
             // Cluster metadata is negligible.
             _ => 0,
         }
@@ -36,7 +36,7 @@ impl RangeRequest {
     }
 }
 
-impl RangeAnswer {
+impl RangeResult {
     /// Approximate size in bytes.
     pub fn bytes(&self) -> usize {
         kvs_bytes(self.kvs.iter())
@@ -46,7 +46,7 @@ impl RangeAnswer {
 impl Command {
     /// Approximate size of the keys and values in bytes.
     pub fn bytes(&self) -> usize {
-        match self.wanted() {
+        match self.inner() {
             Command::Put(put) => put.key.len() + put.value.len(),
             Command::DeleteRange(delete) => delete.key.len() + delete.range_end.len(),
             Command::Txn(txn) => txn_request_bytes(txn),
@@ -56,23 +56,23 @@ impl Command {
 }
 
 /// See [`consensus::StateMachine::response_weight`].
-pub(crate) fn of_response(response: &AnswerOrError) -> usize {
-    let Ok(answer) = response else { return 0 };
-    let searched = match answer {
-        Answer::Range(range) => search(range),
-        Answer::Txn(txn) => search_of_ops(&txn.responses),
-        Answer::DeleteRange(deleted) => deleted.prev_kvs.len() * FETCHED,
+pub(crate) fn response_weight(result: &KeyspaceResult) -> usize {
+    let Ok(response) = result else { return 0 };
+    let cost = match response {
+        KeyspaceResponse::Range(range) => lookup_cost(range),
+        KeyspaceResponse::Txn(txn) => ops_lookup_cost(&txn.responses),
+        KeyspaceResponse::DeleteRange(deleted) => deleted.prev_kvs.len() * FETCH_COST,
         _ => 0,
     };
-    answer.bytes() + searched
+    response.bytes() + cost
 }
 
 /// See [`consensus::StateMachine::query_bytes`].
-pub(crate) fn of_query(query: &Query) -> usize {
-    match query.asked() {
+pub(crate) fn query_bytes(query: &Query) -> usize {
+    match query.inner() {
         Query::Range(range) => range.bytes(),
         Query::Txn(txn) => txn_request_bytes(txn),
-        Query::May(PermissionQuery::Write(command)) => match &**command {
+        Query::CheckPermission(PermissionQuery::Write(command)) => match &**command {
             Command::Txn(txn) => txn_request_bytes(txn),
             _ => 0,
         },
@@ -82,11 +82,13 @@ pub(crate) fn of_query(query: &Query) -> usize {
 
 /// See [`consensus::StateMachine::takes_turns`]. Keep-alives are exempt because they take effect only when processed, so heavy
 /// reads must not delay them. Single-key existence checks are exempt because health checks use them.
-pub(crate) fn takes_turns(query: &Query) -> bool {
-    match query.asked() {
+pub(crate) fn is_throttled(query: &Query) -> bool {
+    match query.inner() {
         Query::Range(range) => !(range.keys_only && range.range_end.is_empty()),
         Query::Txn(_) | Query::Lease { keys: true, .. } | Query::Leases | Query::HashKv { .. } => true,
-        Query::May(right) => !matches!(right, PermissionQuery::LoggedIn | PermissionQuery::Root | PermissionQuery::RenewLease(_)),
+        Query::CheckPermission(permission) => {
+            !matches!(permission, PermissionQuery::Authenticated | PermissionQuery::Root | PermissionQuery::RenewLease(_))
+        }
         Query::Lease { keys: false, .. }
         | Query::LeaseRenew { .. }
         | Query::LeaseCounts
@@ -95,43 +97,43 @@ pub(crate) fn takes_turns(query: &Query) -> bool {
         | Query::Status
         | Query::CompactionHashes
         | Query::Credentials(_)
-        | Query::By { .. } => false,
+        | Query::AsUser { .. } => false,
     }
 }
 
 /// The lookup cost of a range, including the keys visited beyond the limit.
-fn search(range: &RangeAnswer) -> usize {
-    usize::try_from(range.count).unwrap_or(0).saturating_mul(LOOKED_AT) + range.kvs.len() * FETCHED
+fn lookup_cost(range: &RangeResult) -> usize {
+    usize::try_from(range.count).unwrap_or(0).saturating_mul(KEY_VISIT_COST) + range.kvs.len() * FETCH_COST
 }
 
-fn search_of_ops(ops: &[OpAnswer]) -> usize {
-    let search = |op: &OpAnswer| match op {
-        OpAnswer::Range(range) => search(range),
-        OpAnswer::DeleteRange(deleted) => deleted.prev_kvs.len() * FETCHED,
-        OpAnswer::Txn(txn) => search_of_ops(&txn.responses),
-        OpAnswer::Put(_) | OpAnswer::Empty => 0,
+fn ops_lookup_cost(ops: &[OpResult]) -> usize {
+    let lookup_cost = |op: &OpResult| match op {
+        OpResult::Range(range) => lookup_cost(range),
+        OpResult::DeleteRange(deleted) => deleted.prev_kvs.len() * FETCH_COST,
+        OpResult::Txn(txn) => ops_lookup_cost(&txn.responses),
+        OpResult::Put(_) | OpResult::Empty => 0,
     };
-    ops.iter().map(search).sum()
+    ops.iter().map(lookup_cost).sum()
 }
 
 pub(crate) fn kvs_bytes<'a>(kvs: impl Iterator<Item = &'a KeyValue>) -> usize {
     kvs.map(|kv| size_of::<KeyValue>() + kv.key.len() + kv.value.len()).sum()
 }
 
-fn ops_bytes(ops: &[OpAnswer]) -> usize {
-    let bytes = |op: &OpAnswer| match op {
-        OpAnswer::Range(range) => range.bytes(),
-        OpAnswer::Put(put) => kvs_bytes(put.prev_kv.iter()),
-        OpAnswer::DeleteRange(deleted) => kvs_bytes(deleted.prev_kvs.iter()),
-        OpAnswer::Txn(txn) => ops_bytes(&txn.responses),
-        OpAnswer::Empty => 0,
+fn ops_bytes(ops: &[OpResult]) -> usize {
+    let bytes = |op: &OpResult| match op {
+        OpResult::Range(range) => range.bytes(),
+        OpResult::Put(put) => kvs_bytes(put.prev_kv.iter()),
+        OpResult::DeleteRange(deleted) => kvs_bytes(deleted.prev_kvs.iter()),
+        OpResult::Txn(txn) => ops_bytes(&txn.responses),
+        OpResult::Empty => 0,
     };
-    ops.iter().map(|op| size_of::<OpAnswer>() + bytes(op)).sum()
+    ops.iter().map(|op| size_of::<OpResult>() + bytes(op)).sum()
 }
 
 fn txn_request_bytes(txn: &TxnRequest) -> usize {
-    let compared = txn.compare.iter().map(compare_bytes).sum::<usize>();
-    let done = txn.success.iter().chain(&txn.failure).map(|op| {
+    let compares = txn.compare.iter().map(compare_bytes).sum::<usize>();
+    let op_sizes = txn.success.iter().chain(&txn.failure).map(|op| {
         size_of::<Op>()
             + match op {
                 Op::Range(range) => range.key.len() + range.range_end.len(),
@@ -141,7 +143,7 @@ fn txn_request_bytes(txn: &TxnRequest) -> usize {
                 Op::Empty => 0,
             }
     });
-    compared + done.sum::<usize>()
+    compares + op_sizes.sum::<usize>()
 }
 
 fn compare_bytes(compare: &Compare) -> usize {
@@ -160,34 +162,34 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_weighs_what_it_holds_wherever_it_is() {
-        let range = RangeAnswer { kvs: vec![kv(1000), kv(2000)], count: 2, ..RangeAnswer::default() };
-        let within = |op| crate::TxnAnswer { responses: vec![op], ..Default::default() };
-        let nested = OpAnswer::Txn(within(OpAnswer::Range(range.clone())));
-        for answer in [Answer::Range(range), Answer::Txn(within(nested))] {
-            let bytes = answer.bytes();
+    fn response_size_includes_nested_values() {
+        let range = RangeResult { kvs: vec![kv(1000), kv(2000)], count: 2, ..RangeResult::default() };
+        let txn_with = |op| crate::TxnResult { responses: vec![op], ..Default::default() };
+        let nested = OpResult::Txn(txn_with(OpResult::Range(range.clone())));
+        for response in [KeyspaceResponse::Range(range), KeyspaceResponse::Txn(txn_with(nested))] {
+            let bytes = response.bytes();
             assert!((3006..4000).contains(&bytes), "{bytes}");
-            assert!(of_response(&Ok(answer)) >= bytes + 2 * FETCHED);
+            assert!(response_weight(&Ok(response)) >= bytes + 2 * FETCH_COST);
         }
-        let before = crate::DeleteRangeAnswer { prev_kvs: vec![kv(5000)], ..Default::default() };
-        assert!(Answer::DeleteRange(before).bytes() > 5000);
+        let deleted = crate::DeleteRangeResult { prev_kvs: vec![kv(5000)], ..Default::default() };
+        assert!(KeyspaceResponse::DeleteRange(deleted).bytes() > 5000);
     }
 
     #[test]
-    fn to_count_is_work_that_holds_nothing() {
-        let counted = Answer::Range(RangeAnswer { count: 1_000_000, ..RangeAnswer::default() });
+    fn count_has_cost_but_no_size() {
+        let counted = KeyspaceResponse::Range(RangeResult { count: 1_000_000, ..RangeResult::default() });
         assert_eq!(counted.bytes(), 0);
-        assert_eq!(of_response(&Ok(counted)), 64_000_000);
+        assert_eq!(response_weight(&Ok(counted)), 64_000_000);
     }
 
     #[test]
-    fn a_query_weighs_its_keys_and_what_it_compares() {
+    fn query_size_includes_keys_and_operands() {
         let long = Bytes::from(vec![b'k'; 10_000]);
         let range = RangeRequest { key: long.clone(), range_end: long.clone(), ..RangeRequest::default() };
-        assert!(of_query(&Query::Range(range.clone())) > 20_000);
+        assert!(query_bytes(&Query::Range(range.clone())) > 20_000);
         let operand = CompareFieldAndValue::Value(long.clone());
-        let compare = Compare { key: long, range_end: Bytes::new(), relation: crate::CompareOperator::Equal, operand };
+        let compare = Compare { key: long, range_end: Bytes::new(), operator: crate::CompareOperator::Equal, operand };
         let txn = TxnRequest { compare: vec![compare], success: vec![Op::Range(range)], failure: vec![] };
-        assert!(of_query(&Query::Txn(txn)) > 40_000);
+        assert!(query_bytes(&Query::Txn(txn)) > 40_000);
     }
 }

@@ -47,14 +47,14 @@ pub(crate) mod kind {
     pub(crate) const LEASE: u8 = 5;
     pub(crate) const PUT: u8 = 6;
     pub(crate) const DELETION: u8 = 7;
-    pub(crate) const REACHED: u8 = 8;
+    pub(crate) const PROGRESS: u8 = 8;
     pub(crate) const END: u8 = 9;
     pub(crate) const AUTH: u8 = 10;
     pub(crate) const ROLE: u8 = 11;
     pub(crate) const USER: u8 = 12;
 
     /// The position of a frame kind within the head. Auth frames have higher numbers but precede the leases.
-    pub(crate) fn place(kind: u8) -> u8 {
+    pub(crate) fn order(kind: u8) -> u8 {
         match kind {
             HEADER..=ALARM => kind,
             AUTH..=USER => kind - AUTH + ALARM + 1,
@@ -64,7 +64,7 @@ pub(crate) mod kind {
 }
 
 /// Budget, in bytes, charged for skipping a compacted change.
-const SKIPPED: usize = 32;
+const SKIP_COST: usize = 32;
 
 /// A snapshot in progress.
 #[derive(Debug)]
@@ -88,11 +88,11 @@ enum Stage {
     Leases(Option<i64>),
     /// Writing the changes from this revision on.
     Changes(Revision),
-    Ended,
+    Done,
 }
 
 impl<V: ValueStore> Keyspace<V> {
-    pub(crate) fn begin(&mut self) -> SnapshotCursor {
+    pub(crate) fn open_snapshot(&mut self) -> SnapshotCursor {
         assert!(!self.is_unfinished(), "cannot snapshot a partially applied command");
         let pin = self.next_pin;
         self.next_pin += 1;
@@ -102,40 +102,42 @@ impl<V: ValueStore> Keyspace<V> {
         SnapshotCursor { pin, revision: self.revision, compacted: self.compacted, stage, checksum: Checksum::new() }
     }
 
-    pub(crate) fn end(&mut self, cursor: SnapshotCursor) {
+    pub(crate) fn close_snapshot(&mut self, cursor: SnapshotCursor) {
         self.pins.remove(&cursor.pin);
         self.leases.unpin(cursor.pin);
     }
 
-    pub(crate) fn chunk(&self, cursor: &mut SnapshotCursor, budget: usize) -> Option<Bytes> {
+    pub(crate) fn encode_snapshot_chunk(&self, cursor: &mut SnapshotCursor, budget: usize) -> Option<Bytes> {
         assert!(self.pins.contains_key(&cursor.pin), "snapshot cursor is closed or belongs to another keyspace");
         // Ensure that every chunk makes progress.
         let budget = budget.max(1);
         let mut out = Vec::new();
         while out.len() < budget {
-            let left = budget - out.len();
+            let remaining = budget - out.len();
             match &mut cursor.stage {
                 Stage::Head(head) => {
                     out.append(head);
                     cursor.stage = Stage::Leases(None);
                 }
                 Stage::Leases(after) => match self.leases.next_pinned(cursor.pin, *after) {
-                    Some((id, terms)) => {
+                    Some((id, lease)) => {
                         *after = Some(id);
-                        lease_frame(id, terms, &mut out);
+                        lease_frame(id, lease, &mut out);
                     }
                     None => cursor.stage = Stage::Changes(Revision::default()),
                 },
-                Stage::Changes(from) => match self.changes(*from, cursor.revision, cursor.compacted, left, &mut out) {
-                    Some(next) => *from = next,
-                    None => {
-                        cursor.stage = Stage::Ended;
-                        cursor.checksum.update(&out);
-                        frame(kind::END, &mut out, |out| out.extend(cursor.checksum.value().to_le_bytes()));
-                        return Some(out.into());
+                Stage::Changes(from) => {
+                    match self.encode_changes(*from, cursor.revision, cursor.compacted, remaining, &mut out) {
+                        Some(next) => *from = next,
+                        None => {
+                            cursor.stage = Stage::Done;
+                            cursor.checksum.update(&out);
+                            frame(kind::END, &mut out, |out| out.extend(cursor.checksum.value().to_le_bytes()));
+                            return Some(out.into());
+                        }
                     }
-                },
-                Stage::Ended => return None,
+                }
+                Stage::Done => return None,
             }
         }
         cursor.checksum.update(&out);
@@ -147,10 +149,10 @@ impl<V: ValueStore> Keyspace<V> {
             applied: self.applied,
             revision: self.revision,
             compacted: self.compacted,
-            members: self.members.present().cloned().collect(),
+            members: self.members.current().cloned().collect(),
             removed: self.members.removed().clone(),
-            alarms: self.alarms.raised().copied().collect(),
-            guard: self.alarms.guard(),
+            alarms: self.alarms.active().copied().collect(),
+            restriction: self.alarms.restriction(),
             downgrade: self.downgrade.clone(),
             cluster_version: self.cluster_version.clone(),
             auth: self.auth().clone(),
@@ -160,25 +162,32 @@ impl<V: ValueStore> Keyspace<V> {
 
     /// Appends the changes from `from` up to `revision` until the budget is spent. Returns the revision to resume from, if
     /// unfinished.
-    fn changes(&self, from: Revision, revision: i64, compacted: i64, budget: usize, out: &mut Vec<u8>) -> Option<Revision> {
-        let begun = out.len();
+    fn encode_changes(
+        &self,
+        from: Revision,
+        revision: i64,
+        compacted: i64,
+        budget: usize,
+        out: &mut Vec<u8>,
+    ) -> Option<Revision> {
+        let start = out.len();
         let mut skipped = 0;
         for (at, change) in self.values.scan(from) {
             if at.main > revision {
                 return None;
             }
-            if out.len() - begun + skipped >= budget {
-                if out.len() == begun {
-                    frame(kind::REACHED, out, |out| revision_bytes(at, out));
+            if out.len() - start + skipped >= budget {
+                if out.len() == start {
+                    frame(kind::PROGRESS, out, |out| put_revision(at, out));
                 }
                 return Some(at);
             }
-            let needed =
-                at.main > compacted || self.index.history(change.key()).is_some_and(|history| history.needs(at, compacted));
+            let needed = at.main > compacted
+                || self.index.history(change.key()).is_some_and(|history| history.survives_compaction(at, compacted));
             if needed {
                 change_frame(at, &change, out);
             } else {
-                skipped += SKIPPED;
+                skipped += SKIP_COST;
             }
         }
         None
@@ -195,10 +204,10 @@ impl SnapshotHead {
             out.extend(self.applied.index.to_le_bytes());
             out.extend(self.revision.to_le_bytes());
             out.extend(self.compacted.to_le_bytes());
-            out.push(self.guard as u8);
+            out.push(self.restriction as u8);
             out.push(u8::from(self.downgrade.enabled));
-            text(self.downgrade.version.as_bytes(), out);
-            text(self.cluster_version.as_deref().unwrap_or_default().as_bytes(), out);
+            put_bytes(self.downgrade.version.as_bytes(), out);
+            put_bytes(self.cluster_version.as_deref().unwrap_or_default().as_bytes(), out);
         });
         for member in &self.members {
             member_frame(member, &mut out);
@@ -206,10 +215,10 @@ impl SnapshotHead {
         for id in &self.removed {
             frame(kind::REMOVED, &mut out, |out| out.extend(id.to_le_bytes()));
         }
-        for raised in &self.alarms {
+        for active in &self.alarms {
             frame(kind::ALARM, &mut out, |out| {
-                out.push(alarm_number(raised.alarm));
-                out.extend(raised.member.to_le_bytes());
+                out.push(alarm_number(active.alarm));
+                out.extend(active.member.to_le_bytes());
             });
         }
         frames::encode(&self.auth, &mut out);
@@ -229,40 +238,40 @@ fn member_frame(member: &Member, out: &mut Vec<u8>) {
     frame(kind::MEMBER, out, |out| {
         out.extend(member.id.to_le_bytes());
         out.push(u8::from(member.is_learner) + u8::from(member.becomes_voter));
-        text(member.name.as_bytes(), out);
+        put_bytes(member.name.as_bytes(), out);
         for urls in [&member.peer_urls, &member.client_urls] {
             out.extend(length(urls.len()));
-            urls.iter().for_each(|url| text(url.as_bytes(), out));
+            urls.iter().for_each(|url| put_bytes(url.as_bytes(), out));
         }
     });
 }
 
-fn lease_frame(id: i64, terms: StoredLeaseTtl, out: &mut Vec<u8>) {
+fn lease_frame(id: i64, lease: StoredLeaseTtl, out: &mut Vec<u8>) {
     frame(kind::LEASE, out, |out| {
         out.extend(id.to_le_bytes());
-        out.extend(terms.ttl.to_le_bytes());
-        out.extend(terms.remaining_ttl.to_le_bytes());
+        out.extend(lease.ttl.to_le_bytes());
+        out.extend(lease.remaining_ttl.to_le_bytes());
     });
 }
 
 fn change_frame(at: Revision, change: &KeyChange, out: &mut Vec<u8>) {
     match change {
         KeyChange::Put(kv) => frame(kind::PUT, out, |out| {
-            revision_bytes(at, out);
+            put_revision(at, out);
             out.extend(kv.create_revision.to_le_bytes());
             out.extend(kv.version.to_le_bytes());
             out.extend(kv.lease.to_le_bytes());
-            text(&kv.key, out);
-            text(&kv.value, out);
+            put_bytes(&kv.key, out);
+            put_bytes(&kv.value, out);
         }),
         KeyChange::Delete { key } => frame(kind::DELETION, out, |out| {
-            revision_bytes(at, out);
-            text(key, out);
+            put_revision(at, out);
+            put_bytes(key, out);
         }),
     }
 }
 
-fn revision_bytes(at: Revision, out: &mut Vec<u8>) {
+fn put_revision(at: Revision, out: &mut Vec<u8>) {
     out.extend(at.main.to_le_bytes());
     out.extend(at.sub.to_le_bytes());
 }
@@ -277,7 +286,7 @@ pub(crate) fn frame(kind: u8, out: &mut Vec<u8>, fill: impl FnOnce(&mut Vec<u8>)
     out[at..at + 4].copy_from_slice(&written);
 }
 
-pub(crate) fn text(bytes: &[u8], out: &mut Vec<u8>) {
+pub(crate) fn put_bytes(bytes: &[u8], out: &mut Vec<u8>) {
     out.extend(length(bytes.len()));
     out.extend(bytes);
 }

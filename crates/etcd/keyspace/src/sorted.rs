@@ -13,10 +13,10 @@ use bytes::Bytes;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) struct Rank {
     /// The value of the sort target, negated for descending order.
-    number: i64,
+    sort_value: i64,
     /// One-based position among the live keys of the range, before filtering. Ties thus stay in key order, as in etcd for small
     /// results (Go's sort is unstable above 12 elements).
-    place_in_span: usize,
+    position: usize,
 }
 
 /// Consecutive keys of a response.
@@ -35,80 +35,80 @@ pub(crate) fn sorted_batch<'a>(
     request: &'a RangeRequest,
     upto: Revision,
     after: Option<Rank>,
-    most: usize,
-    pace: fn(),
+    limit: usize,
+    maybe_yield: fn(),
 ) -> SortedBatch<'a> {
     let span = index.range(KeyRange::new(&request.key, &request.range_end));
-    let existing = span.inspect(|_| pace()).filter_map(|entry| Some((entry, entry.1.get_upto(upto)?)));
+    let existing = span.inspect(|_| maybe_yield()).filter_map(|entry| Some((entry, entry.1.get_upto(upto)?)));
     let (mut keys, mut scanned, mut matching) = (Vec::new(), 0, 0);
     let mut first_dropped = None;
     let by_rank = |(one, _): &(Rank, _), (other, _): &(Rank, _)| {
-        pace();
+        maybe_yield();
         one.cmp(other)
     };
-    for (entry, mark) in existing.take(request.keys_to_find()) {
+    for (entry, key_rev) in existing.take(request.scan_limit()) {
         scanned += 1;
-        if !passes_filters(request, mark) {
+        if !passes_filters(request, key_rev) {
             continue;
         }
         matching += 1;
-        let rank = rank(request, mark, scanned);
+        let rank = rank(request, key_rev, scanned);
         if after.is_none_or(|after| after < rank) && first_dropped.is_none_or(|dropped| rank < dropped) {
             keys.push((rank, entry));
             // At twice `limit`, drop the upper half. No key ranked after a dropped one can be in the batch.
-            if keys.len() / 2 >= most {
-                keys.select_nth_unstable_by(most, by_rank);
-                first_dropped = Some(keys[most].0);
-                keys.truncate(most);
+            if keys.len() / 2 >= limit {
+                keys.select_nth_unstable_by(limit, by_rank);
+                first_dropped = Some(keys[limit].0);
+                keys.truncate(limit);
             }
         }
     }
     keys.sort_unstable_by(by_rank);
-    keys.truncate(most);
+    keys.truncate(limit);
     SortedBatch { keys, scanned, matching }
 }
 
-fn rank(request: &RangeRequest, mark: KeyRevision, place_in_span: usize) -> Rank {
-    let number = match request.sort_target {
-        SortTarget::Key => place_in_span as i64,
+fn rank(request: &RangeRequest, key_rev: KeyRevision, position: usize) -> Rank {
+    let sort_value = match request.sort_target {
+        SortTarget::Key => position as i64,
         SortTarget::Value => 0,
-        SortTarget::Version => mark.version,
-        SortTarget::Create => mark.created,
-        SortTarget::Mod => mark.at.main,
+        SortTarget::Version => key_rev.version,
+        SortTarget::Create => key_rev.created,
+        SortTarget::Mod => key_rev.at.main,
     };
-    Rank { number: if request.sort_order == SortOrder::Descend { -number } else { number }, place_in_span }
+    Rank { sort_value: if request.sort_order == SortOrder::Descend { -sort_value } else { sort_value }, position }
 }
 
-fn passes_filters(request: &RangeRequest, mark: KeyRevision) -> bool {
+fn passes_filters(request: &RangeRequest, key_rev: KeyRevision) -> bool {
     let within = |value: i64, min: i64, max: i64| (min == 0 || value >= min) && (max == 0 || value <= max);
-    within(mark.at.main, request.min_mod_revision, request.max_mod_revision)
-        && within(mark.created, request.min_create_revision, request.max_create_revision)
+    within(key_rev.at.main, request.min_mod_revision, request.max_mod_revision)
+        && within(key_rev.created, request.min_create_revision, request.max_create_revision)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use consensus::Chance;
+    use consensus::Rng;
 
     #[test]
-    fn batches_of_any_size_add_up_to_the_whole_order_and_hold_no_more_than_a_few_batches() {
-        let (mut index, mut chance) = (Index::default(), Chance::new(1));
+    fn batches_match_full_sort_in_bounded_memory() {
+        let (mut index, mut rng) = (Index::default(), Rng::new(1));
         for main in 2..600 {
-            index.put(&alloc::format!("k{}", chance.below(200)).into(), Revision::new(main, 0), 0, 0);
+            index.put(&alloc::format!("k{}", rng.below(200)).into(), Revision::new(main, 0), 0, 0);
         }
         let all = RangeRequest { key: "k".into(), range_end: "l".into(), min_mod_revision: 100, ..RangeRequest::default() };
         for sort_target in [SortTarget::Key, SortTarget::Version, SortTarget::Create, SortTarget::Mod] {
             for sort_order in [SortOrder::Ascend, SortOrder::Descend] {
                 let request = RangeRequest { sort_target, sort_order, ..all.clone() };
-                let batch = |after, most| sorted_batch(&index, &request, Revision::end_of(500), after, most, || ());
-                let whole = batch(None, usize::MAX);
-                assert!(100 < whole.matching && whole.matching < whole.scanned);
-                for most in [1, 2, 7, 64] {
+                let batch = |after, limit| sorted_batch(&index, &request, Revision::end_of(500), after, limit, || ());
+                let unbatched = batch(None, usize::MAX);
+                assert!(100 < unbatched.matching && unbatched.matching < unbatched.scanned);
+                for limit in [1, 2, 7, 64] {
                     let mut after = None;
-                    for wanted in whole.keys.chunks(most) {
-                        let keys = batch(after, most).keys;
-                        assert!(keys.iter().map(|(_, (key, _))| key).eq(wanted.iter().map(|(_, (key, _))| key)), "{request:?}");
-                        assert!(keys.capacity() <= 4 * most);
+                    for expected in unbatched.keys.chunks(limit) {
+                        let keys = batch(after, limit).keys;
+                        assert!(keys.iter().map(|(_, (key, _))| key).eq(expected.iter().map(|(_, (key, _))| key)), "{request:?}");
+                        assert!(keys.capacity() <= 4 * limit);
                         after = keys.last().map(|(rank, _)| *rank);
                     }
                 }

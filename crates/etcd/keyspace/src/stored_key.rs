@@ -30,7 +30,7 @@ mod tests {
     use alloc::vec::Vec;
 
     #[test]
-    fn a_key_of_any_length_stays_as_it_is() {
+    fn copy_preserves_keys_of_any_length() {
         let long: Vec<u8> = (1..200).collect();
         for length in 0..long.len() {
             assert_eq!(copy_key(&long[..length]), long[..length]);

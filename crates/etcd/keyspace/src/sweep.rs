@@ -25,13 +25,13 @@ pub(crate) struct Sweep {
     /// The end of the current phase. `None` means unbounded.
     end: Option<Bytes>,
     /// The end of the second phase, if one is pending.
-    until: Option<Bytes>,
+    wrap_end: Option<Bytes>,
 }
 
 impl Sweep {
     /// Starts a pass over all keys.
     pub(crate) fn begin(compacted: i64) -> Sweep {
-        Sweep { compacted, next: Bytes::new(), end: None, until: None }
+        Sweep { compacted, next: Bytes::new(), end: None, wrap_end: None }
     }
 }
 
@@ -51,13 +51,13 @@ impl<V: ValueStore> Keyspace<V> {
         // A pass in progress continues with the new revision, then wraps around to the keys it already visited. Restarting
         // instead could keep it from ever reaching the end.
         let next = self.sweep.take().map(|sweep| sweep.next).unwrap_or_default();
-        let until = Some(next.clone()).filter(|next| !next.is_empty());
-        self.sweep = Some(Sweep { compacted: request.revision, next, end: None, until });
+        let wrap_end = Some(next.clone()).filter(|next| !next.is_empty());
+        self.sweep = Some(Sweep { compacted: request.revision, next, end: None, wrap_end });
         Ok(())
     }
 
     /// Whether the value store still has all changes since revision `from`. A compaction removes nothing until its sweep starts.
-    pub(crate) fn has_all_since(&self, from: i64) -> bool {
+    pub(crate) fn has_history_since(&self, from: i64) -> bool {
         from >= self.swept
     }
 
@@ -67,12 +67,12 @@ impl<V: ValueStore> Keyspace<V> {
     ///
     /// The only client-visible effect is the size of the store.
     pub fn sweep(&mut self, mut budget: usize) -> bool {
-        if let Some(mut hashing) = self.compaction_hash.take() {
-            let Some(hash) = self.view().hash_on(&mut hashing, &mut budget) else {
-                self.compaction_hash = Some(hashing);
+        if let Some(mut hash_state) = self.compaction_hash.take() {
+            let Some(hash) = self.view().advance_hash(&mut hash_state, &mut budget) else {
+                self.compaction_hash = Some(hash_state);
                 return true;
             };
-            self.end_compaction_hash(hashing, hash);
+            self.end_compaction_hash(hash_state, hash);
         }
         let Some(sweep) = &mut self.sweep else { return false };
         if self.pins.values().any(|&pinned| pinned < sweep.compacted) {
@@ -81,12 +81,12 @@ impl<V: ValueStore> Keyspace<V> {
         let Keyspace { index, values, swept, .. } = self;
         while budget > 0 {
             *swept = sweep.compacted;
-            let forgotten = |at| values.remove(at);
-            match index.forget(sweep.compacted, &sweep.next, sweep.end.as_ref(), &mut budget, forgotten) {
+            let on_pruned = |at| values.remove(at);
+            match index.prune(sweep.compacted, &sweep.next, sweep.end.as_ref(), &mut budget, on_pruned) {
                 Some(next) => sweep.next = next,
-                None if sweep.until.is_some() => {
+                None if sweep.wrap_end.is_some() => {
                     sweep.next = Bytes::new();
-                    sweep.end = sweep.until.take();
+                    sweep.end = sweep.wrap_end.take();
                 }
                 None => {
                     self.sweep = None;
@@ -98,7 +98,7 @@ impl<V: ValueStore> Keyspace<V> {
     }
 
     /// Whether a pending sweep must wait for a snapshot or for a requested checksum.
-    pub fn is_sweep_held(&self) -> bool {
+    pub fn is_sweep_blocked(&self) -> bool {
         let Some(sweep) = &self.sweep else { return false };
         self.compaction_hash.is_none() && self.pins.values().any(|&pinned| pinned < sweep.compacted)
     }

@@ -50,8 +50,8 @@ pub trait ReadValues {
     fn get(&self, at: Revision) -> Option<KeyChange>;
 
     /// The changes at `revisions`, in the same order. Override this if batched lookups are faster.
-    fn get_all(&self, ats: &[Revision]) -> Vec<Option<KeyChange>> {
-        ats.iter().map(|at| self.get(*at)).collect()
+    fn get_all(&self, revisions: &[Revision]) -> Vec<Option<KeyChange>> {
+        revisions.iter().map(|at| self.get(*at)).collect()
     }
 
     /// Returns a function that gets one change at a time. A store may be faster when the revisions ascend and lie close together.
@@ -63,10 +63,10 @@ pub trait ReadValues {
     fn scan(&self, from: Revision) -> impl Iterator<Item = (Revision, KeyChange)>;
 
     /// The store may let other threads run. Reads call this for each key and each comparison of a sort, so it must be cheap.
-    fn pace() {}
+    fn maybe_yield() {}
 
     /// Whether all reads so far have succeeded. Results produced after a failure are invalid.
-    fn is_whole(&self) -> bool {
+    fn is_intact(&self) -> bool {
         true
     }
 }
@@ -87,8 +87,8 @@ pub trait ValueStore: ReadValues {
 
     /// Returns a page of history for watchers if it is in memory. On `None`, a background reader must serve the same
     /// [`PageRequest`] from disk. Changes made since the driver last polled are always in memory.
-    fn page(&self, want: PageRequest) -> Option<Page> {
-        Some(Page::scan(self, want))
+    fn page(&self, request: PageRequest) -> Option<Page> {
+        Some(Page::scan(self, request))
     }
 
     /// Estimated size of all changes in bytes.
@@ -100,7 +100,7 @@ pub trait ValueStore: ReadValues {
     }
 
     /// Marks the last taken batch as durable, so its memory can be freed.
-    fn written(&mut self) {}
+    fn mark_durable(&mut self) {}
 
     /// Bytes of changes that are not durable yet, including those being written.
     fn unwritten_bytes(&self) -> usize {
@@ -146,7 +146,7 @@ impl KeyChangeList {
 
     /// The changes, oldest first.
     pub fn iter(&self) -> impl Iterator<Item = &(Revision, KeyChange)> {
-        self.map.from(&self.from)
+        self.map.iter_from(&self.from)
     }
 }
 
@@ -163,13 +163,13 @@ impl ReadValues for MemoryValues {
     }
 
     fn scan(&self, from: Revision) -> impl Iterator<Item = (Revision, KeyChange)> {
-        self.changes.from(&from).cloned()
+        self.changes.iter_from(&from).cloned()
     }
 }
 
 impl ValueStore for MemoryValues {
     fn put(&mut self, at: Revision, change: KeyChange) {
-        debug_assert!(self.changes.from(&at).next().is_none(), "revisions must increase");
+        debug_assert!(self.changes.iter_from(&at).next().is_none(), "revisions must increase");
         self.bytes += change.bytes();
         self.changes.insert(&at, change);
     }

@@ -32,7 +32,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_was_put_is_taken(shift in 0..64, number: u64) {
+        fn varint_round_trips(shift in 0..64, number: u64) {
             let (number, mut row) = (number >> shift, Vec::new());
             put_varint(number, &mut row);
             prop_assert_eq!(take_varint(&mut &row[..row.len() - 1]), None);

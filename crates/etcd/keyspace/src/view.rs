@@ -2,10 +2,10 @@
 
 use crate::history::KeyRevision;
 use crate::index::Index;
-use crate::long_query::{FETCHED_AT_ONCE, fetching_costs};
+use crate::long_query::{FETCH_BATCH_SIZE, fetch_cost};
 use crate::sorted::{SortedBatch, sorted_batch};
 use crate::{
-    KeyChange, KeyRange, KeyValue, KeyspaceError, RangeAnswer, RangeRequest, ReadValues, Revision, SortOrder, SortTarget,
+    KeyChange, KeyRange, KeyValue, KeyspaceError, RangeRequest, RangeResult, ReadValues, Revision, SortOrder, SortTarget,
 };
 use alloc::vec::Vec;
 use bytes::Bytes;
@@ -27,91 +27,93 @@ pub(crate) struct BorrowedKeyspaceView<'a, V> {
 /// A key matched by a range.
 struct FoundKey<'a> {
     key: &'a Bytes,
-    mark: KeyRevision,
+    key_rev: KeyRevision,
     /// The key's lease, if available from the index.
     lease: Option<i64>,
 }
 
 impl<V: ReadValues> BorrowedKeyspaceView<'_, V> {
-    pub(crate) fn range(&self, request: &RangeRequest) -> Result<RangeAnswer, KeyspaceError> {
+    pub(crate) fn range(&self, request: &RangeRequest) -> Result<RangeResult, KeyspaceError> {
         if request.range_end.is_empty() && !request.keys_only && request.is_in_key_order() {
             // Fast path for the most common request, a single-key get.
             let at = self.revision_to_read(request.revision)?;
-            let mark = self.index.history(&request.key).and_then(|history| history.get(at));
-            let kvs = Vec::from_iter(mark.map(|mark| self.fetch(mark)));
-            return Ok(RangeAnswer { revision: self.revision, count: kvs.len() as i64, kvs, more: false });
+            let key_rev = self.index.history(&request.key).and_then(|history| history.get(at));
+            let kvs = Vec::from_iter(key_rev.map(|key_rev| self.fetch(key_rev)));
+            return Ok(RangeResult { revision: self.revision, count: kvs.len() as i64, kvs, more: false });
         }
-        let mut found = self.find(request)?;
-        found.fetch(self.values, &mut usize::MAX.clone());
-        Ok(found.finish())
+        let mut range_fetch = self.find(request)?;
+        range_fetch.fetch(self.values, &mut usize::MAX.clone());
+        Ok(range_fetch.finish())
     }
 
     /// Selects the keys of a range. Filters apply before sorting and the limit. The count ignores all three.
     pub(crate) fn find(&self, request: &RangeRequest) -> Result<RangeFetch, KeyspaceError> {
         let at = self.revision_to_read(request.revision)?;
         let range = KeyRange::new(&request.key, &request.range_end);
-        let answer = RangeAnswer { revision: self.revision, ..RangeAnswer::default() };
+        let result = RangeResult { revision: self.revision, ..RangeResult::default() };
         #[cfg(feature = "mutants")]
         if self.fetches_all {
-            self.now(range).for_each(drop);
+            self.current_kvs(range).for_each(drop);
         }
         if request.count_only {
             let count = self.index.count(range, at);
-            return Ok(RangeFetch { answer: RangeAnswer { count, ..answer }, ..RangeFetch::default() });
+            return Ok(RangeFetch { result: RangeResult { count, ..result }, ..RangeFetch::default() });
         }
 
         let (hits, count, more) = self.find_keys(request, Revision::end_of(at));
         let count = count.unwrap_or_else(|| self.index.count(range, at));
         let by_value = request.sort_target == SortTarget::Value;
         let needs_values = !request.keys_only || by_value;
-        let known = |hit: &FoundKey<'_>| {
-            if needs_values { KeyValue::default() } else { hit.mark.without_value(hit.key, hit.lease.unwrap_or_default()) }
+        let from_index = |hit: &FoundKey<'_>| {
+            if needs_values { KeyValue::default() } else { hit.key_rev.without_value(hit.key, hit.lease.unwrap_or_default()) }
         };
         let mut missing: Vec<UnfetchedValue> = (hits.iter().enumerate())
             .filter(|(_, hit)| needs_values || hit.lease.is_none())
-            .map(|(number, hit)| UnfetchedValue { at: hit.mark.at, number })
+            .map(|(position, hit)| UnfetchedValue { at: hit.key_rev.at, position })
             .collect();
         // Fetch in revision order, so that each file page is read once.
         missing.sort_unstable_by_key(|missing| missing.at);
         Ok(RangeFetch {
-            answer: RangeAnswer { kvs: hits.iter().map(known).collect(), count, more, ..answer },
+            result: RangeResult { kvs: hits.iter().map(from_index).collect(), count, more, ..result },
             missing,
             fetched: 0,
             needs_values,
             keys_only: request.keys_only,
-            by_value: by_value
-                .then_some(SortByValue { descends: request.sort_order == SortOrder::Descend, limit: request.most() }),
+            by_value: by_value.then_some(SortByValue {
+                descending: request.sort_order == SortOrder::Descend,
+                limit: request.effective_limit(),
+            }),
         })
     }
 
     /// Returns the keys of a range as of `upto`, the count if all keys were visited, and whether the limit truncates the result.
     /// When sorting by value, neither the order nor the limit is applied.
     fn find_keys<'r>(&'r self, request: &'r RangeRequest, upto: Revision) -> (Vec<FoundKey<'r>>, Option<i64>, bool) {
-        let limit = request.most().unwrap_or(usize::MAX);
-        let most = if request.sort_target == SortTarget::Value { usize::MAX } else { limit };
-        let SortedBatch { keys, scanned, matching } = sorted_batch(self.index, request, upto, None, most, V::pace);
+        let limit = request.effective_limit().unwrap_or(usize::MAX);
+        let batch_limit = if request.sort_target == SortTarget::Value { usize::MAX } else { limit };
+        let SortedBatch { keys, scanned, matching } = sorted_batch(self.index, request, upto, None, batch_limit, V::maybe_yield);
         let hits = keys.into_iter().map(|(_, (key, history))| {
-            let mark = history.get_upto(upto).expect("key exists at this revision");
-            FoundKey { key, mark, lease: history.lease_at(mark) }
+            let key_rev = history.get_upto(upto).expect("key exists at this revision");
+            FoundKey { key, key_rev, lease: history.lease_at(key_rev) }
         });
-        (hits.collect(), (scanned < request.keys_to_find()).then_some(scanned as i64), matching > limit)
+        (hits.collect(), (scanned < request.scan_limit()).then_some(scanned as i64), matching > limit)
     }
 
     /// All key-value pairs in `range` at the current revision.
-    pub(crate) fn now<'r>(&'r self, range: KeyRange<'r>) -> impl Iterator<Item = KeyValue> {
-        self.index.range(range).filter_map(|(_, history)| history.get(self.revision)).map(|mark| self.fetch(mark))
+    pub(crate) fn current_kvs<'r>(&'r self, range: KeyRange<'r>) -> impl Iterator<Item = KeyValue> {
+        self.index.range(range).filter_map(|(_, history)| history.get(self.revision)).map(|key_rev| self.fetch(key_rev))
     }
 
     /// Reads a put from the value store.
-    pub(crate) fn fetch(&self, mark: KeyRevision) -> KeyValue {
-        fetched(mark.at, self.values.get(mark.at))
+    pub(crate) fn fetch(&self, key_rev: KeyRevision) -> KeyValue {
+        expect_put(key_rev.at, self.values.get(key_rev.at))
     }
 
-    pub(crate) fn revision_to_read(&self, asked: i64) -> Result<i64, KeyspaceError> {
-        if asked > self.revision {
+    pub(crate) fn revision_to_read(&self, requested: i64) -> Result<i64, KeyspaceError> {
+        if requested > self.revision {
             return Err(KeyspaceError::FutureRevision);
         }
-        let at = if asked <= 0 { self.revision } else { asked };
+        let at = if requested <= 0 { self.revision } else { requested };
         if at < self.compacted {
             return Err(KeyspaceError::Compacted);
         }
@@ -124,7 +126,7 @@ impl<V: ReadValues> BorrowedKeyspaceView<'_, V> {
 #[derive(Default)]
 pub(crate) struct RangeFetch {
     /// The partial result.
-    answer: RangeAnswer,
+    result: RangeResult,
     missing: Vec<UnfetchedValue>,
     /// The number of entries of `missing` fetched so far.
     fetched: usize,
@@ -138,11 +140,11 @@ struct UnfetchedValue {
     /// The revision of the put.
     at: Revision,
     /// The position in the result.
-    number: usize,
+    position: usize,
 }
 
 struct SortByValue {
-    descends: bool,
+    descending: bool,
     limit: Option<usize>,
 }
 
@@ -154,15 +156,15 @@ impl RangeFetch {
             if missing.is_empty() {
                 return true;
             }
-            let missing = &missing[..missing.len().min(FETCHED_AT_ONCE).min(*budget)];
-            let ats: Vec<Revision> = missing.iter().map(|missing| missing.at).collect();
-            for (&UnfetchedValue { at, number }, change) in missing.iter().zip(values.get_all(&ats)) {
-                let kv = fetched(at, change);
-                *budget = budget.saturating_sub(fetching_costs(&kv));
+            let missing = &missing[..missing.len().min(FETCH_BATCH_SIZE).min(*budget)];
+            let revisions: Vec<Revision> = missing.iter().map(|missing| missing.at).collect();
+            for (&UnfetchedValue { at, position }, change) in missing.iter().zip(values.get_all(&revisions)) {
+                let kv = expect_put(at, change);
+                *budget = budget.saturating_sub(fetch_cost(&kv));
                 if self.needs_values {
-                    self.answer.kvs[number] = kv;
+                    self.result.kvs[position] = kv;
                 } else {
-                    self.answer.kvs[number].lease = kv.lease;
+                    self.result.kvs[position].lease = kv.lease;
                 }
             }
             self.fetched += missing.len();
@@ -171,22 +173,22 @@ impl RangeFetch {
     }
 
     /// Builds the final result after all values are fetched.
-    pub(crate) fn finish(self) -> RangeAnswer {
-        let mut answer = self.answer;
-        if let Some(SortByValue { descends, limit }) = self.by_value {
-            let directed = |ascending: Ordering| if descends { ascending.reverse() } else { ascending };
-            answer.kvs.sort_by(|a, b| directed(a.value.cmp(&b.value)));
-            answer.kvs.truncate(limit.unwrap_or(usize::MAX));
+    pub(crate) fn finish(self) -> RangeResult {
+        let mut result = self.result;
+        if let Some(SortByValue { descending, limit }) = self.by_value {
+            let directed = |ascending: Ordering| if descending { ascending.reverse() } else { ascending };
+            result.kvs.sort_by(|a, b| directed(a.value.cmp(&b.value)));
+            result.kvs.truncate(limit.unwrap_or(usize::MAX));
         }
         if self.keys_only {
-            answer.kvs.iter_mut().for_each(|kv| kv.value = Bytes::new());
+            result.kvs.iter_mut().for_each(|kv| kv.value = Bytes::new());
         }
-        answer
+        result
     }
 }
 
 /// Unwraps a change that the index lists as a put.
-pub(crate) fn fetched(at: Revision, change: Option<KeyChange>) -> KeyValue {
+pub(crate) fn expect_put(at: Revision, change: Option<KeyChange>) -> KeyValue {
     match change {
         Some(KeyChange::Put(kv)) => kv,
         other => panic!("index has a put at {at}, but the value store has {other:?}"),
@@ -199,15 +201,15 @@ impl RangeRequest {
         !self.count_only && self.sort_target == SortTarget::Key && self.sort_order != SortOrder::Descend && !has_filters(self)
     }
 
-    pub(crate) fn most(&self) -> Option<usize> {
+    pub(crate) fn effective_limit(&self) -> Option<usize> {
         usize::try_from(self.limit).ok().filter(|&limit| limit > 0)
     }
 
     /// Maximum number of keys to scan. The limit applies before sorting unless a sort order is set. With only a sort target, etcd
     /// sorts the first `limit + 1` keys, where the extra key determines `more`.
-    pub(crate) fn keys_to_find(&self) -> usize {
-        let cuts = self.is_in_key_order() || (self.sort_order == SortOrder::None && !has_filters(self));
-        self.most().filter(|_| cuts).map_or(usize::MAX, |limit| limit.saturating_add(1))
+    pub(crate) fn scan_limit(&self) -> usize {
+        let limit_applies = self.is_in_key_order() || (self.sort_order == SortOrder::None && !has_filters(self));
+        self.effective_limit().filter(|_| limit_applies).map_or(usize::MAX, |limit| limit.saturating_add(1))
     }
 }
 

@@ -25,28 +25,28 @@
 //! (*bookmarkable*).
 
 mod advance;
-mod interest;
+mod deliver;
 mod interval;
 mod page;
 mod progress;
 mod replay;
 mod response;
 mod stream;
-mod tell;
+mod target;
 mod watcher;
 
 pub use page::{Page, PageRequest};
-pub use response::{CreateWatchRequest, WatchEvent, WatchPayload, WatchRefusal, WatchResponse};
+pub use response::{CreateWatchRequest, WatchEvent, WatchPayload, WatchRejection, WatchResponse};
 pub use stream::StreamId;
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec;
 use alloc::vec::Vec;
-use consensus::{Chance, Instant};
+use consensus::{Instant, Rng};
 use core::time::Duration;
-use interest::{WatchIndex, WatchTarget};
-use response::NOBODY;
+use response::INVALID_WATCH_ID;
 use stream::Stream;
+use target::{WatchIndex, WatchTarget};
 use watcher::{SyncState, Watcher, WatcherSlots};
 
 /// Watch settings.
@@ -55,13 +55,13 @@ pub struct WatchServerSettings {
     /// Interval between progress notifications to idle watchers that request them. Each stream adds up to 10% jitter.
     pub progress_interval: Duration,
     /// Approximate maximum bytes buffered per stream for a client that is not reading.
-    pub room_max: usize,
+    pub buffer_bytes_max: usize,
     /// Minimum buffer capacity per stream, however many streams exist.
-    pub room_min: usize,
+    pub buffer_bytes_min: usize,
     /// Approximate buffer capacity of all streams combined. `buffer_bytes_min` takes precedence.
-    pub room_total: usize,
+    pub buffer_bytes_total: usize,
     /// Maximum total size of all watchers' keys.
-    pub keys_total: usize,
+    pub key_bytes_max: usize,
     /// Approximate bytes of history read at a time for unsynced watchers.
     pub page_bytes: usize,
 }
@@ -70,10 +70,10 @@ impl Default for WatchServerSettings {
     fn default() -> WatchServerSettings {
         WatchServerSettings {
             progress_interval: Duration::from_secs(10 * 60),
-            room_max: 1 << 20,
-            room_min: 64 << 10,
-            room_total: 256 << 20,
-            keys_total: 256 << 20,
+            buffer_bytes_max: 1 << 20,
+            buffer_bytes_min: 64 << 10,
+            buffer_bytes_total: 256 << 20,
+            key_bytes_max: 256 << 20,
             page_bytes: 256 << 10,
         }
     }
@@ -86,7 +86,7 @@ impl Default for WatchServerSettings {
 #[derive(Debug)]
 pub struct WatchDispatcher {
     options: WatchServerSettings,
-    chance: Chance,
+    rng: Rng,
     /// The latest revision processed.
     head: i64,
     streams: BTreeMap<StreamId, Stream>,
@@ -98,14 +98,14 @@ pub struct WatchDispatcher {
     replaying: WatchIndex,
     cursors: BTreeSet<(i64, u32)>,
     /// Round-robin queue of the streams waiting for a page.
-    turns: VecDeque<StreamId>,
+    replay_queue: VecDeque<StreamId>,
     /// The page that another thread is reading.
-    asked: Option<PageRequest>,
+    pending_page: Option<PageRequest>,
     /// The next progress notification time of each stream that requested them.
-    ticks: BTreeSet<(Instant, StreamId)>,
+    progress_timers: BTreeSet<(Instant, StreamId)>,
     /// The watchers with pending events.
-    touched: Vec<u32>,
-    out: Vec<(StreamId, WatchResponse)>,
+    dirty: Vec<u32>,
+    outbox: Vec<(StreamId, WatchResponse)>,
 }
 
 impl WatchDispatcher {
@@ -113,7 +113,7 @@ impl WatchDispatcher {
     pub fn new(head: i64, options: WatchServerSettings, seed: u64) -> WatchDispatcher {
         WatchDispatcher {
             options,
-            chance: Chance::new(seed),
+            rng: Rng::new(seed),
             head,
             streams: BTreeMap::new(),
             watchers: WatcherSlots::default(),
@@ -121,48 +121,51 @@ impl WatchDispatcher {
             synced: WatchIndex::default(),
             replaying: WatchIndex::default(),
             cursors: BTreeSet::new(),
-            turns: VecDeque::new(),
-            asked: None,
-            ticks: BTreeSet::new(),
-            touched: Vec::new(),
-            out: Vec::new(),
+            replay_queue: VecDeque::new(),
+            pending_page: None,
+            progress_timers: BTreeSet::new(),
+            dirty: Vec::new(),
+            outbox: Vec::new(),
         }
     }
 
     /// Opens a stream. Ids must not be reused.
     pub fn open(&mut self, now: Instant, id: StreamId) {
-        let tenth = self.options.progress_interval / 10;
-        let interval = self.options.progress_interval + self.chance.between(Duration::ZERO, tenth);
-        let before = self.streams.insert(id, Stream::new(now, interval));
-        assert!(before.is_none(), "{id:?} is already open");
+        let jitter_max = self.options.progress_interval / 10;
+        let interval = self.options.progress_interval + self.rng.between(Duration::ZERO, jitter_max);
+        let previous = self.streams.insert(id, Stream::new(now, interval));
+        assert!(previous.is_none(), "{id:?} is already open");
     }
 
     /// Closes a stream and removes its watchers.
     pub fn close(&mut self, id: StreamId) {
         let Some(stream) = self.streams.get(&id) else { return };
         for slot in stream.watchers.values().copied().collect::<Vec<_>>() {
-            self.forget(slot);
+            self.remove_watcher(slot);
         }
         self.streams.remove(&id);
     }
 
     /// Queues the rejection of a create request.
-    pub fn refuse(&mut self, stream: StreamId, why: WatchRefusal) {
-        self.say(stream, WatchResponse { watch_id: NOBODY, revision: self.head, what: WatchPayload::Refused(why) });
+    pub fn reject(&mut self, stream: StreamId, reason: WatchRejection) {
+        self.send(
+            stream,
+            WatchResponse { watch_id: INVALID_WATCH_ID, revision: self.head, payload: WatchPayload::Rejected(reason) },
+        );
     }
 
     /// Creates a watcher or queues a rejection. Like the methods below, it ignores closed streams.
     pub fn create(&mut self, now: Instant, stream: StreamId, request: CreateWatchRequest) {
         let head = self.head;
-        let Some(interest) = WatchTarget::new(&request.key, &request.range_end) else {
-            return self.refuse(stream, WatchRefusal::EmptyRange);
+        let Some(target) = WatchTarget::new(&request.key, &request.range_end) else {
+            return self.reject(stream, WatchRejection::EmptyRange);
         };
         if request.start_revision < 0 {
-            return self.refuse(stream, WatchRefusal::NegativeStart);
+            return self.reject(stream, WatchRejection::NegativeStart);
         }
-        let key_bytes = self.key_bytes + interest.bytes();
-        if key_bytes > self.options.keys_total {
-            return self.refuse(stream, WatchRefusal::TooManyKeys);
+        let key_bytes = self.key_bytes + target.bytes();
+        if key_bytes > self.options.key_bytes_max {
+            return self.reject(stream, WatchRejection::TooManyKeys);
         }
         let Some(Stream { watchers, next_id, .. }) = self.streams.get_mut(&stream) else { return };
         let mut id = request.watch_id;
@@ -173,47 +176,47 @@ impl WatchDispatcher {
             id = *next_id;
             *next_id += 1;
         } else if watchers.contains_key(&id) {
-            return self.refuse(stream, WatchRefusal::DuplicateId);
+            return self.reject(stream, WatchRejection::DuplicateId);
         }
         self.key_bytes = key_bytes;
         let cursor = if request.start_revision == 0 { head + 1 } else { request.start_revision };
-        let pace = if cursor > head { SyncState::Synced } else { SyncState::Waiting };
+        let state = if cursor > head { SyncState::Synced } else { SyncState::Waiting };
         let progress_notify = request.progress_notify;
-        let slot = self.watchers.insert(Watcher::new(stream, id, interest, &request, cursor, pace));
+        let slot = self.watchers.insert(Watcher::new(stream, id, target, &request, cursor, state));
         self.streams.get_mut(&stream).expect("looked up above").watchers.insert(id, slot);
-        self.say(stream, WatchResponse { watch_id: id, revision: head, what: WatchPayload::Created });
-        self.enter(slot);
+        self.send(stream, WatchResponse { watch_id: id, revision: head, payload: WatchPayload::Created });
+        self.register(slot);
         if progress_notify {
-            self.notify_from_now_on(now, stream);
+            self.subscribe_progress(now, stream);
         }
     }
 
     /// Cancels a watcher. An unknown id gets no response, as in etcd.
     pub fn cancel(&mut self, stream: StreamId, id: i64) {
         let Some(&slot) = self.streams.get(&stream).and_then(|stream| stream.watchers.get(&id)) else { return };
-        self.forget(slot);
-        self.say(stream, WatchResponse { watch_id: id, revision: self.head, what: WatchPayload::Canceled });
+        self.remove_watcher(slot);
+        self.send(stream, WatchResponse { watch_id: id, revision: self.head, payload: WatchPayload::Canceled });
     }
 
     /// Releases buffer space after the client has consumed `bytes` ([`WatchResponse::weight`]). Call it at least once per quarter
     /// of [`WatchServerSettings::buffer_bytes_min`] consumed.
-    pub fn took(&mut self, stream: StreamId, bytes: usize) {
-        let Some(held) = self.streams.get_mut(&stream).map(|stream| &mut stream.held) else { return };
-        *held = held.checked_sub(bytes).expect("released bytes do not exceed buffered bytes");
-        self.queue(stream);
+    pub fn release(&mut self, stream: StreamId, bytes: usize) {
+        let Some(buffered) = self.streams.get_mut(&stream).map(|stream| &mut stream.buffered) else { return };
+        *buffered = buffered.checked_sub(bytes).expect("released bytes do not exceed buffered bytes");
+        self.schedule_replay(stream);
     }
 
     /// Drains the queued responses in order.
     pub fn responses(&mut self) -> vec::Drain<'_, (StreamId, WatchResponse)> {
-        self.out.drain(..)
+        self.outbox.drain(..)
     }
 
     /// The latest time to call [`WatchDispatcher::advance`] and [`WatchDispatcher::replay`]. `Instant::ZERO` means immediately.
     pub fn deadline(&self) -> Instant {
-        if self.asked.is_none() && !self.turns.is_empty() {
+        if self.pending_page.is_none() && !self.replay_queue.is_empty() {
             return Instant::ZERO;
         }
-        self.ticks.first().map_or(Instant::NEVER, |&(at, _)| at)
+        self.progress_timers.first().map_or(Instant::NEVER, |&(at, _)| at)
     }
 
     /// The number of open streams.
@@ -227,126 +230,134 @@ impl WatchDispatcher {
     }
 
     /// The number of unsynced watchers.
-    pub fn behind(&self) -> usize {
+    pub fn unsynced(&self) -> usize {
         self.watchers.len() - self.synced.len()
     }
 
     /// Queues a response.
-    fn say(&mut self, stream: StreamId, response: WatchResponse) {
-        let Some(held) = self.streams.get_mut(&stream).map(|stream| &mut stream.held) else { return };
-        *held += response.weight();
-        self.out.push((stream, response));
+    fn send(&mut self, stream: StreamId, response: WatchResponse) {
+        let Some(buffered) = self.streams.get_mut(&stream).map(|stream| &mut stream.buffered) else { return };
+        *buffered += response.weight();
+        self.outbox.push((stream, response));
     }
 
     /// Each stream's share of the total buffer capacity, in bytes.
-    fn room(&self) -> usize {
-        let WatchServerSettings { room_min, room_max, room_total, .. } = self.options;
-        (room_total / self.streams.len().max(1)).clamp(room_min, room_max.max(room_min))
+    fn stream_capacity(&self) -> usize {
+        let WatchServerSettings { buffer_bytes_min, buffer_bytes_max, buffer_bytes_total, .. } = self.options;
+        (buffer_bytes_total / self.streams.len().max(1)).clamp(buffer_bytes_min, buffer_bytes_max.max(buffer_bytes_min))
     }
 
     /// Whether a stream's buffer is full. It can overshoot by one response.
     fn is_full(&self, stream: StreamId) -> bool {
-        self.streams.get(&stream).is_none_or(|stream| stream.held >= self.room())
+        self.streams.get(&stream).is_none_or(|stream| stream.buffered >= self.stream_capacity())
     }
 
     /// Adds a watcher to the indexes for its sync state.
-    fn enter(&mut self, slot: u32) {
+    fn register(&mut self, slot: u32) {
         let watcher = &self.watchers[slot];
         let (stream, cursor) = (watcher.stream, watcher.cursor);
-        match watcher.pace {
-            SyncState::Synced => self.synced.insert(&watcher.interest, slot),
+        match watcher.state {
+            SyncState::Synced => self.synced.insert(&watcher.target, slot),
             SyncState::Waiting => {
                 self.streams.get_mut(&stream).expect("stream outlives its watchers").waiting.insert((cursor, slot));
-                self.queue(stream);
+                self.schedule_replay(stream);
             }
             SyncState::Replaying => {
-                self.replaying.insert(&watcher.interest, slot);
-                self.enter_cursor(slot);
+                self.replaying.insert(&watcher.target, slot);
+                self.insert_cursor(slot);
             }
             SyncState::Served => unreachable!("Served is entered only from Replaying"),
         }
     }
 
     /// Removes a watcher from the indexes for its sync state.
-    fn leave(&mut self, slot: u32) {
+    fn unregister(&mut self, slot: u32) {
         let watcher = &self.watchers[slot];
-        match watcher.pace {
-            SyncState::Synced => self.synced.remove(&watcher.interest, slot),
+        match watcher.state {
+            SyncState::Synced => self.synced.remove(&watcher.target, slot),
             SyncState::Waiting => {
                 let stream = self.streams.get_mut(&watcher.stream).expect("stream outlives its watchers");
                 stream.waiting.remove(&(watcher.cursor, slot));
             }
             SyncState::Replaying => {
-                self.replaying.remove(&watcher.interest, slot);
-                self.leave_cursor(slot);
+                self.replaying.remove(&watcher.target, slot);
+                self.remove_cursor(slot);
             }
-            SyncState::Served => self.replaying.remove(&watcher.interest, slot),
+            SyncState::Served => self.replaying.remove(&watcher.target, slot),
         }
     }
 
-    fn go(&mut self, slot: u32, pace: SyncState, cursor: i64) {
-        self.leave(slot);
+    fn transition(&mut self, slot: u32, state: SyncState, cursor: i64) {
+        self.unregister(slot);
         let watcher = &mut self.watchers[slot];
-        (watcher.pace, watcher.cursor) = (pace, cursor);
-        self.enter(slot);
+        (watcher.state, watcher.cursor) = (state, cursor);
+        self.register(slot);
     }
 
-    fn forget(&mut self, slot: u32) {
-        self.leave(slot);
+    fn remove_watcher(&mut self, slot: u32) {
+        self.unregister(slot);
         let watcher = self.watchers.remove(slot);
-        self.key_bytes -= watcher.interest.bytes();
+        self.key_bytes -= watcher.target.bytes();
         let stream = self.streams.get_mut(&watcher.stream).expect("stream outlives its watchers");
         stream.watchers.remove(&watcher.id);
         if watcher.progress_notify {
-            self.notify_no_more(watcher.stream);
+            self.unsubscribe_progress(watcher.stream);
         }
     }
 
     /// Queues a stream for replay if it has unsynced watchers and buffer capacity.
-    fn queue(&mut self, id: StreamId) {
+    fn schedule_replay(&mut self, id: StreamId) {
         if self.is_full(id) {
             return;
         }
         let Some(stream) = self.streams.get_mut(&id) else { return };
-        if !stream.queued && stream.is_behind() {
+        if !stream.queued && stream.has_unsynced() {
             stream.queued = true;
-            self.turns.push_back(id);
+            self.replay_queue.push_back(id);
         }
     }
 
     /// Asserts the invariants. Tests and simulation call this often, so a synced watcher, the common case, costs only one lookup.
-    pub fn check(&self) {
-        let (mut behind, mut watchers, mut key_bytes) = (0, 0, 0);
+    pub fn check_invariants(&self) {
+        let (mut unsynced, mut watchers, mut key_bytes) = (0, 0, 0);
         for (&id, stream) in &self.streams {
-            behind += stream.waiting.len() + stream.replaying.len();
+            unsynced += stream.waiting.len() + stream.replaying.len();
             watchers += stream.watchers.len();
-            assert!(stream.queued || !stream.is_behind() || stream.held >= self.options.room_min, "{id:?} should be queued for replay");
-            let (mut waiting, mut replaying, mut notified) = (0, 0, 0);
+            assert!(
+                stream.queued || !stream.has_unsynced() || stream.buffered >= self.options.buffer_bytes_min,
+                "{id:?} should be queued for replay"
+            );
+            let (mut waiting, mut replaying, mut progress_watchers) = (0, 0, 0);
             for (&watch_id, &slot) in &stream.watchers {
                 let watcher = &self.watchers[slot];
                 assert_eq!((watcher.stream, watcher.id), (id, watch_id));
-                assert!(watcher.pace == SyncState::Synced || watcher.cursor <= self.head, "unsynced watcher's cursor is past the head");
-                assert!(watcher.gathered.is_empty(), "watcher has unflushed events");
-                waiting += usize::from(watcher.pace == SyncState::Waiting);
-                replaying += usize::from(watcher.pace == SyncState::Replaying);
-                notified += usize::from(watcher.progress_notify);
-                key_bytes += watcher.interest.bytes();
+                assert!(
+                    watcher.state == SyncState::Synced || watcher.cursor <= self.head,
+                    "unsynced watcher's cursor is past the head"
+                );
+                assert!(watcher.pending.is_empty(), "watcher has unflushed events");
+                waiting += usize::from(watcher.state == SyncState::Waiting);
+                replaying += usize::from(watcher.state == SyncState::Replaying);
+                progress_watchers += usize::from(watcher.progress_notify);
+                key_bytes += watcher.target.bytes();
             }
             // Equal counts, plus a distinct watcher for each entry, prove that every watcher has an entry.
             assert_eq!((stream.waiting.len(), stream.replaying.len()), (waiting, replaying));
-            let is_of = |&(cursor, slot): &(i64, u32), pace| {
+            let entry_matches = |&(cursor, slot): &(i64, u32), state| {
                 let watcher = &self.watchers[slot];
-                (watcher.stream, watcher.cursor, watcher.pace) == (id, cursor, pace)
+                (watcher.stream, watcher.cursor, watcher.state) == (id, cursor, state)
             };
-            assert!(stream.waiting.iter().all(|place| is_of(place, SyncState::Waiting)));
-            assert!(stream.replaying.iter().all(|place| is_of(place, SyncState::Replaying) && self.cursors.contains(place)));
-            assert_eq!(stream.notified, notified);
-            assert_eq!(stream.next_tick.is_some_and(|at| self.ticks.contains(&(at, id))), notified > 0);
+            assert!(stream.waiting.iter().all(|entry| entry_matches(entry, SyncState::Waiting)));
+            assert!(
+                stream.replaying.iter().all(|entry| entry_matches(entry, SyncState::Replaying) && self.cursors.contains(entry))
+            );
+            assert_eq!(stream.progress_watchers, progress_watchers);
+            assert_eq!(stream.next_tick.is_some_and(|at| self.progress_timers.contains(&(at, id))), progress_watchers > 0);
         }
         assert_eq!(watchers, self.watchers.len());
-        assert_eq!(behind, self.behind());
+        assert_eq!(unsynced, self.unsynced());
         assert_eq!(key_bytes, self.key_bytes);
         assert_eq!(self.cursors.len(), self.replaying.len());
-        assert!(self.touched.is_empty());
+        assert!(self.dirty.is_empty());
     }
 }

@@ -2,11 +2,11 @@
 
 use crate::deferred::DeferredRead;
 use crate::index::DeletedKey;
-use crate::long_query::{FETCHED_AT_ONCE, fetching_costs};
+use crate::long_query::{FETCH_BATCH_SIZE, fetch_cost};
 use crate::shared_values::SHARED_BYTES_MIN;
-use crate::view::{BorrowedKeyspaceView, fetched};
+use crate::view::{BorrowedKeyspaceView, expect_put};
 use crate::{
-    DeleteRangeAnswer, DeleteRangeRequest, KeyChange, KeyRange, KeyValue, Keyspace, KeyspaceError, PutAnswer, PutRequest,
+    DeleteRangeRequest, DeleteRangeResult, KeyChange, KeyRange, KeyValue, Keyspace, KeyspaceError, PutRequest, PutResult,
     Revision, ValueStore,
 };
 use alloc::vec::Vec;
@@ -63,75 +63,75 @@ impl<'a, V: ValueStore> WriteInProgress<'a, V> {
     }
 
     /// Puts a key. The request must already be validated ([`Keyspace::check_put`]).
-    pub(crate) fn put(&mut self, request: &PutRequest) -> PutAnswer {
-        self.keyspace.tally.puts += 1;
-        let mut answer = PutAnswer { revision: self.at.main, prev_kv: None };
+    pub(crate) fn put(&mut self, request: &PutRequest) -> PutResult {
+        self.keyspace.counts.puts += 1;
+        let mut result = PutResult { revision: self.at.main, prev_kv: None };
         let (mut value, mut lease) = (&request.value, request.lease);
-        let before;
+        let previous;
         if request.prev_kv || request.ignore_value || request.ignore_lease {
-            before = self.get(&request.key);
+            previous = self.get(&request.key);
             // The transaction may have removed the key after validation, with an open-ended delete that etcd's check misses. etcd
             // crashes in that case. Quorate uses the request's value and lease.
-            if let Some(before) = &before {
+            if let Some(previous) = &previous {
                 if request.ignore_value {
-                    value = &before.value;
+                    value = &previous.value;
                 }
                 if request.ignore_lease {
-                    lease = before.lease;
+                    lease = previous.lease;
                 }
             }
             if request.prev_kv {
-                answer.prev_kv.clone_from(&before);
+                result.prev_kv.clone_from(&previous);
             }
         }
         let value = if value.len() < SHARED_BYTES_MIN { Bytes::copy_from_slice(value) } else { value.clone() };
         self.put_value(&request.key, value, lease);
-        answer
+        result
     }
 
     /// Runs one step of a delete. Returns `None` if unfinished.
     pub(crate) fn delete_range(
         &mut self,
         request: &DeleteRangeRequest,
-        so_far: &mut DeletionProgress,
-    ) -> Option<(DeleteRangeAnswer, Option<DeferredRead>)> {
-        if so_far.next.is_none() {
-            so_far.deferred = self.defer_previous(request);
+        progress: &mut DeletionProgress,
+    ) -> Option<(DeleteRangeResult, Option<DeferredRead>)> {
+        if progress.next.is_none() {
+            progress.deferred = self.defer_prev_kvs(request);
         }
-        let fetches = request.prev_kv && so_far.deferred.is_none();
+        let needs_prev_kvs = request.prev_kv && progress.deferred.is_none();
         loop {
-            let from = so_far.next.as_ref().unwrap_or(&request.key);
+            let from = progress.next.as_ref().unwrap_or(&request.key);
             let range = KeyRange::new(from, &request.range_end);
-            let most = if fetches { FETCHED_AT_ONCE } else { usize::MAX };
-            let mut written = Vec::new();
-            let keep = |at| {
-                if fetches {
-                    written.push(at);
+            let limit = if needs_prev_kvs { FETCH_BATCH_SIZE } else { usize::MAX };
+            let mut revisions = Vec::new();
+            let collect = |at| {
+                if needs_prev_kvs {
+                    revisions.push(at);
                 }
             };
-            let (deleted, next) = self.delete(range, most, keep);
-            let Keyspace { values, room, .. } = &mut *self.keyspace;
-            for (&at, change) in written.iter().zip(values.get_all(&written)) {
-                let kv = fetched(at, change);
-                *room = room.saturating_sub(fetching_costs(&kv));
-                so_far.prev_kvs.push(kv);
+            let (deleted, next) = self.delete(range, limit, collect);
+            let Keyspace { values, step_budget, .. } = &mut *self.keyspace;
+            for (&at, change) in revisions.iter().zip(values.get_all(&revisions)) {
+                let kv = expect_put(at, change);
+                *step_budget = step_budget.saturating_sub(fetch_cost(&kv));
+                progress.prev_kvs.push(kv);
             }
-            so_far.deleted += deleted;
-            so_far.next = next;
-            if so_far.next.is_none() {
-                self.keyspace.tally.deletes += 1;
-                let DeletionProgress { deleted, prev_kvs, deferred, .. } = core::mem::take(so_far);
-                return Some((DeleteRangeAnswer { revision: self.revision(), deleted, prev_kvs }, deferred));
+            progress.deleted += deleted;
+            progress.next = next;
+            if progress.next.is_none() {
+                self.keyspace.counts.deletes += 1;
+                let DeletionProgress { deleted, prev_kvs, deferred, .. } = core::mem::take(progress);
+                return Some((DeleteRangeResult { revision: self.revision(), deleted, prev_kvs }, deferred));
             }
-            if self.keyspace.room == 0 {
+            if self.keyspace.step_budget == 0 {
                 return None;
             }
         }
     }
 
     /// Deletes a revoked lease's keys in order, so that all members assign the same sub-revisions. Returns false if unfinished.
-    pub(crate) fn delete_keys_of(&mut self, lease: i64) -> bool {
-        while self.keyspace.room > 0 {
+    pub(crate) fn delete_lease_keys(&mut self, lease: i64) -> bool {
+        while self.keyspace.step_budget > 0 {
             let Some(key) = self.keyspace.leases.take_key(lease) else { return true };
             self.delete(KeyRange::One(&key), 1, |_| {});
         }
@@ -141,18 +141,18 @@ impl<'a, V: ValueStore> WriteInProgress<'a, V> {
     /// Deletes up to `limit` keys in `range` in order, within the step budget, and detaches them from their leases. Calls
     /// `on_deleted` with the revision of each key's last put. Returns the number deleted and, if unfinished, the key to resume
     /// from.
-    fn delete(&mut self, range: KeyRange<'_>, most: usize, mut deleted: impl FnMut(Revision)) -> (i64, Option<Bytes>) {
-        let Keyspace { index, values, leases, room, .. } = &mut *self.keyspace;
-        let budget = most.min(*room);
-        let mut left = budget;
-        let (count, next) = index.delete(range, self.at, &mut left, |DeletedKey { key, at, written, lease }| {
+    fn delete(&mut self, range: KeyRange<'_>, limit: usize, mut on_deleted: impl FnMut(Revision)) -> (i64, Option<Bytes>) {
+        let Keyspace { index, values, leases, step_budget, .. } = &mut *self.keyspace;
+        let budget = limit.min(*step_budget);
+        let mut remaining = budget;
+        let (count, next) = index.delete(range, self.at, &mut remaining, |DeletedKey { key, at, last_put, lease }| {
             values.put(at, KeyChange::Delete { key: key.clone() });
             if lease != 0 {
                 leases.detach(lease, key);
             }
-            deleted(written);
+            on_deleted(last_put);
         });
-        *room -= budget - left;
+        *step_budget -= budget - remaining;
         self.at.sub += count;
         (count, next)
     }
@@ -170,9 +170,9 @@ impl<'a, V: ValueStore> WriteInProgress<'a, V> {
         }
         let kv = KeyValue {
             key: put.key,
-            create_revision: put.mark.created,
+            create_revision: put.key_rev.created,
             mod_revision: self.at.main,
-            version: put.mark.version,
+            version: put.key_rev.version,
             value,
             lease,
         };
@@ -181,7 +181,7 @@ impl<'a, V: ValueStore> WriteInProgress<'a, V> {
     }
 
     fn get(&self, key: &Bytes) -> Option<KeyValue> {
-        self.view().now(KeyRange::One(key)).next()
+        self.view().current_kvs(KeyRange::One(key)).next()
     }
 }
 
@@ -189,7 +189,7 @@ impl<V: ValueStore> Keyspace<V> {
     /// Validates a standalone put. As in etcd, a transaction runs the two checks in the opposite order.
     pub(crate) fn check_put(&self, request: &PutRequest) -> Result<(), KeyspaceError> {
         self.check_lease(request)?;
-        self.check_ignored(request)
+        self.check_ignore_flags(request)
     }
 
     pub(crate) fn check_lease(&self, request: &PutRequest) -> Result<(), KeyspaceError> {
@@ -200,7 +200,7 @@ impl<V: ValueStore> Keyspace<V> {
     }
 
     /// `ignore_value` and `ignore_lease` require an existing key.
-    pub(crate) fn check_ignored(&self, request: &PutRequest) -> Result<(), KeyspaceError> {
+    pub(crate) fn check_ignore_flags(&self, request: &PutRequest) -> Result<(), KeyspaceError> {
         if (request.ignore_value || request.ignore_lease) && !self.index.history(&request.key).is_some_and(|h| h.is_alive()) {
             return Err(KeyspaceError::KeyNotFound);
         }

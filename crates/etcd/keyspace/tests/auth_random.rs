@@ -1,12 +1,12 @@
 //! Tests authorization against a model that probes every range boundary instead of merging ranges.
 
-use crate::auth::{add_role, add_user, ask, by};
+use crate::auth::{add_role, add_user, apply_as, apply_auth};
 use crate::kit::Machine;
 use bytes::Bytes;
 use consensus::StateMachine;
 use keyspace::{
-    Answer, AuthError, AuthRequest, Command, Compare, CompareFieldAndValue, CompareOperator, DeleteRangeRequest, KeyspaceError,
-    Op, Permission, PermissionKind, PutRequest, Query, RangeRequest, TxnRequest,
+    AuthError, AuthRequest, Command, Compare, CompareFieldAndValue, CompareOperator, DeleteRangeRequest, KeyspaceError,
+    KeyspaceResponse, Op, Permission, PermissionKind, PutRequest, Query, RangeRequest, TxnRequest,
 };
 use proptest::prelude::*;
 
@@ -54,7 +54,7 @@ fn op() -> impl Strategy<Value = Op> {
     ];
     let compare = range().prop_map(|(key, range_end)| {
         let (relation, operand) = (CompareOperator::Equal, CompareFieldAndValue::Version(0));
-        Compare { key, range_end, relation, operand }
+        Compare { key, range_end, operator: relation, operand }
     });
     let compare = compare.boxed();
     simple.prop_recursive(2, 6, 3, move |op| {
@@ -66,20 +66,20 @@ fn op() -> impl Strategy<Value = Op> {
 
 #[derive(Clone, Debug)]
 enum Step {
-    Permit(usize, Permission),
-    Forbid(usize, Permission),
-    Give(usize, usize),
-    Take(usize, usize),
-    Ask(usize, Op),
+    GrantPermission(usize, Permission),
+    RevokePermission(usize, Permission),
+    GrantRole(usize, usize),
+    RevokeRole(usize, usize),
+    Request(usize, Op),
 }
 
 fn step() -> impl Strategy<Value = Step> {
     prop_oneof![
-        3 => (0..3usize, permission()).prop_map(|(role, permission)| Step::Permit(role, permission)),
-        1 => (0..3usize, permission()).prop_map(|(role, permission)| Step::Forbid(role, permission)),
-        2 => (0..3usize, 0..3usize).prop_map(|(user, role)| Step::Give(user, role)),
-        1 => (0..3usize, 0..3usize).prop_map(|(user, role)| Step::Take(user, role)),
-        8 => (0..3usize, op()).prop_map(|(user, op)| Step::Ask(user, op)),
+        3 => (0..3usize, permission()).prop_map(|(role, permission)| Step::GrantPermission(role, permission)),
+        1 => (0..3usize, permission()).prop_map(|(role, permission)| Step::RevokePermission(role, permission)),
+        2 => (0..3usize, 0..3usize).prop_map(|(user, role)| Step::GrantRole(user, role)),
+        1 => (0..3usize, 0..3usize).prop_map(|(user, role)| Step::RevokeRole(user, role)),
+        8 => (0..3usize, op()).prop_map(|(user, op)| Step::Request(user, op)),
     ]
 }
 
@@ -90,50 +90,56 @@ struct Model {
     roles: [Vec<usize>; 3],
 }
 
-fn next(key: &Bytes) -> Bytes {
+fn successor(key: &Bytes) -> Bytes {
     [&key[..], b"\0"].concat().into()
 }
 
-fn holds(key: &Bytes, range_end: &Bytes, at: &Bytes) -> bool {
+fn range_contains(key: &Bytes, range_end: &Bytes, candidate: &Bytes) -> bool {
     match &range_end[..] {
-        b"" => at == key,
-        b"\0" => at >= key,
-        end => at >= key && at[..] < *end,
+        b"" => candidate == key,
+        b"\0" => candidate >= key,
+        end => candidate >= key && candidate[..] < *end,
     }
 }
 
 impl Model {
-    fn may(&self, user: usize, writes: bool, key: &Bytes, range_end: &Bytes) -> bool {
-        let kinds = if writes {
+    fn is_range_permitted(&self, user: usize, is_write: bool, key: &Bytes, range_end: &Bytes) -> bool {
+        let kinds = if is_write {
             [PermissionKind::Write, PermissionKind::ReadWrite]
         } else {
             [PermissionKind::Read, PermissionKind::ReadWrite]
         };
         let permissions =
-            || self.roles[user].iter().flat_map(|&role| &self.permissions[role]).filter(|one| kinds.contains(&one.kind));
-        let is_covered = |at: &Bytes| permissions().any(|one| holds(&one.key, &one.range_end, at));
+            || self.roles[user].iter().flat_map(|&role| &self.permissions[role]).filter(|granted| kinds.contains(&granted.kind));
+        let is_covered =
+            |candidate: &Bytes| permissions().any(|granted| range_contains(&granted.key, &granted.range_end, candidate));
         // Coverage is constant between adjacent boundaries.
-        let places = permissions().flat_map(|one| [one.key.clone(), next(&one.key), one.range_end.clone()]);
-        is_covered(key) && places.filter(|at| !at.is_empty() && at != "\0" && holds(key, range_end, at)).all(|at| is_covered(&at))
+        let boundaries =
+            permissions().flat_map(|granted| [granted.key.clone(), successor(&granted.key), granted.range_end.clone()]);
+        is_covered(key)
+            && boundaries
+                .filter(|candidate| !candidate.is_empty() && candidate != "\0" && range_contains(key, range_end, candidate))
+                .all(|candidate| is_covered(&candidate))
     }
 
     /// `leased`: the keys of each lease.
-    fn may_do(&self, user: usize, op: &Op, leased: &[Vec<Bytes>]) -> bool {
-        let one = Bytes::new();
+    fn is_op_permitted(&self, user: usize, op: &Op, leased: &[Vec<Bytes>]) -> bool {
+        let no_range_end = Bytes::new();
         match op {
             Op::Put(put) => {
                 let lease = usize::try_from(put.lease).unwrap();
-                self.may(user, true, &put.key, &one)
-                    && leased[lease].iter().all(|key| self.may(user, true, key, &one))
-                    && (!put.prev_kv || self.may(user, false, &put.key, &one))
+                self.is_range_permitted(user, true, &put.key, &no_range_end)
+                    && leased[lease].iter().all(|key| self.is_range_permitted(user, true, key, &no_range_end))
+                    && (!put.prev_kv || self.is_range_permitted(user, false, &put.key, &no_range_end))
             }
             Op::DeleteRange(DeleteRangeRequest { key, range_end, prev_kv }) => {
-                self.may(user, true, key, range_end) && (!prev_kv || self.may(user, false, key, range_end))
+                self.is_range_permitted(user, true, key, range_end)
+                    && (!prev_kv || self.is_range_permitted(user, false, key, range_end))
             }
-            Op::Range(range) => self.may(user, false, &range.key, &range.range_end),
+            Op::Range(range) => self.is_range_permitted(user, false, &range.key, &range.range_end),
             Op::Txn(txn) => {
-                txn.compare.iter().all(|compare| self.may(user, false, &compare.key, &compare.range_end))
-                    && txn.success.iter().chain(&txn.failure).all(|op| self.may_do(user, op, leased))
+                txn.compare.iter().all(|compare| self.is_range_permitted(user, false, &compare.key, &compare.range_end))
+                    && txn.success.iter().chain(&txn.failure).all(|op| self.is_op_permitted(user, op, leased))
             }
             Op::Empty => true,
         }
@@ -152,7 +158,7 @@ fn command(op: &Op) -> Command {
 
 fn keys_of(machine: &Machine, id: i64) -> Vec<Bytes> {
     match machine.keyspace.read(Query::Lease { id, keys: true }) {
-        Ok(Answer::Lease { lease: Some(lease), .. }) => lease.keys,
+        Ok(KeyspaceResponse::Lease { lease: Some(lease), .. }) => lease.keys,
         other => panic!("{other:?}"),
     }
 }
@@ -165,47 +171,50 @@ fn run(steps: Vec<Step>) {
     for id in [1, 2] {
         machine.grant(id, 10).unwrap();
     }
-    ask(&mut machine, AuthRequest::Enable).unwrap();
+    apply_auth(&mut machine, AuthRequest::Enable).unwrap();
     let mut model = Model::default();
-    let role = |number: usize| Bytes::from_static(ROLES[number].as_bytes());
-    let user = |number: usize| Bytes::from_static(USERS[number].as_bytes());
-    let root = |machine: &mut Machine, request| by(machine, "root", Command::Auth(request)).is_ok();
+    let role = |index: usize| Bytes::from_static(ROLES[index].as_bytes());
+    let user = |index: usize| Bytes::from_static(USERS[index].as_bytes());
+    let root = |machine: &mut Machine, request| apply_as(machine, "root", Command::Auth(request)).is_ok();
     for step in steps {
         match step {
-            Step::Permit(number, permission) => {
-                let request = AuthRequest::RoleGrantPermission { name: role(number), permission: Some(permission.clone()) };
+            Step::GrantPermission(index, permission) => {
+                let request = AuthRequest::RoleGrantPermission { name: role(index), permission: Some(permission.clone()) };
                 if root(&mut machine, request) {
-                    let of_role = &mut model.permissions[number];
+                    let role_permissions = &mut model.permissions[index];
                     // etcd updates the first permission with this key in place if its range end matches too.
-                    let first = of_role.iter_mut().find(|one| one.key == permission.key);
+                    let first = role_permissions.iter_mut().find(|granted| granted.key == permission.key);
                     match first {
                         Some(first) if first.range_end == permission.range_end => first.kind = permission.kind,
-                        _ => of_role.push(permission),
+                        _ => role_permissions.push(permission),
                     }
                 }
             }
-            Step::Forbid(number, Permission { key, range_end, .. }) => {
-                model.permissions[number].retain(|one| one.key != key || one.range_end != range_end);
-                root(&mut machine, AuthRequest::RoleRevokePermission { name: role(number), key, range_end });
+            Step::RevokePermission(index, Permission { key, range_end, .. }) => {
+                model.permissions[index].retain(|granted| granted.key != key || granted.range_end != range_end);
+                root(&mut machine, AuthRequest::RoleRevokePermission { name: role(index), key, range_end });
             }
-            Step::Give(who, number) => {
-                if !model.roles[who].contains(&number) {
-                    model.roles[who].push(number);
+            Step::GrantRole(user_index, index) => {
+                if !model.roles[user_index].contains(&index) {
+                    model.roles[user_index].push(index);
                 }
-                assert!(root(&mut machine, AuthRequest::UserGrantRole { user: user(who), role: role(number) }));
+                assert!(root(&mut machine, AuthRequest::UserGrantRole { user: user(user_index), role: role(index) }));
             }
-            Step::Take(who, number) => {
-                let had = model.roles[who].contains(&number);
-                model.roles[who].retain(|&has| has != number);
-                assert_eq!(root(&mut machine, AuthRequest::UserRevokeRole { user: user(who), role: role(number) }), had);
+            Step::RevokeRole(user_index, index) => {
+                let had_role = model.roles[user_index].contains(&index);
+                model.roles[user_index].retain(|&granted| granted != index);
+                assert_eq!(
+                    root(&mut machine, AuthRequest::UserRevokeRole { user: user(user_index), role: role(index) }),
+                    had_role
+                );
             }
-            Step::Ask(who, op) => {
+            Step::Request(user_index, op) => {
                 let leased = [Vec::new(), keys_of(&machine, 1), keys_of(&machine, 2)];
-                let expected = model.may_do(who, &op, &leased);
+                let expected = model.is_op_permitted(user_index, &op, &leased);
                 let before = machine.keyspace.revision();
-                let answer = by(&mut machine, USERS[who], command(&op));
-                let denied = answer == Err(KeyspaceError::Auth(AuthError::PermissionDenied));
-                assert_eq!(!denied, expected, "{} {op:?}: {answer:?}", USERS[who]);
+                let response = apply_as(&mut machine, USERS[user_index], command(&op));
+                let denied = response == Err(KeyspaceError::Auth(AuthError::PermissionDenied));
+                assert_eq!(!denied, expected, "{} {op:?}: {response:?}", USERS[user_index]);
                 assert!(!denied || machine.keyspace.revision() == before, "a denied request changed the revision");
             }
         }
@@ -216,7 +225,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 400, ..ProptestConfig::default() })]
 
     #[test]
-    fn rights_are_what_lists_of_permissions_say(steps in prop::collection::vec(step(), 1..60)) {
+    fn authorization_matches_model(steps in prop::collection::vec(step(), 1..60)) {
         run(steps);
     }
 }

@@ -2,36 +2,36 @@
 
 use crate::kit::{Machine, all, delete, put};
 use consensus::StateMachine;
-use keyspace::{Answer, KeyspaceError, Query, RangeRequest};
+use keyspace::{KeyspaceError, KeyspaceResponse, Query, RangeRequest};
 
-fn at(machine: &Machine, revision: i64) -> Result<String, KeyspaceError> {
-    machine.range(RangeRequest { revision, ..all() }).map(|answer| crate::kit::keys(&answer))
+fn keys_at(machine: &Machine, revision: i64) -> Result<String, KeyspaceError> {
+    machine.range(RangeRequest { revision, ..all() }).map(|response| crate::kit::keys(&response))
 }
 
 fn hash(machine: &Machine, revision: i64) -> Result<u32, KeyspaceError> {
     match machine.keyspace.read(Query::HashKv { revision })? {
-        Answer::HashKv(hash) => Ok(hash.hash),
+        KeyspaceResponse::HashKv(hash) => Ok(hash.hash),
         other => panic!("{other:?}"),
     }
 }
 
 #[test]
-fn the_past_is_gone_at_once() {
+fn compacted_revisions_are_immediately_unreadable() {
     let mut machine = Machine::default();
     for key in ["a", "b", "a", "c"] {
         machine.put(put(key, "")).unwrap();
     }
     assert_eq!(machine.compact(6), Err(KeyspaceError::FutureRevision));
     assert_eq!(machine.compact(4), Ok(5), "the response carries the current revision");
-    assert_eq!(at(&machine, 3), Err(KeyspaceError::Compacted));
-    assert_eq!(at(&machine, 4), Ok("a b".to_string()));
+    assert_eq!(keys_at(&machine, 3), Err(KeyspaceError::Compacted));
+    assert_eq!(keys_at(&machine, 4), Ok("a b".to_string()));
     assert_eq!(machine.compact(4), Err(KeyspaceError::Compacted));
     assert_eq!(machine.compact(3), Err(KeyspaceError::Compacted));
     assert_eq!(machine.compact(5), Ok(5));
 }
 
 #[test]
-fn before_the_first_compaction_even_revision_zero_can_be_compacted() {
+fn first_compaction_accepts_revision_zero() {
     // As in etcd, where the compact revision starts at -1.
     let mut machine = Machine::default();
     assert_eq!(machine.compact(-1), Err(KeyspaceError::Compacted));
@@ -40,7 +40,7 @@ fn before_the_first_compaction_even_revision_zero_can_be_compacted() {
 }
 
 #[test]
-fn a_sweep_frees_what_cannot_be_read_and_nothing_else() {
+fn sweep_frees_only_compacted_versions() {
     let mut machine = Machine::default();
     for round in 0..100 {
         for key in 0..100 {
@@ -66,7 +66,7 @@ fn a_sweep_frees_what_cannot_be_read_and_nothing_else() {
 }
 
 #[test]
-fn what_a_compaction_made_unreadable_goes_with_the_sweep_and_not_with_commands() {
+fn compacted_versions_are_freed_by_sweep_not_by_commands() {
     let mut machine = Machine::default();
     for _ in 0..1000 {
         machine.put(put("a", "")).unwrap();
@@ -82,7 +82,7 @@ fn what_a_compaction_made_unreadable_goes_with_the_sweep_and_not_with_commands()
 }
 
 #[test]
-fn a_sweep_that_is_overtaken_by_compactions_still_comes_round() {
+fn sweep_completes_despite_newer_compactions() {
     let mut machine = Machine::default();
     for round in 0..10 {
         // Write in reverse key order, so that the last compactions free keys that the sweep visited first.
@@ -102,7 +102,7 @@ fn a_sweep_that_is_overtaken_by_compactions_still_comes_round() {
 }
 
 #[test]
-fn a_deletion_exactly_at_the_compaction_is_kept_but_not_hashed() {
+fn tombstone_at_compact_revision_is_kept_but_not_hashed() {
     let mut machine = Machine::default();
     machine.put(put("a", "")).unwrap();
     machine.put(put("b", "")).unwrap();
@@ -125,7 +125,7 @@ fn a_deletion_exactly_at_the_compaction_is_kept_but_not_hashed() {
 }
 
 #[test]
-fn a_hash_does_not_depend_on_how_far_the_sweep_is() {
+fn hash_is_independent_of_sweep_progress() {
     let mut machine = Machine::default();
     for round in 0..5 {
         for key in 0..50 {

@@ -2,7 +2,7 @@
 
 use crate::kit::{Machine, delete, put};
 use consensus::{Instant, Position, StateMachine, WallTime};
-use keyspace::{Answer, Command, DeleteRangeRequest, Query, Renewal};
+use keyspace::{Command, DeleteRangeRequest, KeyspaceResponse, Query, Renewal};
 use std::time::Duration;
 
 /// A state machine with keys 1 to 9 that deletes two keys per step.
@@ -11,7 +11,7 @@ fn machine() -> Machine {
     for key in 1..10 {
         machine.put(put(&key.to_string(), "")).unwrap();
     }
-    machine.keyspace.set_keys_per_part(2);
+    machine.keyspace.set_keys_per_step(2);
     machine
 }
 
@@ -21,7 +21,7 @@ fn begin(machine: &mut Machine, request: DeleteRangeRequest) -> bool {
 }
 
 #[test]
-fn small_commands_of_one_turn_share_the_room_for_a_part() {
+fn small_commands_share_iteration_budget() {
     let mut machine = machine();
     let at = |millis| Instant::ZERO + Duration::from_millis(millis);
     machine.keyspace.tell_time(at(1), WallTime::default());
@@ -33,12 +33,12 @@ fn small_commands_of_one_turn_share_the_room_for_a_part() {
 }
 
 #[test]
-fn no_lease_ends_because_signs_of_life_wait_for_a_long_command() {
+fn lease_does_not_expire_while_long_command_blocks_keep_alives() {
     let mut machine = machine();
     machine.grant(7, 2).unwrap();
     machine.keyspace.lead(Instant::ZERO);
-    let ends = machine.keyspace.deadline();
-    assert!(ends < Instant::ZERO + Duration::from_secs(4));
+    let deadline = machine.keyspace.deadline();
+    assert!(deadline < Instant::ZERO + Duration::from_secs(4));
     assert!(!begin(&mut machine, delete("1", "9")));
     let mut now = Instant::ZERO;
     loop {
@@ -49,7 +49,7 @@ fn no_lease_ends_because_signs_of_life_wait_for_a_long_command() {
         }
         assert_eq!(machine.keyspace.deadline(), Instant::NEVER);
     }
-    assert_eq!(machine.keyspace.deadline(), ends + now.since(Instant::ZERO));
+    assert_eq!(machine.keyspace.deadline(), deadline + now.since(Instant::ZERO));
     let renewed = machine.keyspace.attend(Query::LeaseRenew { id: 7 });
-    assert!(matches!(renewed, Ok(Answer::LeaseRenewal(Renewal::Renewed { ttl: 2, .. }))), "{renewed:?}");
+    assert!(matches!(renewed, Ok(KeyspaceResponse::LeaseRenewal(Renewal::Renewed { ttl: 2, .. }))), "{renewed:?}");
 }

@@ -3,31 +3,31 @@
 use crate::kit::{all, bytes, delete, put, txn};
 use consensus::{Position, StateMachine};
 use keyspace::{
-    Answer, Command, FreezableValueStore, KeyChange, KeyValue, Keyspace, LeaseGrantRequest, MemoryValues, Op, OpAnswer,
-    PutRequest, Query, RangeAnswer, RangeRequest, ReadValues, Revision, SortOrder, SortTarget, ValueStore,
+    Command, FreezableValueStore, KeyChange, KeyValue, Keyspace, KeyspaceResponse, LeaseGrantRequest, MemoryValues, Op, OpResult,
+    PutRequest, Query, RangeRequest, RangeResult, ReadValues, Revision, SortOrder, SortTarget, ValueStore,
 };
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 /// An in-memory value store that counts reads.
 #[derive(Clone, Default)]
-struct Counting {
+struct CountingStore {
     values: MemoryValues,
-    read: Arc<AtomicUsize>,
+    read_count: Arc<AtomicUsize>,
 }
 
-impl ReadValues for Counting {
+impl ReadValues for CountingStore {
     fn get(&self, at: Revision) -> Option<KeyChange> {
-        self.read.fetch_add(1, Relaxed);
+        self.read_count.fetch_add(1, Relaxed);
         self.values.get(at)
     }
 
     fn scan(&self, from: Revision) -> impl Iterator<Item = (Revision, KeyChange)> {
-        self.values.scan(from).inspect(|_| _ = self.read.fetch_add(1, Relaxed))
+        self.values.scan(from).inspect(|_| _ = self.read_count.fetch_add(1, Relaxed))
     }
 }
 
-impl ValueStore for Counting {
+impl ValueStore for CountingStore {
     fn put(&mut self, at: Revision, change: KeyChange) {
         self.values.put(at, change);
     }
@@ -41,36 +41,36 @@ impl ValueStore for Counting {
     }
 }
 
-impl FreezableValueStore for Counting {
-    type Frozen = Counting;
+impl FreezableValueStore for CountingStore {
+    type Frozen = CountingStore;
 
-    fn freeze(&self) -> Counting {
+    fn freeze(&self) -> CountingStore {
         self.clone()
     }
 }
 
-fn apply(machine: &mut Keyspace<Counting>, command: Command) -> Answer {
+fn apply(machine: &mut Keyspace<CountingStore>, command: Command) -> KeyspaceResponse {
     let Position { epoch, index } = machine.applied();
     machine.apply(Position::new(epoch, index + 1), command, &mut Vec::new()).unwrap()
 }
 
-fn range(machine: &Keyspace<Counting>, request: RangeRequest) -> RangeAnswer {
+fn range(machine: &Keyspace<CountingStore>, request: RangeRequest) -> RangeResult {
     match machine.read(Query::Range(request)) {
-        Ok(Answer::Range(answer)) => answer,
+        Ok(KeyspaceResponse::Range(response)) => response,
         other => panic!("{other:?}"),
     }
 }
 
 /// Runs `work` and counts its value store reads.
-fn reads<T>(machine: &mut Keyspace<Counting>, work: impl FnOnce(&mut Keyspace<Counting>) -> T) -> (T, usize) {
-    machine.values().read.store(0, Relaxed);
+fn count_reads<T>(machine: &mut Keyspace<CountingStore>, work: impl FnOnce(&mut Keyspace<CountingStore>) -> T) -> (T, usize) {
+    machine.values().read_count.store(0, Relaxed);
     let result = work(machine);
-    (result, machine.values().read.load(Relaxed))
+    (result, machine.values().read_count.load(Relaxed))
 }
 
 /// Revisions 2 to 9: put a to f, some with leases, then move b to another lease and delete c.
-fn machine() -> Keyspace<Counting> {
-    let mut machine = Keyspace::with(Counting::default());
+fn machine() -> Keyspace<CountingStore> {
+    let mut machine = Keyspace::with_values(CountingStore::default());
     for id in [7, 8] {
         apply(&mut machine, Command::LeaseGrant(LeaseGrantRequest { id, ttl: 60 }));
     }
@@ -95,34 +95,37 @@ fn requests(revision: i64) -> Vec<RangeRequest> {
 }
 
 #[test]
-fn keys_without_values_come_from_the_index_and_say_all_else() {
+fn keys_only_range_is_served_from_index() {
     let mut machine = machine();
     for revision in 0..=9 {
         for request in requests(revision) {
             let mut expected = range(&machine, request.clone());
             expected.kvs.iter_mut().for_each(|kv| kv.value = bytes(""));
             let keys_only = RangeRequest { keys_only: true, ..request.clone() };
-            let (answer, read) = reads(&mut machine, |machine| range(machine, keys_only));
-            assert_eq!(answer, expected, "{request:?}");
+            let (response, read_count) = count_reads(&mut machine, |machine| range(machine, keys_only));
+            assert_eq!(response, expected, "{request:?}");
             // The lease of an overwritten or deleted version is only in the value store.
             let changed_since = if (3..9).contains(&revision) { 2 } else { 0 };
-            assert!(request.sort_target == SortTarget::Value || read <= changed_since, "{read} reads for {request:?}");
+            assert!(
+                request.sort_target == SortTarget::Value || read_count <= changed_since,
+                "{read_count} reads for {request:?}"
+            );
         }
     }
 }
 
 #[test]
-fn to_count_reads_nothing() {
+fn count_only_reads_no_values() {
     let mut machine = machine();
     for (revision, count) in [(0, 5), (7, 6), (4, 3)] {
         let request = RangeRequest { count_only: true, revision, ..all() };
-        let (answer, read) = reads(&mut machine, |machine| range(machine, request));
-        assert_eq!((answer.count, read), (count, 0));
+        let (response, read_count) = count_reads(&mut machine, |machine| range(machine, request));
+        assert_eq!((response.count, read_count), (count, 0));
     }
 }
 
 #[test]
-fn a_transaction_reads_no_more_than_a_range() {
+fn keys_only_txn_reads_no_values() {
     let mut machine = machine();
     let ranges = vec![
         Op::Range(RangeRequest { keys_only: true, ..all() }),
@@ -132,37 +135,37 @@ fn a_transaction_reads_no_more_than_a_range() {
         Op::Range(RangeRequest { keys_only: true, ..all() }),
     ];
     let command = Command::Txn(txn(vec![], ranges, vec![]));
-    let (answer, read) = reads(&mut machine, |machine| apply(machine, command));
-    assert_eq!(read, 0);
-    let Answer::Txn(answer) = answer else { panic!("{answer:?}") };
-    let Some(OpAnswer::Range(last)) = answer.responses.last() else { panic!("{answer:?}") };
+    let (response, read_count) = count_reads(&mut machine, |machine| apply(machine, command));
+    assert_eq!(read_count, 0);
+    let KeyspaceResponse::Txn(response) = response else { panic!("{response:?}") };
+    let Some(OpResult::Range(last)) = response.responses.last() else { panic!("{response:?}") };
     let b = KeyValue { key: bytes("b"), create_revision: 10, mod_revision: 10, version: 1, value: bytes(""), lease: 7 };
     assert_eq!((last.kvs.len(), &last.kvs[0]), (4, &b));
 }
 
 #[test]
-fn a_deletion_reads_only_what_it_answers_with() {
+fn delete_reads_values_only_for_prev_kv() {
     for (prev_kv, expected) in [(false, 0), (true, 5)] {
         let mut machine = machine();
         let request = keyspace::DeleteRangeRequest { prev_kv, ..delete("\0", "\0") };
-        let (answer, read) = reads(&mut machine, |machine| apply(machine, Command::DeleteRange(request)));
-        let Answer::DeleteRange(answer) = answer else { panic!("{answer:?}") };
-        assert_eq!((answer.deleted, read), (5, expected));
+        let (response, read_count) = count_reads(&mut machine, |machine| apply(machine, Command::DeleteRange(request)));
+        let KeyspaceResponse::DeleteRange(response) = response else { panic!("{response:?}") };
+        assert_eq!((response.deleted, read_count), (5, expected));
     }
 }
 
 #[test]
-fn an_answer_is_measured_from_the_index_but_for_replaced_values_and_once_after_a_restore() {
+fn measuring_reads_only_overwritten_or_newly_restored_values() {
     // Returns the total value size at a revision and the number of reads needed to compute it.
-    let measure = |machine: &mut Keyspace<Counting>, revision| {
-        reads(machine, |machine| {
+    let measure = |machine: &mut Keyspace<CountingStore>, revision| {
+        count_reads(machine, |machine| {
             let (view, mut sum) = (machine.read_view(), 0);
-            let (_, mut cursors) = view.begin_in_pieces(&Query::Range(RangeRequest { revision, ..all() }), 0).unwrap();
+            let (_, mut cursors) = view.begin_chunked(&Query::Range(RangeRequest { revision, ..all() }), 0).unwrap();
             view.measure(&mut cursors[0], &mut |_, bytes| sum += bytes).unwrap();
             sum
         })
     };
-    let mut machine = Keyspace::with(Counting::default());
+    let mut machine = Keyspace::with_values(CountingStore::default());
     for (key, value) in [("a", "1"), ("b", "22"), ("c", ""), ("a", "4444")] {
         apply(&mut machine, Command::Put(put(key, value)));
     }
@@ -170,6 +173,6 @@ fn an_answer_is_measured_from_the_index_but_for_replaced_values_and_once_after_a
 
     let mut cursor = machine.begin_snapshot();
     let mut chunks = std::iter::from_fn(|| machine.snapshot_chunk(&mut cursor, 1_000));
-    let mut restored = Keyspace::restore_into(Counting::default(), &mut chunks).unwrap();
+    let mut restored = Keyspace::restore_into(CountingStore::default(), &mut chunks).unwrap();
     assert_eq!([4, 0, 0].map(|revision| measure(&mut restored, revision)), [(3, 3), (6, 1), (6, 0)]);
 }

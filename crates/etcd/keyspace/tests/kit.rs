@@ -3,9 +3,9 @@
 use bytes::Bytes;
 use consensus::{Position, StateMachine};
 use keyspace::{
-    Answer, AnswerOrError, Command, CompactRequest, Compare, CompareFieldAndValue, CompareOperator, DeferredAnswer,
-    DeleteRangeAnswer, DeleteRangeRequest, KeyspaceError, LeaseGrantRequest, MemoryValues, Op, PutAnswer, PutRequest, Query,
-    RangeAnswer, RangeRequest, ReadView, TxnAnswer, TxnRequest,
+    Command, CompactRequest, Compare, CompareFieldAndValue, CompareOperator, DeferredResponse, DeleteRangeRequest,
+    DeleteRangeResult, KeyspaceError, KeyspaceResponse, KeyspaceResult, LeaseGrantRequest, MemoryValues, Op, PutRequest,
+    PutResult, Query, RangeRequest, RangeResult, ReadView, TxnRequest, TxnResult,
 };
 
 pub(crate) fn bytes(text: &str) -> Bytes {
@@ -30,7 +30,7 @@ pub(crate) fn all() -> RangeRequest {
 }
 
 pub(crate) fn compare(key: &str, operand: CompareFieldAndValue, relation: CompareOperator) -> Compare {
-    Compare { key: bytes(key), range_end: Bytes::new(), relation, operand }
+    Compare { key: bytes(key), range_end: Bytes::new(), operator: relation, operand }
 }
 
 pub(crate) fn txn(compare: Vec<Compare>, success: Vec<Op>, failure: Vec<Op>) -> TxnRequest {
@@ -38,14 +38,14 @@ pub(crate) fn txn(compare: Vec<Compare>, success: Vec<Op>, failure: Vec<Op>) -> 
 }
 
 /// Completes a deferred response, reading one key at a time.
-pub(crate) fn complete(view: &ReadView<MemoryValues>, deferred: DeferredAnswer) -> AnswerOrError {
-    let (mut answer, cursors) = view.begin_deferred(deferred, 1)?;
-    for (list, mut cursor) in answer.key_lists().into_iter().zip(cursors) {
+pub(crate) fn complete(view: &ReadView<MemoryValues>, deferred: DeferredResponse) -> KeyspaceResult {
+    let (mut response, cursors) = view.begin_deferred(deferred, 1)?;
+    for (list, mut cursor) in response.key_lists().into_iter().zip(cursors) {
         while !cursor.is_done() {
-            list.kvs.extend(view.next_piece(&mut cursor, 1)?);
+            list.kvs.extend(view.next_chunk(&mut cursor, 1)?);
         }
     }
-    Ok(answer)
+    Ok(response)
 }
 
 /// The state machine under test.
@@ -55,49 +55,49 @@ pub(crate) struct Machine {
 }
 
 impl Machine {
-    pub(crate) fn apply(&mut self, command: Command) -> AnswerOrError {
+    pub(crate) fn apply(&mut self, command: Command) -> KeyspaceResult {
         let Position { epoch, index } = self.keyspace.applied();
         self.keyspace.apply(Position::new(epoch, index + 1), command, &mut Vec::new())
     }
 
-    pub(crate) fn put(&mut self, request: PutRequest) -> Result<PutAnswer, KeyspaceError> {
+    pub(crate) fn put(&mut self, request: PutRequest) -> Result<PutResult, KeyspaceError> {
         match self.apply(Command::Put(request))? {
-            Answer::Put(answer) => Ok(answer),
+            KeyspaceResponse::Put(response) => Ok(response),
             other => panic!("{other:?}"),
         }
     }
 
-    pub(crate) fn delete(&mut self, request: DeleteRangeRequest) -> DeleteRangeAnswer {
+    pub(crate) fn delete(&mut self, request: DeleteRangeRequest) -> DeleteRangeResult {
         match self.apply(Command::DeleteRange(request)) {
-            Ok(Answer::DeleteRange(answer)) => answer,
+            Ok(KeyspaceResponse::DeleteRange(response)) => response,
             other => panic!("{other:?}"),
         }
     }
 
-    pub(crate) fn txn(&mut self, request: TxnRequest) -> Result<TxnAnswer, KeyspaceError> {
+    pub(crate) fn txn(&mut self, request: TxnRequest) -> Result<TxnResult, KeyspaceError> {
         match self.apply(Command::Txn(request))? {
-            Answer::Txn(answer) => Ok(answer),
+            KeyspaceResponse::Txn(response) => Ok(response),
             other => panic!("{other:?}"),
         }
     }
 
     pub(crate) fn compact(&mut self, revision: i64) -> Result<i64, KeyspaceError> {
         match self.apply(Command::Compact(CompactRequest { revision, physical: false }))? {
-            Answer::Compact { revision } => Ok(revision),
+            KeyspaceResponse::Compact { revision } => Ok(revision),
             other => panic!("{other:?}"),
         }
     }
 
     pub(crate) fn grant(&mut self, id: i64, ttl: i64) -> Result<i64, KeyspaceError> {
         match self.apply(Command::LeaseGrant(LeaseGrantRequest { id, ttl }))? {
-            Answer::LeaseGrant { ttl, .. } => Ok(ttl),
+            KeyspaceResponse::LeaseGrant { ttl, .. } => Ok(ttl),
             other => panic!("{other:?}"),
         }
     }
 
-    pub(crate) fn range(&self, request: RangeRequest) -> Result<RangeAnswer, KeyspaceError> {
+    pub(crate) fn range(&self, request: RangeRequest) -> Result<RangeResult, KeyspaceError> {
         match self.keyspace.read(Query::Range(request))? {
-            Answer::Range(answer) => Ok(answer),
+            KeyspaceResponse::Range(response) => Ok(response),
             other => panic!("{other:?}"),
         }
     }
@@ -109,12 +109,12 @@ impl Machine {
 
     /// Returns the value of `key` at `revision` (0 for the latest).
     pub(crate) fn value(&self, key: &str, revision: i64) -> Option<String> {
-        let answer = self.range(RangeRequest { revision, ..range(key, "") }).unwrap();
-        answer.kvs.first().map(|kv| String::from_utf8(kv.value.to_vec()).unwrap())
+        let response = self.range(RangeRequest { revision, ..range(key, "") }).unwrap();
+        response.kvs.first().map(|kv| String::from_utf8(kv.value.to_vec()).unwrap())
     }
 }
 
-pub(crate) fn keys(answer: &RangeAnswer) -> String {
-    let keys: Vec<_> = answer.kvs.iter().map(|kv| str::from_utf8(&kv.key).unwrap()).collect();
+pub(crate) fn keys(response: &RangeResult) -> String {
+    let keys: Vec<_> = response.kvs.iter().map(|kv| str::from_utf8(&kv.key).unwrap()).collect();
     keys.join(" ")
 }

@@ -2,7 +2,7 @@
 
 use crate::kit::{Machine, all, bytes, delete, put, range, txn};
 use consensus::StateMachine;
-use keyspace::{Answer, Command, KeyspaceError, LeaseCheckpoint, Op, PutRequest, Query, RangeRequest};
+use keyspace::{Command, KeyspaceError, KeyspaceResponse, LeaseCheckpoint, Op, PutRequest, Query, RangeRequest};
 
 fn leased(key: &str, lease: i64) -> PutRequest {
     PutRequest { lease, ..put(key, "") }
@@ -10,7 +10,7 @@ fn leased(key: &str, lease: i64) -> PutRequest {
 
 fn keys_of(machine: &Machine, id: i64) -> Option<Vec<String>> {
     match machine.keyspace.read(Query::Lease { id, keys: true }).unwrap() {
-        Answer::Lease { lease, .. } => {
+        KeyspaceResponse::Lease { lease, .. } => {
             lease.map(|lease| lease.keys.iter().map(|key| String::from_utf8(key.to_vec()).unwrap()).collect())
         }
         other => panic!("{other:?}"),
@@ -19,13 +19,13 @@ fn keys_of(machine: &Machine, id: i64) -> Option<Vec<String>> {
 
 fn revoke(machine: &mut Machine, id: i64) -> Result<i64, KeyspaceError> {
     match machine.apply(Command::LeaseRevoke { id })? {
-        Answer::LeaseRevoke { revision } => Ok(revision),
+        KeyspaceResponse::LeaseRevoke { revision } => Ok(revision),
         other => panic!("{other:?}"),
     }
 }
 
 #[test]
-fn a_lease_is_granted_once_and_not_for_ever() {
+fn grant_rejects_duplicate_id_and_bounds_ttl() {
     let mut machine = Machine::default();
     assert_eq!(machine.grant(7, 1), Ok(2), "raised to the minimum TTL");
     assert_eq!(machine.grant(7, 60), Err(KeyspaceError::LeaseExists));
@@ -34,20 +34,20 @@ fn a_lease_is_granted_once_and_not_for_ever() {
     assert_eq!(machine.grant(8, 1), Ok(10));
     assert_eq!(machine.keyspace.revision(), 1, "a grant does not bump the revision");
     match machine.keyspace.read(Query::Leases) {
-        Ok(Answer::Leases { ids, .. }) => assert_eq!(ids, [7, 8]),
+        Ok(KeyspaceResponse::Leases { ids, .. }) => assert_eq!(ids, [7, 8]),
         other => panic!("{other:?}"),
     }
 }
 
 #[test]
-fn a_put_needs_its_lease() {
+fn put_with_unknown_lease_fails() {
     let mut machine = Machine::default();
     assert_eq!(machine.put(leased("a", 7)), Err(KeyspaceError::LeaseNotFound));
     assert_eq!(machine.keyspace.revision(), 1);
 }
 
 #[test]
-fn a_put_moves_a_key_from_lease_to_lease() {
+fn put_moves_key_between_leases() {
     let mut machine = Machine::default();
     machine.grant(7, 60).unwrap();
     machine.grant(8, 60).unwrap();
@@ -63,7 +63,7 @@ fn a_put_moves_a_key_from_lease_to_lease() {
 }
 
 #[test]
-fn the_end_of_a_lease_deletes_its_keys_in_one_revision() {
+fn revoke_deletes_keys_in_one_revision() {
     let mut machine = Machine::default();
     machine.grant(7, 60).unwrap();
     for key in ["c", "a", "b"] {
@@ -78,14 +78,14 @@ fn the_end_of_a_lease_deletes_its_keys_in_one_revision() {
 }
 
 #[test]
-fn the_end_of_a_lease_without_keys_makes_no_revision() {
+fn revoking_empty_lease_keeps_revision() {
     let mut machine = Machine::default();
     machine.grant(7, 60).unwrap();
     assert_eq!(revoke(&mut machine, 7), Ok(1));
 }
 
 #[test]
-fn a_new_lease_of_the_same_id_does_not_inherit() {
+fn reused_lease_id_inherits_no_keys() {
     let mut machine = Machine::default();
     machine.grant(7, 60).unwrap();
     machine.put(leased("a", 7)).unwrap();
@@ -107,20 +107,20 @@ fn transactions_attach_and_detach_in_order() {
 }
 
 #[test]
-fn checkpoints_are_kept() {
+fn checkpoints_are_stored() {
     let mut machine = Machine::default();
     machine.grant(7, 60).unwrap();
     let checkpoint = |id| LeaseCheckpoint { id, remaining_ttl: 30 };
-    let answer = machine.apply(Command::LeaseCheckpoint(vec![checkpoint(7), checkpoint(8)]));
-    assert_eq!(answer, Ok(Answer::LeaseCheckpoint { revision: 1 }));
+    let response = machine.apply(Command::LeaseCheckpoint(vec![checkpoint(7), checkpoint(8)]));
+    assert_eq!(response, Ok(KeyspaceResponse::LeaseCheckpoint { revision: 1 }));
     match machine.keyspace.read(Query::Lease { id: 7, keys: false }) {
-        Ok(Answer::Lease { lease: Some(lease), .. }) => assert_eq!((lease.granted_ttl, lease.remaining_ttl), (60, 30)),
+        Ok(KeyspaceResponse::Lease { lease: Some(lease), .. }) => assert_eq!((lease.granted_ttl, lease.remaining_ttl), (60, 30)),
         other => panic!("{other:?}"),
     }
 }
 
 #[test]
-fn a_stored_key_does_not_hold_the_message_that_brought_it() {
+fn stored_key_does_not_retain_request_buffer() {
     let mut machine = Machine::default();
     let message = bytes(&"x".repeat(1000));
     let request = PutRequest { key: message.slice(..1), value: message.slice(1..2), ..PutRequest::default() };
@@ -129,7 +129,7 @@ fn a_stored_key_does_not_hold_the_message_that_brought_it() {
 }
 
 #[test]
-fn a_large_value_holds_its_entry_only_if_it_is_most_of_it() {
+fn value_shares_entry_buffer_only_if_it_fills_most_of_it() {
     for (value_bytes, is_shared) in [(1_000, false), (4_000, false), (6_000, true)] {
         let mut machine = Machine::default();
         let entry = bytes(&"x".repeat(10_000));

@@ -3,7 +3,8 @@
 use crate::kit::{Machine, put};
 use consensus::StateMachine;
 use keyspace::{
-    Alarm, AlarmAction, AlarmKind, AlarmRequest, Answer, Command, DowngradeState, KeyspaceError, Member, MemberChange, Query,
+    Alarm, AlarmAction, AlarmKind, AlarmRequest, Command, DowngradeState, KeyspaceError, KeyspaceResponse, Member, MemberChange,
+    Query,
 };
 
 fn member(id: u64, url: &str) -> Member {
@@ -11,21 +12,21 @@ fn member(id: u64, url: &str) -> Member {
 }
 
 fn change(machine: &mut Machine, change: MemberChange) -> Result<(), KeyspaceError> {
-    let judged = machine.keyspace.check_member_change(&change);
+    let checked = machine.keyspace.check_member_change(&change);
     let applied = machine.apply(Command::Member(change)).map(drop);
-    assert_eq!(judged, applied, "validation and apply disagree");
+    assert_eq!(checked, applied, "validation and apply disagree");
     applied
 }
 
 fn ids(machine: &Machine) -> (Vec<u64>, Vec<u64>) {
     match machine.keyspace.read(Query::Members) {
-        Ok(Answer::Members(answer)) => (answer.members.iter().map(|member| member.id).collect(), answer.removed),
+        Ok(KeyspaceResponse::Members(response)) => (response.members.iter().map(|member| member.id).collect(), response.removed),
         other => panic!("{other:?}"),
     }
 }
 
 #[test]
-fn a_change_is_judged_alike_by_all() {
+fn member_change_validation_matches_apply() {
     let mut machine = Machine::default();
     let learner = |id, url| Member { is_learner: true, ..member(id, url) };
     assert_eq!(change(&mut machine, MemberChange::Add(member(2, "http://b"))), Ok(()));
@@ -43,24 +44,28 @@ fn a_change_is_judged_alike_by_all() {
     assert_eq!(change(&mut machine, update(9, "http://z")), Err(KeyspaceError::MemberNotFound));
     assert_eq!(change(&mut machine, MemberChange::Remove { id: 2 }), Ok(()));
     assert_eq!(change(&mut machine, MemberChange::Remove { id: 2 }), Err(KeyspaceError::MemberNotFound));
-    assert_eq!(change(&mut machine, MemberChange::Add(member(2, "http://e"))), Err(KeyspaceError::MemberNotFound), "a removed id cannot be reused");
+    assert_eq!(
+        change(&mut machine, MemberChange::Add(member(2, "http://e"))),
+        Err(KeyspaceError::MemberNotFound),
+        "a removed id cannot be reused"
+    );
     assert_eq!(ids(&machine), (vec![1, 3], vec![2]));
 }
 
 #[test]
-fn a_member_says_its_name_when_it_starts() {
+fn member_publishes_attributes() {
     let mut machine = Machine::default();
     change(&mut machine, MemberChange::Add(member(1, "http://a"))).unwrap();
     let attributes = |id| Command::MemberAttributes { id, name: "new".into(), client_urls: vec!["http://client".into()] };
-    assert_eq!(machine.apply(attributes(1)), Ok(Answer::Done));
-    assert_eq!(machine.apply(attributes(9)), Ok(Answer::Done), "an unknown member is ignored");
+    assert_eq!(machine.apply(attributes(1)), Ok(KeyspaceResponse::Done));
+    assert_eq!(machine.apply(attributes(9)), Ok(KeyspaceResponse::Done), "an unknown member is ignored");
     let members: Vec<_> = machine.keyspace.members().cloned().collect();
     let expected = Member { name: "new".into(), client_urls: vec!["http://client".into()], ..member(1, "http://a") };
     assert_eq!(members, [expected]);
 }
 
 #[test]
-fn versions_and_alarms_are_kept() {
+fn versions_and_alarms_are_stored() {
     let mut machine = Machine::default();
     let downgrade = DowngradeState { enabled: true, version: "3.4.0".into() };
     let alarm = |action, alarm| Command::Alarm(AlarmRequest { action, member: 1, alarm });

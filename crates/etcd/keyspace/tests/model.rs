@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 use keyspace::{
-    Answer, AnswerOrError, Command, Compare, CompareFieldAndValue, CompareOperator, DeleteRangeAnswer, DeleteRangeRequest,
-    KeyValue, KeyspaceError, Op, OpAnswer, PutAnswer, PutRequest, RangeAnswer, RangeRequest, SortOrder, SortTarget, TxnAnswer,
-    TxnRequest,
+    Command, Compare, CompareFieldAndValue, CompareOperator, DeleteRangeRequest, DeleteRangeResult, KeyValue, KeyspaceError,
+    KeyspaceResponse, KeyspaceResult, Op, OpResult, PutRequest, PutResult, RangeRequest, RangeResult, SortOrder, SortTarget,
+    TxnRequest, TxnResult,
 };
 use std::collections::BTreeMap;
 
@@ -19,15 +19,15 @@ pub(crate) struct Model {
 }
 
 /// A write in progress.
-struct Now {
-    before: i64,
+struct PendingWrite {
+    base_revision: i64,
     state: State,
     changed: bool,
 }
 
-impl Now {
+impl PendingWrite {
     fn revision(&self) -> i64 {
-        self.before + i64::from(self.changed)
+        self.base_revision + i64::from(self.changed)
     }
 }
 
@@ -53,46 +53,46 @@ impl Model {
         self.states.last().unwrap()
     }
 
-    fn now(&self) -> Now {
-        Now { before: self.revision(), state: self.state().clone(), changed: false }
+    fn begin_write(&self) -> PendingWrite {
+        PendingWrite { base_revision: self.revision(), state: self.state().clone(), changed: false }
     }
 
-    fn commit(&mut self, now: Now) -> i64 {
-        if now.changed {
-            self.states.push(now.state);
+    fn commit(&mut self, pending: PendingWrite) -> i64 {
+        if pending.changed {
+            self.states.push(pending.state);
         }
         self.revision()
     }
 
-    pub(crate) fn apply(&mut self, command: Command) -> AnswerOrError {
+    pub(crate) fn apply(&mut self, command: Command) -> KeyspaceResult {
         match command {
             Command::Put(request) => {
                 if request.lease != 0 && !self.leases.contains_key(&request.lease) {
                     return Err(KeyspaceError::LeaseNotFound);
                 }
-                self.keeps_nothing_absent(&request)?;
-                let mut now = self.now();
-                let answer = put(&mut now, &request);
-                self.commit(now);
-                Ok(Answer::Put(answer))
+                self.check_ignore_flags(&request)?;
+                let mut pending = self.begin_write();
+                let response = put(&mut pending, &request);
+                self.commit(pending);
+                Ok(KeyspaceResponse::Put(response))
             }
             Command::DeleteRange(request) => {
-                let mut now = self.now();
-                let answer = delete(&mut now, &request);
-                self.commit(now);
-                Ok(Answer::DeleteRange(answer))
+                let mut pending = self.begin_write();
+                let response = delete(&mut pending, &request);
+                self.commit(pending);
+                Ok(KeyspaceResponse::DeleteRange(response))
             }
             Command::Txn(request) => {
-                let mut chosen = Vec::new();
-                self.choose(&request, &mut chosen);
-                self.check_puts(&request, &mut chosen.iter())?;
-                self.check_ranges(&request, &mut chosen.iter())?;
-                let mut now = self.now();
-                let mut answer = self.walk(&mut now, &request, &mut chosen.iter());
-                answer.revision = self.commit(now);
-                Ok(Answer::Txn(answer))
+                let mut branches = Vec::new();
+                self.select_branches(&request, &mut branches);
+                self.check_puts(&request, &mut branches.iter())?;
+                self.check_ranges(&request, &mut branches.iter())?;
+                let mut pending = self.begin_write();
+                let mut response = self.execute_txn(&mut pending, &request, &mut branches.iter());
+                response.revision = self.commit(pending);
+                Ok(KeyspaceResponse::Txn(response))
             }
-            Command::Range(request) => self.range(&request).map(Answer::Range),
+            Command::Range(request) => self.range(&request).map(KeyspaceResponse::Range),
             Command::Compact(request) => {
                 if request.revision <= self.compacted {
                     return Err(KeyspaceError::Compacted);
@@ -101,49 +101,49 @@ impl Model {
                     return Err(KeyspaceError::FutureRevision);
                 }
                 self.compacted = request.revision;
-                Ok(Answer::Compact { revision: self.revision() })
+                Ok(KeyspaceResponse::Compact { revision: self.revision() })
             }
             Command::LeaseGrant(request) => {
                 if self.leases.contains_key(&request.id) {
                     return Err(KeyspaceError::LeaseExists);
                 }
                 self.leases.insert(request.id, request.ttl);
-                Ok(Answer::LeaseGrant { revision: self.revision(), id: request.id, ttl: request.ttl })
+                Ok(KeyspaceResponse::LeaseGrant { revision: self.revision(), id: request.id, ttl: request.ttl })
             }
             Command::LeaseRevoke { id } => {
                 if self.leases.remove(&id).is_none() {
                     return Err(KeyspaceError::LeaseNotFound);
                 }
-                let mut now = self.now();
-                let before = now.state.len();
-                now.state.retain(|_, kv| kv.lease != id);
-                now.changed = now.state.len() < before;
-                Ok(Answer::LeaseRevoke { revision: self.commit(now) })
+                let mut pending = self.begin_write();
+                let before = pending.state.len();
+                pending.state.retain(|_, kv| kv.lease != id);
+                pending.changed = pending.state.len() < before;
+                Ok(KeyspaceResponse::LeaseRevoke { revision: self.commit(pending) })
             }
             other => panic!("the model does not support {other:?}"),
         }
     }
 
-    pub(crate) fn range(&self, request: &RangeRequest) -> Result<RangeAnswer, KeyspaceError> {
-        self.range_of(&self.now(), request)
+    pub(crate) fn range(&self, request: &RangeRequest) -> Result<RangeResult, KeyspaceError> {
+        self.range_of(&self.begin_write(), request)
     }
 
-    fn range_of(&self, now: &Now, request: &RangeRequest) -> Result<RangeAnswer, KeyspaceError> {
-        if request.revision > now.revision() {
+    fn range_of(&self, pending: &PendingWrite, request: &RangeRequest) -> Result<RangeResult, KeyspaceError> {
+        if request.revision > pending.revision() {
             return Err(KeyspaceError::FutureRevision);
         }
         if request.revision > 0 && request.revision < self.compacted {
             return Err(KeyspaceError::Compacted);
         }
-        let state = if request.revision <= 0 || request.revision == now.before + 1 {
-            &now.state
+        let state = if request.revision <= 0 || request.revision == pending.base_revision + 1 {
+            &pending.state
         } else {
             &self.states[request.revision as usize]
         };
-        let mut kvs: Vec<KeyValue> = within(state, &request.key, &request.range_end);
-        let mut answer = RangeAnswer { revision: now.revision(), count: kvs.len() as i64, ..RangeAnswer::default() };
+        let mut kvs: Vec<KeyValue> = kvs_in_range(state, &request.key, &request.range_end);
+        let mut response = RangeResult { revision: pending.revision(), count: kvs.len() as i64, ..RangeResult::default() };
         if request.count_only {
-            return Ok(answer);
+            return Ok(response);
         }
         let bounds = [
             (request.min_mod_revision, request.max_mod_revision, (|kv| kv.mod_revision) as fn(&KeyValue) -> i64),
@@ -153,8 +153,8 @@ impl Model {
         if request.limit > 0 && request.sort_order == SortOrder::None && !filtered {
             kvs.truncate(request.limit as usize + 1);
         }
-        for (min, max, of) in bounds {
-            kvs.retain(|kv| (min == 0 || of(kv) >= min) && (max == 0 || of(kv) <= max));
+        for (min, max, revision_of) in bounds {
+            kvs.retain(|kv| (min == 0 || revision_of(kv) >= min) && (max == 0 || revision_of(kv) <= max));
         }
         if request.sort_order == SortOrder::Descend {
             // Keeps ties in key order after the second reversal.
@@ -171,37 +171,37 @@ impl Model {
             kvs.reverse();
         }
         if request.limit > 0 && kvs.len() > request.limit as usize {
-            answer.more = true;
+            response.more = true;
             kvs.truncate(request.limit as usize);
         }
         if request.keys_only {
             kvs.iter_mut().for_each(|kv| kv.value = Bytes::new());
         }
-        answer.kvs = kvs;
-        Ok(answer)
+        response.kvs = kvs;
+        Ok(response)
     }
 
-    fn choose(&self, request: &TxnRequest, chosen: &mut Vec<bool>) {
-        let holds = request.compare.iter().all(|compare| holds(self.state(), compare));
-        chosen.push(holds);
-        for op in if holds { &request.success } else { &request.failure } {
+    fn select_branches(&self, request: &TxnRequest, branches: &mut Vec<bool>) {
+        let succeeded = request.compare.iter().all(|compare| evaluate_compare(self.state(), compare));
+        branches.push(succeeded);
+        for op in if succeeded { &request.success } else { &request.failure } {
             if let Op::Txn(txn) = op {
-                self.choose(txn, chosen);
+                self.select_branches(txn, branches);
             }
         }
     }
 
-    fn keeps_nothing_absent(&self, request: &PutRequest) -> Result<(), KeyspaceError> {
-        let keeps = request.ignore_value || request.ignore_lease;
-        if keeps && !self.state().contains_key(&request.key) { Err(KeyspaceError::KeyNotFound) } else { Ok(()) }
+    fn check_ignore_flags(&self, request: &PutRequest) -> Result<(), KeyspaceError> {
+        let needs_existing_key = request.ignore_value || request.ignore_lease;
+        if needs_existing_key && !self.state().contains_key(&request.key) { Err(KeyspaceError::KeyNotFound) } else { Ok(()) }
     }
 
-    fn check_puts(&self, request: &TxnRequest, chosen: &mut std::slice::Iter<'_, bool>) -> Result<(), KeyspaceError> {
-        for op in if *chosen.next().unwrap() { &request.success } else { &request.failure } {
+    fn check_puts(&self, request: &TxnRequest, branches: &mut std::slice::Iter<'_, bool>) -> Result<(), KeyspaceError> {
+        for op in if *branches.next().unwrap() { &request.success } else { &request.failure } {
             match op {
-                Op::Txn(txn) => self.check_puts(txn, chosen)?,
+                Op::Txn(txn) => self.check_puts(txn, branches)?,
                 Op::Put(put) => {
-                    self.keeps_nothing_absent(put)?;
+                    self.check_ignore_flags(put)?;
                     if put.lease != 0 && !self.leases.contains_key(&put.lease) {
                         return Err(KeyspaceError::LeaseNotFound);
                     }
@@ -212,10 +212,10 @@ impl Model {
         Ok(())
     }
 
-    fn check_ranges(&self, request: &TxnRequest, chosen: &mut std::slice::Iter<'_, bool>) -> Result<(), KeyspaceError> {
-        for op in if *chosen.next().unwrap() { &request.success } else { &request.failure } {
+    fn check_ranges(&self, request: &TxnRequest, branches: &mut std::slice::Iter<'_, bool>) -> Result<(), KeyspaceError> {
+        for op in if *branches.next().unwrap() { &request.success } else { &request.failure } {
             match op {
-                Op::Txn(txn) => self.check_ranges(txn, chosen)?,
+                Op::Txn(txn) => self.check_ranges(txn, branches)?,
                 Op::Range(range) if range.revision > self.revision() => return Err(KeyspaceError::FutureRevision),
                 Op::Range(range) if range.revision != 0 && range.revision < self.compacted => {
                     return Err(KeyspaceError::Compacted);
@@ -226,23 +226,28 @@ impl Model {
         Ok(())
     }
 
-    fn walk(&self, now: &mut Now, request: &TxnRequest, chosen: &mut std::slice::Iter<'_, bool>) -> TxnAnswer {
-        let succeeded = *chosen.next().unwrap();
+    fn execute_txn(
+        &self,
+        pending: &mut PendingWrite,
+        request: &TxnRequest,
+        branches: &mut std::slice::Iter<'_, bool>,
+    ) -> TxnResult {
+        let succeeded = *branches.next().unwrap();
         let mut responses = Vec::new();
         for op in if succeeded { &request.success } else { &request.failure } {
             responses.push(match op {
-                Op::Range(range) => OpAnswer::Range(self.range_of(now, range).unwrap()),
-                Op::Put(request) => OpAnswer::Put(put(now, request)),
-                Op::DeleteRange(request) => OpAnswer::DeleteRange(delete(now, request)),
-                Op::Txn(txn) => OpAnswer::Txn(self.walk(now, txn, chosen)),
-                Op::Empty => OpAnswer::Empty,
+                Op::Range(range) => OpResult::Range(self.range_of(pending, range).unwrap()),
+                Op::Put(request) => OpResult::Put(put(pending, request)),
+                Op::DeleteRange(request) => OpResult::DeleteRange(delete(pending, request)),
+                Op::Txn(txn) => OpResult::Txn(self.execute_txn(pending, txn, branches)),
+                Op::Empty => OpResult::Empty,
             });
         }
-        TxnAnswer { revision: 0, succeeded, responses }
+        TxnResult { revision: 0, succeeded, responses }
     }
 }
 
-fn within(state: &State, key: &Bytes, end: &Bytes) -> Vec<KeyValue> {
+fn kvs_in_range(state: &State, key: &Bytes, end: &Bytes) -> Vec<KeyValue> {
     let inside = |candidate: &Bytes| match &end[..] {
         b"" => candidate == key,
         b"\0" => candidate >= key,
@@ -251,43 +256,43 @@ fn within(state: &State, key: &Bytes, end: &Bytes) -> Vec<KeyValue> {
     state.values().filter(|kv| inside(&kv.key)).cloned().collect()
 }
 
-fn put(now: &mut Now, request: &PutRequest) -> PutAnswer {
-    let before = now.state.get(&request.key).cloned();
+fn put(pending: &mut PendingWrite, request: &PutRequest) -> PutResult {
+    let previous = pending.state.get(&request.key).cloned();
     let mut kv = KeyValue {
         key: request.key.clone(),
         value: request.value.clone(),
         lease: request.lease,
-        create_revision: now.before + 1,
-        mod_revision: now.before + 1,
+        create_revision: pending.base_revision + 1,
+        mod_revision: pending.base_revision + 1,
         version: 1,
     };
-    if let Some(before) = &before {
-        kv.create_revision = before.create_revision;
-        kv.version = before.version + 1;
+    if let Some(previous) = &previous {
+        kv.create_revision = previous.create_revision;
+        kv.version = previous.version + 1;
         if request.ignore_value {
-            kv.value = before.value.clone();
+            kv.value = previous.value.clone();
         }
         if request.ignore_lease {
-            kv.lease = before.lease;
+            kv.lease = previous.lease;
         }
     }
-    now.state.insert(kv.key.clone(), kv);
-    now.changed = true;
-    PutAnswer { revision: now.revision(), prev_kv: before.filter(|_| request.prev_kv) }
+    pending.state.insert(kv.key.clone(), kv);
+    pending.changed = true;
+    PutResult { revision: pending.revision(), prev_kv: previous.filter(|_| request.prev_kv) }
 }
 
-fn delete(now: &mut Now, request: &DeleteRangeRequest) -> DeleteRangeAnswer {
-    let gone = within(&now.state, &request.key, &request.range_end);
-    for kv in &gone {
-        now.state.remove(&kv.key);
-        now.changed = true;
+fn delete(pending: &mut PendingWrite, request: &DeleteRangeRequest) -> DeleteRangeResult {
+    let removed = kvs_in_range(&pending.state, &request.key, &request.range_end);
+    for kv in &removed {
+        pending.state.remove(&kv.key);
+        pending.changed = true;
     }
-    let deleted = gone.len() as i64;
-    DeleteRangeAnswer { revision: now.revision(), deleted, prev_kvs: if request.prev_kv { gone } else { vec![] } }
+    let deleted = removed.len() as i64;
+    DeleteRangeResult { revision: pending.revision(), deleted, prev_kvs: if request.prev_kv { removed } else { vec![] } }
 }
 
-fn holds(state: &State, compare: &Compare) -> bool {
-    let mut kvs = within(state, &compare.key, &compare.range_end);
+fn evaluate_compare(state: &State, compare: &Compare) -> bool {
+    let mut kvs = kvs_in_range(state, &compare.key, &compare.range_end);
     if kvs.is_empty() {
         if matches!(compare.operand, CompareFieldAndValue::Value(_)) {
             return false;
@@ -296,14 +301,14 @@ fn holds(state: &State, compare: &Compare) -> bool {
     }
     kvs.iter().all(|kv| {
         let ordering = match &compare.operand {
-            CompareFieldAndValue::Version(to) => kv.version.cmp(to),
-            CompareFieldAndValue::Create(to) => kv.create_revision.cmp(to),
-            CompareFieldAndValue::Mod(to) => kv.mod_revision.cmp(to),
-            CompareFieldAndValue::Lease(to) => kv.lease.cmp(to),
-            CompareFieldAndValue::Value(to) => kv.value.cmp(to),
+            CompareFieldAndValue::Version(operand) => kv.version.cmp(operand),
+            CompareFieldAndValue::Create(operand) => kv.create_revision.cmp(operand),
+            CompareFieldAndValue::Mod(operand) => kv.mod_revision.cmp(operand),
+            CompareFieldAndValue::Lease(operand) => kv.lease.cmp(operand),
+            CompareFieldAndValue::Value(operand) => kv.value.cmp(operand),
             CompareFieldAndValue::Undefined(_) => panic!("the model does not support undefined compare targets"),
         };
-        match compare.relation {
+        match compare.operator {
             CompareOperator::Equal => ordering.is_eq(),
             CompareOperator::NotEqual => ordering.is_ne(),
             CompareOperator::Greater => ordering.is_gt(),

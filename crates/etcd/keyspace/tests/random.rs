@@ -5,9 +5,9 @@ use crate::model::Model;
 use bytes::Bytes;
 use consensus::{LongQueryId, Position, Restore, StateMachine};
 use keyspace::{
-    Answer, AnswerOrError, Command, CompactRequest, Compare, CompareFieldAndValue, CompareOperator, DeferredAnswer,
-    DeleteRangeRequest, KeyValue, Keyspace, KeyspaceError, LeaseGrantRequest, MAX_TXN_OPS, MemoryValues, Op, PutRequest, Query,
-    RangeAnswer, RangeRequest, ReadView, SnapshotCursor, SortOrder, SortTarget, TxnRequest, check_txn,
+    Command, CompactRequest, Compare, CompareFieldAndValue, CompareOperator, DeferredResponse, DeleteRangeRequest, KeyValue,
+    Keyspace, KeyspaceError, KeyspaceResponse, KeyspaceResult, LeaseGrantRequest, MAX_TXN_OPS, MemoryValues, Op, PutRequest,
+    Query, RangeRequest, RangeResult, ReadView, SnapshotCursor, SortOrder, SortTarget, TxnRequest, check_txn,
 };
 use proptest::prelude::*;
 
@@ -16,7 +16,7 @@ enum Step {
     Apply(Command),
     Read(RangeRequest),
     /// Starts an incremental read, which advances with each later step.
-    ReadInParts(RangeRequest),
+    ReadIncrementally(RangeRequest),
     /// Takes a read view and reads it at the end of the history.
     ReadLater(RangeRequest),
     Sweep(usize),
@@ -119,7 +119,7 @@ fn compare() -> BoxedStrategy<Compare> {
         value().prop_map(CompareFieldAndValue::Value),
     ];
     (key(), range_end(), relation, operand)
-        .prop_map(|(key, range_end, relation, operand)| Compare { key, range_end, relation, operand })
+        .prop_map(|(key, range_end, relation, operand)| Compare { key, range_end, operator: relation, operand })
         .boxed()
 }
 
@@ -156,7 +156,7 @@ fn step() -> BoxedStrategy<Step> {
         4 => delete().prop_map(|delete| Step::Apply(Command::DeleteRange(delete))),
         8 => txn().prop_map(|txn| Step::Apply(Command::Txn(txn))),
         6 => range().prop_map(Step::Read),
-        3 => range().prop_map(Step::ReadInParts),
+        3 => range().prop_map(Step::ReadIncrementally),
         3 => range().prop_map(Step::ReadLater),
         1 => range().prop_map(|range| Step::Apply(Command::Range(range))),
         2 => (-2i64..40).prop_map(|revision| Step::Apply(Command::Compact(CompactRequest { revision, physical: false }))),
@@ -173,7 +173,7 @@ fn compare_all(machine: &Machine, model: &Model) -> Result<(), TestCaseError> {
     compare_keys(machine, model)?;
     for (&id, &ttl) in &model.leases {
         match machine.keyspace.read(Query::Lease { id, keys: true }) {
-            Ok(Answer::Lease { lease: Some(lease), .. }) => {
+            Ok(KeyspaceResponse::Lease { lease: Some(lease), .. }) => {
                 prop_assert_eq!((lease.granted_ttl, lease.keys), (ttl, model.attached(id)));
             }
             other => panic!("{other:?}"),
@@ -192,25 +192,25 @@ fn compare_keys(machine: &Machine, model: &Model) -> Result<(), TestCaseError> {
         prop_assert_eq!(machine.range(request.clone()), model.range(&request));
     }
     for kv in model.range(&all()).unwrap().kvs {
-        let on_its_lease = Compare {
+        let lease_compare = Compare {
             key: kv.key,
             range_end: Bytes::new(),
-            relation: CompareOperator::Equal,
+            operator: CompareOperator::Equal,
             operand: CompareFieldAndValue::Lease(kv.lease),
         };
-        let txn = TxnRequest { compare: vec![on_its_lease], ..TxnRequest::default() };
-        let answer = machine.keyspace.read(Query::Txn(txn));
-        prop_assert!(matches!(&answer, Ok(Answer::Txn(txn)) if txn.succeeded), "{:?}", answer);
+        let txn = TxnRequest { compare: vec![lease_compare], ..TxnRequest::default() };
+        let response = machine.keyspace.read(Query::Txn(txn));
+        prop_assert!(matches!(&response, Ok(KeyspaceResponse::Txn(txn)) if txn.succeeded), "{:?}", response);
     }
     match machine.keyspace.read(Query::Leases) {
-        Ok(Answer::Leases { ids, .. }) => prop_assert_eq!(ids, model.leases.keys().copied().collect::<Vec<_>>()),
+        Ok(KeyspaceResponse::Leases { ids, .. }) => prop_assert_eq!(ids, model.leases.keys().copied().collect::<Vec<_>>()),
         other => panic!("{other:?}"),
     }
     Ok(())
 }
 
 /// Applies a command incrementally. Between steps, readers must see the previous state, even while a sweep runs.
-fn apply_in_parts(machine: &mut Machine, model: &Model, command: Command) -> Result<AnswerOrError, TestCaseError> {
+fn apply_incrementally(machine: &mut Machine, model: &Model, command: Command) -> Result<KeyspaceResult, TestCaseError> {
     let Position { epoch, index } = machine.keyspace.applied();
     let mut response = machine.keyspace.begin_apply(Position::new(epoch, index + 1), command, &mut Vec::new());
     loop {
@@ -225,30 +225,32 @@ fn apply_in_parts(machine: &mut Machine, model: &Model, command: Command) -> Res
 }
 
 /// Advances each pending read by one step. Writes and sweeps since its start must not affect its result.
-fn continue_answers(machine: &mut Machine, long: &mut Vec<(LongQueryId, AnswerOrError)>) -> Result<(), TestCaseError> {
-    for (query, expected) in std::mem::take(long) {
+fn advance_reads(machine: &mut Machine, pending_reads: &mut Vec<(LongQueryId, KeyspaceResult)>) -> Result<(), TestCaseError> {
+    for (query, expected) in std::mem::take(pending_reads) {
         match machine.keyspace.continue_attend(query) {
-            Some(answer) => prop_assert_eq!(answer, expected),
-            None => long.push((query, expected)),
+            Some(response) => prop_assert_eq!(response, expected),
+            None => pending_reads.push((query, expected)),
         }
     }
     Ok(())
 }
 
-fn read_in_pieces(view: &ReadView<MemoryValues>, request: RangeRequest) -> Result<RangeAnswer, KeyspaceError> {
-    let (Answer::Range(mut answer), mut cursors) = view.begin_in_pieces(&Query::Range(request), 0)? else { panic!("expected a range response") };
+fn read_chunked(view: &ReadView<MemoryValues>, request: RangeRequest) -> Result<RangeResult, KeyspaceError> {
+    let (KeyspaceResponse::Range(mut response), mut cursors) = view.begin_chunked(&Query::Range(request), 0)? else {
+        panic!("expected a range response")
+    };
     let mut cursor = cursors.remove(0);
     let mut measured = Vec::new();
     view.measure(&mut cursor.clone(), &mut |kv, bytes| measured.push((kv, bytes)))?;
     while !cursor.is_done() {
-        answer.kvs.extend(view.next_piece(&mut cursor, 1)?);
+        response.kvs.extend(view.next_chunk(&mut cursor, 1)?);
     }
     measured.sort_by(|(one, _), (other, _)| one.key.cmp(&other.key));
-    let mut read = answer.kvs.clone();
+    let mut read = response.kvs.clone();
     read.sort_by(|one, other| one.key.cmp(&other.key));
     let without_value = |kv: &KeyValue| (KeyValue { value: Bytes::new(), ..kv.clone() }, kv.value.len());
     assert_eq!(measured, Vec::from_iter(read.iter().map(without_value)));
-    Ok(answer)
+    Ok(response)
 }
 
 /// Takes a snapshot and restores it.
@@ -260,37 +262,39 @@ fn restored(machine: &mut Machine) -> Machine {
 }
 
 /// A snapshot in progress and its expected contents.
-struct Taking {
+struct PendingSnapshot {
     cursor: SnapshotCursor,
     chunks: Vec<Bytes>,
-    then: Model,
+    expected: Model,
 }
 
-fn run(steps: Vec<Step>, keys_per_part: usize, undeferred_max: usize) -> Result<(), TestCaseError> {
+fn run(steps: Vec<Step>, keys_per_step: usize, undeferred_max: usize) -> Result<(), TestCaseError> {
     let (mut machine, mut model) = (Machine::default(), Model::new());
-    machine.keyspace.set_keys_per_part(keys_per_part);
+    machine.keyspace.set_keys_per_step(keys_per_step);
     machine.keyspace.defer_reads_above(undeferred_max);
-    let mut deferred: Vec<(DeferredAnswer, AnswerOrError)> = Vec::new();
-    let mut taking: Option<Taking> = None;
-    let (mut long, mut views) = (Vec::new(), Vec::new());
+    let mut deferred: Vec<(DeferredResponse, KeyspaceResult)> = Vec::new();
+    let mut pending_snapshot: Option<PendingSnapshot> = None;
+    let (mut pending_reads, mut views) = (Vec::new(), Vec::new());
     for step in steps {
-        continue_answers(&mut machine, &mut long)?;
+        advance_reads(&mut machine, &mut pending_reads)?;
         let earlier = deferred.len();
         match step {
             Step::Apply(Command::Txn(txn)) if check_txn(&txn, MAX_TXN_OPS).is_err() => {}
             Step::Apply(command) => {
-                let response = apply_in_parts(&mut machine, &model, command.clone())?;
+                let response = apply_incrementally(&mut machine, &model, command.clone())?;
                 match response {
-                    Ok(Answer::Deferred(answer)) if command.may_defer() => deferred.push((*answer, model.apply(command))),
-                    whole => prop_assert_eq!(whole, model.apply(command)),
+                    Ok(KeyspaceResponse::Deferred(result)) if command.may_defer() => {
+                        deferred.push((*result, model.apply(command)))
+                    }
+                    immediate => prop_assert_eq!(immediate, model.apply(command)),
                 }
             }
             Step::Read(request) => prop_assert_eq!(machine.range(request.clone()), model.range(&request)),
-            Step::ReadInParts(request) => {
-                let expected = model.range(&request).map(Answer::Range);
+            Step::ReadIncrementally(request) => {
+                let expected = model.range(&request).map(KeyspaceResponse::Range);
                 match machine.keyspace.begin_attend(Query::Range(request)) {
-                    Ok(answer) => prop_assert_eq!(answer, expected),
-                    Err(query) => long.push((query, expected)),
+                    Ok(result) => prop_assert_eq!(result, expected),
+                    Err(query) => pending_reads.push((query, expected)),
                 }
             }
             Step::ReadLater(request) => views.push((machine.keyspace.read_view(), model.range(&request), request)),
@@ -298,49 +302,49 @@ fn run(steps: Vec<Step>, keys_per_part: usize, undeferred_max: usize) -> Result<
                 machine.keyspace.sweep(budget);
             }
             Step::Snapshot(budget) => {
-                let mut now = taking.take().unwrap_or_else(|| Taking {
+                let mut snapshot = pending_snapshot.take().unwrap_or_else(|| PendingSnapshot {
                     cursor: machine.keyspace.begin_snapshot(),
                     chunks: Vec::new(),
-                    then: model.clone(),
+                    expected: model.clone(),
                 });
-                match machine.keyspace.snapshot_chunk(&mut now.cursor, budget) {
+                match machine.keyspace.snapshot_chunk(&mut snapshot.cursor, budget) {
                     Some(chunk) => {
-                        now.chunks.push(chunk);
-                        taking = Some(now);
+                        snapshot.chunks.push(chunk);
+                        pending_snapshot = Some(snapshot);
                     }
                     None => {
-                        machine.keyspace.end_snapshot(now.cursor);
-                        let restored = Keyspace::restore(&mut now.chunks.into_iter()).unwrap();
-                        compare_all(&Machine { keyspace: restored }, &now.then)?;
+                        machine.keyspace.end_snapshot(snapshot.cursor);
+                        let restored = Keyspace::restore(&mut snapshot.chunks.into_iter()).unwrap();
+                        compare_all(&Machine { keyspace: restored }, &snapshot.expected)?;
                     }
                 }
             }
         }
         // A deferred response must be correct. Only one from an earlier step may fail with `Compacted` instead.
-        for (number, (answer, expected)) in deferred.iter().enumerate() {
-            let completed = complete(&machine.keyspace.unswept_view(), answer.clone());
+        for (number, (result, expected)) in deferred.iter().enumerate() {
+            let completed = complete(&machine.keyspace.unswept_view(), result.clone());
             if number >= earlier || completed != Err(KeyspaceError::Compacted) {
                 prop_assert_eq!(&completed, expected);
             }
         }
     }
-    while !long.is_empty() {
-        continue_answers(&mut machine, &mut long)?;
+    while !pending_reads.is_empty() {
+        advance_reads(&mut machine, &mut pending_reads)?;
     }
-    if let Some(mut taking) = taking {
-        while let Some(chunk) = machine.keyspace.snapshot_chunk(&mut taking.cursor, 100) {
-            taking.chunks.push(chunk);
+    if let Some(mut pending_snapshot) = pending_snapshot {
+        while let Some(chunk) = machine.keyspace.snapshot_chunk(&mut pending_snapshot.cursor, 100) {
+            pending_snapshot.chunks.push(chunk);
         }
-        machine.keyspace.end_snapshot(taking.cursor);
-        let restored = Keyspace::restore(&mut taking.chunks.into_iter()).unwrap();
-        compare_all(&Machine { keyspace: restored }, &taking.then)?;
+        machine.keyspace.end_snapshot(pending_snapshot.cursor);
+        let restored = Keyspace::restore(&mut pending_snapshot.chunks.into_iter()).unwrap();
+        compare_all(&Machine { keyspace: restored }, &pending_snapshot.expected)?;
     }
     compare_all(&machine, &model)?;
     while machine.keyspace.sweep(3) {}
     compare_all(&machine, &model)?;
     for (view, expected, request) in views {
-        prop_assert_eq!(&read_in_pieces(&view, request.clone()), &expected);
-        prop_assert_eq!(view.read(&Query::Range(request)), expected.map(Answer::Range));
+        prop_assert_eq!(&read_chunked(&view, request.clone()), &expected);
+        prop_assert_eq!(view.read(&Query::Range(request)), expected.map(KeyspaceResponse::Range));
     }
     // Neither a snapshot nor a fully swept state machine contains compacted versions.
     prop_assert_eq!(restored(&mut machine).keyspace.status(), machine.keyspace.status());
@@ -351,18 +355,18 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 300, ..ProptestConfig::default() })]
 
     #[test]
-    fn the_machine_does_what_the_model_does(steps in prop::collection::vec(step(), 1..80), keys_per_part in 1usize..5) {
-        run(steps, keys_per_part, usize::MAX)?;
+    fn keyspace_matches_model(steps in prop::collection::vec(step(), 1..80), keys_per_step in 1usize..5) {
+        run(steps, keys_per_step, usize::MAX)?;
     }
 
     #[test]
-    fn deferred_reads_change_no_answer(steps in prop::collection::vec(step(), 1..80), keys_per_part in 1usize..5, most in 0usize..2) {
-        run(steps, keys_per_part, most)?;
+    fn deferred_reads_match_model(steps in prop::collection::vec(step(), 1..80), keys_per_step in 1usize..5, undeferred_max in 0usize..2) {
+        run(steps, keys_per_step, undeferred_max)?;
     }
 
     /// The log may contain an unvalidated transaction. Members must still agree on its result and must not crash.
     #[test]
-    fn unchecked_transactions_do_no_harm(txns in prop::collection::vec(txn(), 1..10)) {
+    fn unvalidated_txns_apply_deterministically(txns in prop::collection::vec(txn(), 1..10)) {
         let (mut one, mut other) = (Machine::default(), Machine::default());
         for txn in txns {
             prop_assert_eq!(one.txn(txn.clone()), other.txn(txn));

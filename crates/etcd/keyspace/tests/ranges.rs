@@ -15,7 +15,7 @@ fn machine() -> Machine {
 }
 
 #[test]
-fn range_ends_are_spelled_as_in_etcd() {
+fn range_end_semantics_match_etcd() {
     let machine = machine();
     for (key, end, expected) in [
         ("b", "", "b"),
@@ -37,9 +37,9 @@ fn every_revision_stays_readable() {
     for (revision, expected) in
         [(1, ""), (2, "a"), (3, "a b"), (4, "a b c"), (5, "a b c d"), (6, "a b c d"), (7, "a b d"), (8, "a b c d")]
     {
-        let answer = machine.range(RangeRequest { revision, ..all() }).unwrap();
-        assert_eq!(keys(&answer), expected, "at {revision}");
-        assert_eq!(answer.revision, 8, "the header carries the current revision");
+        let response = machine.range(RangeRequest { revision, ..all() }).unwrap();
+        assert_eq!(keys(&response), expected, "at {revision}");
+        assert_eq!(response.revision, 8, "the header carries the current revision");
     }
     assert_eq!(machine.value("b", 5).unwrap(), "3");
     assert_eq!(machine.value("b", 6).unwrap(), "9");
@@ -52,26 +52,26 @@ fn every_revision_stays_readable() {
 }
 
 #[test]
-fn the_future_cannot_be_read_and_less_than_nothing_means_now() {
+fn future_revision_fails_and_negative_means_latest() {
     let machine = machine();
     assert_eq!(machine.range(RangeRequest { revision: 9, ..all() }), Err(KeyspaceError::FutureRevision));
     assert_eq!(machine.keys(RangeRequest { revision: -1, ..all() }), "a b c d");
 }
 
 #[test]
-fn a_limit_says_whether_there_is_more_and_the_count_does_not_heed_it() {
+fn limit_sets_more_but_does_not_affect_count() {
     let machine = machine();
     for (limit, expected, more) in
         [(0, "a b c d", false), (-1, "a b c d", false), (1, "a", true), (3, "a b c", true), (4, "a b c d", false)]
     {
-        let answer = machine.range(RangeRequest { limit, ..all() }).unwrap();
-        assert_eq!((keys(&answer).as_str(), answer.more, answer.count), (expected, more, 4), "limit {limit}");
+        let response = machine.range(RangeRequest { limit, ..all() }).unwrap();
+        assert_eq!((keys(&response).as_str(), response.more, response.count), (expected, more, 4), "limit {limit}");
     }
     assert!(!machine.range(RangeRequest { limit: i64::MAX, ..all() }).unwrap().more);
 }
 
 #[test]
-fn order_and_target() {
+fn sorts_by_order_and_target() {
     let machine = machine();
     let sorted = |sort_order, sort_target| machine.keys(RangeRequest { sort_order, sort_target, ..all() });
     use SortOrder::{Ascend, Descend, None};
@@ -94,13 +94,13 @@ fn order_and_target() {
 }
 
 #[test]
-fn an_order_comes_before_the_limit_but_a_mere_target_after_it() {
+fn sort_precedes_limit_only_with_explicit_order() {
     let machine = machine();
     let limited = |sort_order| {
-        let answer = machine.range(RangeRequest { sort_order, sort_target: SortTarget::Value, limit: 2, ..all() }).unwrap();
-        assert!(answer.more);
-        assert_eq!(answer.count, 4);
-        keys(&answer)
+        let response = machine.range(RangeRequest { sort_order, sort_target: SortTarget::Value, limit: 2, ..all() }).unwrap();
+        assert!(response.more);
+        assert_eq!(response.count, 4);
+        keys(&response)
     };
     assert_eq!(limited(SortOrder::Ascend), "d a");
     assert_eq!(limited(SortOrder::Descend), "b c");
@@ -109,12 +109,12 @@ fn an_order_comes_before_the_limit_but_a_mere_target_after_it() {
 }
 
 #[test]
-fn filters_come_before_order_and_limit_and_the_count_does_not_heed_them() {
+fn filters_precede_limit_and_do_not_affect_count() {
     let machine = machine();
     let filtered = |request: RangeRequest| {
-        let answer = machine.range(request).unwrap();
-        assert_eq!(answer.count, 4);
-        (keys(&answer), answer.more)
+        let response = machine.range(request).unwrap();
+        assert_eq!(response.count, 4);
+        (keys(&response), response.more)
     };
     let found = |keys: &str, more| (keys.to_string(), more);
     assert_eq!(filtered(RangeRequest { min_mod_revision: 5, ..all() }), found("b c d", false));
@@ -126,10 +126,10 @@ fn filters_come_before_order_and_limit_and_the_count_does_not_heed_them() {
 }
 
 #[test]
-fn keys_only_leaves_out_values_and_nothing_else() {
+fn keys_only_omits_only_values() {
     let machine = machine();
-    let answer = machine.range(RangeRequest { keys_only: true, ..range("b", "") }).unwrap();
-    assert_eq!((answer.kvs[0].version, answer.kvs[0].value.clone(), answer.count), (2, bytes(""), 1));
+    let response = machine.range(RangeRequest { keys_only: true, ..range("b", "") }).unwrap();
+    assert_eq!((response.kvs[0].version, response.kvs[0].value.clone(), response.count), (2, bytes(""), 1));
 }
 
 #[test]
@@ -143,7 +143,7 @@ fn count_only_counts_as_of_a_revision() {
         (range("b", ""), 1),
         (range("x", ""), 0),
     ] {
-        let answer = machine.range(RangeRequest { count_only: true, ..request }).unwrap();
-        assert_eq!((answer.count, answer.kvs.len(), answer.more), (expected, 0, false));
+        let response = machine.range(RangeRequest { count_only: true, ..request }).unwrap();
+        assert_eq!((response.count, response.kvs.len(), response.more), (expected, 0, false));
     }
 }

@@ -14,7 +14,7 @@ fn head() -> Bytes {
 }
 
 #[test]
-fn a_machine_is_what_its_rows_say() {
+fn keyspace_is_rebuilt_from_rows() {
     let mut machine = Machine::default();
     for number in 0..50 {
         machine.put(put(&format!("{:02}", number % 7), "value")).unwrap();
@@ -43,7 +43,7 @@ fn a_machine_is_what_its_rows_say() {
 }
 
 #[test]
-fn a_head_says_who_is_there_and_ends_where_it_ends() {
+fn head_decodes_only_at_exact_length() {
     let bytes = head();
     let head = SnapshotHead::decode(&bytes).unwrap();
     assert_eq!((head.applied.index, head.revision, head.compacted, head.members.len()), (5, 6, -1, 0));
@@ -65,7 +65,7 @@ fn mark() -> impl Strategy<Value = (i64, i64, Vec<u8>)> {
 
 proptest! {
     #[test]
-    fn rows_that_make_no_sense_are_refused_and_never_believed(
+    fn invalid_rows_do_not_panic(
         marks in prop::collection::vec(mark(), 0..8),
         leases in prop::collection::vec((any::<i64>(), prop::collection::vec(any::<u8>(), 0..20)), 0..2),
     ) {
@@ -84,14 +84,14 @@ proptest! {
     }
 
     #[test]
-    fn a_row_of_nonsense_is_no_change(bytes in prop::collection::vec(any::<u8>(), 0..60), kind in 6..8u8) {
+    fn arbitrary_row_is_rejected_or_round_trips(bytes in prop::collection::vec(any::<u8>(), 0..60), kind in 6..8u8) {
         let at = Revision::new(5, 0);
         for row in [bytes.clone(), [vec![kind], bytes].concat()] {
             let row = Bytes::from(row);
             if let Some(change) = row::decode_change(at, row.clone()) {
-                let mut again = Vec::new();
-                row::encode_change(&change, &mut again);
-                prop_assert_eq!(Bytes::from(again), row);
+                let mut reencoded = Vec::new();
+                row::encode_change(&change, &mut reencoded);
+                prop_assert_eq!(Bytes::from(reencoded), row);
             }
         }
     }

@@ -4,8 +4,8 @@ use crate::kit::{Machine, all, delete, put};
 use bytes::Bytes;
 use consensus::{Position, Restore, StateMachine};
 use keyspace::{
-    AlarmAction, AlarmKind, AlarmRequest, Answer, Command, Keyspace, LeaseCheckpoint, Member, MemberChange, PutRequest, Query,
-    RangeRequest, SnapshotCursor,
+    AlarmAction, AlarmKind, AlarmRequest, Command, Keyspace, KeyspaceResponse, LeaseCheckpoint, Member, MemberChange, PutRequest,
+    Query, RangeRequest, SnapshotCursor,
 };
 use proptest::prelude::*;
 
@@ -45,12 +45,12 @@ fn machine() -> Machine {
 
 fn snapshot(machine: &mut Machine, budget: usize) -> Vec<Bytes> {
     let mut cursor = machine.keyspace.begin_snapshot();
-    let chunks = rest(machine, &mut cursor, budget);
+    let chunks = remaining_chunks(machine, &mut cursor, budget);
     machine.keyspace.end_snapshot(cursor);
     chunks
 }
 
-fn rest(machine: &Machine, cursor: &mut SnapshotCursor, budget: usize) -> Vec<Bytes> {
+fn remaining_chunks(machine: &Machine, cursor: &mut SnapshotCursor, budget: usize) -> Vec<Bytes> {
     std::iter::from_fn(|| machine.keyspace.snapshot_chunk(cursor, budget)).collect()
 }
 
@@ -59,35 +59,35 @@ fn restore(chunks: &[Bytes]) -> Machine {
 }
 
 /// Runs every kind of query, at every revision.
-fn everything(machine: &Machine) -> Vec<keyspace::AnswerOrError> {
-    let ask = |query| machine.keyspace.read(query);
-    let mut answers = vec![ask(Query::Members), ask(Query::Leases)];
-    if let Ok(Answer::Leases { ids, .. }) = ask(Query::Leases) {
-        answers.extend(ids.into_iter().map(|id| ask(Query::Lease { id, keys: true })));
+fn observable_state(machine: &Machine) -> Vec<keyspace::KeyspaceResult> {
+    let read = |query| machine.keyspace.read(query);
+    let mut responses = vec![read(Query::Members), read(Query::Leases)];
+    if let Ok(KeyspaceResponse::Leases { ids, .. }) = read(Query::Leases) {
+        responses.extend(ids.into_iter().map(|id| read(Query::Lease { id, keys: true })));
     }
     for revision in 1..=machine.keyspace.revision() {
-        answers.push(ask(Query::Range(RangeRequest { revision, ..all() })));
-        answers.push(ask(Query::HashKv { revision }));
+        responses.push(read(Query::Range(RangeRequest { revision, ..all() })));
+        responses.push(read(Query::HashKv { revision }));
     }
-    if let Ok(Answer::Status(mut status)) = ask(Query::Status) {
+    if let Ok(KeyspaceResponse::Status(mut status)) = read(Query::Status) {
         // A snapshot omits unswept versions, so the sizes can differ.
         (status.db_size, status.db_size_in_use) = (0, 0);
-        answers.push(Ok(Answer::Status(status)));
+        responses.push(Ok(KeyspaceResponse::Status(status)));
     }
-    answers
+    responses
 }
 
 #[test]
-fn what_is_restored_is_what_was() {
+fn snapshot_round_trips() {
     let mut machine = machine();
-    let before = everything(&machine);
+    let before = observable_state(&machine);
     for budget in [0, 1, 100, 1000, usize::MAX] {
         let restored = restore(&snapshot(&mut machine, budget));
-        assert_eq!(everything(&restored), before, "chunk budget {budget}");
+        assert_eq!(observable_state(&restored), before, "chunk budget {budget}");
     }
     while machine.keyspace.sweep(1000) {}
     let mut restored = restore(&snapshot(&mut machine, 1000));
-    assert_eq!(everything(&restored), before, "after the sweep");
+    assert_eq!(observable_state(&restored), before, "after the sweep");
     assert_eq!(restored.keyspace.status(), machine.keyspace.status());
     // Both behave identically from here on.
     for command in [
@@ -98,18 +98,18 @@ fn what_is_restored_is_what_was() {
     ] {
         assert_eq!(restored.apply(command.clone()), machine.apply(command));
     }
-    assert_eq!(everything(&restored), everything(&machine));
+    assert_eq!(observable_state(&restored), observable_state(&machine));
 }
 
 #[test]
-fn the_empty_machine_can_be_restored() {
+fn empty_snapshot_round_trips() {
     let mut machine = Machine::default();
     let restored = restore(&snapshot(&mut machine, 100));
-    assert_eq!(everything(&restored), everything(&machine));
+    assert_eq!(observable_state(&restored), observable_state(&machine));
 }
 
 #[test]
-fn pieces_are_about_as_large_as_asked_for() {
+fn chunk_size_follows_budget() {
     let mut machine = machine();
     let chunks = snapshot(&mut machine, 500);
     assert!(chunks.len() > 5);
@@ -117,25 +117,25 @@ fn pieces_are_about_as_large_as_asked_for() {
 }
 
 #[test]
-fn the_borders_of_the_pieces_mean_nothing() {
+fn restore_ignores_chunk_boundaries() {
     let mut machine = machine();
-    let whole: Vec<u8> = snapshot(&mut machine, 500).concat();
-    let before = everything(&machine);
+    let encoded: Vec<u8> = snapshot(&mut machine, 500).concat();
+    let before = observable_state(&machine);
     for size in [1, 2, 3, 7, 64, 1000, usize::MAX] {
-        let mut chunks: Vec<_> = whole.chunks(size.min(whole.len())).map(Bytes::copy_from_slice).collect();
+        let mut chunks: Vec<_> = encoded.chunks(size.min(encoded.len())).map(Bytes::copy_from_slice).collect();
         chunks.insert(chunks.len() / 2, Bytes::new());
         chunks.push(Bytes::new());
-        assert_eq!(everything(&restore(&chunks)), before, "chunk size {size}");
+        assert_eq!(observable_state(&restore(&chunks)), before, "chunk size {size}");
     }
 }
 
 #[test]
-fn a_snapshot_is_of_the_moment_when_it_began() {
+fn snapshot_is_isolated_from_later_writes() {
     let mut machine = machine();
     machine
         .apply(Command::Alarm(AlarmRequest { action: AlarmAction::Deactivate, member: 1, alarm: AlarmKind::NoSpace }))
         .unwrap();
-    let before = everything(&machine);
+    let before = observable_state(&machine);
     let mut cursor = machine.keyspace.begin_snapshot();
     let mut chunks = Vec::new();
     let mut step = 0;
@@ -154,7 +154,7 @@ fn a_snapshot_is_of_the_moment_when_it_began() {
     }
     machine.keyspace.end_snapshot(cursor);
     assert!(step > 10);
-    assert_eq!(everything(&restore(&chunks)), before);
+    assert_eq!(observable_state(&restore(&chunks)), before);
     // The snapshot no longer blocks the sweep.
     while machine.keyspace.sweep(1000) {}
     let swept = restore(&snapshot(&mut machine, 1000));
@@ -162,46 +162,46 @@ fn a_snapshot_is_of_the_moment_when_it_began() {
 }
 
 #[test]
-fn an_entry_without_a_command_is_applied_too() {
+fn skipped_entry_advances_snapshot_position() {
     let mut machine = Machine::default();
     machine.keyspace.skip(Position::new(4, 9));
     assert_eq!(restore(&snapshot(&mut machine, 100)).keyspace.applied(), Position::new(4, 9));
 }
 
 #[test]
-fn a_part_is_not_taken_for_the_whole() {
+fn truncated_or_padded_snapshot_is_rejected() {
     let mut machine = machine();
-    let whole = Bytes::from(snapshot(&mut machine, 500).concat());
-    for length in 0..whole.len() {
-        let refused = Keyspace::<keyspace::MemoryValues>::restore(&mut [whole.slice(..length)].into_iter()).unwrap_err();
-        assert_eq!(refused.expected, "more bytes", "truncated to {length} bytes");
+    let encoded = Bytes::from(snapshot(&mut machine, 500).concat());
+    for length in 0..encoded.len() {
+        let error = Keyspace::<keyspace::MemoryValues>::restore(&mut [encoded.slice(..length)].into_iter()).unwrap_err();
+        assert_eq!(error.expected, "more bytes", "truncated to {length} bytes");
     }
-    let more = [whole, Bytes::from_static(b"x")];
-    let refused = Keyspace::<keyspace::MemoryValues>::restore(&mut more.into_iter()).unwrap_err();
-    assert_eq!(refused.expected, "nothing more");
+    let with_trailing_byte = [encoded, Bytes::from_static(b"x")];
+    let error = Keyspace::<keyspace::MemoryValues>::restore(&mut with_trailing_byte.into_iter()).unwrap_err();
+    assert_eq!(error.expected, "nothing more");
 }
 
 #[test]
-fn a_changed_byte_is_found() {
+fn bit_flip_is_detected() {
     let mut machine = machine();
-    let whole: Vec<u8> = snapshot(&mut machine, 500).concat();
-    for at in 0..whole.len() {
-        let mut changed = whole.clone();
+    let encoded: Vec<u8> = snapshot(&mut machine, 500).concat();
+    for at in 0..encoded.len() {
+        let mut changed = encoded.clone();
         changed[at] ^= 1 << (at % 8);
-        let refused = Keyspace::<keyspace::MemoryValues>::restore(&mut [Bytes::from(changed)].into_iter());
-        assert!(refused.is_err(), "byte {at} of {}", whole.len());
+        let result = Keyspace::<keyspace::MemoryValues>::restore(&mut [Bytes::from(changed)].into_iter());
+        assert!(result.is_err(), "byte {at} of {}", encoded.len());
     }
 }
 
 #[test]
-fn the_layout_stays_what_it_is() {
+fn format_is_stable() {
     // Snapshots on disk outlive the release that wrote them. Any layout change must bump the format version.
     let mut machine = Machine::default();
     machine.grant(7, 60).unwrap();
     machine.put(PutRequest { lease: 7, ..put("k", "v") }).unwrap();
     machine.delete(delete("k", ""));
-    let whole = snapshot(&mut machine, 1000).concat();
-    let hex: String = whole.iter().map(|byte| format!("{byte:02x}")).collect();
+    let encoded = snapshot(&mut machine, 1000).concat();
+    let hex: String = encoded.iter().map(|byte| format!("{byte:02x}")).collect();
     let frames = [
         "51756f72617465206b65797370616365", // magic
         "01000000",                         // version
@@ -221,10 +221,10 @@ fn the_layout_stays_what_it_is() {
 }
 
 #[test]
-fn something_else_is_named() {
+fn wrong_magic_is_reported() {
     let foreign = Bytes::from_static(b"this is no snapshot of ours, but long enough");
-    let refused = Keyspace::<keyspace::MemoryValues>::restore(&mut [foreign].into_iter()).unwrap_err();
-    assert_eq!(refused.to_string(), "snapshot, byte 0: expected a snapshot of a Quorate keyspace");
+    let error = Keyspace::<keyspace::MemoryValues>::restore(&mut [foreign].into_iter()).unwrap_err();
+    assert_eq!(error.to_string(), "snapshot, byte 0: expected a snapshot of a Quorate keyspace");
 }
 
 /// Generates well-formed frames with arbitrary fields. A checksum cannot catch these, because a forger can compute it too.
@@ -259,16 +259,16 @@ fn forged() -> impl Strategy<Value = Vec<u8>> {
 
 proptest! {
     #[test]
-    fn garbage_is_refused_and_never_believed(garbage in prop::collection::vec(any::<u8>(), 0..200)) {
-        let mut led = b"Quorate keyspace\x01\0\0\0".to_vec();
-        led.extend(&garbage);
-        for bytes in [garbage, led] {
+    fn garbage_is_rejected(garbage in prop::collection::vec(any::<u8>(), 0..200)) {
+        let mut with_magic = b"Quorate keyspace\x01\0\0\0".to_vec();
+        with_magic.extend(&garbage);
+        for bytes in [garbage, with_magic] {
             prop_assert!(Keyspace::<keyspace::MemoryValues>::restore(&mut [Bytes::from(bytes)].into_iter()).is_err());
         }
     }
 
     #[test]
-    fn forgeries_are_refused(forged in forged()) {
+    fn forged_frames_are_rejected(forged in forged()) {
         prop_assert!(Keyspace::<keyspace::MemoryValues>::restore(&mut [Bytes::from(forged)].into_iter()).is_err());
     }
 }

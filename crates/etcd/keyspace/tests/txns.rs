@@ -3,8 +3,8 @@
 use crate::kit::{Machine, all, bytes, compare, delete, keys, put, range, txn};
 use consensus::StateMachine;
 use keyspace::{
-    AlarmAction, AlarmKind, AlarmRequest, Answer, Command, Compare, CompareFieldAndValue, CompareOperator, KeyspaceError, Op,
-    OpAnswer, PutRequest, Query, RangeRequest, TxnAnswer, TxnRequest,
+    AlarmAction, AlarmKind, AlarmRequest, Command, Compare, CompareFieldAndValue, CompareOperator, KeyspaceError,
+    KeyspaceResponse, Op, OpResult, PutRequest, Query, RangeRequest, TxnRequest, TxnResult,
 };
 
 /// Puts `a` at revision 2, `b` at 3, and `a` again at 4 with lease 7.
@@ -17,89 +17,93 @@ fn machine() -> Machine {
     machine
 }
 
-fn holds(machine: &mut Machine, compare: Compare) -> bool {
+fn evaluate(machine: &mut Machine, compare: Compare) -> bool {
     machine.txn(txn(vec![compare], vec![], vec![])).unwrap().succeeded
 }
 
 #[test]
-fn every_property_compares_in_every_way() {
+fn every_target_supports_every_operator() {
     let mut machine = machine();
     use CompareOperator::{Equal, Greater, Less, NotEqual};
-    type Property = (&'static str, fn(i64) -> CompareFieldAndValue, i64);
-    let properties: [Property; 4] = [
+    type Target = (&'static str, fn(i64) -> CompareFieldAndValue, i64);
+    let targets: [Target; 4] = [
         ("version", CompareFieldAndValue::Version, 2),
         ("create", CompareFieldAndValue::Create, 2),
         ("mod", CompareFieldAndValue::Mod, 4),
         ("lease", CompareFieldAndValue::Lease, 7),
     ];
-    for (name, operand, is) in properties {
-        for (relation, than_less, than_same, than_more) in [
+    for (name, operand, actual) in targets {
+        for (relation, vs_smaller, vs_equal, vs_larger) in [
             (Equal, false, true, false),
             (NotEqual, true, false, true),
             (Greater, true, false, false),
             (Less, false, false, true),
         ] {
-            let results = [is - 1, is, is + 1].map(|to| holds(&mut machine, compare("a", operand(to), relation)));
-            assert_eq!(results, [than_less, than_same, than_more], "{name} {relation:?}");
+            let results =
+                [actual - 1, actual, actual + 1].map(|value| evaluate(&mut machine, compare("a", operand(value), relation)));
+            assert_eq!(results, [vs_smaller, vs_equal, vs_larger], "{name} {relation:?}");
         }
     }
     for (relation, expected) in [(Equal, [false, true, false]), (Greater, [true, false, false]), (Less, [false, false, true])] {
-        let results =
-            ["2", "3", "30"].map(|to| holds(&mut machine, compare("a", CompareFieldAndValue::Value(bytes(to)), relation)));
+        let results = ["2", "3", "30"]
+            .map(|value| evaluate(&mut machine, compare("a", CompareFieldAndValue::Value(bytes(value)), relation)));
         assert_eq!(results, expected, "value {relation:?}");
     }
 }
 
 #[test]
-fn a_key_that_is_not_there_compares_as_zero_but_has_no_value() {
+fn missing_key_compares_as_zero_except_by_value() {
     let mut machine = machine();
-    assert!(holds(&mut machine, compare("x", CompareFieldAndValue::Create(0), CompareOperator::Equal)));
-    assert!(holds(&mut machine, compare("x", CompareFieldAndValue::Version(1), CompareOperator::Less)));
-    assert!(holds(&mut machine, compare("x", CompareFieldAndValue::Lease(7), CompareOperator::NotEqual)));
+    assert!(evaluate(&mut machine, compare("x", CompareFieldAndValue::Create(0), CompareOperator::Equal)));
+    assert!(evaluate(&mut machine, compare("x", CompareFieldAndValue::Version(1), CompareOperator::Less)));
+    assert!(evaluate(&mut machine, compare("x", CompareFieldAndValue::Lease(7), CompareOperator::NotEqual)));
     for relation in [CompareOperator::Equal, CompareOperator::NotEqual, CompareOperator::Undefined(9)] {
-        assert!(!holds(&mut machine, compare("x", CompareFieldAndValue::Value(bytes("")), relation)));
+        assert!(!evaluate(&mut machine, compare("x", CompareFieldAndValue::Value(bytes("")), relation)));
     }
 }
 
 #[test]
-fn a_range_compares_if_all_its_keys_do() {
+fn range_compare_must_hold_for_all_keys() {
     let mut machine = machine();
     let over_all = |operand, relation| Compare { range_end: bytes("\0"), ..compare("\0", operand, relation) };
-    assert!(holds(&mut machine, over_all(CompareFieldAndValue::Mod(2), CompareOperator::Greater)));
-    assert!(!holds(&mut machine, over_all(CompareFieldAndValue::Mod(3), CompareOperator::Greater)));
-    assert!(!holds(&mut machine, over_all(CompareFieldAndValue::Value(bytes("3")), CompareOperator::Equal)));
-    assert!(holds(
+    assert!(evaluate(&mut machine, over_all(CompareFieldAndValue::Mod(2), CompareOperator::Greater)));
+    assert!(!evaluate(&mut machine, over_all(CompareFieldAndValue::Mod(3), CompareOperator::Greater)));
+    assert!(!evaluate(&mut machine, over_all(CompareFieldAndValue::Value(bytes("3")), CompareOperator::Equal)));
+    assert!(evaluate(
         &mut machine,
         Compare { range_end: bytes("z"), ..compare("x", CompareFieldAndValue::Create(0), CompareOperator::Equal) }
     ));
 }
 
 #[test]
-fn numbers_that_the_protocol_does_not_define_compare_as_in_etcd() {
+fn undefined_enum_values_compare_as_in_etcd() {
     let mut machine = machine();
-    assert!(holds(&mut machine, compare("a", CompareFieldAndValue::Version(99), CompareOperator::Undefined(9))));
-    assert!(holds(&mut machine, compare("a", CompareFieldAndValue::Undefined(9), CompareOperator::Equal)));
-    assert!(!holds(&mut machine, compare("a", CompareFieldAndValue::Undefined(9), CompareOperator::Less)));
+    assert!(evaluate(&mut machine, compare("a", CompareFieldAndValue::Version(99), CompareOperator::Undefined(9))));
+    assert!(evaluate(&mut machine, compare("a", CompareFieldAndValue::Undefined(9), CompareOperator::Equal)));
+    assert!(!evaluate(&mut machine, compare("a", CompareFieldAndValue::Undefined(9), CompareOperator::Less)));
 }
 
 #[test]
 fn compares_are_anded_and_choose_the_branch() {
     let mut machine = machine();
-    let yes = || compare("a", CompareFieldAndValue::Version(2), CompareOperator::Equal);
-    let no = || compare("a", CompareFieldAndValue::Version(3), CompareOperator::Equal);
-    for (compares, expected) in
-        [(vec![], true), (vec![yes(), yes()], true), (vec![yes(), no()], false), (vec![no(), yes()], false)]
-    {
+    let passing = || compare("a", CompareFieldAndValue::Version(2), CompareOperator::Equal);
+    let failing = || compare("a", CompareFieldAndValue::Version(3), CompareOperator::Equal);
+    for (compares, expected) in [
+        (vec![], true),
+        (vec![passing(), passing()], true),
+        (vec![passing(), failing()], false),
+        (vec![failing(), passing()], false),
+    ] {
         let branches = txn(compares, vec![Op::Range(range("a", ""))], vec![Op::Range(range("b", "")), Op::Range(all())]);
-        let answer = machine.txn(branches).unwrap();
-        assert_eq!((answer.succeeded, answer.responses.len()), (expected, if expected { 1 } else { 2 }));
+        let response = machine.txn(branches).unwrap();
+        assert_eq!((response.succeeded, response.responses.len()), (expected, if expected { 1 } else { 2 }));
     }
 }
 
 #[test]
-fn all_writes_of_a_transaction_are_one_revision_and_it_reads_its_own() {
+fn txn_uses_one_revision_and_reads_its_own_writes() {
     let mut machine = machine();
-    let answer = machine
+    let response = machine
         .txn(txn(
             vec![],
             vec![
@@ -114,29 +118,34 @@ fn all_writes_of_a_transaction_are_one_revision_and_it_reads_its_own() {
             vec![],
         ))
         .unwrap();
-    assert_eq!(answer.revision, 5);
-    let seen: Vec<_> = answer.responses.iter().map(seen).collect();
+    assert_eq!(response.revision, 5);
+    let summaries: Vec<_> = response.responses.iter().map(summarize).collect();
     // Op headers carry the old revision until the transaction's first write.
-    assert_eq!(seen, ["4: a b", "4: deleted 0", "5: put", "5: a b c", "5: deleted 2", "5: c", "5: deleted 0"]);
+    assert_eq!(summaries, ["4: a b", "4: deleted 0", "5: put", "5: a b c", "5: deleted 2", "5: c", "5: deleted 0"]);
     assert_eq!(machine.keys(all()), "c");
     assert_eq!(machine.keys(RangeRequest { revision: 4, ..all() }), "a b");
     assert_eq!(machine.keyspace.revision(), 5);
 }
 
-fn seen(answer: &OpAnswer) -> String {
-    match answer {
-        OpAnswer::Range(range) => format!("{}: {}", range.revision, keys(range)),
-        OpAnswer::Put(put) => format!("{}: put", put.revision),
-        OpAnswer::DeleteRange(delete) => format!("{}: deleted {}", delete.revision, delete.deleted),
-        OpAnswer::Txn(txn) => {
-            format!("{}: {} [{}]", txn.revision, txn.succeeded, txn.responses.iter().map(seen).collect::<Vec<_>>().join(", "))
+fn summarize(response: &OpResult) -> String {
+    match response {
+        OpResult::Range(range) => format!("{}: {}", range.revision, keys(range)),
+        OpResult::Put(put) => format!("{}: put", put.revision),
+        OpResult::DeleteRange(delete) => format!("{}: deleted {}", delete.revision, delete.deleted),
+        OpResult::Txn(txn) => {
+            format!(
+                "{}: {} [{}]",
+                txn.revision,
+                txn.succeeded,
+                txn.responses.iter().map(summarize).collect::<Vec<_>>().join(", ")
+            )
         }
-        OpAnswer::Empty => "nothing".to_string(),
+        OpResult::Empty => "nothing".to_string(),
     }
 }
 
 #[test]
-fn a_transaction_that_changes_nothing_makes_no_revision() {
+fn noop_txn_keeps_revision() {
     let mut machine = machine();
     for request in [
         txn(vec![], vec![], vec![]),
@@ -149,7 +158,7 @@ fn a_transaction_that_changes_nothing_makes_no_revision() {
 }
 
 #[test]
-fn nested_comparisons_see_the_state_before_the_first_step() {
+fn nested_compares_see_pre_txn_state() {
     let mut machine = machine();
     let inner = |key| {
         let absent = compare(key, CompareFieldAndValue::Create(0), CompareOperator::Equal);
@@ -159,33 +168,34 @@ fn nested_comparisons_see_the_state_before_the_first_step() {
             vec![Op::Put(put(&format!("{key}2"), "there"))],
         ))
     };
-    let answer = machine.txn(txn(vec![], vec![Op::Put(put("c", "")), inner("c"), inner("a"), Op::Empty], vec![])).unwrap();
-    let seen: Vec<_> = answer.responses.iter().map(seen).collect();
-    assert_eq!(seen, ["5: put", "0: true [5: put]", "0: false [5: put]", "nothing"]);
+    let response = machine.txn(txn(vec![], vec![Op::Put(put("c", "")), inner("c"), inner("a"), Op::Empty], vec![])).unwrap();
+    let summaries: Vec<_> = response.responses.iter().map(summarize).collect();
+    assert_eq!(summaries, ["5: put", "0: true [5: put]", "0: false [5: put]", "nothing"]);
     assert_eq!(machine.value("c2", 0).unwrap(), "absent");
     assert_eq!(machine.value("a2", 0).unwrap(), "there");
 }
 
 #[test]
-fn deep_nesting_follows_its_path() {
+fn deeply_nested_txn_takes_correct_branches() {
     let mut machine = Machine::default();
-    let no = || compare("nothing", CompareFieldAndValue::Version(1), CompareOperator::Equal);
+    let failing = || compare("nothing", CompareFieldAndValue::Version(1), CompareOperator::Equal);
     let mut request = txn(vec![], vec![Op::Put(put("deep", "")), Op::Range(all())], vec![]);
     for level in 0..50 {
         let decoy = Op::Txn(txn(vec![], vec![Op::Put(put(&format!("decoy{level}"), ""))], vec![]));
-        request = txn(vec![no()], vec![decoy.clone()], vec![Op::Txn(request), Op::Txn(txn(vec![no()], vec![decoy], vec![]))]);
+        request =
+            txn(vec![failing()], vec![decoy.clone()], vec![Op::Txn(request), Op::Txn(txn(vec![failing()], vec![decoy], vec![]))]);
     }
     assert_eq!(machine.txn(request).unwrap().revision, 2);
     assert_eq!(machine.keys(all()), "deep");
 }
 
 #[test]
-fn nothing_is_written_if_any_step_cannot_be() {
+fn txn_with_invalid_op_writes_nothing() {
     let mut machine = machine();
     machine.compact(3).unwrap();
     let read = |revision| Op::Range(RangeRequest { revision, ..all() });
     let write = || Op::Put(put("new", ""));
-    let keep = |lease| Op::Put(PutRequest { ignore_value: true, lease, ..put("x", "") });
+    let put_ignoring_value = |lease| Op::Put(PutRequest { ignore_value: true, lease, ..put("x", "") });
     let nested = |op| Op::Txn(txn(vec![], vec![op], vec![]));
     for (ops, expected) in [
         (vec![write(), read(2)], KeyspaceError::Compacted),
@@ -193,32 +203,32 @@ fn nothing_is_written_if_any_step_cannot_be() {
         (vec![write(), read(-2)], KeyspaceError::Compacted),
         // The transaction's own revision still counts as a future revision.
         (vec![write(), read(5)], KeyspaceError::FutureRevision),
-        (vec![write(), keep(0)], KeyspaceError::KeyNotFound),
-        (vec![write(), nested(keep(0))], KeyspaceError::KeyNotFound),
+        (vec![write(), put_ignoring_value(0)], KeyspaceError::KeyNotFound),
+        (vec![write(), nested(put_ignoring_value(0))], KeyspaceError::KeyNotFound),
         (vec![write(), Op::Put(PutRequest { lease: 8, ..put("a", "") })], KeyspaceError::LeaseNotFound),
         // A standalone put would report the missing lease first.
-        (vec![keep(8)], KeyspaceError::KeyNotFound),
+        (vec![put_ignoring_value(8)], KeyspaceError::KeyNotFound),
         // All puts are validated before any range, each kind in op order.
-        (vec![read(2), keep(0)], KeyspaceError::KeyNotFound),
+        (vec![read(2), put_ignoring_value(0)], KeyspaceError::KeyNotFound),
         (vec![read(5), read(2)], KeyspaceError::FutureRevision),
     ] {
         assert_eq!(machine.txn(txn(vec![], ops, vec![])), Err(expected));
     }
     assert_eq!((machine.keyspace.revision(), machine.keys(all()).as_str()), (4, "a b"));
     // The branch not taken is not validated.
-    assert!(machine.txn(txn(vec![], vec![write()], vec![read(2), keep(8)])).is_ok());
+    assert!(machine.txn(txn(vec![], vec![write()], vec![read(2), put_ignoring_value(8)])).is_ok());
 }
 
 #[test]
-fn a_key_made_earlier_in_the_transaction_is_not_there_to_be_kept() {
+fn ignore_value_fails_for_key_created_in_same_txn() {
     let mut machine = machine();
-    let keep = Op::Put(PutRequest { ignore_value: true, ..put("x", "") });
-    let ops = vec![Op::Txn(txn(vec![], vec![Op::Put(put("x", ""))], vec![])), keep];
+    let put_ignoring_value = Op::Put(PutRequest { ignore_value: true, ..put("x", "") });
+    let ops = vec![Op::Txn(txn(vec![], vec![Op::Put(put("x", ""))], vec![])), put_ignoring_value];
     assert_eq!(machine.txn(txn(vec![], ops, vec![])), Err(KeyspaceError::KeyNotFound));
 }
 
 #[test]
-fn a_put_after_a_delete_from_here_on_begins_a_new_life() {
+fn put_after_open_ended_delete_recreates_key() {
     // etcd's validation accepts this, and its store behaves the same way.
     let mut machine = machine();
     machine.txn(txn(vec![], vec![Op::DeleteRange(delete("a", "\0")), Op::Put(put("a", "new"))], vec![])).unwrap();
@@ -228,13 +238,13 @@ fn a_put_after_a_delete_from_here_on_begins_a_new_life() {
 }
 
 #[test]
-fn a_read_only_transaction_can_be_read() {
+fn read_only_txn_can_run_as_query() {
     let machine = machine();
     let read = |request: TxnRequest| machine.keyspace.read(Query::Txn(request));
     let request = txn(vec![], vec![Op::Range(all())], vec![Op::Range(range("x", ""))]);
     assert!(request.is_read_only());
     match read(request) {
-        Ok(Answer::Txn(TxnAnswer { revision, succeeded, responses })) => {
+        Ok(KeyspaceResponse::Txn(TxnResult { revision, succeeded, responses })) => {
             assert_eq!((revision, succeeded, responses.len()), (4, true, 1));
         }
         other => panic!("{other:?}"),
@@ -245,14 +255,14 @@ fn a_read_only_transaction_can_be_read() {
 }
 
 #[test]
-fn only_ranges_make_a_transaction_read_only_and_all_of_them_make_it_serializable() {
+fn classifies_read_only_and_serializable_txns() {
     let local = Op::Range(RangeRequest { serializable: true, ..all() });
-    let global = Op::Range(all());
+    let linearizable = Op::Range(all());
     let nested = Op::Txn(txn(vec![], vec![], vec![]));
     for (success, failure, read_only, serializable) in [
         (vec![], vec![], true, true),
         (vec![local.clone()], vec![local.clone()], true, true),
-        (vec![local.clone()], vec![global], true, false),
+        (vec![local.clone()], vec![linearizable], true, false),
         (vec![local.clone(), nested], vec![], false, false),
         (vec![], vec![Op::Put(put("a", ""))], false, false),
     ] {
@@ -262,36 +272,36 @@ fn only_ranges_make_a_transaction_read_only_and_all_of_them_make_it_serializable
 }
 
 #[test]
-fn a_wrapped_transaction_does_and_answers_what_it_would_by_itself() {
+fn wrapped_txn_behaves_like_original() {
     let at = |revision| Op::Range(RangeRequest { revision, ..all() });
     let put_in = |key: &str| Op::Txn(txn(vec![], vec![Op::Put(put(key, "new"))], vec![]));
-    let no = compare("a", CompareFieldAndValue::Version(9), CompareOperator::Equal);
+    let failing = compare("a", CompareFieldAndValue::Version(9), CompareOperator::Equal);
     for (request, expected) in [
         (txn(vec![], vec![at(3), Op::Put(put("c", "new"))], vec![]), true),
         (txn(vec![], vec![at(2), Op::Put(put("c", "new"))], vec![]), true),
         (txn(vec![], vec![at(99), Op::Put(put("c", "new"))], vec![]), true),
-        (txn(vec![no.clone()], vec![Op::Put(put("c", "new"))], vec![at(3), Op::DeleteRange(delete("b", ""))]), true),
-        (txn(vec![no], vec![Op::DeleteRange(delete("b", ""))], vec![put_in("c")]), true),
+        (txn(vec![failing.clone()], vec![Op::Put(put("c", "new"))], vec![at(3), Op::DeleteRange(delete("b", ""))]), true),
+        (txn(vec![failing], vec![Op::DeleteRange(delete("b", ""))], vec![put_in("c")]), true),
         (txn(vec![], vec![put_in("c"), put_in("d")], vec![]), true),
         (txn(vec![], vec![Op::DeleteRange(delete("a", "")), Op::Range(all())], vec![]), false),
         (txn(vec![], vec![put_in("c"), Op::Put(put("d", "new"))], vec![]), false),
     ] {
-        assert_eq!(request.is_read_differently(false), expected, "{request:?}");
+        assert_eq!(request.may_diverge(false), expected, "{request:?}");
         // With auth enabled, any transaction that reads can diverge between members.
         let reads = request.success.iter().chain(&request.failure).any(|op| matches!(op, Op::Range(_)));
-        assert_eq!(request.is_read_differently(true), expected || reads, "{request:?}");
+        assert_eq!(request.may_diverge(true), expected || reads, "{request:?}");
         let [mut plain, mut wrapped] = [machine(), machine()];
         for machine in [&mut plain, &mut wrapped] {
             machine.compact(3).unwrap();
         }
-        let answer = plain.txn(request.clone());
-        assert_eq!(wrapped.txn(request.wrapped()).map(TxnAnswer::unwrapped), answer);
+        let response = plain.txn(request.clone());
+        assert_eq!(wrapped.txn(request.wrapped()).map(TxnResult::unwrapped), response);
         assert_eq!(wrapped.keyspace.read(Query::HashKv { revision: 0 }), plain.keyspace.read(Query::HashKv { revision: 0 }));
     }
 }
 
 #[test]
-fn without_space_a_wrapped_transaction_stores_nothing() {
+fn nospace_alarm_rejects_wrapped_puts() {
     let nested = txn(vec![], vec![], vec![Op::Txn(txn(vec![], vec![Op::Put(put("c", "new"))], vec![]))]);
     let deletes = txn(vec![], vec![Op::Txn(txn(vec![], vec![Op::DeleteRange(delete("a", ""))], vec![]))], vec![]);
     let mut machine = machine();

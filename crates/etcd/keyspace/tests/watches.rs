@@ -6,7 +6,7 @@
 
 use crate::kit::{bytes, delete, put};
 use bytes::Bytes;
-use consensus::{Chance, Instant, Position, Restore, StateMachine};
+use consensus::{Instant, Position, Restore, Rng, StateMachine};
 use core::time::Duration;
 use keyspace::{
     Command, CompactRequest, CreateWatchRequest, KeyChange, KeyRange, KeyValue, Keyspace, MemoryValues, Op, Page, PageRequest,
@@ -41,8 +41,8 @@ impl ValueStore for Store {
         self.values.remove(at);
     }
 
-    fn page(&self, want: PageRequest) -> Option<Page> {
-        if want.from <= self.cold.get() { None } else { self.values.page(want) }
+    fn page(&self, request: PageRequest) -> Option<Page> {
+        if request.from <= self.cold.get() { None } else { self.values.page(request) }
     }
 
     fn bytes(&self) -> u64 {
@@ -52,10 +52,10 @@ impl ValueStore for Store {
 
 /// A key change and the version that it replaced.
 #[derive(Clone, PartialEq, Eq, Debug)]
-struct Happened {
+struct ModelEvent {
     at: Revision,
     change: KeyChange,
-    before: Option<KeyValue>,
+    previous: Option<KeyValue>,
 }
 
 /// Client-side state of a watcher.
@@ -63,7 +63,7 @@ struct Happened {
 struct Watcher {
     request: CreateWatchRequest,
     /// First revision not yet delivered.
-    next: i64,
+    next_revision: i64,
     /// The watcher may have fallen behind at some point, so a compaction may cancel it.
     may_lag: bool,
 }
@@ -73,17 +73,17 @@ struct Watcher {
 struct Client {
     watchers: BTreeMap<i64, Watcher>,
     /// Create requests awaiting a response.
-    creating: VecDeque<CreateWatchRequest>,
-    cancelling: VecDeque<i64>,
+    pending_creates: VecDeque<CreateWatchRequest>,
+    pending_cancels: VecDeque<i64>,
     /// Weights of the unread responses.
     unread: VecDeque<usize>,
     /// Weight read but not yet acknowledged to the server.
-    untold: usize,
-    reads: bool,
+    unacked: usize,
+    is_fast_reader: bool,
 }
 
 struct World {
-    chance: Chance,
+    rng: Rng,
     options: WatchServerSettings,
     now: Instant,
     leader: Keyspace,
@@ -91,13 +91,13 @@ struct World {
     /// Entries that the member has not applied yet.
     log: VecDeque<(Position, Command)>,
     /// All events so far.
-    history: Vec<Happened>,
-    present: BTreeMap<Bytes, KeyValue>,
+    history: Vec<ModelEvent>,
+    live_keys: BTreeMap<Bytes, KeyValue>,
     watches: WatchDispatcher,
     clients: BTreeMap<StreamId, Client>,
     next_stream: u64,
-    reading: Option<PageRequest>,
-    told: usize,
+    pending_page: Option<PageRequest>,
+    delivered: usize,
     compacted: usize,
 }
 
@@ -105,40 +105,40 @@ const KEYS: [&str; 6] = ["a", "b", "ba", "bb", "c", "d"];
 
 impl World {
     fn new(seed: u64) -> World {
-        let mut chance = Chance::new(seed);
+        let mut rng = Rng::new(seed);
         let options = WatchServerSettings {
             progress_interval: Duration::from_millis(100),
-            room_max: 200 << chance.below(5),
-            room_min: 150,
-            room_total: 4000,
-            page_bytes: 100 << chance.below(6),
+            buffer_bytes_max: 200 << rng.below(5),
+            buffer_bytes_min: 150,
+            buffer_bytes_total: 4000,
+            page_bytes: 100 << rng.below(6),
             ..WatchServerSettings::default()
         };
         World {
-            watches: WatchDispatcher::new(1, options.clone(), chance.draw()),
-            chance,
+            watches: WatchDispatcher::new(1, options.clone(), rng.draw()),
+            rng,
             options,
             now: Instant::ZERO,
             leader: Keyspace::default(),
             member: Keyspace::default(),
             log: VecDeque::new(),
             history: Vec::new(),
-            present: BTreeMap::new(),
+            live_keys: BTreeMap::new(),
             clients: BTreeMap::new(),
             next_stream: 0,
-            reading: None,
-            told: 0,
+            pending_page: None,
+            delivered: 0,
             compacted: 0,
         }
     }
 
     fn key(&mut self) -> &'static str {
-        KEYS[self.chance.below(KEYS.len() as u64) as usize]
+        KEYS[self.rng.below(KEYS.len() as u64) as usize]
     }
 
     /// Picks a random range end.
     fn end(&mut self) -> &'static str {
-        match self.chance.below(4) {
+        match self.rng.below(4) {
             0 | 1 => "",
             2 => "\0",
             _ => self.key(),
@@ -147,7 +147,7 @@ impl World {
 
     fn command(&mut self) -> Command {
         let (key, end) = (self.key(), self.end());
-        match self.chance.below(10) {
+        match self.rng.below(10) {
             0..5 => Command::Put(put(key, "some value")),
             5 | 6 => Command::DeleteRange(delete(key, end)),
             7 | 8 => {
@@ -157,7 +157,7 @@ impl World {
             }
             _ => {
                 let last = self.leader.revision();
-                let revision = (last - self.chance.below(12) as i64).max(1);
+                let revision = (last - self.rng.below(12) as i64).max(1);
                 Command::Compact(CompactRequest { revision, physical: false })
             }
         }
@@ -170,78 +170,78 @@ impl World {
         let position = Position::new(epoch, index + 1);
         let from = Revision::new(self.leader.revision() + 1, 0);
         let _ = self.leader.apply(position, command.clone(), &mut Vec::new());
-        let before = self.present.clone();
+        let previous = self.live_keys.clone();
         for (at, change) in self.leader.values().scan(from) {
             let key = change.key().clone();
             let creation = matches!(&change, KeyChange::Put(kv) if kv.create_revision == kv.mod_revision);
-            let before = if creation { None } else { before.get(&key).cloned() };
+            let previous = if creation { None } else { previous.get(&key).cloned() };
             match &change {
-                KeyChange::Put(kv) => self.present.insert(key, kv.clone()),
-                KeyChange::Delete { .. } => self.present.remove(&key),
+                KeyChange::Put(kv) => self.live_keys.insert(key, kv.clone()),
+                KeyChange::Delete { .. } => self.live_keys.remove(&key),
             };
-            self.history.push(Happened { at, change, before });
+            self.history.push(ModelEvent { at, change, previous });
         }
-        self.leader.sweep(self.chance.below(8) as usize);
+        self.leader.sweep(self.rng.below(8) as usize);
         self.log.push_back((position, command));
     }
 
     /// Runs one iteration of the member's driver loop.
-    fn turn(&mut self) {
+    fn run_iteration(&mut self) {
         let head = self.member.revision();
-        if self.chance.one_in(1, 40) {
-            self.install();
+        if self.rng.one_in(1, 40) {
+            self.install_snapshot();
         }
-        for _ in 0..self.chance.below(5).min(self.log.len() as u64) {
+        for _ in 0..self.rng.below(5).min(self.log.len() as u64) {
             let (position, command) = self.log.pop_front().unwrap();
             let _ = self.member.apply(position, command, &mut Vec::new());
         }
         self.watches.advance(self.now, &self.member);
-        self.hear();
-        if self.chance.one_in(4, 5) {
-            self.reading = self.watches.replay(&self.member).or(self.reading);
-            self.hear();
+        self.verify_responses();
+        if self.rng.one_in(4, 5) {
+            self.pending_page = self.watches.replay(&self.member).or(self.pending_page);
+            self.verify_responses();
         }
-        if let Some(want) = self.reading
-            && self.chance.one_in(1, 2)
+        if let Some(request) = self.pending_page
+            && self.rng.one_in(1, 2)
         {
-            self.reading = None;
-            self.read_page(want);
+            self.pending_page = None;
+            self.read_page(request);
         }
-        self.watches.check();
-        self.member.sweep(self.chance.below(8) as usize);
+        self.watches.check_invariants();
+        self.member.sweep(self.rng.below(8) as usize);
         // The dispatcher has processed these revisions, so they may be evicted from memory.
         let values = self.member.values();
-        values.cold.set(values.cold.get().max(head - self.chance.below(6) as i64));
+        values.cold.set(values.cold.get().max(head - self.rng.below(6) as i64));
     }
 
     /// Delivers a page, possibly after further writes and sweeps.
-    fn read_page(&mut self, want: PageRequest) {
-        if self.chance.one_in(1, 10) {
-            return self.watches.unread();
+    fn read_page(&mut self, request: PageRequest) {
+        if self.rng.one_in(1, 10) {
+            return self.watches.on_page_failed();
         }
         let durable = self.member.values().cold.get();
-        let want = PageRequest { upto: want.upto.min(durable.max(want.from)), ..want };
-        let changes = self.member.values().scan(Revision::new(want.from, 0)).map(Ok::<_, ()>);
-        let page = Page::gather(want, changes).unwrap();
-        for _ in 0..self.chance.below(3) {
+        let request = PageRequest { upto: request.upto.min(durable.max(request.from)), ..request };
+        let changes = self.member.values().scan(Revision::new(request.from, 0)).map(Ok::<_, ()>);
+        let page = Page::from_changes(request, changes).unwrap();
+        for _ in 0..self.rng.below(3) {
             self.write();
             let (position, command) = self.log.pop_front().unwrap();
             let _ = self.member.apply(position, command, &mut Vec::new());
             self.watches.advance(self.now, &self.member);
-            self.hear();
+            self.verify_responses();
             self.member.sweep(3);
         }
-        self.watches.supply(&self.member, page);
-        self.hear();
+        self.watches.on_page_read(&self.member, page);
+        self.verify_responses();
     }
 
-    fn install(&mut self) {
+    fn install_snapshot(&mut self) {
         let mut cursor = self.leader.begin_snapshot();
         let chunks: Vec<Bytes> = std::iter::from_fn(|| self.leader.snapshot_chunk(&mut cursor, 1000)).collect();
         self.leader.end_snapshot(cursor);
         let cold = self.member.values().cold.get();
         self.member = Keyspace::restore(&mut chunks.into_iter()).unwrap();
-        self.member.values().cold.set(if self.chance.one_in(1, 2) { self.member.revision() } else { cold });
+        self.member.values().cold.set(if self.rng.one_in(1, 2) { self.member.revision() } else { cold });
         self.log.clear();
         for watcher in self.clients.values_mut().flat_map(|client| client.watchers.values_mut()) {
             watcher.may_lag = true;
@@ -252,25 +252,25 @@ impl World {
         self.next_stream += 1;
         let id = StreamId(self.next_stream);
         self.watches.open(self.now, id);
-        self.clients.insert(id, Client { reads: self.chance.one_in(2, 3), ..Client::default() });
+        self.clients.insert(id, Client { is_fast_reader: self.rng.one_in(2, 3), ..Client::default() });
     }
 
-    fn someone(&mut self) -> Option<StreamId> {
-        let number = self.chance.below(self.clients.len().max(1) as u64) as usize;
+    fn random_stream(&mut self) -> Option<StreamId> {
+        let number = self.rng.below(self.clients.len().max(1) as u64) as usize;
         self.clients.keys().nth(number).copied()
     }
 
     fn create(&mut self) {
-        let Some(stream) = self.someone() else { return };
+        let Some(stream) = self.random_stream() else { return };
         let head = self.member.revision();
-        let start_revision = match self.chance.below(6) {
+        let start_revision = match self.rng.below(6) {
             0 | 1 => 0,
-            2 => head + 1 + self.chance.below(10) as i64,
+            2 => head + 1 + self.rng.below(10) as i64,
             3 => -1,
-            _ => 1 + self.chance.below(head as u64) as i64,
+            _ => 1 + self.rng.below(head as u64) as i64,
         };
         let (key, end) = (self.key(), self.end());
-        let mut flag = || self.chance.one_in(1, 3);
+        let mut flag = || self.rng.one_in(1, 3);
         let request = CreateWatchRequest {
             key: bytes(key),
             range_end: bytes(end),
@@ -282,24 +282,24 @@ impl World {
             progress_notify: flag(),
             watch_id: if flag() { 5 } else { 0 },
         };
-        self.clients.get_mut(&stream).unwrap().creating.push_back(request.clone());
+        self.clients.get_mut(&stream).unwrap().pending_creates.push_back(request.clone());
         self.watches.create(self.now, stream, request);
-        self.hear();
+        self.verify_responses();
     }
 
     fn cancel(&mut self) {
-        let Some(stream) = self.someone() else { return };
-        let id = self.chance.below(8) as i64;
+        let Some(stream) = self.random_stream() else { return };
+        let id = self.rng.below(8) as i64;
         if self.clients[&stream].watchers.contains_key(&id) {
-            self.clients.get_mut(&stream).unwrap().cancelling.push_back(id);
+            self.clients.get_mut(&stream).unwrap().pending_cancels.push_back(id);
         }
         self.watches.cancel(stream, id);
-        self.hear();
-        assert!(self.clients[&stream].cancelling.is_empty());
+        self.verify_responses();
+        assert!(self.clients[&stream].pending_cancels.is_empty());
     }
 
     fn close(&mut self) {
-        if let Some(stream) = self.someone() {
+        if let Some(stream) = self.random_stream() {
             self.watches.close(stream);
             self.clients.remove(&stream);
         }
@@ -308,32 +308,32 @@ impl World {
     /// Lets clients read responses and occasionally acknowledge them.
     fn read(&mut self, all: bool) {
         for (&id, client) in &mut self.clients {
-            let many = if all { client.unread.len() } else { self.chance.below(4) as usize };
-            if all || client.reads || self.chance.one_in(1, 10) {
-                client.untold += client.unread.drain(..many.min(client.unread.len())).sum::<usize>();
+            let count = if all { client.unread.len() } else { self.rng.below(4) as usize };
+            if all || client.is_fast_reader || self.rng.one_in(1, 10) {
+                client.unacked += client.unread.drain(..count.min(client.unread.len())).sum::<usize>();
             }
-            if all || client.untold >= self.options.room_min / 4 {
-                self.watches.took(id, std::mem::take(&mut client.untold));
+            if all || client.unacked >= self.options.buffer_bytes_min / 4 {
+                self.watches.release(id, std::mem::take(&mut client.unacked));
             }
         }
     }
 
     /// Drains and verifies the dispatcher's responses.
-    fn hear(&mut self) {
+    fn verify_responses(&mut self) {
         let responses: Vec<_> = self.watches.responses().collect();
         for (stream, response) in responses {
-            let behind = self.watches.behind() > 0;
+            let behind = self.watches.unsynced() > 0;
             let Some(client) = self.clients.get_mut(&stream) else { panic!("{stream:?} is closed: {response:?}") };
-            let held: usize = client.unread.iter().sum::<usize>() + client.untold;
-            let full = held + response.weight() >= self.options.room_min;
+            let buffered: usize = client.unread.iter().sum::<usize>() + client.unacked;
+            let full = buffered + response.weight() >= self.options.buffer_bytes_min;
             client.unread.push_back(response.weight());
-            judge(
+            verify_response(
                 client,
                 response,
                 &self.history,
                 &self.member,
-                (behind, held, &self.options),
-                (&mut self.told, &mut self.compacted),
+                (behind, buffered, &self.options),
+                (&mut self.delivered, &mut self.compacted),
             );
             if full {
                 client.watchers.values_mut().for_each(|watcher| watcher.may_lag = true);
@@ -342,27 +342,27 @@ impl World {
     }
 
     fn step(&mut self) {
-        match self.chance.below(100) {
+        match self.rng.below(100) {
             0..30 => self.write(),
-            30..60 => self.turn(),
+            30..60 => self.run_iteration(),
             60..63 => self.open(),
             63..73 => self.create(),
             73..76 => self.cancel(),
             76 => self.close(),
             77..80 => {
-                if let Some(stream) = self.someone() {
+                if let Some(stream) = self.random_stream() {
                     self.watches.request_progress(stream);
-                    self.hear();
+                    self.verify_responses();
                 }
             }
-            80..83 => self.now = self.now + Duration::from_millis(self.chance.below(80)),
+            80..83 => self.now = self.now + Duration::from_millis(self.rng.below(80)),
             _ => self.read(false),
         }
-        self.watches.check();
+        self.watches.check_invariants();
     }
 
     /// Checks that every watcher receives all its events once writes stop and all clients read.
-    fn settle(&mut self) {
+    fn quiesce(&mut self) {
         while let Some((position, command)) = self.log.pop_front() {
             let _ = self.member.apply(position, command, &mut Vec::new());
         }
@@ -370,20 +370,20 @@ impl World {
         for _ in 0..10_000 {
             self.read(true);
             self.watches.advance(self.now, &self.member);
-            if self.reading.is_none() {
-                self.reading = self.watches.replay(&self.member);
+            if self.pending_page.is_none() {
+                self.pending_page = self.watches.replay(&self.member);
             }
-            if let Some(want) = self.reading.take() {
-                let page = self.member.values().values.page(want).unwrap();
-                self.watches.supply(&self.member, page);
+            if let Some(request) = self.pending_page.take() {
+                let page = self.member.values().values.page(request).unwrap();
+                self.watches.on_page_read(&self.member, page);
             }
-            self.hear();
-            self.watches.check();
-            if self.watches.behind() == 0 && self.watches.deadline() != Instant::ZERO {
+            self.verify_responses();
+            self.watches.check_invariants();
+            if self.watches.unsynced() == 0 && self.watches.deadline() != Instant::ZERO {
                 break;
             }
         }
-        assert_eq!(self.watches.behind(), 0, "all watchers catch up");
+        assert_eq!(self.watches.unsynced(), 0, "all watchers catch up");
         for (id, client) in &self.clients {
             for (watch_id, watcher) in &client.watchers {
                 let missed = expected(watcher, &self.history, head);
@@ -394,66 +394,66 @@ impl World {
 }
 
 /// Returns the undelivered events for `watcher` up to revision `upto`.
-fn expected<'a>(watcher: &Watcher, history: &'a [Happened], upto: i64) -> Vec<&'a Happened> {
+fn expected<'a>(watcher: &Watcher, history: &'a [ModelEvent], upto: i64) -> Vec<&'a ModelEvent> {
     let CreateWatchRequest { key, range_end, no_put, no_delete, .. } = &watcher.request;
     let range = KeyRange::new(key, range_end);
-    let wanted = |happened: &&Happened| {
-        let key = happened.change.key();
-        let within = match range {
+    let is_expected = |recorded: &&ModelEvent| {
+        let key = recorded.change.key();
+        let in_range = match range {
             KeyRange::One(one) => key == one,
             KeyRange::Span(first, end) => first <= key && end.is_none_or(|end| key < end),
         };
-        let filtered = match happened.change {
+        let filtered = match recorded.change {
             KeyChange::Put(_) => *no_put,
             KeyChange::Delete { .. } => *no_delete,
         };
-        within && !filtered && (watcher.next..=upto).contains(&happened.at.main)
+        in_range && !filtered && (watcher.next_revision..=upto).contains(&recorded.at.main)
     };
-    history.iter().filter(wanted).collect()
+    history.iter().filter(is_expected).collect()
 }
 
-fn judge<V: ValueStore>(
+fn verify_response<V: ValueStore>(
     client: &mut Client,
     response: WatchResponse,
-    history: &[Happened],
+    history: &[ModelEvent],
     machine: &Keyspace<V>,
-    (behind, held, options): (bool, usize, &WatchServerSettings),
-    (told, compactions): (&mut usize, &mut usize),
+    (behind, buffered, options): (bool, usize, &WatchServerSettings),
+    (delivered, compactions): (&mut usize, &mut usize),
 ) {
-    let WatchResponse { watch_id, revision, what } = response;
+    let WatchResponse { watch_id, revision, payload } = response;
     let head = machine.revision();
     let compacted = machine.status().compacted;
-    match what {
+    match payload {
         WatchPayload::Created => {
-            let request = client.creating.pop_front().expect("a create request is pending");
-            let next = if request.start_revision == 0 { revision + 1 } else { request.start_revision };
+            let request = client.pending_creates.pop_front().expect("a create request is pending");
+            let next_revision = if request.start_revision == 0 { revision + 1 } else { request.start_revision };
             assert!(request.watch_id == 0 || request.watch_id == watch_id);
-            let may_lag = next <= revision;
-            let before = client.watchers.insert(watch_id, Watcher { request, next, may_lag });
-            assert!(before.is_none(), "ids are unique in a stream");
+            let may_lag = next_revision <= revision;
+            let previous = client.watchers.insert(watch_id, Watcher { request, next_revision, may_lag });
+            assert!(previous.is_none(), "ids are unique in a stream");
         }
-        WatchPayload::Refused(_) => {
-            let request = client.creating.pop_front().expect("a create request is pending");
+        WatchPayload::Rejected(_) => {
+            let request = client.pending_creates.pop_front().expect("a create request is pending");
             assert_eq!(watch_id, -1);
             let empty = !request.range_end.is_empty() && request.range_end != "\0" && request.range_end <= request.key;
             let negative = request.start_revision < 0;
             assert!(empty || negative || client.watchers.contains_key(&request.watch_id), "{request:?}");
         }
         WatchPayload::Canceled => {
-            assert_eq!(client.cancelling.pop_front(), Some(watch_id));
+            assert_eq!(client.pending_cancels.pop_front(), Some(watch_id));
             client.watchers.remove(&watch_id).expect("the canceled watcher exists");
         }
         WatchPayload::Compacted { compact_revision } => {
             let watcher = client.watchers.remove(&watch_id).expect("the canceled watcher exists");
             assert_eq!((compact_revision, revision), (compacted, 0));
-            assert!(watcher.next < compacted, "canceled although its next revision is not compacted");
+            assert!(watcher.next_revision < compacted, "canceled although its next revision is not compacted");
             assert!(watcher.may_lag, "compaction canceled a synced watcher: {watcher:?}");
             *compactions += 1;
         }
         WatchPayload::Progress => {
             assert!(revision <= head);
             assert!(watch_id != -1 || !client.watchers.is_empty());
-            assert!(held < options.room_max, "progress sent to a full stream");
+            assert!(buffered < options.buffer_bytes_max, "progress sent to a full stream");
             for (id, watcher) in &client.watchers {
                 if watch_id == -1 || watch_id == *id {
                     assert!(watch_id == -1 || watcher.request.progress_notify);
@@ -465,53 +465,56 @@ fn judge<V: ValueStore>(
         WatchPayload::Events { events, prev_kv, fragment } => {
             let watcher = client.watchers.get_mut(&watch_id).expect("the watcher exists");
             assert_eq!((prev_kv, fragment), (watcher.request.prev_kv, watcher.request.fragment));
-            assert!(held < options.room_max, "events sent to a full stream");
+            assert!(buffered < options.buffer_bytes_max, "events sent to a full stream");
             assert!(revision <= head && !events.is_empty());
             let expected = expected(watcher, history, revision);
             // At the compact revision, only each key's last change is kept.
             let kept = |at: Revision, change: &KeyChange| {
-                let superseded = |happened: &Happened| {
-                    happened.at.main == at.main && happened.at > at && happened.change.key() == change.key()
+                let superseded = |recorded: &ModelEvent| {
+                    recorded.at.main == at.main && recorded.at > at && recorded.change.key() == change.key()
                 };
                 at.main > compacted || !history.iter().any(superseded)
             };
             let got = events.iter().map(|event| (event.revision, &event.change)).filter(|(at, change)| kept(*at, change));
-            let wanted = expected.iter().map(|happened| (happened.at, &happened.change)).filter(|(at, change)| kept(*at, change));
+            let wanted = expected.iter().map(|recorded| (recorded.at, &recorded.change)).filter(|(at, change)| kept(*at, change));
             let (got, wanted): (Vec<_>, Vec<_>) = (got.collect(), wanted.collect());
             assert_eq!(got, wanted, "ordered, unique, reliable and atomic up to {revision}, for {watcher:?}");
             if prev_kv {
                 for event in &events {
-                    let happened =
-                        history.iter().find(|happened| happened.at == event.revision).expect("the event is in the history");
-                    let readable = happened.at.main > compacted;
-                    assert_eq!(event.prev_kv, happened.before.clone().filter(|_| readable), "prev_kv at {}", happened.at);
+                    let recorded =
+                        history.iter().find(|recorded| recorded.at == event.revision).expect("the event is in the history");
+                    let readable = recorded.at.main > compacted;
+                    assert_eq!(event.prev_kv, recorded.previous.clone().filter(|_| readable), "prev_kv at {}", recorded.at);
                 }
             }
-            *told += events.len();
-            watcher.next = revision + 1;
+            *delivered += events.len();
+            watcher.next_revision = revision + 1;
         }
     }
 }
 
 #[test]
-fn whoever_watches_is_told_everything_once_and_in_order() {
-    let (mut told, mut compacted, mut lagged) = (0, 0, 0);
+fn events_are_delivered_exactly_once_in_order() {
+    let (mut delivered, mut compacted, mut lagged) = (0, 0, 0);
     for seed in 0..400 {
         let mut world = World::new(seed);
         for _ in 0..600 {
             world.step();
-            lagged += world.watches.behind();
+            lagged += world.watches.unsynced();
         }
-        world.settle();
-        told += world.told;
+        world.quiesce();
+        delivered += world.delivered;
         compacted += world.compacted;
     }
-    assert!(told > 40_000 && compacted > 500 && lagged > 50_000, "insufficient coverage: {told} events, {compacted} compacted watchers, {lagged} lag samples");
+    assert!(
+        delivered > 40_000 && compacted > 500 && lagged > 50_000,
+        "insufficient coverage: {delivered} events, {compacted} compacted watchers, {lagged} lag samples"
+    );
 }
 
 #[test]
-fn the_keys_of_all_watchers_have_so_much_room_and_give_it_back() {
-    let options = WatchServerSettings { keys_total: 10, ..WatchServerSettings::default() };
+fn watcher_key_bytes_are_limited_and_released_on_close() {
+    let options = WatchServerSettings { key_bytes_max: 10, ..WatchServerSettings::default() };
     let mut watches = WatchDispatcher::new(1, options, 1);
     let (one, other) = (StreamId(1), StreamId(2));
     for stream in [one, other] {
@@ -523,9 +526,9 @@ fn the_keys_of_all_watchers_have_so_much_room_and_give_it_back() {
             stream,
             CreateWatchRequest { key: bytes(key), range_end: bytes(end), ..CreateWatchRequest::default() },
         );
-        watches.check();
+        watches.check_invariants();
         let (_, response) = watches.responses().next().unwrap();
-        response.what == WatchPayload::Created
+        response.payload == WatchPayload::Created
     };
     assert!(create(&mut watches, one, "four", ""));
     assert!(create(&mut watches, other, "aaa", "bbb"));

@@ -15,7 +15,7 @@
 
 use crate::Options;
 use crate::mutant::Mutant;
-use consensus::{Chance, Instant, Position, Snapshot, StateMachine};
+use consensus::{Instant, Position, Rng, Snapshot, StateMachine};
 use core::time::Duration;
 use keyspace::{FlushBatch, Keyspace, ValueStore};
 
@@ -29,16 +29,16 @@ pub(crate) struct Flusher<Proof> {
     /// Position of the most recently started flush.
     flushed: Position,
     /// Time of the oldest unflushed change.
-    since: Option<Instant>,
+    dirty_since: Option<Instant>,
     /// The last applied position, and when the flusher first saw it.
     latest: (Position, Instant),
     /// Last index reported to the replica as durable.
-    told: u64,
+    reported_index: u64,
     /// Bytes flushed since that report.
-    bytes: usize,
+    unreported_bytes: usize,
     /// Last durable position. `latest_proof` is set if this flusher wrote it.
     durable: Position,
-    newest: Option<Proof>,
+    latest_proof: Option<Proof>,
     /// A peer's snapshot is about to replace the state machine and data file.
     installing: bool,
 }
@@ -46,20 +46,17 @@ pub(crate) struct Flusher<Proof> {
 /// The next flush is due when either limit is reached.
 #[derive(Debug)]
 struct FlushLimits {
-    patience: Duration,
+    delay: Duration,
     bytes: usize,
 }
 
 impl FlushLimits {
     /// Picks the limits for the flush after the one at `flushed`.
     fn after(flushed: Position, options: &Options) -> FlushLimits {
-        let (patience, bytes) = (options.patience, options.flush_bytes);
-        let Some(seed) = options.jitter_seed else { return FlushLimits { patience, bytes } };
-        let mut chance = Chance::new(seed ^ flushed.index);
-        FlushLimits {
-            patience: chance.between(patience * 3 / 4, patience),
-            bytes: bytes / 2 + chance.below(bytes as u64 + 1) as usize,
-        }
+        let (delay, bytes) = (options.flush_delay_max, options.flush_bytes);
+        let Some(seed) = options.jitter_seed else { return FlushLimits { delay, bytes } };
+        let mut rng = Rng::new(seed ^ flushed.index);
+        FlushLimits { delay: rng.between(delay * 3 / 4, delay), bytes: bytes / 2 + rng.below(bytes as u64 + 1) as usize }
     }
 }
 
@@ -71,49 +68,52 @@ impl<Proof: Copy> Flusher<Proof> {
             options,
             flushing: None,
             flushed: applied,
-            since: None,
+            dirty_since: None,
             latest: (applied, Instant::ZERO),
-            told: applied.index,
-            bytes: 0,
+            reported_index: applied.index,
+            unreported_bytes: 0,
             durable: applied,
-            newest: None,
+            latest_proof: None,
             installing: false,
         }
     }
 
     /// Whether a flush should start now. `has_waiters` is true if a request is waiting for it.
-    pub(crate) fn is_due<V: ValueStore>(&mut self, now: Instant, machine: &Keyspace<V>, hurry: bool) -> bool {
-        if self.flushing.is_some() || self.installing || machine.is_unfinished() || self.is_settled(machine) {
+    pub(crate) fn is_due<V: ValueStore>(&mut self, now: Instant, machine: &Keyspace<V>, has_waiters: bool) -> bool {
+        if self.flushing.is_some() || self.installing || machine.is_unfinished() || self.is_clean(machine) {
             return false;
         }
-        if self.since.is_none() || self.latest.0 != machine.applied() {
+        if self.dirty_since.is_none() || self.latest.0 != machine.applied() {
             self.latest = (machine.applied(), now);
         }
-        self.since.get_or_insert(now);
-        let many = machine.applied().index - self.flushed.index >= self.options.cut_entries;
-        hurry || many || machine.values().waiting_bytes() >= self.limits.bytes || now >= self.deadline()
+        self.dirty_since.get_or_insert(now);
+        let at_entry_limit = machine.applied().index - self.flushed.index >= self.options.compact_log_entries;
+        has_waiters || at_entry_limit || machine.values().waiting_bytes() >= self.limits.bytes || now >= self.deadline()
     }
 
     /// Returns the time at which [`Flusher::is_due`] becomes true without further changes.
     pub(crate) fn deadline(&self) -> Instant {
-        match (self.since, &self.flushing) {
-            (Some(since), None) if !self.installing => {
+        match (self.dirty_since, &self.flushing) {
+            (Some(dirty_since), None) if !self.installing => {
                 // A sweep alone needs no idle flush: a copy of the file would not be missing any data.
                 let delay = self.options.idle_flush_delay.filter(|_| self.latest.0 != self.flushed);
-                delay.map_or(Instant::NEVER, |delay| self.latest.1 + delay).min(since + self.limits.patience)
+                delay.map_or(Instant::NEVER, |delay| self.latest.1 + delay).min(dirty_since + self.limits.delay)
             }
             _ => Instant::NEVER,
         }
     }
 
     /// Starts a flush and returns the batch to write. `snapshot` describes the state machine's current position.
-    pub(crate) fn begin<V: ValueStore>(&mut self, standing: Snapshot, machine: &mut Keyspace<V>) -> FlushBatch {
-        assert!(self.flushing.is_none() && standing.position == machine.applied(), "a flush must start at the applied position, with none in flight");
-        self.since = None;
-        self.limits = FlushLimits::after(standing.position, &self.options);
-        self.bytes += machine.values().waiting_bytes();
-        self.flushed = standing.position;
-        self.flushing = Some(standing);
+    pub(crate) fn begin<V: ValueStore>(&mut self, snapshot: Snapshot, machine: &mut Keyspace<V>) -> FlushBatch {
+        assert!(
+            self.flushing.is_none() && snapshot.position == machine.applied(),
+            "a flush must start at the applied position, with none in flight"
+        );
+        self.dirty_since = None;
+        self.limits = FlushLimits::after(snapshot.position, &self.options);
+        self.unreported_bytes += machine.values().waiting_bytes();
+        self.flushed = snapshot.position;
+        self.flushing = Some(snapshot);
         machine.flush()
     }
 
@@ -125,23 +125,25 @@ impl<Proof: Copy> Flusher<Proof> {
         machine: &mut Keyspace<V>,
     ) -> Option<Snapshot> {
         machine.flushed();
-        let standing = self.flushing.take().expect("a flush is in flight");
-        assert_eq!(standing.position, position, "the durable position matches the in-flight flush");
-        (self.durable, self.newest) = (position, Some(proof));
-        if self.options.is_bent(Mutant::CutsAheadOfFlush) {
-            return Some(Snapshot { position: machine.applied(), ..standing });
+        let snapshot = self.flushing.take().expect("a flush is in flight");
+        assert_eq!(snapshot.position, position, "the durable position matches the in-flight flush");
+        (self.durable, self.latest_proof) = (position, Some(proof));
+        if self.options.has_mutation(Mutant::CompactsAheadOfFlush) {
+            return Some(Snapshot { position: machine.applied(), ..snapshot });
         }
-        let entries = position.index - self.told;
-        if self.installing || (entries < self.options.cut_entries && self.bytes < self.options.cut_bytes) {
+        let entries = position.index - self.reported_index;
+        if self.installing
+            || (entries < self.options.compact_log_entries && self.unreported_bytes < self.options.compact_log_bytes)
+        {
             return None;
         }
-        (self.told, self.bytes) = (position.index, 0);
-        Some(standing)
+        (self.reported_index, self.unreported_bytes) = (position.index, 0);
+        Some(snapshot)
     }
 
     /// Returns the position of the in-flight flush.
-    pub(crate) fn under_way(&self) -> Option<Position> {
-        self.flushing.as_ref().map(|standing| standing.position)
+    pub(crate) fn in_flight(&self) -> Option<Position> {
+        self.flushing.as_ref().map(|snapshot| snapshot.position)
     }
 
     /// The last entry whose effect is durable.
@@ -149,8 +151,8 @@ impl<Proof: Copy> Flusher<Proof> {
         self.durable
     }
 
-    pub(crate) fn newest(&self) -> Option<Proof> {
-        self.newest
+    pub(crate) fn latest_proof(&self) -> Option<Proof> {
+        self.latest_proof
     }
 
     pub(crate) fn on_install(&mut self) {
@@ -162,21 +164,21 @@ impl<Proof: Copy> Flusher<Proof> {
     }
 
     /// Whether all of the state machine's changes are durable.
-    pub(crate) fn is_settled<V: ValueStore>(&self, machine: &Keyspace<V>) -> bool {
+    pub(crate) fn is_clean<V: ValueStore>(&self, machine: &Keyspace<V>) -> bool {
         self.flushing.is_none() && machine.applied() == self.flushed && machine.values().waiting_bytes() == 0
     }
 
     /// Whether the write backlog is small enough for background work to add to it.
-    pub(crate) fn has_room<V: ValueStore>(&self, machine: &Keyspace<V>) -> bool {
-        machine.values().unwritten_bytes() <= self.options.full_bytes
+    pub(crate) fn has_capacity<V: ValueStore>(&self, machine: &Keyspace<V>) -> bool {
+        machine.values().unwritten_bytes() <= self.options.throttle_sweep_bytes
     }
 
-    pub(crate) fn refuses_writes<V: ValueStore>(&self, machine: &Keyspace<V>) -> bool {
-        machine.values().unwritten_bytes() > self.options.refusing_bytes
+    pub(crate) fn rejects_writes<V: ValueStore>(&self, machine: &Keyspace<V>) -> bool {
+        machine.values().unwritten_bytes() > self.options.reject_writes_bytes
     }
 
-    pub(crate) fn is_deaf<V: ValueStore>(&self, machine: &Keyspace<V>) -> bool {
-        machine.values().unwritten_bytes() > 2 * self.options.refusing_bytes
+    pub(crate) fn needs_backpressure<V: ValueStore>(&self, machine: &Keyspace<V>) -> bool {
+        machine.values().unwritten_bytes() > 2 * self.options.reject_writes_bytes
     }
 }
 
@@ -194,8 +196,8 @@ mod tests {
     }
 
     impl Member {
-        fn new(cut_entries: u64) -> Member {
-            let options = Options { cut_entries, ..Options::default() };
+        fn new(compact_log_entries: u64) -> Member {
+            let options = Options { compact_log_entries, ..Options::default() };
             Member { machine: Machine::new(), flusher: Flusher::new(Position::ZERO, options) }
         }
 
@@ -212,12 +214,12 @@ mod tests {
 
         /// Ends the flush. Returns the index that is reported to the replica as durable, if any.
         fn end(&mut self, position: Position) -> Option<u64> {
-            self.flusher.on_flushed(position, (), &mut self.machine).map(|standing| standing.position.index)
+            self.flusher.on_flushed(position, (), &mut self.machine).map(|snapshot| snapshot.position.index)
         }
     }
 
     #[test]
-    fn an_idle_member_flushes_early() {
+    fn idle_member_flushes_early() {
         let at = |ms| Instant::ZERO + Duration::from_millis(ms);
         let options = Options { idle_flush_delay: Some(Duration::from_millis(100)), ..Options::default() };
         let (mut flusher, mut machine) = (Flusher::<u32>::new(Position::ZERO, options), Machine::new());
@@ -230,26 +232,26 @@ mod tests {
     }
 
     #[test]
-    fn a_little_waits_and_much_does_not() {
+    fn small_changes_are_delayed_and_large_ones_flush_immediately() {
         let mut member = Member::new(1_000);
-        let Options { patience, flush_bytes, .. } = Options::default();
+        let Options { flush_delay_max: delay, flush_bytes, .. } = Options::default();
         assert!(!member.is_due(NOW) && member.flusher.deadline() == Instant::NEVER, "nothing changed");
         put(&mut member.machine, b"key", 1);
         assert!(!member.is_due(NOW));
-        assert_eq!(member.flusher.deadline(), NOW + patience);
+        assert_eq!(member.flusher.deadline(), NOW + delay);
         assert!(member.flusher.is_due(NOW, &member.machine, true), "a waiter forces a flush");
         put(&mut member.machine, b"key", 1);
-        assert!(member.is_due(NOW + patience));
+        assert!(member.is_due(NOW + delay));
         let flush = member.begin();
         member.end(flush);
-        assert!(member.flusher.is_settled(&member.machine) && !member.is_due(NOW + 2 * patience));
+        assert!(member.flusher.is_clean(&member.machine) && !member.is_due(NOW + 2 * delay));
         assert_eq!(member.flusher.durable().index, 2);
         put(&mut member.machine, b"key", flush_bytes);
         assert!(member.is_due(NOW));
     }
 
     #[test]
-    fn members_that_apply_the_same_entries_seldom_flush_together() {
+    fn jitter_staggers_flushes_across_members() {
         // Large values reach the size limit first, small values the time limit.
         for (value_bytes, pause) in [(1_000, Duration::ZERO), (1, Duration::from_millis(20))] {
             let [one, other] = [1 << 32, 2 << 32].map(|seed| {
@@ -272,29 +274,29 @@ mod tests {
     }
 
     #[test]
-    fn what_comes_during_a_flush_goes_with_the_next() {
+    fn changes_during_flush_join_next_flush() {
         let mut member = Member::new(2);
         put(&mut member.machine, b"key", 1);
         put(&mut member.machine, b"key", 1);
         assert!(member.is_due(NOW), "the entry limit is reached");
         let flush = member.begin();
         put(&mut member.machine, b"key", Options::default().flush_bytes);
-        assert!(!member.is_due(NOW + Options::default().patience), "a flush is already in flight");
+        assert!(!member.is_due(NOW + Options::default().flush_delay_max), "a flush is already in flight");
         assert_eq!(member.flusher.deadline(), Instant::NEVER);
         assert_eq!(member.end(flush), Some(2));
-        assert!(member.flusher.newest().is_some());
-        assert!(!member.flusher.is_settled(&member.machine) && member.is_due(NOW));
+        assert!(member.flusher.latest_proof().is_some());
+        assert!(!member.flusher.is_clean(&member.machine) && member.is_due(NOW));
         let flush = member.begin();
         assert_eq!(member.end(flush), None, "only one entry since the last log compaction");
-        assert!(member.flusher.is_settled(&member.machine));
+        assert!(member.flusher.is_clean(&member.machine));
     }
 
     #[test]
-    fn nothing_is_written_while_a_snapshot_takes_the_place_of_everything() {
+    fn no_flush_during_snapshot_install() {
         let mut member = Member::new(1);
         put(&mut member.machine, b"key", 1);
         member.flusher.on_install();
-        assert!(!member.is_due(NOW + Options::default().patience));
+        assert!(!member.is_due(NOW + Options::default().flush_delay_max));
         member.machine = Machine::new();
         member.flusher.on_installed(Position::ZERO);
         put(&mut member.machine, b"key", 1);
@@ -302,18 +304,18 @@ mod tests {
     }
 
     #[test]
-    fn a_disk_that_does_not_keep_up_stops_what_can_wait_first_and_peers_last() {
-        let options = Options { full_bytes: 10, refusing_bytes: 100, ..Options::default() };
+    fn slow_disk_throttles_sweep_then_clients_then_peers() {
+        let options = Options { throttle_sweep_bytes: 10, reject_writes_bytes: 100, ..Options::default() };
         let mut member = Member { machine: Machine::new(), flusher: Flusher::new(Position::ZERO, options) };
-        let mut look = |bytes| {
+        let mut put_and_check = |bytes| {
             put(&mut member.machine, b"key", bytes);
             let Member { machine, flusher } = &member;
-            (flusher.has_room(machine), flusher.refuses_writes(machine), flusher.is_deaf(machine))
+            (flusher.has_capacity(machine), flusher.rejects_writes(machine), flusher.needs_backpressure(machine))
         };
-        assert_eq!(look(1), (true, false, false));
-        assert_eq!(look(10), (false, false, false));
-        assert_eq!(look(100), (false, true, false));
-        assert_eq!(look(100), (false, true, true));
+        assert_eq!(put_and_check(1), (true, false, false));
+        assert_eq!(put_and_check(10), (false, false, false));
+        assert_eq!(put_and_check(100), (false, true, false));
+        assert_eq!(put_and_check(100), (false, true, true));
     }
 
     #[test]
@@ -325,7 +327,7 @@ mod tests {
             let overhead = first - 1;
             put(&mut machine, b"key", (256 << 20) - first - overhead + excess);
             assert_eq!(machine.values().unwritten_bytes(), (256 << 20) + excess);
-            assert_eq!(flusher.refuses_writes(&machine), excess > 0);
+            assert_eq!(flusher.rejects_writes(&machine), excess > 0);
         }
     }
 }

@@ -46,9 +46,9 @@ use alloc::vec::Vec;
 use consensus::{Instant, Position, Snapshot, StateMachine};
 use flusher::Flusher;
 use keyspace::{
-    AnswerOrError, FlushBatch, HashKv, Keyspace, Page, PageRequest, StreamId, ValueStore, WatchDispatcher, WatchResponse,
+    FlushBatch, HashKv, Keyspace, KeyspaceResult, Page, PageRequest, StreamId, ValueStore, WatchDispatcher, WatchResponse,
 };
-use replica::{Answer, Codec, Replica, RequestToken};
+use replica::{Codec, Replica, RequestResult, RequestToken};
 use sweeper::Sweeper;
 use watchers::Watchers;
 
@@ -81,7 +81,7 @@ pub enum HousekeepingEffect {
     /// Respond to the stream's oldest pending request. `None` completes a request that has no response.
     Reply(StreamId, Option<WatchResponse>),
     /// Send an unsolicited response, such as events, to a stream.
-    Tell(StreamId, WatchResponse),
+    Notify(StreamId, WatchResponse),
     /// Read a page of history and pass it to [`Housekeeping::on_page`].
     Read(DataFileId, PageRequest),
     /// Write the batch to the data file, then call [`Housekeeping::on_flushed`].
@@ -89,7 +89,7 @@ pub enum HousekeepingEffect {
     /// Compute a checksum over a read view and pass it to [`Housekeeping::on_hashed`].
     Hash(DataFileId, HashJob),
     /// Respond to a request.
-    Answer(RequestToken, Answer<AnswerOrError>),
+    Respond(RequestToken, RequestResult<KeyspaceResult>),
 }
 
 /// Identifies a data file by the number of times that the file was replaced.
@@ -99,17 +99,17 @@ pub struct DataFileId(pub u64);
 /// Executes housekeeping effects.
 pub trait HousekeepingExecutor<V: ValueStore> {
     /// Executes an effect, possibly asynchronously.
-    fn carry_out(&mut self, machine: &Keyspace<V>, task: HousekeepingEffect);
+    fn execute(&mut self, machine: &Keyspace<V>, effect: HousekeepingEffect);
 
     /// Returns the maximum number of background steps for this iteration. `busy` is true if clients or peers were served since
     /// the last call.
     fn budget(&mut self, busy: bool) -> usize;
 
     /// Records the number of steps performed.
-    fn spent(&mut self, steps: usize);
+    fn record_steps(&mut self, steps: usize);
 
     /// Whether a caller is still waiting for the response to this request.
-    fn is_waited_for(&self, token: RequestToken) -> bool;
+    fn has_waiter(&self, token: RequestToken) -> bool;
 }
 
 /// The data file is unreadable. The member must stop, because its responses could be wrong.
@@ -123,7 +123,7 @@ pub struct Housekeeping<Proof> {
     sweeper: Sweeper,
     flusher: Flusher<Proof>,
     /// Requests waiting for the data file to be durable up to an index.
-    settling: Vec<(u64, RequestToken)>,
+    durability_waiters: Vec<(u64, RequestToken)>,
     file: DataFileId,
     options: Options,
 }
@@ -133,9 +133,9 @@ impl<Proof: Copy> Housekeeping<Proof> {
     pub fn new(watches: WatchDispatcher, applied: Position, options: Options) -> Housekeeping<Proof> {
         Housekeeping {
             watchers: Watchers::new(watches),
-            sweeper: Sweeper::new(options.step),
+            sweeper: Sweeper::new(options.step_size),
             flusher: Flusher::new(applied, options.clone()),
-            settling: Vec::new(),
+            durability_waiters: Vec::new(),
             file: DataFileId::default(),
             options,
         }
@@ -143,24 +143,24 @@ impl<Proof: Copy> Housekeeping<Proof> {
 
     /// Runs housekeeping. Call it after each replica iteration, once the replica's effects are executed. `busy` is true if the
     /// iteration served a client or peer.
-    pub fn turn<M: HasKeyspace, K: Codec<Machine = M>>(
+    pub fn run_iteration<M: HasKeyspace, K: Codec<Machine = M>>(
         &mut self,
         now: Instant,
         busy: bool,
         replica: &mut Replica<M, K>,
         driver: &mut impl HousekeepingExecutor<M::Values>,
     ) -> Result<(), UnreadableDataFile> {
-        if self.options.is_bent(mutant::Mutant::SweepBeforeWatches) {
-            while replica.machine_mut().keyspace_mut().sweep(1_000) && !replica.machine().keyspace().is_sweep_held() {}
+        if self.options.has_mutation(mutant::Mutant::SweepBeforeWatches) {
+            while replica.machine_mut().keyspace_mut().sweep(1_000) && !replica.machine().keyspace().is_sweep_blocked() {}
         }
-        self.watchers.turn(now, replica.machine().keyspace());
+        self.watchers.run_iteration(now, replica.machine().keyspace());
         self.check_readable(replica.machine().keyspace())?;
-        self.watchers.hand_out(self.file, replica.machine().keyspace(), driver);
+        self.watchers.emit_effects(self.file, replica.machine().keyspace(), driver);
 
-        let room = self.flusher.has_room(replica.machine().keyspace());
-        self.sweeper.turn(now, busy, room, replica.machine_mut().keyspace_mut(), driver);
+        let has_capacity = self.flusher.has_capacity(replica.machine().keyspace());
+        self.sweeper.run_iteration(now, busy, has_capacity, replica.machine_mut().keyspace_mut(), driver);
         self.check_readable(replica.machine().keyspace())?;
-        self.sweeper.hand_out(self.file, replica.machine().keyspace(), driver);
+        self.sweeper.emit_effects(self.file, replica.machine().keyspace(), driver);
 
         self.flush(now, replica, driver);
         Ok(())
@@ -168,8 +168,8 @@ impl<Proof: Copy> Housekeeping<Proof> {
 
     /// Keeps responses based on a failed data file read from leaving this member.
     fn check_readable<V: ValueStore>(&self, machine: &Keyspace<V>) -> Result<(), UnreadableDataFile> {
-        let fine = machine.values().is_whole() || self.options.is_bent(mutant::Mutant::TellsWhatCannotBeRead);
-        if fine { Ok(()) } else { Err(UnreadableDataFile) }
+        let is_readable = machine.values().is_intact() || self.options.has_mutation(mutant::Mutant::IgnoresReadErrors);
+        if is_readable { Ok(()) } else { Err(UnreadableDataFile) }
     }
 
     /// Starts a flush if one is due, and responds to the waiters whose data is durable.
@@ -179,20 +179,20 @@ impl<Proof: Copy> Housekeeping<Proof> {
         replica: &mut Replica<M, K>,
         driver: &mut impl HousekeepingExecutor<M::Values>,
     ) {
-        let hurry = !self.settling.is_empty() || self.sweeper.is_hurried();
-        if self.flusher.is_due(now, replica.machine().keyspace(), hurry) {
-            let standing = replica.standing();
-            let flush = self.flusher.begin(standing, replica.machine_mut().keyspace_mut());
-            driver.carry_out(replica.machine().keyspace(), HousekeepingEffect::Flush(self.file, flush));
+        let has_waiters = !self.durability_waiters.is_empty() || self.sweeper.has_flush_waiters();
+        if self.flusher.is_due(now, replica.machine().keyspace(), has_waiters) {
+            let snapshot = replica.snapshot_metadata();
+            let flush = self.flusher.begin(snapshot, replica.machine_mut().keyspace_mut());
+            driver.execute(replica.machine().keyspace(), HousekeepingEffect::Flush(self.file, flush));
         }
-        if !hurry {
+        if !has_waiters {
             return;
         }
         let machine = replica.machine().keyspace();
         let (applied, durable) = (machine.applied(), self.flusher.durable().index);
-        self.sweeper.answer_swept(self.flusher.is_settled(machine), machine, driver);
-        for (_, token) in self.settling.extract_if(.., |(index, _)| *index <= durable) {
-            driver.carry_out(machine, HousekeepingEffect::Answer(token, done(applied)));
+        self.sweeper.respond_to_flush_waiters(self.flusher.is_clean(machine), machine, driver);
+        for (_, token) in self.durability_waiters.extract_if(.., |(index, _)| *index <= durable) {
+            driver.execute(machine, HousekeepingEffect::Respond(token, done_response(applied)));
         }
     }
 
@@ -234,16 +234,16 @@ impl<Proof: Copy> Housekeeping<Proof> {
         let mut position = position;
         if file != self.file {
             // A peer's snapshot has replaced that file.
-            let mistaken = self.flusher.under_way().filter(|_| self.options.is_bent(mutant::Mutant::TakesOldFlush));
-            position = mistaken?;
+            let in_flight = self.flusher.in_flight().filter(|_| self.options.has_mutation(mutant::Mutant::AcceptsStaleFlush));
+            position = in_flight?;
         }
         self.sweeper.on_flushed();
         self.flusher.on_flushed(position, proof, machine)
     }
 
     /// Returns the proof of the latest durable flush, for log compaction.
-    pub fn newest(&self) -> Option<Proof> {
-        self.flusher.newest()
+    pub fn latest_proof(&self) -> Option<Proof> {
+        self.flusher.latest_proof()
     }
 
     /// Call this before a peer's snapshot replaces the state machine and data file.
@@ -255,12 +255,12 @@ impl<Proof: Copy> Housekeeping<Proof> {
     pub fn on_installed(&mut self, applied: Position) {
         self.file.0 += 1;
         self.flusher.on_installed(applied);
-        self.sweeper.begin_anew();
+        self.sweeper.restart_checksum();
     }
 
     /// Responds to `token` once the data file is durable up to `index`.
-    pub fn settle(&mut self, index: u64, token: RequestToken) {
-        self.settling.push((index, token));
+    pub fn wait_durable(&mut self, index: u64, token: RequestToken) {
+        self.durability_waiters.push((index, token));
     }
 
     /// Responds to `token` once all compacted versions are removed from memory and from the data file.
@@ -269,24 +269,24 @@ impl<Proof: Copy> Housekeeping<Proof> {
     }
 
     /// Queues a checksum request. Returns false if the queue is full.
-    pub fn checksum(&mut self, of: ChecksumScope, token: RequestToken) -> bool {
-        self.sweeper.checksum(of, token)
+    pub fn checksum(&mut self, scope: ChecksumScope, token: RequestToken) -> bool {
+        self.sweeper.checksum(scope, token)
     }
 
     /// Whether to reject client writes because the disk is too far behind.
-    pub fn refuses_writes<V: ValueStore>(&self, machine: &Keyspace<V>) -> bool {
-        self.flusher.refuses_writes(machine)
+    pub fn rejects_writes<V: ValueStore>(&self, machine: &Keyspace<V>) -> bool {
+        self.flusher.rejects_writes(machine)
     }
 
     /// Whether to stop reading from peers because the disk is too far behind: their entries would pile up in memory.
-    pub fn is_deaf<V: ValueStore>(&self, machine: &Keyspace<V>) -> bool {
-        self.flusher.is_deaf(machine)
+    pub fn needs_backpressure<V: ValueStore>(&self, machine: &Keyspace<V>) -> bool {
+        self.flusher.needs_backpressure(machine)
     }
 }
 
 /// The response to a request that waited for local work. It carries the applied position at completion.
-fn done(applied: Position) -> Answer<AnswerOrError> {
-    Answer::Read(applied, Ok(keyspace::Answer::Done))
+fn done_response(applied: Position) -> RequestResult<KeyspaceResult> {
+    RequestResult::Read(applied, Ok(keyspace::KeyspaceResponse::Done))
 }
 
 #[cfg(test)]
@@ -300,11 +300,17 @@ mod tests {
     type Member = Replica<Machine, NoopCodec>;
 
     fn member() -> (Member, Housekeeping<u32>) {
-        let options = Options { patience: core::time::Duration::ZERO, ..Options::default() };
+        let options = Options { flush_delay_max: core::time::Duration::ZERO, ..Options::default() };
         let watches = WatchDispatcher::new(1, keyspace::WatchServerSettings::default(), 1);
         let replica = Replica::new(
             NodeId(1),
-            replica::ProtocolState { accepts_from: None, epoch: 0, committed: Position::ZERO, serving: true, is_sure: true },
+            replica::ProtocolState {
+                accepts_from: None,
+                epoch: 0,
+                committed: Position::ZERO,
+                serving: true,
+                timers_enabled: true,
+            },
             Machine::new(),
             NoopCodec,
             Configuration::of([NodeId(1)]),
@@ -313,33 +319,37 @@ mod tests {
         (replica, Housekeeping::new(watches, Position::ZERO, options))
     }
 
-    fn turn(member: &mut Member, housekeeping: &mut Housekeeping<u32>) -> Result<Vec<HousekeepingEffect>, UnreadableDataFile> {
-        let mut driver = StepLimitedTestDriver { room: 10, ..StepLimitedTestDriver::default() };
-        housekeeping.turn(Instant::ZERO, false, member, &mut driver).map(|()| driver.tasks)
+    fn run_iteration(
+        member: &mut Member,
+        housekeeping: &mut Housekeeping<u32>,
+    ) -> Result<Vec<HousekeepingEffect>, UnreadableDataFile> {
+        let mut driver = StepLimitedTestDriver { steps_max: 10, ..StepLimitedTestDriver::default() };
+        housekeeping.run_iteration(Instant::ZERO, false, member, &mut driver).map(|()| driver.effects)
     }
 
     #[test]
-    fn nobody_is_told_of_what_was_read_from_a_file_that_cannot_be_read() {
+    fn unreadable_data_file_suppresses_watch_events() {
         let (mut member, mut housekeeping) = member();
         put(member.machine_mut(), b"key", 1);
         housekeeping.on_stream(StreamId(1), WatchStreamRequest::Open);
         let request = CreateWatchRequest { key: b"key"[..].into(), start_revision: 2, ..CreateWatchRequest::default() };
         housekeeping.on_stream(StreamId(1), WatchStreamRequest::Create(request));
         member.machine_mut().values_mut().unreadable = true;
-        assert_eq!(turn(&mut member, &mut housekeeping).unwrap_err(), UnreadableDataFile);
+        assert_eq!(run_iteration(&mut member, &mut housekeeping).unwrap_err(), UnreadableDataFile);
         member.machine_mut().values_mut().unreadable = false;
-        let tasks = turn(&mut member, &mut housekeeping).unwrap();
-        assert!(tasks.iter().any(|task| matches!(task, HousekeepingEffect::Tell(StreamId(1), _))), "{tasks:?}");
+        let effects = run_iteration(&mut member, &mut housekeeping).unwrap();
+        assert!(effects.iter().any(|effect| matches!(effect, HousekeepingEffect::Notify(StreamId(1), _))), "{effects:?}");
     }
 
     #[test]
-    fn a_flush_into_a_file_that_was_replaced_means_nothing() {
+    fn flush_to_replaced_file_is_ignored() {
         let (mut member, mut housekeeping) = member();
         let flushed = |member: &mut Member, housekeeping: &mut Housekeeping<u32>| {
             put(member.machine_mut(), b"key", 1);
-            let tasks = turn(member, housekeeping).unwrap();
-            let files =
-                tasks.iter().filter_map(|task| if let HousekeepingEffect::Flush(file, _) = task { Some(*file) } else { None });
+            let effects = run_iteration(member, housekeeping).unwrap();
+            let files = effects
+                .iter()
+                .filter_map(|effect| if let HousekeepingEffect::Flush(file, _) = effect { Some(*file) } else { None });
             files.collect::<Vec<_>>()
         };
         assert_eq!(flushed(&mut member, &mut housekeeping), vec![DataFileId(0)]);
@@ -347,10 +357,10 @@ mod tests {
         housekeeping.on_installed(position);
         assert_eq!(flushed(&mut member, &mut housekeeping), vec![DataFileId(1)]);
         housekeeping.on_flushed(DataFileId(0), position, 7, member.machine_mut());
-        assert_eq!(housekeeping.newest(), None, "a stale flush must not allow log compaction");
+        assert_eq!(housekeeping.latest_proof(), None, "a stale flush must not allow log compaction");
         assert!(member.machine().values().unwritten_bytes() > 0, "a stale flush must not release unwritten changes");
         let position = member.machine().applied();
         housekeeping.on_flushed(DataFileId(1), position, 8, member.machine_mut());
-        assert_eq!(housekeeping.newest(), Some(8));
+        assert_eq!(housekeeping.latest_proof(), Some(8));
     }
 }

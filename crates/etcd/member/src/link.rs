@@ -34,8 +34,8 @@ impl SinglePeerLinkTracker {
     }
 
     /// Records the loss of the connection, which invalidates all in-flight messages.
-    pub fn lose(&mut self, how: LinkLoss) {
-        self.state = if how == LinkLoss::Refused { LinkState::Refused } else { LinkState::Lost };
+    pub fn disconnect(&mut self, loss: LinkLoss) {
+        self.state = if loss == LinkLoss::Refused { LinkState::Refused } else { LinkState::Lost };
         self.generation += 1;
     }
 
@@ -77,16 +77,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nothing_counts_that_was_sent_before_the_link_was_lost() {
+    fn messages_sent_before_link_loss_are_dropped() {
         let mut link = SinglePeerLinkTracker::default();
         assert!(link.accepts_request(0, 7), "a request may precede the first connection");
         link.connect(7);
         let before = link.generation();
         assert!(link.accepts(before) && link.accepts_request(before, 7) && !link.accepts_request(before, 6));
-        link.lose(LinkLoss::Lost);
+        link.disconnect(LinkLoss::Lost);
         assert!(!link.accepts(before) && !link.accepts_request(before, 7));
         assert!(link.accepts_request(link.generation(), 7), "the peer process may still be running");
-        link.lose(LinkLoss::Refused);
+        link.disconnect(LinkLoss::Refused);
         assert!(!link.accepts_request(link.generation(), 7), "the peer process has exited");
         link.connect(8);
         assert!(link.is_up() && !link.accepts(before) && link.accepts_request(link.generation(), 8));

@@ -9,22 +9,22 @@ pub enum Mutant {
     /// Compacted versions are freed before they are delivered to watchers.
     SweepBeforeWatches,
     /// The log may be compacted up to the applied position, ahead of the data file.
-    CutsAheadOfFlush,
+    CompactsAheadOfFlush,
     /// A flush to a file that a snapshot has replaced is credited to the new file.
-    TakesOldFlush,
+    AcceptsStaleFlush,
     /// Watchers get events that were read from an unreadable data file.
-    TellsWhatCannotBeRead,
+    IgnoresReadErrors,
     /// Streams that require a leader are closed as soon as no leader is known.
-    EndsStreamsAtOnce,
+    ClosesStreamsImmediately,
     /// Responses are sent while readers still see the previous iteration's view.
-    AnswersBeforePublishing,
+    RespondsBeforePublishing,
     /// A member serves as soon as it has replayed its log.
     ServesBeforeJoining,
 }
 
 impl Options {
     /// Whether `mutant` is enabled. Always false without the `mutants` feature.
-    pub(crate) fn is_bent(&self, mutant: Mutant) -> bool {
+    pub(crate) fn has_mutation(&self, mutant: Mutant) -> bool {
         #[cfg(feature = "mutants")]
         return self.mutant == Some(mutant);
         #[cfg(not(feature = "mutants"))]

@@ -5,13 +5,13 @@ use core::time::Duration;
 
 /// Time, in election timeouts, that a require-leader stream survives without a leader, as in etcd (v3rpc's monitorLeader).
 /// Reopening a stream costs the client much more than waiting.
-const LEADERLESS: u32 = 3;
+const LEADERLESS_TIMEOUTS_MAX: u32 = 3;
 
 /// Settings of a member's housekeeping.
 #[derive(Clone, Debug)]
 pub struct Options {
     /// Maximum time that a change waits to be flushed to the data file.
-    pub patience: Duration,
+    pub flush_delay_max: Duration,
     /// If set, changes are flushed once no entry was applied for this duration.
     pub idle_flush_delay: Option<Duration>,
     /// Number of pending bytes that triggers a flush. Their pages should fit in half of the data file's cache, or redb spills the
@@ -20,16 +20,16 @@ pub struct Options {
     /// If set, each flush uses random limits: 75 to 100% of `flush_delay_max` and 50 to 150% of `flush_bytes`.
     pub jitter_seed: Option<u64>,
     /// Number of entries after which the log may be compacted.
-    pub cut_entries: u64,
+    pub compact_log_entries: u64,
     /// Number of flushed bytes after which the log may be compacted, if reached before `compact_log_entries`.
-    pub cut_bytes: usize,
+    pub compact_log_bytes: usize,
     /// Unwritten bytes above which the sweep is throttled. Removing millions of versions is faster in memory than on disk, and
     /// must not cause client writes to be rejected.
-    pub full_bytes: usize,
+    pub throttle_sweep_bytes: usize,
     /// Unwritten bytes above which client writes are rejected.
-    pub refusing_bytes: usize,
+    pub reject_writes_bytes: usize,
     /// Number of keys or rows per step of background work.
-    pub step: usize,
+    pub step_size: usize,
     /// A deliberate bug to enable.
     #[cfg(feature = "mutants")]
     pub mutant: Option<Mutant>,
@@ -38,15 +38,15 @@ pub struct Options {
 impl Default for Options {
     fn default() -> Options {
         Options {
-            patience: Duration::from_secs(2),
+            flush_delay_max: Duration::from_secs(2),
             idle_flush_delay: None,
             flush_bytes: 1 << 20,
             jitter_seed: None,
-            cut_entries: 100_000,
-            cut_bytes: 64 << 20,
-            full_bytes: 32 << 20,
-            refusing_bytes: 256 << 20,
-            step: 64,
+            compact_log_entries: 100_000,
+            compact_log_bytes: 64 << 20,
+            throttle_sweep_bytes: 32 << 20,
+            reject_writes_bytes: 256 << 20,
+            step_size: 64,
             #[cfg(feature = "mutants")]
             mutant: None,
         }
@@ -55,12 +55,16 @@ impl Default for Options {
 
 impl Options {
     /// Returns how long an open or new require-leader stream survives without a leader.
-    pub fn patience_without_leader(&self, election_timeout: Duration) -> Duration {
-        if self.is_bent(Mutant::EndsStreamsAtOnce) { Duration::ZERO } else { LEADERLESS * election_timeout }
+    pub fn leaderless_timeout(&self, election_timeout: Duration) -> Duration {
+        if self.has_mutation(Mutant::ClosesStreamsImmediately) {
+            Duration::ZERO
+        } else {
+            LEADERLESS_TIMEOUTS_MAX * election_timeout
+        }
     }
 
     /// Whether to close require-leader streams and reject new ones, given the time without a leader.
-    pub fn ends_led_streams(&self, leaderless: Duration, election_timeout: Duration) -> bool {
-        leaderless >= self.patience_without_leader(election_timeout)
+    pub fn closes_require_leader_streams(&self, leaderless: Duration, election_timeout: Duration) -> bool {
+        leaderless >= self.leaderless_timeout(election_timeout)
     }
 }

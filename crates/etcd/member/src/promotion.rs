@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn under_constant_writes_a_member_is_promoted_exactly_if_it_lags_by_at_most_an_election_timeout() {
+    fn promotion_requires_lag_within_election_timeout() {
         for lag in (0..3000).step_by(50) {
             assert_eq!(promoted_at(|ms| 100_000 + ms - lag).is_some(), lag <= 1000, "{lag} ms");
         }
@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn an_interrupted_round_does_not_count_and_the_promotion_becomes_overdue() {
+    fn interrupted_round_is_discarded_and_promotion_becomes_overdue() {
         let mut catch_up = CatchUp::new(at(0), TIMEOUT);
         assert!(!catch_up.on_progress(at(0), 0, 5));
         catch_up.interrupt();

@@ -17,34 +17,38 @@ use consensus::Instant;
 use core::time::Duration;
 
 /// Time for which the view stays published after another thread requests one.
-const STAYS: Duration = Duration::from_millis(100);
+const VIEW_RETENTION: Duration = Duration::from_millis(100);
 
 /// Decides when a view is withdrawn and published. A view is always published at the end of an iteration.
 #[derive(Debug)]
 pub struct Publisher {
-    stays_until: Instant,
-    stays: bool,
-    is_late: bool,
+    retain_until: Instant,
+    is_retained: bool,
+    publishes_late: bool,
 }
 
 impl Publisher {
     /// Creates a publisher with no recent readers.
     pub fn new(options: &Options) -> Publisher {
-        Publisher { stays_until: Instant::ZERO, stays: false, is_late: options.is_bent(Mutant::AnswersBeforePublishing) }
+        Publisher {
+            retain_until: Instant::ZERO,
+            is_retained: false,
+            publishes_late: options.has_mutation(Mutant::RespondsBeforePublishing),
+        }
     }
 
     /// Starts an iteration and returns whether to withdraw the view. `was_requested` is true if another thread requested a view
     /// since the previous iteration started.
-    pub fn withdraws(&mut self, now: Instant, was_wanted: bool) -> bool {
-        if was_wanted {
-            self.stays_until = now + STAYS;
+    pub fn should_withdraw(&mut self, now: Instant, was_requested: bool) -> bool {
+        if was_requested {
+            self.retain_until = now + VIEW_RETENTION;
         }
-        self.stays = now < self.stays_until;
-        !self.stays
+        self.is_retained = now < self.retain_until;
+        !self.is_retained
     }
 
     /// Whether to publish a view between applying the iteration's entries and sending its responses.
-    pub fn publishes_before_answers(&self) -> bool {
-        self.stays && !self.is_late
+    pub fn should_publish_before_responses(&self) -> bool {
+        self.is_retained && !self.publishes_late
     }
 }

@@ -34,7 +34,7 @@ impl StartupState {
     }
 
     /// Returns the reason why the member is not serving clients yet.
-    pub fn not_ready(self) -> Option<&'static str> {
+    pub fn not_ready_reason(self) -> Option<&'static str> {
         match self {
             StartupState::Replaying => Some("this member is starting: it is replaying its log"),
             StartupState::Joining => {
@@ -57,7 +57,7 @@ pub struct Startup {
 impl Startup {
     /// Creates the state for a member whose stored commit index is `committed`.
     pub fn new(me: NodeId, committed: u64, options: &Options) -> Startup {
-        let is_announced = options.is_bent(Mutant::ServesBeforeJoining);
+        let is_announced = options.has_mutation(Mutant::ServesBeforeJoining);
         Startup { me, state: StartupState::Replaying, replay_until: committed, is_announced }
     }
 
@@ -94,7 +94,7 @@ mod tests {
     use keyspace::{Command, Member, MemberChange};
 
     #[test]
-    fn a_member_serves_after_the_replay_and_its_announcement() {
+    fn member_serves_after_replay_and_announcement() {
         let (mut startup, mut machine) = (Startup::new(NodeId(1), 1, &Options::default()), Machine::new());
         assert_eq!(startup.advance(&machine), StartupState::Replaying);
         put(&mut machine, b"key", 1);
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_voter_serves_after_its_promotion_and_a_learner_before() {
+    fn pending_voter_waits_for_promotion_but_learner_does_not() {
         for (becomes_voter, expected) in [(true, StartupState::Joining), (false, StartupState::Serving)] {
             let (mut startup, mut machine) = (Startup::new(NodeId(1), 0, &Options::default()), Machine::new());
             let member = Member { id: 1, is_learner: true, becomes_voter, ..Member::default() };

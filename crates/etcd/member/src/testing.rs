@@ -14,8 +14,8 @@ use replica::{Codec, DecodedEntry, RequestId, RequestToken, Undecodable};
 #[derive(Default)]
 pub(crate) struct LaggingValues {
     values: MemoryValues,
-    waiting: usize,
-    leaving: usize,
+    pending_bytes: usize,
+    in_flight_bytes: usize,
     pub(crate) unreadable: bool,
 }
 
@@ -28,7 +28,7 @@ impl ReadValues for LaggingValues {
         self.values.scan(from)
     }
 
-    fn is_whole(&self) -> bool {
+    fn is_intact(&self) -> bool {
         !self.unreadable
     }
 }
@@ -38,7 +38,7 @@ impl ValueStore for LaggingValues {
 
     fn put(&mut self, at: Revision, change: KeyChange) {
         if let KeyChange::Put(kv) = &change {
-            self.waiting += kv.value.len() + 1;
+            self.pending_bytes += kv.value.len() + 1;
         }
         self.values.put(at, change);
     }
@@ -52,20 +52,20 @@ impl ValueStore for LaggingValues {
     }
 
     fn take_unwritten(&mut self) -> UnwrittenChanges {
-        self.leaving = core::mem::take(&mut self.waiting);
+        self.in_flight_bytes = core::mem::take(&mut self.pending_bytes);
         UnwrittenChanges::default()
     }
 
-    fn written(&mut self) {
-        self.leaving = 0;
+    fn mark_durable(&mut self) {
+        self.in_flight_bytes = 0;
     }
 
     fn unwritten_bytes(&self) -> usize {
-        self.waiting + self.leaving
+        self.pending_bytes + self.in_flight_bytes
     }
 
     fn waiting_bytes(&self) -> usize {
-        self.waiting
+        self.pending_bytes
     }
 }
 
@@ -97,27 +97,27 @@ fn apply(machine: &mut Machine, command: Command) {
 /// A test driver that allows a fixed number of steps per iteration.
 #[derive(Default)]
 pub(crate) struct StepLimitedTestDriver {
-    pub(crate) room: usize,
+    pub(crate) steps_max: usize,
     pub(crate) spent: usize,
-    pub(crate) tasks: Vec<HousekeepingEffect>,
-    pub(crate) gone: bool,
+    pub(crate) effects: Vec<HousekeepingEffect>,
+    pub(crate) is_client_gone: bool,
 }
 
 impl<V: ValueStore> HousekeepingExecutor<V> for StepLimitedTestDriver {
-    fn carry_out(&mut self, _: &Keyspace<V>, task: HousekeepingEffect) {
-        self.tasks.push(task);
+    fn execute(&mut self, _: &Keyspace<V>, effect: HousekeepingEffect) {
+        self.effects.push(effect);
     }
 
     fn budget(&mut self, _: bool) -> usize {
-        self.room
+        self.steps_max
     }
 
-    fn spent(&mut self, steps: usize) {
+    fn record_steps(&mut self, steps: usize) {
         self.spent += steps;
     }
 
-    fn is_waited_for(&self, _: RequestToken) -> bool {
-        !self.gone
+    fn has_waiter(&self, _: RequestToken) -> bool {
+        !self.is_client_gone
     }
 }
 

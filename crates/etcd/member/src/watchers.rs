@@ -4,7 +4,7 @@ use crate::{DataFileId, HousekeepingEffect, HousekeepingExecutor};
 use alloc::vec::Vec;
 use bytes::Bytes;
 use consensus::Instant;
-use keyspace::{CreateWatchRequest, Keyspace, Page, PageRequest, StreamId, ValueStore, WatchDispatcher, WatchRefusal};
+use keyspace::{CreateWatchRequest, Keyspace, Page, PageRequest, StreamId, ValueStore, WatchDispatcher, WatchRejection};
 
 /// A request from a client's watch stream.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -14,7 +14,7 @@ pub enum WatchStreamRequest {
     /// Create a watch. Yields one [`HousekeepingEffect::Reply`].
     Create(CreateWatchRequest),
     /// Like `Create`, but first checks that the user may read the keys.
-    CreateFor {
+    CreateAsUser {
         /// The user name, or empty if unauthenticated.
         user: Bytes,
         /// The auth revision of the caller's token: 0 if unauthenticated, `None` if the user was just looked up by name.
@@ -23,13 +23,13 @@ pub enum WatchStreamRequest {
         request: CreateWatchRequest,
     },
     /// Reject a create request. Yields one reply with the reason.
-    Refuse(WatchRefusal),
+    Reject(WatchRejection),
     /// Cancel a watch. Yields one reply.
     Cancel(i64),
     /// Request the progress of all watches on the stream. Yields one reply.
     Progress,
     /// The client has consumed this number of bytes.
-    Took(usize),
+    Consumed(usize),
     /// The stream was closed.
     Close,
 }
@@ -41,13 +41,13 @@ pub(crate) struct Watchers {
     /// A completed page read. `Some(None)` means that its data file has been replaced.
     page: Option<Option<Page>>,
     /// Effects buffered in this iteration.
-    told: Vec<HousekeepingEffect>,
-    want: Option<PageRequest>,
+    effects: Vec<HousekeepingEffect>,
+    page_request: Option<PageRequest>,
 }
 
 impl Watchers {
     pub(crate) fn new(watches: WatchDispatcher) -> Watchers {
-        Watchers { watches, requests: Vec::new(), page: None, told: Vec::new(), want: None }
+        Watchers { watches, requests: Vec::new(), page: None, effects: Vec::new(), page_request: None }
     }
 
     pub(crate) fn watches(&self) -> &WatchDispatcher {
@@ -67,57 +67,63 @@ impl Watchers {
     }
 
     /// Processes newly applied events and queued requests. Responses are buffered until [`Watchers::emit_effects`].
-    pub(crate) fn turn<V: ValueStore>(&mut self, now: Instant, machine: &Keyspace<V>) {
+    pub(crate) fn run_iteration<V: ValueStore>(&mut self, now: Instant, machine: &Keyspace<V>) {
         self.watches.advance(now, machine);
         match self.page.take() {
-            Some(Some(page)) => self.watches.supply(machine, page),
-            Some(None) => self.watches.unread(),
+            Some(Some(page)) => self.watches.on_page_read(machine, page),
+            Some(None) => self.watches.on_page_failed(),
             None => {}
         }
-        self.collect();
+        self.collect_responses();
         for (stream, request) in core::mem::take(&mut self.requests) {
-            self.take(now, machine, stream, request);
+            self.handle_request(now, machine, stream, request);
         }
-        self.want = self.watches.replay(machine);
-        self.collect();
+        self.page_request = self.watches.replay(machine);
+        self.collect_responses();
     }
 
-    fn take<V: ValueStore>(&mut self, now: Instant, machine: &Keyspace<V>, stream: StreamId, request: WatchStreamRequest) {
+    fn handle_request<V: ValueStore>(
+        &mut self,
+        now: Instant,
+        machine: &Keyspace<V>,
+        stream: StreamId,
+        request: WatchStreamRequest,
+    ) {
         match request {
             WatchStreamRequest::Open => return self.watches.open(now, stream),
-            WatchStreamRequest::Took(bytes) => return self.watches.took(stream, bytes),
+            WatchStreamRequest::Consumed(bytes) => return self.watches.release(stream, bytes),
             WatchStreamRequest::Close => return self.watches.close(stream),
             WatchStreamRequest::Create(request) => self.watches.create(now, stream, request),
-            WatchStreamRequest::CreateFor { user, revision, request } => {
-                match machine.judge_watch(&user, revision, &request.key, &request.range_end) {
+            WatchStreamRequest::CreateAsUser { user, revision, request } => {
+                match machine.authorize_watch(&user, revision, &request.key, &request.range_end) {
                     Ok(()) => self.watches.create(now, stream, request),
-                    Err(why) => self.watches.refuse(stream, WatchRefusal::Auth(why)),
+                    Err(reason) => self.watches.reject(stream, WatchRejection::Auth(reason)),
                 }
             }
-            WatchStreamRequest::Refuse(why) => self.watches.refuse(stream, why),
+            WatchStreamRequest::Reject(reason) => self.watches.reject(stream, reason),
             WatchStreamRequest::Cancel(id) => self.watches.cancel(stream, id),
             WatchStreamRequest::Progress => self.watches.request_progress(stream),
         }
         // These requests produce either one immediate response or none.
-        let answer = self.watches.responses().next().map(|(_, response)| response);
-        self.told.push(HousekeepingEffect::Reply(stream, answer));
+        let reply = self.watches.responses().next().map(|(_, response)| response);
+        self.effects.push(HousekeepingEffect::Reply(stream, reply));
     }
 
-    fn collect(&mut self) {
-        self.told.extend(self.watches.responses().map(|(stream, response)| HousekeepingEffect::Tell(stream, response)));
+    fn collect_responses(&mut self) {
+        self.effects.extend(self.watches.responses().map(|(stream, response)| HousekeepingEffect::Notify(stream, response)));
     }
 
-    pub(crate) fn hand_out<V: ValueStore>(
+    pub(crate) fn emit_effects<V: ValueStore>(
         &mut self,
         file: DataFileId,
         machine: &Keyspace<V>,
         driver: &mut impl HousekeepingExecutor<V>,
     ) {
-        if let Some(want) = self.want.take() {
-            driver.carry_out(machine, HousekeepingEffect::Read(file, want));
+        if let Some(page_request) = self.page_request.take() {
+            driver.execute(machine, HousekeepingEffect::Read(file, page_request));
         }
-        for task in self.told.drain(..) {
-            driver.carry_out(machine, task);
+        for effect in self.effects.drain(..) {
+            driver.execute(machine, effect);
         }
     }
 }

@@ -7,7 +7,7 @@
 
 use crate::bolt::{BoltFile, BoltReadError, Bucket, ReadAt, Value};
 use bytes::Bytes;
-use etcd_wire::backend::{BackendStateWithoutKeys, KEYS, UnknownRow, key_row};
+use etcd_wire::backend::{BackendStateWithoutKeys, KEY_BUCKET, UnknownRow, key_row};
 use keyspace::{KeyChange, KeyValue, Revision, SnapshotHead, row};
 use ring::digest::{Context, SHA256};
 use std::fs::File;
@@ -18,38 +18,29 @@ const CHECKSUM_BYTES: u64 = 32;
 /// A file has a checksum if its size modulo this value is `CHECKSUM_BYTES` (etcdutl: hasChecksum).
 const SECTOR_BYTES: u64 = 512;
 /// Target size of a snapshot chunk.
-const PIECE_BYTES: usize = 1 << 20;
+const CHUNK_BYTES: usize = 1 << 20;
 
 /// An error from reading an etcd database file.
 #[derive(Debug, thiserror::Error)]
 pub enum GoFileError {
     #[error("could not read {}: {source}", .path.display())]
-    Disk {
-        path: PathBuf,
-        source: io::Error,
-    },
+    Io { path: PathBuf, source: io::Error },
     /// The file is corrupt or not in bbolt format.
     #[error("{} {source}", .path.display())]
-    Bolt {
-        path: PathBuf,
-        source: BoltReadError,
-    },
+    Bolt { path: PathBuf, source: BoltReadError },
     /// A row cannot be decoded.
     #[error("{}: {source}", .path.display())]
-    Row {
-        path: PathBuf,
-        source: UnknownRow,
-    },
+    Row { path: PathBuf, source: UnknownRow },
     /// The bbolt file belongs to another application.
-    #[error("{} is a bbolt file but not an etcd database: bucket `{KEYS}` is missing; use a file written by `snapshot save`", .0.display())]
-    Foreign(PathBuf),
+    #[error("{} is a bbolt file but not an etcd database: bucket `{KEY_BUCKET}` is missing; use a file written by `snapshot save`", .0.display())]
+    NotEtcd(PathBuf),
     /// A copy of a Quorate member's `member/snap/db`.
     #[error("{} is a Quorate member's data file, not a snapshot: only `snapshot restore --skip-hash-check` reads it; use `snapshot save` for backups", .0.display())]
     DataFile(PathBuf),
     #[error("{} is corrupt: checksum mismatch; copy the original snapshot again", .0.display())]
-    Changed(PathBuf),
+    ChecksumMismatch(PathBuf),
     #[error("{} has no snapshot checksum; if it is a copy of a member's `db` file, pass --skip-hash-check", .0.display())]
-    Unchecked(PathBuf),
+    MissingChecksum(PathBuf),
 }
 
 /// An etcd database file and its metadata.
@@ -62,13 +53,13 @@ pub struct GoFile<S = File> {
     pub contents: BackendStateWithoutKeys,
     /// Whether to keep the keyless rows that `--bump-revision` writes. They are needed within an existing cluster, because every
     /// member has them and members compare KV hashes.
-    pub(crate) keeps_raises: bool,
+    pub(crate) keep_revision_bumps: bool,
 }
 
 impl GoFile {
     /// Opens the file and loads every bucket except the keys.
     pub fn open(path: &Path) -> Result<GoFile, GoFileError> {
-        let file = File::open(path).map_err(|source| GoFileError::Disk { path: path.to_owned(), source })?;
+        let file = File::open(path).map_err(|source| GoFileError::Io { path: path.to_owned(), source })?;
         GoFile::read(path, file)
     }
 }
@@ -76,131 +67,138 @@ impl GoFile {
 impl<S: ReadAt> GoFile<S> {
     /// Like [`GoFile::open`], but reads from `file`. `path` is used only in errors.
     pub fn read(path: &Path, file: S) -> Result<GoFile<S>, GoFileError> {
-        let bolt = |source| GoFileError::Bolt { path: path.to_owned(), source };
-        let file = BoltFile::open(file).map_err(bolt)?;
+        let bolt_error = |source| GoFileError::Bolt { path: path.to_owned(), source };
+        let file = BoltFile::open(file).map_err(bolt_error)?;
         let mut contents = BackendStateWithoutKeys::default();
         let mut keys = None;
         let mut buckets = file.rows(&file.root());
-        while let Some(named) = buckets.next().map_err(bolt)? {
-            let Value::Bucket(bucket) = named.value else { return Err(GoFileError::Foreign(path.to_owned())) };
-            if named.key == KEYS {
+        while let Some(bucket_row) = buckets.next().map_err(bolt_error)? {
+            let Value::Bucket(bucket) = bucket_row.value else { return Err(GoFileError::NotEtcd(path.to_owned())) };
+            if bucket_row.key == KEY_BUCKET {
                 keys = Some(bucket);
                 continue;
             }
-            let name = String::from_utf8_lossy(&named.key);
+            let name = String::from_utf8_lossy(&bucket_row.key);
             let mut rows = file.rows(&bucket);
-            while let Some(row) = rows.next().map_err(bolt)? {
-                let Value::Bytes(value) = row.value else { return Err(GoFileError::Foreign(path.to_owned())) };
-                let unknown = |source| GoFileError::Row { path: path.to_owned(), source };
-                contents.take(&name, &row.key, &value).map_err(unknown)?;
+            while let Some(row) = rows.next().map_err(bolt_error)? {
+                let Value::Bytes(value) = row.value else { return Err(GoFileError::NotEtcd(path.to_owned())) };
+                let row_error = |source| GoFileError::Row { path: path.to_owned(), source };
+                contents.load_row(&name, &row.key, &value).map_err(row_error)?;
             }
         }
-        let Some(keys) = keys else { return Err(GoFileError::Foreign(path.to_owned())) };
-        Ok(GoFile { path: path.to_owned(), file, keys, contents, keeps_raises: true })
+        let Some(keys) = keys else { return Err(GoFileError::NotEtcd(path.to_owned())) };
+        Ok(GoFile { path: path.to_owned(), file, keys, contents, keep_revision_bumps: true })
     }
 
     /// Streams the database as chunks of a Quorate snapshot. On an error, the iterator ends early and stores the error in
     /// `failure`.
-    pub fn pieces<'a>(&'a self, failed: &'a mut Option<GoFileError>) -> Result<impl Iterator<Item = Bytes> + 'a, GoFileError> {
-        let last = self.file.last(&self.keys).map_err(|source| self.damaged(source))?;
-        let newest = match last {
+    pub fn chunks<'a>(&'a self, failure: &'a mut Option<GoFileError>) -> Result<impl Iterator<Item = Bytes> + 'a, GoFileError> {
+        let last = self.file.last(&self.keys).map_err(|source| self.bolt_error(source))?;
+        let last_revision = match last {
             Some(crate::bolt::Row { key, value: Value::Bytes(value) }) => {
-                key_row(&key, value).map_err(|source| self.unknown(source))?.0.main
+                key_row(&key, value).map_err(|source| self.row_error(source))?.0.main
             }
             _ => 0,
         };
-        let mut small = self.head(newest).encode();
+        let mut first_chunk = self.head(last_revision).encode();
         let mut lease_row = Vec::new();
         for (&id, &terms) in &self.contents.leases {
             lease_row.clear();
             row::encode_lease(terms, &mut lease_row);
-            row::lease_frame(id, &lease_row, &mut small);
+            row::lease_frame(id, &lease_row, &mut first_chunk);
         }
-        let (mut rows, mut next, mut checksum) = (self.file.rows(&self.keys), Some(small), 0);
-        let mut raised = None;
+        let (mut rows, mut next, mut checksum) = (self.file.rows(&self.keys), Some(first_chunk), 0);
+        let mut last_bump = None;
         Ok(std::iter::from_fn(move || {
-            let mut piece = next.take()?;
-            while piece.len() < PIECE_BYTES {
-                let changed = rows.next().map_err(|source| self.damaged(source));
-                match changed.and_then(|changed| changed.map(|row| self.frame(row, &mut raised, &mut piece)).transpose()) {
+            let mut chunk = next.take()?;
+            while chunk.len() < CHUNK_BYTES {
+                let next_row = rows.next().map_err(|source| self.bolt_error(source));
+                match next_row
+                    .and_then(|next_row| next_row.map(|row| self.encode_frame(row, &mut last_bump, &mut chunk)).transpose())
+                {
                     Ok(Some(())) => {}
                     Ok(None) => {
-                        checksum = crc32c::crc32c_append(checksum, &piece);
-                        row::snapshot_end(checksum, &mut piece);
-                        return Some(piece.into());
+                        checksum = crc32c::crc32c_append(checksum, &chunk);
+                        row::snapshot_end(checksum, &mut chunk);
+                        return Some(chunk.into());
                     }
                     Err(error) => {
-                        *failed = Some(error);
+                        *failure = Some(error);
                         return None;
                     }
                 }
             }
-            checksum = crc32c::crc32c_append(checksum, &piece);
+            checksum = crc32c::crc32c_append(checksum, &chunk);
             next = Some(Vec::new());
-            Some(piece.into())
+            Some(chunk.into())
         }))
     }
 
-    fn head(&self, newest: i64) -> SnapshotHead {
-        self.contents.head(newest)
+    fn head(&self, last_revision: i64) -> SnapshotHead {
+        self.contents.head(last_revision)
     }
 
-    fn frame(&self, row: crate::bolt::Row, raised: &mut Option<KeyValue>, out: &mut Vec<u8>) -> Result<(), GoFileError> {
-        let Value::Bytes(value) = row.value else { return Err(GoFileError::Foreign(self.path.clone())) };
-        let (at, change): (Revision, _) = key_row(&row.key, value).map_err(|source| self.unknown(source))?;
-        if let Some(change) = change.or_else(|| self.keeps_raises.then(|| raise(at, raised))) {
+    fn encode_frame(
+        &self,
+        row: crate::bolt::Row,
+        last_bump: &mut Option<KeyValue>,
+        out: &mut Vec<u8>,
+    ) -> Result<(), GoFileError> {
+        let Value::Bytes(value) = row.value else { return Err(GoFileError::NotEtcd(self.path.clone())) };
+        let (revision, change): (Revision, _) = key_row(&row.key, value).map_err(|source| self.row_error(source))?;
+        if let Some(change) = change.or_else(|| self.keep_revision_bumps.then(|| revision_bump(revision, last_bump))) {
             let mut encoded = Vec::new();
             row::encode_change(&change, &mut encoded);
-            row::change_frame(at, &encoded, out);
+            row::change_frame(revision, &encoded, out);
         }
         Ok(())
     }
 
-    fn damaged(&self, source: BoltReadError) -> GoFileError {
+    fn bolt_error(&self, source: BoltReadError) -> GoFileError {
         GoFileError::Bolt { path: self.path.clone(), source }
     }
 
-    fn unknown(&self, source: UnknownRow) -> GoFileError {
+    fn row_error(&self, source: UnknownRow) -> GoFileError {
         GoFileError::Row { path: self.path.clone(), source }
     }
 }
 
 /// Represents a revision bump as a put of the empty key. Clients cannot request that key, and it encodes to a row with an empty
 /// value, as in Go etcd.
-fn raise(at: Revision, before: &mut Option<KeyValue>) -> KeyChange {
-    let first = KeyValue { create_revision: at.main, ..KeyValue::default() };
-    let last = before.take().unwrap_or(first);
-    let kv = KeyValue { mod_revision: at.main, version: last.version + 1, ..last };
-    *before = Some(kv.clone());
+fn revision_bump(revision: Revision, last_bump: &mut Option<KeyValue>) -> KeyChange {
+    let first = KeyValue { create_revision: revision.main, ..KeyValue::default() };
+    let last = last_bump.take().unwrap_or(first);
+    let kv = KeyValue { mod_revision: revision.main, version: last.version + 1, ..last };
+    *last_bump = Some(kv.clone());
     KeyChange::Put(kv)
 }
 
 /// Returns the SHA-256 of the file, excluding the trailing checksum. Unless `skip_hash_check` is set, that checksum must be
 /// present and match.
-pub(super) fn checksum(path: &Path, unchecked: bool) -> Result<[u8; 32], GoFileError> {
-    let disk = |source| GoFileError::Disk { path: path.to_owned(), source };
-    let mut file = File::open(path).map_err(disk)?;
-    let length = file.metadata().map_err(disk)?.len();
+pub(super) fn checksum(path: &Path, skip_hash_check: bool) -> Result<[u8; 32], GoFileError> {
+    let io_error = |source| GoFileError::Io { path: path.to_owned(), source };
+    let mut file = File::open(path).map_err(io_error)?;
+    let length = file.metadata().map_err(io_error)?.len();
     let has_checksum = length % SECTOR_BYTES == CHECKSUM_BYTES;
-    if !has_checksum && !unchecked {
-        return Err(GoFileError::Unchecked(path.to_owned()));
+    if !has_checksum && !skip_hash_check {
+        return Err(GoFileError::MissingChecksum(path.to_owned()));
     }
-    let mut left = if has_checksum { length - CHECKSUM_BYTES } else { length };
+    let mut remaining = if has_checksum { length - CHECKSUM_BYTES } else { length };
     let mut hash = Context::new(&SHA256);
-    let mut buffer = vec![0; PIECE_BYTES];
-    while left > 0 {
-        let part = &mut buffer[..usize::try_from(left).map_or(PIECE_BYTES, |left| left.min(PIECE_BYTES))];
-        file.read_exact(part).map_err(disk)?;
+    let mut buffer = vec![0; CHUNK_BYTES];
+    while remaining > 0 {
+        let part = &mut buffer[..usize::try_from(remaining).map_or(CHUNK_BYTES, |remaining| remaining.min(CHUNK_BYTES))];
+        file.read_exact(part).map_err(io_error)?;
         hash.update(part);
-        left -= part.len() as u64;
+        remaining -= part.len() as u64;
     }
-    let mut found = [0; CHECKSUM_BYTES as usize];
-    found.copy_from_slice(hash.finish().as_ref());
-    let mut expected = found;
-    if !unchecked {
-        file.read_exact(&mut expected).map_err(disk)?;
+    let mut actual = [0; CHECKSUM_BYTES as usize];
+    actual.copy_from_slice(hash.finish().as_ref());
+    let mut expected = actual;
+    if !skip_hash_check {
+        file.read_exact(&mut expected).map_err(io_error)?;
     }
-    if found == expected { Ok(found) } else { Err(GoFileError::Changed(path.to_owned())) }
+    if actual == expected { Ok(actual) } else { Err(GoFileError::ChecksumMismatch(path.to_owned())) }
 }
 
 #[cfg(test)]
@@ -208,11 +206,11 @@ mod tests {
     use super::*;
     use crate::bolt::Writer;
     use consensus::StateMachine;
-    use keyspace::{Answer, Keyspace, MemoryValues, Query};
+    use keyspace::{Keyspace, KeyspaceResponse, MemoryValues, Query};
 
     /// Builds the relevant parts of a five-key database restored `times` times by etcdutl 3.6.14 with `--bump-revision=1000000
     /// --mark-compacted`.
-    fn raised(times: i64) -> tempfile::NamedTempFile {
+    fn file_with_bumps(times: i64) -> tempfile::NamedTempFile {
         let file = tempfile::NamedTempFile::new().expect("create temp file");
         let mut writer = Writer::new(file.reopen().expect("reopen temp file")).expect("create writer");
         let mut put = |bucket: &str, rows: Vec<(Vec<u8>, Vec<u8>)>| {
@@ -243,32 +241,34 @@ mod tests {
         file
     }
 
-    fn machine(file: &GoFile) -> Keyspace<MemoryValues> {
-        let mut failed = None;
-        let machine = Keyspace::restore_into(MemoryValues::default(), &mut file.pieces(&mut failed).expect("read keys"));
-        assert!(failed.is_none(), "{failed:?}");
-        machine.expect("valid key history")
+    fn keyspace(file: &GoFile) -> Keyspace<MemoryValues> {
+        let mut failure = None;
+        let keyspace = Keyspace::restore_into(MemoryValues::default(), &mut file.chunks(&mut failure).expect("read keys"));
+        assert!(failure.is_none(), "{failure:?}");
+        keyspace.expect("valid key history")
     }
 
     #[test]
-    fn members_of_a_cluster_with_raised_revisions_have_gos_checksum() {
-        let file = raised(1);
+    fn hash_after_revision_bump_matches_go() {
+        let file = file_with_bumps(1);
         let mut file = GoFile::open(file.path()).expect("open database");
-        let Ok(Answer::HashKv(hash)) = machine(&file).read(Query::HashKv { revision: 0 }) else { panic!("expected a HashKv response") };
+        let Ok(KeyspaceResponse::HashKv(hash)) = keyspace(&file).read(Query::HashKv { revision: 0 }) else {
+            panic!("expected a HashKv response")
+        };
         // The values that etcd 3.5.16 and 3.6.14 return.
         assert_eq!((hash.hash, hash.compact_revision, hash.revision), (313_846_857, 1_000_006, 1_000_006));
         // A new cluster drops the revision bump row.
-        file.keeps_raises = false;
-        let status = machine(&file).status();
+        file.keep_revision_bumps = false;
+        let status = keyspace(&file).status();
         assert_eq!((status.keys, status.revision), (5, 1_000_006));
     }
 
     #[test]
-    fn a_revision_can_be_raised_more_than_once() {
-        let file = raised(3);
+    fn revision_can_be_bumped_repeatedly() {
+        let file = file_with_bumps(3);
         let file = GoFile::open(file.path()).expect("open database");
-        let mut machine = machine(&file);
-        while machine.sweep(100) {}
-        assert_eq!(machine.status().revision, 3_000_006);
+        let mut keyspace = keyspace(&file);
+        while keyspace.sweep(100) {}
+        assert_eq!(keyspace.status().revision, 3_000_006);
     }
 }

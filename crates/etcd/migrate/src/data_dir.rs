@@ -8,23 +8,23 @@ use etcd_storage::is_data_file;
 use etcd_storage::layout::{Contents, LayoutError, MEMBER};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
-use storage::Fault;
+use storage::DiskError;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum FolderContents {
+pub enum DirContents {
     /// The directory has no data, or does not exist.
-    Nothing,
+    Empty,
     /// Data of a Quorate member, possibly only partly initialized.
-    Ours,
+    Quorate,
     /// Unrelated files that do not conflict with a member's. Holds the name of one of them.
-    Others(String),
+    Unrelated(String),
     /// Another program's data, with a description such as "Go etcd data (member)".
     Foreign(String),
     Unreadable(String),
 }
 
 /// Directory entries that indicate foreign data, each with a description.
-const OTHERS: [(&str, &str); 5] = [
+const FOREIGN_ENTRIES: [(&str, &str); 5] = [
     (".restoring", "partially restored"),
     ("quorate-log", "WAL directory"),
     ("proxy", "Go etcd proxy"),
@@ -33,46 +33,46 @@ const OTHERS: [(&str, &str); 5] = [
 ];
 
 /// Directory entries that a Quorate member creates.
-const OURS: [&str; 9] = [MEMBER, "quorate", "births", "lock", "log", "data", "snapshot", "journal", "journal.old"];
+const MEMBER_ENTRIES: [&str; 9] = [MEMBER, "quorate", "births", "lock", "log", "data", "snapshot", "journal", "journal.old"];
 
 /// Classifies the contents of a directory.
-pub fn contents(folder: &Path) -> FolderContents {
-    let entries = match fs::read_dir(folder) {
+pub fn contents(dir: &Path) -> DirContents {
+    let entries = match fs::read_dir(dir) {
         Ok(entries) => entries,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return FolderContents::Nothing,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return DirContents::Empty,
         Err(error) if error.kind() == io::ErrorKind::NotADirectory => {
-            return FolderContents::Foreign("a file, not a directory".to_owned());
+            return DirContents::Foreign("a file, not a directory".to_owned());
         }
-        Err(error) => return FolderContents::Unreadable(error.to_string()),
+        Err(error) => return DirContents::Unreadable(error.to_string()),
     };
     let mut names: Vec<String> = entries.flatten().map(|entry| entry.file_name().to_string_lossy().into_owned()).collect();
     names.sort();
-    if let Some((name, whose)) = OTHERS.into_iter().find(|(name, _)| names.iter().any(|found| found == name)) {
-        return FolderContents::Foreign(format!("{whose} data ({name})"));
+    if let Some((name, owner)) = FOREIGN_ENTRIES.into_iter().find(|(name, _)| names.iter().any(|found| found == name)) {
+        return DirContents::Foreign(format!("{owner} data ({name})"));
     }
-    match inspect_data_dir(folder) {
+    match inspect_data_dir(dir) {
         Ok(Contents::Empty) => {}
-        Ok(Contents::GoEtcd) => return FolderContents::Foreign("Go etcd data (member)".to_owned()),
-        Ok(Contents::Current | Contents::Legacy | Contents::Migrating) | Err(_) => return FolderContents::Ours,
+        Ok(Contents::GoEtcd) => return DirContents::Foreign("Go etcd data (member)".to_owned()),
+        Ok(Contents::Current | Contents::Legacy | Contents::Migrating) | Err(_) => return DirContents::Quorate,
     }
     // A new file system contains `lost+found`.
-    match names.into_iter().find(|name| name != "lost+found" && !OURS.contains(&name.as_str())) {
-        Some(name) => FolderContents::Others(name),
-        None => FolderContents::Nothing,
+    match names.into_iter().find(|name| name != "lost+found" && !MEMBER_ENTRIES.contains(&name.as_str())) {
+        Some(name) => DirContents::Unrelated(name),
+        None => DirContents::Empty,
     }
 }
 
 /// Resolves `--wal-dir`. Returns `None` if it names the default location. That includes Go etcd's default, because tools pass it
 /// explicitly.
-pub fn log_folder(data_dir: &Path, wal_dir: &Path) -> Result<Option<PathBuf>, String> {
+pub fn resolve_wal_dir(data_dir: &Path, wal_dir: &Path) -> Result<Option<PathBuf>, String> {
     let wal_dir = std::path::absolute(wal_dir).map_err(|error| format!("--wal-dir={}: {error}", wal_dir.display()))?;
     let data = resolved(data_dir);
-    let Ok(within) = resolved(&wal_dir).strip_prefix(&data).map(Path::to_owned) else { return Ok(Some(wal_dir)) };
-    if ["", "log", "member/wal"].iter().any(|place| within == Path::new(place)) {
+    let Ok(relative) = resolved(&wal_dir).strip_prefix(&data).map(Path::to_owned) else { return Ok(Some(wal_dir)) };
+    if ["", "log", "member/wal"].iter().any(|default_path| relative == Path::new(default_path)) {
         return Ok(None);
     }
-    let first = within.iter().next().unwrap_or_default();
-    if OURS.into_iter().chain(OTHERS.map(|(name, _)| name)).any(|name| name == first) {
+    let first = relative.iter().next().unwrap_or_default();
+    if MEMBER_ENTRIES.into_iter().chain(FOREIGN_ENTRIES.map(|(name, _)| name)).any(|name| name == first) {
         let (wal_dir, data_dir) = (wal_dir.display(), data_dir.display());
         return Err(format!(
             "--wal-dir={wal_dir} conflicts with the member's files in {data_dir}; use a path outside the data directory"
@@ -115,7 +115,7 @@ pub fn inspect_data_dir(data_dir: &Path) -> Result<Contents, DataDirError> {
 }
 
 /// Deletes the output of unfinished conversions. The caller must hold the lock of the data directory.
-pub fn clear_staging(data_dir: &Path) -> Result<(), Fault> {
+pub fn clear_staging(data_dir: &Path) -> Result<(), DiskError> {
     [Staging::import(data_dir), Staging::export(data_dir)].iter().try_for_each(Staging::clear)
 }
 
@@ -124,43 +124,43 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_default_place_of_the_log_is_beside_the_data_however_it_is_written() {
+    fn default_wal_dir_is_recognized_in_any_spelling() {
         let root = tempfile::tempdir().expect("create temp dir");
         let data = root.path().join("m1");
         std::os::unix::fs::symlink(root.path(), root.path().join("link")).expect("create symlink");
-        let place = |wal: &str| log_folder(&data, &root.path().join(wal));
-        for beside in ["m1", "m1/", "m1/log", "m1/member/wal", "link/m1/member/wal"] {
-            assert_eq!(place(beside), Ok(None), "{beside}");
+        let resolve = |wal: &str| resolve_wal_dir(&data, &root.path().join(wal));
+        for default_path in ["m1", "m1/", "m1/log", "m1/member/wal", "link/m1/member/wal"] {
+            assert_eq!(resolve(default_path), Ok(None), "{default_path}");
         }
-        for apart in ["fast", "m10", "m1/fast", "link/fast/m1"] {
-            assert_eq!(place(apart), Ok(Some(root.path().join(apart))), "{apart}");
+        for separate in ["fast", "m10", "m1/fast", "link/fast/m1"] {
+            assert_eq!(resolve(separate), Ok(Some(root.path().join(separate))), "{separate}");
         }
-        for in_the_way in ["m1/data", "m1/log/m1", "m1/member/log", "m1/../m1/data", "fast/../m1/fast/../data"] {
-            assert!(place(in_the_way).is_err_and(|why| why.contains("conflicts with")), "{in_the_way}");
+        for conflicting in ["m1/data", "m1/log/m1", "m1/member/log", "m1/../m1/data", "fast/../m1/fast/../data"] {
+            assert!(resolve(conflicting).is_err_and(|error| error.contains("conflicts with")), "{conflicting}");
         }
     }
 
     #[test]
-    fn tells_whose_data_it_is() {
+    fn detects_the_owner_of_a_directory() {
         let root = tempfile::tempdir().expect("create temp dir");
         for (sub, names, expected) in [
-            ("absent", &[][..], FolderContents::Nothing),
-            ("fresh", &["lost+found"], FolderContents::Nothing),
-            ("ours", &["member/quorate"], FolderContents::Ours),
-            ("legacy", &["quorate", "log/1.log"], FolderContents::Ours),
-            ("never joined", &["member/lock"], FolderContents::Nothing),
-            ("begun", &["data/keyspace.data"], FolderContents::Ours),
-            ("etcd", &["member/snap/db"], FolderContents::Foreign("Go etcd data (member)".to_owned())),
-            ("log", &["log", "quorate-log"], FolderContents::Foreign("WAL directory data (quorate-log)".to_owned())),
-            ("zookeeper", &["version-2"], FolderContents::Foreign("ZooKeeper data (version-2)".to_owned())),
-            ("else", &["thesis.tex"], FolderContents::Others("thesis.tex".to_owned())),
+            ("absent", &[][..], DirContents::Empty),
+            ("fresh", &["lost+found"], DirContents::Empty),
+            ("ours", &["member/quorate"], DirContents::Quorate),
+            ("legacy", &["quorate", "log/1.log"], DirContents::Quorate),
+            ("never joined", &["member/lock"], DirContents::Empty),
+            ("begun", &["data/keyspace.data"], DirContents::Quorate),
+            ("etcd", &["member/snap/db"], DirContents::Foreign("Go etcd data (member)".to_owned())),
+            ("log", &["log", "quorate-log"], DirContents::Foreign("WAL directory data (quorate-log)".to_owned())),
+            ("zookeeper", &["version-2"], DirContents::Foreign("ZooKeeper data (version-2)".to_owned())),
+            ("else", &["thesis.tex"], DirContents::Unrelated("thesis.tex".to_owned())),
         ] {
-            let folder = root.path().join(sub);
+            let dir = root.path().join(sub);
             for name in names {
-                let path = folder.join(name);
+                let path = dir.join(name);
                 fs::create_dir_all(path.parent().unwrap()).and_then(|()| fs::write(&path, "")).unwrap();
             }
-            assert_eq!(contents(&folder), expected, "{sub}");
+            assert_eq!(contents(&dir), expected, "{sub}");
         }
     }
 }

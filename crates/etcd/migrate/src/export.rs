@@ -2,7 +2,7 @@
 
 use crate::bolt::Writer;
 use etcd_storage::{DataError, DataFileExportReader};
-use etcd_wire::backend::{EncodedBucket, KEYS, before_keys, behind_keys};
+use etcd_wire::backend::{EncodedBucket, KEY_BUCKET, after_keys, before_keys};
 use etcd_wire::v2_store::Membership;
 use keyspace::{SnapshotHead, etcd_row};
 use std::io::{self, Write};
@@ -16,10 +16,10 @@ pub enum ExportError {
     Data(#[from] DataError),
     /// Writing the file or spawning the export thread failed.
     #[error("cannot write the snapshot: {0}")]
-    Disk(#[from] io::Error),
+    Io(#[from] io::Error),
     /// The receiver of a streamed export read nothing within this timeout.
     #[error("the export was aborted, which happens if the receiver reads nothing for {} s", .0.as_secs())]
-    GivenUp(Duration),
+    Aborted(Duration),
 }
 
 /// The cluster's membership in the form that Go members receive.
@@ -33,19 +33,19 @@ pub fn cluster(head: &SnapshotHead) -> Membership {
 }
 
 /// Writes all buckets row by row. The caller must finish the returned writer.
-pub fn write_moment<W: Write>(moment: &mut DataFileExportReader, mut writer: Writer<W>) -> Result<Writer<W>, ExportError> {
-    for bucket in before_keys(moment.head()) {
+pub fn write_database<W: Write>(reader: &mut DataFileExportReader, mut writer: Writer<W>) -> Result<Writer<W>, ExportError> {
+    for bucket in before_keys(reader.head()) {
         write_bucket(&mut writer, &bucket)?;
     }
-    writer.bucket(KEYS.as_bytes())?;
+    writer.bucket(KEY_BUCKET.as_bytes())?;
     let mut row = Vec::new();
-    while let Some((at, change)) = moment.next_change()? {
+    while let Some((revision, change)) = reader.next_change()? {
         row.clear();
-        let length = etcd_row(at, &change, &mut row);
+        let length = etcd_row(revision, &change, &mut row);
         let (key, value) = row.split_at(length);
         writer.put(key, value)?;
     }
-    for bucket in behind_keys(moment.head(), &moment.leases()?) {
+    for bucket in after_keys(reader.head(), &reader.leases()?) {
         write_bucket(&mut writer, &bucket)?;
     }
     Ok(writer)

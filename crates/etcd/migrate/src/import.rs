@@ -23,9 +23,9 @@ pub use error::ImportError;
 
 use crate::backend::{GoFile, GoFileError};
 use crate::staging::{self, Staging};
-use consensus::{Append, Entry, EntryKind, Persist, Position, Promise, StateMachine, Ticket};
+use consensus::{Append, Entry, EntryKind, HardState, Persist, Position, StateMachine, Ticket};
 use etcd_storage::layout::{Layout, MEMBER};
-use etcd_storage::{BIRTHS, BlankOrKeyspaceFolder, DataFileCacheSizes, MARKER, open_keyspace};
+use etcd_storage::{BIRTHS, DataFileCacheSizes, MARKER, OpenOutcome, open_keyspace};
 use etcd_wire::backend::BackendStateWithoutKeys;
 use etcd_wire::codec;
 use etcd_wire::version::{UnsupportedVersion, check_supported};
@@ -33,7 +33,7 @@ use keyspace::Command;
 use std::fs::{File, TryLockError};
 use std::io;
 use std::path::Path;
-use storage::{Disk, Fault, FileLock, Identity, LogOptions};
+use storage::{Disk, DiskError, FileLock, Identity, LogOptions};
 use tracing::info;
 use wal::GoLogSummary;
 
@@ -42,7 +42,7 @@ const LEGACY_MARKER: &str = ".importing/new/quorate";
 const LEGACY_PARTS: [&str; 3] = ["log", "data", "lock"];
 
 /// Number of applied entries to import for lagging followers (etcd: SnapshotCatchUpEntries).
-const ENTRIES_KEPT: u64 = 5000;
+const CATCH_UP_ENTRIES: u64 = 5000;
 /// Target size of one WAL write.
 const BATCH_BYTES: usize = 8 << 20;
 
@@ -53,7 +53,7 @@ pub(crate) fn is_interrupted(data_dir: &Path) -> bool {
 }
 
 /// Completes an interrupted import.
-pub fn resume(data_dir: &Path) -> Result<(), Fault> {
+pub fn resume(data_dir: &Path) -> Result<(), DiskError> {
     let staging = Staging::import(data_dir);
     if staging.is_interrupted() {
         staging.finish()?;
@@ -65,29 +65,29 @@ pub fn resume(data_dir: &Path) -> Result<(), Fault> {
 }
 
 /// Imports the data of the Go member in the data directory.
-pub fn take_over(data_dir: &Path, wal_dir: Option<&Path>) -> Result<(), ImportError> {
+pub fn import_data_dir(data_dir: &Path, wal_dir: Option<&Path>) -> Result<(), ImportError> {
     if wal_dir.is_some() || !data_dir.join(MEMBER).join("wal").is_dir() {
-        return Err(ImportError::LogApart(data_dir.to_owned()));
+        return Err(ImportError::SeparateWalDir(data_dir.to_owned()));
     }
-    let _locked = lock(data_dir)?;
+    let _lock = lock(data_dir)?;
     if data_dir.join(LEGACY_MARKER).is_file() {
         LEGACY_PARTS.iter().try_for_each(|name| staging::remove(&data_dir.join(name)))?;
     }
     let staging = Staging::import(data_dir);
     staging.clear()?;
     info!("importing Go etcd data from {}", data_dir.display());
-    let made = make(data_dir);
-    if made.is_err() {
+    let result = build_member(data_dir);
+    if result.is_err() {
         staging.clear()?;
     }
-    let (identity, applied, last) = made?;
+    let (identity, applied, last) = result?;
     // `quorate to-etcd` leaves this file in `member`, or beside it in earlier releases.
-    for births in [data_dir.join(BIRTHS), data_dir.join(MEMBER).join(BIRTHS)] {
-        staging::copy(&births, &staging.path.join(MEMBER).join(BIRTHS))?;
+    for dir_ids in [data_dir.join(BIRTHS), data_dir.join(MEMBER).join(BIRTHS)] {
+        staging::copy(&dir_ids, &staging.path.join(MEMBER).join(BIRTHS))?;
     }
-    let aside = staging.commit()?;
+    let backup = staging.commit()?;
     staging::remove(&data_dir.join(BIRTHS))?;
-    info!("imported {identity}: applied entry {applied}, last entry {last}; Go etcd's files are kept in {}", aside.display());
+    info!("imported {identity}: applied entry {applied}, last entry {last}; Go etcd's files are kept in {}", backup.display());
     Ok(())
 }
 
@@ -112,31 +112,31 @@ fn check_data_version(data_dir: &Path, version: &str) -> Result<(), UnsupportedV
 }
 
 /// Locks the database file. This fails if Go etcd is running, and prevents it from starting during the import.
-fn lock(folder: &Path) -> Result<FileLock, ImportError> {
-    let path = folder.join(MEMBER).join("snap/db");
-    match FileLock::exclusive(File::open(&path).map_err(disk("open", &path))?) {
+fn lock(data_dir: &Path) -> Result<FileLock, ImportError> {
+    let path = data_dir.join(MEMBER).join("snap/db");
+    match FileLock::exclusive(File::open(&path).map_err(io_error("open", &path))?) {
         Ok(locked) => Ok(locked),
-        Err(TryLockError::WouldBlock) => Err(ImportError::Running(folder.to_owned())),
-        Err(TryLockError::Error(source)) => Err(disk("lock", &path)(source)),
+        Err(TryLockError::WouldBlock) => Err(ImportError::Running(data_dir.to_owned())),
+        Err(TryLockError::Error(source)) => Err(io_error("lock", &path)(source)),
     }
 }
 
 /// Durably builds the new member in the staging directory. Returns its identity, last applied entry and last log entry.
-fn make(folder: &Path) -> Result<(Identity, Position, Position), ImportError> {
-    let unfit = |what: String| ImportError::Unfit { folder: folder.to_owned(), what };
-    let go = folder.join(MEMBER);
-    let mut keys = GoFile::open(&go.join("snap/db"))?;
-    let contents = &mut keys.contents;
-    check_version(folder, contents)?;
-    let log = GoLogSummary::read(&go.join("wal"))?;
-    if contents.downgrades {
-        return Err(unfit(
+fn build_member(data_dir: &Path) -> Result<(Identity, Position, Position), ImportError> {
+    let incompatible = |detail: String| ImportError::Incompatible { dir: data_dir.to_owned(), detail };
+    let member_dir = data_dir.join(MEMBER);
+    let mut db = GoFile::open(&member_dir.join("snap/db"))?;
+    let contents = &mut db.contents;
+    check_version(data_dir, contents)?;
+    let log = GoLogSummary::read(&member_dir.join("wal"))?;
+    if contents.is_downgrading {
+        return Err(incompatible(
             "a cluster downgrade is in progress; cancel it first with `etcdctl downgrade cancel`".to_owned(),
         ));
     }
     let index = contents.applied.index;
     let applied = log.position(index).ok_or_else(|| {
-        unfit(format!(
+        incompatible(format!(
             "the database is at index {index}, but the WAL contains entries {} to {}",
             log.base().index + 1,
             log.last()
@@ -144,35 +144,38 @@ fn make(folder: &Path) -> Result<(Identity, Position, Position), ImportError> {
     })?;
     // etcd 3.4 stores no term, and updates the index only when keys change, so leases and members may be newer than the index.
     // Replaying those commands is idempotent.
-    let is_exact = contents.applied.epoch != 0 && (contents.applied == applied || !holds_only_members(&log, index)?);
+    let is_exact = contents.applied.epoch != 0 && (contents.applied == applied || !has_only_bootstrap_entries(&log, index)?);
     if is_exact && contents.applied != applied {
-        return Err(unfit(format!("the database is at entry {}, but the WAL has entry {applied} at that index", contents.applied)));
+        return Err(incompatible(format!(
+            "the database is at entry {}, but the WAL has entry {applied} at that index",
+            contents.applied
+        )));
     }
     contents.applied = applied;
-    membership::complete(contents, &go.join("snap"), &log, is_exact)?;
+    membership::reconstruct(contents, &member_dir.join("snap"), &log, is_exact)?;
 
-    let new = Layout::current(&Staging::import(folder).path).disk(Disk::private);
-    let opened = open_keyspace(new, LogOptions::default(), DataFileCacheSizes::default())?;
-    let BlankOrKeyspaceFolder::Blank(blank) = opened else { panic!("a new directory must be blank") };
+    let target = Layout::current(&Staging::import(data_dir).path).disk(Disk::private);
+    let opened = open_keyspace(target, LogOptions::default(), DataFileCacheSizes::default())?;
+    let OpenOutcome::Blank(blank) = opened else { panic!("a new directory must be blank") };
     let identity = Identity::of(log.cluster, log.member);
-    let first = index.saturating_sub(ENTRIES_KEPT).max(beginning(&log)?.index);
+    let first = index.saturating_sub(CATCH_UP_ENTRIES).max(replay_base(&log)?.index);
     let base = log.position(first).expect("the log has all entries after its base");
     // The real commit index is written later, once the entries it covers are in the WAL.
-    let promise = Promise { committed: first, ..log.promise };
-    let mut failed = None;
-    let mut pieces = keys.pieces(&mut failed)?;
-    let made = blank.take_over_keyspace(identity, promise, &mut pieces, base, DataFileCacheSizes::default());
-    drop(pieces);
-    failed.map_or(Ok(()), Err)?;
-    let (machine, mut new) = made?;
+    let hard_state = HardState { committed: first, ..log.hard_state };
+    let mut failure = None;
+    let mut chunks = db.chunks(&mut failure)?;
+    let result = blank.import_keyspace(identity, hard_state, &mut chunks, base, DataFileCacheSizes::default());
+    drop(chunks);
+    failure.map_or(Ok(()), Err)?;
+    let (machine, mut target) = result?;
     assert_eq!(machine.applied(), applied, "the imported keyspace must be at the applied entry");
 
     let mut batch: Vec<Entry> = Vec::new();
     let mut bytes = 0;
     let mut after = base;
-    let mut write = |entries: Vec<Entry>, promise: Option<Promise>| -> Result<(), ImportError> {
+    let mut write = |entries: Vec<Entry>, hard_state: Option<HardState>| -> Result<(), ImportError> {
         let last = entries.last().map_or(after, |last| last.position);
-        new.write(&[Persist { ticket: Ticket(0), promise, append: Some(Append { after, entries }) }])?;
+        target.write(&[Persist { ticket: Ticket(0), promise: hard_state, append: Some(Append { after, entries }) }])?;
         after = last;
         Ok(())
     };
@@ -180,10 +183,10 @@ fn make(folder: &Path) -> Result<(Identity, Position, Position), ImportError> {
         log.entries(first + 1..=log.last(), |entry| {
             if entry.position.index > index {
                 // An unapplied entry must be decodable, because a member cannot skip an entry that its peers apply.
-                let decoded =
-                    codec::decode(&entry).map_err(|why| unfit(format!("cannot decode WAL entry {}: {why}", entry.position)))?;
+                let decoded = codec::decode(&entry)
+                    .map_err(|error| incompatible(format!("cannot decode WAL entry {}: {error}", entry.position)))?;
                 if let Some(Command::ClusterVersion(version)) = &decoded.command {
-                    check_data_version(folder, version)?;
+                    check_data_version(data_dir, version)?;
                 }
             }
             bytes += entry.data.len();
@@ -195,37 +198,37 @@ fn make(folder: &Path) -> Result<(Identity, Position, Position), ImportError> {
             Ok(())
         })?;
     }
-    write(batch, Some(Promise { committed: log.promise.committed.max(index), ..log.promise }))?;
-    let last = new.last();
-    new.close()?;
+    write(batch, Some(HardState { committed: log.hard_state.committed.max(index), ..log.hard_state }))?;
+    let last = target.last();
+    target.close()?;
     Ok((identity, applied, last))
 }
 
 /// Returns the position after which the log records every change. In a restored cluster, keys predate the first command: the log
 /// starts with membership entries, followed by a snapshot record. Members that join later need a snapshot to receive those keys.
-fn beginning(log: &GoLogSummary) -> Result<Position, ImportError> {
+fn replay_base(log: &GoLogSummary) -> Result<Position, ImportError> {
     let first = log.snapshots.first().copied().filter(|first| log.position(first.index) == Some(*first));
     match first {
-        Some(restored) if holds_only_members(log, restored.index)? => Ok(restored),
+        Some(restored) if has_only_bootstrap_entries(log, restored.index)? => Ok(restored),
         _ => Ok(log.base()),
     }
 }
 
 /// Whether the log up to `index` contains only the bootstrap membership entries. This is the case after a restore by etcdctl 3.4,
 /// which leaves the term written by etcd 3.5 in the database.
-fn holds_only_members(log: &GoLogSummary, index: u64) -> Result<bool, ImportError> {
+fn has_only_bootstrap_entries(log: &GoLogSummary, index: u64) -> Result<bool, ImportError> {
     if log.base() != Position::ZERO {
         return Ok(false);
     }
-    let mut only = true;
+    let mut all_bootstrap = true;
     log.entries(1..=index, |entry| {
-        only &= entry.position.epoch == 1 && entry.kind == EntryKind::Configuration;
+        all_bootstrap &= entry.position.epoch == 1 && entry.kind == EntryKind::Configuration;
         Ok::<_, ImportError>(())
     })?;
-    Ok(only)
+    Ok(all_bootstrap)
 }
 
-fn disk(what: &'static str, path: &Path) -> impl FnOnce(io::Error) -> ImportError {
+fn io_error(detail: &'static str, path: &Path) -> impl FnOnce(io::Error) -> ImportError {
     let path = path.to_owned();
-    move |source| ImportError::Disk { what, path, source }
+    move |source| ImportError::Io { detail, path, source }
 }

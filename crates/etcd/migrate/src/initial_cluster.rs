@@ -16,7 +16,7 @@ pub fn check_member(cluster: &[MemberSpec], name: &str, advertised: &[Url]) -> R
         names.sort_unstable();
         return Err(NotInCluster(format!("it lists {}, but --name is {name}", names.join(", "))));
     };
-    if !are_same(&member.peer_urls, advertised) {
+    if !urls_match(&member.peer_urls, advertised) {
         let join = |urls: &[Url]| urls.iter().map(Url::as_str).collect::<Vec<_>>().join(",");
         let (listed, advertised) = (join(&member.peer_urls), join(advertised));
         return Err(NotInCluster(format!("it lists {name}={listed}, but --initial-advertise-peer-urls is {advertised}")));
@@ -27,24 +27,24 @@ pub fn check_member(cluster: &[MemberSpec], name: &str, advertised: &[Url]) -> R
 /// Whether both lists are equally long, and each URL has a match with the same scheme, the same port and a common address. etcd
 /// compares them this way: `localhost` matches `127.0.0.1`, and `[::1]` matches `[0:0:0:0:0:0:0:1]`. Host names that differ only in
 /// case or in a trailing dot match, even if they do not resolve.
-pub fn are_same(one: &[Url], other: &[Url]) -> bool {
-    one.len() == other.len() && one.iter().all(|url| other.contains(url) || other.iter().any(|other| is_same(url, other)))
+pub fn urls_match(one: &[Url], other: &[Url]) -> bool {
+    one.len() == other.len() && one.iter().all(|url| other.contains(url) || other.iter().any(|other| url_matches(url, other)))
 }
 
 /// Returns the first host name that does not currently resolve.
-pub fn unknown_host<'a>(urls: impl IntoIterator<Item = &'a Url>) -> Option<&'a str> {
+pub fn unresolved_host<'a>(urls: impl IntoIterator<Item = &'a Url>) -> Option<&'a str> {
     urls.into_iter().find(|url| addresses(url).is_empty()).and_then(|url| match url.address() {
         Address::Tcp { host, .. } => Some(host.as_str()),
         Address::Unix(_) => None,
     })
 }
 
-fn is_same(one: &Url, other: &Url) -> bool {
-    let is_same_place = || {
-        let other_at = addresses(other);
-        addresses(one).iter().any(|address| other_at.contains(address))
+fn url_matches(one: &Url, other: &Url) -> bool {
+    let shares_address = || {
+        let other_addresses = addresses(other);
+        addresses(one).iter().any(|address| other_addresses.contains(address))
     };
-    one.is_secure() == other.is_secure() && (is_same_name(one, other) || is_same_place())
+    one.is_secure() == other.is_secure() && (is_same_name(one, other) || shares_address())
 }
 
 fn is_same_name(one: &Url, other: &Url) -> bool {
@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_otherwise_is_the_same() {
+    fn equivalent_urls_match() {
         let urls = |text: &str| Url::parse_list(text).unwrap();
         for (one, other, same) in [
             ("http://127.0.0.1:1,http://127.0.0.2:2", "http://127.0.0.2:2,http://127.0.0.1:1", true),
@@ -83,7 +83,7 @@ mod tests {
             ("http://nobody.invalid:1", "http://nobody.invalid:2", false),
             ("http://nobody.invalid:1", "http://another.invalid:1", false),
         ] {
-            assert_eq!(are_same(&urls(one), &urls(other)), same, "{one} and {other}");
+            assert_eq!(urls_match(&urls(one), &urls(other)), same, "{one} and {other}");
         }
     }
 }

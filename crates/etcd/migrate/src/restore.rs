@@ -22,29 +22,29 @@ mod report;
 mod scratch;
 
 pub use error::RestoreError;
-pub use report::{InputFolderSummary, RestoreReport, RestoredFrom};
+pub use report::{InputDirSummary, RestoreReport, RestoredFrom};
 
 use crate::backend::{GoFile, GoFileError, checksum};
 use crate::initial_cluster::check_member;
 use bytes::Bytes;
-use consensus::{NodeId, Position, Promise, StateMachine};
+use consensus::{HardState, NodeId, Position, StateMachine};
 use etcd_storage::layout::Layout;
 use etcd_storage::{
-    BirthsFile, BlankOrKeyspaceFolder, DataError, DataFileCacheSizes, Folders, Machine, OpenError, OpenedMemberFolder,
-    ReceiveError, duplicate, duplicate_data_file, duplicate_without_log, is_data_file, is_log_folder, open_keyspace,
+    DataError, DataFileCacheSizes, DirIdsFile, Machine, MemberDirs, OpenError, OpenOutcome, OpenedMemberDir, ReceiveError,
+    duplicate, duplicate_data_file, duplicate_without_log, is_data_file, is_wal_dir, open_keyspace,
 };
 use etcd_wire::bootstrap::{Bootstrap, FIRST_TERM, MemberSpec, bootstrap};
 use etcd_wire::codec;
 use etcd_wire::url::Url;
 use keyspace::{Member, ValueStore};
-use scratch::RestoreStagingFolder;
+use scratch::RestoreStagingDir;
 use std::path::{Path, PathBuf};
 use storage::{Disk, Identity, LogOptions};
 
 /// Size of one WAL read, and the amount of buffered changes that triggers a flush.
 const BATCH_BYTES: usize = 8 << 20;
 /// Amount of compaction work between two checks of the flush threshold.
-const SWEEP: usize = 10_000;
+const SWEEP_BATCH: usize = 10_000;
 
 #[derive(Debug)]
 pub struct RestoreOptions {
@@ -57,7 +57,7 @@ pub struct RestoreOptions {
     /// The member to create.
     pub member: RestoreTarget,
     /// Amount to add to the revision. If set, the history is compacted at the new revision.
-    pub skip_revisions: Option<i64>,
+    pub bump_revision: Option<i64>,
 }
 
 /// The member that a restore creates. The fields are named after etcd's flags.
@@ -78,36 +78,36 @@ pub struct RestoreTarget {
 }
 
 /// Creates a member of a new cluster. The inputs are not modified.
-pub fn restore(order: &RestoreOptions) -> Result<RestoreReport, RestoreError> {
+pub fn restore(options: &RestoreOptions) -> Result<RestoreReport, RestoreError> {
     // Fail fast on a wrong name, before copying anything.
-    check_member(&order.member.initial_cluster, &order.member.name, &order.member.initial_advertise_peer_urls)?;
-    let scratch = RestoreStagingFolder::within(&order.member.data_dir)?;
-    let RecoveredState { mut machine, origin, from } = match &order.copies[..] {
-        [file] if file.is_file() => RecoveredState::of_snapshot(file, order.skip_hash_check, &scratch)?,
-        copies => RecoveredState::of_copies(copies, order.without_logs, &scratch)?,
+    check_member(&options.member.initial_cluster, &options.member.name, &options.member.initial_advertise_peer_urls)?;
+    let scratch = RestoreStagingDir::create_in(&options.member.data_dir)?;
+    let RecoveredState { mut machine, origin, from } = match &options.copies[..] {
+        [file] if file.is_file() => RecoveredState::from_snapshot(file, options.skip_hash_check, &scratch)?,
+        copies => RecoveredState::from_copies(copies, options.without_logs, &scratch)?,
     };
-    if let Some(by) = order.skip_revisions {
-        machine.skip_revisions(by).map_err(|_| RestoreError::Revisions(by))?;
+    if let Some(amount) = options.bump_revision {
+        machine.bump_revision(amount).map_err(|_| RestoreError::RevisionOverflow(amount))?;
     }
-    while machine.sweep(SWEEP) {
-        flush_if_much(&mut machine)?;
+    while machine.sweep(SWEEP_BATCH) {
+        flush_if_needed(&mut machine)?;
     }
 
-    let bootstrap = bootstrap(&order.member.initial_cluster, &token(&order.member, &origin, order.skip_revisions));
-    let me = bootstrap.ids[&order.member.name];
-    let beginning = Position::new(FIRST_TERM, bootstrap.entries.len() as u64);
-    machine.refound(beginning, members(&order.member.initial_cluster, &bootstrap));
+    let bootstrap = bootstrap(&options.member.initial_cluster, &token(&options.member, &origin, options.bump_revision));
+    let member_id = bootstrap.ids[&options.member.name];
+    let base = Position::new(FIRST_TERM, bootstrap.entries.len() as u64);
+    machine.rebootstrap(base, members(&options.member.initial_cluster, &bootstrap));
     flush(&mut machine)?;
 
-    let identity = Identity::of(bootstrap.cluster_id, me);
+    let identity = Identity::of(bootstrap.cluster_id, member_id);
     let mut stream = machine.values().file().stream()?;
-    let new = make(&scratch.new_folder(), identity, bootstrap.promise, || stream.next_chunk(BATCH_BYTES))??;
-    let status = new.status();
-    let hash = match new.read(keyspace::Query::HashKv { revision: 0 }) {
-        Ok(keyspace::Answer::HashKv(hash)) => hash.hash,
+    let restored = create_from_chunks(&scratch.output_dir(), identity, bootstrap.hard_state, || stream.next_chunk(BATCH_BYTES))??;
+    let status = restored.status();
+    let hash = match restored.read(keyspace::Query::HashKv { revision: 0 }) {
+        Ok(keyspace::KeyspaceResponse::HashKv(hash)) => hash.hash,
         other => panic!("expected a HashKv response, got {other:?}"),
     };
-    drop(new);
+    drop(restored);
     scratch.finish()?;
     Ok(RestoreReport { from, identity, keys: status.keys, revision: status.revision, hash })
 }
@@ -121,50 +121,51 @@ struct RecoveredState {
 }
 
 impl RecoveredState {
-    fn of_copies(copies: &[PathBuf], without_logs: bool, scratch: &RestoreStagingFolder) -> Result<RecoveredState, RestoreError> {
+    fn from_copies(copies: &[PathBuf], without_logs: bool, scratch: &RestoreStagingDir) -> Result<RecoveredState, RestoreError> {
         if let Some(file) = copies.iter().find(|copy| copy.is_file()) {
-            return Err(RestoreError::Mixed(file.clone()));
+            return Err(RestoreError::MixedInputs(file.clone()));
         }
-        let (found, taken, store) = furthest(copies, without_logs, scratch)?;
-        let OpenedMemberFolder { recovered, log, mut machine, .. } = store;
-        catch_up(&mut machine, &log.reader(), recovered.last, &found[taken].copy)?;
+        let (summaries, selected, store) = open_most_recent(copies, without_logs, scratch)?;
+        let OpenedMemberDir { recovered, log, mut machine, .. } = store;
+        catch_up(&mut machine, &log.reader(), recovered.last, &summaries[selected].path)?;
         let voters = machine.members().filter(|member| !member.is_learner).map(|member| NodeId(member.id)).collect();
-        let InputFolderSummary { identity, last, .. } = found[taken];
+        let InputDirSummary { identity, last, .. } = summaries[selected];
         let origin = format!("cluster {:x} after entry {last}", identity.cluster());
-        Ok(RecoveredState { machine, origin, from: RestoredFrom::Copies { found, taken, voters } })
+        Ok(RecoveredState { machine, origin, from: RestoredFrom::Copies { summaries, selected, voters } })
     }
 
-    fn of_snapshot(path: &Path, skip_hash_check: bool, scratch: &RestoreStagingFolder) -> Result<RecoveredState, RestoreError> {
+    fn from_snapshot(path: &Path, skip_hash_check: bool, scratch: &RestoreStagingDir) -> Result<RecoveredState, RestoreError> {
         if is_data_file(path) {
-            return RecoveredState::of_data_file(path, skip_hash_check, scratch);
+            return RecoveredState::from_data_file(path, skip_hash_check, scratch);
         }
         let mut file = GoFile::open(path)?;
-        file.keeps_raises = false;
+        file.keep_revision_bumps = false;
         let sha256 = checksum(path, skip_hash_check)?;
-        let mut failed = None;
-        let mut pieces = file.pieces(&mut failed)?;
+        let mut failure = None;
+        let mut chunks = file.chunks(&mut failure)?;
         // The identity is arbitrary, because this temporary store is deleted after the restore.
         let identity = Identity::of(0, NodeId(1));
-        let made = make(&scratch.path("0"), identity, Promise::default(), || Ok::<_, GoFileError>(pieces.next()))?;
-        drop(pieces);
-        let machine = match (failed, made) {
-            (Some(why), _) => return Err(why.into()),
-            (None, Err(ReceiveError::Restore(why))) => {
-                return Err(RestoreError::Senseless { path: path.to_owned(), expected: why.expected });
+        let result =
+            create_from_chunks(&scratch.path("0"), identity, HardState::default(), || Ok::<_, GoFileError>(chunks.next()))?;
+        drop(chunks);
+        let machine = match (failure, result) {
+            (Some(error), _) => return Err(error.into()),
+            (None, Err(ReceiveError::Restore(error))) => {
+                return Err(RestoreError::InconsistentSnapshot { path: path.to_owned(), expected: error.expected });
             }
-            (None, made) => made?,
+            (None, result) => result?,
         };
-        let digits: String = sha256.iter().map(|byte| format!("{byte:02x}")).collect();
+        let hex: String = sha256.iter().map(|byte| format!("{byte:02x}")).collect();
         let from = RestoredFrom::Snapshot { path: path.to_owned() };
-        Ok(RecoveredState { machine, origin: format!("a snapshot with the checksum {digits}"), from })
+        Ok(RecoveredState { machine, origin: format!("a snapshot with the checksum {hex}"), from })
     }
 
     /// Loads a copy of a Quorate member's `member/snap/db`. As with Go etcd, this requires `--skip-hash-check`.
-    fn of_data_file(path: &Path, skip_hash_check: bool, scratch: &RestoreStagingFolder) -> Result<RecoveredState, RestoreError> {
+    fn from_data_file(path: &Path, skip_hash_check: bool, scratch: &RestoreStagingDir) -> Result<RecoveredState, RestoreError> {
         let sha256 = checksum(path, skip_hash_check)?;
         let loaded = duplicate_data_file(path, &scratch.path("0"))
-            .map_err(|why| RestoreError::DataFile(path.to_owned(), Box::new(why)))?;
-        let machine = loaded.ok_or_else(|| RestoreError::Nobody(path.to_owned()))?;
+            .map_err(|error| RestoreError::DataFile(path.to_owned(), Box::new(error)))?;
+        let machine = loaded.ok_or_else(|| RestoreError::NoMember(path.to_owned()))?;
         Ok(RecoveredState {
             machine,
             origin: format!("a data file with the checksum {sha256:02x?}"),
@@ -173,55 +174,55 @@ impl RecoveredState {
     }
 }
 
-fn open(folders: impl Into<Folders>) -> Result<BlankOrKeyspaceFolder, OpenError> {
-    open_keyspace(folders, LogOptions::default(), DataFileCacheSizes::default())
+fn open(dirs: impl Into<MemberDirs>) -> Result<OpenOutcome, OpenError> {
+    open_keyspace(dirs, LogOptions::default(), DataFileCacheSizes::default())
 }
 
 /// Opens all copies. Returns their summaries, and the index and open store of the one with the most recent log.
-fn furthest(
+fn open_most_recent(
     copies: &[PathBuf],
     without_logs: bool,
-    scratch: &RestoreStagingFolder,
-) -> Result<(Vec<InputFolderSummary>, usize, OpenedMemberFolder), RestoreError> {
-    let (logs, copies): (Vec<PathBuf>, Vec<PathBuf>) = copies.iter().cloned().partition(|copy| is_log_folder(copy));
-    let mut found: Vec<InputFolderSummary> = Vec::new();
-    let mut best: Option<(usize, OpenedMemberFolder)> = None;
-    for (number, copy) in copies.iter().enumerate() {
-        let to = scratch.path(&number.to_string());
-        let (folders, without_log) = match duplicate(copy, &logs, &to) {
-            Err(OpenError::LogLeftOut { .. }) if without_logs => {
-                scratch.remove(&number.to_string())?;
+    scratch: &RestoreStagingDir,
+) -> Result<(Vec<InputDirSummary>, usize, OpenedMemberDir), RestoreError> {
+    let (logs, copies): (Vec<PathBuf>, Vec<PathBuf>) = copies.iter().cloned().partition(|copy| is_wal_dir(copy));
+    let mut summaries: Vec<InputDirSummary> = Vec::new();
+    let mut best: Option<(usize, OpenedMemberDir)> = None;
+    for (index, copy) in copies.iter().enumerate() {
+        let to = scratch.path(&index.to_string());
+        let (dirs, without_log) = match duplicate(copy, &logs, &to) {
+            Err(OpenError::WalCopyMissing { .. }) if without_logs => {
+                scratch.remove(&index.to_string())?;
                 (duplicate_without_log(copy, &to), true)
             }
-            folders => (folders, false),
+            dirs => (dirs, false),
         };
-        let folders = folders.map_err(RestoreError::Copy)?;
-        let births = BirthsFile::read(&folders.data).map_err(RestoreError::Copy)?.unwrap_or_default();
-        let BlankOrKeyspaceFolder::Member(store) = open(folders).map_err(RestoreError::Copy)? else {
-            return Err(RestoreError::Nobody(copy.clone()));
+        let dirs = dirs.map_err(RestoreError::Copy)?;
+        let dir_ids = DirIdsFile::read(&dirs.data).map_err(RestoreError::Copy)?.unwrap_or_default();
+        let OpenOutcome::Member(store) = open(dirs).map_err(RestoreError::Copy)? else {
+            return Err(RestoreError::NoMember(copy.clone()));
         };
-        let this =
-            InputFolderSummary { copy: copy.clone(), identity: store.identity, last: store.log.last(), births, without_log };
-        if let Some(other) = found.iter().find(|other| other.identity.cluster() != this.identity.cluster()) {
-            return Err(RestoreError::Clusters(Box::new(this), Box::new(other.clone())));
+        let summary =
+            InputDirSummary { path: copy.clone(), identity: store.identity, last: store.log.last(), dir_ids, without_log };
+        if let Some(other) = summaries.iter().find(|other| other.identity.cluster() != summary.identity.cluster()) {
+            return Err(RestoreError::ClusterMismatch(Box::new(summary), Box::new(other.clone())));
         }
-        for other in &found {
-            let differ = |difference| RestoreError::Histories(other.copy.clone(), copy.clone(), difference);
-            other.births.meet(&this.births).map_err(differ)?;
+        for other in &summaries {
+            let diverged = |difference| RestoreError::DivergedHistories(other.path.clone(), copy.clone(), difference);
+            other.dir_ids.merge(&summary.dir_ids).map_err(diverged)?;
         }
-        let former = best.as_ref().map(|&(former, _)| former);
-        if former.is_none_or(|former| found[former].last < this.last) {
-            best = Some((number, *store));
-            former.map_or(Ok(()), |former| scratch.remove(&former.to_string()))?;
+        let previous = best.as_ref().map(|&(previous, _)| previous);
+        if previous.is_none_or(|previous| summaries[previous].last < summary.last) {
+            best = Some((index, *store));
+            previous.map_or(Ok(()), |previous| scratch.remove(&previous.to_string()))?;
         } else {
             drop(store);
-            scratch.remove(&number.to_string())?;
+            scratch.remove(&index.to_string())?;
         }
-        found.push(this);
+        summaries.push(summary);
     }
     // The command line requires at least one path, but all of them may be WAL directories.
-    let (taken, store) = best.ok_or_else(|| RestoreError::Nobody(logs.first().cloned().unwrap_or_default()))?;
-    Ok((found, taken, store))
+    let (selected, store) = best.ok_or_else(|| RestoreError::NoMember(logs.first().cloned().unwrap_or_default()))?;
+    Ok((summaries, selected, store))
 }
 
 /// Applies the log entries that are not yet in the data file.
@@ -231,9 +232,12 @@ fn catch_up(machine: &mut Machine, log: &storage::LogReader, last: u64, copy: &P
         assert!(!entries.is_empty(), "an open log has no gaps");
         for entry in entries {
             let position = entry.position;
-            let unclear =
-                |why: etcd_wire::Malformed| RestoreError::Entry { copy: copy.to_owned(), position, why: why.to_string() };
-            match codec::decode(&entry).map_err(unclear)?.command {
+            let invalid = |error: etcd_wire::Malformed| RestoreError::InvalidEntry {
+                copy: copy.to_owned(),
+                position,
+                reason: error.to_string(),
+            };
+            match codec::decode(&entry).map_err(invalid)?.command {
                 Some(mut command) => {
                     command.unshare_minor_values(entry.data.len());
                     drop(machine.apply(position, command, &mut Vec::new()));
@@ -241,12 +245,12 @@ fn catch_up(machine: &mut Machine, log: &storage::LogReader, last: u64, copy: &P
                 None => machine.skip(position),
             }
         }
-        flush_if_much(machine)?;
+        flush_if_needed(machine)?;
     }
     Ok(())
 }
 
-fn flush_if_much(machine: &mut Machine) -> Result<(), DataError> {
+fn flush_if_needed(machine: &mut Machine) -> Result<(), DataError> {
     if machine.values().waiting_bytes() < BATCH_BYTES { Ok(()) } else { flush(machine) }
 }
 
@@ -254,14 +258,14 @@ fn flush(machine: &mut Machine) -> Result<(), DataError> {
     let flush = machine.flush();
     machine.values().file().write(&flush)?;
     machine.flushed();
-    machine.values_mut().take_fault().map_or(Ok(()), Err)
+    machine.values_mut().take_error().map_or(Ok(()), Err)
 }
 
 /// Builds the token from which, together with the URLs, the new IDs are derived. It covers every input that affects the initial
 /// state.
-fn token(member: &RestoreTarget, origin: &str, skip: Option<i64>) -> String {
-    let skipped = skip.map(|by| format!(", {by} revisions later")).unwrap_or_default();
-    format!("{} restored from {origin}{skipped}", member.initial_cluster_token)
+fn token(member: &RestoreTarget, origin: &str, bump: Option<i64>) -> String {
+    let bump_suffix = bump.map(|amount| format!(", {amount} revisions later")).unwrap_or_default();
+    format!("{} restored from {origin}{bump_suffix}", member.initial_cluster_token)
 }
 
 fn members(cluster: &[MemberSpec], bootstrap: &Bootstrap) -> Vec<Member> {
@@ -278,23 +282,22 @@ fn members(cluster: &[MemberSpec], bootstrap: &Bootstrap) -> Vec<Member> {
 
 /// Creates a data directory from snapshot chunks. The outer error is from producing the chunks, the inner one from restoring
 /// them.
-fn make<E: Into<RestoreError>>(
-    folder: &Path,
+fn create_from_chunks<E: Into<RestoreError>>(
+    dir: &Path,
     identity: Identity,
-    promise: Promise,
+    hard_state: HardState,
     mut next: impl FnMut() -> Result<Option<Bytes>, E>,
 ) -> Result<Result<Machine, ReceiveError>, RestoreError> {
-    let BlankOrKeyspaceFolder::Blank(blank) = open(Layout::current(folder).disk(Disk::private)).map_err(RestoreError::Copy)?
-    else {
+    let OpenOutcome::Blank(blank) = open(Layout::current(dir).disk(Disk::private)).map_err(RestoreError::Copy)? else {
         panic!("a new directory must be blank")
     };
-    let mut failed = None;
-    let mut pieces = std::iter::from_fn(|| {
+    let mut failure = None;
+    let mut chunks = std::iter::from_fn(|| {
         next().unwrap_or_else(|error| {
-            failed = Some(error);
+            failure = Some(error);
             None
         })
     });
-    let made = blank.restore_keyspace(identity, promise, &mut pieces, DataFileCacheSizes::default());
-    failed.map_or(Ok(made), |error| Err(error.into()))
+    let result = blank.restore_keyspace(identity, hard_state, &mut chunks, DataFileCacheSizes::default());
+    failure.map_or(Ok(result), |error| Err(error.into()))
 }

@@ -2,7 +2,7 @@
 
 use crate::backend::{GoFileError, checksum};
 use crate::bolt::{BoltFile, Value};
-use etcd_wire::backend::{KEYS, key_row};
+use etcd_wire::backend::{KEY_BUCKET, key_row};
 use std::fs::File;
 use std::path::Path;
 
@@ -26,26 +26,26 @@ pub fn snapshot_status(path: &Path) -> Result<SnapshotStatus, GoFileError> {
     }
     match checksum(path, false) {
         // A copy of a member's `db` has no checksum.
-        Ok(_) | Err(GoFileError::Unchecked(_)) => {}
-        Err(changed) => return Err(changed),
+        Ok(_) | Err(GoFileError::MissingChecksum(_)) => {}
+        Err(error) => return Err(error),
     }
-    let damaged = |source| GoFileError::Bolt { path: path.to_owned(), source };
-    let file = File::open(path).map_err(|source| GoFileError::Disk { path: path.to_owned(), source })?;
-    let file = BoltFile::open(file).map_err(damaged)?;
+    let bolt_error = |source| GoFileError::Bolt { path: path.to_owned(), source };
+    let file = File::open(path).map_err(|source| GoFileError::Io { path: path.to_owned(), source })?;
+    let file = BoltFile::open(file).map_err(bolt_error)?;
     let mut status = SnapshotStatus { bytes: file.content_bytes(), ..SnapshotStatus::default() };
     let mut buckets = file.rows(&file.root());
-    while let Some(named) = buckets.next().map_err(damaged)? {
-        let Value::Bucket(bucket) = named.value else { return Err(GoFileError::Foreign(path.to_owned())) };
-        status.take(&named.key);
+    while let Some(bucket_row) = buckets.next().map_err(bolt_error)? {
+        let Value::Bucket(bucket) = bucket_row.value else { return Err(GoFileError::NotEtcd(path.to_owned())) };
+        status.update_hash(&bucket_row.key);
         let mut rows = file.rows(&bucket);
-        while let Some(row) = rows.next().map_err(damaged)? {
-            let Value::Bytes(value) = row.value else { return Err(GoFileError::Foreign(path.to_owned())) };
-            status.take(&row.key);
-            status.take(&value);
+        while let Some(row) = rows.next().map_err(bolt_error)? {
+            let Value::Bytes(value) = row.value else { return Err(GoFileError::NotEtcd(path.to_owned())) };
+            status.update_hash(&row.key);
+            status.update_hash(&value);
             status.rows += 1;
-            if named.key == KEYS {
-                let unknown = |source| GoFileError::Row { path: path.to_owned(), source };
-                status.revision = key_row(&row.key, value).map_err(unknown)?.0.main;
+            if bucket_row.key == KEY_BUCKET {
+                let row_error = |source| GoFileError::Row { path: path.to_owned(), source };
+                status.revision = key_row(&row.key, value).map_err(row_error)?.0.main;
             }
         }
     }
@@ -53,7 +53,7 @@ pub fn snapshot_status(path: &Path) -> Result<SnapshotStatus, GoFileError> {
 }
 
 impl SnapshotStatus {
-    fn take(&mut self, bytes: &[u8]) {
+    fn update_hash(&mut self, bytes: &[u8]) {
         self.hash = crc32c::crc32c_append(self.hash, bytes);
     }
 }

@@ -10,45 +10,41 @@
 //! The file of data directory IDs is kept, so that peers recognize the member if Quorate imports the directory again.
 
 use crate::bolt::Writer;
-use crate::export::{ExportError, cluster, write_moment};
+use crate::export::{ExportError, cluster, write_database};
 use crate::offline::{self, OpenStoppedMemberError};
 use crate::staging::{self, Staging, sync};
-use consensus::{Position, Promise};
+use consensus::{HardState, Position};
 use etcd_storage::layout::{Contents, MEMBER, migrate};
-use etcd_storage::{BIRTHS, OpenError, OpenedMemberFolder};
+use etcd_storage::{BIRTHS, OpenError, OpenedMemberDir};
 use etcd_wire::v2_store;
 use etcd_wire::wal::{FIRST_SEGMENT, Record, WalSegmentWriter};
 use std::fs::File;
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
-use storage::{Disk, Fault, Identity};
+use storage::{Disk, DiskError, Identity};
 
 /// Maximum size of one WAL read.
 const READ_BYTES: usize = 8 << 20;
 
 /// An error from converting a data directory for Go etcd.
 #[derive(Debug, thiserror::Error)]
-pub enum FolderConversionError {
+pub enum ConversionError {
     #[error(transparent)]
     Stopped(#[from] OpenStoppedMemberError),
     /// Reading the WAL or renaming the converted data failed.
     #[error(transparent)]
-    Storage(#[from] Fault),
+    Storage(#[from] DiskError),
     #[error(transparent)]
     Open(#[from] OpenError),
     /// Writing the database file failed.
     #[error(transparent)]
-    Keys(#[from] ExportError),
-    #[error("could not {what} {}: {source}", .path.display())]
-    Disk {
-        what: &'static str,
-        path: PathBuf,
-        source: io::Error,
-    },
+    Export(#[from] ExportError),
+    #[error("could not {action} {}: {source}", .path.display())]
+    Io { action: &'static str, path: PathBuf, source: io::Error },
 }
 
 /// Converts a stopped member's data directory for Go etcd. Returns the path where Quorate's files are kept.
-pub fn give_to_etcd(data_dir: &Path, wal_dir: Option<&Path>) -> Result<PathBuf, FolderConversionError> {
+pub fn convert_to_etcd(data_dir: &Path, wal_dir: Option<&Path>) -> Result<PathBuf, ConversionError> {
     let staging = Staging::export(data_dir);
     if staging.is_interrupted() {
         return Ok(staging.finish()?);
@@ -61,7 +57,7 @@ pub fn give_to_etcd(data_dir: &Path, wal_dir: Option<&Path>) -> Result<PathBuf, 
     }
     staging.clear()?;
     let converted = staging.path.join(MEMBER);
-    make(&store, &converted).inspect_err(|_| {
+    write_member_dir(&store, &converted).inspect_err(|_| {
         // Free the space: the disk may be full, and the member must be able to restart.
         let _ = staging.clear();
     })?;
@@ -70,35 +66,38 @@ pub fn give_to_etcd(data_dir: &Path, wal_dir: Option<&Path>) -> Result<PathBuf, 
 }
 
 /// Durably writes a Go etcd `member` directory.
-fn make(store: &OpenedMemberFolder, folder: &Path) -> Result<(), FolderConversionError> {
-    let (snap, wal) = (folder.join("snap"), folder.join("wal"));
-    [&snap, &wal].into_iter().try_for_each(|folder| create(folder))?;
+fn write_member_dir(store: &OpenedMemberDir, dir: &Path) -> Result<(), ConversionError> {
+    let (snap, wal) = (dir.join("snap"), dir.join("wal"));
+    [&snap, &wal].into_iter().try_for_each(|dir| create_dir(dir))?;
 
-    let mut moment = store.machine.values().file().moment().map_err(ExportError::from)?;
-    let cluster = cluster(moment.head());
+    let mut reader = store.machine.values().file().export_reader().map_err(ExportError::from)?;
+    let cluster = cluster(reader.head());
     let applied = cluster.position;
     let db = snap.join("db");
-    let writer = write_moment(&mut moment, Writer::new(new_file(&db)?).map_err(ExportError::from)?)?;
+    let writer = write_database(&mut reader, Writer::new(new_file(&db)?).map_err(ExportError::from)?)?;
     let file = writer.finish().map_err(ExportError::from)?;
-    file.sync_all().map_err(disk("sync", &db))?;
+    file.sync_all().map_err(io_error("sync", &db))?;
     if applied != Position::ZERO {
         let path = snap.join(v2_store::file_name(applied));
         let mut file = new_file(&path)?;
-        file.write_all(&v2_store::encode_file(&cluster)).and_then(|()| file.sync_all()).map_err(disk("write", &path))?;
+        file.write_all(&v2_store::encode_file(&cluster)).and_then(|()| file.sync_all()).map_err(io_error("write", &path))?;
     }
 
     let path = wal.join(FIRST_SEGMENT);
     let file = write_log(store, applied, BufWriter::new(new_file(&path)?), &path)?;
-    file.into_inner().map_err(io::IntoInnerError::into_error).and_then(|file| file.sync_all()).map_err(disk("write", &path))?;
-    Ok([&snap, &wal, folder].into_iter().try_for_each(sync)?)
+    file.into_inner()
+        .map_err(io::IntoInnerError::into_error)
+        .and_then(|file| file.sync_all())
+        .map_err(io_error("write", &path))?;
+    Ok([&snap, &wal, dir].into_iter().try_for_each(sync)?)
 }
 
-fn write_log<W: Write>(store: &OpenedMemberFolder, applied: Position, out: W, path: &Path) -> Result<W, FolderConversionError> {
-    let written = |result: io::Result<_>| result.map_err(disk("write", path));
+fn write_log<W: Write>(store: &OpenedMemberDir, applied: Position, out: W, path: &Path) -> Result<W, ConversionError> {
+    let check = |result: io::Result<_>| result.map_err(io_error("write", path));
     let identity: Identity = store.identity;
-    let mut log = WalSegmentWriter::new(out, identity.member(), identity.cluster()).map_err(disk("write", path))?;
+    let mut log = WalSegmentWriter::new(out, identity.member(), identity.cluster()).map_err(io_error("write", path))?;
     if applied != Position::ZERO {
-        written(log.write(&Record::Snapshot(applied)))?;
+        check(log.write(&Record::Snapshot(applied)))?;
     }
     let (reader, last) = (store.log.reader(), store.recovered.last);
     let mut next = applied.index + 1;
@@ -106,25 +105,25 @@ fn write_log<W: Write>(store: &OpenedMemberFolder, applied: Position, out: W, pa
         let entries = reader.read(next, last, READ_BYTES)?;
         assert!(!entries.is_empty(), "an open log has no gaps");
         next += entries.len() as u64;
-        entries.into_iter().try_for_each(|entry| written(log.write(&Record::Entry(entry))))?;
+        entries.into_iter().try_for_each(|entry| check(log.write(&Record::Entry(entry))))?;
     }
-    let promise = store.recovered.promise;
-    let promise = Promise { committed: promise.committed.max(applied.index), ..promise };
-    written(log.write(&Record::State(promise)))?;
-    log.finish().map_err(disk("write", path))
+    let hard_state = store.recovered.hard_state;
+    let hard_state = HardState { committed: hard_state.committed.max(applied.index), ..hard_state };
+    check(log.write(&Record::State(hard_state)))?;
+    log.finish().map_err(io_error("write", path))
 }
 
-fn new_file(path: &Path) -> Result<File, FolderConversionError> {
-    File::options().read(true).write(true).create_new(true).open(path).map_err(disk("create", path))
+fn new_file(path: &Path) -> Result<File, ConversionError> {
+    File::options().read(true).write(true).create_new(true).open(path).map_err(io_error("create", path))
 }
 
-fn create(folder: &Path) -> Result<(), FolderConversionError> {
-    Disk::private(folder).create_dir("").map_err(disk("create", folder))
+fn create_dir(dir: &Path) -> Result<(), ConversionError> {
+    Disk::private(dir).create_dir("").map_err(io_error("create", dir))
 }
 
-fn disk(what: &'static str, path: &Path) -> impl FnOnce(io::Error) -> FolderConversionError {
+fn io_error(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> ConversionError {
     let path = path.to_owned();
-    move |source| FolderConversionError::Disk { what, path, source }
+    move |source| ConversionError::Io { action, path, source }
 }
 
 #[cfg(test)]
@@ -132,27 +131,27 @@ mod tests {
     use super::*;
     use crate::data_dir::{DataDirError, inspect_data_dir};
     use consensus::NodeId;
-    use etcd_storage::{BlankOrKeyspaceFolder, DataFileCacheSizes, MARKER, open_keyspace};
+    use etcd_storage::{DataFileCacheSizes, MARKER, OpenOutcome, open_keyspace};
     use std::fs;
     use storage::LogOptions;
 
     #[test]
-    fn what_a_crash_interrupted_is_ended() {
+    fn interrupted_conversion_is_completed() {
         let root = tempfile::tempdir().unwrap();
-        let folder = root.path();
-        let open = || open_keyspace(Disk::private(folder), LogOptions::default(), DataFileCacheSizes::default());
-        let Ok(BlankOrKeyspaceFolder::Blank(blank)) = open() else { panic!("expected a blank directory") };
+        let dir = root.path();
+        let open = || open_keyspace(Disk::private(dir), LogOptions::default(), DataFileCacheSizes::default());
+        let Ok(OpenOutcome::Blank(blank)) = open() else { panic!("expected a blank directory") };
         let identity = Identity::of(1, NodeId(2));
-        drop(blank.create_keyspace(identity, Promise::default(), Vec::new(), DataFileCacheSizes::default()).unwrap());
-        let aside = give_to_etcd(folder, None).unwrap();
+        drop(blank.create_keyspace(identity, HardState::default(), Vec::new(), DataFileCacheSizes::default()).unwrap());
+        let backup = convert_to_etcd(dir, None).unwrap();
 
         // Simulate a crash before the last rename.
-        let staging = Staging::export(folder).path;
+        let staging = Staging::export(dir).path;
         fs::create_dir(&staging).unwrap();
-        fs::rename(folder.join(MEMBER), staging.join("complete")).unwrap();
-        assert!(matches!(inspect_data_dir(folder), Err(DataDirError::InterruptedExport(_))));
-        assert_eq!(give_to_etcd(folder, None).unwrap(), aside);
-        assert_eq!(Contents::of(folder).unwrap(), Contents::GoEtcd);
-        assert!(!staging.exists() && aside.join(MARKER).is_file());
+        fs::rename(dir.join(MEMBER), staging.join("complete")).unwrap();
+        assert!(matches!(inspect_data_dir(dir), Err(DataDirError::InterruptedExport(_))));
+        assert_eq!(convert_to_etcd(dir, None).unwrap(), backup);
+        assert_eq!(Contents::of(dir).unwrap(), Contents::GoEtcd);
+        assert!(!staging.exists() && backup.join(MARKER).is_file());
     }
 }

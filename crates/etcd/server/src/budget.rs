@@ -7,45 +7,45 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 /// A limit on the total bytes held. Clones share the budget.
 #[derive(Clone, Debug)]
 pub(crate) struct ByteBudget {
-    held: Arc<AtomicUsize>,
-    most: usize,
+    used: Arc<AtomicUsize>,
+    limit: usize,
 }
 
 /// Bytes reserved from a budget, which are released on drop.
 #[derive(Debug)]
-pub(crate) struct BudgetShare {
+pub(crate) struct BudgetReservation {
     budget: ByteBudget,
     bytes: usize,
 }
 
 impl ByteBudget {
-    pub(crate) fn new(most: usize) -> ByteBudget {
-        ByteBudget { held: Arc::default(), most }
+    pub(crate) fn new(limit: usize) -> ByteBudget {
+        ByteBudget { used: Arc::default(), limit }
     }
 
-    pub(crate) fn is_spent(&self) -> bool {
-        self.is_overdrawn(0)
+    pub(crate) fn is_exhausted(&self) -> bool {
+        self.is_exceeded_by(0)
     }
 
     /// Whether usage has reached the limit plus `headroom`.
-    pub(crate) fn is_overdrawn(&self, by: usize) -> bool {
-        self.held.load(Ordering::Relaxed) >= self.most.saturating_add(by)
+    pub(crate) fn is_exceeded_by(&self, headroom: usize) -> bool {
+        self.used.load(Ordering::Relaxed) >= self.limit.saturating_add(headroom)
     }
 
     /// Reserves `bytes` if they fit within the limit.
-    pub(crate) fn take(&self, bytes: usize) -> Option<BudgetShare> {
-        let mut share = BudgetShare { budget: self.clone(), bytes: 0 };
-        share.grow(bytes).then_some(share)
+    pub(crate) fn try_reserve(&self, bytes: usize) -> Option<BudgetReservation> {
+        let mut reservation = BudgetReservation { budget: self.clone(), bytes: 0 };
+        reservation.grow(bytes).then_some(reservation)
     }
 
     /// Reserves `bytes` even beyond the limit, to account for memory that is already allocated.
-    pub(crate) fn overdraw(&self, bytes: usize) -> BudgetShare {
-        self.held.fetch_add(bytes, Ordering::Relaxed);
-        BudgetShare { budget: self.clone(), bytes }
+    pub(crate) fn force_reserve(&self, bytes: usize) -> BudgetReservation {
+        self.used.fetch_add(bytes, Ordering::Relaxed);
+        BudgetReservation { budget: self.clone(), bytes }
     }
 }
 
-impl BudgetShare {
+impl BudgetReservation {
     pub(crate) fn bytes(&self) -> usize {
         self.bytes
     }
@@ -59,12 +59,12 @@ impl BudgetShare {
     /// than `headroom`.
     pub(crate) fn resize(&mut self, total: usize, headroom: usize) -> bool {
         if total < self.bytes {
-            self.budget.held.fetch_sub(self.bytes - total, Ordering::Relaxed);
+            self.budget.used.fetch_sub(self.bytes - total, Ordering::Relaxed);
             self.bytes = total;
         }
-        let (bytes, most) = (total - self.bytes, self.budget.most.saturating_add(headroom));
-        let add = |held: usize| held.checked_add(bytes).filter(|&sum| sum <= most);
-        let grown = bytes == 0 || self.budget.held.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).is_ok();
+        let (bytes, limit) = (total - self.bytes, self.budget.limit.saturating_add(headroom));
+        let add = |used: usize| used.checked_add(bytes).filter(|&sum| sum <= limit);
+        let grown = bytes == 0 || self.budget.used.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).is_ok();
         if grown {
             self.bytes += bytes;
         }
@@ -72,20 +72,20 @@ impl BudgetShare {
     }
 }
 
-impl Drop for BudgetShare {
+impl Drop for BudgetReservation {
     fn drop(&mut self) {
-        self.budget.held.fetch_sub(self.bytes, Ordering::Relaxed);
+        self.budget.used.fetch_sub(self.bytes, Ordering::Relaxed);
     }
 }
 
 /// Wraps `bytes` so that the reservation is held until the last clone is dropped.
-pub(crate) fn shared(bytes: Bytes, share: Arc<BudgetShare>) -> Bytes {
-    Bytes::from_owner(BudgetedBytes { bytes, _share: share })
+pub(crate) fn with_reservation(bytes: Bytes, reservation: Arc<BudgetReservation>) -> Bytes {
+    Bytes::from_owner(BudgetedBytes { bytes, _reservation: reservation })
 }
 
 struct BudgetedBytes {
     bytes: Bytes,
-    _share: Arc<BudgetShare>,
+    _reservation: Arc<BudgetReservation>,
 }
 
 impl AsRef<[u8]> for BudgetedBytes {
@@ -99,26 +99,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nobody_gets_more_than_there_is() {
+    fn reservations_cannot_exceed_the_limit() {
         let budget = ByteBudget::new(100);
-        let mut first = budget.take(60).expect("60 of 100");
-        assert!(budget.take(60).is_none(), "40 are left");
+        let mut first = budget.try_reserve(60).expect("60 of 100");
+        assert!(budget.try_reserve(60).is_none(), "40 are left");
         assert!(first.grow(40) && !first.grow(1));
-        assert!(budget.is_spent());
+        assert!(budget.is_exhausted());
         drop(first);
-        assert!(budget.take(100).is_some());
-        assert!(budget.take(usize::MAX).is_none());
+        assert!(budget.try_reserve(100).is_some());
+        assert!(budget.try_reserve(usize::MAX).is_none());
     }
 
     #[test]
-    fn bytes_hold_their_share_to_the_last_copy() {
+    fn reservation_is_held_until_last_clone_is_dropped() {
         let budget = ByteBudget::new(10);
-        let bytes = shared(Bytes::from_static(b"0123456789ab"), Arc::new(budget.overdraw(12)));
+        let bytes = with_reservation(Bytes::from_static(b"0123456789ab"), Arc::new(budget.force_reserve(12)));
         let copy = bytes.slice(11..);
         drop(bytes);
-        assert!(budget.is_spent());
+        assert!(budget.is_exhausted());
         assert_eq!(copy, "b");
         drop(copy);
-        assert!(!budget.is_spent());
+        assert!(!budget.is_exhausted());
     }
 }

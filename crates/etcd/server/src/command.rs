@@ -16,7 +16,7 @@ use crate::{Config, FatalError, Server, StartOrFatalError};
 use cli::signals;
 use cli::signals::Signals;
 use cli::{exit_code, logging};
-use error::ConfigFault;
+use error::ConfigError;
 use sources::{CommandLine, FlagValues};
 use std::process::ExitCode;
 
@@ -45,37 +45,37 @@ pub fn run(arguments: &[String]) -> ExitCode {
             println!("etcd Version: {}\nquorate {}", etcd_wire::version::SERVER, cli::version::version());
             ExitCode::SUCCESS
         }
-        Ok(CommandLine::Member(given)) => start(given).unwrap_or_else(|fault| refuse(&fault)),
-        Err(fault) => refuse(&fault),
+        Ok(CommandLine::Member(values)) => start(values).unwrap_or_else(|error| report_error(&error)),
+        Err(error) => report_error(&error),
     }
 }
 
-fn refuse(fault: &ConfigFault) -> ExitCode {
-    eprintln!("quorate: {fault}");
+fn report_error(error: &ConfigError) -> ExitCode {
+    eprintln!("quorate: {error}");
     // DNS failures may be transient, so allow a restart.
-    if matches!(fault, ConfigFault::Unknown(_)) {
-        ExitCode::from(fault.exit_code())
+    if matches!(error, ConfigError::UnresolvedHost(_)) {
+        ExitCode::from(error.exit_code())
     } else {
-        exit_code::for_good(fault.exit_code())
+        exit_code::fatal(error.exit_code())
     }
 }
 
-fn start(mut given: FlagValues) -> Result<ExitCode, ConfigFault> {
+fn start(mut values: FlagValues) -> Result<ExitCode, ConfigError> {
     let settings = logging::Settings {
-        level: given.text("log-level").to_owned(),
-        form: if given.text("log-format") == "console" { logging::LogFormat::Console } else { logging::LogFormat::Json },
-        outputs: given.words("log-outputs"),
+        level: values.text("log-level").to_owned(),
+        format: if values.text("log-format") == "console" { logging::LogFormat::Console } else { logging::LogFormat::Json },
+        outputs: values.list("log-outputs"),
     };
-    let mut warnings = std::mem::take(&mut given.warnings);
-    let checked = config::config(&given, &mut warnings).and_then(|config| data_dir::check(&config.data_dir).map(|()| config));
-    let mut config = checked.inspect_err(|fault| {
+    let mut warnings = std::mem::take(&mut values.warnings);
+    let checked = config::config(&values, &mut warnings).and_then(|config| data_dir::check(&config.data_dir).map(|()| config));
+    let mut config = checked.inspect_err(|error| {
         // An operator who logs to a file expects to find the error there.
         if settings.writes_files() && logging::start(&settings).is_ok() {
-            tracing::error!("cannot start: {fault}");
+            tracing::error!("cannot start: {error}");
         }
     })?;
     config.test_disk = storage::Disk::test_override();
-    logging::start(&settings).map_err(ConfigFault::Rule)?;
+    logging::start(&settings).map_err(ConfigError::Invalid)?;
     for warning in warnings {
         tracing::warn!("{warning}");
     }
@@ -91,11 +91,11 @@ fn serve(config: Config) -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
-    match runtime.block_on(live(config)) {
+    match runtime.block_on(run_until_signal(config)) {
         Ok(()) => ExitCode::SUCCESS,
         Err(StartOrFatalError::Start(error)) => {
             tracing::error!("cannot start: {error}");
-            if error.is_lasting() { exit_code::for_good(1) } else { ExitCode::FAILURE }
+            if error.is_permanent() { exit_code::fatal(1) } else { ExitCode::FAILURE }
         }
         // Exit successfully, as etcd does, so that a supervisor does not restart a removed member.
         Err(StartOrFatalError::Stop(error @ FatalError::Removed)) => {
@@ -109,26 +109,26 @@ fn serve(config: Config) -> ExitCode {
     }
 }
 
-async fn live(config: Config) -> Result<(), StartOrFatalError> {
+async fn run_until_signal(config: Config) -> Result<(), StartOrFatalError> {
     let mut signals = Signals::listen();
     let mut member = tokio::select! {
         started = Server::start(config) => started?,
-        () = signals.asked_to_end() => {
-            signals::give_up_starting();
+        () = signals.wait_for_shutdown() => {
+            signals::log_startup_aborted();
             return Ok(());
         }
     };
-    let lived = tokio::select! {
-        served = async {
+    let outcome = tokio::select! {
+        result = async {
             if member.ready().await {
                 systemd::notify_ready();
             }
             member.stopped().await
-        } => Some(served),
-        () = signals.asked_to_end() => None,
+        } => Some(result),
+        () = signals.wait_for_shutdown() => None,
     };
-    match lived {
-        Some(ended) => Ok(ended?),
+    match outcome {
+        Some(result) => Ok(result?),
         None => Ok(member.stop().await?),
     }
 }

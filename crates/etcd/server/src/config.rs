@@ -41,7 +41,7 @@ pub struct Config {
     /// Whether to bootstrap or join a cluster.
     pub initial_cluster_state: ClusterState,
     /// Bootstrap a new, empty cluster even if a surviving member without a quorum still has data.
-    pub found_anew: bool,
+    pub rebootstrap: bool,
     /// Remove all other members at startup, if this member has data.
     pub force_new_cluster: bool,
     /// Reject membership changes that would cause quorum loss.
@@ -108,7 +108,7 @@ pub struct Config {
     /// If `peer_tls` has no certificate, generate a self-signed one with this validity period.
     pub peer_auto_tls: Option<Duration>,
     /// How long the member must be below its quota before it clears the NOSPACE alarm automatically.
-    pub alarm_patience: Duration,
+    pub alarm_clear_delay: Duration,
     /// Replaces the real disk in tests.
     pub test_disk: Option<fn(&std::path::Path) -> storage::Disk>,
 }
@@ -125,8 +125,8 @@ pub enum ClusterState {
 impl Config {
     /// Returns etcd's defaults for a single-member cluster.
     pub fn new(name: &str, data_dir: impl Into<PathBuf>) -> Config {
-        let client = vec![local(2379)];
-        let peer = vec![local(2380)];
+        let client = vec![localhost_url(2379)];
+        let peer = vec![localhost_url(2380)];
         Config {
             name: name.to_owned(),
             data_dir: data_dir.into(),
@@ -140,7 +140,7 @@ impl Config {
             initial_cluster: vec![MemberSpec { name: name.to_owned(), peer_urls: peer }],
             initial_cluster_token: "etcd-cluster".to_owned(),
             initial_cluster_state: ClusterState::New,
-            found_anew: false,
+            rebootstrap: false,
             force_new_cluster: false,
             strict_reconfig_check: true,
             heartbeat_interval: Duration::from_millis(100),
@@ -168,8 +168,8 @@ impl Config {
             bcrypt_cost: 10,
             watch_progress_notify_interval: Duration::from_secs(10 * 60),
             unsent_bytes_max: UNSENT_BYTES_MAX,
-            threads: runtime::threads::usual_count(),
-            alarm_patience: Duration::from_secs(60),
+            threads: runtime::threads::default_count(),
+            alarm_clear_delay: Duration::from_secs(60),
             client_tls: Settings::default(),
             peer_tls: Settings::default(),
             client_auto_tls: None,
@@ -215,7 +215,7 @@ impl Config {
     }
 }
 
-fn local(port: u16) -> Url {
+fn localhost_url(port: u16) -> Url {
     Url::parse(&format!("http://localhost:{port}")).expect("a well-formed URL")
 }
 

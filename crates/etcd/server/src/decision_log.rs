@@ -4,12 +4,12 @@
 
 use crate::disk::DataCommand;
 use crate::peer::Transport;
-use crate::shared::status::StatusBoard;
+use crate::shared::status::SharedStatus;
 use consensus::NodeId;
 use journal::{Event, Source, StatusEvent, millis};
 use raft::{CampaignReason, Decision};
 use runtime::clock::wall;
-use runtime::journal_queue::{BacklogAndRepeatLimiter, JournalNote};
+use runtime::journal_queue::{JournalEntry, JournalLimiter};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::Sender;
@@ -19,39 +19,51 @@ use tracing::{info, warn};
 /// Writes decisions to the log, the journal and the status. Clones share these outputs.
 #[derive(Clone)]
 pub(crate) struct DecisionLogger {
-    me: NodeId,
-    notes: Arc<BacklogAndRepeatLimiter>,
-    board: StatusBoard,
+    local_id: NodeId,
+    limiter: Arc<JournalLimiter>,
+    status_board: SharedStatus,
     transport: Arc<Transport>,
     data: Sender<DataCommand>,
     /// Whether this member has appeared in a configuration in the Raft log.
-    belongs: Arc<AtomicBool>,
+    has_joined: Arc<AtomicBool>,
 }
 
 impl DecisionLogger {
-    pub(crate) fn new(me: NodeId, board: StatusBoard, transport: Arc<Transport>, data: Sender<DataCommand>) -> DecisionLogger {
-        DecisionLogger { me, notes: Arc::new(BacklogAndRepeatLimiter::new()), board, transport, data, belongs: Arc::default() }
+    pub(crate) fn new(
+        local_id: NodeId,
+        status_board: SharedStatus,
+        transport: Arc<Transport>,
+        data: Sender<DataCommand>,
+    ) -> DecisionLogger {
+        DecisionLogger {
+            local_id,
+            limiter: Arc::new(JournalLimiter::new()),
+            status_board,
+            transport,
+            data,
+            has_joined: Arc::default(),
+        }
     }
 
     /// Records the start event, which identifies the cluster and heads every journal file.
-    pub(crate) fn begin(&self, cluster: u64, election_timeout: Duration) {
+    pub(crate) fn record_start(&self, cluster: u64, election_timeout: Duration) {
         let text = format!("started in cluster {cluster:x}, with an election timeout of {} ms", election_timeout.as_millis());
         let wall = wall().0;
         let event = Event::Started { cluster: Some(format!("{cluster:x}")), timeout_ms: millis(election_timeout) };
-        self.put(self.notes.heading(wall, || self.encode(&event, &text)));
-        self.board.note_decision(StatusEvent { wall_ms: millis(wall), text, event });
+        self.enqueue(self.limiter.header_entry(wall, || self.encode(&event, &text)));
+        self.status_board.record_decision(StatusEvent { wall_ms: millis(wall), text, event });
     }
 
     /// Records a Raft decision.
-    pub(crate) fn explain(&self, decision: &Decision) {
+    pub(crate) fn record_decision(&self, decision: &Decision) {
         if let Decision::MembersChanged { configuration, old } = decision {
-            let belongs = configuration.contains(self.me) || old.contains(&self.me);
-            if !self.belongs.fetch_or(belongs, Ordering::Relaxed) && !belongs {
+            let has_joined = configuration.contains(self.local_id) || old.contains(&self.local_id);
+            if !self.has_joined.fetch_or(has_joined, Ordering::Relaxed) && !has_joined {
                 // A new member is replaying membership changes from before it joined.
                 return;
             }
         }
-        if tells_who_leads(decision) {
+        if affects_leadership(decision) {
             self.record(decision.into(), decision.to_string());
         } else {
             self.record_throttled(decision.into(), &decision.to_string());
@@ -73,40 +85,40 @@ impl DecisionLogger {
     /// Records an event that may repeat frequently.
     pub(crate) fn record_throttled(&self, event: Event, text: &str) {
         info!("{text}");
-        if let Some(text) = self.notes.worth(&event, text) {
+        if let Some(text) = self.limiter.throttle(&event, text) {
             self.write(event, text);
         }
     }
 
     fn write(&self, event: Event, text: String) {
         let wall = wall().0;
-        let note = self.notes.note(wall, || self.encode(&event, &text));
-        self.board.note_decision(StatusEvent { wall_ms: millis(wall), text, event });
-        self.put(note);
+        let record = self.limiter.entry(wall, || self.encode(&event, &text));
+        self.status_board.record_decision(StatusEvent { wall_ms: millis(wall), text, event });
+        self.enqueue(record);
     }
 
     /// Encodes a journal line, with member names in place of ids.
     fn encode(&self, event: &Event, text: &str) -> String {
         let members = &self.transport.shared.known_members;
         let name = |id: &str| u64::from_str_radix(id, 16).map_or_else(|_| id.to_owned(), |id| members.short_name(NodeId(id)));
-        let sentence = members.in_names(&format!("{} {text}", self.me));
-        journal::encode(&Source::Member(members.short_name(self.me)), &event.map_members(&name), &sentence)
+        let message = members.replace_ids_with_names(&format!("{} {text}", self.local_id));
+        journal::encode(&Source::Member(members.short_name(self.local_id)), &event.map_members(&name), &message)
     }
 
-    fn put(&self, note: Option<JournalNote>) {
-        if let Some(note) = note {
+    fn enqueue(&self, record: Option<JournalEntry>) {
+        if let Some(record) = record {
             // If the disk thread has exited, it reports the error itself.
-            let _ = self.data.send(DataCommand::Note(note));
+            let _ = self.data.send(DataCommand::Journal(record));
         }
     }
 }
 
 /// These decisions are never throttled, because the leadership history is reconstructed from them.
-fn tells_who_leads(decision: &Decision) -> bool {
-    let stood_for_transfer = matches!(decision, Decision::Stood { why: CampaignReason::Transfer { .. }, .. });
-    let changes = matches!(
+fn affects_leadership(decision: &Decision) -> bool {
+    let is_transfer_campaign = matches!(decision, Decision::Stood { why: CampaignReason::Transfer { .. }, .. });
+    let changes_leader = matches!(
         decision,
         Decision::Won { .. } | Decision::SteppedDown { .. } | Decision::HandsOver { .. } | Decision::Transfers { .. }
     );
-    changes || stood_for_transfer
+    changes_leader || is_transfer_campaign
 }

@@ -59,8 +59,8 @@ pub(crate) enum DataEvent {
 }
 
 /// Returns a callback that reports a disk thread's failure to the protocol loop.
-fn failed(events: UnboundedSender<DiskThreadsEvent>) -> impl Fn(Option<FatalError>) + Send {
-    move |why| {
-        let _ = events.send(DiskThreadsEvent::Failed(why.unwrap_or(FatalError::Panicked)));
+fn failure_reporter(events: UnboundedSender<DiskThreadsEvent>) -> impl Fn(Option<FatalError>) + Send {
+    move |error| {
+        let _ = events.send(DiskThreadsEvent::Failed(error.unwrap_or(FatalError::Panicked)));
     }
 }

@@ -5,7 +5,7 @@ use etcd_migrate::import::ImportError;
 use etcd_migrate::initial_cluster::NotInCluster;
 use etcd_storage::{DataError, OpenError};
 use etcd_wire::version::UnsupportedVersion;
-use storage::Fault;
+use storage::DiskError;
 
 /// An error that prevents a member from starting.
 #[derive(Debug, thiserror::Error)]
@@ -49,13 +49,13 @@ pub enum StartError {
     Open(#[from] OpenError),
     /// The disk failed.
     #[error(transparent)]
-    Fault(#[from] Fault),
+    Storage(#[from] DiskError),
     /// Recovery from the stored data failed.
     #[error(transparent)]
     Recover(#[from] FatalError),
     /// A member that lost its disk must not vote under its old id (DESIGN 11).
     #[error(
-        "member {id} has already been bootstrapped: {peer} knows it, but {folder} has no data for it. A member that lost \
+        "member {id} has already been bootstrapped: {peer} knows it, but {dir} has no data for it. A member that lost \
          its data may have voted, so it cannot rejoin under its old id. Against another member, run `quorate member remove \
          {id}`, then `quorate member add {name} --peer-urls={peer_urls}`, which prints how to start it"
     )]
@@ -69,7 +69,7 @@ pub enum StartError {
         /// The peer that knows this member.
         peer: String,
         /// The empty data directory.
-        folder: String,
+        dir: String,
     },
     /// Re-bootstrapping is unsafe: a surviving member would mistake the new history for a continuation of the old one.
     #[error(
@@ -77,7 +77,7 @@ pub enum StartError {
          directory, so it could not distinguish the new history from the old one; stop it and move its data directory aside \
          first"
     )]
-    CannotPart {
+    UnsafeRebootstrap {
         /// The surviving member's name.
         member: String,
     },
@@ -96,7 +96,7 @@ pub enum StartError {
 
 impl StartError {
     /// Returns whether startup will keep failing until the operator changes the configuration or the data directory.
-    pub fn is_lasting(&self) -> bool {
+    pub fn is_permanent(&self) -> bool {
         match self {
             StartError::NotInCluster(_)
             | StartError::NoCertificate { .. }
@@ -104,24 +104,24 @@ impl StartError {
             | StartError::Version(_)
             | StartError::DataDir(_)
             | StartError::AlreadyBootstrapped { .. }
-            | StartError::CannotPart { .. }
+            | StartError::UnsafeRebootstrap { .. }
             | StartError::Recover(FatalError::Log(_)) => true,
             // A port in use may be released, and a missing address may be assigned later.
             StartError::Listen { source, .. } => source.kind() == std::io::ErrorKind::PermissionDenied,
-            StartError::Import(ImportError::Open(error)) | StartError::Open(error) => is_lasting(error),
+            StartError::Import(ImportError::Open(error)) | StartError::Open(error) => is_permanent(error),
             StartError::Import(error) => {
-                !matches!(error, ImportError::Running(_) | ImportError::Receive(_) | ImportError::Disk { .. })
+                !matches!(error, ImportError::Running(_) | ImportError::Receive(_) | ImportError::Io { .. })
             }
-            StartError::Fault(fault) | StartError::Recover(FatalError::Fault(fault)) => fault.is_lasting(),
+            StartError::Storage(error) | StartError::Recover(FatalError::Storage(error)) => error.is_permanent(),
             StartError::Joining(_) | StartError::Recover(_) | StartError::Corrupt { .. } | StartError::Thread(_) => false,
         }
     }
 }
 
-fn is_lasting(error: &OpenError) -> bool {
+fn is_permanent(error: &OpenError) -> bool {
     match error {
         OpenError::InUse { .. } => false,
-        OpenError::Fault(fault) => fault.is_lasting(),
+        OpenError::Disk(error) => error.is_permanent(),
         _ => true,
     }
 }
@@ -131,7 +131,7 @@ fn is_lasting(error: &OpenError) -> bool {
 pub enum FatalError {
     /// The disk failed, so it is unsafe to continue.
     #[error(transparent)]
-    Fault(#[from] Fault),
+    Storage(#[from] DiskError),
     /// The data file is corrupt, or could not be read or written.
     #[error(transparent)]
     Data(#[from] DataError),

@@ -56,15 +56,15 @@ pub(crate) struct Listeners {
     expiry: [Option<tls::ExpiryMonitor>; 2],
     closing: signal::Sender<bool>,
     /// Each client connection holds a clone. Dropping the last one closes the `drained` channel.
-    reception: Mutex<Option<ConnectionServer>>,
+    server: Mutex<Option<ConnectionServer>>,
     drained: tokio::sync::Mutex<mpsc::Receiver<Infallible>>,
 }
 
 /// A listening socket for clients.
 struct ClientPortListener {
     listener: Listener,
-    offer: ClientPortApis,
-    speech: Schemes,
+    apis: ClientPortApis,
+    schemes: Schemes,
 }
 
 impl Listeners {
@@ -73,42 +73,42 @@ impl Listeners {
     pub(crate) async fn bind(config: &Arc<Config>, panic_watch: &PanicWatch) -> Result<Listeners, StartError> {
         let gate = Arc::new(StartGate::new(matches!(inspect_data_dir(&config.data_dir), Ok(Contents::Empty))));
         let separate = !config.listen_client_http_urls.is_empty();
-        let offers = [
-            (&config.listen_client_urls, if separate { ClientPortApis::GrpcOnly } else { ClientPortApis::Everything }),
+        let url_groups = [
+            (&config.listen_client_urls, if separate { ClientPortApis::GrpcOnly } else { ClientPortApis::All }),
             (&config.listen_client_http_urls, ClientPortApis::HttpOnly),
             (&config.listen_metrics_urls, ClientPortApis::MetricsOnly),
         ];
         let peers = listen_all(&config.listen_peer_urls).await?;
         let mut clients = Vec::new();
-        for (urls, offer) in offers {
+        for (urls, apis) in url_groups {
             let listeners = listen_all(urls).await?;
-            clients.extend(listeners.into_iter().map(|(listener, speech)| ClientPortListener { listener, offer, speech }));
+            clients.extend(listeners.into_iter().map(|(listener, schemes)| ClientPortListener { listener, apis, schemes }));
         }
-        let TlsAcceptorsAndConnector { clients: entrance, peers: peer_entrance, connector } =
+        let TlsAcceptorsAndConnector { clients: acceptor, peers: peer_acceptor, connector } =
             TlsAcceptorsAndConnector::open(config)?;
-        for (urls, _) in offers {
-            check_certificate(urls, &entrance, "--cert-file, --key-file")?;
+        for (urls, _) in url_groups {
+            check_certificate(urls, &acceptor, "--cert-file, --key-file")?;
         }
-        check_certificate(&config.listen_peer_urls, &peer_entrance, "--peer-cert-file, --peer-key-file")?;
-        for (listener, speech) in peers {
-            spawn(panic_watch.task(peer_port::serve(listener, speech, peer_entrance.clone(), gate.clone())));
+        check_certificate(&config.listen_peer_urls, &peer_acceptor, "--peer-cert-file, --peer-key-file")?;
+        for (listener, schemes) in peers {
+            spawn(panic_watch.task(peer_port::serve(listener, schemes, peer_acceptor.clone(), gate.clone())));
         }
-        let expiry = [entrance.expiry(), peer_entrance.expiry()];
-        let (closing, told) = signal::channel(false);
+        let expiry = [acceptor.expiry(), peer_acceptor.expiry()];
+        let (closing, closing_rx) = signal::channel(false);
         let (connected, drained) = mpsc::channel(1);
-        let reception = ConnectionServer {
-            entrance,
+        let server = ConnectionServer {
+            acceptor,
             config: config.clone(),
             services: Arc::default(),
-            closing: told,
+            closing: closing_rx,
             connected,
-            places: ConnectionSlots::for_clients(),
+            slots: ConnectionSlots::for_clients(),
             request_budget: RequestBudget::new(),
             stream_budget: StreamBudget::new(),
         };
         let threads = Arc::new(ClientThreads::new(&config.name, config.threads));
-        for port in clients.extract_if(.., |port| port.offer == ClientPortApis::MetricsOnly) {
-            spawn(panic_watch.task(accept(port, reception.clone(), threads.clone())));
+        for port in clients.extract_if(.., |port| port.apis == ClientPortApis::MetricsOnly) {
+            spawn(panic_watch.task(accept(port, server.clone(), threads.clone())));
         }
         Ok(Listeners {
             gate,
@@ -118,7 +118,7 @@ impl Listeners {
             connector,
             expiry,
             closing,
-            reception: Mutex::new(Some(reception)),
+            server: Mutex::new(Some(server)),
             drained: tokio::sync::Mutex::new(drained),
         })
     }
@@ -126,7 +126,7 @@ impl Listeners {
     /// The TCP addresses bound for `listen_client_urls`. Must be called before [`Listeners::open`].
     pub(crate) fn client_addresses(&self) -> Vec<SocketAddr> {
         let ports = self.clients.lock().expect("the lock is not poisoned");
-        let grpc = ports.iter().filter(|port| matches!(port.offer, ClientPortApis::Everything | ClientPortApis::GrpcOnly));
+        let grpc = ports.iter().filter(|port| matches!(port.apis, ClientPortApis::All | ClientPortApis::GrpcOnly));
         grpc.filter_map(|port| port.listener.local_address()).collect()
     }
 
@@ -143,12 +143,12 @@ impl Listeners {
     /// Starts serving peers and clients.
     pub(crate) fn open(&self, peers: PeerPortState, clients: ClientServiceContext) {
         self.gate.open(peers);
-        clients.metrics.certificates.follow(self.expiry.clone());
+        clients.metrics.certificates.set_monitors(self.expiry.clone());
         let listeners = std::mem::take(&mut *self.clients.lock().expect("lock is not poisoned"));
-        let Some(reception) = self.reception.lock().expect("lock is not poisoned").clone() else { return };
-        let _ = reception.services.set(Services::new(Arc::new(clients), reception.request_budget.clone()));
+        let Some(server) = self.server.lock().expect("lock is not poisoned").clone() else { return };
+        let _ = server.services.set(Services::new(Arc::new(clients), server.request_budget.clone()));
         for port in listeners {
-            spawn(self.panic_watch.task(accept(port, reception.clone(), self.threads.clone())));
+            spawn(self.panic_watch.task(accept(port, server.clone(), self.threads.clone())));
         }
     }
 
@@ -156,7 +156,7 @@ impl Listeners {
     /// detect the exit by their closing.
     pub(crate) fn close(&self) {
         self.closing.send_replace(true);
-        *self.reception.lock().expect("lock is not poisoned") = None;
+        *self.server.lock().expect("lock is not poisoned") = None;
     }
 
     /// Waits, after [`Listeners::close`], until all clients have disconnected.
@@ -168,41 +168,40 @@ impl Listeners {
 /// Binds all `urls`. An address listed with both http:// and https:// accepts both.
 async fn listen_all(urls: &[Url]) -> Result<Vec<(Listener, Schemes)>, StartError> {
     let mut listeners = Vec::new();
-    for (number, url) in urls.iter().enumerate() {
+    for (index, url) in urls.iter().enumerate() {
         let same = |other: &&Url| other.address() == url.address();
-        if urls[..number].iter().any(|other| same(&other)) {
+        if urls[..index].iter().any(|other| same(&other)) {
             continue;
         }
-        let speech = urls.iter().filter(same).map(Schemes::of).fold(Schemes::of(url), Schemes::and);
-        listeners.extend(listen(url).await?.into_iter().map(|listener| (listener, speech)));
+        let schemes = urls.iter().filter(same).map(Schemes::of).fold(Schemes::of(url), Schemes::merge);
+        listeners.extend(listen(url).await?.into_iter().map(|listener| (listener, schemes)));
     }
     Ok(listeners)
 }
 
-fn check_certificate(urls: &[Url], entrance: &PortAcceptor, flags: &'static str) -> Result<(), StartError> {
-    match urls.iter().find(|url| url.is_secure() && !entrance.is_secure()) {
+fn check_certificate(urls: &[Url], acceptor: &PortAcceptor, flags: &'static str) -> Result<(), StartError> {
+    match urls.iter().find(|url| url.is_secure() && !acceptor.is_secure()) {
         Some(url) => Err(StartError::NoCertificate { url: url.to_string(), flags }),
         None => Ok(()),
     }
 }
 
-async fn accept(port: ClientPortListener, reception: ConnectionServer, threads: Arc<ClientThreads>) {
-    let ClientPortListener { listener, offer, speech } = port;
-    let mut closing = reception.closing.clone();
+async fn accept(port: ClientPortListener, server: ConnectionServer, threads: Arc<ClientThreads>) {
+    let ClientPortListener { listener, apis, schemes } = port;
+    let mut closing = server.closing.clone();
     loop {
         let accepting = async {
             let caller = listener.accept().await?;
-            Ok((caller, reception.places.enter().await))
+            Ok((caller, server.slots.acquire_or_spare().await))
         };
         let accepted: io::Result<_> = tokio::select! {
             accepted = accepting => accepted,
             () = closed(&mut closing) => return,
         };
         match accepted {
-            Ok(((socket, from), place)) => {
-                let reception = reception.clone();
-                threads
-                    .serve(socket, move |socket| Box::pin(connection::serve((socket, from), place, (offer, speech), reception)));
+            Ok(((socket, from), slot)) => {
+                let server = server.clone();
+                threads.serve(socket, move |socket| Box::pin(connection::serve((socket, from), slot, (apis, schemes), server)));
             }
             Err(error) => {
                 // Most likely out of file descriptors, which is transient.

@@ -53,7 +53,7 @@ type IntegerGauge = Gauge<u64, AtomicU64>;
 type Histograms<L> = Family<L, Histogram, fn() -> Histogram>;
 
 /// Threshold for a slow apply (etcd: warning-apply-duration).
-const SLOW_APPLY: Duration = Duration::from_millis(100);
+const SLOW_APPLY_THRESHOLD: Duration = Duration::from_millis(100);
 
 /// All metrics of one member.
 pub(crate) struct Metrics {
@@ -145,7 +145,7 @@ impl Metrics {
     }
 
     /// Updates the gauges derived from the status, then renders `/metrics` as OpenMetrics or in the classic Prometheus format.
-    pub(crate) fn text(&self, status: &Status, machine: &keyspace::Status, open: bool) -> String {
+    pub(crate) fn text(&self, status: &Status, machine: &keyspace::Status, open_metrics: bool) -> String {
         self.has_leader.set(status.leader.is_some().into());
         self.is_leader.set((status.role == Role::Leader).into());
         self.is_learner.set(matches!(status.role, Role::Learner { .. }).into());
@@ -161,7 +161,7 @@ impl Metrics {
         }
         let mut text = String::new();
         encode(&mut text, &self.registry).expect("writing to a String cannot fail");
-        if open { text } else { classic::classic(&text) }
+        if open_metrics { text } else { classic::classic(&text) }
     }
 
     pub(crate) fn promotion_overdue(&self, is_overdue: bool) {
@@ -185,8 +185,8 @@ impl Metrics {
     }
 
     /// Records the time taken to apply a batch of entries.
-    pub(crate) fn applied(&self, took: Duration) {
-        if took > SLOW_APPLY {
+    pub(crate) fn applied(&self, elapsed: Duration) {
+        if elapsed > SLOW_APPLY_THRESHOLD {
             self.slow_applies.inc();
         }
     }

@@ -26,6 +26,7 @@ pub(crate) mod known_members;
 pub(crate) mod leader_probe;
 pub(crate) mod lease;
 mod link;
+pub(crate) mod link_report;
 pub(crate) mod member_list;
 mod members;
 mod mismatch;
@@ -33,7 +34,6 @@ mod outbox;
 mod post;
 mod probe;
 pub(crate) mod rejected;
-pub(crate) mod seen;
 pub(crate) mod snapshot;
 pub(crate) mod stream;
 mod stream_reader;
@@ -52,7 +52,7 @@ use http::HttpClient;
 use hyper::header::HeaderMap;
 use identity::{Identity, PeerUrlsAtIndex};
 use inbox::{PeerEvent, PerPeerInboxSender};
-use known_members::{BirthCheckFailure, BirthRegistry};
+use known_members::{DirIdRegistry, PeerIdentityError};
 use link::Link;
 use members::PeerTable;
 use outbox::{Outbox, PushResult};
@@ -80,8 +80,8 @@ pub(crate) struct TransportState {
     pub(crate) has_data: bool,
     /// Whether a peer runs etcd 3.4 or older. Shared with the codec.
     pub(crate) has_legacy_peer: Arc<AtomicBool>,
-    pub(crate) known_members: BirthRegistry,
-    pub(crate) strangers: RejectedPeers,
+    pub(crate) known_members: DirIdRegistry,
+    pub(crate) rejected_peers: RejectedPeers,
     /// Notified when a peer reports that this member was removed.
     pub(crate) removed: Notify,
     /// Detects panics in tasks that must run for the member's lifetime.
@@ -91,38 +91,38 @@ pub(crate) struct TransportState {
 impl TransportState {
     /// Time for which a removed member keeps running and stays connected: one election timeout plus a second. The member must
     /// learn that its removal is committed, and peers that have not learned it yet may need its vote.
-    pub(crate) fn farewell(&self) -> Duration {
+    pub(crate) fn removal_grace_period(&self) -> Duration {
         self.dial_timeout
     }
 
     /// Adds this member's identity and the known data directory ids to a peer request.
-    fn introduce(&self, headers: &mut HeaderMap) {
-        self.identity.put_on_request(headers);
-        self.known_members.put_on(headers);
+    fn add_request_headers(&self, headers: &mut HeaderMap) {
+        self.identity.add_request_headers(headers);
+        self.known_members.add_header(headers);
     }
 
     /// Checks that the peer shares this member's cluster history. If it does not, also closes `link`, which may have been
     /// established before the mismatch was known.
-    async fn meet(&self, link: &Link, headers: &HeaderMap) -> Result<(), BirthCheckFailure> {
-        let met = self.answered(link.peer(), headers).await;
-        if matches!(met, Err(BirthCheckFailure::OtherHistory(_))) {
-            link.part();
+    async fn verify_link(&self, link: &Link, headers: &HeaderMap) -> Result<(), PeerIdentityError> {
+        let result = self.verify_history(link.peer(), headers).await;
+        if matches!(result, Err(PeerIdentityError::OtherHistory(_))) {
+            link.disconnect();
         }
-        met
+        result
     }
 
     /// Checks the data directory ids in `peer`'s headers.
-    async fn answered(&self, peer: NodeId, headers: &HeaderMap) -> Result<(), BirthCheckFailure> {
+    async fn verify_history(&self, peer: NodeId, headers: &HeaderMap) -> Result<(), PeerIdentityError> {
         let cluster = headers.get(CLUSTER_ID).and_then(|id| id.to_str().ok());
         // A cluster id mismatch is rejected elsewhere, with a different error.
         if cluster.is_some_and(|id| id != format!("{:x}", self.identity.cluster)) {
             return Ok(());
         }
-        self.known_members.meet(peer, headers).await
+        self.known_members.check_and_merge(peer, headers).await
     }
 
     /// Returns whether a message is addressed to this member and was sent by another.
-    pub(crate) fn takes(&self, envelope: &Envelope) -> bool {
+    pub(crate) fn accepts(&self, envelope: &Envelope) -> bool {
         envelope.to == self.identity.me && envelope.from != self.identity.me
     }
 }
@@ -152,7 +152,7 @@ impl Peer {
     /// Stops all communication with the peer.
     fn stop(&self) {
         self.tasks.get().into_iter().flatten().for_each(AbortHandle::abort);
-        self.link.part();
+        self.link.disconnect();
     }
 }
 
@@ -160,7 +160,7 @@ impl Peer {
 #[derive(Debug)]
 pub(crate) struct Transport {
     pub(crate) shared: Arc<TransportState>,
-    known: RwLock<PeerTable>,
+    peer_table: RwLock<PeerTable>,
     events: mpsc::UnboundedSender<PeerEvent>,
 }
 
@@ -173,7 +173,7 @@ impl Transport {
     ) -> Arc<Transport> {
         let as_of = shared.identity.urls_as_of();
         let peers = peers.into_iter().map(|(id, urls)| (id, start_peer(&shared, id, PeerUrlsAtIndex { urls, as_of }, events)));
-        Arc::new(Transport { known: RwLock::new(PeerTable::new(peers.collect())), shared, events: events.clone() })
+        Arc::new(Transport { peer_table: RwLock::new(PeerTable::new(peers.collect())), shared, events: events.clone() })
     }
 
     /// Sends a message over the best available channel. Delivery is not guaranteed.
@@ -182,19 +182,19 @@ impl Transport {
         let heartbeat = matches!(message.body, Body::Heartbeat { .. });
         // Appends prefer the msgapp stream. Everything else uses the message stream, and POST is the last resort (etcd's
         // peer.pick).
-        let mut rest = PushResult::Detached(message);
-        if let PushResult::Detached(message) = rest {
-            rest = if msgapp::carries(&message) { peer.appends.push(message) } else { PushResult::Detached(message) };
+        let mut result = PushResult::Detached(message);
+        if let PushResult::Detached(message) = result {
+            result = if msgapp::carries(&message) { peer.appends.push(message) } else { PushResult::Detached(message) };
         }
-        if let PushResult::Detached(message) = rest {
-            rest = peer.messages.push(message);
+        if let PushResult::Detached(message) = result {
+            result = peer.messages.push(message);
         }
-        let lost = match rest {
+        let dropped = match result {
             PushResult::Queued => false,
             PushResult::Full => true,
             PushResult::Detached(message) => !peer.posts.push(message),
         };
-        if lost {
+        if dropped {
             self.shared.metrics.peer_send_failed(to, heartbeat);
         }
     }
@@ -203,14 +203,14 @@ impl Transport {
 fn start_peer(
     shared: &Arc<TransportState>,
     id: NodeId,
-    at: PeerUrlsAtIndex,
+    peer_urls: PeerUrlsAtIndex,
     events: &mpsc::UnboundedSender<PeerEvent>,
 ) -> Arc<Peer> {
-    let urls = Arc::new(UrlPicker::new(at));
+    let urls = Arc::new(UrlPicker::new(peer_urls));
     let link =
         Link::new(id, urls.clone(), shared.dial_timeout, PerPeerInboxSender::new(events.clone()), shared.panic_watch.clone());
-    shared.metrics.know_peer(id);
-    let probing = spawn(shared.panic_watch.task(probe::keep_probing(shared.clone(), link.clone(), urls.clone())));
+    shared.metrics.register_peer(id);
+    let probing = spawn(shared.panic_watch.task(probe::probe_loop(shared.clone(), link.clone(), urls.clone())));
     let posts = HttpPostQueue::start(shared, id, &urls);
     let peer = Arc::new(Peer {
         id,
@@ -223,7 +223,7 @@ fn start_peer(
         address_check: AddressCheck::default(),
     });
     let reading = StreamType::ALL.map(|kind| {
-        let reading = dial::keep_reading(shared.clone(), peer.clone(), kind);
+        let reading = dial::read_loop(shared.clone(), peer.clone(), kind);
         spawn(shared.panic_watch.task(reading)).abort_handle()
     });
     // Cannot fail: `tasks` is set only here.

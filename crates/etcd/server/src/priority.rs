@@ -6,7 +6,7 @@
 const NICENESS: i32 = 5;
 
 /// Permanently lowers the calling thread's priority. Does nothing outside Linux, where niceness would apply to the whole process.
-pub(crate) fn give_way() {
+pub(crate) fn lower_thread_priority() {
     #[cfg(target_os = "linux")]
     if let Err(error) = rustix::process::nice(NICENESS) {
         let thread = std::thread::current();

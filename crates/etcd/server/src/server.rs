@@ -6,12 +6,12 @@
 //! ```
 
 use crate::auth::Authenticator;
-use crate::cluster::announce::{keep_cluster_version, publish};
+use crate::cluster::announce::{monitor_cluster_version, publish};
 use crate::cluster::compactor;
 use crate::cluster::corruption::{self, CheckSchedule};
 use crate::cluster::lessor::LeaseQueryForwarder;
 use crate::cluster::membership::MembershipChangeHandle;
-use crate::cluster::promotion::keep_promoting;
+use crate::cluster::promotion::run_auto_promotion;
 use crate::config::{ClusterState, Config};
 use crate::decision_log::DecisionLogger;
 use crate::disk::{self, SnapshotTransfers};
@@ -25,31 +25,31 @@ use crate::loops::watch_streams::Streams;
 use crate::metrics::Metrics;
 use crate::peer::http::HttpClient;
 use crate::peer::identity::Identity;
-use crate::peer::known_members::BirthRegistry;
+use crate::peer::known_members::DirIdRegistry;
 use crate::peer::member_list::StoredMemberList;
 use crate::peer::rejected::RejectedPeers;
 use crate::peer::{Transport, TransportState};
 use crate::peer_port::PeerPortState;
-use crate::shared::handle::{NoAnswer, ReplicaHandle};
+use crate::shared::handle::{NoResponse, ReplicaHandle};
 use crate::shared::quota::{self, Quota};
-use crate::shared::status::StatusBoard;
-use crate::shared::unsent::UnreadAnswers;
+use crate::shared::status::SharedStatus;
+use crate::shared::unsent::UnsentResponses;
 use crate::shared::views::PublishedView;
 use crate::shared::watch::{WatchCommand, WatchHandle};
 use crate::shared::workers::Workers;
-use crate::startup::bootstrap::{duplicate_cluster, found};
+use crate::startup::bootstrap::{bootstrap_member, duplicate_cluster};
 use crate::startup::join::join;
 use crate::startup::{assemble, data_dir, recovery_flags, versions};
-use consensus::{Birth, NodeId, Role, StateMachine};
+use consensus::{DirId, NodeId, Role, StateMachine};
 use etcd_member::{Housekeeping, Publisher, Startup};
 use etcd_storage::layout::Layout;
-use etcd_storage::{BirthsFile, BlankOrKeyspaceFolder, OpenedMemberFolder};
+use etcd_storage::{DirIdsFile, OpenOutcome, OpenedMemberDir};
 use etcd_wire::bootstrap::FIRST_TERM;
 use etcd_wire::url::Url;
 use journal::{Journal, Source};
 use keyspace::{WatchDispatcher, WatchServerSettings};
-use replica::Refusal;
-use runtime::clock::{Clock, moment, unforeseen, wall};
+use replica::Rejection;
+use runtime::clock::{Clock, format_timestamp, random_u64, wall};
 use runtime::panic_watch::PanicWatch;
 use runtime::second_loop::{SpawnedLoopHandle, loops_have_own_threads};
 use runtime::task::spawn;
@@ -63,22 +63,22 @@ use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tracing::{info, warn};
 
 /// Timeout for the leadership transfer at shutdown.
-const HANDOVER: Duration = Duration::from_secs(2);
+const LEADER_TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 /// Time to wait for the new leader to become known after stepping down.
-const SUCCESSION: Duration = Duration::from_millis(300);
+const NEW_LEADER_WAIT: Duration = Duration::from_millis(300);
 /// Timeout for draining in-flight responses at shutdown.
-const DRAIN: Duration = Duration::from_secs(1);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 /// Timeout for flushing the data file at shutdown.
-const FLUSHING: Duration = Duration::from_secs(5);
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 /// Go etcd's commit interval. A copy of an idle member's `member/snap/db` is as recent as with Go etcd.
 const IDLE_FLUSH_DELAY: Duration = Duration::from_millis(100);
 
 /// A running member. Dropping it has the same effect as [`Server::kill`].
 #[derive(Debug)]
 pub struct Server {
-    orders: mpsc::UnboundedSender<MemberCommand>,
+    commands: mpsc::UnboundedSender<MemberCommand>,
     ready: watch::Receiver<bool>,
-    ended: Option<oneshot::Receiver<Result<(), FatalError>>>,
+    exited: Option<oneshot::Receiver<Result<(), FatalError>>>,
     thread: Option<JoinHandle<()>>,
     info: StartInfo,
 }
@@ -101,14 +101,14 @@ struct StartInfo {
 impl Server {
     /// Starts a member and returns once it is listening. Several members may run in one process.
     pub async fn start(config: Config) -> Result<Server, StartError> {
-        let (orders, received) = mpsc::unbounded_channel();
-        let (ready_tell, ready) = watch::channel(false);
-        let (ended_tell, ended) = oneshot::channel();
-        let (started_tell, started) = oneshot::channel();
-        let life = MemberRunner { config: Arc::new(config), started: started_tell, ready: ready_tell, orders: received };
-        let thread = life.spawn(ended_tell).map_err(StartError::Thread)?;
+        let (commands, commands_rx) = mpsc::unbounded_channel();
+        let (ready_tx, ready) = watch::channel(false);
+        let (exited_tx, exited) = oneshot::channel();
+        let (started_tx, started) = oneshot::channel();
+        let runner = MemberRunner { config: Arc::new(config), started: started_tx, ready: ready_tx, commands: commands_rx };
+        let thread = runner.spawn(exited_tx).map_err(StartError::Thread)?;
         match started.await {
-            Ok(Ok(info)) => Ok(Server { orders, ready, ended: Some(ended), thread: Some(thread), info }),
+            Ok(Ok(info)) => Ok(Server { commands, ready, exited: Some(exited), thread: Some(thread), info }),
             Ok(Err(error)) => {
                 let _ = thread.join();
                 Err(error)
@@ -142,24 +142,24 @@ impl Server {
 
     /// Waits until the member exits on its own, for example after a disk failure or its removal. Cancel safe.
     pub async fn stopped(&mut self) -> Result<(), FatalError> {
-        let ended = match &mut self.ended {
-            Some(ended) => ended.await.unwrap_or(Err(FatalError::Panicked)),
+        let exited = match &mut self.exited {
+            Some(exited) => exited.await.unwrap_or(Err(FatalError::Panicked)),
             None => Ok(()),
         };
-        self.ended = None;
+        self.exited = None;
         self.join();
-        ended
+        exited
     }
 
     /// Transfers leadership, then shuts down gracefully.
     pub async fn stop(mut self) -> Result<(), FatalError> {
-        let _ = self.orders.send(MemberCommand::Stop);
+        let _ = self.commands.send(MemberCommand::Stop);
         self.stopped().await
     }
 
     /// Simulates killing the process, for tests. Sockets close abruptly, and writes not yet submitted to the disk are lost.
     pub async fn kill(mut self) {
-        let _ = self.orders.send(MemberCommand::Kill);
+        let _ = self.commands.send(MemberCommand::Kill);
         let _ = self.stopped().await;
     }
 
@@ -172,7 +172,7 @@ impl Server {
 
 impl Drop for Server {
     fn drop(&mut self) {
-        let _ = self.orders.send(MemberCommand::Kill);
+        let _ = self.commands.send(MemberCommand::Kill);
         self.join();
     }
 }
@@ -182,7 +182,7 @@ struct MemberRunner {
     config: Arc<Config>,
     started: oneshot::Sender<Result<StartInfo, StartError>>,
     ready: watch::Sender<bool>,
-    orders: mpsc::UnboundedReceiver<MemberCommand>,
+    commands: mpsc::UnboundedReceiver<MemberCommand>,
 }
 
 /// The join handles of the disk threads.
@@ -191,7 +191,7 @@ type DiskThreads = Vec<JoinHandle<()>>;
 impl MemberRunner {
     /// Runs the member on a new thread. Not an `async fn`, which would be compiled in the calling crate together with its
     /// callees.
-    fn spawn(self, ended: oneshot::Sender<Result<(), FatalError>>) -> io::Result<JoinHandle<()>> {
+    fn spawn(self, exited: oneshot::Sender<Result<(), FatalError>>) -> io::Result<JoinHandle<()>> {
         std::thread::Builder::new().name(self.config.name.clone()).spawn(move || {
             let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().max_blocking_threads(8).build() {
                 Ok(runtime) => runtime,
@@ -200,32 +200,32 @@ impl MemberRunner {
                     return;
                 }
             };
-            let (stopped, threads) = runtime.block_on(self.live());
+            let (stopped, threads) = runtime.block_on(self.run());
             // Closes all sockets and drops the disk threads' senders, which makes those threads exit.
             runtime.shutdown_background();
             let panicked = threads.into_iter().filter_map(|thread| thread.join().err()).count() > 0;
-            let _ = ended.send(if panicked { Err(FatalError::Panicked) } else { stopped });
+            let _ = exited.send(if panicked { Err(FatalError::Panicked) } else { stopped });
         })
     }
 
-    async fn live(self) -> (Result<(), FatalError>, DiskThreads) {
-        let MemberRunner { config, mut started, ready, orders } = self;
-        let begun = tokio::select! {
-            begun = begin(&config) => begun,
+    async fn run(self) -> (Result<(), FatalError>, DiskThreads) {
+        let MemberRunner { config, mut started, ready, commands } = self;
+        let initialized = tokio::select! {
+            initialized = initialize(&config) => initialized,
             // The caller cancelled the start.
             () = started.closed() => return (Ok(()), DiskThreads::new()),
         };
-        match begun {
-            Ok(body) => {
+        match initialized {
+            Ok(parts) => {
                 let _ = started.send(Ok(StartInfo {
-                    id: body.me.0,
-                    cluster: body.cluster,
-                    client_addresses: body.client_addresses.clone(),
+                    id: parts.me.0,
+                    cluster: parts.cluster,
+                    client_addresses: parts.client_addresses.clone(),
                 }));
-                body.live(config, ready, orders).await
+                parts.run(config, ready, commands).await
             }
             Err(error) => {
-                note_refusal(&config, &error);
+                record_start_failure(&config, &error);
                 let _ = started.send(Err(error));
                 (Ok(()), DiskThreads::new())
             }
@@ -234,12 +234,12 @@ impl MemberRunner {
 }
 
 /// Records a failed start in the journal, alongside the other causes of downtime.
-fn note_refusal(config: &Config, why: &StartError) {
+fn record_start_failure(config: &Config, error: &StartError) {
     let disk = Layout::of(&config.data_dir).disk(Disk::private);
-    let (source, event) = (Source::Member(config.name.clone()), journal::Event::StartFailed { error: why.to_string() });
-    let line = journal::encode(&source, &event, &format!("{source} failed to start: {why}"));
-    if let Err(fault) = Journal::add(&disk, &moment(wall().0), &line) {
-        warn!(%fault, "could not write to the journal");
+    let (source, event) = (Source::Member(config.name.clone()), journal::Event::StartFailed { error: error.to_string() });
+    let line = journal::encode(&source, &event, &format!("{source} failed to start: {error}"));
+    if let Err(io_error) = Journal::append_offline(&disk, &format_timestamp(wall().0), &line) {
+        warn!(%io_error, "could not write to the journal");
     }
 }
 
@@ -253,7 +253,7 @@ struct RunningMemberParts {
     /// Receives the error that stopped the replica.
     replica_stopped: oneshot::Receiver<FatalError>,
     transport: Arc<Transport>,
-    board: StatusBoard,
+    status: SharedStatus,
     handle: ReplicaHandle,
     membership: MembershipChangeHandle,
     watches: WatchHandle,
@@ -264,7 +264,7 @@ struct RunningMemberParts {
 }
 
 /// Runs all startup steps that precede participation in the cluster.
-async fn begin(config: &Arc<Config>) -> Result<RunningMemberParts, StartError> {
+async fn initialize(config: &Arc<Config>) -> Result<RunningMemberParts, StartError> {
     // Bind the ports first: if two members are configured with the same ports, the conflict shows before either touches its data.
     let panic_watch = PanicWatch::default();
     let listeners = Listeners::bind(config, &panic_watch).await?;
@@ -272,37 +272,37 @@ async fn begin(config: &Arc<Config>) -> Result<RunningMemberParts, StartError> {
     versions::check_first_start(config, &client).await?;
     let (opened, disk) = data_dir::open(config)?;
     let (store, joined) = match opened {
-        BlankOrKeyspaceFolder::Member(mut store) => {
+        OpenOutcome::Member(mut store) => {
             recovery_flags::apply(config, &mut store, &disk, &client).await?;
             (*store, None)
         }
-        BlankOrKeyspaceFolder::Blank(blank) if config.initial_cluster_state == ClusterState::Existing => {
+        OpenOutcome::Blank(blank) if config.initial_cluster_state == ClusterState::Existing => {
             let (store, cluster) = join(blank, config, &client).await?;
             (store, Some(cluster))
         }
-        BlankOrKeyspaceFolder::Blank(blank) => (found(blank, config, &client, listeners.start_gate()).await?, None),
+        OpenOutcome::Blank(blank) => (bootstrap_member(blank, config, &client, listeners.start_gate()).await?, None),
     };
     recovery_flags::record(config, &disk)?;
     let configuration = assemble::recover(&store)?;
     let cluster = joined.unwrap_or_else(|| configuration.clone());
-    let OpenedMemberFolder { identity, recovered, log, mut machine, folder, journal, lock } = store;
+    let OpenedMemberDir { identity, recovered, log, mut machine, data_file_dir: dir, journal, lock } = store;
     let clock = Clock::new();
     let me = identity.member();
     let metrics = Arc::new(Metrics::new(me));
-    let strangers = RejectedPeers::default();
-    let (file, births) = BirthsFile::open(&disk, me, Birth::new(unforeseen()).expect("random value is nonzero"))?;
+    let rejected_peers = RejectedPeers::default();
+    let (file, dir_ids) = DirIdsFile::open(&disk, me, DirId::new(random_u64()).expect("random value is nonzero"))?;
     let shared = Arc::new(TransportState {
         identity: Identity::new(
             me,
             identity.cluster(),
-            unforeseen(),
+            random_u64(),
             (&cluster.urls_of(me), machine.applied().index),
             &config.listen_peer_urls,
         ),
         has_data: recovered.terms.last().is_some_and(|&(_, term)| term > FIRST_TERM) || recovered.base.epoch > FIRST_TERM,
         has_legacy_peer: Arc::default(),
-        known_members: BirthRegistry::new(cluster.names(), file, births, strangers.clone()),
-        strangers,
+        known_members: DirIdRegistry::new(cluster.names(), file, dir_ids, rejected_peers.clone()),
+        rejected_peers,
         dial_timeout: config.dial_timeout(),
         election_timeout: config.election_timeout,
         client,
@@ -315,20 +315,16 @@ async fn begin(config: &Arc<Config>) -> Result<RunningMemberParts, StartError> {
         let members: Vec<_> = machine.members().cloned().collect();
         let checked = corruption::check_at_start(&machine, &members, &shared, config.request_timeout()).await;
         // Report a read error first, since it would also cause a hash mismatch.
-        machine.values_mut().take_fault().map_or(Ok(()), |fault| Err(FatalError::from(fault)))?;
+        machine.values_mut().take_error().map_or(Ok(()), |io_error| Err(FatalError::from(io_error)))?;
         checked?;
     }
     let codec = EtcdCodec::new(me, wall().0, shared.has_legacy_peer.clone());
-    let disk = StorageWithoutKeyspace {
-        log,
-        snapshotting: SnapshotTransfers::new(folder, machine.values().file().clone()),
-        journal,
-        lock,
-    };
-    let (protocol, replica) = assemble::member(config, &recovered, machine, &configuration, codec, unforeseen(), clock);
-    let board = StatusBoard::new(replica.status(), replica.machine().revision());
+    let disk =
+        StorageWithoutKeyspace { log, snapshots: SnapshotTransfers::new(dir, machine.values().file().clone()), journal, lock };
+    let (protocol, replica) = assemble::member(config, &recovered, machine, &configuration, codec, random_u64(), clock);
+    let status = SharedStatus::new(replica.status(), replica.machine().revision());
     let cluster_id = identity.cluster();
-    connect(config, UnconnectedMemberParts { disk, cluster_id, protocol, replica, cluster, clock, board, shared }, listeners)
+    connect(config, UnconnectedMemberParts { disk, cluster_id, protocol, replica, cluster, clock, status, shared }, listeners)
 }
 
 /// The parts of a member, before they are connected to each other.
@@ -339,93 +335,92 @@ struct UnconnectedMemberParts {
     replica: Replica,
     cluster: StoredMemberList,
     clock: Clock,
-    board: StatusBoard,
+    status: SharedStatus,
     shared: Arc<TransportState>,
 }
 
 /// The state recovered from disk, apart from the state machine.
 struct StorageWithoutKeyspace {
     log: Log,
-    snapshotting: SnapshotTransfers,
+    snapshots: SnapshotTransfers,
     journal: Journal,
     lock: Lock,
 }
 
 /// Wires the parts together, starts their threads and opens the listeners.
 fn connect(config: &Arc<Config>, parts: UnconnectedMemberParts, listeners: Listeners) -> Result<RunningMemberParts, StartError> {
-    let UnconnectedMemberParts { disk: on_disk, cluster_id, protocol, replica, cluster, clock, board, shared } = parts;
+    let UnconnectedMemberParts { disk: on_disk, cluster_id, protocol, replica, cluster, clock, status, shared } = parts;
     let metrics = shared.metrics.clone();
     let me = shared.identity.me;
     let (peer_events, peers) = mpsc::unbounded_channel();
     let (disk_events, disk) = mpsc::unbounded_channel();
-    let (asks_tell, asks) = mpsc::unbounded_channel();
-    let handle = ReplicaHandle::new(asks_tell);
-    let (watches, watch_asks) = WatchHandle::new();
+    let (requests_tx, requests) = mpsc::unbounded_channel();
+    let handle = ReplicaHandle::new(requests_tx);
+    let (watches, watch_commands) = WatchHandle::new();
 
-    let StorageWithoutKeyspace { log, snapshotting, journal, lock } = on_disk;
+    let StorageWithoutKeyspace { log, snapshots, journal, lock } = on_disk;
     let lock = Arc::new(lock);
     let reads = disk::reads::start(&config.name, log.reader(), disk_events.clone()).map_err(StartError::Thread)?;
     let data = disk::data::start(&config.name, journal, lock.clone(), disk_events.clone(), metrics.clone())
         .map_err(StartError::Thread)?;
     let log = disk::log::start(&config.name, log, lock, disk_events.clone(), metrics.clone()).map_err(StartError::Thread)?;
 
-    shared.known_members.written_by(log.commands.clone());
+    shared.known_members.set_writer(log.commands.clone());
     let transport = Transport::start(shared, cluster.others(me), &peer_events);
-    let snapshotting = Arc::new(snapshotting);
-    let lessor = LeaseQueryForwarder::new(handle.clone(), board.clone(), transport.clone(), config.request_timeout());
+    let snapshots = Arc::new(snapshots);
+    let lessor = LeaseQueryForwarder::new(handle.clone(), status.clone(), transport.clone(), config.request_timeout());
     let membership = MembershipChangeHandle {
         handle: handle.clone(),
-        board: board.clone(),
+        status_board: status.clone(),
         transport: transport.clone(),
         strict: config.strict_reconfig_check,
-        patience: config.request_timeout(),
+        request_timeout: config.request_timeout(),
     };
-    let peer_port =
-        PeerPortState::new(transport.clone(), membership.clone(), snapshotting.clone(), board.clone(), lessor.clone());
+    let peer_port = PeerPortState::new(transport.clone(), membership.clone(), snapshots.clone(), status.clone(), lessor.clone());
     let quota = Arc::new(Quota::new(config.quota_backend_bytes));
     if let Some(bytes) = config.quota_backend_bytes {
         metrics.quota(bytes);
     }
-    let unsent = UnreadAnswers::new(config.unsent_bytes_max);
-    let logins = Arc::new(Authenticator::new(config.auth_token.clone(), config.auth_token_ttl, replica.machine().auth()));
+    let unsent = UnsentResponses::new(config.unsent_bytes_max);
+    let authenticator = Arc::new(Authenticator::new(config.auth_token.clone(), config.auth_token_ttl, replica.machine().auth()));
     let views = Arc::<PublishedView>::default();
     let workers = Arc::new(Workers::new(&config.name).map_err(StartError::Thread)?);
-    let inside = ClientServiceDependencies {
+    let dependencies = ClientServiceDependencies {
         views: views.clone(),
         workers: workers.clone(),
         handle: handle.clone(),
         membership: membership.clone(),
         watches: watches.clone(),
-        board: board.clone(),
+        status: status.clone(),
         lessor,
-        snapshotting: snapshotting.clone(),
+        snapshotting: snapshots.clone(),
         metrics: metrics.clone(),
         quota: quota.clone(),
         unsent: unsent.clone(),
-        strangers: transport.shared.strangers.clone(),
-        logins: logins.clone(),
+        rejected_peers: transport.shared.rejected_peers.clone(),
+        authenticator: authenticator.clone(),
     };
-    let client_port = ClientServiceContext::new(config.clone(), me, cluster_id, inside);
+    let client_port = ClientServiceContext::new(config.clone(), me, cluster_id, dependencies);
     let client_addresses = listeners.client_addresses();
     listeners.open(peer_port, client_port);
 
-    let all_watches = {
+    let dispatcher = {
         let options =
             WatchServerSettings { progress_interval: config.watch_progress_notify_interval, ..WatchServerSettings::default() };
-        WatchDispatcher::new(replica.machine().revision(), options, unforeseen())
+        WatchDispatcher::new(replica.machine().revision(), options, random_u64())
     };
-    let journal = DecisionLogger::new(me, board.clone(), transport.clone(), data.commands.clone());
-    journal.begin(cluster_id, config.election_timeout);
+    let journal = DecisionLogger::new(me, status.clone(), transport.clone(), data.commands.clone());
+    journal.record_start(cluster_id, config.election_timeout);
     let options = etcd_member::Options {
-        cut_entries: config.snapshot_count,
-        jitter_seed: Some(unforeseen()),
+        compact_log_entries: config.snapshot_count,
+        jitter_seed: Some(random_u64()),
         idle_flush_delay: Some(IDLE_FLUSH_DELAY),
         ..etcd_member::Options::default()
     };
     let startup = Startup::new(me, replica.status().committed.index, &options);
     let publisher = Publisher::new(&options);
-    let housekeeping = Housekeeping::new(all_watches, replica.machine().applied(), options);
-    let streams = Streams::new(watch_asks, metrics.clone());
+    let housekeeping = Housekeeping::new(dispatcher, replica.machine().applied(), options);
+    let streams = Streams::new(watch_commands, metrics.clone());
     let ((to_protocol, from_replica), (to_replica, from_protocol)) = (mpsc::unbounded_channel(), mpsc::unbounded_channel());
     let outputs = ProtocolOutputs {
         me,
@@ -433,9 +428,9 @@ fn connect(config: &Arc<Config>, parts: UnconnectedMemberParts, listeners: Liste
         transport: transport.clone(),
         log: log.commands,
         reads: reads.commands.clone(),
-        snapshotting: snapshotting.clone(),
+        snapshots: snapshots.clone(),
         peers: peer_events,
-        board: board.clone(),
+        status: status.clone(),
         metrics: metrics.clone(),
         journal: journal.clone(),
     };
@@ -445,26 +440,26 @@ fn connect(config: &Arc<Config>, parts: UnconnectedMemberParts, listeners: Liste
         protocol: to_protocol,
         data: data.commands,
         reads: reads.commands,
-        snapshotting,
+        snapshots,
         disk: disk_events,
         panic_watch: transport.shared.panic_watch.clone(),
         workers,
         views,
-        board: board.clone(),
+        status: status.clone(),
         metrics,
         quota: quota.clone(),
         unsent,
-        logins,
+        authenticator,
         journal: journal.clone(),
     };
     let task = ReplicaLoop::new(replica, housekeeping, startup, publisher, clock, streams, outputs);
-    let (tell, replica_stopped) = oneshot::channel();
-    let task = async move { drop(tell.send(task.run(ReplicaInputs { protocol: from_protocol, asks }).await)) };
+    let (stopped_tx, replica_stopped) = oneshot::channel();
+    let task = async move { drop(stopped_tx.send(task.run(ReplicaInputs { protocol: from_protocol, requests }).await)) };
     let replica = if loops_have_own_threads(config.threads) {
         SpawnedLoopHandle::on_thread(format!("{}-replica", config.name), Box::new(|| Box::pin(task)))
             .map_err(StartError::Thread)?
     } else {
-        SpawnedLoopHandle::of_task(&spawn(task))
+        SpawnedLoopHandle::from_task(&spawn(task))
     };
     let threads = vec![log.handle, data.handle, reads.handle];
     Ok(RunningMemberParts {
@@ -475,7 +470,7 @@ fn connect(config: &Arc<Config>, parts: UnconnectedMemberParts, listeners: Liste
         replica,
         replica_stopped,
         transport,
-        board,
+        status,
         handle,
         membership,
         watches,
@@ -487,11 +482,11 @@ fn connect(config: &Arc<Config>, parts: UnconnectedMemberParts, listeners: Liste
 }
 
 impl RunningMemberParts {
-    async fn live(
+    async fn run(
         self,
         config: Arc<Config>,
         ready: watch::Sender<bool>,
-        mut orders: mpsc::UnboundedReceiver<MemberCommand>,
+        mut commands: mpsc::UnboundedReceiver<MemberCommand>,
     ) -> (Result<(), FatalError>, DiskThreads) {
         let RunningMemberParts {
             me,
@@ -501,7 +496,7 @@ impl RunningMemberParts {
             replica,
             mut replica_stopped,
             transport,
-            board,
+            status,
             handle,
             membership,
             watches,
@@ -514,35 +509,35 @@ impl RunningMemberParts {
         let shared = transport.shared.clone();
         let panic_watch = &shared.panic_watch;
         let mut protocol = tokio::spawn(protocol.run(inputs));
-        spawn(panic_watch.task(keep_cluster_version(handle.clone(), board.clone(), shared.clone())));
-        spawn(panic_watch.task(quota::keep_alarm(handle.clone(), quota, me, config.alarm_patience)));
-        spawn(panic_watch.task(keep_promoting(membership, journal.clone())));
+        spawn(panic_watch.task(monitor_cluster_version(handle.clone(), status.clone(), shared.clone())));
+        spawn(panic_watch.task(quota::maintain_alarm(handle.clone(), quota, me, config.alarm_clear_delay)));
+        spawn(panic_watch.task(run_auto_promotion(membership, journal.clone())));
         if let Some(retention) = config.auto_compaction {
-            spawn(panic_watch.task(compactor::run(handle.clone(), board.clone(), retention)));
+            spawn(panic_watch.task(compactor::run(handle.clone(), status.clone(), retention)));
         }
-        let pace = CheckSchedule {
-            compactions: config.compact_hash_check_time,
-            whole: config.corrupt_check_time,
-            patience: config.request_timeout(),
+        let schedule = CheckSchedule {
+            compaction_interval: config.compact_hash_check_time,
+            full_interval: config.corrupt_check_time,
+            timeout: config.request_timeout(),
         };
-        spawn(panic_watch.task(corruption::watch(handle.clone(), board.clone(), shared.clone(), pace)));
+        spawn(panic_watch.task(corruption::monitor(handle.clone(), status.clone(), shared.clone(), schedule)));
         let config = Arc::new(config.with_bound_ports(&client_addresses));
-        let announcing = spawn(panic_watch.task(announce(handle.clone(), shared.clone(), board.clone(), config.clone(), ready)));
+        let announcing = spawn(panic_watch.task(announce(handle.clone(), shared.clone(), status.clone(), config.clone(), ready)));
         let stopped = tokio::select! {
             stopped = &mut protocol => Err(stopped.unwrap_or(FatalError::Panicked)),
             stopped = &mut replica_stopped => Err(stopped.unwrap_or(FatalError::Panicked)),
             () = shared.removed.notified() => Err(FatalError::Removed),
-            () = duplicate_cluster(&config, &handle, &shared.strangers) => Err(FatalError::DuplicateCluster),
+            () = duplicate_cluster(&config, &handle, &shared.rejected_peers) => Err(FatalError::DuplicateCluster),
             () = panic_watch.panicked() => Err(FatalError::Panicked),
-            order = orders.recv() => match order {
+            command = commands.recv() => match command {
                 Some(MemberCommand::Stop) => {
                     journal.record(journal::Event::StopRequested, "received a shutdown request".to_owned());
                     announcing.abort();
                     tokio::select! {
                         stopped = &mut protocol => Err(stopped.unwrap_or(FatalError::Panicked)),
                         stopped = &mut replica_stopped => Err(stopped.unwrap_or(FatalError::Panicked)),
-                        () = farewell(&handle, &watches, &board, &listeners) => Ok(()),
-                        _ = killed(&mut orders) => Ok(()),
+                        () = shut_down_gracefully(&handle, &watches, &status, &listeners) => Ok(()),
+                        _ = killed(&mut commands) => Ok(()),
                     }
                 }
                 Some(MemberCommand::Kill) | None => Ok(()),
@@ -550,8 +545,8 @@ impl RunningMemberParts {
         };
         protocol.abort();
         drop(replica);
-        if let Err(why) = &stopped {
-            journal.record(journal::Event::Failed { error: why.to_string() }, format!("stopped on a fatal error: {why}"));
+        if let Err(error) = &stopped {
+            journal.record(journal::Event::Failed { error: error.to_string() }, format!("stopped on a fatal error: {error}"));
         }
         (stopped, threads)
     }
@@ -561,12 +556,12 @@ impl RunningMemberParts {
 async fn announce(
     handle: ReplicaHandle,
     shared: Arc<TransportState>,
-    board: StatusBoard,
+    status: SharedStatus,
     config: Arc<Config>,
     ready: watch::Sender<bool>,
 ) {
     publish(handle, shared, config.clone()).await;
-    board.serving().await;
+    status.serving().await;
     for address in config.listen_client_urls.iter().map(Url::as_str) {
         info!(address, "ready to serve client requests");
     }
@@ -574,45 +569,45 @@ async fn announce(
 }
 
 /// Transfers leadership and drains in-flight responses before the member exits.
-async fn farewell(handle: &ReplicaHandle, watches: &WatchHandle, board: &StatusBoard, listeners: &Listeners) {
-    if board.status().role == Role::Leader {
+async fn shut_down_gracefully(handle: &ReplicaHandle, watches: &WatchHandle, status: &SharedStatus, listeners: &Listeners) {
+    if status.status().role == Role::Leader {
         tokio::select! {
-            handed = handle.transfer(None) => match handed {
+            result = handle.transfer(None) => match result {
                 Ok(()) => info!("transferred leadership"),
-                Err(NoAnswer::Refused(Refusal::BadTransferee)) => info!("skipped leadership transfer: no eligible member"),
-                Err(why) => info!(?why, "leadership transfer failed"),
+                Err(NoResponse::Rejected(Rejection::BadTransferee)) => info!("skipped leadership transfer: no eligible member"),
+                Err(error) => info!(?error, "leadership transfer failed"),
             },
-            () = led_no_more(board) => info!("stepped down as leader"),
-            () = tokio::time::sleep(HANDOVER) => warn!("leadership transfer timed out"),
+            () = stepped_down(status) => info!("stepped down as leader"),
+            () = tokio::time::sleep(LEADER_TRANSFER_TIMEOUT) => warn!("leadership transfer timed out"),
         }
     }
     listeners.close();
     // Watch streams would otherwise stay open indefinitely.
-    watches.tell(WatchCommand::Stop);
-    if tokio::time::timeout(DRAIN, listeners.drained()).await.is_err() {
+    watches.send(WatchCommand::Stop);
+    if tokio::time::timeout(DRAIN_TIMEOUT, listeners.drained()).await.is_err() {
         info!("some clients were still connected");
     }
     // The WAL already has everything, but flushing the data file speeds up the next start.
-    if tokio::time::timeout(FLUSHING, handle.settle()).await.is_err() {
+    if tokio::time::timeout(FLUSH_TIMEOUT, handle.flush()).await.is_err() {
         info!("timed out flushing the data file; it lags behind the log");
     }
 }
 
 /// Completes shortly after this member steps down. A successful leadership transfer will have finished by then.
-async fn led_no_more(board: &StatusBoard) {
-    let mut leadership = board.leadership();
-    while board.status().role == Role::Leader {
+async fn stepped_down(status: &SharedStatus) {
+    let mut leadership = status.leadership();
+    while status.status().role == Role::Leader {
         if leadership.changed().await.is_err() {
             return;
         }
     }
-    tokio::time::sleep(SUCCESSION).await;
+    tokio::time::sleep(NEW_LEADER_WAIT).await;
 }
 
 /// Completes on a kill command, or when the command channel closes.
-async fn killed(orders: &mut mpsc::UnboundedReceiver<MemberCommand>) {
-    while let Some(order) = orders.recv().await {
-        if order == MemberCommand::Kill {
+async fn killed(commands: &mut mpsc::UnboundedReceiver<MemberCommand>) {
+    while let Some(command) = commands.recv().await {
+        if command == MemberCommand::Kill {
             return;
         }
     }

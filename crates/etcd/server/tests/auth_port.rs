@@ -19,13 +19,13 @@ use tonic::service::interceptor::InterceptedService;
 use tonic::transport::Channel;
 use tonic::{Code, Request, Status};
 
-fn said(result: Result<impl Sized, Status>) -> (Code, String) {
+fn error_of(result: Result<impl Sized, Status>) -> (Code, String) {
     let status = result.err().expect("request should fail");
     (status.code(), status.message().to_owned())
 }
 
 #[tokio::test]
-async fn there_are_no_users_and_no_roles_at_first() {
+async fn new_cluster_has_no_users_or_roles() {
     let cluster = Cluster::start(1, |_| {}).await;
     let mut auth = AuthClient::new(cluster.client(0).channel);
     let status = auth.auth_status(pb::AuthStatusRequest {}).await.unwrap().into_inner();
@@ -34,25 +34,25 @@ async fn there_are_no_users_and_no_roles_at_first() {
     assert!(auth.role_list(pb::AuthRoleListRequest {}).await.unwrap().into_inner().roles.is_empty());
     auth.auth_disable(pb::AuthDisableRequest {}).await.unwrap();
 
-    let refusal = |text: &str| (Code::FailedPrecondition, format!("etcdserver: {text}"));
-    assert_eq!(said(auth.auth_enable(pb::AuthEnableRequest {}).await), refusal("root user does not exist"));
-    assert_eq!(said(auth.authenticate(pb::AuthenticateRequest::default()).await), refusal("authentication is not enabled"));
-    let no_user = refusal("user name not found");
-    assert_eq!(said(auth.user_get(pb::AuthUserGetRequest::default()).await), no_user);
-    assert_eq!(said(auth.user_delete(pb::AuthUserDeleteRequest::default()).await), no_user);
-    assert_eq!(said(auth.user_change_password(pb::AuthUserChangePasswordRequest::default()).await), no_user);
-    assert_eq!(said(auth.user_grant_role(pb::AuthUserGrantRoleRequest::default()).await), no_user);
-    assert_eq!(said(auth.user_revoke_role(pb::AuthUserRevokeRoleRequest::default()).await), no_user);
-    let no_role = refusal("role name not found");
-    assert_eq!(said(auth.role_get(pb::AuthRoleGetRequest::default()).await), no_role);
-    assert_eq!(said(auth.role_delete(pb::AuthRoleDeleteRequest::default()).await), no_role);
-    assert_eq!(said(auth.role_revoke_permission(pb::AuthRoleRevokePermissionRequest::default()).await), no_role);
+    let rejection = |text: &str| (Code::FailedPrecondition, format!("etcdserver: {text}"));
+    assert_eq!(error_of(auth.auth_enable(pb::AuthEnableRequest {}).await), rejection("root user does not exist"));
+    assert_eq!(error_of(auth.authenticate(pb::AuthenticateRequest::default()).await), rejection("authentication is not enabled"));
+    let no_user = rejection("user name not found");
+    assert_eq!(error_of(auth.user_get(pb::AuthUserGetRequest::default()).await), no_user);
+    assert_eq!(error_of(auth.user_delete(pb::AuthUserDeleteRequest::default()).await), no_user);
+    assert_eq!(error_of(auth.user_change_password(pb::AuthUserChangePasswordRequest::default()).await), no_user);
+    assert_eq!(error_of(auth.user_grant_role(pb::AuthUserGrantRoleRequest::default()).await), no_user);
+    assert_eq!(error_of(auth.user_revoke_role(pb::AuthUserRevokeRoleRequest::default()).await), no_user);
+    let no_role = rejection("role name not found");
+    assert_eq!(error_of(auth.role_get(pb::AuthRoleGetRequest::default()).await), no_role);
+    assert_eq!(error_of(auth.role_delete(pb::AuthRoleDeleteRequest::default()).await), no_role);
+    assert_eq!(error_of(auth.role_revoke_permission(pb::AuthRoleRevokePermissionRequest::default()).await), no_role);
     let invalid = |text: &str| (Code::InvalidArgument, format!("etcdserver: {text}"));
-    let nothing = pb::AuthRoleGrantPermissionRequest::default();
-    assert_eq!(said(auth.role_grant_permission(nothing).await), invalid("permission not given"));
-    assert_eq!(said(auth.role_add(pb::AuthRoleAddRequest::default()).await), invalid("role name is empty"));
-    let nobody = pb::AuthUserAddRequest { options: Some(UserAddOptions { no_password: true }), ..Default::default() };
-    assert_eq!(said(auth.user_add(nobody).await), invalid("user name is empty"));
+    let empty = pb::AuthRoleGrantPermissionRequest::default();
+    assert_eq!(error_of(auth.role_grant_permission(empty).await), invalid("permission not given"));
+    assert_eq!(error_of(auth.role_add(pb::AuthRoleAddRequest::default()).await), invalid("role name is empty"));
+    let unnamed = pb::AuthUserAddRequest { options: Some(UserAddOptions { no_password: true }), ..Default::default() };
+    assert_eq!(error_of(auth.user_add(unnamed).await), invalid("user name is empty"));
 }
 
 /// Attaches an optional auth token to each request.
@@ -68,24 +68,24 @@ impl tonic::service::Interceptor for Token {
     }
 }
 
-type Link = InterceptedService<Channel, Token>;
+type AuthChannel = InterceptedService<Channel, Token>;
 
-fn with(channel: &Channel, token: Option<&str>) -> Link {
+fn with_token(channel: &Channel, token: Option<&str>) -> AuthChannel {
     InterceptedService::new(channel.clone(), Token(token.map(|token| token.parse().expect("token is ASCII"))))
 }
 
-async fn log_in(channel: &Channel, name: &str, password: &str) -> Result<String, Status> {
+async fn authenticate(channel: &Channel, name: &str, password: &str) -> Result<String, Status> {
     let request = pb::AuthenticateRequest { name: name.into(), password: password.into() };
     Ok(AuthClient::new(channel.clone()).authenticate(request).await?.into_inner().token)
 }
 
 /// Calls one RPC of each kind, and returns the labeled status codes.
-async fn knock(link: &Link) -> Vec<(&'static str, Code)> {
+async fn probe_rpcs(connection: &AuthChannel) -> Vec<(&'static str, Code)> {
     fn code(result: Result<impl Sized, Status>) -> Code {
         result.err().map_or(Code::Ok, |status| status.code())
     }
-    let (mut kv, mut lease) = (KvClient::new(link.clone()), LeaseClient::new(link.clone()));
-    let (mut maintenance, mut cluster) = (MaintenanceClient::new(link.clone()), ClusterClient::new(link.clone()));
+    let (mut kv, mut lease) = (KvClient::new(connection.clone()), LeaseClient::new(connection.clone()));
+    let (mut maintenance, mut cluster) = (MaintenanceClient::new(connection.clone()), ClusterClient::new(connection.clone()));
     let range = |key: &str| pb::RangeRequest { key: key.to_owned().into(), ..Default::default() };
     let put = |key: &str| pb::PutRequest { key: key.to_owned().into(), ..Default::default() };
     let wrapped = |request| pb::TxnRequest {
@@ -100,7 +100,7 @@ async fn knock(link: &Link) -> Vec<(&'static str, Code)> {
     let delete = pb::DeleteRangeRequest { key: "own/x".into(), ..Default::default() };
     let keep_alive = lease.lease_keep_alive(tokio_stream::once(pb::LeaseKeepAliveRequest { id: 7 })).await;
     let renewed = match keep_alive {
-        Ok(answer) => answer.into_inner().message().await.map(drop),
+        Ok(response) => response.into_inner().message().await.map(drop),
         Err(status) => Err(status),
     };
     vec![
@@ -120,36 +120,36 @@ async fn knock(link: &Link) -> Vec<(&'static str, Code)> {
         ("status", code(maintenance.status(pb::StatusRequest::default()).await)),
         ("alarms", code(maintenance.alarm(pb::AlarmRequest::default()).await)),
         ("members", code(cluster.member_list(pb::MemberListRequest { linearizable: true }).await)),
-        ("lock own", code(lock(link, "own/lock").await)),
+        ("lock own", code(lock(connection, "own/lock").await)),
         ("compact", code(kv.compact(pb::CompactionRequest { revision: 2, physical: false }).await)),
         ("hash", code(maintenance.hash_kv(pb::HashKvRequest::default()).await)),
         ("defragment", code(maintenance.defragment(pb::DefragmentRequest {}).await)),
         ("snapshot", code(maintenance.snapshot(pb::SnapshotRequest {}).await)),
         ("add a member", code(cluster.member_add(pb::MemberAddRequest::default()).await)),
-        ("list users", code(AuthClient::new(link.clone()).user_list(pb::AuthUserListRequest {}).await)),
+        ("list users", code(AuthClient::new(connection.clone()).user_list(pb::AuthUserListRequest {}).await)),
     ]
 }
 
 /// Acquires and releases a lock.
-async fn lock(link: &Link, name: &str) -> Result<(), Status> {
-    let mut client = LockClient::new(link.clone());
+async fn lock(connection: &AuthChannel, name: &str) -> Result<(), Status> {
+    let mut client = LockClient::new(connection.clone());
     let locked = client.lock(LockRequest { name: name.to_owned().into(), lease: 0 }).await?.into_inner();
     client.unlock(UnlockRequest { key: locked.key }).await.map(drop)
 }
 
 /// Creates a watch, and returns the `cancel_reason` of its first response.
-async fn watch(link: &Link, key: &str, range_end: &str) -> String {
+async fn watch(connection: &AuthChannel, key: &str, range_end: &str) -> String {
     let create =
         pb::WatchCreateRequest { key: key.to_owned().into(), range_end: range_end.to_owned().into(), ..Default::default() };
     let request = pb::WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
-    let mut answers = WatchClient::new(link.clone()).watch(tokio_stream::once(request)).await.unwrap().into_inner();
-    let answer = answers.message().await.unwrap().unwrap();
-    assert_eq!(answer.canceled, !answer.cancel_reason.is_empty());
-    answer.cancel_reason
+    let mut responses = WatchClient::new(connection.clone()).watch(tokio_stream::once(request)).await.unwrap().into_inner();
+    let response = responses.message().await.unwrap().unwrap();
+    assert_eq!(response.canceled, !response.cancel_reason.is_empty());
+    response.cancel_reason
 }
 
 /// Enables auth. `alice` can read and write the `own/` prefix, and `root` has full access.
-async fn secure(channel: &Channel) {
+async fn enable_auth(channel: &Channel) {
     let mut auth = AuthClient::new(channel.clone());
     for (name, role) in [("root", "root"), ("alice", "owner")] {
         let user = pb::AuthUserAddRequest { name: name.into(), password: format!("{name}'s"), ..Default::default() };
@@ -167,21 +167,21 @@ async fn secure(channel: &Channel) {
 }
 
 #[tokio::test]
-async fn everybody_may_do_what_his_roles_permit_at_every_member() {
+async fn every_member_enforces_role_permissions() {
     let mut cluster = Cluster::start(3, |config| config.bcrypt_cost = 4).await;
     let channels = [0, 1, 2].map(|index| cluster.client(index).channel);
-    secure(&channels[0]).await;
+    enable_auth(&channels[0]).await;
 
     // Every RPC rejects an anonymous caller.
-    let strangers = knock(&with(&channels[0], None)).await;
-    let refused = |name: &str| if name == "lock own" { Code::Unknown } else { Code::InvalidArgument };
-    let unexpected: Vec<_> = strangers.into_iter().filter(|(name, code)| *code != refused(name)).collect();
+    let anonymous = probe_rpcs(&with_token(&channels[0], None)).await;
+    let expected_code = |name: &str| if name == "lock own" { Code::Unknown } else { Code::InvalidArgument };
+    let unexpected: Vec<_> = anonymous.into_iter().filter(|(name, code)| *code != expected_code(name)).collect();
     assert_eq!(unexpected, []);
-    assert_eq!(said(log_in(&channels[0], "alice", "wrong").await).0, Code::InvalidArgument);
-    assert_eq!(said(log_in(&channels[0], "carol", "").await).0, Code::InvalidArgument);
+    assert_eq!(error_of(authenticate(&channels[0], "alice", "wrong").await).0, Code::InvalidArgument);
+    assert_eq!(error_of(authenticate(&channels[0], "carol", "").await).0, Code::InvalidArgument);
 
     // A token issued by one member is immediately valid on the others.
-    let alice = log_in(&channels[0], "alice", "alice's").await.unwrap();
+    let alice = authenticate(&channels[0], "alice", "alice's").await.unwrap();
     let denied = [
         "read others'",
         "write others'",
@@ -197,36 +197,37 @@ async fn everybody_may_do_what_his_roles_permit_at_every_member() {
         "list users",
     ];
     for channel in &channels {
-        let link = with(channel, Some(&alice));
+        let connection = with_token(channel, Some(&alice));
         let expected = |name: &str| if denied.contains(&name) { Code::PermissionDenied } else { Code::Ok };
-        let unexpected: Vec<_> = knock(&link).await.into_iter().filter(|(name, code)| *code != expected(name)).collect();
+        let unexpected: Vec<_> =
+            probe_rpcs(&connection).await.into_iter().filter(|(name, code)| *code != expected(name)).collect();
         assert_eq!(unexpected, []);
-        assert_eq!(watch(&link, "own/", "own0").await, "");
+        assert_eq!(watch(&connection, "own/", "own0").await, "");
         let reason = "rpc error: code = PermissionDenied desc = etcdserver: permission denied";
-        assert_eq!(watch(&link, "own/", "\0").await, reason);
-        assert_eq!(watch(&link, "", "").await, reason);
+        assert_eq!(watch(&connection, "own/", "\0").await, reason);
+        assert_eq!(watch(&connection, "", "").await, reason);
     }
-    let root = log_in(&channels[1], "root", "root's").await.unwrap();
-    let members_are_not_urls = |(name, code): &(&str, Code)| *name == "add a member" && *code == Code::InvalidArgument;
-    let unexpected: Vec<_> = knock(&with(&channels[2], Some(&root)))
+    let root = authenticate(&channels[1], "root", "root's").await.unwrap();
+    let is_missing_url_error = |(name, code): &(&str, Code)| *name == "add a member" && *code == Code::InvalidArgument;
+    let unexpected: Vec<_> = probe_rpcs(&with_token(&channels[2], Some(&root)))
         .await
         .into_iter()
-        .filter(|answer| answer.1 != Code::Ok && !members_are_not_urls(answer))
+        .filter(|response| response.1 != Code::Ok && !is_missing_url_error(response))
         .collect();
     assert_eq!(unexpected, []);
 
     // A password change invalidates the user's tokens as soon as each member applies it.
-    let mut auth = AuthClient::new(with(&channels[0], Some(&root)));
+    let mut auth = AuthClient::new(with_token(&channels[0], Some(&root)));
     let change = pb::AuthUserChangePasswordRequest { name: "alice".into(), password: "new".into(), ..Default::default() };
     auth.user_change_password(change).await.unwrap();
     let own = || pb::RangeRequest { key: "own/a".into(), ..Default::default() };
     for channel in &channels {
         // A linearizable read ensures that this member has caught up.
-        KvClient::new(with(channel, Some(&root))).range(own()).await.unwrap();
-        let answer = said(KvClient::new(with(channel, Some(&alice))).range(own()).await);
-        assert_eq!(answer, (Code::Unauthenticated, "etcdserver: invalid auth token".to_owned()));
+        KvClient::new(with_token(channel, Some(&root))).range(own()).await.unwrap();
+        let response = error_of(KvClient::new(with_token(channel, Some(&alice))).range(own()).await);
+        assert_eq!(response, (Code::Unauthenticated, "etcdserver: invalid auth token".to_owned()));
     }
-    assert!(watch(&with(&channels[0], Some(&alice)), "own/a", "").await.contains("invalid auth token"));
+    assert!(watch(&with_token(&channels[0], Some(&alice)), "own/a", "").await.contains("invalid auth token"));
 
     // Auth state survives both a clean shutdown and a kill.
     for index in 0..3 {
@@ -235,26 +236,26 @@ async fn everybody_may_do_what_his_roles_permit_at_every_member() {
     for index in 0..3 {
         cluster.run(index).await;
     }
-    let alice = log_in(&channels[0], "alice", "new").await.unwrap();
-    let mut kv = KvClient::new(with(&channels[1], Some(&alice)));
+    let alice = authenticate(&channels[0], "alice", "new").await.unwrap();
+    let mut kv = KvClient::new(with_token(&channels[1], Some(&alice)));
     kv.range(own()).await.unwrap();
     let others = pb::RangeRequest { key: "secret".into(), ..Default::default() };
-    assert_eq!(said(kv.range(others).await).0, Code::PermissionDenied);
+    assert_eq!(error_of(kv.range(others).await).0, Code::PermissionDenied);
 }
 
 #[tokio::test]
-async fn a_token_that_nobody_uses_ends() {
+async fn idle_token_expires() {
     let cluster = Cluster::start(1, |config| {
         config.bcrypt_cost = 4;
         config.auth_token_ttl = Duration::from_millis(500);
     })
     .await;
     let channel = cluster.client(0).channel;
-    secure(&channel).await;
-    let token = log_in(&channel, "alice", "alice's").await.unwrap();
-    let mut kv = KvClient::new(with(&channel, Some(&token)));
+    enable_auth(&channel).await;
+    let token = authenticate(&channel, "alice", "alice's").await.unwrap();
+    let mut kv = KvClient::new(with_token(&channel, Some(&token)));
     let own = || pb::RangeRequest { key: "own/a".into(), ..Default::default() };
     kv.range(own()).await.unwrap();
     tokio::time::sleep(Duration::from_millis(600)).await;
-    assert_eq!(said(kv.range(own()).await).0, Code::Unauthenticated);
+    assert_eq!(error_of(kv.range(own()).await).0, Code::Unauthenticated);
 }

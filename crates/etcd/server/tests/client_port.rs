@@ -24,7 +24,7 @@ use tokio::time::timeout;
 use tonic::codec::CompressionEncoding;
 use tonic::{Code, Request, Status};
 
-fn said(result: Result<impl Sized, Status>) -> (Code, String) {
+fn error_of(result: Result<impl Sized, Status>) -> (Code, String) {
     let status = result.err().expect("request should fail");
     (status.code(), status.message().to_owned())
 }
@@ -34,38 +34,38 @@ async fn get(cluster: &Cluster, path: &str) -> (u16, String) {
 }
 
 #[tokio::test]
-async fn refusals_are_etcds_word_for_word() {
+async fn error_messages_match_etcd() {
     let cluster = Cluster::start(1, |_| {}).await;
     let client = cluster.client(0);
     let mut kv = KvClient::new(client.channel.clone());
-    let refusal = |code, text: &str| (code, format!("etcdserver: {text}"));
+    let rejection = |code, text: &str| (code, format!("etcdserver: {text}"));
 
-    assert_eq!(said(client.put("", "x").await), refusal(Code::InvalidArgument, "key is not provided"));
-    assert_eq!(said(client.get("").await), refusal(Code::InvalidArgument, "key is not provided"));
-    let nothing = DeleteRangeRequest::default();
-    assert_eq!(said(kv.delete_range(nothing).await), refusal(Code::InvalidArgument, "key is not provided"));
+    assert_eq!(error_of(client.put("", "x").await), rejection(Code::InvalidArgument, "key is not provided"));
+    assert_eq!(error_of(client.get("").await), rejection(Code::InvalidArgument, "key is not provided"));
+    let empty = DeleteRangeRequest::default();
+    assert_eq!(error_of(kv.delete_range(empty).await), rejection(Code::InvalidArgument, "key is not provided"));
     let large = "x".repeat(1_600_000);
-    assert_eq!(said(client.put("a", &large).await), refusal(Code::InvalidArgument, "request is too large"));
+    assert_eq!(error_of(client.put("a", &large).await), rejection(Code::InvalidArgument, "request is too large"));
     let larger = "x".repeat(3_000_000);
-    let refused = said(client.put("a", &larger).await);
-    assert_eq!(refused, (Code::ResourceExhausted, "grpc: received message larger than max (3000008 vs. 2097152)".to_owned()));
+    let rejected = error_of(client.put("a", &larger).await);
+    assert_eq!(rejected, (Code::ResourceExhausted, "grpc: received message larger than max (3000008 vs. 2097152)".to_owned()));
     let future = RangeRequest { key: "a".into(), revision: 9, ..RangeRequest::default() };
     let text = "mvcc: required revision is a future revision";
-    assert_eq!(said(kv.range(future).await), refusal(Code::OutOfRange, text));
+    assert_eq!(error_of(kv.range(future).await), rejection(Code::OutOfRange, text));
     let compaction = CompactionRequest { revision: 9, ..CompactionRequest::default() };
-    assert_eq!(said(kv.compact(compaction).await), refusal(Code::OutOfRange, text));
+    assert_eq!(error_of(kv.compact(compaction).await), rejection(Code::OutOfRange, text));
     let put = |key: &str| {
         let put = PutRequest { key: key.to_owned().into(), ..PutRequest::default() };
         RequestOp { request: Some(request_op::Request::RequestPut(put)) }
     };
     let twice = TxnRequest { success: vec![put("a"), put("a")], ..TxnRequest::default() };
-    assert_eq!(said(kv.txn(twice).await), refusal(Code::InvalidArgument, "duplicate key given in txn request"));
+    assert_eq!(error_of(kv.txn(twice).await), rejection(Code::InvalidArgument, "duplicate key given in txn request"));
     let many = TxnRequest { success: (0..129).map(|number| put(&number.to_string())).collect(), ..TxnRequest::default() };
-    assert_eq!(said(kv.txn(many).await), refusal(Code::InvalidArgument, "too many operations in txn request"));
+    assert_eq!(error_of(kv.txn(many).await), rejection(Code::InvalidArgument, "too many operations in txn request"));
 }
 
 #[tokio::test]
-async fn a_method_that_is_not_there_is_named() {
+async fn unknown_method_error_names_the_method() {
     let cluster = Cluster::start(1, |_| {}).await;
     for (path, text) in [
         ("/etcdserverpb.KV/Nope", "unknown method Nope for service etcdserverpb.KV"),
@@ -75,22 +75,22 @@ async fn a_method_that_is_not_there_is_named() {
         let mut client = tonic::client::Grpc::new(cluster.client(0).channel);
         client.ready().await.unwrap();
         let codec = tonic_prost::ProstCodec::<RangeRequest, RangeRequest>::default();
-        let answer = client.unary(Request::new(RangeRequest::default()), path.parse().unwrap(), codec).await;
-        assert_eq!(said(answer), (Code::Unimplemented, text.to_owned()));
+        let response = client.unary(Request::new(RangeRequest::default()), path.parse().unwrap(), codec).await;
+        assert_eq!(error_of(response), (Code::Unimplemented, text.to_owned()));
     }
 }
 
 #[tokio::test]
-async fn a_request_is_answered_though_its_client_says_not_that_it_was_the_last() {
+async fn unary_request_is_served_without_end_stream() {
     let cluster = Cluster::start(1, |_| {}).await;
     let mut client = tonic::client::Grpc::new(cluster.client(0).channel);
     client.ready().await.unwrap();
     let requests = stream::once(async { StatusRequest::default() }).chain(stream::pending());
     let codec = tonic_prost::ProstCodec::<StatusRequest, StatusResponse>::default();
     let path = "/etcdserverpb.Maintenance/Status".parse().unwrap();
-    let answers = timeout(Duration::from_secs(20), client.streaming(Request::new(requests), path, codec)).await.unwrap();
-    let answer = answers.unwrap().into_inner().message().await.unwrap().unwrap();
-    assert_eq!(answer.version, etcd_wire::version::SERVER);
+    let responses = timeout(Duration::from_secs(20), client.streaming(Request::new(requests), path, codec)).await.unwrap();
+    let response = responses.unwrap().into_inner().message().await.unwrap().unwrap();
+    assert_eq!(response.version, etcd_wire::version::SERVER);
 }
 
 #[tokio::test]
@@ -118,23 +118,23 @@ async fn requests_may_be_compressed() {
     compressed!(ElectionClient, leader, LeaderRequest::default());
     compressed!(HealthClient, check, HealthCheckRequest::default());
     // The size limit applies after decompression.
-    let refused = kv.put(PutRequest { value: vec![7; 100_000_000].into(), ..put }).await;
-    let words = "grpc: received message after decompression larger than max (2097153 vs. 2097152)";
-    assert_eq!(said(refused), (Code::ResourceExhausted, words.to_owned()));
+    let rejected = kv.put(PutRequest { value: vec![7; 100_000_000].into(), ..put }).await;
+    let message = "grpc: received message after decompression larger than max (2097153 vs. 2097152)";
+    assert_eq!(error_of(rejected), (Code::ResourceExhausted, message.to_owned()));
     assert_eq!(client.value("a").await.len(), 1_000_000);
 }
 
 #[tokio::test]
-async fn the_server_as_a_whole_serves_and_no_service_has_a_state_of_its_own() {
+async fn health_service_reports_only_overall_status() {
     let cluster = Cluster::start(1, |_| {}).await;
     let mut health = HealthClient::new(cluster.client(0).channel);
-    let about = |service: &str| HealthCheckRequest { service: service.to_owned() };
+    let request_for = |service: &str| HealthCheckRequest { service: service.to_owned() };
     let serving = i32::from(ServingStatus::Serving);
-    assert_eq!(health.check(about("")).await.unwrap().into_inner().status, serving);
-    assert_eq!(said(health.check(about("etcdserverpb.KV")).await), (Code::NotFound, "unknown service".to_owned()));
+    assert_eq!(health.check(request_for("")).await.unwrap().into_inner().status, serving);
+    assert_eq!(error_of(health.check(request_for("etcdserverpb.KV")).await), (Code::NotFound, "unknown service".to_owned()));
     // The stream stays open indefinitely, waiting for a status change.
     let first = async |service: &str| {
-        let mut states = health.clone().watch(about(service)).await.unwrap().into_inner();
+        let mut states = health.clone().watch(request_for(service)).await.unwrap().into_inner();
         let first = states.message().await.unwrap().unwrap().status;
         assert!(timeout(Duration::from_millis(100), states.message()).await.is_err(), "stream must stay open");
         first
@@ -144,7 +144,7 @@ async fn the_server_as_a_whole_serves_and_no_service_has_a_state_of_its_own() {
 }
 
 #[tokio::test]
-async fn headers_say_who_answers_and_when() {
+async fn header_has_ids_revision_and_term() {
     let cluster = Cluster::start(1, |_| {}).await;
     let client = cluster.client(0);
     client.put("a", "1").await.unwrap();
@@ -161,25 +161,25 @@ async fn headers_say_who_answers_and_when() {
 }
 
 #[tokio::test]
-async fn only_the_leader_hands_leadership_over() {
+async fn only_leader_can_transfer_leadership() {
     let cluster = Cluster::start(3, |_| {}).await;
     let leader = cluster.leader().await;
     let follower = (leader + 1) % 3;
     let target_id = cluster.members[follower].as_ref().unwrap().id();
-    let moved = |index: usize, target_id| {
+    let move_leader = |index: usize, target_id| {
         let mut maintenance = MaintenanceClient::new(cluster.client(index).channel);
         async move { maintenance.move_leader(MoveLeaderRequest { target_id }).await }
     };
-    let refusal = (Code::FailedPrecondition, "etcdserver: not leader".to_owned());
-    assert_eq!(said(moved(follower, target_id).await), refusal);
-    let refusal = (Code::FailedPrecondition, "etcdserver: bad leader transferee".to_owned());
-    assert_eq!(said(moved(leader, 7).await), refusal);
-    moved(leader, target_id).await.unwrap();
+    let rejection = (Code::FailedPrecondition, "etcdserver: not leader".to_owned());
+    assert_eq!(error_of(move_leader(follower, target_id).await), rejection);
+    let rejection = (Code::FailedPrecondition, "etcdserver: bad leader transferee".to_owned());
+    assert_eq!(error_of(move_leader(leader, 7).await), rejection);
+    move_leader(leader, target_id).await.unwrap();
     assert_eq!(cluster.leader().await, follower);
 }
 
 #[tokio::test]
-async fn a_member_without_a_leader_says_so_where_it_is_asked_to() {
+async fn leaderless_member_reports_no_leader() {
     let mut cluster = Cluster::start(3, |_| {}).await;
     cluster.kill(1).await;
     cluster.kill(2).await;
@@ -188,15 +188,15 @@ async fn a_member_without_a_leader_says_so_where_it_is_asked_to() {
     }
     let mut request = Request::new(RangeRequest { key: "a".into(), ..RangeRequest::default() });
     request.metadata_mut().insert("hasleader", "true".parse().unwrap());
-    let refusal = (Code::Unavailable, "etcdserver: no leader".to_owned());
+    let rejection = (Code::Unavailable, "etcdserver: no leader".to_owned());
     let mut kv = KvClient::new(cluster.client(0).channel);
-    assert_eq!(said(kv.range(request).await), refusal);
+    assert_eq!(error_of(kv.range(request).await), rejection);
     let mut request = Request::new(HealthCheckRequest::default());
     request.metadata_mut().insert("hasleader", "true".parse().unwrap());
-    assert_eq!(said(HealthClient::new(cluster.client(0).channel).check(request).await), refusal);
+    assert_eq!(error_of(HealthClient::new(cluster.client(0).channel).check(request).await), rejection);
 
-    let here = RangeRequest { key: "a".into(), serializable: true, ..RangeRequest::default() };
-    assert_eq!(kv.range(here).await.unwrap().into_inner().count, 0, "serializable reads need no leader");
+    let serializable = RangeRequest { key: "a".into(), serializable: true, ..RangeRequest::default() };
+    assert_eq!(kv.range(serializable).await.unwrap().into_inner().count, 0, "serializable reads need no leader");
     assert_eq!(cluster.client(0).status().await.unwrap().errors, ["etcdserver: no leader"]);
     let health = (503, "{\"health\":\"false\",\"reason\":\"RAFT NO LEADER\"}\n".to_owned());
     assert_eq!(get(&cluster, "/health").await, health);
@@ -204,14 +204,14 @@ async fn a_member_without_a_leader_says_so_where_it_is_asked_to() {
     assert_eq!(get(&cluster, "/livez").await, (200, "ok\n".to_owned()));
 }
 
-async fn counted(cluster: &Cluster, metric: &str) -> u64 {
+async fn counter_value(cluster: &Cluster, metric: &str) -> u64 {
     let (_, metrics) = get(cluster, "/metrics").await;
     let value = metrics.lines().find_map(|line| line.strip_prefix(metric)?.strip_prefix(' ')?.parse().ok());
     value.unwrap_or_else(|| panic!("{metric} is missing in\n{metrics}"))
 }
 
 #[tokio::test]
-async fn large_reads_that_wait_for_a_leader_keep_nobody_from_reading_here() {
+async fn pending_linearizable_reads_do_not_block_serializable_reads() {
     let mut cluster = Cluster::start(3, |_| {}).await;
     cluster.kill(1).await;
     cluster.kill(2).await;
@@ -220,19 +220,19 @@ async fn large_reads_that_wait_for_a_leader_keep_nobody_from_reading_here() {
     }
     let kv = KvClient::new(cluster.client(0).channel);
     let everything = RangeRequest { key: "\0".into(), range_end: "\0".into(), ..RangeRequest::default() };
-    let before = counted(&cluster, "etcd_mvcc_range_total").await;
+    let before = counter_value(&cluster, "etcd_mvcc_range_total").await;
     let waiting: Vec<_> = (0..40)
         .map(|_| {
             let (mut kv, everything) = (kv.clone(), everything.clone());
             tokio::spawn(async move { kv.range(everything).await })
         })
         .collect();
-    while counted(&cluster, "etcd_mvcc_range_total").await < before + 40 {
+    while counter_value(&cluster, "etcd_mvcc_range_total").await < before + 40 {
         tokio::time::sleep(std::time::Duration::from_millis(20)).await;
     }
-    let here = RangeRequest { serializable: true, ..everything };
-    let answer = kv.clone().range(here).await.unwrap().into_inner();
-    assert_eq!(answer.count, 0);
+    let serializable = RangeRequest { serializable: true, ..everything };
+    let response = kv.clone().range(serializable).await.unwrap().into_inner();
+    assert_eq!(response.count, 0);
     assert!(waiting.iter().all(|read| !read.is_finished()), "linearizable reads must still be waiting for a quorum");
     for read in waiting {
         read.abort();
@@ -240,7 +240,7 @@ async fn large_reads_that_wait_for_a_leader_keep_nobody_from_reading_here() {
 }
 
 #[tokio::test]
-async fn answers_that_nobody_has_taken_count_before_more_are_made() {
+async fn unread_responses_throttle_new_reads() {
     const KEYS: usize = 8;
     let cluster = Cluster::start(1, |config| config.unsent_bytes_max = 4 << 20).await;
     let client = cluster.client(0);
@@ -251,38 +251,38 @@ async fn answers_that_nobody_has_taken_count_before_more_are_made() {
     // A small key limit hides the response size. Send the requests concurrently, in both consistency modes.
     let kv = KvClient::new(client.channel.clone()).max_decoding_message_size(usize::MAX);
     for serializable in [false, true] {
-        let few = RangeRequest {
+        let request = RangeRequest {
             key: "large/".into(),
             range_end: "large0".into(),
             limit: 1000,
             serializable,
             ..RangeRequest::default()
         };
-        let asked: Vec<_> = (0..64)
+        let reads: Vec<_> = (0..64)
             .map(|_| {
-                let (mut kv, few) = (kv.clone(), few.clone());
-                tokio::spawn(async move { kv.range(few).await })
+                let (mut kv, request) = (kv.clone(), request.clone());
+                tokio::spawn(async move { kv.range(request).await })
             })
             .collect();
-        let mut refused = 0;
-        for read in asked {
+        let mut rejected = 0;
+        for read in reads {
             match read.await.unwrap() {
-                Ok(answer) => assert_eq!(answer.into_inner().kvs.len(), KEYS),
+                Ok(response) => assert_eq!(response.into_inner().kvs.len(), KEYS),
                 Err(status) => {
                     assert_eq!(status.message(), "etcdserver: too many requests");
-                    refused += 1;
+                    rejected += 1;
                 }
             }
         }
-        assert!((1..64).contains(&refused), "{refused} of 64 were rejected");
+        assert!((1..64).contains(&rejected), "{rejected} of 64 were rejected");
         // The responses have been read, so the budget is free again.
-        assert_eq!(kv.clone().range(few).await.unwrap().into_inner().kvs.len(), KEYS);
+        assert_eq!(kv.clone().range(request).await.unwrap().into_inner().kvs.len(), KEYS);
     }
     assert_eq!(client.get("small").await.unwrap().count, 1);
 }
 
 #[tokio::test]
-async fn plain_http_answers_on_the_same_port() {
+async fn client_port_serves_plain_http() {
     let cluster = Cluster::start(1, |_| {}).await;
     cluster.client(0).put("a", "1").await.unwrap();
     assert_eq!(get(&cluster, "/health").await, (200, "{\"health\":\"true\",\"reason\":\"\"}".to_owned()));
@@ -306,7 +306,7 @@ async fn plain_http_answers_on_the_same_port() {
         "etcd_debugging_mvcc_keys_total 1",
         "grpc_server_handled_total{grpc_code=\"OK\",grpc_method=\"Put\",grpc_service=\"etcdserverpb.KV\",grpc_type=\"unary\"} 1",
     ] {
-        assert!(metrics.lines().any(|found| found == line), "{line} is missing in\n{metrics}");
+        assert!(metrics.lines().any(|actual| actual == line), "{line} is missing in\n{metrics}");
     }
     let (status, text) = get(&cluster, "/quorate/status").await;
     assert_eq!(status, 200);
@@ -317,10 +317,10 @@ async fn plain_http_answers_on_the_same_port() {
 }
 
 #[tokio::test]
-async fn the_leader_sets_the_version_of_the_cluster() {
+async fn leader_sets_cluster_version() {
     let cluster = Cluster::start(3, |_| {}).await;
-    let wanted = r#"{"etcdserver":"3.5.16","etcdcluster":"3.5.0"}"#;
-    while get(&cluster, "/version").await.1 != wanted {
+    let expected = r#"{"etcdserver":"3.5.16","etcdcluster":"3.5.0"}"#;
+    while get(&cluster, "/version").await.1 != expected {
         tokio::time::sleep(std::time::Duration::from_millis(20)).await;
     }
 }

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
 #[tokio::test]
-async fn one_member_serves_alone() {
+async fn single_member_serves_requests() {
     let cluster = Cluster::start(1, |_| {}).await;
     let client = cluster.client(0);
     assert_eq!(client.put("a", "1").await.unwrap().header.unwrap().revision, 2);
@@ -17,7 +17,7 @@ async fn one_member_serves_alone() {
 }
 
 #[tokio::test]
-async fn every_member_of_three_serves() {
+async fn all_three_members_serve_requests() {
     let cluster = Cluster::start(3, |_| {}).await;
     for index in 0..3 {
         cluster.client(index).put(&format!("from {index}"), "x").await.unwrap();
@@ -30,7 +30,7 @@ async fn every_member_of_three_serves() {
 }
 
 #[tokio::test]
-async fn a_killed_leader_is_replaced_at_once() {
+async fn killed_leader_is_replaced_immediately() {
     let mut cluster = Cluster::start(3, |_| {}).await;
     let leader = cluster.leader().await;
     let survivor = cluster.client((leader + 1) % 3);
@@ -42,9 +42,9 @@ async fn a_killed_leader_is_replaced_at_once() {
     while survivor.put("after", "2").await.is_err() {
         attempts += 1;
     }
-    let took = killed.elapsed();
+    let elapsed = killed.elapsed();
     // Timeout-based failure detection alone would take one to two election timeouts of 1 s each.
-    assert!(took < Duration::from_millis(800), "the first put after the kill took {took:?} and {attempts} attempts");
+    assert!(elapsed < Duration::from_millis(800), "the first put after the kill took {elapsed:?} and {attempts} attempts");
     assert_eq!(survivor.value("before").await, "1");
 
     cluster.run(leader).await;
@@ -61,14 +61,14 @@ async fn a_killed_leader_is_replaced_at_once() {
             // Apart from the cluster id, ids may appear only in parentheses after a name.
             let rest = rest.split_once("in cluster ").map_or(rest, |(_, cluster)| cluster.split_once(' ').unwrap_or_default().1);
             let plain: String = rest.split('(').map(|part| part.split_once(')').map_or(part, |(_, after)| after)).collect();
-            let is_id = |word: &str| word.len() > 12 && word.bytes().all(|letter| letter.is_ascii_hexdigit());
-            assert!(!plain.split(|letter: char| !letter.is_alphanumeric()).any(is_id), "{line}");
+            let is_id = |word: &str| word.len() > 12 && word.bytes().all(|c| c.is_ascii_hexdigit());
+            assert!(!plain.split(|c: char| !c.is_alphanumeric()).any(is_id), "{line}");
         }
     }
 }
 
 #[tokio::test]
-async fn who_is_told_to_stop_hands_leadership_over_first() {
+async fn leader_transfers_leadership_on_shutdown() {
     let mut cluster = Cluster::start(3, |_| {}).await;
     let leader = cluster.leader().await;
     let survivor = cluster.client((leader + 1) % 3);
@@ -83,19 +83,19 @@ async fn who_is_told_to_stop_hands_leadership_over_first() {
 /// attempted number.
 async fn count_up(key: String, clients: Vec<Client>, stop: watch::Receiver<bool>) -> (u64, u64) {
     let (mut acknowledged, mut number) = (0, 0);
-    let mut at = key.len();
+    let mut member = key.len();
     while !*stop.borrow() {
         number += 1;
-        match clients[at % clients.len()].put(&key, &number.to_string()).await {
+        match clients[member % clients.len()].put(&key, &number.to_string()).await {
             Ok(_) => acknowledged = number,
-            Err(_) => at += 1,
+            Err(_) => member += 1,
         }
     }
     (acknowledged, number)
 }
 
 #[tokio::test]
-async fn nothing_acknowledged_is_lost_while_leaders_die_under_load() {
+async fn acknowledged_writes_survive_leader_kills_under_load() {
     let mut cluster = Cluster::start(3, |_| {}).await;
     let clients: Vec<Client> = (0..3).map(|index| cluster.client(index)).collect();
     let (stop, stopping) = watch::channel(false);
@@ -128,7 +128,7 @@ async fn nothing_acknowledged_is_lost_while_leaders_die_under_load() {
 }
 
 #[tokio::test]
-async fn what_was_acknowledged_survives_the_death_of_all() {
+async fn acknowledged_writes_survive_full_cluster_crash() {
     let mut cluster = Cluster::start(3, |_| {}).await;
     let client = cluster.client(0);
     for number in 0..50 {
@@ -149,7 +149,7 @@ async fn what_was_acknowledged_survives_the_death_of_all() {
 }
 
 #[tokio::test]
-async fn a_power_failure_takes_nothing_that_was_acknowledged() {
+async fn acknowledged_writes_survive_power_failure() {
     let mut cluster = Cluster::start(1, |config| config.test_disk = Some(storage::Disk::lossy)).await;
     for round in 0..5 {
         let client = cluster.client(0);
@@ -167,7 +167,7 @@ async fn a_power_failure_takes_nothing_that_was_acknowledged() {
 }
 
 /// Starts a cluster and makes one member catch up from a snapshot. Returns the cluster and that member's index.
-async fn with_a_snapshot(adjust: impl Fn(&mut Config)) -> (Cluster, usize) {
+async fn catch_up_by_snapshot(adjust: impl Fn(&mut Config)) -> (Cluster, usize) {
     let mut cluster = Cluster::start(3, |config| {
         config.snapshot_count = 20;
         config.snapshot_catchup_entries = 5;
@@ -189,8 +189,8 @@ async fn with_a_snapshot(adjust: impl Fn(&mut Config)) -> (Cluster, usize) {
 }
 
 #[tokio::test]
-async fn who_lags_behind_the_log_gets_a_snapshot() {
-    let (mut cluster, lagging) = with_a_snapshot(|_| {}).await;
+async fn lagging_member_receives_snapshot() {
+    let (mut cluster, lagging) = catch_up_by_snapshot(|_| {}).await;
 
     // Replication continues after the snapshot, even across a restart.
     cluster.client((lagging + 1) % 3).put("counter", "100").await.unwrap();
@@ -201,8 +201,8 @@ async fn who_lags_behind_the_log_gets_a_snapshot() {
 }
 
 #[tokio::test]
-async fn a_snapshot_finds_the_url_that_answers() {
-    with_a_snapshot(|config| {
+async fn snapshot_transfer_skips_unreachable_peer_url() {
+    catch_up_by_snapshot(|config| {
         // Each member's first peer URL is unreachable. These ports come first in any sort order.
         for (spec, port) in config.initial_cluster.iter_mut().zip([1, 10, 100]) {
             spec.peer_urls.insert(0, local(port));
@@ -215,7 +215,7 @@ async fn a_snapshot_finds_the_url_that_answers() {
 }
 
 #[tokio::test]
-async fn a_member_that_lost_its_disk_does_not_come_back_under_its_id() {
+async fn wiped_member_cannot_rejoin_with_same_id() {
     let mut cluster = Cluster::start(3, |_| {}).await;
     cluster.kill(2).await;
     std::fs::remove_dir_all(&cluster.configs[2].data_dir).unwrap();
@@ -225,35 +225,35 @@ async fn a_member_that_lost_its_disk_does_not_come_back_under_its_id() {
 
 /// While its peers are down, a member cannot check whether it was already bootstrapped, so it must not participate.
 #[tokio::test]
-async fn a_member_that_lost_its_disk_waits_for_somebody_who_may_know_it() {
+async fn wiped_member_waits_for_peers_before_bootstrapping() {
     let mut cluster = Cluster::start(3, |_| {}).await;
     for index in 0..3 {
         cluster.kill(index).await;
     }
     std::fs::remove_dir_all(&cluster.configs[2].data_dir).unwrap();
-    let stranger = tokio::spawn(etcd_server::Server::start(cluster.configs[2].clone()));
+    let wiped = tokio::spawn(etcd_server::Server::start(cluster.configs[2].clone()));
     // One former peer is not enough, since its state may be incomplete. Two that agree are.
     cluster.run(0).await;
     cluster.run(1).await;
-    let error = stranger.await.unwrap().expect_err("startup must fail");
+    let error = wiped.await.unwrap().expect_err("startup must fail");
     assert!(error.to_string().contains("has already been bootstrapped"), "{error}");
 }
 
 #[tokio::test]
-async fn a_port_that_is_taken_is_named() {
+async fn bind_error_names_the_address() {
     let cluster = Cluster::start(1, |_| {}).await;
-    let mut other = Cluster::planned(1, |_| {});
+    let mut other = Cluster::unstarted(1, |_| {});
     other.configs[0].listen_client_urls = cluster.configs[0].listen_client_urls.clone();
     let error = etcd_server::Server::start(other.configs[0].clone()).await.expect_err("startup must fail");
-    let wanted = format!("cannot listen on http://{}: ", cluster.address(0));
-    assert!(error.to_string().starts_with(&wanted), "{error}");
+    let expected = format!("cannot listen on http://{}: ", cluster.address(0));
+    assert!(error.to_string().starts_with(&expected), "{error}");
 }
 
 /// etcd's guide says to free space and then disarm the alarm, so the alarm must persist until then.
 #[tokio::test]
-async fn an_alarm_that_there_is_no_room_clears_itself_but_not_at_once() {
-    for (patience, clears) in [(Duration::ZERO, true), (Duration::from_secs(60), false)] {
-        let adjust = |config: &mut Config| (config.quota_backend_bytes, config.alarm_patience) = (Some(1 << 30), patience);
+async fn nospace_alarm_clears_after_delay() {
+    for (delay, clears) in [(Duration::ZERO, true), (Duration::from_secs(60), false)] {
+        let adjust = |config: &mut Config| (config.quota_backend_bytes, config.alarm_clear_delay) = (Some(1 << 30), delay);
         let cluster = Cluster::start(1, adjust).await;
         let client = cluster.client(0);
         let member_id = client.put("a", "1").await.unwrap().header.unwrap().member_id;
@@ -262,39 +262,40 @@ async fn an_alarm_that_there_is_no_room_clears_itself_but_not_at_once() {
         assert_eq!(client.put("a", "2").await.unwrap_err().message(), "etcdserver: mvcc: database space exceeded");
         // The member rechecks its alarm every second.
         tokio::time::sleep(Duration::from_millis(2500)).await;
-        assert_eq!(client.put("a", "3").await.is_ok(), clears, "{patience:?}");
+        assert_eq!(client.put("a", "3").await.is_ok(), clears, "{delay:?}");
     }
 }
 
 /// In etcd, disarming NOSPACE also lifts the CORRUPT restrictions, but there it is always an operator's decision.
 #[tokio::test]
-async fn that_there_is_room_again_does_not_end_what_an_accusation_forbids() {
+async fn clearing_nospace_does_not_lift_corrupt_alarm() {
     let cluster = Cluster::start(1, |config| {
-        (config.quota_backend_bytes, config.alarm_patience) = (Some(1 << 20), Duration::ZERO);
+        (config.quota_backend_bytes, config.alarm_clear_delay) = (Some(1 << 20), Duration::ZERO);
     })
     .await;
     let client = cluster.client(0);
-    let me = client.put("a", "1").await.unwrap().header.unwrap().member_id;
+    let own_id = client.put("a", "1").await.unwrap().header.unwrap().member_id;
     let change = async |action: AlarmAction, member_id, alarm: AlarmType| {
         let request = AlarmRequest { action: action.into(), member_id, alarm: alarm.into() };
         MaintenanceClient::new(client.channel.clone()).alarm(request).await.unwrap();
     };
-    change(AlarmAction::Activate, me, AlarmType::Nospace).await;
+    change(AlarmAction::Activate, own_id, AlarmType::Nospace).await;
     change(AlarmAction::Activate, 1, AlarmType::Corrupt).await;
     // The member rechecks its alarm every second.
     tokio::time::sleep(Duration::from_millis(2500)).await;
-    let refused = client.put("a", "2").await.unwrap_err();
-    assert_eq!(refused.message(), "etcdserver: corrupt cluster");
+    let error = client.put("a", "2").await.unwrap_err();
+    assert_eq!(error.message(), "etcdserver: corrupt cluster");
     change(AlarmAction::Deactivate, 1, AlarmType::Corrupt).await;
     client.put("a", "3").await.unwrap();
 }
 
 #[tokio::test]
-async fn a_task_that_panics_beside_the_loop_ends_the_member() {
+async fn background_task_panic_stops_member() {
     // This interval overflows the clock, so the hash check task panics on its first poll.
-    let mut cluster = Cluster::planned(1, |config| config.compact_hash_check_time = Duration::MAX);
+    let mut cluster = Cluster::unstarted(1, |config| config.compact_hash_check_time = Duration::MAX);
     cluster.run(0).await;
-    let ended =
-        tokio::time::timeout(Duration::from_secs(30), cluster.members[0].as_mut().unwrap().stopped()).await.expect("member stops");
-    assert!(matches!(ended, Err(FatalError::Panicked)), "{ended:?}");
+    let result = tokio::time::timeout(Duration::from_secs(30), cluster.members[0].as_mut().unwrap().stopped())
+        .await
+        .expect("member stops");
+    assert!(matches!(result, Err(FatalError::Panicked)), "{result:?}");
 }

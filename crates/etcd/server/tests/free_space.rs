@@ -8,14 +8,14 @@ use std::os::unix::fs::MetadataExt;
 use std::time::{Duration, Instant};
 
 #[tokio::test]
-async fn a_large_compaction_leaves_holes_without_being_asked_to() {
+async fn large_compaction_punches_holes_automatically() {
     let cluster = Cluster::start(1, |_| {}).await;
     let client = cluster.client(0);
     let file = cluster.configs[0].data_dir.join("member/snap/db");
-    let wait_until = async |holds: fn(u64) -> bool| {
-        let (begun, megabytes) = (Instant::now(), || (file.metadata().unwrap().blocks() * 512) >> 20);
-        while !holds(megabytes()) {
-            assert!(begun.elapsed() < Duration::from_secs(60), "data file occupies {} MiB", megabytes());
+    let wait_until = async |condition: fn(u64) -> bool| {
+        let (start, megabytes) = (Instant::now(), || (file.metadata().unwrap().blocks() * 512) >> 20);
+        while !condition(megabytes()) {
+            assert!(start.elapsed() < Duration::from_secs(60), "data file occupies {} MiB", megabytes());
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     };

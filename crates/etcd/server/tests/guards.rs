@@ -26,7 +26,7 @@ fn only_grpc(otherwise: u16) -> impl Fn(Transport) -> Outcome {
 }
 
 #[tokio::test]
-async fn foreign_hosts_and_origins_are_rejected_on_every_transport_that_a_browser_can_use() {
+async fn browser_transports_reject_unlisted_hosts_and_origins() {
     let cluster = Cluster::start(1, |config| {
         config.host_whitelist = vec!["localhost".into()];
         config.cors = vec!["http://ours".into()];

@@ -61,7 +61,7 @@ async fn messages_have_the_same_limits_on_every_transport() {
 }
 
 #[tokio::test]
-async fn a_request_that_would_exceed_the_memory_limit_once_decoded_is_rejected() {
+async fn rejects_request_exceeding_memory_limit_when_decoded() {
     let cluster = Cluster::start(1, |_| {}).await;
     let txn = format!(r#"{{"success":[{}{{}}]}}"#, "{},".repeat(1 << 19));
     for transport in TRANSPORTS {
@@ -79,8 +79,8 @@ async fn headers_are_limited_in_number_and_size() {
     let names: Vec<String> = (0..257).map(|number| format!("x-{number}")).collect();
     for transport in TRANSPORTS {
         let is_served = async |headers: &[_]| transport.call(cluster.address(0), PUT, KEY, headers).await == Outcome::Served;
-        let own = transport.request(PUT, KEY, &[]).headers().len();
-        let headers: Vec<_> = names[own..].iter().map(|name| (&name[..], "v")).collect();
+        let base_headers = transport.request(PUT, KEY, &[]).headers().len();
+        let headers: Vec<_> = names[base_headers..].iter().map(|name| (&name[..], "v")).collect();
         assert!(is_served(&headers[1..]).await && !is_served(&headers).await, "{transport:?}");
         for (bytes, fits) in [(1 << 20, true), ((1 << 20) + (20 << 10), transport.is_http2())] {
             let outcome = transport.call(cluster.address(0), PUT, KEY, &[("x", &"a".repeat(bytes))]).await;
@@ -182,11 +182,11 @@ async fn a_watcher_counts_as_stream_memory_until_it_ends() {
     for id in 1..128 {
         assert_eq!(rejection(create(id, 1 << 20)).await, "");
     }
-    let left = (1 << 20) - (12 << 10);
-    assert!(rejection(create(1, left)).await.contains("duplicate"));
+    let remaining = (1 << 20) - (12 << 10);
+    assert!(rejection(create(1, remaining)).await.contains("duplicate"));
     for _ in 0..2 {
-        assert_eq!(rejection(create(128, left + 1)).await, "etcdserver: too many requests");
-        assert_eq!(rejection(create(128, left)).await, "");
+        assert_eq!(rejection(create(128, remaining + 1)).await, "etcdserver: too many requests");
+        assert_eq!(rejection(create(128, remaining)).await, "");
         assert_eq!(rejection(RequestUnion::CancelRequest(WatchCancelRequest { watch_id: 128 })).await, "");
     }
 }

@@ -35,34 +35,34 @@ async fn unlock(client: &Client, key: &str) {
     LockClient::new(client.channel.clone()).unlock(UnlockRequest { key: key.to_owned().into() }).await.unwrap();
 }
 
-async fn appears(client: &Client, key: &str) {
+async fn wait_for_key(client: &Client, key: &str) {
     while client.get(key).await.unwrap().kvs.is_empty() {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }
 
-async fn soon<T>(work: impl Future<Output = T>) -> T {
+async fn with_timeout<T>(work: impl Future<Output = T>) -> T {
     timeout(Duration::from_secs(30), work).await.expect("completes within 30 s")
 }
 
 #[tokio::test]
-async fn a_lock_goes_to_whoever_came_first() {
+async fn lock_is_granted_in_fifo_order() {
     let cluster = Cluster::start(1, |_| {}).await;
     let client = cluster.client(0);
     for lease in [7, 8, 9, 10] {
         grant(&client, lease).await;
     }
-    assert_eq!(soon(lock(&client, 7)).await.unwrap().unwrap(), "door/7");
-    assert_eq!(soon(lock(&client, 7)).await.unwrap().unwrap(), "door/7", "relocking with the same lease must succeed");
+    assert_eq!(with_timeout(lock(&client, 7)).await.unwrap().unwrap(), "door/7");
+    assert_eq!(with_timeout(lock(&client, 7)).await.unwrap().unwrap(), "door/7", "relocking with the same lease must succeed");
     let second = lock(&client, 8);
-    appears(&client, "door/8").await;
+    wait_for_key(&client, "door/8").await;
     let third = lock(&client, 9);
-    appears(&client, "door/9").await;
-    let gone = lock(&client, 10);
-    appears(&client, "door/a").await;
+    wait_for_key(&client, "door/9").await;
+    let cancelled = lock(&client, 10);
+    wait_for_key(&client, "door/a").await;
 
     // A cancelled waiter's key is deleted.
-    gone.abort();
+    cancelled.abort();
     while !client.get("door/a").await.unwrap().kvs.is_empty() {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
@@ -70,37 +70,37 @@ async fn a_lock_goes_to_whoever_came_first() {
     revoke(&client, 8).await;
     assert!(!second.is_finished() && !third.is_finished());
     unlock(&client, "door/7").await;
-    let refused = soon(second).await.unwrap().unwrap_err();
-    assert_eq!((refused.code(), refused.message()), (Code::Unknown, "mutex: session is expired"));
-    assert_eq!(soon(third).await.unwrap().unwrap(), "door/9");
+    let error = with_timeout(second).await.unwrap().unwrap_err();
+    assert_eq!((error.code(), error.message()), (Code::Unknown, "mutex: session is expired"));
+    assert_eq!(with_timeout(third).await.unwrap().unwrap(), "door/9");
 }
 
 #[tokio::test]
-async fn a_lock_needs_a_lease_and_brings_one_if_need_be() {
+async fn lock_requires_valid_lease_or_grants_one() {
     let cluster = Cluster::start(1, |_| {}).await;
     let client = cluster.client(0);
-    let refused = soon(lock(&client, 1234)).await.unwrap().unwrap_err();
-    assert_eq!((refused.code(), refused.message()), (Code::Unknown, "etcdserver: requested lease not found"));
-    let key = soon(lock(&client, 0)).await.unwrap().unwrap();
+    let error = with_timeout(lock(&client, 1234)).await.unwrap().unwrap_err();
+    assert_eq!((error.code(), error.message()), (Code::Unknown, "etcdserver: requested lease not found"));
+    let key = with_timeout(lock(&client, 0)).await.unwrap().unwrap();
     let lease = client.get(&key).await.unwrap().kvs[0].lease;
     assert_eq!(key, format!("door/{lease:x}"));
-    let refused = LockClient::new(client.channel.clone()).unlock(UnlockRequest::default()).await.unwrap_err();
-    assert_eq!((refused.code(), refused.message()), (Code::Unknown, "etcdserver: key is not provided"));
+    let error = LockClient::new(client.channel.clone()).unlock(UnlockRequest::default()).await.unwrap_err();
+    assert_eq!((error.code(), error.message()), (Code::Unknown, "etcdserver: key is not provided"));
 }
 
 #[tokio::test]
-async fn an_election_has_one_leader_at_a_time_and_everybody_may_watch() {
+async fn election_has_one_observable_leader_at_a_time() {
     let cluster = Cluster::start(1, |_| {}).await;
     let client = cluster.client(0);
     let mut election = ElectionClient::new(client.channel.clone());
     let name = || "mayor".into();
-    let refused = election.leader(LeaderRequest { name: name() }).await.unwrap_err();
-    assert_eq!((refused.code(), refused.message()), (Code::Unknown, "election: no leader"));
+    let error = election.leader(LeaderRequest { name: name() }).await.unwrap_err();
+    assert_eq!((error.code(), error.message()), (Code::Unknown, "election: no leader"));
     let mut observed = election.observe(LeaderRequest { name: name() }).await.unwrap().into_inner();
 
     grant(&client, 7).await;
     grant(&client, 8).await;
-    let won = soon(election.campaign(CampaignRequest { name: name(), lease: 7, value: "one".into() })).await.unwrap();
+    let won = with_timeout(election.campaign(CampaignRequest { name: name(), lease: 7, value: "one".into() })).await.unwrap();
     let leader = won.into_inner().leader.unwrap();
     assert_eq!(leader, LeaderKey { name: name(), key: "mayor/7".into(), rev: leader.rev, lease: 7 });
     let mut other = election.clone();
@@ -108,31 +108,31 @@ async fn an_election_has_one_leader_at_a_time_and_everybody_may_watch() {
         tokio::spawn(
             async move { other.campaign(CampaignRequest { name: "mayor".into(), lease: 8, value: "two".into() }).await },
         );
-    appears(&client, "mayor/8").await;
+    wait_for_key(&client, "mayor/8").await;
 
-    let mut seen = async || {
-        let response = soon(observed.message()).await.unwrap().expect("stream stays open");
+    let mut next_value = async || {
+        let response = with_timeout(observed.message()).await.unwrap().expect("stream stays open");
         String::from_utf8(response.kv.unwrap().value.to_vec()).unwrap()
     };
-    assert_eq!(seen().await, "one");
+    assert_eq!(next_value().await, "one");
     let proclaim = |value: &str| ProclaimRequest { leader: Some(leader.clone()), value: value.to_owned().into() };
     election.proclaim(proclaim("one still")).await.unwrap();
-    assert_eq!(seen().await, "one still");
-    let now = election.leader(LeaderRequest { name: name() }).await.unwrap().into_inner().kv.unwrap();
-    assert_eq!((now.key, now.value), ("mayor/7".into(), "one still".into()));
+    assert_eq!(next_value().await, "one still");
+    let current = election.leader(LeaderRequest { name: name() }).await.unwrap().into_inner().kv.unwrap();
+    assert_eq!((current.key, current.value), ("mayor/7".into(), "one still".into()));
 
     election.resign(ResignRequest { leader: Some(leader.clone()) }).await.unwrap();
-    let won = soon(second).await.unwrap().unwrap().into_inner().leader.unwrap();
+    let won = with_timeout(second).await.unwrap().unwrap().into_inner().leader.unwrap();
     assert_eq!(won.lease, 8);
-    assert_eq!(seen().await, "two");
-    let refused = election.proclaim(proclaim("one again")).await.unwrap_err();
-    assert_eq!((refused.code(), refused.message()), (Code::Unknown, "election: not leader"));
-    let refused = election.resign(ResignRequest { leader: None }).await.unwrap_err();
-    assert_eq!((refused.code(), refused.message()), (Code::Unknown, "\"leader\" field must be provided"));
+    assert_eq!(next_value().await, "two");
+    let error = election.proclaim(proclaim("one again")).await.unwrap_err();
+    assert_eq!((error.code(), error.message()), (Code::Unknown, "election: not leader"));
+    let error = election.resign(ResignRequest { leader: None }).await.unwrap_err();
+    assert_eq!((error.code(), error.message()), (Code::Unknown, "\"leader\" field must be provided"));
 }
 
 #[tokio::test]
-async fn who_observes_and_needs_a_leader_is_told_that_there_is_none() {
+async fn observe_with_require_leader_fails_without_leader() {
     let mut cluster = Cluster::start(3, |_| {}).await;
     let leader = cluster.leader().await;
     let client = cluster.client(leader);
@@ -142,17 +142,17 @@ async fn who_observes_and_needs_a_leader_is_told_that_there_is_none() {
     for other in (0..3).filter(|&other| other != leader) {
         cluster.kill(other).await;
     }
-    let ended = soon(observed.message()).await.unwrap_err();
-    assert_eq!((ended.code(), ended.message()), (Code::Unavailable, "etcdserver: no leader"));
+    let error = with_timeout(observed.message()).await.unwrap_err();
+    assert_eq!((error.code(), error.message()), (Code::Unavailable, "etcdserver: no leader"));
 }
 
 #[tokio::test]
-async fn a_waiter_that_is_cancelled_during_its_first_write_leaves_no_key() {
+async fn waiter_cancelled_during_enqueue_leaves_no_key() {
     // With three members and concurrent calls, a write outlasts the shorter timeouts.
     let cluster = Cluster::start(3, |_| {}).await;
     let (client, address) = (cluster.client(0), cluster.address(0));
     join_all((1..=64).map(|lease| grant(&client, lease))).await;
-    soon(lock(&client, 1)).await.unwrap().unwrap();
+    with_timeout(lock(&client, 1)).await.unwrap().unwrap();
     let barrier = async || client.put("barrier", "").await.unwrap().header.unwrap().revision;
     for rpc in [LOCK, ("v3electionpb.Election/Campaign", "v3/election/campaign")] {
         let before = barrier().await;
@@ -164,7 +164,7 @@ async fn a_waiter_that_is_cancelled_during_its_first_write_leaves_no_key() {
         .await;
         assert!(barrier().await > before + 1, "no candidate key was written");
         for lease in 2..=64 {
-            soon(async { while !client.get(&format!("door/{lease:x}")).await.unwrap().kvs.is_empty() {} }).await;
+            with_timeout(async { while !client.get(&format!("door/{lease:x}")).await.unwrap().kvs.is_empty() {} }).await;
         }
     }
     assert_eq!(client.get("door/1").await.unwrap().kvs.len(), 1);
@@ -175,18 +175,18 @@ async fn waiter_whose_key_was_replaced_does_not_win() {
     let cluster = Cluster::start(1, |_| {}).await;
     let client = cluster.client(0);
     join_all((1..=3).map(|lease| grant(&client, lease))).await;
-    soon(lock(&client, 1)).await.unwrap().unwrap();
+    with_timeout(lock(&client, 1)).await.unwrap().unwrap();
     let mut elections = ElectionClient::new(client.channel.clone());
     let request = CampaignRequest { name: "door".into(), lease: 2, value: "".into() };
     let candidate = tokio::spawn(async move { elections.campaign(request).await });
     let waiter = lock(&client, 3);
-    appears(&client, "door/2").await;
-    appears(&client, "door/3").await;
+    wait_for_key(&client, "door/2").await;
+    wait_for_key(&client, "door/3").await;
     for key in ["door/2", "door/3"] {
         unlock(&client, key).await;
         client.put(key, "").await.unwrap();
     }
     unlock(&client, "door/1").await;
-    assert_eq!(soon(candidate).await.unwrap().unwrap_err().message(), "election: not leader");
-    assert_eq!(soon(waiter).await.unwrap().unwrap_err().message(), "mutex: session is expired");
+    assert_eq!(with_timeout(candidate).await.unwrap().unwrap_err().message(), "election: not leader");
+    assert_eq!(with_timeout(waiter).await.unwrap().unwrap_err().message(), "mutex: session is expired");
 }

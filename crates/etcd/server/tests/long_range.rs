@@ -16,7 +16,7 @@ use futures_util::{SinkExt, StreamExt};
 use http_body_util::{BodyExt, Full};
 use hyper_util::client::legacy::Client;
 use hyper_util::rt::TokioExecutor;
-use keyspace::{Answer, Command, Keyspace};
+use keyspace::{Command, Keyspace, KeyspaceResponse};
 use prost::Message;
 use serde_json::{Value, json};
 use std::io::Read;
@@ -41,7 +41,7 @@ fn txn(requests: impl IntoIterator<Item = Request>) -> TxnRequest {
 }
 
 /// Transactions that write 12 MB in 12 revisions, out of key order.
-fn filling() -> impl Iterator<Item = TxnRequest> {
+fn seed_txns() -> impl Iterator<Item = TxnRequest> {
     let put = |number: usize| {
         let (key, value) = (format!("k/{:04}", number * 7 % KEYS), vec![number as u8; 9_400 + number]);
         Request::RequestPut(PutRequest { key: key.into(), value: value.into(), ..Default::default() })
@@ -49,27 +49,27 @@ fn filling() -> impl Iterator<Item = TxnRequest> {
     (0..KEYS).step_by(100).map(move |first| txn((first..first + 100).map(put)))
 }
 
-async fn filled() -> Cluster {
+async fn seeded_cluster() -> Cluster {
     let cluster = Cluster::start(1, |_| {}).await;
     let mut kv = KvClient::new(cluster.client(0).channel);
-    for request in filling() {
+    for request in seed_txns() {
         kv.txn(request).await.unwrap();
     }
     cluster
 }
 
 /// Starts a range request with a small receive window, so that the response stalls until the body is read.
-async fn begin_slowly(cluster: &Cluster, is_compressed: bool) -> Body {
-    call_slowly(cluster, "/etcdserverpb.KV/Range", outgoing(all()).framed(), is_compressed).await
+async fn start_stalled_range(cluster: &Cluster, is_compressed: bool) -> Body {
+    start_stalled_call(cluster, "/etcdserverpb.KV/Range", outgoing(all()).framed(), is_compressed).await
 }
 
-async fn call_slowly(cluster: &Cluster, path: &str, mut message: Vec<u8>, is_compressed: bool) -> Body {
+async fn start_stalled_call(cluster: &Cluster, path: &str, mut message: Vec<u8>, is_compressed: bool) -> Body {
     let endpoint = Endpoint::from_shared(format!("http://{}", cluster.address(0))).unwrap();
     let request = hyper::Request::post(path).header("content-type", "application/grpc");
     if is_compressed {
-        let mut packed = Vec::new();
-        GzEncoder::new(&message[5..], Compression::fast()).read_to_end(&mut packed).unwrap();
-        message = [&[1], &(packed.len() as u32).to_be_bytes()[..], &packed].concat();
+        let mut compressed = Vec::new();
+        GzEncoder::new(&message[5..], Compression::fast()).read_to_end(&mut compressed).unwrap();
+        message = [&[1], &(compressed.len() as u32).to_be_bytes()[..], &compressed].concat();
     }
     let request = request.header("grpc-encoding", if is_compressed { "gzip" } else { "identity" });
     let request = request.body(Body::new(Full::new(bytes::Bytes::from(message)))).unwrap();
@@ -77,7 +77,7 @@ async fn call_slowly(cluster: &Cluster, path: &str, mut message: Vec<u8>, is_com
 }
 
 /// Like [`start_stalled_range`], over a WebSocket.
-async fn begin_over_websocket(cluster: &Cluster) -> WebSocketStream<TcpStream> {
+async fn start_websocket_range(cluster: &Cluster) -> WebSocketStream<TcpStream> {
     let socket = TcpSocket::new_v4().unwrap();
     socket.set_recv_buffer_size(64 << 10).unwrap();
     let stream = socket.connect(cluster.address(0).to_string().parse().unwrap()).await.unwrap();
@@ -87,10 +87,10 @@ async fn begin_over_websocket(cluster: &Cluster) -> WebSocketStream<TcpStream> {
     socket
 }
 
-async fn read_on(body: Body) -> Result<RangeResponse, tonic::Status> {
-    let whole = body.collect().await.unwrap();
-    let status = tonic::Status::from_header_map(whole.trailers().unwrap()).unwrap();
-    if status.code() == tonic::Code::Ok { Ok(RangeResponse::decode(whole.to_bytes().slice(5..)).unwrap()) } else { Err(status) }
+async fn read_response(body: Body) -> Result<RangeResponse, tonic::Status> {
+    let full = body.collect().await.unwrap();
+    let status = tonic::Status::from_header_map(full.trailers().unwrap()).unwrap();
+    if status.code() == tonic::Code::Ok { Ok(RangeResponse::decode(full.to_bytes().slice(5..)).unwrap()) } else { Err(status) }
 }
 
 async fn delete_and_compact(cluster: &Cluster) {
@@ -100,14 +100,14 @@ async fn delete_and_compact(cluster: &Cluster) {
 }
 
 /// The unstreamed response of a reference state machine with the same keys.
-fn made_whole(request: TxnRequest) -> TxnResponse {
+fn reference_response(request: TxnRequest) -> TxnResponse {
     let mut machine = <Keyspace>::new();
-    let mut answer = None;
-    for (index, request) in (1..).zip(filling().chain([request])) {
-        answer = machine.apply(Position::new(1, index), Command::Txn(request.into()), &mut Vec::new()).ok();
+    let mut response = None;
+    for (index, request) in (1..).zip(seed_txns().chain([request])) {
+        response = machine.apply(Position::new(1, index), Command::Txn(request.into()), &mut Vec::new()).ok();
     }
-    let Some(Answer::Txn(answer)) = answer else { panic!("transaction failed") };
-    etcd_wire::kv::txn_response(Default::default(), answer)
+    let Some(KeyspaceResponse::Txn(response)) = response else { panic!("transaction failed") };
+    etcd_wire::kv::txn_response(Default::default(), response)
 }
 
 async fn post(cluster: &Cluster, path: &str, json: Value) -> hyper::Response<hyper::body::Incoming> {
@@ -117,8 +117,8 @@ async fn post(cluster: &Cluster, path: &str, json: Value) -> hyper::Response<hyp
 }
 
 #[tokio::test]
-async fn a_long_transaction_that_only_reads_is_what_would_be_made_whole() {
-    let cluster = filled().await;
+async fn streamed_read_only_txn_matches_reference() {
+    let cluster = seeded_cluster().await;
     let mut kv = KvClient::new(cluster.client(0).channel).max_decoding_message_size(usize::MAX);
     let ranges = [
         RangeRequest { limit: 2, ..all() },
@@ -129,41 +129,41 @@ async fn a_long_transaction_that_only_reads_is_what_would_be_made_whole() {
         RangeRequest { revision: 3, sort_order: 2, sort_target: 4, ..all() },
     ];
     let request = txn(ranges.map(Request::RequestRange));
-    let long = kv.txn(request.clone()).await.unwrap().into_inner();
-    assert!(long.succeeded && long.header.as_ref().unwrap().revision == 13 && long.encoded_len() > 12_000_000);
-    assert!(long.responses == made_whole(request).responses);
+    let streamed = kv.txn(request.clone()).await.unwrap().into_inner();
+    assert!(streamed.succeeded && streamed.header.as_ref().unwrap().revision == 13 && streamed.encoded_len() > 12_000_000);
+    assert!(streamed.responses == reference_response(request).responses);
 }
 
 #[tokio::test]
-async fn the_gateway_sends_long_answers_in_pieces() {
-    let cluster = filled().await;
-    let ask = async |path: &str, request: Value, in_pieces: bool| {
-        let answer = post(&cluster, path, request).await;
-        assert_eq!(answer.headers().contains_key("content-length"), !in_pieces);
-        serde_json::from_slice::<Value>(&answer.into_body().collect().await.unwrap().to_bytes()).unwrap()
+async fn gateway_streams_large_responses() {
+    let cluster = seeded_cluster().await;
+    let call = async |path: &str, request: Value, is_chunked: bool| {
+        let response = post(&cluster, path, request).await;
+        assert_eq!(response.headers().contains_key("content-length"), !is_chunked);
+        serde_json::from_slice::<Value>(&response.into_body().collect().await.unwrap().to_bytes()).unwrap()
     };
     let range = |limit: i64| json!({"key": "ay8=", "range_end": "azA=", "limit": limit});
     let txn = json!({"success": [{"request_range": range(1_000)}, {"request_range": range(2)}]});
-    let mut whole = Vec::new();
+    let mut full = Vec::new();
     // Read two halves, split at k/0600, that are small enough not to be streamed.
     for half in [json!({"key": "ay8=", "range_end": "ay8wNjAw"}), json!({"key": "ay8wNjAw", "range_end": "azA="})] {
-        whole.append(ask("/v3/kv/range", half, false).await["kvs"].as_array_mut().unwrap());
+        full.append(call("/v3/kv/range", half, false).await["kvs"].as_array_mut().unwrap());
     }
-    let is_right = |range: &Value, limit: usize| {
-        range["kvs"].as_array().unwrap() == &whole[..limit] && range["count"] == "1200" && range["more"] == true
+    let is_expected = |range: &Value, limit: usize| {
+        range["kvs"].as_array().unwrap() == &full[..limit] && range["count"] == "1200" && range["more"] == true
     };
-    assert!(is_right(&ask("/v3/kv/range", range(1_000), true).await, 1_000));
-    let nested = ask("/v3/kv/txn", json!({"success": [{"request_txn": txn}]}), true).await;
-    for steps in [&ask("/v3/kv/txn", txn, true).await["responses"], &nested["responses"][0]["response_txn"]["responses"]] {
-        assert!(is_right(&steps[0]["response_range"], 1_000) && is_right(&steps[1]["response_range"], 2));
+    assert!(is_expected(&call("/v3/kv/range", range(1_000), true).await, 1_000));
+    let nested = call("/v3/kv/txn", json!({"success": [{"request_txn": txn}]}), true).await;
+    for ops in [&call("/v3/kv/txn", txn, true).await["responses"], &nested["responses"][0]["response_txn"]["responses"]] {
+        assert!(is_expected(&ops[0]["response_range"], 1_000) && is_expected(&ops[1]["response_range"], 2));
     }
-    let deleted = ask("/v3/kv/deleterange", json!({"key": "ay8=", "range_end": "azA=", "prev_kv": true}), true).await;
-    assert!(deleted["deleted"] == "1200" && deleted["prev_kvs"].as_array().unwrap() == &whole);
+    let deleted = call("/v3/kv/deleterange", json!({"key": "ay8=", "range_end": "azA=", "prev_kv": true}), true).await;
+    assert!(deleted["deleted"] == "1200" && deleted["prev_kvs"].as_array().unwrap() == &full);
 }
 
 #[tokio::test]
-async fn a_long_range_is_what_the_state_machine_answers_whole() {
-    let cluster = filled().await;
+async fn streamed_range_matches_reference() {
+    let cluster = seeded_cluster().await;
     let mut kv = KvClient::new(cluster.client(0).channel).max_decoding_message_size(usize::MAX);
     let mut requests = vec![
         RangeRequest { keys_only: true, ..all() },
@@ -179,78 +179,79 @@ async fn a_long_range_is_what_the_state_machine_answers_whole() {
     ];
     requests.extend([0, 100, 1_199, 1_200].map(|limit| RangeRequest { limit, ..all() }));
     for request in requests {
-        let mut long = kv.range(request.clone()).await.unwrap().into_inner();
-        let mut whole = made_whole(txn([Request::RequestRange(request.clone())])).responses;
-        let Some(Response::ResponseRange(mut whole)) = whole.remove(0).response else { panic!() };
-        assert_eq!(long.header.take().unwrap().revision, whole.header.take().unwrap().revision);
-        assert!(long == whole && long.kvs.len() >= 100, "{request:?}");
+        let mut streamed = kv.range(request.clone()).await.unwrap().into_inner();
+        let mut full = reference_response(txn([Request::RequestRange(request.clone())])).responses;
+        let Some(Response::ResponseRange(mut full)) = full.remove(0).response else { panic!() };
+        assert_eq!(streamed.header.take().unwrap().revision, full.header.take().unwrap().revision);
+        assert!(streamed == full && streamed.kvs.len() >= 100, "{request:?}");
     }
 }
 
 #[tokio::test]
-async fn a_client_that_stands_still_holds_no_compaction_back_and_is_told_of_it() {
-    let cluster = filled().await;
-    let (first, second) = (begin_slowly(&cluster, false).await, begin_slowly(&cluster, false).await);
-    let compressed = begin_slowly(&cluster, true).await;
-    let (mut early_socket, mut late_socket) = (begin_over_websocket(&cluster).await, begin_over_websocket(&cluster).await);
+async fn stalled_client_does_not_block_compaction_and_gets_error() {
+    let cluster = seeded_cluster().await;
+    let (first, second) = (start_stalled_range(&cluster, false).await, start_stalled_range(&cluster, false).await);
+    let compressed = start_stalled_range(&cluster, true).await;
+    let (mut early_socket, mut late_socket) = (start_websocket_range(&cluster).await, start_websocket_range(&cluster).await);
     // Exceed the member's stall timeout.
     tokio::time::sleep(Duration::from_secs(7)).await;
     cluster.client(0).put("k/1199", "newer").await.unwrap();
-    let whole = read_on(first).await.unwrap();
-    assert_eq!((whole.kvs.len(), whole.kvs[KEYS - 1].value.len(), whole.header.unwrap().revision), (KEYS, 10_257, 13));
-    let whole: Value = serde_json::from_slice(&early_socket.next().await.unwrap().unwrap().into_data()).unwrap();
-    assert_eq!((whole["kvs"].as_array().unwrap().len(), &whole["kvs"][KEYS - 1]["version"]), (KEYS, &json!("1")));
+    let full = read_response(first).await.unwrap();
+    assert_eq!((full.kvs.len(), full.kvs[KEYS - 1].value.len(), full.header.unwrap().revision), (KEYS, 10_257, 13));
+    let full: Value = serde_json::from_slice(&early_socket.next().await.unwrap().unwrap().into_data()).unwrap();
+    assert_eq!((full["kvs"].as_array().unwrap().len(), &full["kvs"][KEYS - 1]["version"]), (KEYS, &json!("1")));
     delete_and_compact(&cluster).await;
     for late in [second, compressed] {
-        assert_eq!(read_on(late).await.unwrap_err().message(), "etcdserver: mvcc: required revision has been compacted");
+        assert_eq!(read_response(late).await.unwrap_err().message(), "etcdserver: mvcc: required revision has been compacted");
     }
     assert!(late_socket.next().await.unwrap().is_err(), "a truncated response must not form a complete message");
 }
 
 #[tokio::test]
-async fn a_deletion_tells_its_previous_values_although_they_are_compacted_meanwhile() {
-    let cluster = filled().await;
+async fn delete_returns_prev_kvs_despite_concurrent_compaction() {
+    let cluster = seeded_cluster().await;
     let request = DeleteRangeRequest { key: all().key, range_end: all().range_end, prev_kv: true };
-    let slow = call_slowly(&cluster, "/etcdserverpb.KV/DeleteRange", outgoing(request.clone()).framed(), false).await;
+    let slow = start_stalled_call(&cluster, "/etcdserverpb.KV/DeleteRange", outgoing(request.clone()).framed(), false).await;
     delete_and_compact(&cluster).await;
-    let long = DeleteRangeResponse::decode(slow.collect().await.unwrap().to_bytes().slice(5..)).unwrap();
-    let whole = made_whole(txn([Request::RequestDeleteRange(request)])).responses.remove(0).response;
+    let streamed = DeleteRangeResponse::decode(slow.collect().await.unwrap().to_bytes().slice(5..)).unwrap();
+    let full = reference_response(txn([Request::RequestDeleteRange(request)])).responses.remove(0).response;
     assert!(
-        long.deleted == 1_200 && matches!(whole, Some(Response::ResponseDeleteRange(whole)) if whole.prev_kvs == long.prev_kvs)
+        streamed.deleted == 1_200
+            && matches!(full, Some(Response::ResponseDeleteRange(full)) if full.prev_kvs == streamed.prev_kvs)
     );
 }
 
 #[tokio::test]
-async fn a_write_whose_answer_is_too_long_says_that_it_was_applied() {
-    let cluster = filled().await;
+async fn oversized_write_response_reports_write_as_applied() {
+    let cluster = seeded_cluster().await;
     let mut kv = KvClient::new(cluster.client(0).channel);
     // 19 * 19 * 12 MB is just over 4 GiB.
-    let mut steps = vec![Request::RequestTxn(txn(vec![Request::RequestRange(all()); 19])); 19];
-    steps.push(Request::RequestPut(PutRequest { key: "done".into(), ..PutRequest::default() }));
-    let error = kv.txn(txn(steps)).await.unwrap_err();
+    let mut ops = vec![Request::RequestTxn(txn(vec![Request::RequestRange(all()); 19])); 19];
+    ops.push(Request::RequestPut(PutRequest { key: "done".into(), ..PutRequest::default() }));
+    let error = kv.txn(txn(ops)).await.unwrap_err();
     assert_eq!(error.code(), tonic::Code::Unknown);
     assert!(error.message().contains("the request was applied") && error.message().contains("4 GiB"), "{error}");
     assert_eq!(kv.range(RangeRequest { key: "done".into(), ..RangeRequest::default() }).await.unwrap().into_inner().count, 1);
 }
 
 #[tokio::test]
-async fn more_writes_with_ranges_than_may_wait_at_once_are_all_answered() {
-    let cluster = filled().await;
+async fn writes_beyond_deferral_limit_all_complete() {
+    let cluster = seeded_cluster().await;
     let kv = KvClient::new(cluster.client(0).channel);
     let write = async |_| {
         let put = Request::RequestPut(PutRequest { key: "k/0000".into(), ..PutRequest::default() });
         let request = txn([put, Request::RequestRange(RangeRequest { keys_only: true, limit: 20, ..all() })]);
-        let answer = kv.clone().txn(request).await.unwrap().into_inner();
-        let Some(Response::ResponseRange(range)) = &answer.responses[1].response else { panic!("expected a range response") };
-        assert_eq!((range.kvs.len(), range.kvs[0].mod_revision), (20, answer.header.unwrap().revision));
+        let response = kv.clone().txn(request).await.unwrap().into_inner();
+        let Some(Response::ResponseRange(range)) = &response.responses[1].response else { panic!("expected a range response") };
+        assert_eq!((range.kvs.len(), range.kvs[0].mod_revision), (20, response.header.unwrap().revision));
     };
     futures_util::future::join_all((0..600).map(write)).await;
 }
 
 #[tokio::test]
-async fn a_key_a_count_and_a_page_do_not_wait_behind_sorts() {
+async fn cheap_reads_do_not_wait_behind_sorts() {
     const SORTS: usize = 64;
-    let cluster = filled().await;
+    let cluster = seeded_cluster().await;
     let kv = KvClient::new(cluster.client(0).channel);
     let read = |request| {
         let mut kv = kv.clone();
@@ -279,7 +280,7 @@ async fn a_key_a_count_and_a_page_do_not_wait_behind_sorts() {
 }
 
 #[tokio::test]
-async fn whatever_a_member_has_answered_is_found_by_a_serializable_read_on_another_thread() {
+async fn serializable_read_on_other_thread_sees_acknowledged_writes() {
     let cluster = Cluster::start(1, |_| {}).await;
     let pairs = (0..4).map(|pair| {
         let (writer, mut reader) = (cluster.client(0), KvClient::new(cluster.client(0).channel));

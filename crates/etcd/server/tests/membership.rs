@@ -38,7 +38,7 @@ async fn remove(client: &Client, id: u64) -> Result<(), Status> {
 }
 
 /// Adds the configuration of a joining member to `cluster`, and returns its index.
-pub(crate) fn joiner(cluster: &mut Cluster) -> usize {
+pub(crate) fn configure_joiner(cluster: &mut Cluster) -> usize {
     let peer = free_port();
     let name = format!("m{}", cluster.configs.len() + 1);
     let mut config = Config::new(&name, cluster.configs[0].data_dir.parent().unwrap().join(&name));
@@ -58,30 +58,30 @@ pub(crate) fn url(cluster: &Cluster, index: usize) -> String {
     cluster.configs[index].initial_advertise_peer_urls[0].to_string()
 }
 
-pub(crate) async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    let begun = Instant::now();
-    while !holds().await {
-        assert!(begun.elapsed() < Duration::from_secs(30), "{what}");
+pub(crate) async fn until(failure_message: &str, mut condition: impl AsyncFnMut() -> bool) {
+    let start = Instant::now();
+    while !condition().await {
+        assert!(start.elapsed() < Duration::from_secs(30), "{failure_message}");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
 
 #[tokio::test]
-async fn the_last_voter_stays_whatever_is_said_of_the_rules() {
+async fn last_voter_cannot_be_removed_even_without_strict_check() {
     let cluster = Cluster::start(1, |config| config.strict_reconfig_check = false).await;
     let client = cluster.client(0);
-    let refused = remove(&client, list(&client).await[0].id).await.unwrap_err();
-    assert_eq!(refused.message(), "etcdserver: re-configuration failed due to not enough started members");
+    let error = remove(&client, list(&client).await[0].id).await.unwrap_err();
+    assert_eq!(error.message(), "etcdserver: re-configuration failed due to not enough started members");
     client.put("after", "1").await.unwrap();
 }
 
 #[tokio::test]
-async fn one_member_becomes_three_and_never_stops_serving() {
+async fn cluster_grows_from_one_to_three_without_downtime() {
     let mut cluster = Cluster::start(1, |_| {}).await;
     let client = cluster.client(0);
     client.put("before", "1").await.unwrap();
     for round in 0..2 {
-        let new = joiner(&mut cluster);
+        let new = configure_joiner(&mut cluster);
         // The same address, spelled differently from the membership.
         let first = &mut cluster.configs[new].initial_cluster[0].peer_urls[0];
         *first = Url::parse(&first.as_str().replace("127.0.0.1", "localhost")).unwrap();
@@ -117,9 +117,9 @@ async fn a_member_that_lost_its_disk_is_replaced() {
     std::fs::remove_dir_all(&cluster.configs[lost].data_dir).unwrap();
     for state in [ClusterState::New, ClusterState::Existing] {
         cluster.configs[lost].initial_cluster_state = state;
-        let refused = etcd_server::Server::start(cluster.configs[lost].clone()).await.unwrap_err();
-        assert!(matches!(refused, StartError::AlreadyBootstrapped { .. }), "{refused}");
-        assert!(refused.to_string().contains(&format!("quorate member remove {id:x}")), "{refused}");
+        let error = etcd_server::Server::start(cluster.configs[lost].clone()).await.unwrap_err();
+        assert!(matches!(error, StartError::AlreadyBootstrapped { .. }), "{error}");
+        assert!(error.to_string().contains(&format!("quorate member remove {id:x}")), "{error}");
     }
     remove(&client, id).await.unwrap();
     // Same host, address and name, but a new id.
@@ -131,15 +131,15 @@ async fn a_member_that_lost_its_disk_is_replaced() {
 }
 
 #[tokio::test]
-async fn who_is_removed_hears_of_it_and_stops() {
+async fn removed_member_shuts_down() {
     let mut cluster = Cluster::start(3, |_| {}).await;
     let leader = cluster.leader().await;
     let client = cluster.client((leader + 1) % 3);
     let id = cluster.members[leader].as_ref().unwrap().id();
     // Retry until the cluster has been healthy for long enough.
     until("leader could not be removed", async || remove(&client, id).await.is_ok()).await;
-    let ended = cluster.members[leader].as_mut().unwrap().stopped().await;
-    assert!(matches!(ended, Err(FatalError::Removed)), "{ended:?}");
+    let result = cluster.members[leader].as_mut().unwrap().stopped().await;
+    assert!(matches!(result, Err(FatalError::Removed)), "{result:?}");
     cluster.members[leader] = None;
     until("no new leader was elected", async || client.put("after", "1").await.is_ok()).await;
     assert_eq!(list(&client).await.len(), 2);
@@ -156,7 +156,7 @@ async fn a_learner_is_promoted_once_it_is_in_sync() {
     for number in 0..20 {
         client.put(&number.to_string(), "x").await.unwrap();
     }
-    let new = joiner(&mut cluster);
+    let new = configure_joiner(&mut cluster);
     let added = add(&client, &url(&cluster, new), true).await.unwrap();
     assert!(added.is_learner);
     let promote = async |id| {
@@ -173,13 +173,13 @@ async fn a_learner_is_promoted_once_it_is_in_sync() {
     assert_eq!(second.message(), "etcdserver: too many learner members in cluster");
     cluster.run(new).await;
     assert!(cluster.members[new].as_ref().unwrap().ready().await);
-    let (status, told) = cluster.http(new, "/readyz?verbose").await;
-    assert!(status == 503 && told.contains("[-]non_learner failed"), "{status} {told}");
-    let refused = cluster.client(new).get("0").await.unwrap_err();
-    assert_eq!(refused.message(), "etcdserver: rpc not supported for learner");
+    let (status, body) = cluster.http(new, "/readyz?verbose").await;
+    assert!(status == 503 && body.contains("[-]non_learner failed"), "{status} {body}");
+    let error = cluster.client(new).get("0").await.unwrap_err();
+    assert_eq!(error.message(), "etcdserver: rpc not supported for learner");
     let mut health = HealthClient::new(cluster.client(new).channel);
-    let refused = health.check(HealthCheckRequest::default()).await.unwrap_err();
-    assert_eq!(refused.message(), "etcdserver: rpc not supported for learner");
+    let error = health.check(HealthCheckRequest::default()).await.unwrap_err();
+    assert_eq!(error.message(), "etcdserver: rpc not supported for learner");
     until("learner did not catch up", async || promote(added.id).await.is_ok()).await;
     until("promoted member does not serve reads", async || cluster.client(new).get("0").await.is_ok()).await;
     assert_eq!(cluster.http(new, "/readyz").await.0, 200);
@@ -210,7 +210,7 @@ async fn a_member_moves_to_another_address() {
 
 /// Follows etcd's manual: update first, then restart.
 #[tokio::test]
-async fn an_update_of_a_running_member_cuts_nobody_off() {
+async fn updating_running_member_keeps_it_connected() {
     let mut cluster = Cluster::start(3, |_| {}).await;
     let leader = cluster.leader().await;
     let client = cluster.client((leader + 1) % 3);
@@ -218,8 +218,8 @@ async fn an_update_of_a_running_member_cuts_nobody_off() {
     let port = free_port();
     let request = MemberUpdateRequest { id: before.leader, peer_ur_ls: vec![local(port).to_string()] };
     ClusterClient::new(client.channel.clone()).member_update(request).await.unwrap();
-    let begun = Instant::now();
-    while begun.elapsed() < Duration::from_secs(2) {
+    let start = Instant::now();
+    while start.elapsed() < Duration::from_secs(2) {
         client.put("a", "1").await.unwrap();
     }
     assert_eq!(client.status().await.unwrap().raft_term, before.raft_term, "unexpected election");
@@ -230,7 +230,7 @@ async fn an_update_of_a_running_member_cuts_nobody_off() {
 }
 
 #[tokio::test]
-async fn two_removals_at_once_are_judged_one_after_the_other() {
+async fn concurrent_removals_are_validated_serially() {
     let mut cluster = Cluster::start(4, |_| {}).await;
     let leader = cluster.leader().await;
     let ids: Vec<u64> = cluster.members.iter().map(|member| member.as_ref().unwrap().id()).collect();
@@ -244,7 +244,7 @@ async fn two_removals_at_once_are_judged_one_after_the_other() {
 }
 
 #[tokio::test]
-async fn wrong_changes_are_refused_in_etcds_words() {
+async fn invalid_changes_return_etcd_errors() {
     let cluster = Cluster::start(1, |_| {}).await;
     let client = cluster.client(0);
     let own = url(&cluster, 0);
@@ -259,31 +259,35 @@ async fn wrong_changes_are_refused_in_etcds_words() {
 }
 
 #[tokio::test]
-async fn who_was_not_added_is_told_how() {
+async fn join_errors_explain_the_fix() {
     let mut cluster = Cluster::start(1, |_| {}).await;
-    let new = joiner(&mut cluster);
-    let refused = etcd_server::Server::start(cluster.configs[new].clone()).await.unwrap_err().to_string();
-    assert!(refused.contains("quorate member add m2 --peer-urls=http://127.0.0.1:"), "{refused}");
+    let new = configure_joiner(&mut cluster);
+    let error = etcd_server::Server::start(cluster.configs[new].clone()).await.unwrap_err().to_string();
+    assert!(error.contains("quorate member add m2 --peer-urls=http://127.0.0.1:"), "{error}");
     // A member that was added, but is started with `--initial-cluster-state=new`.
     add(&cluster.client(0), &url(&cluster, new), false).await.unwrap();
     cluster.configs[new].initial_cluster_state = ClusterState::New;
-    let refused = etcd_server::Server::start(cluster.configs[new].clone()).await.unwrap_err().to_string();
-    assert!(refused.contains("start it with --initial-cluster-state=existing"), "{refused}");
+    let error = etcd_server::Server::start(cluster.configs[new].clone()).await.unwrap_err().to_string();
+    assert!(error.contains("start it with --initial-cluster-state=existing"), "{error}");
 }
 
 #[tokio::test]
 async fn an_overdue_promotion_is_reported_until_the_member_votes() {
     let mut cluster = Cluster::start(1, |config| config.election_timeout = Duration::from_millis(500)).await;
-    let new = joiner(&mut cluster);
+    let new = configure_joiner(&mut cluster);
     add(&cluster.client(0), &url(&cluster, new), false).await.unwrap();
-    until("promotion was not reported as overdue", async || cluster.http(0, "/quorate/journal").await.1.contains(r#""kind":"promotion_overdue""#))
-        .await;
+    until("promotion was not reported as overdue", async || {
+        cluster.http(0, "/quorate/journal").await.1.contains(r#""kind":"promotion_overdue""#)
+    })
+    .await;
     assert!(cluster.http(0, "/metrics").await.1.contains("\nquorate_member_promotion_overdue 1\n"));
     assert!(cluster.http(0, "/quorate/status").await.1.contains(r#""overdue_promotion":"promotion overdue"#));
     assert!(cluster.client(0).status().await.unwrap().errors.concat().contains("promotion overdue"));
     cluster.run(new).await;
     assert!(cluster.members[new].as_ref().unwrap().ready().await);
     assert!(!cluster.client(new).status().await.unwrap().is_learner);
-    until("promotion is still reported as overdue", async || cluster.http(0, "/metrics").await.1.contains("\nquorate_member_promotion_overdue 0\n"))
-        .await;
+    until("promotion is still reported as overdue", async || {
+        cluster.http(0, "/metrics").await.1.contains("\nquorate_member_promotion_overdue 0\n")
+    })
+    .await;
 }

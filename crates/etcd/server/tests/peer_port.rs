@@ -7,55 +7,56 @@ use hyper::{Method, Request};
 use hyper_util::client::legacy::Client as HttpClient;
 use hyper_util::rt::TokioExecutor;
 
-struct Asked<'a> {
+struct PeerRequest<'a> {
     method: Method,
     path: &'a str,
     headers: &'a [(&'a str, &'a str)],
     body: &'static [u8],
 }
 
-async fn ask(cluster: &Cluster, asked: Asked<'_>) -> (u16, String) {
+async fn send(cluster: &Cluster, spec: PeerRequest<'_>) -> (u16, String) {
     let client: HttpClient<_, Full<Bytes>> = HttpClient::builder(TokioExecutor::new()).build_http();
     let url = cluster.configs[0].listen_peer_urls[0].as_str();
-    let mut request = Request::builder().method(asked.method).uri(format!("{url}{}", asked.path));
-    for (name, value) in asked.headers {
+    let mut request = Request::builder().method(spec.method).uri(format!("{url}{}", spec.path));
+    for (name, value) in spec.headers {
         request = request.header(*name, *value);
     }
-    let answer = client.request(request.body(Full::from(asked.body)).unwrap()).await.unwrap();
-    let status = answer.status().as_u16();
-    let body = answer.into_body().collect().await.unwrap().to_bytes();
+    let response = client.request(request.body(Full::from(spec.body)).unwrap()).await.unwrap();
+    let status = response.status().as_u16();
+    let body = response.into_body().collect().await.unwrap().to_bytes();
     (status, String::from_utf8(body.to_vec()).unwrap())
 }
 
 #[tokio::test]
-async fn streams_and_messages_are_refused_as_etcd_refuses_them() {
+async fn peer_rejections_match_etcd() {
     let cluster = Cluster::start(1, |_| {}).await;
     let member = cluster.members[0].as_ref().unwrap();
-    let (me, id) = (format!("{:x}", member.id()), format!("{:x}", member.cluster_id()));
-    let known = [("x-server-version", "3.5.16"), ("x-min-cluster-version", "3.0.0")];
-    let ours = [known[0], known[1], ("x-etcd-cluster-id", id.as_str()), ("x-raft-to", me.as_str())];
-    let get = |path, headers| ask(&cluster, Asked { method: Method::GET, path, headers, body: b"" });
-    let post = |path, headers, body| ask(&cluster, Asked { method: Method::POST, path, headers, body });
-    let refused = |status: u16, text: &str| (status, format!("{text}\n"));
+    let (member_id, id) = (format!("{:x}", member.id()), format!("{:x}", member.cluster_id()));
+    let version_headers = [("x-server-version", "3.5.16"), ("x-min-cluster-version", "3.0.0")];
+    let cluster_headers =
+        [version_headers[0], version_headers[1], ("x-etcd-cluster-id", id.as_str()), ("x-raft-to", member_id.as_str())];
+    let get = |path, headers| send(&cluster, PeerRequest { method: Method::GET, path, headers, body: b"" });
+    let post = |path, headers, body| send(&cluster, PeerRequest { method: Method::POST, path, headers, body });
+    let rejection = |status: u16, text: &str| (status, format!("{text}\n"));
 
-    assert_eq!(get("/raft/stream/msgapp/1", &[]).await, refused(412, "incompatible version"));
-    assert_eq!(get("/raft/stream/msgapp/1", &known).await, refused(412, "cluster ID mismatch"));
-    assert_eq!(get("/raft/stream/nonsense/1", &ours).await, refused(404, "invalid path"));
-    assert_eq!(get("/raft/stream/msgapp/x", &ours).await, refused(404, "invalid from"));
-    assert_eq!(get("/raft/stream/msgapp/1", &ours).await, refused(404, "error sender not found"));
-    assert_eq!(post("/raft/stream/msgapp/1", &ours, b"").await, refused(405, "Method Not Allowed"));
-    assert_eq!(get("/raft", &ours).await, refused(405, "Method Not Allowed"));
-    assert_eq!(post("/raft", &ours, b"nonsense").await, refused(400, "error unmarshalling raft message"));
+    assert_eq!(get("/raft/stream/msgapp/1", &[]).await, rejection(412, "incompatible version"));
+    assert_eq!(get("/raft/stream/msgapp/1", &version_headers).await, rejection(412, "cluster ID mismatch"));
+    assert_eq!(get("/raft/stream/nonsense/1", &cluster_headers).await, rejection(404, "invalid path"));
+    assert_eq!(get("/raft/stream/msgapp/x", &cluster_headers).await, rejection(404, "invalid from"));
+    assert_eq!(get("/raft/stream/msgapp/1", &cluster_headers).await, rejection(404, "error sender not found"));
+    assert_eq!(post("/raft/stream/msgapp/1", &cluster_headers, b"").await, rejection(405, "Method Not Allowed"));
+    assert_eq!(get("/raft", &cluster_headers).await, rejection(405, "Method Not Allowed"));
+    assert_eq!(post("/raft", &cluster_headers, b"nonsense").await, rejection(400, "error unmarshalling raft message"));
     // A heartbeat from an unknown peer: type 8, to 1, from 2, term 3.
     let heartbeat = &[0x08, 8, 0x10, 1, 0x18, 2, 0x20, 3];
-    assert_eq!(post("/raft", &ours, heartbeat).await, refused(500, "error processing raft message"));
-    assert_eq!(get("/nonsense", &[]).await, refused(404, "404 page not found"));
+    assert_eq!(post("/raft", &cluster_headers, heartbeat).await, rejection(500, "error processing raft message"));
+    assert_eq!(get("/nonsense", &[]).await, rejection(404, "404 page not found"));
 }
 
 #[tokio::test]
-async fn members_and_versions_are_told_to_whom_asks() {
+async fn peer_port_serves_members_and_version() {
     let cluster = Cluster::start(1, |_| {}).await;
-    let get = |path| ask(&cluster, Asked { method: Method::GET, path, headers: &[], body: b"" });
+    let get = |path| send(&cluster, PeerRequest { method: Method::GET, path, headers: &[], body: b"" });
     let id = cluster.members[0].as_ref().unwrap().id();
     let (peer, client) = (cluster.configs[0].listen_peer_urls[0].as_str(), cluster.address(0));
     let members = format!("[{{\"id\":{id},\"peerURLs\":[\"{peer}\"],\"name\":\"m1\",\"clientURLs\":[\"http://{client}\"]}}]\n");

@@ -13,39 +13,41 @@ const PING: u8 = 6;
 
 /// The outcome of leaving a connection idle for 500 ms.
 #[derive(PartialEq, Debug)]
-enum Fate {
+enum IdleOutcome {
     Pinged,
-    LeftAlone,
+    NotPinged,
     Closed,
 }
 
-async fn idle(address: &str) -> Fate {
+async fn idle(address: &str) -> IdleOutcome {
     let mut stream = TcpStream::connect(address).await.unwrap();
     stream.write_all(&[PREFACE, SETTINGS].concat()).await.unwrap();
     let pinged = async {
         loop {
             let mut head = [0; 9];
             if stream.read_exact(&mut head).await.is_err() {
-                return Fate::Closed;
+                return IdleOutcome::Closed;
             }
             if head[3] == PING {
-                return Fate::Pinged;
+                return IdleOutcome::Pinged;
             }
             let length = u32::from_be_bytes([0, head[0], head[1], head[2]]) as usize;
             stream.read_exact(&mut vec![0; length]).await.unwrap();
         }
     };
-    timeout(Duration::from_millis(500), pinged).await.unwrap_or(Fate::LeftAlone)
+    timeout(Duration::from_millis(500), pinged).await.unwrap_or(IdleOutcome::NotPinged)
 }
 
 #[tokio::test]
-async fn an_interval_or_a_timeout_of_zero_switches_pings_off() {
-    for (interval, patience, fate) in [(100, 5_000, Fate::Pinged), (0, 5_000, Fate::LeftAlone), (100, 0, Fate::LeftAlone)] {
+async fn zero_interval_or_timeout_disables_pings() {
+    for (interval, timeout_ms, expected) in
+        [(100, 5_000, IdleOutcome::Pinged), (0, 5_000, IdleOutcome::NotPinged), (100, 0, IdleOutcome::NotPinged)]
+    {
         let cluster = Cluster::start(1, |config| {
             config.grpc_keepalive_interval = Duration::from_millis(interval);
-            config.grpc_keepalive_timeout = Duration::from_millis(patience);
+            config.grpc_keepalive_timeout = Duration::from_millis(timeout_ms);
         })
         .await;
-        assert_eq!(idle(cluster.address(0)).await, fate, "interval {interval} ms, timeout {patience} ms");
+        assert_eq!(idle(cluster.address(0)).await, expected, "interval {interval} ms, timeout {timeout_ms} ms");
     }
 }

@@ -5,44 +5,44 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 /// Sends a request without a body, and returns the raw response.
-async fn ask(address: &str, method: &str, path: &str) -> String {
+async fn send(address: &str, method: &str, path: &str) -> String {
     let mut stream = TcpStream::connect(address).await.expect("connect to member");
     let request = format!("{method} {path} HTTP/1.0\r\nhost: {address}\r\n\r\n");
     stream.write_all(request.as_bytes()).await.unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).await.unwrap();
-    answer
+    let mut response = String::new();
+    stream.read_to_string(&mut response).await.unwrap();
+    response
 }
 
-fn status(answer: &str) -> &str {
-    answer.split(' ').nth(1).unwrap_or(answer)
+fn status(response: &str) -> &str {
+    response.split(' ').nth(1).unwrap_or(response)
 }
 
 #[tokio::test]
-async fn whoever_only_asks_whether_a_member_is_there_is_answered() {
+async fn options_and_head_probes_succeed() {
     let cluster = Cluster::start(1, |_| {}).await;
     let address = cluster.address(0);
     for path in ["/", "/health", "/version", "/anything", "/v3/kv/range"] {
-        assert_eq!(status(&ask(address, "OPTIONS", path).await), "200", "{path}");
+        assert_eq!(status(&send(address, "OPTIONS", path).await), "200", "{path}");
     }
     for path in ["/health", "/readyz", "/livez", "/version", "/metrics", "/quorate/status"] {
-        let (get, head) = (ask(address, "GET", path).await, ask(address, "HEAD", path).await);
+        let (get, head) = (send(address, "GET", path).await, send(address, "HEAD", path).await);
         assert_eq!((status(&get), status(&head)), ("200", "200"), "{path}");
         assert!(get.split_once("\r\n\r\n").unwrap().1.len() > 1 && head.ends_with("\r\n\r\n"), "{path}: {head}");
     }
-    assert_eq!(status(&ask(address, "POST", "/health").await), "405");
-    assert_eq!(status(&ask(address, "HEAD", "/nothing").await), "404");
-    let ready = ask(address, "GET", "/readyz?verbose").await;
+    assert_eq!(status(&send(address, "POST", "/health").await), "405");
+    assert_eq!(status(&send(address, "HEAD", "/nothing").await), "404");
+    let ready = send(address, "GET", "/readyz?verbose").await;
     assert!(ready.contains("[+]non_learner ok\n"), "{ready}");
-    let metrics = ask(address, "GET", "/metrics").await;
+    let metrics = send(address, "GET", "/metrics").await;
     assert!(metrics.contains("etcd_cluster_version{cluster_version=\"3.5\"} 1\n"), "{metrics}");
 }
 
 #[tokio::test]
-async fn messages_are_counted_as_dashboards_expect() {
+async fn grpc_message_counters_are_exported() {
     let cluster = Cluster::start(1, |_| {}).await;
     cluster.client(0).put("a", "1").await.unwrap();
-    let metrics = ask(cluster.address(0), "GET", "/metrics").await;
+    let metrics = send(cluster.address(0), "GET", "/metrics").await;
     for name in ["received", "sent"] {
         let labels = "grpc_method=\"Put\",grpc_service=\"etcdserverpb.KV\",grpc_type=\"unary\"";
         assert!(metrics.contains(&format!("grpc_server_msg_{name}_total{{{labels}}} 1\n")), "{name}: {metrics}");
@@ -50,10 +50,10 @@ async fn messages_are_counted_as_dashboards_expect() {
 }
 
 #[tokio::test]
-async fn a_member_that_waits_for_the_others_is_alive_and_not_ready() {
+async fn member_waiting_for_peers_is_live_but_not_ready() {
     let port = free_port();
     // The peers never start, so this member stays in startup.
-    let mut cluster = Cluster::planned(3, |config| config.listen_metrics_urls = vec![local(port)]);
+    let mut cluster = Cluster::unstarted(3, |config| config.listen_metrics_urls = vec![local(port)]);
     let address = format!("127.0.0.1:{port}");
     let starting = tokio::spawn({
         let config = cluster.configs.remove(0);
@@ -62,18 +62,18 @@ async fn a_member_that_waits_for_the_others_is_alive_and_not_ready() {
     while TcpStream::connect(&address).await.is_err() {
         tokio::task::yield_now().await;
     }
-    for (path, expected, words) in [
+    for (path, expected, text) in [
         ("/livez", "200", "ok\n"),
         ("/readyz", "503", "[-]linearizable_read failed: member is starting"),
         ("/health", "503", "waiting for peers"),
         ("/metrics", "200", "etcd_server_has_leader 0\n"),
     ] {
-        let answer = ask(&address, "GET", path).await;
-        assert_eq!(status(&answer), expected, "{path}");
-        assert!(answer.contains(words), "{path}: {answer}");
+        let response = send(&address, "GET", path).await;
+        assert_eq!(status(&response), expected, "{path}");
+        assert!(response.contains(text), "{path}: {response}");
     }
     for method in ["HEAD", "OPTIONS"] {
-        assert_eq!(status(&ask(&address, method, "/livez").await), "200", "{method}");
+        assert_eq!(status(&send(&address, method, "/livez").await), "200", "{method}");
     }
     starting.abort();
 }

@@ -19,19 +19,22 @@ async fn fill(client: &Client, keys: usize, value_bytes: usize) {
 }
 
 /// Merges the chunks with protobuf semantics. Also returns the size of the largest chunk.
-async fn merged(mut pieces: Streaming<RangeStreamResponse>) -> Result<(RangeResponse, usize), Status> {
-    let (mut whole, mut largest) = (RangeResponse::default(), 0);
-    while let Some(piece) = pieces.message().await? {
-        assert!(whole.header.is_none() && whole.count == 0 && !whole.more, "only the last chunk may set header, count or more");
-        let bytes = piece.range_response.unwrap().encode_to_vec();
+async fn merged(mut chunks: Streaming<RangeStreamResponse>) -> Result<(RangeResponse, usize), Status> {
+    let (mut response, mut largest) = (RangeResponse::default(), 0);
+    while let Some(chunk) = chunks.message().await? {
+        assert!(
+            response.header.is_none() && response.count == 0 && !response.more,
+            "only the last chunk may set header, count or more"
+        );
+        let bytes = chunk.range_response.unwrap().encode_to_vec();
         largest = largest.max(bytes.len());
-        whole.merge(&bytes[..]).unwrap();
+        response.merge(&bytes[..]).unwrap();
     }
-    Ok((whole, largest))
+    Ok((response, largest))
 }
 
 #[tokio::test]
-async fn the_pieces_together_are_the_range() {
+async fn merged_chunks_equal_range_response() {
     let cluster = Cluster::start(1, |_| {}).await;
     let client = cluster.client(0);
     fill(&client, 100, 20_000).await;
@@ -47,27 +50,28 @@ async fn the_pieces_together_are_the_range() {
     ];
     requests.extend([-1, 0, 1, 8, 9, 99, 100, 101].map(|limit| RangeRequest { limit, ..all() }));
     for request in requests {
-        let (whole, largest) = merged(kv.range_stream(request.clone()).await.unwrap().into_inner()).await.unwrap();
-        assert!(whole == kv.range(request.clone()).await.unwrap().into_inner(), "{request:?}");
+        let (response, largest) = merged(kv.range_stream(request.clone()).await.unwrap().into_inner()).await.unwrap();
+        assert!(response == kv.range(request.clone()).await.unwrap().into_inner(), "{request:?}");
         assert!(largest < 300_000, "oversized chunk: {largest} bytes");
     }
 }
 
 #[tokio::test]
-async fn large_values_after_many_small_ones_make_no_large_piece() {
+async fn chunk_size_is_bounded_with_mixed_value_sizes() {
     let cluster = Cluster::start(1, |_| {}).await;
     let client = cluster.client(0);
     fill(&client, 60, 1).await;
     for key in 60..70 {
         client.put(&format!("k/{key:03}"), &"v".repeat(300_000)).await.unwrap();
     }
-    let (whole, largest) = merged(KvClient::new(client.channel).range_stream(all()).await.unwrap().into_inner()).await.unwrap();
-    assert_eq!(whole.kvs.len(), 70);
+    let (response, largest) =
+        merged(KvClient::new(client.channel).range_stream(all()).await.unwrap().into_inner()).await.unwrap();
+    assert_eq!(response.kvs.len(), 70);
     assert!(largest < 310_000, "oversized chunk: {largest} bytes");
 }
 
 #[tokio::test]
-async fn all_pieces_are_of_one_revision_until_that_is_compacted() {
+async fn chunks_share_one_revision_until_compaction() {
     let cluster = Cluster::start(1, |_| {}).await;
     fill(&cluster.client(0), 40, 100_000).await;
     // A small window makes the member wait for the client.
@@ -78,17 +82,17 @@ async fn all_pieces_are_of_one_revision_until_that_is_compacted() {
 
     let mut kv = KvClient::new(cluster.client(0).channel);
     kv.delete_range(DeleteRangeRequest { key: all().key, range_end: all().range_end, prev_kv: false }).await.unwrap();
-    let (whole, _) = merged(first).await.unwrap();
-    assert_eq!((whole.kvs.len(), whole.count, whole.header.unwrap().revision), (40, 40, 41));
+    let (response, _) = merged(first).await.unwrap();
+    assert_eq!((response.kvs.len(), response.count, response.header.unwrap().revision), (40, 40, 41));
     kv.compact(CompactionRequest { revision: 42, physical: false }).await.unwrap();
     assert_eq!(merged(second).await.unwrap_err().message(), "etcdserver: mvcc: required revision has been compacted");
 }
 
 #[tokio::test]
-async fn what_cannot_be_sent_in_pieces_is_refused_in_etcds_words() {
+async fn unsupported_requests_return_etcd_errors() {
     let cluster = Cluster::start(1, |_| {}).await;
     let mut kv = KvClient::new(cluster.client(0).channel);
-    for (request, code, words) in [
+    for (request, code, message) in [
         (RangeRequest { sort_order: 2, ..all() }, Code::Unimplemented, "RangeStream does not support custom sort orders"),
         (
             RangeRequest { sort_target: 3, sort_order: 1, ..all() },
@@ -99,7 +103,7 @@ async fn what_cannot_be_sent_in_pieces_is_refused_in_etcds_words() {
         (RangeRequest { revision: 9, ..all() }, Code::OutOfRange, "etcdserver: mvcc: required revision is a future revision"),
         (RangeRequest::default(), Code::InvalidArgument, "etcdserver: key is not provided"),
     ] {
-        let refusal = kv.range_stream(request).await.unwrap_err();
-        assert_eq!((refusal.code(), refusal.message()), (code, words));
+        let error = kv.range_stream(request).await.unwrap_err();
+        assert_eq!((error.code(), error.message()), (code, message));
     }
 }

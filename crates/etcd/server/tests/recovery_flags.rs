@@ -1,19 +1,19 @@
 //! One-time startup flags do not split a cluster when they are left in the configuration.
 
-use crate::membership::{add_when_healthy, joiner, list, until, url};
+use crate::membership::{add_when_healthy, configure_joiner, list, until, url};
 use crate::support::Cluster;
-use etcd_migrate::recover::{RecoverError, look_at_last_member, recover_last_member};
+use etcd_migrate::recover::{RecoverError, inspect_last_member, recover_last_member};
 use etcd_server::{ClusterState, Config, FatalError, Server, StartError};
 
 async fn grow(cluster: &mut Cluster) {
-    let new = joiner(cluster);
+    let new = configure_joiner(cluster);
     add_when_healthy(&cluster.client(0), &url(cluster, new)).await;
     cluster.run(new).await;
     assert!(cluster.members[new].as_ref().unwrap().ready().await);
 }
 
 #[tokio::test]
-async fn a_recovery_does_not_act_while_a_quorum_runs() {
+async fn recovery_is_rejected_while_quorum_is_running() {
     let mut cluster = Cluster::start(3, |_| {}).await;
     cluster.stop(0).await;
     let data_dir = cluster.configs[0].data_dir.clone();
@@ -28,7 +28,7 @@ async fn a_recovery_does_not_act_while_a_quorum_runs() {
 }
 
 #[tokio::test]
-async fn force_new_cluster_acts_again_only_after_a_start_without_it() {
+async fn force_new_cluster_is_rearmed_only_by_start_without_it() {
     let mut cluster = Cluster::start(1, |config| config.force_new_cluster = true).await;
     grow(&mut cluster).await;
     cluster.kill(1).await;
@@ -37,12 +37,12 @@ async fn force_new_cluster_acts_again_only_after_a_start_without_it() {
         cluster.configs[0].force_new_cluster = has_flag;
         cluster.run(0).await;
         cluster.kill(0).await;
-        assert_eq!(look_at_last_member(&cluster.configs[0].data_dir, None).unwrap().others.len(), others);
+        assert_eq!(inspect_last_member(&cluster.configs[0].data_dir, None).unwrap().others.len(), others);
     }
 }
 
 #[tokio::test]
-async fn the_first_member_of_a_grown_cluster_does_not_bootstrap_again_after_losing_its_data() {
+async fn first_member_of_grown_cluster_does_not_rebootstrap_after_data_loss() {
     let mut cluster = Cluster::start(1, |_| {}).await;
     grow(&mut cluster).await;
     grow(&mut cluster).await;
@@ -63,7 +63,7 @@ async fn the_first_member_of_a_grown_cluster_does_not_bootstrap_again_after_losi
 }
 
 #[tokio::test]
-async fn a_peer_that_lost_its_data_does_not_block_a_recovery() {
+async fn peer_without_data_does_not_block_recovery() {
     let mut cluster = Cluster::start(2, |_| {}).await;
     cluster.kill(0).await;
     cluster.kill(1).await;

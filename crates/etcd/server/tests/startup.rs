@@ -1,6 +1,6 @@
 //! A member serves clients only after it has recovered its state.
 
-use crate::membership::{add, joiner, until, url};
+use crate::membership::{add, configure_joiner, until, url};
 use crate::support::transports::{Outcome, TRANSPORTS};
 use crate::support::{Client, Cluster};
 use etcd_wire::pb::etcdserverpb::auth_client::AuthClient;
@@ -17,7 +17,7 @@ async fn serializable_revision(client: Client) -> Result<i64, Status> {
 }
 
 #[tokio::test]
-async fn the_first_serializable_read_after_a_crash_or_a_join_has_every_acknowledged_write() {
+async fn first_serializable_read_after_crash_or_join_sees_all_acked_writes() {
     let mut cluster = Cluster::start(1, |_| {}).await;
     for round in 1..=3 {
         let client = cluster.client(0);
@@ -28,19 +28,22 @@ async fn the_first_serializable_read_after_a_crash_or_a_join_has_every_acknowled
         cluster.run(0).await;
         assert_eq!(serializable_revision(cluster.client(0)).await.unwrap(), 1 + 50 * round);
     }
-    let new = joiner(&mut cluster);
+    let new = configure_joiner(&mut cluster);
     add(&cluster.client(0), &url(&cluster, new), true).await.unwrap();
     cluster.run(new).await;
     assert_eq!(serializable_revision(cluster.client(new)).await.unwrap(), 151);
 }
 
 #[tokio::test]
-async fn a_member_that_restarts_without_a_quorum_is_alive_and_makes_clients_wait() {
+async fn member_restarted_without_quorum_is_live_but_not_ready() {
     let mut cluster = Cluster::start(2, |_| {}).await;
     cluster.kill(0).await;
     cluster.kill(1).await;
     cluster.run(0).await;
-    until("startup state is not `joining`", async || cluster.http(0, "/quorate/status").await.1.contains(r#""startup":"joining""#)).await;
+    until("startup state is not `joining`", async || {
+        cluster.http(0, "/quorate/status").await.1.contains(r#""startup":"joining""#)
+    })
+    .await;
     for (path, code) in
         [("/livez", 200), ("/health?serializable=true", 200), ("/health", 503), ("/readyz/serializable_read", 503)]
     {
@@ -62,7 +65,7 @@ async fn a_member_that_restarts_without_a_quorum_is_alive_and_makes_clients_wait
 }
 
 #[tokio::test]
-async fn an_authentication_that_requires_a_leader_waits_through_an_election() {
+async fn authenticate_with_require_leader_waits_for_election() {
     let mut cluster = Cluster::start(2, |config| config.election_timeout = Duration::from_secs(2)).await;
     let leader = cluster.leader().await;
     let client = cluster.client(1 - leader);

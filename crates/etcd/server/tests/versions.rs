@@ -17,12 +17,12 @@ async fn serve_version(listener: TcpListener, body: &str) {
 }
 
 #[tokio::test]
-async fn a_join_a_bootstrap_and_a_check_beside_etcd_3_7_fail_before_writing() {
+async fn join_bootstrap_and_check_fail_before_writing_with_etcd_3_7_peer() {
     for (state, body) in [
         (ClusterState::Existing, r#"{"etcdserver":"3.7.1","etcdcluster":"3.7.0","storage":"3.7.0"}"#),
         (ClusterState::New, r#"{"etcdserver":"3.7.1","etcdcluster":"not_decided","storage":"unknown"}"#),
     ] {
-        let cluster = Cluster::planned(3, |config| config.initial_cluster_state = state);
+        let cluster = Cluster::unstarted(3, |config| config.initial_cluster_state = state);
         let address = cluster.configs[2].listen_peer_urls[0].as_str().trim_start_matches("http://");
         tokio::spawn(serve_version(TcpListener::bind(address).await.unwrap(), body));
         let config = cluster.configs[0].clone();
@@ -35,7 +35,7 @@ async fn a_join_a_bootstrap_and_a_check_beside_etcd_3_7_fail_before_writing() {
 }
 
 #[test]
-fn the_check_rejects_a_data_directory_of_etcd_3_7() {
+fn check_rejects_etcd_3_7_data_dir() {
     let data_dir = tempfile::tempdir().unwrap();
     let snap = data_dir.path().join("member/snap");
     fs::create_dir_all(&snap).unwrap();
@@ -45,5 +45,5 @@ fn the_check_rejects_a_data_directory_of_etcd_3_7() {
     db.put(b"storageVersion", b"3.7.0").unwrap();
     db.finish().unwrap();
     let error = check_versions(&Config::standalone(data_dir.path())).unwrap_err();
-    assert!(error.is_lasting() && error.to_string().contains("is at etcd version 3.7.0"), "{error}");
+    assert!(error.is_permanent() && error.to_string().contains("is at etcd version 3.7.0"), "{error}");
 }

@@ -36,7 +36,7 @@ mod temp_file;
 mod values;
 
 pub(crate) use directory::FILE;
-pub use directory::{DataFolder, ReceiveError, SealedData};
+pub use directory::{DataFileDir, ReceiveError, SealedData};
 pub use error::DataError;
 pub use export::DataFileExportReader;
 pub use file::DataFile;
@@ -47,7 +47,7 @@ pub use stream::SnapshotStream;
 pub use temp_file::AnonymousTempFile;
 pub use values::{DataValues, HistoryReader};
 
-pub(crate) use directory::FOLDER;
+pub(crate) use directory::DIR;
 
 /// etcd's state machine over a data file.
 pub type Machine = keyspace::Keyspace<DataValues>;

@@ -9,54 +9,54 @@
 //! The file is created at startup if the directory predates it. Updates replace it atomically and only add ids.
 
 use crate::error::OpenError;
-use crate::marker::{self, sealed};
-use consensus::{Birth, Births, NodeId};
-use storage::{Disk, Fault, replace_file};
+use crate::marker::{self, with_checksum};
+use consensus::{DirId, DirIds, NodeId};
+use storage::{Disk, DiskError, replace_file};
 
 /// Name of the file that stores the data directory ids.
 pub const FILE: &str = "births";
-const UNFINISHED: &str = "births.tmp";
+const TEMP_FILE: &str = "births.tmp";
 const FORMAT: u32 = 1;
 const TITLE: &str = "quorate births, format ";
 
 /// Persists the known data directory ids.
 #[derive(Debug)]
-pub struct BirthsFile {
+pub struct DirIdsFile {
     disk: Disk,
 }
 
-impl BirthsFile {
+impl DirIdsFile {
     /// Loads the ids from the data directory of `member`, which the caller must have locked. If the file does not exist, creates
     /// it with `new_id` as the member's id.
-    pub fn open(disk: &Disk, member: NodeId, drawn: Birth) -> Result<(BirthsFile, Births), OpenError> {
-        let file = BirthsFile { disk: disk.clone() };
-        let births = match BirthsFile::read(disk)? {
-            Some(births) if births.get(member).is_some() => births,
+    pub fn open(disk: &Disk, member: NodeId, new_id: DirId) -> Result<(DirIdsFile, DirIds), OpenError> {
+        let file = DirIdsFile { disk: disk.clone() };
+        let dir_ids = match DirIdsFile::read(disk)? {
+            Some(dir_ids) if dir_ids.get(member).is_some() => dir_ids,
             Some(_) => return Err(OpenError::BadMarker { file: disk.describe(FILE) }),
             None => {
-                let births = Births::of(member, drawn);
-                file.keep(&births)?;
-                births
+                let dir_ids = DirIds::of(member, new_id);
+                file.save(&dir_ids)?;
+                dir_ids
             }
         };
-        Ok((file, births))
+        Ok((file, dir_ids))
     }
 
     /// Durably replaces the stored ids.
-    pub fn keep(&self, births: &Births) -> Result<(), Fault> {
-        replace_file(&self.disk, UNFINISHED, FILE, text(births).as_bytes())
+    pub fn save(&self, dir_ids: &DirIds) -> Result<(), DiskError> {
+        replace_file(&self.disk, TEMP_FILE, FILE, encode(dir_ids).as_bytes())
     }
 
     /// Reads the stored ids. Returns `None` if the file does not exist.
-    pub fn read(disk: &Disk) -> Result<Option<Births>, OpenError> {
-        marker::read(disk, FILE, TITLE, FORMAT, |said| {
-            let births = Births::parse(said.lines().nth(1)?)?;
+    pub fn read(disk: &Disk) -> Result<Option<DirIds>, OpenError> {
+        marker::read(disk, FILE, TITLE, FORMAT, |contents| {
+            let dir_ids = DirIds::parse(contents.lines().nth(1)?)?;
             // Re-encoding verifies both the format and the checksum.
-            (text(&births) == said).then_some(births)
+            (encode(&dir_ids) == contents).then_some(dir_ids)
         })
     }
 }
 
-fn text(births: &Births) -> String {
-    sealed(format!("{TITLE}{FORMAT}\n{births}\n"))
+fn encode(dir_ids: &DirIds) -> String {
+    with_checksum(format!("{TITLE}{FORMAT}\n{dir_ids}\n"))
 }

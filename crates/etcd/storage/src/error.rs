@@ -2,33 +2,33 @@
 
 use crate::data::DataError;
 use crate::file_names::MARKER;
-use storage::{Fault, Identity, RecoveryError};
+use storage::{DiskError, Identity, RecoveryError};
 
 /// An error from opening a data directory.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
     /// A disk operation failed.
     #[error(transparent)]
-    Fault(#[from] Fault),
+    Disk(#[from] DiskError),
     /// Another process holds the directory lock.
-    #[error("{folder} is in use by another process")]
+    #[error("{dir} is in use by another process")]
     InUse {
         /// The directory's path.
-        folder: String,
+        dir: String,
     },
     /// The directory contains another system's data.
-    #[error("{folder} contains {owner} data, which Quorate cannot read yet")]
+    #[error("{dir} contains {owner} data, which Quorate cannot read yet")]
     Foreign {
         /// The directory's path.
-        folder: String,
+        dir: String,
         /// The other system.
         owner: &'static str,
     },
     /// The directory contains member data but no marker file.
-    #[error("{folder} contains `{name}`, but the marker file `{MARKER}` that identifies the member is missing")]
-    Unknown {
+    #[error("{dir} contains `{name}`, but the marker file `{MARKER}` that identifies the member is missing")]
+    MissingMarker {
         /// The directory's path.
-        folder: String,
+        dir: String,
         /// The entry that indicates member data.
         name: String,
     },
@@ -39,21 +39,21 @@ pub enum OpenError {
         file: String,
     },
     /// A file was written by a newer release.
-    #[error("{file} has format {found}, but this release supports formats up to {known}")]
+    #[error("{file} has format {found}, but this release supports formats up to {supported}")]
     Version {
         /// The file's path.
         file: String,
         /// The file's format version.
         found: u32,
         /// The highest supported format version.
-        known: u32,
+        supported: u32,
     },
     /// The member has a separate WAL directory, but none is configured.
     #[error(
         "{identity} (data directory {data}) has a separate WAL directory, {log}: start it with --wal-dir={log}. A --wal-dir \
          that resolves to the data directory is ignored"
     )]
-    LogApart {
+    WalDirRequired {
         /// The member.
         identity: Identity,
         /// The data directory.
@@ -63,11 +63,11 @@ pub enum OpenError {
     },
     /// The configured WAL directory does not contain the member's current WAL.
     #[error(
-        "{given} contains {found}. The WAL of {identity} (data directory {data}) was in {log} at its last start: check that \
+        "{configured} contains {found}. The WAL of {identity} (data directory {data}) was in {log} at its last start: check that \
          the correct disks are mounted and that no later mount hides the WAL. Copies of the two directories match only if \
          they were made together while the member was stopped"
     )]
-    LogGone {
+    WalMismatch {
         /// The member.
         identity: Identity,
         /// The data directory.
@@ -75,29 +75,29 @@ pub enum OpenError {
         /// The recorded WAL directory.
         log: String,
         /// The configured WAL directory.
-        given: String,
+        configured: String,
         /// A description of the configured directory's contents.
         found: String,
     },
     /// A copy of a data directory is configured with the original's WAL directory.
     #[error(
-        "{folder} is the WAL directory of {other}, and {data} is a copy of that data directory: pass a copy of the WAL \
-         directory as --wal-dir, or move {other} away"
+        "{dir} is the WAL directory of {original}, and {data} is a copy of that data directory: pass a copy of the WAL \
+         directory as --wal-dir, or move {original} away"
     )]
-    LogShared {
+    WalDirShared {
         /// The WAL directory.
-        folder: String,
+        dir: String,
         /// The copied data directory.
         data: String,
         /// The original data directory.
-        other: String,
+        original: String,
     },
     /// A copy of a data directory was provided without the matching WAL directory.
     #[error(
         "the WAL of {identity} (data directory {data}) was in {log}, but no copy of it from the same point in time was \
          provided"
     )]
-    LogLeftOut {
+    WalCopyMissing {
         /// The member.
         identity: Identity,
         /// The copied data directory.
@@ -106,29 +106,29 @@ pub enum OpenError {
         log: String,
     },
     /// A newly configured WAL directory already belongs to another data directory.
-    #[error("{folder} contains {owner}; each member needs its own, initially empty --wal-dir")]
-    LogFolderTaken {
+    #[error("{dir} contains {owner}; each member needs its own, initially empty --wal-dir")]
+    WalDirTaken {
         /// The WAL directory.
-        folder: String,
+        dir: String,
         /// A description of the existing WAL.
         owner: String,
     },
     /// The WAL directory refers to this data directory, but the data directory has no record of that WAL.
     #[error(
-        "{folder} contains {owner}, but the data directory has no record of that WAL: check that the correct data disk is \
-         mounted. If it is, and the WAL is no longer needed, move {folder} away or pass an empty --wal-dir"
+        "{dir} contains {owner}, but the data directory has no record of that WAL: check that the correct data disk is \
+         mounted. If it is, and the WAL is no longer needed, move {dir} away or pass an empty --wal-dir"
     )]
-    DataGone {
+    OrphanedWal {
         /// The WAL directory.
-        folder: String,
+        dir: String,
         /// A description of the existing WAL.
         owner: String,
     },
     /// A newly configured WAL directory contains other files.
-    #[error("{folder} contains `{name}`; --wal-dir must be a dedicated, initially empty directory")]
-    LogFolderNotEmpty {
+    #[error("{dir} contains `{name}`; --wal-dir must be a dedicated, initially empty directory")]
+    WalDirNotEmpty {
         /// The WAL directory.
-        folder: String,
+        dir: String,
         /// The unexpected entry.
         name: String,
     },
@@ -144,7 +144,7 @@ pub enum OpenError {
         "the data file has applied index {data}, but the WAL does not contain that entry (last index {last}): synced WAL \
          entries were lost"
     )]
-    Lost {
+    EntriesLost {
         /// Index of the log's last entry.
         last: u64,
         /// The data file's applied index.

@@ -9,4 +9,4 @@ pub const LOG_MARKER: &str = "quorate-log";
 /// Locked by the process that has the directory open.
 pub(crate) const LOCK: &str = "lock";
 /// Names that indicate a member's data or an interrupted restore.
-pub(crate) const KEPT: [&str; 6] = ["log", data::FOLDER, "journal", "births", ".restoring", LOG_MARKER];
+pub(crate) const RESERVED_NAMES: [&str; 6] = ["log", data::DIR, "journal", "births", ".restoring", LOG_MARKER];

@@ -28,7 +28,7 @@ pub const MEMBER: &str = "member";
 pub const RECOVERY_FLAG: &str = "force-new-cluster";
 
 /// Path components in formats 1 and 2, and in format 3.
-const RENAMED: [(&str, &str); 3] = [("log", "wal"), (data::FOLDER, "snap"), ("keyspace.data", "db")];
+const RENAMED: [(&str, &str); 3] = [("log", "wal"), (data::DIR, "snap"), ("keyspace.data", "db")];
 
 /// The kind of data in a data directory.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -100,7 +100,7 @@ impl Contents {
         if db.is_file() && !is_data_file(&db) {
             return Ok(Contents::GoEtcd);
         }
-        let parts = [member.join("wal"), member.join("snap"), data_dir.join("log"), data_dir.join(data::FOLDER)];
+        let parts = [member.join("wal"), member.join("snap"), data_dir.join("log"), data_dir.join(data::DIR)];
         parts.into_iter().find(|part| has_entries(part)).map_or(Ok(Contents::Empty), |part| Err(LayoutError::Incomplete(part)))
     }
 }
@@ -110,7 +110,7 @@ fn has_marker(directory: &Path) -> bool {
 }
 
 fn is_member_directory(directory: &Path) -> bool {
-    has_marker(directory) && directory.join("snap").is_dir() && !directory.join(data::FOLDER).exists()
+    has_marker(directory) && directory.join("snap").is_dir() && !directory.join(data::DIR).exists()
 }
 
 fn has_entries(directory: &Path) -> bool {
@@ -157,7 +157,8 @@ impl Layout {
 }
 
 fn etcd_name(path: &str) -> String {
-    let rename = |component| RENAMED.iter().find(|(ours, _)| *ours == component).map_or(component, |&(_, etcds)| etcds);
+    let rename =
+        |component| RENAMED.iter().find(|(internal, _)| *internal == component).map_or(component, |&(_, on_disk)| on_disk);
     path.split('/').map(rename).collect::<Vec<_>>().join("/")
 }
 
@@ -177,7 +178,9 @@ impl FileSystem for EtcdNames {
     }
 
     fn list(&self, directory: &str) -> io::Result<Vec<String>> {
-        let rename = |name: String| RENAMED.iter().find(|(_, etcds)| *etcds == name).map_or(name, |(ours, _)| (*ours).to_owned());
+        let rename = |name: String| {
+            RENAMED.iter().find(|(_, on_disk)| *on_disk == name).map_or(name, |(internal, _)| (*internal).to_owned())
+        };
         let mut names: Vec<String> = self.root.list(&etcd_name(directory))?.into_iter().map(rename).collect();
         names.sort_unstable();
         Ok(names)
@@ -208,7 +211,7 @@ impl FileSystem for EtcdNames {
         if path.is_empty() { self.data_dir.display().to_string() } else { self.root.describe(&etcd_name(path)) }
     }
 
-    fn other(&self, directory: &str) -> Option<Disk> {
+    fn open_other(&self, directory: &str) -> Option<Disk> {
         Some(Layout::of(Path::new(directory)).disk(Disk::real))
     }
 

@@ -23,9 +23,9 @@
 //! - A gap between the data file and the start of the WAL is an error.
 //! - Reads return the data that was written, or report corruption.
 
-mod births;
 mod copy;
 mod data;
+mod dir_ids;
 mod directory;
 mod error;
 mod file_names;
@@ -36,15 +36,15 @@ mod open;
 mod permissions;
 mod wal_directory;
 
-pub use births::{BirthsFile, FILE as BIRTHS};
-pub use copy::{duplicate, duplicate_data_file, duplicate_without_log, is_log_folder};
+pub use copy::{duplicate, duplicate_data_file, duplicate_without_log, is_wal_dir};
 pub use data::{
-    AnonymousTempFile, DataError, DataFile, DataFileCacheSizes, DataFileExportReader, DataFolder, DataValues, FrozenValues,
+    AnonymousTempFile, DataError, DataFile, DataFileCacheSizes, DataFileDir, DataFileExportReader, DataValues, FrozenValues,
     HistoryReader, Machine, ReceiveError, SealedData, SnapshotStream, is_data_file,
 };
-pub use directory::BlankFolder;
+pub use dir_ids::{DirIdsFile, FILE as BIRTHS};
+pub use directory::BlankDir;
 pub use error::OpenError;
 pub use file_names::{LOG_MARKER, MARKER};
-pub use open::{BlankOrKeyspaceFolder, OpenedMemberFolder, open_keyspace};
-pub use permissions::{LoosePermissions, keep_private};
-pub use wal_directory::{ConfiguredLogFolder, Folders};
+pub use open::{OpenOutcome, OpenedMemberDir, open_keyspace};
+pub use permissions::{LoosePermissions, restrict_permissions};
+pub use wal_directory::{ConfiguredWalDir, MemberDirs};

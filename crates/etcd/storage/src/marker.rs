@@ -22,9 +22,9 @@ use crate::error::OpenError;
 use crate::file_names::MARKER;
 use std::fmt::Write;
 use std::io;
-use storage::{Disk, DiskOperation, Fault, Identity, fault, replace_file};
+use storage::{Disk, DiskError, DiskOperation, Identity, disk_error, replace_file};
 
-pub(crate) const UNFINISHED: &str = "quorate.tmp";
+pub(crate) const TEMP_FILE: &str = "quorate.tmp";
 
 const FORMAT: u32 = 2;
 const TITLE: &str = "quorate data folder, format ";
@@ -37,31 +37,31 @@ pub(crate) struct MarkerFile {
     /// The member that owns the directory.
     pub(crate) identity: Identity,
     /// Whether member creation completed.
-    pub(crate) born: bool,
+    pub(crate) initialized: bool,
     /// The separate WAL directory, if one was ever configured.
-    pub(crate) log: Option<RecordedLogFolder>,
+    pub(crate) log: Option<RecordedWalDir>,
 }
 
 /// The marker file's record of a separate WAL directory.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct RecordedLogFolder {
+pub(crate) struct RecordedWalDir {
     /// Progress of the move to this directory.
-    pub(crate) stage: LogMoveStage,
+    pub(crate) stage: WalMoveStage,
     /// The accepted ids of the WAL directory.
-    pub(crate) numbers: Vec<u64>,
+    pub(crate) ids: Vec<u64>,
     /// The last known path, shown in error messages.
-    pub(crate) folder: String,
+    pub(crate) dir: String,
 }
 
 /// The stage of a move to a separate WAL directory. It determines which copy is authoritative.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum LogMoveStage {
+pub(crate) enum WalMoveStage {
     /// The WAL in the data directory is authoritative. The new copy may be incomplete.
     Moving,
     /// The new copy is authoritative. The old one awaits removal.
     Moved,
     /// The move is complete.
-    Apart,
+    Separate,
 }
 
 impl MarkerFile {
@@ -71,61 +71,62 @@ impl MarkerFile {
     }
 
     /// Atomically and durably replaces the file.
-    pub(crate) fn write(&self, disk: &Disk) -> Result<(), Fault> {
-        replace_file(disk, UNFINISHED, MARKER, self.text().as_bytes())
+    pub(crate) fn write(&self, disk: &Disk) -> Result<(), DiskError> {
+        replace_file(disk, TEMP_FILE, MARKER, self.encode().as_bytes())
     }
 
-    fn text(&self) -> String {
+    fn encode(&self) -> String {
         let identity = u128::from_be_bytes(self.identity.0);
-        let state = if self.born { "member" } else { "unborn" };
-        let (format, log) = self.log.as_ref().map_or((1, String::new()), |log| (2, log.text()));
-        sealed(format!("{TITLE}{format}\nidentity {identity:032x}\nstate {state}\n{log}"))
+        let state = if self.initialized { "member" } else { "unborn" };
+        let (format, log) = self.log.as_ref().map_or((1, String::new()), |log| (2, log.encode()));
+        with_checksum(format!("{TITLE}{format}\nidentity {identity:032x}\nstate {state}\n{log}"))
     }
 
     fn parse(text: &str) -> Option<MarkerFile> {
         // A path may contain newlines.
-        let (said, _) = text.rsplit_once("checksum ")?;
-        let mut lines = said.splitn(4, '\n').skip(1);
+        let (body, _) = text.rsplit_once("checksum ")?;
+        let mut lines = body.splitn(4, '\n').skip(1);
         let identity = u128::from_str_radix(lines.next()?.strip_prefix("identity ")?, 16).ok()?;
-        let born = lines.next()?.strip_prefix("state ")? == "member";
+        let initialized = lines.next()?.strip_prefix("state ")? == "member";
         let log = match lines.next()? {
             "" => None,
-            line => Some(RecordedLogFolder::parse(line.strip_suffix('\n')?)?),
+            line => Some(RecordedWalDir::parse(line.strip_suffix('\n')?)?),
         };
-        let marker = MarkerFile { identity: Identity(identity.to_be_bytes()), born, log };
+        let marker = MarkerFile { identity: Identity(identity.to_be_bytes()), initialized, log };
         // Re-encoding verifies both the format and the checksum.
-        (marker.text() == text).then_some(marker)
+        (marker.encode() == text).then_some(marker)
     }
 }
 
-impl LogMoveStage {
-    fn word(self) -> &'static str {
+impl WalMoveStage {
+    fn as_str(self) -> &'static str {
         match self {
-            LogMoveStage::Moving => "moving",
-            LogMoveStage::Moved => "moved",
-            LogMoveStage::Apart => "apart",
+            WalMoveStage::Moving => "moving",
+            WalMoveStage::Moved => "moved",
+            WalMoveStage::Separate => "apart",
         }
     }
 }
 
-impl RecordedLogFolder {
-    fn text(&self) -> String {
-        let numbers: Vec<String> = self.numbers.iter().map(|number| format!("{number:016x}")).collect();
-        format!("log {} {} {}\n", self.stage.word(), numbers.join(","), self.folder)
+impl RecordedWalDir {
+    fn encode(&self) -> String {
+        let ids: Vec<String> = self.ids.iter().map(|id| format!("{id:016x}")).collect();
+        format!("log {} {} {}\n", self.stage.as_str(), ids.join(","), self.dir)
     }
 
-    fn parse(line: &str) -> Option<RecordedLogFolder> {
-        let mut words = line.strip_prefix("log ")?.splitn(3, ' ');
-        let word = words.next()?;
-        let stage =
-            [LogMoveStage::Moving, LogMoveStage::Moved, LogMoveStage::Apart].into_iter().find(|stage| stage.word() == word)?;
-        let numbers = words.next()?.split(',').map(|number| u64::from_str_radix(number, 16).ok()).collect::<Option<_>>()?;
-        Some(RecordedLogFolder { stage, numbers, folder: words.next()?.to_owned() })
+    fn parse(line: &str) -> Option<RecordedWalDir> {
+        let mut fields = line.strip_prefix("log ")?.splitn(3, ' ');
+        let word = fields.next()?;
+        let stage = [WalMoveStage::Moving, WalMoveStage::Moved, WalMoveStage::Separate]
+            .into_iter()
+            .find(|stage| stage.as_str() == word)?;
+        let ids = fields.next()?.split(',').map(|id| u64::from_str_radix(id, 16).ok()).collect::<Option<_>>()?;
+        Some(RecordedWalDir { stage, ids, dir: fields.next()?.to_owned() })
     }
 }
 
 /// Appends the checksum line.
-pub(crate) fn sealed(mut text: String) -> String {
+pub(crate) fn with_checksum(mut text: String) -> String {
     let checksum = crc32c::crc32c(text.as_bytes());
     writeln!(text, "checksum {checksum:08x}").expect("writing to a String cannot fail");
     text
@@ -136,21 +137,21 @@ pub(crate) fn read<T>(
     disk: &Disk,
     name: &str,
     title: &str,
-    known: u32,
+    supported: u32,
     parse: impl FnOnce(&str) -> Option<T>,
 ) -> Result<Option<T>, OpenError> {
     let file = match disk.open(name) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        opened => opened.map_err(fault(disk, DiskOperation::Open, name))?,
+        opened => opened.map_err(disk_error(disk, DiskOperation::Open, name))?,
     };
     let mut bytes = vec![0; BYTES_MAX];
-    let count = file.read_at(0, &mut bytes).map_err(fault(disk, DiskOperation::Read, name))?;
+    let count = file.read_at(0, &mut bytes).map_err(disk_error(disk, DiskOperation::Read, name))?;
     let text = std::str::from_utf8(&bytes[..count]).ok();
     let format = text.and_then(|text| text.strip_prefix(title)?.lines().next()?.parse().ok());
     match format {
-        Some(found) if found > known => Err(OpenError::Version { file: disk.describe(name), found, known }),
+        Some(found) if found > supported => Err(OpenError::Version { file: disk.describe(name), found, supported }),
         _ => match text.and_then(parse) {
-            Some(said) => Ok(Some(said)),
+            Some(parsed) => Ok(Some(parsed)),
             None => Err(OpenError::BadMarker { file: disk.describe(name) }),
         },
     }

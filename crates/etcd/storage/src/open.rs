@@ -1,24 +1,24 @@
 //! Opens, recovers and initializes a member's WAL and data file.
 
-use crate::data::{DataError, DataFileCacheSizes, DataFolder, Machine, ReceiveError};
-use crate::directory::{BlankFolder, BlankOrMemberFolder, LockedMemberFolders, claim};
+use crate::data::{DataError, DataFileCacheSizes, DataFileDir, Machine, ReceiveError};
+use crate::directory::{BlankDir, LockedDir, LockedMemberDirs, lock_dirs};
 use crate::error::OpenError;
-use crate::wal_directory::Folders;
+use crate::wal_directory::MemberDirs;
 use bytes::Bytes;
-use consensus::{Entry, Position, Promise, StateMachine};
+use consensus::{Entry, HardState, Position, StateMachine};
 use journal::Journal;
 use storage::{Identity, Lock, Log, LogOptions, RecoveredLogMetadata};
 
 /// The result of opening a data directory.
-pub enum BlankOrKeyspaceFolder {
+pub enum OpenOutcome {
     /// The directory does not contain a member yet.
-    Blank(BlankFolder),
+    Blank(BlankDir),
     /// An existing member, after recovery.
-    Member(Box<OpenedMemberFolder>),
+    Member(Box<OpenedMemberDir>),
 }
 
 /// The components of an open data directory, for the caller to distribute.
-pub struct OpenedMemberFolder {
+pub struct OpenedMemberDir {
     /// The member that owns the directory.
     pub identity: Identity,
     /// The state recovered from the WAL.
@@ -28,7 +28,7 @@ pub struct OpenedMemberFolder {
     /// The state machine loaded from the data file. Later entries are in the WAL.
     pub machine: Machine,
     /// Receives snapshots from peers.
-    pub folder: DataFolder,
+    pub data_file_dir: DataFileDir,
     /// The event journal.
     pub journal: Journal,
     /// The directory lock, held until dropped.
@@ -42,87 +42,81 @@ pub struct OpenedMemberFolder {
 ///
 /// A rejected directory is not modified, except that a torn WAL tail may have been truncated.
 pub fn open_keyspace(
-    folders: impl Into<Folders>,
+    dirs: impl Into<MemberDirs>,
     options: LogOptions,
     data_options: DataFileCacheSizes,
-) -> Result<BlankOrKeyspaceFolder, OpenError> {
-    match claim(folders.into(), options)? {
-        BlankOrMemberFolder::Blank(blank) => Ok(BlankOrKeyspaceFolder::Blank(blank)),
-        BlankOrMemberFolder::Member(member) => {
-            Ok(BlankOrKeyspaceFolder::Member(Box::new(reopen(member, options, data_options)?)))
-        }
+) -> Result<OpenOutcome, OpenError> {
+    match lock_dirs(dirs.into(), options)? {
+        LockedDir::Blank(blank) => Ok(OpenOutcome::Blank(blank)),
+        LockedDir::Member(member) => Ok(OpenOutcome::Member(Box::new(reopen(member, options, data_options)?))),
     }
 }
 
-fn reopen(
-    member: LockedMemberFolders,
-    options: LogOptions,
-    data_options: DataFileCacheSizes,
-) -> Result<OpenedMemberFolder, OpenError> {
-    let LockedMemberFolders { disk, lock, identity, home } = member;
-    let mut log = home.open(&disk, options, identity)?;
-    let folder = DataFolder::open(&disk, identity, data_options)?;
-    let loaded = folder.load()?;
+fn reopen(member: LockedMemberDirs, options: LogOptions, data_options: DataFileCacheSizes) -> Result<OpenedMemberDir, OpenError> {
+    let LockedMemberDirs { disk, lock, identity, wal_location } = member;
+    let mut log = wal_location.open(&disk, options, identity)?;
+    let data_file_dir = DataFileDir::open(&disk, identity, data_options)?;
+    let loaded = data_file_dir.load()?;
     let applied = loaded.as_ref().map_or(Position::ZERO, StateMachine::applied);
-    if !log.holds(applied) {
+    if !log.contains(applied) {
         // The member may have crashed between publishing a peer's snapshot and resetting the WAL.
         if applied.index <= log.base().index {
             return Err(OpenError::Gap { base: log.base().index, snapshot: applied.index });
         }
-        if !came_from_elsewhere(loaded.as_ref())? {
-            return Err(OpenError::Lost { last: log.last().index, data: applied.index });
+        if !is_received_snapshot(loaded.as_ref())? {
+            return Err(OpenError::EntriesLost { last: log.last().index, data: applied.index });
         }
     }
     let machine = match loaded {
         Some(machine) => machine,
-        None => folder.found()?.publish()?,
+        None => data_file_dir.create_empty()?.publish()?,
     };
-    if !log.holds(applied) {
+    if !log.contains(applied) {
         log.reset_to(applied)?;
     }
-    let log = home.settle(&disk, log)?;
+    let log = wal_location.activate(&disk, log)?;
     let journal = Journal::open(&disk)?;
-    Ok(OpenedMemberFolder { identity, recovered: log.contents(), log, machine, folder, journal, lock })
+    Ok(OpenedMemberDir { identity, recovered: log.metadata(), log, machine, data_file_dir, journal, lock })
 }
 
 /// Whether the data file is a received snapshot with no later flush. Only then may it be ahead of the WAL, because flushes follow
 /// WAL syncs.
-fn came_from_elsewhere(machine: Option<&Machine>) -> Result<bool, DataError> {
+fn is_received_snapshot(machine: Option<&Machine>) -> Result<bool, DataError> {
     machine.map_or(Ok(false), |machine| machine.values().file().is_received())
 }
 
-impl BlankFolder {
+impl BlankDir {
     /// Creates a member with an empty keyspace.
     pub fn create_keyspace(
         self,
         identity: Identity,
-        promise: Promise,
+        hard_state: HardState,
         entries: Vec<Entry>,
         options: DataFileCacheSizes,
-    ) -> Result<OpenedMemberFolder, DataError> {
-        let (mut folder, mut machine) = (None, None);
-        let made = self.bear(identity, promise, entries, |disk| {
-            let made = DataFolder::open(disk, identity, options)?;
-            machine = Some(made.found()?.publish()?);
-            folder = Some(made);
+    ) -> Result<OpenedMemberDir, DataError> {
+        let (mut data_file_dir, mut machine) = (None, None);
+        let created = self.create_member(identity, hard_state, entries, |disk| {
+            let created = DataFileDir::open(disk, identity, options)?;
+            machine = Some(created.create_empty()?.publish()?);
+            data_file_dir = Some(created);
             Ok::<(), DataError>(())
         })?;
-        let (disk, lock, log) = made;
+        let (disk, lock, log) = created;
         let journal = Journal::open(&disk)?;
         let machine = machine.expect("set by the populate callback");
-        let folder = folder.expect("set by the populate callback");
-        Ok(OpenedMemberFolder { identity, recovered: log.contents(), log, machine, folder, journal, lock })
+        let data_file_dir = data_file_dir.expect("set by the populate callback");
+        Ok(OpenedMemberDir { identity, recovered: log.metadata(), log, machine, data_file_dir, journal, lock })
     }
 
     /// Durably creates a member from snapshot chunks. Its WAL starts after the snapshot.
     pub fn restore_keyspace(
         self,
         identity: Identity,
-        promise: Promise,
+        hard_state: HardState,
         chunks: &mut dyn Iterator<Item = Bytes>,
         options: DataFileCacheSizes,
     ) -> Result<Machine, ReceiveError> {
-        let (machine, log) = self.begin_with(identity, promise, chunks, None, options)?;
+        let (machine, log) = self.create_from_snapshot(identity, hard_state, chunks, None, options)?;
         log.close()?;
         Ok(machine)
     }
@@ -130,28 +124,28 @@ impl BlankFolder {
     /// Durably creates a member that is migrated from another implementation, from snapshot chunks and with a WAL that starts
     /// after `base`. Before the directory is opened, the caller must append the entries after `base`, at least through the
     /// snapshot's position.
-    pub fn take_over_keyspace(
+    pub fn import_keyspace(
         self,
         identity: Identity,
-        promise: Promise,
+        hard_state: HardState,
         chunks: &mut dyn Iterator<Item = Bytes>,
         base: Position,
         options: DataFileCacheSizes,
     ) -> Result<(Machine, Log), ReceiveError> {
-        self.begin_with(identity, promise, chunks, Some(base), options)
+        self.create_from_snapshot(identity, hard_state, chunks, Some(base), options)
     }
 
-    fn begin_with(
+    fn create_from_snapshot(
         self,
         identity: Identity,
-        promise: Promise,
+        hard_state: HardState,
         chunks: &mut dyn Iterator<Item = Bytes>,
         base: Option<Position>,
         options: DataFileCacheSizes,
     ) -> Result<(Machine, Log), ReceiveError> {
         let mut machine = None;
-        let (_, _lock, mut log) = self.bear(identity, promise, Vec::new(), |disk| {
-            machine = Some(DataFolder::open(disk, identity, options)?.receive("restored", chunks)?.publish()?);
+        let (_, _lock, mut log) = self.create_member(identity, hard_state, Vec::new(), |disk| {
+            machine = Some(DataFileDir::open(disk, identity, options)?.receive("restored", chunks)?.publish()?);
             Ok::<(), ReceiveError>(())
         })?;
         let machine = machine.expect("set by the populate callback");

@@ -1,6 +1,6 @@
 //! Restricts an existing data directory to its owner.
 
-use crate::file_names::{KEPT, LOCK, MARKER};
+use crate::file_names::{LOCK, MARKER, RESERVED_NAMES};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::{fmt, fs, io};
@@ -9,45 +9,45 @@ use storage::make_private;
 /// A data directory that is accessible to users other than its owner.
 #[derive(Debug)]
 pub struct LoosePermissions {
-    folder: PathBuf,
+    dir: PathBuf,
     mode: u32,
-    why: io::Error,
+    error: io::Error,
 }
 
 impl fmt::Display for LoosePermissions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let LoosePermissions { folder, mode, why } = self;
-        let folder = folder.display();
+        let LoosePermissions { dir, mode, error } = self;
+        let dir = dir.display();
         write!(
             f,
-            "{folder} contains all keys and values but is accessible to other users: its mode is {mode:o} and could not be \
-             changed to 700 ({why}); as its owner, run: chmod 700 {folder}"
+            "{dir} contains all keys and values but is accessible to other users: its mode is {mode:o} and could not be \
+             changed to 700 ({error}); as its owner, run: chmod 700 {dir}"
         )
     }
 }
 
 /// Restricts a data directory and the member's files to their owner; earlier releases relied on the umask. Failures on individual
 /// files are ignored, because a private directory protects them. Unrelated files are not changed.
-pub fn keep_private(folder: &Path) -> Result<(), LoosePermissions> {
-    if let Ok(entries) = fs::read_dir(folder) {
-        let ours = entries.flatten().filter(|entry| is_kept(&entry.file_name().to_string_lossy()));
-        for path in ours.map(|entry| entry.path()) {
+pub fn restrict_permissions(dir: &Path) -> Result<(), LoosePermissions> {
+    if let Ok(entries) = fs::read_dir(dir) {
+        let member_files = entries.flatten().filter(|entry| is_member_file(&entry.file_name().to_string_lossy()));
+        for path in member_files.map(|entry| entry.path()) {
             let _ = make_private(&path);
-            for within in fs::read_dir(&path).into_iter().flatten().flatten() {
-                let _ = make_private(&within.path());
+            for child in fs::read_dir(&path).into_iter().flatten().flatten() {
+                let _ = make_private(&child.path());
             }
         }
     }
-    make_private(folder).map_err(|why| {
-        let mode = fs::metadata(folder).map_or(0, |found| found.permissions().mode() & 0o7777);
-        LoosePermissions { folder: folder.to_owned(), mode, why }
+    make_private(dir).map_err(|error| {
+        let mode = fs::metadata(dir).map_or(0, |metadata| metadata.permissions().mode() & 0o7777);
+        LoosePermissions { dir: dir.to_owned(), mode, error }
     })
 }
 
 /// Whether `name` is one of the member's files. Extensions are ignored, so `journal.old` matches `journal`.
-fn is_kept(name: &str) -> bool {
+fn is_member_file(name: &str) -> bool {
     let name = name.split_once('.').map_or(name, |(name, _)| name);
-    KEPT.contains(&name) || [MARKER, LOCK, "wal", "snap"].contains(&name)
+    RESERVED_NAMES.contains(&name) || [MARKER, LOCK, "wal", "snap"].contains(&name)
 }
 
 #[cfg(test)]
@@ -60,18 +60,18 @@ mod tests {
     }
 
     #[test]
-    fn what_was_open_to_others_is_closed() {
+    fn loose_permissions_are_restricted() {
         let root = tempfile::tempdir().expect("create temp dir");
-        let folder = root.path().join("member");
-        fs::create_dir_all(folder.join("log")).expect("create directories");
+        let dir = root.path().join("member");
+        fs::create_dir_all(dir.join("log")).expect("create directories");
         for file in ["quorate", "log/1.log"] {
-            fs::write(folder.join(file), "x").expect("write file");
-            fs::set_permissions(folder.join(file), Permissions::from_mode(0o644)).expect("chmod");
+            fs::write(dir.join(file), "x").expect("write file");
+            fs::set_permissions(dir.join(file), Permissions::from_mode(0o644)).expect("chmod");
         }
-        for open in [&folder, &folder.join("log")] {
-            fs::set_permissions(open, Permissions::from_mode(0o755)).expect("chmod");
+        for path in [&dir, &dir.join("log")] {
+            fs::set_permissions(path, Permissions::from_mode(0o755)).expect("chmod");
         }
-        keep_private(&folder).expect("restrict permissions");
-        assert_eq!(["", "log", "quorate", "log/1.log"].map(|path| mode(&folder.join(path))), [0o700, 0o700, 0o600, 0o600]);
+        restrict_permissions(&dir).expect("restrict permissions");
+        assert_eq!(["", "log", "quorate", "log/1.log"].map(|path| mode(&dir.join(path))), [0o700, 0o700, 0o600, 0o600]);
     }
 }

@@ -33,221 +33,225 @@
 mod owner;
 
 use crate::error::OpenError;
-use crate::file_names::{KEPT, LOCK, LOG_MARKER};
+use crate::file_names::{LOCK, LOG_MARKER, RESERVED_NAMES};
 use crate::lock::lock;
-use crate::marker::{LogMoveStage, MarkerFile, RecordedLogFolder};
+use crate::marker::{MarkerFile, RecordedWalDir, WalMoveStage};
 use std::io;
-use storage::{Disk, DiskOperation, Fault, Identity, Lock, Log, LogOptions, RecoveryError, fault, list_dir, remove_segments};
+use storage::{
+    Disk, DiskError, DiskOperation, Identity, Lock, Log, LogOptions, RecoveryError, disk_error, list_dir, remove_segments,
+};
 
-pub(crate) use owner::LogOwner;
+pub(crate) use owner::WalOwner;
 
 /// The configured directories of a member.
 #[derive(Debug)]
-pub struct Folders {
+pub struct MemberDirs {
     /// The data directory.
     pub data: Disk,
     /// The separate WAL directory, if any.
-    pub log: Option<ConfiguredLogFolder>,
+    pub log: Option<ConfiguredWalDir>,
 }
 
-impl From<Disk> for Folders {
-    fn from(data: Disk) -> Folders {
-        Folders { data, log: None }
+impl From<Disk> for MemberDirs {
+    fn from(data: Disk) -> MemberDirs {
+        MemberDirs { data, log: None }
     }
 }
 
 /// A separate WAL directory, dedicated to one member.
 #[derive(Debug)]
-pub struct ConfiguredLogFolder {
+pub struct ConfiguredWalDir {
     /// The directory, which need not exist before its first use.
     pub disk: Disk,
     /// Generates a unique WAL directory id.
-    pub draw: fn() -> u64,
+    pub generate_id: fn() -> u64,
 }
 
 /// The location of a member's WAL: the data directory or a separate directory.
-pub(crate) struct LogLocation {
+pub(crate) struct WalLocation {
     /// Inode of the locked data directory.
     data: String,
-    apart: Option<LockedLogFolder>,
+    separate: Option<LockedWalDir>,
 }
 
 /// A separate WAL directory that this process has locked.
-struct LockedLogFolder {
+struct LockedWalDir {
     disk: Disk,
     lock: Lock,
     /// Inode of the locked directory.
     inode: String,
-    draw: fn() -> u64,
+    generate_id: fn() -> u64,
     /// The directory's id, if assigned.
-    number: Option<u64>,
-    stage: LogMoveStage,
+    id: Option<u64>,
+    stage: WalMoveStage,
 }
 
-impl LogLocation {
+impl WalLocation {
     /// Validates and locks the configured WAL directory. It must be unused or contain the WAL that `marker` refers to.
-    pub(crate) fn of(
+    pub(crate) fn resolve(
         data: &Disk,
         marker: Option<&MarkerFile>,
-        given: Option<ConfiguredLogFolder>,
-    ) -> Result<LogLocation, OpenError> {
-        let place = marker.and_then(|marker| Some((marker.identity, marker.log.as_ref()?)));
-        let there = place.filter(|(_, at)| at.stage != LogMoveStage::Moving);
-        let home = LogLocation { data: inode(data)?, apart: None };
-        let Some(ConfiguredLogFolder { disk, draw }) = given else {
-            return there.map_or(Ok(home), |(identity, at)| {
-                Err(OpenError::LogApart { identity, data: data.describe(""), log: at.folder.clone() })
+        configured: Option<ConfiguredWalDir>,
+    ) -> Result<WalLocation, OpenError> {
+        let recorded_dir = marker.and_then(|marker| Some((marker.identity, marker.log.as_ref()?)));
+        let active = recorded_dir.filter(|(_, recorded)| recorded.stage != WalMoveStage::Moving);
+        let location = WalLocation { data: inode(data)?, separate: None };
+        let Some(ConfiguredWalDir { disk, generate_id }) = configured else {
+            return active.map_or(Ok(location), |(identity, recorded)| {
+                Err(OpenError::WalDirRequired { identity, data: data.describe(""), log: recorded.dir.clone() })
             });
         };
-        let look = || match there {
-            Some((identity, at)) => find(data, &disk, identity, at).map(Some),
-            None => refuse_taken(data, &disk, place.map_or(&[], |(_, to)| &to.numbers)),
+        let validate = || match active {
+            Some((identity, recorded)) => verify_owner(data, &disk, identity, recorded).map(Some),
+            None => ensure_unused(data, &disk, recorded_dir.map_or(&[], |(_, recorded)| &recorded.ids)),
         };
         // Check before creating any file, because the directory may have another owner.
-        look()?;
-        disk.create_dir("").map_err(fault(&disk, DiskOperation::Create, ""))?;
+        validate()?;
+        disk.create_dir("").map_err(disk_error(&disk, DiskOperation::Create, ""))?;
         let lock = lock(&disk)?;
         // Recheck under the lock, in case another process won the race. Sync first: an id that a crashed process left unsynced
         // could revert after a power failure.
-        disk.sync_dir("").map_err(fault(&disk, DiskOperation::Sync, ""))?;
-        let number = look()?;
-        let stage = there.map_or(LogMoveStage::Moving, |(_, at)| at.stage);
+        disk.sync_dir("").map_err(disk_error(&disk, DiskOperation::Sync, ""))?;
+        let id = validate()?;
+        let stage = active.map_or(WalMoveStage::Moving, |(_, recorded)| recorded.stage);
         let inode = inode(&disk)?;
-        Ok(LogLocation { apart: Some(LockedLogFolder { disk, lock, inode, draw, number, stage }), ..home })
+        Ok(WalLocation { separate: Some(LockedWalDir { disk, lock, inode, generate_id, id, stage }), ..location })
     }
 
     /// Verifies that the paths still refer to the locked directories. A disk may have been mounted while a bootstrapping member
     /// waited for its peers.
-    pub(crate) fn look_again(&self, data: &Disk) -> Result<(), Fault> {
-        refuse_covered(data, &self.data)?;
-        self.apart.as_ref().map_or(Ok(()), |apart| refuse_covered(&apart.disk, &apart.inode))
+    pub(crate) fn verify_not_replaced(&self, data: &Disk) -> Result<(), DiskError> {
+        ensure_same_inode(data, &self.data)?;
+        self.separate.as_ref().map_or(Ok(()), |separate| ensure_same_inode(&separate.disk, &separate.inode))
     }
 
     /// Opens the authoritative copy of the WAL.
     pub(crate) fn open(&self, data: &Disk, options: LogOptions, identity: Identity) -> Result<Log, RecoveryError> {
-        let there = self.apart.as_ref().filter(|apart| apart.stage != LogMoveStage::Moving);
-        Log::open(there.map_or(data, |apart| &apart.disk), options, identity)
+        let active = self.separate.as_ref().filter(|separate| separate.stage != WalMoveStage::Moving);
+        Log::open(active.map_or(data, |separate| &separate.disk), options, identity)
     }
 
     /// Completes any move of an initialized member's WAL and rotates the id. The member must not vote or acknowledge anything
     /// before this returns.
-    pub(crate) fn settle(self, data: &Disk, mut log: Log) -> Result<Log, Fault> {
-        let Some(mut apart) = self.apart else { return Ok(log) };
+    pub(crate) fn activate(self, data: &Disk, mut log: Log) -> Result<Log, DiskError> {
+        let Some(mut separate) = self.separate else { return Ok(log) };
         let identity = log.identity();
-        refuse_covered(&apart.disk, &apart.inode)?;
-        if apart.stage == LogMoveStage::Moving {
+        ensure_same_inode(&separate.disk, &separate.inode)?;
+        if separate.stage == WalMoveStage::Moving {
             // Another process may have added files since the last check.
-            let taken = |error: OpenError| fault(&apart.disk, DiskOperation::Write, "")(io::Error::other(error.to_string()));
-            refuse_taken(data, &apart.disk, apart.number.as_slice()).map_err(taken)?;
+            let conflict =
+                |error: OpenError| disk_error(&separate.disk, DiskOperation::Write, "")(io::Error::other(error.to_string()));
+            ensure_unused(data, &separate.disk, separate.id.as_slice()).map_err(conflict)?;
             // Remove a partial copy first, because it may have filled the disk.
-            remove_segments(&apart.disk)?;
-            apart.renumber(data, identity)?;
-            log = log.copied_to(&apart.disk)?;
-            apart.stage = LogMoveStage::Moved;
+            remove_segments(&separate.disk)?;
+            separate.rotate_id(data, identity)?;
+            log = log.copy_to(&separate.disk)?;
+            separate.stage = WalMoveStage::Moved;
         }
-        let number = apart.renumber(data, identity)?;
-        if apart.stage == LogMoveStage::Moved && !is_one_log(data, &apart.disk)? {
+        let id = separate.rotate_id(data, identity)?;
+        if separate.stage == WalMoveStage::Moved && !is_same_log_dir(data, &separate.disk)? {
             remove_segments(data)?;
         }
-        apart.stage = LogMoveStage::Apart;
-        apart.say(data, identity, vec![number])?;
-        Ok(log.locked_by(apart.lock))
+        separate.stage = WalMoveStage::Separate;
+        separate.write_marker(data, identity, vec![id])?;
+        Ok(log.with_lock(separate.lock))
     }
 }
 
-impl LockedLogFolder {
+impl LockedWalDir {
     /// Assigns a new id, recording it in the data directory first.
-    fn renumber(&mut self, data: &Disk, identity: Identity) -> Result<u64, Fault> {
-        let number = (self.draw)();
-        self.say(data, identity, self.number.into_iter().chain([number]).collect())?;
-        LogOwner { identity, number, data: data.describe("") }.write(&self.disk)?;
-        self.number = Some(number);
-        Ok(number)
+    fn rotate_id(&mut self, data: &Disk, identity: Identity) -> Result<u64, DiskError> {
+        let id = (self.generate_id)();
+        self.write_marker(data, identity, self.id.into_iter().chain([id]).collect())?;
+        WalOwner { identity, id, data: data.describe("") }.write(&self.disk)?;
+        self.id = Some(id);
+        Ok(id)
     }
 
     /// Records the WAL's location in the data directory's marker.
-    fn say(&self, data: &Disk, identity: Identity, numbers: Vec<u64>) -> Result<(), Fault> {
-        let log = RecordedLogFolder { stage: self.stage, numbers, folder: self.disk.describe("") };
-        MarkerFile { identity, born: true, log: Some(log) }.write(data)
+    fn write_marker(&self, data: &Disk, identity: Identity, ids: Vec<u64>) -> Result<(), DiskError> {
+        let log = RecordedWalDir { stage: self.stage, ids, dir: self.disk.describe("") };
+        MarkerFile { identity, initialized: true, log: Some(log) }.write(data)
     }
 }
 
 /// Verifies that `disk` contains the member's current WAL, and returns the directory's id.
-fn find(data: &Disk, disk: &Disk, identity: Identity, at: &RecordedLogFolder) -> Result<u64, OpenError> {
-    let found = match LogOwner::read(disk)? {
-        Some(owner) if at.goes_with(identity, &owner) => {
+fn verify_owner(data: &Disk, disk: &Disk, identity: Identity, recorded: &RecordedWalDir) -> Result<u64, OpenError> {
+    let found = match WalOwner::read(disk)? {
+        Some(owner) if recorded.matches(identity, &owner) => {
             return if is_shared(data, disk, &owner) {
-                Err(OpenError::LogShared { folder: disk.describe(""), data: data.describe(""), other: owner.data })
+                Err(OpenError::WalDirShared { dir: disk.describe(""), data: data.describe(""), original: owner.data })
             } else {
-                Ok(owner.number)
+                Ok(owner.id)
             };
         }
         Some(owner) if owner.identity == identity => format!("{owner} from an earlier or later run"),
         Some(owner) => owner.to_string(),
         None => "no WAL".to_owned(),
     };
-    let (data, given) = (data.describe(""), disk.describe(""));
-    Err(OpenError::LogGone { identity, data, log: at.folder.clone(), given, found })
+    let (data, configured) = (data.describe(""), disk.describe(""));
+    Err(OpenError::WalMismatch { identity, data, log: recorded.dir.clone(), configured, found })
 }
 
 /// Whether `data` is a copy: a different data directory used this WAL at the last start, still exists, and still refers to it.
-fn is_shared(data: &Disk, disk: &Disk, owner: &LogOwner) -> bool {
-    let Some(original) = data.other(&owner.data) else { return false };
-    let is_one = |one: &Disk, other: &Disk| one.inode("").is_ok_and(|inode| other.inode("").is_ok_and(|found| found == inode));
-    let at = MarkerFile::read(&original).ok().flatten().and_then(|marker| marker.log);
-    let goes_by_it = at.is_some_and(|at| {
-        at.goes_with(owner.identity, owner) && disk.other(&at.folder).is_some_and(|folder| is_one(&folder, disk))
+fn is_shared(data: &Disk, disk: &Disk, owner: &WalOwner) -> bool {
+    let Some(original) = data.open_other(&owner.data) else { return false };
+    let is_same_dir =
+        |first: &Disk, other: &Disk| first.inode("").is_ok_and(|inode| other.inode("").is_ok_and(|found| found == inode));
+    let recorded = MarkerFile::read(&original).ok().flatten().and_then(|marker| marker.log);
+    let refers_to_wal = recorded.is_some_and(|recorded| {
+        recorded.matches(owner.identity, owner) && disk.open_other(&recorded.dir).is_some_and(|dir| is_same_dir(&dir, disk))
     });
-    goes_by_it && !is_one(&original, data)
+    refers_to_wal && !is_same_dir(&original, data)
 }
 
 /// Fails if the directory contains a WAL or other files that the operator may need. A partial copy from an interrupted move is
 /// accepted if its id is in `own_ids`; that id is returned.
-fn refuse_taken(data: &Disk, disk: &Disk, begun: &[u64]) -> Result<Option<u64>, OpenError> {
-    let owner = LogOwner::read(disk)?;
-    if let Some(owner) = owner.as_ref().filter(|owner| !begun.contains(&owner.number)) {
-        let (folder, found) = (disk.describe(""), owner.to_string());
+fn ensure_unused(data: &Disk, disk: &Disk, own_ids: &[u64]) -> Result<Option<u64>, OpenError> {
+    let owner = WalOwner::read(disk)?;
+    if let Some(owner) = owner.as_ref().filter(|owner| !own_ids.contains(&owner.id)) {
+        let (dir, found) = (disk.describe(""), owner.to_string());
         return Err(if owner.data == data.describe("") {
-            OpenError::DataGone { folder, owner: found }
+            OpenError::OrphanedWal { dir, owner: found }
         } else {
-            OpenError::LogFolderTaken { folder, owner: found }
+            OpenError::WalDirTaken { dir, owner: found }
         });
     }
     for name in list_dir(disk, "")?.unwrap_or_default() {
         let harmless = match name.as_str() {
             // Left by an earlier start or, for `lost+found`, by mkfs.
-            LOCK | LOG_MARKER | owner::UNFINISHED | "lost+found" => true,
-            "log" if owner.is_some() => !is_one_log(data, disk)?,
+            LOCK | LOG_MARKER | owner::TEMP_FILE | "lost+found" => true,
+            "log" if owner.is_some() => !is_same_log_dir(data, disk)?,
             "log" => list_dir(disk, "log")?.is_none_or(|names| names.is_empty()),
-            hidden => hidden.starts_with('.') && !KEPT.contains(&hidden),
+            hidden => hidden.starts_with('.') && !RESERVED_NAMES.contains(&hidden),
         };
         if !harmless {
-            return Err(OpenError::LogFolderNotEmpty { folder: disk.describe(""), name });
+            return Err(OpenError::WalDirNotEmpty { dir: disk.describe(""), name });
         }
     }
-    Ok(owner.map(|owner| owner.number))
+    Ok(owner.map(|owner| owner.id))
 }
 
 /// Identifies the directory, to detect if its path later resolves to a different one.
-fn inode(disk: &Disk) -> Result<String, Fault> {
-    disk.inode("").map_err(fault(disk, DiskOperation::Read, ""))
+fn inode(disk: &Disk) -> Result<String, DiskError> {
+    disk.inode("").map_err(disk_error(disk, DiskOperation::Read, ""))
 }
 
 /// Fails if another directory was mounted over the locked one, because the lock does not protect the new directory.
-fn refuse_covered(disk: &Disk, locked: &str) -> Result<(), Fault> {
+fn ensure_same_inode(disk: &Disk, locked: &str) -> Result<(), DiskError> {
     if inode(disk)? == locked {
         return Ok(());
     }
-    let why =
+    let reason =
         "the directory was replaced during startup, possibly by a mount; if the new directory is correct, restart the member";
-    Err(fault(disk, DiskOperation::Write, "")(io::Error::other(why)))
+    Err(disk_error(disk, DiskOperation::Write, "")(io::Error::other(reason)))
 }
 
 /// Whether both `log` subdirectories are the same directory, through a symlink or mount.
-fn is_one_log(data: &Disk, disk: &Disk) -> Result<bool, Fault> {
+fn is_same_log_dir(data: &Disk, disk: &Disk) -> Result<bool, DiskError> {
     let inode = |disk: &Disk| match disk.inode("log") {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        found => found.map(Some).map_err(fault(disk, DiskOperation::Read, "log")),
+        found => found.map(Some).map_err(disk_error(disk, DiskOperation::Read, "log")),
     };
     Ok(inode(data)? == inode(disk)?)
 }

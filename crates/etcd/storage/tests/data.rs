@@ -1,40 +1,40 @@
 //! Tests of the data file under disk faults.
 
-use crate::keys::{apply, command, everything};
+use crate::keys::{apply, command, observable_state};
 use crate::memory::MemoryDisk;
 use crate::workload::{IDENTITY, SMALL};
 use bytes::Bytes;
-use consensus::{Append, Chance, Entry, EntryKind, Persist, Position, Promise, Restore, StateMachine, Ticket};
+use consensus::{Append, Entry, EntryKind, HardState, Persist, Position, Restore, Rng, StateMachine, Ticket};
 use etcd_storage::{
-    BlankOrKeyspaceFolder, DataError, DataFileCacheSizes, Machine, OpenError, OpenedMemberFolder, ReceiveError, open_keyspace,
+    DataError, DataFileCacheSizes, Machine, OpenError, OpenOutcome, OpenedMemberDir, ReceiveError, open_keyspace,
 };
-use keyspace::{AnswerOrError, Command, Keyspace, MemoryValues, PageRequest, PutRequest, ReadValues, ValueStore};
+use keyspace::{Command, Keyspace, KeyspaceResult, MemoryValues, PageRequest, PutRequest, ReadValues, ValueStore};
 use std::collections::BTreeMap;
 
 /// Small enough that most reads miss the cache.
-const LITTLE: DataFileCacheSizes = DataFileCacheSizes { cache_bytes: 64 << 10, memory_bytes: 2_000 };
+const SMALL_CACHES: DataFileCacheSizes = DataFileCacheSizes { cache_bytes: 64 << 10, memory_bytes: 2_000 };
 
-fn blank_or_member(disk: &MemoryDisk) -> Option<OpenedMemberFolder> {
-    match open_keyspace(disk.disk(), SMALL, LITTLE) {
-        Ok(BlankOrKeyspaceFolder::Member(store)) => Some(*store),
-        Ok(BlankOrKeyspaceFolder::Blank(_)) => None,
+fn blank_or_member(disk: &MemoryDisk) -> Option<OpenedMemberDir> {
+    match open_keyspace(disk.disk(), SMALL, SMALL_CACHES) {
+        Ok(OpenOutcome::Member(store)) => Some(*store),
+        Ok(OpenOutcome::Blank(_)) => None,
         Err(error) => panic!("{error}"),
     }
 }
 
-fn reopen(disk: &MemoryDisk) -> OpenedMemberFolder {
+fn reopen(disk: &MemoryDisk) -> OpenedMemberDir {
     blank_or_member(disk).expect("member exists")
 }
 
-fn found(disk: &MemoryDisk) -> Result<OpenedMemberFolder, DataError> {
-    match open_keyspace(disk.disk(), SMALL, LITTLE) {
-        Ok(BlankOrKeyspaceFolder::Blank(blank)) => blank.create_keyspace(IDENTITY, Promise::default(), Vec::new(), LITTLE),
+fn bootstrap(disk: &MemoryDisk) -> Result<OpenedMemberDir, DataError> {
+    match open_keyspace(disk.disk(), SMALL, SMALL_CACHES) {
+        Ok(OpenOutcome::Blank(blank)) => blank.create_keyspace(IDENTITY, HardState::default(), Vec::new(), SMALL_CACHES),
         _ => panic!("expected a blank directory"),
     }
 }
 
 /// Extends the WAL to index `upto` with placeholder entries. The test keeps the real commands itself.
-fn log_entries(store: &mut OpenedMemberFolder, upto: u64) {
+fn log_entries(store: &mut OpenedMemberDir, upto: u64) {
     let after = store.log.last();
     let entries = (after.index + 1..=upto)
         .map(|index| Entry { position: Position::new(1, index), kind: EntryKind::Command, data: Bytes::from_static(b"x") })
@@ -58,74 +58,74 @@ fn flush(machine: &mut Machine) -> bool {
 struct Model {
     machine: Keyspace<MemoryValues>,
     commands: Vec<Command>,
-    past: BTreeMap<u64, Vec<AnswerOrError>>,
-    chance: Chance,
+    history: BTreeMap<u64, Vec<KeyspaceResult>>,
+    rng: Rng,
 }
 
 impl Model {
     fn new(seed: u64) -> Model {
         let machine = Keyspace::new();
-        let past = BTreeMap::from([(0, everything(&machine))]);
-        Model { machine, commands: Vec::new(), past, chance: Chance::new(seed) }
+        let history = BTreeMap::from([(0, observable_state(&machine))]);
+        Model { machine, commands: Vec::new(), history, rng: Rng::new(seed) }
     }
 
     fn step(&mut self) -> Command {
-        let command = command(&mut self.chance, self.commands.len() as u64, self.machine.revision());
+        let command = command(&mut self.rng, self.commands.len() as u64, self.machine.revision());
         self.commands.push(command.clone());
         let _ = apply(&mut self.machine, command.clone());
-        self.past.insert(self.machine.applied().index, everything(&self.machine));
+        self.history.insert(self.machine.applied().index, observable_state(&self.machine));
         command
     }
 
     /// Checks that `machine` matches the model at its applied index, and again after replaying the remaining commands.
-    fn check<V: ValueStore>(&self, machine: &mut Keyspace<V>, at_least: u64) {
+    fn check<V: ValueStore>(&self, machine: &mut Keyspace<V>, durable_index: u64) {
         let index = machine.applied().index;
-        assert!(index >= at_least, "recovered index {index} is below durable index {at_least}");
-        assert_eq!(everything(machine), self.past[&index], "at index {index}");
+        assert!(index >= durable_index, "recovered index {index} is below durable index {durable_index}");
+        assert_eq!(observable_state(machine), self.history[&index], "at index {index}");
         for command in &self.commands[index as usize..] {
             let _ = apply(machine, command.clone());
         }
-        assert_eq!(everything(machine), self.past[&(self.commands.len() as u64)], "after replay from index {index}");
+        assert_eq!(observable_state(machine), self.history[&(self.commands.len() as u64)], "after replay from index {index}");
     }
 }
 
 #[test]
-fn a_machine_over_a_file_answers_as_one_in_memory() {
+fn file_backed_keyspace_matches_in_memory_model() {
     for seed in 0..6 {
         let disk = MemoryDisk::new();
-        let mut store = found(&disk).unwrap();
+        let mut store = bootstrap(&disk).unwrap();
         let mut model = Model::new(seed);
         for step in 0..400 {
             let command = model.step();
             let _ = apply(&mut store.machine, command);
-            if model.chance.one_in(1, 12) {
+            if model.rng.one_in(1, 12) {
                 assert!(flush(&mut store.machine));
             }
-            if model.chance.one_in(1, 9) {
+            if model.rng.one_in(1, 9) {
                 store.machine.sweep(50);
             }
             if step % 7 == 0 {
-                assert_eq!(everything(&store.machine), model.past[&model.machine.applied().index]);
+                assert_eq!(observable_state(&store.machine), model.history[&model.machine.applied().index]);
             }
-            if model.chance.one_in(1, 60) {
+            if model.rng.one_in(1, 60) {
                 log_entries(&mut store, model.machine.applied().index);
                 drop(store);
                 store = reopen(&disk);
                 model.check(&mut store.machine, 0);
             }
         }
-        assert!(store.machine.values().is_whole());
+        assert!(store.machine.values().is_intact());
         while store.machine.sweep(1_000) {}
         flush(&mut store.machine);
-        assert_eq!(everything(&store.machine), model.past[&model.machine.applied().index]);
+        assert_eq!(observable_state(&store.machine), model.history[&model.machine.applied().index]);
     }
 }
 
 #[test]
-fn large_flushes_and_small_ones_follow_each_other() {
+fn mixed_flush_sizes_match_model() {
     let disk = MemoryDisk::new();
     // The model flushes each change individually.
-    let (mut store, mut model) = (found(&disk).unwrap(), found(&MemoryDisk::new()).unwrap().machine);
+    let (mut store, mut model) = (bootstrap(&disk).unwrap(), bootstrap(&MemoryDisk::new()).unwrap().machine);
     for puts in [120, 1, 60, 2, 30] {
         for number in 0..puts {
             let (key, value) = (format!("k{}", number % 7).into(), vec![number as u8; 100 + number * 37 % 3_000].into());
@@ -146,22 +146,22 @@ fn large_flushes_and_small_ones_follow_each_other() {
 }
 
 #[test]
-fn what_was_flushed_survives_a_power_failure_between_any_two_operations() {
-    let mut chance = Chance::new(7);
+fn flushed_state_survives_power_failure_at_any_point() {
+    let mut rng = Rng::new(7);
     let mut images = 0;
     for operations in 0.. {
         let disk = MemoryDisk::new();
-        let mut store = found(&disk).unwrap();
+        let mut store = bootstrap(&disk).unwrap();
         let mut model = Model::new(11);
         log_entries(&mut store, 90);
-        disk.die_after(operations);
+        disk.crash_after(operations);
         let mut durable = 0;
         let mut alive = true;
         for _ in 0..90 {
             let command = model.step();
             let _ = apply(&mut store.machine, command);
             store.machine.sweep(10);
-            if model.chance.one_in(1, 15) {
+            if model.rng.one_in(1, 15) {
                 alive = flush(&mut store.machine);
                 if !alive {
                     break;
@@ -171,10 +171,10 @@ fn what_was_flushed_survives_a_power_failure_between_any_two_operations() {
         }
         drop(store);
         for _ in 0..6 {
-            let after = disk.after_power_failure(&mut chance);
-            let mut again = reopen(&after);
-            model.check(&mut again.machine, durable);
-            assert!(flush(&mut again.machine), "flush after recovery");
+            let after = disk.after_power_failure(&mut rng);
+            let mut reopened = reopen(&after);
+            model.check(&mut reopened.machine, durable);
+            assert!(flush(&mut reopened.machine), "flush after recovery");
             images += 1;
         }
         if alive {
@@ -185,9 +185,9 @@ fn what_was_flushed_survives_a_power_failure_between_any_two_operations() {
 }
 
 #[test]
-fn a_sync_that_fails_is_never_taken_for_one_that_did_not() {
+fn failed_sync_is_never_reported_as_success() {
     let disk = MemoryDisk::new();
-    let mut store = found(&disk).unwrap();
+    let mut store = bootstrap(&disk).unwrap();
     let mut model = Model::new(3);
     log_entries(&mut store, 60);
     for _ in 0..30 {
@@ -200,21 +200,21 @@ fn a_sync_that_fails_is_never_taken_for_one_that_did_not() {
     disk.fail_syncs();
     let file = store.machine.values().file().clone();
     let lost = store.machine.flush();
-    assert!(matches!(file.write(&lost), Err(DataError::Fault(_))));
-    assert!(matches!(file.write(&lost), Err(DataError::Fault(_))), "a retry must also fail");
+    assert!(matches!(file.write(&lost), Err(DataError::Disk(_))));
+    assert!(matches!(file.write(&lost), Err(DataError::Disk(_))), "a retry must also fail");
     drop((store, file));
     model.check(&mut reopen(&disk.after_the_worst_power_failure()).machine, 30);
 }
 
 #[test]
-fn no_sector_rots_in_silence() {
+fn sector_corruption_is_never_silent() {
     let disk = MemoryDisk::new();
-    let mut store = found(&disk).unwrap();
+    let mut store = bootstrap(&disk).unwrap();
     let mut model = Model::new(5);
     log_entries(&mut store, 300);
     for _ in 0..300 {
         let _ = apply(&mut store.machine, model.step());
-        if model.chance.one_in(1, 40) {
+        if model.rng.one_in(1, 40) {
             assert!(flush(&mut store.machine));
         }
     }
@@ -222,50 +222,50 @@ fn no_sector_rots_in_silence() {
     drop(store);
     let path = "data/keyspace.data";
     let bytes = disk.bytes(path);
-    let (mut refused, mut found_later, mut harmless) = (0, 0, 0);
+    let (mut detected_at_open, mut detected_on_read, mut harmless) = (0, 0, 0);
     for sector in 0..bytes.len() / 512 {
         if bytes[sector * 512..(sector + 1) * 512].iter().all(|&byte| byte == 0) {
             continue;
         }
         let copy = disk.copy();
         let zeroed = sector % 5 == 0;
-        copy.damage(path, |bytes| {
+        copy.corrupt(path, |bytes| {
             if zeroed {
                 bytes[sector * 512..(sector + 1) * 512].fill(0);
             } else {
-                bytes[sector * 512 + model.chance.below(512) as usize] ^= 1 << model.chance.below(8);
+                bytes[sector * 512 + model.rng.below(512) as usize] ^= 1 << model.rng.below(8);
             }
         });
-        match open_keyspace(copy.disk(), SMALL, LITTLE) {
-            Err(OpenError::Data(DataError::Damaged { file, offset })) => {
+        match open_keyspace(copy.disk(), SMALL, SMALL_CACHES) {
+            Err(OpenError::Data(DataError::Corrupt { file, offset })) => {
                 assert_eq!(file, path);
                 assert!(offset < bytes.len() as u64);
-                refused += 1;
+                detected_at_open += 1;
             }
             Err(error) => panic!("sector {sector}: {error}"),
-            Ok(BlankOrKeyspaceFolder::Blank(_)) => panic!("sector {sector}: member was lost"),
-            Ok(BlankOrKeyspaceFolder::Member(mut store)) => {
-                let answers = everything(&store.machine);
-                if let Some(fault) = store.machine.values_mut().take_fault() {
-                    let named = matches!(fault, DataError::Damaged { .. } | DataError::Unreadable { .. });
-                    assert!(named, "sector {sector}: {fault}");
-                    found_later += 1;
+            Ok(OpenOutcome::Blank(_)) => panic!("sector {sector}: member was lost"),
+            Ok(OpenOutcome::Member(mut store)) => {
+                let responses = observable_state(&store.machine);
+                if let Some(error) = store.machine.values_mut().take_error() {
+                    let is_corruption = matches!(error, DataError::Corrupt { .. } | DataError::Unreadable { .. });
+                    assert!(is_corruption, "sector {sector}: {error}");
+                    detected_on_read += 1;
                 } else {
-                    assert_eq!(answers, model.past[&300], "sector {sector}");
+                    assert_eq!(responses, model.history[&300], "sector {sector}");
                     harmless += 1;
                 }
             }
         }
     }
-    println!("{refused} detected at startup, {found_later} detected on read, {harmless} harmless");
+    println!("{detected_at_open} detected at startup, {detected_on_read} detected on read, {harmless} harmless");
     // In debug builds, redb reads every page on open.
-    assert!(refused + found_later > 300);
+    assert!(detected_at_open + detected_on_read > 300);
 }
 
 #[test]
-fn a_file_streams_what_it_holds() {
+fn snapshot_stream_round_trips() {
     let disk = MemoryDisk::new();
-    let mut store = found(&disk).unwrap();
+    let mut store = bootstrap(&disk).unwrap();
     let mut model = Model::new(9);
     for round in 0..6 {
         for _ in 0..60 {
@@ -286,15 +286,15 @@ fn a_file_streams_what_it_holds() {
         assert_eq!(chunks.iter().map(|chunk| chunk.len() as u64).sum::<u64>(), announced);
         let mut restored = Keyspace::<MemoryValues>::restore(&mut chunks.clone().into_iter()).unwrap();
         model.check(&mut restored, at.index);
-        let sealed = store.folder.receive("from-2", &mut chunks.into_iter()).unwrap();
-        assert_eq!((sealed.position(), everything(sealed.machine())), (at, model.past[&at.index].clone()));
+        let sealed = store.data_file_dir.receive("from-2", &mut chunks.into_iter()).unwrap();
+        assert_eq!((sealed.position(), observable_state(sealed.machine())), (at, model.history[&at.index].clone()));
         sealed.discard().unwrap();
     }
     assert_eq!(disk.files("data").len(), 1);
 }
 
 /// Returns a model at index 150, ahead of the members under test, and its snapshot.
-fn ahead(seed: u64) -> (Model, Vec<Bytes>) {
+fn peer_snapshot(seed: u64) -> (Model, Vec<Bytes>) {
     let mut model = Model::new(seed);
     for _ in 0..150 {
         model.step();
@@ -306,27 +306,27 @@ fn ahead(seed: u64) -> (Model, Vec<Bytes>) {
 }
 
 #[test]
-fn an_installation_that_was_interrupted_leaves_the_old_state_or_the_new_one() {
-    let mut chance = Chance::new(4);
-    let (new, chunks) = ahead(21);
+fn snapshot_install_is_crash_atomic() {
+    let mut rng = Rng::new(4);
+    let (new, chunks) = peer_snapshot(21);
     for operations in (0..).step_by(2) {
         let disk = MemoryDisk::new();
-        let mut store = found(&disk).unwrap();
+        let mut store = bootstrap(&disk).unwrap();
         let mut old = Model::new(20);
         log_entries(&mut store, 40);
         for _ in 0..40 {
             let _ = apply(&mut store.machine, old.step());
         }
         assert!(flush(&mut store.machine));
-        disk.die_after(operations);
-        let installed = match store.folder.receive("from-2", &mut chunks.clone().into_iter()) {
+        disk.crash_after(operations);
+        let installed = match store.data_file_dir.receive("from-2", &mut chunks.clone().into_iter()) {
             Ok(sealed) => sealed.install(&mut store.log).is_ok(),
             Err(ReceiveError::Data(_)) => false,
             Err(error) => panic!("{error}"),
         };
         drop(store);
         for _ in 0..8 {
-            let mut store = reopen(&disk.after_power_failure(&mut chance));
+            let mut store = reopen(&disk.after_power_failure(&mut rng));
             if store.machine.applied().index == 150 {
                 new.check(&mut store.machine, 150);
                 assert_eq!((store.recovered.base.index, store.recovered.last), (150, 150));
@@ -344,35 +344,35 @@ fn an_installation_that_was_interrupted_leaves_the_old_state_or_the_new_one() {
 }
 
 #[test]
-fn a_snapshot_that_makes_no_sense_leaves_nothing_behind() {
+fn truncated_snapshot_leaves_no_files() {
     let disk = MemoryDisk::new();
-    let store = found(&disk).unwrap();
-    let (_, chunks) = ahead(2);
+    let store = bootstrap(&disk).unwrap();
+    let (_, chunks) = peer_snapshot(2);
     for length in [0, 1, chunks.len() / 2, chunks.len() - 1] {
-        let refused = store.folder.receive("from-2", &mut chunks[..length].iter().cloned());
-        assert!(matches!(refused, Err(ReceiveError::Restore(_))));
+        let result = store.data_file_dir.receive("from-2", &mut chunks[..length].iter().cloned());
+        assert!(matches!(result, Err(ReceiveError::Restore(_))));
     }
     assert_eq!(disk.files("data").len(), 1);
 }
 
 #[test]
-fn a_log_that_begins_behind_the_data_is_refused() {
+fn gap_between_data_file_and_wal_is_rejected() {
     let disk = MemoryDisk::new();
-    let mut store = found(&disk).unwrap();
-    let (_, chunks) = ahead(1);
-    let sealed = store.folder.receive("from-2", &mut chunks.into_iter()).unwrap();
+    let mut store = bootstrap(&disk).unwrap();
+    let (_, chunks) = peer_snapshot(1);
+    let sealed = store.data_file_dir.receive("from-2", &mut chunks.into_iter()).unwrap();
     drop(sealed.install(&mut store.log).unwrap());
     drop(store);
     let without = disk.copy();
     storage::FileSystem::remove(&without, "data/keyspace.data").unwrap();
-    let refused = open_keyspace(without.disk(), SMALL, LITTLE).map(|_| ()).unwrap_err();
-    assert!(matches!(refused, OpenError::Gap { base: 150, snapshot: 0 }), "{refused}");
+    let error = open_keyspace(without.disk(), SMALL, SMALL_CACHES).map(|_| ()).unwrap_err();
+    assert!(matches!(error, OpenError::Gap { base: 150, snapshot: 0 }), "{error}");
 }
 
 #[test]
-fn a_log_that_lost_what_the_data_file_holds_is_refused() {
+fn wal_missing_applied_entries_is_rejected() {
     let disk = MemoryDisk::new();
-    let mut store = found(&disk).unwrap();
+    let mut store = bootstrap(&disk).unwrap();
     let mut model = Model::new(8);
     log_entries(&mut store, 20);
     let older = disk.copy();
@@ -383,38 +383,40 @@ fn a_log_that_lost_what_the_data_file_holds_is_refused() {
     assert!(flush(&mut store.machine));
     drop(store);
     let data = disk.bytes("data/keyspace.data");
-    older.damage("data/keyspace.data", |bytes| *bytes = data);
-    let refused = open_keyspace(older.after_death().disk(), SMALL, LITTLE).map(|_| ()).unwrap_err();
-    assert!(matches!(refused, OpenError::Lost { last: 20, data: 50 }), "{refused}");
+    older.corrupt("data/keyspace.data", |bytes| *bytes = data);
+    let error = open_keyspace(older.after_crash().disk(), SMALL, SMALL_CACHES).map(|_| ()).unwrap_err();
+    assert!(matches!(error, OpenError::EntriesLost { last: 20, data: 50 }), "{error}");
     // A received snapshot may be ahead of the WAL, but only until the next flush.
     let mut store = reopen(&disk);
     let before = disk.copy();
-    let (_, chunks) = ahead(1);
-    let sealed = store.folder.receive("from-2", &mut chunks.into_iter()).unwrap();
+    let (_, chunks) = peer_snapshot(1);
+    let sealed = store.data_file_dir.receive("from-2", &mut chunks.into_iter()).unwrap();
     let mut machine = sealed.install(&mut store.log).unwrap();
     let data = disk.bytes("data/keyspace.data");
-    before.damage("data/keyspace.data", |bytes| *bytes = data);
-    assert_eq!(reopen(&before.after_death()).recovered.base.index, 150);
+    before.corrupt("data/keyspace.data", |bytes| *bytes = data);
+    assert_eq!(reopen(&before.after_crash()).recovered.base.index, 150);
     assert!(flush(&mut machine));
     let data = disk.bytes("data/keyspace.data");
-    before.damage("data/keyspace.data", |bytes| *bytes = data);
-    let refused = open_keyspace(before.after_death().disk(), SMALL, LITTLE).map(|_| ()).unwrap_err();
-    assert!(matches!(refused, OpenError::Lost { last: 60, data: 150 }), "{refused}");
+    before.corrupt("data/keyspace.data", |bytes| *bytes = data);
+    let error = open_keyspace(before.after_crash().disk(), SMALL, SMALL_CACHES).map(|_| ()).unwrap_err();
+    assert!(matches!(error, OpenError::EntriesLost { last: 60, data: 150 }), "{error}");
 }
 
 #[test]
-fn a_creation_that_was_interrupted_leaves_a_blank_folder_or_a_whole_member() {
-    let mut chance = Chance::new(3);
+fn member_creation_is_crash_atomic() {
+    let mut rng = Rng::new(3);
     for operations in 0.. {
         let disk = MemoryDisk::new();
-        let Ok(BlankOrKeyspaceFolder::Blank(blank)) = open_keyspace(disk.disk(), SMALL, LITTLE) else { panic!("expected a blank directory") };
-        disk.die_after(operations);
-        let created = blank.create_keyspace(IDENTITY, Promise::default(), Vec::new(), LITTLE).is_ok();
+        let Ok(OpenOutcome::Blank(blank)) = open_keyspace(disk.disk(), SMALL, SMALL_CACHES) else {
+            panic!("expected a blank directory")
+        };
+        disk.crash_after(operations);
+        let created = blank.create_keyspace(IDENTITY, HardState::default(), Vec::new(), SMALL_CACHES).is_ok();
         for _ in 0..5 {
-            let after = disk.after_power_failure(&mut chance);
+            let after = disk.after_power_failure(&mut rng);
             if blank_or_member(&after).is_none() {
                 assert!(!created, "created member was lost");
-                found(&after).unwrap();
+                bootstrap(&after).unwrap();
             }
         }
         if created {
@@ -425,23 +427,23 @@ fn a_creation_that_was_interrupted_leaves_a_blank_folder_or_a_whole_member() {
 }
 
 #[test]
-fn the_same_done_twice_does_the_same_to_the_disk() {
+fn disk_operations_are_deterministic() {
     let run = || {
         let disk = MemoryDisk::new();
-        let mut store = found(&disk).unwrap();
+        let mut store = bootstrap(&disk).unwrap();
         let mut model = Model::new(17);
         log_entries(&mut store, 200);
         for _ in 0..200 {
             let _ = apply(&mut store.machine, model.step());
-            if model.chance.one_in(1, 10) {
+            if model.rng.one_in(1, 10) {
                 assert!(flush(&mut store.machine));
-                everything(&store.machine);
+                observable_state(&store.machine);
             }
         }
         drop(store);
-        let mut again = reopen(&disk);
-        everything(&again.machine);
-        flush(&mut again.machine);
+        let mut reopened = reopen(&disk);
+        observable_state(&reopened.machine);
+        flush(&mut reopened.machine);
         (disk.operations(), disk.bytes("data/keyspace.data"))
     };
     let (first, second) = (run(), run());
@@ -450,17 +452,17 @@ fn the_same_done_twice_does_the_same_to_the_disk() {
 }
 
 #[test]
-fn a_page_from_before_the_first_revision_holds_all_there_is() {
+fn page_starting_before_first_revision_returns_full_history() {
     let disk = MemoryDisk::new();
-    let mut store = found(&disk).unwrap();
+    let mut store = bootstrap(&disk).unwrap();
     for number in 0..9 {
         let request = PutRequest { key: Bytes::from(vec![number]), ..PutRequest::default() };
         apply(&mut store.machine, Command::Put(request)).unwrap();
     }
     assert!(flush(&mut store.machine));
     for from in [i64::MIN, -1, 0, 1, 2] {
-        let want = PageRequest { from, upto: 10, budget: usize::MAX };
-        let page = store.machine.values().pages().read(want).unwrap();
+        let request = PageRequest { from, upto: 10, budget: usize::MAX };
+        let page = store.machine.values().history_reader().read(request).unwrap();
         let revisions: Vec<i64> = page.changes.iter().map(|(at, _)| at.main).collect();
         assert_eq!((page.through, revisions), (10, (2..=10).collect()), "from {from}");
     }

@@ -1,57 +1,57 @@
 //! Tests of the data directory id file under disk faults.
 
 use crate::memory::MemoryDisk;
-use consensus::{Birth, Births, Chance, NodeId};
-use etcd_storage::{BirthsFile, OpenError};
+use consensus::{DirId, DirIds, NodeId, Rng};
+use etcd_storage::{DirIdsFile, OpenError};
 use storage::FileSystem;
 
-const ME: NodeId = NodeId(1);
+const MEMBER: NodeId = NodeId(1);
 
-fn births(text: &str) -> Births {
-    Births::parse(text).unwrap()
+fn dir_ids(text: &str) -> DirIds {
+    DirIds::parse(text).unwrap()
 }
 
-fn open(disk: &MemoryDisk, drawn: u64) -> Result<Births, OpenError> {
+fn open(disk: &MemoryDisk, new_id: u64) -> Result<DirIds, OpenError> {
     disk.create_dir("").unwrap();
-    BirthsFile::open(&disk.disk(), ME, Birth::new(drawn).unwrap()).map(|(_, births)| births)
+    DirIdsFile::open(&disk.disk(), MEMBER, DirId::new(new_id).unwrap()).map(|(_, dir_ids)| dir_ids)
 }
 
 #[test]
-fn a_birth_is_drawn_once() {
+fn dir_id_is_generated_once() {
     let disk = MemoryDisk::new();
-    assert_eq!(open(&disk, 0xa).unwrap(), births("1=a"));
-    assert_eq!(open(&disk.after_the_worst_power_failure(), 0xb).unwrap(), births("1=a"));
+    assert_eq!(open(&disk, 0xa).unwrap(), dir_ids("1=a"));
+    assert_eq!(open(&disk.after_the_worst_power_failure(), 0xb).unwrap(), dir_ids("1=a"));
 }
 
 #[test]
-fn a_power_failure_leaves_what_was_known_before_or_all_that_is_known_now() {
-    let (before, now) = (births("1=a,2=b"), births("1=a,2=b,3=c"));
+fn save_is_crash_atomic() {
+    let (before, after) = (dir_ids("1=a,2=b"), dir_ids("1=a,2=b,3=c"));
     for operation in 0.. {
         let disk = MemoryDisk::new();
         disk.create_dir("").unwrap();
-        let (file, _) = BirthsFile::open(&disk.disk(), ME, Birth::new(0xa).unwrap()).unwrap();
-        file.keep(&before).unwrap();
-        disk.die_after(operation);
-        let kept = file.keep(&now).is_ok();
+        let (file, _) = DirIdsFile::open(&disk.disk(), MEMBER, DirId::new(0xa).unwrap()).unwrap();
+        file.save(&before).unwrap();
+        disk.crash_after(operation);
+        let saved = file.save(&after).is_ok();
         for seed in 0..20 {
-            let found = open(&disk.after_power_failure(&mut Chance::new(seed)), 0xd).unwrap();
-            assert!(found == now || !kept && found == before, "after {operation} operations: {found}");
+            let recovered = open(&disk.after_power_failure(&mut Rng::new(seed)), 0xd).unwrap();
+            assert!(recovered == after || !saved && recovered == before, "after {operation} operations: {recovered}");
         }
-        if kept {
+        if saved {
             break;
         }
     }
 }
 
 #[test]
-fn damage_is_named() {
+fn corruption_is_reported() {
     let disk = MemoryDisk::new();
     open(&disk, 0xa).unwrap();
-    let whole = disk.bytes("births");
-    for at in 0..whole.len() {
-        disk.damage("births", |bytes| bytes[at] ^= 1);
+    let original = disk.bytes("births");
+    for offset in 0..original.len() {
+        disk.corrupt("births", |bytes| bytes[offset] ^= 1);
         let error = open(&disk, 0xb).unwrap_err();
-        assert!(error.to_string().contains("births"), "byte {at}: {error}");
-        disk.damage("births", |bytes| bytes.clone_from(&whole));
+        assert!(error.to_string().contains("births"), "byte {offset}: {error}");
+        disk.corrupt("births", |bytes| bytes.clone_from(&original));
     }
 }

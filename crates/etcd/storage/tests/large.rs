@@ -8,9 +8,9 @@
 use crate::keys::apply;
 use crate::workload::IDENTITY;
 use bytes::Bytes;
-use consensus::{Promise, StateMachine};
-use etcd_storage::{BlankOrKeyspaceFolder, DataFileCacheSizes, Machine, open_keyspace};
-use keyspace::{Answer, Command, DeleteRangeRequest, PutRequest, Query, RangeRequest};
+use consensus::{HardState, StateMachine};
+use etcd_storage::{DataFileCacheSizes, Machine, OpenOutcome, open_keyspace};
+use keyspace::{Command, DeleteRangeRequest, KeyspaceResponse, PutRequest, Query, RangeRequest};
 use std::time::Instant;
 use storage::{Disk, LogOptions};
 
@@ -18,16 +18,16 @@ const KEYS: usize = 200_000;
 const VALUE_BYTES: usize = 5_000;
 const PAGE: i64 = 1_000;
 
-fn timed<T>(what: &str, work: impl FnOnce() -> T) -> T {
-    let begun = Instant::now();
+fn timed<T>(label: &str, work: impl FnOnce() -> T) -> T {
+    let start = Instant::now();
     let result = work();
-    println!("{what:<40} {:>10.1} ms", begun.elapsed().as_secs_f64() * 1e3);
+    println!("{label:<40} {:>10.1} ms", start.elapsed().as_secs_f64() * 1e3);
     result
 }
 
-fn read(machine: &Machine, request: RangeRequest) -> keyspace::RangeAnswer {
+fn read(machine: &Machine, request: RangeRequest) -> keyspace::RangeResult {
     match machine.read(Query::Range(request)) {
-        Ok(Answer::Range(answer)) => answer,
+        Ok(KeyspaceResponse::Range(response)) => response,
         other => panic!("{other:?}"),
     }
 }
@@ -40,14 +40,13 @@ fn flush(machine: &mut Machine) {
 
 #[test]
 #[ignore = "writes 1 GB and prints timings"]
-fn large_questions_and_commands() {
-    let folder = std::env::temp_dir().join(format!("quorate-large-{}", std::process::id()));
-    let Ok(BlankOrKeyspaceFolder::Blank(blank)) =
-        open_keyspace(Disk::real(&folder), LogOptions::default(), DataFileCacheSizes::default())
+fn large_queries_and_commands() {
+    let dir = std::env::temp_dir().join(format!("quorate-large-{}", std::process::id()));
+    let Ok(OpenOutcome::Blank(blank)) = open_keyspace(Disk::real(&dir), LogOptions::default(), DataFileCacheSizes::default())
     else {
         panic!("expected a blank directory")
     };
-    let mut store = blank.create_keyspace(IDENTITY, Promise::default(), Vec::new(), DataFileCacheSizes::default()).unwrap();
+    let mut store = blank.create_keyspace(IDENTITY, HardState::default(), Vec::new(), DataFileCacheSizes::default()).unwrap();
     let machine = &mut store.machine;
     for number in 0..KEYS {
         let key = Bytes::from(format!("/registry/things/{:08}", number * 7_919 % KEYS));
@@ -83,5 +82,5 @@ fn large_questions_and_commands() {
     timed("write flush (off the event loop)", || machine.values().file().write(&flush).unwrap());
     timed("complete flush", || machine.flushed());
     drop(store);
-    std::fs::remove_dir_all(&folder).unwrap();
+    std::fs::remove_dir_all(&dir).unwrap();
 }

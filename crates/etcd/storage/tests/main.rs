@@ -1,7 +1,7 @@
 //! Tests of etcd's data directory and data file.
 
-mod births;
 mod data;
+mod dir_ids;
 mod directory;
 mod large;
 mod real_disk;

@@ -3,10 +3,10 @@
 use crate::keys::apply;
 use crate::workload::{IDENTITY, SMALL};
 use bytes::Bytes;
-use consensus::{Append, Entry, EntryKind, Persist, Position, Promise, StateMachine, Ticket};
+use consensus::{Append, Entry, EntryKind, HardState, Persist, Position, StateMachine, Ticket};
 use etcd_storage::{
-    BlankFolder, BlankOrKeyspaceFolder, ConfiguredLogFolder, DataFileCacheSizes, Folders, OpenError, OpenedMemberFolder,
-    duplicate, duplicate_without_log, open_keyspace,
+    BlankDir, ConfiguredWalDir, DataFileCacheSizes, MemberDirs, OpenError, OpenOutcome, OpenedMemberDir, duplicate,
+    duplicate_without_log, open_keyspace,
 };
 use keyspace::{Command, PutRequest};
 use std::fs;
@@ -17,38 +17,38 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use storage::Disk;
 use tempfile::TempDir;
 
-fn draw() -> u64 {
-    static DRAWN: AtomicU64 = AtomicU64::new(1);
-    DRAWN.fetch_add(1, Ordering::Relaxed)
+fn next_id() -> u64 {
+    static NEXT_ID: AtomicU64 = AtomicU64::new(1);
+    NEXT_ID.fetch_add(1, Ordering::Relaxed)
 }
 
 /// Opens `root/data`, with the WAL in `root/fast` if `separate_wal` is set.
-fn open(root: &Path, apart: bool) -> Result<BlankOrKeyspaceFolder, OpenError> {
-    let log = apart.then(|| ConfiguredLogFolder { disk: Disk::real(&root.join("fast")), draw });
-    open_keyspace(Folders { data: Disk::real(&root.join("data")), log }, SMALL, DataFileCacheSizes::default())
+fn open(root: &Path, separate_wal: bool) -> Result<OpenOutcome, OpenError> {
+    let log = separate_wal.then(|| ConfiguredWalDir { disk: Disk::real(&root.join("fast")), generate_id: next_id });
+    open_keyspace(MemberDirs { data: Disk::real(&root.join("data")), log }, SMALL, DataFileCacheSizes::default())
 }
 
-fn blank(root: &Path, apart: bool) -> BlankFolder {
-    match open(root, apart) {
-        Ok(BlankOrKeyspaceFolder::Blank(blank)) => blank,
-        Ok(BlankOrKeyspaceFolder::Member(_)) => panic!("expected a blank directory"),
+fn blank(root: &Path, separate_wal: bool) -> BlankDir {
+    match open(root, separate_wal) {
+        Ok(OpenOutcome::Blank(blank)) => blank,
+        Ok(OpenOutcome::Member(_)) => panic!("expected a blank directory"),
         Err(error) => panic!("{error}"),
     }
 }
 
-fn found(root: &Path, apart: bool) -> OpenedMemberFolder {
-    blank(root, apart).create_keyspace(IDENTITY, Promise::default(), Vec::new(), DataFileCacheSizes::default()).unwrap()
+fn bootstrap(root: &Path, separate_wal: bool) -> OpenedMemberDir {
+    blank(root, separate_wal).create_keyspace(IDENTITY, HardState::default(), Vec::new(), DataFileCacheSizes::default()).unwrap()
 }
 
 /// Whether a working copy opens as an existing member.
-fn is_member(folders: Folders) -> bool {
-    matches!(open_keyspace(folders, SMALL, DataFileCacheSizes::default()).unwrap(), BlankOrKeyspaceFolder::Member(_))
+fn is_member(dirs: MemberDirs) -> bool {
+    matches!(open_keyspace(dirs, SMALL, DataFileCacheSizes::default()).unwrap(), OpenOutcome::Member(_))
 }
 
 #[test]
-fn a_folder_is_the_same_one_by_whatever_path_it_was_reached() {
+fn inode_is_independent_of_path() {
     fn check(root: &Path, disk: fn(&Path) -> Disk) {
-        let inode = |name: &str, folder: &str| disk(&root.join(name)).inode(folder).unwrap();
+        let inode = |name: &str, dir: &str| disk(&root.join(name)).inode(dir).unwrap();
         assert_eq!(inode("folder", "log"), inode("link", "log"));
         assert_ne!(inode("folder", "log"), inode("folder", ""));
     }
@@ -63,40 +63,40 @@ fn a_folder_is_the_same_one_by_whatever_path_it_was_reached() {
 
 /// Replacing the directory simulates a mount. The new directory is not locked.
 #[test]
-fn a_founder_puts_nothing_into_a_folder_that_came_while_it_waited() {
-    for covered in ["data", "fast"] {
+fn bootstrap_does_not_write_to_replaced_dir() {
+    for replaced in ["data", "fast"] {
         let root = TempDir::new().unwrap();
         let waiting = blank(root.path(), true);
-        let folder = root.path().join(covered);
-        fs::rename(&folder, root.path().join("beneath")).unwrap();
-        fs::create_dir(&folder).unwrap();
-        let refused = waiting
-            .create_keyspace(IDENTITY, Promise::default(), Vec::new(), DataFileCacheSizes::default())
+        let dir = root.path().join(replaced);
+        fs::rename(&dir, root.path().join("beneath")).unwrap();
+        fs::create_dir(&dir).unwrap();
+        let error = waiting
+            .create_keyspace(IDENTITY, HardState::default(), Vec::new(), DataFileCacheSizes::default())
             .map(|_| ())
             .unwrap_err();
-        assert!(refused.to_string().contains("if the new directory is correct, restart the member"), "{refused}");
-        assert_eq!(fs::read_dir(&folder).unwrap().count(), 0);
-        drop(found(root.path(), true));
+        assert!(error.to_string().contains("if the new directory is correct, restart the member"), "{error}");
+        assert_eq!(fs::read_dir(&dir).unwrap().count(), 0);
+        drop(bootstrap(root.path(), true));
     }
 }
 
 #[test]
-fn no_log_is_copied_while_a_member_writes_to_it() {
+fn wal_in_use_cannot_be_copied() {
     let root = TempDir::new().unwrap();
     let [data, copy] = ["data", "copy"].map(|name| root.path().join(name));
     let logs = [root.path().join("fast")];
-    let running = found(root.path(), true);
+    let running = bootstrap(root.path(), true);
     assert!(Shell::new("cp").arg("-a").args([&data, &copy]).status().unwrap().success());
-    let refused = duplicate(&copy, &logs, &root.path().join("first")).unwrap_err();
-    assert_eq!(refused.to_string(), format!("{} is in use by another process", logs[0].display()));
+    let error = duplicate(&copy, &logs, &root.path().join("first")).unwrap_err();
+    assert_eq!(error.to_string(), format!("{} is in use by another process", logs[0].display()));
     drop(running);
     assert!(is_member(duplicate(&copy, &logs, &root.path().join("second")).unwrap()));
 }
 
 #[test]
-fn after_an_interrupted_move_the_log_is_copied_from_beside_the_data() {
+fn copy_after_interrupted_move_uses_original_wal() {
     let root = TempDir::new().unwrap();
-    drop(found(root.path(), false));
+    drop(bootstrap(root.path(), false));
     // A dangling symlink makes the move fail.
     fs::create_dir(root.path().join("fast")).unwrap();
     symlink("nowhere/log", root.path().join("fast/log")).unwrap();
@@ -107,10 +107,10 @@ fn after_an_interrupted_move_the_log_is_copied_from_beside_the_data() {
 }
 
 #[test]
-fn without_its_log_a_member_is_copied_as_far_as_its_data_file_goes() {
+fn copy_without_wal_ends_at_applied_position() {
     let root = TempDir::new().unwrap();
     let [data, first, second] = ["data", "first", "second"].map(|name| root.path().join(name));
-    let mut store = found(root.path(), true);
+    let mut store = bootstrap(root.path(), true);
     let entry = |index| Entry { position: Position::new(1, index), kind: EntryKind::Command, data: Bytes::new() };
     let append = Append { after: Position::ZERO, entries: (1..=5).map(entry).collect() };
     store.log.write(&[Persist { ticket: Ticket(1), promise: None, append: Some(append) }]).unwrap();
@@ -123,9 +123,9 @@ fn without_its_log_a_member_is_copied_as_far_as_its_data_file_goes() {
     drop(store);
     fs::remove_dir_all(root.path().join("fast")).unwrap();
 
-    assert!(matches!(duplicate(&data, &[], &first), Err(OpenError::LogLeftOut { .. })));
-    let folders = duplicate_without_log(&data, &second).unwrap();
-    let BlankOrKeyspaceFolder::Member(store) = open_keyspace(folders, SMALL, DataFileCacheSizes::default()).unwrap() else {
+    assert!(matches!(duplicate(&data, &[], &first), Err(OpenError::WalCopyMissing { .. })));
+    let dirs = duplicate_without_log(&data, &second).unwrap();
+    let OpenOutcome::Member(store) = open_keyspace(dirs, SMALL, DataFileCacheSizes::default()).unwrap() else {
         panic!("expected an existing member")
     };
     assert_eq!((store.log.last(), store.machine.applied()), (Position::new(1, 3), Position::new(1, 3)));

@@ -18,7 +18,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 const BATCH: u64 = 100;
 
 /// A request id of realistic magnitude.
-const REQUEST: u64 = 0x1234_5678_9abc_def0;
+const REQUEST_ID: u64 = 0x1234_5678_9abc_def0;
 
 fn put() -> Command {
     let key = Bytes::from_static(b"/registry/pods/default/000000000001");
@@ -26,7 +26,7 @@ fn put() -> Command {
 }
 
 fn entry(index: u64) -> Entry {
-    Entry { position: Position::new(3, index), kind: EntryKind::Command, data: codec::encode(REQUEST + index, &put()) }
+    Entry { position: Position::new(3, index), kind: EntryKind::Command, data: codec::encode(REQUEST_ID + index, &put()) }
 }
 
 /// The append that follows the entries up to `after`.
@@ -40,11 +40,9 @@ fn entries(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("entry");
     group.throughput(Throughput::Elements(1));
     let command = put();
-    group.bench_function("encode a put", |bencher| bencher.iter(|| codec::encode(REQUEST, black_box(&command))));
+    group.bench_function("encode a put", |bencher| bencher.iter(|| codec::encode(REQUEST_ID, black_box(&command))));
     let entry = entry(1);
-    group.bench_function("decode a put", |bencher| {
-        bencher.iter(|| codec::decode(black_box(&entry)).expect("decode entry"))
-    });
+    group.bench_function("decode a put", |bencher| bencher.iter(|| codec::decode(black_box(&entry)).expect("decode entry")));
     group.finish();
 }
 
@@ -65,14 +63,14 @@ fn appends(criterion: &mut Criterion) {
     group.throughput(Throughput::Elements(BATCH));
     let (first, second) = (append(0), append(BATCH));
     // The first append on a stream is a full message. Later ones use the compact encoding.
-    let started = || {
+    let setup = || {
         let mut encoder = msgapp::Encoder::new();
         encoder.encode(&first, &mut BytesMut::new());
         encoder
     };
     group.bench_function("encode", |bencher| {
         bencher.iter_batched(
-            started,
+            setup,
             |mut encoder| {
                 let mut out = BytesMut::new();
                 encoder.encode(black_box(&second), &mut out);
@@ -85,17 +83,13 @@ fn appends(criterion: &mut Criterion) {
     let mut encoder = msgapp::Encoder::new();
     encoder.encode(&first, &mut head);
     encoder.encode(&second, &mut bytes);
-    let started = || {
+    let setup = || {
         let mut decoder = msgapp::Decoder::new(NodeId(2), NodeId(1));
         assert!(matches!(decoder.decode(&mut &head[..]), Ok(Some(ReceivedMessage::Message(_)))));
         decoder
     };
     group.bench_function("decode", |bencher| {
-        bencher.iter_batched(
-            started,
-            |mut decoder| decoder.decode(&mut &bytes[..]).expect("decode append"),
-            BatchSize::SmallInput,
-        );
+        bencher.iter_batched(setup, |mut decoder| decoder.decode(&mut &bytes[..]).expect("decode append"), BatchSize::SmallInput);
     });
     group.finish();
 }

@@ -27,7 +27,7 @@ use crate::json::{self, Member};
 use keyspace::{LeaseTerms, SnapshotHead};
 
 /// Name of the bucket that holds all keys and their history.
-pub const KEYS: &str = "key";
+pub const KEY_BUCKET: &str = "key";
 
 /// The contents of a bbolt bucket.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -46,7 +46,7 @@ impl EncodedBucket {
     }
 }
 
-fn big(number: u64) -> Vec<u8> {
+fn encode_be_u64(number: u64) -> Vec<u8> {
     number.to_be_bytes().to_vec()
 }
 
@@ -59,14 +59,14 @@ pub fn before_keys(head: &SnapshotHead) -> [EncodedBucket; 5] {
 }
 
 /// Encodes the buckets that sort after `key`, in order.
-pub fn behind_keys(head: &SnapshotHead, leases: &[(i64, LeaseTerms)]) -> [EncodedBucket; 4] {
+pub fn after_keys(head: &SnapshotHead, leases: &[(i64, LeaseTerms)]) -> [EncodedBucket; 4] {
     let member = |member: &keyspace::Member| {
         (format!("{:x}", member.id).into_bytes(), json::to_string(&Member::from(member.clone())).into_bytes())
     };
     let mut meta = vec![
-        (b"confState".to_vec(), json::to_string(&ConfState::of(&head.members)).into_bytes()),
-        (b"consistent_index".to_vec(), big(head.applied.index)),
-        (b"term".to_vec(), big(head.applied.epoch)),
+        (b"confState".to_vec(), json::to_string(&ConfState::from_members(&head.members)).into_bytes()),
+        (b"consistent_index".to_vec(), encode_be_u64(head.applied.index)),
+        (b"term".to_vec(), encode_be_u64(head.applied.epoch)),
     ];
     if let Ok(compacted @ 1..) = u64::try_from(head.compacted) {
         // Unswept rows may remain. They are harmless, as in a Go member's file after a crash.
@@ -74,7 +74,10 @@ pub fn behind_keys(head: &SnapshotHead, leases: &[(i64, LeaseTerms)]) -> [Encode
         meta.extend([&b"finishedCompactRev"[..], b"scheduledCompactRev"].map(|key| (key.to_vec(), revision.clone())));
     }
     [
-        EncodedBucket::new("lease", leases.iter().map(|&(id, terms)| (big(id.cast_unsigned()), lease(id, terms)))),
+        EncodedBucket::new(
+            "lease",
+            leases.iter().map(|&(id, terms)| (encode_be_u64(id.cast_unsigned()), encode_lease(id, terms))),
+        ),
         EncodedBucket::new("members", head.members.iter().map(member)),
         EncodedBucket::new(
             "members_removed",
@@ -85,7 +88,7 @@ pub fn behind_keys(head: &SnapshotHead, leases: &[(i64, LeaseTerms)]) -> [Encode
 }
 
 /// Encodes a leasepb.Lease.
-fn lease(id: i64, terms: LeaseTerms) -> Vec<u8> {
+fn encode_lease(id: i64, terms: LeaseTerms) -> Vec<u8> {
     let mut bytes = Vec::new();
     for (field, value) in (1..).zip([id, terms.ttl, terms.remaining_ttl]) {
         number(field, value.cast_unsigned(), &mut bytes);

@@ -10,7 +10,7 @@
 
 use crate::conf_change::ConfChange;
 use crate::url::{Url, UrlError};
-use consensus::{Configuration, Entry, EntryKind, NodeId, Position, Promise, SmallMap, SmallSet};
+use consensus::{Configuration, Entry, EntryKind, HardState, NodeId, Position, SmallMap, SmallSet};
 use keyspace::MemberChange;
 use sha1::{Digest, Sha1};
 use thiserror::Error;
@@ -37,7 +37,7 @@ pub struct Bootstrap {
     /// The first entries of the log.
     pub entries: Vec<Entry>,
     /// Term 1, no vote, all entries committed.
-    pub promise: Promise,
+    pub hard_state: HardState,
     /// All members are voters. Takes effect once the entries are applied.
     pub configuration: Configuration,
 }
@@ -109,7 +109,7 @@ pub fn member_id<'a>(peer_urls: impl IntoIterator<Item = &'a str>, token: &str, 
     if let Some(seconds) = added {
         hash.update(seconds.to_string());
     }
-    NodeId(first_number(hash))
+    NodeId(digest_prefix(hash))
 }
 
 /// Computes the cluster id from the initial member ids.
@@ -118,10 +118,10 @@ pub fn cluster_id(members: &SmallSet<NodeId>) -> u64 {
     for id in members {
         hash.update(id.0.to_be_bytes());
     }
-    first_number(hash)
+    digest_prefix(hash)
 }
 
-fn first_number(hash: Sha1) -> u64 {
+fn digest_prefix(hash: Sha1) -> u64 {
     let digest = hash.finalize();
     let (first, _) = digest.split_first_chunk().expect("SHA-1 has 20 bytes");
     u64::from_be_bytes(*first)
@@ -135,12 +135,12 @@ pub fn bootstrap(cluster: &[MemberSpec], token: &str) -> Bootstrap {
 
     let ids: SmallSet<NodeId> = members.keys().copied().collect();
     let entries: Vec<Entry> = members.iter().zip(1..).map(|((&id, spec), index)| entry(id, spec, index)).collect();
-    let promise = Promise { epoch: FIRST_TERM, committed: entries.len() as u64, ..Promise::default() };
+    let hard_state = HardState { epoch: FIRST_TERM, committed: entries.len() as u64, ..HardState::default() };
     Bootstrap {
         cluster_id: cluster_id(&ids),
         ids: members.iter().map(|(&id, spec)| (spec.name.clone(), id)).collect(),
         entries,
-        promise,
+        hard_state,
         configuration: Configuration::of(ids),
     }
 }
@@ -166,7 +166,7 @@ mod tests {
     const THREE: &str = "infra1=http://127.0.0.1:12380,infra2=http://127.0.0.1:22380,infra3=http://127.0.0.1:32380";
 
     #[test]
-    fn ids_are_etcds() {
+    fn ids_match_etcd() {
         let three = bootstrap(&parse_initial_cluster(THREE).unwrap(), "etcd-cluster-1");
         let id = |name: &str| three.ids[name].0;
         assert_eq!(id("infra1"), 0x8211_f1d0_f64f_3269);
@@ -180,10 +180,10 @@ mod tests {
     }
 
     #[test]
-    fn the_log_begins_with_its_members_byte_for_byte() {
-        let Bootstrap { entries, promise, configuration, .. } =
+    fn initial_entries_match_etcd() {
+        let Bootstrap { entries, hard_state, configuration, .. } =
             bootstrap(&parse_initial_cluster(THREE).unwrap(), "etcd-cluster-1");
-        assert_eq!(promise, Promise { epoch: 1, current: 0, vote: None, committed: 3 });
+        assert_eq!(hard_state, HardState { epoch: 1, current: 0, vote: None, committed: 3 });
         assert_eq!(configuration.voters.len(), 3);
         let positions: Vec<Position> = entries.iter().map(|entry| entry.position).collect();
         assert_eq!(positions, [1, 2, 3].map(|index| Position::new(1, index)));
@@ -197,24 +197,24 @@ mod tests {
     }
 
     #[test]
-    fn the_order_of_the_flag_does_not_matter() {
-        let turned = "infra3=http://127.0.0.1:32380,infra1=http://127.0.0.1:12380,infra2=http://127.0.0.1:22380";
-        let of = |text| bootstrap(&parse_initial_cluster(text).unwrap(), "t");
-        assert_eq!(of(THREE), of(turned));
+    fn member_order_is_irrelevant() {
+        let reordered = "infra3=http://127.0.0.1:32380,infra1=http://127.0.0.1:12380,infra2=http://127.0.0.1:22380";
+        let bootstrap_from = |text| bootstrap(&parse_initial_cluster(text).unwrap(), "t");
+        assert_eq!(bootstrap_from(THREE), bootstrap_from(reordered));
         let a = parse_initial_cluster("m=http://a:1,m=http://b:1").unwrap();
         assert_eq!(a, parse_initial_cluster("m=http://b:1,m=http://a:1").unwrap());
         assert_eq!(a[0].peer_urls.len(), 2);
     }
 
     #[test]
-    fn a_member_that_is_added_later_has_the_time_in_its_id() {
-        let at = |added| member_id(["http://a:1"], "etcd-cluster", added);
-        assert_ne!(at(None), at(Some(1_700_000_000)));
-        assert_eq!(at(Some(1)), member_id(["http://a:1"], "etcd-cluster1", None), "the time is hashed as decimal text");
+    fn added_member_id_depends_on_time() {
+        let id_at = |added| member_id(["http://a:1"], "etcd-cluster", added);
+        assert_ne!(id_at(None), id_at(Some(1_700_000_000)));
+        assert_eq!(id_at(Some(1)), member_id(["http://a:1"], "etcd-cluster1", None), "the time is hashed as decimal text");
     }
 
     #[test]
-    fn errors_name_what_is_wrong() {
+    fn errors_describe_invalid_input() {
         for (text, error) in [
             ("", "lists no members: expected comma-separated name=http://host:port"),
             ("http://a:1", r#""http://a:1" does not say whose URL it is; write name=http://host:port"#),

@@ -11,11 +11,11 @@
 
 use crate::backend::{EncodedBucket, auth};
 use crate::json::{self, Member};
-use keyspace::{Alarm, AlarmKind, AuthStore, MembersAnswer};
+use keyspace::{Alarm, AlarmKind, AuthStore, MembersResult};
 use serde::Serialize;
 
 /// Encodes the `members` row of an initial member. It omits the client URLs, which are published later.
-fn founder(member: &keyspace::Member) -> Vec<u8> {
+fn initial_member_row(member: &keyspace::Member) -> Vec<u8> {
     json::to_string(&Member { client_urls: Vec::new(), ..Member::from(member.clone()) }).into_bytes()
 }
 
@@ -30,19 +30,19 @@ pub(crate) struct ConfState {
 }
 
 impl ConfState {
-    pub(crate) fn of(members: &[keyspace::Member]) -> ConfState {
+    pub(crate) fn from_members(members: &[keyspace::Member]) -> ConfState {
         let ids = |learner: bool| members.iter().filter(|member| member.is_learner == learner).map(|member| member.id).collect();
         ConfState { voters: ids(false), learners: ids(true), auto_leave: false }
     }
 }
 
 /// Returns the hash input for the buckets that sort before `key`.
-pub fn before_keys(alarms: &[Alarm], users_and_roles: &AuthStore, cluster_version: Option<&str>) -> Vec<u8> {
+pub fn before_keys(alarms: &[Alarm], auth_store: &AuthStore, cluster_version: Option<&str>) -> Vec<u8> {
     let mut bytes = b"alarm".to_vec();
     let mut rows: Vec<Vec<u8>> = alarms.iter().map(alarm).collect();
     rows.sort_unstable();
     bytes.extend(rows.concat());
-    for EncodedBucket { name, rows } in auth::buckets(users_and_roles) {
+    for EncodedBucket { name, rows } in auth::buckets(auth_store) {
         bytes.extend(name.as_bytes());
         rows.into_iter().for_each(|(key, value)| bytes.extend([key, value].concat()));
     }
@@ -56,7 +56,7 @@ pub fn before_keys(alarms: &[Alarm], users_and_roles: &AuthStore, cluster_versio
 
 /// Returns the hash input for the buckets that sort after `key`. `leases` yields (id, granted TTL in seconds) in id order.
 /// `compacted` is the compact revision, negative before the first compaction.
-pub fn behind_keys(leases: impl Iterator<Item = (i64, i64)>, members: &MembersAnswer, compacted: i64) -> Vec<u8> {
+pub fn after_keys(leases: impl Iterator<Item = (i64, i64)>, members: &MembersResult, compacted: i64) -> Vec<u8> {
     let mut bytes = b"lease".to_vec();
     for (id, ttl) in leases {
         bytes.extend(id.to_be_bytes());
@@ -64,7 +64,7 @@ pub fn behind_keys(leases: impl Iterator<Item = (i64, i64)>, members: &MembersAn
         number(2, ttl as u64, &mut bytes);
     }
     let mut rows: Vec<(String, Vec<u8>)> =
-        members.members.iter().map(|member| (format!("{:x}", member.id), founder(member))).collect();
+        members.members.iter().map(|member| (format!("{:x}", member.id), initial_member_row(member))).collect();
     rows.sort_unstable();
     bytes.extend(b"members");
     for (id, member) in rows {
@@ -78,7 +78,7 @@ pub fn behind_keys(leases: impl Iterator<Item = (i64, i64)>, members: &MembersAn
         bytes.extend(id.into_bytes());
         bytes.extend(b"removed");
     }
-    let state = ConfState::of(&members.members);
+    let state = ConfState::from_members(&members.members);
     bytes.extend(b"metaconfState");
     bytes.extend(json::to_string(&state).into_bytes());
     if compacted >= 0 {
@@ -118,7 +118,7 @@ mod tests {
 
     /// The expected bytes come from a Go member's file.
     #[test]
-    fn a_founders_buckets_are_gos() {
+    fn initial_buckets_match_go() {
         let alarm = Alarm { alarm: AlarmKind::NoSpace, member: 1 };
         let before = b"alarm\x08\x01\x10\x01authauthRevision\0\0\0\0\0\0\0\x01authRolesauthUsersclusterclusterVersion3.5.0";
         assert_eq!(before_keys(&[alarm], &AuthStore::default(), Some("3.5.0")), before);
@@ -130,14 +130,14 @@ mod tests {
             is_learner: false,
             becomes_voter: false,
         };
-        let members = MembersAnswer { members: vec![member], removed: Vec::new() };
-        let mut behind = b"lease\x29\x05\xa2\x01\x97\x4f\xda\x09\x08\x89\xb4\xbf\xba\x99\xc0\xe8\x82\x29\x10\xd8\x04".to_vec();
-        behind.extend(br#"membersba195f8073e923ac{"id":13409854370777473964,"peerURLs":["http://127.0.0.1:34322"],"name":"m2"}"#);
-        behind.extend(br#"members_removedmetaconfState{"voters":[13409854370777473964],"auto_leave":false}"#);
-        let none = behind_keys([(0x2905_a201_974f_da09, 600)].into_iter(), &members, -1);
-        assert_eq!(none, behind);
-        behind.extend(b"finishedCompactRev\0\0\0\0\0\0\0\x04_\0\0\0\0\0\0\0\0");
-        behind.extend(b"scheduledCompactRev\0\0\0\0\0\0\0\x04_\0\0\0\0\0\0\0\0");
-        assert_eq!(behind_keys([(0x2905_a201_974f_da09, 600)].into_iter(), &members, 4), behind);
+        let members = MembersResult { members: vec![member], removed: Vec::new() };
+        let mut after = b"lease\x29\x05\xa2\x01\x97\x4f\xda\x09\x08\x89\xb4\xbf\xba\x99\xc0\xe8\x82\x29\x10\xd8\x04".to_vec();
+        after.extend(br#"membersba195f8073e923ac{"id":13409854370777473964,"peerURLs":["http://127.0.0.1:34322"],"name":"m2"}"#);
+        after.extend(br#"members_removedmetaconfState{"voters":[13409854370777473964],"auto_leave":false}"#);
+        let uncompacted = after_keys([(0x2905_a201_974f_da09, 600)].into_iter(), &members, -1);
+        assert_eq!(uncompacted, after);
+        after.extend(b"finishedCompactRev\0\0\0\0\0\0\0\x04_\0\0\0\0\0\0\0\0");
+        after.extend(b"scheduledCompactRev\0\0\0\0\0\0\0\x04_\0\0\0\0\0\0\0\0");
+        assert_eq!(after_keys([(0x2905_a201_974f_da09, 600)].into_iter(), &members, 4), after);
     }
 }

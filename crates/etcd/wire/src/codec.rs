@@ -34,7 +34,7 @@ pub struct DecodedEntry {
 
 /// Returns the kind of entry that carries `command`.
 pub fn kind(command: &Command) -> EntryKind {
-    match command.wanted() {
+    match command.inner() {
         Command::Member(_) => EntryKind::Configuration,
         _ => EntryKind::Command,
     }
@@ -45,7 +45,7 @@ pub fn kind(command: &Command) -> EntryKind {
 /// Panics on [`Command::Unsupported`], which is never proposed.
 pub fn encode(id: u64, command: &Command) -> Bytes {
     let (caller, command) = match command {
-        Command::By(caller, command) => (Some(caller), &**command),
+        Command::AsUser(caller, command) => (Some(caller), &**command),
         command => (None, command),
     };
     match command {
@@ -90,7 +90,7 @@ fn request(id: u64, caller: Option<&Caller>, command: &Command) -> InternalRaftR
             let info = membershippb::DowngradeInfoSetRequest { enabled: *enabled, ver: version.clone() };
             request.downgrade_info_set = Some(info);
         }
-        Command::Auth(asked) => auth::encode(asked, &mut request),
+        Command::Auth(auth_request) => auth::encode(auth_request, &mut request),
         Command::MemberAttributes { id, name, client_urls } => {
             let member_attributes = Some(membershippb::Attributes { name: name.clone(), client_urls: client_urls.clone() });
             request.cluster_member_attr_set =
@@ -99,7 +99,7 @@ fn request(id: u64, caller: Option<&Caller>, command: &Command) -> InternalRaftR
         Command::ClusterVersion(version) => {
             request.cluster_version_set = Some(membershippb::ClusterVersionSetRequest { ver: version.clone() });
         }
-        Command::Put(_) | Command::Member(_) | Command::By(..) => {
+        Command::Put(_) | Command::Member(_) | Command::AsUser(..) => {
             unreachable!("{command:?} is handled by encode()")
         }
         Command::Unsupported(name) => panic!("unsupported command {name} must not be proposed"),
@@ -121,14 +121,14 @@ pub fn decode_data(kind: EntryKind, data: &Bytes) -> Result<DecodedEntry, Malfor
         EntryKind::Command => decode_request(data),
         EntryKind::Configuration => {
             let (id, change) = ConfChange::decode(data)?;
-            Ok(DecodedEntry { id: named(id), command: change.map(Command::Member) })
+            Ok(DecodedEntry { id: nonzero_id(id), command: change.map(Command::Member) })
         }
     }
 }
 
 fn decode_request(data: &Bytes) -> Result<DecodedEntry, Malformed> {
     if let Some((id, caller, request)) = put::decode(data) {
-        return Ok(DecodedEntry { id: named(id), command: Some(by(caller, Command::Put(request))) });
+        return Ok(DecodedEntry { id: nonzero_id(id), command: Some(with_caller(caller, Command::Put(request))) });
     }
     // As in etcd, fall back to a v2 request. A v2 request never parses as an InternalRaftRequest (see its definition).
     match InternalRaftRequest::decode(data.clone()) {
@@ -139,27 +139,27 @@ fn decode_request(data: &Bytes) -> Result<DecodedEntry, Malformed> {
                 id => id,
             };
             let caller = auth::caller(request.header.as_ref());
-            Ok(DecodedEntry { id: named(id), command: command(request)?.map(|command| by(caller, command)) })
+            Ok(DecodedEntry { id: nonzero_id(id), command: command(request)?.map(|command| with_caller(caller, command)) })
         }
         Err(source) => {
             if let Ok(Some((header, txn))) = deep::decode(data) {
-                let command = by(auth::caller(Some(&header)), Command::Txn(txn));
-                return Ok(DecodedEntry { id: named(header.id), command: Some(command) });
+                let command = with_caller(auth::caller(Some(&header)), Command::Txn(txn));
+                return Ok(DecodedEntry { id: nonzero_id(header.id), command: Some(command) });
             }
             match pb::Request::decode(data.clone()) {
                 Ok(request) => decode_v2(request),
-                Err(_) => Err(Malformed::Protobuf { what: "InternalRaftRequest", source }),
+                Err(_) => Err(Malformed::Protobuf { message_type: "InternalRaftRequest", source }),
             }
         }
     }
 }
 
 fn decode_v2(request: pb::Request) -> Result<DecodedEntry, Malformed> {
-    Ok(DecodedEntry { id: named(request.id()), command: v2::command(request)? })
+    Ok(DecodedEntry { id: nonzero_id(request.id()), command: v2::command(request)? })
 }
 
 /// Request id 0 means none.
-fn named(id: u64) -> Option<u64> {
+fn nonzero_id(id: u64) -> Option<u64> {
     if id == 0 { None } else { Some(id) }
 }
 
@@ -192,8 +192,8 @@ fn command(mut request: InternalRaftRequest) -> Result<Option<Command>, Malforme
         Command::MemberAttributes { id: set.member_id, name, client_urls }
     } else if let Some(membershippb::DowngradeInfoSetRequest { enabled, ver }) = request.downgrade_info_set.take() {
         Command::Downgrade(DowngradeState { enabled, version: ver })
-    } else if let Some(asked) = auth::decode(&mut request)? {
-        Command::Auth(asked)
+    } else if let Some(auth_request) = auth::decode(&mut request)? {
+        Command::Auth(auth_request)
     } else if request.downgrade_version_test.is_some() {
         return Ok(None);
     } else {
@@ -201,9 +201,9 @@ fn command(mut request: InternalRaftRequest) -> Result<Option<Command>, Malforme
     }))
 }
 
-fn by(caller: Option<Caller>, command: Command) -> Command {
+fn with_caller(caller: Option<Caller>, command: Command) -> Command {
     match caller {
-        Some(caller) => Command::By(caller, Box::new(command)),
+        Some(caller) => Command::AsUser(caller, Box::new(command)),
         None => command,
     }
 }

@@ -10,7 +10,7 @@
 use crate::Malformed;
 use crate::json::{self, Member};
 use crate::pb::raftpb as pb;
-use crate::peer::raftpb::{field, open};
+use crate::peer::raftpb::{put_delimited_header, put_varint_field};
 use bytes::{BufMut, Bytes, BytesMut};
 use keyspace::MemberChange;
 use prost::Message as _;
@@ -41,11 +41,11 @@ impl ConfChange {
             MemberChange::Remove { .. } => REMOVE_NODE,
         };
         let mut out = BytesMut::with_capacity(40 + context.len());
-        field(1, self.id, &mut out);
-        field(2, u64::from(kind), &mut out);
-        field(3, self.change.member(), &mut out);
+        put_varint_field(1, self.id, &mut out);
+        put_varint_field(2, u64::from(kind), &mut out);
+        put_varint_field(3, self.change.member(), &mut out);
         if !context.is_empty() {
-            open(4, context.len(), &mut out);
+            put_delimited_header(4, context.len(), &mut out);
             out.put_slice(context.as_bytes());
         }
         out.freeze()
@@ -54,7 +54,7 @@ impl ConfChange {
     /// Decodes entry data. The change is `None` for a no-op: etcd sets the node id of an invalid change to 0.
     pub fn decode(data: &[u8]) -> Result<(u64, Option<MemberChange>), Malformed> {
         let conf_change =
-            pb::ConfChange::decode(data).map_err(|source| Malformed::Protobuf { what: "raftpb.ConfChange", source })?;
+            pb::ConfChange::decode(data).map_err(|source| Malformed::Protobuf { message_type: "raftpb.ConfChange", source })?;
         let (id, node) = (conf_change.id(), conf_change.node_id());
         if node == 0 {
             return Ok((id, None));
@@ -65,7 +65,7 @@ impl ConfChange {
             ADD_NODE | ADD_LEARNER_NODE | UPDATE_NODE => {
                 let context: DecodedChangeContext = json::from_slice("a ConfChange context", conf_change.context())?;
                 if context.member.id != node {
-                    return Err(Malformed::OtherMember { node, context: context.member.id });
+                    return Err(Malformed::MemberMismatch { node, context: context.member.id });
                 }
                 context.change(kind)
             }
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn every_change_comes_back() {
+    fn every_change_round_trips() {
         let changes = [
             MemberChange::Add(member(false)),
             MemberChange::Add(member(true)),
@@ -156,29 +156,29 @@ mod tests {
     }
 
     #[test]
-    fn contexts_are_etcds() {
-        let of = |change| String::from_utf8_lossy(&ConfChange { id: 0, change }.encode()).into_owned();
-        assert!(of(MemberChange::Promote { id: 7 }).ends_with(r#"{"id":7,"peerURLs":null,"isPromote":true}"#));
-        let added = of(MemberChange::Add(member(true)));
+    fn contexts_match_etcd() {
+        let encoded = |change| String::from_utf8_lossy(&ConfChange { id: 0, change }.encode()).into_owned();
+        assert!(encoded(MemberChange::Promote { id: 7 }).ends_with(r#"{"id":7,"peerURLs":null,"isPromote":true}"#));
+        let added = encoded(MemberChange::Add(member(true)));
         assert!(added.ends_with(r#"{"id":7,"peerURLs":["http://a:1"],"isLearner":true,"name":"m"}"#));
         let removed = ConfChange { id: 1, change: MemberChange::Remove { id: 7 } }.encode();
         assert_eq!(removed[..], [0x08, 1, 0x10, 1, 0x18, 7]);
     }
 
     #[test]
-    fn node_zero_changes_nothing() {
+    fn node_zero_is_noop() {
         assert_eq!(ConfChange::decode(&[0x08, 5, 0x10, 0, 0x18, 0]), Ok((5, None)));
         // etcd 3.7 omits zero fields.
         assert_eq!(ConfChange::decode(&[]), Ok((0, None)));
     }
 
     #[test]
-    fn a_context_about_somebody_else_is_refused() {
+    fn mismatched_context_is_rejected() {
         let mut data = vec![0x10, 0, 0x18, 8];
         let context = br#"{"id":7,"peerURLs":["http://a:1"]}"#;
         data.extend([0x22, context.len() as u8]);
         data.extend(context);
-        assert_eq!(ConfChange::decode(&data), Err(Malformed::OtherMember { node: 8, context: 7 }));
+        assert_eq!(ConfChange::decode(&data), Err(Malformed::MemberMismatch { node: 8, context: 7 }));
         assert_eq!(ConfChange::decode(&[0x10, 9, 0x18, 8]), Err(Malformed::ConfChangeType(9)));
         assert!(matches!(ConfChange::decode(&[0x18, 8]), Err(Malformed::Json { .. })));
     }

@@ -133,12 +133,12 @@ known! {
 
 impl KnownError {
     /// Looks up an error by its message.
-    pub fn of(text: &str) -> Option<KnownError> {
+    pub fn from_text(text: &str) -> Option<KnownError> {
         KnownError::ALL.iter().copied().find(|known| known.text() == text)
     }
 
     /// Maps a keyspace error. Returns `None` if etcd has no equivalent.
-    fn of_keyspace(error: &KeyspaceError) -> Option<KnownError> {
+    fn from_keyspace(error: &KeyspaceError) -> Option<KnownError> {
         Some(match error {
             KeyspaceError::EmptyKey => KnownError::EmptyKey,
             KeyspaceError::KeyNotFound => KnownError::KeyNotFound,
@@ -158,7 +158,7 @@ impl KnownError {
             KeyspaceError::MemberNotFound => KnownError::MemberNotFound,
             KeyspaceError::MemberNotLearner => KnownError::MemberNotLearner,
             KeyspaceError::TooManyLearners => KnownError::TooManyLearners,
-            KeyspaceError::Auth(error) => return KnownError::of(&error.to_string()),
+            KeyspaceError::Auth(error) => return KnownError::from_text(&error.to_string()),
             KeyspaceError::Unsupported(_) => return None,
         })
     }
@@ -181,7 +181,7 @@ impl From<KnownError> for ClientError {
 
 impl From<KeyspaceError> for ClientError {
     fn from(error: KeyspaceError) -> ClientError {
-        match KnownError::of_keyspace(&error) {
+        match KnownError::from_keyspace(&error) {
             Some(known) => known.into(),
             None => {
                 let code = if matches!(error, KeyspaceError::Auth(_)) { Code::Unknown } else { Code::Unimplemented };
@@ -212,15 +212,15 @@ mod tests {
     use keyspace::AuthError;
 
     #[test]
-    fn texts_tell_errors_apart() {
+    fn messages_are_unique() {
         for &known in KnownError::ALL {
-            assert_eq!(KnownError::of(known.text()), Some(known));
+            assert_eq!(KnownError::from_text(known.text()), Some(known));
         }
-        assert_eq!(KnownError::of("etcdserver: nonsense"), None);
+        assert_eq!(KnownError::from_text("etcdserver: nonsense"), None);
     }
 
     #[test]
-    fn the_keyspace_and_this_table_agree() {
+    fn table_matches_keyspace_errors() {
         let errors = [
             KeyspaceError::EmptyKey,
             KeyspaceError::KeyNotFound,
@@ -262,9 +262,9 @@ mod tests {
             AuthError::OldRevision,
         ];
         for error in errors.into_iter().chain(auth.map(KeyspaceError::Auth)) {
-            let told = ClientError::from(error.clone());
-            assert_eq!(told.text, error.to_string());
-            assert_eq!(told.code as u32, error.code(), "{error}");
+            let client_error = ClientError::from(error.clone());
+            assert_eq!(client_error.text, error.to_string());
+            assert_eq!(client_error.code as u32, error.code(), "{error}");
         }
     }
 }

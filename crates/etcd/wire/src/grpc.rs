@@ -84,11 +84,11 @@ pub fn outgoing(message: impl Message) -> OutgoingMessage {
 }
 
 fn read<T: Message>(bytes: Bytes) -> Result<T, Status> {
-    T::read(bytes).map_err(|error| unreadable(&error))
+    T::read(bytes).map_err(|error| decode_error_status(&error))
 }
 
 /// gRPC reports decode failures as `Internal`.
-fn unreadable(error: &DecodeError) -> Status {
+fn decode_error_status(error: &DecodeError) -> Status {
     Status::internal(error.to_string())
 }
 

@@ -55,7 +55,7 @@ pub fn report(checks: &[CheckOutcome], verbose: bool) -> HealthHttpResponse {
     for CheckOutcome { name, failure } in checks {
         let written = match failure {
             None => writeln!(lines, "[+]{name} ok"),
-            Some(why) => writeln!(lines, "[-]{name} failed: {why}"),
+            Some(reason) => writeln!(lines, "[-]{name} failed: {reason}"),
         };
         written.expect("writing to a String cannot fail");
     }
@@ -72,14 +72,14 @@ mod tests {
 
     #[test]
     fn health_is_json() {
-        let answer = health(&Health::well());
-        assert_eq!((answer.status, answer.body.as_str()), (200, r#"{"health":"true","reason":""}"#));
-        let answer = health(&Health::unwell("RAFT NO LEADER"));
-        assert_eq!((answer.status, answer.body.as_str()), (503, "{\"health\":\"false\",\"reason\":\"RAFT NO LEADER\"}\n"));
+        let response = health(&Health::healthy());
+        assert_eq!((response.status, response.body.as_str()), (200, r#"{"health":"true","reason":""}"#));
+        let response = health(&Health::unhealthy("RAFT NO LEADER"));
+        assert_eq!((response.status, response.body.as_str()), (503, "{\"health\":\"false\",\"reason\":\"RAFT NO LEADER\"}\n"));
     }
 
     #[test]
-    fn checks_are_listed_when_asked_for_and_when_one_fails() {
+    fn checks_are_listed_if_verbose_or_failing() {
         let mut checks =
             vec![CheckOutcome { name: DATA_CORRUPTION, failure: None }, CheckOutcome { name: LINEARIZABLE_READ, failure: None }];
         assert_eq!(report(&checks, false), HealthHttpResponse { status: 200, body: "ok\n".into() });

@@ -63,12 +63,12 @@ pub struct Health {
 
 impl Health {
     /// A healthy response.
-    pub fn well() -> Health {
+    pub fn healthy() -> Health {
         Health { health: "true".into(), reason: String::new() }
     }
 
     /// An unhealthy response with the given reason.
-    pub fn unwell(reason: impl Into<String>) -> Health {
+    pub fn unhealthy(reason: impl Into<String>) -> Health {
         Health { health: "false".into(), reason: reason.into() }
     }
 }
@@ -86,7 +86,7 @@ pub struct PeerProbeResponse {
 
 /// The `/members/hashkv` request.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-pub struct HashKvQuestion {
+pub struct PeerHashKvRequest {
     /// The last revision to hash, or 0 for the latest.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub revision: i64,
@@ -94,7 +94,7 @@ pub struct HashKvQuestion {
 
 /// The `/members/hashkv` response.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-pub struct HashKvAnswer {
+pub struct PeerHashKvResponse {
     /// The response header.
     #[serde(default)]
     pub header: HashKvHeader,
@@ -116,38 +116,38 @@ pub struct HashKvHeader {
 
 /// Serializes like Go's json.Marshal. Go's Encoder appends a newline, as do `/members` and `/raft/probing`.
 pub fn to_string<T: Serialize>(value: &T) -> String {
-    harmless(serde_json::to_string(value).expect("plain data serializes to JSON"))
+    escape_html(serde_json::to_string(value).expect("plain data serializes to JSON"))
 }
 
 /// Escapes the characters that Go escapes to make JSON safe in HTML.
-pub fn harmless(text: String) -> String {
+pub fn escape_html(text: String) -> String {
     if !text.contains(['<', '>', '&', '\u{2028}', '\u{2029}']) {
         return text;
     }
     // These characters occur only inside JSON strings, so a textual replacement is sound.
     let mut safe = String::with_capacity(text.len() + 16);
-    for letter in text.chars() {
-        match letter {
-            '<' | '>' | '&' | '\u{2028}' | '\u{2029}' => safe.push_str(&format!("\\u{:04x}", u32::from(letter))),
-            _ => safe.push(letter),
+    for character in text.chars() {
+        match character {
+            '<' | '>' | '&' | '\u{2028}' | '\u{2029}' => safe.push_str(&format!("\\u{:04x}", u32::from(character))),
+            _ => safe.push(character),
         }
     }
     safe
 }
 
 /// Deserializes like Go's json.Unmarshal: unknown keys are ignored, and null is an empty list.
-pub fn from_slice<'a, T: Deserialize<'a>>(what: &'static str, text: &'a [u8]) -> Result<T, Malformed> {
-    serde_json::from_slice(text).map_err(|error| Malformed::Json { what, why: error.to_string() })
+pub fn from_slice<'a, T: Deserialize<'a>>(expected: &'static str, text: &'a [u8]) -> Result<T, Malformed> {
+    serde_json::from_slice(text).map_err(|error| Malformed::Json { expected, reason: error.to_string() })
 }
 
 /// Formats a Unix time like Go: in UTC, without trailing zeros in the fraction.
-pub fn rfc3339(since_1970: core::time::Duration) -> String {
-    let (days, second) = (since_1970.as_secs() / 86_400, since_1970.as_secs() % 86_400);
+pub fn rfc3339(unix_time: core::time::Duration) -> String {
+    let (days, second) = (unix_time.as_secs() / 86_400, unix_time.as_secs() % 86_400);
     let (year, month, day) = date(days);
     let (hour, minute, second) = (second / 3600, second / 60 % 60, second % 60);
     let mut text = format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}");
-    if since_1970.subsec_nanos() != 0 {
-        text.push_str(format!(".{:09}", since_1970.subsec_nanos()).trim_end_matches('0'));
+    if unix_time.subsec_nanos() != 0 {
+        text.push_str(format!(".{:09}", unix_time.subsec_nanos()).trim_end_matches('0'));
     }
     text.push('Z');
     text
@@ -187,7 +187,7 @@ mod tests {
     use core::time::Duration;
 
     #[test]
-    fn a_member_has_gos_keys_in_gos_order() {
+    fn member_keys_and_order_match_go() {
         let mut member = Member { id: u64::MAX, name: "m1".into(), peer_urls: vec!["http://a:1".into()], ..Member::default() };
         assert_eq!(to_string(&member), r#"{"id":18446744073709551615,"peerURLs":["http://a:1"],"name":"m1"}"#);
         member.is_learner = true;
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn what_html_could_read_is_escaped() {
+    fn html_characters_are_escaped() {
         let member = Member { id: 1, name: "<a&b>\u{2028}\"\\\n".into(), ..Member::default() };
         let text = r#"{"id":1,"peerURLs":[],"name":"\u003ca\u0026b\u003e\u2028\"\\\n"}"#;
         assert_eq!(to_string(&member), text);
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn null_is_an_empty_list_and_unknown_keys_are_passed_over() {
+    fn null_is_empty_list_and_unknown_keys_are_ignored() {
         let member = from_slice::<Member>("a member", br#"{"id":7,"peerURLs":null,"isPromote":true}"#);
         assert_eq!(member, Ok(Member { id: 7, ..Member::default() }));
         let error = from_slice::<Member>("a member", b"[]").unwrap_err();
@@ -216,16 +216,19 @@ mod tests {
     }
 
     #[test]
-    fn answers_read_as_measured_on_etcd() {
+    fn responses_match_etcd() {
         let versions = Versions { server: "3.5.16".into(), cluster: "3.5.0".into() };
         assert_eq!(to_string(&versions), r#"{"etcdserver":"3.5.16","etcdcluster":"3.5.0"}"#);
-        assert_eq!(to_string(&Health::well()), r#"{"health":"true","reason":""}"#);
+        assert_eq!(to_string(&Health::healthy()), r#"{"health":"true","reason":""}"#);
         // The first two were captured from a Go member.
-        let answer = HashKvAnswer { header: HashKvHeader { revision: 6 }, hash: 1_192_213_516, compact_revision: 5 };
-        assert_eq!(to_string(&answer), r#"{"header":{"revision":6},"hash":1192213516,"compact_revision":5}"#);
+        let response = PeerHashKvResponse { header: HashKvHeader { revision: 6 }, hash: 1_192_213_516, compact_revision: 5 };
+        assert_eq!(to_string(&response), r#"{"header":{"revision":6},"hash":1192213516,"compact_revision":5}"#);
         let first = r#"{"header":{"revision":1},"hash":1084519789,"compact_revision":-1}"#;
-        assert_eq!(from_slice::<HashKvAnswer>("a checksum", first.as_bytes()).map(|answer| answer.compact_revision), Ok(-1));
-        assert_eq!(to_string(&HashKvQuestion { revision: 0 }), "{}");
+        assert_eq!(
+            from_slice::<PeerHashKvResponse>("a checksum", first.as_bytes()).map(|response| response.compact_revision),
+            Ok(-1)
+        );
+        assert_eq!(to_string(&PeerHashKvRequest { revision: 0 }), "{}");
         let probe = PeerProbeResponse { ok: true, now: rfc3339(Duration::new(1_700_000_000, 120_000_000)) };
         assert_eq!(to_string(&probe), r#"{"OK":true,"Now":"2023-11-14T22:13:20.12Z"}"#);
     }

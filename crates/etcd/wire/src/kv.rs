@@ -6,8 +6,8 @@
 use crate::pb::etcdserverpb as pb;
 use crate::pb::mvccpb;
 use keyspace::{
-    CompactRequest, Compare, CompareFieldAndValue, CompareOperator, DeleteRangeAnswer, DeleteRangeRequest, KeyValue, Op,
-    OpAnswer, PutAnswer, PutRequest, RangeAnswer, RangeRequest, SortOrder, SortTarget, TxnAnswer, TxnRequest,
+    CompactRequest, Compare, CompareFieldAndValue, CompareOperator, DeleteRangeRequest, DeleteRangeResult, KeyValue, Op,
+    OpResult, PutRequest, PutResult, RangeRequest, RangeResult, SortOrder, SortTarget, TxnRequest, TxnResult,
 };
 use pb::compare::{CompareResult, CompareTarget, TargetUnion};
 use pb::range_request;
@@ -34,23 +34,23 @@ impl ResponseHeaderWithoutRevision {
 }
 
 /// Builds a Range response.
-pub fn range_response(header: ResponseHeaderWithoutRevision, answer: RangeAnswer) -> pb::RangeResponse {
-    range_answer(header.at(answer.revision), answer)
+pub fn range_response(header: ResponseHeaderWithoutRevision, result: RangeResult) -> pb::RangeResponse {
+    range_to_pb(header.at(result.revision), result)
 }
 
 /// Builds a Put response.
-pub fn put_response(header: ResponseHeaderWithoutRevision, answer: PutAnswer) -> pb::PutResponse {
-    put_answer(header.at(answer.revision), answer)
+pub fn put_response(header: ResponseHeaderWithoutRevision, result: PutResult) -> pb::PutResponse {
+    put_to_pb(header.at(result.revision), result)
 }
 
 /// Builds a DeleteRange response.
-pub fn delete_range_response(header: ResponseHeaderWithoutRevision, answer: DeleteRangeAnswer) -> pb::DeleteRangeResponse {
-    delete_range_answer(header.at(answer.revision), answer)
+pub fn delete_range_response(header: ResponseHeaderWithoutRevision, result: DeleteRangeResult) -> pb::DeleteRangeResponse {
+    delete_range_to_pb(header.at(result.revision), result)
 }
 
 /// Builds a Txn response.
-pub fn txn_response(header: ResponseHeaderWithoutRevision, answer: TxnAnswer) -> pb::TxnResponse {
-    txn_answer(header.at(answer.revision), answer)
+pub fn txn_response(header: ResponseHeaderWithoutRevision, result: TxnResult) -> pb::TxnResponse {
+    txn_to_pb(header.at(result.revision), result)
 }
 
 /// Builds a Compact response.
@@ -59,36 +59,38 @@ pub fn compaction_response(header: ResponseHeaderWithoutRevision, revision: i64)
 }
 
 /// Responses nested in a transaction carry only the revision in their header.
-fn inner(revision: i64) -> pb::ResponseHeader {
+fn nested_header(revision: i64) -> pb::ResponseHeader {
     pb::ResponseHeader { revision, ..pb::ResponseHeader::default() }
 }
 
-fn range_answer(header: pb::ResponseHeader, answer: RangeAnswer) -> pb::RangeResponse {
-    let kvs = answer.kvs.into_iter().map(Into::into).collect();
-    pb::RangeResponse { header: Some(header), kvs, more: answer.more, count: answer.count }
+fn range_to_pb(header: pb::ResponseHeader, result: RangeResult) -> pb::RangeResponse {
+    let kvs = result.kvs.into_iter().map(Into::into).collect();
+    pb::RangeResponse { header: Some(header), kvs, more: result.more, count: result.count }
 }
 
-fn put_answer(header: pb::ResponseHeader, answer: PutAnswer) -> pb::PutResponse {
-    pb::PutResponse { header: Some(header), prev_kv: answer.prev_kv.map(Into::into) }
+fn put_to_pb(header: pb::ResponseHeader, result: PutResult) -> pb::PutResponse {
+    pb::PutResponse { header: Some(header), prev_kv: result.prev_kv.map(Into::into) }
 }
 
-fn delete_range_answer(header: pb::ResponseHeader, answer: DeleteRangeAnswer) -> pb::DeleteRangeResponse {
-    let prev_kvs = answer.prev_kvs.into_iter().map(Into::into).collect();
-    pb::DeleteRangeResponse { header: Some(header), deleted: answer.deleted, prev_kvs }
+fn delete_range_to_pb(header: pb::ResponseHeader, result: DeleteRangeResult) -> pb::DeleteRangeResponse {
+    let prev_kvs = result.prev_kvs.into_iter().map(Into::into).collect();
+    pb::DeleteRangeResponse { header: Some(header), deleted: result.deleted, prev_kvs }
 }
 
-fn txn_answer(header: pb::ResponseHeader, answer: TxnAnswer) -> pb::TxnResponse {
-    let responses = answer.responses.into_iter().map(op_answer).collect();
-    pb::TxnResponse { header: Some(header), succeeded: answer.succeeded, responses }
+fn txn_to_pb(header: pb::ResponseHeader, result: TxnResult) -> pb::TxnResponse {
+    let responses = result.responses.into_iter().map(op_to_pb).collect();
+    pb::TxnResponse { header: Some(header), succeeded: result.succeeded, responses }
 }
 
-fn op_answer(answer: OpAnswer) -> pb::ResponseOp {
-    let response = match answer {
-        OpAnswer::Range(range) => Some(Response::ResponseRange(range_answer(inner(range.revision), range))),
-        OpAnswer::Put(put) => Some(Response::ResponsePut(put_answer(inner(put.revision), put))),
-        OpAnswer::DeleteRange(delete) => Some(Response::ResponseDeleteRange(delete_range_answer(inner(delete.revision), delete))),
-        OpAnswer::Txn(txn) => Some(Response::ResponseTxn(txn_answer(inner(txn.revision), txn))),
-        OpAnswer::Empty => None,
+fn op_to_pb(result: OpResult) -> pb::ResponseOp {
+    let response = match result {
+        OpResult::Range(range) => Some(Response::ResponseRange(range_to_pb(nested_header(range.revision), range))),
+        OpResult::Put(put) => Some(Response::ResponsePut(put_to_pb(nested_header(put.revision), put))),
+        OpResult::DeleteRange(delete) => {
+            Some(Response::ResponseDeleteRange(delete_range_to_pb(nested_header(delete.revision), delete)))
+        }
+        OpResult::Txn(txn) => Some(Response::ResponseTxn(txn_to_pb(nested_header(txn.revision), txn))),
+        OpResult::Empty => None,
     };
     pb::ResponseOp { response }
 }
@@ -271,7 +273,7 @@ impl From<pb::Compare> for Compare {
             Err(_) => CompareOperator::Undefined(compare.result),
         };
         Compare {
-            relation,
+            operator: relation,
             operand: operand(compare.target, compare.target_union),
             key: compare.key,
             range_end: compare.range_end,
@@ -308,7 +310,7 @@ impl From<&Compare> for pb::Compare {
             CompareFieldAndValue::Lease(lease) => (CompareTarget::Lease.into(), Some(TargetUnion::Lease(*lease))),
             CompareFieldAndValue::Undefined(number) => (*number, None),
         };
-        let result = match compare.relation {
+        let result = match compare.operator {
             CompareOperator::Equal => CompareResult::Equal.into(),
             CompareOperator::Greater => CompareResult::Greater.into(),
             CompareOperator::Less => CompareResult::Less.into(),

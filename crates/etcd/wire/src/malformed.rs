@@ -7,28 +7,28 @@ use thiserror::Error;
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
 pub enum Malformed {
     /// An invalid protobuf message.
-    #[error("cannot decode {what}: {source}")]
+    #[error("cannot decode {message_type}: {source}")]
     Protobuf {
         /// The message name in etcd's .proto files.
-        what: &'static str,
+        message_type: &'static str,
         /// The decoder's error.
         source: prost::DecodeError,
     },
 
     /// Invalid JSON.
-    #[error("invalid JSON for {what}: {why}")]
+    #[error("invalid JSON for {expected}: {reason}")]
     Json {
         /// A description of the expected value.
-        what: &'static str,
+        expected: &'static str,
         /// The parser's error.
-        why: String,
+        reason: String,
     },
 
     /// A length that no correct sender would declare.
-    #[error("{what} is too large: {length} {unit}, the limit is {limit}")]
+    #[error("{subject} is too large: {length} {unit}, the limit is {limit}")]
     TooLong {
         /// The oversized item.
-        what: &'static str,
+        subject: &'static str,
         /// The unit of `length` and `limit`.
         unit: &'static str,
         /// The declared length.
@@ -46,17 +46,17 @@ pub enum Malformed {
     NotAnAppend,
 
     /// Non-consecutive entries.
-    #[error("entry {found} cannot follow entry {before}")]
+    #[error("entry {found} cannot follow entry {previous}")]
     Gap {
         /// The position of the preceding entry.
-        before: Position,
+        previous: Position,
         /// The position of the offending entry.
         found: Position,
     },
 
     /// An entry whose term is higher than its message's.
     #[error("entry {found} has a higher term than its message (term {term})")]
-    FromTheFuture {
+    FutureTerm {
         /// The position of the entry.
         found: Position,
         /// The term of the message.
@@ -77,12 +77,12 @@ pub enum Malformed {
     JointConfiguration,
 
     /// A message lacks a field that its type requires.
-    #[error("message of type {kind} without {what}")]
-    Lacks {
+    #[error("message of type {kind} without {field}")]
+    MissingField {
         /// raftpb.MessageType.
         kind: u32,
         /// The missing field.
-        what: &'static str,
+        field: &'static str,
     },
 
     /// An unknown type of membership change.
@@ -91,7 +91,7 @@ pub enum Malformed {
 
     /// A membership change whose node id and context disagree.
     #[error("ConfChange for member {node:x} has a context for member {context:x}")]
-    OtherMember {
+    MemberMismatch {
         /// The id in `node_id`.
         node: u64,
         /// The id in the context.

@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn a_url_is_scheme_host_and_port() {
+    fn parses_scheme_host_and_port() {
         let tcp = |host: &str, port| Address::Tcp { host: host.into(), port };
         assert_eq!(address("http://127.0.0.1:2380"), tcp("127.0.0.1", 2380));
         assert_eq!(address("https://m1.example:2380"), tcp("m1.example", 2380));
@@ -205,13 +205,13 @@ mod tests {
     }
 
     #[test]
-    fn the_text_is_kept_but_for_what_go_changes() {
+    fn text_is_normalized_only_as_in_go() {
         assert_eq!(Url::parse(" HTTP://Host:2380 ").unwrap().as_str(), "http://Host:2380");
         assert_eq!(Url::parse("http://127.0.0.1:02380").unwrap().as_str(), "http://127.0.0.1:02380");
     }
 
     #[test]
-    fn errors_say_what_would_be_right() {
+    fn errors_describe_expected_format() {
         for (text, error) in [
             ("127.0.0.1:2380", r#""127.0.0.1:2380" must begin with http://, https://, unix:// or unixs://"#),
             ("ftp://a:1", r#""ftp://a:1" must begin with http://, https://, unix:// or unixs://"#),

@@ -9,7 +9,7 @@ use crate::Malformed;
 use crate::json::{self, Attributes};
 use crate::pb::etcdserverpb::Request;
 use crate::peer::http::parse_id;
-use crate::peer::raftpb::{field, open};
+use crate::peer::raftpb::{put_delimited_header, put_varint_field};
 use bytes::{BufMut, Bytes, BytesMut};
 use consensus::NodeId;
 use keyspace::Command;
@@ -30,19 +30,19 @@ pub(crate) fn version(id: u64, version: &str) -> Bytes {
 fn put(id: u64, path: &str, value: &str) -> Bytes {
     let mut out = BytesMut::with_capacity(50 + path.len() + value.len());
     let text = |tag, text: &str, out: &mut BytesMut| {
-        open(tag, text.len(), out);
+        put_delimited_header(tag, text.len(), out);
         out.put_slice(text.as_bytes());
     };
-    field(1, id, &mut out);
+    put_varint_field(1, id, &mut out);
     text(2, "PUT", &mut out);
     text(3, path, &mut out);
     text(4, value, &mut out);
-    field(5, 0, &mut out); // Dir
+    put_varint_field(5, 0, &mut out); // Dir
     text(6, "", &mut out); // PrevValue
-    field(7, 0, &mut out); // PrevIndex
+    put_varint_field(7, 0, &mut out); // PrevIndex
     // PrevExist, 8, only if set
     for tag in 9..=15 {
-        field(tag, 0, &mut out); // Expiration, Wait, Since, Recursive, Sorted, Quorum, Time
+        put_varint_field(tag, 0, &mut out); // Expiration, Wait, Since, Recursive, Sorted, Quorum, Time
     }
     out.put_slice(&[0x80, 0x01, 0]); // Stream, whose tag, 16, takes two bytes
     out.freeze()
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn a_put_has_35s_bytes() {
+    fn put_encoding_matches_etcd_35() {
         let mut expected = vec![0x08, 0x07, 0x12, 3];
         expected.extend(b"PUT\x1a\x0a/0/version\x22\x053.5.0");
         expected.extend([0x28, 0, 0x32, 0, 0x38, 0, 0x48, 0, 0x50, 0, 0x58, 0, 0x60, 0, 0x68, 0, 0x70, 0, 0x78, 0, 0x80, 1, 0]);
@@ -96,17 +96,17 @@ mod tests {
     }
 
     #[test]
-    fn both_come_back() {
-        let says = |data: Bytes| command(Request::decode(data).unwrap());
-        assert_eq!(says(version(7, "3.5.0")), Ok(Some(Command::ClusterVersion("3.5.0".into()))));
-        let told = Attributes { name: "m<1>".into(), client_urls: vec!["http://a:2".into()] };
-        let (id, name, client_urls) = (0xabc, told.name.clone(), told.client_urls.clone());
+    fn version_and_attributes_round_trip() {
+        let decode = |data: Bytes| command(Request::decode(data).unwrap());
+        assert_eq!(decode(version(7, "3.5.0")), Ok(Some(Command::ClusterVersion("3.5.0".into()))));
+        let published = Attributes { name: "m<1>".into(), client_urls: vec!["http://a:2".into()] };
+        let (id, name, client_urls) = (0xabc, published.name.clone(), published.client_urls.clone());
         let expected = Command::MemberAttributes { id, name, client_urls };
-        assert_eq!(says(attributes(7, NodeId(0xabc), &told)), Ok(Some(expected)));
+        assert_eq!(decode(attributes(7, NodeId(0xabc), &published)), Ok(Some(expected)));
     }
 
     #[test]
-    fn other_writes_are_refused_by_name() {
+    fn other_writes_are_rejected() {
         for (method, path) in [
             ("PUT", "/1/user/data"),
             ("DELETE", "/0/version"),

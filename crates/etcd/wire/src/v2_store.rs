@@ -88,19 +88,20 @@ impl Node {
 
 /// Reads a `*.snap` file.
 pub fn membership(file: Bytes) -> Result<Membership, Malformed> {
-    let protobuf = |what| move |source| Malformed::Protobuf { what, source };
-    let senseless = |why: &str| Malformed::Json { what: "a snapshot of the v2 store", why: why.to_owned() };
+    let protobuf = |message_type| move |source| Malformed::Protobuf { message_type, source };
+    let invalid = |reason: &str| Malformed::Json { expected: "a snapshot of the v2 store", reason: reason.to_owned() };
     let SnapFileRecord { checksum, data } = SnapFileRecord::decode(file).map_err(protobuf("snappb.snapshot"))?;
     let data = data.unwrap_or_default();
     if checksum != Some(crc32c::crc32c(&data)) {
-        return Err(senseless("checksum mismatch"));
+        return Err(invalid("checksum mismatch"));
     }
     members(raftpb::Snapshot::decode(data).map_err(protobuf("raftpb.Snapshot"))?)
 }
 
 /// Reads the membership from a Go leader's snapshot message.
 pub fn membership_in_message(message: &[u8]) -> Result<Membership, Malformed> {
-    let message = raftpb::Message::decode(message).map_err(|source| Malformed::Protobuf { what: "raftpb.Message", source })?;
+    let message =
+        raftpb::Message::decode(message).map_err(|source| Malformed::Protobuf { message_type: "raftpb.Message", source })?;
     members(message.snapshot.unwrap_or_default())
 }
 
@@ -137,13 +138,13 @@ pub fn file_name(position: Position) -> String {
 fn store(cluster: &Membership) -> String {
     let mut root = Node { path: String::new(), children: Some(BTreeMap::new()), ..Node::default() };
     for member in cluster.members.values() {
-        let at = format!("0/members/{:x}", member.id);
+        let member_path = format!("0/members/{:x}", member.id);
         let raft = RaftAttributes { peer_urls: Some(member.peer_urls.clone()), is_learner: member.is_learner };
-        root.put(&format!("{at}/raftAttributes"), json::to_string(&raft));
+        root.put(&format!("{member_path}/raftAttributes"), json::to_string(&raft));
         // Go members treat a member without attributes as unstarted.
         if !member.name.is_empty() {
             let attributes = Attributes { name: member.name.clone(), client_urls: member.client_urls.clone() };
-            root.put(&format!("{at}/attributes"), json::to_string(&attributes));
+            root.put(&format!("{member_path}/attributes"), json::to_string(&attributes));
         }
     }
     for id in &cluster.removed {
@@ -157,33 +158,33 @@ fn store(cluster: &Membership) -> String {
 }
 
 fn members(snapshot: raftpb::Snapshot) -> Result<Membership, Malformed> {
-    let senseless = |why: &str| Malformed::Json { what: "a snapshot of the v2 store", why: why.to_owned() };
+    let invalid = |reason: &str| Malformed::Json { expected: "a snapshot of the v2 store", reason: reason.to_owned() };
     let raftpb::Snapshot { data, metadata } = snapshot;
     let metadata = metadata.unwrap_or_default();
     let store: Store = json::from_slice("a snapshot of the v2 store", &data.unwrap_or_default())?;
     if store.root.child("1").is_some_and(|users| users.children().next().is_some()) {
         return Err(Malformed::Unsupported("data that clients wrote through etcd's v2 interface".to_owned()));
     }
-    let id = |hex: &str| u64::from_str_radix(hex, 16).map_err(|_| senseless(&format!("invalid member id {hex:?}")));
-    let mut found =
+    let id = |hex: &str| u64::from_str_radix(hex, 16).map_err(|_| invalid(&format!("invalid member id {hex:?}")));
+    let mut decoded =
         Membership { position: Position::new(metadata.term.unwrap_or(0), metadata.index.unwrap_or(0)), ..Membership::default() };
-    let own = store.root.child("0").ok_or_else(|| senseless("no membership data"))?;
-    for (hex, node) in own.child("members").into_iter().flat_map(Node::children) {
+    let cluster_dir = store.root.child("0").ok_or_else(|| invalid("no membership data"))?;
+    for (hex, node) in cluster_dir.child("members").into_iter().flat_map(Node::children) {
         let id = id(hex)?;
-        let raft = node.child("raftAttributes").ok_or_else(|| senseless(&format!("member {hex} has no URLs")))?;
+        let raft = node.child("raftAttributes").ok_or_else(|| invalid(&format!("member {hex} has no URLs")))?;
         let RaftAttributes { peer_urls, is_learner } = json::from_slice("a member's URLs", raft.value.as_bytes())?;
         let Attributes { name, client_urls } = match node.child("attributes") {
             Some(node) if !node.value.is_empty() => json::from_slice("a member's attributes", node.value.as_bytes())?,
             _ => Attributes::default(),
         };
         let peer_urls = peer_urls.unwrap_or_default();
-        found.members.insert(id, keyspace::Member { id, name, peer_urls, client_urls, is_learner, becomes_voter: false });
+        decoded.members.insert(id, keyspace::Member { id, name, peer_urls, client_urls, is_learner, becomes_voter: false });
     }
-    for (hex, _) in own.child("removed_members").into_iter().flat_map(Node::children) {
-        found.removed.insert(id(hex)?);
+    for (hex, _) in cluster_dir.child("removed_members").into_iter().flat_map(Node::children) {
+        decoded.removed.insert(id(hex)?);
     }
-    found.cluster_version = own.child("version").map(|node| node.value.clone()).filter(|version| !version.is_empty());
-    Ok(found)
+    decoded.cluster_version = cluster_dir.child("version").map(|node| node.value.clone()).filter(|version| !version.is_empty());
+    Ok(decoded)
 }
 
 #[cfg(test)]
@@ -199,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn members_are_found() {
+    fn membership_is_read_from_snap_file() {
         let text = r#"{"Root":{"Path":"/","Value":"","Children":{"0":{"Path":"/0","Children":{
             "members":{"Path":"/0/members","Children":{"a1":{"Path":"/0/members/a1","Children":{
                 "attributes":{"Value":"{\"name\":\"m1\",\"clientURLs\":[\"http://a:1\"]}","Children":null},
@@ -207,23 +208,23 @@ mod tests {
             "removed_members":{"Children":{"b2":{"Value":"removed"}}},
             "version":{"Value":"3.5.0","Children":null}}},
             "1":{"Path":"/1","Children":{}}}},"CurrentIndex":5}"#;
-        let found = membership(file(text)).unwrap();
-        let member = &found.members[&0xa1];
-        assert_eq!((found.position, &member.name[..], member.is_learner), (Position::new(3, 9), "m1", true));
+        let decoded = membership(file(text)).unwrap();
+        let member = &decoded.members[&0xa1];
+        assert_eq!((decoded.position, &member.name[..], member.is_learner), (Position::new(3, 9), "m1", true));
         assert_eq!(
             (&member.peer_urls[..], &member.client_urls[..]),
             (&["http://a:2".to_owned()][..], &["http://a:1".to_owned()][..])
         );
-        assert_eq!((found.removed, found.cluster_version), (SmallSet::from([0xb2]), Some("3.5.0".to_owned())));
-        let written = text.replace(r#""1":{"Path":"/1","Children":{}}"#, r#""1":{"Children":{"key":{"Value":"x"}}}"#);
-        assert!(membership(file(&written)).unwrap_err().to_string().contains("v2 interface"));
-        let mut damaged = file(text).to_vec();
-        damaged[40] ^= 1;
-        assert!(membership(damaged.into()).is_err());
+        assert_eq!((decoded.removed, decoded.cluster_version), (SmallSet::from([0xb2]), Some("3.5.0".to_owned())));
+        let with_client_data = text.replace(r#""1":{"Path":"/1","Children":{}}"#, r#""1":{"Children":{"key":{"Value":"x"}}}"#);
+        assert!(membership(file(&with_client_data)).unwrap_err().to_string().contains("v2 interface"));
+        let mut corrupt = file(text).to_vec();
+        corrupt[40] ^= 1;
+        assert!(membership(corrupt.into()).is_err());
     }
 
     #[test]
-    fn what_a_go_member_is_told_names_all_members() {
+    fn membership_round_trips_through_message_and_file() {
         let member = |id, name: &str, is_learner| keyspace::Member {
             id,
             name: name.to_owned(),
@@ -250,6 +251,6 @@ mod tests {
         assert_eq!(membership(encode_file(&cluster).into()), Ok(cluster));
         assert_eq!(message::decode(NodeId(1), &message), Ok(message::ReceivedMessage::Message(envelope)));
         // Go's store relies on the `Path` fields.
-        assert!(message.windows(29).any(|found| found == br#""Path":"/0/members/ab/raftAtt"#), "{}", message.escape_ascii());
+        assert!(message.windows(29).any(|window| window == br#""Path":"/0/members/ab/raftAtt"#), "{}", message.escape_ascii());
     }
 }

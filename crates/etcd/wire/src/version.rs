@@ -85,19 +85,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn versions_are_three_numbers_and_a_tail() {
-        let spells = |text: &str| Version::parse(text).map(|version| version.to_string());
-        assert_eq!(spells("3.5.16").as_deref(), Some("3.5.16"));
-        assert_eq!(spells("3.7.0-rc.0").as_deref(), Some("3.7.0"));
-        assert_eq!(spells("3.7.0+git").as_deref(), Some("3.7.0"));
+    fn parses_three_numbers_and_ignores_suffix() {
+        let parsed = |text: &str| Version::parse(text).map(|version| version.to_string());
+        assert_eq!(parsed("3.5.16").as_deref(), Some("3.5.16"));
+        assert_eq!(parsed("3.7.0-rc.0").as_deref(), Some("3.7.0"));
+        assert_eq!(parsed("3.7.0+git").as_deref(), Some("3.7.0"));
         for text in ["", "3", "3.5", "3.5.", "3.5.16.1", "3.x.0", "v3.5.16", "3.+5.1", "not_decided", "99999999999999999999.0.0"]
         {
-            assert_eq!(spells(text), None, "{text}");
+            assert_eq!(parsed(text), None, "{text}");
         }
     }
 
     #[test]
-    fn our_own_constants_are_versions() {
+    fn version_constants_are_consistent() {
         let [server, min, max, cluster] = [SERVER, MIN_CLUSTER, MAX_CLUSTER, CLUSTER].map(|text| Version::parse(text).unwrap());
         assert_eq!(server.cluster(), cluster);
         assert!(min < cluster && cluster <= max);

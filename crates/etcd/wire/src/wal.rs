@@ -20,14 +20,14 @@ pub use writer::{FIRST_SEGMENT, WalSegmentWriter};
 
 use crate::pb::raftpb;
 use bytes::Bytes;
-use consensus::{Entry, EntryKind, NodeId, Position, Promise};
+use consensus::{Entry, EntryKind, HardState, NodeId, Position};
 use prost::Message;
 use std::io::{self, Read};
 
 /// Size of an atomic disk write (minSectorSize).
-const SECTOR: u64 = 512;
+const SECTOR_BYTES: u64 = 512;
 /// Size of a record's length prefix.
-const FRAME: u64 = 8;
+const LENGTH_BYTES: u64 = 8;
 
 /// The record types.
 mod kind {
@@ -51,7 +51,7 @@ pub enum Record {
     /// A log entry. It replaces all entries from its index on.
     Entry(Entry),
     /// The hard state: term, vote and commit index.
-    State(Promise),
+    State(HardState),
     /// A snapshot up to this position exists or is about to be written.
     Snapshot(Position),
 }
@@ -63,12 +63,12 @@ pub enum WalError {
     #[error("cannot be read: {0}")]
     Disk(#[from] io::Error),
     /// A corrupt record.
-    #[error("is corrupt at byte {offset}: {what}")]
-    Damaged {
+    #[error("is corrupt at byte {offset}: {reason}")]
+    Corrupt {
         /// The byte offset of the record.
         offset: u64,
         /// A description of the corruption.
-        what: String,
+        reason: String,
     },
 }
 
@@ -88,7 +88,7 @@ pub struct WalReader {
 }
 
 /// Parses a segment file name into (segment number, first index). Returns `None` for other files.
-pub fn segment_name(name: &str) -> Option<(u64, u64)> {
+pub fn parse_segment_name(name: &str) -> Option<(u64, u64)> {
     let (number, index) = name.strip_suffix(".wal")?.split_once('-')?;
     let hex = |text: &str| if text.len() == 16 { u64::from_str_radix(text, 16).ok() } else { None };
     Some((hex(number)?, hex(index)?))
@@ -126,17 +126,17 @@ impl<R: Read> SegmentReader<R> {
         SegmentReader { source, length, offset: 0, is_last }
     }
 
-    fn damaged(&self, what: impl Into<String>) -> WalError {
-        WalError::Damaged { offset: self.offset, what: what.into() }
+    fn corrupt(&self, reason: impl Into<String>) -> WalError {
+        WalError::Corrupt { offset: self.offset, reason: reason.into() }
     }
 
     /// Returns the next record with its padding, and its unpadded length. Returns `None` at the end of the segment.
     fn frame(&mut self) -> Result<Option<(Vec<u8>, usize)>, WalError> {
-        let left = self.length - self.offset;
-        if left < FRAME {
+        let remaining = self.length - self.offset;
+        if remaining < LENGTH_BYTES {
             return Ok(None);
         }
-        let mut length = [0; FRAME as usize];
+        let mut length = [0; LENGTH_BYTES as usize];
         self.source.read_exact(&mut length)?;
         let length = u64::from_le_bytes(length);
         if length == 0 {
@@ -144,9 +144,9 @@ impl<R: Read> SegmentReader<R> {
         }
         let record = length & !(0xff << 56);
         let padding = if length >> 63 == 1 { length >> 56 & 7 } else { 0 };
-        if record + padding > left - FRAME {
+        if record + padding > remaining - LENGTH_BYTES {
             // Go truncates such a record too (repair.go).
-            return if self.is_last { Ok(None) } else { Err(self.damaged("record extends past the end of the file")) };
+            return if self.is_last { Ok(None) } else { Err(self.corrupt("record extends past the end of the file")) };
         }
         let mut bytes = vec![0; (record + padding) as usize];
         self.source.read_exact(&mut bytes)?;
@@ -155,9 +155,9 @@ impl<R: Read> SegmentReader<R> {
 
     /// Whether `bytes` are a torn write (decoder.go: isTornEntry).
     fn is_torn(&self, mut bytes: &[u8]) -> bool {
-        let mut offset = self.offset + FRAME;
+        let mut offset = self.offset + LENGTH_BYTES;
         while self.is_last && !bytes.is_empty() {
-            let length = (SECTOR - offset % SECTOR).min(bytes.len() as u64);
+            let length = (SECTOR_BYTES - offset % SECTOR_BYTES).min(bytes.len() as u64);
             let (sector, rest) = bytes.split_at(length as usize);
             if sector.iter().all(|&byte| byte == 0) {
                 return true;
@@ -176,9 +176,9 @@ impl WalReader {
             let record = match self.decode(&bytes[..length]) {
                 Ok(record) => record,
                 Err(_) if segment.is_torn(&bytes) => return Ok(None),
-                Err(what) => return Err(segment.damaged(what)),
+                Err(reason) => return Err(segment.corrupt(reason)),
             };
-            segment.offset += FRAME + bytes.len() as u64;
+            segment.offset += LENGTH_BYTES + bytes.len() as u64;
             if record.is_some() {
                 return Ok(record);
             }
@@ -192,7 +192,7 @@ impl WalReader {
         let kind = kind.unwrap_or(0);
         if kind == kind::CHECKSUM {
             // The oldest remaining segment continues a deleted one, so its initial checksum cannot be verified.
-            if self.checksum.is_some_and(|before| before != checksum) {
+            if self.checksum.is_some_and(|previous| previous != checksum) {
                 return Err("segment checksum does not match the previous segment".to_owned());
             }
             self.checksum = Some(checksum);
@@ -202,13 +202,13 @@ impl WalReader {
         if sum != checksum {
             return Err("checksum mismatch".to_owned());
         }
-        let record = meaning(kind, data).map_err(|error| error.to_string())?;
+        let record = decode_record(kind, data).map_err(|error| error.to_string())?;
         self.checksum = Some(sum);
         Ok(Some(record))
     }
 }
 
-fn meaning(kind: i64, data: Bytes) -> Result<Record, Box<dyn std::error::Error>> {
+fn decode_record(kind: i64, data: Bytes) -> Result<Record, Box<dyn std::error::Error>> {
     Ok(match kind {
         kind::OWNER => {
             let Metadata { member, cluster } = Metadata::decode(data)?;
@@ -227,7 +227,7 @@ fn meaning(kind: i64, data: Bytes) -> Result<Record, Box<dyn std::error::Error>>
         kind::STATE => {
             let raftpb::HardState { term, vote, commit } = raftpb::HardState::decode(data)?;
             let vote = vote.filter(|&vote| vote != 0).map(NodeId);
-            Record::State(Promise { epoch: term.unwrap_or(0), current: 0, vote, committed: commit.unwrap_or(0) })
+            Record::State(HardState { epoch: term.unwrap_or(0), current: 0, vote, committed: commit.unwrap_or(0) })
         }
         kind::SNAPSHOT => {
             let SnapshotRecord { index, term } = SnapshotRecord::decode(data)?;
@@ -246,61 +246,61 @@ mod tests {
         Record::Entry(Entry { position, kind: EntryKind::Command, data: Bytes::copy_from_slice(data) })
     }
 
-    const PROMISE: Promise = Promise { epoch: 2, current: 0, vote: Some(NodeId(7)), committed: 1 };
+    const HARD_STATE: HardState = HardState { epoch: 2, current: 0, vote: Some(NodeId(7)), committed: 1 };
 
-    fn written() -> (Vec<u8>, u32) {
+    fn sample_segment() -> (Vec<u8>, u32) {
         let mut segment = WalSegmentWriter::new(Vec::new(), NodeId(7), 9).unwrap();
-        for record in [entry(2, 1, b"first"), Record::State(PROMISE), entry(2, 2, &[b'x'; 2000])] {
+        for record in [entry(2, 1, b"first"), Record::State(HARD_STATE), entry(2, 2, &[b'x'; 2000])] {
             segment.write(&record).unwrap();
         }
-        segment.written()
+        segment.into_parts()
     }
 
     fn read(segments: &[&[u8]]) -> Result<Vec<Record>, WalError> {
-        let (mut reader, mut found) = (WalReader::default(), Vec::new());
+        let (mut reader, mut records) = (WalReader::default(), Vec::new());
         for (number, bytes) in segments.iter().enumerate() {
             let mut segment = SegmentReader::new(*bytes, bytes.len() as u64, number + 1 == segments.len());
             while let Some(record) = reader.next(&mut segment)? {
-                found.push(record);
+                records.push(record);
             }
         }
-        Ok(found)
+        Ok(records)
     }
 
     #[test]
-    fn records_say_what_was_written() {
-        let (mut first, checksum) = written();
+    fn records_round_trip() {
+        let (mut first, checksum) = sample_segment();
         first.resize(first.len() + 4096, 0);
         let mut second = WalSegmentWriter::after(checksum);
         second.write(&entry(3, 3, b"")).unwrap();
-        let (second, _) = second.written();
-        let found = read(&[&first, &second]).unwrap();
+        let (second, _) = second.into_parts();
+        let records = read(&[&first, &second]).unwrap();
         let expected = [
             Record::Owner { member: NodeId(7), cluster: 9 },
             Record::Snapshot(Position::ZERO),
             entry(2, 1, b"first"),
-            Record::State(PROMISE),
+            Record::State(HARD_STATE),
             entry(2, 2, &[b'x'; 2000]),
             entry(3, 3, b""),
         ];
-        assert_eq!(found, expected);
+        assert_eq!(records, expected);
         // A segment that breaks the checksum chain belongs to a different WAL.
-        assert!(read(&[&first, &written().0]).unwrap_err().to_string().contains("does not match the previous segment"));
+        assert!(read(&[&first, &sample_segment().0]).unwrap_err().to_string().contains("does not match the previous segment"));
     }
 
     #[test]
-    fn a_record_that_was_being_written_is_told_from_damage() {
-        let (whole, _) = written();
-        let count = |bytes: &[u8]| read(&[bytes]).map(|found| found.len()).map_err(|error| error.to_string());
-        assert_eq!(count(&whole), Ok(5));
-        assert_eq!(count(&whole[..whole.len() - 100]), Ok(4), "truncated file");
-        let mut torn = whole.clone();
+    fn torn_write_is_distinguished_from_corruption() {
+        let (intact, _) = sample_segment();
+        let count = |bytes: &[u8]| read(&[bytes]).map(|records| records.len()).map_err(|error| error.to_string());
+        assert_eq!(count(&intact), Ok(5));
+        assert_eq!(count(&intact[..intact.len() - 100]), Ok(4), "truncated file");
+        let mut torn = intact.clone();
         torn[1024..1536].fill(0);
         assert_eq!(count(&torn), Ok(4), "a sector was not written");
-        let mut rotten = whole.clone();
-        rotten[1200] ^= 1;
-        assert!(count(&rotten).unwrap_err().contains("checksum mismatch"));
+        let mut corrupted = intact.clone();
+        corrupted[1200] ^= 1;
+        assert!(count(&corrupted).unwrap_err().contains("checksum mismatch"));
         // Only the last segment can be torn: all others were synced.
-        assert!(read(&[&torn, &whole]).is_err());
+        assert!(read(&[&torn, &intact]).is_err());
     }
 }

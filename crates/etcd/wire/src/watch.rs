@@ -27,11 +27,11 @@ pub fn watch_request(request: pb::WatchCreateRequest) -> CreateWatchRequest {
 pub fn watch_response(header: ResponseHeaderWithoutRevision, response: &WatchResponse) -> pb::WatchResponse {
     let mut message =
         pb::WatchResponse { header: Some(header.at(response.revision)), watch_id: response.watch_id, ..Default::default() };
-    match &response.what {
+    match &response.payload {
         WatchPayload::Created => message.created = true,
-        WatchPayload::Refused(why) => {
+        WatchPayload::Rejected(rejection) => {
             (message.created, message.canceled) = (true, true);
-            message.cancel_reason = why.reason().to_owned();
+            message.cancel_reason = rejection.reason().to_owned();
         }
         WatchPayload::Canceled => message.canceled = true,
         WatchPayload::Compacted { compact_revision } => {
@@ -55,19 +55,19 @@ fn watch_event(event: &WatchEvent, prev_kv: bool) -> mvccpb::Event {
             (mvccpb::event::EventType::Delete, kv)
         }
     };
-    let before = event.prev_kv.clone().filter(|_| prev_kv);
-    mvccpb::Event { r#type: kind.into(), kv: Some(kv.into()), prev_kv: before.map(Into::into) }
+    let previous = event.prev_kv.clone().filter(|_| prev_kv);
+    mvccpb::Event { r#type: kind.into(), kv: Some(kv.into()), prev_kv: previous.map(Into::into) }
 }
 
 /// Splits a response into fragments smaller than `limit`, each with at least one event. All but the last have `fragment` set
 /// (v3rpc's sendFragments).
 pub fn fragments(response: pb::WatchResponse, limit: usize) -> impl Iterator<Item = pb::WatchResponse> + Send + use<> {
-    let whole = response.events.len() < 2 || response.encoded_len() < limit;
+    let is_unfragmented = response.events.len() < 2 || response.encoded_len() < limit;
     let head = pb::WatchResponse { events: Vec::new(), fragment: true, ..response.clone() };
     let mut rest = Some(response);
     std::iter::from_fn(move || {
         let mut response = rest.take()?;
-        if whole {
+        if is_unfragmented {
             return Some(response);
         }
         let mut size = head.encoded_len();
@@ -79,12 +79,12 @@ pub fn fragments(response: pb::WatchResponse, limit: usize) -> impl Iterator<Ite
             }
             count += 1;
         }
-        let later = response.events.split_off(count);
+        let remaining = response.events.split_off(count);
         let fragment = pb::WatchResponse { events: response.events, ..head.clone() };
-        if later.is_empty() {
+        if remaining.is_empty() {
             return Some(pb::WatchResponse { fragment: false, ..fragment });
         }
-        rest = Some(pb::WatchResponse { events: later, ..head.clone() });
+        rest = Some(pb::WatchResponse { events: remaining, ..head.clone() });
         Some(fragment)
     })
 }
@@ -93,7 +93,7 @@ pub fn fragments(response: pb::WatchResponse, limit: usize) -> impl Iterator<Ite
 mod tests {
     use super::*;
     use bytes::Bytes;
-    use keyspace::{Revision, WatchRefusal};
+    use keyspace::{Revision, WatchRejection};
     use std::sync::Arc;
 
     fn put(revision: i64, value: &'static str) -> Arc<WatchEvent> {
@@ -108,18 +108,21 @@ mod tests {
         Arc::new(WatchEvent { revision: Revision::new(revision, 0), change: KeyChange::Put(kv.clone()), prev_kv: Some(kv) })
     }
 
-    fn response(what: WatchPayload) -> pb::WatchResponse {
+    fn response(payload: WatchPayload) -> pb::WatchResponse {
         let header = ResponseHeaderWithoutRevision { cluster_id: 1, member_id: 2, raft_term: 3 };
-        watch_response(header, &WatchResponse { watch_id: 4, revision: 5, what })
+        watch_response(header, &WatchResponse { watch_id: 4, revision: 5, payload })
     }
 
     #[test]
-    fn each_kind_of_news_sets_the_fields_that_gos_server_sets() {
+    fn response_fields_match_go() {
         let created = response(WatchPayload::Created);
         assert_eq!((created.created, created.canceled, created.watch_id), (true, false, 4));
         assert_eq!(created.header.unwrap().revision, 5);
-        let refused = response(WatchPayload::Refused(WatchRefusal::EmptyRange));
-        assert_eq!((refused.created, refused.canceled, &refused.cancel_reason[..]), (true, true, "mvcc: watcher range is empty"));
+        let rejected = response(WatchPayload::Rejected(WatchRejection::EmptyRange));
+        assert_eq!(
+            (rejected.created, rejected.canceled, &rejected.cancel_reason[..]),
+            (true, true, "mvcc: watcher range is empty")
+        );
         let compacted = response(WatchPayload::Compacted { compact_revision: 9 });
         assert_eq!((compacted.canceled, compacted.compact_revision, &compacted.cancel_reason[..]), (true, 9, ""));
         let canceled = response(WatchPayload::Canceled);
@@ -131,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn a_deletion_tells_its_key_and_revision_and_what_was_before_is_told_on_request() {
+    fn delete_event_has_key_revision_and_optional_prev_kv() {
         let change = KeyChange::Delete { key: Bytes::from_static(b"k") };
         let delete = Arc::new(WatchEvent { revision: Revision::new(7, 0), change, prev_kv: put(5, "v").prev_kv.clone() });
         let events = response(WatchPayload::Events { events: vec![delete.clone()], prev_kv: true, fragment: false }).events;
@@ -143,21 +146,21 @@ mod tests {
     }
 
     #[test]
-    fn fragments_are_smaller_than_the_limit_and_hold_everything() {
+    fn fragments_respect_limit_and_preserve_events() {
         let events: Vec<_> = (0..10).map(|revision| put(revision, "0123456789")).collect();
-        let whole = response(WatchPayload::Events { events, prev_kv: false, fragment: true });
-        let size = whole.encoded_len();
-        assert_eq!(fragments(whole.clone(), size + 1).collect::<Vec<_>>(), vec![whole.clone()]);
+        let original = response(WatchPayload::Events { events, prev_kv: false, fragment: true });
+        let size = original.encoded_len();
+        assert_eq!(fragments(original.clone(), size + 1).collect::<Vec<_>>(), vec![original.clone()]);
         for limit in [1, 40, 60, 100, size] {
-            let pieces: Vec<_> = fragments(whole.clone(), limit).collect();
-            assert!(pieces.len() > 1);
-            let (last, others) = pieces.split_last().unwrap();
-            assert!(!last.fragment && others.iter().all(|piece| piece.fragment));
-            assert!(pieces.iter().all(|piece| piece.events.len() == 1 || piece.encoded_len() < limit));
-            let events: Vec<_> = pieces.iter().flat_map(|piece| piece.events.clone()).collect();
-            assert_eq!(events, whole.events);
+            let parts: Vec<_> = fragments(original.clone(), limit).collect();
+            assert!(parts.len() > 1);
+            let (last, others) = parts.split_last().unwrap();
+            assert!(!last.fragment && others.iter().all(|part| part.fragment));
+            assert!(parts.iter().all(|part| part.events.len() == 1 || part.encoded_len() < limit));
+            let events: Vec<_> = parts.iter().flat_map(|part| part.events.clone()).collect();
+            assert_eq!(events, original.events);
             // No fragment could have fit another event.
-            for pair in pieces.windows(2) {
+            for pair in parts.windows(2) {
                 let more = pb::WatchResponse { events: [&pair[0].events[..], &pair[1].events[..1]].concat(), ..pair[0].clone() };
                 assert!(more.encoded_len() >= limit);
             }
@@ -165,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn filters_that_are_none_are_not_heeded() {
+    fn unknown_filters_are_ignored() {
         let request = watch_request(pb::WatchCreateRequest { filters: vec![7, 1], ..Default::default() });
         assert!(!request.no_put && request.no_delete);
     }

@@ -21,9 +21,9 @@ fn password() -> impl Strategy<Value = Option<PasswordHash>> {
     prop_oneof![1 => Just(None), 5 => name().prop_map(|hash| Some(PasswordHash(hash)))]
 }
 
-fn asked() -> impl Strategy<Value = AuthRequest> {
+fn auth_request() -> impl Strategy<Value = AuthRequest> {
     let permission = (any::<i32>(), name(), name()).prop_map(|(kind, key, range_end)| Permission {
-        kind: PermissionKind::of(kind),
+        kind: PermissionKind::from_number(kind),
         key,
         range_end,
     });
@@ -52,7 +52,7 @@ fn asked() -> impl Strategy<Value = AuthRequest> {
 
 fn command() -> impl Strategy<Value = Command> {
     prop_oneof![
-        4 => asked().prop_map(Command::Auth),
+        4 => auth_request().prop_map(Command::Auth),
         1 => name().prop_map(|key| Command::Put(PutRequest { key, ..PutRequest::default() })),
         1 => name().prop_map(|key| Command::DeleteRange(DeleteRangeRequest { key, ..DeleteRangeRequest::default() })),
         1 => Just(Command::Txn(TxnRequest::default())),
@@ -61,9 +61,9 @@ fn command() -> impl Strategy<Value = Command> {
 
 proptest! {
     #[test]
-    fn every_request_comes_back_with_who_made_it(id in 1..u64::MAX, user in name(), revision in any::<u64>(), command in command()) {
-        let by_somebody = !user.is_empty() || revision != 0;
-        let command = if by_somebody { Command::By(Caller { user, revision }, Box::new(command)) } else { command };
+    fn requests_round_trip_with_caller(id in 1..u64::MAX, user in name(), revision in any::<u64>(), command in command()) {
+        let has_caller = !user.is_empty() || revision != 0;
+        let command = if has_caller { Command::AsUser(Caller { user, revision }, Box::new(command)) } else { command };
         let decoded = codec::decode_data(EntryKind::Command, &codec::encode(id, &command));
         prop_assert_eq!(decoded, Ok(DecodedEntry { id: Some(id), command: Some(command) }));
     }
@@ -71,12 +71,12 @@ proptest! {
 
 fn decoded(request: &InternalRaftRequest) -> Result<Option<Command>, String> {
     let decoded = codec::decode_data(EntryKind::Command, &request.encode_to_vec().into());
-    decoded.map(|decoded| decoded.command).map_err(|why| why.to_string())
+    decoded.map(|decoded| decoded.command).map_err(|error| error.to_string())
 }
 
 /// Covers the entry that Go etcd writes for `etcdctl user add alice:secret --user root:…`, and the 3.4 form.
 #[test]
-fn a_password_is_a_hash() {
+fn logged_password_must_be_hashed() {
     let add = |password: &'static str, hashed_password: &'static str| {
         let (name, options) = ("alice".into(), Some(UserAddOptions { no_password: false }));
         let add = pb::LoggedUserAdd { name, password: password.into(), options, hashed_password: hashed_password.into() };
@@ -85,7 +85,7 @@ fn a_password_is_a_hash() {
     };
     let command = |password| {
         let add = AuthRequest::UserAdd { name: "alice".into(), password, no_password: false };
-        Ok(Some(Command::By(Caller { user: "root".into(), revision: 3 }, Box::new(Command::Auth(add)))))
+        Ok(Some(Command::AsUser(Caller { user: "root".into(), revision: 3 }, Box::new(Command::Auth(add)))))
     };
     assert_eq!(decoded(&add("", "JDJhJDEw")), command(Some(PasswordHash("$2a$10".into()))));
     assert_eq!(decoded(&add("", "no base64")), command(None), "invalid base64 decodes to no hash, which all members reject");

@@ -14,24 +14,24 @@ const MESSAGES: &[u8] = include_bytes!("captured/message-3.5.16.bin");
 const APPENDS: &[u8] = include_bytes!("captured/msgapp-3.5.16.bin");
 
 const GO: NodeId = NodeId(0x4395_d6f3_4d49_bbbf);
-const US: NodeId = NodeId(0x2dac_a86d_5cb2_bc1a);
+const LOCAL: NodeId = NodeId(0x2dac_a86d_5cb2_bc1a);
 
 fn messages() -> Vec<ReceivedMessage> {
     let mut decoder = frame::MessageStreamDecoder::new(GO);
-    let mut arrived = MESSAGES;
-    std::iter::from_fn(|| decoder.decode(&mut arrived).expect("decode captured message")).collect()
+    let mut input = MESSAGES;
+    std::iter::from_fn(|| decoder.decode(&mut input).expect("decode captured message")).collect()
 }
 
 fn appends() -> Vec<ReceivedMessage> {
-    let mut decoder = msgapp::Decoder::new(US, GO);
-    let mut arrived = APPENDS;
-    std::iter::from_fn(|| decoder.decode(&mut arrived).expect("decode captured append")).collect()
+    let mut decoder = msgapp::Decoder::new(LOCAL, GO);
+    let mut input = APPENDS;
+    std::iter::from_fn(|| decoder.decode(&mut input).expect("decode captured append")).collect()
 }
 
 fn bodies(received: Vec<ReceivedMessage>) -> Vec<(u64, Body)> {
     let bodies = received.into_iter().filter_map(|received| match received {
         ReceivedMessage::Message(Envelope { from, to, message }) => {
-            assert_eq!((from, to), (GO, US));
+            assert_eq!((from, to), (GO, LOCAL));
             Some((message.term, message.body))
         }
         ReceivedMessage::LinkHeartbeat => None,
@@ -49,17 +49,17 @@ fn entries() -> Vec<Entry> {
 }
 
 #[test]
-fn a_leader_and_then_a_follower() {
+fn decodes_leader_and_follower_messages() {
     let last = Position::new(1, 2);
     let heartbeat = |commit, context| Body::Heartbeat { commit, context: Bytes::from_static(context) };
     let ack = |context| Body::HeartbeatAck { context: Bytes::from_static(context) };
-    let said = bodies(messages());
-    let attributes = match &said[8] {
+    let captured = bodies(messages());
+    let attributes = match &captured[8] {
         (0, Body::Propose { proposals }) => proposals[0].clone(),
         other => panic!("not a proposal: {other:?}"),
     };
     assert_eq!(
-        said,
+        captured,
         [
             (2, Body::RequestPreVote { last }),
             (2, Body::RequestVote { last, transfer: false }),
@@ -76,11 +76,11 @@ fn a_leader_and_then_a_follower() {
         ]
     );
     let (kind, data) = attributes;
-    assert_eq!(codec::decode_data(kind, &data).unwrap().command, Some(its_attributes()));
+    assert_eq!(codec::decode_data(kind, &data).unwrap().command, Some(go_member_attributes()));
 }
 
 #[test]
-fn appends_follow_each_other_without_a_gap() {
+fn appends_are_contiguous() {
     let (mut index, mut commits) = (2, Vec::new());
     for (term, body) in bodies(appends()) {
         let Body::Append { previous, entries, commit } = body else { panic!("not an append: {body:?}") };
@@ -93,9 +93,9 @@ fn appends_follow_each_other_without_a_gap() {
 }
 
 #[test]
-fn entries_say_what_clients_did() {
-    let said: Vec<DecodedEntry> = entries().iter().map(|entry| codec::decode(entry).unwrap()).collect();
-    let commands: Vec<Option<Command>> = said.iter().map(|decoded| decoded.command.clone()).collect();
+fn entries_decode_to_client_requests() {
+    let captured: Vec<DecodedEntry> = entries().iter().map(|entry| codec::decode(entry).unwrap()).collect();
+    let commands: Vec<Option<Command>> = captured.iter().map(|decoded| decoded.command.clone()).collect();
     let put = |key, value| PutRequest { key: Bytes::from_static(key), value: Bytes::from_static(value), ..PutRequest::default() };
     let lease = match &commands[6] {
         Some(Command::LeaseGrant(LeaseGrantRequest { id, .. })) => *id,
@@ -105,7 +105,7 @@ fn entries_say_what_clients_did() {
         compare: vec![Compare {
             key: Bytes::from_static(b"a"),
             range_end: Bytes::new(),
-            relation: CompareOperator::Greater,
+            operator: CompareOperator::Greater,
             operand: CompareFieldAndValue::Mod(0),
         }],
         success: vec![
@@ -118,7 +118,7 @@ fn entries_say_what_clients_did() {
         commands,
         [
             None,
-            Some(its_attributes()),
+            Some(go_member_attributes()),
             Some(Command::ClusterVersion("3.0.0".into())),
             Some(Command::Put(put(b"a", b"1"))),
             Some(Command::Txn(txn)),
@@ -126,14 +126,14 @@ fn entries_say_what_clients_did() {
             Some(Command::LeaseGrant(LeaseGrantRequest { id: lease, ttl: 60 })),
         ]
     );
-    assert_eq!(said[0].id, None);
+    assert_eq!(captured[0].id, None);
     // Ids start with the low bits of the member id and increase.
-    let ids: Vec<u64> = said[1..].iter().map(|decoded| decoded.id.unwrap()).collect();
+    let ids: Vec<u64> = captured[1..].iter().map(|decoded| decoded.id.unwrap()).collect();
     assert!(ids.is_sorted() && ids.iter().all(|id| id >> 48 == GO.0 & 0xffff), "{ids:x?}");
 }
 
 #[test]
-fn we_would_have_said_the_same() {
+fn reencoding_matches_capture() {
     let mut out = BytesMut::new();
     for received in messages() {
         match received {
@@ -164,6 +164,6 @@ fn we_would_have_said_the_same() {
     }
 }
 
-fn its_attributes() -> Command {
+fn go_member_attributes() -> Command {
     Command::MemberAttributes { id: GO.0, name: "m1".into(), client_urls: vec!["http://127.0.0.1:29379".into()] }
 }

@@ -4,8 +4,8 @@ use bytes::Bytes;
 use etcd_wire::kv::{self, ResponseHeaderWithoutRevision};
 use etcd_wire::pb::etcdserverpb::{self as pb, compare, response_op};
 use keyspace::{
-    Compare, CompareFieldAndValue, CompareOperator, DeleteRangeAnswer, KeyValue, OpAnswer, PutAnswer, RangeAnswer, RangeRequest,
-    SortOrder, SortTarget, TxnAnswer,
+    Compare, CompareFieldAndValue, CompareOperator, DeleteRangeResult, KeyValue, OpResult, PutResult, RangeRequest, RangeResult,
+    SortOrder, SortTarget, TxnResult,
 };
 
 const HEADER: ResponseHeaderWithoutRevision = ResponseHeaderWithoutRevision { cluster_id: 1, member_id: 2, raft_term: 3 };
@@ -22,28 +22,28 @@ fn kv(key: &'static [u8]) -> KeyValue {
 }
 
 #[test]
-fn every_answer_has_its_header() {
+fn every_response_has_header() {
     let full = |revision| Some(pb::ResponseHeader { cluster_id: 1, member_id: 2, revision, raft_term: 3 });
-    let range = kv::range_response(HEADER, RangeAnswer { revision: 7, kvs: vec![kv(b"a")], more: true, count: 5 });
+    let range = kv::range_response(HEADER, RangeResult { revision: 7, kvs: vec![kv(b"a")], more: true, count: 5 });
     assert_eq!((range.header, range.more, range.count), (full(7), true, 5));
     assert_eq!(range.kvs[0].key, "a");
     assert_eq!((range.kvs[0].create_revision, range.kvs[0].mod_revision, range.kvs[0].version, range.kvs[0].lease), (2, 4, 3, 9));
 
-    let put = kv::put_response(HEADER, PutAnswer { revision: 8, prev_kv: Some(kv(b"a")) });
+    let put = kv::put_response(HEADER, PutResult { revision: 8, prev_kv: Some(kv(b"a")) });
     assert_eq!(put.header, full(8));
     assert_eq!(put.prev_kv.unwrap().value, "v");
 
-    let delete = kv::delete_range_response(HEADER, DeleteRangeAnswer { revision: 9, deleted: 1, prev_kvs: vec![kv(b"a")] });
+    let delete = kv::delete_range_response(HEADER, DeleteRangeResult { revision: 9, deleted: 1, prev_kvs: vec![kv(b"a")] });
     assert_eq!((delete.header, delete.deleted, delete.prev_kvs.len()), (full(9), 1, 1));
 
     assert_eq!(kv::compaction_response(HEADER, 9).header, full(9));
 }
 
 #[test]
-fn within_a_transaction_headers_say_the_revision_alone() {
-    let nested = TxnAnswer { revision: 0, succeeded: true, responses: vec![OpAnswer::Empty] };
-    let responses = vec![OpAnswer::Put(PutAnswer { revision: 8, prev_kv: None }), OpAnswer::Txn(nested)];
-    let txn = kv::txn_response(HEADER, TxnAnswer { revision: 8, succeeded: true, responses });
+fn nested_headers_carry_only_revision() {
+    let nested = TxnResult { revision: 0, succeeded: true, responses: vec![OpResult::Empty] };
+    let responses = vec![OpResult::Put(PutResult { revision: 8, prev_kv: None }), OpResult::Txn(nested)];
+    let txn = kv::txn_response(HEADER, TxnResult { revision: 8, succeeded: true, responses });
     assert_eq!(txn.header, Some(pb::ResponseHeader { cluster_id: 1, member_id: 2, revision: 8, raft_term: 3 }));
     match &txn.responses[0].response {
         Some(response_op::Response::ResponsePut(put)) => {
@@ -61,10 +61,10 @@ fn within_a_transaction_headers_say_the_revision_alone() {
 }
 
 #[test]
-fn the_target_decides_what_is_compared() {
+fn compare_target_selects_operand() {
     let read = |target, union| {
         let compare = pb::Compare { result: 2, target, target_union: union, ..pb::Compare::default() };
-        let Compare { relation, operand, .. } = compare.into();
+        let Compare { operator: relation, operand, .. } = compare.into();
         assert_eq!(relation, CompareOperator::Less);
         operand
     };
@@ -73,12 +73,12 @@ fn the_target_decides_what_is_compared() {
     assert_eq!(read(3, None), CompareFieldAndValue::Value(Bytes::new()));
     assert_eq!(read(4, None), CompareFieldAndValue::Lease(0));
     assert_eq!(read(5, None), CompareFieldAndValue::Undefined(5));
-    let odd = pb::Compare { result: -1, ..pb::Compare::default() };
-    assert_eq!(Compare::from(odd).relation, CompareOperator::Undefined(-1));
+    let undefined = pb::Compare { result: -1, ..pb::Compare::default() };
+    assert_eq!(Compare::from(undefined).operator, CompareOperator::Undefined(-1));
 }
 
 #[test]
-fn by_an_order_that_is_none_nothing_is_sorted() {
+fn undefined_sort_order_disables_sorting() {
     let read = |sort_order, sort_target| {
         let request = RangeRequest::from(pb::RangeRequest { sort_order, sort_target, ..pb::RangeRequest::default() });
         (request.sort_order, request.sort_target)

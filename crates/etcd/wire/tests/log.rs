@@ -77,7 +77,7 @@ fn compare() -> impl Strategy<Value = Compare> {
     (bytes(), bytes(), relation, operand).prop_map(|(key, range_end, relation, operand)| Compare {
         key,
         range_end,
-        relation,
+        operator: relation,
         operand,
     })
 }
@@ -148,26 +148,26 @@ fn request(request: InternalRaftRequest) -> Result<Option<Command>, Malformed> {
 
 proptest! {
     #[test]
-    fn every_command_comes_back(id in 1..u64::MAX, command in command()) {
+    fn every_command_round_trips(id in 1..u64::MAX, command in command()) {
         let data = codec::encode(id, &command);
         let entry = Entry { position: Position::new(1, 1), kind: codec::kind(&command), data };
         prop_assert_eq!(codec::decode(&entry), Ok(DecodedEntry { id: Some(id), command: Some(command) }));
     }
 
     #[test]
-    fn garbage_is_refused_and_never_worse(garbage in vec(any::<u8>(), 0..200)) {
+    fn garbage_does_not_panic(garbage in vec(any::<u8>(), 0..200)) {
         let garbage = Bytes::from(garbage);
         let _ = codec::decode_data(EntryKind::Command, &garbage);
         let _ = codec::decode_data(EntryKind::Configuration, &garbage);
     }
 
     #[test]
-    fn damaged_entries_are_refused_and_never_worse(
+    fn corrupt_entries_do_not_panic(
         command in command(),
-        damage in vec((any::<prop::sample::Index>(), any::<u8>()), 1..4),
+        mutations in vec((any::<prop::sample::Index>(), any::<u8>()), 1..4),
     ) {
         let mut data = codec::encode(7, &command).to_vec();
-        for (at, byte) in damage {
+        for (at, byte) in mutations {
             let at = at.index(data.len());
             data[at] = byte;
         }
@@ -176,12 +176,12 @@ proptest! {
 }
 
 #[test]
-fn an_empty_entry_says_nothing() {
+fn empty_entry_is_noop() {
     assert_eq!(decode(Vec::new()), Ok(DecodedEntry { id: None, command: None }));
 }
 
 #[test]
-fn the_id_stands_in_the_request_or_in_its_header() {
+fn id_comes_from_request_or_header() {
     let with = |id, header| {
         let put = Some(pb::PutRequest::default());
         decode(InternalRaftRequest { id, header, put, ..InternalRaftRequest::default() }.encode_to_vec()).unwrap().id
@@ -193,7 +193,7 @@ fn the_id_stands_in_the_request_or_in_its_header() {
 }
 
 #[test]
-fn what_36_writes_about_members_means_the_same() {
+fn decodes_etcd_36_cluster_entries() {
     let attributes = membershippb::Attributes { name: "m1".into(), client_urls: vec!["http://a:2".into()] };
     let set = membershippb::ClusterMemberAttrSetRequest { member_id: 7, member_attributes: Some(attributes) };
     assert_eq!(
@@ -208,15 +208,15 @@ fn what_36_writes_about_members_means_the_same() {
 }
 
 #[test]
-fn what_is_not_known_is_refused() {
+fn unknown_request_is_rejected() {
     assert_eq!(request(InternalRaftRequest { id: 7, ..InternalRaftRequest::default() }), Err(Malformed::UnknownRequest));
-    let asks = Some(pb::DowngradeVersionTestRequest::default());
-    let test = InternalRaftRequest { downgrade_version_test: asks, ..InternalRaftRequest::default() };
+    let version_test = Some(pb::DowngradeVersionTestRequest::default());
+    let test = InternalRaftRequest { downgrade_version_test: version_test, ..InternalRaftRequest::default() };
     assert_eq!(request(test), Ok(None), "a downgrade version test is a no-op");
 }
 
 #[test]
-fn no_v2_method_parses_as_a_message() {
+fn v2_request_never_parses_as_internal_request() {
     // Field 2 distinguishes the two: it is the method in a v2 request and a message in an InternalRaftRequest.
     for method in ["PUT", "POST", "DELETE", "QGET", "SYNC"] {
         let v2 = pb::Request { id: Some(7), method: Some(method.into()), path: Some("/1/x".into()), ..pb::Request::default() };
@@ -236,7 +236,7 @@ fn keys_and_values_of_an_entry_are_not_copied() {
 }
 
 #[test]
-fn nesting_without_end_is_refused() {
+fn excessive_nesting_is_rejected() {
     let mut txn = pb::TxnRequest::default();
     for _ in 0..600 {
         let request = Some(pb::request_op::Request::RequestTxn(txn));
@@ -246,7 +246,7 @@ fn nesting_without_end_is_refused() {
 }
 
 #[test]
-fn a_transaction_comes_back_from_any_depth_that_clients_may_send() {
+fn deeply_nested_txn_round_trips() {
     let put = || Op::Put(PutRequest { key: "k".into(), ..PutRequest::default() });
     for levels in [40, 48, 49, 50, 128, 511] {
         let mut txn = TxnRequest { success: [put()].into(), failure: [put(), Op::Empty].into(), ..TxnRequest::default() };
@@ -261,7 +261,7 @@ fn a_transaction_comes_back_from_any_depth_that_clients_may_send() {
 }
 
 #[test]
-fn a_transaction_without_a_bottom_is_refused() {
+fn extreme_nesting_does_not_overflow_stack() {
     let mut txn = Vec::new();
     for _ in 0..100_000 {
         for tag in [4, 2] {

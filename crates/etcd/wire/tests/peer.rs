@@ -52,14 +52,14 @@ fn append() -> impl Strategy<Value = (u64, Body)> {
 }
 
 fn snapshot() -> impl Strategy<Value = Snapshot> {
-    let ids = |least| btree_set(any::<u64>().prop_map(NodeId), least..5);
+    let ids = |min| btree_set(any::<u64>().prop_map(NodeId), min..5);
     (1..u64::MAX, 0..9u64, ids(1), ids(0)).prop_map(|(index, epoch, voters, learners)| Snapshot {
         position: Position { epoch, index },
         configuration: Configuration { voters, learners, hierarchy: None },
     })
 }
 
-fn other() -> impl Strategy<Value = Body> {
+fn non_append() -> impl Strategy<Value = Body> {
     prop_oneof![
         position().prop_map(|last| Body::RequestPreVote { last }),
         any::<bool>().prop_map(|granted| Body::PreVote { granted }),
@@ -79,7 +79,7 @@ fn other() -> impl Strategy<Value = Body> {
 }
 
 fn any_message() -> impl Strategy<Value = Envelope> {
-    prop_oneof![append(), (any::<u64>(), other())].prop_map(|(term, body)| {
+    prop_oneof![append(), (any::<u64>(), non_append())].prop_map(|(term, body)| {
         // Forwarded requests carry term 0.
         let term = if matches!(body, Body::Propose { .. } | Body::ReadIndex { .. }) { 0 } else { term };
         from_remote(term, body)
@@ -88,7 +88,7 @@ fn any_message() -> impl Strategy<Value = Envelope> {
 
 proptest! {
     #[test]
-    fn every_message_comes_back(envelope in any_message()) {
+    fn every_message_round_trips(envelope in any_message()) {
         let mut out = BytesMut::new();
         message::encode(&envelope, &mut out);
         prop_assert_eq!(out.len(), message::encoded_len(&envelope));
@@ -97,7 +97,7 @@ proptest! {
 
     /// The output equals that of a generated encoder with every field explicitly set.
     #[test]
-    fn zeros_are_written_as_35_writes_them(envelope in any_message()) {
+    fn zero_fields_are_written_like_etcd_35(envelope in any_message()) {
         let mut out = BytesMut::new();
         message::encode(&envelope, &mut out);
         let full = every_field(pb::Message::decode(&out[..]).unwrap());
@@ -106,7 +106,7 @@ proptest! {
 
     /// 3.7 omits unset fields. 3.6 omits the empty snapshot but always writes `vote`.
     #[test]
-    fn the_forms_of_36_and_37_are_taken(envelope in any_message()) {
+    fn decodes_etcd_36_and_37_encodings(envelope in any_message()) {
         let mut out = BytesMut::new();
         message::encode(&envelope, &mut out);
         let mut form = pb::Message::decode(&out[..]).unwrap();
@@ -120,10 +120,10 @@ proptest! {
     }
 
     #[test]
-    fn streams_may_arrive_in_any_pieces(
+    fn streams_decode_at_any_chunk_size(
         envelopes in vec(any_message(), 0..8),
         appends in vec(append(), 0..8),
-        piece in 1..50usize,
+        chunk in 1..50usize,
     ) {
         let mut out = BytesMut::new();
         let mut expected = Vec::new();
@@ -134,11 +134,11 @@ proptest! {
         }
         let mut decoder = frame::MessageStreamDecoder::new(REMOTE);
         let mut received = Vec::new();
-        for mut piece in out.chunks(piece) {
-            while let Some(message) = decoder.decode(&mut piece).unwrap() {
+        for mut chunk in out.chunks(chunk) {
+            while let Some(message) = decoder.decode(&mut chunk).unwrap() {
                 received.push(message);
             }
-            prop_assert!(piece.is_empty());
+            prop_assert!(chunk.is_empty());
         }
         prop_assert_eq!(received, expected);
 
@@ -153,20 +153,20 @@ proptest! {
         }
         let mut decoder = msgapp::Decoder::new(LOCAL, REMOTE);
         let mut received = Vec::new();
-        for mut piece in out.chunks(piece) {
-            while let Some(message) = decoder.decode(&mut piece).unwrap() {
+        for mut chunk in out.chunks(chunk) {
+            while let Some(message) = decoder.decode(&mut chunk).unwrap() {
                 received.push(message);
             }
-            prop_assert!(piece.is_empty());
+            prop_assert!(chunk.is_empty());
         }
         prop_assert_eq!(received, expected);
     }
 
     /// A leader's stream: one full append, then mostly compact ones, with occasional rewinds and term changes.
     #[test]
-    fn a_leaders_stream_is_read_as_it_was_meant(
+    fn append_stream_round_trips(
         steps in vec((0..4usize, 0..8u8, prop_oneof![1..20usize, 4000..4200usize]), 1..30),
-        piece in prop_oneof![1..20usize, 1..20_000usize],
+        chunk in prop_oneof![1..20usize, 1..20_000usize],
     ) {
         let (mut term, mut last) = (3, Position::new(2, 10));
         let mut encoder = msgapp::Encoder::new();
@@ -186,35 +186,35 @@ proptest! {
             let mut out = GatherBuffer::default();
             encoder.encode(&envelope, &mut out);
             let mut received = Vec::new();
-            for mut piece in out.into_pieces().concat().chunks(piece) {
-                received.extend(decoder.decode(&mut piece).unwrap());
-                prop_assert!(piece.is_empty());
+            for mut chunk in out.into_chunks().concat().chunks(chunk) {
+                received.extend(decoder.decode(&mut chunk).unwrap());
+                prop_assert!(chunk.is_empty());
             }
             prop_assert_eq!(received, [ReceivedMessage::Message(envelope)]);
         }
     }
 
     #[test]
-    fn garbage_is_refused_and_never_worse(garbage in vec(any::<u8>(), 0..200)) {
+    fn garbage_does_not_panic(garbage in vec(any::<u8>(), 0..200)) {
         let _ = message::decode(REMOTE, &garbage);
         let mut decoder = frame::MessageStreamDecoder::new(REMOTE);
         let _ = decoder.decode(&mut &[&(garbage.len() as u64).to_be_bytes(), &garbage[..]].concat()[..]);
         for first in 0..4 {
             let mut decoder = msgapp::Decoder::new(LOCAL, REMOTE);
-            let mut arrived = &[&[first], &garbage[..]].concat()[..];
-            while let Ok(Some(_)) = decoder.decode(&mut arrived) {}
+            let mut input = &[&[first], &garbage[..]].concat()[..];
+            while let Ok(Some(_)) = decoder.decode(&mut input) {}
         }
     }
 
     /// A valid message with a few mutated bytes reaches more of the decoder than random input.
     #[test]
-    fn damaged_messages_are_refused_and_never_worse(
+    fn corrupt_messages_do_not_panic(
         envelope in any_message(),
-        damage in vec((any::<prop::sample::Index>(), any::<u8>()), 1..4),
+        mutations in vec((any::<prop::sample::Index>(), any::<u8>()), 1..4),
     ) {
         let mut out = BytesMut::new();
         message::encode(&envelope, &mut out);
-        for (at, byte) in damage {
+        for (at, byte) in mutations {
             let at = at.index(out.len());
             out[at] = byte;
         }
@@ -282,26 +282,26 @@ fn without_zeros(message: pb::Message) -> pb::Message {
 }
 
 #[test]
-fn link_heartbeats_are_known_by_their_fields() {
-    let mut ours = BytesMut::new();
-    frame::encode_link_heartbeat(&mut ours);
-    let of_35 = [
+fn link_heartbeats_of_all_versions_are_recognized() {
+    let mut encoded = BytesMut::new();
+    frame::encode_link_heartbeat(&mut encoded);
+    let etcd_35 = [
         0, 0, 0, 0, 0, 0, 0, 30, //
         0x08, 0x08, 0x10, 0x00, 0x18, 0x00, 0x20, 0x00, 0x28, 0x00, 0x30, 0x00, 0x40, 0x00, //
         0x4a, 0x0a, 0x12, 0x08, 0x0a, 0x02, 0x28, 0x00, 0x10, 0x00, 0x18, 0x00, 0x50, 0x00, 0x58, 0x00,
     ];
-    assert_eq!(ours[..], of_35);
+    assert_eq!(encoded[..], etcd_35);
 
-    let of_36 =
+    let etcd_36 =
         [0x08, 0x08, 0x10, 0x00, 0x18, 0x00, 0x20, 0x00, 0x28, 0x00, 0x30, 0x00, 0x40, 0x00, 0x50, 0x00, 0x58, 0x00, 0x68, 0x00];
-    let of_37 = [0x08, 0x08];
-    for form in [&of_35[8..], &of_36, &of_37] {
+    let etcd_37 = [0x08, 0x08];
+    for form in [&etcd_35[8..], &etcd_36, &etcd_37] {
         assert_eq!(message::decode(REMOTE, form), Ok(ReceivedMessage::LinkHeartbeat));
     }
 }
 
 #[test]
-fn a_transfer_names_the_transferee_where_others_name_the_sender() {
+fn transfer_encodes_transferee_in_from() {
     let envelope = from_remote(5, Body::TransferLeadership { to: NodeId(9) });
     let mut out = BytesMut::new();
     message::encode(&envelope, &mut out);
@@ -310,7 +310,7 @@ fn a_transfer_names_the_transferee_where_others_name_the_sender() {
 }
 
 #[test]
-fn proposals_and_reads_go_beside_the_terms() {
+fn proposals_and_reads_carry_term_zero() {
     for body in [
         Body::Propose { proposals: vec![(EntryKind::Command, Bytes::from_static(b"x"))] },
         Body::ReadIndex { context: Bytes::from_static(b"12345678") },
@@ -348,29 +348,32 @@ fn entry(kind: u32, term: u64, index: u64) -> pb::Entry {
 }
 
 #[test]
-fn refusals_name_what_was_wrong() {
-    let say = |message: pb::Message| message::decode(REMOTE, &message.encode_to_vec()).unwrap_err().to_string();
-    assert_eq!(say(app(vec![entry(0, 4, 9)])), "entry (4, 9) cannot follow entry (4, 7)");
-    assert_eq!(say(app(vec![entry(0, 3, 8)])), "entry (3, 8) cannot follow entry (4, 7)");
-    assert_eq!(say(app(vec![entry(0, 6, 8)])), "entry (6, 8) has a higher term than its message (term 5)");
-    assert_eq!(say(app(vec![entry(2, 4, 8)])), "entry (4, 8) has unsupported type 2: expected 0 (normal) or 1 (ConfChange)");
+fn errors_describe_malformed_message() {
+    let decode_error = |message: pb::Message| message::decode(REMOTE, &message.encode_to_vec()).unwrap_err().to_string();
+    assert_eq!(decode_error(app(vec![entry(0, 4, 9)])), "entry (4, 9) cannot follow entry (4, 7)");
+    assert_eq!(decode_error(app(vec![entry(0, 3, 8)])), "entry (3, 8) cannot follow entry (4, 7)");
+    assert_eq!(decode_error(app(vec![entry(0, 6, 8)])), "entry (6, 8) has a higher term than its message (term 5)");
+    assert_eq!(
+        decode_error(app(vec![entry(2, 4, 8)])),
+        "entry (4, 8) has unsupported type 2: expected 0 (normal) or 1 (ConfChange)"
+    );
     let last = pb::Message { index: Some(u64::MAX), ..app(vec![entry(0, 4, 0)]) };
-    assert_eq!(say(last), "entry (4, 0) cannot follow entry (4, 18446744073709551615)");
+    assert_eq!(decode_error(last), "entry (4, 0) cannot follow entry (4, 18446744073709551615)");
 
     let of = |kind| pb::Message { r#type: Some(kind), from: Some(2), ..pb::Message::default() };
-    assert_eq!(say(of(2)), "message of type 2 without entries");
-    assert_eq!(say(of(7)), "message of type 7 without a snapshot's index and members");
-    assert_eq!(say(of(15)), "message of type 15 without exactly one entry for the read context");
+    assert_eq!(decode_error(of(2)), "message of type 2 without entries");
+    assert_eq!(decode_error(of(7)), "message of type 7 without a snapshot's index and members");
+    assert_eq!(decode_error(of(15)), "message of type 15 without exactly one entry for the read context");
     let state = pb::ConfState { voters: vec![1], voters_outgoing: vec![2], ..pb::ConfState::default() };
     let metadata = pb::SnapshotMetadata { conf_state: Some(state), index: Some(1), term: Some(1) };
     let joint = pb::Message { snapshot: Some(pb::Snapshot { data: None, metadata: Some(metadata) }), ..of(7) };
-    assert_eq!(say(joint), "unsupported joint configuration in a snapshot");
+    assert_eq!(decode_error(joint), "unsupported joint configuration in a snapshot");
 }
 
 #[test]
-fn lengths_are_not_believed() {
+fn declared_lengths_are_bounded() {
     let mut decoder = frame::MessageStreamDecoder::new(REMOTE);
-    assert_eq!(decoder.decode(&mut &frame::LIMIT.to_be_bytes()[..]), Ok(None));
+    assert_eq!(decoder.decode(&mut &frame::MESSAGE_BYTES_MAX.to_be_bytes()[..]), Ok(None));
 
     let error = frame::MessageStreamDecoder::new(REMOTE).decode(&mut &u64::MAX.to_be_bytes()[..]).unwrap_err();
     assert_eq!(error.to_string(), "message is too large: 18446744073709551615 bytes, the limit is 536870912");
@@ -385,7 +388,7 @@ fn lengths_are_not_believed() {
 }
 
 #[test]
-fn an_append_says_only_what_is_new() {
+fn consecutive_appends_use_compact_frames() {
     let mut encoder = msgapp::Encoder::new();
     let mut send = |term, previous: (u64, u64), entries: &[(u64, u64)]| {
         let entry = |&(epoch, index)| Entry { position: Position { epoch, index }, kind: EntryKind::Command, data: Bytes::new() };
@@ -395,17 +398,17 @@ fn an_append_says_only_what_is_new() {
         encoder.encode(&from_remote(term, body), &mut out);
         out[0]
     };
-    let (full, short) = (2, 1);
+    let (full, compact) = (2, 1);
     assert_eq!(send(3, (2, 10), &[(2, 11)]), full, "first append on the connection");
     assert_eq!(send(3, (2, 11), &[(3, 12)]), full, "the previous entry has an older term");
-    assert_eq!(send(3, (3, 12), &[(3, 13), (3, 14)]), short);
-    assert_eq!(send(3, (3, 14), &[]), short, "commit index only");
-    assert_eq!(send(3, (3, 14), &[(3, 15)]), short);
+    assert_eq!(send(3, (3, 12), &[(3, 13), (3, 14)]), compact);
+    assert_eq!(send(3, (3, 14), &[]), compact, "commit index only");
+    assert_eq!(send(3, (3, 14), &[(3, 15)]), compact);
     assert_eq!(send(3, (3, 12), &[(3, 13)]), full, "rewind");
     assert_eq!(send(4, (3, 13), &[]), full, "new term");
     // The stream position is now (4, 13), which matches no append's previous entry.
     assert_eq!(send(4, (3, 13), &[(4, 14)]), full);
-    assert_eq!(send(4, (4, 14), &[(4, 15)]), short);
+    assert_eq!(send(4, (4, 14), &[(4, 15)]), compact);
 }
 
 #[test]
@@ -425,20 +428,20 @@ fn only_appends_go_over_msgapp() {
 }
 
 #[test]
-fn a_snapshots_bytes_follow_its_message() {
+fn snapshot_data_follows_its_message() {
     let snapshot = Snapshot { position: Position::new(2, 9), configuration: Configuration::of([LOCAL, REMOTE]) };
     let envelope = from_remote(3, Body::InstallSnapshot { snapshot });
     let mut body = BytesMut::new();
     frame::encode(&envelope, &mut body);
     body.extend_from_slice(b"the snapshot");
     let mut decoder = frame::MessageStreamDecoder::new(REMOTE);
-    let mut arrived = &body[..];
-    assert_eq!(decoder.decode(&mut arrived), Ok(Some(ReceivedMessage::Message(envelope))));
-    assert_eq!(arrived, b"the snapshot");
+    let mut input = &body[..];
+    assert_eq!(decoder.decode(&mut input), Ok(Some(ReceivedMessage::Message(envelope))));
+    assert_eq!(input, b"the snapshot");
 }
 
 #[test]
-fn large_entries_leave_from_where_they_lie() {
+fn large_entries_are_encoded_without_copying() {
     let data = Bytes::from(vec![7; 30_000]);
     let append = |index: u64| {
         let entries = vec![Entry { position: Position::new(3, index + 1), kind: EntryKind::Command, data: data.clone() }];
@@ -453,12 +456,12 @@ fn large_entries_leave_from_where_they_lie() {
 }
 
 #[test]
-fn entries_of_a_message_that_came_in_pieces_do_not_keep_each_other() {
+fn reassembled_entries_do_not_share_a_buffer() {
     let proposals = [1, 10_000, 1].map(|length| (EntryKind::Command, Bytes::from(vec![7; length]))).to_vec();
     let mut out = BytesMut::new();
     frame::encode(&from_remote(0, Body::Propose { proposals }), &mut out);
     let mut decoder = frame::MessageStreamDecoder::new(REMOTE);
-    let received = out.chunks(1000).find_map(|mut piece| decoder.decode(&mut piece).unwrap());
+    let received = out.chunks(1000).find_map(|mut chunk| decoder.decode(&mut chunk).unwrap());
     let Some(ReceivedMessage::Message(Envelope { message: Message { body: Body::Propose { proposals }, .. }, .. })) = received
     else {
         panic!("{received:?}")

@@ -3,8 +3,8 @@
 
 use bytes::Bytes;
 use consensus::{
-    Configuration, Consensus, Entry, EntryKind, Fetch, Input, Instant, LinkKind, LinkLoss, NodeId, Output, Persist, Position,
-    Promise, ReadId, Role, Snapshot,
+    Configuration, Consensus, Entry, EntryKind, Fetch, HardState, Input, Instant, LinkKind, LinkLoss, NodeId, Output, Persist,
+    Position, ReadId, Role, Snapshot,
 };
 use raft::{Body, Config, Decision, Joint, Message, Raft, Recovered};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -15,7 +15,7 @@ pub type Out = Output<Message, Decision>;
 /// A member's durable state.
 #[derive(Clone, Debug, Default)]
 pub struct Disk {
-    pub promise: Promise,
+    pub hard_state: HardState,
     pub base: Position,
     pub log: Vec<Entry>,
     pub applied: Position,
@@ -29,8 +29,8 @@ impl Disk {
             data: Bytes::new(),
         };
         let log: Vec<Entry> = terms.iter().enumerate().map(entry).collect();
-        let promise = Promise { epoch: terms.last().copied().unwrap_or(0), ..Promise::default() };
-        Disk { promise, log, ..Disk::default() }
+        let hard_state = HardState { epoch: terms.last().copied().unwrap_or(0), ..HardState::default() };
+        Disk { hard_state, log, ..Disk::default() }
     }
 
     /// The position of the entry at `index`, or the base if that entry is compacted.
@@ -42,7 +42,7 @@ impl Disk {
     }
 
     /// Drops the entries up to and including `index`.
-    pub fn cut(&mut self, index: u64) {
+    pub fn compact(&mut self, index: u64) {
         let base = self.position(index);
         self.log.drain(..(index - self.base.index) as usize);
         self.base = base;
@@ -56,8 +56,8 @@ impl Disk {
     }
 
     pub fn write(&mut self, persist: Persist) {
-        if let Some(promise) = persist.promise {
-            self.promise = promise;
+        if let Some(hard_state) = persist.promise {
+            self.hard_state = hard_state;
         }
         if let Some(append) = persist.append {
             let base = self.base.index;
@@ -76,7 +76,7 @@ impl Disk {
             }
         }
         Recovered {
-            promise: self.promise,
+            promise: self.hard_state,
             base: self.base,
             terms,
             last: self.base.index + self.log.len() as u64,
@@ -133,8 +133,8 @@ impl Members {
         self.new.contains(member) || self.old.contains(&member)
     }
 
-    pub fn is_quorum(&self, holds: impl Fn(NodeId) -> bool) -> bool {
-        self.new.is_quorum(&holds) && (self.old.is_empty() || Configuration::of(self.old.clone()).is_quorum(&holds))
+    pub fn is_quorum(&self, predicate: impl Fn(NodeId) -> bool) -> bool {
+        self.new.is_quorum(&predicate) && (self.old.is_empty() || Configuration::of(self.old.clone()).is_quorum(&predicate))
     }
 }
 
@@ -143,14 +143,14 @@ pub struct Member {
     /// Settings for the next restart.
     pub config: Config,
     pub disk: Disk,
-    pub open: VecDeque<Persist>,
+    pub pending_writes: VecDeque<Persist>,
     /// All outputs emitted so far.
-    pub seen: Vec<Out>,
+    pub outputs: Vec<Out>,
     pub applied: Vec<Entry>,
     pub ready: Vec<ReadId>,
     pub decisions: Vec<Decision>,
     pub roles: Vec<(u64, Role)>,
-    pub told: Vec<(NodeId, consensus::SideMessage)>,
+    pub side_messages: Vec<(NodeId, consensus::SideMessage)>,
     pub dropped: Vec<(consensus::Dropped, consensus::DropReason)>,
     pub snapshots: Vec<(NodeId, Message)>,
     pub installs: Vec<Snapshot>,
@@ -165,9 +165,9 @@ pub struct Cluster {
     pub members: BTreeMap<NodeId, Member>,
     pub wire: VecDeque<(NodeId, NodeId, Message)>,
     /// Links that drop all messages, as (from, to).
-    pub cut: BTreeSet<(NodeId, NodeId)>,
+    pub blocked_links: BTreeSet<(NodeId, NodeId)>,
     /// Members whose disks sync only on demand.
-    pub slow: BTreeSet<NodeId>,
+    pub slow_disks: BTreeSet<NodeId>,
     pub down: BTreeSet<NodeId>,
 }
 
@@ -188,25 +188,25 @@ pub fn millis(count: u64) -> Duration {
 }
 
 /// A member tested in isolation, with the outputs of its last step.
-pub struct Single {
+pub struct SingleMember {
     pub raft: Raft,
     pub now: Instant,
     pub out: Vec<Out>,
 }
 
-impl Single {
-    pub fn new(config: Config, recovered: Recovered) -> Single {
-        Single { raft: Raft::new(config, recovered, 1, Instant::ZERO), now: Instant::ZERO, out: Vec::new() }
+impl SingleMember {
+    pub fn new(config: Config, recovered: Recovered) -> SingleMember {
+        SingleMember { raft: Raft::new(config, recovered, 1, Instant::ZERO), now: Instant::ZERO, out: Vec::new() }
     }
 
     /// Member 1 of 1..=3, whose log has these terms.
-    pub fn of_three(terms: &[u64]) -> Single {
-        Single::of(3, terms)
+    pub fn of_three(terms: &[u64]) -> SingleMember {
+        SingleMember::of(3, terms)
     }
 
-    pub fn of(members: u64, terms: &[u64]) -> Single {
+    pub fn of(members: u64, terms: &[u64]) -> SingleMember {
         let configuration = Configuration::of((1..=members).map(NodeId));
-        Single::new(Config::new(id(1)), Disk::with_terms(terms).recovered(configuration))
+        SingleMember::new(Config::new(id(1)), Disk::with_terms(terms).recovered(configuration))
     }
 
     pub fn step(&mut self, input: Input<Message>) -> &[Out] {
@@ -249,7 +249,7 @@ impl Single {
     }
 
     /// Elects this member in the next term by granting all its vote requests.
-    pub fn elect(&mut self) -> &mut Single {
+    pub fn elect(&mut self) -> &mut SingleMember {
         self.time_out();
         let others: Vec<NodeId> = self.raft.configuration().voters.iter().copied().filter(|&it| it != self.raft.id()).collect();
         for &other in &others {
@@ -281,25 +281,25 @@ impl Cluster {
         Cluster::with(count, |_| {})
     }
 
-    pub fn with(count: u64, change: impl Fn(&mut Config)) -> Cluster {
+    pub fn with(count: u64, configure: impl Fn(&mut Config)) -> Cluster {
         let disks = (0..count).map(|_| Disk::default()).collect();
-        Cluster::with_disks(disks, change)
+        Cluster::with_disks(disks, configure)
     }
 
-    pub fn with_disks(disks: Vec<Disk>, change: impl Fn(&mut Config)) -> Cluster {
+    pub fn with_disks(disks: Vec<Disk>, configure: impl Fn(&mut Config)) -> Cluster {
         let configuration = Configuration::of((1..=disks.len() as u64).map(NodeId));
         let mut cluster = Cluster {
             now: Instant::ZERO,
             changes: BTreeMap::from([(0, Members { new: configuration.clone(), old: BTreeSet::new() })]),
             members: BTreeMap::new(),
             wire: VecDeque::new(),
-            cut: BTreeSet::new(),
-            slow: BTreeSet::new(),
+            blocked_links: BTreeSet::new(),
+            slow_disks: BTreeSet::new(),
             down: BTreeSet::new(),
         };
         for (number, disk) in (1..).zip(disks) {
             let mut config = Config::new(NodeId(number));
-            change(&mut config);
+            configure(&mut config);
             cluster.start(config, disk, configuration.clone());
         }
         cluster
@@ -313,13 +313,13 @@ impl Cluster {
             raft,
             config,
             disk,
-            open: VecDeque::new(),
-            seen: Vec::new(),
+            pending_writes: VecDeque::new(),
+            outputs: Vec::new(),
             applied: Vec::new(),
             ready: Vec::new(),
             decisions: Vec::new(),
             roles: Vec::new(),
-            told: Vec::new(),
+            side_messages: Vec::new(),
             dropped: Vec::new(),
             snapshots: Vec::new(),
             installs: Vec::new(),
@@ -357,21 +357,21 @@ impl Cluster {
         if self.down.contains(&to) {
             return;
         }
-        let slow = self.slow.contains(&to);
+        let is_slow = self.slow_disks.contains(&to);
         let mut inputs = VecDeque::from([input]);
         while let Some(input) = inputs.pop_front() {
             let member = self.members.get_mut(&to).unwrap();
             let mut out = Vec::new();
             member.raft.step(now, input, &mut out);
-            member.seen.extend(out.iter().cloned());
+            member.outputs.extend(out.iter().cloned());
             let mut outputs = VecDeque::from(out);
             while let Some(output) = outputs.pop_front() {
                 match output {
                     Output::Persist(persist) => {
-                        member.open.push_back(persist);
-                        if !slow {
+                        member.pending_writes.push_back(persist);
+                        if !is_slow {
                             let mut last = None;
-                            for persist in std::mem::take(&mut member.open) {
+                            for persist in std::mem::take(&mut member.pending_writes) {
                                 last = Some(persist.ticket);
                                 member.disk.write(persist);
                             }
@@ -401,12 +401,12 @@ impl Cluster {
                     Output::Drop { what, reason } => member.dropped.push((what, reason)),
                     Output::Fetch(Fetch { reader, first, last, budget }) => {
                         member.fetches += 1;
-                        let mut left = budget;
+                        let mut remaining = budget;
                         let mut entries = Vec::new();
                         for entry in &member.disk.log {
-                            let fits = entries.is_empty() || entry.data.len() <= left;
+                            let fits = entries.is_empty() || entry.data.len() <= remaining;
                             if entry.position.index >= first && entry.position.index <= last && fits {
-                                left = left.saturating_sub(entry.data.len());
+                                remaining = remaining.saturating_sub(entry.data.len());
                                 entries.push(entry.clone());
                             }
                         }
@@ -414,7 +414,7 @@ impl Cluster {
                     }
                     Output::SendSnapshot { to: peer, message } => member.snapshots.push((peer, message)),
                     Output::InstallSnapshot { snapshot, .. } => member.installs.push(snapshot),
-                    Output::Told { from, note } => member.told.push((from, note)),
+                    Output::Told { from, note } => member.side_messages.push((from, note)),
                     Output::ChangeRole { epoch, role } => member.roles.push((epoch, role)),
                     Output::Explain(decision) => member.decisions.push(decision),
                     Output::Connect { .. } | Output::Disconnect { .. } => unreachable!("Raft does not manage links"),
@@ -427,7 +427,7 @@ impl Cluster {
     pub fn sync(&mut self, number: u64) {
         let member = self.member(number);
         let mut last = None;
-        for persist in std::mem::take(&mut member.open) {
+        for persist in std::mem::take(&mut member.pending_writes) {
             last = Some(persist.ticket);
             member.disk.write(persist);
         }
@@ -440,7 +440,7 @@ impl Cluster {
     pub fn settle(&mut self) {
         for _ in 0..100_000 {
             let Some((from, to, message)) = self.wire.pop_front() else { return };
-            if !self.cut.contains(&(from, to)) && !self.down.contains(&from) {
+            if !self.blocked_links.contains(&(from, to)) && !self.down.contains(&from) {
                 self.step(to.0, Input::Receive { from, message });
             }
         }
@@ -448,8 +448,8 @@ impl Cluster {
     }
 
     /// Advances the clock, firing timers as they expire.
-    pub fn run(&mut self, span: Duration) {
-        let end = self.now + span;
+    pub fn run(&mut self, duration: Duration) {
+        let end = self.now + duration;
         loop {
             let up = self.members.iter().filter(|(id, _)| !self.down.contains(id));
             let Some((deadline, next)) = up.map(|(&id, member)| (member.raft.deadline(), id)).min() else { break };
@@ -482,8 +482,8 @@ impl Cluster {
 
     pub fn leader(&self) -> Option<u64> {
         let up = self.members.iter().filter(|(id, _)| !self.down.contains(id));
-        let leads = up.filter(|(_, member)| member.raft.role() == Role::Leader);
-        leads.max_by_key(|(_, member)| member.raft.term()).map(|(id, _)| id.0)
+        let leaders = up.filter(|(_, member)| member.raft.role() == Role::Leader);
+        leaders.max_by_key(|(_, member)| member.raft.term()).map(|(id, _)| id.0)
     }
 
     pub fn propose(&mut self, number: u64, data: &str) {
@@ -505,20 +505,20 @@ impl Cluster {
         self.raft(number).configuration().voters.iter().map(|voter| voter.0).collect()
     }
 
-    pub fn cut_both(&mut self, a: u64, b: u64) {
-        self.cut.insert((id(a), id(b)));
-        self.cut.insert((id(b), id(a)));
+    pub fn partition(&mut self, a: u64, b: u64) {
+        self.blocked_links.insert((id(a), id(b)));
+        self.blocked_links.insert((id(b), id(a)));
     }
 
     pub fn isolate(&mut self, number: u64) {
         let others: Vec<u64> = self.members.keys().map(|id| id.0).filter(|&it| it != number).collect();
         for other in others {
-            self.cut_both(number, other);
+            self.partition(number, other);
         }
     }
 
     pub fn heal(&mut self) {
-        self.cut.clear();
+        self.blocked_links.clear();
     }
 
     /// Simulates `kill -9`: peers see their connections refused.

@@ -7,26 +7,26 @@ mod lease;
 mod lists;
 mod requests;
 mod servers;
+mod stalled_watcher;
 mod startup;
 mod streams;
-mod unread;
 mod watch;
 
 use crate::args::etcd::{Consistency, WorkloadCommand};
 use crate::load::etcd::Kind;
 
-pub(super) async fn measure(load: &WorkloadCommand) -> Result<String, String> {
+pub(super) async fn measure(workload: &WorkloadCommand) -> Result<String, String> {
     // Clients run as local tasks so that they can share statistics without locks.
     let tasks = tokio::task::LocalSet::new();
-    let measured = async {
-        match load {
+    let benchmark = async {
+        match workload {
             WorkloadCommand::Put(options) => requests::measure(Kind::Put, options).await,
             WorkloadCommand::Range { requests, consistency: Consistency::Linearizable } => {
                 requests::measure(Kind::Range, requests).await
             }
             WorkloadCommand::Range { requests, .. } => requests::measure(Kind::SerializableRange, requests).await,
             WorkloadCommand::Txn(options) => requests::measure(Kind::Txn, options).await,
-            WorkloadCommand::Watch(options) if options.never_read => unread::measure(options).await,
+            WorkloadCommand::Watch(options) if options.never_read => stalled_watcher::measure(options).await,
             WorkloadCommand::Watch(options) => watch::measure(options).await,
             WorkloadCommand::Lists(options) => lists::measure(options).await,
             WorkloadCommand::Lease(options) => lease::measure(options).await,
@@ -36,5 +36,5 @@ pub(super) async fn measure(load: &WorkloadCommand) -> Result<String, String> {
             WorkloadCommand::Startup(options) => startup::measure(options).await,
         }
     };
-    tasks.run_until(measured).await
+    tasks.run_until(benchmark).await
 }

@@ -62,9 +62,9 @@ impl fmt::Display for FailoverRound {
 
 impl FailoverResults {
     pub(super) fn text(&self) -> String {
-        let how = if self.hang { "stopped (SIGSTOP)" } else { "killed (SIGKILL)" };
+        let failure = if self.hang { "stopped (SIGSTOP)" } else { "killed (SIGKILL)" };
         let mut text = format!(
-            "{}: {} members, leader {how} {} times; {}\n\n{:36}{:>8}{:>8}{:>8}\n",
+            "{}: {} members, leader {failure} {} times; {}\n\n{:36}{:>8}{:>8}{:>8}\n",
             self.peer,
             self.members,
             self.rounds.len(),
@@ -74,10 +74,11 @@ impl FailoverResults {
             "median",
             "max"
         );
-        for (what, spans) in [("first acknowledged write", self.first_acks()), ("longest write latency", self.longest_waits())]
+        for (label, durations) in
+            [("first acknowledged write", self.first_acks()), ("longest write latency", self.longest_waits())]
         {
-            if let Some([min, median, max]) = spread(&spans) {
-                text += &format!("{what:36}{min:>8}{median:>8}{max:>8}\n");
+            if let Some([min, median, max]) = min_median_max(&durations) {
+                text += &format!("{label:36}{min:>8}{median:>8}{max:>8}\n");
             }
         }
         let failed: usize = self.errors().values().sum();
@@ -89,9 +90,9 @@ impl FailoverResults {
     }
 
     pub(super) fn json(&self) -> String {
-        let spans = |spans: &[u64]| -> Value {
-            match spread(spans) {
-                Some([min, median, max]) => json!({"min": min, "median": median, "max": max, "all": spans}),
+        let durations = |durations: &[u64]| -> Value {
+            match min_median_max(durations) {
+                Some([min, median, max]) => json!({"min": min, "median": median, "max": max, "all": durations}),
                 None => Value::Null,
             }
         };
@@ -109,8 +110,8 @@ impl FailoverResults {
             "members": self.members,
             "timing": timing,
             "kills": self.rounds.len(),
-            "first_ack_ms": spans(&self.first_acks()),
-            "longest_wait_ms": spans(&self.longest_waits()),
+            "first_ack_ms": durations(&self.first_acks()),
+            "longest_wait_ms": durations(&self.longest_waits()),
             "writes": self.writes(),
             "failed": self.errors().values().sum::<usize>(),
             "errors": self.errors(),
@@ -139,13 +140,13 @@ impl FailoverResults {
     }
 }
 
-fn milliseconds(span: Duration) -> u64 {
-    u64::try_from(span.as_millis()).unwrap_or(u64::MAX)
+fn milliseconds(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
 /// Returns `[min, median, max]`. For an even count, the median is the upper middle value.
-fn spread(spans: &[u64]) -> Option<[u64; 3]> {
-    let mut sorted = spans.to_vec();
+fn min_median_max(durations: &[u64]) -> Option<[u64; 3]> {
+    let mut sorted = durations.to_vec();
     sorted.sort_unstable();
     Some([*sorted.first()?, sorted[sorted.len() / 2], *sorted.last()?])
 }
@@ -155,24 +156,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn figures_are_told_in_words_and_in_json() {
+    fn formats_results_as_text_and_json() {
         let round = |first: u64, wait: u64| FailoverRound {
             first_ack: Duration::from_millis(first),
             longest_wait: Duration::from_millis(wait),
             writes: 10,
             errors: BTreeMap::from([("etcdserver: request timed out".to_owned(), 2)]),
         };
-        let measured = FailoverResults {
+        let results = FailoverResults {
             peer: "quorate",
             hang: false,
             members: 3,
             timing: FailureDetectionTimeouts::Etcd { heartbeat_interval: 100, election_timeout: 1000 },
             rounds: vec![round(40, 90), round(20, 70), round(30, 80)],
         };
-        let text = measured.text();
+        let text = results.text();
         assert!(text.contains("first acknowledged write                  20      30      40\n"), "{text}");
         assert!(text.contains("6 of 30 writes failed"), "{text}");
-        let object: Value = serde_json::from_str(&measured.json()).expect("valid JSON");
+        let object: Value = serde_json::from_str(&results.json()).expect("valid JSON");
         assert_eq!((&object["first_ack_ms"]["median"], &object["longest_wait_ms"]["max"]), (&30.into(), &90.into()));
         assert_eq!((&object["failed"], &object["first_ack_ms"]["all"]), (&6.into(), &json!([40, 20, 30])));
     }

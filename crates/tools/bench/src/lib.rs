@@ -9,9 +9,9 @@ pub mod args;
 mod cluster;
 mod etcd;
 mod failover;
-mod figures;
+mod failover_report;
 mod load;
-mod measured;
+mod load_result;
 mod member;
 mod puts;
 mod sets;
@@ -26,8 +26,8 @@ use std::process::ExitCode;
 /// Kills leaders and reports how long writes are unavailable.
 pub fn failover(options: &args::FailoverArgs) -> ExitCode {
     report(async {
-        let measured = failover::measure(options).await?;
-        Ok(if options.json { measured.json() } else { measured.text() })
+        let results = failover::measure(options).await?;
+        Ok(if options.json { results.json() } else { results.text() })
     })
 }
 
@@ -37,8 +37,8 @@ pub fn zookeeper(options: &args::ZooKeeperBenchArgs) -> ExitCode {
 }
 
 /// Runs an etcd workload and reports the results.
-pub fn etcd(load: &args::etcd::WorkloadCommand) -> ExitCode {
-    report(etcd::measure(load))
+pub fn etcd(workload: &args::etcd::WorkloadCommand) -> ExitCode {
+    report(etcd::measure(workload))
 }
 
 /// Runs a benchmark and prints its report or error.
@@ -52,19 +52,19 @@ fn report(measurement: impl Future<Output = Result<String, String>>) -> ExitCode
         }
     };
     match runtime.block_on(measurement) {
-        Ok(measured) => {
-            print!("{measured}");
+        Ok(output) => {
+            print!("{output}");
             ExitCode::SUCCESS
         }
-        Err(why) => {
-            eprintln!("quorate bench: {why}");
+        Err(error) => {
+            eprintln!("quorate bench: {error}");
             ExitCode::FAILURE
         }
     }
 }
 
 /// Returns a callback that advances `bar`.
-fn moving(bar: &ProgressBar) -> load::ProgressCallback {
+fn progress_callback(bar: &ProgressBar) -> load::ProgressCallback {
     let bar = bar.clone();
     std::rc::Rc::new(move |steps| bar.inc(steps))
 }

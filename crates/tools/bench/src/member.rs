@@ -1,6 +1,6 @@
 //! One server process under test: Quorate, etcd or ZooKeeper.
 
-use cli::processes::{leashed, send, this_program};
+use cli::processes::{current_executable, send, supervised_command};
 use rustix::process::Signal;
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -20,20 +20,20 @@ pub(super) struct Member {
 
 impl Member {
     /// Creates a member that logs to `dir`, without starting it.
-    pub(super) fn new(name: String, client: String, program: PathBuf, arguments: Vec<String>, folder: &Path) -> Member {
-        Member { log: folder.join(format!("{name}.log")), name, client, program, arguments, child: None }
+    pub(super) fn new(name: String, client: String, program: PathBuf, arguments: Vec<String>, dir: &Path) -> Member {
+        Member { log: dir.join(format!("{name}.log")), name, client, program, arguments, child: None }
     }
 
     pub(super) fn spawn(&mut self) -> Result<(), String> {
         let log = File::options().create(true).append(true).open(&self.log);
         let log = log.map_err(|error| format!("cannot write {}: {error}", self.log.display()))?;
-        let mut command = leashed(&self.program, &self.arguments);
+        let mut command = supervised_command(&self.program, &self.arguments);
         let variables = std::env::vars_os().map(|(name, _)| name).filter(|name| name.to_string_lossy().starts_with("ETCD_"));
         for variable in variables.collect::<Vec<_>>() {
             command.env_remove(variable);
         }
-        let printed = log.try_clone().map_err(|error| format!("cannot write {}: {error}", self.log.display()))?;
-        command.stdin(Stdio::null()).stdout(printed).stderr(log);
+        let stdout = log.try_clone().map_err(|error| format!("cannot write {}: {error}", self.log.display()))?;
+        command.stdin(Stdio::null()).stdout(stdout).stderr(log);
         let child = Command::from(command).kill_on_drop(true).spawn();
         self.child = Some(child.map_err(|error| format!("cannot start {}: {error}", self.name))?);
         Ok(())
@@ -55,7 +55,7 @@ impl Member {
 
 /// Locates a download of `cargo xtask peers`, in this binary's target directory or in `./target`.
 pub(super) fn peer(name: &str) -> Option<PathBuf> {
-    let own = this_program();
-    let targets = own.ancestors().map(Path::to_owned).chain([PathBuf::from("target")]);
+    let current_exe = current_executable();
+    let targets = current_exe.ancestors().map(Path::to_owned).chain([PathBuf::from("target")]);
     targets.map(|target| target.join("peers").join(name)).find(|path| path.exists())
 }

@@ -1,7 +1,7 @@
 //! Open-loop writer that sends a setData to one ZooKeeper server every few milliseconds. Servers disconnect their clients while
 //! there is no leader; the writer resumes its session as soon as the server accepts it.
 
-use super::failover::{WRITE_EVERY, WriteOutcome};
+use super::failover::{WRITE_INTERVAL, WriteOutcome};
 use bytes::{Bytes, BytesMut};
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -15,68 +15,68 @@ use zookeeper_wire::opcode;
 /// Longer than any election that the benchmark waits for.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(40);
 /// Timeout for each reconnection attempt.
-const LET_IN_WITHIN: Duration = Duration::from_secs(1);
+const RECONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(super) struct ZooKeeperFailoverWriter {
     server: String,
     session: Session,
     connection: Option<Connection>,
     /// Send times of the pending writes, oldest first.
-    under_way: VecDeque<Instant>,
+    in_flight: VecDeque<Instant>,
 }
 
 impl ZooKeeperFailoverWriter {
     pub(super) async fn connect(server: &str) -> Result<ZooKeeperFailoverWriter, String> {
-        let told = |trouble| match trouble {
-            ClientError::Connection(why) => why,
-            ClientError::Refused(code) => format!("{server}: error {code}"),
+        let error_message = |cause| match cause {
+            ClientError::Connection(reason) => reason,
+            ClientError::Rejected(code) => format!("{server}: error {code}"),
         };
-        let mut connection = Connection::open(server, SESSION_TIMEOUT).await.map_err(told)?;
+        let mut connection = Connection::open(server, SESSION_TIMEOUT).await.map_err(error_message)?;
         let session = connection.session();
-        connection.write(create(path(&session))).await.map_err(told)?;
+        connection.write(create(path(&session))).await.map_err(error_message)?;
         Ok(ZooKeeperFailoverWriter {
             server: server.to_owned(),
             session,
             connection: Some(connection),
-            under_way: VecDeque::new(),
+            in_flight: VecDeque::new(),
         })
     }
 
     /// Writes until aborted.
-    pub(super) async fn send(mut self, fates: mpsc::UnboundedSender<WriteOutcome>) {
-        let mut clock = tokio::time::interval(WRITE_EVERY);
+    pub(super) async fn send(mut self, outcomes: mpsc::UnboundedSender<WriteOutcome>) {
+        let mut ticker = tokio::time::interval(WRITE_INTERVAL);
         // Do not make up for writes missed while reconnecting.
-        clock.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        ticker.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut out = BytesMut::new();
         for n in 1i32.. {
             let Some(connection) = &mut self.connection else {
                 let resumed = Connection::resume(&self.server, &self.session, SESSION_TIMEOUT);
-                if let Ok(Ok(connection)) = tokio::time::timeout(LET_IN_WITHIN, resumed).await {
+                if let Ok(Ok(connection)) = tokio::time::timeout(RECONNECT_TIMEOUT, resumed).await {
                     self.connection = Some(connection);
                 } else {
-                    clock.tick().await;
+                    ticker.tick().await;
                 }
                 continue;
             };
-            let lost = tokio::select! {
-                _ = clock.tick() => {
+            let failure = tokio::select! {
+                _ = ticker.tick() => {
                     out.clear();
                     let data = Some(Bytes::from(n.to_string()));
                     // Lower xids are reserved for the connection's setup requests.
                     RequestWithHeader::write(n.saturating_add(1000), WriteOp::SetData { path: path(&self.session), data, version: -1 }).encode(&mut out);
-                    self.under_way.push_back(Instant::now());
+                    self.in_flight.push_back(Instant::now());
                     connection.send(&out).await.err()
                 }
-                received = connection.receive() => received.and_then(|()| answered(connection, &mut self.under_way, &fates)).err(),
+                received = connection.receive() => received.and_then(|()| drain_replies(connection, &mut self.in_flight, &outcomes)).err(),
             };
-            if let Some(trouble) = lost {
+            if let Some(cause) = failure {
                 self.connection = None;
-                let error = match trouble {
-                    ClientError::Connection(why) => why,
-                    ClientError::Refused(code) => format!("error {code}"),
+                let error = match cause {
+                    ClientError::Connection(reason) => reason,
+                    ClientError::Rejected(code) => format!("error {code}"),
                 };
-                for sent in self.under_way.drain(..) {
-                    let _ = fates.send(WriteOutcome { sent, answered: Instant::now(), error: Some(error.clone()) });
+                for sent in self.in_flight.drain(..) {
+                    let _ = outcomes.send(WriteOutcome { sent, completed: Instant::now(), error: Some(error.clone()) });
                 }
             }
         }
@@ -84,17 +84,19 @@ impl ZooKeeperFailoverWriter {
 }
 
 /// Reports the outcome of each write whose reply has arrived.
-fn answered(
+fn drain_replies(
     connection: &mut Connection,
-    under_way: &mut VecDeque<Instant>,
-    fates: &mpsc::UnboundedSender<WriteOutcome>,
+    in_flight: &mut VecDeque<Instant>,
+    outcomes: &mpsc::UnboundedSender<WriteOutcome>,
 ) -> Result<(), ClientError> {
-    while let Some(frame) = connection.frame_at_hand()? {
-        let Some(sent) = under_way.pop_front() else { return Err(ClientError::Connection("received a reply with no request pending".to_owned())) };
+    while let Some(frame) = connection.buffered_frame()? {
+        let Some(sent) = in_flight.pop_front() else {
+            return Err(ClientError::Connection("received a reply with no request pending".to_owned()));
+        };
         // xid, zxid, err
         let code = frame.get(12..16).and_then(|bytes| bytes.try_into().ok()).map_or(-1, i32::from_be_bytes);
         let error = (code != 0).then(|| format!("error {code}"));
-        let _ = fates.send(WriteOutcome { sent, answered: Instant::now(), error });
+        let _ = outcomes.send(WriteOutcome { sent, completed: Instant::now(), error });
     }
     Ok(())
 }

@@ -20,14 +20,14 @@ impl FailoverTestCluster {
     /// Starts the cluster that the options describe, and waits until it has a leader.
     pub(super) async fn start(options: &args::FailoverArgs) -> Result<FailoverTestCluster, String> {
         let binary = options.binary.as_deref();
-        let whose = match options.peer {
+        let kind = match options.peer {
             FailoverServerKind::Quorate => return FailoverTestCluster::etcd(EtcdServerProgram::quorate(binary), options).await,
             FailoverServerKind::Etcd => return FailoverTestCluster::etcd(EtcdServerProgram::go(binary)?, options).await,
             FailoverServerKind::QuorateZookeeper => ZooKeeperServerKind::Quorate,
             FailoverServerKind::Zookeeper => ZooKeeperServerKind::Java,
         };
         let dir = options.dir.as_deref();
-        Ensemble::start(whose, binary, options.members, dir, options.tick_time, options.sync_limit, false)
+        Ensemble::start(kind, binary, options.members, dir, options.tick_time, options.sync_limit, false)
             .await
             .map(FailoverTestCluster::ZooKeeper)
     }
@@ -43,10 +43,10 @@ impl FailoverTestCluster {
     }
 
     /// Waits until all members are healthy and returns the leader's index.
-    pub(super) async fn healthy(&self) -> Result<usize, String> {
+    pub(super) async fn wait_healthy(&self) -> Result<usize, String> {
         match self {
-            FailoverTestCluster::Etcd(cluster) => cluster.healthy().await,
-            FailoverTestCluster::ZooKeeper(ensemble) => ensemble.healthy().await,
+            FailoverTestCluster::Etcd(cluster) => cluster.wait_healthy().await,
+            FailoverTestCluster::ZooKeeper(ensemble) => ensemble.wait_healthy().await,
         }
     }
 
@@ -75,30 +75,30 @@ impl FailoverTestCluster {
     pub(super) async fn write_to_survivors(
         &self,
         leader: usize,
-        fates: &mpsc::UnboundedSender<WriteOutcome>,
+        outcomes: &mpsc::UnboundedSender<WriteOutcome>,
     ) -> Result<Vec<JoinHandle<()>>, String> {
-        let mut writing = Vec::new();
+        let mut writers = Vec::new();
         match self {
             FailoverTestCluster::Etcd(cluster) => {
                 for (index, url) in cluster.survivors(leader).into_iter().enumerate() {
-                    writing.push(tokio::spawn(puts::send(index, puts::connect(&url).await?, fates.clone())));
+                    writers.push(tokio::spawn(puts::send(index, puts::connect(&url).await?, outcomes.clone())));
                 }
             }
             FailoverTestCluster::ZooKeeper(ensemble) => {
                 let servers = ensemble.servers().into_iter().enumerate().filter(|(index, _)| *index != leader);
                 for (_, server) in servers {
                     let writer = sets::ZooKeeperFailoverWriter::connect(&server).await?;
-                    writing.push(tokio::spawn(writer.send(fates.clone())));
+                    writers.push(tokio::spawn(writer.send(outcomes.clone())));
                 }
             }
         }
-        Ok(writing)
+        Ok(writers)
     }
 
-    pub(super) async fn end(self) {
+    pub(super) async fn shutdown(self) {
         match self {
-            FailoverTestCluster::Etcd(cluster) => cluster.end().await,
-            FailoverTestCluster::ZooKeeper(ensemble) => ensemble.end().await,
+            FailoverTestCluster::Etcd(cluster) => cluster.shutdown().await,
+            FailoverTestCluster::ZooKeeper(ensemble) => ensemble.shutdown().await,
         }
     }
 }

@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn a_process_is_counted_whatever_its_name() {
+    fn parses_stat_with_parentheses_in_name() {
         let line = "42 (a) b (c) S 1 1 1 0 -1 4194560 1 2 3 4 150 50 7 8 20 0 1 0 1 1 1";
         assert_eq!(cpu(line, 100), Some(Duration::from_secs(2)));
         assert_eq!(memory("Name:\tx\nVmRSS:\t    1024 kB\n", "VmRSS:"), Some(1 << 20));
@@ -87,9 +87,9 @@ mod tests {
     }
 
     #[test]
-    fn a_server_is_found_by_where_it_listens() {
-        let here = std::net::TcpListener::bind("127.0.0.1:0").and_then(|listener| Ok((listener.local_addr()?, listener)));
-        let (address, _listener) = here.expect("bind a free port");
+    fn finds_process_by_listen_address() {
+        let bound = std::net::TcpListener::bind("127.0.0.1:0").and_then(|listener| Ok((listener.local_addr()?, listener)));
+        let (address, _listener) = bound.expect("bind a free port");
         let addresses = [format!("http://{address}"), "192.0.2.1:2379".to_owned()];
         assert_eq!(processes(&addresses), [(format!("http://{address}"), std::process::id())]);
     }

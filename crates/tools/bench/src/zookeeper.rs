@@ -6,7 +6,7 @@ mod report;
 
 pub(crate) use ensemble::Ensemble;
 
-use super::measured::UsageMeter;
+use super::load_result::UsageMeter;
 use super::progress;
 use super::usage::processes;
 use crate::args::ZooKeeperBenchArgs;
@@ -14,30 +14,30 @@ use bytes::Bytes;
 use zookeeper_client::ZkTlsArgs;
 
 /// `tickTime` and `syncLimit` for locally started servers, from ZooKeeper's sample configuration.
-const TICK: u64 = 2000;
+const TICK_TIME_MS: u64 = 2000;
 const SYNC_LIMIT: u64 = 5;
 
 pub(super) async fn measure(options: &ZooKeeperBenchArgs) -> Result<String, String> {
     if !options.servers.is_empty() {
-        return with(options, &options.servers, &ZkTlsArgs::default()).await;
+        return run_workload(options, &options.servers, &ZkTlsArgs::default()).await;
     }
     let (binary, dir) = (options.binary.as_deref(), options.dir.as_deref());
-    let ensemble = Ensemble::start(options.peer, binary, options.members, dir, TICK, SYNC_LIMIT, options.tls).await?;
-    let (servers, encryption) = ensemble.measured();
-    let measured = with(options, &servers, &encryption).await;
-    ensemble.end().await;
-    measured
+    let ensemble = Ensemble::start(options.peer, binary, options.members, dir, TICK_TIME_MS, SYNC_LIMIT, options.tls).await?;
+    let (servers, tls) = ensemble.bench_endpoints();
+    let result = run_workload(options, &servers, &tls).await;
+    ensemble.shutdown().await;
+    result
 }
 
-async fn with(options: &ZooKeeperBenchArgs, servers: &[String], encryption: &ZkTlsArgs) -> Result<String, String> {
+async fn run_workload(options: &ZooKeeperBenchArgs, servers: &[String], tls: &ZkTlsArgs) -> Result<String, String> {
     let value = Bytes::from(vec![b'x'; options.value_size]);
-    let mut clients = clients::connect(servers, encryption, options.connections).await?;
+    let mut clients = clients::connect(servers, tls, options.connections).await?;
     clients::prepare(&mut clients, &value).await?;
     let processes = processes(servers);
     let bar = progress(options.total);
     let meter = UsageMeter::start(&processes);
-    let (mut clients, counts) = clients::run(clients, options, &value, &bar).await?;
-    let measured = meter.stop(counts);
+    let (mut clients, stats) = clients::run(clients, options, &value, &bar).await?;
+    let result = meter.stop(stats);
     bar.finish_and_clear();
     if !options.keep
         && let Some(client) = clients.first_mut()
@@ -48,5 +48,5 @@ async fn with(options: &ZooKeeperBenchArgs, servers: &[String], encryption: &ZkT
     for client in clients {
         client.close().await;
     }
-    Ok(if options.json { report::json(&measured, options) } else { report::text(&measured, options) })
+    Ok(if options.json { report::json(&result, options) } else { report::text(&result, options) })
 }

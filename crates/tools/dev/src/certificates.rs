@@ -13,31 +13,31 @@ use std::time::Duration;
 use tls::{CertificateAndKeyPaths, CertificateParams, Connector, Issuer, Settings, TlsSetupError};
 
 /// Certificate validity: ten years, so that expiry never breaks a dev cluster.
-const GOOD_FOR: Duration = Duration::from_secs(10 * 365 * 24 * 60 * 60);
+const VALIDITY: Duration = Duration::from_secs(10 * 365 * 24 * 60 * 60);
 
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct CertificateFolder(PathBuf);
+pub struct CertificateDir(PathBuf);
 
-impl CertificateFolder {
+impl CertificateDir {
     /// Returns the certificate directory of the cluster in `dir`.
-    pub fn of(dir: &Path) -> CertificateFolder {
-        CertificateFolder(dir.join("tls"))
+    pub fn of(dir: &Path) -> CertificateDir {
+        CertificateDir(dir.join("tls"))
     }
 
     /// Generates the certificates unless all files already exist.
     pub fn prepare(&self) -> Result<(), String> {
-        let there = ["ca.pem", "member.pem", "member-key.pem", "client.pem", "client-key.pem"];
-        if there.iter().all(|name| self.0.join(name).is_file()) {
+        let required = ["ca.pem", "member.pem", "member-key.pem", "client.pem", "client-key.pem"];
+        if required.iter().all(|name| self.0.join(name).is_file()) {
             return Ok(());
         }
-        self.make().map_err(|error| format!("cannot generate certificates: {error}"))
+        self.generate().map_err(|error| format!("cannot generate certificates: {error}"))
     }
 
-    fn make(&self) -> Result<(), TlsSetupError> {
-        let issuer = Issuer::new("quorate dev", GOOD_FOR)?;
+    fn generate(&self) -> Result<(), TlsSetupError> {
+        let issuer = Issuer::new("quorate dev", VALIDITY)?;
         let hosts = ["localhost", "127.0.0.1", "::1"].map(str::to_owned);
-        let member = issuer.issue(CertificateParams { common_name: "member", hosts: &hosts, good_for: GOOD_FOR })?;
-        let client = issuer.issue(CertificateParams { common_name: "root", hosts: &[], good_for: GOOD_FOR })?;
+        let member = issuer.issue(CertificateParams { common_name: "member", hosts: &hosts, validity: VALIDITY })?;
+        let client = issuer.issue(CertificateParams { common_name: "root", hosts: &[], validity: VALIDITY })?;
         issuer.issued.write(&self.0, "ca")?;
         member.write(&self.0, "member")?;
         client.write(&self.0, "client").map(drop)
@@ -49,8 +49,8 @@ impl CertificateFolder {
 
     /// Returns the client TLS files as absolute paths, because clients may run in another working directory.
     pub fn files(&self) -> DevTlsFiles {
-        let here = CertificateFolder(std::path::absolute(&self.0).unwrap_or_else(|_| self.0.clone()));
-        DevTlsFiles { cacert: here.path("ca.pem"), cert: here.path("client.pem"), key: here.path("client-key.pem") }
+        let absolute = CertificateDir(std::path::absolute(&self.0).unwrap_or_else(|_| self.0.clone()));
+        DevTlsFiles { cacert: absolute.path("ca.pem"), cert: absolute.path("client.pem"), key: absolute.path("client-key.pem") }
     }
 
     /// The TLS flags to pass to etcdctl.
@@ -59,10 +59,10 @@ impl CertificateFolder {
     }
 
     /// The TLS connector for clients that query the members' status.
-    pub(crate) fn connector(certificates: Option<&CertificateFolder>) -> Result<Connector, String> {
-        let settings = certificates.map_or_else(Settings::default, |CertificateFolder(folder)| Settings {
-            own: Some(CertificateAndKeyPaths { certificate: folder.join("client.pem"), key: folder.join("client-key.pem") }),
-            authorities: Some(folder.join("ca.pem")),
+    pub(crate) fn connector(certificates: Option<&CertificateDir>) -> Result<Connector, String> {
+        let settings = certificates.map_or_else(Settings::default, |CertificateDir(dir)| Settings {
+            identity: Some(CertificateAndKeyPaths { certificate: dir.join("client.pem"), key: dir.join("client-key.pem") }),
+            ca_file: Some(dir.join("ca.pem")),
             ..Settings::default()
         });
         Connector::new(settings, None).map_err(|error| error.to_string())
@@ -70,29 +70,29 @@ impl CertificateFolder {
 
     /// The TLS flags to pass to a member.
     pub fn member_flags(&self) -> Vec<String> {
-        let of = |prefix: &str| {
+        let flags_with_prefix = |prefix: &str| {
             [("cert-file", "member.pem"), ("key-file", "member-key.pem"), ("trusted-ca-file", "ca.pem")]
                 .map(|(flag, file)| format!("--{prefix}{flag}={}", self.path(file)))
         };
-        let asks = ["--client-cert-auth", "--peer-client-cert-auth"].map(str::to_owned);
-        of("").into_iter().chain(of("peer-")).chain(asks).collect()
+        let client_auth = ["--client-cert-auth", "--peer-client-cert-auth"].map(str::to_owned);
+        flags_with_prefix("").into_iter().chain(flags_with_prefix("peer-")).chain(client_auth).collect()
     }
 
     /// Returns the TLS settings for zoo.cfg, and writes the combined key and certificate file that ZooKeeper requires.
     pub fn zoo_cfg(&self) -> std::io::Result<String> {
-        let (store, authority) = (self.path("member-store.pem"), self.path("ca.pem"));
+        let (store, ca) = (self.path("member-store.pem"), self.path("ca.pem"));
         std::fs::write(&store, [std::fs::read(self.path("member-key.pem"))?, std::fs::read(self.path("member.pem"))?].concat())?;
-        let keys =
-            ["ssl", "ssl.quorum"].map(|of| format!("{of}.keyStore.location={store}\n{of}.trustStore.location={authority}\n"));
+        let keys = ["ssl", "ssl.quorum"]
+            .map(|prefix| format!("{prefix}.keyStore.location={store}\n{prefix}.trustStore.location={ca}\n"));
         Ok(keys.concat() + "sslQuorum=true\nserverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory\n")
     }
 
     /// Returns the TLS sections of an etcd configuration file.
     pub fn configuration(&self) -> String {
         let section = |name: &str| {
-            let (authority, own, key) = (self.path("ca.pem"), self.path("member.pem"), self.path("member-key.pem"));
+            let (ca, cert, key) = (self.path("ca.pem"), self.path("member.pem"), self.path("member-key.pem"));
             format!(
-                "{name}-transport-security:\n  cert-file: {own:?}\n  key-file: {key:?}\n  trusted-ca-file: {authority:?}\n  \
+                "{name}-transport-security:\n  cert-file: {cert:?}\n  key-file: {key:?}\n  trusted-ca-file: {ca:?}\n  \
                  client-cert-auth: true\n"
             )
         };

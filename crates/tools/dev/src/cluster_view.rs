@@ -7,11 +7,11 @@ use std::collections::VecDeque;
 use std::time::{Instant, SystemTime};
 
 /// Maximum number of events kept for display.
-const SENTENCES_KEPT: usize = 100;
+const EVENT_LOG_MAX: usize = 100;
 
 /// An event is dropped if it duplicates one of the last `DEDUP_EVENTS` events within `DEDUP_WINDOW_MS`.
-const REPEATED_WITHIN: usize = 8;
-const REPEATED_MS: u64 = 30_000;
+const DEDUP_EVENTS: usize = 8;
+const DEDUP_WINDOW_MS: u64 = 30_000;
 
 /// The cluster's state as the supervisor sees it.
 #[derive(Debug)]
@@ -19,7 +19,7 @@ pub(super) struct ClusterView {
     pub(super) flavor: ClusterKind,
     pub(super) members: Vec<Member>,
     /// Recent events, oldest first.
-    pub(super) story: VecDeque<TimestampedEventText>,
+    pub(super) event_log: VecDeque<LogEntry>,
 }
 
 /// A member's state as the supervisor sees it.
@@ -38,12 +38,12 @@ pub(super) struct Member {
     /// The latest status report.
     pub(super) report: Option<MemberReport>,
     /// The last decision added to the event log.
-    told: Option<StatusEvent>,
+    last_decision: Option<StatusEvent>,
     /// The cluster's commit index when this member started. Until that is applied, the membership changes it reports are log
     /// replay.
-    reads_up_to: Option<u64>,
+    replay_until: Option<u64>,
     /// A different server responds at this member's address.
-    pub(super) stranger: bool,
+    pub(super) address_conflict: bool,
 }
 
 /// Whether a member's process is running.
@@ -52,13 +52,13 @@ pub(super) enum ProcessState {
     Running {
         pid: u32,
         /// Whether the supervisor spawned the process. It never signals any other process.
-        ours: bool,
+        managed: bool,
         /// Whether the last status poll succeeded.
-        answers: bool,
+        responsive: bool,
     },
     Down {
         /// For example, "killed by signal 9".
-        why: String,
+        reason: String,
         /// Time of the automatic restart, if one is scheduled.
         restart: Option<Instant>,
     },
@@ -66,7 +66,7 @@ pub(super) enum ProcessState {
 
 /// A human-readable event log entry.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct TimestampedEventText {
+pub(super) struct LogEntry {
     /// Unix time in milliseconds, taken by the originating process. All processes share this machine's clock.
     pub(super) wall_ms: u64,
     pub(super) text: String,
@@ -76,171 +76,170 @@ pub(super) struct TimestampedEventText {
 
 /// A change to show to the user.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) enum MemberEventToShow {
+pub(super) enum MemberEvent {
     /// A member's role, term or leader changed.
-    Role {
-        member: usize,
-    },
+    Role { member: usize },
     /// A member's process is running but stopped responding.
-    Silent {
-        member: usize,
-    },
+    Unresponsive { member: usize },
     /// A member reported a protocol decision.
-    Decided(TimestampedEventText),
+    Decided(LogEntry),
 }
 
 impl ClusterView {
     pub(super) fn new(flavor: ClusterKind, members: impl IntoIterator<Item = (String, String, String)>) -> ClusterView {
-        let mut board = ClusterView { flavor, members: Vec::new(), story: VecDeque::new() };
-        members.into_iter().for_each(|(name, client, peer)| board.join(&name, client, peer));
-        board
+        let mut cluster = ClusterView { flavor, members: Vec::new(), event_log: VecDeque::new() };
+        members.into_iter().for_each(|(name, client, peer)| cluster.add_member(&name, client, peer));
+        cluster
     }
 
-    pub(super) fn join(&mut self, name: &str, client: String, peer: String) {
+    pub(super) fn add_member(&mut self, name: &str, client: String, peer: String) {
         self.members.push(Member {
             name: name.to_owned(),
             client,
             peer,
-            state: ProcessState::Down { why: "not started yet".to_owned(), restart: None },
+            state: ProcessState::Down { reason: "not started yet".to_owned(), restart: None },
             removed: false,
             id: String::new(),
             last_pid: 0,
             report: None,
-            told: None,
-            reads_up_to: None,
-            stranger: false,
+            last_decision: None,
+            replay_until: None,
+            address_conflict: false,
         });
     }
 
     /// Logs a supervisor event with the current time.
-    pub(super) fn say(&mut self, text: String) {
-        self.tell(TimestampedEventText { wall_ms: wall_ms(), text, origin: None });
+    pub(super) fn log(&mut self, text: String) {
+        self.insert_event(LogEntry { wall_ms: wall_ms(), text, origin: None });
     }
 
     /// Records that a member's process was spawned.
-    pub(super) fn started(&mut self, member: usize, pid: u32) {
-        let reads_up_to = self.members.iter().filter_map(|member| Some(member.report.as_ref()?.commit)).max();
+    pub(super) fn on_start(&mut self, member: usize, pid: u32) {
+        let replay_until = self.members.iter().filter_map(|member| Some(member.report.as_ref()?.commit)).max();
         let member = &mut self.members[member];
-        let again = member.last_pid != 0;
-        member.reads_up_to = reads_up_to;
-        member.state = ProcessState::Running { pid, ours: true, answers: false };
+        let is_restart = member.last_pid != 0;
+        member.replay_until = replay_until;
+        member.state = ProcessState::Running { pid, managed: true, responsive: false };
         member.last_pid = pid;
         member.report = None;
-        if again {
+        if is_restart {
             let text = format!("{} restarted", member.name);
-            self.tell(TimestampedEventText { wall_ms: wall_ms(), text, origin: None });
+            self.insert_event(LogEntry { wall_ms: wall_ms(), text, origin: None });
         }
     }
 
     /// Records that a member's process exited.
-    pub(super) fn ended(&mut self, member: usize, why: String, restart: Option<Instant>) {
+    pub(super) fn on_exit(&mut self, member: usize, reason: String, restart: Option<Instant>) {
         let member = &mut self.members[member];
-        let text = format!("{} is down: {why}", member.name);
-        member.state = ProcessState::Down { why, restart };
+        let text = format!("{} is down: {reason}", member.name);
+        member.state = ProcessState::Down { reason, restart };
         member.report = None;
-        self.tell(TimestampedEventText { wall_ms: wall_ms(), text, origin: None });
+        self.insert_event(LogEntry { wall_ms: wall_ms(), text, origin: None });
     }
 
     /// Handles the result of a status poll (`None` if it failed or timed out) and returns the resulting events.
-    pub(super) fn heard(&mut self, index: usize, report: Option<MemberReport>) -> Vec<MemberEventToShow> {
-        let mut news = Vec::new();
+    pub(super) fn on_report(&mut self, index: usize, report: Option<MemberReport>) -> Vec<MemberEvent> {
+        let mut events = Vec::new();
         if self.members[index].removed && self.members[index].pid().is_none() {
             // Either a late response, or another process now uses the port.
-            return news;
+            return events;
         }
-        let report = self.own_report(index, report);
+        let report = self.verify_report(index, report);
         let member = &mut self.members[index];
         let Some(report) = report else {
             match &mut member.state {
-                ProcessState::Running { answers: answers @ true, ours: true, .. } => {
-                    *answers = false;
+                ProcessState::Running { responsive: responsive @ true, managed: true, .. } => {
+                    *responsive = false;
                     // A removed member is expected to stop.
-                    news.extend((!member.removed).then_some(MemberEventToShow::Silent { member: index }));
+                    events.extend((!member.removed).then_some(MemberEvent::Unresponsive { member: index }));
                 }
                 // A manually started process can be observed only through status polls.
-                ProcessState::Running { ours: false, .. } => {
-                    self.ended(index, "manually started process stopped responding".to_owned(), None)
+                ProcessState::Running { managed: false, .. } => {
+                    self.on_exit(index, "manually started process stopped responding".to_owned(), None)
                 }
                 _ => {}
             }
-            return news;
+            return events;
         };
         // If the member was reported as unresponsive, report its recovery.
-        let was_silent = matches!(member.state, ProcessState::Running { answers: false, .. });
+        let was_unresponsive = matches!(member.state, ProcessState::Running { responsive: false, .. });
         match &mut member.state {
-            ProcessState::Running { answers, .. } => *answers = true,
-            ProcessState::Down { .. } if report.pid == member.last_pid => return news,
+            ProcessState::Running { responsive, .. } => *responsive = true,
+            ProcessState::Down { .. } if report.pid == member.last_pid => return events,
             // The user started the member manually.
-            state @ ProcessState::Down { .. } => *state = ProcessState::Running { pid: report.pid, ours: false, answers: true },
+            state @ ProcessState::Down { .. } => {
+                *state = ProcessState::Running { pid: report.pid, managed: false, responsive: true }
+            }
         }
         let changed = member
             .report
             .as_ref()
             .is_none_or(|before| before.role != report.role || before.term != report.term || before.leader != report.leader);
-        let fresh = match &member.told {
-            Some(told) => report.decisions.iter().rposition(|decision| decision == told).map_or(0, |at| at + 1),
+        let first_new = match &member.last_decision {
+            Some(last_decision) => report.decisions.iter().rposition(|decision| decision == last_decision).map_or(0, |at| at + 1),
             None => 0,
         };
-        let mut decisions: Vec<StatusEvent> = report.decisions[fresh..].to_vec();
-        if let Some(upto) = member.reads_up_to {
+        let mut decisions: Vec<StatusEvent> = report.decisions[first_new..].to_vec();
+        if let Some(replay_end) = member.replay_until {
             decisions.retain(|decision| !matches!(decision.event, Event::MembershipChanged { .. }));
-            member.reads_up_to = Some(upto).filter(|&upto| report.applied < upto);
+            member.replay_until = Some(replay_end).filter(|&replay_end| report.applied < replay_end);
         }
-        member.told = report.decisions.last().cloned().or(member.told.take());
+        member.last_decision = report.decisions.last().cloned().or(member.last_decision.take());
         let is_new = member.id.is_empty();
         member.id.clone_from(&report.id);
         member.report = Some(report);
         if is_new {
-            self.name_in_story(index);
+            self.replace_id_in_event_log(index);
         }
         for decision in decisions {
             let origin = (decision.event != Event::Unknown).then(|| (index, decision.event.without_durations()));
-            let sentence = TimestampedEventText { wall_ms: decision.wall_ms, text: self.sentence(index, &decision.text), origin };
-            self.tell(sentence.clone());
-            news.push(MemberEventToShow::Decided(sentence));
+            let entry = LogEntry { wall_ms: decision.wall_ms, text: self.event_text(index, &decision.text), origin };
+            self.insert_event(entry.clone());
+            events.push(MemberEvent::Decided(entry));
         }
-        if changed || was_silent {
-            news.push(MemberEventToShow::Role { member: index });
+        if changed || was_unresponsive {
+            events.push(MemberEvent::Role { member: index });
         }
-        news
+        events
     }
 
     /// Returns `report` only if it came from this member. Another cluster's member may have bound the port while this member was
     /// down.
-    fn own_report(&mut self, index: usize, report: Option<MemberReport>) -> Option<MemberReport> {
+    fn verify_report(&mut self, index: usize, report: Option<MemberReport>) -> Option<MemberReport> {
         let member = &mut self.members[index];
         let Some(report) = report else {
-            member.stranger = false;
+            member.address_conflict = false;
             return None;
         };
         let is_other_process = matches!(member.state, ProcessState::Running { pid, .. } if report.pid != 0 && report.pid != pid);
-        let differs = |said: &str, own: &str| !said.is_empty() && !own.is_empty() && said != own;
+        let differs = |reported: &str, expected: &str| !reported.is_empty() && !expected.is_empty() && reported != expected;
         // Servers of two ensembles may share an id, but not a client port.
         let is_other_member =
             differs(&report.id, &member.id) || differs(&report.name, &member.name) || differs(&report.client, &member.client);
         if !is_other_member && !is_other_process {
-            member.stranger = false;
+            member.address_conflict = false;
             return Some(report);
         }
-        if is_other_member && !std::mem::replace(&mut member.stranger, true) {
+        if is_other_member && !std::mem::replace(&mut member.address_conflict, true) {
             let text = format!("a member of another cluster (pid {}) is using the address of {}", report.pid, member.name);
-            self.say(text);
+            self.log(text);
         }
         None
     }
 
     /// Replaces a member's id with its name in events that were recorded before the id was known.
-    fn name_in_story(&mut self, index: usize) {
+    fn replace_id_in_event_log(&mut self, index: usize) {
         let (flavor, member) = (self.flavor, &self.members[index]);
         if flavor == ClusterKind::Etcd {
-            self.story.iter_mut().for_each(|sentence| sentence.text = sentence.text.replace(&member.id, &member.name));
+            self.event_log.iter_mut().for_each(|entry| entry.text = entry.text.replace(&member.id, &member.name));
         }
     }
 
     /// Returns the responsive member that claims leadership in the highest term.
     pub(super) fn leader(&self) -> Option<&Member> {
-        let leads = |member: &&Member| member.answers() && member.report.as_ref().is_some_and(|report| report.role == "leader");
-        self.members.iter().filter(leads).max_by_key(|member| member.report.as_ref().map(|report| report.term))
+        let is_leader =
+            |member: &&Member| member.responsive() && member.report.as_ref().is_some_and(|report| report.role == "leader");
+        self.members.iter().filter(is_leader).max_by_key(|member| member.report.as_ref().map(|report| report.term))
     }
 
     pub(super) fn name_of(&self, id: &str) -> Option<&str> {
@@ -252,14 +251,15 @@ impl ClusterView {
         let Some(leader) = self.leader().and_then(|leader| leader.report.as_ref()) else { return false };
         self.members.iter().all(|member| {
             let follows = |report: &MemberReport| report.leader.as_ref() == Some(&leader.id) && report.term == leader.term;
-            member.answers() && member.report.as_ref().is_some_and(follows)
+            member.responsive() && member.report.as_ref().is_some_and(follows)
         })
     }
 
     /// Returns a warning to append to a membership change message if members other than `index` are unresponsive.
-    pub(super) fn missing_beside(&self, index: usize) -> String {
+    pub(super) fn unresponsive_peers_warning(&self, index: usize) -> String {
         let others = self.members.iter().enumerate().filter(|(other, member)| *other != index && !member.removed);
-        let missing: Vec<&str> = others.filter(|(_, member)| !member.answers()).map(|(_, member)| member.name.as_str()).collect();
+        let missing: Vec<&str> =
+            others.filter(|(_, member)| !member.responsive()).map(|(_, member)| member.name.as_str()).collect();
         match &missing[..] {
             [] => String::new(),
             [one] => format!(". {one} is not responding: the cluster rejects the change until it has been back for 5 s"),
@@ -271,40 +271,40 @@ impl ClusterView {
     }
 
     /// Inserts an event in timestamp order. Members are polled independently, so events arrive out of order.
-    fn tell(&mut self, sentence: TimestampedEventText) {
+    fn insert_event(&mut self, entry: LogEntry) {
         // A member without a quorum reports the same event repeatedly.
-        let is_told = |earlier: &TimestampedEventText| {
-            sentence.wall_ms.abs_diff(earlier.wall_ms) < REPEATED_MS
-                && earlier.origin == sentence.origin
-                && (sentence.origin.is_some() || earlier.text == sentence.text)
+        let is_duplicate = |earlier: &LogEntry| {
+            entry.wall_ms.abs_diff(earlier.wall_ms) < DEDUP_WINDOW_MS
+                && earlier.origin == entry.origin
+                && (entry.origin.is_some() || earlier.text == entry.text)
         };
-        if self.story.iter().rev().take(REPEATED_WITHIN).any(is_told) {
+        if self.event_log.iter().rev().take(DEDUP_EVENTS).any(is_duplicate) {
             return;
         }
-        let at = self.story.iter().rposition(|earlier| earlier.wall_ms <= sentence.wall_ms).map_or(0, |at| at + 1);
-        self.story.insert(at, sentence);
-        if self.story.len() > SENTENCES_KEPT {
-            self.story.pop_front();
+        let at = self.event_log.iter().rposition(|earlier| earlier.wall_ms <= entry.wall_ms).map_or(0, |at| at + 1);
+        self.event_log.insert(at, entry);
+        if self.event_log.len() > EVENT_LOG_MAX {
+            self.event_log.pop_front();
         }
     }
 
     /// Prefixes `text` with the member's name and, for etcd, replaces member ids with names.
-    fn sentence(&self, member: usize, text: &str) -> String {
+    fn event_text(&self, member: usize, text: &str) -> String {
         // ZooKeeper server ids are small integers, so replacing them would also match unrelated numbers.
         if self.flavor == ClusterKind::Zookeeper {
             return format!("{} (server {}): {text}", self.members[member].name, self.members[member].id);
         }
-        let mut sentence = format!("{} {text}", self.members[member].name);
+        let mut event_text = format!("{} {text}", self.members[member].name);
         for member in self.members.iter().filter(|member| !member.id.is_empty()) {
-            sentence = sentence.replace(&member.id, &member.name);
+            event_text = event_text.replace(&member.id, &member.name);
         }
-        sentence
+        event_text
     }
 }
 
 impl Member {
-    pub(super) fn answers(&self) -> bool {
-        matches!(self.state, ProcessState::Running { answers: true, .. })
+    pub(super) fn responsive(&self) -> bool {
+        matches!(self.state, ProcessState::Running { responsive: true, .. })
     }
 
     pub(super) fn pid(&self) -> Option<u32> {
@@ -315,16 +315,16 @@ impl Member {
     }
 
     /// Returns the PID if the supervisor spawned the process.
-    pub(super) fn own_pid(&self) -> Option<u32> {
+    pub(super) fn managed_pid(&self) -> Option<u32> {
         match self.state {
-            ProcessState::Running { pid, ours: true, .. } => Some(pid),
+            ProcessState::Running { pid, managed: true, .. } => Some(pid),
             _ => None,
         }
     }
 
     /// Returns this member's report on its link to `other`, or `None` if this member is unresponsive.
     pub(super) fn link_to(&self, other: &Member) -> Option<&LinkReport> {
-        let report = self.report.as_ref().filter(|_| self.answers())?;
+        let report = self.report.as_ref().filter(|_| self.responsive())?;
         report.links.iter().find(|link| link.id == other.id)
     }
 
@@ -332,8 +332,8 @@ impl Member {
     pub(super) fn role(&self) -> &str {
         match (&self.state, &self.report) {
             (ProcessState::Down { .. }, _) => "down",
-            (ProcessState::Running { answers: false, .. }, None) => "starting",
-            (ProcessState::Running { answers: false, .. }, Some(_)) => "silent",
+            (ProcessState::Running { responsive: false, .. }, None) => "starting",
+            (ProcessState::Running { responsive: false, .. }, Some(_)) => "silent",
             (ProcessState::Running { .. }, Some(report)) => &report.role,
             (ProcessState::Running { .. }, None) => "starting",
         }
@@ -352,14 +352,14 @@ mod tests {
 
     const IDS: [&str; 3] = ["8e9e05c52164694d", "91bc3c398fb3c146", "fd422379fda50e48"];
 
-    fn board() -> ClusterView {
+    fn cluster() -> ClusterView {
         let url = |port: u16| format!("http://127.0.0.1:{port}");
-        let mut board = ClusterView::new(ClusterKind::Etcd, (1..=3).map(|i| (format!("m{i}"), url(i), url(i + 10))));
+        let mut cluster = ClusterView::new(ClusterKind::Etcd, (1..=3).map(|i| (format!("m{i}"), url(i), url(i + 10))));
         for (i, id) in IDS.iter().enumerate() {
-            board.started(i, 100 + i as u32);
-            board.heard(i, Some(report(id, if i == 0 { "leader" } else { "follower" }, 2, IDS[0], &[])));
+            cluster.on_start(i, 100 + i as u32);
+            cluster.on_report(i, Some(report(id, if i == 0 { "leader" } else { "follower" }, 2, IDS[0], &[])));
         }
-        board
+        cluster
     }
 
     fn report(id: &str, role: &str, term: u64, leader: &str, decisions: &[&str]) -> MemberReport {
@@ -376,144 +376,148 @@ mod tests {
     }
 
     #[test]
-    fn the_cluster_is_settled_when_all_follow_one_leader() {
-        let mut board = board();
-        assert!(board.is_settled());
-        assert_eq!(board.leader().map(|leader| leader.name.as_str()), Some("m1"));
-        board.ended(0, "killed by signal 9".to_owned(), None);
-        assert!(board.leader().is_none() && !board.is_settled());
-        assert_eq!(board.members[0].role(), "down");
+    fn cluster_is_settled_when_all_follow_one_leader() {
+        let mut cluster = cluster();
+        assert!(cluster.is_settled());
+        assert_eq!(cluster.leader().map(|leader| leader.name.as_str()), Some("m1"));
+        cluster.on_exit(0, "killed by signal 9".to_owned(), None);
+        assert!(cluster.leader().is_none() && !cluster.is_settled());
+        assert_eq!(cluster.members[0].role(), "down");
     }
 
     #[test]
-    fn of_two_that_claim_to_lead_the_later_term_is_right() {
-        let mut board = board();
-        board.heard(1, Some(report(IDS[1], "leader", 3, IDS[1], &[])));
-        assert_eq!(board.leader().map(|leader| leader.name.as_str()), Some("m2"));
+    fn leader_with_highest_term_wins() {
+        let mut cluster = cluster();
+        cluster.on_report(1, Some(report(IDS[1], "leader", 3, IDS[1], &[])));
+        assert_eq!(cluster.leader().map(|leader| leader.name.as_str()), Some("m2"));
     }
 
     #[test]
-    fn a_decision_is_told_once_and_with_names_also_of_the_dead() {
-        let mut board = board();
-        board.ended(0, "killed by signal 9".to_owned(), None);
+    fn decision_is_logged_once_and_resolves_names_of_down_members() {
+        let mut cluster = cluster();
+        cluster.on_exit(0, "killed by signal 9".to_owned(), None);
         let decision = format!("started an election in term 3: connection to {} refused", IDS[0]);
-        let news = board.heard(1, Some(report(IDS[1], "candidate", 3, "", &[&decision])));
+        let events = cluster.on_report(1, Some(report(IDS[1], "candidate", 3, "", &[&decision])));
         let text = "m2 started an election in term 3: connection to m1 refused".to_owned();
         assert_eq!(
-            news,
-            [
-                MemberEventToShow::Decided(TimestampedEventText { wall_ms: 1, text: text.clone(), origin: None }),
-                MemberEventToShow::Role { member: 1 }
-            ]
+            events,
+            [MemberEvent::Decided(LogEntry { wall_ms: 1, text: text.clone(), origin: None }), MemberEvent::Role { member: 1 }]
         );
-        let news = board.heard(1, Some(report(IDS[1], "candidate", 3, "", &[&decision])));
-        assert_eq!(news, []);
+        let events = cluster.on_report(1, Some(report(IDS[1], "candidate", 3, "", &[&decision])));
+        assert_eq!(events, []);
         // The decision's timestamp precedes m1's exit.
-        let story: Vec<&str> = board.story.iter().map(|sentence| sentence.text.as_str()).collect();
-        assert_eq!(story, [text.as_str(), "m1 is down: killed by signal 9"]);
+        let event_log: Vec<&str> = cluster.event_log.iter().map(|entry| entry.text.as_str()).collect();
+        assert_eq!(event_log, [text.as_str(), "m1 is down: killed by signal 9"]);
     }
 
     #[test]
-    fn what_differs_by_some_milliseconds_only_is_told_once() {
-        let mut board = board();
+    fn events_differing_only_in_duration_are_deduplicated() {
+        let mut cluster = cluster();
         let campaign = |(term, elapsed_ms)| StatusEvent {
             wall_ms: 1,
             text: format!("{term} {elapsed_ms}"),
             event: Event::Campaigned { term, pre_vote: true, reason: journal::Reason::NoLeader { elapsed_ms } },
         };
         let decisions = [(3, 990), (3, 1_000), (4, 990), (5, 990)].map(campaign).into();
-        board.heard(2, Some(MemberReport { decisions, ..report(IDS[2], "follower", 2, IDS[0], &[]) }));
-        assert_eq!(board.story.len(), 3, "{:?}", board.story);
+        cluster.on_report(2, Some(MemberReport { decisions, ..report(IDS[2], "follower", 2, IDS[0], &[]) }));
+        assert_eq!(cluster.event_log.len(), 3, "{:?}", cluster.event_log);
     }
 
     #[test]
-    fn a_member_that_stops_answering_is_told_once() {
-        let mut board = board();
-        assert_eq!(board.heard(2, None), [MemberEventToShow::Silent { member: 2 }]);
-        assert_eq!(board.heard(2, None), []);
-        assert_eq!((board.members[2].role(), board.is_settled()), ("silent", false));
+    fn unresponsive_member_is_reported_once() {
+        let mut cluster = cluster();
+        assert_eq!(cluster.on_report(2, None), [MemberEvent::Unresponsive { member: 2 }]);
+        assert_eq!(cluster.on_report(2, None), []);
+        assert_eq!((cluster.members[2].role(), cluster.is_settled()), ("silent", false));
         // A member that becomes responsive again emits an event even if nothing else changed.
         let same = || Some(report(IDS[2], "follower", 2, IDS[0], &[]));
-        assert_eq!(board.heard(2, same()), [MemberEventToShow::Role { member: 2 }]);
-        assert_eq!(board.heard(2, same()), []);
-        assert!(board.is_settled());
+        assert_eq!(cluster.on_report(2, same()), [MemberEvent::Role { member: 2 }]);
+        assert_eq!(cluster.on_report(2, same()), []);
+        assert!(cluster.is_settled());
     }
 
     #[test]
-    fn whoever_takes_a_dead_members_port_is_not_taken_for_it() {
-        let mut board = board();
-        board.ended(1, "killed by signal 9".to_owned(), None);
-        let stranger =
+    fn foreign_server_on_down_members_port_is_ignored() {
+        let mut cluster = cluster();
+        cluster.on_exit(1, "killed by signal 9".to_owned(), None);
+        let foreign_report =
             || Some(MemberReport { pid: 4711, name: "default".to_owned(), ..report("cafe", "leader", 9, "cafe", &[]) });
         for _ in 0..2 {
-            assert_eq!(board.heard(1, stranger()), []);
+            assert_eq!(cluster.on_report(1, foreign_report()), []);
         }
-        assert_eq!((board.members[1].role(), board.leader().map(|leader| leader.name.as_str())), ("down", Some("m1")));
-        let said = "a member of another cluster (pid 4711) is using the address of m2";
-        assert_eq!(board.story.iter().filter(|sentence| sentence.text == said).count(), 1);
+        assert_eq!((cluster.members[1].role(), cluster.leader().map(|leader| leader.name.as_str())), ("down", Some("m1")));
+        let expected = "a member of another cluster (pid 4711) is using the address of m2";
+        assert_eq!(cluster.event_log.iter().filter(|entry| entry.text == expected).count(), 1);
         // After a restart, the foreign server still holds the port and is still ignored.
-        board.started(1, 102);
-        board.heard(1, stranger());
-        assert_eq!(board.members[1].role(), "starting");
+        cluster.on_start(1, 102);
+        cluster.on_report(1, foreign_report());
+        assert_eq!(cluster.members[1].role(), "starting");
     }
 
     #[test]
-    fn a_server_of_another_ensemble_is_known_by_its_port_for_clients() {
+    fn foreign_zookeeper_server_is_detected_by_client_port() {
         let client = |port: u16| format!("127.0.0.1:{port}");
         let servers = (1..=3).map(|i| (format!("m{i}"), client(i), client(i + 10)));
-        let mut board = ClusterView::new(ClusterKind::Zookeeper, servers);
+        let mut cluster = ClusterView::new(ClusterKind::Zookeeper, servers);
         let server = |pid, port| Some(MemberReport { pid, client: client(port), ..report("2", "follower", 1, "3", &[]) });
-        board.started(1, 100);
-        board.heard(1, server(100, 2));
-        board.ended(1, "killed by signal 9".to_owned(), None);
-        board.heard(1, server(4711, 21));
-        assert_eq!((board.members[1].role(), board.members[1].stranger), ("down", true));
-        board.heard(1, server(4712, 2));
-        assert_eq!((board.members[1].pid(), board.members[1].stranger), (Some(4712), false), "manually started server");
+        cluster.on_start(1, 100);
+        cluster.on_report(1, server(100, 2));
+        cluster.on_exit(1, "killed by signal 9".to_owned(), None);
+        cluster.on_report(1, server(4711, 21));
+        assert_eq!((cluster.members[1].role(), cluster.members[1].address_conflict), ("down", true));
+        cluster.on_report(1, server(4712, 2));
+        assert_eq!(
+            (cluster.members[1].pid(), cluster.members[1].address_conflict),
+            (Some(4712), false),
+            "manually started server"
+        );
     }
 
     #[test]
-    fn of_a_member_that_was_removed_nothing_more_is_heard() {
-        let mut board = board();
-        board.members[2].removed = true;
-        assert_eq!(board.heard(2, None), [], "removed member is expected to stop");
-        board.ended(2, "exited with code 0".to_owned(), None);
-        let told = board.story.len();
+    fn reports_from_removed_member_are_ignored() {
+        let mut cluster = cluster();
+        cluster.members[2].removed = true;
+        assert_eq!(cluster.on_report(2, None), [], "removed member is expected to stop");
+        cluster.on_exit(2, "exited with code 0".to_owned(), None);
+        let event_count = cluster.event_log.len();
         for pid in [102, 4711] {
-            assert_eq!(board.heard(2, Some(MemberReport { pid, ..report(IDS[2], "leader", 9, IDS[2], &["leads"]) })), []);
+            assert_eq!(cluster.on_report(2, Some(MemberReport { pid, ..report(IDS[2], "leader", 9, IDS[2], &["leads"]) })), []);
         }
-        assert_eq!((board.members[2].role(), board.story.len()), ("down", told));
+        assert_eq!((cluster.members[2].role(), cluster.event_log.len()), ("down", event_count));
     }
 
     #[test]
-    fn a_new_member_does_not_tell_again_what_it_reads_of_the_past() {
-        let mut board = board();
-        board.heard(0, Some(MemberReport { commit: 9, ..report(IDS[0], "leader", 2, IDS[0], &["learners are 4444"]) }));
-        board.join("m4", "http://127.0.0.1:4".to_owned(), "http://127.0.0.1:14".to_owned());
-        board.started(3, 104);
-        let says = |applied, decisions: &[&str]| {
+    fn replayed_membership_changes_are_not_logged() {
+        let mut cluster = cluster();
+        cluster.on_report(0, Some(MemberReport { commit: 9, ..report(IDS[0], "leader", 2, IDS[0], &["learners are 4444"]) }));
+        cluster.add_member("m4", "http://127.0.0.1:4".to_owned(), "http://127.0.0.1:14".to_owned());
+        cluster.on_start(3, 104);
+        let membership_report = |applied, decisions: &[&str]| {
             let mut report = MemberReport { applied, ..report("4444", "follower", 2, IDS[0], decisions) };
             for decision in &mut report.decisions {
                 decision.event = Event::MembershipChanged { voters: vec![], outgoing: vec![], learners: vec![] };
             }
             Some(report)
         };
-        assert_eq!(board.heard(3, says(3, &["voters are now 1"])), [MemberEventToShow::Role { member: 3 }]);
-        assert_eq!(board.heard(3, says(9, &["voters are now 1", "voters are now 2"])), []);
-        assert_eq!(board.heard(3, says(10, &["voters are now 1", "voters are now 2", "voters are now 3"])).len(), 1);
-        let story: Vec<&str> = board.story.iter().map(|sentence| sentence.text.as_str()).collect();
-        assert_eq!(story, ["m1 learners are m4", "m4 voters are now 3"], "id should be replaced with the name");
+        assert_eq!(cluster.on_report(3, membership_report(3, &["voters are now 1"])), [MemberEvent::Role { member: 3 }]);
+        assert_eq!(cluster.on_report(3, membership_report(9, &["voters are now 1", "voters are now 2"])), []);
+        assert_eq!(
+            cluster.on_report(3, membership_report(10, &["voters are now 1", "voters are now 2", "voters are now 3"])).len(),
+            1
+        );
+        let event_log: Vec<&str> = cluster.event_log.iter().map(|entry| entry.text.as_str()).collect();
+        assert_eq!(event_log, ["m1 learners are m4", "m4 voters are now 3"], "id should be replaced with the name");
     }
 
     #[test]
-    fn a_member_that_was_started_by_hand_is_seen() {
-        let mut board = board();
-        board.ended(1, "exit code 1".to_owned(), None);
-        board.heard(1, Some(MemberReport { pid: 101, ..report(IDS[1], "follower", 2, IDS[0], &[]) }));
-        assert_eq!(board.members[1].role(), "down", "late response from an exited process");
-        board.heard(1, Some(MemberReport { pid: 4711, ..report(IDS[1], "follower", 2, IDS[0], &[]) }));
-        assert_eq!((board.members[1].pid(), board.members[1].own_pid()), (Some(4711), None));
-        board.heard(1, None);
-        assert_eq!(board.members[1].role(), "down");
+    fn manually_started_member_is_detected() {
+        let mut cluster = cluster();
+        cluster.on_exit(1, "exit code 1".to_owned(), None);
+        cluster.on_report(1, Some(MemberReport { pid: 101, ..report(IDS[1], "follower", 2, IDS[0], &[]) }));
+        assert_eq!(cluster.members[1].role(), "down", "late response from an exited process");
+        cluster.on_report(1, Some(MemberReport { pid: 4711, ..report(IDS[1], "follower", 2, IDS[0], &[]) }));
+        assert_eq!((cluster.members[1].pid(), cluster.members[1].managed_pid()), (Some(4711), None));
+        cluster.on_report(1, None);
+        assert_eq!(cluster.members[1].role(), "down");
     }
 }

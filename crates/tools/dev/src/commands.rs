@@ -1,6 +1,6 @@
 //! User commands for the cluster, from the keyboard or the web page.
 
-use super::board::ProcessState;
+use super::cluster_view::ProcessState;
 use super::supervisor::Supervisor;
 use super::writer;
 use cli::processes::send;
@@ -35,21 +35,21 @@ pub(super) enum PageCommand {
 
 impl Supervisor {
     /// Executes a command. Failures are reported in the event log.
-    pub(super) fn obey(&mut self, order: PageCommand) {
-        match order {
+    pub(super) fn execute(&mut self, command: PageCommand) {
+        match command {
             PageCommand::Kill(name) => self.signal(&name, Signal::KILL),
             PageCommand::Pause(name) => self.signal(&name, Signal::STOP),
             PageCommand::Continue(name) => self.signal(&name, Signal::CONT),
             PageCommand::Start(name) => match self.find(&name) {
-                Some(member) => self.start_again(member),
-                None => self.board.say(format!("unknown member {name}")),
+                Some(member) => self.restart_member(member),
+                None => self.cluster.log(format!("unknown member {name}")),
             },
             PageCommand::Cut(names) => self.cut(&names, true),
             PageCommand::Heal(names) => self.cut(&names, false),
             PageCommand::Write(text) => writer::write_once(self.target(), text, self.sender.clone()),
             PageCommand::Steady(on) => {
-                self.feed.writes_steadily = on;
-                self.steady = on.then(|| writer::write_steadily(self.target(), self.sender.clone()));
+                self.feed.continuous_writes = on;
+                self.background_writer = on.then(|| writer::write_continuously(self.target(), self.sender.clone()));
             }
             PageCommand::Add => self.add_member(),
             PageCommand::Remove => self.remove_member(),
@@ -57,35 +57,35 @@ impl Supervisor {
     }
 
     /// Restarts a member immediately if it is down.
-    pub(super) fn start_again(&mut self, member: usize) {
+    pub(super) fn restart_member(&mut self, member: usize) {
         let is_down = self
-            .board
+            .cluster
             .members
             .get(member)
             .is_some_and(|member| !member.removed && matches!(member.state, ProcessState::Down { .. }));
         if is_down && self.spawn(member).is_err() {
-            self.board.ended(member, "failed to start".to_owned(), None);
+            self.cluster.on_exit(member, "failed to start".to_owned(), None);
         }
     }
 
     fn signal(&mut self, name: &str, signal: Signal) {
-        let Some(pid) = self.find(name).and_then(|member| self.board.members[member].own_pid()) else {
-            self.board.say(format!("{name} is not a running member started by `quorate dev`"));
+        let Some(pid) = self.find(name).and_then(|member| self.cluster.members[member].managed_pid()) else {
+            self.cluster.log(format!("{name} is not a running member started by `quorate dev`"));
             return;
         };
-        let said = match signal {
+        let message = match signal {
             Signal::STOP if self.feed.paused.insert(pid) => Some("paused (SIGSTOP): it neither sends nor processes messages"),
             Signal::CONT if self.feed.paused.remove(&pid) => Some("resumed"),
             _ => None,
         };
         send(pid, signal);
-        if let Some(said) = said {
-            self.board.say(format!("{name} {said}"));
+        if let Some(message) = message {
+            self.cluster.log(format!("{name} {message}"));
         }
     }
 
     fn find(&self, name: &str) -> Option<usize> {
-        self.board.members.iter().position(|member| member.name == name)
+        self.cluster.members.iter().position(|member| member.name == name)
     }
 }
 
@@ -94,14 +94,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn orders_are_json_and_what_is_none_is_refused() {
-        let read = |text: &str| serde_json::from_str::<PageCommand>(text);
-        assert_eq!(read(r#"{"kill":"m1"}"#).ok(), Some(PageCommand::Kill("m1".to_owned())));
-        assert_eq!(read(r#"{"steady":true}"#).ok(), Some(PageCommand::Steady(true)));
-        assert_eq!(read(r#"{"cut":["m1","m2"]}"#).ok(), Some(PageCommand::Cut(["m1".to_owned(), "m2".to_owned()])));
-        assert_eq!(read(r#""add""#).ok(), Some(PageCommand::Add));
-        for none in [r#"{"kill":1}"#, r#"{"cut":["m1"]}"#, r#"{"burn":"m1"}"#, r#"{"kill":"m1","pause":"m2"}"#, "{}", ""] {
-            assert!(read(none).is_err(), "{none}");
+    fn commands_parse_from_json_and_invalid_ones_are_rejected() {
+        let parse = |text: &str| serde_json::from_str::<PageCommand>(text);
+        assert_eq!(parse(r#"{"kill":"m1"}"#).ok(), Some(PageCommand::Kill("m1".to_owned())));
+        assert_eq!(parse(r#"{"steady":true}"#).ok(), Some(PageCommand::Steady(true)));
+        assert_eq!(parse(r#"{"cut":["m1","m2"]}"#).ok(), Some(PageCommand::Cut(["m1".to_owned(), "m2".to_owned()])));
+        assert_eq!(parse(r#""add""#).ok(), Some(PageCommand::Add));
+        for invalid in [r#"{"kill":1}"#, r#"{"cut":["m1"]}"#, r#"{"burn":"m1"}"#, r#"{"kill":"m1","pause":"m2"}"#, "{}", ""] {
+            assert!(parse(invalid).is_err(), "{invalid}");
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use super::plan::{MemberPlan, write};
 use crate::args;
-use crate::certificates::CertificateFolder;
+use crate::certificates::CertificateDir;
 use serde::{Deserialize, Serialize};
 use std::ffi::OsString;
 use std::fs;
@@ -44,7 +44,7 @@ impl ClusterKind {
         self.peer_port_offsets().iter().copied().max().unwrap_or(0)
     }
 
-    pub(super) fn folder(self) -> &'static str {
+    pub(super) fn default_dir(self) -> &'static str {
         match self {
             ClusterKind::Etcd => "quorate-dev",
             ClusterKind::Zookeeper => "quorate-dev-zookeeper",
@@ -77,7 +77,7 @@ impl ClusterKind {
     }
 
     /// The protocol's name for a leadership term.
-    pub(super) fn era(self) -> &'static str {
+    pub(super) fn term_label(self) -> &'static str {
         match self {
             ClusterKind::Etcd => "term",
             ClusterKind::Zookeeper => "epoch",
@@ -104,8 +104,9 @@ impl ClusterKind {
     /// Creates the files that a member needs before it starts: `myid` for ZooKeeper.
     pub(super) fn prepare(self, member: &MemberPlan) -> Result<(), String> {
         if self == ClusterKind::Zookeeper {
-            fs::create_dir_all(&member.data).map_err(|error| format!("cannot create {}: {error}", member.data.display()))?;
-            write(&member.data.join("myid"), &member.number.to_string())?;
+            fs::create_dir_all(&member.data_dir)
+                .map_err(|error| format!("cannot create {}: {error}", member.data_dir.display()))?;
+            write(&member.data_dir.join("myid"), &member.number.to_string())?;
         }
         Ok(())
     }
@@ -135,10 +136,10 @@ fn etcd(member: &MemberPlan, members: &[MemberPlan]) -> String {
          initial-cluster-state: {}\n{}",
         member.config.display(),
         member.name,
-        member.data.display().to_string(),
+        member.data_dir.display().to_string(),
         cluster.join(","),
-        if member.joins { "existing" } else { "new" },
-        member.tls.as_ref().map(CertificateFolder::configuration).unwrap_or_default()
+        if member.joins_existing { "existing" } else { "new" },
+        member.tls.as_ref().map(CertificateDir::configuration).unwrap_or_default()
     )
 }
 
@@ -155,7 +156,7 @@ fn zookeeper(member: &MemberPlan, members: &[MemberPlan]) -> String {
          4lw.commands.whitelist=*\n",
         member.config.display(),
         // java.util.Properties treats a backslash as an escape character.
-        member.data.display().to_string().replace('\\', "\\\\"),
+        member.data_dir.display().to_string().replace('\\', "\\\\"),
         member.client_port,
         member.ports()[3]
     );

@@ -20,8 +20,8 @@
 extern crate cli;
 
 pub mod args;
-mod board;
 pub mod certificates;
+mod cluster_view;
 mod commands;
 mod flavor;
 mod lines;
@@ -34,9 +34,9 @@ mod supervisor;
 mod terminal;
 mod writer;
 
-use crate::certificates::CertificateFolder;
-use cli::dev_endpoints::{DevEndpointsFile, Product, forget_dev, remember_dev};
-use cli::processes::this_program;
+use crate::certificates::CertificateDir;
+use cli::dev_endpoints::{DevEndpointsFile, Product, register_dev, unregister_dev};
+use cli::processes::current_executable;
 use std::io::IsTerminal;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -45,16 +45,16 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::Instant;
 
 /// Timeout for the initial leader election.
-const LEADER_WITHIN: Duration = Duration::from_secs(30);
+const LEADER_TIMEOUT: Duration = Duration::from_secs(30);
 /// Timeout for the remaining members to follow the first leader.
-const OTHERS_WITHIN: Duration = Duration::from_secs(5);
+const FOLLOWERS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Runs the cluster until the user stops it. Errors are printed on a single line.
 pub fn run(options: &args::DevArgs) -> ExitCode {
     let prepared = plan::plan(options).and_then(|members| plan::prepare(options, &members).map(|()| members));
     let members = match prepared {
         Ok(members) => members,
-        Err(why) => return fail(&why),
+        Err(reason) => return fail(&reason),
     };
     // Single-threaded, because a member process is killed when the thread that spawned it exits.
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
@@ -62,35 +62,35 @@ pub fn run(options: &args::DevArgs) -> ExitCode {
         Err(error) => return fail(&format!("cannot start the async runtime: {error}")),
     };
     let outcome = runtime.block_on(supervise(options, members));
-    forget_dev(kind(options));
+    unregister_dev(product(options));
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
-        Err(why) => fail(&why),
+        Err(reason) => fail(&reason),
     }
 }
 
 /// The product whose client commands read the saved endpoints.
-fn kind(options: &args::DevArgs) -> Product {
+fn product(options: &args::DevArgs) -> Product {
     if options.zookeeper { Product::Zookeeper } else { Product::Etcd }
 }
 
-fn fail(why: &str) -> ExitCode {
-    eprintln!("quorate dev: {}", why.replace('\n', " "));
+fn fail(reason: &str) -> ExitCode {
+    eprintln!("quorate dev: {}", reason.replace('\n', " "));
     ExitCode::FAILURE
 }
 
 async fn supervise(options: &args::DevArgs, members: Vec<plan::MemberPlan>) -> Result<(), String> {
     let endpoints = members.iter().map(plan::MemberPlan::client).collect();
-    let tls = members.first().and_then(|member| member.tls.as_ref()).map(CertificateFolder::files);
+    let tls = members.first().and_then(|member| member.tls.as_ref()).map(CertificateDir::files);
     let mut supervisor = Supervisor::start(members, !options.no_restart)?;
     match page::open(supervisor.feed.subscribe(), supervisor.sender.clone()).await {
-        Ok(address) => supervisor.page = Some(address),
-        Err(why) => eprintln!("quorate dev: {why}"),
+        Ok(address) => supervisor.page_url = Some(address),
+        Err(reason) => eprintln!("quorate dev: {reason}"),
     }
     let stop = stop_requested()?;
     tokio::pin!(stop);
     let settled = tokio::select! {
-        settled = settle(&mut supervisor) => settled.map(|()| true),
+        settled = wait_until_ready(&mut supervisor) => settled.map(|()| true),
         () = &mut stop => Ok(false),
     };
     match settled {
@@ -99,15 +99,15 @@ async fn supervise(options: &args::DevArgs, members: Vec<plan::MemberPlan>) -> R
             supervisor.stop().await;
             return Ok(());
         }
-        Err(why) => {
+        Err(reason) => {
             supervisor.stop().await;
-            return Err(why);
+            return Err(reason);
         }
     }
-    if let Err(error) = remember_dev(kind(options), &DevEndpointsFile { pid: std::process::id(), endpoints, tls }) {
+    if let Err(error) = register_dev(product(options), &DevEndpointsFile { pid: std::process::id(), endpoints, tls }) {
         eprintln!("quorate dev: cannot save the member endpoints ({error}); pass --endpoints to other commands");
     }
-    let shown = if options.json {
+    let result = if options.json {
         lines::show(&mut supervisor, &mut lines::JsonLines, &mut stop).await
     } else if std::io::stdout().is_terminal() && std::io::stdin().is_terminal() {
         screen::show(&mut supervisor, &mut stop).await
@@ -115,30 +115,30 @@ async fn supervise(options: &args::DevArgs, members: Vec<plan::MemberPlan>) -> R
         lines::show(&mut supervisor, &mut lines::PlainLines, &mut stop).await
     };
     supervisor.stop().await;
-    shown
+    result
 }
 
 /// Waits until all members follow one leader. Fails if no leader is elected in time, but tolerates slow followers.
-async fn settle(supervisor: &mut Supervisor) -> Result<(), String> {
+async fn wait_until_ready(supervisor: &mut Supervisor) -> Result<(), String> {
     let started = Instant::now();
-    let mut led_since = None;
-    while !supervisor.board.is_settled() {
-        let limit = match led_since {
-            Some(since) => since + OTHERS_WITHIN,
-            None => started + LEADER_WITHIN,
+    let mut elected_at = None;
+    while !supervisor.cluster.is_settled() {
+        let deadline = match elected_at {
+            Some(since) => since + FOLLOWERS_TIMEOUT,
+            None => started + LEADER_TIMEOUT,
         };
-        match tokio::time::timeout_at(limit, supervisor.next()).await {
+        match tokio::time::timeout_at(deadline, supervisor.next()).await {
             // An exit before the cluster has formed is a startup failure, such as a corrupt data directory.
             Ok(SupervisorEvent::Down(member)) => {
-                let name = &supervisor.board.members[member].name;
-                return Err(format!("{name} failed to start: {}", supervisor.last_words(member)));
+                let name = &supervisor.cluster.members[member].name;
+                return Err(format!("{name} failed to start: {}", supervisor.last_log_message(member)));
             }
-            Ok(_) if supervisor.board.leader().is_some() => led_since = led_since.or_else(|| Some(Instant::now())),
+            Ok(_) if supervisor.cluster.leader().is_some() => elected_at = elected_at.or_else(|| Some(Instant::now())),
             Ok(_) => {}
-            Err(_) if led_since.is_some() => return Ok(()),
+            Err(_) if elected_at.is_some() => return Ok(()),
             Err(_) => {
-                let logs = supervisor.planned().iter().map(|member| member.log.display().to_string()).collect::<Vec<_>>();
-                return Err(format!("no leader elected within {} s; see {}", LEADER_WITHIN.as_secs(), logs.join(", ")));
+                let logs = supervisor.plans().iter().map(|member| member.log.display().to_string()).collect::<Vec<_>>();
+                return Err(format!("no leader elected within {} s; see {}", LEADER_TIMEOUT.as_secs(), logs.join(", ")));
             }
         }
     }
@@ -160,16 +160,16 @@ fn stop_requested() -> Result<impl Future<Output = ()>, String> {
 }
 
 /// Returns the shell command for this binary: its name if it is on `PATH`, otherwise its path.
-fn show_program() -> String {
-    let program = this_program();
+fn program_invocation() -> String {
+    let program = current_executable();
     let on_path = std::env::var_os("PATH").is_some_and(|path| {
-        std::env::split_paths(&path).any(|folder| folder.join("quorate").canonicalize().is_ok_and(|found| found == program))
+        std::env::split_paths(&path).any(|dir| dir.join("quorate").canonicalize().is_ok_and(|found| found == program))
     });
     if on_path {
         return "quorate".to_owned();
     }
-    let here = std::env::current_dir().ok();
-    let relative = here.and_then(|here| program.strip_prefix(here).ok().map(|path| path.display().to_string()));
+    let cwd = std::env::current_dir().ok();
+    let relative = cwd.and_then(|cwd| program.strip_prefix(cwd).ok().map(|path| path.display().to_string()));
     match relative {
         Some(relative) if relative.contains('/') => relative,
         Some(relative) => format!("./{relative}"),
@@ -178,7 +178,7 @@ fn show_program() -> String {
 }
 
 /// Wraps a long command before each flag, using shell line continuations.
-fn lines_of(command: &str) -> Vec<String> {
+fn wrap_command(command: &str) -> Vec<String> {
     const WIDTH: usize = 76;
     if command.len() <= WIDTH {
         return vec![command.to_owned()];
@@ -193,14 +193,14 @@ fn lines_of(command: &str) -> Vec<String> {
 
 /// Returns example commands with their descriptions.
 fn suggestions(supervisor: &Supervisor) -> Vec<(String, &'static str)> {
-    let program = show_program();
-    let leader = supervisor.board.leader().and_then(board::Member::pid);
+    let program = program_invocation();
+    let leader = supervisor.cluster.leader().and_then(cluster_view::Member::pid);
     let mut suggestions: Vec<(String, &'static str)> = Vec::new();
     suggestions.extend(leader.map(|pid| (format!("kill -9 {pid}"), "kill the leader and watch the failover")));
-    let [write, read] = supervisor.board.flavor.examples();
+    let [write, read] = supervisor.cluster.flavor.examples();
     suggestions.push((format!("{program} {write}"), "writes still succeed"));
     suggestions.push((format!("{program} {read}"), "reads still succeed"));
-    let first = supervisor.planned().first();
+    let first = supervisor.plans().first();
     if let Some((member, tls)) = first.and_then(|member| Some((member, member.tls.as_ref()?))) {
         // `ETCDCTL_ENDPOINTS` would add unrelated endpoints.
         let etcdctl = format!("env -u ETCDCTL_ENDPOINTS etcdctl --endpoints {} {} {read}", member.client(), tls.flags());

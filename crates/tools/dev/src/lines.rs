@@ -1,54 +1,58 @@
 //! Line-oriented output of the cluster's state, as plain text or JSON.
 
-use super::board::{ClusterView, MemberEventToShow, ProcessState, TimestampedEventText, wall_ms};
+use super::cluster_view::{ClusterView, LogEntry, MemberEvent, ProcessState, wall_ms};
 use super::supervisor::{Supervisor, SupervisorEvent};
-use super::{lines_of, suggestions};
-use crate::certificates::CertificateFolder;
+use super::{suggestions, wrap_command};
+use crate::certificates::CertificateDir;
 use cli::dev_endpoints::DevTlsFiles;
 use serde::Serialize;
 use std::pin::Pin;
 use std::time::{Duration, Instant};
 
 /// Time to buffer events before sorting and printing them. Members are polled independently, so events arrive out of order.
-const PATIENCE: Duration = Duration::from_millis(300);
+const REORDER_DELAY: Duration = Duration::from_millis(300);
 
 /// A format for line-by-line output.
 pub(super) trait LineFormat {
     /// Formats the initial output, printed once the cluster has a leader.
     fn ready(&mut self, supervisor: &Supervisor) -> Vec<String>;
     /// Formats an event as zero or more lines.
-    fn tell(&mut self, supervisor: &Supervisor, told: &SupervisorEvent) -> Vec<TimestampedEventText>;
+    fn format_event(&mut self, supervisor: &Supervisor, event: &SupervisorEvent) -> Vec<LogEntry>;
     /// Time to buffer lines for sorting by timestamp.
-    fn patience(&self) -> Duration;
+    fn reorder_delay(&self) -> Duration;
 }
 
 /// Prints events until `stop` completes.
 pub(super) async fn show(
     supervisor: &mut Supervisor,
-    voice: &mut impl LineFormat,
+    formatter: &mut impl LineFormat,
     stop: &mut Pin<&mut impl Future<Output = ()>>,
 ) -> Result<(), String> {
-    if !print(voice.ready(supervisor)) {
+    if !print(formatter.ready(supervisor)) {
         return Ok(());
     }
-    let mut waiting: Vec<TimestampedEventText> = Vec::new();
+    let mut buffered: Vec<LogEntry> = Vec::new();
     let mut since = Instant::now();
     loop {
-        let wait = if waiting.is_empty() { Duration::from_secs(3600) } else { voice.patience().saturating_sub(since.elapsed()) };
+        let wait = if buffered.is_empty() {
+            Duration::from_secs(3600)
+        } else {
+            formatter.reorder_delay().saturating_sub(since.elapsed())
+        };
         tokio::select! {
             biased;
             () = stop.as_mut() => return Ok(()),
             () = tokio::time::sleep(wait) => {
-                waiting.sort_by_key(|sentence| sentence.wall_ms);
-                if !print(waiting.drain(..).map(|sentence| sentence.text).collect()) {
+                buffered.sort_by_key(|entry| entry.wall_ms);
+                if !print(buffered.drain(..).map(|entry| entry.text).collect()) {
                     return Ok(());
                 }
             }
-            told = supervisor.next() => {
-                if waiting.is_empty() {
+            event = supervisor.next() => {
+                if buffered.is_empty() {
                     since = Instant::now();
                 }
-                waiting.extend(voice.tell(supervisor, &told));
+                buffered.extend(formatter.format_event(supervisor, &event));
             }
         }
     }
@@ -64,70 +68,72 @@ pub(super) struct PlainLines;
 
 impl LineFormat for PlainLines {
     fn ready(&mut self, supervisor: &Supervisor) -> Vec<String> {
-        let board = &supervisor.board;
-        let leader = board.leader();
+        let cluster = &supervisor.cluster;
+        let leader = cluster.leader();
         let mut lines = vec![format!(
             "cluster of {} is ready; {} is leader in {} {}",
-            board.members.len(),
+            cluster.members.len(),
             leader.map_or("no member", |leader| &leader.name),
-            board.flavor.era(),
+            cluster.flavor.term_label(),
             leader.and_then(|leader| leader.report.as_ref()).map_or(0, |report| report.term)
         )];
-        for (member, planned) in board.members.iter().zip(supervisor.planned()) {
+        for (member, plan) in cluster.members.iter().zip(supervisor.plans()) {
             let pid = member.pid().map_or_else(|| "-".to_owned(), |pid| pid.to_string());
             lines.push(format!(
                 "  {}  pid {pid}  {:9}  {}  data in {}",
                 member.name,
                 member.role(),
                 member.client,
-                planned.data.display()
+                plan.data_dir.display()
             ));
         }
         lines.push("try:".to_owned());
-        for (command, why) in suggestions(supervisor) {
-            match &lines_of(&command)[..] {
-                [command] => lines.push(format!("  {command:40} {why}")),
-                parts => lines.extend([format!("  # {why}:")].into_iter().chain(parts.iter().map(|part| format!("  {part}")))),
+        for (command, description) in suggestions(supervisor) {
+            match &wrap_command(&command)[..] {
+                [command] => lines.push(format!("  {command:40} {description}")),
+                parts => {
+                    lines.extend([format!("  # {description}:")].into_iter().chain(parts.iter().map(|part| format!("  {part}"))))
+                }
             }
         }
-        lines.extend(supervisor.page.as_ref().map(|page| format!("web UI: {page}")));
+        lines.extend(supervisor.page_url.as_ref().map(|page| format!("web UI: {page}")));
         lines
     }
 
-    fn tell(&mut self, supervisor: &Supervisor, told: &SupervisorEvent) -> Vec<TimestampedEventText> {
-        let board = &supervisor.board;
-        match told {
-            SupervisorEvent::News(news) => news.iter().filter_map(|news| sentence(board, news)).collect(),
-            SupervisorEvent::Down(member) => vec![now(down(supervisor, *member))],
+    fn format_event(&mut self, supervisor: &Supervisor, event: &SupervisorEvent) -> Vec<LogEntry> {
+        let cluster = &supervisor.cluster;
+        match event {
+            SupervisorEvent::Updates(update) => update.iter().filter_map(|update| log_entry(cluster, update)).collect(),
+            SupervisorEvent::Down(member) => vec![timestamped(down_message(supervisor, *member))],
             SupervisorEvent::Restarted(member) => {
-                let member = &board.members[*member];
-                vec![now(format!("{} restarted (pid {})", member.name, member.pid().unwrap_or(0)))]
+                let member = &cluster.members[*member];
+                vec![timestamped(format!("{} restarted (pid {})", member.name, member.pid().unwrap_or(0)))]
             }
         }
     }
 
-    fn patience(&self) -> Duration {
-        PATIENCE
+    fn reorder_delay(&self) -> Duration {
+        REORDER_DELAY
     }
 }
 
-fn now(text: String) -> TimestampedEventText {
-    TimestampedEventText { wall_ms: wall_ms(), text, origin: None }
+fn timestamped(text: String) -> LogEntry {
+    LogEntry { wall_ms: wall_ms(), text, origin: None }
 }
 
-fn sentence(board: &ClusterView, news: &MemberEventToShow) -> Option<TimestampedEventText> {
-    match news {
-        MemberEventToShow::Decided(sentence) => Some(sentence.clone()),
-        MemberEventToShow::Silent { member } => {
-            Some(now(format!("{} is running but not responding", board.members[*member].name)))
+fn log_entry(cluster: &ClusterView, update: &MemberEvent) -> Option<LogEntry> {
+    match update {
+        MemberEvent::Decided(log_entry) => Some(log_entry.clone()),
+        MemberEvent::Unresponsive { member } => {
+            Some(timestamped(format!("{} is running but not responding", cluster.members[*member].name)))
         }
-        MemberEventToShow::Role { member } => {
-            let member = &board.members[*member];
+        MemberEvent::Role { member } => {
+            let member = &cluster.members[*member];
             let report = member.report.as_ref()?;
             match report.role.as_str() {
                 "leader" => {
-                    let (era, pid) = (board.flavor.era(), member.pid().unwrap_or(0));
-                    Some(now(format!("{} is leader in {era} {} (pid {pid})", member.name, report.term)))
+                    let (term_label, pid) = (cluster.flavor.term_label(), member.pid().unwrap_or(0));
+                    Some(timestamped(format!("{} is leader in {term_label} {} (pid {pid})", member.name, report.term)))
                 }
                 // Followers are implied by the leader. A campaign is reported as a decision, with its reason.
                 _ => None,
@@ -136,13 +142,13 @@ fn sentence(board: &ClusterView, news: &MemberEventToShow) -> Option<Timestamped
     }
 }
 
-fn down(supervisor: &Supervisor, index: usize) -> String {
-    let member = &supervisor.board.members[index];
+fn down_message(supervisor: &Supervisor, index: usize) -> String {
+    let member = &supervisor.cluster.members[index];
     match &member.state {
         ProcessState::Down { .. } if member.removed => format!("{} was removed and has stopped", member.name),
-        ProcessState::Down { why, restart: Some(_) } => format!("{} is down ({why}); restarting in 5 s", member.name),
-        ProcessState::Down { why, restart: None } => {
-            format!("{} is down ({why}); restart it with: {}", member.name, supervisor.by_hand(index))
+        ProcessState::Down { reason, restart: Some(_) } => format!("{} is down ({reason}); restarting in 5 s", member.name),
+        ProcessState::Down { reason, restart: None } => {
+            format!("{} is down ({reason}); restart it with: {}", member.name, supervisor.manual_start_command(index))
         }
         ProcessState::Running { .. } => format!("{} was down", member.name),
     }
@@ -185,37 +191,43 @@ struct RoleChangeJson<'a> {
 
 impl LineFormat for JsonLines {
     fn ready(&mut self, supervisor: &Supervisor) -> Vec<String> {
-        let members = supervisor.board.members.iter().zip(supervisor.planned()).map(|(member, planned)| MemberJson {
+        let members = supervisor.cluster.members.iter().zip(supervisor.plans()).map(|(member, plan)| MemberJson {
             name: &member.name,
             pid: member.pid(),
             client: &member.client,
             peer: &member.peer,
-            dir: planned.data.display().to_string(),
+            dir: plan.data_dir.display().to_string(),
         });
-        let leader = supervisor.board.leader().map(|leader| leader.name.as_str());
-        let tls = supervisor.planned().first().and_then(|member| member.tls.as_ref()).map(CertificateFolder::files);
-        vec![line(&ClusterReadyJson { ready: true, leader, members: members.collect(), page: supervisor.page.as_deref(), tls })]
+        let leader = supervisor.cluster.leader().map(|leader| leader.name.as_str());
+        let tls = supervisor.plans().first().and_then(|member| member.tls.as_ref()).map(CertificateDir::files);
+        vec![line(&ClusterReadyJson {
+            ready: true,
+            leader,
+            members: members.collect(),
+            page: supervisor.page_url.as_deref(),
+            tls,
+        })]
     }
 
-    fn tell(&mut self, supervisor: &Supervisor, told: &SupervisorEvent) -> Vec<TimestampedEventText> {
+    fn format_event(&mut self, supervisor: &Supervisor, event: &SupervisorEvent) -> Vec<LogEntry> {
         let changed = |index: usize| {
-            let member = &supervisor.board.members[index];
+            let member = &supervisor.cluster.members[index];
             let term = member.report.as_ref().map(|report| report.term);
-            now(line(&RoleChangeJson { member: &member.name, role: member.role(), term, pid: member.pid() }))
+            timestamped(line(&RoleChangeJson { member: &member.name, role: member.role(), term, pid: member.pid() }))
         };
-        match told {
-            SupervisorEvent::News(news) => news
+        match event {
+            SupervisorEvent::Updates(update) => update
                 .iter()
-                .filter_map(|news| match news {
-                    MemberEventToShow::Role { member } | MemberEventToShow::Silent { member } => Some(changed(*member)),
-                    MemberEventToShow::Decided(_) => None,
+                .filter_map(|update| match update {
+                    MemberEvent::Role { member } | MemberEvent::Unresponsive { member } => Some(changed(*member)),
+                    MemberEvent::Decided(_) => None,
                 })
                 .collect(),
             SupervisorEvent::Down(member) | SupervisorEvent::Restarted(member) => vec![changed(*member)],
         }
     }
 
-    fn patience(&self) -> Duration {
+    fn reorder_delay(&self) -> Duration {
         Duration::ZERO
     }
 }

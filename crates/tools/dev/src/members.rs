@@ -1,6 +1,6 @@
 //! Adds and removes members from the keyboard: `a` adds one, `r` removes the last.
 
-use super::board::ProcessState;
+use super::cluster_view::ProcessState;
 use super::flavor::ClusterKind;
 use super::plan::{self, MemberPlan};
 use super::supervisor::{Supervisor, SupervisorInput};
@@ -16,91 +16,92 @@ pub(super) enum MemberChangeResult {
 impl Supervisor {
     /// Requests that a member be added. Its process is started once the request succeeds.
     pub(super) fn add_member(&mut self) {
-        let Some(new) = self.may_change().then(|| plan::next(self.planned())).flatten() else { return };
+        let Some(new) = self.may_change().then(|| plan::next(self.plans())).flatten() else { return };
         let (endpoints, tls, url) = (self.endpoints(), self.tls(), new.peer());
-        self.board.say(format!("adding {} to the cluster", new.name));
+        self.cluster.log(format!("adding {} to the cluster", new.name));
         self.begin_change(move || MemberChangeResult::Added(new, add_member(endpoints, tls, url)));
     }
 
     /// Requests the removal of the last member, which then exits.
     pub(super) fn remove_member(&mut self) {
-        let present = self.board.members.iter().rposition(|member| !member.removed);
+        let present = self.cluster.members.iter().rposition(|member| !member.removed);
         let Some(last) = present.filter(|_| self.may_change()) else { return };
-        let (endpoints, tls, name) = (self.endpoints(), self.tls(), self.board.members[last].name.clone());
-        let missing = self.board.missing_beside(last);
-        self.board.say(format!("removing {name} from the cluster{missing}"));
+        let (endpoints, tls, name) = (self.endpoints(), self.tls(), self.cluster.members[last].name.clone());
+        let warning = self.cluster.unresponsive_peers_warning(last);
+        self.cluster.log(format!("removing {name} from the cluster{warning}"));
         self.begin_change(move || MemberChangeResult::Removed(last, remove_member(endpoints, tls, name)));
     }
 
     fn may_change(&mut self) -> bool {
-        if self.board.flavor == ClusterKind::Zookeeper {
-            self.board.say("cannot change ZooKeeper membership interactively; edit the configuration files instead".to_owned());
+        if self.cluster.flavor == ClusterKind::Zookeeper {
+            self.cluster.log("cannot change ZooKeeper membership interactively; edit the configuration files instead".to_owned());
         }
-        self.board.flavor == ClusterKind::Etcd && !self.changing
+        self.cluster.flavor == ClusterKind::Etcd && !self.change_in_flight
     }
 
     fn begin_change(&mut self, change: impl FnOnce() -> MemberChangeResult + Send + 'static) {
-        self.changing = true;
+        self.change_in_flight = true;
         let sender = self.sender.clone();
         std::thread::spawn(move || {
-            let _ = sender.send(SupervisorInput::Changed(change()));
+            let _ = sender.send(SupervisorInput::MembershipResult(change()));
         });
     }
 
     /// Handles the result of a membership change request.
-    pub(super) fn changed(&mut self, change: MemberChangeResult) {
-        self.changing = false;
-        let done = match change {
-            MemberChangeResult::Added(_, Err(why)) => Err(format!("failed to add member: {why}")),
+    pub(super) fn on_membership_result(&mut self, change: MemberChangeResult) {
+        self.change_in_flight = false;
+        let result = match change {
+            MemberChangeResult::Added(_, Err(reason)) => Err(format!("failed to add member: {reason}")),
             // The member is already known to be removed, so the result of the request does not matter.
-            MemberChangeResult::Removed(member, _) if self.board.members[member].removed => Ok(()),
-            MemberChangeResult::Removed(_, Err(why)) => Err(format!("failed to remove member: {why}")),
+            MemberChangeResult::Removed(member, _) if self.cluster.members[member].removed => Ok(()),
+            MemberChangeResult::Removed(_, Err(reason)) => Err(format!("failed to remove member: {reason}")),
             MemberChangeResult::Added(new, Ok(())) => self.start_added(new),
-            MemberChangeResult::Removed(member, Ok(())) => self.let_go(member),
+            MemberChangeResult::Removed(member, Ok(())) => self.mark_removed(member),
         };
-        if let Err(why) = done {
-            self.board.say(why);
+        if let Err(reason) = result {
+            self.cluster.log(reason);
         }
     }
 
     /// Marks this member as removed from the cluster, no matter which client requested the removal.
-    pub(super) fn let_go(&mut self, member: usize) -> Result<(), String> {
-        let left = &mut self.board.members[member];
-        left.removed = true;
-        let text = format!("{} was removed from the cluster and will stop", left.name);
-        if let ProcessState::Down { restart, .. } = &mut left.state {
+    pub(super) fn mark_removed(&mut self, member: usize) -> Result<(), String> {
+        let departed = &mut self.cluster.members[member];
+        departed.removed = true;
+        let text = format!("{} was removed from the cluster and will stop", departed.name);
+        if let ProcessState::Down { restart, .. } = &mut departed.state {
             *restart = None;
         }
-        self.board.say(text);
-        plan::note_removed(&self.planned()[member])
+        self.cluster.log(text);
+        plan::record_removed(&self.plans()[member])
     }
 
     fn start_added(&mut self, new: MemberPlan) -> Result<(), String> {
-        let mut members: Vec<MemberPlan> = self.present().cloned().collect();
+        let mut members: Vec<MemberPlan> = self.current_members().cloned().collect();
         members.push(new.clone());
         plan::write_added(&new, &members)?;
-        self.board.say(format!("{} was added and will become a voter once it has caught up", new.name));
-        self.board.join(&new.name, new.client(), new.peer());
-        self.take_in(new)
+        self.cluster.log(format!("{} was added and will become a voter once it has caught up", new.name));
+        self.cluster.add_member(&new.name, new.client(), new.peer());
+        self.supervise_added(new)
     }
 
-    fn present(&self) -> impl Iterator<Item = &MemberPlan> {
-        self.planned().iter().zip(&self.board.members).filter(|(_, member)| !member.removed).map(|(planned, _)| planned)
+    fn current_members(&self) -> impl Iterator<Item = &MemberPlan> {
+        self.plans().iter().zip(&self.cluster.members).filter(|(_, member)| !member.removed).map(|(member_plan, _)| member_plan)
     }
 
     /// Returns the connection settings for client writes.
     pub(super) fn target(&self) -> TargetCluster {
-        TargetCluster { flavor: self.board.flavor, endpoints: self.endpoints(), tls: self.tls() }
+        TargetCluster { flavor: self.cluster.flavor, endpoints: self.endpoints(), tls: self.tls() }
     }
 
     fn tls(&self) -> TlsArgs {
-        let certificates = self.planned().first().and_then(|member| member.tls.as_ref());
+        let certificates = self.plans().first().and_then(|member| member.tls.as_ref());
         certificates.map_or_else(TlsArgs::default, |certificates| certificates.files().into())
     }
 
     /// Returns the client endpoints, excluding any whose port is now used by a member of another cluster.
     fn endpoints(&self) -> Vec<String> {
-        let present = self.planned().iter().zip(&self.board.members).filter(|(_, member)| !member.removed && !member.stranger);
-        present.map(|(planned, _)| planned.client()).collect()
+        let present =
+            self.plans().iter().zip(&self.cluster.members).filter(|(_, member)| !member.removed && !member.address_conflict);
+        present.map(|(member_plan, _)| member_plan.client()).collect()
     }
 }

@@ -22,7 +22,7 @@ use hyper::body::{Frame, Incoming};
 use hyper::{Method, Request, Response, StatusCode};
 use runtime::page;
 use runtime::web;
-use runtime::web::{Body, answer, said, whole};
+use runtime::web::{Body, full_response, http_response, text_response};
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,60 +31,68 @@ use tokio::sync::{mpsc, watch};
 use tonic::codegen::tokio_stream::wrappers::ReceiverStream;
 
 /// Maximum size of a command, including the key and value to write.
-const ORDER_BYTES_MAX: usize = 64 << 10;
+const COMMAND_BYTES_MAX: usize = 64 << 10;
 /// Minimum interval between updates. More frequent changes are coalesced.
-const PAUSE: Duration = Duration::from_millis(50);
+const UPDATE_INTERVAL: Duration = Duration::from_millis(50);
 
 /// State shared by all connections to the page.
 struct PageHttpHandler {
     guard: PageAccess,
     /// The cluster state as JSON.
     view: watch::Receiver<Arc<str>>,
-    orders: mpsc::UnboundedSender<SupervisorInput>,
+    commands: mpsc::UnboundedSender<SupervisorInput>,
 }
 
 /// Serves the web UI on an ephemeral port. Returns its URL, including the access key.
 pub(super) async fn open(
     view: watch::Receiver<Arc<str>>,
-    orders: mpsc::UnboundedSender<SupervisorInput>,
+    commands: mpsc::UnboundedSender<SupervisorInput>,
 ) -> Result<String, String> {
-    let unserved = |error: std::io::Error| format!("cannot start the web UI: {error}");
-    let listener = TcpListener::bind(("127.0.0.1", 0)).await.map_err(unserved)?;
-    let port = listener.local_addr().map_err(unserved)?.port();
+    let listen_error = |error: std::io::Error| format!("cannot start the web UI: {error}");
+    let listener = TcpListener::bind(("127.0.0.1", 0)).await.map_err(listen_error)?;
+    let port = listener.local_addr().map_err(listen_error)?.port();
     let guard = PageAccess::new(port)?;
     let address = guard.address();
-    tokio::spawn(web::accept(listener, Arc::new(PageHttpHandler { guard, view, orders })));
+    tokio::spawn(web::accept(listener, Arc::new(PageHttpHandler { guard, view, commands })));
     Ok(address)
 }
 
 impl web::HttpHandler for PageHttpHandler {
-    async fn answer(&self, request: Request<Incoming>) -> Response<Body> {
-        if !self.guard.is_addressed(request.headers()) {
-            return said(StatusCode::MISDIRECTED_REQUEST, "invalid Host header: use 127.0.0.1 or localhost");
+    async fn handle(&self, request: Request<Incoming>) -> Response<Body> {
+        if !self.guard.is_valid_host(request.headers()) {
+            return text_response(StatusCode::MISDIRECTED_REQUEST, "invalid Host header: use 127.0.0.1 or localhost");
         }
         match (request.method(), request.uri().path()) {
             (&Method::GET, "/events") => self.events(),
             (&Method::GET, path) => match page::file(path.trim_start_matches('/')) {
-                Some(part) => whole(StatusCode::OK, part.kind, &part.text),
-                None => said(StatusCode::NOT_FOUND, "page not found"),
+                Some(asset) => full_response(StatusCode::OK, asset.content_type, &asset.text),
+                None => text_response(StatusCode::NOT_FOUND, "page not found"),
             },
-            (&Method::POST, "/order") => match self.order(request).await {
-                Ok(()) => whole(StatusCode::NO_CONTENT, "text/plain", ""),
-                Err((status, why)) => said(status, &why),
+            (&Method::POST, "/order") => match self.command(request).await {
+                Ok(()) => full_response(StatusCode::NO_CONTENT, "text/plain", ""),
+                Err((status, reason)) => text_response(status, &reason),
             },
-            _ => said(StatusCode::METHOD_NOT_ALLOWED, "method not allowed: use GET for the page or POST /order for commands"),
+            _ => text_response(
+                StatusCode::METHOD_NOT_ALLOWED,
+                "method not allowed: use GET for the page or POST /order for commands",
+            ),
         }
     }
 }
 
 impl PageHttpHandler {
-    async fn order(&self, request: Request<Incoming>) -> Result<(), (StatusCode, String)> {
-        self.guard.check_order(request.headers()).map_err(|why| (StatusCode::FORBIDDEN, why.to_owned()))?;
-        let bad = |why: String| (StatusCode::BAD_REQUEST, why);
-        let body = Limited::new(request.into_body(), ORDER_BYTES_MAX).collect().await.map_err(|error| bad(error.to_string()))?;
-        let order: PageCommand =
-            serde_json::from_slice(&body.to_bytes()).map_err(|error| bad(format!("invalid command: {error}")))?;
-        self.orders.send(SupervisorInput::Ordered(order)).map_err(|_| (StatusCode::GONE, "the cluster is stopping".to_owned()))
+    async fn command(&self, request: Request<Incoming>) -> Result<(), (StatusCode, String)> {
+        self.guard.authorize_command(request.headers()).map_err(|reason| (StatusCode::FORBIDDEN, reason.to_owned()))?;
+        let bad_request = |reason: String| (StatusCode::BAD_REQUEST, reason);
+        let body = Limited::new(request.into_body(), COMMAND_BYTES_MAX)
+            .collect()
+            .await
+            .map_err(|error| bad_request(error.to_string()))?;
+        let command: PageCommand =
+            serde_json::from_slice(&body.to_bytes()).map_err(|error| bad_request(format!("invalid command: {error}")))?;
+        self.commands
+            .send(SupervisorInput::UserCommand(command))
+            .map_err(|_| (StatusCode::GONE, "the cluster is stopping".to_owned()))
     }
 
     fn events(&self) -> Response<Body> {
@@ -102,9 +110,9 @@ impl PageHttpHandler {
                 if sender.send(Ok::<_, Infallible>(Frame::data(Bytes::from(event)))).await.is_err() {
                     return;
                 }
-                tokio::time::sleep(PAUSE).await;
+                tokio::time::sleep(UPDATE_INTERVAL).await;
             }
         });
-        answer(StatusCode::OK, "text/event-stream", StreamBody::new(ReceiverStream::new(receiver)).boxed_unsync())
+        http_response(StatusCode::OK, "text/event-stream", StreamBody::new(ReceiverStream::new(receiver)).boxed_unsync())
     }
 }

@@ -11,16 +11,16 @@
 
 use super::flavor::ClusterKind;
 use crate::args;
-use crate::certificates::CertificateFolder;
-use cli::processes::{becomes_free, holder};
-use etcd_migrate::data_dir::{FolderContents, contents};
+use crate::certificates::CertificateDir;
+use cli::processes::{port_owner, wait_until_free};
+use etcd_migrate::data_dir::{DirContents, contents};
 use serde::{Deserialize, Serialize};
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 /// Distance between the client ports of consecutive members.
-const STRIDE: u16 = 100;
+const PORT_STRIDE: u16 = 100;
 
 /// A member's name, ports and paths.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -32,13 +32,13 @@ pub(super) struct MemberPlan {
     /// Observers replicate all data but do not count toward a quorum.
     pub(super) observer: bool,
     /// Whether the member was added to an existing cluster.
-    pub(super) joins: bool,
+    pub(super) joins_existing: bool,
     pub(super) client_port: u16,
-    pub(super) data: PathBuf,
+    pub(super) data_dir: PathBuf,
     pub(super) config: PathBuf,
     pub(super) log: PathBuf,
     /// Set if TLS is enabled.
-    pub(super) tls: Option<CertificateFolder>,
+    pub(super) tls: Option<CertificateDir>,
 }
 
 impl MemberPlan {
@@ -53,7 +53,7 @@ impl MemberPlan {
     }
 
     /// All addresses that accept peer connections.
-    pub(super) fn reached_at(&self) -> Vec<SocketAddr> {
+    pub(super) fn peer_addresses(&self) -> Vec<SocketAddr> {
         let ports = self.ports();
         let ports = match self.flavor {
             ClusterKind::Etcd => &ports[1..2],
@@ -63,7 +63,7 @@ impl MemberPlan {
     }
 
     /// Base URL of the status endpoint.
-    pub(super) fn status(&self) -> String {
+    pub(super) fn status_url(&self) -> String {
         let scheme = if self.tls.is_some() { "https" } else { "http" };
         format!("{scheme}://127.0.0.1:{}", self.client_port + self.flavor.status_port_offset())
     }
@@ -112,8 +112,8 @@ impl ClusterLayout {
     }
 
     /// Copies the membership changes from a stored layout.
-    fn with_changes_of(self, found: Option<ClusterLayout>) -> ClusterLayout {
-        match found {
+    fn with_changes_of(self, stored: Option<ClusterLayout>) -> ClusterLayout {
+        match stored {
             Some(ClusterLayout { added, removed, .. }) => ClusterLayout { added, removed, ..self },
             None => self,
         }
@@ -131,16 +131,16 @@ impl ClusterLayout {
     }
 }
 
-pub(super) fn folder(options: &args::DevArgs) -> PathBuf {
-    options.dir.clone().unwrap_or_else(|| PathBuf::from(ClusterKind::of(options).folder()))
+pub(super) fn cluster_dir(options: &args::DevArgs) -> PathBuf {
+    options.dir.clone().unwrap_or_else(|| PathBuf::from(ClusterKind::of(options).default_dir()))
 }
 
 /// Plans the members for `options`. Fails if their ports are out of range.
 pub(super) fn plan(options: &args::DevArgs) -> Result<Vec<MemberPlan>, String> {
-    let found = if options.fresh { None } else { found_shape(&folder(options)) };
+    let stored = if options.fresh { None } else { try_read_layout(&cluster_dir(options)) };
     let ClusterLayout { flavor, members, observers, base_port, tls, added, removed } =
-        ClusterLayout::of(options).with_changes_of(found);
-    let span = u32::from(members + observers - 1) * u32::from(STRIDE) + u32::from(flavor.highest_offset());
+        ClusterLayout::of(options).with_changes_of(stored);
+    let span = u32::from(members + observers - 1) * u32::from(PORT_STRIDE) + u32::from(flavor.highest_offset());
     if base_port == 0 || u32::from(base_port) + span > u32::from(u16::MAX) {
         return Err(format!(
             "--base-port {base_port} is out of range for {} members; expected 1 to {}",
@@ -148,19 +148,19 @@ pub(super) fn plan(options: &args::DevArgs) -> Result<Vec<MemberPlan>, String> {
             u32::from(u16::MAX) - span
         ));
     }
-    let dir = folder(options);
+    let dir = cluster_dir(options);
     let member = |i: u16| {
         let name = format!("m{}", i + 1);
         MemberPlan {
             flavor,
             number: i + 1,
             observer: (members..members + observers).contains(&i),
-            joins: added.contains(&(i + 1)),
-            client_port: base_port + i * STRIDE,
-            data: dir.join(&name),
+            joins_existing: added.contains(&(i + 1)),
+            client_port: base_port + i * PORT_STRIDE,
+            data_dir: dir.join(&name),
             config: dir.join(format!("{name}.{}", flavor.extension())),
             log: dir.join(format!("{name}.log")),
-            tls: tls.then(|| CertificateFolder::of(&dir)),
+            tls: tls.then(|| CertificateDir::of(&dir)),
             name,
         }
     };
@@ -171,17 +171,17 @@ pub(super) fn plan(options: &args::DevArgs) -> Result<Vec<MemberPlan>, String> {
 /// Plans a member numbered after all of `members`. Returns `None` if its ports are out of range.
 pub(super) fn next(members: &[MemberPlan]) -> Option<MemberPlan> {
     let last = members.iter().max_by_key(|member| member.number)?;
-    let (number, dir) = (last.number + 1, last.data.parent()?);
+    let (number, dir) = (last.number + 1, last.data_dir.parent()?);
     let name = format!("m{number}");
-    let client_port = last.client_port.checked_add(STRIDE)?;
+    let client_port = last.client_port.checked_add(PORT_STRIDE)?;
     client_port.checked_add(last.flavor.highest_offset())?;
     Some(MemberPlan {
         flavor: last.flavor,
         number,
         observer: false,
-        joins: true,
+        joins_existing: true,
         client_port,
-        data: dir.join(&name),
+        data_dir: dir.join(&name),
         config: dir.join(format!("{name}.{}", last.flavor.extension())),
         log: dir.join(format!("{name}.log")),
         tls: last.tls.clone(),
@@ -192,110 +192,113 @@ pub(super) fn next(members: &[MemberPlan]) -> Option<MemberPlan> {
 /// Writes the configuration of an added member and records it in the layout. `members` includes `new`.
 pub(super) fn write_added(new: &MemberPlan, members: &[MemberPlan]) -> Result<(), String> {
     write(&new.config, &new.flavor.configuration(new, members))?;
-    note(new, |shape| shape.added.push(new.number))
+    update_layout(new, |layout| layout.added.push(new.number))
 }
 
 /// Records a removal, so that the next `quorate dev` does not start the member.
-pub(super) fn note_removed(member: &MemberPlan) -> Result<(), String> {
-    note(member, |shape| shape.removed.push(member.number))
+pub(super) fn record_removed(member: &MemberPlan) -> Result<(), String> {
+    update_layout(member, |layout| layout.removed.push(member.number))
 }
 
-fn note(member: &MemberPlan, change: impl FnOnce(&mut ClusterLayout)) -> Result<(), String> {
-    let dir = member.data.parent().unwrap_or(Path::new("."));
-    let Some(mut shape) = found_shape(dir) else { return Ok(()) };
-    change(&mut shape);
-    write(&dir.join("cluster.json"), &serde_json::to_string(&shape).expect("serialize layout"))
+fn update_layout(member: &MemberPlan, change: impl FnOnce(&mut ClusterLayout)) -> Result<(), String> {
+    let dir = member.data_dir.parent().unwrap_or(Path::new("."));
+    let Some(mut layout) = try_read_layout(dir) else { return Ok(()) };
+    change(&mut layout);
+    write(&dir.join("cluster.json"), &serde_json::to_string(&layout).expect("serialize layout"))
 }
 
 /// Checks the ports and the cluster directory, then writes the configuration files.
 pub(super) fn prepare(options: &args::DevArgs, members: &[MemberPlan]) -> Result<(), String> {
     for port in members.iter().flat_map(MemberPlan::ports) {
-        if !becomes_free(port) {
-            return Err(format!("port {port} is in use by {}; stop it, or choose other ports with --base-port", holder(port)));
+        if !wait_until_free(port) {
+            return Err(format!(
+                "port {port} is in use by {}; stop it, or choose other ports with --base-port",
+                port_owner(port)
+            ));
         }
     }
-    let dir = &folder(options);
-    let shape = ClusterLayout::of(options).with_changes_of(if options.fresh { None } else { found_shape(dir) });
-    for data in member_folders(dir) {
-        match contents(&data) {
-            FolderContents::Others(name) if options.fresh => {
-                return Err(refuse(&data, &format!("files not created by Quorate ({name})")));
+    let dir = &cluster_dir(options);
+    let layout = ClusterLayout::of(options).with_changes_of(if options.fresh { None } else { try_read_layout(dir) });
+    for data_dir in member_dirs(dir) {
+        match contents(&data_dir) {
+            DirContents::Unrelated(name) if options.fresh => {
+                return Err(unusable_dir_error(&data_dir, &format!("files not created by Quorate ({name})")));
             }
-            FolderContents::Nothing | FolderContents::Others(_) | FolderContents::Ours => {}
+            DirContents::Empty | DirContents::Unrelated(_) | DirContents::Quorate => {}
             // Quorate uses ZooKeeper's file format, so the files suit this cluster no matter which server wrote them.
-            FolderContents::Foreign(_) if shape.flavor == ClusterKind::Zookeeper && data.join("version-2").is_dir() => {}
-            FolderContents::Foreign(_) if read_shape(dir)?.is_some_and(|found| found.flavor != shape.flavor) => {}
-            FolderContents::Foreign(what) => return Err(refuse(&data, &what)),
-            FolderContents::Unreadable(why) => return Err(format!("cannot read {}: {why}", data.display())),
+            DirContents::Foreign(_) if layout.flavor == ClusterKind::Zookeeper && data_dir.join("version-2").is_dir() => {}
+            DirContents::Foreign(_) if read_layout(dir)?.is_some_and(|stored| stored.flavor != layout.flavor) => {}
+            DirContents::Foreign(description) => return Err(unusable_dir_error(&data_dir, &description)),
+            DirContents::Unreadable(reason) => return Err(format!("cannot read {}: {reason}", data_dir.display())),
         }
     }
-    let found = read_shape(dir)?;
+    let stored = read_layout(dir)?;
     if options.fresh {
-        for data in member_folders(dir) {
-            fs::remove_dir_all(&data).map_err(|error| format!("--fresh cannot delete {}: {error}", data.display()))?;
+        for data_dir in member_dirs(dir) {
+            fs::remove_dir_all(&data_dir).map_err(|error| format!("--fresh cannot delete {}: {error}", data_dir.display()))?;
         }
-    } else if let Some(found) = found.filter(|found| *found != shape) {
+    } else if let Some(stored) = stored.filter(|stored| *stored != layout) {
         return Err(format!(
             "{} contains a cluster of {}{} with --base-port {}; start it with {}, choose another --dir, or delete it with \
              --fresh",
             dir.display(),
-            found.members + found.observers,
-            match (found.tls, shape.tls) {
+            stored.members + stored.observers,
+            match (stored.tls, layout.tls) {
                 (true, false) => " (TLS enabled)",
                 (false, true) => " (TLS disabled)",
                 _ => "",
             },
-            found.base_port,
-            found.options()
+            stored.base_port,
+            stored.options()
         ));
     }
-    write(&dir.join("cluster.json"), &serde_json::to_string(&shape).expect("serialize layout"))?;
-    if shape.tls {
-        CertificateFolder::of(dir).prepare()?;
+    write(&dir.join("cluster.json"), &serde_json::to_string(&layout).expect("serialize layout"))?;
+    if layout.tls {
+        CertificateDir::of(dir).prepare()?;
     }
     for member in members {
-        shape.flavor.prepare(member)?;
-        write(&member.config, &shape.flavor.configuration(member, members))?;
+        layout.flavor.prepare(member)?;
+        write(&member.config, &layout.flavor.configuration(member, members))?;
     }
     Ok(())
 }
 
 /// Returns the layout stored in `dir`, ignoring errors.
-fn found_shape(dir: &Path) -> Option<ClusterLayout> {
+fn try_read_layout(dir: &Path) -> Option<ClusterLayout> {
     serde_json::from_str(&fs::read_to_string(dir.join("cluster.json")).ok()?).ok()
 }
 
 /// Reads the layout stored in `dir`. Returns `None` if `dir` is empty or missing, and fails if it contains unrelated files.
-fn read_shape(dir: &Path) -> Result<Option<ClusterLayout>, String> {
+fn read_layout(dir: &Path) -> Result<Option<ClusterLayout>, String> {
     if let Ok(text) = fs::read_to_string(dir.join("cluster.json")) {
         return serde_json::from_str(&text)
             .map(Some)
             .map_err(|error| format!("{} is corrupt ({error}); choose another --dir", dir.join("cluster.json").display()));
     }
     match contents(dir) {
-        FolderContents::Nothing => {
+        DirContents::Empty => {
             fs::create_dir_all(dir).map_err(|error| format!("cannot create {}: {error}", dir.display()))?;
             Ok(None)
         }
-        FolderContents::Ours => Err(refuse(dir, "a single member's data, not a `quorate dev` cluster")),
-        FolderContents::Others(name) => Err(refuse(dir, &format!("files not created by Quorate ({name})"))),
-        FolderContents::Foreign(what) => Err(refuse(dir, &what)),
-        FolderContents::Unreadable(why) => Err(format!("cannot read {}: {why}", dir.display())),
+        DirContents::Quorate => Err(unusable_dir_error(dir, "a single member's data, not a `quorate dev` cluster")),
+        DirContents::Unrelated(name) => Err(unusable_dir_error(dir, &format!("files not created by Quorate ({name})"))),
+        DirContents::Foreign(description) => Err(unusable_dir_error(dir, &description)),
+        DirContents::Unreadable(reason) => Err(format!("cannot read {}: {reason}", dir.display())),
     }
 }
 
-fn refuse(folder: &Path, what: &str) -> String {
-    format!("{} contains {what}; choose another directory with --dir", folder.display())
+fn unusable_dir_error(dir: &Path, description: &str) -> String {
+    format!("{} contains {description}; choose another directory with --dir", dir.display())
 }
 
 /// Lists the existing member directories, including those left by an earlier, larger cluster.
-fn member_folders(dir: &Path) -> Vec<PathBuf> {
+fn member_dirs(dir: &Path) -> Vec<PathBuf> {
     let is_member = |name: &str| name.strip_prefix('m').is_some_and(|n| !n.is_empty() && n.chars().all(|c| c.is_ascii_digit()));
     let entries = fs::read_dir(dir).into_iter().flatten().flatten();
-    let mut folders: Vec<PathBuf> =
+    let mut dirs: Vec<PathBuf> =
         entries.filter(|entry| is_member(&entry.file_name().to_string_lossy())).map(|entry| entry.path()).collect();
-    folders.sort();
-    folders
+    dirs.sort();
+    dirs
 }
 
 pub(super) fn write(path: &Path, text: &str) -> Result<(), String> {

@@ -1,10 +1,10 @@
 //! Terminal UI: a live member table, recent events and example commands.
 
-use super::board::{Member, ProcessState};
+use super::cluster_view::{Member, ProcessState};
 use super::flavor::ClusterKind;
 use super::supervisor::Supervisor;
 use super::terminal::{Line, Terminal, boxed, fit, plain};
-use super::{lines_of, suggestions};
+use super::{suggestions, wrap_command};
 use crossterm::event::{self, Event, KeyCode, KeyEventKind, KeyModifiers};
 use crossterm::style::{ContentStyle, Stylize};
 use std::pin::Pin;
@@ -12,15 +12,15 @@ use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
 
 /// Redraw interval while idle, which keeps the restart countdown current.
-const REDRAW_EVERY: Duration = Duration::from_millis(250);
+const REDRAW_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Widths of all columns except the last, which fills the remaining space.
-const COLUMNS: [usize; 6] = [6, 8, 13, 5, 8, 14];
-const HINTS: usize = 7;
+const COLUMN_WIDTHS: [usize; 6] = [6, 8, 13, 5, 8, 14];
+const HINTS_HEIGHT: usize = 7;
 
 /// Runs the UI until `stop` completes or the user presses q or Ctrl-C.
 pub(super) async fn show(supervisor: &mut Supervisor, stop: &mut Pin<&mut impl Future<Output = ()>>) -> Result<(), String> {
-    let mut terminal = Terminal::take().map_err(|error| format!("cannot initialize the terminal: {error}"))?;
+    let mut terminal = Terminal::enter().map_err(|error| format!("cannot initialize the terminal: {error}"))?;
     let mut keys = keys();
     loop {
         if let Err(error) = terminal.draw(|width, height| draw(supervisor, width, height)) {
@@ -30,13 +30,13 @@ pub(super) async fn show(supervisor: &mut Supervisor, stop: &mut Pin<&mut impl F
             () = stop.as_mut() => break Ok(()),
             key = keys.recv() => match key {
                 Some(KeyAction::Quit) | None => break Ok(()),
-                Some(KeyAction::Restart(member)) => supervisor.start_again(member),
+                Some(KeyAction::Restart(member)) => supervisor.restart_member(member),
                 Some(KeyAction::Add) => supervisor.add_member(),
                 Some(KeyAction::Remove) => supervisor.remove_member(),
                 Some(KeyAction::Other) => {}
             },
             _ = supervisor.next() => {}
-            () = tokio::time::sleep(REDRAW_EVERY) => {}
+            () = tokio::time::sleep(REDRAW_INTERVAL) => {}
         }
     }
 }
@@ -76,32 +76,32 @@ fn keys() -> mpsc::UnboundedReceiver<KeyAction> {
 }
 
 fn draw(supervisor: &Supervisor, width: usize, height: usize) -> Vec<Line> {
-    let table = supervisor.board.members.len() + 3;
-    let story = height.saturating_sub(table + HINTS).max(3);
-    let mut lines = boxed("quorate dev", members(supervisor), width, table);
-    lines.extend(boxed("why", latest(supervisor, story - 2), width, story));
-    lines.extend(boxed("try in another terminal", hints(supervisor), width, HINTS));
+    let table_height = supervisor.cluster.members.len() + 3;
+    let events_height = height.saturating_sub(table_height + HINTS_HEIGHT).max(3);
+    let mut lines = boxed("quorate dev", members(supervisor), width, table_height);
+    lines.extend(boxed("why", recent_events(supervisor, events_height - 2), width, events_height));
+    lines.extend(boxed("try in another terminal", hints(supervisor), width, HINTS_HEIGHT));
     lines
 }
 
 fn members(supervisor: &Supervisor) -> Vec<Line> {
-    let rows = supervisor.board.members.iter().enumerate().map(|(index, member)| row(supervisor.board.flavor, index, member));
-    let [era, first, second] = match supervisor.board.flavor {
+    let rows = supervisor.cluster.members.iter().enumerate().map(|(index, member)| row(supervisor.cluster.flavor, index, member));
+    let [term_label, first, second] = match supervisor.cluster.flavor {
         ClusterKind::Etcd => ["TERM", "COMMIT", "APPLIED"],
         ClusterKind::Zookeeper => ["EPOCH", "ROUND", "ZXID"],
     };
-    let heading = ["MEMBER", "PID", "ROLE", era, first, second, "ENDPOINT"].map(str::to_owned);
+    let heading = ["MEMBER", "PID", "ROLE", term_label, first, second, "ENDPOINT"].map(str::to_owned);
     [cells(heading, ContentStyle::new().bold())].into_iter().chain(rows).collect()
 }
 
 fn cells([cells @ .., last]: [String; 7], style: ContentStyle) -> Line {
     let cell = |(text, width)| [fit(vec![style.apply(text)], width, ' '), vec![plain(" ")]].concat();
-    cells.into_iter().zip(COLUMNS).flat_map(cell).chain([style.apply(last)]).collect()
+    cells.into_iter().zip(COLUMN_WIDTHS).flat_map(cell).chain([style.apply(last)]).collect()
 }
 
 fn row(flavor: ClusterKind, index: usize, member: &Member) -> Line {
     let number = |value: Option<u64>| value.map_or_else(String::new, |value| value.to_string());
-    let report = member.report.as_ref().filter(|_| member.answers());
+    let report = member.report.as_ref().filter(|_| member.responsive());
     let endpoint = match &member.state {
         ProcessState::Running { .. } => member.client.clone(),
         ProcessState::Down { restart: Some(at), .. } => {
@@ -133,27 +133,27 @@ fn row(flavor: ClusterKind, index: usize, member: &Member) -> Line {
 }
 
 /// Returns the last `count` events.
-fn latest(supervisor: &Supervisor, count: usize) -> Vec<Line> {
-    let story = &supervisor.board.story;
-    story.iter().skip(story.len().saturating_sub(count)).map(|sentence| vec![plain(&sentence.text)]).collect()
+fn recent_events(supervisor: &Supervisor, count: usize) -> Vec<Line> {
+    let event_log = &supervisor.cluster.event_log;
+    event_log.iter().skip(event_log.len().saturating_sub(count)).map(|entry| vec![plain(&entry.text)]).collect()
 }
 
 fn hints(supervisor: &Supervisor) -> Vec<Line> {
     let mut lines: Vec<Line> = suggestions(supervisor)
         .into_iter()
-        .flat_map(|(command, why)| match &lines_of(&command)[..] {
-            [command] => vec![vec![format!("{command:40}").bold(), format!("  {why}").dim()]],
+        .flat_map(|(command, description)| match &wrap_command(&command)[..] {
+            [command] => vec![vec![format!("{command:40}").bold(), format!("  {description}").dim()]],
             parts => {
                 let parts = parts.iter().map(|part| vec![part.clone().bold()]);
-                [vec![format!("# {why}:").dim()]].into_iter().chain(parts).collect()
+                [vec![format!("# {description}:").dim()]].into_iter().chain(parts).collect()
             }
         })
         .collect();
-    let keys = match supervisor.board.flavor {
+    let keys = match supervisor.cluster.flavor {
         ClusterKind::Etcd => "a: add member   r: remove member   q or Ctrl-C: stop (data is kept)",
         ClusterKind::Zookeeper => "q or Ctrl-C: stop (data is kept)",
     };
-    lines.extend(supervisor.page.as_ref().map(|page| vec![page.clone().bold(), plain("  web UI").dim()]));
+    lines.extend(supervisor.page_url.as_ref().map(|page| vec![page.clone().bold(), plain("  web UI").dim()]));
     lines.push(vec![plain(keys).dim()]);
     lines
 }

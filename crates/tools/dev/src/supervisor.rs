@@ -1,17 +1,17 @@
 //! Spawns and monitors the member processes, and restarts those that exit.
 
-use super::board::{ClusterView, MemberEventToShow, ProcessState};
+use super::cluster_view::{ClusterView, MemberEvent, ProcessState};
 use super::commands::PageCommand;
 use super::flavor::ClusterKind;
-use super::links::LinkCutCommander;
+use super::links::LinkController;
 use super::members::MemberChangeResult;
 use super::page::ClusterViewPublisher;
 use super::plan::MemberPlan;
 use super::writer::{BackgroundWriterHandle, FinishedWrite};
-use crate::certificates::CertificateFolder;
-use cli::processes::{leashed, send, this_program};
+use crate::certificates::CertificateDir;
+use cli::processes::{current_executable, send, supervised_command};
 use etcd_server::FatalError;
-use runtime::cuts::CUT;
+use runtime::cuts::CUT_ENV_VAR;
 use runtime::status_client::{MemberReport, StatusClient};
 use rustix::process::Signal;
 use std::fs::{self, File};
@@ -22,35 +22,35 @@ use tokio::process::Command;
 use tokio::sync::mpsc;
 
 /// Interval between status polls.
-const ASK_EVERY: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Timeout for a status poll, after which the member is considered unresponsive.
-const PATIENCE: Duration = Duration::from_millis(700);
+const POLL_TIMEOUT: Duration = Duration::from_millis(700);
 /// Delay before an exited member is restarted.
-const RESTART_AFTER: Duration = Duration::from_secs(5);
+const RESTART_DELAY: Duration = Duration::from_secs(5);
 /// Timeout for members to exit after a signal.
-const STOP_WITHIN: Duration = Duration::from_millis(1500);
+const STOP_TIMEOUT: Duration = Duration::from_millis(1500);
 
 /// An event that the supervisor handles.
 pub(super) enum SupervisorInput {
     /// A status poll completed.
-    Asked(usize, Option<MemberReport>),
+    Polled(usize, Option<MemberReport>),
     /// A member's process exited.
-    Ended(usize, ExitStatus),
+    Exited(usize, ExitStatus),
     /// A membership change request completed.
-    Changed(MemberChangeResult),
+    MembershipResult(MemberChangeResult),
     /// The user sent a command.
-    Ordered(PageCommand),
+    UserCommand(PageCommand),
     /// A write started at this Unix time, in milliseconds.
-    Writes(u64),
+    WriteStarted(u64),
     /// A write finished. If the flag is set, it is added to the event log.
-    Wrote(FinishedWrite, bool),
+    WriteFinished(FinishedWrite, bool),
 }
 
 /// An update that the supervisor passes to the display.
 #[derive(Debug)]
 pub(super) enum SupervisorEvent {
     /// Changes found in the members' reports.
-    News(Vec<MemberEventToShow>),
+    Updates(Vec<MemberEvent>),
     /// A member's process exited.
     Down(usize),
     /// A member's process was restarted.
@@ -59,89 +59,87 @@ pub(super) enum SupervisorEvent {
 
 /// Owns the member processes and monitors them.
 pub(super) struct Supervisor {
-    pub(super) planned: Vec<MemberPlan>,
-    pub(super) board: ClusterView,
+    pub(super) plans: Vec<MemberPlan>,
+    pub(super) cluster: ClusterView,
     restart: bool,
-    happened: mpsc::UnboundedReceiver<SupervisorInput>,
+    receiver: mpsc::UnboundedReceiver<SupervisorInput>,
     pub(super) sender: mpsc::UnboundedSender<SupervisorInput>,
-    asker: StatusClient,
+    status_client: StatusClient,
     stopping: bool,
     /// A membership change request is in flight.
-    pub(super) changing: bool,
-    pub(super) links: LinkCutCommander,
+    pub(super) change_in_flight: bool,
+    pub(super) links: LinkController,
     pub(super) feed: ClusterViewPublisher,
     /// URL of the web UI.
-    pub(super) page: Option<String>,
+    pub(super) page_url: Option<String>,
     /// Set while continuous writes are enabled.
-    pub(super) steady: Option<BackgroundWriterHandle>,
+    pub(super) background_writer: Option<BackgroundWriterHandle>,
 }
 
 impl Supervisor {
     /// Starts every member.
-    pub(super) fn start(planned: Vec<MemberPlan>, restart: bool) -> Result<Supervisor, String> {
-        let (sender, happened) = mpsc::unbounded_channel();
-        let flavor = planned.first().map_or(ClusterKind::Etcd, |member| member.flavor);
-        let board = ClusterView::new(flavor, planned.iter().map(|member| (member.name.clone(), member.client(), member.peer())));
-        let asker = StatusClient::new(CertificateFolder::connector(planned.first().and_then(|member| member.tls.as_ref()))?);
+    pub(super) fn start(plans: Vec<MemberPlan>, restart: bool) -> Result<Supervisor, String> {
+        let (sender, receiver) = mpsc::unbounded_channel();
+        let flavor = plans.first().map_or(ClusterKind::Etcd, |member| member.flavor);
+        let cluster = ClusterView::new(flavor, plans.iter().map(|member| (member.name.clone(), member.client(), member.peer())));
+        let status_client = StatusClient::new(CertificateDir::connector(plans.first().and_then(|member| member.tls.as_ref()))?);
         let mut supervisor = Supervisor {
-            planned,
-            board,
+            plans,
+            cluster,
             restart,
-            happened,
+            receiver,
             sender,
-            asker,
+            status_client,
             stopping: false,
-            changing: false,
-            links: LinkCutCommander::default(),
+            change_in_flight: false,
+            links: LinkController::default(),
             feed: ClusterViewPublisher::new(),
-            page: None,
-            steady: None,
+            page_url: None,
+            background_writer: None,
         };
-        for member in 0..supervisor.planned.len() {
-            supervisor.begin(member)?;
+        for member in 0..supervisor.plans.len() {
+            supervisor.spawn_and_poll(member)?;
         }
         Ok(supervisor)
     }
 
     /// Starts an added member, which must already be in the cluster view.
-    pub(super) fn take_in(&mut self, new: MemberPlan) -> Result<(), String> {
-        self.planned.push(new);
-        self.begin(self.planned.len() - 1)
+    pub(super) fn supervise_added(&mut self, new: MemberPlan) -> Result<(), String> {
+        self.plans.push(new);
+        self.spawn_and_poll(self.plans.len() - 1)
     }
 
     /// Spawns a member and starts polling its status.
-    fn begin(&mut self, member: usize) -> Result<(), String> {
+    fn spawn_and_poll(&mut self, member: usize) -> Result<(), String> {
         self.spawn(member)?;
-        tokio::spawn(watch(self.asker.clone(), member, self.planned[member].status(), self.sender.clone()));
+        tokio::spawn(poll_status(self.status_client.clone(), member, self.plans[member].status_url(), self.sender.clone()));
         Ok(())
     }
 
     /// Spawns a member's process, which is killed when the supervisor exits.
     pub(super) fn spawn(&mut self, member: usize) -> Result<(), String> {
-        let planned = &self.planned[member];
-        let log = File::options().create(true).append(true).open(&planned.log);
-        let log = log.map_err(|error| format!("cannot write {}: {error}", planned.log.display()))?;
-        let mut command = leashed(&this_program(), planned.flavor.arguments(planned));
+        let plan = &self.plans[member];
+        let log = File::options().create(true).append(true).open(&plan.log);
+        let log = log.map_err(|error| format!("cannot write {}: {error}", plan.log.display()))?;
+        let mut command = supervised_command(&current_executable(), plan.flavor.arguments(plan));
         // Dev members must not inherit `ETCD_*` variables intended for a real deployment.
         let variables = std::env::vars_os().map(|(name, _)| name).filter(|name| name.to_string_lossy().starts_with("ETCD_"));
         for variable in variables.collect::<Vec<_>>() {
             command.env_remove(variable);
         }
-        command.env(CUT, self.links.cut_for(member, &self.planned));
+        command.env(CUT_ENV_VAR, self.links.blocked_addresses(member, &self.plans));
         command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(log);
-        let mut child = Command::from(command)
-            .kill_on_drop(true)
-            .spawn()
-            .map_err(|error| format!("cannot start {}: {error}", planned.name))?;
-        let pid = child.id().ok_or_else(|| format!("{} exited immediately", planned.name))?;
-        self.board.started(member, pid);
+        let mut child =
+            Command::from(command).kill_on_drop(true).spawn().map_err(|error| format!("cannot start {}: {error}", plan.name))?;
+        let pid = child.id().ok_or_else(|| format!("{} exited immediately", plan.name))?;
+        self.cluster.on_start(member, pid);
         if let Some(input) = child.stdin.take() {
-            self.links.started(member, input);
+            self.links.register(member, input);
         }
         let sender = self.sender.clone();
         tokio::spawn(async move {
             if let Ok(status) = child.wait().await {
-                let _ = sender.send(SupervisorInput::Ended(member, status));
+                let _ = sender.send(SupervisorInput::Exited(member, status));
             }
         });
         Ok(())
@@ -150,58 +148,58 @@ impl Supervisor {
     /// Waits for the next event to display.
     pub(super) async fn next(&mut self) -> SupervisorEvent {
         loop {
-            let told = self.step().await;
-            self.feed.update(&self.board, &self.links);
-            if let Some(told) = told {
-                return told;
+            let event = self.step().await;
+            self.feed.update(&self.cluster, &self.links);
+            if let Some(event) = event {
+                return event;
             }
         }
     }
 
     /// Handles one input or scheduled restart. Returns `None` if there is nothing to display.
     async fn step(&mut self) -> Option<SupervisorEvent> {
-        let due = self.due();
-        let wait = due.map_or(Duration::from_secs(3600), |(_, at)| at.saturating_duration_since(Instant::now()));
-        let happened = tokio::time::timeout(wait, self.happened.recv()).await;
-        match (happened, due) {
-            (Ok(Some(SupervisorInput::Asked(member, report))), _) => {
-                let news = self.board.heard(member, report);
-                return (!news.is_empty()).then_some(SupervisorEvent::News(news));
+        let next_restart = self.next_restart();
+        let wait = next_restart.map_or(Duration::from_secs(3600), |(_, at)| at.saturating_duration_since(Instant::now()));
+        let input = tokio::time::timeout(wait, self.receiver.recv()).await;
+        match (input, next_restart) {
+            (Ok(Some(SupervisorInput::Polled(member, report))), _) => {
+                let updates = self.cluster.on_report(member, report);
+                return (!updates.is_empty()).then_some(SupervisorEvent::Updates(updates));
             }
-            (Ok(Some(SupervisorInput::Ended(member, status))), _) => {
+            (Ok(Some(SupervisorInput::Exited(member, status))), _) => {
                 // The member may exit before the removal request returns, or another client may have removed it.
-                let is_removed = status.success() && self.last_words(member).contains(&FatalError::Removed.to_string());
+                let is_removed = status.success() && self.last_log_message(member).contains(&FatalError::Removed.to_string());
                 if is_removed
-                    && !self.board.members[member].removed
-                    && let Err(why) = self.let_go(member)
+                    && !self.cluster.members[member].removed
+                    && let Err(reason) = self.mark_removed(member)
                 {
-                    self.board.say(why);
+                    self.cluster.log(reason);
                 }
-                let stays = self.restart && !self.stopping && !self.board.members[member].removed;
-                let restart = stays.then(|| Instant::now() + RESTART_AFTER);
-                self.board.ended(member, how_it_ended(status), restart);
+                let should_restart = self.restart && !self.stopping && !self.cluster.members[member].removed;
+                let restart = should_restart.then(|| Instant::now() + RESTART_DELAY);
+                self.cluster.on_exit(member, describe_exit(status), restart);
                 return Some(SupervisorEvent::Down(member));
             }
-            (Ok(Some(SupervisorInput::Changed(change))), _) => {
-                self.changed(change);
-                return Some(SupervisorEvent::News(Vec::new()));
+            (Ok(Some(SupervisorInput::MembershipResult(change))), _) => {
+                self.on_membership_result(change);
+                return Some(SupervisorEvent::Updates(Vec::new()));
             }
-            (Ok(Some(SupervisorInput::Ordered(order))), _) => {
-                self.obey(order);
-                return Some(SupervisorEvent::News(Vec::new()));
+            (Ok(Some(SupervisorInput::UserCommand(command))), _) => {
+                self.execute(command);
+                return Some(SupervisorEvent::Updates(Vec::new()));
             }
-            (Ok(Some(SupervisorInput::Writes(at))), _) => self.feed.writes(at),
-            (Ok(Some(SupervisorInput::Wrote(wrote, is_told))), _) => {
-                if is_told {
-                    self.board.say(wrote.sentence());
+            (Ok(Some(SupervisorInput::WriteStarted(at))), _) => self.feed.start_write(at),
+            (Ok(Some(SupervisorInput::WriteFinished(write, should_log))), _) => {
+                if should_log {
+                    self.cluster.log(write.describe());
                 }
-                self.feed.wrote(wrote);
+                self.feed.completed_write(write);
             }
             (Err(_), Some((member, _))) => {
                 if self.spawn(member).is_ok() {
                     return Some(SupervisorEvent::Restarted(member));
                 }
-                self.board.ended(member, "failed to start".to_owned(), Some(Instant::now() + RESTART_AFTER));
+                self.cluster.on_exit(member, "failed to start".to_owned(), Some(Instant::now() + RESTART_DELAY));
             }
             (Err(_) | Ok(None), _) => {}
         }
@@ -209,8 +207,8 @@ impl Supervisor {
     }
 
     /// Returns the member and time of the earliest scheduled restart.
-    fn due(&self) -> Option<(usize, Instant)> {
-        let restarts = self.board.members.iter().enumerate().filter_map(|(index, member)| match member.state {
+    fn next_restart(&self) -> Option<(usize, Instant)> {
+        let restarts = self.cluster.members.iter().enumerate().filter_map(|(index, member)| match member.state {
             ProcessState::Down { restart: Some(at), .. } => Some((index, at)),
             _ => None,
         });
@@ -218,53 +216,53 @@ impl Supervisor {
     }
 
     /// Returns the last message in a member's log, which explains why it exited.
-    pub(super) fn last_words(&self, member: usize) -> String {
-        let log = fs::read_to_string(&self.planned[member].log).unwrap_or_default();
-        let words = log.lines().rev().find(|line| !line.trim().is_empty()).map(words);
-        words.unwrap_or_else(|| format!("see {}", self.planned[member].log.display()))
+    pub(super) fn last_log_message(&self, member: usize) -> String {
+        let log = fs::read_to_string(&self.plans[member].log).unwrap_or_default();
+        let message = log.lines().rev().find(|line| !line.trim().is_empty()).map(parse_log_message);
+        message.unwrap_or_else(|| format!("see {}", self.plans[member].log.display()))
     }
 
-    pub(super) fn by_hand(&self, member: usize) -> String {
-        let planned = &self.planned[member];
-        let words = planned.flavor.arguments(planned);
-        words.iter().fold(super::show_program(), |command, word| format!("{command} {}", word.to_string_lossy()))
+    pub(super) fn manual_start_command(&self, member: usize) -> String {
+        let plan = &self.plans[member];
+        let args = plan.flavor.arguments(plan);
+        args.iter().fold(super::program_invocation(), |command, arg| format!("{command} {}", arg.to_string_lossy()))
     }
 
-    pub(super) fn planned(&self) -> &[MemberPlan] {
-        &self.planned
+    pub(super) fn plans(&self) -> &[MemberPlan] {
+        &self.plans
     }
 
     /// Stops all members with SIGTERM, then SIGKILL. Acknowledged writes are durable either way.
     pub(super) async fn stop(mut self) {
         self.stopping = true;
-        self.steady = None;
-        let signal = |board: &ClusterView, signal| {
-            for pid in board.members.iter().filter_map(super::board::Member::own_pid) {
+        self.background_writer = None;
+        let signal = |cluster: &ClusterView, signal| {
+            for pid in cluster.members.iter().filter_map(super::cluster_view::Member::managed_pid) {
                 send(pid, signal);
             }
         };
         // A paused member must be resumed to handle SIGTERM.
-        signal(&self.board, Signal::CONT);
-        signal(&self.board, Signal::TERM);
+        signal(&self.cluster, Signal::CONT);
+        signal(&self.cluster, Signal::TERM);
         // Do not wait for the last member: it would try to transfer leadership with no peer left.
-        self.until_only(1).await;
-        signal(&self.board, Signal::KILL);
-        self.until_only(0).await;
+        self.wait_for_exits(1).await;
+        signal(&self.cluster, Signal::KILL);
+        self.wait_for_exits(0).await;
     }
 
     /// Waits up to `STOP_TIMEOUT` until at most `count` members are running.
-    async fn until_only(&mut self, count: usize) {
-        let deadline = Instant::now() + STOP_WITHIN;
-        while self.board.members.iter().filter(|member| member.own_pid().is_some()).count() > count {
-            let left = deadline.saturating_duration_since(Instant::now());
-            match tokio::time::timeout(left, self.happened.recv()).await {
-                Ok(Some(SupervisorInput::Ended(member, status))) => self.board.ended(member, how_it_ended(status), None),
+    async fn wait_for_exits(&mut self, count: usize) {
+        let deadline = Instant::now() + STOP_TIMEOUT;
+        while self.cluster.members.iter().filter(|member| member.managed_pid().is_some()).count() > count {
+            let remaining = deadline.saturating_duration_since(Instant::now());
+            match tokio::time::timeout(remaining, self.receiver.recv()).await {
+                Ok(Some(SupervisorInput::Exited(member, status))) => self.cluster.on_exit(member, describe_exit(status), None),
                 Ok(Some(
-                    SupervisorInput::Asked(..)
-                    | SupervisorInput::Changed(_)
-                    | SupervisorInput::Ordered(_)
-                    | SupervisorInput::Writes(_)
-                    | SupervisorInput::Wrote(..),
+                    SupervisorInput::Polled(..)
+                    | SupervisorInput::MembershipResult(_)
+                    | SupervisorInput::UserCommand(_)
+                    | SupervisorInput::WriteStarted(_)
+                    | SupervisorInput::WriteFinished(..),
                 )) => {}
                 Ok(None) | Err(_) => return,
             }
@@ -272,17 +270,17 @@ impl Supervisor {
     }
 }
 
-async fn watch(asker: StatusClient, member: usize, url: String, sender: mpsc::UnboundedSender<SupervisorInput>) {
+async fn poll_status(status_client: StatusClient, member: usize, url: String, sender: mpsc::UnboundedSender<SupervisorInput>) {
     loop {
-        let report = asker.ask(&url, PATIENCE).await;
-        if sender.send(SupervisorInput::Asked(member, report)).is_err() {
+        let report = status_client.status(&url, POLL_TIMEOUT).await;
+        if sender.send(SupervisorInput::Polled(member, report)).is_err() {
             return;
         }
-        tokio::time::sleep(ASK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
-fn how_it_ended(status: ExitStatus) -> String {
+fn describe_exit(status: ExitStatus) -> String {
     match (status.signal(), status.code()) {
         (Some(signal), _) => format!("killed by signal {signal}"),
         (None, Some(code)) => format!("exited with code {code}"),
@@ -291,7 +289,7 @@ fn how_it_ended(status: ExitStatus) -> String {
 }
 
 /// Extracts the message from a JSON or plain-text log line.
-fn words(line: &str) -> String {
+fn parse_log_message(line: &str) -> String {
     match serde_json::from_str::<serde_json::Value>(line) {
         Ok(line) if line["msg"].is_string() => {
             let error = line["error"].as_str().map_or_else(String::new, |error| format!(": {error}"));
@@ -306,14 +304,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_members_last_words_are_its_sentence_alone() {
-        assert_eq!(words(r#"{"level":"error","msg":"stopped","error":"the disk is full"}"#), "stopped: the disk is full");
-        assert_eq!(words("quorate: unknown key"), "unknown key");
+    fn message_is_extracted_from_log_line() {
+        assert_eq!(
+            parse_log_message(r#"{"level":"error","msg":"stopped","error":"the disk is full"}"#),
+            "stopped: the disk is full"
+        );
+        assert_eq!(parse_log_message("quorate: unknown key"), "unknown key");
     }
 
     #[test]
-    fn an_end_is_told_in_words() {
-        assert_eq!(how_it_ended(ExitStatus::from_raw(9)), "killed by signal 9");
-        assert_eq!(how_it_ended(ExitStatus::from_raw(256)), "exited with code 1");
+    fn exit_description_has_signal_or_code() {
+        assert_eq!(describe_exit(ExitStatus::from_raw(9)), "killed by signal 9");
+        assert_eq!(describe_exit(ExitStatus::from_raw(256)), "exited with code 1");
     }
 }

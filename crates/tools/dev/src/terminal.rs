@@ -13,13 +13,13 @@ pub(super) type Line = Vec<StyledContent<String>>;
 /// The terminal in raw mode. Its previous state is restored on drop.
 pub(super) struct Terminal {
     /// The last lines drawn and the terminal size at that time.
-    shown: (Vec<Line>, (u16, u16)),
+    last_frame: (Vec<Line>, (u16, u16)),
 }
 
 impl Terminal {
-    pub(super) fn take() -> io::Result<Terminal> {
+    pub(super) fn enter() -> io::Result<Terminal> {
         terminal::enable_raw_mode()?;
-        let terminal = Terminal { shown: Default::default() };
+        let terminal = Terminal { last_frame: Default::default() };
         execute!(stdout(), EnterAlternateScreen, Hide)?;
         Ok(terminal)
     }
@@ -28,16 +28,16 @@ impl Terminal {
     pub(super) fn draw(&mut self, lines: impl FnOnce(usize, usize) -> Vec<Line>) -> io::Result<()> {
         let size @ (width, height) = terminal::size()?;
         let mut out = Vec::new();
-        if self.shown.1 != size {
+        if self.last_frame.1 != size {
             queue!(out, Clear(ClearType::All))?;
-            self.shown.0.clear();
+            self.last_frame.0.clear();
         }
         let lines = lines(width.into(), height.into());
-        for (row, line) in (0..height).zip(&lines).filter(|(row, line)| self.shown.0.get(usize::from(*row)) != Some(line)) {
+        for (row, line) in (0..height).zip(&lines).filter(|(row, line)| self.last_frame.0.get(usize::from(*row)) != Some(line)) {
             queue!(out, MoveTo(0, row))?;
-            line.iter().try_for_each(|piece| queue!(out, PrintStyledContent(piece.clone())))?;
+            line.iter().try_for_each(|span| queue!(out, PrintStyledContent(span.clone())))?;
         }
-        self.shown = (lines, size);
+        self.last_frame = (lines, size);
         stdout().write_all(&out)?;
         stdout().flush()
     }
@@ -66,17 +66,17 @@ pub(super) fn boxed(title: &str, lines: Vec<Line>, width: usize, height: usize) 
 /// Pads or truncates a line to `width` columns and strips control characters.
 pub(super) fn fit(line: Line, width: usize, filler: char) -> Line {
     let (mut fitted, mut used) = (Line::new(), 0);
-    'line: for piece in line {
+    'line: for span in line {
         let mut text = String::new();
-        for (letter, columns) in piece.content().chars().filter_map(|letter| Some((letter, letter.width()?))) {
+        for (ch, columns) in span.content().chars().filter_map(|ch| Some((ch, ch.width()?))) {
             if used + columns > width {
-                fitted.push(piece.style().apply(text));
+                fitted.push(span.style().apply(text));
                 break 'line;
             }
-            text.push(letter);
+            text.push(ch);
             used += columns;
         }
-        fitted.push(piece.style().apply(text));
+        fitted.push(span.style().apply(text));
     }
     fitted.push(plain(&filler.to_string().repeat(width - used)));
     fitted
@@ -91,9 +91,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_box_has_its_size_whatever_is_in_it_and_text_stays_text() {
+    fn box_has_fixed_size_and_strips_control_characters() {
         let lines = ["a\x1b[2J\n", "日本語です", "too long for it"].map(|text| vec![plain(text)]);
-        let text = |line: &Line| line.iter().map(|piece| piece.content().as_str()).collect::<String>();
+        let text = |line: &Line| line.iter().map(|span| span.content().as_str()).collect::<String>();
         let drawn: Vec<String> = boxed("why", lines.into(), 9, 6).iter().map(text).collect();
         assert_eq!(drawn, ["┌ why ──┐", "│a[2J   │", "│日本語 │", "│too lon│", "│       │", "└───────┘"]);
         assert!(boxed("why", Vec::new(), 0, 0).is_empty());

@@ -1,6 +1,6 @@
 //! Issues client writes and measures their latency.
 
-use super::board::wall_ms;
+use super::cluster_view::wall_ms;
 use super::flavor::ClusterKind;
 use super::supervisor::SupervisorInput;
 use serde::Serialize;
@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::mpsc::UnboundedSender;
 
 /// Delay between continuous writes.
-const PAUSE: Duration = Duration::from_millis(200);
+const WRITE_INTERVAL: Duration = Duration::from_millis(200);
 /// The etcd key and the znode to write.
 const KEY: &str = "greeting";
 const NODE: &str = "/greeting";
@@ -44,46 +44,48 @@ impl Drop for BackgroundWriterHandle {
 }
 
 /// Performs one write on a background thread.
-pub(super) fn write_once(target: TargetCluster, text: String, told: UnboundedSender<SupervisorInput>) {
+pub(super) fn write_once(target: TargetCluster, text: String, sender: UnboundedSender<SupervisorInput>) {
     thread::spawn(move || {
         // The receiver is dropped during shutdown.
-        let _ = told.send(SupervisorInput::Wrote(write(&target, &text, &told), true));
+        let _ = sender.send(SupervisorInput::WriteFinished(write(&target, &text, &sender), true));
     });
 }
 
 /// Writes continuously until the returned handle is dropped.
-pub(super) fn write_steadily(target: TargetCluster, told: UnboundedSender<SupervisorInput>) -> BackgroundWriterHandle {
-    let is_over = Arc::new(AtomicBool::new(false));
-    let ends = is_over.clone();
+pub(super) fn write_continuously(target: TargetCluster, sender: UnboundedSender<SupervisorInput>) -> BackgroundWriterHandle {
+    let stop = Arc::new(AtomicBool::new(false));
+    let should_stop = stop.clone();
     thread::spawn(move || {
         for number in 1_u64.. {
-            if ends.load(Ordering::Relaxed)
-                || told.send(SupervisorInput::Wrote(write(&target, &format!("hello {number}"), &told), false)).is_err()
+            if should_stop.load(Ordering::Relaxed)
+                || sender
+                    .send(SupervisorInput::WriteFinished(write(&target, &format!("hello {number}"), &sender), false))
+                    .is_err()
             {
                 return;
             }
-            thread::sleep(PAUSE);
+            thread::sleep(WRITE_INTERVAL);
         }
     });
-    BackgroundWriterHandle(is_over)
+    BackgroundWriterHandle(stop)
 }
 
-fn write(target: &TargetCluster, text: &str, told: &UnboundedSender<SupervisorInput>) -> FinishedWrite {
-    let (at, begun) = (wall_ms(), Instant::now());
-    let _ = told.send(SupervisorInput::Writes(at));
-    let written = match target.flavor {
+fn write(target: &TargetCluster, text: &str, sender: &UnboundedSender<SupervisorInput>) -> FinishedWrite {
+    let (at, start) = (wall_ms(), Instant::now());
+    let _ = sender.send(SupervisorInput::WriteStarted(at));
+    let result = match target.flavor {
         ClusterKind::Etcd => etcd_client::write_key(target.endpoints.clone(), target.tls.clone(), KEY, text),
         ClusterKind::Zookeeper => zookeeper_client::write_node(target.endpoints.clone(), NODE, text),
     };
-    FinishedWrite { at, took: u64::try_from(begun.elapsed().as_millis()).unwrap_or(u64::MAX), failed: written.err() }
+    FinishedWrite { at, took: u64::try_from(start.elapsed().as_millis()).unwrap_or(u64::MAX), failed: result.err() }
 }
 
 impl FinishedWrite {
     /// Formats the write for the event log.
-    pub(super) fn sentence(&self) -> String {
+    pub(super) fn describe(&self) -> String {
         match &self.failed {
             None => format!("client wrote {KEY} in {} ms", self.took),
-            Some(why) => format!("client write of {KEY} failed after {} ms: {}", self.took, why.replace('\n', "; ")),
+            Some(reason) => format!("client write of {KEY} failed after {} ms: {}", self.took, reason.replace('\n', "; ")),
         }
     }
 }

@@ -11,9 +11,9 @@ const COMMANDS_MAX: usize = 500;
 /// Maximum length of a command.
 const COMMAND_BYTES_MAX: usize = 1000;
 /// Wall-clock timeout for a user script.
-const PATIENCE: Duration = Duration::from_millis(1500);
+const SCRIPT_TIMEOUT: Duration = Duration::from_millis(1500);
 /// Timeout for a story. Stories are known to terminate, so this is generous enough for slow machines.
-const STORY_PATIENCE: Duration = Duration::from_secs(60);
+const STORY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A script written by the user.
 #[derive(Debug, Deserialize)]
@@ -26,74 +26,77 @@ pub(super) struct PlayScriptRequest {
 pub(super) fn script(script: &PlayScriptRequest) -> Recording {
     let steps = script.commands.iter().map(|command| StoryStep { commands: vec![command.clone()], ..StoryStep::default() });
     let too_long = script.commands.iter().position(|command| command.len() > COMMAND_BYTES_MAX).unwrap_or(usize::MAX);
-    let kept = too_long.min(COMMANDS_MAX);
-    let refused = (kept < script.commands.len()).then(|| match kept {
+    let accepted = too_long.min(COMMANDS_MAX);
+    let limit_error = (accepted < script.commands.len()).then(|| match accepted {
         COMMANDS_MAX => format!("script exceeds the limit of {COMMANDS_MAX} commands"),
         _ => format!("command exceeds the limit of {COMMAND_BYTES_MAX} bytes"),
     });
-    let mut film =
-        play(script.protocol, vec![RecordedRun { steps: steps.take(kept).collect(), ..RecordedRun::default() }], PATIENCE);
-    film.fault = film.fault.or(refused.map(|text| PlaybackError { take: 0, step: kept, broken: false, text }));
-    film
+    let mut recording = play(
+        script.protocol,
+        vec![RecordedRun { steps: steps.take(accepted).collect(), ..RecordedRun::default() }],
+        SCRIPT_TIMEOUT,
+    );
+    recording.fault = recording.fault.or(limit_error.map(|text| PlaybackError { take: 0, step: accepted, broken: false, text }));
+    recording
 }
 
 pub(super) fn story(story: &Story) -> Recording {
-    play(story.protocol, takes(story), STORY_PATIENCE)
+    play(story.protocol, runs(story), STORY_TIMEOUT)
 }
 
 /// Splits a story into its runs, one per `cluster` command, and names each run.
-pub(super) fn takes(story: &Story) -> Vec<RecordedRun> {
-    let mut takes: Vec<RecordedRun> = Vec::new();
+pub(super) fn runs(story: &Story) -> Vec<RecordedRun> {
+    let mut runs: Vec<RecordedRun> = Vec::new();
     for step in story.steps() {
-        if takes.is_empty() || step.commands.iter().any(|command| is_cluster(command)) {
-            takes.push(RecordedRun::default());
+        if runs.is_empty() || step.commands.iter().any(|command| is_cluster(command)) {
+            runs.push(RecordedRun::default());
         }
-        takes.last_mut().expect("at least one run").steps.push(step);
+        runs.last_mut().expect("at least one run").steps.push(step);
     }
-    for (take, (en, zh)) in takes.iter_mut().zip(story.cases()) {
-        (take.en, take.zh) = (en.into(), zh.into());
+    for (recorded_run, (en, zh)) in runs.iter_mut().zip(story.run_names()) {
+        (recorded_run.en, recorded_run.zh) = (en.into(), zh.into());
     }
-    takes
+    runs
 }
 
 /// Executes `runs` and fills in the recorded states of each step.
-fn play(protocol: Protocol, takes: Vec<RecordedRun>, patience: Duration) -> Recording {
-    let until = Instant::now() + patience;
-    let bounds = ScriptLimits { span: Duration::from_secs(3600), steps: 200_000, bytes: 24 << 20, until };
-    let mut stage = match protocol {
-        Protocol::Raft => script::on_raft(bounds),
-        Protocol::Zab => script::on_zab(bounds),
+fn play(protocol: Protocol, runs: Vec<RecordedRun>, timeout: Duration) -> Recording {
+    let deadline = Instant::now() + timeout;
+    let limits = ScriptLimits { duration: Duration::from_secs(3600), steps: 200_000, bytes: 24 << 20, deadline };
+    let mut player = match protocol {
+        Protocol::Raft => script::raft_player(limits),
+        Protocol::Zab => script::zab_player(limits),
     };
-    let mut film = Recording { protocol, era: protocol.era().into(), takes: Vec::new(), fault: None };
-    for (take, mut planned) in takes.into_iter().enumerate() {
+    let mut recording = Recording { protocol, era: protocol.term_label().into(), takes: Vec::new(), fault: None };
+    for (run_index, mut planned) in runs.into_iter().enumerate() {
         let steps = std::mem::take(&mut planned.steps);
-        film.takes.push(planned);
+        recording.takes.push(planned);
         for (step, mut planned) in steps.into_iter().enumerate() {
-            let ended = run(stage.as_mut(), &mut planned);
-            let is_shown = ended.as_ref().is_none_or(|fault| fault.broken);
+            let failure = run(player.as_mut(), &mut planned);
+            let is_shown = failure.as_ref().is_none_or(|error| error.is_violation);
             if is_shown {
-                film.takes[take].steps.push(planned);
+                recording.takes[run_index].steps.push(planned);
             }
-            if let Some(fault) = ended {
-                film.fault = Some(PlaybackError { take, step, broken: fault.broken, text: fault.text });
-                return film;
+            if let Some(error) = failure {
+                recording.fault = Some(PlaybackError { take: run_index, step, broken: error.is_violation, text: error.text });
+                return recording;
             }
         }
     }
-    film
+    recording
 }
 
 /// Runs a step's commands, stopping at the first failure.
-fn run(stage: &mut dyn Player, step: &mut StoryStep) -> Option<script::ScriptFailure> {
+fn run(player: &mut dyn Player, step: &mut StoryStep) -> Option<script::ScriptFailure> {
     for line in &step.commands {
-        let command = match Command::read(line) {
+        let command = match Command::parse(line) {
             Ok(command) => command,
-            Err(unreadable) => return Some(script::ScriptFailure { broken: false, text: unreadable.to_string() }),
+            Err(syntax_error) => return Some(script::ScriptFailure { is_violation: false, text: syntax_error.to_string() }),
         };
-        let (moments, outcome) = stage.run(&command);
-        step.moments.extend(moments);
-        if let Err(fault) = outcome {
-            return Some(fault);
+        let (recorded_steps, outcome) = player.run(&command);
+        step.moments.extend(recorded_steps);
+        if let Err(error) = outcome {
+            return Some(error);
         }
     }
     None
@@ -101,44 +104,50 @@ fn run(stage: &mut dyn Player, step: &mut StoryStep) -> Option<script::ScriptFai
 
 /// Whether `line` is a `cluster` command, which starts a new run.
 fn is_cluster(line: &str) -> bool {
-    Command::read(line).is_ok_and(|command| command.name == "cluster")
+    Command::parse(line).is_ok_and(|command| command.name == "cluster")
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn played(protocol: Protocol, commands: &[&str]) -> Recording {
+    fn play_commands(protocol: Protocol, commands: &[&str]) -> Recording {
         script(&PlayScriptRequest { protocol, commands: commands.iter().map(|command| (*command).to_owned()).collect() })
     }
 
-    fn fault(film: &Recording) -> (usize, bool, &str) {
-        let fault = film.fault.as_ref().expect("playback error");
-        (fault.step, fault.broken, fault.text.as_str())
+    fn playback_error(recording: &Recording) -> (usize, bool, &str) {
+        let playback_error = recording.fault.as_ref().expect("playback error");
+        (playback_error.step, playback_error.broken, playback_error.text.as_str())
     }
 
     #[test]
-    fn a_command_that_cannot_be_leaves_what_was_before_it() {
-        for (bad, why) in [
+    fn invalid_command_keeps_earlier_steps() {
+        for (bad, expected) in [
             ("run 1 s", "invalid argument \"1\": expected a duration such as 150ms or 2s"),
             ("propose 1 <b>", "syntax error at \"<b>\""),
             ("", "a command"),
         ] {
-            let film = played(Protocol::Raft, &["cluster 3", "run 2s", bad, "run 1s"]);
-            assert_eq!(film.takes[0].steps.len(), 2, "{bad}");
-            assert!(film.takes[0].steps.iter().all(|step| !step.moments.is_empty()));
-            assert!(matches!(fault(&film), (2, false, text) if text.contains(why)), "{:?}", film.fault);
+            let recording = play_commands(Protocol::Raft, &["cluster 3", "run 2s", bad, "run 1s"]);
+            assert_eq!(recording.takes[0].steps.len(), 2, "{bad}");
+            assert!(recording.takes[0].steps.iter().all(|step| !step.moments.is_empty()));
+            assert!(matches!(playback_error(&recording), (2, false, text) if text.contains(expected)), "{:?}", recording.fault);
         }
     }
 
     #[test]
-    fn scripts_have_bounds_and_say_which() {
+    fn limit_errors_name_the_limit() {
         let long = "x".repeat(COMMAND_BYTES_MAX);
-        let film = played(Protocol::Zab, &["cluster 3", &format!("propose 1 {long}"), "run 1s"]);
-        assert_eq!((film.takes[0].steps.len(), fault(&film)), (1, (1, false, "command exceeds the limit of 1000 bytes")));
+        let recording = play_commands(Protocol::Zab, &["cluster 3", &format!("propose 1 {long}"), "run 1s"]);
+        assert_eq!(
+            (recording.takes[0].steps.len(), playback_error(&recording)),
+            (1, (1, false, "command exceeds the limit of 1000 bytes"))
+        );
         let mut many = vec!["cluster 1"];
         many.resize(COMMANDS_MAX + 7, "heal");
-        let film = played(Protocol::Raft, &many);
-        assert_eq!((film.takes[0].steps.len(), fault(&film)), (500, (500, false, "script exceeds the limit of 500 commands")));
+        let recording = play_commands(Protocol::Raft, &many);
+        assert_eq!(
+            (recording.takes[0].steps.len(), playback_error(&recording)),
+            (500, (500, false, "script exceeds the limit of 500 commands"))
+        );
     }
 }

@@ -22,7 +22,7 @@ pub(crate) enum Protocol {
 }
 
 impl Protocol {
-    pub(crate) fn era(self) -> &'static str {
+    pub(crate) fn term_label(self) -> &'static str {
         match self {
             Protocol::Raft => "term",
             Protocol::Zab => "epoch",

@@ -37,33 +37,33 @@ const STYLE: &str = "<link rel=\"stylesheet\" href=\"/page.css\">";
 const MODULE: &str = "<script type=\"module\" src=\"/main.js\"></script>";
 
 /// Renders the page with its styles, scripts and recording inlined.
-pub(crate) fn page(kept: &SavedRecording) -> String {
-    let film = serde_json::to_string(kept).expect("serialize to JSON");
+pub(crate) fn page(saved: &SavedRecording) -> String {
+    let json = serde_json::to_string(saved).expect("serialize to JSON");
     // The HTML parser closes a script at `</script>`, even inside a string, so escape `<` in the JSON.
-    let film = film.replace('<', "\\u003c");
+    let json = json.replace('<', "\\u003c");
     let file = |name: &str| browser::FILES.iter().find(|(file, _)| *file == name).map_or("", |(_, text)| text);
     let index = file("index.html");
     let (before, rest) = index.split_once(STYLE).expect("index.html links the stylesheet");
     let (between, after) = rest.split_once(MODULE).expect("index.html loads main.js");
     let style = file("page.css");
-    let script = joined();
+    let script = bundle_modules();
     format!(
-        "{before}{POLICY}\n<style>\n{style}</style>{between}<script type=\"application/json\" id=\"kept\">{film}</script>\n<script type=\"module\">\n{script}</script>{after}"
+        "{before}{POLICY}\n<style>\n{style}</style>{between}<script type=\"application/json\" id=\"kept\">{json}</script>\n<script type=\"module\">\n{script}</script>{after}"
     )
 }
 
 /// Concatenates all JavaScript modules. They must be listed in dependency order and have unique top-level names.
-fn joined() -> String {
+fn bundle_modules() -> String {
     let mut script = String::new();
     for (_, text) in browser::FILES.iter().filter(|(name, _)| name.ends_with(".js")) {
-        let mut imports = false;
+        let mut in_import = false;
         for line in text.lines() {
-            imports |= line.starts_with("import ");
-            if !imports {
+            in_import |= line.starts_with("import ");
+            if !in_import {
                 script += line.strip_prefix("export ").unwrap_or(line);
                 script.push('\n');
             }
-            imports &= !line.ends_with("\";");
+            in_import &= !line.ends_with("\";");
         }
     }
     script
@@ -73,35 +73,41 @@ fn joined() -> String {
 mod tests {
     use super::*;
 
-    fn kept(text: &str) -> SavedRecording {
-        let film = format!(
+    fn saved(text: &str) -> SavedRecording {
+        let json = format!(
             r#"{{"protocol":"raft","era":"term","takes":[],"fault":{{"take":0,"step":0,"broken":false,"text":{text:?}}}}}"#
         );
-        let kept = format!(r#"{{"film":{film},"title":{{"en":{text:?},"zh":""}},"take":0,"step":null,"lang":"en"}}"#);
-        serde_json::from_str(&kept).expect("valid recording")
+        let saved = format!(r#"{{"film":{json},"title":{{"en":{text:?},"zh":""}},"take":0,"step":null,"lang":"en"}}"#);
+        serde_json::from_str(&saved).expect("valid recording")
     }
 
     #[test]
-    fn what_people_typed_stays_text() {
-        let plain = page(&kept("x"));
-        for typed in ["</script><script>alert(1)</script>", "<!--<script>", "</SCRIPT >", "<img src=x onerror=alert(1)>"] {
-            let page = page(&kept(typed));
-            assert_eq!(page.matches('<').count(), plain.matches('<').count(), "{typed} injected a tag");
+    fn user_input_is_escaped() {
+        let plain = page(&saved("x"));
+        for input in ["</script><script>alert(1)</script>", "<!--<script>", "</SCRIPT >", "<img src=x onerror=alert(1)>"] {
+            let page = page(&saved(input));
+            assert_eq!(page.matches('<').count(), plain.matches('<').count(), "{input} injected a tag");
             let begin = page.find("id=\"kept\">").expect("embedded recording") + "id=\"kept\">".len();
-            let film = &page[begin..begin + page[begin..].find("</script>").expect("closing script tag")];
-            let read: SavedRecording = serde_json::from_str(film).expect("valid JSON");
-            assert_eq!((read.title.en.as_str(), read.film.fault.expect("playback error").text.as_str()), (typed, typed));
+            let json = &page[begin..begin + page[begin..].find("</script>").expect("closing script tag")];
+            let parsed: SavedRecording = serde_json::from_str(json).expect("valid JSON");
+            assert_eq!((parsed.title.en.as_str(), parsed.film.fault.expect("playback error").text.as_str()), (input, input));
         }
     }
 
     #[test]
-    fn a_kept_file_needs_nothing_else() {
-        let page = page(&kept("x"));
+    fn exported_file_is_self_contained() {
+        let page = page(&saved("x"));
         assert!(!page.contains("src=\"/") && !page.contains("href=\"/"), "page references an external resource");
-        assert!(!page.lines().any(|line| line.starts_with("import ") || line.starts_with("export ")), "modules are not fully bundled");
-        for (place, (name, text)) in browser::FILES.iter().enumerate() {
+        assert!(
+            !page.lines().any(|line| line.starts_with("import ") || line.starts_with("export ")),
+            "modules are not fully bundled"
+        );
+        for (position, (name, text)) in browser::FILES.iter().enumerate() {
             for imported in text.split(" from \"./").skip(1).filter_map(|rest| rest.split('"').next()) {
-                assert!(browser::FILES[..place].iter().any(|(file, _)| *file == imported), "{name} must be listed after {imported}");
+                assert!(
+                    browser::FILES[..position].iter().any(|(file, _)| *file == imported),
+                    "{name} must be listed after {imported}"
+                );
             }
             assert!(
                 !name.ends_with(".js") || !text.to_lowercase().contains("</script"),

@@ -2,25 +2,25 @@
 
 use super::recording::{PlaybackError, Protocol, RecordedRun, Recording, StoryStep};
 use super::save::{self, BilingualRecordingTitle, DisplayLanguage, SavedRecording};
-use script::{RecordedStep, ShownRole};
+use script::{DisplayRole, RecordedStep};
 use sim::{Outcome, SimOptions, Violation};
 use std::collections::BTreeSet;
 use std::path::Path;
 
 /// Runs a seed and writes a recording of its final steps to `file`.
 pub fn write(options: &SimOptions, file: &Path) -> Result<Outcome, String> {
-    let (outcome, scenes) = sim::film(options);
-    let kept = kept(options, &outcome, scenes);
-    std::fs::write(file, save::page(&kept)).map_err(|error| format!("cannot write {}: {error}", file.display()))?;
+    let (outcome, frames) = sim::record(options);
+    let saved = build_recording(options, &outcome, frames);
+    std::fs::write(file, save::page(&saved)).map_err(|error| format!("cannot write {}: {error}", file.display()))?;
     Ok(outcome)
 }
 
-fn kept(options: &SimOptions, outcome: &Outcome, scenes: Vec<RecordedStep>) -> SavedRecording {
+fn build_recording(options: &SimOptions, outcome: &Outcome, frames: Vec<RecordedStep>) -> SavedRecording {
     let protocol = match options.protocol {
         sim::SimTarget::Raft | sim::SimTarget::Etcd => Protocol::Raft,
         sim::SimTarget::Zab | sim::SimTarget::ZooKeeper => Protocol::Zab,
     };
-    let steps = steps(protocol, with_those_present(scenes), end(outcome));
+    let steps = steps(protocol, hide_inactive_members(frames), final_caption(outcome));
     let last = steps.len().saturating_sub(1);
     let fault = outcome.violation.as_ref().map(|violation| PlaybackError {
         take: 0,
@@ -40,27 +40,31 @@ fn kept(options: &SimOptions, outcome: &Outcome, scenes: Vec<RecordedStep>) -> S
         },
     };
     let step = fault.is_none().then_some(last);
-    let film =
-        Recording { protocol, era: protocol.era().into(), takes: vec![RecordedRun { steps, ..RecordedRun::default() }], fault };
-    SavedRecording { film, title, take: 0, step, moment: None, lang: DisplayLanguage::En }
+    let recording = Recording {
+        protocol,
+        era: protocol.term_label().into(),
+        takes: vec![RecordedRun { steps, ..RecordedRun::default() }],
+        fault,
+    };
+    SavedRecording { film: recording, title, take: 0, step, moment: None, lang: DisplayLanguage::En }
 }
 
 /// Hides members that are down and non-voting throughout the recording. A run can accumulate many of them.
-fn with_those_present(mut scenes: Vec<RecordedStep>) -> Vec<RecordedStep> {
-    let members = scenes.iter().flat_map(|scene| &scene.members);
+fn hide_inactive_members(mut frames: Vec<RecordedStep>) -> Vec<RecordedStep> {
+    let members = frames.iter().flat_map(|frame| &frame.members);
     let present: BTreeSet<u64> =
-        members.filter(|member| member.role != ShownRole::Down || member.voter).map(|member| member.id).collect();
-    for scene in &mut scenes {
-        scene.members.retain(|member| present.contains(&member.id));
-        scene.cut.retain(|(from, to)| present.contains(from) && present.contains(to));
-        scene.flying.retain(|sent| present.contains(&sent.from) && present.contains(&sent.to));
-        scene.moved.take_if(|sent| !present.contains(&sent.from) || !present.contains(&sent.to));
+        members.filter(|member| member.role != DisplayRole::Down || member.voter).map(|member| member.id).collect();
+    for frame in &mut frames {
+        frame.members.retain(|member| present.contains(&member.id));
+        frame.cut.retain(|(from, to)| present.contains(from) && present.contains(to));
+        frame.flying.retain(|sent| present.contains(&sent.from) && present.contains(&sent.to));
+        frame.moved.take_if(|sent| !present.contains(&sent.from) || !present.contains(&sent.to));
     }
-    scenes
+    frames
 }
 
 /// Returns the English and Chinese captions for the last frame.
-fn end(outcome: &Outcome) -> (String, String) {
+fn final_caption(outcome: &Outcome) -> (String, String) {
     outcome.violation.as_ref().map_or_else(
         || ("End of the run. No invariant was violated.".into(), "运行到此结束，没有违反任何规则。".into()),
         |Violation { invariant, .. }| {
@@ -70,32 +74,36 @@ fn end(outcome: &Outcome) -> (String, String) {
 }
 
 /// Groups frames into steps. Each fault, each new leader and the last frame start a new step.
-fn steps(protocol: Protocol, scenes: Vec<RecordedStep>, end: (String, String)) -> Vec<StoryStep> {
+fn steps(protocol: Protocol, frames: Vec<RecordedStep>, last_caption: (String, String)) -> Vec<StoryStep> {
     let mut steps: Vec<StoryStep> = Vec::new();
     let mut leaders = Vec::new();
-    let count = scenes.len();
-    for (at, scene) in scenes.into_iter().enumerate() {
-        let leads = scene.members.iter().filter(|member| member.role == ShownRole::Leader).map(|member| (member.id, member.era));
-        let leads: Vec<(u64, u64)> = leads.collect();
-        let new = leads.iter().find(|leader| !leaders.contains(*leader));
-        let said = if at + 1 == count {
-            Some(end.clone())
-        } else if let Some(fault) = &scene.fault {
+    let count = frames.len();
+    for (at, frame) in frames.into_iter().enumerate() {
+        let current_leaders =
+            frame.members.iter().filter(|member| member.role == DisplayRole::Leader).map(|member| (member.id, member.era));
+        let current_leaders: Vec<(u64, u64)> = current_leaders.collect();
+        let new_leader = current_leaders.iter().find(|leader| !leaders.contains(*leader));
+        let caption = if at + 1 == count {
+            Some(last_caption.clone())
+        } else if let Some(fault) = &frame.fault {
             Some((format!("Event: {fault}"), format!("发生：{fault}")))
-        } else if let Some((id, era)) = new {
-            let word = match protocol {
+        } else if let Some((id, term)) = new_leader {
+            let term_label = match protocol {
                 Protocol::Raft => "任期",
                 Protocol::Zab => "纪元",
             };
-            Some((format!("{id} is leader in {} {era}.", protocol.era()), format!("{id} 在{word} {era} 成为领导者。")))
+            Some((
+                format!("{id} is leader in {} {term}.", protocol.term_label()),
+                format!("{id} 在{term_label} {term} 成为领导者。"),
+            ))
         } else {
             steps.is_empty().then(|| ("The final steps of this run.".to_owned(), "这次运行的最后时刻。".to_owned()))
         };
-        if let Some((en, zh)) = said {
+        if let Some((en, zh)) = caption {
             steps.push(StoryStep { en, zh, ..StoryStep::default() });
         }
-        leaders = leads;
-        steps.last_mut().expect("first frame starts a step").moments.push(scene);
+        leaders = current_leaders;
+        steps.last_mut().expect("first frame starts a step").moments.push(frame);
     }
     steps
 }
@@ -105,51 +113,51 @@ mod tests {
     use super::*;
     use sim::SwitchableMechanism;
 
-    fn filmed(options: &SimOptions) -> SavedRecording {
-        let (outcome, scenes) = sim::film(options);
-        let kept = kept(options, &outcome, scenes);
-        let steps = &kept.film.takes[0].steps;
+    fn record(options: &SimOptions) -> SavedRecording {
+        let (outcome, frames) = sim::record(options);
+        let saved = build_recording(options, &outcome, frames);
+        let steps = &saved.film.takes[0].steps;
         assert!(steps.iter().all(|step| !step.moments.is_empty() && !step.en.is_empty() && !step.zh.is_empty()));
         for id in steps[0].moments[0].members.iter().map(|member| member.id) {
-            let standings = steps.iter().flat_map(|step| &step.moments).flat_map(|scene| &scene.members);
+            let states = steps.iter().flat_map(|step| &step.moments).flat_map(|frame| &frame.members);
             assert!(
-                standings.filter(|member| member.id == id).any(|member| member.role != ShownRole::Down || member.voter),
+                states.filter(|member| member.id == id).any(|member| member.role != DisplayRole::Down || member.voter),
                 "{id}"
             );
         }
-        kept
+        saved
     }
 
     #[test]
-    fn a_run_is_told_by_its_faults_and_leaders() {
+    fn steps_are_split_at_faults_and_leader_changes() {
         for protocol in [sim::SimTarget::Raft, sim::SimTarget::Zab] {
             let mut options = SimOptions::new(7);
             (options.protocol, options.seconds) = (protocol, 10);
-            let kept = filmed(&options);
-            let last = kept.film.takes[0].steps.last().expect("last step");
+            let saved = record(&options);
+            let last = saved.film.takes[0].steps.last().expect("last step");
             assert_eq!(
-                (kept.step, last.en.as_str()),
-                (Some(kept.film.takes[0].steps.len() - 1), "End of the run. No invariant was violated.")
+                (saved.step, last.en.as_str()),
+                (Some(saved.film.takes[0].steps.len() - 1), "End of the run. No invariant was violated.")
             );
             let end = last.moments.last().expect("last frame");
-            assert!(end.members.iter().any(|member| member.role == ShownRole::Leader), "no leader after faults stopped");
+            assert!(end.members.iter().any(|member| member.role == DisplayRole::Leader), "no leader after faults stopped");
         }
     }
 
     /// With these mechanisms disabled, rejoining members disrupt a healthy leader, which the simulator detects.
     #[test]
-    fn a_violation_is_where_the_page_opens() {
+    fn recording_opens_at_violation() {
         let violated = (1..200).find_map(|seed| {
             let mut options = SimOptions::new(seed);
-            (options.off, options.seconds) =
+            (options.disabled, options.seconds) =
                 (vec![SwitchableMechanism::PreVote, SwitchableMechanism::CheckQuorum, SwitchableMechanism::Lease], 10);
             sim::run(&options).violation.map(|violation| (options, violation))
         });
         let (options, violation) = violated.expect("failing seed");
-        let kept = filmed(&options);
-        let fault = kept.film.fault.expect("violation is recorded");
-        assert_eq!((kept.step, fault.step, fault.text), (None, kept.film.takes[0].steps.len() - 1, violation.to_string()));
-        let end = kept.film.takes[0].steps.last().expect("last step");
+        let saved = record(&options);
+        let fault = saved.film.fault.expect("violation is recorded");
+        assert_eq!((saved.step, fault.step, fault.text), (None, saved.film.takes[0].steps.len() - 1, violation.to_string()));
+        let end = saved.film.takes[0].steps.last().expect("last step");
         assert_eq!(end.en, format!("Invariant {:?} is violated here.", violation.invariant));
     }
 }

@@ -6,9 +6,9 @@ use sim::{SimOptions, SimTarget};
 use std::ops::RangeInclusive;
 use std::process::ExitCode;
 
-const SEEDS: RangeInclusive<u64> = 1..=100;
+const DEFAULT_SEEDS: RangeInclusive<u64> = 1..=100;
 /// Seeds to run when only `--for` is given. Effectively unbounded.
-const ENDLESS: RangeInclusive<u64> = 1..=1 << 60;
+const UNBOUNDED_SEEDS: RangeInclusive<u64> = 1..=1 << 60;
 
 /// Runs one seed or many. The exit code is 0 only if no invariant was violated.
 pub fn run(options: &args::SimArgs) -> ExitCode {
@@ -18,16 +18,16 @@ pub fn run(options: &args::SimArgs) -> ExitCode {
             None => sim::cli::run_one(&settings),
             Some(file) => match film_seed(&settings, file) {
                 Ok(outcome) => sim::cli::report(&outcome),
-                Err(why) => refuse(&why),
+                Err(reason) => usage_error(&reason),
             },
         },
         Ok((seeds, settings)) => sim::cli::run_many(seeds, options.patience, &settings),
-        Err(why) => refuse(&why),
+        Err(reason) => usage_error(&reason),
     }
 }
 
-fn refuse(why: &str) -> ExitCode {
-    eprintln!("quorate sim: {why}");
+fn usage_error(reason: &str) -> ExitCode {
+    eprintln!("quorate sim: {reason}");
     ExitCode::from(2)
 }
 
@@ -36,23 +36,23 @@ fn settings(options: &args::SimArgs, seed: u64) -> Result<SimOptions, String> {
     if options.observers > 0 && matches!(protocol, SimTarget::Raft | SimTarget::Etcd) {
         return Err("--observers requires Zab: all simulated Raft members are voters".into());
     }
-    let off = options.off.iter().map(|name| name.parse().map_err(|unknown| format!("--off: {unknown}")));
+    let off = options.off.iter().map(|name| name.parse().map_err(|error| format!("--off: {error}")));
     let mut settings = SimOptions::new(seed);
     settings.protocol = protocol;
     settings.members = usize::from(options.members);
     settings.observers = usize::from(options.observers);
     settings.seconds = options.seconds;
-    settings.off = off.collect::<Result<Vec<_>, String>>()?;
+    settings.disabled = off.collect::<Result<Vec<_>, String>>()?;
     settings.trace = options.trace;
     Ok(settings)
 }
 
 /// Resolves the simulation target. `--stack zookeeper` implies Zab, and `--stack etcd` implies Raft.
 fn protocol(options: &args::SimArgs) -> Result<SimTarget, String> {
-    let named = options.protocol.as_deref();
-    let protocol = named.unwrap_or("raft").parse().map_err(|unknown| format!("--protocol: {unknown}"))?;
+    let explicit = options.protocol.as_deref();
+    let protocol = explicit.unwrap_or("raft").parse().map_err(|error| format!("--protocol: {error}"))?;
     match (options.stack.as_str(), protocol) {
-        ("zookeeper", SimTarget::Raft) if named.is_some() => Err("--stack zookeeper requires --protocol zab".into()),
+        ("zookeeper", SimTarget::Raft) if explicit.is_some() => Err("--stack zookeeper requires --protocol zab".into()),
         ("zookeeper", _) => Ok(SimTarget::ZooKeeper),
         ("etcd", SimTarget::Zab) => Err("--stack etcd requires --protocol raft".into()),
         ("etcd", _) => Ok(SimTarget::Etcd),
@@ -65,7 +65,7 @@ fn seeds(options: &args::SimArgs) -> Result<RangeInclusive<u64>, String> {
     if let Some(seed) = options.seed {
         return Ok(seed..=seed);
     }
-    let Some(text) = &options.seeds else { return Ok(if options.patience.is_some() { ENDLESS } else { SEEDS }) };
+    let Some(text) = &options.seeds else { return Ok(if options.patience.is_some() { UNBOUNDED_SEEDS } else { DEFAULT_SEEDS }) };
     let parsed = text
         .split_once("..")
         .and_then(|(from, to)| Some(from.trim().parse().ok()?..=to.trim_start_matches('=').trim().parse().ok()?));
@@ -85,11 +85,11 @@ mod tests {
     }
 
     #[test]
-    fn seeds_have_both_ends() {
+    fn seed_range_is_inclusive() {
         assert_eq!(seeds(&options("--seeds 1..2000")), Ok(1..=2000));
         assert_eq!(seeds(&options("--seed 42")), Ok(42..=42));
-        assert_eq!(seeds(&options("")), Ok(SEEDS));
-        assert_eq!(seeds(&options("--for 60")), Ok(ENDLESS));
+        assert_eq!(seeds(&options("")), Ok(DEFAULT_SEEDS));
+        assert_eq!(seeds(&options("--for 60")), Ok(UNBOUNDED_SEEDS));
         assert_eq!(seeds(&options("--for 0.5s --seeds 7..9")), Ok(7..=9));
         for bad in ["5..1", "1-5", "a..b"] {
             assert!(seeds(&options(&format!("--seeds {bad}"))).is_err(), "{bad}");
@@ -97,11 +97,11 @@ mod tests {
     }
 
     #[test]
-    fn mechanisms_are_switched_off_by_name() {
-        let off = settings(&options("--seed 1 --off prevote,lease"), 1).expect("known mechanisms").off;
+    fn mechanisms_are_disabled_by_name() {
+        let off = settings(&options("--seed 1 --off prevote,lease"), 1).expect("known mechanisms").disabled;
         assert_eq!(off, [sim::SwitchableMechanism::PreVote, sim::SwitchableMechanism::Lease]);
-        let unknown = settings(&options("--seed 1 --off gravity"), 1).expect_err("unknown mechanism");
-        assert!(unknown.contains("gravity") && unknown.contains("check-quorum"), "{unknown}");
+        let error = settings(&options("--seed 1 --off gravity"), 1).expect_err("unknown mechanism");
+        assert!(error.contains("gravity") && error.contains("check-quorum"), "{error}");
     }
 
     #[test]
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn zookeepers_tree_stands_on_zab() {
+    fn zookeeper_stack_requires_zab() {
         for line in ["--seed 1 --stack zookeeper --observers 2", "--seed 1 --protocol zab --stack zookeeper"] {
             assert_eq!(settings(&options(line), 1).expect("valid options").protocol, SimTarget::ZooKeeper, "{line}");
         }
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn etcds_keyspace_stands_on_raft() {
+    fn etcd_stack_requires_raft() {
         for line in ["--seed 1 --stack etcd", "--seed 1 --protocol raft --stack etcd"] {
             assert_eq!(settings(&options(line), 1).expect("valid options").protocol, SimTarget::Etcd, "{line}");
         }

@@ -22,7 +22,7 @@ pub(super) struct Story {
     /// Path of the golden script in `crates/tools/script/tests/scripts`, without the extension.
     path: &'static str,
     golden: &'static str,
-    words: &'static str,
+    captions: &'static str,
 }
 
 macro_rules! story {
@@ -32,7 +32,7 @@ macro_rules! story {
             protocol: Protocol::$protocol,
             path: $path,
             golden: include_str!(concat!("../../script/tests/scripts/", $path, ".txt")),
-            words: include_str!(concat!("stories/", $id, ".txt")),
+            captions: include_str!(concat!("stories/", $id, ".txt")),
         }
     };
 }
@@ -86,12 +86,12 @@ struct BilingualStoryTitle {
 }
 
 pub(super) fn list() -> Vec<StoryListItem> {
-    let listed = |story: &Story| {
-        let (en, zh) = story.words.lines().next().and_then(|titles| titles.split_once(" | ")).unwrap_or((story.id, story.id));
+    let list_item = |story: &Story| {
+        let (en, zh) = story.captions.lines().next().and_then(|titles| titles.split_once(" | ")).unwrap_or((story.id, story.id));
         let script = story.path.rsplit('/').next().unwrap_or(story.path);
         StoryListItem { id: story.id, title: BilingualStoryTitle { en, zh }, protocol: story.protocol, script }
     };
-    STORIES.iter().map(listed).collect()
+    STORIES.iter().map(list_item).collect()
 }
 
 pub(super) fn find(id: &str) -> Option<&'static Story> {
@@ -101,22 +101,22 @@ pub(super) fn find(id: &str) -> Option<&'static Story> {
 impl Story {
     /// Returns the commands and captions of each step.
     pub(super) fn steps(&self) -> Vec<StoryStep> {
-        let mut said = self.paragraphs();
+        let mut captions = self.paragraphs();
         let steps = commands(self.golden).into_iter().map(|commands| {
-            let (en, zh) = said.next().unwrap_or_default();
+            let (en, zh) = captions.next().unwrap_or_default();
             StoryStep { commands, en: en.into(), zh: zh.into(), moments: Vec::new() }
         });
         steps.collect()
     }
 
     /// The names of the story's runs, in both languages.
-    pub(super) fn cases(&self) -> impl Iterator<Item = (&'static str, &'static str)> {
-        let (en, zh) = self.words.lines().nth(1).and_then(|cases| cases.split_once(" | ")).unwrap_or_default();
+    pub(super) fn run_names(&self) -> impl Iterator<Item = (&'static str, &'static str)> {
+        let (en, zh) = self.captions.lines().nth(1).and_then(|run_names| run_names.split_once(" | ")).unwrap_or_default();
         en.split(" / ").zip(zh.split(" / "))
     }
 
     fn paragraphs(&self) -> impl Iterator<Item = (&'static str, &'static str)> {
-        let paragraphs = self.words.split("\n\n").skip(1).map(str::trim).filter(|paragraph| !paragraph.is_empty());
+        let paragraphs = self.captions.split("\n\n").skip(1).map(str::trim).filter(|paragraph| !paragraph.is_empty());
         paragraphs.map(|paragraph| paragraph.split_once('\n').unwrap_or((paragraph, "")))
     }
 }
@@ -124,15 +124,15 @@ impl Story {
 /// Extracts a golden script's commands, grouped by step. Skips the expected output, which runs from `---` to the next blank line.
 fn commands(golden: &str) -> Vec<Vec<String>> {
     let mut steps: Vec<Vec<String>> = Vec::new();
-    let (mut is_printed, mut is_told_anew) = (false, true);
+    let (mut in_output, mut starts_step) = (false, true);
     for line in golden.lines().map(str::trim) {
         match line {
-            "" => is_printed = false,
-            _ if is_printed => {}
-            "---" => is_printed = true,
-            _ if line.starts_with('#') => is_told_anew = true,
+            "" => in_output = false,
+            _ if in_output => {}
+            "---" => in_output = true,
+            _ if line.starts_with('#') => starts_step = true,
             command => {
-                if core::mem::take(&mut is_told_anew) {
+                if core::mem::take(&mut starts_step) {
                     steps.push(Vec::new());
                 }
                 steps.last_mut().expect("first command starts a step").push(command.to_owned());
@@ -147,14 +147,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_step_has_its_sentence_in_both_languages() {
+    fn every_step_has_captions_in_both_languages() {
         for story in STORIES {
             let id = story.id;
-            assert!(story.words.lines().next().is_some_and(|titles| titles.contains(" | ")), "{id}.txt must start with an English and a Chinese title");
-            let (steps, said) = (commands(story.golden), story.paragraphs().collect::<Vec<_>>());
-            assert_eq!(steps.len(), said.len(), "{id}.txt must have one paragraph per step of {}.txt", story.path);
-            for (step, (en, zh)) in said.iter().enumerate() {
-                assert!(!en.is_empty() && !zh.is_empty() && !zh.contains('\n'), "{id}.txt, step {}: expected one line per language: {en}", step + 1);
+            assert!(
+                story.captions.lines().next().is_some_and(|titles| titles.contains(" | ")),
+                "{id}.txt must start with an English and a Chinese title"
+            );
+            let (steps, captions) = (commands(story.golden), story.paragraphs().collect::<Vec<_>>());
+            assert_eq!(steps.len(), captions.len(), "{id}.txt must have one paragraph per step of {}.txt", story.path);
+            for (step, (en, zh)) in captions.iter().enumerate() {
+                assert!(
+                    !en.is_empty() && !zh.is_empty() && !zh.contains('\n'),
+                    "{id}.txt, step {}: expected one line per language: {en}",
+                    step + 1
+                );
                 let is_chinese = |text: &str| text.chars().any(|c| ('\u{4e00}'..'\u{a000}').contains(&c));
                 assert!(!is_chinese(en) && is_chinese(zh), "{id}.txt, step {}: expected English, then Chinese", step + 1);
             }
@@ -166,17 +173,17 @@ mod tests {
     }
 
     #[test]
-    fn a_story_that_is_told_several_times_names_each() {
+    fn multi_run_stories_name_every_run() {
         for story in STORIES {
-            let takes = super::super::play::takes(story);
-            let named = takes.iter().filter(|take| !take.en.is_empty() && !take.zh.is_empty()).count();
-            let wanted = if takes.len() > 1 { takes.len() } else { 0 };
-            assert_eq!((named, story.cases().count().max(1)), (wanted, takes.len()), "{}.txt", story.id);
+            let runs = super::super::play::runs(story);
+            let named = runs.iter().filter(|run| !run.en.is_empty() && !run.zh.is_empty()).count();
+            let expected = if runs.len() > 1 { runs.len() } else { 0 };
+            assert_eq!((named, story.run_names().count().max(1)), (expected, runs.len()), "{}.txt", story.id);
         }
     }
 
     #[test]
-    fn steps_are_what_stands_between_comments() {
+    fn comments_delimit_steps() {
         let golden = "# a\n#\n# b\ncluster 3\nrun 1s\n---\n1: # no comment\n\n(run 2s)\n---\nok\n\n# c\n\n# d\nstatus\n# e\nshow\n---\nok\n";
         assert_eq!(commands(golden), [&["cluster 3", "run 1s", "(run 2s)"][..], &["status"], &["show"]]);
     }

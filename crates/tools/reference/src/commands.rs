@@ -5,7 +5,7 @@ use super::table::{code, table};
 use zookeeper_wire::words::FourLetterWord;
 
 /// Describes a command's output. Returns `None` if the command is not user-facing.
-fn meaning(word: FourLetterWord) -> Option<&'static str> {
+fn describe(word: FourLetterWord) -> Option<&'static str> {
     Some(match word {
         FourLetterWord::Conf => "configuration",
         FourLetterWord::Cons => "connections and sessions of this server's clients",
@@ -62,10 +62,10 @@ const COMMANDS: [(&[&str], &str); 28] = [
 ];
 
 pub(super) fn page() -> String {
-    let words = FourLetterWord::ALL.into_iter().filter_map(|word| Some([code(word.name()), meaning(word)?.to_owned()]));
-    let commands = COMMANDS.map(|(names, answers)| {
-        let others: Vec<String> = names[1..].iter().map(|name| code(name)).collect();
-        [code(names[0]), others.join(", "), answers.to_owned()]
+    let words = FourLetterWord::ALL.into_iter().filter_map(|word| Some([code(word.name()), describe(word)?.to_owned()]));
+    let commands = COMMANDS.map(|(names, description)| {
+        let aliases: Vec<String> = names[1..].iter().map(|name| code(name)).collect();
+        [code(names[0]), aliases.join(", "), description.to_owned()]
     });
     format!(
         "# ZooKeeper four-letter words and admin commands\n\n## Four-letter words\n\nSend the command to the client port: \

@@ -87,12 +87,7 @@ const METRICS: [(&str, &str, &str, &str); 73] = [
     ("etcd_debugging_lease_granted_total", "counter", "leases granted", ""),
     ("etcd_debugging_lease_revoked_total", "counter", "leases revoked or expired", ""),
     ("etcd_debugging_lease_renewed_total", "counter", "keep-alives handled as leader", ""),
-    (
-        "etcd_debugging_server_lease_expired_total",
-        "counter",
-        "expired leases revoked as leader",
-        "",
-    ),
+    ("etcd_debugging_server_lease_expired_total", "counter", "expired leases revoked as leader", ""),
     ("etcd_debugging_lease_ttl_total", "histogram", "TTL of granted leases, in seconds", ""),
     ("process_cpu_seconds_total", "counter", "CPU time", ""),
     ("process_resident_memory_bytes", "gauge", "resident memory size", ""),
@@ -105,7 +100,8 @@ const METRICS: [(&str, &str, &str, &str); 73] = [
 ];
 
 pub(super) fn page() -> String {
-    let rows = METRICS.map(|(name, kind, meaning, since)| [code(name), kind.to_owned(), meaning.to_owned(), since.to_owned()]);
+    let rows =
+        METRICS.map(|(name, kind, description, since)| [code(name), kind.to_owned(), description.to_owned(), since.to_owned()]);
     format!(
         "# etcd metrics\n\nEach member exports these metrics at `/metrics`, under etcd's names. etcd's alert rules and \
          dashboard work unchanged. Metrics for the Go runtime, bbolt, the v2 store and some internal steps are not exported. \

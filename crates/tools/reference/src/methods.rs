@@ -6,74 +6,74 @@ use super::table::{code, table};
 #[derive(Clone, Copy)]
 enum RpcSupport {
     /// Behaves like etcd, including error codes and messages.
-    Built,
+    Supported,
     /// Returns `Unimplemented`.
-    NotBuilt,
+    Unsupported,
 }
 
-use RpcSupport::{Built, NotBuilt};
+use RpcSupport::{Supported, Unsupported};
 
 /// Name, support level and notes, in the order of the .proto files.
 const METHODS: [(&str, RpcSupport, &str); 51] = [
-    ("KV.Range", Built, ""),
-    ("KV.Put", Built, ""),
-    ("KV.DeleteRange", Built, ""),
-    ("KV.Txn", Built, "[differences](../../COMPATIBILITY.md#transactions)"),
-    ("KV.Compact", Built, "[differences](../../COMPATIBILITY.md#storage-and-alarms)"),
-    ("KV.RangeStream", Built, "as in etcd 3.7: key order only, no revision filters"),
-    ("Watch.Watch", Built, "[differences](../../COMPATIBILITY.md#watches)"),
-    ("Lease.LeaseGrant", Built, "[differences](../../COMPATIBILITY.md#leases)"),
-    ("Lease.LeaseRevoke", Built, ""),
-    ("Lease.LeaseKeepAlive", Built, ""),
-    ("Lease.LeaseTimeToLive", Built, "keys are sorted"),
-    ("Lease.LeaseLeases", Built, ""),
-    ("Lock.Lock", Built, ""),
-    ("Lock.Unlock", Built, ""),
-    ("Election.Campaign", Built, ""),
-    ("Election.Proclaim", Built, ""),
-    ("Election.Leader", Built, ""),
-    ("Election.Observe", Built, ""),
-    ("Election.Resign", Built, ""),
-    ("Cluster.MemberList", Built, ""),
-    ("Cluster.MemberAdd", Built, "[differences](../../COMPATIBILITY.md#members)"),
-    ("Cluster.MemberRemove", Built, "[differences](../../COMPATIBILITY.md#members)"),
-    ("Cluster.MemberUpdate", Built, "[differences](../../COMPATIBILITY.md#members)"),
-    ("Cluster.MemberPromote", Built, "[differences](../../COMPATIBILITY.md#members)"),
-    ("Maintenance.Status", Built, "`dbSize` is the size of the retained history, not a file size"),
-    ("Maintenance.Alarm", Built, "[differences](../../COMPATIBILITY.md#storage-and-alarms)"),
-    ("Maintenance.HashKV", Built, "equal to Go etcd's checksum for the same history"),
+    ("KV.Range", Supported, ""),
+    ("KV.Put", Supported, ""),
+    ("KV.DeleteRange", Supported, ""),
+    ("KV.Txn", Supported, "[differences](../../COMPATIBILITY.md#transactions)"),
+    ("KV.Compact", Supported, "[differences](../../COMPATIBILITY.md#storage-and-alarms)"),
+    ("KV.RangeStream", Supported, "as in etcd 3.7: key order only, no revision filters"),
+    ("Watch.Watch", Supported, "[differences](../../COMPATIBILITY.md#watches)"),
+    ("Lease.LeaseGrant", Supported, "[differences](../../COMPATIBILITY.md#leases)"),
+    ("Lease.LeaseRevoke", Supported, ""),
+    ("Lease.LeaseKeepAlive", Supported, ""),
+    ("Lease.LeaseTimeToLive", Supported, "keys are sorted"),
+    ("Lease.LeaseLeases", Supported, ""),
+    ("Lock.Lock", Supported, ""),
+    ("Lock.Unlock", Supported, ""),
+    ("Election.Campaign", Supported, ""),
+    ("Election.Proclaim", Supported, ""),
+    ("Election.Leader", Supported, ""),
+    ("Election.Observe", Supported, ""),
+    ("Election.Resign", Supported, ""),
+    ("Cluster.MemberList", Supported, ""),
+    ("Cluster.MemberAdd", Supported, "[differences](../../COMPATIBILITY.md#members)"),
+    ("Cluster.MemberRemove", Supported, "[differences](../../COMPATIBILITY.md#members)"),
+    ("Cluster.MemberUpdate", Supported, "[differences](../../COMPATIBILITY.md#members)"),
+    ("Cluster.MemberPromote", Supported, "[differences](../../COMPATIBILITY.md#members)"),
+    ("Maintenance.Status", Supported, "`dbSize` is the size of the retained history, not a file size"),
+    ("Maintenance.Alarm", Supported, "[differences](../../COMPATIBILITY.md#storage-and-alarms)"),
+    ("Maintenance.HashKV", Supported, "equal to Go etcd's checksum for the same history"),
     (
         "Maintenance.Hash",
-        Built,
+        Supported,
         "equal to Go etcd 3.5's if users and members were never changed and no compaction is in progress; to compare members, use `HashKV`",
     ),
-    ("Maintenance.MoveLeader", Built, ""),
+    ("Maintenance.MoveLeader", Supported, ""),
     (
         "Maintenance.Defragment",
-        Built,
+        Supported,
         "returns once the space from earlier compactions is freed; that space is reused even without this call",
     ),
-    ("Maintenance.Snapshot", Built, "the file is compatible with Go etcd and its tools"),
-    ("Maintenance.Downgrade", NotBuilt, ""),
-    ("Auth.Authenticate", Built, ""),
-    ("Auth.AuthEnable", Built, ""),
-    ("Auth.AuthDisable", Built, ""),
-    ("Auth.AuthStatus", Built, ""),
-    ("Auth.UserAdd", Built, ""),
-    ("Auth.UserGet", Built, ""),
-    ("Auth.UserList", Built, ""),
-    ("Auth.UserDelete", Built, ""),
-    ("Auth.UserChangePassword", Built, ""),
-    ("Auth.UserGrantRole", Built, ""),
-    ("Auth.UserRevokeRole", Built, ""),
-    ("Auth.RoleAdd", Built, ""),
-    ("Auth.RoleGet", Built, ""),
-    ("Auth.RoleList", Built, ""),
-    ("Auth.RoleDelete", Built, ""),
-    ("Auth.RoleGrantPermission", Built, ""),
-    ("Auth.RoleRevokePermission", Built, ""),
-    ("Health.Check", Built, "the standard `grpc.health.v1` service"),
-    ("Health.Watch", Built, ""),
+    ("Maintenance.Snapshot", Supported, "the file is compatible with Go etcd and its tools"),
+    ("Maintenance.Downgrade", Unsupported, ""),
+    ("Auth.Authenticate", Supported, ""),
+    ("Auth.AuthEnable", Supported, ""),
+    ("Auth.AuthDisable", Supported, ""),
+    ("Auth.AuthStatus", Supported, ""),
+    ("Auth.UserAdd", Supported, ""),
+    ("Auth.UserGet", Supported, ""),
+    ("Auth.UserList", Supported, ""),
+    ("Auth.UserDelete", Supported, ""),
+    ("Auth.UserChangePassword", Supported, ""),
+    ("Auth.UserGrantRole", Supported, ""),
+    ("Auth.UserRevokeRole", Supported, ""),
+    ("Auth.RoleAdd", Supported, ""),
+    ("Auth.RoleGet", Supported, ""),
+    ("Auth.RoleList", Supported, ""),
+    ("Auth.RoleDelete", Supported, ""),
+    ("Auth.RoleGrantPermission", Supported, ""),
+    ("Auth.RoleRevokePermission", Supported, ""),
+    ("Health.Check", Supported, "the standard `grpc.health.v1` service"),
+    ("Health.Watch", Supported, ""),
 ];
 
 /// Paths, support level and notes.
@@ -101,12 +101,12 @@ const PATHS: [[&str; 3]; 8] = [
 ];
 
 pub(super) fn page() -> String {
-    let methods = METHODS.map(|(name, state, remark)| {
-        let state = match state {
-            Built => "supported",
-            NotBuilt => "not supported",
+    let methods = METHODS.map(|(name, support, notes)| {
+        let support = match support {
+            Supported => "supported",
+            Unsupported => "not supported",
         };
-        [code(name), state.to_owned(), remark.to_owned()]
+        [code(name), support.to_owned(), notes.to_owned()]
     });
     let paths = PATHS.map(|row| row.map(str::to_owned));
     format!(

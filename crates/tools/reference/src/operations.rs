@@ -51,9 +51,9 @@ const OPERATIONS: [(&str, i32, &str); 30] = [
 ];
 
 pub(super) fn page() -> String {
-    let rows = OPERATIONS.map(|(name, number, remark)| {
-        let remark = if remark.is_empty() { "as in Java" } else { remark };
-        [code(name), number.to_string(), remark.to_owned()]
+    let rows = OPERATIONS.map(|(name, number, notes)| {
+        let notes = if notes.is_empty() { "as in Java" } else { notes };
+        [code(name), number.to_string(), notes.to_owned()]
     });
     format!(
         "# ZooKeeper operations\n\nReplies and errors match ZooKeeper 3.9.3. See the [size \

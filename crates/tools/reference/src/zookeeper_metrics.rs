@@ -86,7 +86,7 @@ const METRICS: [(&str, &str, &str); 71] = [
 ];
 
 pub(super) fn page() -> String {
-    let rows = METRICS.map(|(name, kind, meaning)| [code(name), kind.to_owned(), meaning.to_owned()]);
+    let rows = METRICS.map(|(name, kind, description)| [code(name), kind.to_owned(), description.to_owned()]);
     format!(
         "# ZooKeeper metrics\n\nNames and semantics match ZooKeeper. Java's metrics for internal queues, threads, \
          processing stages, quotas and `jvm_*` are not exported. The same values are available from:\n\n- `/metrics` on \

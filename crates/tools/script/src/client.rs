@@ -3,17 +3,17 @@
 use consensus::{NodeId, Position, ReadId, SmallMap};
 
 #[derive(Default)]
-pub(crate) struct UnansweredRequests {
+pub(crate) struct PendingRequests {
     /// Writes, keyed by the client's member and the assigned log position.
     pub(crate) writes: SmallMap<(NodeId, Position), String>,
     /// Writes relayed by a follower, mapped to the originating observer.
-    pub(crate) passed_on: SmallMap<(NodeId, bytes::Bytes), NodeId>,
+    pub(crate) relayed: SmallMap<(NodeId, bytes::Bytes), NodeId>,
     /// Reads, keyed by the client's member and the read id.
     pub(crate) reads: SmallMap<(NodeId, ReadId), PendingRead>,
     /// Reads proposed as log entries, keyed by entry text.
     pub(crate) log_reads: SmallMap<String, PendingRead>,
     /// Number of reads issued so far.
-    pub(crate) count: u64,
+    pub(crate) read_count: u64,
 }
 
 #[derive(Clone, Copy)]
@@ -22,15 +22,15 @@ pub(crate) struct PendingRead {
     pub(crate) committed: usize,
 }
 
-impl UnansweredRequests {
+impl PendingRequests {
     /// Allocates a read id.
     pub(crate) fn new_read(&mut self) -> ReadId {
-        self.count += 1;
-        ReadId(self.count)
+        self.read_count += 1;
+        ReadId(self.read_count)
     }
 
     /// Drops the requests of member `id`, whose client connections closed when it exited.
-    pub(crate) fn lose(&mut self, id: NodeId) {
+    pub(crate) fn drop_member_requests(&mut self, id: NodeId) {
         self.writes.retain(|&(member, _), _| member != id);
         self.reads.retain(|&(member, _), _| member != id);
     }

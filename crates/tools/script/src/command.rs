@@ -16,9 +16,9 @@ pub struct Command {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Argument {
     /// A bare word or a quoted string.
-    Word(String),
+    Positional(String),
     /// `key=value`
-    Key(String, String),
+    KeyValue(String, String),
 }
 
 /// A line that cannot be parsed as a command.
@@ -26,16 +26,16 @@ pub enum Argument {
 pub struct SyntaxError {
     /// The input from the position of the error.
     rest: String,
-    wanted: &'static str,
+    expected: &'static str,
 }
 
 impl fmt::Display for SyntaxError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let SyntaxError { rest, wanted } = self;
+        let SyntaxError { rest, expected } = self;
         if rest.is_empty() {
-            write!(f, "unexpected end of line: expected {wanted}")
+            write!(f, "unexpected end of line: expected {expected}")
         } else {
-            write!(f, "syntax error at {rest:?}: expected {wanted}")
+            write!(f, "syntax error at {rest:?}: expected {expected}")
         }
     }
 }
@@ -44,34 +44,34 @@ impl Error for SyntaxError {}
 
 impl Command {
     /// Parses one line of a golden script. The command may be in parentheses and may be followed by a comment.
-    pub fn read(line: &str) -> Result<Command, SyntaxError> {
-        let mut reader = LineParser { rest: line.trim() };
-        let silent = reader.take('(');
-        reader.rest = reader.rest.trim_start();
-        let name = reader.string("a command")?;
+    pub fn parse(line: &str) -> Result<Command, SyntaxError> {
+        let mut parser = LineParser { rest: line.trim() };
+        let silent = parser.take('(');
+        parser.rest = parser.rest.trim_start();
+        let name = parser.string("a command")?;
         let mut arguments = Vec::new();
         loop {
-            let spaced = reader.rest.starts_with([' ', '\t']);
-            reader.rest = reader.rest.trim_start();
-            if (silent && reader.rest.starts_with(')')) || reader.is_at_end() {
+            let spaced = parser.rest.starts_with([' ', '\t']);
+            parser.rest = parser.rest.trim_start();
+            if (silent && parser.rest.starts_with(')')) || parser.is_at_end() {
                 break;
             }
             if !spaced {
-                return Err(reader.wants("a space"));
+                return Err(parser.error("a space"));
             }
-            let word = reader.string("a word, key=value or a quoted string")?;
-            arguments.push(if reader.take('=') {
-                let is_empty = reader.rest.is_empty() || reader.rest.starts_with([' ', '\t', ')']);
-                Argument::Key(word, if is_empty { String::new() } else { reader.string("a value")? })
+            let word = parser.string("a word, key=value or a quoted string")?;
+            arguments.push(if parser.take('=') {
+                let is_empty = parser.rest.is_empty() || parser.rest.starts_with([' ', '\t', ')']);
+                Argument::KeyValue(word, if is_empty { String::new() } else { parser.string("a value")? })
             } else {
-                Argument::Word(word)
+                Argument::Positional(word)
             });
         }
-        if silent && !reader.take(')') {
-            return Err(reader.wants("a closing parenthesis"));
+        if silent && !parser.take(')') {
+            return Err(parser.error("a closing parenthesis"));
         }
-        reader.rest = reader.rest.trim_start();
-        if reader.is_at_end() { Ok(Command { name, arguments, silent }) } else { Err(reader.wants("the end of the line")) }
+        parser.rest = parser.rest.trim_start();
+        if parser.is_at_end() { Ok(Command { name, arguments, silent }) } else { Err(parser.error("the end of the line")) }
     }
 }
 
@@ -80,18 +80,18 @@ struct LineParser<'a> {
 }
 
 impl LineParser<'_> {
-    fn wants(&self, wanted: &'static str) -> SyntaxError {
-        SyntaxError { rest: self.rest.chars().take(40).collect(), wanted }
+    fn error(&self, expected: &'static str) -> SyntaxError {
+        SyntaxError { rest: self.rest.chars().take(40).collect(), expected }
     }
 
     fn is_at_end(&self) -> bool {
         self.rest.is_empty() || self.rest.starts_with('#') || self.rest.starts_with("//")
     }
 
-    fn take(&mut self, wanted: char) -> bool {
-        let left = self.rest.strip_prefix(wanted);
-        self.rest = left.unwrap_or(self.rest);
-        left.is_some()
+    fn take(&mut self, expected: char) -> bool {
+        let remaining = self.rest.strip_prefix(expected);
+        self.rest = remaining.unwrap_or(self.rest);
+        remaining.is_some()
     }
 
     fn next(&mut self) -> Option<char> {
@@ -101,17 +101,17 @@ impl LineParser<'_> {
     }
 
     /// Parses a quoted string, or a bare word of letters, digits and `_-./@`.
-    fn string(&mut self, wanted: &'static str) -> Result<String, SyntaxError> {
-        let begins = |c: char| c.is_ascii_alphanumeric() || c == '_';
+    fn string(&mut self, expected: &'static str) -> Result<String, SyntaxError> {
+        let is_word_start = |c: char| c.is_ascii_alphanumeric() || c == '_';
         match self.rest.chars().next() {
             Some(quote @ ('"' | '\'')) => self.quoted(quote),
-            Some(first) if begins(first) => {
-                let end = self.rest.find(|c: char| !begins(c) && !"-./@".contains(c)).unwrap_or(self.rest.len());
+            Some(first) if is_word_start(first) => {
+                let end = self.rest.find(|c: char| !is_word_start(c) && !"-./@".contains(c)).unwrap_or(self.rest.len());
                 let (word, rest) = self.rest.split_at(end);
                 self.rest = rest;
                 Ok(word.to_owned())
             }
-            _ => Err(self.wants(wanted)),
+            _ => Err(self.error(expected)),
         }
     }
 
@@ -123,14 +123,14 @@ impl LineParser<'_> {
                 Some(c) if c == quote => return Ok(text),
                 Some('\\') => text.push(self.escaped()?),
                 Some(c) => text.push(c),
-                None => return Err(self.wants("a closing quote")),
+                None => return Err(self.error("a closing quote")),
             }
         }
     }
 
     fn escaped(&mut self) -> Result<char, SyntaxError> {
-        let before = self.wants("one of \\n \\r \\t \\0 \\\\ \\' \\\" \\x41 \\u{1f600}");
-        let read = match self.next() {
+        let error = self.error("one of \\n \\r \\t \\0 \\\\ \\' \\\" \\x41 \\u{1f600}");
+        let decoded = match self.next() {
             Some('n') => Some('\n'),
             Some('r') => Some('\r'),
             Some('t') => Some('\t'),
@@ -146,7 +146,7 @@ impl LineParser<'_> {
             }),
             _ => None,
         };
-        read.ok_or(before)
+        decoded.ok_or(error)
     }
 }
 
@@ -159,26 +159,26 @@ mod tests {
     }
 
     fn word(word: &str) -> Argument {
-        Argument::Word(word.into())
+        Argument::Positional(word.into())
     }
 
     #[test]
-    fn lines_of_golden_scripts_are_read() {
-        let key = |key: &str, value: &str| Argument::Key(key.into(), value.into());
-        assert_eq!(Command::read("run 2s"), Ok(command("run", &[word("2s")])));
-        assert_eq!(Command::read("(run 2s)"), Ok(Command { silent: true, ..command("run", &[word("2s")]) }));
-        assert_eq!(Command::read(" partition \"1 2\" '3' # two sides"), Ok(command("partition", &[word("1 2"), word("3")])));
-        assert_eq!(Command::read("cut from=1 group.1=\"1:2\""), Ok(command("cut", &[key("from", "1"), key("group.1", "1:2")])));
+    fn parses_golden_script_lines() {
+        let key = |key: &str, value: &str| Argument::KeyValue(key.into(), value.into());
+        assert_eq!(Command::parse("run 2s"), Ok(command("run", &[word("2s")])));
+        assert_eq!(Command::parse("(run 2s)"), Ok(Command { silent: true, ..command("run", &[word("2s")]) }));
+        assert_eq!(Command::parse(" partition \"1 2\" '3' # two sides"), Ok(command("partition", &[word("1 2"), word("3")])));
+        assert_eq!(Command::parse("cut from=1 group.1=\"1:2\""), Ok(command("cut", &[key("from", "1"), key("group.1", "1:2")])));
         assert_eq!(
-            Command::read(r#"propose 1 "\"\\\n\x41\u{4e2d} 文""#),
+            Command::parse(r#"propose 1 "\"\\\n\x41\u{4e2d} 文""#),
             Ok(command("propose", &[word("1"), word("\"\\\nA中 文")]))
         );
-        assert_eq!(Command::read("propose 1 \"\""), Ok(command("propose", &[word("1"), word("")])));
+        assert_eq!(Command::parse("propose 1 \"\""), Ok(command("propose", &[word("1"), word("")])));
     }
 
     #[test]
-    fn what_cannot_be_read_is_named() {
-        for (line, why) in [
+    fn syntax_errors_name_the_expected_token() {
+        for (line, expected) in [
             ("", "unexpected end of line: expected a command"),
             ("(run 2s", "unexpected end of line: expected a closing parenthesis"),
             ("propose 1 <b>", "syntax error at \"<b>\": expected a word, key=value or a quoted string"),
@@ -186,8 +186,8 @@ mod tests {
             ("run \"2s\"\"3s\"", "syntax error at \"\\\"3s\\\"\": expected a space"),
             ("(run 2s) now", "syntax error at \"now\": expected the end of the line"),
         ] {
-            assert_eq!(Command::read(line).expect_err(line).to_string(), why);
+            assert_eq!(Command::parse(line).expect_err(line).to_string(), expected);
         }
-        assert!(Command::read(r#"propose 1 "\q""#).expect_err("invalid escape").to_string().contains(r"\n \r"));
+        assert!(Command::parse(r#"propose 1 "\q""#).expect_err("invalid escape").to_string().contains(r"\n \r"));
     }
 }

@@ -1,16 +1,16 @@
 //! A simulated disk that distinguishes written from synced state.
 
-use crate::machine::Machine;
-use consensus::{Configuration, Entry, Persist, Position, Promise, Snapshot};
+use crate::machine::StateMachine;
+use consensus::{Configuration, Entry, HardState, Persist, Position, Snapshot};
 use std::collections::VecDeque;
 
 /// A disk that syncs either immediately or on the `sync` command.
 #[derive(Default)]
 pub(crate) struct Disk {
     /// State that survives power loss.
-    pub(crate) synced: PromiseAndLog,
+    pub(crate) synced: DiskImage,
     /// State as the core sees it: `synced` plus `pending`.
-    pub(crate) written: PromiseAndLog,
+    pub(crate) written: DiskImage,
     /// Unsynced writes, oldest first.
     pub(crate) pending: VecDeque<Persist>,
     /// Whether writes stay pending until the `sync` command.
@@ -22,21 +22,21 @@ pub(crate) struct Disk {
 /// A snapshot's metadata and content. In scripts the content is the state machine itself.
 #[derive(Clone)]
 pub(crate) struct SavedSnapshot {
-    pub(crate) stands_for: Snapshot,
-    pub(crate) machine: Machine,
+    pub(crate) metadata: Snapshot,
+    pub(crate) machine: StateMachine,
 }
 
 impl SavedSnapshot {
     /// Returns a snapshot of an empty state machine.
-    pub(crate) fn of_nothing(configuration: Configuration) -> SavedSnapshot {
-        SavedSnapshot { stands_for: Snapshot { position: Position::ZERO, configuration }, machine: Machine::default() }
+    pub(crate) fn empty(configuration: Configuration) -> SavedSnapshot {
+        SavedSnapshot { metadata: Snapshot { position: Position::ZERO, configuration }, machine: StateMachine::default() }
     }
 }
 
 /// Hard state and log, as stored on disk.
 #[derive(Clone, Default)]
-pub struct PromiseAndLog {
-    pub(crate) promise: Promise,
+pub struct DiskImage {
+    pub(crate) hard_state: HardState,
     /// Position just before the first entry.
     pub(crate) base: Position,
     pub(crate) entries: Vec<Entry>,
@@ -45,7 +45,7 @@ pub struct PromiseAndLog {
 impl Disk {
     /// Buffers a write until `sync` makes it durable.
     pub(crate) fn write(&mut self, persist: Persist) {
-        self.written.change(&persist);
+        self.written.apply(&persist);
         self.pending.push_back(persist);
     }
 
@@ -53,7 +53,7 @@ impl Disk {
     pub(crate) fn sync(&mut self, count: usize) -> Vec<Persist> {
         let synced: Vec<Persist> = self.pending.drain(..count.min(self.pending.len())).collect();
         for persist in &synced {
-            self.synced.change(persist);
+            self.synced.apply(persist);
         }
         synced
     }
@@ -65,23 +65,23 @@ impl Disk {
     }
 
     /// Saves a snapshot and compacts the log up to and including `compact_index`.
-    pub(crate) fn save(&mut self, snapshot: SavedSnapshot, cut: u64) {
+    pub(crate) fn save(&mut self, snapshot: SavedSnapshot, compact_index: u64) {
         self.snapshot = Some(snapshot);
-        self.synced.cut_head(cut);
-        self.written.cut_head(cut);
+        self.synced.compact(compact_index);
+        self.written.compact(compact_index);
     }
 
     /// Replaces the entire log with a peer's snapshot.
     pub(crate) fn install(&mut self, snapshot: SavedSnapshot) {
         self.sync(usize::MAX);
-        let base = snapshot.stands_for.position;
+        let base = snapshot.metadata.position;
         self.snapshot = Some(snapshot);
-        self.synced = PromiseAndLog { promise: self.written.promise, base, entries: Vec::new() };
+        self.synced = DiskImage { hard_state: self.written.hard_state, base, entries: Vec::new() };
         self.written = self.synced.clone();
     }
 }
 
-impl PromiseAndLog {
+impl DiskImage {
     /// The position of the last entry.
     pub(crate) fn last(&self) -> Position {
         self.entries.last().map_or(self.base, |entry| entry.position)
@@ -89,36 +89,36 @@ impl PromiseAndLog {
 
     /// Whether the log contains `position` or has compacted it. For index 0 of an epoch (Zab's NEWLEADER), whether the log was
     /// synchronized with that epoch's leader.
-    pub(crate) fn holds(&self, position: Position) -> bool {
+    pub(crate) fn contains(&self, position: Position) -> bool {
         if position.index == 0 && position.epoch > 0 {
-            return self.promise.current >= position.epoch;
+            return self.hard_state.current >= position.epoch;
         }
         position <= self.base || self.entries.iter().any(|entry| entry.position == position)
     }
 
     /// Number of entries up to and including `after`.
-    fn kept(&self, after: Position) -> usize {
+    fn prefix_len(&self, after: Position) -> usize {
         self.entries.iter().position(|entry| entry.position == after).map_or(0, |at| at + 1)
     }
 
     /// Returns the entries that an append after `after` would truncate.
-    pub(crate) fn cut_by(&self, after: Position) -> &[Entry] {
-        &self.entries[self.kept(after)..]
+    pub(crate) fn truncated_by(&self, after: Position) -> &[Entry] {
+        &self.entries[self.prefix_len(after)..]
     }
 
-    fn change(&mut self, persist: &Persist) {
-        if let Some(promise) = persist.promise {
-            self.promise = promise;
+    fn apply(&mut self, persist: &Persist) {
+        if let Some(hard_state) = persist.promise {
+            self.hard_state = hard_state;
         }
         if let Some(append) = &persist.append {
-            assert!(append.after == self.base || self.holds(append.after), "log gap before {:?}", append.after);
-            self.entries.truncate(self.kept(append.after));
+            assert!(append.after == self.base || self.contains(append.after), "log gap before {:?}", append.after);
+            self.entries.truncate(self.prefix_len(append.after));
             self.entries.extend(append.entries.iter().cloned());
         }
     }
 
-    fn cut_head(&mut self, cut: u64) {
-        if let Some(at) = self.entries.iter().position(|entry| entry.position.index == cut) {
+    fn compact(&mut self, compact_index: u64) {
+        if let Some(at) = self.entries.iter().position(|entry| entry.position.index == compact_index) {
             self.base = self.entries[at].position;
             self.entries.drain(..=at);
         }
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_not_synced_is_lost_with_the_power() {
+    fn power_loss_discards_unsynced_writes() {
         let mut disk = Disk { manual: true, ..Disk::default() };
         disk.write(append(1, Position::ZERO, vec![entry(1, 1), entry(1, 2)]));
         assert_eq!(disk.sync(1).last().map(|persist| persist.ticket), Some(Ticket(1)));

@@ -62,13 +62,13 @@ pub(crate) fn reason(reason: DropReason) -> &'static str {
 }
 
 /// Formats a duration as `150 ms`, omitting a zero fraction.
-pub(crate) fn span(span: Duration) -> String {
-    format!("{} ms", span.as_micros() as f64 / 1e3)
+pub(crate) fn duration(duration: Duration) -> String {
+    format!("{} ms", duration.as_micros() as f64 / 1e3)
 }
 
 /// Formats an instant as the time since the script started.
-pub(crate) fn moment(moment: Instant) -> String {
-    span(moment.since(Instant::ZERO))
+pub(crate) fn instant(instant: Instant) -> String {
+    duration(instant.since(Instant::ZERO))
 }
 
 #[cfg(test)]
@@ -78,19 +78,25 @@ mod tests {
 
     #[test]
     fn runs_of_filler_are_folded_by_epoch() {
-        let made = |epoch, index, data: &'static [u8]| Entry {
+        let make_entry = |epoch, index, data: &'static [u8]| Entry {
             position: Position::new(epoch, index),
             kind: EntryKind::Command,
             data: Bytes::from_static(data),
         };
-        let log = [made(1, 1, FILLER), made(1, 2, FILLER), made(2, 3, FILLER), made(2, 4, b""), made(2, 5, b"x")];
+        let log = [
+            make_entry(1, 1, FILLER),
+            make_entry(1, 2, FILLER),
+            make_entry(2, 3, FILLER),
+            make_entry(2, 4, b""),
+            make_entry(2, 5, b"x"),
+        ];
         assert_eq!(entries(&log), "(1, 1)–(1, 2), (2, 3), (2, 4) no-op, (2, 5) \"x\"");
         assert_eq!(entries(&[]), "nothing");
     }
 
     #[test]
-    fn spans_show_decimals_only_where_there_are_any() {
-        assert_eq!(span(Duration::from_millis(150)), "150 ms");
-        assert_eq!(span(Duration::from_micros(1_500)), "1.5 ms");
+    fn durations_omit_zero_fraction() {
+        assert_eq!(duration(Duration::from_millis(150)), "150 ms");
+        assert_eq!(duration(Duration::from_micros(1_500)), "1.5 ms");
     }
 }

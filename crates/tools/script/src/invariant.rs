@@ -1,9 +1,9 @@
 //! Invariants that are checked after every command, against a record kept outside the members.
 
-use crate::disk::PromiseAndLog;
+use crate::disk::DiskImage;
+use crate::display;
 use crate::members::ClusterMembership;
-use crate::words;
-use consensus::{Entry, NodeId, Position, Promise, SmallMap};
+use consensus::{Entry, HardState, NodeId, Position, SmallMap};
 use core::fmt;
 use std::error::Error;
 
@@ -19,7 +19,7 @@ pub(crate) struct InvariantChecker {
     /// The highest epoch that each member has persisted.
     epochs: SmallMap<NodeId, u64>,
     /// The last position that was verified as synced on a quorum when a member reported it committed.
-    secured: Position,
+    verified_commit: Position,
     /// Whether a disk was lost.
     pub(crate) disk_lost: bool,
 }
@@ -28,42 +28,25 @@ pub(crate) struct InvariantChecker {
 #[derive(Debug)]
 pub enum Violation {
     /// Two leaders in one epoch (Raft: Election Safety).
-    TwoLeaders {
-        epoch: u64,
-        first: NodeId,
-        second: NodeId,
-    },
+    TwoLeaders { epoch: u64, first: NodeId, second: NodeId },
     /// Two votes in one epoch.
-    TwoVotes {
-        voter: NodeId,
-        epoch: u64,
-    },
+    TwoVotes { voter: NodeId, epoch: u64 },
     /// A member's persisted epoch decreased.
-    PromiseWentBack {
-        member: NodeId,
-    },
+    HardStateRegressed { member: NodeId },
     /// A member's commit position decreased.
-    CommitWentBack {
-        member: NodeId,
-    },
+    CommitRegressed { member: NodeId },
     /// Two members applied different entries at the same index (Raft: State Machine Safety).
-    AppliedOtherwise {
+    DivergentApply {
         member: NodeId,
         /// The entry that `member` applied.
         entry: Entry,
         /// The entry previously applied at that index.
-        before: Entry,
+        expected: Entry,
     },
     /// A position was committed before a quorum had synced it.
-    NotOnQuorum {
-        member: NodeId,
-        position: Position,
-    },
+    NotOnQuorum { member: NodeId, position: Position },
     /// A new leader lacks a committed entry (Raft: Leader Completeness).
-    LeaderLacks {
-        leader: NodeId,
-        entry: Entry,
-    },
+    LeaderMissingEntry { leader: NodeId, entry: Entry },
     /// Two logs hold different entries at one position (Raft: Log Matching).
     LogsDiffer {
         one: NodeId,
@@ -72,31 +55,32 @@ pub enum Violation {
         position: Position,
     },
     /// A linearizable read missed an entry that was committed before the read arrived.
-    StaleRead {
-        member: NodeId,
-        entry: Entry,
-    },
+    StaleRead { member: NodeId, entry: Entry },
 }
 
 impl fmt::Display for Violation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let one = |entry: &Entry| words::entries(core::slice::from_ref(entry));
+        let one = |entry: &Entry| display::entries(core::slice::from_ref(entry));
         match self {
             Violation::TwoLeaders { epoch, first, second } => write!(f, "{first} and {second} are both leader in epoch {epoch}"),
             Violation::TwoVotes { voter, epoch } => write!(f, "{voter} voted twice in epoch {epoch}"),
-            Violation::PromiseWentBack { member } => write!(f, "the persisted epoch of {member} decreased"),
-            Violation::CommitWentBack { member } => write!(f, "the commit position of {member} decreased"),
-            Violation::AppliedOtherwise { member, entry, before } => {
-                write!(f, "{member} applied {}, but other members applied {}", one(entry), one(before))
+            Violation::HardStateRegressed { member } => write!(f, "the persisted epoch of {member} decreased"),
+            Violation::CommitRegressed { member } => write!(f, "the commit position of {member} decreased"),
+            Violation::DivergentApply { member, entry, expected } => {
+                write!(f, "{member} applied {}, but other members applied {}", one(entry), one(expected))
             }
             Violation::NotOnQuorum { member, position } => {
                 write!(f, "{member} committed {position} before a quorum synced it")
             }
-            Violation::LeaderLacks { leader, entry } => write!(f, "leader {leader} is missing committed entry {}", one(entry)),
+            Violation::LeaderMissingEntry { leader, entry } => {
+                write!(f, "leader {leader} is missing committed entry {}", one(entry))
+            }
             Violation::LogsDiffer { one, other, position } => {
                 write!(f, "the logs of {one} and {other} both contain {position}, but differ at or before it")
             }
-            Violation::StaleRead { member, entry } => write!(f, "{member} served a stale read that misses committed entry {}", one(entry)),
+            Violation::StaleRead { member, entry } => {
+                write!(f, "{member} served a stale read that misses committed entry {}", one(entry))
+            }
         }
     }
 }
@@ -128,37 +112,37 @@ impl InvariantChecker {
     }
 
     /// Checks Election Safety and Leader Completeness for a new leader.
-    pub(crate) fn leads(&mut self, member: NodeId, epoch: u64, log: &PromiseAndLog) -> Result<(), Violation> {
+    pub(crate) fn check_leader(&mut self, member: NodeId, epoch: u64, log: &DiskImage) -> Result<(), Violation> {
         let first = *self.leaders.get_or_insert_with(epoch, || member);
         if first != member {
             return Err(Violation::TwoLeaders { epoch, first, second: member });
         }
-        match self.committed.iter().find(|entry| !log.holds(entry.position)) {
-            Some(entry) => Err(Violation::LeaderLacks { leader: member, entry: entry.clone() }),
+        match self.committed.iter().find(|entry| !log.contains(entry.position)) {
+            Some(entry) => Err(Violation::LeaderMissingEntry { leader: member, entry: entry.clone() }),
             None => Ok(()),
         }
     }
 
     /// Checks a hard state that `member` has synced. Unsynced hard state is not binding.
-    pub(crate) fn promises(&mut self, member: NodeId, promise: &Promise) -> Result<(), Violation> {
+    pub(crate) fn check_hard_state(&mut self, member: NodeId, hard_state: &HardState) -> Result<(), Violation> {
         let epoch = self.epochs.get_or_default(member);
-        if promise.epoch < *epoch {
-            return Err(Violation::PromiseWentBack { member });
+        if hard_state.epoch < *epoch {
+            return Err(Violation::HardStateRegressed { member });
         }
-        *epoch = promise.epoch;
-        if let Some(candidate) = promise.vote
-            && *self.votes.get_or_insert_with((member, promise.epoch), || candidate) != candidate
+        *epoch = hard_state.epoch;
+        if let Some(candidate) = hard_state.vote
+            && *self.votes.get_or_insert_with((member, hard_state.epoch), || candidate) != candidate
         {
-            return Err(Violation::TwoVotes { voter: member, epoch: promise.epoch });
+            return Err(Violation::TwoVotes { voter: member, epoch: hard_state.epoch });
         }
         Ok(())
     }
 
     /// Checks State Machine Safety for `entry`, which `member` applies after `count` earlier entries.
-    pub(crate) fn applies(&mut self, member: NodeId, count: usize, entry: &Entry) -> Result<(), Violation> {
+    pub(crate) fn check_apply(&mut self, member: NodeId, count: usize, entry: &Entry) -> Result<(), Violation> {
         match self.committed.get(count) {
-            Some(before) if before != entry => {
-                Err(Violation::AppliedOtherwise { member, entry: entry.clone(), before: before.clone() })
+            Some(expected) if expected != entry => {
+                Err(Violation::DivergentApply { member, entry: entry.clone(), expected: expected.clone() })
             }
             Some(_) => Ok(()),
             None => {
@@ -170,18 +154,18 @@ impl InvariantChecker {
     }
 
     /// Checks that a quorum of `members` has synced `position`, which `member` reports as committed.
-    pub(crate) fn commits(
+    pub(crate) fn check_commit(
         &mut self,
         member: NodeId,
         position: Position,
         members: &ClusterMembership,
-        synced: &SmallMap<NodeId, &PromiseAndLog>,
+        synced: &SmallMap<NodeId, &DiskImage>,
     ) -> Result<(), Violation> {
-        if position <= self.secured {
+        if position <= self.verified_commit {
             return Ok(());
         }
-        self.secured = position;
-        if members.is_quorum(|id| synced.get(&id).is_some_and(|log| log.holds(position))) {
+        self.verified_commit = position;
+        if members.is_quorum(|id| synced.get(&id).is_some_and(|log| log.contains(position))) {
             Ok(())
         } else {
             Err(Violation::NotOnQuorum { member, position })
@@ -190,12 +174,11 @@ impl InvariantChecker {
 }
 
 /// Checks Log Matching: logs that contain the same position are identical up to it.
-pub(crate) fn logs_match(logs: &SmallMap<NodeId, &PromiseAndLog>) -> Result<(), Violation> {
+pub(crate) fn logs_match(logs: &SmallMap<NodeId, &DiskImage>) -> Result<(), Violation> {
     for (&one, a) in logs {
         for (&other, b) in logs.range(one..).skip(1) {
             let base = a.base.max(b.base);
-            let above =
-                |log: &PromiseAndLog| log.entries.iter().filter(|entry| entry.position > base).cloned().collect::<Vec<_>>();
+            let above = |log: &DiskImage| log.entries.iter().filter(|entry| entry.position > base).cloned().collect::<Vec<_>>();
             let (a, b) = (above(a), above(b));
             let shared = a.iter().rposition(|entry| b.iter().any(|theirs| theirs.position == entry.position));
             let Some(end) = shared.map(|at| at + 1) else { continue };
@@ -217,48 +200,48 @@ mod tests {
         Entry { position: Position::new(epoch, index), kind: EntryKind::Command, data: Bytes::from_static(data.as_bytes()) }
     }
 
-    fn log(entries: &[Entry]) -> PromiseAndLog {
-        PromiseAndLog { entries: entries.to_vec(), ..PromiseAndLog::default() }
+    fn log(entries: &[Entry]) -> DiskImage {
+        DiskImage { entries: entries.to_vec(), ..DiskImage::default() }
     }
 
     #[test]
-    fn one_leader_an_epoch_and_it_has_what_is_committed() {
-        let mut ghost = InvariantChecker::default();
-        ghost.applies(NodeId(1), 0, &entry(1, 1, "x")).unwrap();
+    fn checks_election_safety_and_leader_completeness() {
+        let mut checker = InvariantChecker::default();
+        checker.check_apply(NodeId(1), 0, &entry(1, 1, "x")).unwrap();
         let full = log(&[entry(1, 1, "x")]);
-        ghost.leads(NodeId(1), 2, &full).unwrap();
-        ghost.leads(NodeId(1), 2, &full).unwrap();
-        assert!(matches!(ghost.leads(NodeId(2), 2, &full), Err(Violation::TwoLeaders { .. })));
-        assert!(matches!(ghost.leads(NodeId(2), 3, &log(&[])), Err(Violation::LeaderLacks { .. })));
+        checker.check_leader(NodeId(1), 2, &full).unwrap();
+        checker.check_leader(NodeId(1), 2, &full).unwrap();
+        assert!(matches!(checker.check_leader(NodeId(2), 2, &full), Err(Violation::TwoLeaders { .. })));
+        assert!(matches!(checker.check_leader(NodeId(2), 3, &log(&[])), Err(Violation::LeaderMissingEntry { .. })));
     }
 
     #[test]
-    fn one_vote_an_epoch_and_no_way_back() {
-        let mut ghost = InvariantChecker::default();
-        let promise = |epoch, vote| Promise { epoch, vote: Some(NodeId(vote)), ..Promise::default() };
-        ghost.promises(NodeId(1), &promise(3, 1)).unwrap();
-        assert!(matches!(ghost.promises(NodeId(1), &promise(3, 2)), Err(Violation::TwoVotes { .. })));
-        assert!(matches!(ghost.promises(NodeId(1), &promise(2, 2)), Err(Violation::PromiseWentBack { .. })));
-        ghost.promises(NodeId(1), &promise(4, 2)).unwrap();
+    fn detects_double_vote_and_epoch_regression() {
+        let mut checker = InvariantChecker::default();
+        let hard_state = |epoch, vote| HardState { epoch, vote: Some(NodeId(vote)), ..HardState::default() };
+        checker.check_hard_state(NodeId(1), &hard_state(3, 1)).unwrap();
+        assert!(matches!(checker.check_hard_state(NodeId(1), &hard_state(3, 2)), Err(Violation::TwoVotes { .. })));
+        assert!(matches!(checker.check_hard_state(NodeId(1), &hard_state(2, 2)), Err(Violation::HardStateRegressed { .. })));
+        checker.check_hard_state(NodeId(1), &hard_state(4, 2)).unwrap();
     }
 
     #[test]
-    fn the_same_entry_is_applied_everywhere() {
-        let mut ghost = InvariantChecker::default();
-        ghost.applies(NodeId(1), 0, &entry(1, 1, "x")).unwrap();
-        ghost.applies(NodeId(2), 0, &entry(1, 1, "x")).unwrap();
-        assert!(matches!(ghost.applies(NodeId(3), 0, &entry(1, 1, "y")), Err(Violation::AppliedOtherwise { .. })));
-        assert_eq!(ghost.missing(0, 1), Some(&entry(1, 1, "x")));
-        assert_eq!(ghost.missing(1, 1), None);
+    fn detects_divergent_apply() {
+        let mut checker = InvariantChecker::default();
+        checker.check_apply(NodeId(1), 0, &entry(1, 1, "x")).unwrap();
+        checker.check_apply(NodeId(2), 0, &entry(1, 1, "x")).unwrap();
+        assert!(matches!(checker.check_apply(NodeId(3), 0, &entry(1, 1, "y")), Err(Violation::DivergentApply { .. })));
+        assert_eq!(checker.missing(0, 1), Some(&entry(1, 1, "x")));
+        assert_eq!(checker.missing(1, 1), None);
     }
 
     #[test]
     fn committed_means_synced_on_a_quorum() {
         let (full, empty) = (log(&[entry(1, 1, "x")]), log(&[]));
-        let members = ClusterMembership::founders(&Configuration::of([NodeId(1), NodeId(2), NodeId(3)]));
+        let members = ClusterMembership::initial(&Configuration::of([NodeId(1), NodeId(2), NodeId(3)]));
         let mut one = SmallMap::from([(NodeId(1), &full), (NodeId(2), &empty), (NodeId(3), &empty)]);
-        let commit = |synced: &SmallMap<NodeId, &PromiseAndLog>| {
-            InvariantChecker::default().commits(NodeId(1), Position::new(1, 1), &members, synced)
+        let commit = |synced: &SmallMap<NodeId, &DiskImage>| {
+            InvariantChecker::default().check_commit(NodeId(1), Position::new(1, 1), &members, synced)
         };
         assert!(matches!(commit(&one), Err(Violation::NotOnQuorum { .. })));
         one.insert(NodeId(3), &full);
@@ -266,12 +249,12 @@ mod tests {
     }
 
     #[test]
-    fn logs_that_agree_in_one_entry_agree_before_it() {
+    fn checks_log_matching() {
         let a = log(&[entry(1, 1, "x"), entry(2, 2, "y")]);
         let b = log(&[entry(1, 1, "x"), entry(2, 2, "y"), entry(2, 3, "z")]);
         let c = log(&[entry(1, 1, "other"), entry(2, 2, "y")]);
-        let behind = PromiseAndLog { base: Position::new(1, 1), entries: vec![entry(2, 2, "y")], ..PromiseAndLog::default() };
-        logs_match(&SmallMap::from([(NodeId(1), &a), (NodeId(2), &b), (NodeId(3), &behind)])).unwrap();
+        let compacted = DiskImage { base: Position::new(1, 1), entries: vec![entry(2, 2, "y")], ..DiskImage::default() };
+        logs_match(&SmallMap::from([(NodeId(1), &a), (NodeId(2), &b), (NodeId(3), &compacted)])).unwrap();
         let differ = logs_match(&SmallMap::from([(NodeId(1), &a), (NodeId(2), &c)]));
         assert!(matches!(differ, Err(Violation::LogsDiffer { .. })));
     }

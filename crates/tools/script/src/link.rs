@@ -12,13 +12,13 @@ pub(crate) struct Links(SmallMap<(NodeId, NodeId), OpenLink>);
 struct OpenLink {
     link: LinkKind,
     /// Whether the peer has accepted the connection, which happens on the first message.
-    met: bool,
+    accepted: bool,
 }
 
 impl<P: Protocol> World<P> {
-    pub(crate) fn link_stands(&self, from: NodeId, to: NodeId, link: LinkKind) -> bool {
-        let stands = |one, other| self.links.0.get(&(one, other)).is_some_and(|standing| standing.link == link);
-        link == P::LINK || stands(from, to) || stands(to, from)
+    pub(crate) fn is_link_open(&self, from: NodeId, to: NodeId, link: LinkKind) -> bool {
+        let is_open = |one, other| self.links.0.get(&(one, other)).is_some_and(|connection| connection.link == link);
+        link == P::LINK || is_open(from, to) || is_open(to, from)
     }
 
     /// Handles a request from member `id` to connect to `peer`.
@@ -30,25 +30,25 @@ impl<P: Protocol> World<P> {
         inputs: &mut VecDeque<Input<P::Message>>,
     ) -> CommandResult {
         let alive = self.member(peer)?.core.is_some();
-        let reaches = self.network.carries(id, peer) && self.network.carries(peer, id);
-        if !(alive && reaches) {
-            let how = if reaches { LinkLoss::Refused } else { LinkLoss::Lost };
-            self.say(format!("{id} cannot connect to {peer}: {}", if reaches { "connection refused" } else { "unreachable" }));
-            inputs.push_back(Input::Disconnected { peer, link, how });
+        let reachable = self.network.can_reach(id, peer) && self.network.can_reach(peer, id);
+        if !(alive && reachable) {
+            let loss = if reachable { LinkLoss::Refused } else { LinkLoss::Lost };
+            self.emit(format!("{id} cannot connect to {peer}: {}", if reachable { "connection refused" } else { "unreachable" }));
+            inputs.push_back(Input::Disconnected { peer, link, how: loss });
             return Ok(());
         }
-        self.say(format!("{id} connects to {peer}"));
-        self.links.0.insert((id, peer), OpenLink { link, met: false });
+        self.emit(format!("{id} connects to {peer}"));
+        self.links.0.insert((id, peer), OpenLink { link, accepted: false });
         let incarnation = self.member(peer)?.incarnation;
         inputs.push_back(Input::Connected { peer, link, incarnation });
         Ok(())
     }
 
     /// Notifies the accepting side of a connection when its first message arrives.
-    pub(crate) fn meet(&mut self, id: NodeId, opener: NodeId, link: LinkKind) -> CommandResult {
+    pub(crate) fn accept_link(&mut self, id: NodeId, opener: NodeId, link: LinkKind) -> CommandResult {
         let incarnation = self.member(opener)?.incarnation;
         match self.links.0.get_mut(&(opener, id)) {
-            Some(standing) if standing.link == link && !standing.met => standing.met = true,
+            Some(connection) if connection.link == link && !connection.accepted => connection.accepted = true,
             _ => return Ok(()),
         }
         self.step(id, Input::Connected { peer: opener, link, incarnation })
@@ -56,20 +56,23 @@ impl<P: Protocol> World<P> {
 
     /// Closes a connection, drops its in-flight messages and notifies the peer.
     pub(crate) fn close_link(&mut self, id: NodeId, peer: NodeId, link: LinkKind) -> CommandResult {
-        let Some(knows) = self.remove_link(id, peer)? else { return Ok(()) };
-        self.say(format!("{id} closes its connection to {peer}"));
+        let Some(accepted) = self.remove_link(id, peer)? else { return Ok(()) };
+        self.emit(format!("{id} closes its connection to {peer}"));
         // A paused peer is not notified. It detects the loss through a timeout.
-        if knows && self.member(peer)?.runs() && self.network.carries(id, peer) {
+        if accepted && self.member(peer)?.is_running() && self.network.can_reach(id, peer) {
             self.step(peer, Input::Disconnected { peer: id, link, how: LinkLoss::Lost })?;
         }
         Ok(())
     }
 
     /// Removes the connection to a dead peer, and returns its kind if member `id` knew of it.
-    pub(crate) fn forget_link(&mut self, id: NodeId, gone: NodeId) -> Option<LinkKind> {
-        let standing =
-            self.links.0.remove(&(id, gone)).or_else(|| self.links.0.remove(&(gone, id)).filter(|standing| standing.met));
-        standing.map(|standing| standing.link)
+    pub(crate) fn forget_link(&mut self, id: NodeId, dead_peer: NodeId) -> Option<LinkKind> {
+        let connection = self
+            .links
+            .0
+            .remove(&(id, dead_peer))
+            .or_else(|| self.links.0.remove(&(dead_peer, id)).filter(|connection| connection.accepted));
+        connection.map(|connection| connection.link)
     }
 
     /// Breaks all connections of a member whose process restarted.
@@ -82,37 +85,38 @@ impl<P: Protocol> World<P> {
 
     /// Restores delivery from `from` to `to`. A connection that was open during the cut has lost messages, so it breaks.
     pub(crate) fn heal(&mut self, from: NodeId, to: NodeId) -> CommandResult {
-        let was_cut = !self.network.carries(from, to);
+        let was_cut = !self.network.can_reach(from, to);
         self.network.heal(from, to);
         if was_cut { self.break_link(from, to) } else { Ok(()) }
     }
 
     fn break_link(&mut self, one: NodeId, other: NodeId) -> CommandResult {
-        let Some(link) = self.standing(one, other) else { return Ok(()) };
+        let Some(link) = self.established(one, other) else { return Ok(()) };
         let opened_by_one = self.links.0.contains_key(&(one, other));
-        let Some(met) = self.remove_link(one, other)? else { return Ok(()) };
-        self.say(format!("connection between {one} and {other} is lost"));
+        let Some(accepted) = self.remove_link(one, other)? else { return Ok(()) };
+        self.emit(format!("connection between {one} and {other} is lost"));
         for (id, peer, opener) in [(one, other, opened_by_one), (other, one, !opened_by_one)] {
-            if (met || opener) && self.member(id)?.runs() {
+            if (accepted || opener) && self.member(id)?.is_running() {
                 self.step(id, Input::Disconnected { peer, link, how: LinkLoss::Lost })?;
             }
         }
         Ok(())
     }
 
-    fn standing(&self, one: NodeId, other: NodeId) -> Option<LinkKind> {
-        self.links.0.get(&(one, other)).or_else(|| self.links.0.get(&(other, one))).map(|standing| standing.link)
+    fn established(&self, one: NodeId, other: NodeId) -> Option<LinkKind> {
+        self.links.0.get(&(one, other)).or_else(|| self.links.0.get(&(other, one))).map(|established| established.link)
     }
 
     /// Removes a connection and drops its in-flight messages. Returns `Some(true)` if it had been accepted.
     fn remove_link(&mut self, one: NodeId, other: NodeId) -> Result<Option<bool>, Box<dyn std::error::Error>> {
-        let standing = self.links.0.remove(&(one, other)).or_else(|| self.links.0.remove(&(other, one)));
-        let Some(standing) = standing else { return Ok(None) };
+        let connection = self.links.0.remove(&(one, other)).or_else(|| self.links.0.remove(&(other, one)));
+        let Some(connection) = connection else { return Ok(None) };
         let between = |from, to| (from, to) == (one, other) || (from, to) == (other, one);
-        for flight in self.network.take_all(|flight| between(flight.from, flight.to) && P::link(&flight.message) == standing.link)
+        for envelope in
+            self.network.take_all(|envelope| between(envelope.from, envelope.to) && P::link(&envelope.message) == connection.link)
         {
-            self.lose(flight)?;
+            self.drop_message(envelope)?;
         }
-        Ok(Some(standing.met))
+        Ok(Some(connection.accepted))
     }
 }

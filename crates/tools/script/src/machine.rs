@@ -8,7 +8,7 @@ use std::error::Error;
 
 /// Counts applied entries and stores the latest command, which reads return.
 #[derive(Clone, Default)]
-pub(crate) struct Machine {
+pub(crate) struct StateMachine {
     /// The last entry applied.
     pub(crate) applied: Position,
     /// Total number of applied entries.
@@ -18,7 +18,7 @@ pub(crate) struct Machine {
     pub(crate) members: ClusterMembership,
 }
 
-impl Machine {
+impl StateMachine {
     pub(crate) fn apply(&mut self, entry: &Entry) -> Result<(), Box<dyn Error>> {
         self.applied = entry.position;
         self.count += 1;
@@ -26,10 +26,10 @@ impl Machine {
             return self.members.change(str::from_utf8(&entry.data)?);
         }
         if let Some(configuration) = zab::memberships::voters(&entry.data) {
-            self.members = ClusterMembership::founders(&configuration);
+            self.members = ClusterMembership::initial(&configuration);
         }
-        let reads = entry.data.starts_with(b"read ");
-        if !entry.data.is_empty() && !reads {
+        let is_read = entry.data.starts_with(b"read ");
+        if !entry.data.is_empty() && !is_read {
             self.newest = Some(entry.data.clone());
         }
         Ok(())

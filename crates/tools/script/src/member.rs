@@ -1,7 +1,7 @@
 //! A simulated member: protocol core, disk and state machine.
 
 use crate::disk::{Disk, SavedSnapshot};
-use crate::machine::Machine;
+use crate::machine::StateMachine;
 use crate::members::ClusterMembership;
 use crate::protocol::{Protocol, RecoveredState};
 use consensus::{Configuration, Consensus, Instant, NodeId, Position, Role};
@@ -14,11 +14,11 @@ pub(crate) struct Member<P: Protocol> {
     /// A paused process is alive but takes no steps.
     pub(crate) paused: bool,
     pub(crate) disk: Disk,
-    pub(crate) machine: Machine,
+    pub(crate) machine: StateMachine,
     /// A snapshot received from a peer but not yet installed.
-    pub(crate) arrived: Option<SavedSnapshot>,
+    pub(crate) received_snapshot: Option<SavedSnapshot>,
     /// Protocol-specific persistent state besides the hard state and the log.
-    pub(crate) kept: P::Kept,
+    pub(crate) extra_state: P::ExtraState,
     pub(crate) settings: P::Settings,
     /// Fixed election timeout, without randomization.
     pub(crate) timer: Duration,
@@ -28,7 +28,7 @@ pub(crate) struct Member<P: Protocol> {
     pub(crate) role: Role,
     pub(crate) epoch: u64,
     /// The last epoch in which this member was observed as leader.
-    pub(crate) led: Option<u64>,
+    pub(crate) last_leader_epoch: Option<u64>,
     /// The last commit position that the core reported.
     pub(crate) committed: Position,
 }
@@ -41,15 +41,15 @@ impl<P: Protocol> Member<P> {
             core: None,
             paused: false,
             disk: Disk::default(),
-            machine: Machine::default(),
-            arrived: None,
-            kept: P::Kept::default(),
+            machine: StateMachine::default(),
+            received_snapshot: None,
+            extra_state: P::ExtraState::default(),
             settings,
             timer,
             incarnation: 0,
             role: Role::Follower { leader: None },
             epoch: 0,
-            led: None,
+            last_leader_epoch: None,
             committed: Position::ZERO,
         }
     }
@@ -57,8 +57,8 @@ impl<P: Protocol> Member<P> {
     /// Starts the process from its disk. The state machine is restored from the last snapshot, or starts empty with the initial
     /// membership.
     pub(crate) fn start(&mut self, now: Instant, configuration: &Configuration) {
-        let nothing = || Machine { members: ClusterMembership::founders(configuration), ..Machine::default() };
-        self.machine = self.disk.snapshot.as_ref().map_or_else(nothing, |saved| saved.machine.clone());
+        let empty = || StateMachine { members: ClusterMembership::initial(configuration), ..StateMachine::default() };
+        self.machine = self.disk.snapshot.as_ref().map_or_else(empty, |saved| saved.machine.clone());
         let core = P::start(
             &self.settings,
             RecoveredState {
@@ -67,20 +67,20 @@ impl<P: Protocol> Member<P> {
                 timer: self.timer,
                 disk: &self.disk.synced,
                 applied: self.machine.applied,
-                kept: &self.kept,
+                extra_state: &self.extra_state,
                 members: &self.machine.members,
             },
         );
         self.paused = false;
         self.incarnation += 1;
         self.role = Role::Follower { leader: None };
-        self.epoch = self.disk.synced.promise.epoch;
+        self.epoch = self.disk.synced.hard_state.epoch;
         self.committed = core.committed();
         self.core = Some(core);
     }
 
     /// Whether the process is alive and not paused.
-    pub(crate) fn runs(&self) -> bool {
+    pub(crate) fn is_running(&self) -> bool {
         self.core.is_some() && !self.paused
     }
 
@@ -90,17 +90,17 @@ impl<P: Protocol> Member<P> {
     }
 
     /// Describes the member's role, as a phrase that follows its id.
-    pub(crate) fn tell(&self) -> String {
-        let (epoch, word) = (self.epoch, P::EPOCH);
+    pub(crate) fn describe_role(&self) -> String {
+        let (epoch, epoch_label) = (self.epoch, P::EPOCH);
         match self.role {
             _ if self.core.is_none() => "is down".into(),
-            Role::Leader => format!("is leader in {word} {epoch}"),
-            Role::Follower { leader: Some(leader) } => format!("follows {leader} in {word} {epoch}"),
-            Role::Follower { leader: None } => format!("is a follower with no leader in {word} {epoch}"),
-            Role::Learner { leader: Some(leader) } => format!("is a learner following {leader} in {word} {epoch}"),
-            Role::Learner { leader: None } => format!("is a learner with no leader in {word} {epoch}"),
-            Role::PreCandidate => format!("is a pre-candidate in {word} {epoch}"),
-            Role::Candidate => format!("{} in {word} {epoch}", P::CANDIDATE),
+            Role::Leader => format!("is leader in {epoch_label} {epoch}"),
+            Role::Follower { leader: Some(leader) } => format!("follows {leader} in {epoch_label} {epoch}"),
+            Role::Follower { leader: None } => format!("is a follower with no leader in {epoch_label} {epoch}"),
+            Role::Learner { leader: Some(leader) } => format!("is a learner following {leader} in {epoch_label} {epoch}"),
+            Role::Learner { leader: None } => format!("is a learner with no leader in {epoch_label} {epoch}"),
+            Role::PreCandidate => format!("is a pre-candidate in {epoch_label} {epoch}"),
+            Role::Candidate => format!("{} in {epoch_label} {epoch}", P::CANDIDATE),
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Cluster membership, as stored in the state machine.
 
 use crate::args::{self, BadArgument};
-use crate::words;
+use crate::display;
 use consensus::{Configuration, NodeId};
 use core::fmt;
 use std::collections::BTreeSet;
@@ -17,7 +17,7 @@ pub struct ClusterMembership {
 }
 
 impl ClusterMembership {
-    pub(crate) fn founders(configuration: &Configuration) -> ClusterMembership {
+    pub(crate) fn initial(configuration: &Configuration) -> ClusterMembership {
         ClusterMembership { new: configuration.clone(), old: BTreeSet::new() }
     }
 
@@ -30,8 +30,8 @@ impl ClusterMembership {
         let old = if before.is_empty() { self.new.voters.clone() } else { before };
         let parts: Vec<&str> = change.split(", ").collect();
         for part in &parts {
-            let wrong = || BadArgument::boxed(part, "add, learn or remove, followed by a member id");
-            let (verb, member) = part.split_once(' ').ok_or_else(wrong)?;
+            let invalid = || BadArgument::boxed(part, "add, learn or remove, followed by a member id");
+            let (verb, member) = part.split_once(' ').ok_or_else(invalid)?;
             let member = args::node(member)?;
             self.new.voters.remove(&member);
             self.new.learners.remove(&member);
@@ -39,7 +39,7 @@ impl ClusterMembership {
                 "add" => _ = self.new.voters.insert(member),
                 "learn" => _ = self.new.learners.insert(member),
                 "remove" => {}
-                _ => return Err(wrong()),
+                _ => return Err(invalid()),
             }
         }
         if parts.len() > 1 {
@@ -56,21 +56,21 @@ impl ClusterMembership {
     }
 
     /// Whether the members that satisfy `predicate` form a quorum, in both configurations if joint.
-    pub(crate) fn is_quorum(&self, holds: impl Fn(NodeId) -> bool) -> bool {
-        let old = || Configuration::of(self.old.iter().copied()).is_quorum(&holds);
-        self.new.is_quorum(&holds) && (self.old.is_empty() || old())
+    pub(crate) fn is_quorum(&self, predicate: impl Fn(NodeId) -> bool) -> bool {
+        let old = || Configuration::of(self.old.iter().copied()).is_quorum(&predicate);
+        self.new.is_quorum(&predicate) && (self.old.is_empty() || old())
     }
 }
 
 impl fmt::Display for ClusterMembership {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let or_nobody = |members: &BTreeSet<NodeId>| {
-            if members.is_empty() { "none".into() } else { words::nodes(members.iter().copied()) }
+        let list_or_none = |members: &BTreeSet<NodeId>| {
+            if members.is_empty() { "none".into() } else { display::nodes(members.iter().copied()) }
         };
-        write!(f, "voters {}", or_nobody(&self.new.voters))?;
+        write!(f, "voters {}", list_or_none(&self.new.voters))?;
         if !self.old.is_empty() {
-            write!(f, "; outgoing voters {}", or_nobody(&self.old))?;
+            write!(f, "; outgoing voters {}", list_or_none(&self.old))?;
         }
-        if self.new.learners.is_empty() { Ok(()) } else { write!(f, "; learners {}", or_nobody(&self.new.learners)) }
+        if self.new.learners.is_empty() { Ok(()) } else { write!(f, "; learners {}", list_or_none(&self.new.learners)) }
     }
 }

@@ -9,7 +9,7 @@ use std::rc::Rc;
 /// A simulated network that delivers messages only on script commands.
 pub(crate) struct Network<P: Protocol> {
     /// In-flight messages, oldest first.
-    flights: VecDeque<InFlight<P>>,
+    in_flight: VecDeque<InFlight<P>>,
     /// Directed links that drop all messages.
     cut: SmallSet<(NodeId, NodeId)>,
 }
@@ -20,7 +20,7 @@ pub(crate) struct InFlight<P: Protocol> {
     pub(crate) to: NodeId,
     pub(crate) message: P::Message,
     /// Protocol-specific data sent with the message.
-    pub(crate) beside: P::Beside,
+    pub(crate) attachment: P::Attachment,
     /// The snapshot payload of a snapshot message.
     pub(crate) snapshot: Option<SavedSnapshot>,
     /// The message as text, if the run is being recorded.
@@ -29,45 +29,45 @@ pub(crate) struct InFlight<P: Protocol> {
 
 impl<P: Protocol> Clone for InFlight<P> {
     fn clone(&self) -> InFlight<P> {
-        let InFlight { from, to, message, beside, snapshot, text } = self;
-        let (message, beside) = (message.clone(), beside.clone());
-        InFlight { from: *from, to: *to, message, beside, snapshot: snapshot.clone(), text: text.clone() }
+        let InFlight { from, to, message, attachment, snapshot, text } = self;
+        let (message, attachment) = (message.clone(), attachment.clone());
+        InFlight { from: *from, to: *to, message, attachment, snapshot: snapshot.clone(), text: text.clone() }
     }
 }
 
 impl<P: Protocol> Network<P> {
     /// Creates a fully connected network.
     pub(crate) fn new() -> Network<P> {
-        Network { flights: VecDeque::new(), cut: SmallSet::new() }
+        Network { in_flight: VecDeque::new(), cut: SmallSet::new() }
     }
 
-    pub(crate) fn carries(&self, from: NodeId, to: NodeId) -> bool {
+    pub(crate) fn can_reach(&self, from: NodeId, to: NodeId) -> bool {
         !self.cut.contains(&(from, to))
     }
 
     /// Queues a message. The caller must have checked `can_reach`.
-    pub(crate) fn send(&mut self, flight: InFlight<P>) {
-        self.flights.push_back(flight);
+    pub(crate) fn send(&mut self, envelope: InFlight<P>) {
+        self.in_flight.push_back(envelope);
     }
 
     /// Removes the oldest message that matches `predicate`.
-    pub(crate) fn take(&mut self, wanted: impl Fn(&InFlight<P>) -> bool) -> Option<InFlight<P>> {
-        let at = self.flights.iter().position(wanted)?;
-        self.flights.remove(at)
+    pub(crate) fn take(&mut self, predicate: impl Fn(&InFlight<P>) -> bool) -> Option<InFlight<P>> {
+        let at = self.in_flight.iter().position(predicate)?;
+        self.in_flight.remove(at)
     }
 
     /// Removes all messages that match `predicate`, oldest first.
-    pub(crate) fn take_all(&mut self, wanted: impl Fn(&InFlight<P>) -> bool) -> Vec<InFlight<P>> {
+    pub(crate) fn take_all(&mut self, predicate: impl Fn(&InFlight<P>) -> bool) -> Vec<InFlight<P>> {
         let mut taken = Vec::new();
-        while let Some(flight) = self.take(&wanted) {
-            taken.push(flight);
+        while let Some(envelope) = self.take(&predicate) {
+            taken.push(envelope);
         }
         taken
     }
 
     /// Iterates over the in-flight messages, oldest first.
-    pub(crate) fn flights(&self) -> impl Iterator<Item = &InFlight<P>> {
-        self.flights.iter()
+    pub(crate) fn in_flight(&self) -> impl Iterator<Item = &InFlight<P>> {
+        self.in_flight.iter()
     }
 
     /// Iterates over the cut links as `(from, to)`.

@@ -1,10 +1,10 @@
 //! The interface between the runner and a protocol, and the state that a member starts with.
 
 use crate::args::Args;
-use crate::disk::PromiseAndLog;
+use crate::disk::DiskImage;
 use crate::members::ClusterMembership;
 use crate::world::World;
-use consensus::{Configuration, Consensus, Entry, Instant, LinkKind, NodeId, Output, Position, Promise};
+use consensus::{Configuration, Consensus, Entry, HardState, Instant, LinkKind, NodeId, Output, Position};
 use core::fmt;
 use core::time::Duration;
 use std::error::Error;
@@ -25,9 +25,9 @@ pub trait Protocol: Sized + 'static {
     type Names: Clone + Default;
 
     /// Extra data that travels with a message but has no field in it.
-    type Beside: Clone + Default;
+    type Attachment: Clone + Default;
     /// Protocol-specific persistent state besides the hard state and the log.
-    type Kept: Clone + Default;
+    type ExtraState: Clone + Default;
 
     /// The protocol's name for an epoch.
     const EPOCH: &'static str;
@@ -36,9 +36,9 @@ pub trait Protocol: Sized + 'static {
     /// The link kind that always exists between members, without being opened.
     const LINK: LinkKind = LinkKind::Peer;
     /// Whether every member starts with an empty snapshot that it can send.
-    const BEGINS_WITH_A_SNAPSHOT: bool = false;
+    const HAS_INITIAL_SNAPSHOT: bool = false;
     /// Whether snapshots include the membership. Zab sends it separately.
-    const SNAPSHOTS_NAME_MEMBERS: bool = true;
+    const SNAPSHOT_HAS_MEMBERSHIP: bool = true;
 
     /// Splits `count` members into voters and learners.
     fn configuration(_settings: &Self::Settings, count: u64) -> Configuration {
@@ -52,43 +52,43 @@ pub trait Protocol: Sized + 'static {
     }
 
     /// The position after `previous` in `epoch`.
-    fn following(previous: Position, epoch: u64) -> Position {
+    fn next_position(previous: Position, epoch: u64) -> Position {
         Position::new(epoch, previous.index + 1)
     }
 
     /// Offset in `log` of the first entry to return for a fetch from `first`, if available. `log` starts after `base`.
-    fn first_fetched(_base: Position, log: &[Entry], first: u64) -> Option<usize> {
+    fn fetch_offset(_base: Position, log: &[Entry], first: u64) -> Option<usize> {
         log.iter().position(|entry| entry.position.index == first)
     }
 
     /// The number that identifies `position` in fetch requests.
-    fn number(position: Position) -> u64 {
+    fn fetch_index(position: Position) -> u64 {
         position.index
     }
 
     /// Formats the hard state for `status`.
-    fn promise(promise: &Promise) -> String {
-        format!("voted for {}", promise.vote.map_or("no candidate".into(), |vote| vote.to_string()))
+    fn hard_state(hard_state: &HardState) -> String {
+        format!("voted for {}", hard_state.vote.map_or("no candidate".into(), |vote| vote.to_string()))
     }
 
     /// The candidate that a member last voted for.
-    fn vote(_core: Option<&Self::Core>, promise: &Promise) -> Option<NodeId> {
-        promise.vote
+    fn vote(_core: Option<&Self::Core>, hard_state: &HardState) -> Option<NodeId> {
+        hard_state.vote
     }
 
     /// The hard state of a member that is synchronized with the leader of `epoch`.
-    fn promised(epoch: u64) -> Promise {
-        Promise { epoch, ..Promise::default() }
+    fn hard_state_for_epoch(epoch: u64) -> HardState {
+        HardState { epoch, ..HardState::default() }
     }
 
     /// Sets `key` to `value`. Returns `false` for an unknown key.
     fn set(settings: &mut Self::Settings, key: &str, value: &str) -> Result<bool, Box<dyn Error>>;
 
     /// Minimum time that members wait for a leader.
-    fn patience(settings: &Self::Settings) -> Duration;
+    fn election_timeout(settings: &Self::Settings) -> Duration;
 
     /// Starts a member.
-    fn start(settings: &Self::Settings, found: RecoveredState<'_, Self::Kept>) -> Self::Core;
+    fn start(settings: &Self::Settings, state: RecoveredState<'_, Self::ExtraState>) -> Self::Core;
 
     /// Applies a new membership to the core.
     fn reconfigure(
@@ -104,16 +104,16 @@ pub trait Protocol: Sized + 'static {
     fn resume(_core: &mut Self::Core, _members: &ClusterMembership) {}
 
     /// Returns the extra data to send with a message.
-    fn beside(_core: &Self::Core, _message: &Self::Message) -> Self::Beside {
-        Self::Beside::default()
+    fn attachment(_core: &Self::Core, _message: &Self::Message) -> Self::Attachment {
+        Self::Attachment::default()
     }
 
     /// Passes the attachment of the next message to the core.
-    fn hear_beside(_core: &mut Self::Core, _beside: Self::Beside) {}
+    fn receive_attachment(_core: &mut Self::Core, _attachment: Self::Attachment) {}
 
     /// Returns the extra state to restore after a restart.
-    fn keep(_core: &Self::Core) -> Self::Kept {
-        Self::Kept::default()
+    fn extra_state(_core: &Self::Core) -> Self::ExtraState {
+        Self::ExtraState::default()
     }
 
     /// The typed form of a decision.
@@ -123,7 +123,7 @@ pub trait Protocol: Sized + 'static {
     fn name(message: &Self::Message) -> &'static str;
 
     /// Formats a message, starting with its name.
-    fn tell(names: &mut Self::Names, message: &Self::Message) -> String;
+    fn describe(names: &mut Self::Names, message: &Self::Message) -> String;
 
     /// Whether the message is periodic background traffic, such as a heartbeat.
     fn is_routine(settings: &Self::Settings, message: &Self::Message) -> bool;
@@ -139,11 +139,11 @@ pub struct RecoveredState<'a, K> {
     /// Fixed election timeout, without randomization.
     pub timer: Duration,
     /// The synced contents of the disk.
-    pub disk: &'a PromiseAndLog,
+    pub disk: &'a DiskImage,
     /// The state machine's applied position.
     pub applied: Position,
     /// See [`Protocol::ExtraState`].
-    pub kept: &'a K,
+    pub extra_state: &'a K,
     /// The membership as of `applied`.
     pub members: &'a ClusterMembership,
 }

@@ -34,17 +34,17 @@ pub struct RecordedStep {
 
 impl RecordedStep {
     /// Merges frames into one that has the final state, all decisions and the links that dropped messages.
-    pub(crate) fn of_all(scenes: Vec<RecordedStep>) -> Option<RecordedStep> {
+    pub(crate) fn merge(frames: Vec<RecordedStep>) -> Option<RecordedStep> {
         let (mut lines, mut events) = (Vec::new(), Vec::new());
-        for scene in &scenes {
-            for event in &scene.events {
+        for frame in &frames {
+            for event in &frame.events {
                 events.push(RecordedEvent { line: lines.len(), ..event.clone() });
-                lines.push(scene.lines[event.line].trim_start().to_owned());
+                lines.push(frame.lines[event.line].trim_start().to_owned());
             }
         }
-        let lost = scenes.iter().filter_map(|scene| scene.moved.as_ref()).filter(|sent| sent.arrived == Some(false));
+        let lost = frames.iter().filter_map(|frame| frame.moved.as_ref()).filter(|sent| sent.arrived == Some(false));
         let lost = lost.map(|sent| (sent.from, sent.to)).collect();
-        Some(RecordedStep { lines, events, progress: Vec::new(), moved: None, lost, ..scenes.into_iter().next_back()? })
+        Some(RecordedStep { lines, events, progress: Vec::new(), moved: None, lost, ..frames.into_iter().next_back()? })
     }
 }
 
@@ -83,7 +83,7 @@ pub struct SentMessage {
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct MemberState {
     pub id: u64,
-    pub role: ShownRole,
+    pub role: DisplayRole,
     /// Current term or epoch.
     pub era: u64,
     /// The leader that this member follows.
@@ -91,7 +91,7 @@ pub struct MemberState {
     /// The candidate that this member last voted for.
     pub vote: Option<u64>,
     /// The most recent log entries.
-    pub log: Vec<ShownEntry>,
+    pub log: Vec<DisplayEntry>,
     /// Commit index.
     pub committed: u64,
     /// Applied index.
@@ -104,7 +104,7 @@ pub struct MemberState {
 /// A member's role, as it is displayed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum ShownRole {
+pub enum DisplayRole {
     Leader,
     /// A follower, with or without a known leader.
     Follower,
@@ -120,7 +120,7 @@ pub enum ShownRole {
 
 /// A log entry, as displayed.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct ShownEntry {
+pub struct DisplayEntry {
     /// Term or epoch.
     pub era: u64,
     pub index: u64,

@@ -21,14 +21,14 @@ impl<P: Protocol> Default for Runner<P> {
 impl<P: Protocol> Runner<P> {
     /// Runs a command and returns its output.
     pub fn run(&mut self, command: &Command) -> Result<String, Box<dyn Error>> {
-        let outcome = self.carry_out(command);
-        let told = self.world.transcript.finish();
+        let outcome = self.execute(command);
+        let output = self.world.transcript.finish();
         // Attach the output so far, which explains how a violation came about.
-        outcome.map(|()| told.clone()).map_err(|error| FailedCommand { told, error }.into())
+        outcome.map(|()| output.clone()).map_err(|error| FailedCommand { output, error }.into())
     }
 
     /// Runs a command and leaves its output in the transcript.
-    pub(crate) fn carry_out(&mut self, command: &Command) -> CommandResult {
+    pub(crate) fn execute(&mut self, command: &Command) -> CommandResult {
         commands::run(&mut self.world, &command.name, Args::of(command)).and_then(|()| self.world.check())
     }
 }
@@ -36,13 +36,13 @@ impl<P: Protocol> Runner<P> {
 /// A command that failed, with its output up to the failure.
 #[derive(Debug)]
 struct FailedCommand {
-    told: String,
+    output: String,
     error: Box<dyn Error>,
 }
 
 impl core::fmt::Display for FailedCommand {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
-        if self.told.is_empty() { write!(f, "{}", self.error) } else { write!(f, "{}\nafter\n{}", self.error, self.told) }
+        if self.output.is_empty() { write!(f, "{}", self.error) } else { write!(f, "{}\nafter\n{}", self.error, self.output) }
     }
 }
 

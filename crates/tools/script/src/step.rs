@@ -1,10 +1,10 @@
 //! Steps a member's core and executes its outputs.
 
 use crate::disk::SavedSnapshot;
+use crate::display;
 use crate::network::InFlight;
 use crate::protocol::{CommandResult, Protocol};
 use crate::transcript::MessageOutcome;
-use crate::words;
 use crate::world::World;
 use bytes::Bytes;
 use consensus::{
@@ -21,7 +21,7 @@ type FollowUpInputs<P> = VecDeque<Input<<P as Protocol>::Message>>;
 #[derive(Default)]
 struct Broadcast {
     to: Vec<NodeId>,
-    told: String,
+    description: String,
 }
 
 impl<P: Protocol> World<P> {
@@ -34,63 +34,63 @@ impl<P: Protocol> World<P> {
             let members = member.machine.members.clone();
             let Some(core) = &mut member.core else { return Ok(()) };
             let mut outputs = Vec::new();
-            let installs = matches!(input, Input::Installed { .. });
+            let is_install = matches!(input, Input::Installed { .. });
             core.step(now, input, &mut outputs);
-            if installs {
+            if is_install {
                 P::resume(core, &members);
             }
             let committed = core.committed();
-            member.kept = P::keep(core);
-            self.carry_out(id, committed, outputs, &mut inputs)?;
+            member.extra_state = P::extra_state(core);
+            self.execute_outputs(id, committed, outputs, &mut inputs)?;
         }
         Ok(())
     }
 
-    fn carry_out(
+    fn execute_outputs(
         &mut self,
         id: NodeId,
         committed: Position,
         outputs: Vec<Output<P::Message, P::Decision>>,
         inputs: &mut FollowUpInputs<P>,
     ) -> CommandResult {
-        let mut news = self.commits(id, committed)?;
-        let mut sending = Broadcast::default();
+        let mut new_commit = self.update_commit(id, committed)?;
+        let mut broadcast = Broadcast::default();
         for output in outputs {
             if !matches!(output, Output::Send { .. }) {
-                self.tell_sending(id, &mut sending);
+                self.flush_broadcast(id, &mut broadcast);
             }
             match output {
                 Output::Persist(persist) => self.persist(id, persist, inputs)?,
-                Output::Send { to, message } => self.send(id, to, message, &mut sending)?,
+                Output::Send { to, message } => self.send(id, to, message, &mut broadcast)?,
                 Output::Apply { entries } => {
-                    let news = news.take_if(|position| entries.last().is_some_and(|last| last.position == *position));
-                    self.apply(id, &entries, news.is_some(), inputs)?;
+                    let new_commit = new_commit.take_if(|position| entries.last().is_some_and(|last| last.position == *position));
+                    self.apply(id, &entries, new_commit.is_some(), inputs)?;
                 }
-                Output::ReadReady { id: read } => self.answer_read(id, read)?,
-                Output::Drop { what, reason } => self.drop_request(id, what, reason),
+                Output::ReadReady { id: read } => self.complete_read(id, read)?,
+                Output::Drop { what: request, reason } => self.drop_request(id, request, reason),
                 Output::Fetch(fetch) => self.fetch(id, fetch, inputs)?,
                 Output::SendSnapshot { to, message } => self.send_snapshot(id, to, message, inputs)?,
                 Output::InstallSnapshot { snapshot, entries } => self.install(id, snapshot, &entries, inputs)?,
-                Output::Told { from, note } => self.told(id, from, note)?,
+                Output::Told { from, note: side_message } => self.handle_forwarded(id, from, side_message)?,
                 Output::ChangeRole { epoch, role } => self.change_role(id, epoch, role)?,
                 Output::Explain(decision) => self.transcript.decision(self.now, id, P::event(&decision), decision.to_string()),
                 Output::Connect { peer, link } => self.open_link(id, peer, link, inputs)?,
                 Output::Disconnect { peer, link, .. } => self.close_link(id, peer, link)?,
             }
         }
-        self.tell_sending(id, &mut sending);
-        self.leads(id)?;
-        if let Some(position) = news {
-            self.say(format!("{id} commits up to {position}"));
+        self.flush_broadcast(id, &mut broadcast);
+        self.check_leader(id)?;
+        if let Some(position) = new_commit {
+            self.emit(format!("{id} commits up to {position}"));
         }
         Ok(())
     }
 
     /// Checks and records the commit position of member `id`, and returns it if it advanced.
-    fn commits(&mut self, id: NodeId, committed: Position) -> Result<Option<Position>, Box<dyn Error>> {
+    fn update_commit(&mut self, id: NodeId, committed: Position) -> Result<Option<Position>, Box<dyn Error>> {
         let member = self.member_mut(id)?;
         if committed < member.committed {
-            return Err(crate::invariant::Violation::CommitWentBack { member: id }.into());
+            return Err(crate::invariant::Violation::CommitRegressed { member: id }.into());
         }
         if committed == member.committed {
             return Ok(None);
@@ -98,12 +98,12 @@ impl<P: Protocol> World<P> {
         member.committed = committed;
         let synced = self.members.iter().map(|(&id, member)| (id, &member.disk.synced)).collect();
         let members = &self.members[&id].machine.members;
-        self.ghost.commits(id, committed, members, &synced)?;
+        self.checker.check_commit(id, committed, members, &synced)?;
         Ok(Some(committed))
     }
 
     fn persist(&mut self, id: NodeId, persist: Persist, inputs: &mut FollowUpInputs<P>) -> CommandResult {
-        let told = self.tell_persist(id, &persist)?;
+        let description = self.describe_persist(id, &persist)?;
         let ticket = persist.ticket;
         let disk = &mut self.member_mut(id)?.disk;
         let manual = disk.manual;
@@ -112,9 +112,9 @@ impl<P: Protocol> World<P> {
             self.sync(id, usize::MAX)?;
             inputs.push_back(Input::Persisted { ticket });
         }
-        match (told, manual) {
-            (Some(told), false) => self.say(format!("{id} syncs {told}")),
-            (Some(told), true) => self.say(format!("{id} writes {told} (write {}, not synced)", ticket.0)),
+        match (description, manual) {
+            (Some(description), false) => self.emit(format!("{id} syncs {description}")),
+            (Some(description), true) => self.emit(format!("{id} writes {description} (write {}, not synced)", ticket.0)),
             (None, _) => {} // only hints changed
         }
         Ok(())
@@ -123,96 +123,96 @@ impl<P: Protocol> World<P> {
     /// Syncs the `count` oldest writes of member `id`, and returns the last one's ticket.
     pub(crate) fn sync(&mut self, id: NodeId, count: usize) -> Result<Option<Ticket>, Box<dyn Error>> {
         let synced = self.member_mut(id)?.disk.sync(count);
-        for promise in synced.iter().filter_map(|persist| persist.promise.as_ref()) {
-            self.ghost.promises(id, promise)?;
+        for hard_state in synced.iter().filter_map(|persist| persist.promise.as_ref()) {
+            self.checker.check_hard_state(id, hard_state)?;
         }
         Ok(synced.last().map(|persist| persist.ticket))
     }
 
     /// Describes a write. Returns `None` if it changes only hints.
-    fn tell_persist(&self, id: NodeId, persist: &Persist) -> Result<Option<String>, Box<dyn Error>> {
+    fn describe_persist(&self, id: NodeId, persist: &Persist) -> Result<Option<String>, Box<dyn Error>> {
         let written = &self.member(id)?.disk.written;
         let mut parts = Vec::new();
-        if let Some(promise) = persist.promise {
-            if promise.epoch != written.promise.epoch {
-                parts.push(format!("{} {}", P::EPOCH, promise.epoch));
+        if let Some(hard_state) = persist.promise {
+            if hard_state.epoch != written.hard_state.epoch {
+                parts.push(format!("{} {}", P::EPOCH, hard_state.epoch));
             }
-            if let Some(candidate) = promise.vote
-                && (promise.epoch, promise.vote) != (written.promise.epoch, written.promise.vote)
+            if let Some(candidate) = hard_state.vote
+                && (hard_state.epoch, hard_state.vote) != (written.hard_state.epoch, written.hard_state.vote)
             {
                 parts.push(format!("vote for {candidate}"));
             }
         }
         if let Some(Append { after, entries }) = &persist.append {
-            let cut = written.cut_by(*after);
-            if !cut.is_empty() {
-                parts.push(format!("truncation of {}", words::entries(cut)));
+            let truncated = written.truncated_by(*after);
+            if !truncated.is_empty() {
+                parts.push(format!("truncation of {}", display::entries(truncated)));
             }
             if !entries.is_empty() {
-                parts.push(words::entries(entries));
+                parts.push(display::entries(entries));
             }
         }
         Ok((!parts.is_empty()).then(|| parts.join("; ")))
     }
 
-    fn send(&mut self, from: NodeId, to: NodeId, message: P::Message, sending: &mut Broadcast) -> CommandResult {
+    fn send(&mut self, from: NodeId, to: NodeId, message: P::Message, broadcast: &mut Broadcast) -> CommandResult {
         assert!(from != to, "{from} sent a message to itself");
-        let text = self.scene_text(&message);
-        let beside = self.member(from)?.core.as_ref().map(|core| P::beside(core, &message)).unwrap_or_default();
-        let flight = InFlight { from, to, message, beside, snapshot: None, text };
+        let text = self.text_for_recording(&message);
+        let attachment = self.member(from)?.core.as_ref().map(|core| P::attachment(core, &message)).unwrap_or_default();
+        let envelope = InFlight { from, to, message, attachment, snapshot: None, text };
         // The receiver may be a new member whose process has never run.
         if !self.members.contains_key(&to)
-            || !self.network.carries(from, to)
-            || !self.link_stands(from, to, P::link(&flight.message))
+            || !self.network.can_reach(from, to)
+            || !self.is_link_open(from, to, P::link(&envelope.message))
         {
-            self.tell_sending(from, sending);
-            return self.lose(flight);
+            self.flush_broadcast(from, broadcast);
+            return self.drop_message(envelope);
         }
-        let routine = P::is_routine(&self.settings, &flight.message);
-        self.notable += u64::from(!routine);
-        if self.humming && routine {
-            self.transcript.count(from, to, P::name(&flight.message), MessageOutcome::Sent);
-        } else if !self.flowing {
-            let told = P::tell(&mut self.names, &flight.message);
-            if sending.told != told {
-                self.tell_sending(from, sending);
-                sending.told = told;
+        let routine = P::is_routine(&self.settings, &envelope.message);
+        self.non_routine_sent += u64::from(!routine);
+        if self.summarize_routine && routine {
+            self.transcript.count(from, to, P::name(&envelope.message), MessageOutcome::Sent);
+        } else if !self.auto_deliver {
+            let description = P::describe(&mut self.names, &envelope.message);
+            if broadcast.description != description {
+                self.flush_broadcast(from, broadcast);
+                broadcast.description = description;
             }
-            sending.to.push(to);
+            broadcast.to.push(to);
         }
-        self.network.send(flight);
+        self.network.send(envelope);
         Ok(())
     }
 
-    fn tell_sending(&mut self, from: NodeId, sending: &mut Broadcast) {
-        if !sending.to.is_empty() {
-            let Broadcast { to, told } = core::mem::take(sending);
-            self.say(format!("{from} sends to {}: {told}", words::nodes(to)));
+    fn flush_broadcast(&mut self, from: NodeId, broadcast: &mut Broadcast) {
+        if !broadcast.to.is_empty() {
+            let Broadcast { to, description } = core::mem::take(broadcast);
+            self.emit(format!("{from} sends to {}: {description}", display::nodes(to)));
         }
     }
 
-    fn apply(&mut self, id: NodeId, entries: &[Entry], commits: bool, inputs: &mut FollowUpInputs<P>) -> CommandResult {
+    fn apply(&mut self, id: NodeId, entries: &[Entry], newly_committed: bool, inputs: &mut FollowUpInputs<P>) -> CommandResult {
         let mut changes = Vec::new();
         for entry in entries {
             let member = self.members.get_mut(&id).expect("member exists");
-            self.ghost.applies(id, member.machine.count, entry)?;
+            self.checker.check_apply(id, member.machine.count, entry)?;
             member.machine.apply(entry)?;
             if entry.kind == EntryKind::Configuration {
                 changes.push(member.machine.members.clone());
             }
         }
         let Some(last) = entries.last() else { return Ok(()) };
-        let verb = if commits { "commits and applies" } else { "applies" };
-        self.say(format!("{id} {verb} {}", words::entries(entries)));
+        let verb = if newly_committed { "commits and applies" } else { "applies" };
+        self.emit(format!("{id} {verb} {}", display::entries(entries)));
         for entry in entries {
-            self.answer_write(id, entry)?;
+            self.complete_write(id, entry)?;
         }
         for members in changes {
             let (now, mut outputs) = (self.now, Vec::new());
             let Some(core) = &mut self.member_mut(id)?.core else { return Ok(()) };
             P::reconfigure(core, now, &members, &mut outputs);
             let committed = core.committed();
-            self.carry_out(id, committed, outputs, inputs)?;
+            self.execute_outputs(id, committed, outputs, inputs)?;
         }
         inputs.push_back(Input::Applied { position: last.position });
         Ok(())
@@ -222,13 +222,13 @@ impl<P: Protocol> World<P> {
         let image = &self.member(id)?.disk.written;
         let log = &image.entries;
         let mut bytes = 0;
-        let found = P::first_fetched(image.base, log, fetch.first).map_or(&[][..], |at| &log[at..]);
-        let entries: Vec<Entry> = found
+        let available = P::fetch_offset(image.base, log, fetch.first).map_or(&[][..], |at| &log[at..]);
+        let entries: Vec<Entry> = available
             .iter()
             .take_while(|entry| {
                 let fits = bytes == 0 || bytes + entry.data.len() <= fetch.budget;
                 bytes += entry.data.len().max(1);
-                fits && P::number(entry.position) <= fetch.last
+                fits && P::fetch_index(entry.position) <= fetch.last
             })
             .cloned()
             .collect();
@@ -236,46 +236,46 @@ impl<P: Protocol> World<P> {
             FetchRecipient::Machine => "its state machine".into(),
             FetchRecipient::Peer(peer) => format!("{peer}"),
         };
-        self.say(format!("{id} reads from its disk for {reader}: {}", words::entries(&entries)));
+        self.emit(format!("{id} reads from its disk for {reader}: {}", display::entries(&entries)));
         inputs.push_back(Input::Fetched { reader: fetch.reader, entries });
         Ok(())
     }
 
     fn send_snapshot(&mut self, from: NodeId, to: NodeId, message: P::Message, inputs: &mut FollowUpInputs<P>) -> CommandResult {
-        let nothing = || P::BEGINS_WITH_A_SNAPSHOT.then(|| SavedSnapshot::of_nothing(self.configuration.clone()));
-        let snapshot = self.member(from)?.disk.snapshot.clone().or_else(nothing);
-        let carries = self.network.carries(from, to) && self.link_stands(from, to, P::link(&message));
-        let Some(snapshot) = snapshot.filter(|_| carries) else {
-            let told = P::tell(&mut self.names, &message);
-            self.say(format!("{from} ✗ {to} {told}"));
+        let empty = || P::HAS_INITIAL_SNAPSHOT.then(|| SavedSnapshot::empty(self.configuration.clone()));
+        let snapshot = self.member(from)?.disk.snapshot.clone().or_else(empty);
+        let reachable = self.network.can_reach(from, to) && self.is_link_open(from, to, P::link(&message));
+        let Some(snapshot) = snapshot.filter(|_| reachable) else {
+            let description = P::describe(&mut self.names, &message);
+            self.emit(format!("{from} ✗ {to} {description}"));
             inputs.push_back(Input::SnapshotSent { to, delivered: false });
             return Ok(());
         };
-        if !self.flowing {
-            let told = P::tell(&mut self.names, &message);
-            self.say(format!("{from} sends to {to}: {told}"));
+        if !self.auto_deliver {
+            let description = P::describe(&mut self.names, &message);
+            self.emit(format!("{from} sends to {to}: {description}"));
         }
-        let text = self.scene_text(&message);
-        self.network.send(InFlight { from, to, message, beside: P::Beside::default(), snapshot: Some(snapshot), text });
+        let text = self.text_for_recording(&message);
+        self.network.send(InFlight { from, to, message, attachment: P::Attachment::default(), snapshot: Some(snapshot), text });
         Ok(())
     }
 
     /// Passes a message to its receiver. For a snapshot, also notifies the sender.
-    pub(crate) fn receive(&mut self, flight: InFlight<P>) -> CommandResult {
-        let InFlight { from, to, message, beside, snapshot, .. } = flight;
-        self.meet(to, from, P::link(&message))?;
+    pub(crate) fn receive(&mut self, envelope: InFlight<P>) -> CommandResult {
+        let InFlight { from, to, message, attachment, snapshot, .. } = envelope;
+        self.accept_link(to, from, P::link(&message))?;
         if let Some(core) = &mut self.member_mut(to)?.core {
-            P::hear_beside(core, beside);
+            P::receive_attachment(core, attachment);
         }
         let Some(snapshot) = snapshot else { return self.step(to, Input::Receive { from, message }) };
-        self.member_mut(to)?.arrived = Some(snapshot);
+        self.member_mut(to)?.received_snapshot = Some(snapshot);
         self.step(to, Input::SnapshotArrived { from, message })?;
         self.snapshot_sent(from, to, true)
     }
 
     /// Reports the result of a snapshot transfer to the sender.
     pub(crate) fn snapshot_sent(&mut self, from: NodeId, to: NodeId, delivered: bool) -> CommandResult {
-        if !self.member(from)?.runs() {
+        if !self.member(from)?.is_running() {
             return Ok(());
         }
         self.step(from, Input::SnapshotSent { to, delivered })
@@ -289,58 +289,58 @@ impl<P: Protocol> World<P> {
         inputs: &mut FollowUpInputs<P>,
     ) -> CommandResult {
         let member = self.member_mut(id)?;
-        let mut arrived = member.arrived.take().expect("snapshot was received before install");
-        let is_same = arrived.stands_for.position == snapshot.position
-            && (arrived.stands_for.configuration == snapshot.configuration || !P::SNAPSHOTS_NAME_MEMBERS);
-        assert!(is_same, "{id} installs {snapshot:?}, but received {:?}", arrived.stands_for);
-        let of = snapshot.position;
+        let mut received = member.received_snapshot.take().expect("snapshot was received before install");
+        let is_same = received.metadata.position == snapshot.position
+            && (received.metadata.configuration == snapshot.configuration || !P::SNAPSHOT_HAS_MEMBERSHIP);
+        assert!(is_same, "{id} installs {snapshot:?}, but received {:?}", received.metadata);
+        let position = snapshot.position;
         for entry in entries {
-            arrived.machine.apply(entry)?;
-            arrived.stands_for.position = entry.position;
+            received.machine.apply(entry)?;
+            received.metadata.position = entry.position;
         }
-        let snapshot = arrived.stands_for.clone();
-        member.machine = arrived.machine.clone();
-        member.disk.install(arrived);
-        let more = if entries.is_empty() { String::new() } else { format!(" and {}", words::entries(entries)) };
-        self.say(format!("{id} installs the snapshot at {of}{more}, replacing its log and state machine"));
+        let snapshot = received.metadata.clone();
+        member.machine = received.machine.clone();
+        member.disk.install(received);
+        let suffix = if entries.is_empty() { String::new() } else { format!(" and {}", display::entries(entries)) };
+        self.emit(format!("{id} installs the snapshot at {position}{suffix}, replacing its log and state machine"));
         inputs.push_back(Input::Installed { snapshot });
         Ok(())
     }
 
     fn change_role(&mut self, id: NodeId, epoch: u64, role: Role) -> CommandResult {
         let member = self.member_mut(id)?;
-        let before = member.tell();
+        let before = member.describe_role();
         (member.epoch, member.role) = (epoch, role);
-        let after = member.tell();
+        let after = member.describe_role();
         if after != before {
-            self.say(format!("{id} {after}"));
+            self.emit(format!("{id} {after}"));
         }
         Ok(())
     }
 
     /// Checks the leader invariants once per epoch, when the member starts serving as leader.
-    fn leads(&mut self, id: NodeId) -> CommandResult {
+    fn check_leader(&mut self, id: NodeId) -> CommandResult {
         let member = self.member_mut(id)?;
-        let leads = member.role == Role::Leader && member.core.as_ref().is_some_and(Consensus::serving);
-        if !leads || member.led == Some(member.epoch) {
+        let check_leader = member.role == Role::Leader && member.core.as_ref().is_some_and(Consensus::serving);
+        if !check_leader || member.last_leader_epoch == Some(member.epoch) {
             return Ok(());
         }
-        member.led = Some(member.epoch);
+        member.last_leader_epoch = Some(member.epoch);
         let epoch = member.epoch;
-        Ok(self.ghost.leads(id, epoch, &self.members[&id].disk.written)?)
+        Ok(self.checker.check_leader(id, epoch, &self.members[&id].disk.written)?)
     }
 
     /// Handles client writes forwarded by a follower.
-    fn told(&mut self, id: NodeId, from: NodeId, note: SideMessage) -> CommandResult {
-        let SideMessage::Request(requests) = note else { return Ok(()) };
+    fn handle_forwarded(&mut self, id: NodeId, from: NodeId, side_message: SideMessage) -> CommandResult {
+        let SideMessage::Request(requests) = side_message else { return Ok(()) };
         let commands: Vec<Bytes> =
             requests.into_iter().filter(|(kind, _)| *kind == EntryKind::Command).map(|(_, data)| data).collect();
-        self.say(format!("{id} receives writes forwarded by {from}"));
-        self.propose_here(id, commands, from)
+        self.emit(format!("{id} receives writes forwarded by {from}"));
+        self.propose_locally(id, commands, from)
     }
 
-    fn drop_request(&mut self, id: NodeId, what: Dropped, reason: consensus::DropReason) {
-        let what = match what {
+    fn drop_request(&mut self, id: NodeId, request: Dropped, reason: consensus::DropReason) {
+        let request = match request {
             Dropped::Proposal => "the proposal".into(),
             Dropped::Read(read) => {
                 self.clients.reads.remove(&(id, read));
@@ -351,6 +351,6 @@ impl<P: Protocol> World<P> {
             Dropped::Snapshot => "the snapshot".into(),
             Dropped::Reconfiguration => "the membership change".into(),
         };
-        self.say(format!("{id} drops {what}: {}", words::reason(reason)));
+        self.emit(format!("{id} drops {request}: {}", display::reason(reason)));
     }
 }

@@ -1,7 +1,7 @@
 //! The output of a command, line by line.
 
+use crate::display;
 use crate::recorded_step::FollowerProgress;
-use crate::words;
 use consensus::{Instant, NodeId, SmallMap};
 use journal::Event;
 
@@ -10,7 +10,7 @@ use journal::Event;
 pub(crate) struct Transcript {
     lines: Vec<(String, LineKind)>,
     /// Time of the last line. A line with a later time gets a new heading.
-    shown: Instant,
+    last_time: Instant,
     /// Counts of the messages that were not printed one by one, by name and outcome.
     routine: SmallMap<(&'static str, MessageOutcome), MessageCountsByLink>,
 }
@@ -39,9 +39,9 @@ type MessageCountsByLink = SmallMap<(NodeId, NodeId), usize>;
 
 impl Transcript {
     /// Adds a line for an event at `now`.
-    pub(crate) fn say(&mut self, now: Instant, line: String) {
+    pub(crate) fn emit(&mut self, now: Instant, line: String) {
         self.advance_to(now);
-        self.state(line);
+        self.emit_untimed(line);
     }
 
     /// Adds a member's decision.
@@ -56,14 +56,14 @@ impl Transcript {
 
     fn advance_to(&mut self, now: Instant) {
         // Compare formatted times, so that the nanosecond by which a deadline exceeds the election timeout adds no heading.
-        if words::moment(now) != words::moment(self.shown) {
-            self.push(format!("at {}", words::moment(now)), LineKind::TimeHeading);
+        if display::instant(now) != display::instant(self.last_time) {
+            self.push(format!("at {}", display::instant(now)), LineKind::TimeHeading);
         }
-        self.shown = now;
+        self.last_time = now;
     }
 
     /// Adds a line without a time heading.
-    pub(crate) fn state(&mut self, line: String) {
+    pub(crate) fn emit_untimed(&mut self, line: String) {
         self.push(line, LineKind::Plain);
     }
 
@@ -73,7 +73,7 @@ impl Transcript {
     }
 
     /// Inserts a line at index `at` and indents the following lines as its effects.
-    pub(crate) fn say_before(&mut self, at: usize, line: String) {
+    pub(crate) fn insert_cause(&mut self, at: usize, line: String) {
         // Keep a time heading above the inserted line.
         let at = at + usize::from(self.lines.get(at).is_some_and(|(_, kind)| *kind == LineKind::TimeHeading));
         for (effect, _) in &mut self.lines[at..] {
@@ -83,8 +83,8 @@ impl Transcript {
     }
 
     /// Counts a message instead of printing it.
-    pub(crate) fn count(&mut self, from: NodeId, to: NodeId, name: &'static str, fate: MessageOutcome) {
-        *self.routine.get_or_default((name, fate)).get_or_default((from, to)) += 1;
+    pub(crate) fn count(&mut self, from: NodeId, to: NodeId, name: &'static str, outcome: MessageOutcome) {
+        *self.routine.get_or_default((name, outcome)).get_or_default((from, to)) += 1;
     }
 
     /// Returns the lines from index `at`, without time headings.
@@ -94,14 +94,14 @@ impl Transcript {
 
     /// Prints and resets the message counts.
     pub(crate) fn summarize(&mut self) {
-        for ((name, fate), links) in std::mem::take(&mut self.routine) {
-            let verb = match fate {
+        for ((name, outcome), links) in std::mem::take(&mut self.routine) {
+            let verb = match outcome {
                 MessageOutcome::Sent => "sent",
                 MessageOutcome::Arrived => "delivered with no effect",
                 MessageOutcome::Lost => "lost",
             };
             let links: Vec<String> = links.into_iter().map(|((from, to), n)| format!("{from} → {to} {n}×")).collect();
-            self.state(format!("({name} {verb}: {})", links.join(", ")));
+            self.emit_untimed(format!("({name} {verb}: {})", links.join(", ")));
         }
     }
 

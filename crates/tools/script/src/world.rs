@@ -1,6 +1,6 @@
 //! The simulated environment of a script: members, network and a single clock.
 
-use crate::client::UnansweredRequests;
+use crate::client::PendingRequests;
 use crate::invariant::{self, InvariantChecker};
 use crate::link::Links;
 use crate::member::Member;
@@ -21,18 +21,18 @@ pub struct World<P: Protocol> {
     pub(crate) members: SmallMap<NodeId, Member<P>>,
     pub(crate) network: Network<P>,
     pub(crate) links: Links,
-    pub(crate) clients: UnansweredRequests,
+    pub(crate) clients: PendingRequests,
     pub(crate) now: Instant,
-    pub(crate) ghost: InvariantChecker,
+    pub(crate) checker: InvariantChecker,
     pub(crate) transcript: Transcript,
     /// Whether messages are delivered immediately, in which case sends are not printed.
-    pub(crate) flowing: bool,
+    pub(crate) auto_deliver: bool,
     /// Whether routine messages are only counted, not printed.
-    pub(crate) humming: bool,
+    pub(crate) summarize_routine: bool,
     /// Number of non-routine messages sent.
-    pub(crate) notable: u64,
+    pub(crate) non_routine_sent: u64,
     /// Number of consecutive wakeups that did not advance the clock.
-    pub(crate) idle: u32,
+    pub(crate) spin_count: u32,
     /// Records the steps of the run, if recording is on.
     pub(crate) recorder: Option<Recorder>,
 }
@@ -40,15 +40,15 @@ pub struct World<P: Protocol> {
 /// A command refers to a member that does not exist or is not running.
 #[derive(Debug)]
 pub(crate) enum UnavailableMember {
-    Member(NodeId),
-    Running(NodeId),
+    Unknown(NodeId),
+    NotRunning(NodeId),
 }
 
 impl fmt::Display for UnavailableMember {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            UnavailableMember::Member(id) => write!(f, "unknown member {id}"),
-            UnavailableMember::Running(id) => write!(f, "member {id} is not running"),
+            UnavailableMember::Unknown(id) => write!(f, "unknown member {id}"),
+            UnavailableMember::NotRunning(id) => write!(f, "member {id} is not running"),
         }
     }
 }
@@ -77,35 +77,35 @@ impl<P: Protocol> World<P> {
             members: SmallMap::new(),
             network: Network::new(),
             links: Links::default(),
-            clients: UnansweredRequests::default(),
+            clients: PendingRequests::default(),
             now: Instant::ZERO,
-            ghost: InvariantChecker::default(),
+            checker: InvariantChecker::default(),
             transcript: Transcript::default(),
-            flowing: false,
-            humming: false,
-            notable: 0,
-            idle: 0,
+            auto_deliver: false,
+            summarize_routine: false,
+            non_routine_sent: 0,
+            spin_count: 0,
             recorder: None,
         }
     }
 
     /// Adds a line to the command's output.
-    pub(crate) fn say(&mut self, line: String) {
-        self.transcript.say(self.now, line);
+    pub(crate) fn emit(&mut self, line: String) {
+        self.transcript.emit(self.now, line);
     }
 
     pub(crate) fn member(&self, id: NodeId) -> Result<&Member<P>, Box<dyn Error>> {
-        self.members.get(&id).ok_or_else(|| UnavailableMember::Member(id).into())
+        self.members.get(&id).ok_or_else(|| UnavailableMember::Unknown(id).into())
     }
 
     pub(crate) fn member_mut(&mut self, id: NodeId) -> Result<&mut Member<P>, Box<dyn Error>> {
-        self.members.get_mut(&id).ok_or_else(|| UnavailableMember::Member(id).into())
+        self.members.get_mut(&id).ok_or_else(|| UnavailableMember::Unknown(id).into())
     }
 
     /// Returns member `id`, or an error if it is down or paused.
     pub(crate) fn running(&self, id: NodeId) -> Result<&Member<P>, Box<dyn Error>> {
         let member = self.member(id)?;
-        if member.runs() { Ok(member) } else { Err(UnavailableMember::Running(id).into()) }
+        if member.is_running() { Ok(member) } else { Err(UnavailableMember::NotRunning(id).into()) }
     }
 
     /// All member ids, in ascending order.
@@ -114,103 +114,103 @@ impl<P: Protocol> World<P> {
     }
 
     /// Delivers one message and prints it with its effects.
-    pub(crate) fn deliver(&mut self, flight: InFlight<P>) -> CommandResult {
-        let (from, to) = (flight.from, flight.to);
-        let (name, told) = (P::name(&flight.message), P::tell(&mut self.names, &flight.message));
-        let routine = self.flowing && P::is_routine(&self.settings, &flight.message);
-        if !self.member(to)?.runs() {
-            return self.lose(flight);
+    pub(crate) fn deliver(&mut self, envelope: InFlight<P>) -> CommandResult {
+        let (from, to) = (envelope.from, envelope.to);
+        let (name, description) = (P::name(&envelope.message), P::describe(&mut self.names, &envelope.message));
+        let routine = self.auto_deliver && P::is_routine(&self.settings, &envelope.message);
+        if !self.member(to)?.is_running() {
+            return self.drop_message(envelope);
         }
-        self.scene_begins()?;
-        let (before, notable) = (self.transcript.len(), self.notable);
-        self.receive(flight)?;
-        let quiet = routine && self.transcript.len() == before && self.notable == notable;
+        self.begin_frame()?;
+        let (before, non_routine_sent) = (self.transcript.len(), self.non_routine_sent);
+        self.receive(envelope)?;
+        let quiet = routine && self.transcript.len() == before && self.non_routine_sent == non_routine_sent;
         if quiet {
             self.transcript.count(from, to, name, MessageOutcome::Arrived);
         } else {
             // Print the message above its effects.
             let now = self.now;
             if self.transcript.len() == before {
-                self.transcript.say(now, format!("{from} → {to} {told}"));
+                self.transcript.emit(now, format!("{from} → {to} {description}"));
             } else {
-                self.transcript.say_before(before, format!("{from} → {to} {told}"));
+                self.transcript.insert_cause(before, format!("{from} → {to} {description}"));
             }
         }
-        self.scene_ends(Some((from, to, name, told)), quiet);
+        self.end_frame(Some((from, to, name, description)), quiet);
         Ok(())
     }
 
     /// Prints a dropped message. For a snapshot, also reports the failure to the sender.
-    pub(crate) fn lose(&mut self, flight: InFlight<P>) -> CommandResult {
-        let (from, to) = (flight.from, flight.to);
-        let quiet = (self.flowing || self.humming) && P::is_routine(&self.settings, &flight.message);
-        self.scene_loses(&flight, quiet);
+    pub(crate) fn drop_message(&mut self, envelope: InFlight<P>) -> CommandResult {
+        let (from, to) = (envelope.from, envelope.to);
+        let quiet = (self.auto_deliver || self.summarize_routine) && P::is_routine(&self.settings, &envelope.message);
+        self.record_drop(&envelope, quiet);
         if quiet {
-            self.transcript.count(from, to, P::name(&flight.message), MessageOutcome::Lost);
+            self.transcript.count(from, to, P::name(&envelope.message), MessageOutcome::Lost);
         } else {
-            let told = P::tell(&mut self.names, &flight.message);
-            self.say(format!("{from} ✗ {to} {told}"));
+            let description = P::describe(&mut self.names, &envelope.message);
+            self.emit(format!("{from} ✗ {to} {description}"));
         }
-        if flight.snapshot.is_some() { self.snapshot_sent(from, to, false) } else { Ok(()) }
+        if envelope.snapshot.is_some() { self.snapshot_sent(from, to, false) } else { Ok(()) }
     }
 
     /// Delivers messages until none are in flight.
-    pub(crate) fn settle(&mut self) -> CommandResult {
-        let was = core::mem::replace(&mut self.flowing, true);
+    pub(crate) fn stabilize(&mut self) -> CommandResult {
+        let previous = core::mem::replace(&mut self.auto_deliver, true);
         let mut outcome = Ok(());
         loop {
             // Messages to a paused member stay queued.
             let members = &self.members;
-            let awake = |id: &NodeId| members.get(id).is_none_or(|member| !member.paused);
-            let Some(flight) = self.network.take(|flight| awake(&flight.to)) else { break };
-            outcome = self.deliver(flight);
+            let is_unpaused = |id: &NodeId| members.get(id).is_none_or(|member| !member.paused);
+            let Some(envelope) = self.network.take(|envelope| is_unpaused(&envelope.to)) else { break };
+            outcome = self.deliver(envelope);
             if outcome.is_err() {
                 break;
             }
         }
-        self.flowing = was;
+        self.auto_deliver = previous;
         outcome
     }
 
     /// Advances the clock by `duration`, firing timers in order. With `auto_deliver`, messages are delivered immediately.
-    pub(crate) fn pass(&mut self, span: Duration, flow: bool) -> CommandResult {
-        let until = self.now + span;
-        if flow {
-            self.settle()?;
+    pub(crate) fn advance(&mut self, duration: Duration, auto_deliver: bool) -> CommandResult {
+        let until = self.now + duration;
+        if auto_deliver {
+            self.stabilize()?;
         }
         while let Some(id) = self.wake(until)? {
-            self.timeout(id, flow)?;
+            self.timeout(id, auto_deliver)?;
         }
         self.now = until;
         Ok(())
     }
 
     /// Steps member `id` after its deadline has expired.
-    pub(crate) fn timeout(&mut self, id: NodeId, flow: bool) -> CommandResult {
-        self.scene_begins()?;
+    pub(crate) fn timeout(&mut self, id: NodeId, auto_deliver: bool) -> CommandResult {
+        self.begin_frame()?;
         let before = self.transcript.len();
-        let was = core::mem::replace(&mut self.flowing, flow);
+        let previous = core::mem::replace(&mut self.auto_deliver, auto_deliver);
         let outcome = self.step(id, consensus::Input::Timeout);
-        self.flowing = was;
+        self.auto_deliver = previous;
         outcome?;
-        self.scene_ends(None, self.transcript.len() == before);
-        if flow { self.settle() } else { Ok(()) }
+        self.end_frame(None, self.transcript.len() == before);
+        if auto_deliver { self.stabilize() } else { Ok(()) }
     }
 
     /// Advances the clock to the earliest deadline, unless it is after `until`, and returns the member that is due.
     pub(crate) fn wake(&mut self, until: Instant) -> Result<Option<NodeId>, Box<dyn Error>> {
-        let running = self.members.values().filter(|member| member.runs());
+        let running = self.members.values().filter(|member| member.is_running());
         let Some((deadline, id)) = running.map(|member| (member.core().deadline(), member.id)).min() else { return Ok(None) };
         if deadline > until {
             return Ok(None);
         }
         if deadline > self.now {
             self.now = deadline;
-            self.idle = 0;
+            self.spin_count = 0;
         } else {
             // An overdue deadline is expected once after a pause, but not repeatedly.
-            self.idle += 1;
-            if self.idle > 1_000 {
+            self.spin_count += 1;
+            if self.spin_count > 1_000 {
                 return Err(BusyLoop(id).into());
             }
         }

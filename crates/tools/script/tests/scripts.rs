@@ -22,16 +22,16 @@ impl<P: Protocol> goldenscript::Runner for Golden<P> {
     fn run(&mut self, given: &goldenscript::Command, context: &goldenscript::Context) -> Result<String, Box<dyn Error>> {
         let arguments = given.args.iter().map(argument).collect();
         let command = Command { name: given.name.clone(), arguments, silent: context.silent };
-        let written = if context.silent { format!("({given})") } else { given.to_string() };
-        assert_eq!(Command::read(&written), Ok(command.clone()), "parser disagrees with goldenscript");
+        let line = if context.silent { format!("({given})") } else { given.to_string() };
+        assert_eq!(Command::parse(&line), Ok(command.clone()), "parser disagrees with goldenscript");
         self.0.run(&command)
     }
 }
 
 fn argument(given: &goldenscript::Argument) -> Argument {
     match given {
-        goldenscript::Argument::KeyValue(key, value) => Argument::Key(key.clone(), value.clone()),
-        goldenscript::Argument::Positional(word) => Argument::Word(word.clone()),
+        goldenscript::Argument::KeyValue(key, value) => Argument::KeyValue(key.clone(), value.clone()),
+        goldenscript::Argument::Positional(word) => Argument::Positional(word.clone()),
         other => unreachable!("unsupported argument {other}"),
     }
 }

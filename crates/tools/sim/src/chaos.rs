@@ -14,8 +14,8 @@ use std::time::Duration;
 impl<P: SystemUnderTest> World<P> {
     pub(crate) fn schedule_chaos(&mut self) {
         let fault_interval = self.plan.fault_interval;
-        let after = self.chance.between(fault_interval / 10, fault_interval * 2);
-        self.after(after, SimEvent::Chaos);
+        let delay = self.rng.between(fault_interval / 10, fault_interval * 2);
+        self.schedule_after(delay, SimEvent::Chaos);
     }
 
     /// Injects one random fault.
@@ -23,29 +23,29 @@ impl<P: SystemUnderTest> World<P> {
         if self.phase != Phase::Chaos {
             return;
         }
-        let at = self.chance.below(self.plan.enabled.len() as u64) as usize;
-        let fault = self.plan.enabled[at];
+        let index = self.rng.below(self.plan.enabled.len() as u64) as usize;
+        let fault = self.plan.enabled[index];
         match fault {
             Fault::Drop | Fault::Duplicate | Fault::Reorder | Fault::Delay => self.degrade_network(fault),
             Fault::OneWay | Fault::Partition | Fault::Bridge | Fault::Ring | Fault::IsolateLeader | Fault::Flapping => {
                 self.partition_network(fault);
             }
             Fault::Reset => self.reset(),
-            Fault::Kill | Fault::PowerFailure | Fault::CrashLoop => self.end_process(fault),
+            Fault::Kill | Fault::PowerFailure | Fault::CrashLoop => self.crash_one(fault),
             Fault::CrashInWrite => self.interrupt_writes(),
             Fault::CrashInRecovery => self.interrupt_recovery(),
             Fault::RestartAll => self.restart_all(),
             Fault::Pause => self.pause_one(),
             Fault::Wipe => self.wipe_one(),
-            Fault::ServerListChange => P::change_lists(self),
-            Fault::DamagedLog => self.damage_one(),
+            Fault::ServerListChange => P::change_membership(self),
+            Fault::DamagedLog => self.corrupt_one(),
             Fault::FailedSync => self.inject_disk_fault(DiskFault::Sync),
             Fault::FailedWrite => self.inject_disk_fault(DiskFault::Write),
             Fault::FailedRead => self.inject_disk_fault(DiskFault::Read),
             Fault::SlowDisk | Fault::StuckSync => self.slow_disk(fault),
-            Fault::ClockDrift | Fault::ClockJump | Fault::ClockFreeze => self.disturb_clock(fault),
+            Fault::ClockDrift | Fault::ClockJump | Fault::ClockFreeze => self.inject_clock_fault(fault),
             Fault::Transfer => {
-                let times = [0, 3, 12][self.chance.below(3) as usize];
+                let times = [0, 3, 12][self.rng.below(3) as usize];
                 self.on_fault_ends(FaultEnd::TransferAgain(times));
             }
             // These occur only as side effects of a crash.
@@ -59,10 +59,11 @@ impl<P: SystemUnderTest> World<P> {
     fn pick_member(&mut self) -> usize {
         // Faults at the leader find the most bugs.
         match self.leader() {
-            Some(leader) if self.chance.one_in(1, 3) => leader,
+            Some(leader) if self.rng.one_in(1, 3) => leader,
             _ => {
-                let there: Vec<usize> = (0..self.members.len()).filter(|&member| !self.members[member].switched_off).collect();
-                there[self.chance.below(there.len() as u64) as usize]
+                let candidates: Vec<usize> =
+                    (0..self.members.len()).filter(|&member| !self.members[member].out_of_service).collect();
+                candidates[self.rng.below(candidates.len() as u64) as usize]
             }
         }
     }
@@ -72,19 +73,19 @@ impl<P: SystemUnderTest> World<P> {
         self.members[member].process.is_some().then_some(member)
     }
 
-    fn span(&mut self, low: u64, high: u64) -> Duration {
-        self.chance.between(Duration::from_millis(low), Duration::from_millis(high))
+    fn random_duration(&mut self, low: u64, high: u64) -> Duration {
+        self.rng.between(Duration::from_millis(low), Duration::from_millis(high))
     }
 
     fn degrade_network(&mut self, fault: Fault) {
         let members = self.members.len();
-        let everywhere = self.chance.one_in(1, 2);
-        let one = self.pick_member();
+        let everywhere = self.rng.one_in(1, 2);
+        let target = self.pick_member();
         let paths: BlockedPaths = (0..members)
             .flat_map(|a| (0..members).map(move |b| (a, b)))
-            .filter(|&(a, b)| a != b && (everywhere || a == one || b == one))
+            .filter(|&(a, b)| a != b && (everywhere || a == target || b == target))
             .collect();
-        let rate = [2_000, 30_000, 300_000][self.chance.below(3) as usize];
+        let rate = [2_000, 30_000, 300_000][self.rng.below(3) as usize];
         for &(from, to) in &paths {
             let conditions = &mut self.network.path_mut(from, to).conditions;
             match fault {
@@ -94,57 +95,57 @@ impl<P: SystemUnderTest> World<P> {
                 _ => conditions.long_delay = rate,
             }
         }
-        self.trace.note(self.now, 16, || {
+        self.trace.record(self.now, 16, || {
             TraceLine::Fault(format!("degraded network: {fault} at {rate} ppm on {} paths", paths.len()))
         });
-        let span = self.span(200, 10_000);
-        self.after(span, SimEvent::FaultEnds(FaultEnd::RestoreNetwork(paths)));
+        let duration = self.random_duration(200, 10_000);
+        self.schedule_after(duration, SimEvent::FaultEnds(FaultEnd::RestoreNetwork(paths)));
     }
 
     fn partition_network(&mut self, fault: Fault) {
         let members = self.members.len();
-        let one = self.pick_member();
-        let cuts = match fault {
-            Fault::OneWay => topology::one_way(members, &mut self.chance),
-            Fault::Bridge => topology::bridge(members, &mut self.chance),
+        let target = self.pick_member();
+        let paths = match fault {
+            Fault::OneWay => topology::one_way(members, &mut self.rng),
+            Fault::Bridge => topology::bridge(members, &mut self.rng),
             Fault::Ring => topology::ring(members),
-            Fault::IsolateLeader => topology::isolate(members, self.leader().unwrap_or(one), &mut self.chance),
-            _ => topology::partition(members, &mut self.chance),
+            Fault::IsolateLeader => topology::isolate(members, self.leader().unwrap_or(target), &mut self.rng),
+            _ => topology::partition(members, &mut self.rng),
         };
-        if cuts.is_empty() {
+        if paths.is_empty() {
             return;
         }
-        self.fault(fault, || format!("blocked {}", pairs(&cuts)));
-        self.cut(&cuts);
+        self.fault(fault, || format!("blocked {}", format_paths(&paths)));
+        self.block(&paths);
         let fault_end = match fault {
-            Fault::Flapping => FaultEnd::Flap { cuts, left: 2 + self.chance.below(10) as u32, cut: true },
-            _ => FaultEnd::Reconnect(cuts),
+            Fault::Flapping => FaultEnd::Flap { paths, remaining: 2 + self.rng.below(10) as u32, blocked: true },
+            _ => FaultEnd::Reconnect(paths),
         };
-        let span = if fault == Fault::Flapping { self.span(20, 1_500) } else { self.span(50, 12_000) };
-        self.after(span, SimEvent::FaultEnds(fault_end));
+        let duration = if fault == Fault::Flapping { self.random_duration(20, 1_500) } else { self.random_duration(50, 12_000) };
+        self.schedule_after(duration, SimEvent::FaultEnds(fault_end));
     }
 
     fn reset(&mut self) {
         let members = self.members.len() as u64;
-        let (one, other) = (self.chance.below(members) as usize, self.chance.below(members) as usize);
+        let (one, other) = (self.rng.below(members) as usize, self.rng.below(members) as usize);
         if one != other {
             self.fault(Fault::Reset, || format!("between m{} and m{}", one + 1, other + 1));
             P::reset(self, one, other);
         }
     }
 
-    fn end_process(&mut self, fault: Fault) {
+    fn crash_one(&mut self, fault: Fault) {
         let Some(member) = self.pick_running_member() else { return };
         self.fault(fault, || format!("m{}", member + 1));
         if fault == Fault::CrashLoop {
-            self.members[member].crash_loop = 2 + self.chance.below(6) as u32;
+            self.members[member].crash_loop = 2 + self.rng.below(6) as u32;
         }
         self.crash(member, fault != Fault::Kill);
     }
 
     fn interrupt_writes(&mut self) {
         let Some(member) = self.pick_running_member() else { return };
-        let operations = 1 + self.chance.below(25);
+        let operations = 1 + self.rng.below(25);
         self.members[member].disk.crash_after(operations);
     }
 
@@ -157,83 +158,85 @@ impl<P: SystemUnderTest> World<P> {
 
     fn restart_all(&mut self) {
         // Keep this rare, to leave time for other faults.
-        if !self.chance.one_in(1, 3) {
+        if !self.rng.one_in(1, 3) {
             return;
         }
-        let power = self.chance.one_in(3, 4);
-        self.fault(Fault::RestartAll, || (if power { "all members lose power" } else { "all members are killed" }).to_owned());
+        let power_loss = self.rng.one_in(3, 4);
+        self.fault(Fault::RestartAll, || {
+            (if power_loss { "all members lose power" } else { "all members are killed" }).to_owned()
+        });
         for member in 0..self.members.len() {
             if self.members[member].process.is_some() {
-                self.crash(member, power);
+                self.crash(member, power_loss);
             }
         }
     }
 
     fn pause_one(&mut self) {
         let Some(member) = self.pick_running_member() else { return };
-        let high = [100, 3_000, 60_000][self.chance.below(3) as usize];
-        let span = self.span(10, high);
+        let high = [100, 3_000, 60_000][self.rng.below(3) as usize];
+        let duration = self.random_duration(10, high);
         if !self.members[member].paused {
-            self.fault(Fault::Pause, || format!("m{} pauses for {} ms", member + 1, span.as_millis()));
-            self.pause(member, span);
+            self.fault(Fault::Pause, || format!("m{} pauses for {} ms", member + 1, duration.as_millis()));
+            self.pause(member, duration);
         }
     }
 
     fn wipe_one(&mut self) {
-        let Some(member) = self.victim() else { return };
+        let Some(member) = self.pick_data_loss_victim() else { return };
         self.fault(Fault::Wipe, || format!("m{}", member + 1));
         self.members[member].restart_policy = member::RestartPolicy::StayDown;
         self.crash(member, true);
         self.members[member].disk.wipe();
         let pause = P::wiped_member_returns_after(&self.plan.config);
         if pause.is_some() {
-            self.members[member].damaged = true;
-            self.checker.borrow_mut().emptied(member);
+            self.members[member].corrupt = true;
+            self.checker.borrow_mut().on_recoverable_wipe(member);
         } else {
             self.members[member].wiped = true;
-            self.checker.borrow_mut().wiped(member);
+            self.checker.borrow_mut().on_wiped(member);
         }
         // Restart the member even if it must not rejoin: it has to detect the data loss itself.
-        let after = pause.unwrap_or(Duration::ZERO) + self.span(5, 3_000);
+        let delay = pause.unwrap_or(Duration::ZERO) + self.random_duration(5, 3_000);
         self.members[member].restart_policy = member::RestartPolicy::Restart;
-        self.after(after, SimEvent::Start { member });
+        self.schedule_after(delay, SimEvent::Start { member });
     }
 
     /// Picks a member whose data the cluster can afford to lose.
-    fn victim(&mut self) -> Option<usize> {
+    fn pick_data_loss_victim(&mut self) -> Option<usize> {
         let member = self.pick_member();
-        let it = &self.members[member];
-        let fine = it.has_started && it.is_healthy() && !self.damaged_members.contains(&member);
+        let node = &self.members[member];
+        let eligible = node.has_started && node.is_healthy() && !self.corrupted_members.contains(&member);
         // Skip half of the attempts, so that some corruption occurs late in the run.
-        if !fine || !P::can_lose(self, member) || self.chance.one_in(1, 2) {
+        if !eligible || !P::can_lose(self, member) || self.rng.one_in(1, 2) {
             return None;
         }
-        self.damaged_members.push(member);
+        self.corrupted_members.push(member);
         Some(member)
     }
 
-    fn damage_one(&mut self) {
-        let Some(member) = self.victim() else { return };
+    fn corrupt_one(&mut self) {
+        let Some(member) = self.pick_data_loss_victim() else { return };
         self.crash(member, true);
-        if P::HAS_DATA_FILE && self.chance.one_in(1, 2) {
-            if self.members[member].disk.damage_in("data/") {
+        if P::HAS_DATA_FILE && self.rng.one_in(1, 2) {
+            if self.members[member].disk.corrupt_in("data/") {
                 self.fault(Fault::DamagedLog, || format!("m{}, in the data file", member + 1));
-                self.members[member].silently_damaged = true;
+                self.members[member].silently_corrupt = true;
             }
             return;
         }
-        if self.chance.one_in(1, 2) {
+        if self.rng.one_in(1, 2) {
             // Silent corruption: the member must either detect it or still have all synced data.
-            if self.members[member].disk.damage_before_last_sync() {
+            if self.members[member].disk.corrupt_before_last_sync() {
                 self.fault(Fault::DamagedLog, || format!("m{}, silent corruption", member + 1));
-                self.members[member].silently_damaged = true;
+                self.members[member].silently_corrupt = true;
             }
             return;
         }
-        if self.members[member].disk.damage_log() {
+        if self.members[member].disk.corrupt_log() {
             self.fault(Fault::DamagedLog, || format!("m{}", member + 1));
-            self.members[member].damaged = true;
-            self.checker.borrow_mut().damaged(member);
+            self.members[member].corrupt = true;
+            self.checker.borrow_mut().on_corrupted(member);
         }
     }
 
@@ -246,38 +249,38 @@ impl<P: SystemUnderTest> World<P> {
     fn slow_disk(&mut self, fault: Fault) {
         let Some(member) = self.pick_running_member() else { return };
         if fault == Fault::StuckSync {
-            let span = self.span(300, 8_000);
-            self.fault(fault, || format!("m{}'s next sync takes {} ms", member + 1, span.as_millis()));
-            self.members[member].next_sync_delay = span;
-            if self.chance.one_in(1, 3) {
+            let duration = self.random_duration(300, 8_000);
+            self.fault(fault, || format!("m{}'s next sync takes {} ms", member + 1, duration.as_millis()));
+            self.members[member].next_sync_delay = duration;
+            if self.rng.one_in(1, 3) {
                 self.partition_during_sync(member);
             }
         } else {
             self.fault(fault, || format!("m{}", member + 1));
             self.members[member].sync_latency = (Duration::from_millis(20), Duration::from_millis(400));
-            let span = self.span(500, 10_000);
-            self.after(span, SimEvent::FaultEnds(FaultEnd::RestoreDisk(member)));
+            let duration = self.random_duration(500, 10_000);
+            self.schedule_after(duration, SimEvent::FaultEnds(FaultEnd::RestoreDisk(member)));
         }
     }
 
-    fn disturb_clock(&mut self, fault: Fault) {
+    fn inject_clock_fault(&mut self, fault: Fault) {
         let member = self.pick_member();
         self.fault(fault, || format!("m{}", member + 1));
         let now = self.now;
         match fault {
             Fault::ClockJump => {
-                let ahead = self.span(10, 5_000);
+                let ahead = self.random_duration(10, 5_000);
                 self.members[member].clock.jump(now, ahead);
             }
             Fault::ClockFreeze => self.members[member].clock.set_rate(now, 0),
             _ => {
-                let rate = 300_000 + self.chance.below(2_700_000);
+                let rate = 300_000 + self.rng.below(2_700_000);
                 self.members[member].clock.set_rate(now, rate);
             }
         }
         self.clock_changed(member);
-        let span = self.span(100, 6_000);
-        self.after(span, SimEvent::FaultEnds(FaultEnd::RestoreClock(member)));
+        let duration = self.random_duration(100, 6_000);
+        self.schedule_after(duration, SimEvent::FaultEnds(FaultEnd::RestoreClock(member)));
     }
 
     fn clock_changed(&mut self, member: usize) {
@@ -288,18 +291,25 @@ impl<P: SystemUnderTest> World<P> {
     fn transfer(&mut self) {
         let Some(member) = self.leader().filter(|&leader| !self.members[leader].paused) else { return };
         // A transfer back to the previous leader is the hardest case: old messages to it may arrive only now.
-        let before = self.checker.borrow().leaders.values().rev().map(|&(led, _)| led).find(|&led| led != id(member));
-        let anybody = self.chance.below(self.members.len() as u64 + 1) as usize;
-        let to = match before {
-            Some(before) if self.chance.one_in(1, 2) => Some(before),
-            _ => (anybody < self.members.len()).then(|| id(anybody)),
+        let previous_leader = self
+            .checker
+            .borrow()
+            .leaders
+            .values()
+            .rev()
+            .map(|&(leader_id, _)| leader_id)
+            .find(|&leader_id| leader_id != id(member));
+        let random_member = self.rng.below(self.members.len() as u64 + 1) as usize;
+        let to = match previous_leader {
+            Some(previous_leader) if self.rng.one_in(1, 2) => Some(previous_leader),
+            _ => (random_member < self.members.len()).then(|| id(random_member)),
         };
         let token = RequestToken(self.next_transfer_token);
         self.next_transfer_token -= 1;
-        let heir = to.map_or("the most up-to-date member".to_owned(), |to| format!("m{to}"));
-        self.fault(Fault::Transfer, || format!("from m{} to {heir}", member + 1));
+        let target = to.map_or("the most up-to-date member".to_owned(), |to| format!("m{to}"));
+        self.fault(Fault::Transfer, || format!("from m{} to {target}", member + 1));
         self.feed(member, Event::TransferLeadership { token, to });
-        self.disturb_transfer(member);
+        self.disrupt_transfer(member);
     }
 
     /// Ends a fault. Does nothing after the chaos phase, when the cluster has already been healed.
@@ -308,16 +318,19 @@ impl<P: SystemUnderTest> World<P> {
             return;
         }
         match fault_end {
-            FaultEnd::Reconnect(cuts) => self.mend(&cuts),
-            FaultEnd::Flap { cuts, left, cut } => {
+            FaultEnd::Reconnect(paths) => self.unblock(&paths),
+            FaultEnd::Flap { paths, remaining: left, blocked: cut } => {
                 if cut {
-                    self.mend(&cuts);
+                    self.unblock(&paths);
                 } else {
-                    self.cut(&cuts);
+                    self.block(&paths);
                 }
                 if left > 0 || !cut {
-                    let span = self.span(20, 1_500);
-                    self.after(span, SimEvent::FaultEnds(FaultEnd::Flap { cuts, left: left.saturating_sub(1), cut: !cut }));
+                    let duration = self.random_duration(20, 1_500);
+                    self.schedule_after(
+                        duration,
+                        SimEvent::FaultEnds(FaultEnd::Flap { paths, remaining: left.saturating_sub(1), blocked: !cut }),
+                    );
                 }
             }
             FaultEnd::RestoreNetwork(paths) => {
@@ -331,26 +344,26 @@ impl<P: SystemUnderTest> World<P> {
             FaultEnd::TransferAgain(left) => {
                 self.transfer();
                 if left > 0 {
-                    let span = self.span(5, 300);
-                    self.after(span, SimEvent::FaultEnds(FaultEnd::TransferAgain(left - 1)));
+                    let duration = self.random_duration(5, 300);
+                    self.schedule_after(duration, SimEvent::FaultEnds(FaultEnd::TransferAgain(left - 1)));
                 }
             }
         }
     }
 
-    pub(crate) fn cut(&mut self, cuts: &BlockedPaths) {
-        for &(from, to) in cuts {
-            self.network.cut(from, to);
-            P::on_cut(self, from, to);
+    pub(crate) fn block(&mut self, paths: &BlockedPaths) {
+        for &(from, to) in paths {
+            self.network.block(from, to);
+            P::on_path_blocked(self, from, to);
         }
     }
 
-    pub(crate) fn mend(&mut self, cuts: &BlockedPaths) {
-        for &(from, to) in cuts {
-            self.network.mend(from, to);
+    pub(crate) fn unblock(&mut self, paths: &BlockedPaths) {
+        for &(from, to) in paths {
+            self.network.unblock(from, to);
         }
-        if !cuts.is_empty() {
-            self.trace.note(self.now, 17, || TraceLine::Fault(format!("unblocked {}", pairs(cuts))));
+        if !paths.is_empty() {
+            self.trace.record(self.now, 17, || TraceLine::Fault(format!("unblocked {}", format_paths(paths))));
         }
     }
 
@@ -361,6 +374,6 @@ impl<P: SystemUnderTest> World<P> {
     }
 }
 
-pub(crate) fn pairs(cuts: &BlockedPaths) -> String {
-    cuts.iter().map(|(from, to)| format!("m{}→m{}", from + 1, to + 1)).collect::<Vec<_>>().join(" ")
+pub(crate) fn format_paths(paths: &BlockedPaths) -> String {
+    paths.iter().map(|(from, to)| format!("m{}→m{}", from + 1, to + 1)).collect::<Vec<_>>().join(" ")
 }

@@ -9,7 +9,7 @@ use crate::plan::Plan;
 use crate::registers::ApplyListener;
 use crate::system_under_test::SystemUnderTest;
 use crate::world::id;
-use consensus::{Configuration, Instant, NodeId, Position, Promise, Role, SmallMap, Ticket};
+use consensus::{Configuration, HardState, Instant, NodeId, Position, Role, SmallMap, Ticket};
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::rc::Rc;
@@ -60,8 +60,8 @@ pub(crate) struct MemberRecord<P: SystemUnderTest> {
     pub(crate) log: Vec<EntryRecord>,
     /// Number of synced log entries.
     pub(crate) synced: u64,
-    pub(crate) promise: Promise,
-    pub(crate) promise_synced: Promise,
+    pub(crate) hard_state: HardState,
+    pub(crate) hard_state_synced: HardState,
     pub(crate) pending: VecDeque<PendingPersist>,
     /// Ordinal of the last snapshot reported to the member as durable.
     pub(crate) snapshot: u64,
@@ -70,7 +70,7 @@ pub(crate) struct MemberRecord<P: SystemUnderTest> {
     /// The disk was wiped.
     pub(crate) disk_lost: bool,
     /// Synced data was corrupted. The member must abstain until a leader has repaired it.
-    pub(crate) damaged: bool,
+    pub(crate) corrupt: bool,
     /// Entries synced, and possibly acknowledged, before the corruption. A leader unaware of the corruption may still count them.
     pub(crate) lost_entries: Vec<EntryRecord>,
     /// Number of committed entries when the member restarted after the corruption.
@@ -83,7 +83,7 @@ pub(crate) struct MemberRecord<P: SystemUnderTest> {
 #[derive(Debug)]
 pub(crate) struct PendingPersist {
     pub(crate) ticket: Ticket,
-    pub(crate) promise: Option<Promise>,
+    pub(crate) hard_state: Option<HardState>,
     /// The length of the log after this write, or less if the log was truncated since.
     pub(crate) upto: u64,
 }
@@ -100,13 +100,13 @@ impl<P: SystemUnderTest> MemberRecord<P> {
             applied: 0,
             log: Vec::new(),
             synced: 0,
-            promise: Promise::default(),
-            promise_synced: Promise::default(),
+            hard_state: HardState::default(),
+            hard_state_synced: HardState::default(),
             pending: VecDeque::new(),
             snapshot: 0,
             installs: 0,
             disk_lost: false,
-            damaged: false,
+            corrupt: false,
             lost_entries: Vec::new(),
             committed_at_start: 0,
             protocol: P::protocol_member_record(members),
@@ -123,13 +123,13 @@ impl<P: SystemUnderTest> MemberRecord<P> {
     }
 
     /// Whether the log is synced up to and including `logged` at `ordinal`.
-    pub(crate) fn has_synced(&self, place: u64, logged: EntryRecord) -> bool {
-        self.synced >= place && self.log.get(place as usize - 1) == Some(&logged)
+    pub(crate) fn has_synced(&self, ordinal: u64, logged: EntryRecord) -> bool {
+        self.synced >= ordinal && self.log.get(ordinal as usize - 1) == Some(&logged)
     }
 
     /// Whether the entry is synced, or was synced before the disk was corrupted.
-    pub(crate) fn may_have_acknowledged(&self, place: u64, logged: EntryRecord) -> bool {
-        if self.damaged { self.lost_entries.get(place as usize - 1) == Some(&logged) } else { self.has_synced(place, logged) }
+    pub(crate) fn may_have_acknowledged(&self, ordinal: u64, logged: EntryRecord) -> bool {
+        if self.corrupt { self.lost_entries.get(ordinal as usize - 1) == Some(&logged) } else { self.has_synced(ordinal, logged) }
     }
 }
 
@@ -167,10 +167,10 @@ impl<P: SystemUnderTest> Checker<P> {
     }
 
     /// Records a violation. Only the first is kept, since it may cause the later ones.
-    pub(crate) fn violate(&mut self, invariant: Invariant, what: impl Into<String>) {
+    pub(crate) fn violate(&mut self, invariant: Invariant, detail: impl Into<String>) {
         if self.violation.is_none() {
             let (seed, step, time) = (self.seed, self.steps, self.now);
-            self.violation = Some(Violation { invariant, what: what.into(), seed, step, time });
+            self.violation = Some(Violation { invariant, detail: detail.into(), seed, step, time });
         }
     }
 
@@ -186,7 +186,7 @@ impl<P: SystemUnderTest> Checker<P> {
 
     /// The ordinal at which `op` was committed, if any.
     pub(crate) fn committed_at(&self, op: u64) -> Option<u64> {
-        self.operations.get(op as usize).copied().filter(|&place| place > 0)
+        self.operations.get(op as usize).copied().filter(|&ordinal| ordinal > 0)
     }
 }
 

@@ -32,24 +32,24 @@ pub fn report(outcome: &Outcome) -> ExitCode {
 /// Runs a range of seeds and prints the violations and a summary. Fails if an invariant was violated. No seed starts after
 /// `time_limit`; after twice that time, all running seeds except the first are aborted.
 pub fn run_many(seeds: RangeInclusive<u64>, time_limit: Option<Duration>, options: &SimOptions) -> ExitCode {
-    let begun = Instant::now();
+    let started = Instant::now();
     let threads = std::thread::available_parallelism().map_or(1, |cores| cores.get());
-    let of_all = if time_limit.is_some() { String::new() } else { format!(" of {}", seeds.clone().count()) };
-    let (mut ended, mut bad) = (0, 0);
-    let show = io::stderr().is_terminal();
-    let give_up_at = time_limit.map(|time_limit| begun + 2 * time_limit);
-    let summary = search(seeds, &SimOptions { give_up_at, ..options.clone() }, threads, |outcome| {
-        ended += 1;
+    let total_suffix = if time_limit.is_some() { String::new() } else { format!(" of {}", seeds.clone().count()) };
+    let (mut finished, mut failed) = (0, 0);
+    let show_progress = io::stderr().is_terminal();
+    let deadline = time_limit.map(|time_limit| started + 2 * time_limit);
+    let summary = search(seeds, &SimOptions { deadline, ..options.clone() }, threads, |outcome| {
+        finished += 1;
         if let Some(violation) = &outcome.violation {
-            bad += 1;
+            failed += 1;
             println!("{violation}");
         }
-        if show {
-            eprint!("\r{ended}{of_all} seeds, {bad} with violations ");
+        if show_progress {
+            eprint!("\r{finished}{total_suffix} seeds, {failed} with violations ");
         }
-        time_limit.is_none_or(|time_limit| begun.elapsed() < time_limit)
+        time_limit.is_none_or(|time_limit| started.elapsed() < time_limit)
     });
-    if show {
+    if show_progress {
         eprintln!();
     }
     println!("{summary}");

@@ -17,8 +17,8 @@ impl<P: SystemUnderTest> World<P> {
         if self.members[member].process.is_none() {
             // The connection is refused: the client tries another member.
             self.workload.choose_other_member(client, self.members.len());
-            let after = self.chance.between(Duration::from_millis(1), Duration::from_millis(50));
-            return self.after(after, SimEvent::ClientActs { client });
+            let delay = self.rng.between(Duration::from_millis(1), Duration::from_millis(50));
+            return self.schedule_after(delay, SimEvent::ClientActs { client });
         }
         let calls = self.workload.burst(client, self.now);
         self.call(member, calls);
@@ -29,11 +29,11 @@ impl<P: SystemUnderTest> World<P> {
         let request_timeout = self.workload.request_timeout();
         for call in &calls {
             let op = call.op();
-            self.after(request_timeout, SimEvent::ClientGivesUp { op });
+            self.schedule_after(request_timeout, SimEvent::ClientTimeout { op });
         }
         let incarnation = self.members[member].incarnation;
-        let travel = self.chance.between(Duration::from_micros(50), Duration::from_micros(400));
-        self.after(travel, SimEvent::CallsArrive { member, incarnation, calls });
+        let latency = self.rng.between(Duration::from_micros(50), Duration::from_micros(400));
+        self.schedule_after(latency, SimEvent::CallsArrive { member, incarnation, calls });
     }
 
     pub(crate) fn on_calls_arrive(&mut self, member: usize, incarnation: u64, calls: Vec<ClientCall>) {
@@ -46,8 +46,8 @@ impl<P: SystemUnderTest> World<P> {
         let committed_before = self.checker.borrow().committed.len() as u64;
         let (mut requests, mut queries, mut local_queries) = (Vec::new(), Vec::new(), Vec::new());
         for call in calls {
-            self.workload.arrived(call.op(), committed_before);
-            self.trace.note(self.now, call.op() << 8 | 15, || {
+            self.workload.on_arrival(call.op(), committed_before);
+            self.trace.record(self.now, call.op() << 8 | 15, || {
                 format!("m{} receives request: {}", member + 1, crate::describe::describe_call(&call))
             });
             match call {
@@ -79,19 +79,19 @@ impl<P: SystemUnderTest> World<P> {
 
     /// Rejects the calls and moves their clients to other members.
     fn reject_calls(&mut self, calls: Vec<ClientCall>) {
-        let clients: Vec<usize> = calls.iter().filter_map(|call| self.workload.give_up(call.op())).collect();
+        let clients: Vec<usize> = calls.iter().filter_map(|call| self.workload.time_out(call.op())).collect();
         for client in clients {
             self.workload.choose_other_member(client, self.members.len());
-            let after = self.chance.between(Duration::from_millis(5), Duration::from_millis(50));
-            self.after(after, SimEvent::ClientActs { client });
+            let delay = self.rng.between(Duration::from_millis(5), Duration::from_millis(50));
+            self.schedule_after(delay, SimEvent::ClientActs { client });
         }
     }
 
-    pub(crate) fn on_give_up(&mut self, op: u64) {
-        if let Some(client) = self.workload.give_up(op) {
+    pub(crate) fn on_client_timeout(&mut self, op: u64) {
+        if let Some(client) = self.workload.time_out(op) {
             self.workload.choose_other_member(client, self.members.len());
             let think_time = self.workload.think_time();
-            self.after(think_time, SimEvent::ClientActs { client });
+            self.schedule_after(think_time, SimEvent::ClientActs { client });
         }
     }
 }

@@ -24,35 +24,35 @@ impl Clock {
     }
 
     /// Local time at `sim_time`.
-    pub(crate) fn read(&self, world: Instant) -> Instant {
-        let passed = world.since(self.anchor).as_nanos() as u64;
-        self.local + Duration::from_nanos(scale(passed, self.rate, MILLION))
+    pub(crate) fn read(&self, sim_time: Instant) -> Instant {
+        let elapsed = sim_time.since(self.anchor).as_nanos() as u64;
+        self.local + Duration::from_nanos(scale(elapsed, self.rate, MILLION))
     }
 
     /// The first simulated time at which the clock shows at least `local`. `None` if the clock is frozen before that.
-    pub(crate) fn when(&self, local: Instant) -> Option<Instant> {
+    pub(crate) fn sim_time_at(&self, local: Instant) -> Option<Instant> {
         if local == Instant::NEVER {
             return None;
         }
-        let missing = local.since(self.local).as_nanos() as u64;
-        match (missing, self.rate) {
+        let remaining = local.since(self.local).as_nanos() as u64;
+        match (remaining, self.rate) {
             (0, _) => Some(self.anchor),
             (_, 0) => None,
-            (missing, MILLION) => Some(self.anchor + Duration::from_nanos(missing)),
-            (missing, rate) => Some(self.anchor + Duration::from_nanos(scale(missing, MILLION, rate) + 1)),
+            (remaining, MILLION) => Some(self.anchor + Duration::from_nanos(remaining)),
+            (remaining, rate) => Some(self.anchor + Duration::from_nanos(scale(remaining, MILLION, rate) + 1)),
         }
     }
 
     /// Changes the rate as of `sim_time`.
-    pub(crate) fn set_rate(&mut self, world: Instant, rate: u64) {
-        self.local = self.read(world);
-        self.anchor = world;
+    pub(crate) fn set_rate(&mut self, sim_time: Instant, rate: u64) {
+        self.local = self.read(sim_time);
+        self.anchor = sim_time;
         self.rate = rate;
     }
 
     /// Steps the clock forward at `sim_time`. A monotonic clock never steps backward.
-    pub(crate) fn jump(&mut self, world: Instant, ahead: Duration) {
-        self.set_rate(world, self.rate);
+    pub(crate) fn jump(&mut self, sim_time: Instant, ahead: Duration) {
+        self.set_rate(sim_time, self.rate);
         self.local = self.local + ahead;
     }
 }
@@ -73,22 +73,22 @@ mod tests {
     }
 
     #[test]
-    fn a_fast_clock_reaches_a_deadline_early() {
+    fn fast_clock_reaches_deadline_early() {
         let clock = Clock::new(at(500), 1_100_000);
         assert_eq!(clock.read(at(1_000)), at(1_600));
-        let when = clock.when(at(1_600)).unwrap();
-        assert!(clock.read(when) >= at(1_600) && when <= at(1_001));
+        let sim_time_at = clock.sim_time_at(at(1_600)).unwrap();
+        assert!(clock.read(sim_time_at) >= at(1_600) && sim_time_at <= at(1_001));
     }
 
     #[test]
-    fn a_frozen_clock_reaches_nothing_until_it_thaws() {
+    fn frozen_clock_does_not_advance() {
         let mut clock = Clock::new(at(0), 1_000_000);
         clock.set_rate(at(10), 0);
         assert_eq!(clock.read(at(5_000)), at(10));
-        assert_eq!(clock.when(at(11)), None);
-        assert_eq!(clock.when(at(10)), Some(at(10)));
+        assert_eq!(clock.sim_time_at(at(11)), None);
+        assert_eq!(clock.sim_time_at(at(10)), Some(at(10)));
         clock.set_rate(at(5_000), 1_000_000);
-        assert_eq!(clock.when(at(11)), Some(at(5_001)));
+        assert_eq!(clock.sim_time_at(at(11)), Some(at(5_001)));
         clock.jump(at(5_000), Duration::from_millis(100));
         assert_eq!(clock.read(at(5_000)), at(110));
     }

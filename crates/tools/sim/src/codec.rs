@@ -17,7 +17,7 @@ pub(crate) struct RegisterMapCodec;
 /// Bytes before the padding.
 const FIXED_BYTES: usize = 29;
 /// Kind tag of a ZooKeeper membership change.
-const SERVERS: u8 = 6;
+const KIND_SERVERS: u8 = 6;
 
 impl RegisterMapCodec {
     pub(crate) fn write(command: &Command) -> Bytes {
@@ -26,8 +26,8 @@ impl RegisterMapCodec {
         let (kind, old, new) = match command.change {
             Change::Put(new) => (0, 0, new),
             Change::CompareAndSwap { old, new } => (1, old, new),
-            Change::Servers(ServerList { voters, observers }) => (SERVERS, voters, observers),
-            Change::Members(MemberChange::List(id)) => (5, 0, id.0),
+            Change::Servers(ServerList { voters, observers }) => (KIND_SERVERS, voters, observers),
+            Change::Members(MemberChange::RegisterInitial(id)) => (5, 0, id.0),
             Change::Members(MemberChange::Add(id)) => (2, 0, id.0),
             Change::Members(MemberChange::Promote(id)) => (3, 0, id.0),
             Change::Members(MemberChange::Remove(id)) => (4, 0, id.0),
@@ -43,7 +43,7 @@ impl RegisterMapCodec {
 
     /// Decodes the new membership, if `data` is a ZooKeeper membership change.
     pub(crate) fn read_servers(data: &[u8]) -> Option<ServerList> {
-        let kind = data.get(8).filter(|&&kind| kind == SERVERS);
+        let kind = data.get(8).filter(|&&kind| kind == KIND_SERVERS);
         match RegisterMapCodec::read(kind.and(Some(data))?).ok()?.change {
             Change::Servers(list) => Some(list),
             _ => None,
@@ -51,17 +51,17 @@ impl RegisterMapCodec {
     }
 
     pub(crate) fn read(data: &[u8]) -> Result<Command, Undecodable> {
-        let wrong = |why: &str| Undecodable(format!("invalid register map command: {why}"));
+        let invalid = |reason: &str| Undecodable(format!("invalid register map command: {reason}"));
         let mut rest = data;
         if rest.len() < FIXED_BYTES {
-            return Err(wrong("too short"));
+            return Err(invalid("too short"));
         }
         let (op, kind, key) = (rest.get_u64(), rest.get_u8(), rest.get_u16());
         let (old, new, padding) = (rest.get_u64(), rest.get_u64(), rest.get_u16());
         // All bytes are equal if each equals the next. One slice comparison is much faster than a loop over bytes.
-        let is_ballast = rest.split_first().is_none_or(|(&first, others)| first == op as u8 && rest.starts_with(others));
-        if rest.len() != usize::from(padding) || !is_ballast {
-            return Err(wrong("corrupt padding"));
+        let padding_valid = rest.split_first().is_none_or(|(&first, others)| first == op as u8 && rest.starts_with(others));
+        if rest.len() != usize::from(padding) || !padding_valid {
+            return Err(invalid("corrupt padding"));
         }
         let change = match kind {
             0 => Change::Put(new),
@@ -69,11 +69,11 @@ impl RegisterMapCodec {
             2 => Change::Members(MemberChange::Add(NodeId(new))),
             3 => Change::Members(MemberChange::Promote(NodeId(new))),
             4 => Change::Members(MemberChange::Remove(NodeId(new))),
-            5 => Change::Members(MemberChange::List(NodeId(new))),
-            SERVERS => Change::Servers(ServerList { voters: old, observers: new }),
-            _ => return Err(wrong("unknown kind")),
+            5 => Change::Members(MemberChange::RegisterInitial(NodeId(new))),
+            KIND_SERVERS => Change::Servers(ServerList { voters: old, observers: new }),
+            _ => return Err(invalid("unknown kind")),
         };
-        Ok(Command { op, key, change, padding, at: Position::ZERO })
+        Ok(Command { op, key, change, padding, position: Position::ZERO })
     }
 }
 
@@ -120,9 +120,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_command_survives_its_bytes() {
+    fn command_round_trips() {
         let command =
-            Command { op: 300, key: 7, change: Change::CompareAndSwap { old: 1, new: 2 }, padding: 5, at: Position::ZERO };
+            Command { op: 300, key: 7, change: Change::CompareAndSwap { old: 1, new: 2 }, padding: 5, position: Position::ZERO };
         let bytes = RegisterMapCodec::write(&command);
         assert_eq!(RegisterMapCodec::read(&bytes), Ok(command));
         assert!(RegisterMapCodec::read(&bytes.slice(..bytes.len() - 1)).is_err());

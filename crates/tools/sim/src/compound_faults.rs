@@ -10,23 +10,23 @@ use std::time::Duration;
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum FollowUpFault {
     /// Blocks the member's incoming messages, outgoing messages, or both.
-    CutOff(usize),
+    Isolate(usize),
     /// A quorum of members loses power.
     QuorumDown,
 }
 
 impl<P: SystemUnderTest> World<P> {
     /// Sometimes isolates the leader during a transfer of leadership, or stops a quorum.
-    pub(crate) fn disturb_transfer(&mut self, leader: usize) {
-        let compound_fault = match self.chance.below(8) {
-            0 | 1 if self.plan.is_enabled(Fault::IsolateLeader) => FollowUpFault::CutOff(leader),
+    pub(crate) fn disrupt_transfer(&mut self, leader: usize) {
+        let compound_fault = match self.rng.below(8) {
+            0 | 1 if self.plan.is_enabled(Fault::IsolateLeader) => FollowUpFault::Isolate(leader),
             2 if self.plan.is_enabled(Fault::PowerFailure) => FollowUpFault::QuorumDown,
             _ => return,
         };
         // The fault may hit before the target learns of the transfer, during the election, or just after it.
-        let travel = self.plan.healthy_conditions.delay.1;
-        let after = self.chance.between(Duration::ZERO, travel * 5 + self.plan.sync_latency.1 * 2);
-        self.after(after, SimEvent::CompoundFault(compound_fault));
+        let latency = self.plan.healthy_conditions.delay.1;
+        let delay = self.rng.between(Duration::ZERO, latency * 5 + self.plan.sync_latency.1 * 2);
+        self.schedule_after(delay, SimEvent::CompoundFault(compound_fault));
     }
 
     pub(crate) fn on_compound_fault(&mut self, compound_fault: FollowUpFault) {
@@ -34,14 +34,14 @@ impl<P: SystemUnderTest> World<P> {
             return;
         }
         match compound_fault {
-            FollowUpFault::CutOff(member) => {
-                let cuts = topology::isolate(self.members.len(), member, &mut self.chance);
+            FollowUpFault::Isolate(member) => {
+                let paths = topology::isolate(self.members.len(), member, &mut self.rng);
                 self.fault(Fault::IsolateLeader, || format!("m{}, during leadership transfer", member + 1));
-                self.cut_for(cuts, Duration::from_millis(50), Duration::from_secs(5));
+                self.block_for(paths, Duration::from_millis(50), Duration::from_secs(5));
             }
             FollowUpFault::QuorumDown => {
                 let mut members: Vec<usize> = (0..self.members.len()).collect();
-                shuffle(&mut members, &mut self.chance);
+                shuffle(&mut members, &mut self.rng);
                 members.truncate(self.members.len() / 2 + 1);
                 for member in members.into_iter().filter(|&member| self.members[member].process.is_some()).collect::<Vec<_>>() {
                     self.fault(Fault::PowerFailure, || format!("m{}, during leadership transfer", member + 1));
@@ -57,22 +57,22 @@ impl<P: SystemUnderTest> World<P> {
         let Some(leader) = self.leader().filter(|&leader| leader != member && self.plan.is_enabled(Fault::Partition)) else {
             return;
         };
-        let together = |one: usize| one == leader || one == member;
-        let everybody = 0..self.members.len();
-        let cuts: BlockedPaths = everybody
+        let is_isolated = |one: usize| one == leader || one == member;
+        let all_members = 0..self.members.len();
+        let paths: BlockedPaths = all_members
             .clone()
-            .flat_map(|from| everybody.clone().map(move |to| (from, to)))
-            .filter(|&(from, to)| together(from) != together(to))
+            .flat_map(|from| all_members.clone().map(move |to| (from, to)))
+            .filter(|&(from, to)| is_isolated(from) != is_isolated(to))
             .collect();
         let timeout = P::election_timeout(&self.plan.config);
         self.members[member].next_sync_delay = timeout * 5;
         self.fault(Fault::Partition, || format!("m{} and m{} (whose sync is stuck) are isolated", leader + 1, member + 1));
-        self.cut_for(cuts, timeout, timeout * 4);
+        self.block_for(paths, timeout, timeout * 4);
     }
 
-    fn cut_for(&mut self, cuts: BlockedPaths, low: Duration, high: Duration) {
-        self.cut(&cuts);
-        let span = self.chance.between(low, high);
-        self.after(span, SimEvent::FaultEnds(FaultEnd::Reconnect(cuts)));
+    fn block_for(&mut self, paths: BlockedPaths, low: Duration, high: Duration) {
+        self.block(&paths);
+        let duration = self.rng.between(low, high);
+        self.schedule_after(duration, SimEvent::FaultEnds(FaultEnd::Reconnect(paths)));
     }
 }

@@ -1,8 +1,8 @@
 //! Formats the register clients' calls and responses for the trace.
 
-use crate::registers::{Change, RegisterAnswer, RegisterMachine};
+use crate::registers::{Change, RegisterMachine, RegisterObservation};
 use crate::workload::ClientCall;
-use replica::Answer;
+use replica::RequestResult;
 
 pub(crate) fn describe_call(call: &ClientCall) -> String {
     match call {
@@ -19,16 +19,16 @@ pub(crate) fn describe_call(call: &ClientCall) -> String {
     }
 }
 
-pub(crate) fn describe_answer<M: RegisterMachine>(answer: &Answer<M::Response>) -> String {
-    let tell = |response| match M::register_answer(response) {
-        Ok(RegisterAnswer { held: Some(held), .. }) => format!("observed value {held}"),
-        Ok(RegisterAnswer { version, .. }) => format!("version {}", version.unwrap_or(0)),
-        Err(what) => what,
+pub(crate) fn describe_response<M: RegisterMachine>(outcome: &RequestResult<M::Response>) -> String {
+    let describe = |response| match M::observe_register(response) {
+        Ok(RegisterObservation { value: Some(value), .. }) => format!("observed value {value}"),
+        Ok(RegisterObservation { version, .. }) => format!("version {}", version.unwrap_or(0)),
+        Err(error) => error,
     };
-    match answer {
-        Answer::Applied(position, response) => format!("applied at {position}: {}", tell(response)),
-        Answer::Read(position, response) => format!("read at {position}: {}", tell(response)),
-        Answer::Transferred => "leadership transferred".to_owned(),
-        Answer::Refused(why) => format!("rejected: {why:?}"),
+    match outcome {
+        RequestResult::Applied(position, response) => format!("applied at {position}: {}", describe(response)),
+        RequestResult::Read(position, response) => format!("read at {position}: {}", describe(response)),
+        RequestResult::Transferred => "leadership transferred".to_owned(),
+        RequestResult::Rejected(reason) => format!("rejected: {reason:?}"),
     }
 }

@@ -2,7 +2,7 @@
 
 mod file;
 
-use consensus::{Chance, SmallMap, SmallSet};
+use consensus::{Rng, SmallMap, SmallSet};
 pub(crate) use file::UnsyncedLoss;
 use file::{File, SECTOR};
 use std::io;
@@ -17,7 +17,7 @@ pub(crate) struct SimDisk(Arc<Mutex<DiskState>>);
 #[derive(Debug)]
 pub(crate) struct SimFile {
     disk: SimDisk,
-    number: usize,
+    inode: usize,
     _open: Arc<()>,
     locked: Option<String>,
 }
@@ -64,8 +64,8 @@ struct DiskState {
     durable_names: SmallMap<String, usize>,
     /// Directory entry changes since the last directory sync.
     unsynced: Vec<NameChange>,
-    folders: SmallSet<String>,
-    durable_folders: SmallSet<String>,
+    dirs: SmallSet<String>,
+    durable_dirs: SmallSet<String>,
     locks: SmallSet<String>,
     /// Number of operations until the power fails.
     countdown: Option<u64>,
@@ -73,39 +73,39 @@ struct DiskState {
     disk_fault: Option<DiskFault>,
     /// The injected fault that has fired.
     failed_on: Option<DiskFault>,
-    folder_syncs: u64,
-    chance: Chance,
+    dir_syncs: u64,
+    rng: Rng,
 }
 
 #[derive(Clone, Debug)]
 enum NameChange {
-    Created { path: String, number: usize },
-    Renamed { from: String, to: String, number: usize },
-    Removed { path: String, number: usize },
+    Created { path: String, inode: usize },
+    Renamed { from: String, to: String, inode: usize },
+    Removed { path: String, inode: usize },
 }
 
 impl NameChange {
-    fn folder(&self) -> &str {
+    fn dir(&self) -> &str {
         match self {
-            NameChange::Created { path, .. } | NameChange::Removed { path, .. } => folder_of(path),
-            NameChange::Renamed { to, .. } => folder_of(to),
+            NameChange::Created { path, .. } | NameChange::Removed { path, .. } => parent_dir(path),
+            NameChange::Renamed { to, .. } => parent_dir(to),
         }
     }
 
     /// Applies the change to the durable names. A lost change leaves the old name in place, and no file ever has two names.
     fn apply(&self, names: &mut SmallMap<String, usize>) {
         match self {
-            NameChange::Created { path, number } => {
-                names.insert(path.clone(), *number);
+            NameChange::Created { path, inode } => {
+                names.insert(path.clone(), *inode);
             }
-            NameChange::Renamed { from, to, number } => {
-                if names.get(from) == Some(number) {
+            NameChange::Renamed { from, to, inode } => {
+                if names.get(from) == Some(inode) {
                     names.remove(from);
                 }
-                names.insert(to.clone(), *number);
+                names.insert(to.clone(), *inode);
             }
-            NameChange::Removed { path, number } => {
-                if names.get(path) == Some(number) {
+            NameChange::Removed { path, inode } => {
+                if names.get(path) == Some(inode) {
                     names.remove(path);
                 }
             }
@@ -113,7 +113,7 @@ impl NameChange {
     }
 }
 
-fn folder_of(path: &str) -> &str {
+fn parent_dir(path: &str) -> &str {
     path.rfind('/').map_or("", |slash| &path[..slash])
 }
 
@@ -124,36 +124,36 @@ impl SimDisk {
     }
 
     /// Creates a disk on which the data directory does not exist yet.
-    pub(crate) fn new(chance: Chance) -> SimDisk {
+    pub(crate) fn new(rng: Rng) -> SimDisk {
         SimDisk(Arc::new(Mutex::new(DiskState {
             files: Vec::new(),
             names: SmallMap::new(),
             durable_names: SmallMap::new(),
             unsynced: Vec::new(),
-            folders: SmallSet::new(),
-            durable_folders: SmallSet::new(),
+            dirs: SmallSet::new(),
+            durable_dirs: SmallSet::new(),
             locks: SmallSet::new(),
             countdown: None,
             power_is_cut: false,
             disk_fault: None,
             failed_on: None,
-            folder_syncs: 0,
-            chance,
+            dir_syncs: 0,
+            rng,
         })))
     }
 
     /// Copies the durable state to a new disk.
-    pub(crate) fn copy(&self, chance: Chance) -> SimDisk {
-        let copy = SimDisk::new(chance);
+    pub(crate) fn copy(&self, rng: Rng) -> SimDisk {
+        let copy = SimDisk::new(rng);
         let (from, mut to) = (self.state(), copy.state());
-        for (path, &number) in from.durable_names.iter().filter(|(path, _)| from.durable_folders.contains(folder_of(path))) {
+        for (path, &inode) in from.durable_names.iter().filter(|(path, _)| from.durable_dirs.contains(parent_dir(path))) {
             let copied = to.files.len();
-            to.files.push(from.files[number].copy());
+            to.files.push(from.files[inode].copy());
             to.names.insert(path.clone(), copied);
         }
         to.durable_names = to.names.clone();
-        to.folders = from.durable_folders.clone();
-        to.durable_folders = from.durable_folders.clone();
+        to.dirs = from.durable_dirs.clone();
+        to.durable_dirs = from.durable_dirs.clone();
         drop(to);
         copy
     }
@@ -189,7 +189,7 @@ impl SimDisk {
     }
 
     /// Simulates a crash. With `power_loss`, unsynced writes may be lost; otherwise the page cache survives.
-    pub(crate) fn crash(&self, power: bool) -> CrashLosses {
+    pub(crate) fn crash(&self, power_loss: bool) -> CrashLosses {
         let mut state = self.state();
         let state = &mut *state;
         state.locks.clear();
@@ -197,43 +197,42 @@ impl SimDisk {
         state.disk_fault = None;
         state.failed_on = None;
         state.power_is_cut = false;
-        if !power {
+        if !power_loss {
             return CrashLosses::default();
         }
         let mut losses = CrashLosses::default();
-        let loss = UnsyncedLoss::draw(&mut state.chance);
+        let loss = UnsyncedLoss::random(&mut state.rng);
         for file in state.files.iter_mut().filter(|file| file.is_dirty()) {
-            losses.sectors += file.lose_unsynced(loss, &mut state.chance);
+            losses.sectors += file.lose_unsynced(loss, &mut state.rng);
         }
         losses.names = state.lose_names(loss);
         losses
     }
 
     /// Corrupts synced data in a stopped member's log. Returns false if there is none.
-    pub(crate) fn damage_log(&self) -> bool {
-        self.damage_in("log/")
+    pub(crate) fn corrupt_log(&self) -> bool {
+        self.corrupt_in("log/")
     }
 
     /// Corrupts synced data in a random file in `dir`. Returns false if there is none.
-    pub(crate) fn damage_in(&self, folder: &str) -> bool {
-        self.damage_file(folder, File::damage)
+    pub(crate) fn corrupt_in(&self, dir: &str) -> bool {
+        self.corrupt_file(dir, File::corrupt)
     }
 
     /// Corrupts log data that precedes newer synced data, which proves that the log did not end there.
-    pub(crate) fn damage_before_last_sync(&self) -> bool {
-        self.damage_file("log/", File::damage_before_last_sync)
+    pub(crate) fn corrupt_before_last_sync(&self) -> bool {
+        self.corrupt_file("log/", File::corrupt_before_last_sync)
     }
 
-    fn damage_file(&self, folder: &str, how: impl Fn(&mut File, &mut Chance) -> bool) -> bool {
+    fn corrupt_file(&self, dir: &str, corrupt: impl Fn(&mut File, &mut Rng) -> bool) -> bool {
         let mut state = self.state();
         let state = &mut *state;
-        let logs: Vec<usize> =
-            state.names.iter().filter(|(path, _)| path.starts_with(folder)).map(|(_, &number)| number).collect();
+        let logs: Vec<usize> = state.names.iter().filter(|(path, _)| path.starts_with(dir)).map(|(_, &inode)| inode).collect();
         if logs.is_empty() {
             return false;
         }
-        let log = logs[state.chance.below(logs.len() as u64) as usize];
-        how(&mut state.files[log], &mut state.chance)
+        let log = logs[state.rng.below(logs.len() as u64) as usize];
+        corrupt(&mut state.files[log], &mut state.rng)
     }
 
     /// Erases all files and directories.
@@ -242,8 +241,8 @@ impl SimDisk {
         state.names.clear();
         state.durable_names.clear();
         state.unsynced.clear();
-        state.folders.clear();
-        state.durable_folders.clear();
+        state.dirs.clear();
+        state.durable_dirs.clear();
         state.files.clear();
     }
 
@@ -264,12 +263,12 @@ impl SimDisk {
     }
 
     /// Number of directory syncs so far.
-    pub(crate) fn folder_syncs(&self) -> u64 {
-        self.state().folder_syncs
+    pub(crate) fn dir_syncs(&self) -> u64 {
+        self.state().dir_syncs
     }
 
-    fn file(&self, state: &DiskState, number: usize, locked: Option<String>) -> SimFile {
-        SimFile { disk: self.clone(), number, _open: state.files[number].open.clone(), locked }
+    fn file(&self, state: &DiskState, inode: usize, locked: Option<String>) -> SimFile {
+        SimFile { disk: self.clone(), inode, _open: state.files[inode].open.clone(), locked }
     }
 }
 
@@ -277,54 +276,52 @@ impl DiskState {
     /// Frees files that are closed and unlinked, and that no power failure can bring back.
     fn free_unreachable_files(&mut self) {
         let pending = self.unsynced.iter().map(|change| match change {
-            NameChange::Created { number, .. } | NameChange::Renamed { number, .. } | NameChange::Removed { number, .. } => {
-                number
-            }
+            NameChange::Created { inode, .. } | NameChange::Renamed { inode, .. } | NameChange::Removed { inode, .. } => inode,
         });
         let named = self.names.values().chain(self.durable_names.values()).chain(pending);
-        for (number, file) in self.files.iter_mut().enumerate() {
+        for (inode, file) in self.files.iter_mut().enumerate() {
             if file.len() > 0
                 && !file.is_dirty()
                 && Arc::strong_count(&file.open) == 1
-                && !named.clone().any(|&other| other == number)
+                && !named.clone().any(|&other| other == inode)
             {
                 *file = File::default();
             }
         }
     }
 
-    fn takes(&mut self, disk_fault: DiskFault) -> bool {
-        let suffers = self.disk_fault == Some(disk_fault);
-        if suffers {
+    fn take_fault(&mut self, disk_fault: DiskFault) -> bool {
+        let fires = self.disk_fault == Some(disk_fault);
+        if fires {
             self.failed_on = self.disk_fault.take();
         }
-        suffers
+        fires
     }
 
     fn create(&mut self, path: &str) -> io::Result<usize> {
-        if !self.folders.contains(folder_of(path)) {
+        if !self.dirs.contains(parent_dir(path)) {
             return Err(io::ErrorKind::NotFound.into());
         }
         if self.names.contains_key(path) {
             return Err(io::ErrorKind::AlreadyExists.into());
         }
-        let number = self.files.len();
+        let inode = self.files.len();
         self.files.push(File::default());
-        self.names.insert(path.to_owned(), number);
-        self.unsynced.push(NameChange::Created { path: path.to_owned(), number });
-        Ok(number)
+        self.names.insert(path.to_owned(), inode);
+        self.unsynced.push(NameChange::Created { path: path.to_owned(), inode });
+        Ok(inode)
     }
 
     fn lose_names(&mut self, loss: UnsyncedLoss) -> usize {
         let changes = std::mem::take(&mut self.unsynced);
-        let kept_upto = self.chance.below(changes.len() as u64 + 1) as usize;
+        let kept_upto = self.rng.below(changes.len() as u64 + 1) as usize;
         let mut lost = 0;
-        for (at, change) in changes.iter().enumerate() {
+        for (index, change) in changes.iter().enumerate() {
             let kept = match loss {
                 UnsyncedLoss::Nothing => true,
                 UnsyncedLoss::Everything => false,
-                UnsyncedLoss::Tail => at < kept_upto,
-                UnsyncedLoss::Scattered => self.chance.one_in(1, 2),
+                UnsyncedLoss::Tail => index < kept_upto,
+                UnsyncedLoss::Scattered => self.rng.one_in(1, 2),
             };
             if kept {
                 change.apply(&mut self.durable_names);
@@ -332,15 +329,15 @@ impl DiskState {
                 lost += 1;
             }
         }
-        for folder in &self.folders {
-            if loss == UnsyncedLoss::Nothing || loss == UnsyncedLoss::Tail && self.chance.one_in(1, 2) {
-                self.durable_folders.insert(folder.clone());
+        for dir in &self.dirs {
+            if loss == UnsyncedLoss::Nothing || loss == UnsyncedLoss::Tail && self.rng.one_in(1, 2) {
+                self.durable_dirs.insert(dir.clone());
             }
         }
         // Losing a directory loses its files.
-        let folders = &self.durable_folders;
-        self.durable_names.retain(|path, _| folders.contains(folder_of(path)));
-        self.folders = self.durable_folders.clone();
+        let dirs = &self.durable_dirs;
+        self.durable_names.retain(|path, _| dirs.contains(parent_dir(path)));
+        self.dirs = self.durable_dirs.clone();
         self.names = self.durable_names.clone();
         lost
     }
@@ -349,28 +346,28 @@ impl DiskState {
 impl FileSystem for SimDisk {
     fn open(&self, path: &str) -> io::Result<storage::File> {
         let state = self.begin()?;
-        let number = *state.names.get(path).ok_or(io::ErrorKind::NotFound)?;
-        Ok(Box::new(self.file(&state, number, None)))
+        let inode = *state.names.get(path).ok_or(io::ErrorKind::NotFound)?;
+        Ok(Box::new(self.file(&state, inode, None)))
     }
 
     fn create(&self, path: &str) -> io::Result<storage::File> {
         let mut state = self.begin()?;
-        let number = state.create(path)?;
-        Ok(Box::new(self.file(&state, number, None)))
+        let inode = state.create(path)?;
+        Ok(Box::new(self.file(&state, inode, None)))
     }
 
-    fn list(&self, folder: &str) -> io::Result<Vec<String>> {
+    fn list(&self, dir: &str) -> io::Result<Vec<String>> {
         let state = self.begin()?;
-        if !state.folders.contains(folder) {
+        if !state.dirs.contains(dir) {
             return Err(io::ErrorKind::NotFound.into());
         }
-        let inside = |path: &&String| !path.is_empty() && folder_of(path) == folder;
+        let inside = |path: &&String| !path.is_empty() && parent_dir(path) == dir;
         let mut names: Vec<String> = state
             .names
             .keys()
-            .chain(state.folders.iter())
+            .chain(state.dirs.iter())
             .filter(inside)
-            .map(|path| path[if folder.is_empty() { 0 } else { folder.len() + 1 }..].to_owned())
+            .map(|path| path[if dir.is_empty() { 0 } else { dir.len() + 1 }..].to_owned())
             .collect();
         names.sort_unstable();
         Ok(names)
@@ -378,72 +375,72 @@ impl FileSystem for SimDisk {
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
         let mut state = self.begin()?;
-        let number = state.names.remove(from).ok_or(io::ErrorKind::NotFound)?;
-        state.names.insert(to.to_owned(), number);
-        state.unsynced.push(NameChange::Renamed { from: from.to_owned(), to: to.to_owned(), number });
+        let inode = state.names.remove(from).ok_or(io::ErrorKind::NotFound)?;
+        state.names.insert(to.to_owned(), inode);
+        state.unsynced.push(NameChange::Renamed { from: from.to_owned(), to: to.to_owned(), inode });
         Ok(())
     }
 
     fn remove(&self, path: &str) -> io::Result<()> {
         let mut state = self.begin()?;
-        let number = state.names.remove(path).ok_or(io::ErrorKind::NotFound)?;
-        state.unsynced.push(NameChange::Removed { path: path.to_owned(), number });
+        let inode = state.names.remove(path).ok_or(io::ErrorKind::NotFound)?;
+        state.unsynced.push(NameChange::Removed { path: path.to_owned(), inode });
         Ok(())
     }
 
     fn create_dir(&self, path: &str) -> io::Result<()> {
         let mut state = self.begin()?;
-        state.folders.insert(String::new());
+        state.dirs.insert(String::new());
         // The data directory is created at installation time, so it is always durable.
-        state.durable_folders.insert(String::new());
+        state.durable_dirs.insert(String::new());
         for (slash, _) in path.match_indices('/') {
-            state.folders.insert(path[..slash].to_owned());
+            state.dirs.insert(path[..slash].to_owned());
         }
-        state.folders.insert(path.to_owned());
+        state.dirs.insert(path.to_owned());
         Ok(())
     }
 
-    fn sync_dir(&self, folder: &str) -> io::Result<()> {
+    fn sync_dir(&self, dir: &str) -> io::Result<()> {
         let mut state = self.begin()?;
         let state = &mut *state;
-        if !state.folders.contains(folder) {
+        if !state.dirs.contains(dir) {
             return Err(io::ErrorKind::NotFound.into());
         }
-        state.folder_syncs += 1;
+        state.dir_syncs += 1;
         let durable_names = &mut state.durable_names;
         state.unsynced.retain(|change| {
-            let here = change.folder() == folder;
-            if here {
+            let in_dir = change.dir() == dir;
+            if in_dir {
                 change.apply(durable_names);
             }
-            !here
+            !in_dir
         });
-        let here = state.folders.iter().filter(|path| !path.is_empty() && folder_of(path) == folder);
-        state.durable_folders.extend(here.cloned());
+        let in_dir = state.dirs.iter().filter(|path| !path.is_empty() && parent_dir(path) == dir);
+        state.durable_dirs.extend(in_dir.cloned());
         state.free_unreachable_files();
         Ok(())
     }
 
     fn lock(&self, path: &str) -> io::Result<storage::Lock> {
         let mut state = self.begin()?;
-        let number = match state.names.get(path) {
-            Some(&number) => number,
+        let inode = match state.names.get(path) {
+            Some(&inode) => inode,
             None => state.create(path)?,
         };
         if !state.locks.insert(path.to_owned()) {
             return Err(io::ErrorKind::WouldBlock.into());
         }
-        Ok(Box::new(self.file(&state, number, Some(path.to_owned()))))
+        Ok(Box::new(self.file(&state, inode, Some(path.to_owned()))))
     }
 }
 
 impl DiskFile for SimFile {
     fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
         let mut state = self.disk.begin()?;
-        if state.takes(DiskFault::Read) {
+        if state.take_fault(DiskFault::Read) {
             return Err(io::Error::other("injected read error"));
         }
-        Ok(state.files[self.number].read_at(offset, buffer))
+        Ok(state.files[self.inode].read_at(offset, buffer))
     }
 
     fn write_at(&self, offset: u64, data: &[u8]) -> io::Result<()> {
@@ -452,32 +449,32 @@ impl DiskFile for SimFile {
             Err(power_is_cut) => {
                 // Torn write: only a prefix reaches the page cache, and only part of that reaches the disk.
                 let mut state = self.disk.state();
-                let some = state.chance.below(data.len() as u64 + 1) as usize;
-                state.files[self.number].write_at(offset, &data[..whole_sectors(offset, some)]);
+                let written = state.rng.below(data.len() as u64 + 1) as usize;
+                state.files[self.inode].write_at(offset, &data[..whole_sectors(offset, written)]);
                 return Err(power_is_cut);
             }
         };
-        if state.takes(DiskFault::Write) {
-            let some = state.chance.below(data.len() as u64 + 1) as usize;
-            state.files[self.number].write_at(offset, &data[..whole_sectors(offset, some)]);
+        if state.take_fault(DiskFault::Write) {
+            let written = state.rng.below(data.len() as u64 + 1) as usize;
+            state.files[self.inode].write_at(offset, &data[..whole_sectors(offset, written)]);
             return Err(io::ErrorKind::StorageFull.into());
         }
-        state.files[self.number].write_at(offset, data);
+        state.files[self.inode].write_at(offset, data);
         Ok(())
     }
 
     fn len(&self) -> io::Result<u64> {
-        Ok(self.disk.begin()?.files[self.number].len())
+        Ok(self.disk.begin()?.files[self.inode].len())
     }
 
     fn sync(&self) -> io::Result<()> {
         let mut state = self.disk.begin()?;
         let state = &mut *state;
-        if state.takes(DiskFault::Sync) {
-            state.files[self.number].fail_sync(&mut state.chance);
+        if state.take_fault(DiskFault::Sync) {
+            state.files[self.inode].fail_sync(&mut state.rng);
             return Err(io::Error::other("injected sync error"));
         }
-        state.files[self.number].sync();
+        state.files[self.inode].sync();
         Ok(())
     }
 }
@@ -501,8 +498,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_survives_once_its_folder_is_synced() {
-        let disk = SimDisk::new(Chance::new(3));
+    fn file_survives_crash_after_dir_sync() {
+        let disk = SimDisk::new(Rng::new(3));
         disk.create_dir("log").unwrap();
         disk.sync_dir("").unwrap();
         let kept = disk.create("log/kept").unwrap();
@@ -520,10 +517,10 @@ mod tests {
     }
 
     #[test]
-    fn the_power_fails_in_the_midst_of_a_write_and_leaves_whole_sectors() {
+    fn power_failure_tears_write_at_sector_boundary() {
         let mut torn = 0;
         for seed in 0..100 {
-            let disk = SimDisk::new(Chance::new(seed));
+            let disk = SimDisk::new(Rng::new(seed));
             disk.create_dir("").unwrap();
             let file = disk.create("a").unwrap();
             file.write_at(0, &[1; 2_048]).unwrap();
@@ -542,8 +539,8 @@ mod tests {
     }
 
     #[test]
-    fn the_power_fails_between_two_operations() {
-        let disk = SimDisk::new(Chance::new(3));
+    fn power_fails_between_operations() {
+        let disk = SimDisk::new(Rng::new(3));
         disk.create_dir("").unwrap();
         let file = disk.create("a").unwrap();
         disk.crash_after(2);

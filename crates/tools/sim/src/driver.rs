@@ -7,7 +7,7 @@ use crate::system_under_test::{Decision, FIRST_CLIENT_TOKEN, Machine, Message, R
 use crate::trace::TraceLine;
 use crate::world::{SimEvent, World, member_index};
 use consensus::{Input, Instant, StateMachine, WallTime};
-use replica::{Answer, Effect, Event, ProtocolEffect, ProtocolEffects, ProtocolRunner};
+use replica::{Effect, Event, ProtocolEffect, ProtocolEffects, ProtocolRunner, RequestResult};
 use std::time::Duration;
 
 /// An event for a simulated replica.
@@ -20,10 +20,10 @@ const SPINS_MAX: u32 = 10_000;
 impl<P: SystemUnderTest> World<P> {
     /// Feeds an input to a member's protocol.
     pub(crate) fn step(&mut self, member: usize, input: Input<Message<P>>) {
-        if self.film.is_some()
+        if self.recording.is_some()
             && let Input::Receive { from, message } | Input::SnapshotArrived { from, message } = &input
         {
-            self.film_arrival(from.0, member as u64 + 1, message);
+            self.record_arrival(from.0, member as u64 + 1, message);
         }
         self.run_protocol(member, |protocol, now, effects| P::pass_to_protocol(protocol, now, input, effects));
         self.exchange(member, false);
@@ -45,7 +45,7 @@ impl<P: SystemUnderTest> World<P> {
         work(&mut process.protocol, clock.read(self.now), &mut self.protocol_effects);
         P::after_protocol(self, member);
         if !self.protocol_effects.is_empty() {
-            self.carry_out_protocol_effects(member);
+            self.execute_protocol_effects(member);
         }
     }
 
@@ -64,70 +64,71 @@ impl<P: SystemUnderTest> World<P> {
             if self.members[member].process.is_none() {
                 break;
             }
-            self.carry_out(member, effect);
+            self.execute_effect(member, effect);
         }
         self.effects = effects;
     }
 
-    fn carry_out(&mut self, member: usize, effect: ReplicaEffect<P>) {
+    fn execute_effect(&mut self, member: usize, effect: ReplicaEffect<P>) {
         match effect {
             Effect::Command(command) => self.process(member).queues.commands.push_back(command),
-            Effect::Answer { token, answer } => self.on_answer(member, token.0, answer),
-            Effect::Happened { position, events } => P::on_machine_events(self, member, position, &events),
-            Effect::HeardOfSession(note) => P::on_session_note(self, member, note),
+            Effect::Respond { token, result: response } => self.on_replica_response(member, token.0, response),
+            Effect::Notify { position, events } => P::on_machine_events(self, member, position, &events),
+            Effect::SessionMessage(note) => P::on_session_note(self, member, note),
             Effect::Serving(serving) => P::on_serving(self, member, serving),
             Effect::Reconfigured(_) => {}
-            Effect::Stop(why) => self.violate(Invariant::NoCrash, format!("member {} stopped: {why}", member + 1)),
+            Effect::Stop(reason) => self.violate(Invariant::NoCrash, format!("member {} stopped: {reason}", member + 1)),
         }
     }
 
-    fn carry_out_protocol_effects(&mut self, member: usize) {
+    fn execute_protocol_effects(&mut self, member: usize) {
         let mut effects = std::mem::take(&mut self.protocol_effects);
         for effect in effects.drain(..) {
             if self.members[member].process.is_none() {
                 break;
             }
-            self.carry_out_protocol_effect(member, effect);
+            self.execute_protocol_effect(member, effect);
         }
         self.protocol_effects = effects;
     }
 
-    fn carry_out_protocol_effect(&mut self, member: usize, effect: ProtocolEffect<Message<P>, Decision<P>>) {
+    fn execute_protocol_effect(&mut self, member: usize, effect: ProtocolEffect<Message<P>, Decision<P>>) {
         match effect {
             ProtocolEffect::Report(report) => self.process(member).queues.reports.push_back(report),
-            ProtocolEffect::Persist(persist) => self.give_job(member, LogJob::Persist(persist)),
+            ProtocolEffect::Persist(persist) => self.submit_log_job(member, LogJob::Persist(persist)),
             ProtocolEffect::Send { to, message } => P::send(self, member, member_index(to), message),
             ProtocolEffect::Fetch(fetch) => self.fetch(member, &fetch),
             ProtocolEffect::SaveSnapshot { snapshot, chunks } => self.write_snapshot_chunk(member, snapshot, chunks),
-            ProtocolEffect::CutLog { upto } => self.give_job(member, LogJob::Cut(upto)),
+            ProtocolEffect::CompactLog { upto } => self.submit_log_job(member, LogJob::Compact(upto)),
             ProtocolEffect::SendSnapshot { to, message } => P::send_snapshot(self, member, member_index(to), message),
             ProtocolEffect::InstallSnapshot { entries, .. } => {
                 self.process(member).saving = None;
                 self.install(member, entries);
             }
-            ProtocolEffect::DiscardSnapshot => P::discard_arrived(self, member),
+            ProtocolEffect::DiscardSnapshot => P::discard_received_snapshot(self, member),
             ProtocolEffect::ChangeRole { epoch, role } => {
                 if role == consensus::Role::Leader {
                     P::on_leadership(self, member, epoch);
                 }
-                let word = (member as u64) << 8 | role_number(role);
-                self.trace.note(self.now, word ^ epoch << 16, || {
-                    format!("m{} is {role} in {} {epoch}{}", member + 1, P::EPOCH, led_by(role))
+                let hash_input = (member as u64) << 8 | role_number(role);
+                self.trace.record(self.now, hash_input ^ epoch << 16, || {
+                    format!("m{} is {role} in {} {epoch}{}", member + 1, P::EPOCH, leader_suffix(role))
                 });
             }
             ProtocolEffect::Explain(decision) => {
-                self.trace.note(self.now, 7, || TraceLine::Decision {
+                self.trace.record(self.now, 7, || TraceLine::Decision {
                     member: member as u64 + 1,
                     event: Box::new(<P::Script as script::Protocol>::event(&decision)),
                     text: decision.to_string(),
                 });
             }
-            ProtocolEffect::ReplicaHangs(silence) => {
-                self.trace
-                    .note(self.now, 8, || format!("m{} transfers leadership: replica unresponsive for {silence:?}", member + 1));
+            ProtocolEffect::ReplicaUnresponsive(elapsed) => {
+                self.trace.record(self.now, 8, || {
+                    format!("m{} transfers leadership: replica unresponsive for {elapsed:?}", member + 1)
+                });
             }
-            ProtocolEffect::NothingApplied(waited) => {
-                self.trace.note(self.now, 8, || format!("m{} has applied nothing for {waited:?}", member + 1));
+            ProtocolEffect::ApplyStalled(waited) => {
+                self.trace.record(self.now, 8, || format!("m{} has applied nothing for {waited:?}", member + 1));
             }
             ProtocolEffect::Connect { peer, link } => P::connect(self, member, member_index(peer), link),
             ProtocolEffect::Disconnect { peer, link } => P::disconnect(self, member, member_index(peer), link),
@@ -138,30 +139,34 @@ impl<P: SystemUnderTest> World<P> {
         match self.process(member).store.fetch(fetch) {
             Ok(entries) => {
                 self.checker.borrow_mut().check_fetched(member, &entries);
-                let latency = self.chance.between(Duration::from_micros(20), self.plan.read_latency_max);
+                let latency = self.rng.between(Duration::from_micros(20), self.plan.read_latency_max);
                 self.schedule_disk_event(member, latency, DiskEvent::Fetched(fetch.reader, entries));
             }
-            Err(fault) => self.disk_failed(member, &fault),
+            Err(error) => self.disk_failed(member, &error),
         }
     }
 
-    fn on_answer(&mut self, member: usize, token: u64, answer: Answer<ResponseOf<P>>) {
+    fn on_replica_response(&mut self, member: usize, token: u64, response: RequestResult<ResponseOf<P>>) {
         let operator = token > self.next_transfer_token;
-        self.trace.note(self.now, token << 8 | 3, || {
-            let whom = if operator { "the operator".to_owned() } else { format!("operation {token}") };
-            let text = format!("m{} responds to {whom}: {}", member + 1, crate::describe::describe_answer::<Machine<P>>(&answer));
+        self.trace.record(self.now, token << 8 | 3, || {
+            let recipient = if operator { "the operator".to_owned() } else { format!("operation {token}") };
+            let text = format!(
+                "m{} responds to {recipient}: {}",
+                member + 1,
+                crate::describe::describe_response::<Machine<P>>(&response)
+            );
             if operator { TraceLine::Plain(text) } else { TraceLine::Traffic(text) }
         });
         if operator {
             return;
         }
         if token >= FIRST_CLIENT_TOKEN {
-            return P::answer_client(self, member, token, answer);
+            return P::respond_to_client(self, member, token, response);
         }
-        let free = self.workload.answered(member, self.now, token, &answer, &mut self.checker.borrow_mut());
-        if let Some(client) = free {
+        let idle_client = self.workload.on_response(member, self.now, token, &response, &mut self.checker.borrow_mut());
+        if let Some(client) = idle_client {
             let think_time = self.workload.think_time();
-            self.after(think_time, SimEvent::ClientActs { client });
+            self.schedule_after(think_time, SimEvent::ClientActs { client });
         }
     }
 
@@ -173,13 +178,14 @@ impl<P: SystemUnderTest> World<P> {
         self.members[member].wake_at = Instant::NEVER;
         let now = self.members[member].clock.read(self.now);
         let process = self.members[member].process.as_ref().expect("process is running");
-        let is_protocols = process.protocol.deadline() <= now;
-        if is_protocols || process.replica.deadline() <= now {
+        let protocol_due = process.protocol.deadline() <= now;
+        if protocol_due || process.replica.deadline() <= now {
             self.members[member].spins += 1;
             if self.members[member].spins > SPINS_MAX {
-                return self.violate(Invariant::NoCrash, format!("member {} is busy-looping: its deadline never advances", member + 1));
+                return self
+                    .violate(Invariant::NoCrash, format!("member {} is busy-looping: its deadline never advances", member + 1));
             }
-            if is_protocols { self.step(member, Input::Timeout) } else { self.feed(member, Event::Timeout) }
+            if protocol_due { self.step(member, Input::Timeout) } else { self.feed(member, Event::Timeout) }
         } else {
             self.schedule_wake(member);
         }
@@ -193,7 +199,7 @@ impl<P: SystemUnderTest> World<P> {
         if deadline > clock.read(self.now) {
             *spins = 0;
         }
-        let Some(when) = clock.when(deadline) else { return };
+        let Some(when) = clock.sim_time_at(deadline) else { return };
         let when = when.max(self.now + Duration::from_nanos(1));
         if when < *wake_at {
             *wake_at = when;
@@ -203,12 +209,12 @@ impl<P: SystemUnderTest> World<P> {
     }
 
     /// Schedules the completion of a disk operation.
-    pub(crate) fn schedule_disk_event(&mut self, member: usize, after: Duration, event: DiskEvent) {
+    pub(crate) fn schedule_disk_event(&mut self, member: usize, delay: Duration, event: DiskEvent) {
         let incarnation = self.members[member].incarnation;
-        self.after(after, SimEvent::Disk { member, incarnation, event });
+        self.schedule_after(delay, SimEvent::Disk { member, incarnation, event });
     }
 
-    pub(crate) fn give_job(&mut self, member: usize, job: LogJob<P>) {
+    pub(crate) fn submit_log_job(&mut self, member: usize, job: LogJob<P>) {
         let process = self.members[member].process.as_mut().expect("only a running process has log jobs");
         process.log_jobs.push_back(job);
         if process.log_thread == LogThreadState::Idle {
@@ -228,7 +234,7 @@ fn role_number(role: consensus::Role) -> u64 {
     }
 }
 
-fn led_by(role: consensus::Role) -> String {
+fn leader_suffix(role: consensus::Role) -> String {
     match role {
         consensus::Role::Follower { leader: Some(leader) } | consensus::Role::Learner { leader: Some(leader) } => {
             format!(" of m{leader}")

@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_comes_first_goes_first_and_ties_keep_their_order() {
+    fn orders_by_time_then_insertion() {
         let mut event_queue = EventQueue::new();
         for (time, name) in [(5, "b"), (1, "a"), (5, "c"), (9, "d")] {
             event_queue.push(Instant::from_nanos(time), name);

@@ -129,18 +129,18 @@ impl FaultCounts {
 
     /// Adds the counts of another run.
     pub fn add(&mut self, other: &FaultCounts) {
-        for (mine, theirs) in self.0.iter_mut().zip(&other.0) {
-            *mine += theirs;
+        for (count, other_count) in self.0.iter_mut().zip(&other.0) {
+            *count += other_count;
         }
     }
 }
 
 impl fmt::Display for FaultCounts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut between = "";
+        let mut separator = "";
         for &fault in Fault::ALL {
-            write!(f, "{between}{fault} {}", self.of(fault))?;
-            between = ", ";
+            write!(f, "{separator}{fault} {}", self.of(fault))?;
+            separator = ", ";
         }
         Ok(())
     }

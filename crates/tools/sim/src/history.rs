@@ -31,10 +31,10 @@ struct EpochEntries {
     /// The index of the first entry.
     first: u64,
     /// The ordinal of the first entry.
-    place: u64,
+    ordinal: u64,
     /// Position and prefix hash of the entry that precedes this epoch.
     previous: Position,
-    before: u64,
+    previous_hash: u64,
     entries: Vec<EntryRecord>,
     /// State machine digest after each entry, once a member has applied it.
     digests: Vec<Option<u64>>,
@@ -55,32 +55,32 @@ impl EntriesByEpoch {
     }
 
     /// The ordinal of `position`, or `None` if nothing was ever appended there.
-    pub(crate) fn place(&self, position: Position) -> Option<u64> {
+    pub(crate) fn ordinal(&self, position: Position) -> Option<u64> {
         if position == Position::ZERO {
             return Some(0);
         }
         let epoch = self.epoch(position.epoch)?;
-        let after = position.index.checked_sub(epoch.first)?;
-        (after < epoch.entries.len() as u64).then(|| epoch.place + after)
+        let offset = position.index.checked_sub(epoch.first)?;
+        (offset < epoch.entries.len() as u64).then(|| epoch.ordinal + offset)
     }
 
     /// The hash of everything before a position.
     pub(crate) fn hash_before(&self, position: Position) -> Option<u64> {
         let epoch = self.epoch(position.epoch)?;
         match position.index.checked_sub(epoch.first)? {
-            0 => Some(epoch.before),
-            after => epoch.entries.get(after as usize - 1).map(|logged| logged.prefix_hash),
+            0 => Some(epoch.previous_hash),
+            offset => epoch.entries.get(offset as usize - 1).map(|logged| logged.prefix_hash),
         }
     }
 
     /// All entries up to and including a position.
     pub(crate) fn log_up_to(&self, position: Position) -> Option<Vec<EntryRecord>> {
-        let mut chain = vec![None; self.place(position)? as usize];
+        let mut chain = vec![None; self.ordinal(position)? as usize];
         let mut end = position;
         while end != Position::ZERO {
             let epoch = self.epoch(end.epoch)?;
             let count = (end.index - epoch.first + 1) as usize;
-            let from = epoch.place as usize - 1;
+            let from = epoch.ordinal as usize - 1;
             for (slot, logged) in chain[from..from + count].iter_mut().zip(&epoch.entries) {
                 *slot = Some(*logged);
             }
@@ -91,19 +91,19 @@ impl EntriesByEpoch {
 
     /// Compares a state machine's digest at `position` with the first one recorded there. Returns false if they differ, or if
     /// nothing was ever appended there.
-    pub(crate) fn digest_agrees(&mut self, position: Position, digest: u64) -> bool {
+    pub(crate) fn digest_matches(&mut self, position: Position, digest: u64) -> bool {
         if position == Position::ZERO {
             return digest == 0;
         }
         let Some(Some(epoch)) = self.epochs.get_mut(position.epoch as usize) else { return false };
-        let Some(after) = position.index.checked_sub(epoch.first) else { return false };
-        if after >= epoch.entries.len() as u64 {
+        let Some(offset) = position.index.checked_sub(epoch.first) else { return false };
+        if offset >= epoch.entries.len() as u64 {
             return false;
         }
-        if epoch.digests.len() <= after as usize {
-            epoch.digests.resize(after as usize + 1, None);
+        if epoch.digests.len() <= offset as usize {
+            epoch.digests.resize(offset as usize + 1, None);
         }
-        *epoch.digests[after as usize].get_or_insert(digest) == digest
+        *epoch.digests[offset as usize].get_or_insert(digest) == digest
     }
 
     /// The predecessor of `position`, or `None` if nothing was ever appended there.
@@ -118,8 +118,8 @@ impl EntriesByEpoch {
     /// Records that `logged` was appended at `ordinal`, after the entry at `previous` with prefix hash `previous_hash`.
     pub(crate) fn record(
         &mut self,
-        place: u64,
-        (previous, before): (Position, u64),
+        ordinal: u64,
+        (previous, previous_hash): (Position, u64),
         logged: EntryRecord,
     ) -> Result<(), HistoryMismatch> {
         let Position { epoch, index } = logged.position;
@@ -129,19 +129,19 @@ impl EntriesByEpoch {
         }
         let epoch = self.epochs[number].get_or_insert_with(|| EpochEntries {
             first: index,
-            place,
+            ordinal,
             previous,
-            before,
+            previous_hash,
             entries: Vec::new(),
             digests: Vec::new(),
         });
-        let after = index.checked_sub(epoch.first).ok_or(HistoryMismatch)?;
-        if epoch.place + after != place {
+        let offset = index.checked_sub(epoch.first).ok_or(HistoryMismatch)?;
+        if epoch.ordinal + offset != ordinal {
             return Err(HistoryMismatch);
         }
-        match epoch.entries.get(after as usize) {
+        match epoch.entries.get(offset as usize) {
             Some(known) if known.prefix_hash == logged.prefix_hash => Ok(()),
-            None if after == epoch.entries.len() as u64 => {
+            None if offset == epoch.entries.len() as u64 => {
                 epoch.entries.push(logged);
                 Ok(())
             }
@@ -151,8 +151,8 @@ impl EntriesByEpoch {
 }
 
 /// Extends the prefix hash `previous_hash` with `entry`.
-pub(crate) fn prefix_hash(before: u64, entry: &Entry) -> u64 {
-    mix_bytes(mix(mix(before, entry.position.epoch), entry.position.index), &entry.data)
+pub(crate) fn prefix_hash(previous_hash: u64, entry: &Entry) -> u64 {
+    mix_bytes(mix(mix(previous_hash, entry.position.epoch), entry.position.index), &entry.data)
 }
 
 /// Mixes bytes and their length into a hash.
@@ -174,16 +174,16 @@ mod tests {
     }
 
     #[test]
-    fn a_position_has_one_place_in_one_history() {
+    fn position_has_unique_ordinal_and_history() {
         let at = Position::new;
         let mut histories = EntriesByEpoch::default();
         assert!(histories.record(1, (Position::ZERO, 0), logged(1, 1, 10)).is_ok());
         assert!(histories.record(2, (at(1, 1), 10), logged(1, 2, 20)).is_ok());
         // In Zab, the index restarts at 1 in each epoch.
         assert!(histories.record(3, (at(1, 2), 20), logged(4, 1, 30)).is_ok());
-        assert_eq!(histories.place(at(4, 1)), Some(3));
+        assert_eq!(histories.ordinal(at(4, 1)), Some(3));
         assert_eq!(histories.hash_before(at(4, 1)), Some(20));
-        assert_eq!(histories.place(at(4, 2)), None);
+        assert_eq!(histories.ordinal(at(4, 2)), None);
         assert_eq!(histories.log_up_to(at(4, 1)).map(|chain| chain.len()), Some(3));
         assert!(histories.record(2, (at(1, 1), 10), logged(4, 1, 31)).is_err(), "conflicting ordinal");
         assert!(histories.record(2, (at(1, 1), 10), logged(1, 2, 21)).is_err(), "conflicting contents");

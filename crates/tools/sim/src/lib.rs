@@ -71,6 +71,6 @@ pub use invariant::{Invariant, Violation};
 #[cfg(feature = "mutants")]
 pub use options::Mutant;
 pub use options::{SimOptions, SimTarget, SwitchableMechanism, UnknownName};
-pub use recording::film;
+pub use recording::record;
 pub use run::{Outcome, run};
 pub use search::{Summary, search};

@@ -23,34 +23,34 @@ impl<P: SystemUnderTest> World<P> {
             return;
         }
         if std::mem::take(&mut self.members[member].interrupt_recovery) {
-            let operations = 1 + self.members[member].chance.below(40);
+            let operations = 1 + self.members[member].rng.below(40);
             self.members[member].disk.crash_after(operations);
         }
-        let Some((mut store, found)) = P::open(self, member) else { return };
+        let Some((mut store, recovered)) = P::open(self, member) else { return };
         let Some(machine) = P::restore(self, member, &mut store) else { return };
-        self.start_process(member, store, found, machine);
+        self.start_process(member, store, recovered, machine);
     }
 
-    pub(crate) fn start_failed(&mut self, member: usize, fault: &dyn std::fmt::Display) {
+    pub(crate) fn start_failed(&mut self, member: usize, error: &dyn std::fmt::Display) {
         let cause = self.members[member].disk.cause();
         match cause {
-            Some(FailureCause::PowerCut) => self.fault(Fault::CrashInRecovery, || format!("m{}: {fault}", member + 1)),
-            Some(FailureCause::Sync) => self.fault(Fault::FailedSync, || format!("m{} in recovery: {fault}", member + 1)),
-            Some(FailureCause::Write) => self.fault(Fault::FailedWrite, || format!("m{} in recovery: {fault}", member + 1)),
-            Some(FailureCause::Read) => self.fault(Fault::FailedRead, || format!("m{} in recovery: {fault}", member + 1)),
-            None => return self.violate(Invariant::NoCrash, format!("member {} cannot start: {fault}", member + 1)),
+            Some(FailureCause::PowerCut) => self.fault(Fault::CrashInRecovery, || format!("m{}: {error}", member + 1)),
+            Some(FailureCause::Sync) => self.fault(Fault::FailedSync, || format!("m{} in recovery: {error}", member + 1)),
+            Some(FailureCause::Write) => self.fault(Fault::FailedWrite, || format!("m{} in recovery: {error}", member + 1)),
+            Some(FailureCause::Read) => self.fault(Fault::FailedRead, || format!("m{} in recovery: {error}", member + 1)),
+            None => return self.violate(Invariant::NoCrash, format!("member {} cannot start: {error}", member + 1)),
         }
         self.crash(member, !matches!(cause, Some(FailureCause::Read | FailureCause::Write)));
     }
 
-    fn start_process(&mut self, member: usize, mut store: P::Store, mut found: RecoveredState, mut machine: Machine<P>) {
-        found.applied = machine.applied();
-        self.checker.borrow_mut().started(member, &found);
-        let stored = machine.configuration().or_else(|| found.configuration.clone());
+    fn start_process(&mut self, member: usize, mut store: P::Store, mut recovered: RecoveredState, mut machine: Machine<P>) {
+        recovered.applied = machine.applied();
+        self.checker.borrow_mut().on_started(member, &recovered);
+        let stored = machine.configuration().or_else(|| recovered.configuration.clone());
         let configuration = stored.unwrap_or_else(|| self.plan.configuration());
         machine.set_members(&configuration);
         let now = self.members[member].clock.read(self.now);
-        let core = P::new_core(self, member, &found, &mut store, &configuration, now);
+        let core = P::new_core(self, member, &recovered, &mut store, &configuration, now);
         self.checker.borrow_mut().check_commit(member, core.committed());
         let checked = CheckedCore::new(core, member, self.checker.clone());
         let protocol = ProtocolRunner::new(id(member), checked, self.plan.replica.clone());
@@ -64,16 +64,16 @@ impl<P: SystemUnderTest> World<P> {
             log_schedule: LogSchedule::default(),
             log_thread: LogThreadState::Idle,
             saving: None,
-            arrived_snapshot: None,
+            received_snapshot: None,
         });
-        let it = &mut self.members[member];
-        it.incarnation += 1;
-        it.has_started = true;
-        it.wake_at = Instant::NEVER;
-        it.spins = 0;
-        let incarnation = it.incarnation;
-        self.trace.note(self.now, (member as u64) << 8 | 9, || {
-            format!("m{} starts incarnation {incarnation} {}", member + 1, P::describe_start(&found))
+        let node = &mut self.members[member];
+        node.incarnation += 1;
+        node.has_started = true;
+        node.wake_at = Instant::NEVER;
+        node.spins = 0;
+        let incarnation = node.incarnation;
+        self.trace.record(self.now, (member as u64) << 8 | 9, || {
+            format!("m{} starts incarnation {incarnation} {}", member + 1, P::describe_start(&recovered))
         });
         P::begin_links(self, member);
         self.schedule_wake(member);
@@ -93,71 +93,76 @@ impl<P: SystemUnderTest> World<P> {
         }
         self.members[member].crash_loop -= 1;
         let incarnation = self.members[member].incarnation;
-        let after = self.chance.between(Duration::from_millis(1), Duration::from_millis(1_500));
-        self.after(after, SimEvent::Crash { member, incarnation, power: true });
+        let delay = self.rng.between(Duration::from_millis(1), Duration::from_millis(1_500));
+        self.schedule_after(delay, SimEvent::Crash { member, incarnation, power: true });
     }
 
     /// Crashes a process. With `power_loss`, unsynced writes may be lost.
-    pub(crate) fn crash(&mut self, member: usize, power: bool) {
-        self.update_damaged(member);
-        let lived = self.members[member].process.take().is_some();
-        self.checker.borrow_mut().died(member);
-        let losses = self.members[member].disk.crash(power);
+    pub(crate) fn crash(&mut self, member: usize, power_loss: bool) {
+        self.update_corrupt(member);
+        let was_running = self.members[member].process.take().is_some();
+        self.checker.borrow_mut().on_exit(member);
+        let losses = self.members[member].disk.crash(power_loss);
         if losses.sectors > 0 {
             self.faults.count(Fault::LostWrites);
         }
         if losses.names > 0 {
             self.faults.count(Fault::LostRename);
         }
-        let it = &mut self.members[member];
-        it.paused = false;
+        let node = &mut self.members[member];
+        node.paused = false;
         // Some queued events affect other members: a sender must learn that its snapshot was not delivered.
         let outlives = |event: &SimEvent<P>| matches!(event, SimEvent::Link(link_event) if link_event.outlives_process());
-        let waiting = std::mem::take(&mut it.backlog).into_iter().filter(outlives);
+        let waiting = std::mem::take(&mut node.backlog).into_iter().filter(outlives);
         for link_event in waiting.collect::<Vec<_>>() {
-            self.after(Duration::from_millis(1), link_event);
+            self.schedule_after(Duration::from_millis(1), link_event);
         }
-        let it = &mut self.members[member];
-        it.wake_at = Instant::NEVER;
-        self.trace.note(self.now, (member as u64) << 8 | 10, || {
-            format!("m{} is down; lost {} unsynced sectors and {} directory entry changes", member + 1, losses.sectors, losses.names)
+        let node = &mut self.members[member];
+        node.wake_at = Instant::NEVER;
+        self.trace.record(self.now, (member as u64) << 8 | 10, || {
+            format!(
+                "m{} is down; lost {} unsynced sectors and {} directory entry changes",
+                member + 1,
+                losses.sectors,
+                losses.names
+            )
         });
-        if lived {
+        if was_running {
             P::close_links(self, member);
         }
         if self.members[member].restart_policy == member::RestartPolicy::Restart {
-            let after = self.downtime(member);
-            self.after(after, SimEvent::Start { member });
+            let delay = self.downtime(member);
+            self.schedule_after(delay, SimEvent::Start { member });
         }
     }
 
     /// Clears the `corrupt` flag once the member stops abstaining, which means that a leader has repaired it.
-    pub(crate) fn update_damaged(&mut self, member: usize) {
-        let it = &mut self.members[member];
-        if let Some(process) = &it.process {
-            it.damaged &= P::abstains(process.protocol.consensus().core());
+    pub(crate) fn update_corrupt(&mut self, member: usize) {
+        let node = &mut self.members[member];
+        if let Some(process) = &node.process {
+            node.corrupt &= P::abstains(process.protocol.consensus().core());
         }
     }
 
     fn downtime(&mut self, member: usize) -> Duration {
         let quick = self.members[member].crash_loop > 0 || matches!(self.phase, crate::world::Phase::Calm { .. });
-        let most = if quick { 100 } else { [50, 2_000, 15_000][self.chance.below(3) as usize] };
-        self.chance.between(Duration::from_millis(5), Duration::from_millis(most))
+        let millis_max = if quick { 100 } else { [50, 2_000, 15_000][self.rng.below(3) as usize] };
+        self.rng.between(Duration::from_millis(5), Duration::from_millis(millis_max))
     }
 
-    pub(crate) fn on_crash(&mut self, member: usize, incarnation: u64, power: bool) {
+    pub(crate) fn on_crash(&mut self, member: usize, incarnation: u64, power_loss: bool) {
         if self.is_running(member, incarnation) {
-            self.fault(if power { Fault::PowerFailure } else { Fault::Kill }, || format!("m{}", member + 1));
-            self.crash(member, power);
+            self.fault(if power_loss { Fault::PowerFailure } else { Fault::Kill }, || format!("m{}", member + 1));
+            self.crash(member, power_loss);
         }
     }
 
     /// Pauses a process. Its events are queued until it resumes.
-    pub(crate) fn pause(&mut self, member: usize, span: Duration) {
+    pub(crate) fn pause(&mut self, member: usize, duration: Duration) {
         if self.members[member].process.is_some() && !self.members[member].paused {
             self.members[member].paused = true;
-            self.members[member].paused_until = self.now + span;
-            self.after(span, SimEvent::Resume { member });
+            self.members[member].paused_until = self.now + duration;
+            self.schedule_after(duration, SimEvent::Resume { member });
         }
     }
 
@@ -166,7 +171,7 @@ impl<P: SystemUnderTest> World<P> {
         if !std::mem::take(&mut self.members[member].paused) {
             return;
         }
-        self.trace.note(self.now, (member as u64) << 8 | 11, || format!("m{} resumes", member + 1));
+        self.trace.record(self.now, (member as u64) << 8 | 11, || format!("m{} resumes", member + 1));
         // Timers that have fired meanwhile are handled with the first event.
         while let Some(event) = self.members[member].backlog.pop_front() {
             self.handle(event);

@@ -14,21 +14,21 @@ pub(crate) struct ClientOperationRecord {
     pub(crate) key: u16,
     /// `None` for a read.
     pub(crate) change: Option<Change>,
-    pub(crate) called: Instant,
+    pub(crate) invoked_at: Instant,
     /// [`Instant::NEVER`] if the client did not learn the outcome.
-    pub(crate) answered: Instant,
+    pub(crate) completed_at: Instant,
     /// The register value in the response, if any.
-    pub(crate) held: Option<u64>,
+    pub(crate) observed: Option<u64>,
     /// The register's write count in the response, if any.
     pub(crate) version: Option<u64>,
     /// The ordinal of a write's entry, or of the last entry visible to a read.
-    pub(crate) place: u64,
+    pub(crate) ordinal: u64,
 }
 
 /// Returns the first violation as an error.
 pub(crate) fn check(mut operations: Vec<ClientOperationRecord>) -> Result<(), String> {
     // Reads sort after the write with the same ordinal. This sort is fast on the nearly sorted input.
-    operations.sort_by_key(|operation| (operation.place, operation.change.is_none(), operation.called, operation.op));
+    operations.sort_by_key(|operation| (operation.ordinal, operation.change.is_none(), operation.invoked_at, operation.op));
     replay(&operations)?;
     sweep(&operations)
 }
@@ -37,22 +37,22 @@ fn replay(operations: &[ClientOperationRecord]) -> Result<(), String> {
     let mut registers: SmallMap<u16, (u64, u64)> = SmallMap::new();
     for operation in operations {
         let (register, version) = registers.get_or_insert_with(operation.key, || (0, 0));
-        if let Some(held) = operation.held
-            && held != *register
+        if let Some(observed) = operation.observed
+            && observed != *register
         {
-            let (op, key, place) = (operation.op, operation.key, operation.place);
-            return Err(format!("operation {op} observed value {held} in register {key} at {place}; expected {register}"));
+            let (op, key, ordinal) = (operation.op, operation.key, operation.ordinal);
+            return Err(format!("operation {op} observed value {observed} in register {key} at {ordinal}; expected {register}"));
         }
         if let Some(change) = operation.change {
             *register = registers::change(*register, change);
             *version += 1;
         }
-        if let Some(said) = operation.version
-            && said != *version
+        if let Some(observed_version) = operation.version
+            && observed_version != *version
         {
-            let (op, key, place) = (operation.op, operation.key, operation.place);
+            let (op, key, ordinal) = (operation.op, operation.key, operation.ordinal);
             return Err(format!(
-                "operation {op} observed version {said} of register {key} at {place}; expected {version}"
+                "operation {op} observed version {observed_version} of register {key} at {ordinal}; expected {version}"
             ));
         }
     }
@@ -65,30 +65,30 @@ fn sweep(operations: &[ClientOperationRecord]) -> Result<(), String> {
     // Reads at the same ordinal may take effect in any order, so each such group is compared only with later groups.
     let mut earliest: Option<ClientOperationRecord> = None;
     let mut group: Option<ClientOperationRecord> = None;
-    let mut at = None;
+    let mut current_effect = None;
     for operation in operations.iter().rev() {
-        let effect = (operation.place, operation.change.is_none());
-        if at != Some(effect) {
-            earliest = sooner(earliest, group.take());
-            at = Some(effect);
+        let effect = (operation.ordinal, operation.change.is_none());
+        if current_effect != Some(effect) {
+            earliest = first_completed(earliest, group.take());
+            current_effect = Some(effect);
         }
         if let Some(later) = earliest
-            && later.answered < operation.called
+            && later.completed_at < operation.invoked_at
         {
             return Err(format!(
                 "operation {} took effect at {}, before operation {} at {}, but was invoked at {}, after the latter \
                  completed at {}",
-                operation.op, operation.place, later.op, later.place, operation.called, later.answered
+                operation.op, operation.ordinal, later.op, later.ordinal, operation.invoked_at, later.completed_at
             ));
         }
-        group = sooner(group, Some(*operation));
+        group = first_completed(group, Some(*operation));
     }
     Ok(())
 }
 
-fn sooner(one: Option<ClientOperationRecord>, other: Option<ClientOperationRecord>) -> Option<ClientOperationRecord> {
+fn first_completed(one: Option<ClientOperationRecord>, other: Option<ClientOperationRecord>) -> Option<ClientOperationRecord> {
     match (one, other) {
-        (Some(one), Some(other)) => Some(if other.answered < one.answered { other } else { one }),
+        (Some(one), Some(other)) => Some(if other.completed_at < one.completed_at { other } else { one }),
         (one, other) => one.or(other),
     }
 }
@@ -97,43 +97,50 @@ fn sooner(one: Option<ClientOperationRecord>, other: Option<ClientOperationRecor
 mod tests {
     use super::*;
 
-    fn operation(op: u64, change: Option<u64>, called: u64, answered: u64, held: u64, place: u64) -> ClientOperationRecord {
+    fn operation(
+        op: u64,
+        change: Option<u64>,
+        invoked_at: u64,
+        completed_at: u64,
+        observed: u64,
+        ordinal: u64,
+    ) -> ClientOperationRecord {
         ClientOperationRecord {
             op,
             key: 1,
             change: change.map(Change::Put),
-            called: Instant::from_nanos(called),
-            answered: Instant::from_nanos(answered),
-            held: Some(held),
+            invoked_at: Instant::from_nanos(invoked_at),
+            completed_at: Instant::from_nanos(completed_at),
+            observed: Some(observed),
             version: None,
-            place,
+            ordinal,
         }
     }
 
     #[test]
-    fn a_read_that_sees_the_write_is_fine() {
+    fn accepts_read_after_write() {
         assert_eq!(check(vec![operation(1, Some(7), 0, 10, 0, 1), operation(2, None, 11, 12, 7, 1)]), Ok(()));
     }
 
     #[test]
-    fn a_stale_read_is_found() {
-        let wrong = check(vec![
+    fn detects_stale_read() {
+        let result = check(vec![
             operation(1, Some(7), 0, 10, 0, 1),
             operation(2, Some(8), 11, 20, 7, 2),
             operation(3, None, 21, 30, 7, 1),
         ]);
-        assert!(wrong.unwrap_err().contains("operation 3 took effect at 1"));
+        assert!(result.unwrap_err().contains("operation 3 took effect at 1"));
     }
 
     #[test]
-    fn a_wrong_answer_is_found() {
-        let wrong = check(vec![operation(1, Some(7), 0, 10, 0, 1), operation(2, None, 11, 12, 9, 1)]);
-        assert!(wrong.unwrap_err().contains("observed value 9"));
+    fn detects_incorrect_response() {
+        let result = check(vec![operation(1, Some(7), 0, 10, 0, 1), operation(2, None, 11, 12, 9, 1)]);
+        assert!(result.unwrap_err().contains("observed value 9"));
     }
 
     #[test]
-    fn a_write_whose_outcome_nobody_learned_may_take_effect_late() {
-        let lost = ClientOperationRecord { answered: Instant::NEVER, held: None, ..operation(1, Some(7), 0, 0, 0, 2) };
+    fn indeterminate_write_may_take_effect_late() {
+        let lost = ClientOperationRecord { completed_at: Instant::NEVER, observed: None, ..operation(1, Some(7), 0, 0, 0, 2) };
         assert_eq!(check(vec![lost, operation(2, Some(5), 50, 60, 0, 1), operation(3, None, 70, 80, 7, 2)]), Ok(()));
     }
 }

@@ -16,32 +16,32 @@ use consensus::{Consensus, Position, Role};
 use std::time::Duration;
 
 /// Maximum rounds of final probes. A round is retried after a legitimate leader change.
-const CALLS_MAX: usize = 4;
+const PROBE_ROUNDS_MAX: usize = 4;
 
 /// Write attempts per election timeout while a member catches up. The member may stall for `STALLED_TIMEOUTS_MAX` timeouts.
-const STEPS: u32 = 100;
-const TRIES_MAX: u32 = 8;
+const ATTEMPTS_PER_TIMEOUT: u32 = 100;
+const STALLED_TIMEOUTS_MAX: u32 = 8;
 /// Number of writes in each attempt.
-const WRITES: usize = 20;
+const WRITE_BATCH_SIZE: usize = 20;
 /// Maximum number of snapshots that a member may need to catch up.
 const SNAPSHOTS_MAX: u64 = 1;
 /// Maximum time, in election timeouts, for the core to converge. With a window of two small messages, a distant member receives
 /// only ten entries per second.
-const CATCHING_UP_MAX: u32 = 1000;
+const CATCH_UP_TIMEOUTS_MAX: u32 = 1000;
 
 /// A member's connectivity in the calm phase.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum MemberConnectivityAfterChaos {
+enum Connectivity {
     /// Blocked in both directions.
-    Apart,
+    Isolated,
     /// Receives from the core, but cannot send to it.
-    Hears,
+    ReceiveOnly,
     /// Sends to the core, but cannot receive from it.
-    Speaks,
+    SendOnly,
     /// The process stays down.
     Down,
     /// Isolated until the core has a stable leader, then reconnected. Must not disrupt the core.
-    Returns,
+    Rejoining,
     /// Part of the core.
     Full,
 }
@@ -51,8 +51,8 @@ impl<P: SystemUnderTest> World<P> {
     pub(crate) fn check_liveness(&mut self) -> bool {
         let timeout = self.liveness_timeout();
         let core = self.choose_core();
-        let outside = self.draw_outside(&core);
-        self.heal(&core, &outside);
+        let connectivity = self.choose_connectivity(&core);
+        self.heal(&core, &connectivity);
         self.clients_stopped = P::load_changes_leaders(&self.plan.config);
         // Raft gets ten election timeouts to elect a leader, and one more to start the last member of the core.
         let (end, rest) = if P::SESSIONS { (6, 5) } else { (11, 0) };
@@ -72,27 +72,24 @@ impl<P: SystemUnderTest> World<P> {
         }
         let Some(leader) = self.agreed_leader(&core) else {
             let roles: Vec<String> = core.iter().map(|&member| self.describe(member)).collect();
-            self.violate(
-                Invariant::Liveness,
-                format!("healed core did not elect a leader in time: {}", roles.join("; ")),
-            );
+            self.violate(Invariant::Liveness, format!("healed core did not elect a leader in time: {}", roles.join("; ")));
             return false;
         };
         self.clients_stopped = true;
-        let (changes, excused) = (self.checker.borrow().leader_changes, P::excused_changes(&self.checker.borrow()));
-        let returning: Vec<usize> =
-            (0..outside.len()).filter(|&member| outside[member] == MemberConnectivityAfterChaos::Returns).collect();
-        if !returning.is_empty() && !self.write_past_log(leader) {
+        let (changes, legitimate) = (self.checker.borrow().leader_changes, P::legitimate_leader_changes(&self.checker.borrow()));
+        let rejoining: Vec<usize> =
+            (0..connectivity.len()).filter(|&member| connectivity[member] == Connectivity::Rejoining).collect();
+        if !rejoining.is_empty() && !self.write_past_retention(leader) {
             return false;
         }
-        self.reconnect_returning(&outside);
-        if !P::SESSIONS && !self.catch_up(leader, &returning) {
+        self.reconnect_rejoining(&connectivity);
+        if !P::SESSIONS && !self.catch_up(leader, &rejoining) {
             return false;
         }
         // After the request timeout, every earlier request has completed or failed.
         let end = self.now + self.plan.replica.request_timeout + timeout;
-        let core = [core, returning].concat();
-        if !self.run_until(end) || !self.await_agreement(&core) {
+        let core = [core, rejoining].concat();
+        if !self.run_until(end) || !self.await_convergence(&core) {
             return false;
         }
         P::check_clients_in_calm(self, &core);
@@ -100,23 +97,23 @@ impl<P: SystemUnderTest> World<P> {
             return false;
         }
         let mut last = Vec::new();
-        for _ in 0..CALLS_MAX {
-            let excused = P::excused_changes(&self.checker.borrow());
-            last = self.call_every_member(&core);
+        for _ in 0..PROBE_ROUNDS_MAX {
+            let legitimate = P::legitimate_leader_changes(&self.checker.borrow());
+            last = self.probe_core(&core);
             let end = self.now + timeout * 2;
             if !self.run_until(end) {
                 return false;
             }
-            if P::excused_changes(&self.checker.borrow()) == excused {
+            if P::legitimate_leader_changes(&self.checker.borrow()) == legitimate {
                 break;
             }
         }
-        if P::excused_changes(&self.checker.borrow()) == excused {
-            self.check_leader_kept(&core, leader, changes);
+        if P::legitimate_leader_changes(&self.checker.borrow()) == legitimate {
+            self.check_leader_stable(&core, leader, changes);
         }
-        self.check_answers(&core, &last);
-        self.check_agreement(&core);
-        self.violation().is_none() && self.disturb_core(&core)
+        self.check_responses(&core, &last);
+        self.check_convergence(&core);
+        self.violation().is_none() && self.run_trials(&core)
     }
 
     /// Whether network latency is significant relative to the election timeout.
@@ -128,10 +125,10 @@ impl<P: SystemUnderTest> World<P> {
     /// log and cannot campaign yet.
     pub(crate) fn await_leader(&mut self, core: &[usize]) -> bool {
         let timeout = self.liveness_timeout();
-        let (tries, most) = (if self.has_slow_network() { 30 } else { 0 }, CATCHING_UP_MAX);
-        for waited in 0..most {
-            let goes_on = waited < tries || core.iter().any(|&member| self.is_applying(member));
-            if !goes_on || self.agreed_leader(core).is_some() {
+        let (tries, timeouts_max) = (if self.has_slow_network() { 30 } else { 0 }, CATCH_UP_TIMEOUTS_MAX);
+        for waited in 0..timeouts_max {
+            let keep_waiting = waited < tries || core.iter().any(|&member| self.is_applying(member));
+            if !keep_waiting || self.agreed_leader(core).is_some() {
                 break;
             }
             if !self.run_until(self.now + timeout) {
@@ -147,16 +144,16 @@ impl<P: SystemUnderTest> World<P> {
     }
 
     /// Writes more entries than the log retains while the rejoining members are still isolated.
-    fn write_past_log(&mut self, leader: usize) -> bool {
+    fn write_past_retention(&mut self, leader: usize) -> bool {
         let replica::Options { snapshot_entries, entries_kept, .. } = self.plan.replica;
         // Without snapshots, the log is compacted soon after the data file is flushed.
-        let held = entries_kept + if P::HAS_DATA_FILE { 100 } else { snapshot_entries };
+        let retained = entries_kept + if P::HAS_DATA_FILE { 100 } else { snapshot_entries };
         // On a slow network with a small window, catching up would take hours.
-        let spared = P::load_changes_leaders(&self.plan.config) || self.has_slow_network();
-        let mut left = if spared { 0 } else { held + 20 };
+        let skip = P::load_changes_leaders(&self.plan.config) || self.has_slow_network();
+        let mut left = if skip { 0 } else { retained + 20 };
         while left > 0 {
             let count = left.min(40);
-            let calls = (0..count).map(|_| self.workload.write_for_nobody(self.now)).collect();
+            let calls = (0..count).map(|_| self.workload.probe_write(self.now)).collect();
             self.call(leader, calls);
             if !self.run_until(self.now + Duration::from_millis(20)) {
                 return false;
@@ -168,40 +165,40 @@ impl<P: SystemUnderTest> World<P> {
 
     /// Checks that, under write load, rejoining members reach the commit index at the time they rejoined. Each may need one
     /// snapshot, but no more.
-    fn catch_up(&mut self, leader: usize, returning: &[usize]) -> bool {
+    fn catch_up(&mut self, leader: usize, rejoining: &[usize]) -> bool {
         let goal = self.checker.borrow().committed.len() as u64;
         let applied = |world: &World<P>| {
             let checker = world.checker.borrow();
-            returning.iter().map(|&member| checker.members[member].applied).min().unwrap_or(goal)
+            rejoining.iter().map(|&member| checker.members[member].applied).min().unwrap_or(goal)
         };
         let installs = |world: &World<P>| {
             let checker = world.checker.borrow();
-            returning.iter().map(|&member| checker.members[member].installs).collect::<Vec<_>>()
+            rejoining.iter().map(|&member| checker.members[member].installs).collect::<Vec<_>>()
         };
         let installs_before = installs(self);
         let (mut reached, mut tries, mut write) = (applied(self), 0, None);
         while reached < goal {
-            for _ in 0..STEPS {
-                if write.is_none_or(|write| !self.workload.is_open(write)) {
-                    let calls: Vec<_> = (0..WRITES).map(|_| self.workload.write_for_nobody(self.now)).collect();
+            for _ in 0..ATTEMPTS_PER_TIMEOUT {
+                if write.is_none_or(|write| !self.workload.is_pending(write)) {
+                    let calls: Vec<_> = (0..WRITE_BATCH_SIZE).map(|_| self.workload.probe_write(self.now)).collect();
                     write = calls.last().map(ClientCall::op);
                     self.call(leader, calls);
                 }
-                if !self.run_until(self.now + self.liveness_timeout() / STEPS) {
+                if !self.run_until(self.now + self.liveness_timeout() / ATTEMPTS_PER_TIMEOUT) {
                     return false;
                 }
             }
             tries = if applied(self) > reached { 0 } else { tries + 1 };
             reached = applied(self);
-            if tries > TRIES_MAX {
-                let what = format!("rejoining member is stuck at ordinal {reached} of {goal} under write load");
-                self.violate(Invariant::Liveness, what);
+            if tries > STALLED_TIMEOUTS_MAX {
+                let detail = format!("rejoining member is stuck at ordinal {reached} of {goal} under write load");
+                self.violate(Invariant::Liveness, detail);
                 return false;
             }
-            let most = installs(self).iter().zip(&installs_before).map(|(now, before)| now - before).max().unwrap_or(0);
-            if most > SNAPSHOTS_MAX && P::outruns_writers(&self.plan.config) {
-                let what = format!("rejoining member needed {most} snapshots: the log was compacted before it caught up");
-                self.violate(Invariant::Liveness, what);
+            let snapshots = installs(self).iter().zip(&installs_before).map(|(now, before)| now - before).max().unwrap_or(0);
+            if snapshots > SNAPSHOTS_MAX && P::outruns_writers(&self.plan.config) {
+                let detail = format!("rejoining member needed {snapshots} snapshots: the log was compacted before it caught up");
+                self.violate(Invariant::Liveness, detail);
                 return false;
             }
         }
@@ -215,8 +212,8 @@ impl<P: SystemUnderTest> World<P> {
 
     /// Waits for the core to converge without new writes, which would mask a missed commit notification. The wait is extended as
     /// long as members make progress.
-    pub(crate) fn await_agreement(&mut self, core: &[usize]) -> bool {
-        for _ in 0..CATCHING_UP_MAX {
+    pub(crate) fn await_convergence(&mut self, core: &[usize]) -> bool {
+        for _ in 0..CATCH_UP_TIMEOUTS_MAX {
             let Some(before) = self.describe_difference(core) else { return true };
             if !self.run_until(self.now + self.liveness_timeout()) {
                 return false;
@@ -231,27 +228,27 @@ impl<P: SystemUnderTest> World<P> {
     }
 
     fn choose_core(&mut self) -> Vec<usize> {
-        (0..self.members.len()).for_each(|member| self.update_damaged(member));
-        let list = P::final_configuration(self);
-        let votes = |member: usize| list.voters.contains(&id(member));
-        let everybody = 0..self.members.len();
+        (0..self.members.len()).for_each(|member| self.update_corrupt(member));
+        let configuration = P::final_configuration(self);
+        let is_voter = |member: usize| configuration.voters.contains(&id(member));
+        let all_members = 0..self.members.len();
         let mut members: Vec<usize> =
-            everybody.clone().filter(|&member| votes(member) && self.members[member].is_healthy()).collect();
-        shuffle(&mut members, &mut self.chance);
-        let majority = list.majority();
+            all_members.clone().filter(|&member| is_voter(member) && self.members[member].is_healthy()).collect();
+        shuffle(&mut members, &mut self.rng);
+        let majority = configuration.majority();
         assert!(members.len() >= majority, "more than a minority was wiped or corrupted");
         // A leader outside the core is the hardest case.
         if let Some(leader) = self.leader()
-            && self.chance.one_in(1, 2)
+            && self.rng.one_in(1, 2)
         {
             members.sort_by_key(|&member| member == leader);
         }
         let changing = P::is_changing(self);
         if !changing {
-            members.truncate(majority + self.chance.below((members.len() - majority) as u64 + 1) as usize);
+            members.truncate(majority + self.rng.below((members.len() - majority) as u64 + 1) as usize);
         }
-        for observer in everybody.filter(|&member| !votes(member)) {
-            if self.members[observer].is_healthy() && (changing || self.chance.one_in(2, 3)) {
+        for observer in all_members.filter(|&member| !is_voter(member)) {
+            if self.members[observer].is_healthy() && (changing || self.rng.one_in(2, 3)) {
                 members.push(observer);
             }
         }
@@ -260,57 +257,52 @@ impl<P: SystemUnderTest> World<P> {
     }
 
     /// Heals all members that can be healed.
-    pub(crate) fn heal_everybody(&mut self) {
-        let everybody = || 0..self.members.len();
+    pub(crate) fn heal_all(&mut self) {
+        let all_members = || 0..self.members.len();
         let runs = |&member: &usize| self.members[member].restart_policy == RestartPolicy::Restart;
-        let core: Vec<usize> = everybody().filter(runs).collect();
-        let takes_part =
-            |member| if core.contains(&member) { MemberConnectivityAfterChaos::Full } else { MemberConnectivityAfterChaos::Down };
-        let outside: Vec<MemberConnectivityAfterChaos> = everybody().map(takes_part).collect();
-        self.heal(&core, &outside);
+        let core: Vec<usize> = all_members().filter(runs).collect();
+        let connectivity_of = |member| if core.contains(&member) { Connectivity::Full } else { Connectivity::Down };
+        let connectivity: Vec<Connectivity> = all_members().map(connectivity_of).collect();
+        self.heal(&core, &connectivity);
     }
 
-    fn draw_outside(&mut self, core: &[usize]) -> Vec<MemberConnectivityAfterChaos> {
+    fn choose_connectivity(&mut self, core: &[usize]) -> Vec<Connectivity> {
         let draw = |world: &mut World<P>, member: usize| {
             if core.contains(&member) {
-                return MemberConnectivityAfterChaos::Full;
+                return Connectivity::Full;
             }
-            let how = match world.chance.below(6) {
-                0 => MemberConnectivityAfterChaos::Apart,
-                1 => MemberConnectivityAfterChaos::Hears,
-                2 => MemberConnectivityAfterChaos::Speaks,
-                3 => MemberConnectivityAfterChaos::Down,
-                _ if world.may_return(member, core) => MemberConnectivityAfterChaos::Returns,
-                _ => MemberConnectivityAfterChaos::Speaks,
+            let mode = match world.rng.below(6) {
+                0 => Connectivity::Isolated,
+                1 => Connectivity::ReceiveOnly,
+                2 => Connectivity::SendOnly,
+                3 => Connectivity::Down,
+                _ if world.may_rejoin(member, core) => Connectivity::Rejoining,
+                _ => Connectivity::SendOnly,
             };
-            if world.plan.isolated_members_disrupt
-                && matches!(how, MemberConnectivityAfterChaos::Speaks | MemberConnectivityAfterChaos::Returns)
-            {
-                MemberConnectivityAfterChaos::Apart
+            if world.plan.isolated_members_disrupt && matches!(mode, Connectivity::SendOnly | Connectivity::Rejoining) {
+                Connectivity::Isolated
             } else {
-                how
+                mode
             }
         };
         (0..self.members.len()).map(|member| draw(self, member)).collect()
     }
 
     /// A member with a higher term than the core must not rejoin, because it would legitimately depose the leader.
-    fn may_return(&self, member: usize, core: &[usize]) -> bool {
+    fn may_rejoin(&self, member: usize, core: &[usize]) -> bool {
         let checker = self.checker.borrow();
         let core_term = core.iter().map(|&member| checker.members[member].term).max().unwrap_or(0);
-        let it = &self.members[member];
-        it.is_healthy() && it.process.is_some() && !it.paused && checker.members[member].term <= core_term
+        let node = &self.members[member];
+        node.is_healthy() && node.process.is_some() && !node.paused && checker.members[member].term <= core_term
     }
 
-    fn reconnect_returning(&mut self, outside: &[MemberConnectivityAfterChaos]) {
+    fn reconnect_rejoining(&mut self, connectivity: &[Connectivity]) {
         let healthy_conditions = self.plan.healthy_conditions;
-        for member in (0..outside.len()).filter(|&member| outside[member] == MemberConnectivityAfterChaos::Returns) {
-            self.trace.note(self.now, 21, || TraceLine::Fault(format!("m{} rejoins", member + 1)));
-            let there = |&other: &usize| {
-                other != member
-                    && matches!(outside[other], MemberConnectivityAfterChaos::Full | MemberConnectivityAfterChaos::Returns)
-            };
-            for other in (0..outside.len()).filter(there) {
+        for member in (0..connectivity.len()).filter(|&member| connectivity[member] == Connectivity::Rejoining) {
+            self.trace.record(self.now, 21, || TraceLine::Fault(format!("m{} rejoins", member + 1)));
+            let is_connected =
+                |&other: &usize| other != member && matches!(connectivity[other], Connectivity::Full | Connectivity::Rejoining);
+            for other in (0..connectivity.len()).filter(is_connected) {
                 self.network.heal(member, other, healthy_conditions);
                 self.network.heal(other, member, healthy_conditions);
             }
@@ -318,62 +310,60 @@ impl<P: SystemUnderTest> World<P> {
         }
     }
 
-    fn heal(&mut self, core: &[usize], outside: &[MemberConnectivityAfterChaos]) {
+    fn heal(&mut self, core: &[usize], connectivity: &[Connectivity]) {
         self.phase = Phase::Calm { core: core.to_vec() };
-        self.end_copy();
+        self.stop_copy();
         let names: Vec<String> = core.iter().map(|member| format!("m{}", member + 1)).collect();
-        self.trace.note(self.now, 18, || TraceLine::Fault(format!("the core is {}; {outside:?}", names.join(", "))));
+        self.trace.record(self.now, 18, || TraceLine::Fault(format!("the core is {}; {connectivity:?}", names.join(", "))));
         for from in 0..self.members.len() {
             for to in (0..self.members.len()).filter(|&to| to != from) {
-                self.set_path(from, to, outside[from], outside[to]);
+                self.set_path(from, to, connectivity[from], connectivity[to]);
             }
         }
-        P::finish_lists(self);
-        for (member, &how) in outside.iter().enumerate() {
-            match how {
-                MemberConnectivityAfterChaos::Full => self.heal_member(member),
-                MemberConnectivityAfterChaos::Down => {
+        P::finish_membership_change(self);
+        for (member, &mode) in connectivity.iter().enumerate() {
+            match mode {
+                Connectivity::Full => self.heal_member(member),
+                Connectivity::Down => {
                     self.members[member].restart_policy = RestartPolicy::StayDown;
                     if self.members[member].process.is_some() {
                         self.crash(member, true);
                     }
                 }
-                MemberConnectivityAfterChaos::Apart
-                | MemberConnectivityAfterChaos::Hears
-                | MemberConnectivityAfterChaos::Speaks
-                | MemberConnectivityAfterChaos::Returns => self.members[member].crash_loop = 0,
+                Connectivity::Isolated | Connectivity::ReceiveOnly | Connectivity::SendOnly | Connectivity::Rejoining => {
+                    self.members[member].crash_loop = 0
+                }
             }
         }
     }
 
-    fn set_path(&mut self, from: usize, to: usize, sender: MemberConnectivityAfterChaos, receiver: MemberConnectivityAfterChaos) {
+    fn set_path(&mut self, from: usize, to: usize, sender: Connectivity, receiver: Connectivity) {
         let healthy_conditions = self.plan.healthy_conditions;
         let passes = matches!(
             (sender, receiver),
-            (MemberConnectivityAfterChaos::Full | MemberConnectivityAfterChaos::Speaks, MemberConnectivityAfterChaos::Full)
-                | (MemberConnectivityAfterChaos::Full, MemberConnectivityAfterChaos::Hears)
+            (Connectivity::Full | Connectivity::SendOnly, Connectivity::Full) | (Connectivity::Full, Connectivity::ReceiveOnly)
         );
         self.network.heal(from, to, healthy_conditions);
         if !passes {
-            self.cut(&vec![(from, to)]);
+            self.block(&vec![(from, to)]);
         }
     }
 
     fn heal_member(&mut self, member: usize) {
         let sync = self.plan.sync_latency;
-        let it = &mut self.members[member];
-        it.crash_loop = 0;
-        it.interrupt_recovery = false;
-        it.next_sync_delay = Duration::ZERO;
-        it.sync_latency = sync;
-        it.disk.clear_faults();
+        let node = &mut self.members[member];
+        node.crash_loop = 0;
+        node.interrupt_recovery = false;
+        node.next_sync_delay = Duration::ZERO;
+        node.sync_latency = sync;
+        node.disk.clear_faults();
         self.restore_clock(member);
         if self.members[member].paused {
             self.resume(member);
         }
         if self.members[member].process.is_none() {
-            let after = self.chance.between(Duration::ZERO, Duration::from_millis(500));
-            self.after(after, SimEvent::Start { member });
+            let delay = self.rng.between(Duration::ZERO, Duration::from_millis(500));
+            self.schedule_after(delay, SimEvent::Start { member });
         }
     }
 
@@ -381,16 +371,16 @@ impl<P: SystemUnderTest> World<P> {
     pub(crate) fn agreed_leader(&self, core: &[usize]) -> Option<usize> {
         let checker = self.checker.borrow();
         let leader = core.iter().copied().find(|&member| checker.members[member].alive && checker.members[member].is_leader())?;
-        let led = Some(checker.members[leader].id);
+        let leader_id = Some(checker.members[leader].id);
         let follow = |&member: &usize| {
             let record = &checker.members[member];
             let follows = match record.role {
                 Role::Leader => member == leader,
-                Role::Follower { leader: followed } => followed == led,
+                Role::Follower { leader: followed } => followed == leader_id,
                 // An observer may replicate from a follower instead of the leader.
                 Role::Learner { leader: followed } => {
                     let master = checker.members.iter().find(|master| master.alive && Some(master.id) == followed);
-                    followed == led || master.is_some_and(|master| master.role == Role::Follower { leader: led })
+                    followed == leader_id || master.is_some_and(|master| master.role == Role::Follower { leader: leader_id })
                 }
                 _ => false,
             };
@@ -417,7 +407,7 @@ impl<P: SystemUnderTest> World<P> {
     }
 
     /// Sends one write and one read to each member of the core. Returns the operation numbers.
-    pub(crate) fn call_every_member(&mut self, core: &[usize]) -> Vec<u64> {
+    pub(crate) fn probe_core(&mut self, core: &[usize]) -> Vec<u64> {
         let mut operations = Vec::new();
         for &member in core {
             let calls = self.workload.probe(self.now);
@@ -427,25 +417,25 @@ impl<P: SystemUnderTest> World<P> {
         operations
     }
 
-    pub(crate) fn check_leader_kept(&mut self, core: &[usize], leader: usize, changes: u64) {
+    pub(crate) fn check_leader_stable(&mut self, core: &[usize], leader: usize, changes: u64) {
         let now = self.checker.borrow().leader_changes;
         if now != changes || self.agreed_leader(core) != Some(leader) {
             let roles: Vec<String> = core.iter().map(|&member| self.describe(member)).collect();
-            let what = format!(
+            let detail = format!(
                 "m{} was leader of the healed core, but leadership then changed {} times: {}",
                 leader + 1,
                 now - changes,
                 roles.join("; ")
             );
-            self.violate(Invariant::Liveness, what);
+            self.violate(Invariant::Liveness, detail);
         }
     }
 
-    pub(crate) fn check_answers(&mut self, core: &[usize], last: &[u64]) {
+    pub(crate) fn check_responses(&mut self, core: &[usize], last: &[u64]) {
         for &op in last {
             if !self.workload.succeeded(op) {
-                let what = format!("request to the healed core failed: {}", self.workload.describe(op));
-                self.violate(Invariant::Liveness, what);
+                let detail = format!("request to the healed core failed: {}", self.workload.describe(op));
+                self.violate(Invariant::Liveness, detail);
             }
         }
         for &member in core {
@@ -456,9 +446,9 @@ impl<P: SystemUnderTest> World<P> {
         }
     }
 
-    pub(crate) fn check_agreement(&mut self, core: &[usize]) {
-        if let Some(describe_difference) = self.describe_difference(core) {
-            self.violate(Invariant::Liveness, describe_difference);
+    pub(crate) fn check_convergence(&mut self, core: &[usize]) {
+        if let Some(difference) = self.describe_difference(core) {
+            self.violate(Invariant::Liveness, difference);
         }
     }
 

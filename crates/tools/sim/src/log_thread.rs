@@ -34,22 +34,22 @@ impl<P: SystemUnderTest> World<P> {
     /// Writes all queued jobs as one batch and starts a sync.
     fn take_jobs(&mut self, member: usize) {
         let disk = self.members[member].disk.clone();
-        let syncs_before = disk.folder_syncs();
+        let syncs_before = disk.dir_syncs();
         #[cfg(feature = "mutants")]
         let removals = if self.plan.mutant == Some(crate::options::Mutant::RemovesLogFilesAtOnce) { 1_000 } else { 1 };
         #[cfg(not(feature = "mutants"))]
         let removals = 1;
         let Process { log_jobs, log_schedule, log_thread, store, .. } = self.process(member);
-        let mut kept_waiting = 0;
+        let mut blocking_syncs = 0;
         let written = loop {
-            let done = match log_schedule.next(|| log_jobs.pop_front(), writes) {
+            let result = match log_schedule.next(|| log_jobs.pop_front(), into_writes) {
                 LogStep::Write(batch) => {
                     *log_thread = LogThreadState::Syncing(batch.last().map_or(Ticket(0), |last| last.ticket));
-                    kept_waiting = disk.folder_syncs() - syncs_before;
+                    blocking_syncs = disk.dir_syncs() - syncs_before;
                     break store.write(&batch);
                 }
-                LogStep::CarryOut(LogJob::Cut(upto)) => store.cut(upto),
-                LogStep::CarryOut(install) => {
+                LogStep::Execute(LogJob::Compact(upto)) => store.compact(upto),
+                LogStep::Execute(install) => {
                     log_jobs.push_front(install);
                     *log_thread = LogThreadState::Installing;
                     break Ok(());
@@ -69,8 +69,8 @@ impl<P: SystemUnderTest> World<P> {
                     break Ok(());
                 }
             };
-            if done.is_err() {
-                break done;
+            if result.is_err() {
+                break result;
             }
         };
         let next = match log_thread {
@@ -78,12 +78,12 @@ impl<P: SystemUnderTest> World<P> {
             LogThreadState::Waking => Some(DiskEvent::Wake),
             LogThreadState::Syncing(_) | LogThreadState::Installing => Some(DiskEvent::Synced),
         };
-        if kept_waiting > 1 && !P::SESSIONS {
-            let what = format!("member {} ran {kept_waiting} directory syncs while writes were pending", member + 1);
-            return self.violate(Invariant::Liveness, what);
+        if blocking_syncs > 1 && !P::SESSIONS {
+            let detail = format!("member {} ran {blocking_syncs} directory syncs while writes were pending", member + 1);
+            return self.violate(Invariant::Liveness, detail);
         }
-        if let Err(fault) = written {
-            return self.disk_failed(member, &fault);
+        if let Err(error) = written {
+            return self.disk_failed(member, &error);
         }
         if let Some(next) = next {
             let latency = self.sync_latency(member);
@@ -94,8 +94,8 @@ impl<P: SystemUnderTest> World<P> {
     fn finish_log_job(&mut self, member: usize) {
         let incarnation = self.members[member].incarnation;
         match self.process(member).log_thread {
-            LogThreadState::Syncing(ticket) => self.end_sync(member, ticket),
-            LogThreadState::Installing => self.end_install(member),
+            LogThreadState::Syncing(ticket) => self.finish_sync(member, ticket),
+            LogThreadState::Installing => self.finish_install(member),
             LogThreadState::Idle | LogThreadState::Waking => unreachable!("log thread has no active job"),
         }
         if self.is_running(member, incarnation) {
@@ -103,28 +103,31 @@ impl<P: SystemUnderTest> World<P> {
         }
     }
 
-    fn end_sync(&mut self, member: usize, ticket: Ticket) {
-        if let Err(fault) = self.process(member).store.sync() {
-            return self.disk_failed(member, &fault);
+    fn finish_sync(&mut self, member: usize, ticket: Ticket) {
+        if let Err(error) = self.process(member).store.sync() {
+            return self.disk_failed(member, &error);
         }
-        self.trace
-            .note(self.now, (member as u64) << 8 | 4 | ticket.0 << 16, || format!("m{} synced ticket {}", member + 1, ticket.0));
+        self.trace.record(self.now, (member as u64) << 8 | 4 | ticket.0 << 16, || {
+            format!("m{} synced ticket {}", member + 1, ticket.0)
+        });
         self.checker.borrow_mut().synced(member, ticket);
         self.step(member, Input::Persisted { ticket });
     }
 
     /// Queues the installation of the received snapshot behind all earlier writes.
     pub(crate) fn install(&mut self, member: usize, entries: Vec<Entry>) {
-        match self.process(member).arrived_snapshot.take() {
-            Some(arrived) => self.give_job(member, LogJob::Install(arrived, entries)),
-            None => self
-                .violate(Invariant::SnapshotsAreWhole, format!("member {} is installing a snapshot that it never received", member + 1)),
+        match self.process(member).received_snapshot.take() {
+            Some(arrived) => self.submit_log_job(member, LogJob::Install(arrived, entries)),
+            None => self.violate(
+                Invariant::SnapshotIntegrity,
+                format!("member {} is installing a snapshot that it never received", member + 1),
+            ),
         }
     }
 
-    fn end_install(&mut self, member: usize) {
+    fn finish_install(&mut self, member: usize) {
         // The checker tracks one state machine per member, so drain the old one before creating the new one.
-        self.take_reports(member);
+        self.drain_reports(member);
         if self.members[member].process.is_none() {
             return;
         }
@@ -132,7 +135,7 @@ impl<P: SystemUnderTest> World<P> {
             unreachable!("install job is at the front of the queue")
         };
         let Some((snapshot, machine)) = P::install(self, member, arrived, entries) else { return };
-        self.trace.note(self.now, (member as u64) << 8 | 5, || {
+        self.trace.record(self.now, (member as u64) << 8 | 5, || {
             format!("m{} installed the snapshot at {}", member + 1, snapshot.position)
         });
         self.feed(member, Event::Installed { snapshot, machine: Box::new(machine) });
@@ -148,8 +151,8 @@ impl<P: SystemUnderTest> World<P> {
                 self.checker.borrow_mut().restored(member, machine.applied(), machine.digest());
                 Some(self.with_listener(member, machine))
             }
-            Err(why) => {
-                self.violate(Invariant::SnapshotsAreWhole, format!("member {}: {why}", member + 1));
+            Err(reason) => {
+                self.violate(Invariant::SnapshotIntegrity, format!("member {}: {reason}", member + 1));
                 None
             }
         }
@@ -161,10 +164,10 @@ impl<P: SystemUnderTest> World<P> {
             let latency = self.sync_latency(member);
             return self.schedule_disk_event(member, latency, DiskEvent::Publish(snapshot));
         };
-        if let Err(fault) = self.process(member).store.write_chunk(&snapshot, &chunk) {
-            return self.disk_failed(member, &fault);
+        if let Err(error) = self.process(member).store.write_chunk(&snapshot, &chunk) {
+            return self.disk_failed(member, &error);
         }
-        let latency = self.chance.between(Duration::from_micros(10), Duration::from_millis(1));
+        let latency = self.rng.between(Duration::from_micros(10), Duration::from_millis(1));
         self.schedule_disk_event(member, latency, DiskEvent::ChunkWritten(snapshot.position));
         self.process(member).saving = Some((snapshot, chunks));
     }
@@ -172,18 +175,18 @@ impl<P: SystemUnderTest> World<P> {
     fn publish(&mut self, member: usize, snapshot: Snapshot) {
         let kept = self.plan.snapshots_kept;
         let store = &mut self.process(member).store;
-        if store.taking() != Some(snapshot.position) {
+        if store.snapshot_in_progress() != Some(snapshot.position) {
             return;
         }
         match store.publish(kept) {
             Ok(()) => {
-                self.trace.note(self.now, (member as u64) << 8 | 6, || {
+                self.trace.record(self.now, (member as u64) << 8 | 6, || {
                     format!("m{} took a snapshot at {}", member + 1, snapshot.position)
                 });
                 self.checker.borrow_mut().snapshot_saved(member, snapshot.position);
                 self.feed(member, Event::SnapshotSaved(snapshot));
             }
-            Err(fault) => self.disk_failed(member, &fault),
+            Err(error) => self.disk_failed(member, &error),
         }
     }
 
@@ -197,21 +200,24 @@ impl<P: SystemUnderTest> World<P> {
             Some(crate::disk::FailureCause::Write) => self.fault(Fault::FailedWrite, line),
             Some(crate::disk::FailureCause::Read) => self.fault(Fault::FailedRead, line),
             // The member reports the corrupt file and stays down until it is repaired.
-            None if self.members[member].silently_damaged => self.members[member].restart_policy = RestartPolicy::StayDown,
-            None => return self.violate(Invariant::NoCrash, format!("member {} stopped without an injected fault: {error}", member + 1)),
+            None if self.members[member].silently_corrupt => self.members[member].restart_policy = RestartPolicy::StayDown,
+            None => {
+                return self
+                    .violate(Invariant::NoCrash, format!("member {} stopped without an injected fault: {error}", member + 1));
+            }
         }
         // The page cache cannot be trusted after a failed sync, so keep only durable data.
-        let power = !matches!(cause, Some(crate::disk::FailureCause::Read | crate::disk::FailureCause::Write));
-        self.crash(member, power);
+        let power_loss = !matches!(cause, Some(crate::disk::FailureCause::Read | crate::disk::FailureCause::Write));
+        self.crash(member, power_loss);
     }
 
     pub(crate) fn sync_latency(&mut self, member: usize) -> Duration {
         let member = &mut self.members[member];
-        member.chance.between(member.sync_latency.0, member.sync_latency.1) + std::mem::take(&mut member.next_sync_delay)
+        member.rng.between(member.sync_latency.0, member.sync_latency.1) + std::mem::take(&mut member.next_sync_delay)
     }
 }
 
 /// Extracts the writes of a persist job. Returns any other job as the error.
-fn writes<P: SystemUnderTest>(job: LogJob<P>) -> Result<Vec<Persist>, LogJob<P>> {
+fn into_writes<P: SystemUnderTest>(job: LogJob<P>) -> Result<Vec<Persist>, LogJob<P>> {
     if let LogJob::Persist(persist) = job { Ok(vec![persist]) } else { Err(job) }
 }

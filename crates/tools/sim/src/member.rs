@@ -4,8 +4,8 @@ use crate::checked_core::CheckedCore;
 use crate::clock::Clock;
 use crate::disk::SimDisk;
 use crate::member_queues::MemberQueues;
-use crate::system_under_test::{ArrivedSnapshot, Machine, SystemUnderTest};
-use consensus::{Chance, Entry, FetchRecipient, Instant, Position, Snapshot, Ticket};
+use crate::system_under_test::{Machine, ReceivedSnapshot, SystemUnderTest};
+use consensus::{Entry, FetchRecipient, Instant, Position, Rng, Snapshot, Ticket};
 use replica::{ProtocolRunner, Replica};
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -35,14 +35,14 @@ pub(crate) struct Member<P: SystemUnderTest> {
     pub(crate) crash_loop: u32,
     /// Whether to crash during the next recovery.
     pub(crate) interrupt_recovery: bool,
-    pub(crate) chance: Chance,
+    pub(crate) rng: Rng,
     /// The log is corrupt, and no leader has repaired it yet.
-    pub(crate) damaged: bool,
+    pub(crate) corrupt: bool,
     /// Data was silently corrupted. The member may detect this at any time.
-    pub(crate) silently_damaged: bool,
+    pub(crate) silently_corrupt: bool,
     pub(crate) wiped: bool,
     /// The operator has not started the member yet, or has decommissioned it.
-    pub(crate) switched_off: bool,
+    pub(crate) out_of_service: bool,
     /// Number of back-to-back timeouts handled.
     pub(crate) spins: u32,
 }
@@ -50,7 +50,7 @@ pub(crate) struct Member<P: SystemUnderTest> {
 impl<P: SystemUnderTest> Member<P> {
     /// Whether the member has all its synced data and may vote.
     pub(crate) fn is_healthy(&self) -> bool {
-        !self.wiped && !self.damaged && !self.silently_damaged && self.restart_policy == RestartPolicy::Restart
+        !self.wiped && !self.corrupt && !self.silently_corrupt && self.restart_policy == RestartPolicy::Restart
     }
 }
 
@@ -75,7 +75,7 @@ pub(crate) struct Process<P: SystemUnderTest> {
     /// The local snapshot being saved, and its remaining chunks.
     pub(crate) saving: Option<(Snapshot, consensus::DetachedSnapshot)>,
     /// A received snapshot that the replica has not yet accepted or rejected.
-    pub(crate) arrived_snapshot: Option<ArrivedSnapshot<P>>,
+    pub(crate) received_snapshot: Option<ReceivedSnapshot<P>>,
 }
 
 impl<P: SystemUnderTest> Process<P> {
@@ -90,9 +90,9 @@ pub(crate) enum LogJob<P: SystemUnderTest> {
     /// Write, and sync together with other waiting writes.
     Persist(consensus::Persist),
     /// Install a received snapshot and the entries that follow it.
-    Install(ArrivedSnapshot<P>, Vec<Entry>),
+    Install(ReceivedSnapshot<P>, Vec<Entry>),
     /// Compact the log up to and including this index.
-    Cut(u64),
+    Compact(u64),
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

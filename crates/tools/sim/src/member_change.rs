@@ -7,7 +7,7 @@ use std::fmt;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum MemberChange {
     /// Registers an initial voter in the state machine's membership, without changing the configuration.
-    List(NodeId),
+    RegisterInitial(NodeId),
     /// A new member joins as a learner.
     Add(NodeId),
     /// A learner becomes a voter.
@@ -28,7 +28,7 @@ impl MemberChange {
             MemberChange::Promote(id) if after.learners.remove(&id) => {
                 after.voters.insert(id);
             }
-            MemberChange::List(_) | MemberChange::Add(_) | MemberChange::Promote(_) => {}
+            MemberChange::RegisterInitial(_) | MemberChange::Add(_) | MemberChange::Promote(_) => {}
             MemberChange::Remove(id) => {
                 after.voters.remove(&id);
                 after.learners.remove(&id);
@@ -41,7 +41,7 @@ impl MemberChange {
 impl fmt::Display for MemberChange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            MemberChange::List(id) => write!(f, "register initial member m{}", id.0),
+            MemberChange::RegisterInitial(id) => write!(f, "register initial member m{}", id.0),
             MemberChange::Add(id) => write!(f, "add learner m{}", id.0),
             MemberChange::Promote(id) => write!(f, "promote m{}", id.0),
             MemberChange::Remove(id) => write!(f, "remove m{}", id.0),
@@ -50,38 +50,38 @@ impl fmt::Display for MemberChange {
 }
 
 /// Whether every quorum of one configuration shares a member with every quorum of the other.
-pub(crate) fn share_quorums(one: &Configuration, other: &Configuration) -> bool {
-    let both = one.voters.intersection(&other.voters).count();
+pub(crate) fn quorums_intersect(one: &Configuration, other: &Configuration) -> bool {
+    let common = one.voters.intersection(&other.voters).count();
     // Minimum number of common voters in any quorum.
-    let needed = |configuration: &Configuration| configuration.majority().saturating_sub(configuration.voters.len() - both);
-    needed(one) + needed(other) > both
+    let needed = |configuration: &Configuration| configuration.majority().saturating_sub(configuration.voters.len() - common);
+    needed(one) + needed(other) > common
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn of(ids: impl IntoIterator<Item = u64>) -> Configuration {
+    fn with_voters(ids: impl IntoIterator<Item = u64>) -> Configuration {
         Configuration::of(ids.into_iter().map(NodeId))
     }
 
     #[test]
-    fn configurations_share_quorums_if_they_are_one_change_apart() {
+    fn quorums_intersect_after_single_change() {
         for count in 1..9 {
-            assert!(share_quorums(&of(1..=count), &of(1..=count)));
-            assert!(share_quorums(&of(1..=count), &of(1..=count + 1)));
+            assert!(quorums_intersect(&with_voters(1..=count), &with_voters(1..=count)));
+            assert!(quorums_intersect(&with_voters(1..=count), &with_voters(1..=count + 1)));
         }
-        assert!(!share_quorums(&of(1..=5), &of(1..=3)), "quorums [1, 4, 5] and [2, 3] are disjoint");
-        assert!(!share_quorums(&of([1]), &of(1..=3)));
-        assert!(!share_quorums(&of(1..=3), &of([1, 2, 4])));
+        assert!(!quorums_intersect(&with_voters(1..=5), &with_voters(1..=3)), "quorums [1, 4, 5] and [2, 3] are disjoint");
+        assert!(!quorums_intersect(&with_voters([1]), &with_voters(1..=3)));
+        assert!(!quorums_intersect(&with_voters(1..=3), &with_voters([1, 2, 4])));
     }
 
     #[test]
-    fn a_change_that_comes_too_late_changes_nothing() {
-        let three = of(1..=3);
+    fn stale_change_has_no_effect() {
+        let three = with_voters(1..=3);
         let learner = MemberChange::Add(NodeId(4)).applied_to(&three);
         assert_eq!((learner.majority(), learner.contains(NodeId(4))), (2, true));
-        assert_eq!(MemberChange::Promote(NodeId(4)).applied_to(&learner), of(1..=4));
+        assert_eq!(MemberChange::Promote(NodeId(4)).applied_to(&learner), with_voters(1..=4));
         assert_eq!(MemberChange::Promote(NodeId(4)).applied_to(&three), three);
         assert_eq!(MemberChange::Remove(NodeId(4)).applied_to(&three), three);
     }

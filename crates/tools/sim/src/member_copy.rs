@@ -10,7 +10,7 @@ use crate::fault::Fault;
 use crate::system_under_test::{CoreOutput, Message, Store, SystemUnderTest};
 use crate::trace::TraceLine;
 use crate::world::{Phase, SimEvent, World, id, member_index};
-use consensus::{Chance, Consensus, Input, Instant, LinkKind, LinkLoss, Output};
+use consensus::{Consensus, Input, Instant, LinkKind, LinkLoss, Output, Rng};
 use std::collections::VecDeque;
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ const FIRST_INCARNATION: u64 = 1 << 32;
 
 /// Starts and stops the copies, at most one at a time.
 pub(crate) struct MemberCopyInjector<P: SystemUnderTest> {
-    chance: Chance,
+    rng: Rng,
     running: Option<MemberCopy<P>>,
     /// The incarnation of the latest copy.
     incarnation: u64,
@@ -31,7 +31,7 @@ pub(crate) struct MemberCopyInjector<P: SystemUnderTest> {
 
 /// A copy of a member. It has a protocol core and a log, but no state machine. Its disk never fails and takes no time.
 struct MemberCopy<P: SystemUnderTest> {
-    of: usize,
+    original: usize,
     core: P::Core,
     store: P::Store,
     wake_at: Instant,
@@ -49,15 +49,26 @@ pub(crate) enum CopyEvent<P: SystemUnderTest> {
     /// The copy dials all members.
     ConnectToAll,
     /// The copy dials one member.
-    Connect { member: usize },
+    Connect {
+        member: usize,
+    },
     /// The copy receives an input.
     Receive(Input<Message<P>>),
     /// A member receives a message from the copy.
-    Deliver { to: usize, message: Message<P> },
+    Deliver {
+        to: usize,
+        message: Message<P>,
+    },
     /// A member has closed its link to the copy.
-    LinkClosed { member: usize },
+    LinkClosed {
+        member: usize,
+    },
     /// A member learns that the copy is gone.
-    LinkLost { member: usize, of: usize, incarnation: u64 },
+    LinkLost {
+        member: usize,
+        original: usize,
+        incarnation: u64,
+    },
 }
 
 impl<P: SystemUnderTest> CopyEvent<P> {
@@ -75,37 +86,37 @@ impl<P: SystemUnderTest> CopyEvent<P> {
 
 impl<P: SystemUnderTest> MemberCopyInjector<P> {
     pub(crate) fn new(seed: u64) -> MemberCopyInjector<P> {
-        MemberCopyInjector { chance: Chance::new(seed ^ 0x00c0_91e5), running: None, incarnation: FIRST_INCARNATION }
+        MemberCopyInjector { rng: Rng::new(seed ^ 0x00c0_91e5), running: None, incarnation: FIRST_INCARNATION }
     }
 
     /// Randomly decides whether this run has copies.
-    pub(crate) fn draw(&mut self) -> bool {
-        self.chance.one_in(1, 2)
+    pub(crate) fn choose_enabled(&mut self) -> bool {
+        self.rng.one_in(1, 2)
     }
 }
 
 impl<P: SystemUnderTest> World<P> {
     pub(crate) fn schedule_next_copy(&mut self) {
-        let after = self.copies.chance.between(Duration::from_millis(500), Duration::from_secs(10));
-        self.schedule_copy_event(after, CopyEvent::Start);
+        let delay = self.copies.rng.between(Duration::from_millis(500), Duration::from_secs(10));
+        self.schedule_copy_event(delay, CopyEvent::Start);
     }
 
-    fn schedule_copy_event(&mut self, span: Duration, event: CopyEvent<P>) {
+    fn schedule_copy_event(&mut self, delay: Duration, event: CopyEvent<P>) {
         let incarnation = self.copies.incarnation;
-        self.after(span, SimEvent::Copy { incarnation, event });
+        self.schedule_after(delay, SimEvent::Copy { incarnation, event });
     }
 
     pub(crate) fn on_copy(&mut self, incarnation: u64, event: CopyEvent<P>) {
         match event {
-            CopyEvent::Start => self.begin_copy(),
-            CopyEvent::LinkLost { member, of, incarnation } => {
+            CopyEvent::Start => self.start_copy(),
+            CopyEvent::LinkLost { member, original, incarnation } => {
                 if self.is_running(member, incarnation) {
-                    self.step(member, Input::Disconnected { peer: id(of), link: P::LINK, how: LinkLoss::Lost });
+                    self.step(member, Input::Disconnected { peer: id(original), link: P::LINK, how: LinkLoss::Lost });
                 }
             }
             _ if self.copies.running.is_none() || self.copies.incarnation != incarnation => {}
             CopyEvent::Stop => {
-                self.end_copy();
+                self.stop_copy();
                 self.schedule_next_copy();
             }
             CopyEvent::Timeout => self.wake_copy(),
@@ -113,15 +124,15 @@ impl<P: SystemUnderTest> World<P> {
                 for member in 0..self.members.len() {
                     self.schedule_copy_event(DELAY, CopyEvent::Connect { member });
                 }
-                let after = self.copies.chance.between(CONNECT_INTERVAL.0, CONNECT_INTERVAL.1);
-                self.schedule_copy_event(after, CopyEvent::ConnectToAll);
+                let delay = self.copies.rng.between(CONNECT_INTERVAL.0, CONNECT_INTERVAL.1);
+                self.schedule_copy_event(delay, CopyEvent::ConnectToAll);
             }
             CopyEvent::Connect { member } => self.on_copy_connects(member),
             CopyEvent::Receive(input) => self.step_copy(input),
             CopyEvent::Deliver { to, message } => self.on_copy_sends(to, message),
             CopyEvent::LinkClosed { member } => {
-                if let Some(of) = self.copies.running.as_ref().map(|copy| copy.of) {
-                    self.unlink_copy(member, of);
+                if let Some(original) = self.copies.running.as_ref().map(|copy| copy.original) {
+                    self.unlink_copy(member, original);
                 }
             }
         }
@@ -129,19 +140,19 @@ impl<P: SystemUnderTest> World<P> {
 
     // ---- lifecycle ----
 
-    fn begin_copy(&mut self) {
+    fn start_copy(&mut self) {
         if self.phase != Phase::Chaos {
             return;
         }
-        let of = self.copies.chance.below(self.members.len() as u64) as usize;
-        if !self.members[of].has_started || !self.members[of].is_healthy() {
+        let original = self.copies.rng.below(self.members.len() as u64) as usize;
+        if !self.members[original].has_started || !self.members[original].is_healthy() {
             return self.schedule_next_copy();
         }
         self.copies.incarnation += 1;
-        self.fault(Fault::Copy, || format!("of m{}, started elsewhere", of + 1));
-        self.copies.running = self.open_copy(of);
+        self.fault(Fault::Copy, || format!("of m{}, started elsewhere", original + 1));
+        self.copies.running = self.open_copy(original);
         // Longer than most downtimes, so that a copy may connect while the original is down.
-        let run_time = self.copies.chance.between(Duration::from_secs(2), Duration::from_secs(30));
+        let run_time = self.copies.rng.between(Duration::from_secs(2), Duration::from_secs(30));
         self.schedule_copy_event(run_time, CopyEvent::Stop);
         self.schedule_copy_event(DELAY, CopyEvent::Timeout);
         if P::LINK == LinkKind::Peer {
@@ -151,28 +162,28 @@ impl<P: SystemUnderTest> World<P> {
 
     /// Opens the copied disk and starts a core through the normal startup path. Returns `None` if the disk holds no valid member,
     /// which is a violation.
-    fn open_copy(&mut self, of: usize) -> Option<MemberCopy<P>> {
-        let (disk, chance) = (self.members[of].disk.copy(self.copies.chance.fork()), self.copies.chance.fork());
-        let disk = std::mem::replace(&mut self.members[of].disk, disk);
-        let chance = std::mem::replace(&mut self.members[of].chance, chance);
-        let copy = P::open(self, of).map(|(mut store, mut found)| {
+    fn open_copy(&mut self, original: usize) -> Option<MemberCopy<P>> {
+        let (disk, rng) = (self.members[original].disk.copy(self.copies.rng.fork()), self.copies.rng.fork());
+        let disk = std::mem::replace(&mut self.members[original].disk, disk);
+        let rng = std::mem::replace(&mut self.members[original].rng, rng);
+        let copy = P::open(self, original).map(|(mut store, mut recovered)| {
             // Without a state machine, all entries in the log are still to be applied.
-            found.applied = found.base;
-            let configuration = found.configuration.clone().unwrap_or_else(|| self.plan.configuration());
-            let core = P::new_core(self, of, &found, &mut store, &configuration, self.now);
-            MemberCopy { of, core, store, wake_at: self.now, accepted_by: vec![None; self.plan.members_max()] }
+            recovered.applied = recovered.base;
+            let configuration = recovered.configuration.clone().unwrap_or_else(|| self.plan.configuration());
+            let core = P::new_core(self, original, &recovered, &mut store, &configuration, self.now);
+            MemberCopy { original, core, store, wake_at: self.now, accepted_by: vec![None; self.plan.members_max()] }
         });
-        self.members[of].disk = disk;
-        self.members[of].chance = chance;
+        self.members[original].disk = disk;
+        self.members[original].rng = rng;
         copy
     }
 
-    pub(crate) fn end_copy(&mut self) {
+    pub(crate) fn stop_copy(&mut self) {
         let Some(copy) = self.copies.running.take() else { return };
-        self.trace.note(self.now, 24, || TraceLine::Fault(format!("the copy of m{} is stopped", copy.of + 1)));
+        self.trace.record(self.now, 24, || TraceLine::Fault(format!("the copy of m{} is stopped", copy.original + 1)));
         for (member, incarnation) in copy.accepted_by.iter().enumerate() {
             if let &Some(incarnation) = incarnation {
-                self.schedule_copy_event(Duration::ZERO, CopyEvent::LinkLost { member, of: copy.of, incarnation });
+                self.schedule_copy_event(Duration::ZERO, CopyEvent::LinkLost { member, original: copy.original, incarnation });
             }
         }
     }
@@ -189,7 +200,7 @@ impl<P: SystemUnderTest> World<P> {
         let (mut inputs, mut outputs) = (VecDeque::from([input]), Vec::new());
         while let Some(input) = inputs.pop_front() {
             copy.core.step(self.now, input, &mut outputs);
-            inputs.extend(outputs.drain(..).filter_map(|output| self.carry_out_for_copy(&mut copy.store, output)));
+            inputs.extend(outputs.drain(..).filter_map(|output| self.execute_copy_output(&mut copy.store, output)));
         }
         let due = copy.core.deadline();
         if due < copy.wake_at {
@@ -201,7 +212,7 @@ impl<P: SystemUnderTest> World<P> {
     }
 
     /// Executes an output. Returns the resulting input, if it is available immediately.
-    fn carry_out_for_copy(&mut self, store: &mut P::Store, output: CoreOutput<P>) -> Option<Input<Message<P>>> {
+    fn execute_copy_output(&mut self, store: &mut P::Store, output: CoreOutput<P>) -> Option<Input<Message<P>>> {
         match output {
             Output::Persist(persist) => {
                 let ticket = persist.ticket;
@@ -229,29 +240,31 @@ impl<P: SystemUnderTest> World<P> {
     // ---- links to members ----
 
     /// Whether a member has accepted the copy in place of the original.
-    pub(crate) fn is_linked_to_copy(&self, member: usize, of: usize) -> bool {
-        let accepts_copy =
-            |copy: &MemberCopy<P>| copy.of == of && copy.accepted_by[member] == Some(self.members[member].incarnation);
+    pub(crate) fn is_linked_to_copy(&self, member: usize, original: usize) -> bool {
+        let accepts_copy = |copy: &MemberCopy<P>| {
+            copy.original == original && copy.accepted_by[member] == Some(self.members[member].incarnation)
+        };
         self.copies.running.as_ref().is_some_and(accepts_copy)
     }
 
-    pub(crate) fn has_copy(&self, of: usize) -> bool {
-        self.copies.running.as_ref().is_some_and(|copy| copy.of == of)
+    pub(crate) fn has_copy(&self, original: usize) -> bool {
+        self.copies.running.as_ref().is_some_and(|copy| copy.original == original)
     }
 
     fn on_copy_connects(&mut self, member: usize) {
-        let Some(of) = self.copies.running.as_ref().map(|copy| copy.of) else { return };
-        if member == of || self.members[member].process.is_none() || self.is_linked_to_copy(member, of) {
+        let Some(original) = self.copies.running.as_ref().map(|copy| copy.original) else { return };
+        if member == original || self.members[member].process.is_none() || self.is_linked_to_copy(member, original) {
             return;
         }
-        if !P::accepts_copy(self, member, of, self.copies.incarnation) {
+        if !P::accepts_copy(self, member, original, self.copies.incarnation) {
             let refused = Input::Disconnected { peer: id(member), link: P::LINK, how: LinkLoss::Lost };
             return self.schedule_copy_event(DELAY, CopyEvent::Receive(refused));
         }
-        self.trace
-            .note(self.now, (member << 8 | of << 16 | 25) as u64, || format!("m{} accepts the copy as m{}", member + 1, of + 1));
+        self.trace.record(self.now, (member << 8 | original << 16 | 25) as u64, || {
+            format!("m{} accepts the copy as m{}", member + 1, original + 1)
+        });
         let incarnation = self.members[member].incarnation;
-        P::drop_link_for_copy(self, member, of);
+        P::drop_link_for_copy(self, member, original);
         if !self.is_running(member, incarnation) {
             return;
         }
@@ -259,16 +272,16 @@ impl<P: SystemUnderTest> World<P> {
             copy.accepted_by[member] = Some(incarnation);
         }
         self.schedule_copy_event(DELAY, CopyEvent::Receive(Input::Connected { peer: id(member), link: P::LINK, incarnation }));
-        self.step(member, Input::Connected { peer: id(of), link: P::LINK, incarnation: self.copies.incarnation });
+        self.step(member, Input::Connected { peer: id(original), link: P::LINK, incarnation: self.copies.incarnation });
     }
 
     fn on_copy_sends(&mut self, to: usize, message: Message<P>) {
         let Some(copy) = self.copies.running.take() else { return };
-        let of = copy.of;
-        let overheard = to != of && P::hears_without_link(self, to, of, &copy.core, &message);
+        let original = copy.original;
+        let accepted_without_link = to != original && P::receives_without_link(self, to, original, &copy.core, &message);
         self.copies.running = Some(copy);
-        if overheard || self.is_linked_to_copy(to, of) {
-            self.step(to, Input::Receive { from: id(of), message });
+        if accepted_without_link || self.is_linked_to_copy(to, original) {
+            self.step(to, Input::Receive { from: id(original), message });
         }
     }
 
@@ -278,15 +291,15 @@ impl<P: SystemUnderTest> World<P> {
     }
 
     /// Closes `member`'s link to `original`, if the copy is at the other end.
-    pub(crate) fn close_link_to_copy(&mut self, member: usize, of: usize) {
-        if self.is_linked_to_copy(member, of) {
+    pub(crate) fn close_link_to_copy(&mut self, member: usize, original: usize) {
+        if self.is_linked_to_copy(member, original) {
             self.schedule_copy_event(Duration::ZERO, CopyEvent::LinkClosed { member });
         }
     }
 
     /// Disconnects `member` from the copy, because it reached the original or closed the link.
-    pub(crate) fn unlink_copy(&mut self, member: usize, of: usize) {
-        if !self.is_linked_to_copy(member, of) {
+    pub(crate) fn unlink_copy(&mut self, member: usize, original: usize) {
+        if !self.is_linked_to_copy(member, original) {
             return;
         }
         if let Some(copy) = &mut self.copies.running {
@@ -296,6 +309,6 @@ impl<P: SystemUnderTest> World<P> {
             DELAY,
             CopyEvent::Receive(Input::Disconnected { peer: id(member), link: P::LINK, how: LinkLoss::Lost }),
         );
-        self.step(member, Input::Disconnected { peer: id(of), link: P::LINK, how: LinkLoss::Lost });
+        self.step(member, Input::Disconnected { peer: id(original), link: P::LINK, how: LinkLoss::Lost });
     }
 }

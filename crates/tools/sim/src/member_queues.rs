@@ -6,7 +6,7 @@
 use crate::fault::Fault;
 use crate::system_under_test::SystemUnderTest;
 use crate::world::{Phase, SimEvent, World};
-use consensus::{Chance, Instant};
+use consensus::{Instant, Rng};
 use replica::{Event, ProtocolCommand, ProtocolReport};
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -14,11 +14,11 @@ use std::time::Duration;
 /// Maximum thread wakeup latency.
 const WAKE_UP_MAX: Duration = Duration::from_micros(300);
 /// Interval at which a stalled queue checks whether the chaos phase has ended.
-const STALL_LOOK: Duration = Duration::from_millis(20);
+const STALL_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The consumer of a queue.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum MemberHalf {
+pub(crate) enum MemberThread {
     Protocol,
     Replica,
 }
@@ -29,89 +29,91 @@ pub(crate) struct MemberQueues {
     pub(crate) commands: VecDeque<ProtocolCommand>,
     pub(crate) reports: VecDeque<ProtocolReport>,
     /// Whether a wakeup is scheduled, indexed by `MemberThread`.
-    is_woken: [bool; 2],
+    wake_scheduled: [bool; 2],
 }
 
 /// Decides whether protocol and replica run on separate threads. If so, returns the RNG for their delays.
-pub(crate) fn draw_threads(seed: u64, wanted: Option<bool>) -> Option<Chance> {
-    let mut chance = Chance::new(seed ^ 0x0074_7265_6164);
-    let drawn = chance.one_in(1, 3);
-    wanted.unwrap_or(drawn).then_some(chance)
+pub(crate) fn thread_delay_rng(seed: u64, requested: Option<bool>) -> Option<Rng> {
+    let mut rng = Rng::new(seed ^ 0x0074_7265_6164);
+    let drawn = rng.one_in(1, 3);
+    requested.unwrap_or(drawn).then_some(rng)
 }
 
 impl<P: SystemUnderTest> World<P> {
     /// Delivers the queued messages or schedules their delivery. `replica_ran` is true if the replica has just handled an event.
-    pub(crate) fn exchange(&mut self, member: usize, mut replica_worked: bool) {
+    pub(crate) fn exchange(&mut self, member: usize, mut replica_ran: bool) {
         if self.thread_delays.is_some() {
-            self.wake_half(member, MemberHalf::Protocol);
-            self.wake_half(member, MemberHalf::Replica);
+            self.wake_thread(member, MemberThread::Protocol);
+            self.wake_thread(member, MemberThread::Replica);
         } else {
             loop {
-                self.take_commands(member);
-                if !self.take_reports(member) {
+                self.drain_commands(member);
+                if !self.drain_reports(member) {
                     break;
                 }
-                replica_worked = true;
+                replica_ran = true;
             }
         }
         self.schedule_wake(member);
-        if replica_worked && self.members[member].process.is_some() {
+        if replica_ran && self.members[member].process.is_some() {
             P::after_event(self, member);
         }
     }
 
-    fn take_commands(&mut self, member: usize) {
-        while let Some(command) = self.members[member].process.as_mut().and_then(|it| it.queues.commands.pop_front()) {
+    fn drain_commands(&mut self, member: usize) {
+        while let Some(command) = self.members[member].process.as_mut().and_then(|process| process.queues.commands.pop_front()) {
             self.run_protocol(member, |protocol, now, effects| protocol.on_command(now, command, effects));
         }
     }
 
     /// Returns true if any report was handled.
-    pub(crate) fn take_reports(&mut self, member: usize) -> bool {
-        let mut took = false;
-        while let Some(report) = self.members[member].process.as_mut().and_then(|it| it.queues.reports.pop_front()) {
+    pub(crate) fn drain_reports(&mut self, member: usize) -> bool {
+        let mut handled = false;
+        while let Some(report) = self.members[member].process.as_mut().and_then(|process| process.queues.reports.pop_front()) {
             self.run_replica(member, Event::Report(report));
-            took = true;
+            handled = true;
         }
-        took
+        handled
     }
 
-    fn wake_half(&mut self, member: usize, half: MemberHalf) {
-        let (Some(process), Some(chance)) = (&mut self.members[member].process, &mut self.thread_delays) else { return };
-        let has_messages = match half {
-            MemberHalf::Protocol => !process.queues.commands.is_empty(),
-            MemberHalf::Replica => !process.queues.reports.is_empty(),
+    fn wake_thread(&mut self, member: usize, thread: MemberThread) {
+        let (Some(process), Some(rng)) = (&mut self.members[member].process, &mut self.thread_delays) else { return };
+        let has_messages = match thread {
+            MemberThread::Protocol => !process.queues.commands.is_empty(),
+            MemberThread::Replica => !process.queues.reports.is_empty(),
         };
-        if !has_messages || std::mem::replace(&mut process.queues.is_woken[half as usize], true) {
+        if !has_messages || std::mem::replace(&mut process.queues.wake_scheduled[thread as usize], true) {
             return;
         }
-        let delay = chance.between(Duration::ZERO, WAKE_UP_MAX);
+        let delay = rng.between(Duration::ZERO, WAKE_UP_MAX);
         let mut stalled_until = Instant::ZERO;
-        if self.phase == Phase::Chaos && chance.one_in(1, 1_000) {
-            let span = chance.between(Duration::ZERO, P::election_timeout(&self.plan.config) * 3);
-            stalled_until = self.now + span;
-            self.fault(Fault::StalledThread, || format!("m{}: queue to the {half:?} thread stalls for {span:?}", member + 1));
+        if self.phase == Phase::Chaos && rng.one_in(1, 1_000) {
+            let duration = rng.between(Duration::ZERO, P::election_timeout(&self.plan.config) * 3);
+            stalled_until = self.now + duration;
+            self.fault(Fault::StalledThread, || {
+                format!("m{}: queue to the {thread:?} thread stalls for {duration:?}", member + 1)
+            });
         }
         let incarnation = self.members[member].incarnation;
-        self.after(delay, SimEvent::ThreadWakes { member, incarnation, half, stalled_until });
+        self.schedule_after(delay, SimEvent::ThreadWakes { member, incarnation, half: thread, stalled_until });
     }
 
-    pub(crate) fn on_thread_wakes(&mut self, member: usize, incarnation: u64, half: MemberHalf, stalled_until: Instant) {
+    pub(crate) fn on_thread_wakes(&mut self, member: usize, incarnation: u64, thread: MemberThread, stalled_until: Instant) {
         if !self.is_running(member, incarnation) {
             return;
         }
         if self.now < stalled_until && self.phase == Phase::Chaos {
-            let span = stalled_until.since(self.now).min(STALL_LOOK);
-            return self.after(span, SimEvent::ThreadWakes { member, incarnation, half, stalled_until });
+            let duration = stalled_until.since(self.now).min(STALL_POLL_INTERVAL);
+            return self.schedule_after(duration, SimEvent::ThreadWakes { member, incarnation, half: thread, stalled_until });
         }
-        self.process(member).queues.is_woken[half as usize] = false;
-        let replica_worked = match half {
-            MemberHalf::Protocol => {
-                self.take_commands(member);
+        self.process(member).queues.wake_scheduled[thread as usize] = false;
+        let replica_ran = match thread {
+            MemberThread::Protocol => {
+                self.drain_commands(member);
                 false
             }
-            MemberHalf::Replica => self.take_reports(member),
+            MemberThread::Replica => self.drain_reports(member),
         };
-        self.exchange(member, replica_worked);
+        self.exchange(member, replica_ran);
     }
 }

@@ -1,6 +1,6 @@
 //! The simulated network, which decides whether and when messages arrive. Each protocol tracks its own link state.
 
-use consensus::{Chance, Instant};
+use consensus::{Instant, Rng};
 use std::time::Duration;
 
 /// All paths between members.
@@ -8,14 +8,14 @@ use std::time::Duration;
 pub(crate) struct Network {
     members: usize,
     paths: Vec<Path>,
-    chance: Chance,
+    rng: Rng,
 }
 
 /// A unidirectional path between two members.
 #[derive(Clone, Debug)]
 pub(crate) struct Path {
     /// Number of faults that currently block the path.
-    cuts: u32,
+    block_count: u32,
     pub(crate) conditions: PathConditions,
 }
 
@@ -50,7 +50,7 @@ pub(crate) enum Delivery {
     Arrives {
         at: Instant,
         /// Arrival time of the duplicate, if any.
-        again: Option<Instant>,
+        duplicate_at: Option<Instant>,
         /// Later messages may overtake it.
         reordered: bool,
         /// The message has an unusually long delay.
@@ -61,9 +61,9 @@ pub(crate) enum Delivery {
 const MILLION: u64 = 1_000_000;
 
 impl Network {
-    pub(crate) fn new(members: usize, conditions: PathConditions, chance: Chance) -> Network {
-        let path = Path { cuts: 0, conditions };
-        Network { members, paths: vec![path; members * members], chance }
+    pub(crate) fn new(members: usize, conditions: PathConditions, rng: Rng) -> Network {
+        let path = Path { block_count: 0, conditions };
+        Network { members, paths: vec![path; members * members], rng }
     }
 
     pub(crate) fn path(&self, from: usize, to: usize) -> &Path {
@@ -74,85 +74,81 @@ impl Network {
         &mut self.paths[from * self.members + to]
     }
 
-    pub(crate) fn passes(&self, from: usize, to: usize) -> bool {
-        self.path(from, to).cuts == 0
+    pub(crate) fn can_send(&self, from: usize, to: usize) -> bool {
+        self.path(from, to).block_count == 0
     }
 
     /// Whether messages pass in both directions.
-    pub(crate) fn connects(&self, one: usize, other: usize) -> bool {
-        self.passes(one, other) && self.passes(other, one)
+    pub(crate) fn is_connected(&self, one: usize, other: usize) -> bool {
+        self.can_send(one, other) && self.can_send(other, one)
     }
 
     /// Blocks the path. Calls nest.
-    pub(crate) fn cut(&mut self, from: usize, to: usize) {
-        self.path_mut(from, to).cuts += 1;
+    pub(crate) fn block(&mut self, from: usize, to: usize) {
+        self.path_mut(from, to).block_count += 1;
     }
 
     /// Undoes one `block`.
-    pub(crate) fn mend(&mut self, from: usize, to: usize) {
+    pub(crate) fn unblock(&mut self, from: usize, to: usize) {
         let path = self.path_mut(from, to);
-        path.cuts = path.cuts.saturating_sub(1);
+        path.block_count = path.block_count.saturating_sub(1);
     }
 
     /// Removes all faults from the path.
     pub(crate) fn heal(&mut self, from: usize, to: usize, conditions: PathConditions) {
         let path = self.path_mut(from, to);
-        path.cuts = 0;
+        path.block_count = 0;
         path.conditions = conditions;
     }
 
     /// Samples a normal delay for the path.
     pub(crate) fn delay(&mut self, from: usize, to: usize) -> Duration {
         let (low, high) = self.path(from, to).conditions.delay;
-        self.chance.between(low, high)
+        self.rng.between(low, high)
     }
 
     /// Samples an additional long delay, which is usually zero.
     pub(crate) fn extra_delay(&mut self, from: usize, to: usize) -> Duration {
         let long_delay = self.path(from, to).conditions.long_delay;
-        if long_delay > 0 && self.chance.one_in(long_delay, MILLION) {
-            heavy_tailed_delay(&mut self.chance)
-        } else {
-            Duration::ZERO
-        }
+        if long_delay > 0 && self.rng.one_in(long_delay, MILLION) { heavy_tailed_delay(&mut self.rng) } else { Duration::ZERO }
     }
 
     /// Decides the outcome of a message sent at `now`. `last` is the arrival time of the stream's previous message, which must
     /// not be overtaken.
     pub(crate) fn send(&mut self, now: Instant, from: usize, to: usize, last: &mut Instant) -> Delivery {
-        let chance = &mut self.chance;
+        let rng = &mut self.rng;
         let path = &self.paths[from * self.members + to];
-        if path.cuts > 0 {
+        if path.block_count > 0 {
             return Delivery::Blocked;
         }
         let PathConditions { delay: (low, high), drop, duplicate, reorder, long_delay } = path.conditions;
-        if drop > 0 && chance.one_in(drop, MILLION) {
+        if drop > 0 && rng.one_in(drop, MILLION) {
             return Delivery::Lost;
         }
-        let delayed = long_delay > 0 && chance.one_in(long_delay, MILLION);
-        let delay = if delayed { heavy_tailed_delay(chance) } else { chance.between(low, high) };
-        let reordered = reorder > 0 && chance.one_in(reorder, MILLION);
+        let delayed = long_delay > 0 && rng.one_in(long_delay, MILLION);
+        let delay = if delayed { heavy_tailed_delay(rng) } else { rng.between(low, high) };
+        let reordered = reorder > 0 && rng.one_in(reorder, MILLION);
         let at = if reordered {
             // Usually overtaken by a few messages, sometimes by a full second's worth.
-            let held = [5, 50, 1_000][chance.below(3) as usize];
-            now + delay + chance.between(Duration::ZERO, Duration::from_millis(held))
-        } else if delayed && chance.one_in(1, 2) {
+            let hold_millis = [5, 50, 1_000][rng.below(3) as usize];
+            now + delay + rng.between(Duration::ZERO, Duration::from_millis(hold_millis))
+        } else if delayed && rng.one_in(1, 2) {
             // Only this message is late: later ones do not wait for it.
             now + delay
         } else {
             *last = (*last).max(now + delay);
             *last
         };
-        let again = (duplicate > 0 && chance.one_in(duplicate, MILLION))
-            .then(|| at + chance.between(Duration::ZERO, Duration::from_millis(500)));
-        Delivery::Arrives { at, again, reordered, delayed }
+        let duplicate_at = (duplicate > 0 && rng.one_in(duplicate, MILLION))
+            .then(|| at + rng.between(Duration::ZERO, Duration::from_millis(500)));
+        Delivery::Arrives { at, duplicate_at, reordered, delayed }
     }
 }
 
 /// A random delay with a heavy tail: mostly some milliseconds, sometimes seconds (Pareto, shape about 1).
-fn heavy_tailed_delay(chance: &mut Chance) -> Duration {
-    let one_over = 1 + chance.below(5_000);
-    Duration::from_micros((5_000 * 5_000 / one_over).min(5_000_000))
+fn heavy_tailed_delay(rng: &mut Rng) -> Duration {
+    let divisor = 1 + rng.below(5_000);
+    Duration::from_micros((5_000 * 5_000 / divisor).min(5_000_000))
 }
 
 #[cfg(test)]
@@ -160,21 +156,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn without_faults_messages_keep_their_order() {
+    fn healthy_path_preserves_order() {
         let conditions = PathConditions::healthy(Duration::from_micros(10), Duration::from_millis(9));
-        let mut network = Network::new(2, conditions, Chance::new(5));
+        let mut network = Network::new(2, conditions, Rng::new(5));
         let (mut last, mut before) = (Instant::ZERO, Instant::ZERO);
         for step in 0..1_000 {
-            let Delivery::Arrives { at, again: None, .. } = network.send(Instant::from_nanos(step), 0, 1, &mut last) else {
+            let Delivery::Arrives { at, duplicate_at: None, .. } = network.send(Instant::from_nanos(step), 0, 1, &mut last)
+            else {
                 panic!()
             };
             assert!(at >= before);
             before = at;
         }
-        network.cut(0, 1);
-        network.cut(0, 1);
-        network.mend(0, 1);
+        network.block(0, 1);
+        network.block(0, 1);
+        network.unblock(0, 1);
         assert_eq!(network.send(Instant::ZERO, 0, 1, &mut last), Delivery::Blocked);
-        assert!(network.passes(1, 0) && !network.connects(0, 1));
+        assert!(network.can_send(1, 0) && !network.is_connected(0, 1));
     }
 }

@@ -1,6 +1,6 @@
 //! The options of a simulation.
 
-use consensus::Chance;
+use consensus::Rng;
 use std::fmt;
 use std::str::FromStr;
 
@@ -18,17 +18,17 @@ pub struct SimOptions {
     /// Duration of the chaos phase in simulated seconds. The liveness check follows.
     pub seconds: u64,
     /// Mechanisms to disable, to demonstrate the failures that they prevent.
-    pub off: Vec<SwitchableMechanism>,
+    pub disabled: Vec<SwitchableMechanism>,
     /// Whether to record the trace as text.
     pub trace: bool,
     /// Number of events after which recording starts.
-    pub film_after: Option<u64>,
+    pub record_after: Option<u64>,
     /// Whether to change the membership through the log (Raft, Zab). If `None`, the seed decides.
     pub member_changes: Option<bool>,
     /// Whether each member's protocol and state machine run on separate threads. If `None`, the seed decides.
     pub two_threads: Option<bool>,
     /// Real-time deadline at which to abort the run. A few seeds take minutes.
-    pub give_up_at: Option<std::time::Instant>,
+    pub deadline: Option<std::time::Instant>,
     /// The known bug to reintroduce.
     #[cfg(feature = "mutants")]
     pub mutant: Option<Mutant>,
@@ -43,30 +43,30 @@ impl SimOptions {
             members: 5,
             observers: 0,
             seconds: 60,
-            off: Vec::new(),
+            disabled: Vec::new(),
             trace: false,
-            film_after: None,
+            record_after: None,
             member_changes: None,
             two_threads: None,
-            give_up_at: None,
+            deadline: None,
             #[cfg(feature = "mutants")]
             mutant: None,
         }
     }
 
     /// The number of voting members. Some users run a single member, so a few seeds do, too.
-    pub(crate) fn draw_members(&self) -> usize {
-        let alone = self.observers == 0 && Chance::new(self.seed ^ 0x0a10_ae00).one_in(1, 40);
-        if alone { 1 } else { self.members }
+    pub(crate) fn voter_count(&self) -> usize {
+        let single_member = self.observers == 0 && Rng::new(self.seed ^ 0x0a10_ae00).one_in(1, 40);
+        if single_member { 1 } else { self.members }
     }
 
-    pub(crate) fn is_on(&self, mechanism: SwitchableMechanism) -> bool {
-        !self.off.contains(&mechanism)
+    pub(crate) fn is_enabled(&self, mechanism: SwitchableMechanism) -> bool {
+        !self.disabled.contains(&mechanism)
     }
 }
 
-pub(crate) fn is_late(give_up_at: Option<std::time::Instant>) -> bool {
-    give_up_at.is_some_and(|at| std::time::Instant::now() >= at)
+pub(crate) fn is_past_deadline(deadline: Option<std::time::Instant>) -> bool {
+    deadline.is_some_and(|at| std::time::Instant::now() >= at)
 }
 
 /// A deliberately injected bug that an invariant must catch.
@@ -92,7 +92,7 @@ pub enum Mutant {
     /// A new leader starts each lease with its full time to live.
     RestartsLeasesInFull,
     /// A member created on a new disk reuses the old data directory id.
-    ReusesBirth,
+    ReusesDirId,
     /// The data file claims a higher applied index than its data has.
     AppliedAheadOfData,
     /// Raft: a copy of a member is accepted while the member is down.

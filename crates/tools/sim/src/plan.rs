@@ -6,7 +6,7 @@ use crate::options::{SimOptions, SimTarget};
 use crate::registers::RegisterMachine;
 use crate::system_under_test::SystemUnderTest;
 use crate::world::id;
-use consensus::{Chance, Configuration, Instant};
+use consensus::{Configuration, Instant, Rng};
 use std::time::Duration;
 use storage::LogOptions;
 
@@ -18,7 +18,7 @@ pub(crate) struct Plan<P: SystemUnderTest> {
     /// Number of observers. They have the highest indexes.
     pub(crate) observers: usize,
     /// Maximum number of members that may join later. 0 disables membership changes through the log.
-    pub(crate) newcomers: usize,
+    pub(crate) joins_max: usize,
     /// End of the chaos phase.
     pub(crate) chaos_until: Instant,
     /// The kinds of faults in this run. (Swarm testing: a random subset each time finds more bugs than all kinds at once.)
@@ -58,39 +58,39 @@ pub(crate) struct WorkloadOptions {
     /// Whether clients use compare-and-swap.
     pub(crate) swaps: bool,
     /// Percentage of reads.
-    pub(crate) reads: u64,
+    pub(crate) read_percent: u64,
     /// Percentage of reads served from a member's local state.
-    pub(crate) local_reads: u64,
+    pub(crate) local_read_percent: u64,
     /// Maximum padding of a write, in bytes.
     pub(crate) padding: u64,
     pub(crate) request_timeout: Duration,
 }
 
 /// Faults excluded from swarm selection: they result from other faults, follow the chaos phase, or are selected separately.
-const NEVER_SWITCHED_ON: &[Fault] =
+const EXCLUDED_FROM_SWARM: &[Fault] =
     &[Fault::LostWrites, Fault::LostRename, Fault::ClusterRecreated, Fault::Copy, Fault::StalledThread];
 
 impl<P: SystemUnderTest> Plan<P> {
-    pub(crate) fn new(options: &SimOptions, chance: &mut Chance) -> Plan<P> {
-        let mut config = P::draw_config(options, chance);
-        let bursts = chance.below(3);
-        let padding = [8, 64, 64, 1_500][chance.below(4) as usize];
-        P::adjust_config(&mut config, chance);
-        let healthy_conditions = draw_healthy_conditions(P::message_delay_max(&config), chance);
+    pub(crate) fn new(options: &SimOptions, rng: &mut Rng) -> Plan<P> {
+        let mut config = P::random_config(options, rng);
+        let bursts = rng.below(3);
+        let padding = [8, 64, 64, 1_500][rng.below(4) as usize];
+        P::adjust_config(&mut config, rng);
+        let healthy_conditions = random_healthy_conditions(P::message_delay_max(&config), rng);
         Plan {
             seed: options.seed,
             members: options.members + options.observers,
             observers: options.observers,
-            newcomers: P::newcomers(options),
+            joins_max: P::joins_max(options),
             chaos_until: Instant::ZERO + Duration::from_secs(options.seconds),
-            enabled: swarm::<P>(&config, chance),
-            fault_interval: Duration::from_millis([150, 300, 1_000, 3_000][chance.below(4) as usize]),
-            isolated_members_disrupt: !P::tolerates_isolated_members(&config) && options.off.is_empty(),
+            enabled: swarm::<P>(&config, rng),
+            fault_interval: Duration::from_millis([150, 300, 1_000, 3_000][rng.below(4) as usize]),
+            isolated_members_disrupt: !P::tolerates_isolated_members(&config) && options.disabled.is_empty(),
             healthy_conditions,
             sync_latency: [(50, 200), (500, 3_000), (5_000, 20_000)]
-                .map(|(low, high)| (Duration::from_micros(low), Duration::from_micros(high)))[chance.below(3) as usize],
+                .map(|(low, high)| (Duration::from_micros(low), Duration::from_micros(high)))[rng.below(3) as usize],
             replica: {
-                let mut settings = replica_options(options, chance);
+                let mut settings = replica_options(options, rng);
                 P::adjust_replica_options(&mut settings);
                 #[cfg(feature = "mutants")]
                 if options.mutant == Some(crate::options::Mutant::ShedsWrites) {
@@ -99,27 +99,27 @@ impl<P: SystemUnderTest> Plan<P> {
                 settings
             },
             log: LogOptions {
-                segment_bytes: [16 << 10, 64 << 10, 256 << 10][chance.below(3) as usize],
-                step_bytes: [4 << 10, 16 << 10][chance.below(2) as usize],
-                record_bytes: [1 << 10, 4 << 10, 64 << 10][chance.below(3) as usize],
+                segment_bytes: [16 << 10, 64 << 10, 256 << 10][rng.below(3) as usize],
+                preallocate_bytes: [4 << 10, 16 << 10][rng.below(2) as usize],
+                record_bytes: [1 << 10, 4 << 10, 64 << 10][rng.below(3) as usize],
             },
-            snapshots_kept: 1 + chance.below(2) as usize,
+            snapshots_kept: 1 + rng.below(2) as usize,
             workload: WorkloadOptions {
-                clients: 2 + chance.below(9) as usize,
+                clients: 2 + rng.below(9) as usize,
                 // In some seeds clients send nothing for seconds, and then many requests at once.
-                burst: 1 + chance.below([6, 6, 100][bursts as usize]),
-                think_time: Duration::from_millis([5, 40, 200, 3_000][if bursts == 2 { 3 } else { chance.below(3) as usize }]),
-                keys: 1 + chance.below(30),
+                burst: 1 + rng.below([6, 6, 100][bursts as usize]),
+                think_time: Duration::from_millis([5, 40, 200, 3_000][if bursts == 2 { 3 } else { rng.below(3) as usize }]),
+                keys: 1 + rng.below(30),
                 swaps: <P::Machine as RegisterMachine>::SUPPORTS_SWAP,
-                reads: [10, 50, 80][chance.below(3) as usize],
-                local_reads: if P::SESSIONS { 50 } else { 0 },
+                read_percent: [10, 50, 80][rng.below(3) as usize],
+                local_read_percent: if P::SESSIONS { 50 } else { 0 },
                 padding,
                 // Allow for the round trips from follower to leader and from leader to quorum.
-                request_timeout: Duration::from_millis(500 + chance.below(9_500)) + healthy_conditions.delay.1 * 10,
+                request_timeout: Duration::from_millis(500 + rng.below(9_500)) + healthy_conditions.delay.1 * 10,
             },
             drift: P::drift(&config),
             // Slow log reads delay a member's view of the membership.
-            read_latency_max: Duration::from_millis(if P::newcomers(options) > 0 && chance.one_in(1, 4) { 50 } else { 2 }),
+            read_latency_max: Duration::from_millis(if P::joins_max(options) > 0 && rng.one_in(1, 4) { 50 } else { 2 }),
             config,
             #[cfg(feature = "mutants")]
             mutant: options.mutant,
@@ -127,9 +127,9 @@ impl<P: SystemUnderTest> Plan<P> {
     }
 
     /// True except for the `ReusesDirId` mutant.
-    pub(crate) fn new_disk_gets_new_birth(&self) -> bool {
+    pub(crate) fn new_disk_gets_new_dir_id(&self) -> bool {
         #[cfg(feature = "mutants")]
-        if self.mutant == Some(crate::options::Mutant::ReusesBirth) {
+        if self.mutant == Some(crate::options::Mutant::ReusesDirId) {
             return false;
         }
         true
@@ -137,7 +137,7 @@ impl<P: SystemUnderTest> Plan<P> {
 
     /// Maximum number of members over the whole run.
     pub(crate) fn members_max(&self) -> usize {
-        self.members + self.newcomers
+        self.members + self.joins_max
     }
 
     pub(crate) fn is_enabled(&self, fault: Fault) -> bool {
@@ -152,17 +152,17 @@ impl<P: SystemUnderTest> Plan<P> {
 }
 
 /// Enables each kind of fault with probability 1/2. Requires at least six, so that the run has enough coverage.
-fn swarm<P: SystemUnderTest>(config: &P::Config, chance: &mut Chance) -> Vec<Fault> {
-    let usable = |fault: &&Fault| !NEVER_SWITCHED_ON.contains(fault) && P::supports_fault(config, **fault);
+fn swarm<P: SystemUnderTest>(config: &P::Config, rng: &mut Rng) -> Vec<Fault> {
+    let usable = |fault: &&Fault| !EXCLUDED_FROM_SWARM.contains(fault) && P::supports_fault(config, **fault);
     loop {
-        let drawn: Vec<Fault> = Fault::ALL.iter().filter(usable).copied().filter(|_| chance.one_in(1, 2)).collect();
-        if drawn.len() >= 6 {
-            return drawn;
+        let selected: Vec<Fault> = Fault::ALL.iter().filter(usable).copied().filter(|_| rng.one_in(1, 2)).collect();
+        if selected.len() >= 6 {
+            return selected;
         }
     }
 }
 
-fn replica_options(options: &SimOptions, chance: &mut Chance) -> replica::Options {
+fn replica_options(options: &SimOptions, rng: &mut Rng) -> replica::Options {
     replica::Options {
         batch_delay_max: Duration::from_millis(match options.protocol {
             // Matches the etcd server's setting.
@@ -172,11 +172,11 @@ fn replica_options(options: &SimOptions, chance: &mut Chance) -> replica::Option
             SimTarget::Raft if options.seed % 4 == 3 => 30,
             _ => 0,
         }),
-        waiting_bytes_max: [64 << 20, 16 << 10][chance.below(2) as usize],
-        batch_bytes_max: [1 << 20, 1 << 10][chance.below(2) as usize],
-        snapshot_entries: [50, 200, 1_000][chance.below(3) as usize],
-        snapshot_chunk_bytes: [64, 1 << 10][chance.below(2) as usize],
-        entries_kept: [0, 10, 200][chance.below(3) as usize],
+        waiting_bytes_max: [64 << 20, 16 << 10][rng.below(2) as usize],
+        batch_bytes_max: [1 << 20, 1 << 10][rng.below(2) as usize],
+        snapshot_entries: [50, 200, 1_000][rng.below(3) as usize],
+        snapshot_chunk_bytes: [64, 1 << 10][rng.below(2) as usize],
+        entries_kept: [0, 10, 200][rng.below(3) as usize],
         #[cfg(feature = "mutants")]
         mutant: match options.mutant {
             Some(crate::options::Mutant::ForwardTwice) => Some(replica::Mutant::ForwardTwice),
@@ -189,10 +189,9 @@ fn replica_options(options: &SimOptions, chance: &mut Chance) -> replica::Option
 }
 
 /// Picks the fault-free latency: local, metropolitan, national, or the maximum that the settings allow.
-fn draw_healthy_conditions(message_delay_max: Duration, chance: &mut Chance) -> PathConditions {
-    let near =
+fn random_healthy_conditions(message_delay_max: Duration, rng: &mut Rng) -> PathConditions {
+    let presets =
         [(50, 150), (100, 1_000), (1_000, 20_000)].map(|(low, high)| (Duration::from_micros(low), Duration::from_micros(high)));
-    let (low, high) =
-        if chance.one_in(1, 6) { (message_delay_max / 2, message_delay_max) } else { near[chance.below(3) as usize] };
+    let (low, high) = if rng.one_in(1, 6) { (message_delay_max / 2, message_delay_max) } else { presets[rng.below(3) as usize] };
     PathConditions::healthy(low.min(message_delay_max), high.min(message_delay_max))
 }

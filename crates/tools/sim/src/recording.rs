@@ -10,31 +10,31 @@ use crate::system_under_test::{Message, SystemUnderTest};
 use crate::trace::TraceLine;
 use crate::world::World;
 use consensus::{Instant, Role};
-use script::{MemberState, Protocol, RecordedEvent, RecordedStep, SentMessage, ShownEntry, ShownRole};
+use script::{DisplayEntry, DisplayRole, MemberState, Protocol, RecordedEvent, RecordedStep, SentMessage};
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 /// Number of final events to observe.
-const EVENTS: u64 = 30_000;
+const RECORDED_EVENTS: u64 = 30_000;
 /// Maximum number of recorded steps.
-const SCENES: usize = 400;
+const STEPS_MAX: usize = 400;
 /// Maximum number of entries shown per log, and of in-flight messages shown.
-const SHOWN: usize = 12;
+const SHOWN_MAX: usize = 12;
 
 /// Runs a seed, then reruns it to record its final steps. The last step names the violation, if any.
-pub fn film(options: &SimOptions) -> (Outcome, Vec<RecordedStep>) {
+pub fn record(options: &SimOptions) -> (Outcome, Vec<RecordedStep>) {
     let outcome = run(options);
-    let film_after = Some(outcome.events.saturating_sub(EVENTS));
-    let again = run(&SimOptions { film_after, trace: false, ..options.clone() });
-    assert_eq!(again.hash, outcome.hash, "rerun of the same seed diverged");
-    (outcome, again.scenes)
+    let record_after = Some(outcome.events.saturating_sub(RECORDED_EVENTS));
+    let rerun = run(&SimOptions { record_after, trace: false, ..options.clone() });
+    assert_eq!(rerun.hash, outcome.hash, "rerun of the same seed diverged");
+    (outcome, rerun.recorded_steps)
 }
 
 /// The steps recorded so far.
 pub(crate) struct Recording {
     /// Number of events after which recording starts.
     after: u64,
-    scenes: VecDeque<RecordedStep>,
+    steps: VecDeque<RecordedStep>,
     /// The message that has just arrived.
     arrived: Option<SentMessage>,
     /// Member states in the last recorded step.
@@ -47,73 +47,73 @@ struct VisibleState(Role, u64, consensus::Position, [u64; 4], bool, bool);
 
 impl Recording {
     pub(crate) fn after(events: u64) -> Recording {
-        Recording { after: events, scenes: VecDeque::new(), arrived: None, shown: Vec::new() }
+        Recording { after: events, steps: VecDeque::new(), arrived: None, shown: Vec::new() }
     }
 }
 
 impl<P: SystemUnderTest> World<P> {
     /// Records a step if the event count has reached the start of the recording.
-    pub(crate) fn film_event(&mut self, events: u64) {
-        if self.film.as_ref().is_some_and(|film| events >= film.after) {
-            self.trace.write_text();
-            self.cut_film(None);
+    pub(crate) fn record_event(&mut self, events: u64) {
+        if self.recording.as_ref().is_some_and(|recording| events >= recording.after) {
+            self.trace.enable_text();
+            self.capture_step(None);
         }
     }
 
     /// Records the arrival of the message that was just traced.
-    pub(crate) fn film_arrival(&mut self, from: u64, to: u64, message: &Message<P>) {
-        if !self.trace.is_text() {
+    pub(crate) fn record_arrival(&mut self, from: u64, to: u64, message: &Message<P>) {
+        if !self.trace.is_text_enabled() {
             return;
         }
-        if self.film.as_ref().is_some_and(|film| film.arrived.is_some()) {
-            self.cut_film(None);
+        if self.recording.as_ref().is_some_and(|recording| recording.arrived.is_some()) {
+            self.capture_step(None);
         }
-        let Some(film) = &mut self.film else { return };
-        film.arrived = Some(sent::<P>(from, to, message, Some(true)));
+        let Some(recording) = &mut self.recording else { return };
+        recording.arrived = Some(sent_message::<P>(from, to, message, Some(true)));
     }
 
     /// Records the final step and returns the recording.
-    pub(crate) fn end_film(&mut self, violation: Option<&Violation>) -> Vec<RecordedStep> {
-        if self.film.is_some() {
-            self.trace.write_text();
-            self.cut_film(Some(
+    pub(crate) fn finish_recording(&mut self, violation: Option<&Violation>) -> Vec<RecordedStep> {
+        if self.recording.is_some() {
+            self.trace.enable_text();
+            self.capture_step(Some(
                 violation.map_or("no violations".into(), |violation| format!("{} is violated", violation.invariant)),
             ));
         }
-        self.film.take().map_or(Vec::new(), |film| film.scenes.into())
+        self.recording.take().map_or(Vec::new(), |recording| recording.steps.into())
     }
 
     /// Captures the cluster state if anything visible has changed.
-    fn cut_film(&mut self, last: Option<String>) {
+    fn capture_step(&mut self, last: Option<String>) {
         let mut lines = self.trace.take_lines();
-        let Some(mut film) = self.film.take() else { return };
-        let arrived = film.arrived.take();
-        let looks = self.looks();
-        let happened = lines.iter().any(|line| !matches!(line, TraceLine::Plain(_) | TraceLine::Traffic(_)));
-        if happened || looks != film.shown || last.is_some() {
+        let Some(mut recording) = self.recording.take() else { return };
+        let arrived = recording.arrived.take();
+        let visible_states = self.visible_states();
+        let notable = lines.iter().any(|line| !matches!(line, TraceLine::Plain(_) | TraceLine::Traffic(_)));
+        if notable || visible_states != recording.shown || last.is_some() {
             // Client traffic and sent messages are shown only through their effects.
             lines.retain(|line| !matches!(line, TraceLine::Traffic(_)));
             lines.extend(last.map(TraceLine::Plain));
-            film.shown = looks;
-            let scene = self.scene(lines, arrived);
-            film.scenes.push_back(scene);
-            if film.scenes.len() > SCENES {
-                film.scenes.pop_front();
+            recording.shown = visible_states;
+            let recorded_step = self.recorded_step(lines, arrived);
+            recording.steps.push_back(recorded_step);
+            if recording.steps.len() > STEPS_MAX {
+                recording.steps.pop_front();
             }
         }
-        self.film = Some(film);
+        self.recording = Some(recording);
     }
 
-    fn looks(&self) -> Vec<VisibleState> {
+    fn visible_states(&self) -> Vec<VisibleState> {
         let checker = self.checker.borrow();
-        let looks = |(member, record): (&crate::member::Member<P>, &crate::checker::MemberRecord<P>)| {
-            let counts = [record.synced, record.commit, record.applied, record.promise.vote.map_or(0, |vote| vote.0)];
+        let visible_states = |(member, record): (&crate::member::Member<P>, &crate::checker::MemberRecord<P>)| {
+            let counts = [record.synced, record.commit, record.applied, record.hard_state.vote.map_or(0, |vote| vote.0)];
             VisibleState(record.role, record.term, record.last(), counts, record.alive, member.paused)
         };
-        self.members.iter().zip(&checker.members).map(looks).collect()
+        self.members.iter().zip(&checker.members).map(visible_states).collect()
     }
 
-    fn scene(&self, trace: Vec<TraceLine>, moved: Option<SentMessage>) -> RecordedStep {
+    fn recorded_step(&self, trace: Vec<TraceLine>, delivered: Option<SentMessage>) -> RecordedStep {
         let lines = trace.iter().map(TraceLine::to_string).collect();
         let (mut events, mut fault) = (Vec::new(), None);
         for (line, traced) in trace.into_iter().enumerate() {
@@ -125,54 +125,55 @@ impl<P: SystemUnderTest> World<P> {
         }
         let count = self.members.len();
         let pairs = (0..count).flat_map(|from| (0..count).map(move |to| (from, to)));
-        let cut = pairs.filter(|&(from, to)| from != to && !self.network.passes(from, to));
-        let flying = P::messages_under_way(self).into_iter().take(SHOWN);
-        let flying = flying.map(|(from, to, message)| sent::<P>(from as u64 + 1, to as u64 + 1, message, None));
+        let blocked = pairs.filter(|&(from, to)| from != to && !self.network.can_send(from, to));
+        let in_flight = P::messages_in_flight(self).into_iter().take(SHOWN_MAX);
+        let in_flight = in_flight.map(|(from, to, message)| sent_message::<P>(from as u64 + 1, to as u64 + 1, message, None));
         RecordedStep {
             at: milliseconds(self.now.since(Instant::ZERO)),
             lines,
             events,
             progress: Vec::new(),
             fault,
-            moved,
-            flying: flying.collect(),
-            members: (0..count).map(|member| self.standing(member)).collect(),
-            cut: cut.map(|(from, to)| (from as u64 + 1, to as u64 + 1)).collect(),
+            moved: delivered,
+            flying: in_flight.collect(),
+            members: (0..count).map(|member| self.member_state(member)).collect(),
+            cut: blocked.map(|(from, to)| (from as u64 + 1, to as u64 + 1)).collect(),
             lost: BTreeSet::new(),
         }
     }
 
-    fn standing(&self, member: usize) -> MemberState {
+    fn member_state(&self, member: usize) -> MemberState {
         let checker = self.checker.borrow();
-        let (it, record) = (&self.members[member], &checker.members[member]);
-        let index = |place: u64| {
-            place.checked_sub(1).and_then(|at| record.log.get(at as usize)).map_or(0, |logged| logged.position.index)
+        let (node, record) = (&self.members[member], &checker.members[member]);
+        let index = |ordinal: u64| {
+            ordinal.checked_sub(1).and_then(|offset| record.log.get(offset as usize)).map_or(0, |logged| logged.position.index)
         };
-        let log = record.log.iter().enumerate().skip(record.log.len().saturating_sub(SHOWN)).map(|(at, logged)| ShownEntry {
-            era: logged.position.epoch,
-            index: logged.position.index,
-            text: if logged.op == 0 { String::new() } else { format!("#{}", logged.op) },
-            synced: (at as u64) < record.synced,
-            committed: (at as u64) < record.commit,
-        });
-        let deadline = it.process.as_ref().filter(|_| !it.paused).map(|process| process.deadline());
+        let log =
+            record.log.iter().enumerate().skip(record.log.len().saturating_sub(SHOWN_MAX)).map(|(offset, logged)| DisplayEntry {
+                era: logged.position.epoch,
+                index: logged.position.index,
+                text: if logged.op == 0 { String::new() } else { format!("#{}", logged.op) },
+                synced: (offset as u64) < record.synced,
+                committed: (offset as u64) < record.commit,
+            });
+        let deadline = node.process.as_ref().filter(|_| !node.paused).map(|process| process.deadline());
         let timer = deadline
             .filter(|deadline| *deadline < Instant::NEVER)
-            .map(|deadline| milliseconds(deadline.since(it.clock.read(self.now))));
+            .map(|deadline| milliseconds(deadline.since(node.clock.read(self.now))));
         MemberState {
             id: record.id.0,
             role: match record.role {
-                _ if !record.alive => ShownRole::Down,
-                _ if it.paused => ShownRole::Paused,
-                Role::Leader => ShownRole::Leader,
-                Role::Follower { .. } => ShownRole::Follower,
-                Role::Learner { .. } => ShownRole::Learner,
-                Role::PreCandidate => ShownRole::Precandidate,
-                Role::Candidate => ShownRole::Candidate,
+                _ if !record.alive => DisplayRole::Down,
+                _ if node.paused => DisplayRole::Paused,
+                Role::Leader => DisplayRole::Leader,
+                Role::Follower { .. } => DisplayRole::Follower,
+                Role::Learner { .. } => DisplayRole::Learner,
+                Role::PreCandidate => DisplayRole::Precandidate,
+                Role::Candidate => DisplayRole::Candidate,
             },
             era: record.term,
             follows: record.role.leader(record.id).filter(|leader| *leader != record.id).map(|leader| leader.0),
-            vote: record.promise.vote.map(|vote| vote.0),
+            vote: record.hard_state.vote.map(|vote| vote.0),
             log: log.collect(),
             committed: index(record.commit),
             applied: index(record.applied),
@@ -182,11 +183,11 @@ impl<P: SystemUnderTest> World<P> {
     }
 }
 
-fn sent<P: SystemUnderTest>(from: u64, to: u64, message: &Message<P>, arrived: Option<bool>) -> SentMessage {
+fn sent_message<P: SystemUnderTest>(from: u64, to: u64, message: &Message<P>, arrived: Option<bool>) -> SentMessage {
     let name = P::Script::name(message);
     SentMessage { from, to, name: name.into(), text: format!("{name}: {}", P::describe_message(message)), arrived }
 }
 
-fn milliseconds(span: Duration) -> f64 {
-    span.as_micros() as f64 / 1e3
+fn milliseconds(duration: Duration) -> f64 {
+    duration.as_micros() as f64 / 1e3
 }

@@ -17,7 +17,7 @@ pub(crate) struct Command {
     /// Bytes of padding, to fill messages and log segments.
     pub(crate) padding: u16,
     /// Log position, set when the leader prepares the command.
-    pub(crate) at: Position,
+    pub(crate) position: Position,
 }
 
 /// A change of a register.
@@ -47,8 +47,8 @@ pub(crate) struct ServerList {
 
 impl ServerList {
     pub(crate) fn configuration(self) -> Configuration {
-        let of = |bits: u64| (0..u64::BITS).filter(move |bit| bits >> bit & 1 == 1).map(|bit| NodeId(u64::from(bit) + 1));
-        Configuration { learners: of(self.observers).collect(), ..Configuration::of(of(self.voters)) }
+        let ids = |bits: u64| (0..u64::BITS).filter(move |bit| bits >> bit & 1 == 1).map(|bit| NodeId(u64::from(bit) + 1));
+        Configuration { learners: ids(self.observers).collect(), ..Configuration::of(ids(self.voters)) }
     }
 }
 
@@ -56,7 +56,7 @@ impl ServerList {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Response {
     /// The value of the register (before a write); 0 if it was never written.
-    Held(u64),
+    Value(u64),
 }
 
 /// A map of registers. `F` is the format of its snapshots.
@@ -91,7 +91,7 @@ pub(crate) trait RegisterMachine: StateMachine + 'static {
     /// Converts a client's read to a query of this machine.
     fn query(member: usize, key: u16) -> Self::Query;
     /// Extracts the register state from a response, or fails if it has none.
-    fn register_answer(response: &Self::Response) -> Result<RegisterAnswer, String>;
+    fn observe_register(response: &Self::Response) -> Result<RegisterObservation, String>;
 }
 
 /// An in-memory state machine that is persisted through snapshots.
@@ -107,9 +107,9 @@ impl<F: SnapshotFormat> InMemoryMachine for RegisterMap<F> {
 
 /// The register state reported in a response.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct RegisterAnswer {
+pub(crate) struct RegisterObservation {
     /// The value read or, for a write, the previous value.
-    pub(crate) held: Option<u64>,
+    pub(crate) value: Option<u64>,
     /// Number of writes to the register.
     pub(crate) version: Option<u64>,
 }
@@ -137,8 +137,8 @@ impl<F: SnapshotFormat> RegisterMachine for RegisterMap<F> {
         key
     }
 
-    fn register_answer(&Response::Held(held): &Response) -> Result<RegisterAnswer, String> {
-        Ok(RegisterAnswer { held: Some(held), version: None })
+    fn observe_register(&Response::Value(value): &Response) -> Result<RegisterObservation, String> {
+        Ok(RegisterObservation { value: Some(value), version: None })
     }
 }
 
@@ -172,7 +172,7 @@ pub(crate) trait SnapshotFormat: 'static {
     /// Writes the trailer.
     fn write_end(chunk: &mut BytesMut);
     /// Decodes a whole snapshot.
-    fn decode(whole: Bytes) -> Result<SnapshotContent, RestoreError>;
+    fn decode(bytes: Bytes) -> Result<SnapshotContent, RestoreError>;
 }
 
 /// A decoded snapshot.
@@ -209,15 +209,15 @@ impl SnapshotFormat for PlainFormat {
 
     fn write_end(_chunk: &mut BytesMut) {}
 
-    fn decode(whole: Bytes) -> Result<SnapshotContent, RestoreError> {
-        let length = whole.len();
+    fn decode(bytes: Bytes) -> Result<SnapshotContent, RestoreError> {
+        let length = bytes.len();
         if length < HEADER_BYTES {
             return Err(restore_error(length, "a 24-byte header"));
         }
         if !(length - HEADER_BYTES).is_multiple_of(PlainFormat::REGISTER_BYTES_MAX) {
             return Err(restore_error(length, "complete 10-byte registers"));
         }
-        let mut rest = whole;
+        let mut rest = bytes;
         let applied = Position::new(rest.get_u64(), rest.get_u64());
         let digest = rest.get_u64();
         let mut registers = SmallMap::new();
@@ -248,11 +248,11 @@ impl<F: SnapshotFormat> RegisterMap<F> {
 }
 
 /// Applies `change` to a register value. Also used by the linearizability check.
-pub(crate) fn change(held: u64, change: Change) -> u64 {
+pub(crate) fn change(value: u64, change: Change) -> u64 {
     match change {
         Change::Put(new) => new,
-        Change::CompareAndSwap { old, new } if old == held => new,
-        Change::CompareAndSwap { .. } | Change::Members(_) | Change::Servers(_) => held,
+        Change::CompareAndSwap { old, new } if old == value => new,
+        Change::CompareAndSwap { .. } | Change::Members(_) | Change::Servers(_) => value,
     }
 }
 
@@ -265,15 +265,15 @@ impl<F: SnapshotFormat> StateMachine for RegisterMap<F> {
     type Cursor = SnapshotWriteCursor;
 
     fn prepare(&mut self, next: Position, _wall: WallTime, _from: NodeId, request: Command) -> Command {
-        Command { at: next, ..request }
+        Command { position: next, ..request }
     }
 
     fn abandon(&mut self) {}
 
     fn apply(&mut self, position: Position, command: Command, _events: &mut Vec<Infallible>) -> Response {
-        let held = self.registers.get(&command.key).copied().unwrap_or(0);
-        let new = change(held, command.change);
-        if new != held {
+        let value = self.registers.get(&command.key).copied().unwrap_or(0);
+        let new = change(value, command.change);
+        if new != value {
             Rc::make_mut(&mut self.registers).insert(command.key, new);
         }
         if let (Change::Members(change), Some(members)) = (command.change, &mut self.members) {
@@ -282,7 +282,7 @@ impl<F: SnapshotFormat> StateMachine for RegisterMap<F> {
         self.applied = position;
         self.digest = mix(mix(self.digest, command.op), new);
         self.report_applied(command.op);
-        Response::Held(held)
+        Response::Value(value)
     }
 
     fn skip(&mut self, position: Position) {
@@ -300,7 +300,7 @@ impl<F: SnapshotFormat> StateMachine for RegisterMap<F> {
     }
 
     fn read(&self, key: u16) -> Response {
-        Response::Held(self.registers.get(&key).copied().unwrap_or(0))
+        Response::Value(self.registers.get(&key).copied().unwrap_or(0))
     }
 
     fn lead(&mut self, _now: Instant) {}
@@ -352,11 +352,11 @@ impl<F: SnapshotFormat> StateMachine for RegisterMap<F> {
 
 impl<F: SnapshotFormat> Restore for RegisterMap<F> {
     fn restore(chunks: &mut dyn Iterator<Item = Bytes>) -> Result<RegisterMap<F>, RestoreError> {
-        let mut whole = BytesMut::new();
+        let mut bytes = BytesMut::new();
         for chunk in chunks {
-            whole.extend_from_slice(&chunk);
+            bytes.extend_from_slice(&chunk);
         }
-        let SnapshotContent { applied, digest, registers } = F::decode(whole.freeze())?;
+        let SnapshotContent { applied, digest, registers } = F::decode(bytes.freeze())?;
         Ok(RegisterMap { registers: Rc::new(registers), applied, digest, members: None, listener: None, format: PhantomData })
     }
 }
@@ -371,9 +371,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_snapshot_is_of_the_moment_it_began() {
+    fn snapshot_is_point_in_time() {
         let mut map = RegisterMap::<PlainFormat>::new();
-        let put = |op, key, value| Command { op, key, change: Change::Put(value), padding: 0, at: Position::ZERO };
+        let put = |op, key, value| Command { op, key, change: Change::Put(value), padding: 0, position: Position::ZERO };
         for op in 1..=20 {
             map.apply(Position::new(1, op), put(op, op as u16, op * 10), &mut Vec::new());
         }
@@ -387,7 +387,7 @@ mod tests {
         assert!(chunks.len() > 3, "{}", chunks.len());
         let restored = RegisterMap::<PlainFormat>::restore(&mut chunks.into_iter()).unwrap();
         assert_eq!((restored.applied(), restored.digest()), (applied, digest));
-        assert_eq!(restored.read(20), Response::Held(200));
-        assert_eq!(map.read(20), Response::Held(7));
+        assert_eq!(restored.read(20), Response::Value(200));
+        assert_eq!(map.read(20), Response::Value(7));
     }
 }

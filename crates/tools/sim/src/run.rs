@@ -35,12 +35,12 @@ pub struct Outcome {
     /// Number of events handled.
     pub(crate) events: u64,
     /// The final steps, if the run was recorded.
-    pub(crate) scenes: Vec<RecordedStep>,
+    pub(crate) recorded_steps: Vec<RecordedStep>,
 }
 
 /// Runs one seed: the chaos phase, the liveness check, and then the linearizability check.
 pub fn run(options: &SimOptions) -> Outcome {
-    let options = &SimOptions { members: options.draw_members(), ..options.clone() };
+    let options = &SimOptions { members: options.voter_count(), ..options.clone() };
     match options.protocol {
         SimTarget::Raft => run_system::<Raft<on_raft::RaftRegisterStack>>(options),
         SimTarget::Etcd => run_system::<Raft<EtcdStack>>(options),
@@ -52,7 +52,7 @@ pub fn run(options: &SimOptions) -> Outcome {
 fn run_system<P: SystemUnderTest>(options: &SimOptions) -> Outcome {
     let mut world = World::<P>::new(options);
     let mut operations = 0;
-    let ended = catch_unwind(AssertUnwindSafe(|| {
+    let result = catch_unwind(AssertUnwindSafe(|| {
         let until = world.plan.chaos_until;
         if world.run_until(until) && !P::interrupts_run(&mut world, options) && world.check_liveness() {
             let other_operations = P::completed_operations(&world);
@@ -60,19 +60,19 @@ fn run_system<P: SystemUnderTest>(options: &SimOptions) -> Outcome {
             P::after_run(&mut world, options);
         }
     }));
-    if let Err(panic) = ended {
+    if let Err(panic) = result {
         // A failed assertion in a member is a violation, too.
-        let what =
-            panic.downcast_ref::<String>().cloned().or_else(|| panic.downcast_ref::<&str>().map(|what| (*what).to_owned()));
-        world.violate(Invariant::NoCrash, format!("a member panicked: {}", what.unwrap_or_default()));
+        let message =
+            panic.downcast_ref::<String>().cloned().or_else(|| panic.downcast_ref::<&str>().map(|message| (*message).to_owned()));
+        world.violate(Invariant::NoCrash, format!("a member panicked: {}", message.unwrap_or_default()));
     }
     let violation = world.violation();
-    let scenes = world.end_film(violation.as_ref());
+    let recorded_steps = world.finish_recording(violation.as_ref());
     let checks = P::check_counts(&world);
     let checker = world.checker.borrow();
     let now = checker.now;
     if let Some(violation) = &violation {
-        world.trace.note(now, 19, || violation.to_string());
+        world.trace.record(now, 19, || violation.to_string());
     }
     Outcome {
         seed: options.seed,
@@ -85,6 +85,6 @@ fn run_system<P: SystemUnderTest>(options: &SimOptions) -> Outcome {
         checks,
         trace: world.trace.take(),
         events: world.events,
-        scenes,
+        recorded_steps,
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::fault::{Fault, FaultCounts};
 use crate::invariant::Violation;
-use crate::options::{SimOptions, is_late};
+use crate::options::{SimOptions, is_past_deadline};
 use crate::run::{Outcome, run};
 use consensus::SmallMap;
 use std::fmt;
@@ -20,11 +20,11 @@ pub struct Summary {
     /// Protocol steps.
     pub steps: u64,
     /// Total CPU time across all threads.
-    pub busy: Duration,
+    pub cpu_time: Duration,
     /// The counts of faults.
     pub faults: FaultCounts,
     /// Number of seeds that had each kind of fault, in the order of [`Fault::ALL`].
-    pub seeds_with: Vec<u64>,
+    pub seeds_with_fault: Vec<u64>,
     /// The number of faults of each seed, sorted.
     pub faults_per_seed: Vec<u64>,
     /// Number of leaders elected.
@@ -38,27 +38,27 @@ pub struct Summary {
 }
 
 impl Summary {
-    fn add(&mut self, outcome: &Outcome, took: Duration) {
+    fn add(&mut self, outcome: &Outcome, elapsed: Duration) {
         self.seeds += 1;
         self.steps += outcome.steps;
-        self.busy += took;
+        self.cpu_time += elapsed;
         self.faults.add(&outcome.faults);
-        self.seeds_with.resize(Fault::ALL.len(), 0);
-        for (with, &fault) in self.seeds_with.iter_mut().zip(Fault::ALL) {
-            *with += u64::from(outcome.faults.of(fault) > 0);
+        self.seeds_with_fault.resize(Fault::ALL.len(), 0);
+        for (seed_count, &fault) in self.seeds_with_fault.iter_mut().zip(Fault::ALL) {
+            *seed_count += u64::from(outcome.faults.of(fault) > 0);
         }
         self.faults_per_seed.push(outcome.faults.total());
         self.leader_changes += outcome.leader_changes;
         self.operations += outcome.operations;
-        for (what, count) in &outcome.checks {
-            *self.checks.get_or_default(what) += count;
+        for (name, count) in &outcome.checks {
+            *self.checks.get_or_default(name) += count;
         }
         self.violations.extend(outcome.violation.clone());
     }
 
     /// Protocol steps per second per core.
     pub fn steps_per_second(&self) -> u64 {
-        (self.steps as f64 / self.busy.as_secs_f64().max(1e-9)) as u64
+        (self.steps as f64 / self.cpu_time.as_secs_f64().max(1e-9)) as u64
     }
 
     /// The number of faults in the median seed.
@@ -80,7 +80,7 @@ impl fmt::Display for Summary {
             self.median_faults(),
         )?;
         if !self.checks.is_empty() {
-            let checks: Vec<String> = self.checks.iter().map(|(what, count)| format!("{what} {count}")).collect();
+            let checks: Vec<String> = self.checks.iter().map(|(name, count)| format!("{name} {count}")).collect();
             write!(f, "; checks: {}", checks.join(", "))?;
         }
         Ok(())
@@ -90,16 +90,16 @@ impl fmt::Display for Summary {
 /// Measures this thread's CPU time, which excludes other processes. Falls back to wall-clock time where it is unavailable.
 struct CpuStopwatch {
     started: std::time::Instant,
-    busy: Option<Duration>,
+    cpu_time: Option<Duration>,
 }
 
 impl CpuStopwatch {
     fn start() -> CpuStopwatch {
-        CpuStopwatch { started: std::time::Instant::now(), busy: busy() }
+        CpuStopwatch { started: std::time::Instant::now(), cpu_time: cpu_time() }
     }
 
     fn elapsed(&self) -> Duration {
-        match (self.busy, busy()) {
+        match (self.cpu_time, cpu_time()) {
             (Some(before), Some(now)) => now.saturating_sub(before),
             _ => self.started.elapsed(),
         }
@@ -107,7 +107,7 @@ impl CpuStopwatch {
 }
 
 /// This thread's CPU time according to the Linux scheduler.
-fn busy() -> Option<Duration> {
+fn cpu_time() -> Option<Duration> {
     let schedstat = std::fs::read_to_string("/proc/thread-self/schedstat").ok()?;
     Some(Duration::from_nanos(schedstat.split(' ').next()?.parse().ok()?))
 }
@@ -133,23 +133,23 @@ pub fn search(
                     if seed > end {
                         return;
                     }
-                    let begun = CpuStopwatch::start();
+                    let stopwatch = CpuStopwatch::start();
                     // Never abort the first seed, so that the search has at least one result.
-                    let give_up_at = options.give_up_at.filter(|_| seed != first);
-                    let outcome = run(&SimOptions { seed, give_up_at, ..options.clone() });
-                    if is_late(give_up_at) && outcome.violation.is_none() {
+                    let deadline = options.deadline.filter(|_| seed != first);
+                    let outcome = run(&SimOptions { seed, deadline, ..options.clone() });
+                    if is_past_deadline(deadline) && outcome.violation.is_none() {
                         // The run may have been aborted, so discard it.
                         return;
                     }
-                    if sender.send((outcome, begun.elapsed())).is_err() {
+                    if sender.send((outcome, stopwatch.elapsed())).is_err() {
                         return;
                     }
                 }
             });
         }
         drop(sender);
-        for (outcome, took) in outcomes {
-            summary.add(&outcome, took);
+        for (outcome, elapsed) in outcomes {
+            summary.add(&outcome, elapsed);
             if !progress(&outcome) {
                 next.store(u64::MAX / 2, Ordering::Relaxed);
             }

@@ -14,10 +14,10 @@ use crate::registers::RegisterMachine;
 use crate::world::World;
 use bytes::Bytes;
 use consensus::{
-    Chance, Configuration, Consensus, Entry, Fetch, Input, Instant, LinkKind, NodeId, Output, Persist, Position, Promise,
+    Configuration, Consensus, Entry, Fetch, HardState, Input, Instant, LinkKind, NodeId, Output, Persist, Position, Rng,
     SessionNote, SmallMap, Snapshot, StateMachine,
 };
-use replica::{Answer, ProtocolEffects, ProtocolRunner};
+use replica::{ProtocolEffects, ProtocolRunner, RequestResult};
 use std::fmt;
 use std::time::Duration;
 
@@ -63,14 +63,14 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
     /// Formats a message for the trace.
     fn describe_message(message: &Message<Self>) -> String;
     /// Returns (sender, receiver, message) in order of arrival.
-    fn messages_under_way(world: &World<Self>) -> Vec<(usize, usize, &Message<Self>)>;
+    fn messages_in_flight(world: &World<Self>) -> Vec<(usize, usize, &Message<Self>)>;
 
     // ---- plan ----
 
     /// Generates random member settings.
-    fn draw_config(options: &SimOptions, chance: &mut Chance) -> Self::Config;
+    fn random_config(options: &SimOptions, rng: &mut Rng) -> Self::Config;
     /// Generates the settings that depend on the rest of the plan.
-    fn adjust_config(config: &mut Self::Config, chance: &mut Chance);
+    fn adjust_config(config: &mut Self::Config, rng: &mut Rng);
     /// Sets the replica's options that are not random.
     fn adjust_replica_options(_options: &mut replica::Options) {}
     /// Whether a kind of fault makes sense with these settings.
@@ -110,20 +110,20 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
     fn new_core(
         world: &mut World<Self>,
         member: usize,
-        found: &RecoveredState,
+        recovered: &RecoveredState,
         store: &mut Self::Store,
         configuration: &Configuration,
         now: Instant,
     ) -> Self::Core;
     /// Describes the recovered state for the trace.
-    fn describe_start(found: &RecoveredState) -> String;
+    fn describe_start(recovered: &RecoveredState) -> String;
     /// Whether the member is abstaining until it learns the commit index from a leader.
     fn abstains(core: &Self::Core) -> bool;
     /// Installs a received snapshot. `None` if the process has failed.
     fn install(
         world: &mut World<Self>,
         member: usize,
-        arrived: ArrivedSnapshot<Self>,
+        received: ReceivedSnapshot<Self>,
         entries: Vec<Entry>,
     ) -> Option<(Snapshot, Machine<Self>)>;
 
@@ -136,7 +136,7 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
     /// Closes the connections of an exited process, as the kernel would.
     fn close_links(world: &mut World<Self>, member: usize);
     /// Called when the path from `from` to `to` is blocked.
-    fn on_cut(world: &mut World<Self>, from: usize, to: usize);
+    fn on_path_blocked(world: &mut World<Self>, from: usize, to: usize);
     /// Resets the connections between two members.
     fn reset(world: &mut World<Self>, one: usize, other: usize);
     fn send(world: &mut World<Self>, from: usize, to: usize, message: Message<Self>);
@@ -147,7 +147,7 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
     /// Closes a link.
     fn disconnect(world: &mut World<Self>, from: usize, to: usize, link: consensus::LinkKind);
     /// Discards a received snapshot that the replica did not accept.
-    fn discard_arrived(world: &mut World<Self>, member: usize);
+    fn discard_received_snapshot(world: &mut World<Self>, member: usize);
     /// Handles an event on a link.
     fn on_link_event(world: &mut World<Self>, link_event: Self::LinkEvent);
 
@@ -156,14 +156,14 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
     /// The link over which a copy could be accepted in place of a member.
     const LINK: LinkKind;
     /// Whether `member` accepts a connection from another address as the peer `original`.
-    fn accepts_copy(world: &World<Self>, at: usize, of: usize, caller: u64) -> bool;
+    fn accepts_copy(world: &World<Self>, member: usize, original: usize, caller: u64) -> bool;
     /// Drops any link to the original after `member` has accepted the copy.
-    fn drop_link_for_copy(world: &mut World<Self>, at: usize, of: usize);
+    fn drop_link_for_copy(world: &mut World<Self>, member: usize, original: usize);
     /// Whether a member receives this message from a copy even without a link to it.
-    fn hears_without_link(
+    fn receives_without_link(
         _world: &mut World<Self>,
-        _at: usize,
-        _of: usize,
+        _member: usize,
+        _original: usize,
         _copy: &Self::Core,
         _message: &Message<Self>,
     ) -> bool {
@@ -173,13 +173,13 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
     // ---- membership ----
 
     /// Maximum number of members that may join in this run. 0 disables membership changes through the log.
-    fn newcomers(_options: &SimOptions) -> usize {
+    fn joins_max(_options: &SimOptions) -> usize {
         0
     }
     /// Whether the cluster can tolerate losing one more member's data. Members with data loss must remain a minority of the
     /// voters.
     fn can_lose(world: &World<Self>, _member: usize) -> bool {
-        world.damaged_members.len() < (world.members.len() - world.plan.observers - 1) / 2
+        world.corrupted_members.len() < (world.members.len() - world.plan.observers - 1) / 2
     }
 
     /// The configuration after all changes are done.
@@ -187,17 +187,17 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
         world.plan.configuration()
     }
     /// All configurations in which some member may still need a quorum.
-    fn counted_configurations(world: &World<Self>) -> Vec<Configuration> {
+    fn configurations_in_use(world: &World<Self>) -> Vec<Configuration> {
         vec![Self::final_configuration(world)]
     }
     /// Starts a random membership change.
-    fn change_lists(_world: &mut World<Self>) {}
+    fn change_membership(_world: &mut World<Self>) {}
     /// Whether a membership change is in progress, in which case all members are needed.
     fn is_changing(_world: &World<Self>) -> bool {
         false
     }
     /// Completes any membership change immediately.
-    fn finish_lists(_world: &mut World<Self>) {}
+    fn finish_membership_change(_world: &mut World<Self>) {}
 
     // ---- stack-specific clients ----
 
@@ -215,7 +215,7 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
         protocol.handle(now, input, effects);
     }
     /// Delivers a response to a stack-specific client. Their tokens start at [`FIRST_CLIENT_TOKEN`].
-    fn answer_client(_world: &mut World<Self>, _member: usize, _token: u64, _answer: Answer<ResponseOf<Self>>) {}
+    fn respond_to_client(_world: &mut World<Self>, _member: usize, _token: u64, _response: RequestResult<ResponseOf<Self>>) {}
     /// Called when a state machine emits events, such as those for watches.
     fn on_machine_events(_world: &mut World<Self>, _member: usize, _position: Position, _events: &[MachineEventOf<Self>]) {}
     /// Called when a member starts or stops serving clients.
@@ -269,11 +269,11 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
         core: &Self::Core,
     );
     /// Called when a member requests to persist a new hard state.
-    fn on_promise(checker: &mut Checker<Self>, member: usize, before: Promise, promise: Promise);
+    fn on_hard_state(checker: &mut Checker<Self>, member: usize, before: HardState, hard_state: HardState);
     /// Called when the hard state is synced.
-    fn promise_synced(checker: &mut Checker<Self>, member: usize, promise: Promise);
+    fn on_hard_state_synced(checker: &mut Checker<Self>, member: usize, hard_state: HardState);
     /// Number of leader changes with a legitimate cause.
-    fn excused_changes(_checker: &Checker<Self>) -> u64 {
+    fn legitimate_leader_changes(_checker: &Checker<Self>) -> u64 {
         0
     }
     /// Whether client load alone causes repeated legitimate leader changes.
@@ -285,11 +285,11 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
         false
     }
     /// Whether recovery may yield this hard state even though a different one was synced last.
-    fn accepts_recovered_promise(_synced: Promise, _found: Promise, _last: Position) -> bool {
+    fn accepts_recovered_hard_state(_synced: HardState, _recovered: HardState, _last: Position) -> bool {
         false
     }
     /// Called when a process starts.
-    fn on_start(checker: &mut Checker<Self>, member: usize, found: &RecoveredState);
+    fn on_start(checker: &mut Checker<Self>, member: usize, recovered: &RecoveredState);
     /// Called when the protocol is notified of a new configuration.
     fn on_reconfigured(_checker: &mut Checker<Self>, _member: usize, _now: Instant) {}
     /// Whether the members that satisfy `holds` form a quorum in a configuration that this member may use.
@@ -297,7 +297,7 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
         checker.is_quorum(holds)
     }
     /// Called when the checker first sees an entry committed.
-    fn on_committed(_checker: &mut Checker<Self>, _place: u64, _logged: EntryRecord) {}
+    fn on_committed(_checker: &mut Checker<Self>, _ordinal: u64, _logged: EntryRecord) {}
     /// Checks the member that was first to commit new entries.
     fn check_commit_decision(_checker: &mut Checker<Self>, _member: usize) {}
     /// Called when a member's commit position advances to `logged`.
@@ -326,7 +326,7 @@ pub(crate) type Decision<P> = <<P as SystemUnderTest>::Core as Consensus>::Decis
 /// The outputs of the protocol core.
 pub(crate) type CoreOutput<P> = Output<Message<P>, Decision<P>>;
 /// A snapshot from a peer.
-pub(crate) type ArrivedSnapshot<P> = <<P as SystemUnderTest>::Store as Store>::ArrivedSnapshot;
+pub(crate) type ReceivedSnapshot<P> = <<P as SystemUnderTest>::Store as Store>::ReceivedSnapshot;
 
 /// An event on a link.
 pub(crate) trait LinkEvent: fmt::Debug {
@@ -339,22 +339,22 @@ pub(crate) trait LinkEvent: fmt::Debug {
 /// A member's log and snapshots, backed by the production storage code.
 pub(crate) trait Store {
     /// A snapshot from a peer, complete and synced.
-    type ArrivedSnapshot;
+    type ReceivedSnapshot;
 
     /// Writes a batch without syncing it.
-    fn write(&mut self, batch: &[Persist]) -> Result<(), storage::Fault>;
+    fn write(&mut self, batch: &[Persist]) -> Result<(), storage::DiskError>;
     /// Syncs all writes.
-    fn sync(&mut self) -> Result<(), storage::Fault>;
+    fn sync(&mut self) -> Result<(), storage::DiskError>;
     /// Compacts the log up to and including `upto`, but not beyond the durable snapshot.
-    fn cut(&mut self, upto: u64) -> Result<(), storage::Fault>;
+    fn compact(&mut self, upto: u64) -> Result<(), storage::DiskError>;
     /// Removes one compacted log file, if any. Returns whether more may remain.
-    fn remove_next(&mut self) -> Result<bool, storage::Fault>;
+    fn remove_next(&mut self) -> Result<bool, storage::DiskError>;
     /// Reads entries from the log.
-    fn fetch(&mut self, fetch: &Fetch) -> Result<Vec<Entry>, storage::Fault>;
+    fn fetch(&mut self, fetch: &Fetch) -> Result<Vec<Entry>, storage::DiskError>;
     /// Writes a chunk of the snapshot in progress.
-    fn write_chunk(&mut self, snapshot: &Snapshot, chunk: &Bytes) -> Result<(), storage::Fault>;
+    fn write_chunk(&mut self, snapshot: &Snapshot, chunk: &Bytes) -> Result<(), storage::DiskError>;
     /// The position of the snapshot in progress.
-    fn taking(&self) -> Option<Position>;
+    fn snapshot_in_progress(&self) -> Option<Position>;
     /// Syncs and publishes the snapshot in progress, and removes old ones.
-    fn publish(&mut self, kept: usize) -> Result<(), storage::Fault>;
+    fn publish(&mut self, retained: usize) -> Result<(), storage::DiskError>;
 }

@@ -8,7 +8,7 @@ use std::fmt::{self, Write as _};
 /// The trace of a run. The hash covers all events, even if no text is recorded.
 #[derive(Debug, Default)]
 pub(crate) struct Trace {
-    wanted: bool,
+    text_enabled: bool,
     lines: Vec<(Instant, TraceLine)>,
     hash: u64,
 }
@@ -47,25 +47,25 @@ impl fmt::Display for TraceLine {
 }
 
 impl Trace {
-    pub(crate) fn new(wanted: bool) -> Trace {
-        Trace { wanted, ..Trace::default() }
+    pub(crate) fn new(text_enabled: bool) -> Trace {
+        Trace { text_enabled, ..Trace::default() }
     }
 
     /// Records an event: `hash_input` goes into the hash, and `line` into the text.
     #[inline]
-    pub(crate) fn note<L: Into<TraceLine>>(&mut self, now: Instant, what: u64, line: impl FnOnce() -> L) {
-        self.hash = mix(mix(self.hash, now.as_nanos()), what);
-        if self.wanted {
+    pub(crate) fn record<L: Into<TraceLine>>(&mut self, now: Instant, hash_input: u64, line: impl FnOnce() -> L) {
+        self.hash = mix(mix(self.hash, now.as_nanos()), hash_input);
+        if self.text_enabled {
             self.lines.push((now, line().into()));
         }
     }
 
-    pub(crate) fn write_text(&mut self) {
-        self.wanted = true;
+    pub(crate) fn enable_text(&mut self) {
+        self.text_enabled = true;
     }
 
-    pub(crate) fn is_text(&self) -> bool {
-        self.wanted
+    pub(crate) fn is_text_enabled(&self) -> bool {
+        self.text_enabled
     }
 
     pub(crate) fn hash(&self) -> u64 {

@@ -8,28 +8,28 @@ use crate::world::{World, id};
 use std::time::Duration;
 
 /// Duration of the pause that simulates a busy leader.
-const BUSY: Duration = Duration::from_secs(2);
+const BUSY_DURATION: Duration = Duration::from_secs(2);
 
 impl<P: SystemUnderTest> World<P> {
     /// Runs all trials. False if an invariant was violated.
-    pub(crate) fn disturb_core(&mut self, core: &[usize]) -> bool {
-        let bears = !P::load_changes_leaders(&self.plan.config);
+    pub(crate) fn run_trials(&mut self, core: &[usize]) -> bool {
+        let stable_under_load = !P::load_changes_leaders(&self.plan.config);
         self.pause_all(core)
             && (!P::tolerates_isolated_members(&self.plan.config) || self.pause_quorum(core))
-            && (!bears || self.cut_spare_links(core) && self.keep_leader_busy(core))
+            && (!stable_under_load || self.block_redundant_paths(core) && self.keep_leader_busy(core))
             && (P::SESSIONS || self.slow_all_disks(core))
-            && (!P::replaces_stuck_leaders(&self.plan.config) || self.hang_leaders_disk(core))
+            && (!P::replaces_stuck_leaders(&self.plan.config) || self.stall_leader_disk(core))
     }
 
     /// Blocks random paths, but none between the leader and a quorum. Members that cannot reach the leader must not disrupt the
     /// others.
-    fn cut_spare_links(&mut self, core: &[usize]) -> bool {
+    fn block_redundant_paths(&mut self, core: &[usize]) -> bool {
         let Some(leader) = self.agreed_leader(core).filter(|_| !self.plan.isolated_members_disrupt) else { return true };
         let changes = self.checker.borrow().leader_changes;
-        let lists = P::counted_configurations(self);
-        let votes = |member: usize| lists.iter().any(|list| list.voters.contains(&id(member)));
-        let mut others: Vec<usize> = core.iter().copied().filter(|&member| member != leader && votes(member)).collect();
-        shuffle(&mut others, &mut self.chance);
+        let configurations = P::configurations_in_use(self);
+        let is_voter = |member: usize| configurations.iter().any(|configuration| configuration.voters.contains(&id(member)));
+        let mut others: Vec<usize> = core.iter().copied().filter(|&member| member != leader && is_voter(member)).collect();
+        shuffle(&mut others, &mut self.rng);
         let mut quorum = vec![leader];
         for other in others {
             if !self.is_quorum(&quorum) {
@@ -38,12 +38,16 @@ impl<P: SystemUnderTest> World<P> {
         }
         let needed = |one: usize, other: usize| one == leader && quorum.contains(&other);
         let pairs = core.iter().flat_map(|&from| core.iter().map(move |&to| (from, to)));
-        let spare = pairs.filter(|&(from, to)| from != to && !needed(from, to) && !needed(to, from));
-        let cuts: BlockedPaths = spare.collect::<Vec<_>>().into_iter().filter(|_| self.chance.one_in(1, 2)).collect();
-        self.trace.note(self.now, 26, || {
-            TraceLine::Fault(format!("blocked paths that leader m{} does not need: {}", leader + 1, crate::chaos::pairs(&cuts)))
+        let redundant = pairs.filter(|&(from, to)| from != to && !needed(from, to) && !needed(to, from));
+        let paths: BlockedPaths = redundant.collect::<Vec<_>>().into_iter().filter(|_| self.rng.one_in(1, 2)).collect();
+        self.trace.record(self.now, 26, || {
+            TraceLine::Fault(format!(
+                "blocked paths that leader m{} does not need: {}",
+                leader + 1,
+                crate::chaos::format_paths(&paths)
+            ))
         });
-        self.cut(&cuts);
+        self.block(&paths);
         let timeout = self.liveness_timeout();
         for _ in 0..4 {
             let calls = self.workload.probe(self.now);
@@ -52,18 +56,20 @@ impl<P: SystemUnderTest> World<P> {
                 return false;
             }
         }
-        self.mend(&cuts);
+        self.unblock(&paths);
         if !self.run_until(self.now + timeout * 4) {
             return false;
         }
-        self.check_leader_kept(core, leader, changes);
+        self.check_leader_stable(core, leader, changes);
         self.check_serving(core)
     }
 
     /// Whether `members` form a quorum of every configuration in use.
     fn is_quorum(&self, members: &[usize]) -> bool {
-        let lists = P::counted_configurations(self);
-        lists.iter().all(|list| list.is_quorum(|voter| members.iter().any(|&member| id(member) == voter)))
+        let configurations = P::configurations_in_use(self);
+        configurations
+            .iter()
+            .all(|configuration| configuration.is_quorum(|voter| members.iter().any(|&member| id(member) == voter)))
     }
 
     /// Pauses the leader while requests are pending, so that its peers observe only silence. At most one leader change may
@@ -71,53 +77,55 @@ impl<P: SystemUnderTest> World<P> {
     fn keep_leader_busy(&mut self, core: &[usize]) -> bool {
         let Some(leader) = self.agreed_leader(core) else { return true };
         let changes = self.checker.borrow().leader_changes;
-        self.trace.note(self.now, 27, || TraceLine::Fault(format!("m{} is busy", leader + 1)));
-        self.call_every_member(core);
-        let soon = self.chance.between(Duration::ZERO, Duration::from_millis(2));
-        if !self.run_until(self.now + soon) {
+        self.trace.record(self.now, 27, || TraceLine::Fault(format!("m{} is busy", leader + 1)));
+        self.probe_core(core);
+        let delay = self.rng.between(Duration::ZERO, Duration::from_millis(2));
+        if !self.run_until(self.now + delay) {
             return false;
         }
-        self.pause(leader, BUSY);
-        if !self.run_until(self.now + BUSY + self.liveness_timeout() * 4) || !self.await_leader(core) {
+        self.pause(leader, BUSY_DURATION);
+        if !self.run_until(self.now + BUSY_DURATION + self.liveness_timeout() * 4) || !self.await_leader(core) {
             return false;
         }
         let changed = self.checker.borrow().leader_changes - changes;
-        let most = u64::from(P::SESSIONS || BUSY > P::election_timeout(&self.plan.config));
-        let restless = self.plan.isolated_members_disrupt || self.has_slow_network();
-        if self.agreed_leader(core).is_none() || changed > most && !restless {
-            let what = format!("m{} was busy for {} ms, and the leader changed {changed} times", leader + 1, BUSY.as_millis());
-            self.violate(Invariant::Liveness, what);
+        let changes_max = u64::from(P::SESSIONS || BUSY_DURATION > P::election_timeout(&self.plan.config));
+        let may_be_unstable = self.plan.isolated_members_disrupt || self.has_slow_network();
+        if self.agreed_leader(core).is_none() || changed > changes_max && !may_be_unstable {
+            let detail =
+                format!("m{} was busy for {} ms, and the leader changed {changed} times", leader + 1, BUSY_DURATION.as_millis());
+            self.violate(Invariant::Liveness, detail);
         }
         self.check_serving(core)
     }
 
     /// Checks that all members of the core serve requests and have the same data.
     fn check_serving(&mut self, core: &[usize]) -> bool {
-        if self.violation().is_some() || !self.await_agreement(core) {
+        if self.violation().is_some() || !self.await_convergence(core) {
             return false;
         }
-        let last = self.call_every_member(core);
+        let last = self.probe_core(core);
         if !self.run_until(self.now + self.liveness_timeout() * 2) {
             return false;
         }
-        self.check_answers(core, &last);
-        self.check_agreement(core);
+        self.check_responses(core, &last);
+        self.check_convergence(core);
         self.violation().is_none()
     }
 
     /// Pauses the leader and enough other members that the rest cannot elect a new one.
     fn pause_quorum(&mut self, core: &[usize]) -> bool {
         let Some(leader) = self.agreed_leader(core) else { return true };
-        let list = P::final_configuration(self);
-        let votes = |members: &[usize]| members.iter().filter(|&&member| list.voters.contains(&id(member))).count();
-        let mut awake: Vec<usize> = core.iter().copied().filter(|&member| member != leader).collect();
-        shuffle(&mut awake, &mut self.chance);
+        let configuration = P::final_configuration(self);
+        let voter_count =
+            |members: &[usize]| members.iter().filter(|&&member| configuration.voters.contains(&id(member))).count();
+        let mut running: Vec<usize> = core.iter().copied().filter(|&member| member != leader).collect();
+        shuffle(&mut running, &mut self.rng);
         let mut paused = vec![leader];
-        while let Some(member) = awake.pop() {
+        while let Some(member) = running.pop() {
             paused.push(member);
             // ZooKeeper followers disconnect from a silent leader, so it stays leader only if a quorum is paused with it.
             let forced = P::SESSIONS && !self.is_quorum(&paused);
-            if votes(&awake) < list.majority() && !forced && self.chance.one_in(2, 3) {
+            if voter_count(&running) < configuration.majority() && !forced && self.rng.one_in(2, 3) {
                 break;
             }
         }
@@ -133,41 +141,41 @@ impl<P: SystemUnderTest> World<P> {
     fn pause_core(&mut self, core: &[usize], paused: &[usize]) -> bool {
         let timeout = self.liveness_timeout();
         let Some(leader) = self.agreed_leader(core) else { return true };
-        let (changes, excused) = (self.checker.borrow().leader_changes, P::excused_changes(&self.checker.borrow()));
+        let (changes, legitimate) = (self.checker.borrow().leader_changes, P::legitimate_leader_changes(&self.checker.borrow()));
         self.trace
-            .note(self.now, 24, || TraceLine::Fault(format!("{} members are paused, including the leader", paused.len())));
+            .record(self.now, 24, || TraceLine::Fault(format!("{} members are paused, including the leader", paused.len())));
         for &member in paused {
-            let late = self.chance.between(Duration::ZERO, Duration::from_millis(20));
-            self.pause(member, timeout * 2 + late);
+            let jitter = self.rng.between(Duration::ZERO, Duration::from_millis(20));
+            self.pause(member, timeout * 2 + jitter);
         }
         if !self.run_until(self.now + timeout * 5) {
             return false;
         }
-        if P::excused_changes(&self.checker.borrow()) == excused {
-            self.check_leader_kept(core, leader, changes);
+        if P::legitimate_leader_changes(&self.checker.borrow()) == legitimate {
+            self.check_leader_stable(core, leader, changes);
         }
         self.violation().is_none()
     }
 
     /// Stalls the leader's disk under write load. The followers have the entries that it cannot sync, so one of them must take
     /// over soon.
-    fn hang_leaders_disk(&mut self, core: &[usize]) -> bool {
+    fn stall_leader_disk(&mut self, core: &[usize]) -> bool {
         let timeout = self.liveness_timeout();
         let Some(leader) = self.agreed_leader(core) else { return true };
         let rest: Vec<usize> = core.iter().copied().filter(|&member| member != leader).collect();
         if !self.is_quorum(&rest) || self.has_slow_network() {
             return true;
         }
-        self.trace.note(self.now, 28, || TraceLine::Fault(format!("the disk of m{} hangs", leader + 1)));
+        self.trace.record(self.now, 28, || TraceLine::Fault(format!("the disk of m{} hangs", leader + 1)));
         self.members[leader].next_sync_delay = timeout * 12;
-        self.call_every_member(core);
+        self.probe_core(core);
         if !self.run_until(self.now + timeout * 8) {
             return false;
         }
         if self.agreed_leader(&rest).is_none() {
-            let what =
+            let detail =
                 format!("no healthy member took over within eight election timeouts after the disk of m{} hung", leader + 1);
-            self.violate(Invariant::Liveness, what);
+            self.violate(Invariant::Liveness, detail);
             return false;
         }
         self.run_until(self.now + timeout * 8) && self.await_leader(core) && self.check_serving(core)
@@ -178,12 +186,12 @@ impl<P: SystemUnderTest> World<P> {
         let timeout = P::election_timeout(&self.plan.config);
         let Some(leader) = self.agreed_leader(core) else { return true };
         let changes = self.checker.borrow().leader_changes;
-        self.trace.note(self.now, 25, || TraceLine::Fault("all disks of the core are slow".to_owned()));
+        self.trace.record(self.now, 25, || TraceLine::Fault("all disks of the core are slow".to_owned()));
         for &member in core {
             self.members[member].sync_latency = (timeout * 11 / 20, timeout * 13 / 20);
         }
         for _ in 0..16 {
-            self.call_every_member(core);
+            self.probe_core(core);
             if !self.run_until(self.now + timeout / 4) {
                 return false;
             }
@@ -194,7 +202,7 @@ impl<P: SystemUnderTest> World<P> {
         if !self.run_until(self.now + timeout * 3) {
             return false;
         }
-        self.check_leader_kept(core, leader, changes);
+        self.check_leader_stable(core, leader, changes);
         self.violation().is_none()
     }
 }

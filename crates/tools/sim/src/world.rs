@@ -8,9 +8,9 @@ use crate::fault::{Fault, FaultCounts};
 use crate::invariant::{Invariant, Violation};
 use crate::member::{DiskEvent, Member, RestartPolicy};
 use crate::member_copy::{CopyEvent, MemberCopyInjector};
-use crate::member_queues::{MemberHalf, draw_threads};
+use crate::member_queues::{MemberThread, thread_delay_rng};
 use crate::network::Network;
-use crate::options::{SimOptions, is_late};
+use crate::options::{SimOptions, is_past_deadline};
 use crate::plan::Plan;
 use crate::recording::Recording;
 use crate::system_under_test::{LinkEvent, Machine, SystemUnderTest};
@@ -18,18 +18,18 @@ use crate::topology::BlockedPaths;
 use crate::trace::{Trace, TraceLine};
 use crate::workload::{ClientCall, Workload};
 use crate::{clock::Clock, disk::SimDisk};
-use consensus::{Chance, Instant, NodeId};
+use consensus::{Instant, NodeId, Rng};
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
 /// Number of events between checks of the wall-clock deadline.
-const EVENTS_PER_LOOK: u64 = 1024;
+const EVENTS_PER_DEADLINE_CHECK: u64 = 1024;
 
 /// The state of a simulation.
 pub(crate) struct World<P: SystemUnderTest> {
     /// Wall-clock deadline for the run.
-    give_up_at: Option<std::time::Instant>,
+    deadline: Option<std::time::Instant>,
     /// Number of events handled.
     pub(crate) events: u64,
     pub(crate) plan: Plan<P>,
@@ -43,18 +43,18 @@ pub(crate) struct World<P: SystemUnderTest> {
     pub(crate) workload: Workload,
     pub(crate) trace: Trace,
     /// A recording of the end of the run, if requested.
-    pub(crate) film: Option<Recording>,
+    pub(crate) recording: Option<Recording>,
     pub(crate) faults: FaultCounts,
-    pub(crate) chance: Chance,
+    pub(crate) rng: Rng,
     pub(crate) copies: MemberCopyInjector<P>,
     pub(crate) phase: Phase,
     /// Reused for every event.
     pub(crate) effects: replica::Effects<Machine<P>>,
     pub(crate) protocol_effects: replica::ProtocolEffects<CheckedCore<P>>,
     /// `Some` if each member's protocol and replica run on separate threads.
-    pub(crate) thread_delays: Option<Chance>,
+    pub(crate) thread_delays: Option<Rng>,
     /// Members whose disks were wiped or corrupted. Always a minority.
-    pub(crate) damaged_members: Vec<usize>,
+    pub(crate) corrupted_members: Vec<usize>,
     /// Whether the register clients have stopped.
     pub(crate) clients_stopped: bool,
     /// Leadership transfer tokens count down from `u64::MAX`.
@@ -67,9 +67,7 @@ pub(crate) enum Phase {
     /// Faults are injected.
     Chaos,
     /// A core set of members is healed and no new faults are injected. The core must recover.
-    Calm {
-        core: Vec<usize>,
-    },
+    Calm { core: Vec<usize> },
 }
 
 /// A scheduled event.
@@ -80,7 +78,7 @@ pub(crate) enum SimEvent<P: SystemUnderTest> {
     /// The timer of a process fires.
     Wake { member: usize, incarnation: u64 },
     /// The protocol or replica thread receives the other's messages, unless it is stalled.
-    ThreadWakes { member: usize, incarnation: u64, half: MemberHalf, stalled_until: Instant },
+    ThreadWakes { member: usize, incarnation: u64, half: MemberThread, stalled_until: Instant },
     /// An event on a link.
     Link(P::LinkEvent),
     /// A disk operation completes.
@@ -90,7 +88,7 @@ pub(crate) enum SimEvent<P: SystemUnderTest> {
     /// Calls arrive at a member.
     CallsArrive { member: usize, incarnation: u64, calls: Vec<ClientCall> },
     /// A client's operation times out.
-    ClientGivesUp { op: u64 },
+    ClientTimeout { op: u64 },
     /// An event for a duplicate member process. Ignored if a newer duplicate has replaced it.
     Copy { incarnation: u64, event: CopyEvent<P> },
     /// The next fault is injected.
@@ -111,7 +109,7 @@ pub(crate) enum FaultEnd {
     /// Unblocks these paths.
     Reconnect(BlockedPaths),
     /// Toggles a flapping partition, with `remaining` more toggles to follow.
-    Flap { cuts: BlockedPaths, left: u32, cut: bool },
+    Flap { paths: BlockedPaths, remaining: u32, blocked: bool },
     /// Restores normal delay and loss on these paths.
     RestoreNetwork(BlockedPaths),
     /// Restores the disk's normal speed.
@@ -124,14 +122,14 @@ pub(crate) enum FaultEnd {
 
 impl<P: SystemUnderTest> World<P> {
     pub(crate) fn new(options: &SimOptions) -> World<P> {
-        let mut chance = Chance::new(options.seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ 0x5eed);
-        let plan = Plan::new(options, &mut chance);
+        let mut rng = Rng::new(options.seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ 0x5eed);
+        let plan = Plan::new(options, &mut rng);
         let checker = Rc::new(RefCell::new(Checker::new(options.seed, &plan)));
-        let network = Network::new(plan.members_max(), plan.healthy_conditions, chance.fork());
-        let workload = Workload::new(plan.workload, plan.members, chance.fork());
-        let members = (0..plan.members).map(|_| new_member(&plan, &mut chance)).collect();
+        let network = Network::new(plan.members_max(), plan.healthy_conditions, rng.fork());
+        let workload = Workload::new(plan.workload, plan.members, rng.fork());
+        let members = (0..plan.members).map(|_| new_member(&plan, &mut rng)).collect();
         let mut world = World {
-            give_up_at: options.give_up_at,
+            deadline: options.deadline,
             events: 0,
             now: Instant::ZERO,
             event_queue: EventQueue::new(),
@@ -142,15 +140,15 @@ impl<P: SystemUnderTest> World<P> {
             checker,
             workload,
             trace: Trace::new(options.trace),
-            film: options.film_after.map(Recording::after),
+            recording: options.record_after.map(Recording::after),
             faults: FaultCounts::default(),
-            chance,
+            rng,
             copies: MemberCopyInjector::new(options.seed),
             phase: Phase::Chaos,
             effects: Vec::new(),
             protocol_effects: Vec::new(),
-            thread_delays: draw_threads(options.seed, options.two_threads),
-            damaged_members: Vec::new(),
+            thread_delays: thread_delay_rng(options.seed, options.two_threads),
+            corrupted_members: Vec::new(),
             clients_stopped: false,
             next_transfer_token: u64::MAX,
             plan,
@@ -161,18 +159,18 @@ impl<P: SystemUnderTest> World<P> {
 
     fn begin(&mut self) {
         let Plan { enabled, members, config, .. } = &self.plan;
-        let copied = self.copies.draw();
+        let copied = self.copies.choose_enabled();
         let others = [copied.then_some(&Fault::Copy), self.thread_delays.is_some().then_some(&Fault::StalledThread)];
         let names: Vec<&str> = enabled.iter().chain(others.into_iter().flatten()).map(|fault| fault.name()).collect();
         let line = format!("{members} members; {}; enabled faults: {}", P::describe_config(config), names.join(", "));
-        self.trace.note(self.now, 0, || line);
+        self.trace.record(self.now, 0, || line);
         for member in 0..self.members.len() {
-            let after = self.chance.between(Duration::ZERO, Duration::from_millis(100));
-            self.after(after, SimEvent::Start { member });
+            let delay = self.rng.between(Duration::ZERO, Duration::from_millis(100));
+            self.schedule_after(delay, SimEvent::Start { member });
         }
         for client in 0..self.plan.workload.clients {
-            let after = self.chance.between(Duration::ZERO, Duration::from_secs(2));
-            self.after(after, SimEvent::ClientActs { client });
+            let delay = self.rng.between(Duration::ZERO, Duration::from_secs(2));
+            self.schedule_after(delay, SimEvent::ClientActs { client });
         }
         P::start_clients(self);
         self.schedule_chaos();
@@ -189,11 +187,11 @@ impl<P: SystemUnderTest> World<P> {
             self.checker.borrow_mut().now = time;
             self.handle(event);
             self.events += 1;
-            if self.film.is_some() {
-                self.film_event(self.events);
+            if self.recording.is_some() {
+                self.record_event(self.events);
             }
-            let no_time_left = self.events.is_multiple_of(EVENTS_PER_LOOK) && is_late(self.give_up_at);
-            if no_time_left || self.checker.borrow().violation.is_some() {
+            let timed_out = self.events.is_multiple_of(EVENTS_PER_DEADLINE_CHECK) && is_past_deadline(self.deadline);
+            if timed_out || self.checker.borrow().violation.is_some() {
                 return false;
             }
             if time >= end {
@@ -220,7 +218,7 @@ impl<P: SystemUnderTest> World<P> {
             SimEvent::Disk { member, incarnation, event } => self.on_disk(member, incarnation, event),
             SimEvent::ClientActs { client } => self.on_client(client),
             SimEvent::CallsArrive { member, incarnation, calls } => self.on_calls_arrive(member, incarnation, calls),
-            SimEvent::ClientGivesUp { op } => self.on_give_up(op),
+            SimEvent::ClientTimeout { op } => self.on_client_timeout(op),
             SimEvent::Copy { incarnation, event } => self.on_copy(incarnation, event),
             SimEvent::Chaos => self.on_chaos(),
             SimEvent::CompoundFault(compound_fault) => self.on_compound_fault(compound_fault),
@@ -233,29 +231,29 @@ impl<P: SystemUnderTest> World<P> {
     }
 
     /// Adds a stopped member with an empty disk.
-    pub(crate) fn add_member(&mut self, chance: &mut Chance) -> usize {
+    pub(crate) fn add_member(&mut self, rng: &mut Rng) -> usize {
         let member = self.members.len();
         self.members.push(Member {
             restart_policy: RestartPolicy::StayDown,
-            switched_off: true,
-            ..new_member(&self.plan, chance)
+            out_of_service: true,
+            ..new_member(&self.plan, rng)
         });
         self.checker.borrow_mut().add_member(id(member), self.plan.members_max());
         member
     }
 
-    pub(crate) fn after(&mut self, span: Duration, event: SimEvent<P>) {
-        self.event_queue.push(self.now + span, event);
+    pub(crate) fn schedule_after(&mut self, delay: Duration, event: SimEvent<P>) {
+        self.event_queue.push(self.now + delay, event);
     }
 
     /// Counts a fault and adds it to the trace.
     pub(crate) fn fault(&mut self, fault: Fault, line: impl FnOnce() -> String) {
         self.faults.count(fault);
-        self.trace.note(self.now, 1_000 + fault as u64, || TraceLine::Fault(format!("{fault}: {}", line())));
+        self.trace.record(self.now, 1_000 + fault as u64, || TraceLine::Fault(format!("{fault}: {}", line())));
     }
 
-    pub(crate) fn violate(&mut self, invariant: Invariant, what: impl Into<String>) {
-        self.checker.borrow_mut().violate(invariant, what);
+    pub(crate) fn violate(&mut self, invariant: Invariant, message: impl Into<String>) {
+        self.checker.borrow_mut().violate(invariant, message);
     }
 
     pub(crate) fn violation(&self) -> Option<Violation> {
@@ -288,7 +286,7 @@ impl<P: SystemUnderTest> SimEvent<P> {
             SimEvent::Copy { event, .. } => event.process(),
             SimEvent::Start { .. }
             | SimEvent::ClientActs { .. }
-            | SimEvent::ClientGivesUp { .. }
+            | SimEvent::ClientTimeout { .. }
             | SimEvent::Chaos
             | SimEvent::CompoundFault(_)
             | SimEvent::FaultEnds(_)
@@ -306,12 +304,12 @@ pub(crate) fn member_index(id: NodeId) -> usize {
     id.0 as usize - 1
 }
 
-fn new_member<P: SystemUnderTest>(plan: &Plan<P>, chance: &mut Chance) -> Member<P> {
-    let local = Instant::ZERO + chance.between(Duration::from_secs(1), Duration::from_secs(100_000));
-    let rate = 1_000_000 + chance.below(2 * plan.drift * 1_000 + 1) - plan.drift * 1_000;
+fn new_member<P: SystemUnderTest>(plan: &Plan<P>, rng: &mut Rng) -> Member<P> {
+    let local = Instant::ZERO + rng.between(Duration::from_secs(1), Duration::from_secs(100_000));
+    let rate = 1_000_000 + rng.below(2 * plan.drift * 1_000 + 1) - plan.drift * 1_000;
     Member {
-        disk: SimDisk::new(chance.fork()),
-        clock: Clock::new(local, if chance.one_in(1, 2) { rate } else { 1_000_000 }),
+        disk: SimDisk::new(rng.fork()),
+        clock: Clock::new(local, if rng.one_in(1, 2) { rate } else { 1_000_000 }),
         process: None,
         incarnation: 0,
         restart_policy: RestartPolicy::Restart,
@@ -324,11 +322,11 @@ fn new_member<P: SystemUnderTest>(plan: &Plan<P>, chance: &mut Chance) -> Member
         next_sync_delay: Duration::ZERO,
         crash_loop: 0,
         interrupt_recovery: false,
-        chance: chance.fork(),
+        rng: rng.fork(),
         spins: 0,
-        damaged: false,
-        silently_damaged: false,
+        corrupt: false,
+        silently_corrupt: false,
         wiped: false,
-        switched_off: false,
+        out_of_service: false,
     }
 }

@@ -18,7 +18,7 @@ fn options(mutant: Mutant) -> SimOptions {
         | Mutant::AppliedAheadOfData => SimTarget::Etcd,
         Mutant::Raft(_)
         | Mutant::ForwardTwice
-        | Mutant::ReusesBirth
+        | Mutant::ReusesDirId
         | Mutant::AcceptsCopyOfDownMember
         | Mutant::DeliversOverLostLinks
         | Mutant::RemovesLogFilesAtOnce => SimTarget::Raft,
@@ -26,21 +26,21 @@ fn options(mutant: Mutant) -> SimOptions {
     SimOptions { protocol, mutant: Some(mutant), ..SimOptions::new(1) }
 }
 
-fn is_found(mutant: Mutant) {
-    is_found_within(1..=100, mutant);
+fn assert_detected(mutant: Mutant) {
+    assert_detected_within(1..=100, mutant);
 }
 
 /// To save time, slow searches start at the seed that currently detects the bug.
-fn is_found_within(seeds: RangeInclusive<u64>, mutant: Mutant) {
-    is_found_in(seeds, &options(mutant));
+fn assert_detected_within(seeds: RangeInclusive<u64>, mutant: Mutant) {
+    assert_detected_with(seeds, &options(mutant));
 }
 
 /// Enables membership changes in a cluster with an initial size of `members`.
-fn is_found_while_members_change(seeds: RangeInclusive<u64>, mutant: raft::Mutant, members: usize) {
-    is_found_in(seeds, &SimOptions { members, member_changes: Some(true), ..options(Mutant::Raft(mutant)) });
+fn assert_detected_with_member_changes(seeds: RangeInclusive<u64>, mutant: raft::Mutant, members: usize) {
+    assert_detected_with(seeds, &SimOptions { members, member_changes: Some(true), ..options(Mutant::Raft(mutant)) });
 }
 
-fn is_found_in(seeds: RangeInclusive<u64>, options: &SimOptions) {
+fn assert_detected_with(seeds: RangeInclusive<u64>, options: &SimOptions) {
     let mutant = options.mutant;
     let mut violations = seeds.clone().filter_map(|seed| Some((seed, run(&SimOptions { seed, ..options.clone() }).violation?)));
     // A crash alone does not count.
@@ -50,290 +50,291 @@ fn is_found_in(seeds: RangeInclusive<u64>, options: &SimOptions) {
 }
 
 #[test]
-fn a_vote_answered_before_it_is_on_disk_is_found() {
-    is_found(Mutant::Raft(raft::Mutant::VoteBeforeSync));
+fn detects_vote_granted_before_sync() {
+    assert_detected(Mutant::Raft(raft::Mutant::VoteBeforeSync));
 }
 
 #[test]
-fn an_old_terms_entry_committed_by_counting_is_found() {
-    is_found(Mutant::Raft(raft::Mutant::CommitOldTermByCounting));
+fn detects_old_term_commit_by_counting() {
+    assert_detected(Mutant::Raft(raft::Mutant::CommitOldTermByCounting));
 }
 
 #[test]
-fn an_append_answered_before_sync_is_found() {
-    is_found(Mutant::Raft(raft::Mutant::AppendAnsweredBeforeSync));
+fn detects_append_acked_before_sync() {
+    assert_detected(Mutant::Raft(raft::Mutant::AppendAnsweredBeforeSync));
 }
 
 #[test]
-fn a_forwarded_proposal_sent_twice_is_found() {
-    is_found_within(65..=200, Mutant::ForwardTwice);
+fn detects_proposal_forwarded_twice() {
+    assert_detected_within(65..=200, Mutant::ForwardTwice);
 }
 
 #[test]
-fn a_proposal_that_was_prepared_under_an_earlier_leadership_is_found() {
+fn detects_proposal_prepared_under_earlier_leadership() {
     let options = SimOptions { two_threads: Some(true), ..options(Mutant::IgnoresLeadership) };
-    let found = (1..=100).find_map(|seed| run(&SimOptions { seed, ..options.clone() }).violation).expect("some seed detects the mutant");
+    let found =
+        (1..=100).find_map(|seed| run(&SimOptions { seed, ..options.clone() }).violation).expect("some seed detects the mutant");
     // The data tree detects this before any other check.
     assert!(found.to_string().contains("a transaction that stands elsewhere"), "{found}");
 }
 
 #[test]
-fn a_member_that_blames_others_for_its_absence_is_found() {
-    is_found(Mutant::Raft(raft::Mutant::BlamesOthersForAbsence));
+fn detects_raft_member_mistaking_own_pause_for_peer_failure() {
+    assert_detected(Mutant::Raft(raft::Mutant::BlamesOthersForAbsence));
 }
 
 #[test]
-fn a_leader_that_leaves_where_all_disks_are_slow_is_found() {
-    is_found(Mutant::Raft(raft::Mutant::LeavesAnySlowDisk));
+fn detects_step_down_when_all_disks_are_slow() {
+    assert_detected(Mutant::Raft(raft::Mutant::LeavesAnySlowDisk));
 }
 
 #[test]
-fn a_leader_that_stays_while_its_disk_hangs_is_found() {
-    is_found(Mutant::Raft(raft::Mutant::StaysWithStuckDisk));
+fn detects_leader_staying_with_hung_disk() {
+    assert_detected(Mutant::Raft(raft::Mutant::StaysWithStuckDisk));
 }
 
 #[test]
-fn a_last_commit_that_is_learned_only_with_the_next_entries_is_found() {
-    is_found(Mutant::Raft(raft::Mutant::MissesLastCommit));
+fn detects_missed_last_commit() {
+    assert_detected(Mutant::Raft(raft::Mutant::MissesLastCommit));
 }
 
 #[test]
-fn rounds_of_a_leader_that_share_a_context_are_found() {
-    is_found(Mutant::Raft(raft::Mutant::RoundsShareContext));
+fn detects_rounds_sharing_a_context() {
+    assert_detected(Mutant::Raft(raft::Mutant::RoundsShareContext));
 }
 
 #[test]
-fn a_question_that_only_a_quick_answer_counts_for_is_found() {
-    is_found_within(16..=100, Mutant::Raft(raft::Mutant::AsksAnewEachTime));
+fn detects_retry_that_discards_slow_responses() {
+    assert_detected_within(16..=100, Mutant::Raft(raft::Mutant::AsksAnewEachTime));
 }
 
 #[test]
-fn a_follower_that_gets_no_old_entries_while_others_write_is_found() {
-    is_found(Mutant::Raft(raft::Mutant::StarvesLaggards));
+fn detects_starved_lagging_follower() {
+    assert_detected(Mutant::Raft(raft::Mutant::StarvesLaggards));
 }
 
 #[test]
-fn a_log_that_is_cut_while_a_follower_still_reads_it_is_found() {
-    is_found_within(110..=300, Mutant::Raft(raft::Mutant::CutsAheadOfReceivers));
+fn detects_compaction_of_entries_a_follower_needs() {
+    assert_detected_within(110..=300, Mutant::Raft(raft::Mutant::CutsAheadOfReceivers));
 }
 
 #[test]
-fn a_snapshot_that_outlived_its_senders_term_and_is_dropped_is_found() {
-    is_found_within(224..=400, Mutant::Raft(raft::Mutant::DropsOldLeadersSnapshot));
+fn detects_dropped_snapshot_from_old_leader() {
+    assert_detected_within(224..=400, Mutant::Raft(raft::Mutant::DropsOldLeadersSnapshot));
 }
 
 #[test]
-fn a_second_change_of_members_before_the_first_is_applied_is_found() {
-    is_found_while_members_change(1..=100, raft::Mutant::TakesSecondChange, 5);
+fn detects_overlapping_membership_changes() {
+    assert_detected_with_member_changes(1..=100, raft::Mutant::TakesSecondChange, 5);
 }
 
 #[test]
-fn a_learner_that_is_counted_is_found() {
-    is_found_while_members_change(1..=100, raft::Mutant::CountsLearners, 5);
+fn detects_learner_counted_in_quorum() {
+    assert_detected_with_member_changes(1..=100, raft::Mutant::CountsLearners, 5);
 }
 
 #[test]
-fn a_member_that_stands_before_it_has_applied_a_change_is_found() {
+fn detects_campaign_before_membership_change_is_applied() {
     // A member that is the only voter in its last snapshot campaigns as soon as it starts. One seed in fifty reaches that state.
-    is_found_while_members_change(195..=500, raft::Mutant::StandsBeforeChange, 1);
+    assert_detected_with_member_changes(195..=500, raft::Mutant::StandsBeforeChange, 1);
 }
 
 #[test]
-fn a_lost_link_that_goes_on_speaking_is_found() {
-    is_found_within(8..=100, Mutant::DeliversOverLostLinks);
+fn detects_delivery_over_lost_link() {
+    assert_detected_within(8..=100, Mutant::DeliversOverLostLinks);
 }
 
 #[test]
-fn a_log_whose_old_files_go_all_at_once_is_found() {
-    is_found(Mutant::RemovesLogFilesAtOnce);
+fn detects_log_files_removed_all_at_once() {
+    assert_detected(Mutant::RemovesLogFilesAtOnce);
 }
 
 #[test]
-fn a_cluster_that_is_founded_anew_under_its_old_identity_is_found() {
-    is_found(Mutant::ReusesBirth);
+fn detects_rebootstrap_with_old_identity() {
+    assert_detected(Mutant::ReusesDirId);
 }
 
 #[test]
-fn a_vote_that_compares_index_before_term_is_found() {
+fn detects_vote_comparing_index_before_term() {
     // Few seeds have an isolated leader grow a longer log than its successor and then campaign again.
-    is_found_within(216..=300, Mutant::Raft(raft::Mutant::VoteComparesIndexBeforeTerm));
+    assert_detected_within(216..=300, Mutant::Raft(raft::Mutant::VoteComparesIndexBeforeTerm));
 }
 
 #[test]
-fn a_follower_that_truncates_on_any_append_is_found() {
-    is_found(Mutant::Raft(raft::Mutant::TruncateOnAnyAppend));
+fn detects_truncation_on_any_append() {
+    assert_detected(Mutant::Raft(raft::Mutant::TruncateOnAnyAppend));
 }
 
 #[test]
-fn a_read_index_before_the_first_commit_of_the_term_is_found() {
-    is_found(Mutant::Raft(raft::Mutant::ReadIndexBeforeFirstCommit));
+fn detects_read_index_before_first_commit_in_term() {
+    assert_detected(Mutant::Raft(raft::Mutant::ReadIndexBeforeFirstCommit));
 }
 
 #[test]
-fn a_pre_vote_without_the_log_check_is_found() {
-    is_found(Mutant::Raft(raft::Mutant::PreVoteWithoutLogCheck));
+fn detects_pre_vote_without_log_check() {
+    assert_detected(Mutant::Raft(raft::Mutant::PreVoteWithoutLogCheck));
 }
 
 #[test]
-fn a_lease_without_check_quorum_is_found() {
-    is_found(Mutant::Raft(raft::Mutant::LeaseWithoutCheckQuorum));
+fn detects_lease_without_check_quorum() {
+    assert_detected(Mutant::Raft(raft::Mutant::LeaseWithoutCheckQuorum));
 }
 
 #[test]
-fn a_vote_that_compares_the_id_before_the_zxid_is_found() {
-    is_found_within(1..=500, Mutant::Zab(zab::Mutant::VoteComparesIdBeforeZxid));
+fn detects_vote_comparing_id_before_zxid() {
+    assert_detected_within(1..=500, Mutant::Zab(zab::Mutant::VoteComparesIdBeforeZxid));
 }
 
 #[test]
-fn a_current_epoch_written_before_the_history_is_found() {
-    is_found_within(1..=500, Mutant::Zab(zab::Mutant::CurrentEpochBeforeHistory));
+fn detects_current_epoch_written_before_history() {
+    assert_detected_within(1..=500, Mutant::Zab(zab::Mutant::CurrentEpochBeforeHistory));
 }
 
 #[test]
-fn a_new_leader_acknowledged_before_its_history_is_durable_is_found() {
-    is_found_within(1..=500, Mutant::Zab(zab::Mutant::NewLeaderAckedBeforeSync));
+fn detects_new_leader_acked_before_sync() {
+    assert_detected_within(1..=500, Mutant::Zab(zab::Mutant::NewLeaderAckedBeforeSync));
 }
 
 #[test]
-fn a_diff_where_a_truncation_was_due_is_found() {
-    is_found_within(1..=500, Mutant::Zab(zab::Mutant::DiffWhereTruncWasDue));
+fn detects_diff_instead_of_trunc() {
+    assert_detected_within(1..=500, Mutant::Zab(zab::Mutant::DiffWhereTruncWasDue));
 }
 
 #[test]
-fn counting_by_one_list_while_lists_differ_is_found() {
-    is_found_within(337..=700, Mutant::Zab(zab::Mutant::OnlyOneListCounts));
+fn detects_quorum_from_only_one_membership() {
+    assert_detected_within(337..=700, Mutant::Zab(zab::Mutant::OnlyOneListCounts));
 }
 
 #[test]
-fn counting_by_the_old_list_while_a_change_is_pending_is_found() {
+fn detects_quorum_ignoring_pending_membership() {
     let mutant = Mutant::Zab(zab::Mutant::PendingListDoesNotCount);
-    is_found_in(1..=100, &SimOptions { member_changes: Some(true), ..options(mutant) });
+    assert_detected_with(1..=100, &SimOptions { member_changes: Some(true), ..options(mutant) });
 }
 
 #[test]
-fn counting_by_the_old_list_while_a_client_changes_it_is_found() {
+fn detects_quorum_ignoring_pending_client_reconfig() {
     let mutant = Some(Mutant::Zab(zab::Mutant::PendingListDoesNotCount));
     let options = SimOptions { protocol: SimTarget::ZooKeeper, member_changes: Some(true), mutant, ..SimOptions::new(1) };
-    is_found_in(1..=100, &options);
+    assert_detected_with(1..=100, &options);
 }
 
 #[test]
-fn a_server_that_blames_others_for_its_absence_is_found() {
-    is_found(Mutant::Zab(zab::Mutant::BlamesOthersForAbsence));
+fn detects_zab_server_mistaking_own_pause_for_peer_failure() {
+    assert_detected(Mutant::Zab(zab::Mutant::BlamesOthersForAbsence));
 }
 
 #[test]
-fn a_sweep_before_watchers_have_heard_is_found() {
-    is_found_within(66..=200, Mutant::Etcd(etcd_member::Mutant::SweepBeforeWatches));
+fn detects_sweep_before_watch_delivery() {
+    assert_detected_within(66..=200, Mutant::Etcd(etcd_member::Mutant::SweepBeforeWatches));
 }
 
 #[test]
-fn a_log_that_may_be_cut_above_what_the_data_file_holds_is_found() {
-    is_found(Mutant::Etcd(etcd_member::Mutant::CutsAheadOfFlush));
+fn detects_log_compaction_ahead_of_flush() {
+    assert_detected(Mutant::Etcd(etcd_member::Mutant::CompactsAheadOfFlush));
 }
 
 #[test]
-fn a_flush_of_what_a_snapshot_replaced_that_counts_for_it_is_found() {
-    is_found_within(20..=200, Mutant::Etcd(etcd_member::Mutant::TakesOldFlush));
+fn detects_stale_flush_accepted_after_snapshot() {
+    assert_detected_within(20..=200, Mutant::Etcd(etcd_member::Mutant::AcceptsStaleFlush));
 }
 
 #[test]
-fn watchers_that_are_told_what_cannot_be_read_are_found() {
-    is_found_within(80..=300, Mutant::Etcd(etcd_member::Mutant::TellsWhatCannotBeRead));
+fn detects_watch_events_for_unreadable_data() {
+    assert_detected_within(80..=300, Mutant::Etcd(etcd_member::Mutant::IgnoresReadErrors));
 }
 
 #[test]
-fn answers_that_leave_before_their_view_is_published_are_found() {
-    is_found(Mutant::Etcd(etcd_member::Mutant::AnswersBeforePublishing));
+fn detects_response_before_view_is_published() {
+    assert_detected(Mutant::Etcd(etcd_member::Mutant::RespondsBeforePublishing));
 }
 
 #[test]
-fn a_member_that_serves_before_it_has_joined_is_found() {
-    is_found(Mutant::Etcd(etcd_member::Mutant::ServesBeforeJoining));
+fn detects_serving_before_joining() {
+    assert_detected(Mutant::Etcd(etcd_member::Mutant::ServesBeforeJoining));
 }
 
 #[test]
-fn streams_that_end_as_soon_as_no_leader_is_known_are_found() {
-    is_found(Mutant::Etcd(etcd_member::Mutant::EndsStreamsAtOnce));
+fn detects_streams_closed_immediately_on_leader_loss() {
+    assert_detected(Mutant::Etcd(etcd_member::Mutant::ClosesStreamsImmediately));
 }
 
 #[test]
-fn values_that_are_read_for_nobody_are_found() {
-    is_found(Mutant::ReadsUnneededValues);
+fn detects_unneeded_value_reads() {
+    assert_detected(Mutant::ReadsUnneededValues);
 }
 
 #[test]
-fn leases_that_begin_whole_with_each_leader_are_found() {
-    is_found(Mutant::RestartsLeasesInFull);
+fn detects_lease_ttl_reset_on_leader_change() {
+    assert_detected(Mutant::RestartsLeasesInFull);
 }
 
 #[test]
-fn a_deposed_leaders_revocation_that_is_forwarded_is_found() {
-    is_found_within(2..=100, Mutant::ForwardDue);
+fn detects_revocation_forwarded_by_deposed_leader() {
+    assert_detected_within(2..=100, Mutant::ForwardDue);
 }
 
 #[test]
-fn an_applied_index_ahead_of_its_data_is_found() {
-    is_found(Mutant::AppliedAheadOfData);
+fn detects_applied_index_ahead_of_data() {
+    assert_detected(Mutant::AppliedAheadOfData);
 }
 
 #[test]
-fn a_copy_that_is_taken_for_a_member_that_is_down_is_found() {
-    is_found(Mutant::AcceptsCopyOfDownMember);
+fn detects_accepted_duplicate_of_down_member() {
+    assert_detected(Mutant::AcceptsCopyOfDownMember);
 }
 
 #[test]
-fn a_copy_whose_link_replaces_that_of_the_server_is_found() {
-    is_found(Mutant::NewestLinkWins);
+fn detects_duplicate_replacing_server_link() {
+    assert_detected(Mutant::NewestLinkWins);
 }
 
 #[test]
-fn an_answer_that_leaves_before_the_watch_event_that_precedes_it_is_found() {
-    is_found(Mutant::ZooKeeper(zookeeper_member::Mutant::AnswersBeforeWatches));
+fn detects_reply_before_preceding_watch_event() {
+    assert_detected(Mutant::ZooKeeper(zookeeper_member::Mutant::RepliesBeforeWatches));
 }
 
 #[test]
-fn a_write_that_is_shed_from_a_pipeline_is_found() {
-    is_found_within(22..=200, Mutant::ShedsWrites);
+fn detects_write_shed_from_pipeline() {
+    assert_detected_within(22..=200, Mutant::ShedsWrites);
 }
 
 #[test]
-fn a_read_that_passes_its_sessions_own_write_is_found() {
-    is_found(Mutant::ZooKeeper(zookeeper_member::Mutant::ReadsPassWrites));
+fn detects_read_overtaking_write_in_same_session() {
+    assert_detected(Mutant::ZooKeeper(zookeeper_member::Mutant::ReadsPassWrites));
 }
 
 #[test]
-fn a_leader_that_looks_who_has_expired_before_it_hears_of_its_clients_is_found() {
-    is_found(Mutant::ZooKeeper(zookeeper_member::Mutant::ExpiresUnheard));
+fn detects_session_expiry_before_heartbeats_are_processed() {
+    assert_detected(Mutant::ZooKeeper(zookeeper_member::Mutant::ExpiresBeforeTouches));
 }
 
 #[test]
-fn a_node_that_is_withdrawn_after_clients_were_told_of_its_change_is_found() {
-    is_found_within(12..=100, Mutant::ZooKeeper(zookeeper_member::Mutant::WithdrawsAfterAnswers));
+fn detects_node_invalidated_after_replies() {
+    assert_detected_within(12..=100, Mutant::ZooKeeper(zookeeper_member::Mutant::WithdrawsAfterReplies));
 }
 
 #[test]
-fn a_read_that_is_older_than_its_zxid_is_found_in_a_node_that_others_write() {
-    let options = options(Mutant::ZooKeeper(zookeeper_member::Mutant::WithdrawsAfterAnswers));
+fn detects_read_older_than_its_zxid() {
+    let options = options(Mutant::ZooKeeper(zookeeper_member::Mutant::WithdrawsAfterReplies));
     let mut violations = (12..=100).filter_map(|seed| run(&SimOptions { seed, ..options.clone() }).violation);
     let found = violations.find(|violation| violation.invariant == Invariant::ReadsMatchTheirZxid);
     println!("{}", found.expect("some seed detects the mutant"));
 }
 
 #[test]
-fn a_zxid_that_is_published_before_its_watch_events_have_left_is_found() {
-    is_found_within(16..=100, Mutant::ZooKeeper(zookeeper_member::Mutant::PublishesBeforeEvents));
+fn detects_zxid_published_before_watch_events() {
+    assert_detected_within(16..=100, Mutant::ZooKeeper(zookeeper_member::Mutant::PublishesBeforeEvents));
 }
 
 #[test]
-fn a_session_that_expires_while_its_relay_answers_reads_is_found() {
-    is_found_within(80..=300, Mutant::ZooKeeper(zookeeper_member::Mutant::IgnoresRelayedReads));
+fn detects_session_expiry_despite_relayed_reads() {
+    assert_detected_within(80..=300, Mutant::ZooKeeper(zookeeper_member::Mutant::IgnoresRelayedReads));
 }
 
 /// Prints how many of 100 seeds detect each mutant.
 #[test]
 #[ignore = "informational; takes minutes"]
-fn how_many_of_a_hundred_seeds_find_each() {
+fn print_detection_rates() {
     let mutants = [
         Mutant::Raft(raft::Mutant::VoteBeforeSync),
         Mutant::Raft(raft::Mutant::CommitOldTermByCounting),

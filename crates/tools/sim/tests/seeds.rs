@@ -11,7 +11,7 @@ fn zab(seed: u64) -> SimOptions {
 }
 
 #[test]
-fn nothing_is_violated() {
+fn raft_invariants_hold() {
     let summary = search(1..=12, &short(1), 2, |_| true);
     println!("{summary}");
     assert_eq!(summary.violations, []);
@@ -27,7 +27,7 @@ fn clusters_of_any_size_survive() {
 }
 
 #[test]
-fn clusters_whose_members_change_survive() {
+fn clusters_survive_membership_changes() {
     for members in [1, 3, 5] {
         let summary = search(1..=4, &SimOptions { members, member_changes: Some(true), ..short(1) }, 2, |_| true);
         assert_eq!(summary.violations, [], "{members} initial members");
@@ -50,83 +50,83 @@ fn ensembles_of_any_size_survive() {
 /// A server's clock stalls. The last acknowledgement that it needs to become leader comes from a server that has since moved to a
 /// later epoch.
 #[test]
-fn a_leader_whose_last_acknowledgement_came_late_is_one_of_the_past() {
+fn leader_established_by_late_ack_counts_as_stale() {
     let options = SimOptions { members: 3, observers: 2, protocol: SimTarget::Zab, ..SimOptions::new(556) };
     assert_eq!(run(&options).violation, None);
 }
 
 /// A snapshot's sender dies while the receiver is syncing it. The receiver must stop waiting for that leader.
 #[test]
-fn a_snapshot_that_outlives_its_sender_binds_nobody() {
+fn receiver_does_not_wait_for_dead_snapshot_sender() {
     assert_eq!(run(&SimOptions::new(1081)).violation, None);
 }
 
 #[test]
-fn etcds_whole_stack_survives() {
+fn etcd_full_stack_invariants_hold() {
     for members in [1, 3, 5] {
         let options = SimOptions { members, protocol: SimTarget::Etcd, ..short(1) };
         let summary = search(1..=2, &options, 2, |_| true);
         assert_eq!(summary.violations, [], "{members} members");
         assert!(summary.operations > 0 && summary.leader_changes > 0, "{members} members");
         // A check that never ran proves nothing.
-        let looked_at = |what: &str| summary.checks.get(what).is_some_and(|&count| count > 0);
-        for what in ["watch responses", "watch bookmarks", "leases renewed", "leases that ran out", "transactions", "flushes"] {
-            assert!(looked_at(what), "{what}, {members} members: {:?}", summary.checks);
+        let was_checked = |check: &str| summary.checks.get(check).is_some_and(|&count| count > 0);
+        for check in ["watch responses", "watch bookmarks", "leases renewed", "leases that ran out", "transactions", "flushes"] {
+            assert!(was_checked(check), "{check}, {members} members: {:?}", summary.checks);
         }
     }
 }
 
 #[test]
-fn zookeepers_whole_stack_survives() {
+fn zookeeper_full_stack_invariants_hold() {
     for (members, observers) in [(1, 0), (3, 0), (5, 0), (3, 2)] {
         let options = SimOptions { members, observers, protocol: SimTarget::ZooKeeper, ..short(1) };
         let summary = search(1..=4, &options, 2, |_| true);
         assert_eq!(summary.violations, [], "{members} servers and {observers} observers");
         assert!(summary.operations > 0 && summary.leader_changes > 0, "{members} servers and {observers} observers");
-        let looked_at = |what: &str| summary.checks.get(what).is_some_and(|&count| count > 0);
-        for what in ["answers", "watch events", "asked too late", "relayed reads", "pipelined writes"] {
-            assert!(looked_at(what), "{what}, {members} servers and {observers} observers: {:?}", summary.checks);
+        let was_checked = |check: &str| summary.checks.get(check).is_some_and(|&count| count > 0);
+        for check in ["answers", "watch events", "asked too late", "relayed reads", "pipelined writes"] {
+            assert!(was_checked(check), "{check}, {members} servers and {observers} observers: {:?}", summary.checks);
         }
     }
 }
 
 #[test]
-fn the_same_seed_tells_the_same_story() {
+fn runs_are_deterministic() {
     for protocol in [SimTarget::Raft, SimTarget::Zab, SimTarget::Etcd, SimTarget::ZooKeeper] {
         let options = SimOptions { protocol, seconds: 4, ..SimOptions::new(2) };
-        let told = SimOptions { trace: true, ..options.clone() };
-        let (one, other) = (run(&told), run(&told));
-        assert_eq!(one.hash, other.hash);
-        assert!(one.trace == other.trace, "same events but different trace text");
-        let silent = run(&options);
-        assert_eq!(silent.hash, one.hash, "tracing must not affect the run");
-        assert_ne!(run(&SimOptions { seed: 3, ..options }).hash, one.hash);
+        let traced = SimOptions { trace: true, ..options.clone() };
+        let (first, second) = (run(&traced), run(&traced));
+        assert_eq!(first.hash, second.hash);
+        assert!(first.trace == second.trace, "same events but different trace text");
+        let untraced = run(&options);
+        assert_eq!(untraced.hash, first.hash, "tracing must not affect the run");
+        assert_ne!(run(&SimOptions { seed: 3, ..options }).hash, first.hash);
     }
 }
 
 #[test]
-fn the_checker_sees_a_leader_commit_the_snapshot_that_it_started_from() {
+fn checker_sees_leader_commit_its_initial_snapshot() {
     let outcome = run(&SimOptions { protocol: SimTarget::Zab, ..SimOptions::new(921) });
     assert!(outcome.violation.is_none(), "{:?}", outcome.violation);
 }
 
 #[test]
-fn a_search_that_has_no_time_left_still_ends_its_first_seed() {
-    let options = SimOptions { give_up_at: Some(std::time::Instant::now()), ..short(1) };
+fn search_past_deadline_completes_first_seed() {
+    let options = SimOptions { deadline: Some(std::time::Instant::now()), ..short(1) };
     assert_eq!(search(1..=4, &options, 2, |_| true).seeds, 1);
 }
 
 #[test]
 #[ignore = "takes a minute; use an optimized build"]
-fn seeds_reach_what_they_are_for() {
+fn seeds_cover_every_fault() {
     // TCP does not drop, duplicate or reorder data, and ZooKeeper's log cannot detect a corrupt tail. ZooKeeper clusters are not
     // recreated.
-    let zab_never_meets = [Fault::Drop, Fault::Duplicate, Fault::Reorder, Fault::DamagedLog, Fault::ClusterRecreated];
-    for (protocol, never) in [(SimTarget::Raft, &[][..]), (SimTarget::Zab, &zab_never_meets)] {
+    let zab_excluded = [Fault::Drop, Fault::Duplicate, Fault::Reorder, Fault::DamagedLog, Fault::ClusterRecreated];
+    for (protocol, excluded) in [(SimTarget::Raft, &[][..]), (SimTarget::Zab, &zab_excluded)] {
         let summary = search(1..=200, &SimOptions { protocol, ..SimOptions::new(1) }, 2, |_| true);
         println!("{summary}");
         assert!(summary.median_faults() >= 50, "the median seed sees {} faults", summary.median_faults());
-        for (&seeds, &fault) in summary.seeds_with.iter().zip(Fault::ALL).filter(|(_, fault)| !never.contains(fault)) {
+        for (&seeds, &fault) in summary.seeds_with_fault.iter().zip(Fault::ALL).filter(|(_, fault)| !excluded.contains(fault)) {
             assert!(seeds * 50 >= summary.seeds, "{protocol:?}, {fault}: in {seeds} of {} seeds", summary.seeds);
             if fault == Fault::LostWrites {
                 assert!(seeds * 10 >= summary.seeds * 3, "unsynced writes were lost in only {seeds} of {} seeds", summary.seeds);

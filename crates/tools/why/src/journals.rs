@@ -10,19 +10,19 @@ pub(super) struct Journals {
     entries: Vec<Entry>,
     members: BTreeSet<String>,
     /// Clock skew warnings, printed before the report.
-    pub(super) remarks: Vec<String>,
+    pub(super) warnings: Vec<String>,
 }
 
 impl Journals {
-    pub(super) fn of(mut entries: Vec<Entry>) -> Journals {
-        let remarks = clocks::align(&mut entries);
+    pub(super) fn merge(mut entries: Vec<Entry>) -> Journals {
+        let warnings = clocks::align(&mut entries);
         entries.sort_by(|one, other| (one.at, &one.member).cmp(&(other.at, &other.member)));
         // The same journal may have been loaded from a data directory, a URL and a copy.
         entries.dedup_by(|one, other| {
             (one.at, &one.member, &one.event, &one.text) == (other.at, &other.member, &other.event, &other.text)
         });
         let members = entries.iter().map(|entry| entry.member.clone()).collect();
-        Journals { entries, members, remarks }
+        Journals { entries, members, warnings }
     }
 
     /// Names of the members whose journals were loaded.
@@ -53,7 +53,7 @@ pub(super) fn parse(journal: &str) -> Vec<Entry> {
         }
     }
     // Before it joins and after its removal, a member logs its hex id instead of its name.
-    let is_name = |entry: &&Entry| !entry.member.chars().all(|letter| letter.is_ascii_hexdigit());
+    let is_name = |entry: &&Entry| !entry.member.chars().all(|ch| ch.is_ascii_hexdigit());
     if let Some(name) = entries.iter().find(is_name).map(|entry| entry.member.clone()) {
         entries.iter_mut().for_each(|entry| entry.member.clone_from(&name));
     }
@@ -66,12 +66,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn entries_are_read_with_names_alone_and_torn_lines_are_passed_over() {
+    fn parse_normalizes_names_and_skips_torn_lines() {
         let journal = "2026-12-22T04:57:03.639Z m1 (c16d at http://127.0.0.1:2380) refused an append of m3 (ac04 at http://a:1): has no (3, 52)\r\n\
                        2026-12-22T04:57:0\n\n2026-12-22T04:58:00Z c16d is removed\n\n2026-12-22T04:59:00Z m1 did not start: its log is damaged\n";
         let zookeeper = "2026-12-22T04:58:00Z server 2 left 3: its quorum link is gone\n";
         let entries = [parse(journal), parse(zookeeper)].concat();
-        let read: Vec<(&str, &str, bool)> =
+        let actual: Vec<(&str, &str, bool)> =
             entries.iter().map(|entry| (entry.member.as_str(), entry.text.as_str(), entry.is_first)).collect();
         let expected = [
             ("m1", "refused an append of m3: has no (3, 52)", true),
@@ -79,15 +79,15 @@ mod tests {
             ("m1", "did not start: its log is damaged", false),
             ("server 2", "left 3: its quorum link is gone", true),
         ];
-        assert_eq!(read, expected);
+        assert_eq!(actual, expected);
     }
 
     #[test]
-    fn the_heading_of_each_file_is_one_start() {
-        let began = "2026-12-22T04:00:00Z m1 began in cluster 7, with an election timeout of 1000 ms\n";
+    fn header_repeated_after_rotation_is_not_a_restart() {
+        let header = "2026-12-22T04:00:00Z m1 began in cluster 7, with an election timeout of 1000 ms\n";
         let old =
-            format!("2026-12-21T04:00:00Z m1 voted for m2 in term 2\n\n{began}2026-12-22T05:00:00Z m1 follows m2 in term 3\n");
-        let entries = parse(&format!("{old}{began}2026-12-22T06:00:00Z m1 follows m3 in term 4\n"));
+            format!("2026-12-21T04:00:00Z m1 voted for m2 in term 2\n\n{header}2026-12-22T05:00:00Z m1 follows m2 in term 3\n");
+        let entries = parse(&format!("{old}{header}2026-12-22T06:00:00Z m1 follows m3 in term 4\n"));
         assert_eq!(entries.iter().map(|entry| entry.is_first).collect::<Vec<_>>(), [true, true, false, false]);
         assert_eq!(entries.iter().map(|entry| entry.clock).collect::<Vec<_>>(), [1, 2, 2, 2]);
     }

@@ -11,11 +11,11 @@ use std::collections::BTreeMap;
 pub(super) struct LeaderPeriod {
     pub(super) is_zookeeper: bool,
     /// The term or epoch. It orders the periods even if clocks differ.
-    pub(super) number: u64,
+    pub(super) term: u64,
     pub(super) leader: String,
     pub(super) at: Timestamp,
     /// The strongest evidence for this period.
-    pub(super) by: LeadershipWitnessRole,
+    pub(super) witness: LeadershipWitnessRole,
 }
 
 /// The evidence for a leader period, from weakest to strongest.
@@ -31,19 +31,20 @@ pub(super) enum LeadershipWitnessRole {
 
 /// Returns all leader periods in the journals, ordered by term.
 pub(super) fn all(journals: &Journals) -> Vec<LeaderPeriod> {
-    let mut reigns = BTreeMap::<u64, LeaderPeriod>::new();
-    for reign in journals.all().filter_map(told) {
+    let mut periods = BTreeMap::<u64, LeaderPeriod>::new();
+    for period in journals.all().filter_map(period_from_entry) {
         // A candidate does not record a lost election, so use other members' entries only if the leader's own journal is missing.
-        if reign.by == LeadershipWitnessRole::Leader || !journals.has(&reign.leader) {
-            let known = reigns.entry(reign.number).or_insert_with(|| reign.clone());
-            if reign.by > known.by {
-                *known = reign;
+        if period.witness == LeadershipWitnessRole::Leader || !journals.has(&period.leader) {
+            let known = periods.entry(period.term).or_insert_with(|| period.clone());
+            if period.witness > known.witness {
+                *known = period;
             }
         }
     }
     // Earlier versions did not record which leader a member followed. If the journals do record it, a vote alone means a failed election.
-    let tell_whom_they_follow = reigns.values().any(|reign| !reign.is_zookeeper && reign.by == LeadershipWitnessRole::Follower);
-    reigns.into_values().filter(|reign| reign.by != LeadershipWitnessRole::Voter || !tell_whom_they_follow).collect()
+    let has_following_events =
+        periods.values().any(|period| !period.is_zookeeper && period.witness == LeadershipWitnessRole::Follower);
+    periods.into_values().filter(|period| period.witness != LeadershipWitnessRole::Voter || !has_following_events).collect()
 }
 
 /// Number of voters in the most recent election.
@@ -57,12 +58,12 @@ pub(super) fn voters(journals: &Journals) -> Option<usize> {
     journals.all().rev().find_map(votes).filter(|voters| *voters > 0)
 }
 
-fn told(entry: &Entry) -> Option<LeaderPeriod> {
-    let (leader, term, by) = match &entry.event {
+fn period_from_entry(entry: &Entry) -> Option<LeaderPeriod> {
+    let (leader, term, witness) = match &entry.event {
         Event::Leading { term, .. } => (&entry.member, term, LeadershipWitnessRole::Leader),
         Event::Following { leader, term } => (leader, term, LeadershipWitnessRole::Follower),
         Event::VoteGranted { candidate, term, pre_vote: false } => (candidate, term, LeadershipWitnessRole::Voter),
         _ => return None,
     };
-    Some(LeaderPeriod { is_zookeeper: entry.is_zookeeper, number: *term, leader: leader.clone(), at: entry.at, by })
+    Some(LeaderPeriod { is_zookeeper: entry.is_zookeeper, term: *term, leader: leader.clone(), at: entry.at, witness })
 }

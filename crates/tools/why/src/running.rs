@@ -8,22 +8,24 @@ use journal::{Event, Source};
 use runtime::status_client::{MemberReport, StatusClient};
 use std::time::Duration;
 
-const PATIENCE: Duration = Duration::from_secs(3);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Returns the entries fetched from each URL.
-pub(super) fn ask(urls: &[&str], tls: &etcd_client::TlsArgs) -> Result<Vec<(String, Vec<Entry>)>, String> {
-    let asker = StatusClient::new(http_connector(tls)?);
-    let runtime =
-        tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(|error| format!("cannot start the async runtime: {error}"))?;
-    let (mut told, mut reports) = (Vec::new(), Vec::new());
+pub(super) fn fetch(urls: &[&str], tls: &etcd_client::TlsArgs) -> Result<Vec<(String, Vec<Entry>)>, String> {
+    let client = StatusClient::new(http_connector(tls)?);
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .map_err(|error| format!("cannot start the async runtime: {error}"))?;
+    let (mut journals, mut reports) = (Vec::new(), Vec::new());
     for &url in urls {
         let base = url.trim_end_matches('/');
-        let journal = runtime.block_on(asker.journal(base, PATIENCE)).map(|journal| parse(&journal));
+        let journal = runtime.block_on(client.journal(base, REQUEST_TIMEOUT)).map(|journal| parse(&journal));
         if let Some(journal) = journal.filter(|journal| !journal.is_empty()) {
-            told.push((url.to_owned(), journal));
+            journals.push((url.to_owned(), journal));
             continue;
         }
-        let report = runtime.block_on(asker.ask(base, PATIENCE)).ok_or_else(|| {
+        let report = runtime.block_on(client.status(base, REQUEST_TIMEOUT)).ok_or_else(|| {
             format!(
                 "cannot get the status of {url}; use an etcd client URL or a ZooKeeper AdminServer URL, or the data \
                  directory if the member is down"
@@ -31,8 +33,8 @@ pub(super) fn ask(urls: &[&str], tls: &etcd_client::TlsArgs) -> Result<Vec<(Stri
         })?;
         reports.push((url.to_owned(), report));
     }
-    told.extend(reports.iter().map(|(url, report)| (url.clone(), entries(report, &reports))));
-    Ok(told)
+    journals.extend(reports.iter().map(|(url, report)| (url.clone(), entries(report, &reports))));
+    Ok(journals)
 }
 
 pub(super) fn entries(report: &MemberReport, all: &[(String, MemberReport)]) -> Vec<Entry> {

@@ -10,12 +10,12 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Journal file names, with the rotated file first.
-const NAMES: [[&str; 2]; 3] =
+const JOURNAL_FILES: [[&str; 2]; 3] =
     [["member/journal.old", "member/journal"], ["journal.old", "journal"], ["quorate.journal.old", "quorate.journal"]];
 
 /// A member's journal and the path or URL it was loaded from.
 struct LoadedJournal {
-    place: String,
+    location: String,
     entries: Vec<Entry>,
 }
 
@@ -30,16 +30,16 @@ enum ClusterIdentity {
 
 /// Loads journals from files, data directories, their parent directories and member URLs, and groups them by cluster. Each group
 /// has a title if there are several.
-pub(super) fn read(places: &[PathBuf], tls: &etcd_client::TlsArgs) -> Result<Vec<(Option<String>, Journals)>, String> {
-    let urls: Vec<&str> = places.iter().filter_map(|place| url(place)).collect();
+pub(super) fn read(locations: &[PathBuf], tls: &etcd_client::TlsArgs) -> Result<Vec<(Option<String>, Journals)>, String> {
+    let urls: Vec<&str> = locations.iter().filter_map(|location| url(location)).collect();
     let mut sources: Vec<LoadedJournal> = Vec::new();
     if !urls.is_empty() {
-        sources.extend(running::ask(&urls, tls)?.into_iter().map(|(url, entries)| LoadedJournal { place: url, entries }));
+        sources.extend(running::fetch(&urls, tls)?.into_iter().map(|(url, entries)| LoadedJournal { location: url, entries }));
     }
-    for place in places.iter().filter(|place| url(place).is_none()) {
-        let journals = if place.is_dir() { journals(place) } else { vec![vec![place.clone()]] };
+    for location in locations.iter().filter(|location| url(location).is_none()) {
+        let journals = if location.is_dir() { journals(location) } else { vec![vec![location.clone()]] };
         if journals.is_empty() {
-            return Err(format!("no journal found in {} or its subdirectories", place.display()));
+            return Err(format!("no journal found in {} or its subdirectories", location.display()));
         }
         for files in journals {
             sources.push(read_files(&files)?);
@@ -59,56 +59,59 @@ pub(super) fn read(places: &[PathBuf], tls: &etcd_client::TlsArgs) -> Result<Vec
         clusters.entry(cluster).or_default().push(source);
     }
     let several = clusters.len() > 1;
-    let mut told = Vec::new();
+    let mut groups = Vec::new();
     for (cluster, sources) in clusters {
         if cluster == ClusterIdentity::ZooKeeper {
-            refuse_two_ensembles(&sources)?;
+            check_single_ensemble(&sources)?;
         }
-        let journals = Journals::of(renumbered(sources));
-        told.push((several.then(|| name(&cluster, &journals)), journals));
+        let journals = Journals::merge(renumbered(sources));
+        groups.push((several.then(|| name(&cluster, &journals)), journals));
     }
-    Ok(told)
+    Ok(groups)
 }
 
 fn read_files(files: &[PathBuf]) -> Result<LoadedJournal, String> {
     let mut journal = String::new();
     for file in files {
         let bytes = text::read(file).map_err(|error| format!("cannot read {}: {error}", file.display()))?;
-        let read = String::from_utf8_lossy(&bytes);
-        if !bytes.is_empty() && parse(&read).is_empty() {
-            return Err(format!("invalid journal {}: expected lines that start with a timestamp and a member name", file.display()));
+        let content = String::from_utf8_lossy(&bytes);
+        if !bytes.is_empty() && parse(&content).is_empty() {
+            return Err(format!(
+                "invalid journal {}: expected lines that start with a timestamp and a member name",
+                file.display()
+            ));
         }
-        journal += &read;
+        journal += &content;
     }
-    let place = files.last().map_or_else(String::new, |file| file.display().to_string());
-    Ok(LoadedJournal { place, entries: parse(&journal) })
+    let location = files.last().map_or_else(String::new, |file| file.display().to_string());
+    Ok(LoadedJournal { location, entries: parse(&journal) })
 }
 
 /// Returns the argument if it is an HTTP or HTTPS URL.
-fn url(place: &Path) -> Option<&str> {
-    place.to_str().filter(|place| place.starts_with("http://") || place.starts_with("https://"))
+fn url(location: &Path) -> Option<&str> {
+    location.to_str().filter(|location| location.starts_with("http://") || location.starts_with("https://"))
 }
 
 /// Returns the files of each journal in `dir`, or else in its immediate subdirectories.
-fn journals(folder: &Path) -> Vec<Vec<PathBuf>> {
-    let own = |folder: &Path| {
-        let files = |names: [&str; 2]| names.map(|name| folder.join(name)).into_iter().filter(|file| file.is_file()).collect();
-        NAMES.map(files).into_iter().filter(|files: &Vec<PathBuf>| !files.is_empty()).collect::<Vec<_>>()
+fn journals(dir: &Path) -> Vec<Vec<PathBuf>> {
+    let journals_in = |dir: &Path| {
+        let files = |names: [&str; 2]| names.map(|name| dir.join(name)).into_iter().filter(|file| file.is_file()).collect();
+        JOURNAL_FILES.map(files).into_iter().filter(|files: &Vec<PathBuf>| !files.is_empty()).collect::<Vec<_>>()
     };
-    let found = own(folder);
+    let found = journals_in(dir);
     if !found.is_empty() {
         return found;
     }
-    let mut within: Vec<PathBuf> = fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path()).collect();
-    within.sort();
-    let found: Vec<Vec<PathBuf>> = within.iter().flat_map(|folder| own(folder)).collect();
+    let mut children: Vec<PathBuf> = fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path()).collect();
+    children.sort();
+    let found: Vec<Vec<PathBuf>> = children.iter().flat_map(|dir| journals_in(dir)).collect();
     if !found.is_empty() {
         return found;
     }
     // Copied journals have user-chosen names.
     let is_copy =
         |file: &PathBuf| file.is_file() && file.file_name().is_some_and(|name| name.to_string_lossy().contains("journal"));
-    within.into_iter().filter(is_copy).map(|file| vec![file]).collect()
+    children.into_iter().filter(is_copy).map(|file| vec![file]).collect()
 }
 
 fn cluster(entries: &[Entry]) -> ClusterIdentity {
@@ -125,10 +128,10 @@ fn only_cluster(sources: &[LoadedJournal]) -> Option<String> {
         .iter()
         .filter_map(|source| if let ClusterIdentity::Etcd(id) = cluster(&source.entries) { id } else { None })
         .collect();
-    ids.into_iter().next_back().filter(|only| sources.iter().all(|source| !is_of_another(source, only)))
+    ids.into_iter().next_back().filter(|only| sources.iter().all(|source| !belongs_to_other_cluster(source, only)))
 }
 
-fn is_of_another(source: &LoadedJournal, id: &str) -> bool {
+fn belongs_to_other_cluster(source: &LoadedJournal, id: &str) -> bool {
     matches!(cluster(&source.entries), ClusterIdentity::Etcd(Some(other)) if other != id)
 }
 
@@ -143,9 +146,9 @@ fn name(cluster: &ClusterIdentity, journals: &Journals) -> String {
 
 /// Server ids are not unique across ensembles. Two journals with the same id that overlap in time but share no entry come from
 /// different ensembles and cannot be merged.
-fn refuse_two_ensembles(sources: &[LoadedJournal]) -> Result<(), String> {
-    for (place, one) in sources.iter().enumerate() {
-        for other in &sources[place + 1..] {
+fn check_single_ensemble(sources: &[LoadedJournal]) -> Result<(), String> {
+    for (index, one) in sources.iter().enumerate() {
+        for other in &sources[index + 1..] {
             let (Some(begin), Some(first)) = (one.entries.first(), other.entries.first()) else { continue };
             let (Some(end), Some(last)) = (one.entries.last(), other.entries.last()) else { continue };
             let overlap = begin.at <= last.at && first.at <= end.at;
@@ -155,7 +158,7 @@ fn refuse_two_ensembles(sources: &[LoadedJournal]) -> Result<(), String> {
                 return Err(format!(
                     "{} and {} are conflicting journals of {} from different ensembles; specify the journals of one \
                      ensemble only",
-                    one.place, other.place, begin.member
+                    one.location, other.location, begin.member
                 ));
             }
         }
@@ -167,9 +170,9 @@ fn refuse_two_ensembles(sources: &[LoadedJournal]) -> Result<(), String> {
 fn renumbered(sources: Vec<LoadedJournal>) -> Vec<Entry> {
     let (mut all, mut used) = (Vec::new(), 0);
     for source in sources {
-        let most = source.entries.iter().map(|entry| entry.clock).max().unwrap_or(0);
+        let max_clock = source.entries.iter().map(|entry| entry.clock).max().unwrap_or(0);
         all.extend(source.entries.into_iter().map(|entry| Entry { clock: entry.clock + used, ..entry }));
-        used += most + 1;
+        used += max_clock + 1;
     }
     all
 }
@@ -181,11 +184,13 @@ mod tests {
     use crate::tests::tls;
 
     #[test]
-    fn journals_of_different_clusters_are_told_apart() {
+    fn journals_are_grouped_by_cluster() {
         let root = tempfile::tempdir().expect("create temp dir");
         let put = |path: &str, text: &str| {
             let path = root.path().join(path);
-            fs::create_dir_all(path.parent().expect("parent directory")).and_then(|()| fs::write(path, text)).expect("write journal");
+            fs::create_dir_all(path.parent().expect("parent directory"))
+                .and_then(|()| fs::write(path, text))
+                .expect("write journal");
         };
         let at = "2026-12-22T04:58:00Z";
         put("a/m1/journal", &format!("{at} m1 began in cluster aa, with an election timeout of 1000 ms\n"));
@@ -198,7 +203,7 @@ mod tests {
         assert_eq!(names(&["a"]), [None]);
         let expected = ["etcd cluster aa (m1, m2)", "etcd cluster bb (m1)", "ZooKeeper ensemble (server 1)"];
         assert_eq!(names(&["a", "b", "c"]), expected.map(|name| Some(name.to_owned())));
-        let Err(refused) = read(&["c", "d"]) else { panic!("journals of two ensembles should be rejected") };
-        assert!(refused.contains("from different ensembles; specify the journals of one ensemble only"), "{refused}");
+        let Err(error) = read(&["c", "d"]) else { panic!("journals of two ensembles should be rejected") };
+        assert!(error.contains("from different ensembles; specify the journals of one ensemble only"), "{error}");
     }
 }

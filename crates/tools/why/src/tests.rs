@@ -33,7 +33,7 @@ fn analyze(format: &str, product: &str, edit: impl Fn(usize, &str) -> String) ->
             recorded(format, product, file).lines().enumerate().map(|(index, line)| edit(index, line) + "\n").collect();
         fs::write(directory.path().join(file), edited).unwrap();
     }
-    tell(&args::WhyArgs { places: vec![directory.path().to_owned()], tls: tls(), all: true }).unwrap()
+    build_report(&args::WhyArgs { places: vec![directory.path().to_owned()], tls: tls(), all: true }).unwrap()
 }
 
 fn unchanged(_: usize, line: &str) -> String {
@@ -65,7 +65,7 @@ fn scrambling_all_display_text_does_not_change_the_analysis() {
 }
 
 #[test]
-fn an_upgrade_in_the_middle_of_a_journal_does_not_change_the_analysis() {
+fn mid_journal_upgrade_does_not_change_analysis() {
     for product in PRODUCTS {
         for upgrade in [1, 5, 10, 20] {
             let mixed = |index, line: &str| if index < upgrade { line.to_owned() } else { scrambled(index, line) };
@@ -75,9 +75,9 @@ fn an_upgrade_in_the_middle_of_a_journal_does_not_change_the_analysis() {
 }
 
 #[test]
-fn the_status_reports_the_same_leaders_as_the_journal() {
+fn status_and_journal_report_same_leaders() {
     let terms = |entries: Vec<Entry>| -> Vec<u64> {
-        leader_period::all(&Journals::of(entries)).iter().map(|period| period.number).collect()
+        leader_period::all(&Journals::merge(entries)).iter().map(|period| period.term).collect()
     };
     for format in FORMATS {
         for product in PRODUCTS {

@@ -1,6 +1,6 @@
 //! A simulated disk.
 
-use consensus::{Append, Entry, Persist, Position, Promise};
+use consensus::{Append, Entry, HardState, Persist, Position};
 use zab::Recovered;
 
 /// The test state machine: a list of all applied entries.
@@ -9,7 +9,7 @@ pub type State = Vec<Entry>;
 /// The state that survives a crash.
 #[derive(Clone, Debug, Default)]
 pub struct Durable {
-    pub promise: Promise,
+    pub hard_state: HardState,
     pub log: Vec<Entry>,
     pub snapshot: (Position, State),
     /// Whether the database is empty and may have lost data.
@@ -19,8 +19,8 @@ pub struct Durable {
 impl Durable {
     /// A disk with the given log, and both epochs set to `current`.
     pub fn with(current: u64, log: Vec<Entry>) -> Durable {
-        let promise = Promise { epoch: current, current, ..Promise::default() };
-        Durable { promise, log, ..Durable::default() }
+        let hard_state = HardState { epoch: current, current, ..HardState::default() };
+        Durable { hard_state, log, ..Durable::default() }
     }
 
     pub fn last(&self) -> Position {
@@ -44,7 +44,7 @@ impl Durable {
             }
         };
         let trusted = !self.untrusted;
-        Recovered { promise: self.promise, snapshot: self.snapshot.0, last: self.last(), tail, before, trusted }
+        Recovered { promise: self.hard_state, snapshot: self.snapshot.0, last: self.last(), tail, before, trusted }
     }
 
     pub fn write(&mut self, persist: &Persist) {
@@ -52,10 +52,10 @@ impl Durable {
         if let Some(append) = &persist.append {
             self.append(append, append.entries.len());
         }
-        if let Some(promise) = persist.promise {
-            assert!(promise.epoch >= self.promise.epoch, "acceptedEpoch decreased");
-            assert!(promise.current >= self.promise.current, "currentEpoch decreased");
-            self.promise = promise;
+        if let Some(hard_state) = persist.promise {
+            assert!(hard_state.epoch >= self.hard_state.epoch, "acceptedEpoch decreased");
+            assert!(hard_state.current >= self.hard_state.current, "currentEpoch decreased");
+            self.hard_state = hard_state;
         }
     }
 

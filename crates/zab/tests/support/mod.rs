@@ -9,8 +9,8 @@ pub mod single;
 
 use bytes::Bytes;
 use consensus::{
-    Chance, Configuration, Consensus as _, Entry, EntryKind, Input, Instant, LinkKind, LinkLoss, NodeId, Output, Persist,
-    Position, ReadId, SideMessage, Snapshot,
+    Configuration, Consensus as _, Entry, EntryKind, Input, Instant, LinkKind, LinkLoss, NodeId, Output, Persist, Position,
+    ReadId, Rng, SideMessage, Snapshot,
 };
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -48,34 +48,34 @@ pub struct Conn {
     pub to_leader: VecDeque<Item>,
     pub to_learner: VecDeque<Item>,
     /// The leader has read the first packet.
-    pub known: bool,
+    pub accepted: bool,
 }
 
 pub struct Node {
     pub zab: Zab,
     pub writes: VecDeque<Persist>,
     pub machine: State,
-    pub owed: VecDeque<Input<Message>>,
-    pub arrived: Option<(Position, State)>,
+    pub pending_inputs: VecDeque<Input<Message>>,
+    pub received_snapshot: Option<(Position, State)>,
     pub install: Option<(Position, State)>,
     pub ready: Vec<ReadId>,
-    pub told: Vec<(NodeId, SideMessage)>,
+    pub side_messages: Vec<(NodeId, SideMessage)>,
     pub dropped: usize,
     /// The decisions that this server emitted.
     pub decisions: Vec<Decision>,
 }
 
-pub struct World {
+pub struct Simulation {
     pub now: Instant,
     pub configuration: Configuration,
     pub nodes: BTreeMap<NodeId, Node>,
     pub disks: BTreeMap<NodeId, Durable>,
     pub elections: BTreeMap<(NodeId, NodeId), VecDeque<Message>>,
     pub conns: BTreeMap<(NodeId, NodeId), Conn>,
-    pub cut: BTreeSet<(NodeId, NodeId)>,
-    pub chance: Chance,
+    pub partitions: BTreeSet<(NodeId, NodeId)>,
+    pub rng: Rng,
     /// The global committed log, which is append-only.
-    pub ghost: Vec<Entry>,
+    pub committed: Vec<Entry>,
     pub leaders: BTreeMap<u64, NodeId>,
     pub proposals: u64,
     pub trace: bool,
@@ -87,20 +87,20 @@ pub struct World {
     pub slow_disks: BTreeSet<NodeId>,
 }
 
-impl World {
-    pub fn new(voters: u64, observers: u64, seed: u64, setup: fn(&mut Config)) -> World {
+impl Simulation {
+    pub fn new(voters: u64, observers: u64, seed: u64, setup: fn(&mut Config)) -> Simulation {
         let mut configuration = Configuration::of((1..=voters).map(NodeId));
         configuration.learners = (voters + 1..=voters + observers).map(NodeId).collect();
-        World {
+        Simulation {
             now: Instant::ZERO + millis(1),
             configuration,
             nodes: BTreeMap::new(),
             disks: BTreeMap::new(),
             elections: BTreeMap::new(),
             conns: BTreeMap::new(),
-            cut: BTreeSet::new(),
-            chance: Chance::new(seed),
-            ghost: Vec::new(),
+            partitions: BTreeSet::new(),
+            rng: Rng::new(seed),
+            committed: Vec::new(),
             leaders: BTreeMap::new(),
             proposals: 0,
             trace: std::env::var("TRACE").is_ok(),
@@ -127,39 +127,39 @@ impl World {
         let durable = self.disks.entry(node).or_default().clone();
         let mut config = Config::new(node, self.configuration.clone());
         (self.setup)(&mut config);
-        let seed = self.chance.draw();
+        let seed = self.rng.draw();
         let zab = Zab::new(config, durable.recovered(self.tail), seed, self.now).with_read_only_after(self.read_only_after);
         let node_state = Node {
             zab,
             writes: VecDeque::new(),
             machine: durable.snapshot.1.clone(),
-            owed: VecDeque::new(),
-            arrived: None,
+            pending_inputs: VecDeque::new(),
+            received_snapshot: None,
             install: None,
             ready: Vec::new(),
-            told: Vec::new(),
+            side_messages: Vec::new(),
             dropped: 0,
             decisions: Vec::new(),
         };
         self.nodes.insert(node, node_state);
-        self.say(|| format!("{node} starts: {:?} last {}", durable.promise, durable.last()));
+        self.log(|| format!("{node} starts: {:?} last {}", durable.hard_state, durable.last()));
     }
 
     /// Crashes a server. Unsynced writes may survive partially.
     pub fn crash(&mut self, node: NodeId) {
         let Some(dead) = self.nodes.remove(&node) else { return };
-        self.say(|| format!("{node} crashes"));
+        self.log(|| format!("{node} crashes"));
         let disk = self.disks.get_mut(&node).expect("every server has a disk");
         // A prefix of the pending writes survives, and the next write may be torn.
-        let whole = self.chance.below(dead.writes.len() as u64 + 1) as usize;
-        for persist in dead.writes.iter().take(whole) {
+        let complete = self.rng.below(dead.writes.len() as u64 + 1) as usize;
+        for persist in dead.writes.iter().take(complete) {
             disk.write(persist);
         }
-        if let Some(append) = dead.writes.get(whole).and_then(|persist| persist.append.as_ref())
-            && whole < dead.writes.len()
-            && self.chance.one_in(1, 2)
+        if let Some(append) = dead.writes.get(complete).and_then(|persist| persist.append.as_ref())
+            && complete < dead.writes.len()
+            && self.rng.one_in(1, 2)
         {
-            let part = self.chance.below(append.entries.len() as u64 + 1) as usize;
+            let part = self.rng.below(append.entries.len() as u64 + 1) as usize;
             disk.append(append, part);
         }
         self.elections.retain(|&(from, to), _| from != node && to != node);
@@ -170,14 +170,14 @@ impl World {
         }
     }
 
-    fn say(&self, what: impl FnOnce() -> String) {
+    fn log(&self, message: impl FnOnce() -> String) {
         if self.trace {
-            println!("{} {}", self.now, what());
+            println!("{} {}", self.now, message());
         }
     }
 
-    pub fn reaches(&self, a: NodeId, b: NodeId) -> bool {
-        self.nodes.contains_key(&b) && !self.cut.contains(&(a.min(b), a.max(b)))
+    pub fn is_reachable(&self, a: NodeId, b: NodeId) -> bool {
+        self.nodes.contains_key(&b) && !self.partitions.contains(&(a.min(b), a.max(b)))
     }
 
     pub fn step(&mut self, node: NodeId, input: Input<Message>) {
@@ -192,12 +192,12 @@ impl World {
         assert!(before.0 <= after.0 && before.1 <= after.1, "{}: {node}: epoch decreased", self.label);
         assert!(state.zab.deadline() > self.now, "{}: {node}: deadline is not in the future", self.label);
         for output in out {
-            self.carry_out(node, output);
+            self.execute(node, output);
         }
-        self.observe(node);
+        self.check_invariants(node);
     }
 
-    fn carry_out(&mut self, node: NodeId, output: Out) {
+    fn execute(&mut self, node: NodeId, output: Out) {
         if self.trace {
             match &output {
                 Output::Explain(decision) => println!("{} {node}: {decision}", self.now),
@@ -208,34 +208,34 @@ impl World {
             Output::Persist(persist) => self.node(node).writes.push_back(persist),
             Output::Send { to, message: message @ Message::Notification(_) } => {
                 assert!(self.configuration.contains(to) && to != node, "{}: {node} notified the invalid peer {to}", self.label);
-                if self.reaches(node, to) {
+                if self.is_reachable(node, to) {
                     self.elections.entry((node, to)).or_default().push_back(message);
                 } else {
                     let how = if self.nodes.contains_key(&to) { LinkLoss::Lost } else { LinkLoss::Refused };
-                    let owed = Input::Disconnected { peer: to, link: LinkKind::Election, how };
-                    self.node(node).owed.push_back(owed);
+                    let input = Input::Disconnected { peer: to, link: LinkKind::Election, how };
+                    self.node(node).pending_inputs.push_back(input);
                 }
             }
             Output::Send { to, message: Message::Packet(packet) } => {
-                self.check_promises(node, &packet);
-                self.put(node, to, Item::Packet(packet));
+                self.check_durability(node, &packet);
+                self.enqueue(node, to, Item::Packet(packet));
             }
             Output::SendSnapshot { to, message } => {
                 let Message::Packet(Packet::Snapshot { position }) = message else { panic!("{message:?}") };
-                let (held, state) = self.disks[&node].snapshot.clone();
-                assert!(held >= position, "{}: {node} sends a snapshot that it does not have", self.label);
+                let (stored, state) = self.disks[&node].snapshot.clone();
+                assert!(stored >= position, "{}: {node} sends a snapshot that it does not have", self.label);
                 // Real snapshots may be fuzzy; simulated ones end exactly at `position`.
                 let state = state.into_iter().filter(|entry| entry.position <= position).collect();
                 let delivered = self.conn_of(node, to).is_some();
-                self.put(node, to, Item::Snapshot(position, state));
-                self.node(node).owed.push_back(Input::SnapshotSent { to, delivered });
+                self.enqueue(node, to, Item::Snapshot(position, state));
+                self.node(node).pending_inputs.push_back(Input::SnapshotSent { to, delivered });
             }
             Output::Apply { entries } => {
                 let applied = self.node(node).zab.applied();
                 assert!(entries[0].position > applied, "{}: {node} applied an entry twice", self.label);
                 let position = entries.last().expect("Apply is not empty").position;
                 self.node(node).machine.extend(entries);
-                self.node(node).owed.push_back(Input::Applied { position });
+                self.node(node).pending_inputs.push_back(Input::Applied { position });
             }
             Output::Fetch(fetch) => {
                 let log = &self.disks[&node].log;
@@ -249,17 +249,17 @@ impl World {
                     fits
                 });
                 let entries = entries.cloned().collect();
-                self.node(node).owed.push_back(Input::Fetched { reader: fetch.reader, entries });
+                self.node(node).pending_inputs.push_back(Input::Fetched { reader: fetch.reader, entries });
             }
             Output::Connect { peer, link } => {
                 assert_eq!(link, LinkKind::Quorum);
-                if self.reaches(node, peer) {
+                if self.is_reachable(node, peer) {
                     self.drop_conn(node, peer);
                     self.conns.insert((node, peer), Conn::default());
-                    self.node(node).owed.push_back(Input::Connected { peer, link, incarnation: 0 });
+                    self.node(node).pending_inputs.push_back(Input::Connected { peer, link, incarnation: 0 });
                 } else {
                     let how = if self.nodes.contains_key(&peer) { LinkLoss::Lost } else { LinkLoss::Refused };
-                    self.node(node).owed.push_back(Input::Disconnected { peer, link, how });
+                    self.node(node).pending_inputs.push_back(Input::Disconnected { peer, link, how });
                 }
             }
             Output::Disconnect { peer, .. } => {
@@ -267,15 +267,15 @@ impl World {
                 self.drop_conn(peer, node);
             }
             Output::InstallSnapshot { snapshot, entries } => {
-                let (position, mut state) = self.node(node).arrived.take().expect("a snapshot was received");
+                let (position, mut state) = self.node(node).received_snapshot.take().expect("a snapshot was received");
                 assert_eq!(position, snapshot.position, "{}", self.label);
                 let last = entries.last().map_or(position, |entry| entry.position);
                 state.extend(entries);
                 self.node(node).install = Some((last, state));
             }
             Output::ReadReady { id } => self.node(node).ready.push(id),
-            Output::Told { from, note } => self.node(node).told.push((from, note)),
-            Output::Drop { what: consensus::Dropped::Snapshot, .. } => self.node(node).arrived = None,
+            Output::Told { from, note } => self.node(node).side_messages.push((from, note)),
+            Output::Drop { what: consensus::Dropped::Snapshot, .. } => self.node(node).received_snapshot = None,
             Output::Drop { .. } => self.node(node).dropped += 1,
             Output::Explain(decision) => {
                 if let Decision::IsBroughtUpToDate { sync, .. } = &decision {
@@ -310,7 +310,7 @@ impl World {
         let Some((position, machine)) = state.install.take() else { return false };
         state.machine = machine.clone();
         // Discard completions from the replaced state machine.
-        state.owed.retain(|input| !matches!(input, Input::Applied { .. }));
+        state.pending_inputs.retain(|input| !matches!(input, Input::Applied { .. }));
         let disk = self.disks.get_mut(&node).expect("every server has a disk");
         disk.log.clear();
         disk.snapshot = (position, machine);
@@ -319,8 +319,8 @@ impl World {
         true
     }
 
-    pub fn pay(&mut self, node: NodeId) -> bool {
-        let Some(input) = self.nodes.get_mut(&node).and_then(|state| state.owed.pop_front()) else { return false };
+    pub fn deliver_input(&mut self, node: NodeId) -> bool {
+        let Some(input) = self.nodes.get_mut(&node).and_then(|state| state.pending_inputs.pop_front()) else { return false };
         self.step(node, input);
         true
     }
@@ -336,10 +336,10 @@ impl World {
     }
 
     /// Snapshots the applied state, and optionally compacts the log.
-    pub fn snapshot(&mut self, node: NodeId, cut_log: bool) {
+    pub fn snapshot(&mut self, node: NodeId, compact_log: bool) {
         let Some(state) = self.nodes.get(&node) else { return };
         // The state machine must not be read between `Apply` and `Applied`.
-        if state.owed.iter().any(|input| matches!(input, Input::Applied { .. })) || state.install.is_some() {
+        if state.pending_inputs.iter().any(|input| matches!(input, Input::Applied { .. })) || state.install.is_some() {
             return;
         }
         let position = state.zab.applied();
@@ -349,7 +349,7 @@ impl World {
             return;
         }
         disk.snapshot = (position, machine);
-        if cut_log {
+        if compact_log {
             disk.log.retain(|entry| entry.position > position);
         }
         let snapshot = Snapshot { position, configuration: self.configuration.clone() };
@@ -372,25 +372,25 @@ impl World {
     /// Runs until idle, in a deterministic order and without advancing time.
     pub fn run(&mut self) {
         for _ in 0..100_000 {
-            let mut moved = false;
+            let mut progressed = false;
             for node in self.members() {
-                moved |= self.sync(node) | self.pay(node);
+                progressed |= self.sync(node) | self.deliver_input(node);
             }
             for (from, to) in self.elections.keys().copied().collect::<Vec<_>>() {
-                moved |= self.deliver_election(from, to);
+                progressed |= self.deliver_election(from, to);
             }
             for (learner, leader) in self.conns.keys().copied().collect::<Vec<_>>() {
-                moved |= self.deliver(learner, leader, true) | self.deliver(learner, leader, false);
+                progressed |= self.deliver(learner, leader, true) | self.deliver(learner, leader, false);
             }
-            if !moved {
+            if !progressed {
                 return;
             }
         }
         panic!("{}: simulation did not become idle", self.label);
     }
 
-    pub fn run_for(&mut self, span: Duration) {
-        let until = self.now + span;
+    pub fn run_for(&mut self, duration: Duration) {
+        let until = self.now + duration;
         loop {
             self.run();
             let next = self.nodes.values().map(|node| node.zab.deadline()).min().unwrap_or(Instant::NEVER);
@@ -403,14 +403,14 @@ impl World {
     }
 
     /// Runs until all servers are serving. Panics after `timeout`.
-    pub fn run_until_all_serve(&mut self, span: Duration) {
-        let until = self.now + span;
+    pub fn run_until_all_serve(&mut self, timeout: Duration) {
+        let until = self.now + timeout;
         loop {
             self.run();
             if self.all_serve() {
                 return;
             }
-            assert!(self.now < until, "{}: not all servers are serving after {span:?}: {}", self.label, self.describe());
+            assert!(self.now < until, "{}: not all servers are serving after {timeout:?}: {}", self.label, self.describe());
             self.next_deadline();
         }
     }
@@ -425,7 +425,7 @@ impl World {
     }
 
     pub fn describe(&self) -> String {
-        let one = |(id, node): (&NodeId, &Node)| {
+        let describe_node = |(id, node): (&NodeId, &Node)| {
             let zab = &node.zab;
             format!(
                 "\n  {id}: {:?} round {} epochs {}/{} last {} committed {} applied {} serving {}",
@@ -439,6 +439,6 @@ impl World {
                 zab.serving()
             )
         };
-        self.nodes.iter().map(one).collect()
+        self.nodes.iter().map(describe_node).collect()
     }
 }

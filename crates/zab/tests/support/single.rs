@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 use zab::{Config, Decision, Message, Notification, Packet, State, Vote, Zab};
 
-pub struct Single {
+pub struct TestServer {
     pub zab: Zab,
     pub now: Instant,
     pub out: Vec<Out>,
@@ -17,21 +17,21 @@ pub struct Single {
     configuration: Configuration,
 }
 
-impl Single {
+impl TestServer {
     /// Starts server `me` from `durable`, with the last `tail` entries in memory.
-    pub fn new(me: u64, voters: u64, observers: u64, durable: &Durable, tail: usize) -> Single {
+    pub fn new(me: u64, voters: u64, observers: u64, durable: &Durable, tail: usize) -> TestServer {
         let mut configuration = Configuration::of((1..=voters).map(NodeId));
         configuration.learners = (voters + 1..=voters + observers).map(NodeId).collect();
-        Single::of(Config::new(id(me), configuration), durable, tail)
+        TestServer::with_config(Config::new(id(me), configuration), durable, tail)
     }
 
-    pub fn of(config: Config, durable: &Durable, tail: usize) -> Single {
+    pub fn with_config(config: Config, durable: &Durable, tail: usize) -> TestServer {
         let now = Instant::ZERO + millis(1);
         let configuration = config.configuration.clone();
         let zab = Zab::new(config, durable.recovered(tail), 7, now);
-        let mut single = Single { zab, now, out: Vec::new(), writes: VecDeque::new(), configuration };
-        single.step(Input::Timeout);
-        single
+        let mut server = TestServer { zab, now, out: Vec::new(), writes: VecDeque::new(), configuration };
+        server.step(Input::Timeout);
+        server
     }
 
     pub fn step(&mut self, input: Input<Message>) {
@@ -43,8 +43,8 @@ impl Single {
         self.writes.extend(writes);
     }
 
-    pub fn wait(&mut self, span: Duration) {
-        self.now = self.now + span;
+    pub fn wait(&mut self, duration: Duration) {
+        self.now = self.now + duration;
         self.step(Input::Timeout);
     }
 
@@ -75,7 +75,7 @@ impl Single {
         }
     }
 
-    pub fn hear(&mut self, from: u64, packet: Packet) {
+    pub fn receive(&mut self, from: u64, packet: Packet) {
         self.step(Input::Receive { from: id(from), message: Message::Packet(packet) });
     }
 
@@ -84,23 +84,23 @@ impl Single {
         self.step(Input::Receive { from: id(from), message: Message::Notification(notification) });
     }
 
-    pub fn link(&mut self, peer: u64) {
+    pub fn connect(&mut self, peer: u64) {
         self.step(Input::Connected { peer: id(peer), link: LinkKind::Quorum, incarnation: 0 });
     }
 
     /// Drains the packets sent to `to`.
     pub fn packets(&mut self, to: u64) -> Vec<Packet> {
-        let said = |out: &mut Out| matches!(out, Output::Send { to: peer, message: Message::Packet(_) } if *peer == id(to));
-        let said = self.out.extract_if(.., said);
-        said.filter_map(|out| if let Output::Send { message: Message::Packet(packet), .. } = out { Some(packet) } else { None })
+        let sent = |out: &mut Out| matches!(out, Output::Send { to: peer, message: Message::Packet(_) } if *peer == id(to));
+        let sent = self.out.extract_if(.., sent);
+        sent.filter_map(|out| if let Output::Send { message: Message::Packet(packet), .. } = out { Some(packet) } else { None })
             .collect()
     }
 
     /// Drains the notifications sent to `to`.
     pub fn notifications(&mut self, to: u64) -> Vec<Notification> {
-        let said = |out: &mut Out| matches!(out, Output::Send { to: peer, message: Message::Notification(_) } if *peer == id(to));
-        let said = self.out.extract_if(.., said);
-        said.filter_map(|out| if let Output::Send { message: Message::Notification(said), .. } = out { Some(said) } else { None })
+        let sent = |out: &mut Out| matches!(out, Output::Send { to: peer, message: Message::Notification(_) } if *peer == id(to));
+        let sent = self.out.extract_if(.., sent);
+        sent.filter_map(|out| if let Output::Send { message: Message::Notification(sent), .. } = out { Some(sent) } else { None })
             .collect()
     }
 
@@ -116,8 +116,8 @@ impl Single {
         decisions.filter_map(|out| if let Output::Explain(decision) = out { Some(decision.to_string()) } else { None }).collect()
     }
 
-    pub fn decided(&self, is: impl Fn(&Decision) -> bool) -> bool {
-        self.out.iter().any(|out| matches!(out, Output::Explain(decision) if is(decision)))
+    pub fn decided(&self, predicate: impl Fn(&Decision) -> bool) -> bool {
+        self.out.iter().any(|out| matches!(out, Output::Explain(decision) if predicate(decision)))
     }
 
     pub fn disconnected(&self, peer: u64) -> bool {
@@ -125,7 +125,7 @@ impl Single {
     }
 
     /// Makes all other voters vote for this server.
-    pub fn elect_me(&mut self) {
+    pub fn win_election(&mut self) {
         let zab = &self.zab;
         let zxid = zab.last().zxid() as i64;
         let (vote, round) = (Vote { epoch: zab.current_epoch() as i64, zxid, leader: zab.id().0 as i64 }, zab.round());
@@ -150,27 +150,27 @@ impl Single {
         assert_eq!(self.zab.leader(), Some(id(leader)));
         assert!(self.out.contains(&Output::Connect { peer: id(leader), link: LinkKind::Quorum }));
         self.out.clear();
-        self.link(leader);
+        self.connect(leader);
     }
 
     /// Like `follow`, then completes discovery for `epoch`.
-    pub fn follow_in(&mut self, leader: u64, epoch: u64) {
+    pub fn follow_in_epoch(&mut self, leader: u64, epoch: u64) {
         self.follow(leader);
-        self.hear(leader, Packet::LeaderInfo { epoch });
+        self.receive(leader, Packet::LeaderInfo { epoch });
         self.sync();
         self.out.clear();
     }
 
     /// Elects this server and completes discovery with `follower`, which reports `current` and `last`. Returns the new epoch.
     pub fn lead_with(&mut self, follower: u64, current: u64, last: Option<Position>) -> u64 {
-        self.elect_me();
-        self.link(follower);
+        self.win_election();
+        self.connect(follower);
         let accepted = self.zab.accepted_epoch();
-        self.hear(follower, Packet::LearnerInfo { accepted, observer: false, config_version: 0 });
+        self.receive(follower, Packet::LearnerInfo { accepted, observer: false, config_version: 0 });
         self.sync();
         let epoch = self.zab.accepted_epoch();
         assert_eq!(self.packets(follower), [Packet::LeaderInfo { epoch }]);
-        self.hear(follower, Packet::AckEpoch { current: Some(current), last });
+        self.receive(follower, Packet::AckEpoch { current: Some(current), last });
         self.sync();
         epoch
     }

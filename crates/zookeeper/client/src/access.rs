@@ -12,7 +12,7 @@ const PERMISSIONS: [(char, Permissions); 5] = [
 ];
 
 pub(super) fn parse(text: &str) -> Result<Vec<Acl>, String> {
-    let one = |entry: &str| {
+    let parse_entry = |entry: &str| {
         let (scheme, rest) = entry.split_once(':')?;
         let (id, letters) = rest.rsplit_once(':')?;
         let bit = |letter| PERMISSIONS.iter().find(|(known, _)| *known == letter).map(|(_, bit)| bit.0);
@@ -24,7 +24,7 @@ pub(super) fn parse(text: &str) -> Result<Vec<Acl>, String> {
     let mut begin = 0;
     for end in text.match_indices(',').map(|(at, _)| at).chain([text.len()]) {
         // A comma may belong to an id, as in x509:CN=app,O=example:r. (Java ends the entry there.)
-        if let Some(acl) = one(&text[begin..end]) {
+        if let Some(acl) = parse_entry(&text[begin..end]) {
             list.push(acl);
             begin = end + 1;
         }
@@ -54,17 +54,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_access_list_is_read_as_it_is_typed() {
+    fn parses_command_line_syntax() {
         let text = "digest:super:x=:ra,world:anyone:r";
         let list = parse(text).expect("valid ACL");
         assert_eq!((list[0].id.id.as_str(), list[0].permissions), ("super:x=", Permissions(17)));
         assert_eq!(list[1].permissions, Permissions::READ);
         assert_eq!(list.iter().map(entry).collect::<Vec<_>>(), ["digest:super:x=:ra", "world:anyone:r"]);
         assert_eq!(parse("world:anyone:rrr").expect("valid ACL")[0].permissions, Permissions::READ);
-        let named = parse("x509:CN=app,O=example:r,ip:10.0.0.0/8:w").expect("valid ACL");
-        assert_eq!(named.iter().map(|acl| acl.id.id.as_str()).collect::<Vec<_>>(), ["CN=app,O=example", "10.0.0.0/8"]);
-        for wrong in ["", "world:anyone", "world:anyone:xyz", "world:anyone:r,", "world:anyone:r,ip:1"] {
-            assert!(parse(wrong).is_err(), "{wrong}");
+        let with_comma = parse("x509:CN=app,O=example:r,ip:10.0.0.0/8:w").expect("valid ACL");
+        assert_eq!(with_comma.iter().map(|acl| acl.id.id.as_str()).collect::<Vec<_>>(), ["CN=app,O=example", "10.0.0.0/8"]);
+        for invalid in ["", "world:anyone", "world:anyone:xyz", "world:anyone:r,", "world:anyone:r,ip:1"] {
+            assert!(parse(invalid).is_err(), "{invalid}");
         }
     }
 }

@@ -10,37 +10,37 @@ impl Connection {
     /// Returns `None` if the node does not exist.
     pub(super) async fn exists(&mut self, path: &str, watch: bool) -> Result<Option<Stat>, ClientError> {
         match self.read(QueryOp::Exists { path: path.to_owned() }, watch).await {
-            Err(ClientError::Refused(code)) if code == ErrorCode::NoNode.number() => Ok(None),
+            Err(ClientError::Rejected(code)) if code == ErrorCode::NoNode.number() => Ok(None),
             reply => stat(reply?).map(Some),
         }
     }
 
     pub(super) async fn data(&mut self, path: &str, watch: bool) -> Result<(Option<Bytes>, Stat), ClientError> {
         match self.read(QueryOp::GetData { path: path.to_owned() }, watch).await? {
-            ReplyBody::Answer(OpResponse::Data { data, stat }) => Ok((data, stat)),
-            _ => Err(strange()),
+            ReplyBody::Response(OpResponse::Data { data, stat }) => Ok((data, stat)),
+            _ => Err(unexpected_reply()),
         }
     }
 
     /// Returns the children sorted by name.
     pub(super) async fn children(&mut self, path: &str, watch: bool) -> Result<(Vec<String>, Stat), ClientError> {
         match self.read(QueryOp::GetChildren { path: path.to_owned() }, watch).await? {
-            ReplyBody::Answer(OpResponse::Children { mut children, stat }) => {
+            ReplyBody::Response(OpResponse::Children { mut children, stat }) => {
                 children.sort();
                 Ok((children, stat))
             }
-            _ => Err(strange()),
+            _ => Err(unexpected_reply()),
         }
     }
 
     /// Returns the paths of the subtree in pre-order.
     pub(super) async fn tree(&mut self, path: &str) -> Result<Vec<String>, ClientError> {
         let mut paths = Vec::new();
-        let mut unseen = vec![path.to_owned()];
-        while let Some(path) = unseen.pop() {
+        let mut pending = vec![path.to_owned()];
+        while let Some(path) = pending.pop() {
             let (children, _) = self.children(&path, false).await?;
             let prefix = if path == "/" { "" } else { &path };
-            unseen.extend(children.iter().rev().map(|name| format!("{prefix}/{name}")));
+            pending.extend(children.iter().rev().map(|name| format!("{prefix}/{name}")));
             paths.push(path);
         }
         Ok(paths)
@@ -48,8 +48,8 @@ impl Connection {
 
     pub(super) async fn acl(&mut self, path: &str) -> Result<(Vec<Acl>, Stat), ClientError> {
         match self.read(QueryOp::GetAcl { path: path.to_owned() }, false).await? {
-            ReplyBody::Answer(OpResponse::Acl { acl, stat }) => Ok((acl, stat)),
-            _ => Err(strange()),
+            ReplyBody::Response(OpResponse::Acl { acl, stat }) => Ok((acl, stat)),
+            _ => Err(unexpected_reply()),
         }
     }
 
@@ -61,8 +61,8 @@ impl Connection {
     /// Returns the path of the created node.
     pub(super) async fn create(&mut self, op: WriteOp) -> Result<String, ClientError> {
         match self.write(op).await? {
-            ReplyBody::Answer(OpResponse::Created { path, .. }) => Ok(path),
-            _ => Err(strange()),
+            ReplyBody::Response(OpResponse::Created { path, .. }) => Ok(path),
+            _ => Err(unexpected_reply()),
         }
     }
 
@@ -72,8 +72,8 @@ impl Connection {
 
     pub(super) async fn who_am_i(&mut self) -> Result<Vec<ClientInfo>, ClientError> {
         match self.read(QueryOp::WhoAmI, false).await? {
-            ReplyBody::Answer(OpResponse::Who(who)) => Ok(who),
-            _ => Err(strange()),
+            ReplyBody::Response(OpResponse::WhoAmI(identities)) => Ok(identities),
+            _ => Err(unexpected_reply()),
         }
     }
 
@@ -85,21 +85,21 @@ impl Connection {
     /// Returns the new configuration.
     pub(super) async fn reconfigure(&mut self, change: Reconfig) -> Result<(Bytes, Stat), ClientError> {
         match self.request(opcode::RECONFIG, RequestBody::Reconfig(change)).await? {
-            ReplyBody::Answer(OpResponse::Data { data, stat }) => Ok((data.unwrap_or_default(), stat)),
-            _ => Err(strange()),
+            ReplyBody::Response(OpResponse::Data { data, stat }) => Ok((data.unwrap_or_default(), stat)),
+            _ => Err(unexpected_reply()),
         }
     }
 }
 
 fn stat(reply: ReplyBody) -> Result<Stat, ClientError> {
     match reply {
-        ReplyBody::Answer(OpResponse::Stat(stat)) => Ok(stat),
-        _ => Err(strange()),
+        ReplyBody::Response(OpResponse::Stat(stat)) => Ok(stat),
+        _ => Err(unexpected_reply()),
     }
 }
 
-pub(super) const STRANGE: &str = "unexpected reply type from the server";
+pub(super) const UNEXPECTED_REPLY: &str = "unexpected reply type from the server";
 
-fn strange() -> ClientError {
-    ClientError::Connection(STRANGE.to_owned())
+fn unexpected_reply() -> ClientError {
+    ClientError::Connection(UNEXPECTED_REPLY.to_owned())
 }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-const PORT: &str = "2181";
+const DEFAULT_PORT: &str = "2181";
 
 /// A list of servers and a chroot path.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -18,7 +18,7 @@ impl ConnectString {
         let (hosts, chroot) = text.find('/').map_or((text, ""), |at| text.split_at(at));
         let has_port =
             |host: &str| host.rsplit_once(':').is_some_and(|(before, _)| !before.contains(':') || before.ends_with(']'));
-        let server = |host: &str| if has_port(host) { host.to_owned() } else { format!("{host}:{PORT}") };
+        let server = |host: &str| if has_port(host) { host.to_owned() } else { format!("{host}:{DEFAULT_PORT}") };
         let servers: Vec<String> = hosts.split(',').map(str::trim).filter(|host| !host.is_empty()).map(server).collect();
         if servers.is_empty() {
             return Err(format!("no server in connect string {text}: expected HOST:PORT or HOST:PORT/PATH"));
@@ -32,9 +32,9 @@ impl ConnectString {
 
     /// Whether one chroot contains the other. Ignores the servers.
     pub(super) fn overlaps(&self, other: &ConnectString) -> bool {
-        let holds =
+        let contains =
             |outer: &str, inner: &str| inner.strip_prefix(outer).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
-        holds(&self.chroot, &other.chroot) || holds(&other.chroot, &self.chroot)
+        contains(&self.chroot, &other.chroot) || contains(&other.chroot, &self.chroot)
     }
 
     /// Whether both list an identical server address.
@@ -54,26 +54,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn servers_may_lack_a_port_and_have_a_chroot() {
+    fn port_and_chroot_are_optional() {
         for (text, servers, chroot) in [
             ("zoo1", &["zoo1:2181"][..], ""),
             ("a:1,b/c/d", &["a:1", "b:2181"], "/c/d"),
             ("[::1]:5,[::1]/", &["[::1]:5", "[::1]:2181"], ""),
         ] {
-            let wanted =
+            let expected =
                 ConnectString { servers: servers.iter().map(|&server| server.to_owned()).collect(), chroot: chroot.to_owned() };
-            assert_eq!(ConnectString::parse(text), Ok(wanted));
+            assert_eq!(ConnectString::parse(text), Ok(expected));
         }
         assert!(ConnectString::parse("/a").is_err() && ConnectString::parse("a:1/b//c").is_err());
     }
 
     #[test]
-    fn a_tree_is_not_copied_into_itself() {
-        let places = |one, other| [one, other].map(|text| ConnectString::parse(text).expect("valid connect string"));
-        let overlap = |one, other| places(one, other)[0].overlaps(&places(one, other)[1]);
+    fn detects_overlapping_trees() {
+        let parse_pair = |one, other| [one, other].map(|text| ConnectString::parse(text).expect("valid connect string"));
+        let overlap = |one, other| parse_pair(one, other)[0].overlaps(&parse_pair(one, other)[1]);
         assert!(overlap("a:1", "a:1") && overlap("a:1,b:1/x", "b:1/x/y") && overlap("a:1/x/y", "a:1/x"));
         assert!(!overlap("a:1/x", "a:1/xy"));
-        let [one, other] = places("a:1,b:1", "b:1/x");
-        assert!(one.shares_server(&other) && !one.shares_server(&places("a:2", "a:2")[0]));
+        let [one, other] = parse_pair("a:1,b:1", "b:1/x");
+        assert!(one.shares_server(&other) && !one.shares_server(&parse_pair("a:2", "a:2")[0]));
     }
 }

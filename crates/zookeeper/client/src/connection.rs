@@ -10,18 +10,18 @@ use znodes::{QueryOp, WatchEventKind, WriteOp};
 use zookeeper_wire::client::{self, ConnectRequest, ConnectResponse, FrameFromServer, ReplyBody, RequestBody, RequestWithHeader};
 
 /// Maximum reply size. Servers impose no limit, and child lists can be very large.
-const ANSWER_BYTES_MAX: usize = 256 << 20;
+const REPLY_BYTES_MAX: usize = 256 << 20;
 /// Buffer space reserved for each read.
 const READ_BYTES: usize = 64 << 10;
 
 const CLOSED: &str = "the server closed the connection";
-const SILENT: &str = "the server is not responding";
+const UNRESPONSIVE: &str = "the server is not responding";
 
 /// A request failure.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ClientError {
     /// The server rejected the request with this error code.
-    Refused(i32),
+    Rejected(i32),
     /// The connection failed or was lost, so the outcome of the request is unknown. Another server may be available.
     Connection(String),
 }
@@ -50,31 +50,31 @@ pub struct Connection {
     timeout: Duration,
     session: Session,
     events: VecDeque<WatchNotification>,
-    pings: usize,
-    seen: i64,
+    pending_pings: usize,
+    last_zxid: i64,
 }
 
 impl Connection {
     /// Opens a new session on the server at `address` ("host:port").
     pub async fn open(address: &str, session_timeout: Duration) -> Result<Connection, ClientError> {
-        Connection::greet(address, &ZkTlsArgs::default(), &Session::default(), session_timeout, 0).await
+        Connection::handshake(address, &ZkTlsArgs::default(), &Session::default(), session_timeout, 0).await
     }
 
     /// Resumes a session, possibly on a different server.
     pub async fn resume(address: &str, session: &Session, session_timeout: Duration) -> Result<Connection, ClientError> {
-        Connection::greet(address, &ZkTlsArgs::default(), session, session_timeout, 0).await
+        Connection::handshake(address, &ZkTlsArgs::default(), session, session_timeout, 0).await
     }
 
     /// Opens or resumes a session. A server that has not reached `last_zxid` closes the connection.
-    pub async fn greet(
+    pub async fn handshake(
         address: &str,
         encryption: &ZkTlsArgs,
         session: &Session,
         session_timeout: Duration,
-        seen: i64,
+        last_zxid: i64,
     ) -> Result<Connection, ClientError> {
-        let lost = |error: std::io::Error| ClientError::Connection(format!("{address}: {error}"));
-        let stream = encryption.connect(address).await.map_err(lost)?;
+        let connection_error = |error: std::io::Error| ClientError::Connection(format!("{address}: {error}"));
+        let stream = encryption.connect(address).await.map_err(connection_error)?;
         let mut connection = Connection {
             stream,
             received: BytesMut::new(),
@@ -82,25 +82,25 @@ impl Connection {
             timeout: session_timeout,
             session: session.clone(),
             events: VecDeque::new(),
-            pings: 0,
-            seen,
+            pending_pings: 0,
+            last_zxid,
         };
-        let greeting = ConnectRequest {
+        let request = ConnectRequest {
             protocol_version: 0,
-            last_zxid_seen: seen,
+            last_zxid_seen: last_zxid,
             timeout: i32::try_from(session_timeout.as_millis()).unwrap_or(i32::MAX),
             session: session.id,
             password: Bytes::copy_from_slice(&session.password),
             read_only: Some(false),
         };
         let mut out = BytesMut::new();
-        greeting.encode(&mut out);
+        request.encode(&mut out);
         connection.send(&out).await?;
-        let frame = connection.frame().await.map_err(|trouble| match trouble {
-            ClientError::Connection(why) => ClientError::Connection(format!("{address}: {why}")),
-            refused @ ClientError::Refused(_) => refused,
+        let frame = connection.frame().await.map_err(|error| match error {
+            ClientError::Connection(reason) => ClientError::Connection(format!("{address}: {reason}")),
+            rejected @ ClientError::Rejected(_) => rejected,
         })?;
-        let response = ConnectResponse::decode(&frame).map_err(|what| ClientError::Connection(format!("{address}: {what}")))?;
+        let response = ConnectResponse::decode(&frame).map_err(|error| ClientError::Connection(format!("{address}: {error}")))?;
         if response.session == 0 {
             return Err(ClientError::Connection(format!("{address}: the server did not grant a session")));
         }
@@ -117,23 +117,23 @@ impl Connection {
     /// Sends a write request and waits for the reply.
     pub async fn write(&mut self, op: WriteOp) -> Result<ReplyBody, ClientError> {
         let call = RequestWithHeader::write(self.xid(), op);
-        self.ask(call).await
+        self.round_trip(call).await
     }
 
     /// Sends a read request and waits for the reply.
     pub async fn read(&mut self, op: QueryOp, watch: bool) -> Result<ReplyBody, ClientError> {
         let call = RequestWithHeader::read(self.xid(), op, watch);
-        self.ask(call).await
+        self.round_trip(call).await
     }
 
     /// Sends a request with opcode `op` and waits for the reply.
     pub async fn request(&mut self, op: i32, request: RequestBody) -> Result<ReplyBody, ClientError> {
         let call = RequestWithHeader { xid: self.xid(), op, request };
-        self.ask(call).await
+        self.round_trip(call).await
     }
 
     /// Assigns xids, pipelines the requests, and returns the replies in order.
-    pub async fn many(&mut self, calls: &mut [RequestWithHeader]) -> Result<Vec<Result<ReplyBody, i32>>, ClientError> {
+    pub async fn pipeline(&mut self, calls: &mut [RequestWithHeader]) -> Result<Vec<Result<ReplyBody, i32>>, ClientError> {
         let mut unsent = BytesMut::new();
         for call in &mut *calls {
             call.xid = self.xid();
@@ -141,21 +141,21 @@ impl Connection {
         }
         let mut replies = Vec::with_capacity(calls.len());
         while let Some(call) = calls.get(replies.len()) {
-            match self.frame_at_hand()? {
+            match self.buffered_frame()? {
                 None => self.exchange(&mut unsent).await?,
-                Some(frame) => replies.extend(self.take(&frame, Some(call))?),
+                Some(frame) => replies.extend(self.handle_frame(&frame, Some(call))?),
             }
         }
         Ok(replies)
     }
 
     /// The newest zxid that the server has reported.
-    pub fn seen(&self) -> i64 {
-        self.seen
+    pub fn last_zxid(&self) -> i64 {
+        self.last_zxid
     }
 
     /// Drains the watch events received while waiting for replies.
-    pub(crate) fn events_at_hand(&mut self) -> impl Iterator<Item = WatchNotification> {
+    pub(crate) fn drain_events(&mut self) -> impl Iterator<Item = WatchNotification> {
         self.events.drain(..)
     }
 
@@ -166,8 +166,8 @@ impl Connection {
                 return Ok(event);
             }
             match tokio::time::timeout(self.timeout / 3, self.frame()).await {
-                Ok(frame) => _ = self.take(&frame?, None)?,
-                Err(_) if self.pings > 1 => return Err(ClientError::Connection(SILENT.to_owned())),
+                Ok(frame) => _ = self.handle_frame(&frame?, None)?,
+                Err(_) if self.pending_pings > 1 => return Err(ClientError::Connection(UNRESPONSIVE.to_owned())),
                 Err(_) => {
                     let ping = RequestWithHeader {
                         xid: client::xid::PING,
@@ -177,7 +177,7 @@ impl Connection {
                     let mut out = BytesMut::new();
                     ping.encode(&mut out);
                     self.send(&out).await?;
-                    self.pings += 1;
+                    self.pending_pings += 1;
                 }
             }
         }
@@ -196,15 +196,15 @@ impl Connection {
 
     /// Sends pre-encoded bytes.
     pub async fn send(&mut self, bytes: &[u8]) -> Result<(), ClientError> {
-        let lost = |error: std::io::Error| ClientError::Connection(error.to_string());
-        self.stream.write_all(bytes).await.map_err(lost)?;
-        self.stream.flush().await.map_err(lost)
+        let connection_error = |error: std::io::Error| ClientError::Connection(error.to_string());
+        self.stream.write_all(bytes).await.map_err(connection_error)?;
+        self.stream.flush().await.map_err(connection_error)
     }
 
     /// Reads the next complete frame. This method is cancel safe.
     pub async fn frame(&mut self) -> Result<Bytes, ClientError> {
         loop {
-            if let Some(frame) = self.frame_at_hand()? {
+            if let Some(frame) = self.buffered_frame()? {
                 return Ok(frame);
             }
             self.receive().await?;
@@ -212,10 +212,10 @@ impl Connection {
     }
 
     /// Returns the next frame if it is fully buffered.
-    pub fn frame_at_hand(&mut self) -> Result<Option<Bytes>, ClientError> {
-        client::frame(&mut self.received, ANSWER_BYTES_MAX).map_err(|what| {
-            let length = what.found.unwrap_or_default();
-            ClientError::Connection(format!("reply of {length} bytes exceeds the limit of {ANSWER_BYTES_MAX}"))
+    pub fn buffered_frame(&mut self) -> Result<Option<Bytes>, ClientError> {
+        client::frame(&mut self.received, REPLY_BYTES_MAX).map_err(|error| {
+            let length = error.found.unwrap_or_default();
+            ClientError::Connection(format!("reply of {length} bytes exceeds the limit of {REPLY_BYTES_MAX}"))
         })
     }
 
@@ -234,9 +234,9 @@ impl Connection {
         xid
     }
 
-    async fn ask(&mut self, call: RequestWithHeader) -> Result<ReplyBody, ClientError> {
-        let mut replies = self.many(&mut [call]).await?;
-        replies.pop().expect("one reply per request").map_err(ClientError::Refused)
+    async fn round_trip(&mut self, call: RequestWithHeader) -> Result<ReplyBody, ClientError> {
+        let mut replies = self.pipeline(&mut [call]).await?;
+        replies.pop().expect("one reply per request").map_err(ClientError::Rejected)
     }
 
     /// Writes and reads concurrently, because the server stops reading while its replies are not consumed.
@@ -261,23 +261,27 @@ impl Connection {
             }
         };
         match tokio::time::timeout(self.timeout, exchanged).await {
-            Ok(done) => done.map(|_| ()).map_err(ClientError::Connection),
-            Err(_) => Err(ClientError::Connection(SILENT.to_owned())),
+            Ok(result) => result.map(|_| ()).map_err(ClientError::Connection),
+            Err(_) => Err(ClientError::Connection(UNRESPONSIVE.to_owned())),
         }
     }
 
     /// Processes a frame from the server. Returns the reply if it belongs to `call`.
-    fn take(&mut self, frame: &Bytes, call: Option<&RequestWithHeader>) -> Result<Option<Result<ReplyBody, i32>>, ClientError> {
+    fn handle_frame(
+        &mut self,
+        frame: &Bytes,
+        call: Option<&RequestWithHeader>,
+    ) -> Result<Option<Result<ReplyBody, i32>>, ClientError> {
         let operation = |xid| call.filter(|call| call.xid == xid).map(|call| call.op);
-        match client::decode(frame, operation).map_err(|what| ClientError::Connection(what.to_string()))? {
+        match client::decode(frame, operation).map_err(|error| ClientError::Connection(error.to_string()))? {
             FrameFromServer::Event { zxid, event, path } => {
-                self.seen = self.seen.max(zxid);
+                self.last_zxid = self.last_zxid.max(zxid);
                 self.events.push_back(WatchNotification { zxid, event, path });
                 Ok(None)
             }
             FrameFromServer::Reply { xid, zxid, reply } => {
-                self.seen = self.seen.max(zxid);
-                self.pings = 0;
+                self.last_zxid = self.last_zxid.max(zxid);
+                self.pending_pings = 0;
                 Ok(call.filter(|call| call.xid == xid).map(|_| reply))
             }
         }

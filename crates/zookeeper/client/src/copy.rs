@@ -11,8 +11,8 @@
 mod compare;
 mod counters;
 mod options;
+mod progress;
 mod quotas;
-mod tally;
 mod walk;
 
 pub(crate) use options::CopyArgs;
@@ -24,9 +24,9 @@ use super::tree::TreeClient;
 use bytes::Bytes;
 use cli::signals::Signals;
 use options::CopySide;
+use progress::CopyProgress;
 use std::collections::BTreeSet;
 use std::time::Duration;
-use tally::CopyProgress;
 use tokio::time::{sleep, timeout};
 use znodes::{CreateMode, ErrorCode, OpResponse, QueryOp};
 use zookeeper_wire::client::{ReplyBody, RequestWithHeader};
@@ -34,19 +34,19 @@ use zookeeper_wire::client::{ReplyBody, RequestWithHeader};
 /// Maximum number of passes. If the target still differs after that, another client is writing to it.
 const PASSES_MAX: usize = 10;
 /// Interval of keep-alives to the target while the source is idle.
-const SIGN_OF_LIFE: Duration = Duration::from_secs(3);
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(3);
 /// Interval between passes if the source does not support recursive watches.
-const PAUSE: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_secs(10);
 /// Maximum number of changed paths to track. Beyond it, all nodes are compared again.
 const CHANGES_MAX: usize = 1_000_000;
 
 /// The purpose of a comparison.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum CheckRehearseOrCopy {
+enum PassMode {
     /// Find existing target nodes that conflict with the source.
     Check,
     /// Print the writes without performing them.
-    Rehearse,
+    DryRun,
     /// Update the target to match the source.
     Copy,
 }
@@ -54,34 +54,34 @@ enum CheckRehearseOrCopy {
 /// How to handle a sequence counter that is lower on the target than on the source.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum CounterPolicy {
-    Leave,
+    Ignore,
     /// Only schedule another pass, because the children still to be copied will advance the counter.
-    Find,
+    Detect,
     Raise,
 }
 
 struct Copier {
     source: TreeClient,
     target: TreeClient,
-    purpose: CheckRehearseOrCopy,
+    mode: PassMode,
     /// Whether to delete nodes that exist only on the target.
     deletes: bool,
-    counting: CounterPolicy,
+    counter_policy: CounterPolicy,
     /// The target does not support TTL nodes.
     lacks_ttl: bool,
     /// Nodes that have changed at the source since they were compared.
     changed: BTreeSet<String>,
     /// Nodes to compare again, for example because their parent was missing.
-    again: BTreeSet<String>,
+    retry_paths: BTreeSet<String>,
     /// `changed` exceeded [`CHANGES_MAX`] and was cleared.
     overflowed: bool,
     /// The number of the source connection that holds the recursive watch, or `None` if unsupported.
-    watched: Option<usize>,
-    tally: CopyProgress,
+    watch_connection: Option<usize>,
+    progress: CopyProgress,
 }
 
-pub(super) async fn run(options: &CopyArgs, reach: &ConnectionArgs) -> Result<(), String> {
-    if !reach.servers.is_empty() {
+pub(super) async fn run(options: &CopyArgs, connection_args: &ConnectionArgs) -> Result<(), String> {
+    if !connection_args.servers.is_empty() {
         return Err("copy does not accept --servers: specify the servers in FROM and TO".to_owned());
     }
     let overlaps = options.from.overlaps(&options.to);
@@ -89,161 +89,163 @@ pub(super) async fn run(options: &CopyArgs, reach: &ConnectionArgs) -> Result<()
     if overlaps && options.from.shares_server(&options.to) {
         return into_itself();
     }
-    let in_the_clear = ConnectionArgs { encryption: ZkTlsArgs::default(), ..reach.clone() };
-    let of = |side| if options.plain == Some(side) { &in_the_clear } else { reach };
-    let source = TreeClient::open(&options.from, of(CopySide::From)).await?;
-    let target = TreeClient::open(&options.to, of(CopySide::To)).await?;
+    let plaintext = ConnectionArgs { encryption: ZkTlsArgs::default(), ..connection_args.clone() };
+    let args_for = |side| if options.plain == Some(side) { &plaintext } else { connection_args };
+    let source = TreeClient::open(&options.from, args_for(CopySide::From)).await?;
+    let target = TreeClient::open(&options.to, args_for(CopySide::To)).await?;
     let mut copier = Copier {
         source,
         target,
-        purpose: CheckRehearseOrCopy::Check,
+        mode: PassMode::Check,
         deletes: options.delete,
-        counting: CounterPolicy::Leave,
+        counter_policy: CounterPolicy::Ignore,
         lacks_ttl: false,
         changed: BTreeSet::new(),
-        again: BTreeSet::new(),
+        retry_paths: BTreeSet::new(),
         overflowed: false,
-        watched: None,
-        tally: CopyProgress::new(reach.json),
+        watch_connection: None,
+        progress: CopyProgress::new(connection_args.json),
     };
-    copier.find_top(options).await?;
-    if overlaps && copier.is_one_ensemble().await? {
+    copier.check_source_root(options).await?;
+    if overlaps && copier.is_same_ensemble().await? {
         return into_itself();
     }
     let mut signals = Signals::listen();
-    let done = tokio::select! {
-        done = copier.work(options) => Some(done),
-        () = signals.asked_to_end() => None,
+    let result = tokio::select! {
+        result = copier.run_phases(options) => Some(result),
+        () = signals.wait_for_shutdown() => None,
     };
-    match done {
-        Some(done) => done?,
+    match result {
+        Some(result) => result?,
         // A signal is the normal way to end a copy that follows the source. The last changes are still copied.
-        None if copier.tally.follows => {
-            copier.source.forget();
-            copier.target.forget();
+        None if copier.progress.follows => {
+            copier.source.disconnect();
+            copier.target.disconnect();
             tokio::select! {
-                done = copier.finish(options) => done?,
-                () = signals.asked_to_end() => return Err(copier.tally.broken_off()),
+                result = copier.finish(options) => result?,
+                () = signals.wait_for_shutdown() => return Err(copier.progress.interrupted_message()),
             }
         }
-        None => return Err(copier.tally.broken_off()),
+        None => return Err(copier.progress.interrupted_message()),
     }
     copier.source.close().await;
     copier.target.close().await;
-    print(&copier.tally.summary(options.dry_run)).map_err(actions::Failure::sentence)?;
-    copier.tally.failed()
+    print(&copier.progress.summary(options.dry_run)).map_err(actions::Failure::message)?;
+    copier.progress.failed()
 }
 
 impl Copier {
     /// A missing source root is a usage error, not an empty tree.
-    async fn find_top(&mut self, options: &CopyArgs) -> Result<(), String> {
-        let top = self.source.at("");
-        let found = self.source.connection().await?.exists(&top, false).await;
-        match found.map_err(|trouble| actions::Failure::Trouble(trouble, top.clone()).sentence())? {
+    async fn check_source_root(&mut self, options: &CopyArgs) -> Result<(), String> {
+        let root = self.source.absolute_path("");
+        let found = self.source.connection().await?.exists(&root, false).await;
+        match found.map_err(|error| actions::Failure::Client(error, root.clone()).message())? {
             Some(_) => Ok(()),
-            None => Err(format!("{}: node {top} does not exist", options.from.servers.join(","))),
+            None => Err(format!("{}: node {root} does not exist", options.from.servers.join(","))),
         }
     }
 
     /// Detects the same ensemble under different addresses by comparing the czxid and ctime of top-level nodes.
-    async fn is_one_ensemble(&mut self) -> Result<bool, String> {
+    async fn is_same_ensemble(&mut self) -> Result<bool, String> {
         let list = QueryOp::GetChildren { path: "/".to_owned() };
-        let said = self.source.ask(&mut [RequestWithHeader::read(0, list, false)]).await?;
-        let Some(Ok(ReplyBody::Answer(OpResponse::Children { children, .. }))) = said.into_iter().next() else {
+        let replies = self.source.send_batch(&mut [RequestWithHeader::read(0, list, false)]).await?;
+        let Some(Ok(ReplyBody::Response(OpResponse::Children { children, .. }))) = replies.into_iter().next() else {
             return Ok(false);
         };
         // Sample several nodes, because some may be deleted concurrently.
-        let some: Vec<String> = children.into_iter().filter(|name| name != "zookeeper").take(20).collect();
-        let ask = || {
-            some.iter()
+        let sample: Vec<String> = children.into_iter().filter(|name| name != "zookeeper").take(20).collect();
+        let exists_requests = || {
+            sample
+                .iter()
                 .map(|name| RequestWithHeader::read(0, QueryOp::Exists { path: format!("/{name}") }, false))
                 .collect::<Vec<_>>()
         };
-        let (here, there) = (self.source.ask(&mut ask()).await?, self.target.ask(&mut ask()).await?);
-        Ok(here.iter().zip(&there).any(|said| match said {
-            (Ok(ReplyBody::Answer(OpResponse::Stat(here))), Ok(ReplyBody::Answer(OpResponse::Stat(there)))) => {
-                (here.czxid, here.ctime) == (there.czxid, there.ctime)
+        let (on_source, on_target) =
+            (self.source.send_batch(&mut exists_requests()).await?, self.target.send_batch(&mut exists_requests()).await?);
+        Ok(on_source.iter().zip(&on_target).any(|replies| match replies {
+            (Ok(ReplyBody::Response(OpResponse::Stat(on_source))), Ok(ReplyBody::Response(OpResponse::Stat(on_target)))) => {
+                (on_source.czxid, on_source.ctime) == (on_target.czxid, on_target.ctime)
             }
             _ => false,
         }))
     }
 
-    async fn work(&mut self, options: &CopyArgs) -> Result<(), String> {
+    async fn run_phases(&mut self, options: &CopyArgs) -> Result<(), String> {
         if !options.overwrite {
             self.walk().await?;
-            self.tally.conflict()?;
+            self.progress.check_conflicts()?;
         }
         if options.dry_run {
-            self.purpose = CheckRehearseOrCopy::Rehearse;
-            self.tally.begin_pass();
+            self.mode = PassMode::DryRun;
+            self.progress.begin_pass();
             return self.walk().await;
         }
-        self.purpose = CheckRehearseOrCopy::Copy;
-        self.make_way().await?;
+        self.mode = PassMode::Copy;
+        self.create_ancestors().await?;
         if options.follow {
-            self.settle(false).await?;
-            self.tally.follow();
+            self.converge(false).await?;
+            self.progress.follow();
             return self.follow().await;
         }
         self.finish(options).await
     }
 
     async fn finish(&mut self, options: &CopyArgs) -> Result<(), String> {
-        self.settle(!options.no_counters).await?;
+        self.converge(!options.no_counters).await?;
         if options.quotas { self.copy_quotas().await } else { Ok(()) }
     }
 
     /// Creates the ancestors of the target root.
-    async fn make_way(&mut self) -> Result<(), String> {
-        let top = self.target.at("");
-        let above = top.match_indices('/').map(|(end, _)| &top[..end]).filter(|path| !path.is_empty());
-        let create = |path| actions::node(path, Bytes::new(), CreateMode::Persistent { sequential: false });
-        let mut calls: Vec<RequestWithHeader> = above.map(|path| RequestWithHeader::write(0, create(path))).collect();
-        for said in self.target.ask(&mut calls).await? {
-            if let Err(refusal) = said
-                && !refusal.is(ErrorCode::NodeExists)
+    async fn create_ancestors(&mut self) -> Result<(), String> {
+        let root = self.target.absolute_path("");
+        let ancestors = root.match_indices('/').map(|(end, _)| &root[..end]).filter(|path| !path.is_empty());
+        let create = |path| actions::create_op(path, Bytes::new(), CreateMode::Persistent { sequential: false });
+        let mut calls: Vec<RequestWithHeader> = ancestors.map(|path| RequestWithHeader::write(0, create(path))).collect();
+        for reply in self.target.send_batch(&mut calls).await? {
+            if let Err(error) = reply
+                && !error.is(ErrorCode::NodeExists)
             {
-                return Err(format!("cannot create the ancestors of {top}: {}", refusal.sentence()));
+                return Err(format!("cannot create the ancestors of {root}: {}", error.message()));
             }
         }
         Ok(())
     }
 
     /// Runs passes until the target matches the source. With `counters`, also advances the sequence counters.
-    async fn settle(&mut self, counters: bool) -> Result<(), String> {
+    async fn converge(&mut self, counters: bool) -> Result<(), String> {
         for pass in 0..PASSES_MAX {
             self.watch().await?;
             self.source.sync().await?;
             self.target.sync().await?;
             self.overflowed = false;
-            self.tally.begin_pass();
-            self.counting = match pass {
-                _ if !counters => CounterPolicy::Leave,
-                0 => CounterPolicy::Find,
+            self.progress.begin_pass();
+            self.counter_policy = match pass {
+                _ if !counters => CounterPolicy::Ignore,
+                0 => CounterPolicy::Detect,
                 _ => CounterPolicy::Raise,
             };
             self.walk().await?;
-            self.counting = CounterPolicy::Leave;
-            let open = if self.watched.is_some() { self.tally.stale } else { self.tally.written };
+            self.counter_policy = CounterPolicy::Ignore;
+            let unresolved = if self.watch_connection.is_some() { self.progress.stale } else { self.progress.written };
             self.catch_up().await?;
-            if open == 0 && !self.overflowed && self.is_watching() {
+            if unresolved == 0 && !self.overflowed && self.is_watching() {
                 return Ok(());
             }
         }
         // A child list that exceeds the reply size limit drops the connection, and thus the watch, in every pass.
-        if self.tally.stale == 0 && self.tally.failed().is_err() {
+        if self.progress.stale == 0 && self.progress.failed().is_err() {
             return Ok(());
         }
-        Err(format!("after {PASSES_MAX} passes, {}; is another client writing to the target?", self.tally.differences()))
+        Err(format!("after {PASSES_MAX} passes, {}; is another client writing to the target?", self.progress.differences()))
     }
 
     /// Keeps copying changes until canceled.
     async fn follow(&mut self) -> Result<(), String> {
         loop {
-            if self.watched.is_none() {
-                sleep(PAUSE).await;
+            if self.watch_connection.is_none() {
+                sleep(POLL_INTERVAL).await;
             } else if self.is_watching() && !self.overflowed {
-                match timeout(SIGN_OF_LIFE, self.source.event()).await {
+                match timeout(KEEP_ALIVE_INTERVAL, self.source.event()).await {
                     Ok(Some(path)) => {
                         self.changed.insert(path);
                         self.catch_up().await?;
@@ -256,26 +258,26 @@ impl Copier {
                     }
                 }
             }
-            self.settle(false).await?;
+            self.converge(false).await?;
         }
     }
 
     /// Sets a recursive watch on the source, if supported.
     async fn watch(&mut self) -> Result<(), String> {
-        if self.watched.is_none() || !self.is_watching() {
-            let can = self.source.watch().await?;
-            self.watched = can.then_some(self.source.connections());
+        if self.watch_connection.is_none() || !self.is_watching() {
+            let is_supported = self.source.watch().await?;
+            self.watch_connection = is_supported.then_some(self.source.connection_count());
         }
         Ok(())
     }
 
     /// Whether the watch's connection is still current. Always true if the source does not support the watch.
     fn is_watching(&self) -> bool {
-        self.watched.is_none_or(|connection| connection == self.source.connections())
+        self.watch_connection.is_none_or(|connection| connection == self.source.connection_count())
     }
 
     /// Records the changed nodes that the watch has reported.
-    fn listen(&mut self) {
+    fn collect_events(&mut self) {
         self.source.take_events(&mut self.changed);
         if self.changed.len() > CHANGES_MAX {
             self.changed.clear();

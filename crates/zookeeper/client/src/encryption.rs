@@ -26,19 +26,19 @@ pub struct ZkTlsArgs {
 
 impl ZkTlsArgs {
     /// Uses the certificates of a local dev cluster.
-    pub fn with(DevTlsFiles { cacert, cert, key }: DevTlsFiles) -> ZkTlsArgs {
+    pub fn from_dev_files(DevTlsFiles { cacert, cert, key }: DevTlsFiles) -> ZkTlsArgs {
         ZkTlsArgs { tls: true, cacert: Some(cacert.into()), cert: Some(cert.into()), key: Some(key.into()) }
     }
 
     /// Loads the TLS files. Returns `None` if TLS is disabled.
     pub(super) fn connector(&self) -> Result<Option<Connector>, String> {
-        let own = match (self.cert.clone(), self.key.clone()) {
+        let identity = match (self.cert.clone(), self.key.clone()) {
             (Some(certificate), Some(key)) => Some(CertificateAndKeyPaths { certificate, key }),
             (None, None) if !self.tls && self.cacert.is_none() => return Ok(None),
             (None, None) => None,
             _ => return Err("--cert and --key must be specified together".to_owned()),
         };
-        let settings = Settings { own, authorities: self.cacert.clone(), ..Settings::default() };
+        let settings = Settings { identity, ca_file: self.cacert.clone(), ..Settings::default() };
         Connector::new(settings, None).map(Some).map_err(|error| error.to_string())
     }
 

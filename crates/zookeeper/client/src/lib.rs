@@ -35,117 +35,120 @@ use cli::dev_endpoints::{Product, select_dev};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-const DEFAULT: &str = "127.0.0.1:2181";
+const DEFAULT_SERVER: &str = "127.0.0.1:2181";
 /// Kept short, so that the session of a killed client expires soon.
-const SESSION: Duration = Duration::from_secs(10);
+const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
 /// Delay between rounds of connection attempts.
-const PAUSE: Duration = Duration::from_millis(100);
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Runs a subcommand and prints any error to stderr.
-pub fn run(reach: &ConnectionArgs, action: &ZkSubcommand) -> ExitCode {
+pub fn run(connection_args: &ConnectionArgs, action: &ZkSubcommand) -> ExitCode {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let outcome = match runtime {
-        Ok(runtime) => runtime.block_on(attempt(reach, action)),
+        Ok(runtime) => runtime.block_on(execute(connection_args, action)),
         Err(error) => Err(format!("cannot start the async runtime: {error}")),
     };
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
-        Err(why) => {
-            eprintln!("quorate zk: {why}");
+        Err(reason) => {
+            eprintln!("quorate zk: {reason}");
             ExitCode::FAILURE
         }
     }
 }
 
-async fn attempt(reach: &ConnectionArgs, action: &ZkSubcommand) -> Result<(), String> {
+async fn execute(connection_args: &ConnectionArgs, action: &ZkSubcommand) -> Result<(), String> {
     // Fail early on invalid TLS files: retrying would not help.
-    reach.encryption.connector()?;
+    connection_args.encryption.connector()?;
     match action {
         // Needs no session, so it also works on servers that are not serving clients.
-        ZkSubcommand::Status => return status::status(&servers(reach), reach).await,
-        ZkSubcommand::Copy(options) => return copy::run(options, reach).await,
+        ZkSubcommand::Status => return status::status(&servers(connection_args), connection_args).await,
+        ZkSubcommand::Copy(options) => return copy::run(options, connection_args).await,
         ZkSubcommand::Watch { path, recursive } => {
-            return watch::watch(reach, path, *recursive).await.map_err(actions::Failure::sentence);
+            return watch::watch(connection_args, path, *recursive).await.map_err(actions::Failure::message);
         }
         _ => {}
     }
-    let mut connection = connect(reach).await?;
-    let done = match action {
+    let mut connection = connect(connection_args).await?;
+    let result = match action {
         // A watch has no timeout.
-        ZkSubcommand::Config(options) if options.watch => actions::perform(&mut connection, reach, action).await,
-        other => match tokio::time::timeout(reach.timeout, actions::perform(&mut connection, reach, other)).await {
-            Ok(done) => done,
-            Err(_) => Err(actions::Failure::Told(format!("no response within {} s", reach.timeout.as_secs_f64()))),
+        ZkSubcommand::Config(options) if options.watch => actions::perform(&mut connection, connection_args, action).await,
+        other => match tokio::time::timeout(connection_args.timeout, actions::perform(&mut connection, connection_args, other))
+            .await
+        {
+            Ok(result) => result,
+            Err(_) => Err(actions::Failure::Message(format!("no response within {} s", connection_args.timeout.as_secs_f64()))),
         },
     };
-    let ended = done.map_err(|failure| failure.sentence());
-    if ended.is_ok() {
+    let outcome = result.map_err(|failure| failure.message());
+    if outcome.is_ok() {
         connection.close().await;
     }
-    ended
+    outcome
 }
 
 /// Opens a session on the first available server, retrying until the timeout.
-async fn connect(reach: &ConnectionArgs) -> Result<Connection, String> {
-    connect_after(reach, SESSION, &Session::default(), 0).await.map_err(|trouble| match trouble {
-        ClientError::Refused(code) => show::error(code),
-        ClientError::Connection(why) => {
-            format!("{why}\nis the ensemble running? Start a local one with `quorate dev --zookeeper`, or set --servers")
+async fn connect(connection_args: &ConnectionArgs) -> Result<Connection, String> {
+    connect_after(connection_args, SESSION_TIMEOUT, &Session::default(), 0).await.map_err(|error| match error {
+        ClientError::Rejected(code) => show::error(code),
+        ClientError::Connection(reason) => {
+            format!("{reason}\nis the ensemble running? Start a local one with `quorate dev --zookeeper`, or set --servers")
         }
     })
 }
 
 /// Like [`connect`], but requires a server that has reached `last_zxid`. Resumes `session` unless it is the default.
 async fn connect_after(
-    reach: &ConnectionArgs,
+    connection_args: &ConnectionArgs,
     session_timeout: Duration,
     session: &Session,
-    seen: i64,
+    last_zxid: i64,
 ) -> Result<Connection, ClientError> {
-    let servers = servers(reach);
-    let deadline = Instant::now() + reach.timeout;
-    let mut last = String::new();
+    let servers = servers(connection_args);
+    let deadline = Instant::now() + connection_args.timeout;
+    let mut last_error = String::new();
     loop {
-        for (server, others) in servers.iter().zip((0..servers.len() as u32).rev()) {
+        for (server, untried) in servers.iter().zip((0..servers.len() as u32).rev()) {
             // Split the remaining time, so that an unresponsive server cannot use it all.
-            let left = deadline.saturating_duration_since(Instant::now()) / (others + 1);
-            match tokio::time::timeout(left, open(server, reach, session_timeout, session, seen)).await {
-                Ok(Err(ClientError::Connection(why))) => last = why,
-                Ok(done) => return done,
-                Err(_) if last.is_empty() => last = format!("{server}: no response"),
+            let attempt_timeout = deadline.saturating_duration_since(Instant::now()) / (untried + 1);
+            match tokio::time::timeout(attempt_timeout, open(server, connection_args, session_timeout, session, last_zxid)).await
+            {
+                Ok(Err(ClientError::Connection(reason))) => last_error = reason,
+                Ok(result) => return result,
+                Err(_) if last_error.is_empty() => last_error = format!("{server}: no response"),
                 Err(_) => {}
             }
         }
-        if Instant::now() + PAUSE >= deadline {
-            let patience = reach.timeout.as_secs_f64();
+        if Instant::now() + RETRY_DELAY >= deadline {
+            let timeout_secs = connection_args.timeout.as_secs_f64();
             return Err(ClientError::Connection(format!(
-                "no server available within {patience} s; last error: {last}"
+                "no server available within {timeout_secs} s; last error: {last_error}"
             )));
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(RETRY_DELAY).await;
     }
 }
 
 async fn open(
     server: &str,
-    reach: &ConnectionArgs,
+    connection_args: &ConnectionArgs,
     session_timeout: Duration,
     session: &Session,
-    seen: i64,
+    last_zxid: i64,
 ) -> Result<Connection, ClientError> {
-    let mut connection = Connection::greet(server, &reach.encryption, session, session_timeout, seen).await?;
-    if let Some(digest) = &reach.digest {
+    let mut connection = Connection::handshake(server, &connection_args.encryption, session, session_timeout, last_zxid).await?;
+    if let Some(digest) = &connection_args.digest {
         connection.authenticate("digest", Some(Bytes::copy_from_slice(digest.as_bytes()))).await?;
     }
-    for identity in &reach.auth {
+    for identity in &connection_args.auth {
         connection.authenticate(&identity.scheme, Some(identity.credentials.clone().into())).await?;
     }
     Ok(connection)
 }
 
-fn servers(reach: &ConnectionArgs) -> Vec<String> {
-    if !reach.servers.is_empty() {
-        return reach.servers.clone();
+fn servers(connection_args: &ConnectionArgs) -> Vec<String> {
+    if !connection_args.servers.is_empty() {
+        return connection_args.servers.clone();
     }
-    select_dev(Product::Zookeeper, DEFAULT).map_or_else(|| vec![DEFAULT.to_owned()], |dev| dev.endpoints)
+    select_dev(Product::Zookeeper, DEFAULT_SERVER).map_or_else(|| vec![DEFAULT_SERVER.to_owned()], |dev| dev.endpoints)
 }

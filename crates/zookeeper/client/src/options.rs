@@ -143,7 +143,7 @@ pub struct CreateArgs {
     pub ttl: Option<i64>,
     /// ACL of the new node [default: world:anyone:cdrwa]
     #[arg(long, value_name = "SCHEME:ID:PERMISSIONS,...", value_parser = subcommands::acl)]
-    pub acl: Option<subcommands::AccessList>,
+    pub acl: Option<subcommands::AclArg>,
     /// Create missing parent nodes
     #[arg(short, long)]
     pub parents: bool,
@@ -154,12 +154,12 @@ fn path(text: &str) -> Result<String, String> {
     if text == "/" {
         return Ok(text.to_owned());
     }
-    let right = format!("/{}", text.trim_matches('/'));
+    let normalized = format!("/{}", text.trim_matches('/'));
     match text {
-        _ if text == right => Ok(right),
+        _ if text == normalized => Ok(normalized),
         "" => Err("path must start with /".to_owned()),
-        _ if !text.starts_with('/') => Err(format!("path must start with /; did you mean {right}?")),
-        _ => Err(format!("path must not end with /; did you mean {right}?")),
+        _ if !text.starts_with('/') => Err(format!("path must start with /; did you mean {normalized}?")),
+        _ => Err(format!("path must not end with /; did you mean {normalized}?")),
     }
 }
 
@@ -177,20 +177,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_wrong_path_is_told_what_would_be_right() {
-        for good in ["/", "/a", "/a/b"] {
-            assert_eq!(path(good).as_deref(), Ok(good));
+    fn invalid_path_error_suggests_correction() {
+        for valid in ["/", "/a", "/a/b"] {
+            assert_eq!(path(valid).as_deref(), Ok(valid));
         }
-        for (wrong, right) in [("a", "/a"), ("a/b/", "/a/b"), ("/a/", "/a")] {
-            assert!(path(wrong).is_err_and(|why| why.ends_with(&format!("did you mean {right}?"))), "{wrong}");
+        for (invalid, normalized) in [("a", "/a"), ("a/b/", "/a/b"), ("/a/", "/a")] {
+            assert!(path(invalid).is_err_and(|error| error.ends_with(&format!("did you mean {normalized}?"))), "{invalid}");
         }
         assert!(path("").is_err());
     }
 
     #[test]
     fn credentials_may_have_colons() {
-        let wanted = AuthCredentials { scheme: "digest".to_owned(), credentials: "bob:a:b".to_owned() };
-        assert_eq!(identity("digest:bob:a:b"), Ok(wanted));
+        let expected = AuthCredentials { scheme: "digest".to_owned(), credentials: "bob:a:b".to_owned() };
+        assert_eq!(identity("digest:bob:a:b"), Ok(expected));
         assert!(identity("bob").is_err() && identity(":x").is_err());
     }
 }

@@ -25,35 +25,35 @@ use std::process::ExitCode;
 /// A failed command: its error message and exit code.
 #[derive(Clone, PartialEq, Eq, Debug)]
 struct Failure {
-    sentence: String,
+    message: String,
     code: u8,
 }
 
 impl Failure {
-    fn new(sentence: impl Into<String>) -> Failure {
-        Failure { sentence: sentence.into(), code: 1 }
+    fn new(message: impl Into<String>) -> Failure {
+        Failure { message: message.into(), code: 1 }
     }
 }
 
 /// Runs zkCli.sh. `arguments` excludes the program name.
 pub fn run(arguments: &[String]) -> ExitCode {
-    let done = options(arguments).and_then(|(place, words)| {
+    let result = parse_options(arguments).and_then(|(connect_string, args)| {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let runtime = runtime.map_err(|error| Failure::new(format!("cannot start the async runtime: {error}")))?;
-        runtime.block_on(attend(place, words))
+        runtime.block_on(run_session(connect_string, args))
     });
-    match done {
+    match result {
         Ok(code) => code,
-        Err(Failure { sentence, code }) => {
-            complain(&sentence);
+        Err(Failure { message, code }) => {
+            print_stderr(&message);
             ExitCode::from(code)
         }
     }
 }
 
 /// Parses the global options. Returns the connect string and the remaining arguments.
-fn options(arguments: &[String]) -> Result<(ConnectString, &[String]), Failure> {
-    let mut place = ConnectString::parse("localhost").map_err(Failure::new)?;
+fn parse_options(arguments: &[String]) -> Result<(ConnectString, &[String]), Failure> {
+    let mut connect_string = ConnectString::parse("localhost").map_err(Failure::new)?;
     let mut rest = arguments;
     while let [option, others @ ..] = rest
         && let Some(name) = option.strip_prefix('-')
@@ -61,7 +61,7 @@ fn options(arguments: &[String]) -> Result<(ConnectString, &[String]), Failure> 
         let value = others.first().ok_or_else(|| Failure::new(format!("{option} needs a value")));
         rest = others.get(1..).unwrap_or_default();
         match name {
-            "server" => place = ConnectString::parse(value?).map_err(Failure::new)?,
+            "server" => connect_string = ConnectString::parse(value?).map_err(Failure::new)?,
             // Ignored: the session ends with this process, so its timeout is always short. Connecting is limited by
             // `CONNECT_TIMEOUT`.
             "timeout" => _ = value?,
@@ -71,7 +71,7 @@ fn options(arguments: &[String]) -> Result<(ConnectString, &[String]), Failure> 
                     "-client-configuration is not supported: this client does not implement TLS or SASL yet",
                 ));
             }
-            "h" | "help" | "-help" => return Err(Failure { sentence: command::usage(), code: 0 }),
+            "h" | "help" | "-help" => return Err(Failure { message: command::usage(), code: 0 }),
             _ => {
                 return Err(Failure::new(format!(
                     "unknown option {option}: expected -server host:port, -timeout or -r\n{}",
@@ -80,30 +80,30 @@ fn options(arguments: &[String]) -> Result<(ConnectString, &[String]), Failure> 
             }
         }
     }
-    Ok((place, rest))
+    Ok((connect_string, rest))
 }
 
-async fn attend(place: ConnectString, words: &[String]) -> Result<ExitCode, Failure> {
-    say(&format!("Connecting to {place}\n"))?;
-    let mut client = Client::new(place);
-    if words.is_empty() {
-        return interactive::converse(client).await;
+async fn run_session(connect_string: ConnectString, args: &[String]) -> Result<ExitCode, Failure> {
+    print_stdout(&format!("Connecting to {connect_string}\n"))?;
+    let mut client = Client::new(connect_string);
+    if args.is_empty() {
+        return interactive::run_repl(client).await;
     }
-    let command = Command::parse(words)?;
-    if command.is_end() {
+    let command = Command::parse(args)?;
+    if command.is_quit() {
         return Ok(ExitCode::SUCCESS);
     }
-    let done = perform::perform(&mut client, &command).await;
+    let result = perform::perform(&mut client, &command).await;
     client.close().await;
-    done.and_then(|told| told.tell()).map(|()| ExitCode::SUCCESS)
+    result.and_then(|output| output.print()).map(|()| ExitCode::SUCCESS)
 }
 
 /// Writes to standard output immediately.
-fn say(text: &str) -> Result<(), Failure> {
+fn print_stdout(text: &str) -> Result<(), Failure> {
     cli::text::write_stdout(text.as_bytes()).map_err(|error| Failure::new(format!("cannot write to standard output: {error}")))
 }
 
-fn complain(sentence: &str) {
+fn print_stderr(message: &str) {
     // A failure to write to stderr cannot be reported anywhere.
-    eprintln!("{}", sentence.trim_end());
+    eprintln!("{}", message.trim_end());
 }

@@ -10,33 +10,27 @@ use znodes::{Acl, ClientInfo, ErrorCode, QuotaValues, Stat, WatchEventKind};
 
 /// Returns the message for an error code.
 pub(super) fn error(code: i32) -> String {
-    let known = match ErrorCode::from_number(code) {
+    let message = match ErrorCode::from_number(code) {
         Some(ErrorCode::NoNode) => "node does not exist",
         Some(ErrorCode::NodeExists) => "node already exists",
         Some(ErrorCode::NotEmpty) => "node has children; use -r to delete them too",
         Some(ErrorCode::BadVersion) => "version mismatch",
         Some(ErrorCode::NoAuth) => "permission denied; authenticate with --digest user:password or --auth",
-        Some(ErrorCode::BadArguments) => {
-            "invalid arguments (a path must start with / and must not end with /)"
-        }
+        Some(ErrorCode::BadArguments) => "invalid arguments (a path must start with / and must not end with /)",
         Some(ErrorCode::NoChildrenForEphemerals) => "ephemeral nodes cannot have children",
         Some(ErrorCode::QuotaExceeded) => "quota exceeded",
-        Some(ErrorCode::Unimplemented) => {
-            "not supported by the server (TTL nodes require zookeeper.extendedTypesEnabled=true)"
-        }
+        Some(ErrorCode::Unimplemented) => "not supported by the server (TTL nodes require zookeeper.extendedTypesEnabled=true)",
         Some(ErrorCode::MarshallingError) => "the server cannot parse the request, or the reply would be too large",
         Some(ErrorCode::InvalidAcl) => "invalid ACL: unknown scheme or invalid id",
         Some(ErrorCode::AuthFailed) => "authentication failed; check --digest and --auth",
-        Some(ErrorCode::ReconfigDisabled) => {
-            "reconfig is disabled; set reconfigEnabled=true on every server"
-        }
+        Some(ErrorCode::ReconfigDisabled) => "reconfig is disabled; set reconfigEnabled=true on every server",
         Some(ErrorCode::ReconfigInProgress) => "another reconfiguration is in progress",
         Some(ErrorCode::NewConfigNoQuorum) => "a quorum of the new configuration must be following the leader first",
         Some(ErrorCode::ThrottledOp) => "request throttled: the server is overloaded",
         Some(other) => return format!("the server returned {other:?} ({code})"),
         None => return format!("the server returned error {code}"),
     };
-    known.to_owned()
+    message.to_owned()
 }
 
 pub(super) fn names(names: &[String], json: bool) -> String {
@@ -54,7 +48,7 @@ pub(super) fn created(path: &str, json: bool) -> String {
 pub(super) fn data(path: &str, data: Option<&Bytes>, stat: &Stat, json: bool) -> String {
     let text = data.map(|data| std::str::from_utf8(data));
     if json {
-        let mut object = json!({ "path": path, "stat": numbers(stat) });
+        let mut object = json!({ "path": path, "stat": stat_json(stat) });
         match text {
             None => object["data"] = Value::Null,
             Some(Ok(text)) => object["data"] = text.into(),
@@ -68,7 +62,7 @@ pub(super) fn data(path: &str, data: Option<&Bytes>, stat: &Stat, json: bool) ->
 /// Uses zkCli's field names and order, which users and scripts already know.
 pub(super) fn stat(path: &str, stat: &Stat, json: bool) -> String {
     if json {
-        return format!("{}\n", json!({ "path": path, "stat": numbers(stat) }));
+        return format!("{}\n", json!({ "path": path, "stat": stat_json(stat) }));
     }
     format!(
         "cZxid = 0x{:x}\nctime = {} ms\nmZxid = 0x{:x}\nmtime = {} ms\npZxid = 0x{:x}\ncversion = {}\ndataVersion = {}\naclVersion = {}\n\
@@ -88,33 +82,33 @@ pub(super) fn stat(path: &str, stat: &Stat, json: bool) -> String {
 }
 
 pub(super) fn event(event: WatchEventKind, path: &str, json: bool) -> String {
-    let what = match event {
+    let kind = match event {
         WatchEventKind::Created => "created",
         WatchEventKind::Deleted => "deleted",
         WatchEventKind::DataChanged => "changed",
         WatchEventKind::ChildrenChanged => "children",
     };
-    if json { format!("{}\n", json!({ "event": what, "path": path })) } else { format!("{what:9} {path}\n") }
+    if json { format!("{}\n", json!({ "event": kind, "path": path })) } else { format!("{kind:9} {path}\n") }
 }
 
 /// Formats one entry per line, in the syntax that `acl set` accepts.
 pub(super) fn acl(path: &str, acl: &[Acl], stat: &Stat, json: bool) -> String {
     let entries: Vec<String> = acl.iter().map(access::entry).collect();
     if json {
-        return format!("{}\n", json!({ "path": path, "acl": entries, "stat": numbers(stat) }));
+        return format!("{}\n", json!({ "path": path, "acl": entries, "stat": stat_json(stat) }));
     }
     names(&entries, false)
 }
 
-pub(super) fn who(who: &[ClientInfo], json: bool) -> String {
-    let lines: Vec<String> = who.iter().map(|info| format!("{}:{}", info.scheme, info.user)).collect();
+pub(super) fn identities(identities: &[ClientInfo], json: bool) -> String {
+    let lines: Vec<String> = identities.iter().map(|info| format!("{}:{}", info.scheme, info.user)).collect();
     names(&lines, json)
 }
 
 /// Formats the ensemble configuration.
-pub(super) fn list(text: &str, stat: Option<&Stat>, json: bool) -> String {
+pub(super) fn config(text: &str, stat: Option<&Stat>, json: bool) -> String {
     if json {
-        return format!("{}\n", json!({ "config": text, "stat": stat.map(numbers) }));
+        return format!("{}\n", json!({ "config": text, "stat": stat.map(stat_json) }));
     }
     format!("{}\n{}", text.trim_end(), stat.map(|known| self::stat("", known, false)).unwrap_or_default())
 }
@@ -141,7 +135,7 @@ pub(super) fn quotas(quotas: &[(String, QuotaValues, QuotaValues)], json: bool) 
     if json { format!("{}\n", Value::from(objects)) } else { table.text() }
 }
 
-fn numbers(stat: &Stat) -> Value {
+fn stat_json(stat: &Stat) -> Value {
     json!({
         "czxid": stat.czxid,
         "mzxid": stat.mzxid,
@@ -162,16 +156,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn data_that_is_no_text_is_told_in_base64() {
-        let told = |bytes: &'static [u8]| data("/a", Some(&Bytes::from_static(bytes)), &Stat::default(), true);
-        assert!(told(b"hi").contains(r#""data":"hi""#), "{}", told(b"hi"));
-        assert!(told(b"\xff").contains(r#""data_base64":"/w==""#), "{}", told(b"\xff"));
+    fn non_utf8_data_is_base64_in_json() {
+        let render = |bytes: &'static [u8]| data("/a", Some(&Bytes::from_static(bytes)), &Stat::default(), true);
+        assert!(render(b"hi").contains(r#""data":"hi""#), "{}", render(b"hi"));
+        assert!(render(b"\xff").contains(r#""data_base64":"/w==""#), "{}", render(b"\xff"));
         assert!(data("/a", None, &Stat::default(), true).contains(r#""data":null"#));
         assert_eq!(data("/a", None, &Stat::default(), false), "\n");
     }
 
     #[test]
-    fn errors_are_sentences() {
+    fn error_codes_have_messages() {
         assert_eq!(error(-101), "node does not exist");
         assert_eq!(error(-118), "the server returned SessionMoved (-118)");
         assert_eq!(error(-9), "the server returned error -9");

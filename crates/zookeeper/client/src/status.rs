@@ -22,51 +22,51 @@ pub struct SrvrOutput {
 }
 
 /// Queries each server separately, so that one being down does not hide the others' status.
-pub(super) async fn status(servers: &[String], reach: &ConnectionArgs) -> Result<(), String> {
-    let patience = reach.timeout.min(Duration::from_secs(2));
-    let mut answers = Vec::new();
+pub(super) async fn status(servers: &[String], connection_args: &ConnectionArgs) -> Result<(), String> {
+    let timeout = connection_args.timeout.min(Duration::from_secs(2));
+    let mut responses = Vec::new();
     for server in servers {
-        answers.push((server, ask(server, &reach.encryption, patience).await));
+        responses.push((server, query(server, &connection_args.encryption, timeout).await));
     }
-    print!("{}", if reach.json { told_json(&answers) } else { told_table(&answers) });
-    let silent: Vec<String> =
-        answers.iter().filter_map(|(server, answer)| Some(format!("{server}: {}", answer.as_ref().err()?))).collect();
-    match silent.len() {
+    print!("{}", if connection_args.json { format_json(&responses) } else { format_table(&responses) });
+    let failures: Vec<String> =
+        responses.iter().filter_map(|(server, response)| Some(format!("{server}: {}", response.as_ref().err()?))).collect();
+    match failures.len() {
         0 => Ok(()),
         count if count == servers.len() => Err(format!(
             "no server responded\n  {}\nis the ensemble running? Start a local one with `quorate dev --zookeeper`, or set \
              --servers",
-            silent.join("\n  ")
+            failures.join("\n  ")
         )),
-        count => Err(format!("{count} of {} servers did not respond\n  {}", servers.len(), silent.join("\n  "))),
+        count => Err(format!("{count} of {} servers did not respond\n  {}", servers.len(), failures.join("\n  "))),
     }
 }
 
 /// Queries one server without TLS.
-pub async fn srvr(server: &str, patience: Duration) -> Result<SrvrOutput, String> {
-    ask(server, &ZkTlsArgs::default(), patience).await
+pub async fn srvr(server: &str, timeout: Duration) -> Result<SrvrOutput, String> {
+    query(server, &ZkTlsArgs::default(), timeout).await
 }
 
-async fn ask(server: &str, encryption: &ZkTlsArgs, patience: Duration) -> Result<SrvrOutput, String> {
-    let asked = async {
+async fn query(server: &str, encryption: &ZkTlsArgs, timeout: Duration) -> Result<SrvrOutput, String> {
+    let exchange = async {
         let mut stream = encryption.connect(server).await?;
         stream.write_all(b"srvr").await?;
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).await?;
-        Ok::<String, std::io::Error>(answer)
+        let mut response = String::new();
+        stream.read_to_string(&mut response).await?;
+        Ok::<String, std::io::Error>(response)
     };
-    match tokio::time::timeout(patience, asked).await {
-        Ok(Ok(answer)) => parse(&answer).ok_or_else(|| answer.lines().next().unwrap_or("empty response").to_owned()),
+    match tokio::time::timeout(timeout, exchange).await {
+        Ok(Ok(response)) => parse(&response).ok_or_else(|| response.lines().next().unwrap_or("empty response").to_owned()),
         Ok(Err(error)) if error.kind() == std::io::ErrorKind::ConnectionRefused => Err("connection refused".to_owned()),
         Ok(Err(error)) => Err(error.to_string()),
-        Err(_) => Err(format!("no response within {} ms", patience.as_millis())),
+        Err(_) => Err(format!("no response within {} ms", timeout.as_millis())),
     }
 }
 
 /// Returns `None` for any other output, such as when the server is not serving or rejects the command.
-fn parse(answer: &str) -> Option<SrvrOutput> {
+fn parse(response: &str) -> Option<SrvrOutput> {
     let value = |name: &str| {
-        let line = answer.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
+        let line = response.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
         line.unwrap_or_default().trim().to_owned()
     };
     let version = value("Zookeeper version");
@@ -85,11 +85,11 @@ fn parse(answer: &str) -> Option<SrvrOutput> {
 
 type SrvrOutputsByServer<'a> = [(&'a String, Result<SrvrOutput, String>)];
 
-fn told_table(answers: &SrvrOutputsByServer<'_>) -> String {
+fn format_table(responses: &SrvrOutputsByServer<'_>) -> String {
     let mut table =
         Table::new(&["server", "mode", "zxid", "nodes", "connections", "outstanding", "latency min/avg/max ms", "version"]);
-    for (server, answer) in answers {
-        match answer {
+    for (server, response) in responses {
+        match response {
             Ok(srvr) => table.row([
                 (*server).clone(),
                 srvr.mode.clone(),
@@ -106,9 +106,9 @@ fn told_table(answers: &SrvrOutputsByServer<'_>) -> String {
     table.text()
 }
 
-fn told_json(answers: &SrvrOutputsByServer<'_>) -> String {
+fn format_json(responses: &SrvrOutputsByServer<'_>) -> String {
     let number = |text: &str| text.parse::<u64>().map_or(Value::Null, Value::from);
-    let told = |(server, answer): &(&String, Result<SrvrOutput, String>)| match answer {
+    let to_json = |(server, response): &(&String, Result<SrvrOutput, String>)| match response {
         Ok(srvr) => {
             let latency: Vec<Value> =
                 srvr.latency.split('/').map(|part| part.parse::<f64>().map_or(Value::Null, Value::from)).collect();
@@ -123,9 +123,9 @@ fn told_json(answers: &SrvrOutputsByServer<'_>) -> String {
                 "version": srvr.version,
             })
         }
-        Err(why) => json!({ "server": server, "error": why }),
+        Err(reason) => json!({ "server": server, "error": reason }),
     };
-    format!("{}\n", Value::from(answers.iter().map(told).collect::<Vec<Value>>()))
+    format!("{}\n", Value::from(responses.iter().map(to_json).collect::<Vec<Value>>()))
 }
 
 #[cfg(test)]
@@ -133,18 +133,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn srvr_is_read_as_java_says_it() {
-        let answer = "Zookeeper version: 3.9.3-c26634f34490bb0ea7a09cc51e05ede3b4e320ee, built on 2024-10-17 23:21 UTC\n\
+    fn parses_java_srvr_output() {
+        let response = "Zookeeper version: 3.9.3-c26634f34490bb0ea7a09cc51e05ede3b4e320ee, built on 2024-10-17 23:21 UTC\n\
                       Latency min/avg/max: 0/0.5/12\nReceived: 7\nSent: 6\nConnections: 2\nOutstanding: 0\nZxid: 0x100000004\n\
                       Mode: follower\nNode count: 6\n";
-        let srvr = parse(answer).expect("valid srvr output");
+        let srvr = parse(response).expect("valid srvr output");
         assert_eq!((srvr.mode.as_str(), srvr.version.as_str(), srvr.zxid.as_str()), ("follower", "3.9.3", "0x100000004"));
         let (server, down) = ("a:1".to_owned(), "b:1".to_owned());
-        let answers = [(&server, Ok(srvr)), (&down, Err("connection refused".to_owned()))];
-        let table = told_table(&answers);
+        let responses = [(&server, Ok(srvr)), (&down, Err("connection refused".to_owned()))];
+        let table = format_table(&responses);
         assert!(table.contains("a:1     follower  0x100000004  6      2            0            0/0.5/12"), "{table}");
         assert!(table.contains("b:1     down"), "{table}");
-        let object: Value = serde_json::from_str(&told_json(&answers)).expect("valid JSON");
+        let object: Value = serde_json::from_str(&format_json(&responses)).expect("valid JSON");
         assert_eq!((&object[0]["latency_ms"][1], &object[1]["error"]), (&json!(0.5), &json!("connection refused")));
         assert_eq!(parse("This ZooKeeper instance is not currently serving requests\n"), None);
     }

@@ -12,11 +12,11 @@ use zookeeper_wire::client::{ReplyBody, RequestBody, RequestWithHeader};
 use zookeeper_wire::opcode;
 
 /// Timeout for reconnecting. It must cover an election, which takes several seconds.
-const PATIENCE: Duration = Duration::from_secs(60);
+const RECONNECT_TIMEOUT: Duration = Duration::from_secs(60);
 /// A server that is silent for this long is considered lost. It may have a thousand requests queued.
-const SESSION: Duration = Duration::from_secs(30);
+const SESSION_TIMEOUT: Duration = Duration::from_secs(30);
 /// Number of consecutive connection losses after which the request is assumed to cause them.
-const LOSSES_MAX: usize = 3;
+const CONNECTION_LOSSES_MAX: usize = 3;
 
 /// A request failure.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -24,7 +24,7 @@ pub(super) enum TreeRequestError {
     /// The server returned this error code.
     Code(i32),
     /// On every attempt, the server closed the connection or sent an invalid reply.
-    Lost(String),
+    ConnectionLost(String),
 }
 
 impl TreeRequestError {
@@ -32,10 +32,10 @@ impl TreeRequestError {
         *self == TreeRequestError::Code(code.number())
     }
 
-    pub(super) fn sentence(&self) -> String {
+    pub(super) fn message(&self) -> String {
         match self {
             TreeRequestError::Code(code) => show::error(*code),
-            TreeRequestError::Lost(why) => why.clone(),
+            TreeRequestError::ConnectionLost(reason) => reason.clone(),
         }
     }
 }
@@ -43,54 +43,60 @@ impl TreeRequestError {
 pub(super) type ServerReply = Result<ReplyBody, TreeRequestError>;
 
 pub(super) struct TreeClient {
-    place: ConnectString,
-    reach: ConnectionArgs,
+    connect_string: ConnectString,
+    connection_args: ConnectionArgs,
     connection: Option<Connection>,
     /// The highest zxid seen. Servers that lag behind it are skipped.
-    seen: i64,
-    connections: usize,
+    last_zxid: i64,
+    connection_count: usize,
 }
 
 impl TreeClient {
     /// Connects to the servers in `connect_string`. Those in `connection_args` are ignored.
-    pub(super) async fn open(place: &ConnectString, reach: &ConnectionArgs) -> Result<TreeClient, String> {
-        let reach = ConnectionArgs { servers: place.servers.clone(), ..reach.clone() };
-        let mut tree = TreeClient { place: place.clone(), reach, connection: None, seen: 0, connections: 0 };
+    pub(super) async fn open(connect_string: &ConnectString, connection_args: &ConnectionArgs) -> Result<TreeClient, String> {
+        let connection_args = ConnectionArgs { servers: connect_string.servers.clone(), ..connection_args.clone() };
+        let mut tree = TreeClient {
+            connect_string: connect_string.clone(),
+            connection_args,
+            connection: None,
+            last_zxid: 0,
+            connection_count: 0,
+        };
         tree.connection().await?;
-        tree.reach.timeout = tree.reach.timeout.max(PATIENCE);
+        tree.connection_args.timeout = tree.connection_args.timeout.max(RECONNECT_TIMEOUT);
         Ok(tree)
     }
 
     pub(super) fn chroot(&self) -> &str {
-        &self.place.chroot
+        &self.connect_string.chroot
     }
 
     /// Prepends the chroot. `relative_path` is empty for the root of the tree.
-    pub(super) fn at(&self, below: &str) -> String {
-        let path = format!("{}{below}", self.place.chroot);
+    pub(super) fn absolute_path(&self, relative_path: &str) -> String {
+        let path = format!("{}{relative_path}", self.connect_string.chroot);
         if path.is_empty() { "/".to_owned() } else { path }
     }
 
     /// Returns the number of connections made so far. Watches must be set again on each.
-    pub(super) fn connections(&self) -> usize {
-        self.connections
+    pub(super) fn connection_count(&self) -> usize {
+        self.connection_count
     }
 
     /// Returns the connection, connecting to an available server if needed.
     pub(super) async fn connection(&mut self) -> Result<&mut Connection, String> {
         if self.connection.is_none() {
-            let connected = connect_after(&self.reach, SESSION, &Session::default(), self.seen).await;
-            self.connection = Some(connected.map_err(|trouble| match trouble {
-                ClientError::Refused(code) => format!("{}: {}", self.place, show::error(code)),
-                ClientError::Connection(why) => format!("{}: {why}", self.place),
+            let connected = connect_after(&self.connection_args, SESSION_TIMEOUT, &Session::default(), self.last_zxid).await;
+            self.connection = Some(connected.map_err(|error| match error {
+                ClientError::Rejected(code) => format!("{}: {}", self.connect_string, show::error(code)),
+                ClientError::Connection(reason) => format!("{}: {reason}", self.connect_string),
             })?);
-            self.connections += 1;
+            self.connection_count += 1;
         }
         Ok(self.connection.as_mut().expect("connected above"))
     }
 
     /// Drops the connection, abandoning any pending replies.
-    pub(super) fn forget(&mut self) {
+    pub(super) fn disconnect(&mut self) {
         self.connection = None;
     }
 
@@ -102,62 +108,62 @@ impl TreeClient {
 
     /// Pipelines the requests and retries after a connection loss, so a write may be applied twice. Fails only if no server is
     /// available.
-    pub(super) async fn ask(&mut self, calls: &mut [RequestWithHeader]) -> Result<Vec<ServerReply>, String> {
+    pub(super) async fn send_batch(&mut self, calls: &mut [RequestWithHeader]) -> Result<Vec<ServerReply>, String> {
         if calls.is_empty() {
             return Ok(Vec::new());
         }
-        if let Ok(said) = self.attempt(calls, LOSSES_MAX - 1).await? {
-            return Ok(said);
+        if let Ok(replies) = self.attempt(calls, CONNECTION_LOSSES_MAX - 1).await? {
+            return Ok(replies);
         }
         // Retry individually, because one request may exceed the server's `jute.maxbuffer`.
-        let mut said = Vec::with_capacity(calls.len());
+        let mut replies = Vec::with_capacity(calls.len());
         for call in calls {
-            match self.attempt(slice::from_mut(call), LOSSES_MAX).await? {
-                Ok(one) => said.extend(one),
-                Err(why) => said.push(Err(TreeRequestError::Lost(why))),
+            match self.attempt(slice::from_mut(call), CONNECTION_LOSSES_MAX).await? {
+                Ok(reply) => replies.extend(reply),
+                Err(reason) => replies.push(Err(TreeRequestError::ConnectionLost(reason))),
             }
         }
-        Ok(said)
+        Ok(replies)
     }
 
     /// If all `attempts` lose their connection, the inner error holds the last reason.
     async fn attempt(
         &mut self,
         calls: &mut [RequestWithHeader],
-        times: usize,
+        attempts: usize,
     ) -> Result<Result<Vec<ServerReply>, String>, String> {
-        let mut last = String::new();
-        for _ in 0..times {
+        let mut last_error = String::new();
+        for _ in 0..attempts {
             let connection = self.connection().await?;
-            match connection.many(calls).await {
-                Ok(replies) if !replies.iter().any(has_ended) => {
-                    let seen = connection.seen();
-                    self.seen = self.seen.max(seen);
+            match connection.pipeline(calls).await {
+                Ok(replies) if !replies.iter().any(is_session_lost) => {
+                    let last_zxid = connection.last_zxid();
+                    self.last_zxid = self.last_zxid.max(last_zxid);
                     return Ok(Ok(replies.into_iter().map(|reply| reply.map_err(TreeRequestError::Code)).collect()));
                 }
-                Ok(_) => "the session ended".clone_into(&mut last),
-                Err(ClientError::Connection(why)) => last = why,
-                Err(ClientError::Refused(code)) => last = show::error(code),
+                Ok(_) => "the session ended".clone_into(&mut last_error),
+                Err(ClientError::Connection(reason)) => last_error = reason,
+                Err(ClientError::Rejected(code)) => last_error = show::error(code),
             }
-            self.forget();
+            self.disconnect();
         }
-        Ok(Err(last))
+        Ok(Err(last_error))
     }
 
     /// Waits until the server has caught up with its leader.
     pub(super) async fn sync(&mut self) -> Result<(), String> {
-        let path = Some(self.at(""));
-        self.ask(&mut [RequestWithHeader::read(0, QueryOp::Sync { path }, false)]).await.map(|_| ())
+        let path = Some(self.absolute_path(""));
+        self.send_batch(&mut [RequestWithHeader::read(0, QueryOp::Sync { path }, false)]).await.map(|_| ())
     }
 
     /// Watches the whole tree for the lifetime of the connection. Returns false if the server is older than 3.6 and lacks
     /// recursive watches.
     pub(super) async fn watch(&mut self) -> Result<bool, String> {
-        let request = RequestBody::AddWatch { path: self.at(""), mode: AddMode::PersistentRecursive };
-        let said = self.ask(&mut [RequestWithHeader { xid: 0, op: opcode::ADD_WATCH, request }]).await?;
-        match said.first() {
-            Some(Err(refusal)) if refusal.is(ErrorCode::Unimplemented) => Ok(false),
-            Some(Err(refusal)) => Err(format!("{}: {}", self.place, refusal.sentence())),
+        let request = RequestBody::AddWatch { path: self.absolute_path(""), mode: AddMode::PersistentRecursive };
+        let replies = self.send_batch(&mut [RequestWithHeader { xid: 0, op: opcode::ADD_WATCH, request }]).await?;
+        match replies.first() {
+            Some(Err(error)) if error.is(ErrorCode::Unimplemented) => Ok(false),
+            Some(Err(error)) => Err(format!("{}: {}", self.connect_string, error.message())),
             _ => Ok(true),
         }
     }
@@ -165,9 +171,10 @@ impl TreeClient {
     /// Adds the nodes that watches have reported, by their paths relative to the chroot.
     pub(super) fn take_events(&mut self, into: &mut BTreeSet<String>) {
         let Some(connection) = &mut self.connection else { return };
-        let chroot = &self.place.chroot;
-        let below = |event: WatchNotification| Some(event.path.strip_prefix(chroot.as_str())?.trim_end_matches('/').to_owned());
-        into.extend(connection.events_at_hand().filter_map(below));
+        let chroot = &self.connect_string.chroot;
+        let relative_path =
+            |event: WatchNotification| Some(event.path.strip_prefix(chroot.as_str())?.trim_end_matches('/').to_owned());
+        into.extend(connection.drain_events().filter_map(relative_path));
     }
 
     /// Waits for a watch event and returns its relative path, or `None` if the connection is lost. The wait is cancel safe.
@@ -177,16 +184,18 @@ impl TreeClient {
             None => return None,
         };
         match event {
-            Ok(event) => Some(event.path.strip_prefix(&self.place.chroot).unwrap_or_default().trim_end_matches('/').to_owned()),
+            Ok(event) => {
+                Some(event.path.strip_prefix(&self.connect_string.chroot).unwrap_or_default().trim_end_matches('/').to_owned())
+            }
             Err(_) => {
-                self.forget();
+                self.disconnect();
                 None
             }
         }
     }
 }
 
-fn has_ended(reply: &Result<ReplyBody, i32>) -> bool {
-    let ends = [ErrorCode::SessionExpired, ErrorCode::SessionMoved, ErrorCode::ConnectionLoss].map(ErrorCode::number);
-    reply.as_ref().is_err_and(|code| ends.contains(code))
+fn is_session_lost(reply: &Result<ReplyBody, i32>) -> bool {
+    let codes = [ErrorCode::SessionExpired, ErrorCode::SessionMoved, ErrorCode::ConnectionLoss].map(ErrorCode::number);
+    reply.as_ref().is_err_and(|code| codes.contains(code))
 }

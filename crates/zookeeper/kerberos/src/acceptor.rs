@@ -1,7 +1,7 @@
 //! The server side of a Kerberos login (RFC 4752 §3.2; Java: `GssKrb5Server`). It needs keys, but no KDC.
 
 use crate::library::{Context, CredentialUsage, Library};
-use crate::{Fault, KeytabPathAndPrincipal, NO_LAYER, TOKEN_BYTES_MAX, behind_layers};
+use crate::{KerberosError, KeytabPathAndPrincipal, NO_SECURITY_LAYER, TOKEN_BYTES_MAX, strip_layer_header};
 
 /// Accepts tickets for one principal.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -10,7 +10,7 @@ pub struct Acceptor(pub KeytabPathAndPrincipal);
 /// Server-side state of a handshake in progress.
 pub struct ServerHandshake {
     context: Context,
-    caller: String,
+    client: String,
     /// Whether the security layer offer has been sent.
     has_offered: bool,
 }
@@ -18,7 +18,7 @@ pub struct ServerHandshake {
 /// The result of processing one token from the client.
 pub enum HandshakeStep {
     /// A challenge for the client. Pass its response to the next step.
-    Asks(ServerHandshake, Vec<u8>),
+    Challenge(ServerHandshake, Vec<u8>),
     /// The handshake is complete.
     Authenticated(Authenticated),
 }
@@ -29,56 +29,66 @@ pub struct Authenticated {
     /// The client's principal, as certified by the KDC.
     pub principal: String,
     /// Whether the client requested a different authorization identity. That identity is not verified.
-    pub claims_another: bool,
+    pub requests_other_identity: bool,
 }
 
 impl Acceptor {
     /// Processes the client's next token. `state` is `None` for the first token.
-    pub fn step(&self, begun: Option<ServerHandshake>, token: &[u8]) -> Result<HandshakeStep, Fault> {
+    pub fn step(&self, state: Option<ServerHandshake>, token: &[u8]) -> Result<HandshakeStep, KerberosError> {
         Acceptor::check_length(token)?;
-        match begun {
+        match state {
             None => self.on_ticket(token),
-            Some(called) if called.has_offered => called.on_choice(token),
-            Some(called) if token.is_empty() => called.offer(),
-            Some(_) => Err(Fault::Said("expected an empty token from the client")),
+            Some(handshake) if handshake.has_offered => handshake.on_layer_choice(token),
+            Some(handshake) if token.is_empty() => handshake.offer(),
+            Some(_) => Err(KerberosError::Protocol("expected an empty token from the client")),
         }
     }
 
     /// Rejects an oversized token before it reaches [`Acceptor::step`]. Never blocks.
-    pub fn check_length(token: &[u8]) -> Result<(), Fault> {
-        if token.len() > TOKEN_BYTES_MAX { Err(Fault::Said("the token exceeds the maximum ticket size")) } else { Ok(()) }
+    pub fn check_length(token: &[u8]) -> Result<(), KerberosError> {
+        if token.len() > TOKEN_BYTES_MAX {
+            Err(KerberosError::Protocol("the token exceeds the maximum ticket size"))
+        } else {
+            Ok(())
+        }
     }
 
-    fn on_ticket(&self, token: &[u8]) -> Result<HandshakeStep, Fault> {
+    fn on_ticket(&self, token: &[u8]) -> Result<HandshakeStep, KerberosError> {
         if token.is_empty() {
-            return Err(Fault::Said("no ticket presented: the client must authenticate with Kerberos (GSSAPI), not DIGEST-MD5"));
+            return Err(KerberosError::Protocol(
+                "no ticket presented: the client must authenticate with Kerberos (GSSAPI), not DIGEST-MD5",
+            ));
         }
         let (library, principal) = (Library::get()?, self.0.principal());
-        let own = library
+        let credential = library
             .name(principal)
             .and_then(|name| library.credential(Some(&name), CredentialUsage::Accept, &[(c"keytab", &self.0.keytab())]));
-        let (own, _) = own.map_err(Fault::refused(format!("this server has no key for {principal}")))?;
+        let (credential, _) = credential.map_err(KerberosError::gss(format!("this server has no key for {principal}")))?;
         let mut context = library.context();
-        let refused = || Fault::refused(format!("invalid ticket for {principal}"));
-        let (proof, caller) = context.accept(&own, token).map_err(refused())?;
+        let gss_error = || KerberosError::gss(format!("invalid ticket for {principal}"));
+        let (output_token, client) = context.accept(&credential, token).map_err(gss_error())?;
         // Kerberos needs only one token. The library requests another if the first is for a variant of the mechanism.
-        let caller = caller.ok_or(Fault::Said("the first token is not a Kerberos ticket"))?.text().map_err(refused())?;
-        let called = ServerHandshake { context, caller, has_offered: false };
-        if proof.is_empty() { called.offer() } else { Ok(HandshakeStep::Asks(called, proof)) }
+        let client =
+            client.ok_or(KerberosError::Protocol("the first token is not a Kerberos ticket"))?.text().map_err(gss_error())?;
+        let handshake = ServerHandshake { context, client, has_offered: false };
+        if output_token.is_empty() { handshake.offer() } else { Ok(HandshakeStep::Challenge(handshake, output_token)) }
     }
 }
 
 impl ServerHandshake {
-    fn offer(mut self) -> Result<HandshakeStep, Fault> {
-        let offer = self.context.wrap(&NO_LAYER).map_err(Fault::refused("failed to sign the security layer offer"))?;
-        Ok(HandshakeStep::Asks(ServerHandshake { has_offered: true, ..self }, offer))
+    fn offer(mut self) -> Result<HandshakeStep, KerberosError> {
+        let offer =
+            self.context.wrap(&NO_SECURITY_LAYER).map_err(KerberosError::gss("failed to sign the security layer offer"))?;
+        Ok(HandshakeStep::Challenge(ServerHandshake { has_offered: true, ..self }, offer))
     }
 
-    fn on_choice(mut self, token: &[u8]) -> Result<HandshakeStep, Fault> {
-        let choice =
-            self.context.unwrap(token).map_err(Fault::refused(format!("the final token is not signed by {}", self.caller)))?;
-        let claimed = behind_layers(&choice)?;
-        let claims_another = !claimed.is_empty() && claimed != self.caller.as_bytes();
-        Ok(HandshakeStep::Authenticated(Authenticated { principal: self.caller, claims_another }))
+    fn on_layer_choice(mut self, token: &[u8]) -> Result<HandshakeStep, KerberosError> {
+        let choice = self
+            .context
+            .unwrap(token)
+            .map_err(KerberosError::gss(format!("the final token is not signed by {}", self.client)))?;
+        let authzid = strip_layer_header(&choice)?;
+        let requests_other_identity = !authzid.is_empty() && authzid != self.client.as_bytes();
+        Ok(HandshakeStep::Authenticated(Authenticated { principal: self.client, requests_other_identity }))
     }
 }

@@ -4,21 +4,23 @@ use std::path::PathBuf;
 
 /// A Kerberos error.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-pub enum Fault {
+pub enum KerberosError {
     /// The library failed to load or lacks a function. Contains the dynamic loader's message.
-    #[error("Kerberos requires the MIT GSS-API library, version 1.11 or newer (Debian: libgssapi-krb5-2; Red Hat: krb5-libs): {0}")]
-    NoLibrary(String),
+    #[error(
+        "Kerberos requires the MIT GSS-API library, version 1.11 or newer (Debian: libgssapi-krb5-2; Red Hat: krb5-libs): {0}"
+    )]
+    LibraryUnavailable(String),
     /// The keytab is unreadable or has an invalid format.
-    #[error("cannot use keytab {}: {why}", path.display())]
-    NoKeytab {
+    #[error("cannot use keytab {}: {reason}", path.display())]
+    InvalidKeytab {
         /// The keytab's path.
         path: PathBuf,
         /// The I/O or format error.
-        why: String,
+        reason: String,
     },
     /// The keytab has no key for the principal.
     #[error("keytab {} has no key for {principal}: it contains {}", path.display(), listed(present))]
-    NoKey {
+    MissingKey {
         /// The keytab's path.
         path: PathBuf,
         /// The requested principal.
@@ -27,22 +29,22 @@ pub enum Fault {
         present: Vec<String>,
     },
     /// A GSS-API call failed.
-    #[error("{what}: {why}")]
-    Refused {
+    #[error("{context}: {reason}")]
+    Gss {
         /// Describes the failed operation.
-        what: String,
+        context: String,
         /// The library's error message.
-        why: String,
+        reason: String,
     },
     /// The peer violated the protocol.
     #[error("{0}")]
-    Said(&'static str),
+    Protocol(&'static str),
 }
 
-impl Fault {
+impl KerberosError {
     /// Returns a closure for `map_err` that adds `context` to a library error.
-    pub(crate) fn refused(what: impl Into<String>) -> impl FnOnce(String) -> Fault {
-        |why| Fault::Refused { what: what.into(), why }
+    pub(crate) fn gss(context: impl Into<String>) -> impl FnOnce(String) -> KerberosError {
+        |reason| KerberosError::Gss { context: context.into(), reason }
     }
 }
 

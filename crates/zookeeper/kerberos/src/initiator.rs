@@ -1,12 +1,12 @@
 //! The client side of a Kerberos login (RFC 4752 §3.1; Java: `GssKrb5Client`).
 
 use crate::library::{Context, Credential, CredentialUsage, Library, Name};
-use crate::names::whole;
-use crate::{Fault, KeytabPathAndPrincipal, NO_LAYER, behind_layers};
+use crate::names::canonical_name;
+use crate::{KerberosError, KeytabPathAndPrincipal, NO_SECURITY_LAYER, strip_layer_header};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 
-const NO_KEYS: &str = "MEMORY:quorate-no-keys";
+const EMPTY_KEYTAB: &str = "MEMORY:quorate-no-keys";
 
 /// Gets service tickets. It tries the ticket cache first, then the keytab (Java: `Krb5LoginModule`, in the same order).
 #[derive(Debug)]
@@ -14,14 +14,14 @@ pub struct Initiator {
     cache: Option<ExternalTicketCache>,
     keys: Option<KeytabPathAndPrincipal>,
     /// Name of the in-memory cache for tickets obtained with the keytab. Locked while the library may refill the cache.
-    memory: Mutex<String>,
+    memory_cache: Mutex<String>,
 }
 
 /// A ticket cache that another program, such as `kinit`, fills and renews. It is read for each login.
 #[derive(Debug)]
 struct ExternalTicketCache {
     /// `None`: the user's default cache.
-    place: Option<String>,
+    cache_name: Option<String>,
     /// `None`: the principal found in the cache.
     principal: Option<String>,
 }
@@ -29,28 +29,28 @@ struct ExternalTicketCache {
 /// Client-side state of a handshake in progress.
 pub struct ClientHandshake {
     context: Context,
-    own: Credential,
+    credential: Credential,
     target: Name,
     /// Whether the server has proved that it holds the service key.
-    is_trusted: bool,
+    is_established: bool,
 }
 
 impl Initiator {
     /// Creates an initiator that uses only a keytab.
-    pub fn with_keys(keys: KeytabPathAndPrincipal) -> Initiator {
-        Initiator { cache: None, keys: Some(keys), memory: Mutex::new(new_memory()) }
+    pub fn with_keytab(keys: KeytabPathAndPrincipal) -> Initiator {
+        Initiator { cache: None, keys: Some(keys), memory_cache: Mutex::new(new_memory_cache()) }
     }
 
     /// Creates an initiator that tries a ticket cache first.
     pub fn with_cache(
-        place: Option<&str>,
+        cache_name: Option<&str>,
         principal: Option<&str>,
         keys: Option<KeytabPathAndPrincipal>,
-    ) -> Result<Initiator, Fault> {
+    ) -> Result<Initiator, KerberosError> {
         let library = Library::get()?;
-        let principal = principal.map(|principal| whole(library, principal)).transpose()?;
-        let cache = Some(ExternalTicketCache { place: place.map(str::to_owned), principal });
-        Ok(Initiator { cache, keys, memory: Mutex::new(new_memory()) })
+        let principal = principal.map(|principal| canonical_name(library, principal)).transpose()?;
+        let cache = Some(ExternalTicketCache { cache_name: cache_name.map(str::to_owned), principal });
+        Ok(Initiator { cache, keys, memory_cache: Mutex::new(new_memory_cache()) })
     }
 
     /// Returns the client principal, unless it depends on the contents of the cache.
@@ -59,7 +59,7 @@ impl Initiator {
     }
 
     /// Returns the error that a login would fail with now, if it can be determined without the KDC.
-    pub fn lacks(&self) -> Option<Fault> {
+    pub fn credential_error(&self) -> Option<KerberosError> {
         let cache = self.cache.as_ref().filter(|_| self.keys.is_none())?;
         Library::get().and_then(|library| cache.credential(library)).err()
     }
@@ -67,82 +67,87 @@ impl Initiator {
     /// Starts a handshake with `service` and returns the first token. May block on the KDC.
     ///
     /// The service's realm defaults to the client's (Java: `SecurityUtils.createSaslClient`).
-    pub fn call(&self, service: &str) -> Result<(ClientHandshake, Vec<u8>), Fault> {
+    pub fn start_handshake(&self, service: &str) -> Result<(ClientHandshake, Vec<u8>), KerberosError> {
         let library = Library::get()?;
-        let mut memory = self.memory.lock().unwrap_or_else(PoisonError::into_inner);
-        let own = match (self.cache.as_ref().map(|cache| cache.credential(library)), &self.keys) {
-            (Some(Ok(own)), _) => own,
-            (Some(Err(fault)), None) => return Err(fault),
-            (_, Some(keys)) => by_keys(library, keys, &mut memory)?,
+        let mut memory_cache = self.memory_cache.lock().unwrap_or_else(PoisonError::into_inner);
+        let credential = match (self.cache.as_ref().map(|cache| cache.credential(library)), &self.keys) {
+            (Some(Ok(credential)), _) => credential,
+            (Some(Err(error)), None) => return Err(error),
+            (_, Some(keys)) => credential_from_keytab(library, keys, &mut memory_cache)?,
             (None, None) => unreachable!("every constructor sets a cache or a keytab"),
         };
-        let service = match self.principal().and_then(|own| own.rsplit_once('@')) {
+        let service = match self.principal().and_then(|credential| credential.rsplit_once('@')) {
             Some((_, realm)) if !service.contains('@') => format!("{service}@{realm}"),
             _ => service.to_owned(),
         };
-        let refused = || Fault::refused(format!("failed to obtain a ticket for {service}"));
-        let (target, mut context) = (library.name(&service).map_err(refused())?, library.context());
-        let (token, is_trusted) = context.initiate(&own, &target, &[]).map_err(refused())?;
-        Ok((ClientHandshake { context, own, target, is_trusted }, token))
+        let gss_error = || KerberosError::gss(format!("failed to obtain a ticket for {service}"));
+        let (target, mut context) = (library.name(&service).map_err(gss_error())?, library.context());
+        let (token, is_established) = context.initiate(&credential, &target, &[]).map_err(gss_error())?;
+        Ok((ClientHandshake { context, credential, target, is_established }, token))
     }
 }
 
 impl ExternalTicketCache {
-    fn credential(&self, library: Library) -> Result<Credential, Fault> {
-        let place = self.place.as_deref();
-        let refused = || Fault::refused(format!("no valid ticket in {} (run kinit)", place.unwrap_or("the default ticket cache")));
-        let name = self.principal.as_ref().map(|principal| library.name(principal)).transpose().map_err(refused())?;
-        let store = place.map(|place| (c"ccache", place));
-        match library.credential(name.as_ref(), CredentialUsage::Initiate, store.as_slice()).map_err(refused())? {
-            (_, 0) => Err(refused()("the ticket has expired".to_owned())),
-            (own, _) => Ok(own),
+    fn credential(&self, library: Library) -> Result<Credential, KerberosError> {
+        let cache_name = self.cache_name.as_deref();
+        let gss_error =
+            || KerberosError::gss(format!("no valid ticket in {} (run kinit)", cache_name.unwrap_or("the default ticket cache")));
+        let name = self.principal.as_ref().map(|principal| library.name(principal)).transpose().map_err(gss_error())?;
+        let store = cache_name.map(|cache_name| (c"ccache", cache_name));
+        match library.credential(name.as_ref(), CredentialUsage::Initiate, store.as_slice()).map_err(gss_error())? {
+            (_, 0) => Err(gss_error()("the ticket has expired".to_owned())),
+            (credential, _) => Ok(credential),
         }
     }
 }
 
 /// Returns the cached ticket, or obtains a new one with the keytab if it has expired. This avoids a renewal thread (Java:
 /// `Login`).
-fn by_keys(library: Library, keys: &KeytabPathAndPrincipal, memory: &mut String) -> Result<Credential, Fault> {
-    let refused = || Fault::refused(format!("failed to obtain a ticket for {} with its keytab", keys.principal()));
-    let name = library.name(keys.principal()).map_err(refused())?;
+fn credential_from_keytab(
+    library: Library,
+    keys: &KeytabPathAndPrincipal,
+    memory_cache: &mut String,
+) -> Result<Credential, KerberosError> {
+    let gss_error = || KerberosError::gss(format!("failed to obtain a ticket for {} with its keytab", keys.principal()));
+    let name = library.name(keys.principal()).map_err(gss_error())?;
     // Pass an empty keytab. Given keys, the library would block on the KDC after half of the ticket's lifetime; given no keytab,
     // it would use the user's.
-    if let Ok((own, 1..)) =
-        library.credential(Some(&name), CredentialUsage::Initiate, &[(c"client_keytab", NO_KEYS), (c"ccache", memory)])
+    if let Ok((credential, 1..)) =
+        library.credential(Some(&name), CredentialUsage::Initiate, &[(c"client_keytab", EMPTY_KEYTAB), (c"ccache", memory_cache)])
     {
-        return Ok(own);
+        return Ok(credential);
     }
-    let acquire = |memory: &str| {
+    let acquire = |memory_cache: &str| {
         library
-            .credential(Some(&name), CredentialUsage::Initiate, &[(c"client_keytab", &keys.keytab()), (c"ccache", memory)])
-            .map_err(refused())
+            .credential(Some(&name), CredentialUsage::Initiate, &[(c"client_keytab", &keys.keytab()), (c"ccache", memory_cache)])
+            .map_err(gss_error())
     };
-    match acquire(memory)? {
+    match acquire(memory_cache)? {
         // The ticket has expired. With the same cache, the library would retry only twice a minute and hide the cause of a
         // failure.
         (_, 0) => {
-            *memory = new_memory();
-            Ok(acquire(memory)?.0)
+            *memory_cache = new_memory_cache();
+            Ok(acquire(memory_cache)?.0)
         }
-        (own, _) => Ok(own),
+        (credential, _) => Ok(credential),
     }
 }
 
-fn new_memory() -> String {
-    static MADE: AtomicU64 = AtomicU64::new(0);
-    format!("MEMORY:quorate-{}", MADE.fetch_add(1, Ordering::Relaxed))
+fn new_memory_cache() -> String {
+    static NEXT_ID: AtomicU64 = AtomicU64::new(0);
+    format!("MEMORY:quorate-{}", NEXT_ID.fetch_add(1, Ordering::Relaxed))
 }
 
 impl ClientHandshake {
     /// Processes a token from the server. Returns the handshake, if more steps remain, and the response token. Never blocks.
-    pub fn step(mut self, token: &[u8]) -> Result<(Option<ClientHandshake>, Vec<u8>), Fault> {
-        let refused = || Fault::refused("the server failed to prove that it holds the service key");
-        if !self.is_trusted {
-            let (answer, is_trusted) = self.context.initiate(&self.own, &self.target, token).map_err(refused())?;
-            return Ok((Some(ClientHandshake { is_trusted, ..self }), answer));
+    pub fn step(mut self, token: &[u8]) -> Result<(Option<ClientHandshake>, Vec<u8>), KerberosError> {
+        let gss_error = || KerberosError::gss("the server failed to prove that it holds the service key");
+        if !self.is_established {
+            let (response, is_established) = self.context.initiate(&self.credential, &self.target, token).map_err(gss_error())?;
+            return Ok((Some(ClientHandshake { is_established, ..self }), response));
         }
-        behind_layers(&self.context.unwrap(token).map_err(refused())?)?;
+        strip_layer_header(&self.context.unwrap(token).map_err(gss_error())?)?;
         // No authorization identity follows: the client acts as its own principal.
-        Ok((None, self.context.wrap(&NO_LAYER).map_err(Fault::refused("failed to sign the security layer choice"))?))
+        Ok((None, self.context.wrap(&NO_SECURITY_LAYER).map_err(KerberosError::gss("failed to sign the security layer choice"))?))
     }
 }

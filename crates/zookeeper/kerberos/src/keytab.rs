@@ -7,9 +7,9 @@
 
 mod entries;
 
-use crate::Fault;
+use crate::KerberosError;
 use crate::library::Library;
-use crate::names::whole;
+use crate::names::canonical_name;
 use entries::principals;
 use std::path::{Path, PathBuf};
 
@@ -22,14 +22,14 @@ pub struct KeytabPathAndPrincipal {
 
 impl KeytabPathAndPrincipal {
     /// Checks that the keytab contains keys for `principal`. Does not contact the KDC.
-    pub fn find(path: &Path, principal: &str) -> Result<KeytabPathAndPrincipal, Fault> {
-        let no_keytab = |why: String| Fault::NoKeytab { path: path.to_owned(), why };
-        let bytes = std::fs::read(path).map_err(|error| no_keytab(error.to_string()))?;
-        let present =
-            principals(&bytes).ok_or_else(|| no_keytab("invalid file format: create it with kadmin's ktadd or with ktutil".to_owned()))?;
-        let principal = whole(Library::get()?, principal)?;
+    pub fn find(path: &Path, principal: &str) -> Result<KeytabPathAndPrincipal, KerberosError> {
+        let invalid_keytab = |reason: String| KerberosError::InvalidKeytab { path: path.to_owned(), reason };
+        let bytes = std::fs::read(path).map_err(|error| invalid_keytab(error.to_string()))?;
+        let present = principals(&bytes)
+            .ok_or_else(|| invalid_keytab("invalid file format: create it with kadmin's ktadd or with ktutil".to_owned()))?;
+        let principal = canonical_name(Library::get()?, principal)?;
         if !present.contains(&principal) {
-            return Err(Fault::NoKey { path: path.to_owned(), principal, present: present.into_iter().collect() });
+            return Err(KerberosError::MissingKey { path: path.to_owned(), principal, present: present.into_iter().collect() });
         }
         Ok(KeytabPathAndPrincipal { path: path.to_owned(), principal })
     }

@@ -14,7 +14,7 @@
 //! a separate thread.
 
 mod acceptor;
-mod fault;
+mod error;
 mod initiator;
 mod keytab;
 #[allow(unsafe_code, reason = "FFI to a C library")]
@@ -22,7 +22,7 @@ mod library;
 mod names;
 
 pub use acceptor::{Acceptor, Authenticated, HandshakeStep, ServerHandshake};
-pub use fault::Fault;
+pub use error::KerberosError;
 pub use initiator::{ClientHandshake, Initiator};
 pub use keytab::KeytabPathAndPrincipal;
 pub use names::{NameRules, Principal, default_realm};
@@ -31,12 +31,14 @@ pub use names::{NameRules, Principal, default_realm};
 pub const TOKEN_BYTES_MAX: usize = 96 << 10;
 
 /// A security layer bitmask and a 3-byte maximum message size: no security layer, hence size 0 (RFC 4752 §3.3).
-const NO_LAYER: [u8; 4] = [1, 0, 0, 0];
+const NO_SECURITY_LAYER: [u8; 4] = [1, 0, 0, 0];
 
 /// Strips the security layer header from an offer or a choice. Fails unless it includes "no security layer".
-fn behind_layers(message: &[u8]) -> Result<&[u8], Fault> {
+fn strip_layer_header(message: &[u8]) -> Result<&[u8], KerberosError> {
     match message.split_first_chunk::<4>() {
-        Some((layers, rest)) if layers[0] & NO_LAYER[0] != 0 => Ok(rest),
-        _ => Err(Fault::Said("the peer requires a security layer, which ZooKeeper does not support: set its quality of protection to auth")),
+        Some((layers, rest)) if layers[0] & NO_SECURITY_LAYER[0] != 0 => Ok(rest),
+        _ => Err(KerberosError::Protocol(
+            "the peer requires a security layer, which ZooKeeper does not support: set its quality of protection to auth",
+        )),
     }
 }

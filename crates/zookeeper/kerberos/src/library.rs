@@ -10,7 +10,7 @@
 
 mod functions;
 
-use crate::Fault;
+use crate::KerberosError;
 use functions::{Buffer, CredentialStore, Functions, Handle, KeyValueElement, MinorStatus, Oid, OidSet};
 use std::ffi::{CStr, CString, c_int};
 use std::ptr::{null, null_mut};
@@ -53,19 +53,21 @@ pub(crate) enum CredentialUsage {
 
 impl Library {
     /// Returns the library, loading it on first use.
-    pub(crate) fn get() -> Result<Library, Fault> {
+    pub(crate) fn get() -> Result<Library, KerberosError> {
         static LOADED: OnceLock<Result<Functions, String>> = OnceLock::new();
         let loaded = LOADED.get_or_init(|| Functions::load(c"libgssapi_krb5.so.2"));
-        loaded.as_ref().map(Library).map_err(|why| Fault::NoLibrary(why.clone()))
+        loaded.as_ref().map(Library).map_err(|reason| KerberosError::LibraryUnavailable(reason.clone()))
     }
 
     /// Imports a principal name. Uses the default realm if the name has none.
     pub(crate) fn name(self, text: &str) -> Result<Name, String> {
-        let (mut read, mut whole) = (Name(self, null_mut()), Name(self, null_mut()));
+        let (mut imported, mut canonical) = (Name(self, null_mut()), Name(self, null_mut()));
         // SAFETY: see the module documentation, which also covers all calls below.
-        self.call(|minor| unsafe { (self.0.gss_import_name)(minor, &lent(text.as_bytes()), &oid(PRINCIPAL), &mut read.1) })?;
-        self.call(|minor| unsafe { (self.0.gss_canonicalize_name)(minor, read.1, &oid(KERBEROS), &mut whole.1) })?;
-        Ok(whole)
+        self.call(|minor| unsafe {
+            (self.0.gss_import_name)(minor, &input_buffer(text.as_bytes()), &oid(PRINCIPAL), &mut imported.1)
+        })?;
+        self.call(|minor| unsafe { (self.0.gss_canonicalize_name)(minor, imported.1, &oid(KERBEROS), &mut canonical.1) })?;
+        Ok(canonical)
     }
 
     /// Acquires the credential of `name`, or of the principal in `store`. Also returns its lifetime in seconds.
@@ -85,12 +87,12 @@ impl Library {
         let mechanism = oid(KERBEROS);
         let mechanisms = OidSet { count: 1, elements: &mechanism };
         let name = name.map_or(null_mut(), |name| name.1);
-        let (mut made, mut seconds) = (Credential(self, null_mut()), 0);
+        let (mut credential, mut seconds) = (Credential(self, null_mut()), 0);
         let acquire = self.0.gss_acquire_cred_from;
         self.call(|minor| unsafe {
-            acquire(minor, name, u32::MAX, &mechanisms, usage as c_int, store, &mut made.1, null_mut(), &mut seconds)
+            acquire(minor, name, u32::MAX, &mechanisms, usage as c_int, store, &mut credential.1, null_mut(), &mut seconds)
         })?;
-        Ok((made, seconds))
+        Ok((credential, seconds))
     }
 
     /// Creates an empty security context.
@@ -107,13 +109,14 @@ impl Library {
             COMPLETE => Ok(true),
             CONTINUE_NEEDED => Ok(false),
             // The minor status is more specific. Its message is thread-local and valid until the next failure.
-            major => {
-                Err(self.sentence(minor, MINOR).or_else(|| self.sentence(major, MAJOR)).unwrap_or(format!("status {major:#x}")))
-            }
+            major => Err(self
+                .status_message(minor, MINOR)
+                .or_else(|| self.status_message(major, MAJOR))
+                .unwrap_or(format!("status {major:#x}"))),
         }
     }
 
-    fn sentence(self, status: u32, kind: c_int) -> Option<String> {
+    fn status_message(self, status: u32, kind: c_int) -> Option<String> {
         let mut text = self.output();
         let major = unsafe { (self.0.gss_display_status)(&mut 0, status, kind, null_mut(), &mut 0, &mut text.1) };
         let text = String::from_utf8_lossy(&text.bytes()).into_owned();
@@ -138,50 +141,65 @@ impl Name {
 impl Context {
     /// Runs an initiator step. Returns the token to send and whether the context is established. The first step may block on the
     /// KDC.
-    pub(crate) fn initiate(&mut self, own: &Credential, target: &Name, token: &[u8]) -> Result<(Vec<u8>, bool), String> {
+    pub(crate) fn initiate(&mut self, credential: &Credential, target: &Name, token: &[u8]) -> Result<(Vec<u8>, bool), String> {
         let (library, mut output, none) = (self.0, self.0.output(), null_mut());
         let (initiate, mechanism) = (library.0.gss_init_sec_context, oid(KERBEROS));
-        let stands = library.call(|minor| unsafe {
+        let is_established = library.call(|minor| unsafe {
             initiate(
                 minor,
-                own.1,
+                credential.1,
                 &mut self.1,
                 target.1,
                 &mechanism,
                 FLAGS,
                 0,
                 none,
-                &lent(token),
+                &input_buffer(token),
                 none,
                 &mut output.1,
                 none,
                 none,
             )
         })?;
-        Ok((output.bytes(), stands))
+        Ok((output.bytes(), is_established))
     }
 
     /// Runs an acceptor step. Returns the token to send and, once the context is established, the client's name.
-    pub(crate) fn accept(&mut self, own: &Credential, token: &[u8]) -> Result<(Vec<u8>, Option<Name>), String> {
+    pub(crate) fn accept(&mut self, credential: &Credential, token: &[u8]) -> Result<(Vec<u8>, Option<Name>), String> {
         let (library, mut output, none) = (self.0, self.0.output(), null_mut());
-        let (accept, mut caller) = (library.0.gss_accept_sec_context, Name(library, null_mut()));
-        let stands = library.call(|minor| unsafe {
-            accept(minor, &mut self.1, own.1, &lent(token), none, &mut caller.1, none, &mut output.1, none, none, none)
+        let (accept, mut client) = (library.0.gss_accept_sec_context, Name(library, null_mut()));
+        let is_established = library.call(|minor| unsafe {
+            accept(
+                minor,
+                &mut self.1,
+                credential.1,
+                &input_buffer(token),
+                none,
+                &mut client.1,
+                none,
+                &mut output.1,
+                none,
+                none,
+                none,
+            )
         })?;
-        Ok((output.bytes(), stands.then_some(caller)))
+        Ok((output.bytes(), is_established.then_some(client)))
     }
 
     /// Signs a message.
     pub(crate) fn wrap(&mut self, message: &[u8]) -> Result<Vec<u8>, String> {
         let (library, mut output) = (self.0, self.0.output());
-        library.call(|minor| unsafe { (library.0.gss_wrap)(minor, self.1, 0, 0, &lent(message), null_mut(), &mut output.1) })?;
+        library.call(|minor| unsafe {
+            (library.0.gss_wrap)(minor, self.1, 0, 0, &input_buffer(message), null_mut(), &mut output.1)
+        })?;
         Ok(output.bytes())
     }
 
     /// Verifies a token signed by the peer and returns its message.
     pub(crate) fn unwrap(&mut self, token: &[u8]) -> Result<Vec<u8>, String> {
         let (library, mut output, none) = (self.0, self.0.output(), null_mut());
-        library.call(|minor| unsafe { (library.0.gss_unwrap)(minor, self.1, &lent(token), &mut output.1, none, none) })?;
+        library
+            .call(|minor| unsafe { (library.0.gss_unwrap)(minor, self.1, &input_buffer(token), &mut output.1, none, none) })?;
         Ok(output.bytes())
     }
 }
@@ -196,7 +214,7 @@ impl GssOutputBuffer {
     }
 }
 
-fn lent(bytes: &[u8]) -> Buffer {
+fn input_buffer(bytes: &[u8]) -> Buffer {
     Buffer { length: bytes.len(), value: if bytes.is_empty() { null() } else { bytes.as_ptr() } }
 }
 

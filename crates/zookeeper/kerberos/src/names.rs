@@ -5,7 +5,7 @@
 //!   RULE:[2:$1@$0](.*@OTHER)s/@.*//g     format a 2-component principal as $1@$0 ($0 is the realm); substitute on a full match
 //! ```
 
-use crate::Fault;
+use crate::KerberosError;
 use crate::library::Library;
 use regex_lite::{Captures, Regex};
 
@@ -30,7 +30,7 @@ pub struct NameRules {
 #[derive(Clone, Debug)]
 enum NameRule {
     Default,
-    Written { parts: usize, form: String, only: Option<Regex>, change: Option<Substitution> },
+    Custom { parts: usize, template: String, filter: Option<Regex>, substitution: Option<Substitution> },
 }
 
 /// `s/from/to/g`.
@@ -38,19 +38,19 @@ enum NameRule {
 struct Substitution {
     from: Regex,
     to: String,
-    everywhere: bool,
+    global: bool,
 }
 
 /// Returns the default realm, or an empty string if krb5.conf sets none.
-pub fn default_realm() -> Result<String, Fault> {
-    let name = whole(Library::get()?, "anybody").unwrap_or_default();
+pub fn default_realm() -> Result<String, KerberosError> {
+    let name = canonical_name(Library::get()?, "anybody").unwrap_or_default();
     Ok(name.split_once('@').map_or("", |(_, realm)| realm).to_owned())
 }
 
 /// Returns `name` qualified with its realm.
-pub(crate) fn whole(library: Library, name: &str) -> Result<String, Fault> {
-    let what = format!("invalid principal {name} (it needs @REALM, or a default_realm in krb5.conf)");
-    library.name(name).and_then(|name| name.text()).map_err(Fault::refused(what))
+pub(crate) fn canonical_name(library: Library, name: &str) -> Result<String, KerberosError> {
+    let context = format!("invalid principal {name} (it needs @REALM, or a default_realm in krb5.conf)");
+    library.name(name).and_then(|name| name.text()).map_err(KerberosError::gss(context))
 }
 
 impl<'a> Principal<'a> {
@@ -68,9 +68,9 @@ impl NameRules {
     pub fn parse(text: &str, default_realm: String) -> Result<NameRules, String> {
         let (mut rest, mut rules) = (text.trim(), Vec::new());
         while !rest.is_empty() {
-            let (rule, others) = NameRule::parse(rest)?;
+            let (rule, tail) = NameRule::parse(rest)?;
             rules.push(rule);
-            rest = others.trim_start();
+            rest = tail.trim_start();
         }
         Ok(NameRules { rules, default_realm })
     }
@@ -89,70 +89,70 @@ impl NameRule {
         if let Some(rest) = text.strip_prefix("DEFAULT") {
             return Ok((NameRule::Default, rest));
         }
-        let no_rule = || format!("has an invalid rule at {text}: expected DEFAULT or a rule such as RULE:[1:$1@$0](.*@REALM)s/@.*//");
-        let pattern = |pattern: &str| {
-            Regex::new(pattern).map_err(|why| format!("has an invalid regular expression {pattern}: {why}"))
-        };
-        let (head, mut rest) = text.strip_prefix("RULE:[").and_then(|rest| rest.split_once(']')).ok_or_else(no_rule)?;
-        let (parts, form) = head.split_once(':').ok_or_else(no_rule)?;
-        let parts: usize = parts.parse().map_err(|_| no_rule())?;
-        if fill(form, |number| (number <= parts).then_some("")).is_none() {
+        let invalid_rule =
+            || format!("has an invalid rule at {text}: expected DEFAULT or a rule such as RULE:[1:$1@$0](.*@REALM)s/@.*//");
+        let pattern =
+            |pattern: &str| Regex::new(pattern).map_err(|error| format!("has an invalid regular expression {pattern}: {error}"));
+        let (head, mut rest) = text.strip_prefix("RULE:[").and_then(|rest| rest.split_once(']')).ok_or_else(invalid_rule)?;
+        let (parts, template) = head.split_once(':').ok_or_else(invalid_rule)?;
+        let parts: usize = parts.parse().map_err(|_| invalid_rule())?;
+        if expand_template(template, |number| (number <= parts).then_some("")).is_none() {
             return Err(format!("must have a number from 0 to {parts} after each $ in [{head}]"));
         }
-        let (mut only, mut change) = (None, None);
-        if let Some((inner, others)) = rest.strip_prefix('(').and_then(|rest| rest.split_once(')')) {
+        let (mut filter, mut substitution) = (None, None);
+        if let Some((inner, tail)) = rest.strip_prefix('(').and_then(|rest| rest.split_once(')')) {
             pattern(inner)?;
-            (only, rest) = (Some(pattern(&format!("^(?:{inner})$"))?), others);
+            (filter, rest) = (Some(pattern(&format!("^(?:{inner})$"))?), tail);
         }
-        if let Some((from, others)) = rest.strip_prefix("s/").and_then(|rest| rest.split_once('/')) {
-            let (to, others) = others.split_once('/').ok_or_else(no_rule)?;
-            change = Some(Substitution { from: pattern(from)?, to: to.to_owned(), everywhere: others.starts_with('g') });
-            rest = others.strip_prefix('g').unwrap_or(others);
+        if let Some((from, tail)) = rest.strip_prefix("s/").and_then(|rest| rest.split_once('/')) {
+            let (to, tail) = tail.split_once('/').ok_or_else(invalid_rule)?;
+            substitution = Some(Substitution { from: pattern(from)?, to: to.to_owned(), global: tail.starts_with('g') });
+            rest = tail.strip_prefix('g').unwrap_or(tail);
         }
-        Ok((NameRule::Written { parts, form: form.to_owned(), only, change }, rest))
+        Ok((NameRule::Custom { parts, template: template.to_owned(), filter, substitution }, rest))
     }
 
     fn apply(&self, principal: Principal<'_>, default_realm: &str) -> Option<String> {
-        let NameRule::Written { parts, form, only, change } = self else {
+        let NameRule::Custom { parts, template, filter, substitution } = self else {
             return (principal.realm == default_realm).then(|| principal.service.to_owned());
         };
         let values: Vec<&str> = [principal.realm, principal.service].into_iter().chain(principal.host).collect();
-        let name = fill(form, |number| values.get(number).copied()).filter(|_| values.len() - 1 == *parts)?;
-        if only.as_ref().is_some_and(|only| !only.is_match(&name)) {
+        let name = expand_template(template, |number| values.get(number).copied()).filter(|_| values.len() - 1 == *parts)?;
+        if filter.as_ref().is_some_and(|filter| !filter.is_match(&name)) {
             return None;
         }
-        let Some(Substitution { from, to, everywhere }) = change else { return Some(name) };
-        Some(from.replacen(&name, if *everywhere { 0 } else { 1 }, |found: &Captures<'_>| replacement(to, found)).into_owned())
+        let Some(Substitution { from, to, global }) = substitution else { return Some(name) };
+        Some(from.replacen(&name, if *global { 0 } else { 1 }, |captures: &Captures<'_>| replacement(to, captures)).into_owned())
     }
 }
 
 /// Substitutes each `$N`. Returns `None` if a number is missing or has no value.
-fn fill<'a>(form: &str, value: impl Fn(usize) -> Option<&'a str>) -> Option<String> {
-    let mut pieces = form.split('$');
-    let mut filled = pieces.next()?.to_owned();
-    for piece in pieces {
-        let text = piece.trim_start_matches(|letter: char| letter.is_ascii_digit());
-        filled += value(piece[..piece.len() - text.len()].parse().ok()?)?;
-        filled += text;
+fn expand_template<'a>(template: &str, value: impl Fn(usize) -> Option<&'a str>) -> Option<String> {
+    let mut segments = template.split('$');
+    let mut expanded = segments.next()?.to_owned();
+    for segment in segments {
+        let text = segment.trim_start_matches(|ch: char| ch.is_ascii_digit());
+        expanded += value(segment[..segment.len() - text.len()].parse().ok()?)?;
+        expanded += text;
     }
-    Some(filled)
+    Some(expanded)
 }
 
 /// Expands a replacement string: `$N` is a capture group even if letters follow, and `\` escapes the next character (Java:
 /// `Matcher.appendReplacement`).
-fn replacement(to: &str, found: &Captures<'_>) -> String {
-    let (mut letters, mut made) = (to.chars().peekable(), String::new());
-    while let Some(letter) = letters.next() {
-        match (letter, letters.peek().and_then(|next| next.to_digit(10))) {
-            ('\\', _) => made.extend(letters.next()),
+fn replacement(to: &str, captures: &Captures<'_>) -> String {
+    let (mut chars, mut output) = (to.chars().peekable(), String::new());
+    while let Some(ch) = chars.next() {
+        match (ch, chars.peek().and_then(|next| next.to_digit(10))) {
+            ('\\', _) => output.extend(chars.next()),
             ('$', Some(group)) => {
-                letters.next();
-                made += found.get(group as usize).map_or("", |group| group.as_str());
+                chars.next();
+                output += captures.get(group as usize).map_or("", |group| group.as_str());
             }
-            _ => made.push(letter),
+            _ => output.push(ch),
         }
     }
-    made
+    output
 }
 
 #[cfg(test)]
@@ -160,7 +160,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_rule_that_fits_shortens_a_name() {
+    fn first_matching_rule_applies() {
         let rules = "RULE:[1:$1@$0](.*@OTHER)s/@.*// RULE:[2:$1;$2](.*;admin)s/(.*);.*/$1_\\$/\nRULE:[2:$2](a.a)s/a/o/gRULE:[1:$1@$0](odd@.*) DEFAULT";
         let rules = NameRules::parse(rules, "HOME".to_owned()).expect("valid rules");
         for (name, short) in [
@@ -178,8 +178,8 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_with_a_rule_is_named() {
-        for (text, right) in [
+    fn error_identifies_invalid_rule() {
+        for (text, expected) in [
             ("DEFAULT RULE:[1:$1]/L", "invalid rule at /L"),
             ("RULE:[x:$1]", "invalid rule at RULE:[x:$1]"),
             ("RULE:[1:$2]", "a number from 0 to 1"),
@@ -187,13 +187,13 @@ mod tests {
             ("RULE:[1:$1](*)", "invalid regular expression *"),
             ("RULE:[1:$1]s/a/b", "invalid rule at RULE:[1:$1]s/a/b"),
         ] {
-            let why = NameRules::parse(text, String::new()).expect_err(text);
-            assert!(why.contains(right), "{text}: {why}");
+            let error = NameRules::parse(text, String::new()).expect_err(text);
+            assert!(error.contains(expected), "{text}: {error}");
         }
     }
 
     #[test]
-    fn a_part_does_not_pass_for_two() {
+    fn ambiguous_principal_is_rejected() {
         for name in ["a/b/c@R", "a\\/host@R", "a\\@b@R", "bob"] {
             assert_eq!(Principal::parse(name), None, "{name}");
         }

@@ -15,29 +15,29 @@ use zookeeper_wire::client::encode_header;
 impl Connections {
     /// Adds the identity of a client that presented a valid certificate for `subject`, before its first request (Java:
     /// `X509AuthenticationProvider`).
-    pub fn certify(&mut self, id: ConnectionId, subject: String) {
+    pub fn authenticate_x509(&mut self, id: ConnectionId, subject: String) {
         const SCHEME: &str = "x509";
         let is_super = self.settings.tree.schemes.x509_super.as_ref() == Some(&subject);
-        self.note(id, ConnectionEventKind::Authenticated { scheme: SCHEME.to_owned() });
+        self.log_event(id, ConnectionEventKind::Authenticated { scheme: SCHEME.to_owned() });
         if let Some(connection) = self.get_mut(id) {
             if is_super {
-                connection.is_also(Id { scheme: "super".to_owned(), id: subject.clone() });
+                connection.add_id(Id { scheme: "super".to_owned(), id: subject.clone() });
             }
-            connection.is_also(Id { scheme: SCHEME.to_owned(), id: subject });
+            connection.add_id(Id { scheme: SCHEME.to_owned(), id: subject });
         }
     }
 
     /// Counts a client that was rejected because it failed to authenticate.
-    pub fn refused(&mut self) {
+    pub fn count_auth_failure(&mut self) {
         self.totals.auth_failed += 1;
     }
 
     /// Returns the identities of a client at `address` with these credentials. Empty if the scheme is unsupported or the
     /// credentials are missing.
-    pub fn identify(&self, address: SocketAddr, scheme: &str, proof: Option<&[u8]>) -> Vec<Id> {
-        match (scheme, proof) {
-            ("digest", Some(proof)) if self.settings.tree.schemes.digest => {
-                self.settings.tree.digest_ids(digest(&String::from_utf8_lossy(proof)))
+    pub fn identify(&self, address: SocketAddr, scheme: &str, credentials: Option<&[u8]>) -> Vec<Id> {
+        match (scheme, credentials) {
+            ("digest", Some(credentials)) if self.settings.tree.schemes.digest => {
+                self.settings.tree.digest_ids(digest(&String::from_utf8_lossy(credentials)))
             }
             ("ip", _) => vec![Id { scheme: "ip".to_owned(), id: host(address) }],
             _ => Vec::new(),
@@ -46,28 +46,38 @@ impl Connections {
 
     /// Handles an auth packet (Java: `ZooKeeperServer.processPacket`). Later requests carry the new identities in addition to the
     /// existing ones.
-    pub(crate) fn authenticate(&mut self, view: &ServerView<'_>, id: ConnectionId, xid: i32, scheme: &str, proof: Option<&[u8]>) {
+    pub(crate) fn authenticate(
+        &mut self,
+        view: &ServerView<'_>,
+        id: ConnectionId,
+        xid: i32,
+        scheme: &str,
+        credentials: Option<&[u8]>,
+    ) {
         let Some(connection) = self.get(id) else { return };
         let address = connection.address;
-        let ids = self.identify(address, scheme, proof);
+        let ids = self.identify(address, scheme, credentials);
         let failure = if ids.is_empty() {
             Some("unsupported scheme or missing credentials")
-        } else if !connection.may_also_be(&ids) {
+        } else if !connection.can_add_ids(&ids) {
             Some("the connection's identities exceed the count or size limit")
         } else {
             None
         };
-        if let Some(why) = failure {
-            self.note(id, ConnectionEventKind::AuthenticationFailed { scheme: scheme.to_owned(), why: why.to_owned() });
+        if let Some(reason) = failure {
+            self.log_event(
+                id,
+                ConnectionEventKind::AuthenticationFailed { scheme: scheme.to_owned(), reason: reason.to_owned() },
+            );
             self.totals.auth_failed += 1;
             let error = ErrorCode::AuthFailed.number();
-            return self.answer_in_turn(view, id, true, |out| encode_header(xid, 0, error, out));
+            return self.reply_in_order(view, id, true, |out| encode_header(xid, 0, error, out));
         }
-        self.note(id, ConnectionEventKind::Authenticated { scheme: scheme.to_owned() });
+        self.log_event(id, ConnectionEventKind::Authenticated { scheme: scheme.to_owned() });
         if let Some(connection) = self.get_mut(id) {
-            ids.into_iter().for_each(|id| connection.is_also(id));
+            ids.into_iter().for_each(|id| connection.add_id(id));
         }
-        self.answer_in_turn(view, id, false, |out| encode_header(xid, 0, 0, out));
+        self.reply_in_order(view, id, false, |out| encode_header(xid, 0, 0, out));
     }
 }
 
@@ -82,7 +92,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn digests_are_javas() {
+    fn digest_matches_java() {
         // From ZooKeeper's administrator's guide.
         assert_eq!(digest("super:superpw"), "super:g9oN2HttPfn8MMWJZ2r45Np/LIA=");
     }

@@ -25,15 +25,15 @@ const ID_BYTES_MAX: usize = 16 << 10;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct ConnectionId {
     /// Index into the connection table.
-    pub(crate) place: u32,
+    pub(crate) slot: u32,
     /// Number of times that the slot was used before.
-    pub(crate) turn: u32,
+    pub(crate) generation: u32,
 }
 
 impl ConnectionId {
     /// Returns a small index that is unique until this connection is removed.
-    pub fn place(self) -> usize {
-        self.place as usize
+    pub fn slot(self) -> usize {
+        self.slot as usize
     }
 }
 
@@ -41,9 +41,9 @@ impl ConnectionId {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum ConnectionStage {
     /// Waiting for a connect request or a four-letter word.
-    Greeting,
+    Handshake,
     /// Responding to a four-letter word.
-    Word,
+    FourLetterWord,
     /// Waiting for a new session to be committed, or for the leader to revalidate an existing one.
     Opening,
     /// The session is established.
@@ -56,17 +56,11 @@ pub(crate) enum ConnectionStage {
 #[derive(Debug)]
 pub(crate) enum WaitingRequest {
     /// A write or `sync` submitted to the replica. Completes once it has an outcome and is at the head of the queue.
-    Submitted {
-        token: RequestToken,
-        xid: i32,
-        op: i32,
-        since: Instant,
-        outcome: Option<Outcome>,
-    },
+    Submitted { token: RequestToken, xid: i32, op: i32, received_at: Instant, outcome: Option<Outcome> },
     /// Served from the local tree once it is at the head of the queue, so that a session reads its own writes.
-    Here { call: Box<RequestWithHeader>, bytes: usize, since: Instant },
+    Local { request: Box<RequestWithHeader>, bytes: usize, received_at: Instant },
     /// An already encoded reply, sent once it is at the head of the queue.
-    Known { reply: Bytes, then_close: bool },
+    Encoded { reply: Bytes, then_close: bool },
 }
 
 /// One client's connection.
@@ -82,7 +76,7 @@ pub(crate) struct Connection {
     /// Whether the session is read-only, and therefore local to this server.
     pub(crate) is_read_only: bool,
     /// Whether the connect request had the `readOnly` field. If so, the client expects it in the response.
-    pub(crate) knows_read_only: bool,
+    pub(crate) sent_read_only_flag: bool,
     /// The client's authenticated identities.
     pub(crate) ids: Vec<Id>,
     /// The copy of `ids` last shared with the relay.
@@ -101,23 +95,23 @@ pub(crate) struct Connection {
     /// Number of requests in `queue` that are served from the tree.
     pub(crate) queued_reads: usize,
     /// Whether the next request in `input` is blocked by a pending request of this or another connection.
-    pub(crate) is_stuck: bool,
+    pub(crate) is_blocked: bool,
     /// Whether the connection is waiting for capacity in the [window](crate::window).
     pub(crate) awaits_window: bool,
     /// Output that the socket has not accepted yet.
     pub(crate) output: BytesMut,
     /// Whether the response to a four-letter word has more chunks.
-    pub(crate) has_more_text: bool,
+    pub(crate) has_more_chunks: bool,
     /// Bytes of watch events in `output`.
     pub(crate) event_bytes: usize,
     /// Memory usage as of the last accounting.
-    pub(crate) kept_bytes: usize,
+    pub(crate) buffered_bytes: usize,
     /// Time of the last input, if not yet reported to the leader.
-    pub(crate) heard: Option<Instant>,
+    pub(crate) touched_at: Option<Instant>,
     /// Time of the last input or output.
-    pub(crate) active: Instant,
+    pub(crate) last_active: Instant,
     /// Whether the connection is in the dirty list, which is processed at the end of the iteration.
-    pub(crate) is_changed: bool,
+    pub(crate) is_dirty: bool,
     pub(crate) stats: ConnectionStats,
 }
 
@@ -125,12 +119,12 @@ impl Connection {
     pub(crate) fn new(address: SocketAddr, now: Instant, wall: WallTime) -> Connection {
         Connection {
             address,
-            stage: ConnectionStage::Greeting,
+            stage: ConnectionStage::Handshake,
             ignores_input: false,
             session: 0,
             timeout: 0,
             is_read_only: false,
-            knows_read_only: false,
+            sent_read_only_flag: false,
             // Every client has an `ip` identity (Java: the `NIOServerCnxn` constructor).
             ids: vec![Id { scheme: "ip".to_owned(), id: host(address) }],
             shared_ids: Arc::default(),
@@ -141,21 +135,21 @@ impl Connection {
             queue: VecDeque::new(),
             queue_bytes: 0,
             queued_reads: 0,
-            is_stuck: false,
+            is_blocked: false,
             awaits_window: false,
             output: BytesMut::new(),
-            has_more_text: false,
+            has_more_chunks: false,
             event_bytes: 0,
-            kept_bytes: 0,
-            heard: None,
-            active: now,
-            is_changed: false,
+            buffered_bytes: 0,
+            touched_at: None,
+            last_active: now,
+            is_dirty: false,
             stats: ConnectionStats::new(wall),
         }
     }
 
-    pub(crate) fn wait(&mut self, waiting: WaitingRequest) {
-        if let WaitingRequest::Here { bytes, .. } = &waiting {
+    pub(crate) fn enqueue(&mut self, waiting: WaitingRequest) {
+        if let WaitingRequest::Local { bytes, .. } = &waiting {
             self.queue_bytes += bytes;
             self.queued_reads += 1;
         }
@@ -164,7 +158,7 @@ impl Connection {
 
     pub(crate) fn next(&mut self) -> Option<WaitingRequest> {
         let next = self.queue.pop_front()?;
-        if let WaitingRequest::Here { bytes, .. } = &next {
+        if let WaitingRequest::Local { bytes, .. } = &next {
             self.queue_bytes -= bytes;
             self.queued_reads -= 1;
         }
@@ -172,23 +166,23 @@ impl Connection {
     }
 
     /// Drops all pending requests and returns their number.
-    pub(crate) fn wait_no_more(&mut self) -> usize {
+    pub(crate) fn clear_queue(&mut self) -> usize {
         self.queue_bytes = 0;
         self.queued_reads = 0;
         core::mem::take(&mut self.queue).len()
     }
 
     /// Returns the operation name and arrival time of the oldest pending request.
-    pub(crate) fn waits_for(&self) -> Option<(&'static str, Instant)> {
+    pub(crate) fn oldest_pending(&self) -> Option<(&'static str, Instant)> {
         self.queue.iter().find_map(|waiting| match waiting {
-            WaitingRequest::Submitted { op, since, .. } => Some((short_name(*op), *since)),
-            WaitingRequest::Here { call, since, .. } => Some((short_name(call.op), *since)),
-            WaitingRequest::Known { .. } => None,
+            WaitingRequest::Submitted { op, received_at, .. } => Some((short_name(*op), *received_at)),
+            WaitingRequest::Local { request, received_at, .. } => Some((short_name(request.op), *received_at)),
+            WaitingRequest::Encoded { .. } => None,
         })
     }
 
     /// Whether more output may be queued before the client reads some.
-    pub(crate) fn has_room(&self) -> bool {
+    pub(crate) fn has_output_capacity(&self) -> bool {
         self.output.len() <= OUTPUT_BYTES_HIGH
     }
 
@@ -200,26 +194,27 @@ impl Connection {
     }
 
     /// Whether adding `ids` would stay within the identity limits.
-    pub(crate) fn may_also_be(&self, ids: &[Id]) -> bool {
-        let more = ids.iter().filter(|id| !self.ids.contains(id));
-        let (count, bytes) = more.fold((self.ids.len(), self.id_bytes()), |(count, bytes), id| (count + 1, bytes + weight(id)));
+    pub(crate) fn can_add_ids(&self, ids: &[Id]) -> bool {
+        let new_ids = ids.iter().filter(|id| !self.ids.contains(id));
+        let (count, bytes) =
+            new_ids.fold((self.ids.len(), self.id_bytes()), |(count, bytes), id| (count + 1, bytes + id_size(id)));
         count <= IDS_MAX && bytes <= ID_BYTES_MAX
     }
 
     /// Total size of the identities.
     pub(crate) fn id_bytes(&self) -> usize {
-        self.ids.iter().map(weight).sum()
+        self.ids.iter().map(id_size).sum()
     }
 
     /// Adds an authenticated identity, unless it is already present.
-    pub(crate) fn is_also(&mut self, id: Id) {
+    pub(crate) fn add_id(&mut self, id: Id) {
         if !self.ids.contains(&id) {
             self.ids.push(id);
         }
     }
 }
 
-fn weight(id: &Id) -> usize {
+fn id_size(id: &Id) -> usize {
     id.scheme.len() + id.id.len()
 }
 
@@ -237,9 +232,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_are_written_as_java_writes_them() {
-        for (address, written) in [("127.0.0.1:1", "127.0.0.1"), ("[::1]:1", "0:0:0:0:0:0:0:1")] {
-            assert_eq!(host(address.parse().expect("valid address")), written);
+    fn address_format_matches_java() {
+        for (address, expected) in [("127.0.0.1:1", "127.0.0.1"), ("[::1]:1", "0:0:0:0:0:0:0:1")] {
+            assert_eq!(host(address.parse().expect("valid address")), expected);
         }
     }
 }

@@ -1,8 +1,8 @@
 //! The connection table and the state shared between connections.
 
 use crate::connection::{Connection, ConnectionStage};
+use crate::iteration::IterationOutput;
 use crate::publish::Publisher;
-use crate::turn::TurnOutputForClients;
 use crate::window::RequestWindow;
 use crate::{
     ConnectionEvent, ConnectionEventKind, ConnectionId, ConnectionStats, LoginSettings, MntrCounters, QueuedReplicaRequests,
@@ -28,11 +28,11 @@ pub struct Settings {
     /// maxCnxns: maximum number of connections.
     pub connections_max: usize,
     /// maxClientCnxns: maximum number of connections per address, or 0 for no limit.
-    pub connections_of_one_max: usize,
+    pub connections_per_address_max: usize,
     /// Client authentication settings.
     pub logins: LoginSettings,
     /// reconfigEnabled: whether clients may change the membership.
-    pub reconfigures: bool,
+    pub reconfig_enabled: bool,
     /// Tree settings: timeouts, identities and permissions.
     pub tree: znodes::Settings,
 }
@@ -41,7 +41,7 @@ pub struct Settings {
 pub(crate) struct RequestAwaitingReplica {
     pub(crate) connection: ConnectionId,
     /// For writes, the session and cxid that identify the request in the log.
-    pub(crate) name: Option<(i64, i32)>,
+    pub(crate) write_id: Option<(i64, i32)>,
     /// Bytes reserved in the [window](crate::window).
     pub(crate) bytes: usize,
 }
@@ -49,46 +49,46 @@ pub(crate) struct RequestAwaitingReplica {
 /// All client connections of a server.
 pub struct Connections {
     pub(crate) settings: Settings,
-    places: Vec<Slot>,
+    slots: Vec<Slot>,
     free: Vec<u32>,
     /// The number of open sockets, in total and per address. It includes those on which the server has already hung up.
     count: usize,
-    of_address: BTreeMap<IpAddr, usize>,
+    per_address: BTreeMap<IpAddr, usize>,
     /// The current connection of each session.
     pub(crate) by_session: BTreeMap<i64, ConnectionId>,
     /// Local sessions. They survive disconnects and leader changes.
     pub(crate) local: SessionTracker,
     /// Unreported session touches from closed connections.
-    pub(crate) last_signs: Vec<SessionTouch>,
+    pub(crate) pending_touches: Vec<SessionTouch>,
     pub(crate) next_session: i64,
     next_token: u64,
-    pub(crate) asked: BTreeMap<RequestToken, RequestAwaitingReplica>,
+    pub(crate) submitted: BTreeMap<RequestToken, RequestAwaitingReplica>,
     /// Session and cxid of each in-flight write. The pair identifies a write in the log, so it must be unique.
     pub(crate) in_flight: BTreeSet<(i64, i32)>,
     /// Connections blocked until the in-flight write with the same id completes.
-    pub(crate) waiting_for_name: BTreeMap<(i64, i32), ConnectionId>,
+    pub(crate) write_id_waiters: BTreeMap<(i64, i32), ConnectionId>,
     /// Number of pending requests across all connections.
     pub(crate) outstanding: usize,
     pub(crate) window: RequestWindow,
     pub(crate) watches: Watches<ConnectionId>,
     /// Closed connections whose watches have yet to be removed.
-    pub(crate) leaving: VecDeque<ConnectionId>,
+    pub(crate) sweep_queue: VecDeque<ConnectionId>,
     /// Orphaned watches, to be freed in the background.
     pub(crate) discarded: Option<Watches<ConnectionId>>,
     /// Connections to process at the end of the iteration or on the next flush.
-    pub(crate) changed: Vec<ConnectionId>,
+    pub(crate) dirty: Vec<ConnectionId>,
     /// Results of the current iteration, buffered until it ends.
-    pub(crate) told: Vec<TurnOutputForClients>,
+    pub(crate) outputs: Vec<IterationOutput>,
     words: Vec<(ConnectionId, FourLetterWord, i64)>,
     /// Kerberos tokens that the driver has yet to take.
     pub(crate) tokens: Vec<(ConnectionId, bytes::Bytes)>,
     pub(crate) requests: QueuedReplicaRequests,
-    pub(crate) notices: Vec<ConnectionEvent>,
+    pub(crate) events: Vec<ConnectionEvent>,
     pub(crate) is_draining: bool,
     /// Whether the current clients were accepted in read-only mode.
     pub(crate) was_read_only: bool,
     /// Bytes buffered across all connections.
-    pub(crate) kept_bytes: usize,
+    pub(crate) buffered_bytes: usize,
     /// `None`: connections have no relays.
     pub(crate) publisher: Option<Publisher>,
     pub(crate) counters: MntrCounters,
@@ -98,7 +98,7 @@ pub struct Connections {
 }
 
 struct Slot {
-    turn: u32,
+    generation: u32,
     connection: Option<Connection>,
 }
 
@@ -113,11 +113,11 @@ pub struct ConnectionSummary<'a> {
     /// Number of pending requests.
     pub outstanding: usize,
     /// Operation name and arrival time of the oldest pending request.
-    pub waits_for: Option<(&'static str, Instant)>,
+    pub oldest_pending: Option<(&'static str, Instant)>,
     /// The equivalent Java NIO interest ops: 1 for read, 4 for write, 0 for neither.
     pub interest: u32,
     /// Time at which the connection is closed if it stays idle.
-    pub silence_ends: Instant,
+    pub idle_deadline: Instant,
     /// Traffic and latency statistics.
     pub stats: &'a ConnectionStats,
 }
@@ -127,32 +127,32 @@ impl Connections {
     /// tokens at `first_token`.
     pub fn new(settings: Settings, first_session: i64, first_token: RequestToken) -> Connections {
         Connections {
-            places: Vec::new(),
+            slots: Vec::new(),
             free: Vec::new(),
             count: 0,
-            of_address: BTreeMap::new(),
+            per_address: BTreeMap::new(),
             by_session: BTreeMap::new(),
             local: SessionTracker::new(settings.tree.tick),
-            last_signs: Vec::new(),
+            pending_touches: Vec::new(),
             next_session: first_session,
             next_token: first_token.0,
-            asked: BTreeMap::new(),
+            submitted: BTreeMap::new(),
             in_flight: BTreeSet::new(),
-            waiting_for_name: BTreeMap::new(),
+            write_id_waiters: BTreeMap::new(),
             outstanding: 0,
             window: RequestWindow::default(),
             watches: Watches::new(),
-            leaving: VecDeque::new(),
+            sweep_queue: VecDeque::new(),
             discarded: None,
-            changed: Vec::new(),
-            told: Vec::new(),
+            dirty: Vec::new(),
+            outputs: Vec::new(),
             words: Vec::new(),
             tokens: Vec::new(),
             requests: QueuedReplicaRequests::default(),
-            notices: Vec::new(),
+            events: Vec::new(),
             is_draining: false,
             was_read_only: false,
-            kept_bytes: 0,
+            buffered_bytes: 0,
             publisher: None,
             counters: MntrCounters::default(),
             totals: SrvrTrafficStats::default(),
@@ -164,7 +164,7 @@ impl Connections {
 
     /// Injects a known bug.
     #[cfg(feature = "mutants")]
-    pub fn put_back(&mut self, mutant: crate::Mutant) {
+    pub fn inject_mutant(&mut self, mutant: crate::Mutant) {
         self.mutant = Some(mutant);
     }
 
@@ -173,56 +173,59 @@ impl Connections {
         // A dual-stack socket reports IPv4 clients as IPv4-mapped IPv6 addresses.
         let host = address.ip().to_canonical();
         let address = SocketAddr::new(host, address.port());
-        let of_address = self.of_address.get(&host).copied().unwrap_or(0);
-        let Settings { connections_max, connections_of_one_max, .. } = self.settings;
-        let refused = if self.count >= connections_max {
-            Some(ConnectionEventKind::TooMany { most: connections_max })
-        } else if connections_of_one_max > 0 && of_address >= connections_of_one_max {
-            Some(ConnectionEventKind::TooManyOfAddress { most: connections_of_one_max })
+        let per_address = self.per_address.get(&host).copied().unwrap_or(0);
+        let Settings { connections_max, connections_per_address_max, .. } = self.settings;
+        let rejection = if self.count >= connections_max {
+            Some(ConnectionEventKind::TooManyConnections { limit: connections_max })
+        } else if connections_per_address_max > 0 && per_address >= connections_per_address_max {
+            Some(ConnectionEventKind::TooManyFromAddress { limit: connections_per_address_max })
         } else {
             None
         };
-        if let Some(reason) = refused {
+        if let Some(reason) = rejection {
             self.counters.connection_rejected += 1;
             // Log only the first of every 1000 rejections, because rejected clients retry immediately.
             if self.counters.connection_rejected % 1000 == 1 {
-                self.notices.push(ConnectionEvent { address, session: 0, reason });
+                self.events.push(ConnectionEvent { address, session: 0, reason });
             }
             return None;
         }
-        *self.of_address.entry(host).or_default() += 1;
+        *self.per_address.entry(host).or_default() += 1;
         self.count += 1;
         let connection = Some(Connection::new(address, now, wall));
-        let place = match self.free.pop() {
-            Some(place) => {
-                self.places[place as usize].connection = connection;
-                place
+        let slot = match self.free.pop() {
+            Some(slot) => {
+                self.slots[slot as usize].connection = connection;
+                slot
             }
             None => {
-                self.places.push(Slot { turn: 0, connection });
-                (self.places.len() - 1) as u32
+                self.slots.push(Slot { generation: 0, connection });
+                (self.slots.len() - 1) as u32
             }
         };
-        Some(ConnectionId { place, turn: self.places[place as usize].turn })
+        Some(ConnectionId { slot, generation: self.slots[slot as usize].generation })
     }
 
     pub(crate) fn get(&self, id: ConnectionId) -> Option<&Connection> {
-        self.places.get(id.place as usize).filter(|place| place.turn == id.turn)?.connection.as_ref()
+        self.slots.get(id.slot as usize).filter(|slot| slot.generation == id.generation)?.connection.as_ref()
     }
 
     pub(crate) fn get_mut(&mut self, id: ConnectionId) -> Option<&mut Connection> {
-        self.places.get_mut(id.place as usize).filter(|place| place.turn == id.turn)?.connection.as_mut()
+        self.slots.get_mut(id.slot as usize).filter(|slot| slot.generation == id.generation)?.connection.as_mut()
     }
 
     /// Iterates over all connections in slot order.
     pub(crate) fn all_mut(&mut self) -> impl Iterator<Item = &mut Connection> {
-        self.places.iter_mut().filter_map(|place| place.connection.as_mut())
+        self.slots.iter_mut().filter_map(|slot| slot.connection.as_mut())
     }
 
     /// Returns all connection ids in slot order.
     pub(crate) fn ids(&self) -> Vec<ConnectionId> {
-        let with_place = self.places.iter().zip(0..);
-        with_place.filter(|(at, _)| at.connection.is_some()).map(|(at, place)| ConnectionId { place, turn: at.turn }).collect()
+        let indexed = self.slots.iter().zip(0..);
+        indexed
+            .filter(|(entry, _)| entry.connection.is_some())
+            .map(|(entry, slot)| ConnectionId { slot, generation: entry.generation })
+            .collect()
     }
 
     /// Whether there are no connections.
@@ -232,7 +235,7 @@ impl Connections {
 
     /// Number of connections.
     pub fn len(&self) -> usize {
-        self.places.len() - self.free.len()
+        self.slots.len() - self.free.len()
     }
 
     /// Number of pending requests.
@@ -247,18 +250,18 @@ impl Connections {
 
     /// Summarizes every connection, for `cons`.
     pub fn describe(&self) -> impl Iterator<Item = ConnectionSummary<'_>> {
-        self.places.iter().filter_map(|place| place.connection.as_ref()).map(|connection| ConnectionSummary {
+        self.slots.iter().filter_map(|slot| slot.connection.as_ref()).map(|connection| ConnectionSummary {
             address: connection.address,
             session: connection.session,
             timeout: connection.timeout,
             outstanding: connection.queue.len(),
-            waits_for: connection.waits_for(),
+            oldest_pending: connection.oldest_pending(),
             interest: match connection.stage {
-                ConnectionStage::Word => 0,
+                ConnectionStage::FourLetterWord => 0,
                 _ if connection.output.is_empty() => 1,
                 _ => 5,
             },
-            silence_ends: connection.silence_ends(),
+            idle_deadline: connection.idle_deadline(),
             stats: &connection.stats,
         })
     }
@@ -281,19 +284,19 @@ impl Connections {
 
     /// Resets the statistics of every connection (`crst`).
     pub fn reset_connections(&mut self) {
-        for place in &mut self.places {
-            if let Some(connection) = &mut place.connection {
+        for slot in &mut self.slots {
+            if let Some(connection) = &mut slot.connection {
                 connection.stats.reset();
             }
         }
     }
 
     /// Schedules a connection for processing at the end of the iteration.
-    pub(crate) fn mark(&mut self, id: ConnectionId) {
+    pub(crate) fn mark_dirty(&mut self, id: ConnectionId) {
         let Some(connection) = self.get_mut(id) else { return };
-        if !connection.is_changed {
-            connection.is_changed = true;
-            self.changed.push(id);
+        if !connection.is_dirty {
+            connection.is_dirty = true;
+            self.dirty.push(id);
         }
     }
 
@@ -303,33 +306,33 @@ impl Connections {
         if connection.stage == ConnectionStage::Closing {
             return;
         }
-        let last_sign = connection.take_sign_of_life();
+        let last_touch = connection.take_touch();
         connection.stage = ConnectionStage::Closing;
         connection.input = bytes::BytesMut::new();
         connection.decoded = crate::DecodedWrites::default();
-        connection.has_more_text = false;
-        let waiting = connection.wait_no_more();
+        connection.has_more_chunks = false;
+        let waiting = connection.clear_queue();
         let session = connection.session;
         self.outstanding -= waiting;
         self.unwatch(id);
         if self.by_session.get(&session) == Some(&id) {
             self.by_session.remove(&session);
         }
-        self.waiting_for_name.retain(|_, holder| *holder != id);
-        self.last_signs.extend(last_sign);
-        self.note(id, ConnectionEventKind::Closed);
-        self.mark(id);
+        self.write_id_waiters.retain(|_, waiter| *waiter != id);
+        self.pending_touches.extend(last_touch);
+        self.log_event(id, ConnectionEventKind::Closed);
+        self.mark_dirty(id);
     }
 
     /// Handles an unexpected disconnect.
-    pub fn lost(&mut self, id: ConnectionId) {
-        self.abandon(id);
+    pub fn on_connection_lost(&mut self, id: ConnectionId) {
+        self.abort(id);
         // Make the next flush close the socket.
-        self.mark(id);
+        self.mark_dirty(id);
     }
 
     /// Closes a connection and discards its buffered output.
-    pub(crate) fn abandon(&mut self, id: ConnectionId) {
+    pub(crate) fn abort(&mut self, id: ConnectionId) {
         let Some(connection) = self.get_mut(id) else { return };
         connection.output.clear();
         connection.event_bytes = 0;
@@ -342,21 +345,23 @@ impl Connections {
     /// Closes a connection and frees its slot. The socket counts toward the limits until [`Connections::on_socket_closed`].
     pub fn remove(&mut self, id: ConnectionId) {
         self.close(id);
-        let Some(connection) = self.places.get_mut(id.place as usize).filter(|place| place.turn == id.turn) else { return };
-        let Some(gone) = connection.connection.take() else { return };
-        connection.turn = connection.turn.wrapping_add(1);
-        self.free.push(id.place);
-        self.kept_bytes -= gone.kept_bytes;
+        let Some(connection) = self.slots.get_mut(id.slot as usize).filter(|slot| slot.generation == id.generation) else {
+            return;
+        };
+        let Some(removed) = connection.connection.take() else { return };
+        connection.generation = connection.generation.wrapping_add(1);
+        self.free.push(id.slot);
+        self.buffered_bytes -= removed.buffered_bytes;
     }
 
     /// Records that a socket connected from `address` was closed.
-    pub fn left(&mut self, address: SocketAddr) {
+    pub fn on_socket_closed(&mut self, address: SocketAddr) {
         self.count -= 1;
         let host = address.ip().to_canonical();
-        if let Some(count) = self.of_address.get_mut(&host) {
+        if let Some(count) = self.per_address.get_mut(&host) {
             *count -= 1;
             if *count == 0 {
-                self.of_address.remove(&host);
+                self.per_address.remove(&host);
             }
         }
     }
@@ -368,21 +373,21 @@ impl Connections {
             self.close(id);
         }
         // Discard the remaining session touches: they are not reported to the next leader.
-        self.signs_of_life();
+        self.take_touches();
     }
 
     /// Starts a graceful shutdown. Each connection is closed as soon as it has no pending request.
     pub fn drain(&mut self) {
         self.is_draining = true;
         for id in self.ids() {
-            self.mark(id);
+            self.mark_dirty(id);
         }
     }
 
     /// Queues a four-letter word for the driver.
     pub(crate) fn on_word(&mut self, id: ConnectionId, word: FourLetterWord, mask: i64) {
         if let Some(connection) = self.get_mut(id) {
-            connection.stage = ConnectionStage::Word;
+            connection.stage = ConnectionStage::FourLetterWord;
             self.words.push((id, word, mask));
         }
     }
@@ -395,25 +400,27 @@ impl Connections {
 
     /// Sends the response to a four-letter word. If `has_more` is set, send the next chunk when [`Connections::poll_next_chunk`]
     /// returns true.
-    pub fn say(&mut self, id: ConnectionId, text: &str, has_more: bool) {
+    pub fn reply_to_word(&mut self, id: ConnectionId, text: &str, has_more: bool) {
         let Some(connection) = self.get_mut(id) else { return };
         connection.output.extend_from_slice(text.as_bytes());
-        connection.has_more_text = has_more;
+        connection.has_more_chunks = has_more;
         if !has_more {
             connection.stats.sent += 1;
             self.totals.sent += 1;
             self.close(id);
         }
-        self.mark(id);
+        self.mark_dirty(id);
     }
 
     /// Whether the client is ready for the next chunk of the response to a four-letter word.
-    pub fn next_text(&mut self, id: ConnectionId, now: Instant) -> bool {
-        let Some(connection) = self.get_mut(id).filter(|connection| connection.has_more_text && connection.has_room()) else {
+    pub fn poll_next_chunk(&mut self, id: ConnectionId, now: Instant) -> bool {
+        let Some(connection) =
+            self.get_mut(id).filter(|connection| connection.has_more_chunks && connection.has_output_capacity())
+        else {
             return false;
         };
-        connection.has_more_text = false;
-        connection.active = now;
+        connection.has_more_chunks = false;
+        connection.last_active = now;
         true
     }
 
@@ -423,8 +430,8 @@ impl Connections {
     }
 
     /// Takes the queued connection events.
-    pub fn take_notices(&mut self) -> Vec<ConnectionEvent> {
-        core::mem::take(&mut self.notices)
+    pub fn take_events(&mut self) -> Vec<ConnectionEvent> {
+        core::mem::take(&mut self.events)
     }
 
     pub(crate) fn token(&mut self) -> RequestToken {

@@ -59,7 +59,7 @@ impl SrvrTrafficStats {
         *self = SrvrTrafficStats { auth_failed: self.auth_failed, ..SrvrTrafficStats::default() };
     }
 
-    pub(crate) fn sends(&mut self, bytes: usize) {
+    pub(crate) fn record_sent(&mut self, bytes: usize) {
         self.response_bytes.add(bytes);
         self.sent += 1;
     }

@@ -21,7 +21,7 @@ pub struct WriteDecoder {
     length: u32,
     length_bytes: usize,
     /// Bytes remaining in the current frame.
-    skipped_bytes: usize,
+    remaining_bytes: usize,
 }
 
 /// Decoded writes, in the order of their frames.
@@ -35,35 +35,35 @@ pub struct DecodedWrites {
 struct DecodedWrite {
     /// Offset of the frame's length prefix. Initially relative to the decoded buffer; the relay rebases it onto the stream
     /// forwarded to the server.
-    at: u64,
+    offset: u64,
     /// Approximate memory usage.
     bytes: usize,
-    call: RequestWithHeader,
+    request: RequestWithHeader,
 }
 
 impl WriteDecoder {
     /// Creates a decoder for a new connection, given the server's [frame size limit](crate::Settings::frame_bytes_max).
     pub fn new(frame_bytes_max: usize) -> WriteDecoder {
-        WriteDecoder { frame_bytes_max, length: 0, length_bytes: 0, skipped_bytes: 0 }
+        WriteDecoder { frame_bytes_max, length: 0, length_bytes: 0, remaining_bytes: 0 }
     }
 
     /// Decodes the writes that are fully contained in `bytes`, for [`crate::ConnectionRelay::receive`].
     pub fn decode(&mut self, bytes: &[u8]) -> DecodedWrites {
         let (mut decoded, mut rest) = (DecodedWrites::default(), bytes);
         loop {
-            let skipped = self.skipped_bytes.min(rest.len());
-            self.skipped_bytes -= skipped;
+            let skipped = self.remaining_bytes.min(rest.len());
+            self.remaining_bytes -= skipped;
             rest = &rest[skipped..];
             let Some(length) = self.take_length(&mut rest) else { return decoded };
-            self.skipped_bytes = length;
-            let at = (bytes.len() - rest.len()).checked_sub(4);
-            let frame = rest.get(..length).filter(|_| length <= self.frame_bytes_max && decoded.has_room());
-            if let Some((at, frame)) = at.zip(frame.filter(|frame| names_a_write(frame)))
-                && let Ok(call) = decode_request(frame, self.frame_bytes_max)
-                && let RequestBody::Write(write) = &call.request
+            self.remaining_bytes = length;
+            let offset = (bytes.len() - rest.len()).checked_sub(4);
+            let frame = rest.get(..length).filter(|_| length <= self.frame_bytes_max && decoded.has_capacity());
+            if let Some((offset, frame)) = offset.zip(frame.filter(|frame| is_write_frame(frame)))
+                && let Ok(request) = decode_request(frame, self.frame_bytes_max)
+                && let RequestBody::Write(write) = &request.request
             {
                 // Count the frame twice: the data references it, and the strings are copied.
-                decoded.push(DecodedWrite { at: at as u64, bytes: 2 * length + weight(write), call });
+                decoded.push(DecodedWrite { offset: offset as u64, bytes: 2 * length + memory_overhead(write), request });
             }
         }
     }
@@ -78,15 +78,15 @@ impl WriteDecoder {
     }
 }
 
-fn names_a_write(frame: &[u8]) -> bool {
+fn is_write_frame(frame: &[u8]) -> bool {
     frame.get(4..).and_then(<[u8]>::first_chunk).is_some_and(|op| is_write(i32::from_be_bytes(*op)))
 }
 
-fn weight(write: &WriteOp) -> usize {
+fn memory_overhead(write: &WriteOp) -> usize {
     size_of::<DecodedWrite>()
         + match write {
             WriteOp::Create { acl, .. } | WriteOp::SetAcl { acl, .. } => size_of_val(&acl[..]),
-            WriteOp::Multi(parts) => parts.iter().map(weight).sum(),
+            WriteOp::Multi(parts) => parts.iter().map(memory_overhead).sum(),
             _ => 0,
         }
 }
@@ -100,22 +100,22 @@ impl DecodedWrites {
     /// Appends the writes of `later` that fit. Drops those before offset `from`, and rebases the rest so that `from` becomes
     /// `to`.
     pub(crate) fn append(&mut self, later: DecodedWrites, from: u64, to: u64) {
-        for write in later.writes.into_iter().filter(|write| write.at >= from) {
-            if !self.has_room() {
+        for write in later.writes.into_iter().filter(|write| write.offset >= from) {
+            if !self.has_capacity() {
                 return;
             }
-            self.push(DecodedWrite { at: write.at - from + to, ..write });
+            self.push(DecodedWrite { offset: write.offset - from + to, ..write });
         }
     }
 
     /// Takes the write whose frame starts at `offset`, if any. Drops earlier writes.
-    pub(crate) fn take(&mut self, at: u64) -> Option<RequestWithHeader> {
+    pub(crate) fn take(&mut self, offset: u64) -> Option<RequestWithHeader> {
         let mut found = None;
-        while self.writes.front().is_some_and(|write| write.at <= at)
+        while self.writes.front().is_some_and(|write| write.offset <= offset)
             && let Some(write) = self.writes.pop_front()
         {
             self.bytes -= write.bytes;
-            found = (write.at == at).then_some(write.call);
+            found = (write.offset == offset).then_some(write.request);
         }
         if self.writes.is_empty() {
             // Release the allocation, in case the connection goes idle.
@@ -124,7 +124,7 @@ impl DecodedWrites {
         found
     }
 
-    fn has_room(&self) -> bool {
+    fn has_capacity(&self) -> bool {
         self.bytes < DECODED_BYTES_MAX
     }
 

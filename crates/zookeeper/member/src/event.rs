@@ -4,7 +4,7 @@ use crate::{ConnectionId, Connections};
 use alloc::string::String;
 use core::fmt;
 use core::net::SocketAddr;
-use replica::Refusal;
+use replica::Rejection;
 
 /// An event on a client's connection.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -21,21 +21,21 @@ pub struct ConnectionEvent {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ConnectionEventKind {
     /// Rejected: the total connection limit is reached.
-    TooMany {
+    TooManyConnections {
         /// The value of maxCnxns.
-        most: usize,
+        limit: usize,
     },
     /// Rejected: the per-address connection limit is reached.
-    TooManyOfAddress {
+    TooManyFromAddress {
         /// The value of maxClientCnxns.
-        most: usize,
+        limit: usize,
     },
     /// The client has seen a later zxid than this server.
-    SeenMore {
+    ClientAhead {
         /// The client's last seen zxid.
-        seen: i64,
+        client_zxid: i64,
         /// The last zxid that this server reports.
-        ours: i64,
+        server_zxid: i64,
     },
     /// The session password is wrong.
     IncorrectPassword,
@@ -61,16 +61,16 @@ pub enum ConnectionEventKind {
         /// The authentication scheme.
         scheme: String,
         /// The cause of the failure.
-        why: String,
+        reason: String,
     },
     /// The client sent a request without the required authentication.
-    Unknown,
+    AuthenticationRequired,
     /// The frame length is negative or too large.
     FrameLength {
         /// The advertised length.
         length: i32,
         /// Maximum frame size.
-        most: usize,
+        limit: usize,
     },
     /// The request could not be decoded.
     Malformed(zookeeper_wire::Malformed),
@@ -84,14 +84,14 @@ pub enum ConnectionEventKind {
         /// Size of the reply.
         bytes: usize,
         /// Maximum reply size.
-        most: usize,
+        limit: usize,
     },
     /// The outcome of a request is unknown.
-    NoAnswer {
+    OutcomeUnknown {
         /// The opcode.
         op: i32,
         /// The error from the replica.
-        refusal: Refusal,
+        rejection: Rejection,
     },
     /// The client is not reading its watch events.
     EventsUnread {
@@ -113,33 +113,33 @@ pub enum Severity {
     /// Needs the operator's attention.
     Warning,
     /// For tracing what happened to a client.
-    Information,
+    Info,
     /// For debugging.
-    Detail,
+    Debug,
 }
 
 impl ConnectionEventKind {
     /// Returns the log level.
-    pub fn weight(&self) -> Severity {
+    pub fn severity(&self) -> Severity {
         match self {
-            ConnectionEventKind::TooMany { .. }
-            | ConnectionEventKind::TooManyOfAddress { .. }
+            ConnectionEventKind::TooManyConnections { .. }
+            | ConnectionEventKind::TooManyFromAddress { .. }
             | ConnectionEventKind::IncorrectPassword
             | ConnectionEventKind::AuthenticationFailed { .. }
-            | ConnectionEventKind::Unknown
+            | ConnectionEventKind::AuthenticationRequired
             | ConnectionEventKind::FrameLength { .. }
             | ConnectionEventKind::Malformed(_)
             | ConnectionEventKind::ReplyTooLong { .. }
             | ConnectionEventKind::EventsUnread { .. }
             | ConnectionEventKind::OutOfMemory { .. } => Severity::Warning,
-            ConnectionEventKind::SeenMore { .. } | ConnectionEventKind::InvalidSession | ConnectionEventKind::Expired { .. } => {
-                Severity::Information
-            }
+            ConnectionEventKind::ClientAhead { .. }
+            | ConnectionEventKind::InvalidSession
+            | ConnectionEventKind::Expired { .. } => Severity::Info,
             ConnectionEventKind::SessionEstablished { .. }
             | ConnectionEventKind::Authenticated { .. }
             | ConnectionEventKind::Unimplemented { .. }
-            | ConnectionEventKind::NoAnswer { .. }
-            | ConnectionEventKind::Closed => Severity::Detail,
+            | ConnectionEventKind::OutcomeUnknown { .. }
+            | ConnectionEventKind::Closed => Severity::Debug,
         }
     }
 }
@@ -149,37 +149,44 @@ impl fmt::Display for ConnectionEvent {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let ConnectionEvent { address, session, reason } = self;
         match reason {
-            ConnectionEventKind::TooMany { most } => write!(f, "Error accepting new connection: Too many connections max allowed is {most}"),
-            ConnectionEventKind::TooManyOfAddress { most } => {
-                write!(f, "Error accepting new connection: Too many connections from /{} - max is {most}", address.ip())
+            ConnectionEventKind::TooManyConnections { limit } => {
+                write!(f, "Error accepting new connection: Too many connections max allowed is {limit}")
             }
-            ConnectionEventKind::SeenMore { seen, ours } => {
-                write!(f, "Refusing session(0x{session:x}): client has seen zxid 0x{seen:x}, our last zxid is 0x{ours:x}")
+            ConnectionEventKind::TooManyFromAddress { limit } => {
+                write!(f, "Error accepting new connection: Too many connections from /{} - max is {limit}", address.ip())
+            }
+            ConnectionEventKind::ClientAhead { client_zxid, server_zxid } => {
+                write!(
+                    f,
+                    "Refusing session(0x{session:x}): client has seen zxid 0x{client_zxid:x}, our last zxid is 0x{server_zxid:x}"
+                )
             }
             ConnectionEventKind::IncorrectPassword => f.write_str("Incorrect password"),
             ConnectionEventKind::SessionEstablished { timeout } => {
                 write!(f, "Established session 0x{session:x} with negotiated timeout {timeout}")
             }
             ConnectionEventKind::InvalidSession => write!(f, "Invalid session 0x{session:x}, probably expired"),
-            ConnectionEventKind::Expired { timeout } => write!(f, "Expiring session 0x{session:x}, timeout of {timeout}ms exceeded"),
+            ConnectionEventKind::Expired { timeout } => {
+                write!(f, "Expiring session 0x{session:x}, timeout of {timeout}ms exceeded")
+            }
             ConnectionEventKind::Authenticated { .. } => f.write_str("auth success"),
-            ConnectionEventKind::AuthenticationFailed { why, .. } => write!(f, "Authentication failed: {why}"),
-            ConnectionEventKind::Unknown => f.write_str(
+            ConnectionEventKind::AuthenticationFailed { reason: error, .. } => write!(f, "Authentication failed: {error}"),
+            ConnectionEventKind::AuthenticationRequired => f.write_str(
                 "closing connection: the client sent a request without the authentication required by enforce.auth.schemes \
                  or sessionRequireClientSASLAuth",
             ),
-            ConnectionEventKind::FrameLength { length, most } => write!(
+            ConnectionEventKind::FrameLength { length, limit } => write!(
                 f,
                 "Len error. A message with advertised length of {length} is either a malformed message or too large to process \
-                 (length is greater than jute.maxbuffer={most}); the connection is closed"
+                 (length is greater than jute.maxbuffer={limit}); the connection is closed"
             ),
-            ConnectionEventKind::Malformed(why) => write!(f, "closing connection: malformed request ({why})"),
+            ConnectionEventKind::Malformed(error) => write!(f, "closing connection: malformed request ({error})"),
             ConnectionEventKind::Unimplemented { op } => write!(f, "client requested unsupported operation {op}"),
-            ConnectionEventKind::ReplyTooLong { bytes, most } => {
-                write!(f, "reply of {bytes} bytes exceeds the limit of {most} bytes; returning MarshallingError to the client")
+            ConnectionEventKind::ReplyTooLong { bytes, limit } => {
+                write!(f, "reply of {bytes} bytes exceeds the limit of {limit} bytes; returning MarshallingError to the client")
             }
-            ConnectionEventKind::NoAnswer { op, refusal } => {
-                write!(f, "closing connection: the outcome of a request (operation {op}) is unknown ({refusal:?})")
+            ConnectionEventKind::OutcomeUnknown { op, rejection } => {
+                write!(f, "closing connection: the outcome of a request (operation {op}) is unknown ({rejection:?})")
             }
             ConnectionEventKind::EventsUnread { bytes } => {
                 write!(f, "closing connection: the client is not reading its watch events ({bytes} bytes buffered)")
@@ -196,15 +203,15 @@ impl fmt::Display for ConnectionEvent {
 
 impl Connections {
     /// Queues an event for the driver to log.
-    pub(crate) fn note(&mut self, id: ConnectionId, reason: ConnectionEventKind) {
+    pub(crate) fn log_event(&mut self, id: ConnectionId, reason: ConnectionEventKind) {
         let session = self.get(id).map_or(0, |connection| connection.session);
-        self.note_of_session(id, session, reason);
+        self.log_session_event(id, session, reason);
     }
 
     /// Like `log_event`, with the session id that the client supplied.
-    pub(crate) fn note_of_session(&mut self, id: ConnectionId, session: i64, reason: ConnectionEventKind) {
+    pub(crate) fn log_session_event(&mut self, id: ConnectionId, session: i64, reason: ConnectionEventKind) {
         if let Some(address) = self.get(id).map(|connection| connection.address) {
-            self.notices.push(ConnectionEvent { address, session, reason });
+            self.events.push(ConnectionEvent { address, session, reason });
         }
     }
 }

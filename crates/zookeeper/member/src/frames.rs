@@ -5,78 +5,78 @@ use crate::{ConnectionEventKind, ConnectionId, Connections, ServerView};
 use zookeeper_wire::words::FourLetterWord;
 
 /// The maximum frame size for a client without a session. Java applies the same limit as to any other client.
-const GREETING_BYTES_MAX: usize = 4096;
+const HANDSHAKE_BYTES_MAX: usize = 4096;
 
 impl Connections {
     /// Processes bytes received from a client.
     pub fn receive(&mut self, view: &ServerView<'_>, id: ConnectionId, bytes: &[u8]) {
-        self.act(view, |it| it.on_bytes(view, id, bytes));
+        self.with_view(view, |this| this.on_bytes(view, id, bytes));
     }
 
     fn on_bytes(&mut self, view: &ServerView<'_>, id: ConnectionId, bytes: &[u8]) {
         self.counters.bytes_received_count += bytes.len() as u64;
         let Some(connection) = self.get_mut(id) else { return };
         connection.received_bytes += bytes.len() as u64;
-        connection.active = view.now;
-        connection.heard = Some(view.now);
+        connection.last_active = view.now;
+        connection.touched_at = Some(view.now);
         if connection.input.is_empty() {
-            let used = self.take(view, id, bytes);
-            if let Some(connection) = self.get_mut(id).filter(|_| used < bytes.len()) {
-                connection.input.extend_from_slice(&bytes[used..]);
-                self.weigh(id);
+            let consumed = self.consume_frames(view, id, bytes);
+            if let Some(connection) = self.get_mut(id).filter(|_| consumed < bytes.len()) {
+                connection.input.extend_from_slice(&bytes[consumed..]);
+                self.account_memory(id);
             }
         } else {
             connection.input.extend_from_slice(bytes);
-            self.proceed(view, id);
-            self.weigh(id);
+            self.process_input(view, id);
+            self.account_memory(id);
         }
     }
 
     /// Resumes processing a connection's buffered input.
-    pub(crate) fn proceed(&mut self, view: &ServerView<'_>, id: ConnectionId) {
+    pub(crate) fn process_input(&mut self, view: &ServerView<'_>, id: ConnectionId) {
         let Some(connection) = self.get_mut(id).filter(|connection| !connection.input.is_empty()) else { return };
         let mut input = core::mem::take(&mut connection.input);
-        connection.is_stuck = false;
-        let used = self.take(view, id, &input);
-        if let Some(connection) = self.get_mut(id).filter(|_| used < input.len()) {
-            bytes::Buf::advance(&mut input, used);
+        connection.is_blocked = false;
+        let consumed = self.consume_frames(view, id, &input);
+        if let Some(connection) = self.get_mut(id).filter(|_| consumed < input.len()) {
+            bytes::Buf::advance(&mut input, consumed);
             connection.input = input;
         }
     }
 
     /// Processes complete frames until one has to wait, and returns the number of bytes consumed. `bytes` must end at stream
     /// offset `received_bytes`, from which frame offsets are computed.
-    fn take(&mut self, view: &ServerView<'_>, id: ConnectionId, bytes: &[u8]) -> usize {
-        let mut used = 0;
+    fn consume_frames(&mut self, view: &ServerView<'_>, id: ConnectionId, bytes: &[u8]) -> usize {
+        let mut consumed = 0;
         loop {
             let Some(connection) = self.get(id) else { return bytes.len() };
-            let rest = &bytes[used..];
+            let rest = &bytes[consumed..];
             match connection.stage {
-                ConnectionStage::Word | ConnectionStage::Closing => return bytes.len(),
+                ConnectionStage::FourLetterWord | ConnectionStage::Closing => return bytes.len(),
                 _ if connection.ignores_input => return bytes.len(),
-                ConnectionStage::Opening => return used,
-                ConnectionStage::Open if self.is_throttled(connection) => return used,
-                ConnectionStage::Open if view.work.is_enough() => {
-                    self.mark(id);
-                    return used;
+                ConnectionStage::Opening => return consumed,
+                ConnectionStage::Open if self.is_throttled(connection) => return consumed,
+                ConnectionStage::Open if view.work.is_over_budget() => {
+                    self.mark_dirty(id);
+                    return consumed;
                 }
-                ConnectionStage::Greeting | ConnectionStage::Open => {}
+                ConnectionStage::Handshake | ConnectionStage::Open => {}
             }
-            let Some(&first) = rest.first_chunk::<4>() else { return used };
-            let is_greeting = connection.stage == ConnectionStage::Greeting;
-            if is_greeting && let Some(word) = FourLetterWord::from_bytes(first) {
-                let Some(mask) = mask_behind(word, rest) else { return used };
+            let Some(&first) = rest.first_chunk::<4>() else { return consumed };
+            let is_handshake = connection.stage == ConnectionStage::Handshake;
+            if is_handshake && let Some(word) = FourLetterWord::from_bytes(first) {
+                let Some(mask) = parse_trace_mask(word, rest) else { return consumed };
                 self.count_received(id);
                 self.on_word(id, word, mask);
                 return bytes.len();
             }
-            let most = self.settings.frame_bytes_max;
+            let limit = self.settings.frame_bytes_max;
             let length = i32::from_be_bytes(first);
-            let Some(within) = usize::try_from(length).ok().filter(|&within| within <= most) else {
+            let Some(frame_len) = usize::try_from(length).ok().filter(|&frame_len| frame_len <= limit) else {
                 self.on_len_error(id, length);
                 return bytes.len();
             };
-            if is_greeting && within > GREETING_BYTES_MAX {
+            if is_handshake && frame_len > HANDSHAKE_BYTES_MAX {
                 self.on_len_error(id, length);
                 return bytes.len();
             }
@@ -85,18 +85,19 @@ impl Connections {
                 self.close(id);
                 return bytes.len();
             }
-            let Some(frame) = rest[4..].get(..within) else { return used };
-            let decoded = self.get_mut(id).and_then(|it| it.decoded.take(it.received_bytes - rest.len() as u64));
-            if is_greeting {
+            let Some(frame) = rest[4..].get(..frame_len) else { return consumed };
+            let decoded =
+                self.get_mut(id).and_then(|connection| connection.decoded.take(connection.received_bytes - rest.len() as u64));
+            if is_handshake {
                 self.on_connect_request(view, id, frame);
             } else if !self.request(view, id, frame, decoded) {
                 if let Some(connection) = self.get_mut(id) {
-                    connection.is_stuck = true;
+                    connection.is_blocked = true;
                 }
-                return used;
+                return consumed;
             }
             self.count_received(id);
-            used += 4 + within;
+            consumed += 4 + frame_len;
         }
     }
 
@@ -109,21 +110,21 @@ impl Connections {
 
     /// Handles a negative or oversized frame length (Java: `NIOServerCnxn.readLength`).
     fn on_len_error(&mut self, id: ConnectionId, length: i32) {
-        let most = self.settings.frame_bytes_max;
-        self.note(id, ConnectionEventKind::FrameLength { length, most });
+        let limit = self.settings.frame_bytes_max;
+        self.log_event(id, ConnectionEventKind::FrameLength { length, limit });
         self.counters.large_requests_rejected += 1;
         self.close(id);
     }
 }
 
 /// Whether `bytes` starts with a complete frame or an invalid length.
-pub(crate) fn holds_frame(bytes: &[u8]) -> bool {
+pub(crate) fn has_complete_frame(bytes: &[u8]) -> bool {
     let Some((length, rest)) = bytes.split_first_chunk::<4>() else { return false };
     usize::try_from(i32::from_be_bytes(*length)).map_or(true, |length| rest.len() >= length)
 }
 
 /// Returns the 8-byte mask after `stmk`, or 0 for other words. Returns `None` if the mask is incomplete.
-fn mask_behind(word: FourLetterWord, bytes: &[u8]) -> Option<i64> {
+fn parse_trace_mask(word: FourLetterWord, bytes: &[u8]) -> Option<i64> {
     match word {
         FourLetterWord::SetTraceMask => bytes[4..].first_chunk().map(|mask| i64::from_be_bytes(*mask)),
         _ => Some(0),

@@ -17,42 +17,42 @@ impl Connections {
         self.counters.connection_request_count += 1;
         let timeout = self.settings.tree.session_timeout(request.timeout);
         let Some(connection) = self.get_mut(id) else { return };
-        connection.knows_read_only = request.read_only.is_some();
+        connection.sent_read_only_flag = request.read_only.is_some();
         if request.last_zxid_seen > view.zxid_max {
             // The client would observe older state. It must connect to a more up-to-date server.
-            self.note_of_session(
+            self.log_session_event(
                 id,
                 request.session,
-                ConnectionEventKind::SeenMore { seen: request.last_zxid_seen, ours: view.zxid },
+                ConnectionEventKind::ClientAhead { client_zxid: request.last_zxid_seen, server_zxid: view.zxid },
             );
             return self.close(id);
         }
         connection.timeout = timeout;
         connection.stage = ConnectionStage::Opening;
         if view.read_only {
-            return self.connect_reader(view, id, &request);
+            return self.connect_read_only(view, id, &request);
         }
         if request.session == 0 {
-            return self.begin_session(view, id);
+            return self.create_session(view, id);
         }
         // Java closes the session's existing connection before checking the password, which lets any client disconnect any other.
         if request.password != session::password(request.session)[..] {
-            self.note_of_session(id, request.session, ConnectionEventKind::IncorrectPassword);
-            return self.refuse_session(id, request.session);
+            self.log_session_event(id, request.session, ConnectionEventKind::IncorrectPassword);
+            return self.reject_session(id, request.session);
         }
         self.resume_session(view, id, request.session);
     }
 
     /// Handles a connect request while there is no leader (Java: `ReadOnlyZooKeeperServer`). The new session is local. Java also
     /// requires localSessionsEnabled for this.
-    fn connect_reader(&mut self, view: &ServerView<'_>, id: ConnectionId, request: &ConnectRequest) {
-        let lives = view.tree.session_timeout(request.session).is_some() || self.local.knows(request.session);
-        if request.read_only != Some(true) || lives {
+    fn connect_read_only(&mut self, view: &ServerView<'_>, id: ConnectionId, request: &ConnectRequest) {
+        let is_live = view.tree.session_timeout(request.session).is_some() || self.local.contains(request.session);
+        if request.read_only != Some(true) || is_live {
             // Make the client look for a read-write server, keeping its session if it has one.
             return self.close(id);
         }
         if request.session != 0 {
-            return self.refuse_session(id, request.session);
+            return self.reject_session(id, request.session);
         }
         let session = self.next_session;
         self.next_session = self.next_session.wrapping_add(1);
@@ -64,7 +64,7 @@ impl Connections {
         self.open_session(id);
     }
 
-    fn begin_session(&mut self, view: &ServerView<'_>, id: ConnectionId) {
+    fn create_session(&mut self, view: &ServerView<'_>, id: ConnectionId) {
         let session = self.next_session;
         self.next_session = self.next_session.wrapping_add(1);
         let Some(connection) = self.get_mut(id) else { return };
@@ -73,11 +73,11 @@ impl Connections {
         self.by_session.insert(session, id);
         if self.settings.tree.local_sessions {
             self.local.track(view.now, session, timeout);
-            return self.session_begun(id, view.now, view.now, view.zxid, &Ok(OpResponse::SessionCreated { timeout }));
+            return self.on_session_created(id, view.now, view.now, view.zxid, &Ok(OpResponse::SessionCreated { timeout }));
         }
         let op = WriteOp::CreateSession { timeout };
         let request = ClientWriteRequest { session, cxid: 0, ids: Vec::new(), op };
-        self.write(view, id, opcode::CREATE_SESSION, request, 0);
+        self.submit_write(view, id, opcode::CREATE_SESSION, request, 0);
     }
 
     fn resume_session(&mut self, view: &ServerView<'_>, id: ConnectionId, session: i64) {
@@ -96,15 +96,15 @@ impl Connections {
     }
 
     /// Handles the leader's response to a session revalidation.
-    pub(crate) fn heard_of_session(&mut self, note: SessionNote) {
+    pub(crate) fn on_revalidated(&mut self, note: SessionNote) {
         let SessionNote::Revalidated { session, valid } = note else { return };
         let Some(&id) = self.by_session.get(&session) else { return };
-        let waits = |connection: &crate::connection::Connection| {
+        let is_waiting = |connection: &crate::connection::Connection| {
             connection.stage == ConnectionStage::Opening && connection.queue.is_empty()
         };
         match self.get(id) {
-            Some(connection) if waits(connection) && valid => self.open_session(id),
-            Some(connection) if waits(connection) => self.refuse_session(id, session),
+            Some(connection) if is_waiting(connection) && valid => self.open_session(id),
+            Some(connection) if is_waiting(connection) => self.reject_session(id, session),
             _ => {}
         }
     }
@@ -114,32 +114,32 @@ impl Connections {
         let Some(connection) = self.get_mut(id) else { return };
         connection.stage = ConnectionStage::Open;
         let (timeout, session) = (connection.timeout, connection.session);
-        let read_only = connection.knows_read_only.then_some(connection.is_read_only);
+        let read_only = connection.sent_read_only_flag.then_some(connection.is_read_only);
         ConnectResponse { timeout, session, password: session::password(session), read_only }.encode(&mut connection.output);
-        self.note(id, ConnectionEventKind::SessionEstablished { timeout });
-        self.count_greeting(id);
+        self.log_event(id, ConnectionEventKind::SessionEstablished { timeout });
+        self.count_connect_response(id);
     }
 
     /// Reports an expired session or a wrong password to the client, and disconnects it.
-    pub(crate) fn refuse_session(&mut self, id: ConnectionId, session: i64) {
+    pub(crate) fn reject_session(&mut self, id: ConnectionId, session: i64) {
         let Some(connection) = self.get_mut(id) else { return };
-        let read_only = connection.knows_read_only.then_some(false);
-        ConnectResponse::refusal(read_only).encode(&mut connection.output);
-        self.note_of_session(id, session, ConnectionEventKind::InvalidSession);
-        self.count_greeting(id);
+        let read_only = connection.sent_read_only_flag.then_some(false);
+        ConnectResponse::rejection(read_only).encode(&mut connection.output);
+        self.log_session_event(id, session, ConnectionEventKind::InvalidSession);
+        self.count_connect_response(id);
         self.close(id);
     }
 
-    fn count_greeting(&mut self, id: ConnectionId) {
+    fn count_connect_response(&mut self, id: ConnectionId) {
         self.totals.sent += 1;
         if let Some(connection) = self.get_mut(id) {
             connection.stats.sent += 1;
         }
-        self.mark(id);
+        self.mark_dirty(id);
     }
 
     /// Submits a write to the replica, and queues its reply behind the connection's pending requests.
-    pub(crate) fn write(
+    pub(crate) fn submit_write(
         &mut self,
         view: &ServerView<'_>,
         id: ConnectionId,
@@ -149,35 +149,35 @@ impl Connections {
     ) {
         let bytes = self.reserve_window(id, frame_bytes);
         let token = self.token();
-        let name = (request.session, request.cxid);
-        self.asked.insert(token, RequestAwaitingReplica { connection: id, name: Some(name), bytes });
-        self.in_flight.insert(name);
-        self.wait(id, WaitingRequest::Submitted { token, xid: request.cxid, op, since: view.now, outcome: None });
+        let write_id = (request.session, request.cxid);
+        self.submitted.insert(token, RequestAwaitingReplica { connection: id, write_id: Some(write_id), bytes });
+        self.in_flight.insert(write_id);
+        self.enqueue(id, WaitingRequest::Submitted { token, xid: request.cxid, op, received_at: view.now, outcome: None });
         self.requests.writes.push((token, request));
     }
 
     /// Appends a request to the connection's queue.
-    pub(crate) fn wait(&mut self, id: ConnectionId, waiting: WaitingRequest) {
+    pub(crate) fn enqueue(&mut self, id: ConnectionId, waiting: WaitingRequest) {
         if let Some(connection) = self.get_mut(id) {
-            connection.wait(waiting);
+            connection.enqueue(waiting);
             self.outstanding += 1;
         }
     }
 
     /// Puts a partially processed request back at the head of the queue.
-    pub(crate) fn wait_first(&mut self, id: ConnectionId, waiting: WaitingRequest) {
+    pub(crate) fn enqueue_front(&mut self, id: ConnectionId, waiting: WaitingRequest) {
         if let Some(connection) = self.get_mut(id) {
-            connection.wait(waiting);
+            connection.enqueue(waiting);
             connection.queue.rotate_right(1);
             self.outstanding += 1;
         }
     }
 
     /// Handles the result of a createSession write.
-    pub(crate) fn session_begun(
+    pub(crate) fn on_session_created(
         &mut self,
         id: ConnectionId,
-        since: Instant,
+        received_at: Instant,
         now: Instant,
         zxid: i64,
         response: &znodes::Response,
@@ -189,11 +189,11 @@ impl Connections {
             Err(_) if was_local => self.close(id),
             Ok(_) => {
                 self.open_session(id);
-                self.account(id, opcode::CREATE_SESSION, 0, zxid, since, now);
+                self.record_latency(id, opcode::CREATE_SESSION, 0, zxid, received_at, now);
             }
             Err(_) => {
                 let session = self.get(id).map_or(0, |connection| connection.session);
-                self.refuse_session(id, session);
+                self.reject_session(id, session);
             }
         }
     }

@@ -23,14 +23,14 @@ use replica::{Event, ProtocolEffects, ProtocolReport, ProtocolRunner, RequestTok
 use zab::{Message, Packet};
 
 /// Maximum capacity of the output queue that is retained between iterations.
-const NEWS_RESERVED: usize = 4096;
+const OUTPUTS_CAPACITY_MAX: usize = 4096;
 
 /// A client-visible result of an iteration.
-pub(crate) enum TurnOutputForClients {
-    Happened(Position, Vec<znodes::Event>),
-    Answer(RequestToken, Outcome),
+pub(crate) enum IterationOutput {
+    Applied(Position, Vec<znodes::Event>),
+    Response(RequestToken, Outcome),
     Session(SessionNote),
-    ServesNoMore,
+    StoppedServing,
 }
 
 /// Gives the protocol an input from the network, the disk or the clock.
@@ -40,17 +40,17 @@ pub fn pass_to_protocol<C: Consensus<Message = Message>>(
     input: Input<Message>,
     effects: &mut ProtocolEffects<C>,
 ) {
-    let leads = protocol.role() == Role::Leader;
+    let is_leader = protocol.role() == Role::Leader;
     match input {
         // A Java learner expects the response between the commits of the writes that it sent before and after the sync
         // (`CommitProcessor.run`).
-        Input::Receive { from, message: message @ Message::Packet(Packet::SyncRequest) } if leads => {
+        Input::Receive { from, message: message @ Message::Packet(Packet::SyncRequest) } if is_leader => {
             protocol.receive_in_order(from, message, effects);
         }
         // A ping with a higher epoch only confirms leadership for a sync. There may be thousands per second, so it does not
         // collect session touches.
         Input::Receive { message: Message::Packet(Packet::Ping { last, .. }), .. }
-            if !leads && last.epoch <= protocol.state().epoch =>
+            if !is_leader && last.epoch <= protocol.state().epoch =>
         {
             protocol.handle(now, input, effects);
             protocol.report_ping(effects);
@@ -60,7 +60,7 @@ pub fn pass_to_protocol<C: Consensus<Message = Message>>(
 }
 
 /// Whether session touches must be reported to the leader [before](Connections::before_event) this event.
-pub fn wants_signs_of_life<Machine, Request, Query>(event: &Event<Machine, Request, Query>, role: Role) -> bool {
+pub fn needs_session_touches<Machine, Request, Query>(event: &Event<Machine, Request, Query>, role: Role) -> bool {
     match event {
         Event::Timeout | Event::Report(ProtocolReport::TimersChecked) => role == Role::Leader,
         Event::Report(ProtocolReport::Pinged) => role != Role::Leader,
@@ -72,93 +72,95 @@ impl Connections {
     /// Returns the session touches to report before the replica handles `event`. The leader collects its own before it checks for
     /// expired sessions. Other servers send theirs in the ping response (Java: `LearnerSessionTracker.snapshot`), and those
     /// timeouts restart on arrival.
-    pub fn before<Machine, Request, Query>(
+    pub fn before_event<Machine, Request, Query>(
         &mut self,
         event: &Event<Machine, Request, Query>,
         role: Role,
         now: Instant,
     ) -> Option<SessionNote> {
-        let leads = role == Role::Leader;
-        let is_time = wants_signs_of_life(event, role);
+        let is_leader = role == Role::Leader;
+        let is_due = needs_session_touches(event, role);
         #[cfg(feature = "mutants")]
-        let is_time = is_time && !(leads && self.mutant == Some(crate::Mutant::ExpiresUnheard));
-        if !is_time {
+        let is_due = is_due && !(is_leader && self.mutant == Some(crate::Mutant::ExpiresBeforeTouches));
+        if !is_due {
             return None;
         }
-        let signs = self.signs_of_life();
-        let touched = signs.iter().filter_map(|sign| Some((sign.session, if leads { sign.left(now)? } else { sign.timeout })));
+        let touches = self.take_touches();
+        let touched = touches
+            .iter()
+            .filter_map(|touch| Some((touch.session, if is_leader { touch.remaining_ms(now)? } else { touch.timeout })));
         let touched: Vec<(i64, i32)> = touched.collect();
         (!touched.is_empty()).then_some(SessionNote::Touched(touched))
     }
 
     /// Buffers the events of an applied transaction: node changes and closed sessions.
-    pub fn on_happened(&mut self, position: Position, events: Vec<znodes::Event>) {
-        self.told.push(TurnOutputForClients::Happened(position, events));
+    pub fn on_applied(&mut self, position: Position, events: Vec<znodes::Event>) {
+        self.outputs.push(IterationOutput::Applied(position, events));
     }
 
     /// Buffers the outcome of request `token`.
-    pub fn on_answer(&mut self, token: RequestToken, outcome: Outcome) {
-        self.told.push(TurnOutputForClients::Answer(token, outcome));
+    pub fn on_response(&mut self, token: RequestToken, outcome: Outcome) {
+        self.outputs.push(IterationOutput::Response(token, outcome));
     }
 
     /// Buffers a session message from the leader.
     pub fn on_session(&mut self, note: SessionNote) {
-        self.told.push(TurnOutputForClients::Session(note));
+        self.outputs.push(IterationOutput::Session(note));
     }
 
     /// Records that the server started or stopped serving. When it stops, all pending requests have already been rejected, and
     /// all clients are disconnected (Java shuts down its server and starts a new one).
     pub fn on_serving(&mut self, serving: bool) {
         if !serving {
-            self.told.push(TurnOutputForClients::ServesNoMore);
+            self.outputs.push(IterationOutput::StoppedServing);
         }
     }
 
     /// Whether no results have been buffered since the last iteration ended.
-    pub fn is_settled(&self) -> bool {
-        self.told.is_empty()
+    pub fn is_iteration_finished(&self) -> bool {
+        self.outputs.is_empty()
     }
 
     /// Sends all results of the iteration to the clients, then serves the queued reads from the tree.
-    pub fn settle(&mut self, view: &ServerView<'_>) {
+    pub fn finish_iteration(&mut self, view: &ServerView<'_>) {
         #[cfg(feature = "mutants")]
-        if self.mutant == Some(crate::Mutant::AnswersBeforeWatches) {
-            self.told.sort_by_key(|told| !matches!(told, TurnOutputForClients::Answer(..)));
+        if self.mutant == Some(crate::Mutant::RepliesBeforeWatches) {
+            self.outputs.sort_by_key(|output| !matches!(output, IterationOutput::Response(..)));
         }
-        let mut news = core::mem::take(&mut self.told);
-        for told in news.drain(..) {
-            match told {
-                TurnOutputForClients::Happened(position, events) => self.happened(position, &events),
-                TurnOutputForClients::Answer(token, outcome) => self.answered(view, token, outcome),
-                TurnOutputForClients::Session(note) => self.heard_of_session(note),
-                TurnOutputForClients::ServesNoMore => self.close_all(),
+        let mut outputs = core::mem::take(&mut self.outputs);
+        for output in outputs.drain(..) {
+            match output {
+                IterationOutput::Applied(position, events) => self.dispatch_events(position, &events),
+                IterationOutput::Response(token, outcome) => self.complete_request(view, token, outcome),
+                IterationOutput::Session(note) => self.on_revalidated(note),
+                IterationOutput::StoppedServing => self.close_all(),
             }
         }
-        if news.capacity() <= NEWS_RESERVED {
-            self.told = news;
+        if outputs.capacity() <= OUTPUTS_CAPACITY_MAX {
+            self.outputs = outputs;
         }
-        self.act(view, |it| {
-            for id in core::mem::take(&mut it.changed) {
-                if let Some(connection) = it.get_mut(id) {
-                    connection.is_changed = false;
-                    it.answer_queue(view, id);
-                    it.proceed(view, id);
-                    it.mark(id);
+        self.with_view(view, |this| {
+            for id in core::mem::take(&mut this.dirty) {
+                if let Some(connection) = this.get_mut(id) {
+                    connection.is_dirty = false;
+                    this.reply_to_queued(view, id);
+                    this.process_input(view, id);
+                    this.mark_dirty(id);
                 }
             }
         });
     }
 
     /// Runs `work`, which may read the current server state. No results may be buffered.
-    pub(crate) fn act(&mut self, view: &ServerView<'_>, work: impl FnOnce(&mut Connections)) {
-        assert!(self.told.is_empty(), "client request processed before the iteration's results were sent");
+    pub(crate) fn with_view(&mut self, view: &ServerView<'_>, work: impl FnOnce(&mut Connections)) {
+        assert!(self.outputs.is_empty(), "client request processed before the iteration's results were sent");
         if core::mem::replace(&mut self.was_read_only, view.read_only) && !view.read_only {
             // There may be a leader now, so make read-only clients reconnect.
             self.close_all();
         }
-        self.note_changes(view);
-        let watched = self.watches.len();
+        self.collect_changes(view);
+        let watch_count = self.watches.len();
         work(self);
-        self.make_room(watched);
+        self.sweep_for_added(watch_count);
     }
 }

@@ -27,28 +27,28 @@ extern crate alloc;
 #[cfg(test)]
 extern crate std;
 
-mod answer;
 mod authenticate;
 mod connection;
 mod connections;
 mod counters;
 mod decoded;
+mod event;
 mod frames;
 mod handshake;
+pub mod iteration;
 mod local;
 mod login;
-mod notice;
 mod publish;
 mod published;
 mod read;
 mod relay;
+mod reply;
 mod request;
 mod requests;
 mod send;
 mod session;
 mod stats;
 mod summary;
-pub mod turn;
 mod view;
 mod watching;
 mod window;
@@ -60,8 +60,8 @@ pub use connection::ConnectionId;
 pub use connections::{ConnectionSummary, Connections, Settings};
 pub use counters::{MntrCounters, SrvrTrafficStats};
 pub use decoded::{DecodedWrites, WriteDecoder};
+pub use event::{ConnectionEvent, ConnectionEventKind, Severity};
 pub use login::{KerberosOutcome, LoginSettings};
-pub use notice::{ConnectionEvent, ConnectionEventKind, Severity};
 pub use published::{PublishedNodes, PublishedUpdate};
 pub use relay::{ConnectionRelay, ReadPermit, RelayedReads};
 pub use requests::QueuedReplicaRequests;
@@ -69,20 +69,20 @@ pub use send::{SendResult, Sockets};
 pub use session::SessionTouch;
 pub use stats::ConnectionStats;
 pub use summary::{AvgMinMax, Distribution, PacketSizes};
-pub use view::{ServerView, last_told};
+pub use view::{ServerView, reported_position};
 
 /// A known bug that the simulator must find.
 #[cfg(feature = "mutants")]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Mutant {
     /// At the end of an iteration, replies are sent before watch events.
-    AnswersBeforeWatches,
+    RepliesBeforeWatches,
     /// A read does not wait for the session's earlier writes.
     ReadsPassWrites,
     /// The leader expires sessions before it has collected session touches from its own clients.
-    ExpiresUnheard,
+    ExpiresBeforeTouches,
     /// Changed nodes are withdrawn only after replies and watch events were sent.
-    WithdrawsAfterAnswers,
+    WithdrawsAfterReplies,
     /// A zxid is published before the watch events up to that zxid are sent.
     PublishesBeforeEvents,
     /// Reads served by a relay do not keep the session alive.
@@ -90,4 +90,4 @@ pub enum Mutant {
 }
 
 /// The result of a client's request.
-pub type Outcome = replica::Answer<znodes::Response>;
+pub type Outcome = replica::RequestResult<znodes::Response>;

@@ -9,7 +9,7 @@ use crate::{ConnectionEventKind, ConnectionId, Connections, ServerView};
 use alloc::vec::Vec;
 use consensus::Instant;
 use znodes::{ClientWriteRequest, CreateMode, ErrorCode, MultiOpResult, OpResponse, Response, SessionTracker, WriteOp};
-use zookeeper_wire::client::{encode_answer, encode_header};
+use zookeeper_wire::client::{encode_header, encode_reply};
 use zookeeper_wire::opcode;
 
 /// The xid of the request that upgrades a session (Java: `makeUpgradeRequest`).
@@ -22,7 +22,7 @@ pub(crate) enum LocalWriteAction {
     /// Leave the write in the input buffer and retry later.
     Wait,
     /// The reply is already queued.
-    Answered,
+    Replied,
 }
 
 impl Connections {
@@ -32,7 +32,7 @@ impl Connections {
     }
 
     /// Decides how to handle a write, upgrading a local session if necessary.
-    pub(crate) fn write_locally(
+    pub(crate) fn route_local_write(
         &mut self,
         view: &ServerView<'_>,
         id: ConnectionId,
@@ -40,29 +40,29 @@ impl Connections {
         op: i32,
         write: &WriteOp,
     ) -> LocalWriteAction {
-        let Some(session) = self.session_of(id).filter(|&session| self.local.knows(session)) else {
+        let Some(session) = self.session_of(id).filter(|&session| self.local.contains(session)) else {
             return LocalWriteAction::Forward;
         };
         if matches!(write, WriteOp::CloseSession) {
             self.local.remove(session);
-            self.answer_in_turn(view, id, true, |out| encode_header(xid, view.zxid, 0, out));
-            return LocalWriteAction::Answered;
+            self.reply_in_order(view, id, true, |out| encode_header(xid, view.zxid, 0, out));
+            return LocalWriteAction::Replied;
         }
         if !needs_global_session(write) {
             return LocalWriteAction::Forward;
         }
         if !self.settings.tree.upgrade_local_sessions {
-            let refusal = refusal(write);
-            self.answer_in_turn(view, id, false, |out| encode_answer(xid, view.zxid, op, &refusal, out));
-            return LocalWriteAction::Answered;
+            let rejection = rejection(write);
+            self.reply_in_order(view, id, false, |out| encode_reply(xid, view.zxid, op, &rejection, out));
+            return LocalWriteAction::Replied;
         }
-        if !self.is_free(id, (session, UPGRADE_XID)) {
+        if !self.poll_write_id(id, (session, UPGRADE_XID)) {
             return LocalWriteAction::Wait;
         }
         self.local.remove(session);
         let timeout = self.get(id).map_or(0, |connection| connection.timeout);
         let request = ClientWriteRequest { session, cxid: UPGRADE_XID, ids: Vec::new(), op: WriteOp::CreateSession { timeout } };
-        self.write(view, id, opcode::CREATE_SESSION, request, 0);
+        self.submit_write(view, id, opcode::CREATE_SESSION, request, 0);
         LocalWriteAction::Forward
     }
 
@@ -72,12 +72,12 @@ impl Connections {
             return;
         }
         // Apply the touches of local sessions, and keep the rest for the leader.
-        self.last_signs = self.signs_of_life();
+        self.pending_touches = self.take_touches();
         for session in self.local.expire(now) {
             self.local.remove(session);
             if let Some(&id) = self.by_session.get(&session) {
                 let timeout = self.get(id).map_or(0, |connection| connection.timeout);
-                self.note(id, ConnectionEventKind::Expired { timeout });
+                self.log_event(id, ConnectionEventKind::Expired { timeout });
                 self.close(id);
             }
         }
@@ -94,14 +94,14 @@ fn needs_global_session(write: &WriteOp) -> bool {
 }
 
 /// Builds the error response for an ephemeral create. A multi fails atomically, at its first ephemeral create.
-fn refusal(write: &WriteOp) -> Response {
+fn rejection(write: &WriteOp) -> Response {
     let error = ErrorCode::EphemeralOnLocalSession;
     let WriteOp::Multi(ops) = write else { return Err(error) };
     let failed = ops.iter().position(needs_global_session).unwrap_or(0);
-    let code = |at: usize| match at.cmp(&failed) {
+    let code = |index: usize| match index.cmp(&failed) {
         core::cmp::Ordering::Less => 0,
         core::cmp::Ordering::Equal => error.number(),
         core::cmp::Ordering::Greater => ErrorCode::RuntimeInconsistency.number(),
     };
-    Ok(OpResponse::Multi((0..ops.len()).map(|at| MultiOpResult::Failed { code: code(at) }).collect()))
+    Ok(OpResponse::Multi((0..ops.len()).map(|index| MultiOpResult::Failed { code: code(index) }).collect()))
 }

@@ -61,18 +61,18 @@ impl Connections {
         self.totals.latency.add_zeros(reads.count);
         self.totals.response_bytes.append(reads.reply_sizes);
         let Some(connection) = self.get_mut(id) else { return };
-        connection.stats.relayed(reads);
-        connection.active = connection.active.max(reads.at);
+        connection.stats.record_relayed(reads);
+        connection.last_active = connection.last_active.max(reads.at);
         if connection.stage == ConnectionStage::Closing {
-            let sign = SessionTouch { session: connection.session, timeout: connection.timeout, at: reads.at };
-            self.last_signs.push(sign);
+            let touch = SessionTouch { session: connection.session, timeout: connection.timeout, at: reads.at };
+            self.pending_touches.push(touch);
         } else {
-            connection.heard = connection.heard.max(Some(reads.at));
+            connection.touched_at = connection.touched_at.max(Some(reads.at));
         }
     }
 
     /// Collects the paths that have changed. Must run before the tree is read.
-    pub(crate) fn note_changes(&mut self, view: &ServerView<'_>) {
+    pub(crate) fn collect_changes(&mut self, view: &ServerView<'_>) {
         let Some(publisher) = &mut self.publisher else { return };
         let stops_serving = core::mem::replace(&mut publisher.is_serving, view.serving) && !view.serving;
         match view.tree.take_outdated() {
@@ -90,7 +90,7 @@ impl Connections {
         if self.publisher.is_some()
             && view.serving
             && !read.watch
-            && let Some(node) = self.get(id).and_then(|connection| copy(view, read, &connection.ids))
+            && let Some(node) = self.get(id).and_then(|connection| copy_for_relay(view, read, &connection.ids))
             && let Some(publisher) = &mut self.publisher
         {
             publisher.read.push(node);
@@ -113,8 +113,9 @@ impl Connections {
         let (zxid, _) = self.publisher.as_ref().filter(|publisher| publisher.is_serving)?.seen;
         let connection = self.get(id)?;
         let is_served = connection.stage == ConnectionStage::Open && !connection.ignores_input && !connection.is_read_only;
-        let is_idle =
-            connection.queue.is_empty() && connection.input.is_empty() && !matches!(connection.login, LoginStage::Judged { .. });
+        let is_idle = connection.queue.is_empty()
+            && connection.input.is_empty()
+            && !matches!(connection.login, LoginStage::Verifying { .. });
         if !(is_served && is_idle && self.has_required_login(connection)) {
             return None;
         }
@@ -129,17 +130,21 @@ impl Connections {
     /// Step 3: publishes nodes. A publication is valid for one tick, and is renewed well before it expires.
     pub(crate) fn publish(&mut self, sockets: &mut dyn Sockets) {
         let Some(publisher) = self.publisher.as_mut().filter(|publisher| publisher.is_serving) else { return };
-        let ((zxid, now), (zxid_before, before), tick) = (publisher.seen, publisher.published, self.settings.tree.tick);
-        if zxid != zxid_before || !publisher.read.is_empty() || now.since(before) >= tick / 4 {
+        let ((zxid, now), (published_zxid, published_at), tick) = (publisher.seen, publisher.published, self.settings.tree.tick);
+        if zxid != published_zxid || !publisher.read.is_empty() || now.since(published_at) >= tick / 4 {
             publisher.published = publisher.seen;
-            sockets.update(PublishedUpdate(UpdateKind::Publish { nodes: take(&mut publisher.read), zxid, until: now + tick }));
+            sockets.update(PublishedUpdate(UpdateKind::Publish {
+                nodes: take(&mut publisher.read),
+                zxid,
+                valid_until: now + tick,
+            }));
         }
     }
 }
 
 /// Copies the state that a relay needs to serve this read. Returns `None` if the read failed or the reply would exceed the
 /// relay's buffer.
-fn copy(view: &ServerView<'_>, read: &SimpleRead<'_>, ids: &[Id]) -> Option<PublishedNode> {
+fn copy_for_relay(view: &ServerView<'_>, read: &SimpleRead<'_>, ids: &[Id]) -> Option<PublishedNode> {
     let (names, stat) = view.tree.children(read.path, ids).ok()?;
     if stat.data_length as usize > BUFFER_BYTES {
         return None;

@@ -25,7 +25,7 @@ pub struct PublishedNodes {
     /// All watch events up to this zxid have been delivered to the relays.
     pub(crate) zxid: i64,
     /// Relays stop serving reads at this time, because a stalled server thread would not notice the loss of its leader.
-    pub(crate) until: Instant,
+    pub(crate) valid_until: Instant,
     pub(crate) frame_bytes_max: usize,
     tree: znodes::Settings,
 }
@@ -45,7 +45,7 @@ pub struct PublishedUpdate(pub(crate) UpdateKind);
 pub(crate) enum UpdateKind {
     Withdraw(Vec<Arc<str>>),
     WithdrawAll,
-    Publish { nodes: Vec<PublishedNode>, zxid: i64, until: Instant },
+    Publish { nodes: Vec<PublishedNode>, zxid: i64, valid_until: Instant },
 }
 
 impl PublishedNodes {
@@ -54,7 +54,7 @@ impl PublishedNodes {
             nodes: HashMap::with_hasher(FixedState::with_seed(settings.tree.hash_seed)),
             name_bytes: 0,
             zxid: 0,
-            until: Instant::ZERO,
+            valid_until: Instant::ZERO,
             frame_bytes_max: settings.frame_bytes_max,
             tree: settings.tree.clone(),
         }
@@ -65,13 +65,13 @@ impl PublishedNodes {
         match update {
             UpdateKind::Withdraw(paths) => {
                 for path in paths {
-                    self.name_bytes -= self.nodes.remove(&path).map_or(0, |gone| gone.name_bytes());
+                    self.name_bytes -= self.nodes.remove(&path).map_or(0, |removed| removed.name_bytes());
                 }
             }
             UpdateKind::WithdrawAll => self.clear(),
-            UpdateKind::Publish { nodes, zxid, until } => {
+            UpdateKind::Publish { nodes, zxid, valid_until } => {
                 nodes.into_iter().for_each(|node| self.insert(node));
-                (self.zxid, self.until) = (zxid, until);
+                (self.zxid, self.valid_until) = (zxid, valid_until);
             }
         }
     }

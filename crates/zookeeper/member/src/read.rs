@@ -1,13 +1,13 @@
 //! Serves reads from the tree.
 
-use crate::watching::WATCH_WORK;
+use crate::watching::WATCH_COST_BYTES;
 use crate::{ConnectionEventKind, ConnectionId, Connections, ServerView};
 use alloc::string::String;
 use alloc::vec::Vec;
 use bytes::BytesMut;
 use consensus::Instant;
 use znodes::{ErrorCode, MultiOpResult, OpResponse, QueryOp, Response};
-use zookeeper_wire::client::{encode_answer, encode_children, encode_data, encode_header, xid as reserved};
+use zookeeper_wire::client::{encode_children, encode_data, encode_header, encode_reply, xid as reserved};
 use zookeeper_wire::opcode;
 
 /// Maximum reply size. Java builds replies of up to 2 GB, but a client's own limit (`jute.maxbuffer`) defaults to 1 MB.
@@ -24,7 +24,7 @@ pub(crate) struct SimpleRead<'a> {
 
 impl SimpleRead<'_> {
     /// Returns `None` if the frame is another operation or needs the full decoder.
-    pub(crate) fn of(frame: &[u8]) -> Option<SimpleRead<'_>> {
+    pub(crate) fn parse(frame: &[u8]) -> Option<SimpleRead<'_>> {
         let (xid, op, record) = header(frame)?;
         if !matches!(op, opcode::GET_DATA | opcode::EXISTS | opcode::GET_CHILDREN | opcode::GET_CHILDREN2) {
             return None;
@@ -45,13 +45,13 @@ fn header(frame: &[u8]) -> Option<(i32, i32, &[u8])> {
 
 impl Connections {
     /// Fast path for pings and simple reads. Returns whether the frame was handled. The connection's queue must be empty.
-    pub(crate) fn read_at_once(&mut self, view: &ServerView<'_>, id: ConnectionId, frame: &[u8]) -> bool {
+    pub(crate) fn try_fast_read(&mut self, view: &ServerView<'_>, id: ConnectionId, frame: &[u8]) -> bool {
         if let Some((xid, op @ opcode::PING, _)) = header(frame) {
             let zxid = view.zxid;
             self.reply(id, op, xid, zxid, view.now, view.now, |out| encode_header(reserved::PING, zxid, 0, out));
             return true;
         }
-        let Some(read) = SimpleRead::of(frame) else { return false };
+        let Some(read) = SimpleRead::parse(frame) else { return false };
         self.read_node(view, id, read.xid, read.op, read.path, read.watch, view.now);
         self.publish_node(view, id, &read);
         true
@@ -66,55 +66,64 @@ impl Connections {
         op: i32,
         read: QueryOp,
         watch: bool,
-        since: Instant,
+        received_at: Instant,
     ) {
         match read {
             QueryOp::GetData { path } | QueryOp::Exists { path } | QueryOp::GetChildren { path } => {
-                self.read_node(view, id, xid, op, &path, watch, since);
+                self.read_node(view, id, xid, op, &path, watch, received_at);
             }
             QueryOp::MultiRead(ops) => {
-                let response = self.read_several(view, id, ops);
-                self.tell(view, id, xid, op, &response, since);
+                let response = self.multi_read(view, id, ops);
+                self.send_response(view, id, xid, op, &response, received_at);
             }
             read => {
-                let response = self.look(view, id, read);
-                self.tell(view, id, xid, op, &response, since);
+                let response = self.query_tree(view, id, read);
+                self.send_response(view, id, xid, op, &response, received_at);
             }
         }
     }
 
     /// Serves a read that may set a watch.
     #[expect(clippy::too_many_arguments, reason = "request header, arguments and arrival time")]
-    fn read_node(&mut self, view: &ServerView<'_>, id: ConnectionId, xid: i32, op: i32, path: &str, watch: bool, since: Instant) {
+    fn read_node(
+        &mut self,
+        view: &ServerView<'_>,
+        id: ConnectionId,
+        xid: i32,
+        op: i32,
+        path: &str,
+        watch: bool,
+        received_at: Instant,
+    ) {
         if watch {
-            view.work.add(WATCH_WORK);
+            view.work.add(WATCH_COST_BYTES);
         }
         let Some(connection) = self.get(id) else { return };
         let response = match op {
-            opcode::GET_DATA => return self.read_data(view, id, xid, path, watch, since),
+            opcode::GET_DATA => return self.read_data(view, id, xid, path, watch, received_at),
             opcode::EXISTS => view.tree.exists(path, &connection.ids),
-            _ => return self.list_children(view, id, xid, op, path, watch, since),
+            _ => return self.list_children(view, id, xid, op, path, watch, received_at),
         };
         // A watch on a missing node fires when the node is created.
         if watch && matches!(response, Ok(_) | Err(ErrorCode::NoNode)) {
             self.watches.watch_data(path, id);
         }
-        self.tell(view, id, xid, op, &response, since);
+        self.send_response(view, id, xid, op, &response, received_at);
     }
 
     /// Serves getData, encoding directly from the tree.
-    fn read_data(&mut self, view: &ServerView<'_>, id: ConnectionId, xid: i32, path: &str, watch: bool, since: Instant) {
+    fn read_data(&mut self, view: &ServerView<'_>, id: ConnectionId, xid: i32, path: &str, watch: bool, received_at: Instant) {
         let op = opcode::GET_DATA;
         let Some(connection) = self.get(id) else { return };
         let (data, stat) = match view.tree.data(path, &connection.ids) {
             Ok(found) => found,
-            Err(error) => return self.tell(view, id, xid, op, &Err(error), since),
+            Err(error) => return self.send_response(view, id, xid, op, &Err(error), received_at),
         };
         if watch {
             self.watches.watch_data(path, id);
         }
         let bytes = STAT_BYTES + data.map_or(0, <[u8]>::len);
-        self.tell_within_bound(view, id, xid, op, bytes, since, |out| encode_data(xid, view.zxid, data, &stat, out));
+        self.reply_within_limit(view, id, xid, op, bytes, received_at, |out| encode_data(xid, view.zxid, data, &stat, out));
     }
 
     /// Serves getChildren, encoding directly from the tree because there may be hundreds of thousands of names.
@@ -127,46 +136,46 @@ impl Connections {
         op: i32,
         path: &str,
         watch: bool,
-        since: Instant,
+        received_at: Instant,
     ) {
         let Some(connection) = self.get(id) else { return };
         let (names, stat) = match view.tree.children(path, &connection.ids) {
             Ok(found) => found,
-            Err(error) => return self.tell(view, id, xid, op, &Err(error), since),
+            Err(error) => return self.send_response(view, id, xid, op, &Err(error), received_at),
         };
         if watch {
             self.watches.watch_children(path, id);
         }
         let mut bytes = 0;
-        self.reply(id, op, xid, view.zxid, since, view.now, |out| {
-            let begin = out.len();
+        self.reply(id, op, xid, view.zxid, received_at, view.now, |out| {
+            let start = out.len();
             encode_children(xid, view.zxid, op, names, &stat, out);
-            bytes = out.len() - begin;
+            bytes = out.len() - start;
             if bytes > REPLY_BYTES_MAX {
-                out.truncate(begin);
+                out.truncate(start);
                 encode_header(xid, view.zxid, ErrorCode::MarshallingError.number(), out);
             }
         });
         view.work.add(bytes);
         if bytes > REPLY_BYTES_MAX {
-            self.warn_of(id, bytes);
+            self.log_oversized_reply(id, bytes);
         }
     }
 
     /// Serves multiRead. Each read succeeds or fails independently. The total size is checked after each one.
-    fn read_several(&mut self, view: &ServerView<'_>, id: ConnectionId, ops: Vec<QueryOp>) -> Response {
+    fn multi_read(&mut self, view: &ServerView<'_>, id: ConnectionId, ops: Vec<QueryOp>) -> Response {
         let mut results = Vec::with_capacity(ops.len());
         let mut bytes = 0;
         for read in ops {
             let kind = if matches!(read, QueryOp::GetData { .. }) { opcode::GET_DATA } else { opcode::GET_CHILDREN };
-            let result = match self.look(view, id, read) {
-                Ok(answer) => MultiOpResult::Done { kind, answer },
+            let result = match self.query_tree(view, id, read) {
+                Ok(response) => MultiOpResult::Done { kind, response },
                 Err(error) => MultiOpResult::Failed { code: error.number() },
             };
-            bytes += weight(&result);
+            bytes += result_size(&result);
             if bytes > REPLY_BYTES_MAX {
                 view.work.add(bytes);
-                self.warn_of(id, bytes);
+                self.log_oversized_reply(id, bytes);
                 return Err(ErrorCode::MarshallingError);
             }
             results.push(result);
@@ -174,64 +183,72 @@ impl Connections {
         Ok(OpResponse::Multi(results))
     }
 
-    fn look(&self, view: &ServerView<'_>, id: ConnectionId, op: QueryOp) -> Response {
+    fn query_tree(&self, view: &ServerView<'_>, id: ConnectionId, op: QueryOp) -> Response {
         let Some(connection) = self.get(id) else { return Err(ErrorCode::ConnectionLoss) };
-        view.tree.look(connection.session, &connection.ids, &op)
+        view.tree.query(connection.session, &connection.ids, &op)
     }
 
-    fn tell(&mut self, view: &ServerView<'_>, id: ConnectionId, xid: i32, op: i32, response: &Response, since: Instant) {
-        let bytes = response.as_ref().map_or(0, answer_weight);
-        self.tell_within_bound(view, id, xid, op, bytes, since, |out| encode_answer(xid, view.zxid, op, response, out));
+    fn send_response(
+        &mut self,
+        view: &ServerView<'_>,
+        id: ConnectionId,
+        xid: i32,
+        op: i32,
+        response: &Response,
+        received_at: Instant,
+    ) {
+        let bytes = response.as_ref().map_or(0, response_size);
+        self.reply_within_limit(view, id, xid, op, bytes, received_at, |out| encode_reply(xid, view.zxid, op, response, out));
     }
 
     /// Appends a reply with an estimated size of `bytes`, or an error if that exceeds the limit.
     #[expect(clippy::too_many_arguments, reason = "request header, reply and arrival time")]
-    fn tell_within_bound(
+    fn reply_within_limit(
         &mut self,
         view: &ServerView<'_>,
         id: ConnectionId,
         xid: i32,
         op: i32,
         bytes: usize,
-        since: Instant,
+        received_at: Instant,
         encode: impl FnOnce(&mut BytesMut),
     ) {
         let zxid = view.zxid;
         view.work.add(bytes);
         let is_too_long = bytes > REPLY_BYTES_MAX;
         if is_too_long {
-            self.warn_of(id, bytes);
+            self.log_oversized_reply(id, bytes);
         }
         let encode = |out: &mut BytesMut| match is_too_long {
             true => encode_header(xid, zxid, ErrorCode::MarshallingError.number(), out),
             false => encode(out),
         };
-        self.reply(id, op, xid, zxid, since, view.now, encode);
+        self.reply(id, op, xid, zxid, received_at, view.now, encode);
     }
 
-    fn warn_of(&mut self, id: ConnectionId, bytes: usize) {
-        self.note(id, ConnectionEventKind::ReplyTooLong { bytes, most: REPLY_BYTES_MAX });
+    fn log_oversized_reply(&mut self, id: ConnectionId, bytes: usize) {
+        self.log_event(id, ConnectionEventKind::ReplyTooLong { bytes, limit: REPLY_BYTES_MAX });
     }
 }
 
 /// Approximate encoded size of a result.
-fn weight(result: &MultiOpResult) -> usize {
+fn result_size(result: &MultiOpResult) -> usize {
     const HEADER: usize = 9;
     HEADER
         + match result {
-            MultiOpResult::Done { answer, .. } => answer_weight(answer),
+            MultiOpResult::Done { response, .. } => response_size(response),
             MultiOpResult::Failed { .. } => 4,
         }
 }
 
-fn answer_weight(answer: &OpResponse) -> usize {
+fn response_size(response: &OpResponse) -> usize {
     let strings = |strings: &[String]| strings.iter().map(|string| string.len() + 4).sum::<usize>();
     STAT_BYTES
-        + match answer {
+        + match response {
             OpResponse::Data { data, .. } => data.as_ref().map_or(0, bytes::Bytes::len),
             OpResponse::Children { children, .. } => strings(children),
             OpResponse::Paths(paths) => strings(paths),
-            OpResponse::Multi(results) => results.iter().map(weight).sum(),
+            OpResponse::Multi(results) => results.iter().map(result_size).sum(),
             _ => 0,
         }
 }

@@ -19,7 +19,7 @@ use alloc::vec::Vec;
 use bytes::{Buf, BytesMut};
 use consensus::Instant;
 use znodes::{Id, OpResponse};
-use zookeeper_wire::client::{encode_answer, encode_children, encode_data};
+use zookeeper_wire::client::{encode_children, encode_data, encode_reply};
 use zookeeper_wire::opcode;
 
 /// Capacity of a relay's input and output buffers. A full buffer triggers the same backpressure as a full socket.
@@ -33,7 +33,7 @@ pub struct ConnectionRelay {
     decoded: DecodedWrites,
     output: BytesMut,
     /// Total bytes ever appended to `input`.
-    passed_bytes: u64,
+    forwarded_bytes: u64,
     permit: Option<ReadPermit>,
     reads: Option<RelayedReads>,
 }
@@ -67,15 +67,15 @@ impl ConnectionRelay {
     /// Processes client input and the writes `decoded` from it. Returns the number of reads served. `published` must not change
     /// during the call.
     pub fn receive(&mut self, published: &PublishedNodes, now: Instant, mut bytes: &[u8], decoded: DecodedWrites) -> usize {
-        let (length, mut answered) = (bytes.len(), 0);
-        while let Some(used) = self.answer(published, now, bytes) {
-            bytes = &bytes[used..];
-            answered += 1;
+        let (length, mut served) = (bytes.len(), 0);
+        while let Some(consumed) = self.try_serve(published, now, bytes) {
+            bytes = &bytes[consumed..];
+            served += 1;
         }
-        self.decoded.append(decoded, (length - bytes.len()) as u64, self.passed_bytes);
+        self.decoded.append(decoded, (length - bytes.len()) as u64, self.forwarded_bytes);
         self.input.extend_from_slice(bytes);
-        self.passed_bytes += bytes.len() as u64;
-        answered
+        self.forwarded_bytes += bytes.len() as u64;
+        served
     }
 
     /// Whether the input buffer has capacity.
@@ -90,20 +90,20 @@ impl ConnectionRelay {
     }
 
     /// Serves the request at the start of `bytes` if permitted, and returns its length.
-    fn answer(&mut self, published: &PublishedNodes, now: Instant, bytes: &[u8]) -> Option<usize> {
-        let permit = self.permit.as_ref().filter(|permit| permit.received_bytes == self.passed_bytes)?;
-        if now >= published.until || !self.has_room() {
+    fn try_serve(&mut self, published: &PublishedNodes, now: Instant, bytes: &[u8]) -> Option<usize> {
+        let permit = self.permit.as_ref().filter(|permit| permit.received_bytes == self.forwarded_bytes)?;
+        if now >= published.valid_until || !self.has_output_capacity() {
             return None;
         }
         let (length, rest) = bytes.split_first_chunk::<4>()?;
         let length = usize::try_from(i32::from_be_bytes(*length)).ok().filter(|&length| length <= published.frame_bytes_max)?;
-        let SimpleRead { xid, op, path, .. } = SimpleRead::of(rest.get(..length)?).filter(|read| !read.watch)?;
+        let SimpleRead { xid, op, path, .. } = SimpleRead::parse(rest.get(..length)?).filter(|read| !read.watch)?;
         let found = published.readable(path, &permit.ids)?;
         let (node, zxid) = (&found.node, published.zxid.max(permit.zxid));
         let before = self.output.len();
         match op {
             opcode::GET_DATA => encode_data(xid, zxid, node.data.as_deref(), &node.stat, &mut self.output),
-            opcode::EXISTS => encode_answer(xid, zxid, op, &Ok(OpResponse::Stat(node.stat)), &mut self.output),
+            opcode::EXISTS => encode_reply(xid, zxid, op, &Ok(OpResponse::Stat(node.stat)), &mut self.output),
             _ => encode_children(xid, zxid, op, found.children.as_ref()?.split_terminator('/'), &node.stat, &mut self.output),
         }
         let reply_bytes = self.output.len() - before - 4;
@@ -125,8 +125,8 @@ impl ConnectionRelay {
     }
 
     /// Takes up to `limit` bytes of input, for [`crate::Connections::receive`].
-    pub fn take_input(&mut self, most: usize) -> Vec<u8> {
-        let rest = self.input.split_off(most.min(self.input.len()));
+    pub fn take_input(&mut self, limit: usize) -> Vec<u8> {
+        let rest = self.input.split_off(limit.min(self.input.len()));
         core::mem::replace(&mut self.input, rest)
     }
 
@@ -136,7 +136,7 @@ impl ConnectionRelay {
     }
 
     /// Whether the output buffer has capacity.
-    pub fn has_room(&self) -> bool {
+    pub fn has_output_capacity(&self) -> bool {
         self.output.len() < BUFFER_BYTES
     }
 
@@ -147,7 +147,7 @@ impl ConnectionRelay {
         output.advance(taken);
         // A relayed reply must not overtake the remaining output or land in the middle of a frame.
         self.permit = permit.filter(|_| output.is_empty());
-        if output.is_empty() { SendResult::All } else { SendResult::Part }
+        if output.is_empty() { SendResult::All } else { SendResult::Partial }
     }
 
     /// Stops serving reads from this relay.

@@ -24,12 +24,12 @@ impl Connections {
         frame: &[u8],
         decoded: Option<RequestWithHeader>,
     ) -> bool {
-        if !self.is_known(view, id, frame) {
+        if !self.enforce_authentication(view, id, frame) {
             return true;
         }
         let Some(connection) = self.get_mut(id) else { return true };
         // Common reads are served without copying the request.
-        if connection.queue.is_empty() && self.read_at_once(view, id, frame) {
+        if connection.queue.is_empty() && self.try_fast_read(view, id, frame) {
             return true;
         }
         // Check before decoding, which copies the frame on every attempt.
@@ -38,21 +38,21 @@ impl Connections {
         }
         let call = match decoded.map_or_else(|| decode_request(frame, self.settings.frame_bytes_max), Ok) {
             Ok(call) => call,
-            Err(why) => {
-                self.note(id, ConnectionEventKind::Malformed(why));
+            Err(error) => {
+                self.log_event(id, ConnectionEventKind::Malformed(error));
                 self.close(id);
                 return true;
             }
         };
         let RequestWithHeader { xid, op, request } = call;
         let request = match request {
-            RequestBody::Reconfig(ask) if self.settings.reconfigures => RequestBody::Write(WriteOp::Reconfig(ask)),
+            RequestBody::Reconfig(reconfig) if self.settings.reconfig_enabled => RequestBody::Write(WriteOp::Reconfig(reconfig)),
             request => request,
         };
         let Some(connection) = self.get(id) else { return true };
         let session = connection.session;
         if connection.is_read_only && !is_read(&request) {
-            self.refuse_to_write(view, id, xid, &request);
+            self.reject_read_only_write(view, id, xid, &request);
             return true;
         }
         if let RequestBody::Write(write) = &request {
@@ -60,12 +60,12 @@ impl Connections {
             if connection.queued_reads > 0 {
                 return false;
             }
-            match self.write_locally(view, id, xid, op, write) {
+            match self.route_local_write(view, id, xid, op, write) {
                 LocalWriteAction::Forward => {}
                 LocalWriteAction::Wait => return false,
-                LocalWriteAction::Answered => return true,
+                LocalWriteAction::Replied => return true,
             }
-            if !self.is_free(id, (session, xid)) {
+            if !self.poll_write_id(id, (session, xid)) {
                 return false;
             }
         }
@@ -74,39 +74,42 @@ impl Connections {
             RequestBody::Write(write) => {
                 connection.ignores_input |= matches!(write, WriteOp::CloseSession);
                 let request = ClientWriteRequest { session, cxid: xid, ids: connection.ids.clone(), op: write };
-                self.write(view, id, op, request, frame.len());
+                self.submit_write(view, id, op, request, frame.len());
             }
             RequestBody::Read { op: read @ QueryOp::Sync { .. }, .. } => {
                 let query = Query { session, ids: connection.ids.clone(), op: read };
                 let (token, bytes) = (self.token(), self.reserve_window(id, frame.len()));
-                self.asked.insert(token, RequestAwaitingReplica { connection: id, name: None, bytes });
-                self.wait(id, WaitingRequest::Submitted { token, xid, op, since: view.now, outcome: None });
+                self.submitted.insert(token, RequestAwaitingReplica { connection: id, write_id: None, bytes });
+                self.enqueue(id, WaitingRequest::Submitted { token, xid, op, received_at: view.now, outcome: None });
                 self.requests.queries.push((token, query));
             }
             RequestBody::Auth { scheme, auth } => self.authenticate(view, id, xid, &scheme, auth.as_deref()),
-            RequestBody::Sasl { token } => self.log_in(view, id, xid, &token),
+            RequestBody::Sasl { token } => self.on_sasl(view, id, xid, &token),
             // Java: PrepRequestProcessor, without reconfigEnabled.
             RequestBody::Reconfig(_) => {
                 let error = ErrorCode::ReconfigDisabled.number();
-                self.answer_in_turn(view, id, false, |out| encode_header(xid, view.zxid, error, out));
+                self.reply_in_order(view, id, false, |out| encode_header(xid, view.zxid, error, out));
             }
-            RequestBody::Refused(error @ ErrorCode::Unimplemented) => {
+            RequestBody::Rejected(error @ ErrorCode::Unimplemented) => {
                 // Java: `UnimplementedRequestProcessor`, which disconnects the client.
-                self.note(id, ConnectionEventKind::Unimplemented { op });
-                self.answer_in_turn(view, id, true, |out| encode_header(xid, NO_ZXID, error.number(), out));
+                self.log_event(id, ConnectionEventKind::Unimplemented { op });
+                self.reply_in_order(view, id, true, |out| encode_header(xid, NO_ZXID, error.number(), out));
             }
             request => {
                 let call = RequestWithHeader { xid, op, request };
                 #[cfg(feature = "mutants")]
                 if self.mutant == Some(crate::Mutant::ReadsPassWrites) {
-                    self.answer_too_early(view, id, call);
+                    self.serve_too_early(view, id, call);
                     return true;
                 }
                 let Some(connection) = self.get(id) else { return true };
                 if connection.queue.is_empty() {
-                    self.answer_here(view, id, call, view.now);
+                    self.serve_locally(view, id, call, view.now);
                 } else {
-                    self.wait(id, WaitingRequest::Here { call: Box::new(call), bytes: frame.len(), since: view.now });
+                    self.enqueue(
+                        id,
+                        WaitingRequest::Local { request: Box::new(call), bytes: frame.len(), received_at: view.now },
+                    );
                 }
             }
         }
@@ -115,24 +118,24 @@ impl Connections {
 
     /// Returns `true` if no write with this id is in flight. Otherwise registers the connection to resume when that write
     /// completes.
-    pub(crate) fn is_free(&mut self, id: ConnectionId, name: (i64, i32)) -> bool {
-        let is_free = !self.in_flight.contains(&name);
-        if !is_free {
-            self.waiting_for_name.insert(name, id);
+    pub(crate) fn poll_write_id(&mut self, id: ConnectionId, write_id: (i64, i32)) -> bool {
+        let poll_write_id = !self.in_flight.contains(&write_id);
+        if !poll_write_id {
+            self.write_id_waiters.insert(write_id, id);
         }
-        is_free
+        poll_write_id
     }
 
     /// Handles a write in read-only mode. Only closing a session created by this server succeeds (Java:
     /// `ReadOnlyRequestProcessor`).
-    fn refuse_to_write(&mut self, view: &ServerView<'_>, id: ConnectionId, xid: i32, request: &RequestBody) {
-        let ends = matches!(request, RequestBody::Write(WriteOp::CloseSession));
-        let error = if ends { 0 } else { ErrorCode::NotReadOnly.number() };
-        self.answer_in_turn(view, id, ends, |out| encode_header(xid, view.zxid, error, out));
+    fn reject_read_only_write(&mut self, view: &ServerView<'_>, id: ConnectionId, xid: i32, request: &RequestBody) {
+        let is_close = matches!(request, RequestBody::Write(WriteOp::CloseSession));
+        let error = if is_close { 0 } else { ErrorCode::NotReadOnly.number() };
+        self.reply_in_order(view, id, is_close, |out| encode_header(xid, view.zxid, error, out));
     }
 
     /// Encodes a reply now, and sends it after the replies to all earlier requests.
-    pub(crate) fn answer_in_turn(
+    pub(crate) fn reply_in_order(
         &mut self,
         view: &ServerView<'_>,
         id: ConnectionId,
@@ -143,42 +146,46 @@ impl Connections {
         encode(&mut reply);
         let Some(connection) = self.get_mut(id) else { return };
         connection.ignores_input |= then_close;
-        self.wait(id, WaitingRequest::Known { reply: reply.freeze(), then_close });
-        self.answer_queue(view, id);
+        self.enqueue(id, WaitingRequest::Encoded { reply: reply.freeze(), then_close });
+        self.reply_to_queued(view, id);
     }
 
     /// Executes a read ahead of earlier requests, but still sends the reply in order.
     #[cfg(feature = "mutants")]
-    fn answer_too_early(&mut self, view: &ServerView<'_>, id: ConnectionId, call: RequestWithHeader) {
+    fn serve_too_early(&mut self, view: &ServerView<'_>, id: ConnectionId, call: RequestWithHeader) {
         let before = self.get(id).map_or(0, |connection| connection.output.len());
-        self.answer_here(view, id, call, view.now);
+        self.serve_locally(view, id, call, view.now);
         let Some(connection) = self.get_mut(id) else { return };
         let reply = connection.output.split_off(before).freeze();
-        self.wait(id, WaitingRequest::Known { reply, then_close: false });
-        self.answer_queue(view, id);
+        self.enqueue(id, WaitingRequest::Encoded { reply, then_close: false });
+        self.reply_to_queued(view, id);
     }
 
     /// Serves a request that does not need the replica: a read, a ping or a watch operation.
-    pub(crate) fn answer_here(
+    pub(crate) fn serve_locally(
         &mut self,
         view: &ServerView<'_>,
         id: ConnectionId,
         call: RequestWithHeader,
-        since: consensus::Instant,
+        received_at: consensus::Instant,
     ) {
         let RequestWithHeader { xid, op, request } = call;
-        let failed = |error: ErrorCode, out: &mut BytesMut| encode_header(xid, view.zxid, error.number(), out);
+        let encode_error = |error: ErrorCode, out: &mut BytesMut| encode_header(xid, view.zxid, error.number(), out);
         match request {
             RequestBody::Ping => {
-                self.reply(id, op, xid, view.zxid, since, view.now, |out| encode_header(xid, view.zxid, 0, out));
+                self.reply(id, op, xid, view.zxid, received_at, view.now, |out| encode_header(xid, view.zxid, 0, out));
             }
-            RequestBody::Read { op: read, watch } => self.read(view, id, xid, op, read, watch, since),
-            RequestBody::SetWatches(renewal) => self.renew_watches(view, id, xid, op, renewal, since),
-            RequestBody::AddWatch { path, mode } => self.add_watch(view, id, xid, &path, mode, since),
-            RequestBody::RemoveWatches { path, which } => self.remove_watches(view, id, xid, &path, which, since),
-            RequestBody::CheckWatches { path, which } => self.check_watches(view, id, xid, &path, which, since),
-            RequestBody::Refused(error) => {
-                self.reply(id, op, xid, view.zxid, since, view.now, |out| failed(error, out));
+            RequestBody::Read { op: read, watch } => self.read(view, id, xid, op, read, watch, received_at),
+            RequestBody::SetWatches(renewal) => self.restore_watches(view, id, xid, op, renewal, received_at),
+            RequestBody::AddWatch { path, mode } => self.add_watch(view, id, xid, &path, mode, received_at),
+            RequestBody::RemoveWatches { path, watcher_type: which } => {
+                self.remove_watches(view, id, xid, &path, which, received_at)
+            }
+            RequestBody::CheckWatches { path, watcher_type: which } => {
+                self.check_watches(view, id, xid, &path, which, received_at)
+            }
+            RequestBody::Rejected(error) => {
+                self.reply(id, op, xid, view.zxid, received_at, view.now, |out| encode_error(error, out));
             }
             RequestBody::Write(_) | RequestBody::Auth { .. } | RequestBody::Sasl { .. } | RequestBody::Reconfig(_) => {
                 unreachable!("operation {} cannot be served locally", op)
@@ -194,7 +201,7 @@ impl Connections {
         op: i32,
         xid: i32,
         zxid: i64,
-        since: consensus::Instant,
+        received_at: consensus::Instant,
         now: consensus::Instant,
         encode: impl FnOnce(&mut BytesMut),
     ) {
@@ -203,29 +210,29 @@ impl Connections {
         encode(&mut connection.output);
         let bytes = connection.output.len() - before - 4;
         connection.stats.sent += 1;
-        self.totals.sends(bytes);
+        self.totals.record_sent(bytes);
         self.counters.response_bytes += bytes as u64;
-        let latency = self.account(id, op, xid, zxid, since, now);
+        let latency = self.record_latency(id, op, xid, zxid, received_at, now);
         if is_write(op) {
             self.counters.updatelatency.add(latency);
         } else {
             self.counters.readlatency.add(latency);
         }
-        self.mark(id);
+        self.mark_dirty(id);
     }
 
     /// Records a reply in the latency statistics, and returns its latency in milliseconds.
-    pub(crate) fn account(
+    pub(crate) fn record_latency(
         &mut self,
         id: ConnectionId,
         op: i32,
         xid: i32,
         zxid: i64,
-        since: consensus::Instant,
+        received_at: consensus::Instant,
         now: consensus::Instant,
     ) -> u64 {
         let Some(connection) = self.get_mut(id) else { return 0 };
-        let latency = connection.stats.answered(crate::stats::short_name(op), xid, zxid, since, now);
+        let latency = connection.stats.record_reply(crate::stats::short_name(op), xid, zxid, received_at, now);
         self.totals.latency.add(latency);
         latency
     }

@@ -34,6 +34,6 @@ impl QueuedReplicaRequests {
         let QueuedReplicaRequests { writes, queries, notes } = self;
         let writes = (!writes.is_empty()).then(|| Event::Requests(writes));
         let queries = (!queries.is_empty()).then(|| Event::Queries(queries));
-        notes.into_iter().map(Event::TellOfSessions).chain(writes).chain(queries)
+        notes.into_iter().map(Event::SendSessionMessage).chain(writes).chain(queries)
     }
 }

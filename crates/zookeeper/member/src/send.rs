@@ -1,7 +1,7 @@
 //! Output to clients, and the limits on how much is buffered.
 
 use crate::connection::{Connection, ConnectionStage, WaitingRequest};
-use crate::frames::holds_frame;
+use crate::frames::has_complete_frame;
 use crate::login::LoginStage;
 use crate::{ConnectionEventKind, ConnectionId, Connections, DecodedWrites, PublishedUpdate, ReadPermit, ServerView};
 use bytes::BytesMut;
@@ -14,12 +14,12 @@ const EVENT_BYTES_MAX: usize = 64 << 20;
 /// High-water mark for a connection's queued requests.
 const QUEUE_BYTES_HIGH: usize = 1 << 20;
 /// The limit on buffered input and output of all clients together. Above it, clients with more than a small buffer are disconnected.
-const KEPT_BYTES_MAX: usize = 512 << 20;
+const BUFFERED_BYTES_MAX: usize = 512 << 20;
 /// Total buffered bytes above which decoded writes are dropped. They are only an optimization, so this is well below the memory
 /// limit.
-const KEPT_BYTES_PLENTY: usize = 64 << 20;
+const DROP_DECODED_THRESHOLD_BYTES: usize = 64 << 20;
 /// Connections that buffer no more than this are exempt from `BUFFERED_BYTES_MAX`.
-const KEPT_BYTES_LITTLE: usize = 64 << 10;
+const SMALL_BUFFER_BYTES: usize = 64 << 10;
 /// Maximum output capacity that a connection retains between replies.
 const OUTPUT_BYTES_RESERVED: usize = 16 << 10;
 
@@ -36,7 +36,7 @@ pub trait Sockets {
 
     /// Signals that the connection may [want input](Connections::wants_input) again. If `has_more` is set, the driver must
     /// [resume](Connections::resume) it after serving other connections.
-    fn listen(&mut self, id: ConnectionId, has_more: bool);
+    fn resume_reading(&mut self, id: ConnectionId, has_more: bool);
 }
 
 /// The result of an attempt to send.
@@ -45,7 +45,7 @@ pub enum SendResult {
     /// All output was accepted.
     All,
     /// The socket is full.
-    Part,
+    Partial,
     /// The client has disconnected.
     Broken,
 }
@@ -53,10 +53,10 @@ pub enum SendResult {
 impl Connections {
     /// Writes pending output to the sockets. Call this after all other processing.
     pub fn flush(&mut self, sockets: &mut dyn Sockets) {
-        let steps = [Connections::withdraw, Connections::send_changed, Connections::publish];
+        let steps = [Connections::withdraw, Connections::send_dirty, Connections::publish];
         #[cfg(feature = "mutants")]
         let steps = match self.mutant {
-            Some(crate::Mutant::WithdrawsAfterAnswers) => [steps[1], steps[0], steps[2]],
+            Some(crate::Mutant::WithdrawsAfterReplies) => [steps[1], steps[0], steps[2]],
             Some(crate::Mutant::PublishesBeforeEvents) => [steps[0], steps[2], steps[1]],
             _ => steps,
         };
@@ -65,18 +65,18 @@ impl Connections {
         }
     }
 
-    fn send_changed(&mut self, sockets: &mut dyn Sockets) {
+    fn send_dirty(&mut self, sockets: &mut dyn Sockets) {
         let mut next = 0;
         // Sending can mark a connection dirty again.
-        while let Some(&id) = self.changed.get(next) {
+        while let Some(&id) = self.dirty.get(next) {
             next += 1;
             if let Some(connection) = self.get_mut(id) {
-                connection.is_changed = false;
+                connection.is_dirty = false;
                 self.send(sockets, id);
-                self.weigh(id);
+                self.account_memory(id);
             }
         }
-        self.changed.clear();
+        self.dirty.clear();
     }
 
     fn send(&mut self, sockets: &mut dyn Sockets, id: ConnectionId) {
@@ -89,75 +89,79 @@ impl Connections {
         match sockets.send(id, &mut connection.output, permit) {
             SendResult::All if connection.stage == ConnectionStage::Closing => return sockets.hang_up(id),
             SendResult::Broken => {
-                self.abandon(id);
+                self.abort(id);
                 return sockets.hang_up(id);
             }
             SendResult::All => connection.event_bytes = 0,
-            SendResult::Part if connection.event_bytes > EVENT_BYTES_MAX => {
+            SendResult::Partial if connection.event_bytes > EVENT_BYTES_MAX => {
                 let bytes = connection.output.len();
-                self.note(id, ConnectionEventKind::EventsUnread { bytes });
-                return self.lost(id);
+                self.log_event(id, ConnectionEventKind::EventsUnread { bytes });
+                return self.on_connection_lost(id);
             }
-            SendResult::Part => {}
+            SendResult::Partial => {}
         }
         if connection.output.is_empty() && connection.output.capacity() > OUTPUT_BYTES_RESERVED {
             connection.output = BytesMut::new();
         }
-        sockets.listen(id, self.has_more(id));
+        sockets.resume_reading(id, self.has_more(id));
     }
 
     /// Whether the connection has requests that can be served now, after being paused for output backpressure or fairness.
     pub(crate) fn has_more(&self, id: ConnectionId) -> bool {
         let Some(connection) = self.get(id) else { return false };
         match connection.stage {
-            ConnectionStage::Word => connection.has_more_text && connection.has_room(),
-            ConnectionStage::Open if matches!(connection.queue.front(), Some(WaitingRequest::Here { .. })) => {
-                connection.has_room()
+            ConnectionStage::FourLetterWord => connection.has_more_chunks && connection.has_output_capacity(),
+            ConnectionStage::Open if matches!(connection.queue.front(), Some(WaitingRequest::Local { .. })) => {
+                connection.has_output_capacity()
             }
-            ConnectionStage::Open => holds_frame(&connection.input) && !connection.is_stuck && !self.is_throttled(connection),
-            ConnectionStage::Greeting | ConnectionStage::Opening | ConnectionStage::Closing => false,
+            ConnectionStage::Open => {
+                has_complete_frame(&connection.input) && !connection.is_blocked && !self.is_throttled(connection)
+            }
+            ConnectionStage::Handshake | ConnectionStage::Opening | ConnectionStage::Closing => false,
         }
     }
 
     /// Updates a connection's memory accounting and enforces the limits.
-    pub(crate) fn weigh(&mut self, id: ConnectionId) {
-        let kept_bytes = self.kept_bytes;
+    pub(crate) fn account_memory(&mut self, id: ConnectionId) {
+        let buffered_bytes = self.buffered_bytes;
         let Some(connection) = self.get_mut(id) else { return };
-        if kept_bytes + connection.decoded.bytes() > KEPT_BYTES_PLENTY {
+        if buffered_bytes + connection.decoded.bytes() > DROP_DECODED_THRESHOLD_BYTES {
             connection.decoded = DecodedWrites::default();
         }
         let input = connection.input.len() + connection.decoded.bytes();
         let bytes = input + connection.output.len() + connection.queue_bytes + connection.id_bytes();
-        let before = core::mem::replace(&mut connection.kept_bytes, bytes);
-        self.kept_bytes = self.kept_bytes - before + bytes;
-        if self.kept_bytes > KEPT_BYTES_MAX && bytes > KEPT_BYTES_LITTLE {
-            self.note(id, ConnectionEventKind::OutOfMemory { bytes });
-            self.lost(id);
+        let before = core::mem::replace(&mut connection.buffered_bytes, bytes);
+        self.buffered_bytes = self.buffered_bytes - before + bytes;
+        if self.buffered_bytes > BUFFERED_BYTES_MAX && bytes > SMALL_BUFFER_BYTES {
+            self.log_event(id, ConnectionEventKind::OutOfMemory { bytes });
+            self.on_connection_lost(id);
         }
     }
 
     /// Resumes a connection whose socket is writable again, or that yielded to other connections.
     pub fn resume(&mut self, view: &ServerView<'_>, id: ConnectionId) {
-        self.act(view, |it| {
-            it.answer_queue(view, id);
-            it.proceed(view, id);
-            it.mark(id);
+        self.with_view(view, |this| {
+            this.reply_to_queued(view, id);
+            this.process_input(view, id);
+            this.mark_dirty(id);
         });
     }
 
     /// Whether the driver should read from this client now.
-    pub fn is_listening_to(&self, id: ConnectionId) -> bool {
+    pub fn wants_input(&self, id: ConnectionId) -> bool {
         let Some(connection) = self.get(id) else { return true };
         match connection.stage {
             // After a four-letter word, the client sends nothing more and may have half-closed the socket.
-            ConnectionStage::Word | ConnectionStage::Closing => false,
-            ConnectionStage::Greeting => true,
+            ConnectionStage::FourLetterWord | ConnectionStage::Closing => false,
+            ConnectionStage::Handshake => true,
             ConnectionStage::Opening => connection.input.len() < OUTPUT_BYTES_HIGH,
             // Keep reading to detect a disconnect, which makes verifying the token unnecessary.
-            ConnectionStage::Open if matches!(connection.login, LoginStage::Judged { .. }) => {
-                connection.input.len() < OUTPUT_BYTES_HIGH && !holds_frame(&connection.input)
+            ConnectionStage::Open if matches!(connection.login, LoginStage::Verifying { .. }) => {
+                connection.input.len() < OUTPUT_BYTES_HIGH && !has_complete_frame(&connection.input)
             }
-            ConnectionStage::Open => !connection.is_stuck && !self.is_throttled(connection) && !holds_frame(&connection.input),
+            ConnectionStage::Open => {
+                !connection.is_blocked && !self.is_throttled(connection) && !has_complete_frame(&connection.input)
+            }
         }
     }
 
@@ -167,8 +171,8 @@ impl Connections {
     /// Java stops reading from a connection with an outstanding request while the total exceeds globalOutstandingLimit
     /// (`ServerCnxn.incrOutstandingAndCheckThrottle`).
     pub(crate) fn is_throttled(&self, connection: &Connection) -> bool {
-        !connection.has_room()
-            || matches!(connection.login, LoginStage::Judged { .. })
+        !connection.has_output_capacity()
+            || matches!(connection.login, LoginStage::Verifying { .. })
             || connection.queue_bytes > QUEUE_BYTES_HIGH
             || ((self.outstanding > self.settings.outstanding_max || self.is_window_half_full()) && !connection.queue.is_empty())
     }

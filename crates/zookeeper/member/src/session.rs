@@ -8,7 +8,7 @@ use core::time::Duration;
 
 /// Idle timeout for connections without a session (`zookeeper.nio.sessionlessCnxnTimeout`). Other connections use the session
 /// timeout, with the deadline rounded up to a multiple of this value (Java: the `ExpiryQueue` of `NIOServerCnxnFactory`).
-const SILENCE_MAX: Duration = Duration::from_secs(10);
+const SESSIONLESS_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A record of client activity, which keeps a session alive.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -23,34 +23,34 @@ pub struct SessionTouch {
 
 impl SessionTouch {
     /// Returns the remaining timeout in milliseconds, or `None` if it has elapsed.
-    pub fn left(&self, now: Instant) -> Option<i32> {
+    pub fn remaining_ms(&self, now: Instant) -> Option<i32> {
         let age = i32::try_from(now.since(self.at).as_millis()).unwrap_or(i32::MAX);
-        self.timeout.checked_sub(age).filter(|&left| left >= 0)
+        self.timeout.checked_sub(age).filter(|&remaining_ms| remaining_ms >= 0)
     }
 }
 
 impl Connections {
     /// Closes idle connections. Call this twice per tick.
-    pub fn close_silent(&mut self, view: &ServerView<'_>) {
-        self.act(view, |it| {
-            it.expire_local(view.now);
-            for id in it.ids() {
-                if it.get(id).is_some_and(|connection| connection.silence_ends() < view.now) {
-                    it.expire(id);
+    pub fn close_idle(&mut self, view: &ServerView<'_>) {
+        self.with_view(view, |this| {
+            this.expire_local(view.now);
+            for id in this.ids() {
+                if this.get(id).is_some_and(|connection| connection.idle_deadline() < view.now) {
+                    this.expire(id);
                 }
             }
         });
     }
 
     /// Takes the touches of global sessions since the last call. Touches of local sessions are applied here.
-    pub(crate) fn signs_of_life(&mut self) -> Vec<SessionTouch> {
-        let mut signs = core::mem::take(&mut self.last_signs);
-        signs.extend(self.all_mut().filter_map(Connection::take_sign_of_life));
-        signs.retain(|sign| {
-            self.local.hear(sign.at, sign.session, sign.timeout);
-            !self.local.knows(sign.session)
+    pub(crate) fn take_touches(&mut self) -> Vec<SessionTouch> {
+        let mut touches = core::mem::take(&mut self.pending_touches);
+        touches.extend(self.all_mut().filter_map(Connection::take_touch));
+        touches.retain(|touch| {
+            self.local.record_touch(touch.at, touch.session, touch.timeout);
+            !self.local.contains(touch.session)
         });
-        signs
+        touches
     }
 
     fn expire(&mut self, id: ConnectionId) {
@@ -62,7 +62,7 @@ impl Connections {
             }
         }
         self.close(id);
-        self.mark(id);
+        self.mark_dirty(id);
     }
 
     /// Disconnects the client of a closed session, unless it requested the close and is still waiting for the reply.
@@ -76,21 +76,21 @@ impl Connections {
 
 impl Connection {
     /// Takes the unreported session touch. Read-only sessions are local, and are never reported.
-    pub(crate) fn take_sign_of_life(&mut self) -> Option<SessionTouch> {
+    pub(crate) fn take_touch(&mut self) -> Option<SessionTouch> {
         if self.stage != ConnectionStage::Open || self.is_read_only {
             return None;
         }
-        let at = self.heard.take()?;
+        let at = self.touched_at.take()?;
         Some(SessionTouch { session: self.session, timeout: self.timeout, at })
     }
 
     /// Time at which the connection is closed if it stays idle.
-    pub(crate) fn silence_ends(&self) -> Instant {
-        let patience = match self.stage {
-            ConnectionStage::Greeting | ConnectionStage::Word | ConnectionStage::Closing => SILENCE_MAX,
+    pub(crate) fn idle_deadline(&self) -> Instant {
+        let timeout = match self.stage {
+            ConnectionStage::Handshake | ConnectionStage::FourLetterWord | ConnectionStage::Closing => SESSIONLESS_TIMEOUT,
             ConnectionStage::Opening | ConnectionStage::Open => Duration::from_millis(self.timeout.max(0) as u64),
         };
-        let steps = (self.active + patience).as_nanos() / SILENCE_MAX.as_nanos() as u64;
-        Instant::ZERO + SILENCE_MAX * u32::try_from(steps + 1).unwrap_or(u32::MAX)
+        let steps = (self.last_active + timeout).as_nanos() / SESSIONLESS_TIMEOUT.as_nanos() as u64;
+        Instant::ZERO + SESSIONLESS_TIMEOUT * u32::try_from(steps + 1).unwrap_or(u32::MAX)
     }
 }

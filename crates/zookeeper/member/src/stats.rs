@@ -22,10 +22,10 @@ pub struct ConnectionStats {
     pub last_response: u64,
     /// Latency of the last operation in milliseconds.
     pub last_latency: u64,
-    least_latency: u64,
-    greatest_latency: u64,
-    latencies: u64,
-    answered: u64,
+    min_latency: u64,
+    max_latency: u64,
+    total_latency: u64,
+    reply_count: u64,
 }
 
 impl ConnectionStats {
@@ -41,16 +41,23 @@ impl ConnectionStats {
             last_zxid: -1,
             last_response: 0,
             last_latency: 0,
-            least_latency: u64::MAX,
-            greatest_latency: 0,
-            latencies: 0,
-            answered: 0,
+            min_latency: u64::MAX,
+            max_latency: 0,
+            total_latency: 0,
+            reply_count: 0,
         }
     }
 
     /// Records a reply and returns its latency in milliseconds.
-    pub(crate) fn answered(&mut self, operation: &'static str, xid: i32, zxid: i64, since: Instant, now: Instant) -> u64 {
-        let latency = now.since(since).as_nanos() as u64 / 1_000_000;
+    pub(crate) fn record_reply(
+        &mut self,
+        operation: &'static str,
+        xid: i32,
+        zxid: i64,
+        received_at: Instant,
+        now: Instant,
+    ) -> u64 {
+        let latency = now.since(received_at).as_nanos() as u64 / 1_000_000;
         // Pings and other special requests have negative xids, which are not worth reporting.
         if xid >= 0 {
             self.last_xid = xid.into();
@@ -59,17 +66,17 @@ impl ConnectionStats {
         self.last_operation = operation;
         self.last_response = now.as_nanos() / 1_000_000;
         self.last_latency = latency;
-        self.least_latency = self.least_latency.min(latency);
-        self.greatest_latency = self.greatest_latency.max(latency);
-        self.latencies += latency;
-        self.answered += 1;
+        self.min_latency = self.min_latency.min(latency);
+        self.max_latency = self.max_latency.max(latency);
+        self.total_latency += latency;
+        self.reply_count += 1;
         latency
     }
 
     /// Records reads served by the relay, with zero latency.
-    pub(crate) fn relayed(&mut self, reads: &RelayedReads) {
-        self.answered(short_name(reads.op), reads.xid, reads.zxid, reads.at, reads.at);
-        self.answered += reads.count - 1;
+    pub(crate) fn record_relayed(&mut self, reads: &RelayedReads) {
+        self.record_reply(short_name(reads.op), reads.xid, reads.zxid, reads.at, reads.at);
+        self.reply_count += reads.count - 1;
         self.received += reads.count;
         self.sent += reads.count;
     }
@@ -80,18 +87,18 @@ impl ConnectionStats {
     }
 
     /// Minimum latency in milliseconds, or 0 before the first reply.
-    pub fn least_latency(&self) -> u64 {
-        if self.answered == 0 { 0 } else { self.least_latency }
+    pub fn min_latency(&self) -> u64 {
+        if self.reply_count == 0 { 0 } else { self.min_latency }
     }
 
     /// Mean latency in milliseconds, or 0 before the first reply.
     pub fn mean_latency(&self) -> u64 {
-        self.latencies.checked_div(self.answered).unwrap_or(0)
+        self.total_latency.checked_div(self.reply_count).unwrap_or(0)
     }
 
     /// Maximum latency in milliseconds, or 0 before the first reply.
-    pub fn greatest_latency(&self) -> u64 {
-        self.greatest_latency
+    pub fn max_latency(&self) -> u64 {
+        self.max_latency
     }
 }
 

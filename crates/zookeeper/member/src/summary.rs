@@ -7,22 +7,22 @@ use alloc::boxed::Box;
 pub struct AvgMinMax {
     count: u64,
     sum: u64,
-    least: u64,
-    greatest: u64,
+    min: u64,
+    max: u64,
 }
 
 impl AvgMinMax {
     /// Records a sample.
     pub fn add(&mut self, value: u64) {
-        self.least = if self.count == 0 { value } else { self.least.min(value) };
-        self.greatest = self.greatest.max(value);
+        self.min = if self.count == 0 { value } else { self.min.min(value) };
+        self.max = self.max.max(value);
         self.count += 1;
         self.sum = self.sum.saturating_add(value);
     }
 
     /// Records `count` samples of 0. `count` must be positive.
     pub(crate) fn add_zeros(&mut self, count: u64) {
-        self.least = 0;
+        self.min = 0;
         self.count += count;
     }
 
@@ -37,13 +37,13 @@ impl AvgMinMax {
     }
 
     /// Smallest sample, or 0 if there are none.
-    pub fn least(&self) -> u64 {
-        self.least
+    pub fn min(&self) -> u64 {
+        self.min
     }
 
     /// Largest sample, or 0 if there are none.
-    pub fn greatest(&self) -> u64 {
-        self.greatest
+    pub fn max(&self) -> u64 {
+        self.max
     }
 
     /// Mean, rounded to four decimals as in ZooKeeper, or 0 if there are no samples.
@@ -62,14 +62,14 @@ pub struct PacketSizes {
     /// Size of the last packet.
     pub last: i64,
     /// Size of the smallest packet.
-    pub least: i64,
+    pub min: i64,
     /// Size of the largest packet.
-    pub greatest: i64,
+    pub max: i64,
 }
 
 impl Default for PacketSizes {
     fn default() -> PacketSizes {
-        PacketSizes { last: -1, least: -1, greatest: -1 }
+        PacketSizes { last: -1, min: -1, max: -1 }
     }
 }
 
@@ -78,14 +78,14 @@ impl PacketSizes {
     pub fn add(&mut self, bytes: usize) {
         let bytes = i64::try_from(bytes).unwrap_or(i64::MAX);
         self.last = bytes;
-        self.least = if self.least < 0 { bytes } else { self.least.min(bytes) };
-        self.greatest = self.greatest.max(bytes);
+        self.min = if self.min < 0 { bytes } else { self.min.min(bytes) };
+        self.max = self.max.max(bytes);
     }
 
     /// Merges later statistics, which must cover at least one packet.
     pub(crate) fn append(&mut self, later: PacketSizes) {
-        let least = if self.least < 0 { later.least } else { self.least.min(later.least) };
-        *self = PacketSizes { last: later.last, least, greatest: self.greatest.max(later.greatest) };
+        let min = if self.min < 0 { later.min } else { self.min.min(later.min) };
+        *self = PacketSizes { last: later.last, min, max: self.max.max(later.max) };
     }
 }
 
@@ -124,14 +124,14 @@ impl Distribution {
     }
 
     /// Returns the quantile at `fraction`, accurate to about 1/8, or 0 if there are no samples.
-    pub fn quantile(&self, share: f64) -> u64 {
-        let exact = self.summary.count as f64 * share;
-        let wanted = exact as u64 + u64::from(exact > exact as u64 as f64);
+    pub fn quantile(&self, fraction: f64) -> u64 {
+        let exact = self.summary.count as f64 * fraction;
+        let rank = exact as u64 + u64::from(exact > exact as u64 as f64);
         let mut seen = 0;
         for (index, &count) in self.buckets.iter().enumerate() {
             seen += count;
-            if count > 0 && seen >= wanted {
-                return least_in(index).clamp(self.summary.least, self.summary.greatest);
+            if count > 0 && seen >= rank {
+                return bucket_lower_bound(index).clamp(self.summary.min, self.summary.max);
             }
         }
         0
@@ -143,16 +143,16 @@ fn bucket(value: u64) -> usize {
         return value as usize;
     }
     let exponent = value.ilog2() as usize;
-    let eighth = (value >> (exponent - 3)) as usize & 7;
-    (16 + (exponent - 4) * 8 + eighth).min(BUCKETS - 1)
+    let sub_bucket = (value >> (exponent - 3)) as usize & 7;
+    (16 + (exponent - 4) * 8 + sub_bucket).min(BUCKETS - 1)
 }
 
-fn least_in(bucket: usize) -> u64 {
+fn bucket_lower_bound(bucket: usize) -> u64 {
     if bucket < 16 {
         return bucket as u64;
     }
-    let (doubling, eighth) = ((bucket - 16) / 8, (bucket - 16) % 8);
-    (8 + eighth as u64) << (doubling + 1)
+    let (octave, sub_bucket) = ((bucket - 16) / 8, (bucket - 16) % 8);
+    (8 + sub_bucket as u64) << (octave + 1)
 }
 
 #[cfg(test)]
@@ -160,38 +160,38 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_mean_has_four_decimals() {
+    fn mean_is_rounded_to_four_decimals() {
         let mut summary = AvgMinMax::default();
         assert_eq!(summary.mean(), 0.0);
         for value in [1, 1, 2] {
             summary.add(value);
         }
-        assert_eq!((summary.mean(), summary.least(), summary.greatest()), (1.3333, 1, 2));
+        assert_eq!((summary.mean(), summary.min(), summary.max()), (1.3333, 1, 2));
     }
 
     #[test]
-    fn every_value_finds_a_bucket_that_begins_at_or_below_it() {
+    fn value_lies_within_its_bucket() {
         for value in (0..5_000).chain([1 << 20, u64::from(u32::MAX), u64::MAX]) {
             let found = bucket(value);
             assert!(found < BUCKETS);
-            assert!(least_in(found) <= value);
+            assert!(bucket_lower_bound(found) <= value);
             if found + 1 < BUCKETS {
-                assert!(least_in(found + 1) > value, "{value} in bucket {found}");
+                assert!(bucket_lower_bound(found + 1) > value, "{value} in bucket {found}");
             }
         }
     }
 
     #[test]
-    fn quantiles_are_right_to_an_eighth() {
-        let mut spread = Distribution::default();
-        assert_eq!(spread.quantile(0.5), 0);
+    fn quantile_error_is_within_an_eighth() {
+        let mut distribution = Distribution::default();
+        assert_eq!(distribution.quantile(0.5), 0);
         for value in 1..=1000 {
-            spread.add(value);
+            distribution.add(value);
         }
-        for (share, exact) in [(0.5, 500.0), (0.95, 950.0), (0.99, 990.0)] {
-            let found = spread.quantile(share) as f64;
-            assert!(found <= exact && found > exact * 0.85, "{share}: {found}");
+        for (fraction, exact) in [(0.5, 500.0), (0.95, 950.0), (0.99, 990.0)] {
+            let found = distribution.quantile(fraction) as f64;
+            assert!(found <= exact && found > exact * 0.85, "{fraction}: {found}");
         }
-        assert_eq!(spread.quantile(1.0), 960);
+        assert_eq!(distribution.quantile(1.0), 960);
     }
 }

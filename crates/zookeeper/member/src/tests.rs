@@ -13,7 +13,7 @@ use crate::view::ReplyBytesThisStep;
 use crate::{ConnectionId, Connections, PublishedUpdate, ReadPermit, SendResult, ServerView, Settings, Sockets};
 use bytes::{Bytes, BytesMut};
 use consensus::{Instant, NodeId, Position, StateMachine, WallTime};
-use replica::{Answer, RequestToken};
+use replica::{RequestResult, RequestToken};
 use std::borrow::ToOwned;
 use std::collections::HashMap;
 use std::string::String;
@@ -29,18 +29,18 @@ struct BlockedSockets;
 
 impl Sockets for BlockedSockets {
     fn send(&mut self, _: ConnectionId, _: &mut BytesMut, _: Option<ReadPermit>) -> SendResult {
-        SendResult::Part
+        SendResult::Partial
     }
 
     fn update(&mut self, _: PublishedUpdate) {}
 
     fn hang_up(&mut self, _: ConnectionId) {}
 
-    fn listen(&mut self, _: ConnectionId, _: bool) {}
+    fn resume_reading(&mut self, _: ConnectionId, _: bool) {}
 }
 
 /// A leader and its clients.
-struct World {
+struct Harness {
     connections: Connections,
     tree: Tree,
     now: Instant,
@@ -52,26 +52,26 @@ struct World {
     relays: Option<relays::Relays>,
 }
 
-impl World {
-    fn new() -> World {
-        World::with(|_| {})
+impl Harness {
+    fn new() -> Harness {
+        Harness::with(|_| {})
     }
 
-    fn with(set: impl FnOnce(&mut Settings)) -> World {
+    fn with(configure: impl FnOnce(&mut Settings)) -> Harness {
         let mut settings = Settings {
             frame_bytes_max: zookeeper_wire::client::FRAME_LIMIT,
-            reconfigures: false,
+            reconfig_enabled: false,
             outstanding_max: 1000,
             window_bytes: 32 << 20,
             connections_max: 1 << 20,
-            connections_of_one_max: 60,
+            connections_per_address_max: 60,
             logins: crate::LoginSettings::default(),
             tree: znodes::Settings { me: ME, ..znodes::Settings::default() },
         };
-        set(&mut settings);
+        configure(&mut settings);
         let mut tree = Tree::new(settings.tree.clone());
         tree.lead(Instant::ZERO);
-        World {
+        Harness {
             connections: Connections::new(settings, zookeeper_wire::session::first_id(ME.0, 1), RequestToken(1)),
             tree,
             now: Instant::from_nanos(1),
@@ -82,19 +82,19 @@ impl World {
         }
     }
 
-    fn look<T>(&mut self, act: impl FnOnce(&mut Connections, &ServerView<'_>) -> T) -> T {
+    fn with_view<T>(&mut self, action: impl FnOnce(&mut Connections, &ServerView<'_>) -> T) -> T {
         let zxid = self.tree.applied().zxid() as i64;
         let view = ServerView {
             tree: &self.tree,
             zxid,
             zxid_max: zxid,
-            led: Position::ZERO,
+            leader_epoch_start: Position::ZERO,
             now: self.now,
             serving: self.serving,
             read_only: self.read_only,
             work: ReplyBytesThisStep::default(),
         };
-        let result = act(&mut self.connections, &view);
+        let result = action(&mut self.connections, &view);
         match &mut self.relays {
             Some(relays) => self.connections.flush(relays),
             None => self.connections.flush(&mut BlockedSockets),
@@ -112,21 +112,21 @@ impl World {
     }
 
     /// Removes the connection and closes its socket.
-    fn leave(&mut self, id: ConnectionId) {
+    fn disconnect(&mut self, id: ConnectionId) {
         let address = self.connections.get(id).expect("connection exists").address;
         self.connections.remove(id);
-        self.connections.left(address);
+        self.connections.on_socket_closed(address);
     }
 
     fn send(&mut self, id: ConnectionId, bytes: &[u8]) {
-        let passed_on = self.relays.as_mut().map(|relays| relays.pass_on(id, self.now, bytes));
-        let passed_on = passed_on.map(|(bytes, writes)| {
+        let forwarded = self.relays.as_mut().map(|relays| relays.forward(id, self.now, bytes));
+        let forwarded = forwarded.map(|(bytes, writes)| {
             self.connections.add_decoded(id, writes);
             bytes
         });
-        let bytes = passed_on.as_deref().unwrap_or(bytes);
-        if passed_on.is_none() || !bytes.is_empty() {
-            self.look(|connections, view| connections.receive(view, id, bytes));
+        let bytes = forwarded.as_deref().unwrap_or(bytes);
+        if forwarded.is_none() || !bytes.is_empty() {
+            self.with_view(|connections, view| connections.receive(view, id, bytes));
         }
     }
 
@@ -139,7 +139,7 @@ impl World {
     }
 
     /// Runs one iteration: applies the requests, then sends watch events and replies.
-    fn turn(&mut self) {
+    fn run_iteration(&mut self) {
         let requests = self.connections.take_requests();
         for note in requests.notes {
             if let Some(note) = self.tree.hear(self.now, ME, note) {
@@ -148,17 +148,17 @@ impl World {
         }
         for (token, request) in requests.writes {
             let (position, response) = self.apply(request);
-            self.connections.on_answer(token, Answer::Applied(position, response));
+            self.connections.on_response(token, RequestResult::Applied(position, response));
         }
         for (token, query) in requests.queries {
-            let answer = Answer::Read(self.tree.applied(), self.tree.read(query));
-            self.connections.on_answer(token, answer);
+            let outcome = RequestResult::Read(self.tree.applied(), self.tree.read(query));
+            self.connections.on_response(token, outcome);
         }
-        self.settle();
+        self.finish_iteration();
     }
 
-    fn settle(&mut self) {
-        self.look(|connections, view| connections.settle(view));
+    fn finish_iteration(&mut self) {
+        self.with_view(|connections, view| connections.finish_iteration(view));
     }
 
     /// Applies a write as if it came from a client of another server.
@@ -168,7 +168,7 @@ impl World {
         let txn = self.tree.prepare(position, WallTime(Duration::from_secs(1)), ME, request);
         let mut events: Vec<Event> = Vec::new();
         let response = self.tree.apply(position, txn, &mut events);
-        self.connections.on_happened(position, events);
+        self.connections.on_applied(position, events);
         (position, response)
     }
 
@@ -187,15 +187,15 @@ impl World {
     }
 
     /// The messages sent to a client since the last call.
-    fn hear(&mut self, id: ConnectionId) -> Vec<FrameFromServer> {
+    fn receive(&mut self, id: ConnectionId) -> Vec<FrameFromServer> {
         let frames = self.frames(id);
         let operations = self.operations.entry(id).or_default();
         frames.iter().map(|frame| decode(frame, |xid| operations.get(&xid).copied()).expect("valid reply")).collect()
     }
 
     /// Like `receive`, but returns a short description of each message.
-    fn heard(&mut self, id: ConnectionId) -> Vec<String> {
-        self.hear(id).iter().map(describe).collect()
+    fn received(&mut self, id: ConnectionId) -> Vec<String> {
+        self.receive(id).iter().map(describe).collect()
     }
 
     fn is_closed(&self, id: ConnectionId) -> bool {
@@ -205,21 +205,21 @@ impl World {
     /// Connects a client and creates its session.
     fn client(&mut self) -> ConnectionId {
         let id = self.connect();
-        self.send(id, &greeting(0, Bytes::from_static(&[0; 16]), 0));
-        self.turn();
-        let welcome = self.welcome(id);
-        assert!(welcome.session != 0 && welcome.timeout > 0, "{welcome:?}");
+        self.send(id, &connect_request(0, Bytes::from_static(&[0; 16]), 0));
+        self.run_iteration();
+        let connect_response = self.connect_response(id);
+        assert!(connect_response.session != 0 && connect_response.timeout > 0, "{connect_response:?}");
         id
     }
 
-    fn welcome(&mut self, id: ConnectionId) -> ConnectResponse {
+    fn connect_response(&mut self, id: ConnectionId) -> ConnectResponse {
         let frames = self.frames(id);
         assert_eq!(frames.len(), 1, "expected one connect response");
         ConnectResponse::decode(&frames[0]).expect("valid connect response")
     }
 }
 
-fn greeting(session: i64, password: Bytes, last_zxid_seen: i64) -> BytesMut {
+fn connect_request(session: i64, password: Bytes, last_zxid_seen: i64) -> BytesMut {
     let mut bytes = BytesMut::new();
     let request =
         ConnectRequest { protocol_version: 0, last_zxid_seen, timeout: 10_000, session, password, read_only: Some(false) };
@@ -231,13 +231,13 @@ fn create(path: &str, data: &'static str) -> WriteOp {
     WriteOp::Create {
         path: path.to_owned(),
         data: Some(Bytes::from_static(data.as_bytes())),
-        acl: everybody(),
+        acl: open_acl(),
         mode: znodes::CreateMode::Persistent { sequential: false },
         op: zookeeper_wire::opcode::CREATE,
     }
 }
 
-fn everybody() -> Vec<Acl> {
+fn open_acl() -> Vec<Acl> {
     vec![Acl { permissions: Permissions::ALL, id: Id { scheme: "world".to_owned(), id: "anyone".to_owned() } }]
 }
 
@@ -253,7 +253,7 @@ fn describe(incoming: &FrameFromServer) -> String {
     match incoming {
         FrameFromServer::Event { event, path, .. } => format!("event {event:?} {path}"),
         FrameFromServer::Reply { xid, reply, .. } => match reply {
-            Ok(ReplyBody::Answer(znodes::OpResponse::Data { data, .. })) => {
+            Ok(ReplyBody::Response(znodes::OpResponse::Data { data, .. })) => {
                 format!("{xid} {}", String::from_utf8_lossy(data.as_deref().unwrap_or_default()))
             }
             Ok(_) => format!("{xid} ok"),

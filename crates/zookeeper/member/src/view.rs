@@ -13,7 +13,7 @@ pub struct ServerView<'a> {
     /// Clients that have seen a later zxid are rejected.
     pub(crate) zxid_max: i64,
     /// Start of the epoch that this server leads, or zero.
-    pub(crate) led: Position,
+    pub(crate) leader_epoch_start: Position,
     pub(crate) now: Instant,
     /// Whether clients are served.
     pub(crate) serving: bool,
@@ -24,16 +24,16 @@ pub struct ServerView<'a> {
 
 impl<'a> ServerView<'a> {
     /// Creates the view for use after all results of an iteration are sent. See [`crate::iteration`].
-    pub fn new(tree: &'a Tree, status: &Status, alone: bool, serving: bool, now: Instant) -> ServerView<'a> {
-        let told = last_told(status, alone, serving);
+    pub fn new(tree: &'a Tree, status: &Status, standalone: bool, serving: bool, now: Instant) -> ServerView<'a> {
+        let reported = reported_position(status, standalone, serving);
         // A serving server has everything that was committed before its leader's epoch. It is therefore up to date with (epoch,
         // 0), the zxid that the leader reports.
-        let epoch = if alone || !serving { 0 } else { status.epoch };
+        let epoch = if standalone || !serving { 0 } else { status.epoch };
         ServerView {
             tree,
-            zxid: told.zxid() as i64,
-            zxid_max: told.max(Position::new(epoch, 0)).zxid() as i64,
-            led: led(status, alone, serving),
+            zxid: reported.zxid() as i64,
+            zxid_max: reported.max(Position::new(epoch, 0)).zxid() as i64,
+            leader_epoch_start: leader_epoch_start(status, standalone, serving),
             now,
             serving,
             read_only: false,
@@ -49,16 +49,16 @@ impl<'a> ServerView<'a> {
 
 /// The last position, as reported to clients. Until the first write of its epoch, an ensemble's leader reports the start of that
 /// epoch, which is not a transaction (Java: `Leader.startZkServer`). Followers report their last applied transaction.
-pub fn last_told(status: &Status, alone: bool, serving: bool) -> Position {
-    status.applied.max(led(status, alone, serving))
+pub fn reported_position(status: &Status, standalone: bool, serving: bool) -> Position {
+    status.applied.max(leader_epoch_start(status, standalone, serving))
 }
 
-fn led(status: &Status, alone: bool, serving: bool) -> Position {
-    if status.role == Role::Leader && serving && !alone { Position::new(status.epoch, 0) } else { Position::ZERO }
+fn leader_epoch_start(status: &Status, standalone: bool, serving: bool) -> Position {
+    if status.role == Role::Leader && serving && !standalone { Position::new(status.epoch, 0) } else { Position::ZERO }
 }
 
 /// Budget of reply bytes per step, across all clients, before yielding to other work on this thread.
-pub(crate) const WORK_MAX: usize = 1 << 20;
+pub(crate) const STEP_BUDGET_BYTES: usize = 1 << 20;
 
 /// Bytes of replies built in one step. This can exceed the queued output, because an oversized reply is built and then replaced
 /// by a 20-byte error.
@@ -71,7 +71,7 @@ impl ReplyBytesThisStep {
     }
 
     /// Whether the remaining requests must wait for the next step.
-    pub(crate) fn is_enough(&self) -> bool {
-        self.0.get() > WORK_MAX
+    pub(crate) fn is_over_budget(&self) -> bool {
+        self.0.get() > STEP_BUDGET_BYTES
     }
 }

@@ -1,7 +1,7 @@
 //! Registers watches and delivers watch events.
 
 use crate::connection::{ConnectionStage, WaitingRequest};
-use crate::view::WORK_MAX;
+use crate::view::STEP_BUDGET_BYTES;
 use crate::{ConnectionId, Connections, ServerView};
 use alloc::boxed::Box;
 use alloc::sync::Arc;
@@ -12,17 +12,17 @@ use zookeeper_wire::client::{RequestBody, RequestWithHeader, encode_added_watch,
 use zookeeper_wire::opcode;
 
 /// Events that a client missed while disconnected have no zxid.
-const WHILE_AWAY: i64 = -1;
+const MISSED_EVENT_ZXID: i64 = -1;
 /// Maximum number of watches added or removed per step, before yielding to other work on this thread.
-const AT_ONCE: usize = 1000;
+const WATCH_BATCH_SIZE: usize = 1000;
 /// Cost of one watch against the step budget.
-pub(crate) const WATCH_WORK: usize = WORK_MAX / AT_ONCE;
+pub(crate) const WATCH_COST_BYTES: usize = STEP_BUDGET_BYTES / WATCH_BATCH_SIZE;
 /// Maximum number of watches removed synchronously when a connection closes.
-const FEW: usize = 16;
+const REMOVE_ON_CLOSE_MAX: usize = 16;
 
 impl Connections {
     /// Notifies watchers of an applied transaction, and disconnects the clients of closed sessions.
-    pub(crate) fn happened(&mut self, position: Position, events: &[Event]) {
+    pub(crate) fn dispatch_events(&mut self, position: Position, events: &[Event]) {
         for event in events {
             match event {
                 Event::SessionClosed(session) => self.session_closed(*session),
@@ -34,7 +34,7 @@ impl Connections {
                     let fired = watches.fire(event, |watcher, _, acl| self.may_read(watcher, acl));
                     self.watches = watches;
                     self.count_fired(&fired);
-                    self.tell_watchers(position.zxid() as i64, &fired);
+                    self.notify_watchers(position.zxid() as i64, &fired);
                 }
             }
         }
@@ -67,12 +67,12 @@ impl Connections {
     }
 
     /// Appends events to the watchers' output, ahead of the reply to any later request.
-    fn tell_watchers(&mut self, zxid: i64, fired: &[FiredWatch<ConnectionId>]) {
+    fn notify_watchers(&mut self, zxid: i64, fired: &[FiredWatch<ConnectionId>]) {
         // All watchers of one change get the same bytes.
         let mut last: Option<(WatchEventKind, Arc<str>, Bytes)> = None;
         for FiredWatch { watcher, event, path } in fired {
             let frame = match &last {
-                Some((kind, of, frame)) if kind == event && Arc::ptr_eq(of, path) => frame.clone(),
+                Some((kind, last_path, frame)) if kind == event && Arc::ptr_eq(last_path, path) => frame.clone(),
                 _ => {
                     let mut frame = BytesMut::new();
                     encode_event(zxid, *event, path, &mut frame);
@@ -85,30 +85,30 @@ impl Connections {
             connection.event_bytes += frame.len();
             connection.stats.sent += 1;
             self.counters.watch_bytes += (frame.len() - 4) as u64;
-            self.totals.sends(frame.len() - 4);
-            self.mark(*watcher);
+            self.totals.record_sent(frame.len() - 4);
+            self.mark_dirty(*watcher);
         }
     }
 
     /// Starts removing a closed connection's watches. The remainder is swept later, and delivers no events in the meantime.
     pub(crate) fn unwatch(&mut self, id: ConnectionId) {
-        if self.watches.forget(id, FEW) == FEW {
-            self.leaving.push_back(id);
+        if self.watches.remove_watcher(id, REMOVE_ON_CLOSE_MAX) == REMOVE_ON_CLOSE_MAX {
+            self.sweep_queue.push_back(id);
         }
     }
 
     /// Removes all watches. A large table is freed in the background.
     pub(crate) fn unwatch_all(&mut self) {
-        self.leaving.clear();
+        self.sweep_queue.clear();
         let watches = core::mem::take(&mut self.watches);
-        if watches.len() > AT_ONCE {
+        if watches.len() > WATCH_BATCH_SIZE {
             self.discarded = Some(watches);
         }
     }
 
     /// Whether closed connections still have watches to [sweep](Connections::sweep).
-    pub fn has_leftovers(&self) -> bool {
-        !self.leaving.is_empty()
+    pub fn has_orphaned_watches(&self) -> bool {
+        !self.sweep_queue.is_empty()
     }
 
     /// Takes a discarded watch table that is expensive to drop.
@@ -118,47 +118,47 @@ impl Connections {
 
     /// Removes a batch of watches of closed connections. Returns whether more remain.
     pub fn sweep(&mut self) -> bool {
-        self.sweep_some(AT_ONCE)
+        self.sweep_up_to(WATCH_BATCH_SIZE)
     }
 
     /// Sweeps one orphaned watch for each watch added, so that the total never exceeds the peak number of live watches.
-    pub(crate) fn make_room(&mut self, watched_before: usize) {
-        self.sweep_some(self.watches.len().saturating_sub(watched_before));
+    pub(crate) fn sweep_for_added(&mut self, previous_count: usize) {
+        self.sweep_up_to(self.watches.len().saturating_sub(previous_count));
     }
 
-    fn sweep_some(&mut self, most: usize) -> bool {
-        let mut left = most;
-        while left > 0
-            && let Some(&id) = self.leaving.front()
+    fn sweep_up_to(&mut self, limit: usize) -> bool {
+        let mut remaining = limit;
+        while remaining > 0
+            && let Some(&id) = self.sweep_queue.front()
         {
-            left -= self.watches.forget(id, left);
-            if left > 0 {
-                self.leaving.pop_front();
+            remaining -= self.watches.remove_watcher(id, remaining);
+            if remaining > 0 {
+                self.sweep_queue.pop_front();
             }
         }
-        !self.leaving.is_empty()
+        !self.sweep_queue.is_empty()
     }
 
     /// Handles setWatches and setWatches2: restores a reconnected client's watches, and immediately sends the events that it
     /// missed. Large requests are processed in batches, yielding to other clients.
-    pub(crate) fn renew_watches(
+    pub(crate) fn restore_watches(
         &mut self,
         view: &ServerView<'_>,
         id: ConnectionId,
         xid: i32,
         op: i32,
         mut renewal: SetWatches,
-        since: Instant,
+        received_at: Instant,
     ) {
-        let missed = self.watches.renew(view.tree, id, &mut renewal, AT_ONCE);
-        self.tell_watchers(WHILE_AWAY, &missed);
+        let missed = self.watches.restore(view.tree, id, &mut renewal, WATCH_BATCH_SIZE);
+        self.notify_watchers(MISSED_EVENT_ZXID, &missed);
         if !renewal.is_empty() {
-            view.work.add(WORK_MAX + 1);
+            view.work.add(STEP_BUDGET_BYTES + 1);
             let bytes = renewal.bytes();
-            let call = Box::new(RequestWithHeader { xid, op, request: RequestBody::SetWatches(renewal) });
-            return self.wait_first(id, WaitingRequest::Here { call, bytes, since });
+            let request = Box::new(RequestWithHeader { xid, op, request: RequestBody::SetWatches(renewal) });
+            return self.enqueue_front(id, WaitingRequest::Local { request, bytes, received_at });
         }
-        self.reply(id, op, xid, view.zxid, since, view.now, |out| encode_header(xid, view.zxid, 0, out));
+        self.reply(id, op, xid, view.zxid, received_at, view.now, |out| encode_header(xid, view.zxid, 0, out));
     }
 
     pub(crate) fn add_watch(
@@ -168,11 +168,11 @@ impl Connections {
         xid: i32,
         path: &str,
         mode: AddMode,
-        since: Instant,
+        received_at: Instant,
     ) {
         self.watches.add(path, id, mode);
         let zxid = view.zxid;
-        self.reply(id, opcode::ADD_WATCH, xid, zxid, since, view.now, |out| encode_added_watch(xid, zxid, out));
+        self.reply(id, opcode::ADD_WATCH, xid, zxid, received_at, view.now, |out| encode_added_watch(xid, zxid, out));
     }
 
     pub(crate) fn remove_watches(
@@ -182,10 +182,10 @@ impl Connections {
         xid: i32,
         path: &str,
         which: WatcherType,
-        since: Instant,
+        received_at: Instant,
     ) {
-        let there_was = self.watches.remove(path, id, which);
-        self.tell_whether(view, id, xid, opcode::REMOVE_WATCHES, there_was, since);
+        let found = self.watches.remove(path, id, which);
+        self.reply_watch_found(view, id, xid, opcode::REMOVE_WATCHES, found, received_at);
     }
 
     pub(crate) fn check_watches(
@@ -195,14 +195,22 @@ impl Connections {
         xid: i32,
         path: &str,
         which: WatcherType,
-        since: Instant,
+        received_at: Instant,
     ) {
-        let there_is = self.watches.contains(path, id, which);
-        self.tell_whether(view, id, xid, opcode::CHECK_WATCHES, there_is, since);
+        let found = self.watches.contains(path, id, which);
+        self.reply_watch_found(view, id, xid, opcode::CHECK_WATCHES, found, received_at);
     }
 
-    fn tell_whether(&mut self, view: &ServerView<'_>, id: ConnectionId, xid: i32, op: i32, there: bool, since: Instant) {
-        let error = if there { 0 } else { ErrorCode::NoWatcher.number() };
-        self.reply(id, op, xid, view.zxid, since, view.now, |out| encode_header(xid, view.zxid, error, out));
+    fn reply_watch_found(
+        &mut self,
+        view: &ServerView<'_>,
+        id: ConnectionId,
+        xid: i32,
+        op: i32,
+        found: bool,
+        received_at: Instant,
+    ) {
+        let error = if found { 0 } else { ErrorCode::NoWatcher.number() };
+        self.reply(id, op, xid, view.zxid, received_at, view.now, |out| encode_header(xid, view.zxid, error, out));
     }
 }

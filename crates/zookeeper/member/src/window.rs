@@ -53,7 +53,7 @@ impl Connections {
         for id in core::mem::take(&mut self.window.blocked) {
             if let Some(connection) = self.get_mut(id) {
                 connection.awaits_window = false;
-                self.mark(id);
+                self.mark_dirty(id);
             }
         }
     }

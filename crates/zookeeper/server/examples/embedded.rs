@@ -47,7 +47,7 @@ async fn create(client: &mut Connection, path: &str, data: Bytes) {
 
 async fn read(client: &mut Connection, path: &str) -> Bytes {
     match client.read(QueryOp::GetData { path: path.into() }, false).await {
-        Ok(ReplyBody::Answer(OpResponse::Data { data, .. })) => data.unwrap_or_default(),
+        Ok(ReplyBody::Response(OpResponse::Data { data, .. })) => data.unwrap_or_default(),
         other => panic!("unexpected response: {other:?}"),
     }
 }

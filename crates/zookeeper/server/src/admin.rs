@@ -27,8 +27,8 @@ use crate::clients::Clients;
 use crate::four_letter_words::with_metrics;
 use crate::metrics;
 use backup::{BackupCommand, LastRuns};
-use body::{ResponseBody, text_of};
-use commands::{HttpMethod, base, command_name};
+use body::{ResponseBody, text_response};
+use commands::{HttpMethod, base_path, command_name};
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
@@ -47,9 +47,9 @@ use zookeeper_storage::journal_tail;
 /// Maximum number of concurrent connections per port. Monitoring needs only a few.
 const CONNECTIONS_MAX: usize = 64;
 /// Timeout for reading the request headers.
-const HEAD_PATIENCE: Duration = Duration::from_secs(10);
+const HEADER_READ_TIMEOUT: Duration = Duration::from_secs(10);
 /// Delay after a failed `accept`.
-const PAUSE: Duration = Duration::from_millis(100);
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// The service that an HTTP port offers.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -61,62 +61,66 @@ pub(crate) enum HttpServiceKind {
 }
 
 /// Serves HTTP on `listener` until the server stops.
-pub(crate) async fn serve(clients: Rc<Clients>, listener: TcpListener, offer: HttpServiceKind) {
+pub(crate) async fn serve(clients: Rc<Clients>, listener: TcpListener, kind: HttpServiceKind) {
     if let Ok(address) = listener.local_addr() {
-        info!(%address, ?offer, "listening for admin HTTP requests");
+        info!(%address, ?kind, "listening for admin HTTP requests");
     }
-    let (places, last) = (Arc::new(Semaphore::new(CONNECTIONS_MAX)), Rc::new(LastRuns::default()));
+    let (permits, last_runs) = (Arc::new(Semaphore::new(CONNECTIONS_MAX)), Rc::new(LastRuns::default()));
     loop {
-        let Ok(place) = places.clone().acquire_owned().await else { return };
+        let Ok(permit) = permits.clone().acquire_owned().await else { return };
         let Ok((stream, from)) = listener.accept().await else {
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
             continue;
         };
-        let (clients, last) = (clients.clone(), last.clone());
+        let (clients, last_runs) = (clients.clone(), last_runs.clone());
         runtime::task::spawn_local(async move {
-            converse(clients, stream, from, offer, &last).await;
-            drop(place);
+            serve_connection(clients, stream, from, kind, &last_runs).await;
+            drop(permit);
         });
     }
 }
 
-async fn converse(clients: Rc<Clients>, stream: TcpStream, from: SocketAddr, offer: HttpServiceKind, last: &Rc<LastRuns>) {
-    let answer = service_fn(|request| {
+async fn serve_connection(
+    clients: Rc<Clients>,
+    stream: TcpStream,
+    from: SocketAddr,
+    kind: HttpServiceKind,
+    last_runs: &Rc<LastRuns>,
+) {
+    let response = service_fn(|request| {
         let clients = &clients;
         async move {
             clients.count_relayed();
-            if offer == HttpServiceKind::Commands
-                && let Some(command) = BackupCommand::of(clients, &request)
+            if kind == HttpServiceKind::Commands
+                && let Some(command) = BackupCommand::from_request(clients, &request)
             {
-                return Ok(command.run(clients, request, from, last).await);
+                return Ok(command.run(clients, request, from, last_runs).await);
             }
-            Ok::<_, Infallible>(match view::answer(clients, &request).await {
-                Some(answer) => answer,
-                None if offer == HttpServiceKind::Commands && request.uri().path() == "/quorate/journal" => {
-                    journal(clients).await
-                }
-                None => answer(clients, &request, offer),
+            Ok::<_, Infallible>(match view::response(clients, &request).await {
+                Some(response) => response,
+                None if kind == HttpServiceKind::Commands && request.uri().path() == "/quorate/journal" => journal(clients).await,
+                None => route(clients, &request, kind),
             })
         }
     });
     let mut http = http1::Builder::new();
-    http.timer(TokioTimer::new()).header_read_timeout(HEAD_PATIENCE);
+    http.timer(TokioTimer::new()).header_read_timeout(HEADER_READ_TIMEOUT);
     // Ignore connection errors: they affect only this client.
-    let _ = http.serve_connection(TokioIo::new(stream), answer).await;
+    let _ = http.serve_connection(TokioIo::new(stream), response).await;
 }
 
-fn answer(clients: &Rc<Clients>, request: &Request<Incoming>, offer: HttpServiceKind) -> Response<ResponseBody> {
+fn route(clients: &Rc<Clients>, request: &Request<Incoming>, kind: HttpServiceKind) -> Response<ResponseBody> {
     let path = request.uri().path();
     // Drop the watches of recently disconnected clients, so that the response omits them.
     clients.sweep();
-    match offer {
+    match kind {
         HttpServiceKind::Metrics if path == "/metrics" && [Method::GET, Method::HEAD].contains(request.method()) => {
-            let text = with_metrics(clients, |seen| seen.prometheus()) + &metrics::process();
-            text_of(clients, StatusCode::OK, "text/plain; version=0.0.4; charset=utf-8", text)
+            let text = with_metrics(clients, |view| view.prometheus()) + &metrics::process();
+            text_response(clients, StatusCode::OK, "text/plain; version=0.0.4; charset=utf-8", text)
         }
         HttpServiceKind::Metrics => not_found(clients),
         HttpServiceKind::Commands if path == "/quorate/status" => {
-            text_of(clients, StatusCode::OK, "application/json", page::status(clients))
+            text_response(clients, StatusCode::OK, "application/json", page::status(clients))
         }
         HttpServiceKind::Commands => command(clients, request),
     }
@@ -124,25 +128,37 @@ fn answer(clients: &Rc<Clients>, request: &Request<Incoming>, offer: HttpService
 
 async fn journal(clients: &Rc<Clients>) -> Response<ResponseBody> {
     match runtime::journal_queue::read(&clients.core().config().data_dir, journal_tail).await {
-        Ok(lines) => text_of(clients, StatusCode::OK, "text/plain; charset=utf-8", lines),
-        Err(why) => text_of(clients, StatusCode::SERVICE_UNAVAILABLE, "text/plain; charset=utf-8", why),
+        Ok(lines) => text_response(clients, StatusCode::OK, "text/plain; charset=utf-8", lines),
+        Err(reason) => text_response(clients, StatusCode::SERVICE_UNAVAILABLE, "text/plain; charset=utf-8", reason),
     }
 }
 
 fn command(clients: &Rc<Clients>, request: &Request<Incoming>) -> Response<ResponseBody> {
     let Some(name) = command_name(clients, request.uri().path()) else { return not_found(clients) };
     if name.is_empty() {
-        return text_of(clients, StatusCode::OK, "text/html;charset=utf-8", commands::links(base(clients), backup::names()));
+        return text_response(
+            clients,
+            StatusCode::OK,
+            "text/html;charset=utf-8",
+            commands::links(base_path(clients), backup::names()),
+        );
     }
-    let asked = match *request.method() {
+    let method = match *request.method() {
         Method::GET | Method::HEAD => HttpMethod::Get,
         Method::POST => HttpMethod::Post,
-        _ => return text_of(clients, StatusCode::METHOD_NOT_ALLOWED, "text/plain", "method not allowed: use GET or POST\n".to_owned()),
+        _ => {
+            return text_response(
+                clients,
+                StatusCode::METHOD_NOT_ALLOWED,
+                "text/plain",
+                "method not allowed: use GET or POST\n".to_owned(),
+            );
+        }
     };
-    let (status, text) = commands::run(clients, asked, name, request.uri().query().unwrap_or(""));
-    text_of(clients, status, "application/json", text)
+    let (status, text) = commands::run(clients, method, name, request.uri().query().unwrap_or(""));
+    text_response(clients, status, "application/json", text)
 }
 
 fn not_found(clients: &Rc<Clients>) -> Response<ResponseBody> {
-    text_of(clients, StatusCode::NOT_FOUND, "text/plain", "not found\n".to_owned())
+    text_response(clients, StatusCode::NOT_FOUND, "text/plain", "not found\n".to_owned())
 }

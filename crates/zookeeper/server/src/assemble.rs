@@ -5,11 +5,11 @@ use crate::disk::TreeFactory;
 use crate::engine::codec::ZooKeeperCodec;
 use crate::engine::{Protocol, ProtocolRunner, Replica, Tree};
 use crate::error::FatalError;
-use crate::membership::ServerLists;
+use crate::membership::Memberships;
 use crate::reconfig::reconfiguration;
-use consensus::Chance;
+use consensus::Rng;
 use replica::{Options, OverloadPolicy};
-use runtime::clock::{Clock, unforeseen};
+use runtime::clock::{Clock, random_u64};
 use std::time::Duration;
 use znodes::{AuthSchemes, Settings};
 use zookeeper_storage::{OpenedStoreParts, Recovered};
@@ -17,14 +17,14 @@ use zookeeper_storage::{OpenedStoreParts, Recovered};
 /// Retry interval for connecting to the leader, which may not know yet that it was elected. A Java leader listens only once it
 /// does, and Java learners try five times, 100 ms apart (`Learner.connectToLeader`). More attempts in the same period connect
 /// sooner.
-const KNOCK_PAUSE: Duration = Duration::from_millis(20);
-const KNOCKS: u32 = 25;
+const CONNECT_RETRY_INTERVAL: Duration = Duration::from_millis(20);
+const CONNECT_ATTEMPTS: u32 = 25;
 /// Minimum time without a leader before read-only mode begins (`QuorumPeer.run`).
 const READ_ONLY_DELAY_MIN: Duration = Duration::from_secs(2);
 /// Maximum size of a leader's queue of writes. Java's followers limit only the number that they forward: by default 1,000 in total, of 1 MiB each.
 const QUEUED_BYTES_MAX: usize = 1 << 30;
 
-pub(crate) fn settings(config: &Config) -> Settings {
+pub(crate) fn tree_settings(config: &Config) -> Settings {
     Settings {
         me: config.me(),
         tick: config.tick,
@@ -41,63 +41,63 @@ pub(crate) fn settings(config: &Config) -> Settings {
         container_check_interval: config.container_check_interval,
         containers_per_minute: config.containers_per_minute,
         container_never_used: config.container_never_used,
-        hash_seed: unforeseen(),
+        hash_seed: random_u64(),
         schemes: AuthSchemes {
-            sasl: config.sasl_in_lists,
-            sasl_anyone: config.sasl_anyone.clone(),
-            x509: config.x509_in_lists,
+            sasl: config.sasl_in_acls,
+            sasl_anyone: config.sasl_wildcard_user.clone(),
+            x509: config.x509_in_acls,
             x509_super: config.x509_super.clone(),
             ..Settings::default().schemes
         },
     }
 }
 
-pub(crate) fn layout(config: &Config) -> zookeeper_storage::Options {
+pub(crate) fn storage_options(config: &Config) -> zookeeper_storage::Options {
     zookeeper_storage::Options {
         preallocate_bytes: config.prealloc_bytes,
-        snapshots_kept: config.purge_interval.map(|_| config.snapshots_kept),
+        snapshot_retain_count: config.purge_interval.map(|_| config.snapshots_kept),
         autocreate: config.autocreate,
         trust_empty_snapshot: config.trust_empty_snapshot,
-        alone: config.is_standalone(),
+        standalone: config.is_standalone(),
         ..zookeeper_storage::Options::default()
     }
 }
 
 /// Loads the tree from the newest snapshot, or creates an empty one.
-pub(crate) fn tree(store: &OpenedStoreParts, restorer: &TreeFactory) -> Result<Tree, FatalError> {
+pub(crate) fn load_tree(store: &OpenedStoreParts, factory: &TreeFactory) -> Result<Tree, FatalError> {
     match &store.newest {
-        Some(newest) => restorer.read(newest.read().map_err(|error| FatalError::Data(error.to_string()))?),
-        None => Ok(restorer.empty()),
+        Some(newest) => factory.read(newest.read().map_err(|error| FatalError::Data(error.to_string()))?),
+        None => Ok(factory.empty()),
     }
 }
 
 /// Builds the protocol runner and the replica from the recovered state.
 pub(crate) fn member(
     config: &Config,
-    lists: &ServerLists,
+    memberships: &Memberships,
     recovered: Recovered,
     tree: Tree,
     clock: Clock,
 ) -> (ProtocolRunner, Replica) {
     let configuration = config.configuration();
-    let settings = zab::Config {
+    let zab_config = zab::Config {
         tick: config.tick,
         init_limit: config.init_limit,
         sync_limit: config.sync_limit,
         notification_interval_min: config.notification_interval_min,
         notification_interval_max: config.notification_interval_max,
         observer_election_delay: config.observer_election_delay,
-        connect_retry: KNOCK_PAUSE,
+        connect_retry: CONNECT_RETRY_INTERVAL,
         // Java servers do not follow a leader whose configuration version is older than theirs.
         configuration_version: config.ensemble.version,
-        earlier: if config.reconfig.is_none() { lists.earlier() } else { Vec::new() },
+        earlier: if config.reconfig.is_none() { memberships.previous() } else { Vec::new() },
         reconfiguration: reconfiguration(config),
-        connect_attempts: KNOCKS,
-        goes_on: recovered.goes_on,
+        connect_attempts: CONNECT_ATTEMPTS,
+        goes_on: recovered.can_resume_epoch,
         ..zab::Config::new(config.me(), configuration.clone())
     };
     let recovered = zab::Recovered {
-        promise: recovered.promise,
+        promise: recovered.hard_state,
         snapshot: recovered.snapshot,
         last: recovered.last,
         tail: recovered.tail,
@@ -105,8 +105,8 @@ pub(crate) fn member(
         trusted: recovered.trusted,
     };
     // Randomize the thresholds so that the servers do not all snapshot at once (`SyncRequestProcessor.shouldSnapshot`).
-    let mut chance = Chance::new(unforeseen());
-    let spread = |whole: u64, chance: &mut Chance| whole / 2 + chance.below(whole / 2 + 1);
+    let mut rng = Rng::new(random_u64());
+    let jitter = |max: u64, rng: &mut Rng| max / 2 + rng.below(max / 2 + 1);
     let options = Options {
         // The client's session times out first. Requests forwarded to a lost leader fail when this server stops serving.
         request_timeout: config.max_session_timeout,
@@ -114,14 +114,15 @@ pub(crate) fn member(
         lost_link_timeout: config.sync_timeout(),
         // Followers report session activity with each ping.
         stall_timeout: config.tick / 2,
-        snapshot_entries: spread(config.snap_count, &mut chance).max(1),
-        snapshot_bytes: spread(config.snap_bytes, &mut chance).max(1),
+        snapshot_entries: jitter(config.snap_count, &mut rng).max(1),
+        snapshot_bytes: jitter(config.snap_bytes, &mut rng).max(1),
         ..Options::default()
     };
-    let mut observing = zab::ObserverConfig::default();
-    (observing.masters, observing.reconnect_delay) = (config.observer_master_port.is_some(), config.observer_reconnect_delay);
-    let protocol = Protocol::new(settings, recovered, unforeseen(), clock.now())
-        .with_observing(observing)
+    let mut observer_config = zab::ObserverConfig::default();
+    (observer_config.masters, observer_config.reconnect_delay) =
+        (config.observer_master_port.is_some(), config.observer_reconnect_delay);
+    let protocol = Protocol::new(zab_config, recovered, random_u64(), clock.now())
+        .with_observing(observer_config)
         .with_read_only_after(config.read_only_mode.then(|| config.tick.max(READ_ONLY_DELAY_MIN)));
     let protocol = ProtocolRunner::new(config.me(), protocol, options.clone());
     let codec = ZooKeeperCodec::new(config.length_max(), config.close_session_txn);

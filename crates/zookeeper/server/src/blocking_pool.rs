@@ -16,11 +16,11 @@ impl BlockingPool {
     /// Runs `work` once a thread is available. Dropping the future cancels queued work; started work holds its thread until it
     /// finishes.
     pub(crate) async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> io::Result<T> {
-        let turn = self.0.clone().acquire_owned().await.map_err(io::Error::other)?;
-        let (done, result) = oneshot::channel();
+        let permit = self.0.clone().acquire_owned().await.map_err(io::Error::other)?;
+        let (sender, result) = oneshot::channel();
         std::thread::Builder::new().name("aside".to_owned()).spawn(move || {
-            let _ = done.send(work());
-            drop(turn);
+            let _ = sender.send(work());
+            drop(permit);
         })?;
         result.await.map_err(|_| io::Error::other("blocking task panicked"))
     }
@@ -33,15 +33,15 @@ mod tests {
     use tokio::time::timeout;
 
     #[tokio::test]
-    async fn a_call_that_hangs_holds_up_only_other_calls_and_they_do_not_pile_up() {
-        const MOMENT: Duration = Duration::from_millis(20);
-        let aside = BlockingPool::new(1);
-        let (go_on, hangs) = std::sync::mpsc::channel::<()>();
-        let (begin, begun) = std::sync::mpsc::channel();
-        assert!(timeout(MOMENT, aside.run(move || hangs.recv())).await.is_err());
-        assert!(timeout(MOMENT, aside.run(move || begin.send(()))).await.is_err());
-        drop(go_on);
-        assert_eq!(aside.run(|| 7).await.ok(), Some(7));
-        assert!(begun.recv().is_err(), "cancelled call must not run");
+    async fn hung_call_blocks_only_the_pool_and_cancelled_calls_are_dropped() {
+        const SHORT_TIMEOUT: Duration = Duration::from_millis(20);
+        let pool = BlockingPool::new(1);
+        let (unblock, blocked) = std::sync::mpsc::channel::<()>();
+        let (started_tx, started_rx) = std::sync::mpsc::channel();
+        assert!(timeout(SHORT_TIMEOUT, pool.run(move || blocked.recv())).await.is_err());
+        assert!(timeout(SHORT_TIMEOUT, pool.run(move || started_tx.send(()))).await.is_err());
+        drop(unblock);
+        assert_eq!(pool.run(|| 7).await.ok(), Some(7));
+        assert!(started_rx.recv().is_err(), "cancelled call must not run");
     }
 }

@@ -28,7 +28,7 @@ use crate::replica_state::{Mode, ReplicaThreadState};
 use crate::status::lock;
 use consensus::{Instant, Role};
 use replica::RequestToken;
-use runtime::clock::{unforeseen, wall};
+use runtime::clock::{random_u64, wall};
 use socket_task::SocketWriter;
 use sockets::ClientSockets;
 use std::cell::{Cell, Ref, RefCell};
@@ -62,27 +62,27 @@ pub(crate) trait PagedResponse {
 pub(crate) struct Clients {
     core: Rc<ReplicaThreadState>,
     connections: RefCell<Connections>,
-    lines: RefCell<ClientSockets>,
+    sockets: RefCell<ClientSockets>,
     /// `None` if the sockets are on this thread.
     threads: Option<SocketThreads>,
     /// Number of closed connections whose socket threads still have bytes to send.
-    unsent: Cell<usize>,
+    flushing_count: Cell<usize>,
     /// The unsent pages of four-letter-word responses.
-    rests: RefCell<HashMap<ConnectionId, Box<dyn PagedResponse>>>,
-    tickets: kerberos_auth::KerberosLogins,
+    paged_responses: RefCell<HashMap<ConnectionId, Box<dyn PagedResponse>>>,
+    kerberos_logins: kerberos_auth::KerberosLogins,
     /// The enabled four-letter words.
-    words: HashSet<FourLetterWord>,
+    allowed_words: HashSet<FourLetterWord>,
     word_handler: WordHandler,
     /// Wakes the incremental cleanup task.
-    chores: Notify,
+    cleanup_needed: Notify,
     /// Read buffer shared by all connections.
     scratch: RefCell<Box<[u8]>>,
     /// Set by `stmk`. Has no effect.
     trace_mask: Cell<i64>,
-    served_since: Cell<Instant>,
+    serving_since: Cell<Instant>,
     stopping: watch::Sender<bool>,
     /// Whether the replica loop has stopped.
-    is_over: Cell<bool>,
+    is_aborted: Cell<bool>,
 }
 
 impl Clients {
@@ -90,12 +90,16 @@ impl Clients {
         let config = core.config();
         let settings = Settings {
             frame_bytes_max: config.jute_max,
-            reconfigures: config.reconfig.is_some(),
+            reconfig_enabled: config.reconfig.is_some(),
             outstanding_max: config.outstanding_max,
             window_bytes: WINDOW_BYTES,
-            connections_max: listen::open_files(config.max_connections as usize, config.threads),
-            connections_of_one_max: config.max_client_connections as usize,
-            logins: LoginSettings { secret: secret(), by_tickets: config.client_kerberos.is_some(), ..config.logins.clone() },
+            connections_max: listen::connection_limit(config.max_connections as usize, config.threads),
+            connections_per_address_max: config.max_client_connections as usize,
+            logins: LoginSettings {
+                secret: random_secret(),
+                use_kerberos: config.client_kerberos.is_some(),
+                ..config.logins.clone()
+            },
             tree: core.tree().settings().clone(),
         };
         let millis = u64::try_from(wall().0.as_millis()).unwrap_or(0);
@@ -104,20 +108,20 @@ impl Clients {
         let published = (config.threads.get() > 1).then(|| Arc::new(RwLock::new(connections.begin_publishing())));
         let clients = Clients {
             connections: RefCell::new(connections),
-            lines: RefCell::new(ClientSockets::new(published.clone())),
+            sockets: RefCell::new(ClientSockets::new(published.clone())),
             threads: published.map(|published| SocketThreads::new(config.threads, published, core.clock(), frame_bytes_max)),
-            unsent: Cell::new(0),
-            rests: RefCell::default(),
-            tickets: kerberos_auth::KerberosLogins::default(),
-            words: allowed(&config.words, config.read_only_mode),
+            flushing_count: Cell::new(0),
+            paged_responses: RefCell::default(),
+            kerberos_logins: kerberos_auth::KerberosLogins::default(),
+            allowed_words: parse_whitelist(&config.four_letter_words, config.read_only_mode),
             word_handler,
-            chores: Notify::new(),
+            cleanup_needed: Notify::new(),
             scratch: RefCell::new(vec![0; SCRATCH_BYTES].into_boxed_slice()),
             // The default in Java's `ZooTrace`.
             trace_mask: Cell::new(0b1_0011_0010),
-            served_since: Cell::default(),
+            serving_since: Cell::default(),
             stopping: watch::Sender::new(false),
-            is_over: Cell::new(false),
+            is_aborted: Cell::new(false),
             core,
         };
         Rc::new(clients)
@@ -132,9 +136,9 @@ impl Clients {
     }
 
     /// Waits up to `timeout` for the socket threads to read their pending input.
-    pub(crate) async fn catch_up(&self, patience: Duration) {
+    pub(crate) async fn catch_up(&self, timeout: Duration) {
         if let Some(threads) = &self.threads {
-            let _ = tokio::time::timeout(patience, threads.catch_up()).await;
+            let _ = tokio::time::timeout(timeout, threads.catch_up()).await;
             // Let the socket tasks on this thread drain their mailboxes.
             tokio::task::yield_now().await;
         }
@@ -143,18 +147,18 @@ impl Clients {
     /// Records the reads served on socket threads, which also count as session activity.
     pub(crate) fn count_relayed(&self) {
         if self.threads.is_some() {
-            self.lines.borrow().ids().for_each(|id| self.count_relayed_of(id));
+            self.sockets.borrow().ids().for_each(|id| self.count_relayed_for(id));
         }
     }
 
-    fn count_relayed_of(&self, id: ConnectionId) {
-        if let Some(reads) = self.lines.borrow().get(id).and_then(SocketWriter::take_reads) {
+    fn count_relayed_for(&self, id: ConnectionId) {
+        if let Some(reads) = self.sockets.borrow().get(id).and_then(SocketWriter::take_reads) {
             self.connections.borrow_mut().count_relayed(id, &reads);
         }
     }
 
     pub(crate) fn is_allowed(&self, word: FourLetterWord) -> bool {
-        self.words.contains(&word)
+        self.allowed_words.contains(&word)
     }
 
     /// Implements `crst`.
@@ -174,8 +178,8 @@ impl Clients {
     }
 
     /// Milliseconds since this server last started serving.
-    pub(crate) fn served_for(&self) -> u64 {
-        self.core.clock().now().since(self.served_since.get()).as_millis() as u64
+    pub(crate) fn serving_millis(&self) -> u64 {
+        self.core.clock().now().since(self.serving_since.get()).as_millis() as u64
     }
 
     /// The mask reported by `gtmk` and `stmk`.
@@ -200,67 +204,67 @@ impl Clients {
     }
 
     /// Gives mutable access to the connections during an iteration of the replica loop.
-    pub(crate) fn tell<T>(&self, tell: impl FnOnce(&mut Connections) -> T) -> T {
-        tell(&mut self.connections.borrow_mut())
+    pub(crate) fn update_connections<T>(&self, update_connections: impl FnOnce(&mut Connections) -> T) -> T {
+        update_connections(&mut self.connections.borrow_mut())
     }
 
     /// Called when the server starts or stops serving.
     pub(crate) fn on_serving(&self, serving: bool) {
         if serving {
-            self.served_since.set(self.core.clock().now());
+            self.serving_since.set(self.core.clock().now());
         }
-        self.tell(|connections| connections.on_serving(serving));
+        self.update_connections(|connections| connections.on_serving(serving));
     }
 
     /// Called at the end of each loop iteration.
-    pub(crate) fn settle(&self) {
-        self.look(Connections::settle);
+    pub(crate) fn end_iteration(&self) {
+        self.with_view(Connections::finish_iteration);
     }
 
     /// Called when the server stops in the middle of an iteration. Its results are never sent to clients, and no more input is
     /// handled.
-    pub(crate) fn turn_away(&self) {
-        self.is_over.set(true);
+    pub(crate) fn abort(&self) {
+        self.is_aborted.set(true);
     }
 
     /// Runs `action` on the connections with the current server view, then processes their outputs.
-    fn look(&self, act: impl FnOnce(&mut Connections, &ServerView<'_>)) {
-        if self.is_over.get() {
+    fn with_view(&self, action: impl FnOnce(&mut Connections, &ServerView<'_>)) {
+        if self.is_aborted.get() {
             return;
         }
         {
             let (tree, status) = (self.core.tree(), self.core.replica.borrow().status());
-            let (alone, now) = (self.core.config().is_standalone(), self.core.clock().now());
-            let view = ServerView::new(&tree, &status, alone, self.serves_clients(), now);
+            let (standalone, now) = (self.core.config().is_standalone(), self.core.clock().now());
+            let view = ServerView::new(&tree, &status, standalone, self.serves_clients(), now);
             let view = if self.is_read_only() { view.read_only() } else { view };
-            act(&mut self.connections.borrow_mut(), &view);
+            action(&mut self.connections.borrow_mut(), &view);
         }
-        self.carry_out();
+        self.process_outputs();
         let words = self.connections.borrow_mut().take_words();
         for (id, word, mask) in words {
             // Drop the watches of recently disconnected clients, so that the response omits them.
             self.sweep();
             self.count_relayed();
             let (text, rest) = (self.word_handler)(self, word, mask);
-            self.say(id, &text, rest);
-            self.say_more(id);
+            self.send_page(id, &text, rest);
+            self.send_next_page(id);
         }
     }
 
     /// Sends the connections' replies, submits their requests and logs their events.
-    fn carry_out(&self) {
+    fn process_outputs(&self) {
         let mut connections = self.connections.borrow_mut();
-        connections.flush(&mut *self.lines.borrow_mut());
+        connections.flush(&mut *self.sockets.borrow_mut());
         let requests = connections.take_requests();
         if !requests.is_empty() {
-            self.core.ask(requests);
+            self.core.submit(requests);
         }
-        connections.take_notices().iter().for_each(log::write);
+        connections.take_events().iter().for_each(log::write);
         if connections.has_tokens() {
-            self.tickets.arrived.notify_one();
+            self.kerberos_logins.tokens_pending.notify_one();
         }
-        if connections.has_leftovers() {
-            self.chores.notify_one();
+        if connections.has_orphaned_watches() {
+            self.cleanup_needed.notify_one();
         }
         if let Some(watches) = connections.take_discarded() {
             // If the spawn fails, the watches are dropped on this thread.
@@ -268,20 +272,20 @@ impl Clients {
         }
     }
 
-    fn say(&self, id: ConnectionId, text: &str, rest: Option<Box<dyn PagedResponse>>) {
-        self.connections.borrow_mut().say(id, text, rest.is_some());
+    fn send_page(&self, id: ConnectionId, text: &str, rest: Option<Box<dyn PagedResponse>>) {
+        self.connections.borrow_mut().reply_to_word(id, text, rest.is_some());
         if let Some(rest) = rest {
-            self.rests.borrow_mut().insert(id, rest);
+            self.paged_responses.borrow_mut().insert(id, rest);
         }
-        self.carry_out();
+        self.process_outputs();
     }
 
-    fn say_more(&self, id: ConnectionId) {
-        if self.connections.borrow_mut().next_text(id, self.core.clock().now()) {
-            let rest = self.rests.borrow_mut().remove(&id);
+    fn send_next_page(&self, id: ConnectionId) {
+        if self.connections.borrow_mut().poll_next_chunk(id, self.core.clock().now()) {
+            let rest = self.paged_responses.borrow_mut().remove(&id);
             let Some(mut rest) = rest else { return };
-            let (page, goes_on) = rest.next(self);
-            self.say(id, &page, goes_on.then_some(rest));
+            let (page, has_more) = rest.next(self);
+            self.send_page(id, &page, has_more.then_some(rest));
         }
     }
 
@@ -291,76 +295,76 @@ impl Clients {
     }
 
     /// Records a failed TLS handshake or an invalid client certificate.
-    fn refused(&self, address: SocketAddr, error: &std::io::Error) {
+    fn on_handshake_failed(&self, address: SocketAddr, error: &std::io::Error) {
         use std::io::ErrorKind::{ConnectionReset, TimedOut, UnexpectedEof};
         if matches!(error.kind(), ConnectionReset | TimedOut | UnexpectedEof) {
             // A port probe connects and sends nothing.
             return debug!(%address, "connection closed during the TLS handshake: {error}");
         }
         info!(%address, "rejected client connection: {error}");
-        self.connections.borrow_mut().refused();
+        self.connections.borrow_mut().count_auth_failure();
     }
 
     fn connect(
         &self,
         address: SocketAddr,
-        line: &Rc<SocketWriter>,
-        shown: Option<VerifiedPeerCertificate>,
+        writer: &Rc<SocketWriter>,
+        certificate: Option<VerifiedPeerCertificate>,
     ) -> Option<ConnectionId> {
         if *self.stopping.borrow() {
             return None;
         }
         let id = self.connections.borrow_mut().connect(address, self.core.clock().now(), wall());
         if let Some(id) = id {
-            self.lines.borrow_mut().insert(id, line.clone());
-            if let Some(shown) = shown {
-                self.connections.borrow_mut().certify(id, shown.subject());
+            self.sockets.borrow_mut().insert(id, writer.clone());
+            if let Some(certificate) = certificate {
+                self.connections.borrow_mut().authenticate_x509(id, certificate.subject());
             }
         }
-        self.carry_out();
+        self.process_outputs();
         id
     }
 
     fn receive(&self, id: ConnectionId, bytes: &[u8], decoded: DecodedWrites) {
-        self.count_relayed_of(id);
+        self.count_relayed_for(id);
         self.connections.borrow_mut().add_decoded(id, decoded);
-        self.look(|connections, view| connections.receive(view, id, bytes));
+        self.with_view(|connections, view| connections.receive(view, id, bytes));
     }
 
-    fn close_silent(&self) {
+    fn close_idle(&self) {
         self.count_relayed();
-        self.look(Connections::close_silent);
+        self.with_view(Connections::close_idle);
     }
 
     /// Called when the socket is writable again.
     fn resume(&self, id: ConnectionId) {
-        self.say_more(id);
-        self.look(|connections, view| connections.resume(view, id));
+        self.send_next_page(id);
+        self.with_view(|connections, view| connections.resume(view, id));
     }
 
-    fn is_listening_to(&self, id: ConnectionId) -> bool {
-        self.connections.borrow().is_listening_to(id)
+    fn accepts_input(&self, id: ConnectionId) -> bool {
+        self.connections.borrow().wants_input(id)
     }
 
     /// Called when the client disconnects unexpectedly.
-    fn lost(&self, id: ConnectionId) {
-        self.connections.borrow_mut().lost(id);
-        self.carry_out();
+    fn on_connection_lost(&self, id: ConnectionId) {
+        self.connections.borrow_mut().on_connection_lost(id);
+        self.process_outputs();
     }
 
     /// Removes all state of a finished connection.
-    fn forget(&self, id: ConnectionId) {
-        self.count_relayed_of(id);
+    fn remove(&self, id: ConnectionId) {
+        self.count_relayed_for(id);
         self.connections.borrow_mut().remove(id);
-        self.lines.borrow_mut().remove(id);
-        self.rests.borrow_mut().remove(&id);
-        self.tickets.forget(id);
-        self.carry_out();
+        self.sockets.borrow_mut().remove(id);
+        self.paged_responses.borrow_mut().remove(&id);
+        self.kerberos_logins.cancel(id);
+        self.process_outputs();
     }
 
     /// Releases the per-address connection slot of a closed socket.
-    fn left(&self, address: SocketAddr) {
-        self.connections.borrow_mut().left(address);
+    fn on_socket_closed(&self, address: SocketAddr) {
+        self.connections.borrow_mut().on_socket_closed(address);
     }
 
     fn with_scratch<T>(&self, read: impl FnOnce(&mut [u8]) -> T) -> T {
@@ -371,24 +375,24 @@ impl Clients {
     pub(crate) fn stop(&self) {
         self.stopping.send_replace(true);
         self.connections.borrow_mut().drain();
-        self.carry_out();
+        self.process_outputs();
     }
 
     /// Whether all client connections are closed and flushed.
     pub(crate) fn is_drained(&self) -> bool {
-        self.connections.borrow().is_empty() && self.unsent.get() == 0
+        self.connections.borrow().is_empty() && self.flushing_count.get() == 0
     }
 }
 
-fn secret() -> [u8; 16] {
-    (u128::from(unforeseen()) << 64 | u128::from(unforeseen())).to_be_bytes()
+fn random_secret() -> [u8; 16] {
+    (u128::from(random_u64()) << 64 | u128::from(random_u64())).to_be_bytes()
 }
 
 /// Resolves the whitelist to the set of enabled four-letter words.
-fn allowed(names: &[String], read_only_mode: bool) -> HashSet<FourLetterWord> {
-    let every = names.iter().any(|name| name.trim() == "*");
+fn parse_whitelist(names: &[String], read_only_mode: bool) -> HashSet<FourLetterWord> {
+    let has_wildcard = names.iter().any(|name| name.trim() == "*");
     let mut words: HashSet<FourLetterWord> = names.iter().filter_map(|name| FourLetterWord::from_name(name.trim())).collect();
-    if every {
+    if has_wildcard {
         words.extend(FourLetterWord::ALL);
     }
     // zkServer.sh depends on it (FourLetterCommands.isEnabled).

@@ -27,7 +27,7 @@ use crate::{Config, FatalError, Server, StartError};
 use arguments::CommandLine;
 use cli::{exit_code, logging, signals};
 use error::ConfigError;
-use process::{this_program, variable};
+use process::{current_command, env_var};
 use sources::ConfiguredValues;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
@@ -44,30 +44,30 @@ pub fn help() -> String {
 
 /// Runs a server until a signal stops it. `arguments` are those after the program's name (or after `zookeeper`).
 pub fn run(arguments: &[String]) -> ExitCode {
-    answer(arguments::read(arguments))
+    execute(arguments::read(arguments))
 }
 
 /// Like [`run`], but with the command line of zkServer.sh.
 pub fn run_script(program: &str, arguments: &[String]) -> ExitCode {
-    answer(arguments::read_script(Path::new(program), arguments, variable))
+    execute(arguments::read_script(Path::new(program), arguments, env_var))
 }
 
 /// The files described by the `ZOO_*` variables, if the environment is that of the official ZooKeeper image.
 pub fn container_files() -> Option<EntrypointFiles> {
-    EntrypointFiles::of(&variable)
+    EntrypointFiles::from_env(&env_var)
 }
 
 /// Loads the configuration from `path`, or from the container's variables if the file is missing.
-fn given(path: &Path) -> Result<ConfiguredValues, ConfigError> {
-    let flags = flags::read(path.parent(), &variable)?;
+fn load_values(path: &Path) -> Result<ConfiguredValues, ConfigError> {
+    let flags = flags::read(path.parent(), &env_var)?;
     match container_files().filter(|_| !path.exists()) {
-        Some(files) => ConfiguredValues::of_variables(&files, flags),
+        Some(files) => ConfiguredValues::from_container(&files, flags),
         None => ConfiguredValues::read(path, flags),
     }
 }
 
-fn answer(asked: Result<CommandLine, ConfigError>) -> ExitCode {
-    let started = match asked {
+fn execute(command_line: Result<CommandLine, ConfigError>) -> ExitCode {
+    let started = match command_line {
         Ok(CommandLine::Help) => {
             print!("{}", arguments::help());
             return ExitCode::SUCCESS;
@@ -79,27 +79,27 @@ fn answer(asked: Result<CommandLine, ConfigError>) -> ExitCode {
         Ok(CommandLine::File(path)) => {
             // Write `myid` only on start: a `status` invocation does not know the server's id.
             let id = container_files().filter(|_| !path.exists()).map_or(Ok(()), |files| files.write_id());
-            id.map_err(ConfigError::Rule).and_then(|()| given(&path)).and_then(start)
+            id.map_err(ConfigError::Validation).and_then(|()| load_values(&path)).and_then(start)
         }
-        Ok(CommandLine::Status(path)) => given(&path).and_then(|given| status::status(&path, given)),
+        Ok(CommandLine::Status(path)) => load_values(&path).and_then(|values| status::status(&path, values)),
         Ok(CommandLine::Keys(keys)) => {
-            flags::read(None, &variable).and_then(|flags| ConfiguredValues::of(keys, flags)).and_then(start)
+            flags::read(None, &env_var).and_then(|flags| ConfiguredValues::from_arguments(keys, flags)).and_then(start)
         }
-        Err(fault) => Err(fault),
+        Err(error) => Err(error),
     };
-    started.unwrap_or_else(|fault| {
-        eprintln!("quorate: {fault}");
-        exit_code::for_good(fault.exit_code())
+    started.unwrap_or_else(|error| {
+        eprintln!("quorate: {error}");
+        exit_code::fatal(error.exit_code())
     })
 }
 
-fn start(mut given: ConfiguredValues) -> Result<ExitCode, ConfigError> {
-    kerberos_auth::use_krb5_conf(&given)?;
-    let mut warnings = std::mem::take(&mut given.warnings);
-    let mut config = config::config(&mut given, &mut warnings)?;
+fn start(mut values: ConfiguredValues) -> Result<ExitCode, ConfigError> {
+    kerberos_auth::use_krb5_conf(&values)?;
+    let mut warnings = std::mem::take(&mut values.warnings);
+    let mut config = config::config(&mut values, &mut warnings)?;
     config.test_disk = storage::Disk::test_override();
-    logging::start(&log(&given, &config)?).map_err(ConfigError::Rule)?;
-    for note in &given.notes {
+    logging::start(&log_settings(&values, &config)?).map_err(ConfigError::Validation)?;
+    for note in &values.notes {
         tracing::info!("{note}");
     }
     for warning in warnings {
@@ -109,15 +109,15 @@ fn start(mut given: ConfiguredValues) -> Result<ExitCode, ConfigError> {
 }
 
 /// The logging settings. The format defaults to ZooKeeper's.
-fn log(given: &ConfiguredValues, config: &Config) -> Result<logging::Settings, ConfigError> {
-    let one_of = |key: &'static str, words: &[&str]| match given.text(key).to_lowercase() {
-        word if words.contains(&word.as_str()) => Ok(word),
-        _ => Err(given.wrong(key, &format!("must be {}", words.join(" or ")))),
+fn log_settings(values: &ConfiguredValues, config: &Config) -> Result<logging::Settings, ConfigError> {
+    let one_of = |key: &'static str, choices: &[&str]| match values.text(key).to_lowercase() {
+        value if choices.contains(&value.as_str()) => Ok(value),
+        _ => Err(values.invalid(key, &format!("must be {}", choices.join(" or ")))),
     };
-    let form = match one_of("quorate.log.format", &["zookeeper", "json"])?.as_str() {
+    let format = match one_of("quorate.log.format", &["zookeeper", "json"])?.as_str() {
         "json" => logging::LogFormat::Json,
         _ => logging::LogFormat::Zookeeper {
-            myid: if given.members().is_empty() && config.ensemble.servers.is_empty() {
+            myid: if values.members().is_empty() && config.ensemble.servers.is_empty() {
                 String::new()
             } else {
                 config.id.to_string()
@@ -125,7 +125,7 @@ fn log(given: &ConfiguredValues, config: &Config) -> Result<logging::Settings, C
         },
     };
     let level = one_of("quorate.log.level", &["debug", "info", "warn", "error"])?;
-    Ok(logging::Settings { level, form, outputs: vec![given.text("quorate.log.file").to_owned()] })
+    Ok(logging::Settings { level, format, outputs: vec![values.text("quorate.log.file").to_owned()] })
 }
 
 /// Runs the server and maps its result to an exit code.
@@ -137,31 +137,32 @@ fn serve(config: Config) -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
-    let (admin, plain) = (config.admin_address, [config.client_address, config.secure_client_address, config.metrics_address]);
+    let (admin, non_peer_addresses) =
+        (config.admin_address, [config.client_address, config.secure_client_address, config.metrics_address]);
     match runtime.block_on(run_until_signal(config)) {
         Ok(Ok(())) => ExitCode::SUCCESS,
         Err(error) => {
             tracing::error!("cannot start: {error}");
-            let is_lasting = error.is_lasting();
+            let is_permanent = error.is_permanent();
             let code = match error {
                 // Java: ExitCode.ERROR_STARTING_ADMIN_SERVER, UNABLE_TO_BIND_QUORUM_PORT, UNABLE_TO_ACCESS_DATADIR.
                 StartError::Listen { address, .. } if Some(address) == admin => 4,
-                StartError::Listen { address, .. } if !plain.contains(&Some(address)) => 14,
-                StartError::Unknown { .. } => 14,
-                StartError::Data(_) | StartError::InUse(_) | StartError::Fault(_) => 3,
+                StartError::Listen { address, .. } if !non_peer_addresses.contains(&Some(address)) => 14,
+                StartError::Resolve { .. } => 14,
+                StartError::Data(_) | StartError::InUse(_) | StartError::Disk(_) => 3,
                 // The exit code of a Rust program that panics.
                 StartError::Panicked => 101,
                 _ => 1,
             };
-            if is_lasting { exit_code::for_good(code) } else { ExitCode::from(code) }
+            if is_permanent { exit_code::fatal(code) } else { ExitCode::from(code) }
         }
-        Ok(Err(FatalError::Moved)) => {
+        Ok(Err(FatalError::AddressChanged)) => {
             tracing::info!("restarting: a reconfig changed this server's addresses");
-            start_again()
+            restart()
         }
         Ok(Err(error)) => {
             tracing::error!("stopped: {error}");
-            if matches!(error, FatalError::Setting(_)) { exit_code::for_good(2) } else { ExitCode::FAILURE }
+            if matches!(error, FatalError::Setting(_)) { exit_code::fatal(2) } else { ExitCode::FAILURE }
         }
     }
 }
@@ -172,20 +173,20 @@ async fn run_until_signal(config: Config) -> Result<Result<(), FatalError>, Star
     let mut server = tokio::select! {
         biased;
         started = Server::start_with_diagnostics(config, dump::listen()) => started?,
-        () = signals.asked_to_end() => {
-            signals::give_up_starting();
+        () = signals.wait_for_shutdown() => {
+            signals::log_startup_aborted();
             return Ok(Ok(()));
         }
     };
     tokio::select! {
         result = server.stopped() => Ok(result),
-        () = signals.asked_to_end() => Ok(server.stop().await),
+        () = signals.wait_for_shutdown() => Ok(server.stop().await),
     }
 }
 
 /// Re-executes the process, which reloads zoo.cfg.
-fn start_again() -> ExitCode {
-    let error = this_program().map_or_else(|error| error, |mut program| program.exec());
+fn restart() -> ExitCode {
+    let error = current_command().map_or_else(|error| error, |mut program| program.exec());
     tracing::error!("failed to restart: {error}");
     ExitCode::FAILURE
 }

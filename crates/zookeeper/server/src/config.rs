@@ -1,7 +1,7 @@
 //! Server configuration.
 
 use crate::net::encryption::{ClientTls, PeerTls};
-use crate::peer_auth::PeerLogins;
+use crate::peer_auth::PeerAuth;
 use consensus::{Configuration, NodeId};
 use kerberos::{Acceptor, NameRules};
 use std::net::{Ipv4Addr, SocketAddr};
@@ -68,7 +68,7 @@ pub struct Config {
     /// `readonlymode.enabled`: whether a server without a quorum serves read-only clients.
     pub read_only_mode: bool,
     /// `4lw.commands.whitelist`; `*` enables all commands.
-    pub words: Vec<String>,
+    pub four_letter_words: Vec<String>,
     /// `admin.serverAddress` and `admin.serverPort`. `None` disables the admin server (`admin.enableServer=false`).
     pub admin_address: Option<SocketAddr>,
     /// `admin.commandURL`.
@@ -98,15 +98,15 @@ pub struct Config {
     /// Client Kerberos settings. With `None`, SASL uses passwords if it is enabled.
     pub client_kerberos: Option<ClientKerberosSettings>,
     /// Peer authentication settings. `None` disables it (`quorum.auth.enableSasl=false`).
-    pub peer_logins: Option<Arc<PeerLogins>>,
+    pub peer_logins: Option<Arc<PeerAuth>>,
     /// Whether ACLs may use the `sasl` scheme, as enabled by `authProvider.N`.
-    pub sasl_in_lists: bool,
+    pub sasl_in_acls: bool,
     /// Whether ACLs may use the `x509` scheme, which matches the certificate subject.
-    pub x509_in_lists: bool,
+    pub x509_in_acls: bool,
     /// `X509AuthenticationProvider.superUser`: a client whose certificate has this subject has all permissions.
     pub x509_super: Option<String>,
     /// `letAnySaslUserDoX`: an ACL entry for this name applies to every SASL-authenticated user.
-    pub sasl_anyone: Option<String>,
+    pub sasl_wildcard_user: Option<String>,
     /// `skipACL`: disables ACL checks.
     pub skip_acl: bool,
     /// `znode.container.checkIntervalMs`: interval between scans for empty containers and expired TTL nodes.
@@ -138,7 +138,7 @@ pub struct Config {
     /// `autopurge.snapRetainCount`.
     pub snapshots_kept: usize,
     /// `electionPortBindRetry`: number of attempts to bind the peer ports, one second apart. 0 means unlimited.
-    pub port_attempts: u32,
+    pub bind_attempts: u32,
     /// `cnxTimeout`: timeout for connecting to a peer's election port.
     pub election_connect_timeout: Duration,
     /// `fastleader.minNotificationInterval`: initial wait for votes before notifications are resent. Doubles on each retry.
@@ -179,11 +179,11 @@ impl Config {
             max_session_timeout: 20 * tick,
             max_client_connections: 60,
             max_connections: 0,
-            threads: runtime::threads::usual_count(),
+            threads: runtime::threads::default_count(),
             outstanding_max: 1000,
             leader_serves: true,
             read_only_mode: false,
-            words: vec!["srvr".to_owned()],
+            four_letter_words: vec!["srvr".to_owned()],
             admin_address: None,
             admin_path: "/commands".to_owned(),
             admin_snapshot: true,
@@ -199,10 +199,10 @@ impl Config {
             logins: LoginSettings::default(),
             client_kerberos: None,
             peer_logins: None,
-            sasl_in_lists: false,
-            x509_in_lists: false,
+            sasl_in_acls: false,
+            x509_in_acls: false,
             x509_super: None,
-            sasl_anyone: None,
+            sasl_wildcard_user: None,
             skip_acl: false,
             container_check_interval: Duration::from_secs(60),
             containers_per_minute: 10_000,
@@ -218,7 +218,7 @@ impl Config {
             trust_empty_snapshot: false,
             purge_interval: None,
             snapshots_kept: 3,
-            port_attempts: 3,
+            bind_attempts: 3,
             election_connect_timeout: Duration::from_secs(5),
             notification_interval_min: Duration::from_millis(200),
             notification_interval_max: Duration::from_secs(60),

@@ -1,7 +1,7 @@
 //! Errors that prevent a server from starting, or stop it.
 
 use std::net::SocketAddr;
-use storage::Fault;
+use storage::DiskError;
 use zookeeper_storage::{LogError, OpenError, SnapshotError};
 
 /// An error that prevents a server from starting.
@@ -9,13 +9,13 @@ use zookeeper_storage::{LogError, OpenError, SnapshotError};
 pub enum StartError {
     /// The ensemble does not include this server.
     #[error("myid is {id}, but server.{id} is not configured")]
-    NotAServer {
+    NotAMember {
         /// This server's id.
         id: u64,
     },
     /// A host name could not be resolved.
     #[error("failed to resolve {name}: {source}")]
-    Unknown {
+    Resolve {
         /// The host and port.
         name: String,
         /// The resolver's error.
@@ -37,7 +37,7 @@ pub enum StartError {
     InUse(String),
     /// A disk I/O error.
     #[error(transparent)]
-    Fault(#[from] Fault),
+    Disk(#[from] DiskError),
     /// A thread or runtime could not be created.
     #[error("cannot start a thread: {0}")]
     Thread(std::io::Error),
@@ -48,13 +48,13 @@ pub enum StartError {
 
 impl StartError {
     /// Whether every restart would fail in the same way until the operator changes the settings or the data directory.
-    pub fn is_lasting(&self) -> bool {
+    pub fn is_permanent(&self) -> bool {
         match self {
-            StartError::NotAServer { .. } | StartError::Data(_) => true,
-            StartError::Fault(fault) => fault.is_lasting(),
+            StartError::NotAMember { .. } | StartError::Data(_) => true,
+            StartError::Disk(error) => error.is_permanent(),
             // A port in use may be released, and a missing local address may be assigned later.
             StartError::Listen { source, .. } => source.kind() == std::io::ErrorKind::PermissionDenied,
-            StartError::Unknown { .. } | StartError::InUse(_) | StartError::Thread(_) | StartError::Panicked => false,
+            StartError::Resolve { .. } | StartError::InUse(_) | StartError::Thread(_) | StartError::Panicked => false,
         }
     }
 }
@@ -62,9 +62,9 @@ impl StartError {
 impl From<OpenError> for StartError {
     fn from(error: OpenError) -> StartError {
         match error {
-            OpenError::Fault(fault)
-            | OpenError::Log(LogError::Fault(fault))
-            | OpenError::Snapshot(SnapshotError::Fault(fault)) => StartError::Fault(fault),
+            OpenError::Disk(error) | OpenError::Log(LogError::Disk(error)) | OpenError::Snapshot(SnapshotError::Disk(error)) => {
+                StartError::Disk(error)
+            }
             OpenError::InUse { .. } => StartError::InUse(error.to_string()),
             _ => StartError::Data(error.to_string()),
         }
@@ -76,7 +76,7 @@ impl From<OpenError> for StartError {
 pub enum FatalError {
     /// A disk I/O error, after which the state on disk cannot be trusted.
     #[error(transparent)]
-    Fault(#[from] Fault),
+    Disk(#[from] DiskError),
     /// This version cannot decode the data on disk or in the log.
     #[error("{0}")]
     Data(String),
@@ -85,7 +85,7 @@ pub enum FatalError {
     Setting(String),
     /// A reconfig changed this server's addresses, which requires a restart.
     #[error("a reconfig changed this server's addresses: restart it")]
-    Moved,
+    AddressChanged,
     /// A server thread panicked. The panic message is on stderr.
     #[error("a server thread panicked")]
     Panicked,

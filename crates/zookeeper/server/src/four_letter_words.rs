@@ -12,8 +12,8 @@ mod state;
 
 pub(crate) use list_cursor::{ListSink, PathListCursor, SessionOrPath};
 pub(crate) use report::report;
-pub(crate) use server_info::{VERSION, folder_bytes, mode_name, peer_state, proposal_sizes, server_state, with_metrics};
-pub(crate) use settings::{environment, folders};
+pub(crate) use server_info::{VERSION, dir_size, mode_name, peer_state, proposal_sizes, server_state, with_metrics};
+pub(crate) use settings::{data_dirs, environment};
 
 use crate::clients::{Clients, PagedResponse};
 use tracing::debug;
@@ -22,19 +22,19 @@ use zookeeper_wire::words::FourLetterWord;
 pub(crate) const NOT_SERVING: &str = "This ZooKeeper instance is not currently serving requests";
 
 /// Returns the response to `word`, or its first page and the remainder. `mask` is the argument of `stmk`.
-pub(crate) fn say(clients: &Clients, word: FourLetterWord, mask: i64) -> (String, Option<Box<dyn PagedResponse>>) {
-    let serves = clients.serves_clients() || clients.is_read_only();
+pub(crate) fn execute(clients: &Clients, word: FourLetterWord, mask: i64) -> (String, Option<Box<dyn PagedResponse>>) {
+    let is_serving = clients.serves_clients() || clients.is_read_only();
     match word {
-        _ if !serves || !clients.is_allowed(word) => {}
+        _ if !is_serving || !clients.is_allowed(word) => {}
         FourLetterWord::Dump => return lists::dump(clients),
         FourLetterWord::Wchc => return lists::wchc(),
         FourLetterWord::Wchp => return lists::wchp(),
         _ => {}
     }
-    (text(clients, word, mask), None)
+    (unpaged_response(clients, word, mask), None)
 }
 
-fn text(clients: &Clients, word: FourLetterWord, mask: i64) -> String {
+fn unpaged_response(clients: &Clients, word: FourLetterWord, mask: i64) -> String {
     if !clients.is_allowed(word) {
         return format!("{} is not executed because it is not in the whitelist.\n", word.name());
     }

@@ -5,7 +5,7 @@ use crate::disk::SnapshotAndFetchCommand;
 use crate::status::{SharedStatus, lock};
 use journal::{Event, Source, StatusEvent, millis};
 use runtime::clock::wall;
-use runtime::journal_queue::{BacklogAndRepeatLimiter, JournalNote};
+use runtime::journal_queue::{JournalEntry, JournalLimiter};
 use std::sync::Arc;
 use std::sync::mpsc::Sender;
 
@@ -16,36 +16,37 @@ const DECISIONS_KEPT: usize = 64;
 #[derive(Clone)]
 pub(crate) struct DecisionLog {
     server: u64,
-    notes: Arc<BacklogAndRepeatLimiter>,
+    limiter: Arc<JournalLimiter>,
     status: Arc<SharedStatus>,
     data: Sender<SnapshotAndFetchCommand>,
 }
 
 impl DecisionLog {
     /// Writes the header that identifies this server at the start of each journal file.
-    pub(crate) fn begin(config: &Config, status: Arc<SharedStatus>, data: Sender<SnapshotAndFetchCommand>) -> DecisionLog {
-        let log = DecisionLog { server: config.me().0, notes: Arc::new(BacklogAndRepeatLimiter::new()), status, data };
+    pub(crate) fn start(config: &Config, status: Arc<SharedStatus>, data: Sender<SnapshotAndFetchCommand>) -> DecisionLog {
+        let log = DecisionLog { server: config.me().0, limiter: Arc::new(JournalLimiter::new()), status, data };
         let servers: Vec<String> = config.ensemble.servers.keys().map(|id| id.0.to_string()).collect();
-        let among = if servers.is_empty() { "alone".to_owned() } else { format!("in an ensemble of servers {}", servers.join(", ")) };
-        let silence = millis(config.tick * config.sync_limit);
-        let text = format!("started {among}, with a sync timeout of {silence} ms");
+        let ensemble =
+            if servers.is_empty() { "alone".to_owned() } else { format!("in an ensemble of servers {}", servers.join(", ")) };
+        let timeout_ms = millis(config.tick * config.sync_limit);
+        let text = format!("started {ensemble}, with a sync timeout of {timeout_ms} ms");
         let wall = wall().0;
-        let event = Event::Started { cluster: None, timeout_ms: silence };
-        let note = log.notes.heading(wall, || log.encode(&event, &text));
-        log.put(StatusEvent { wall_ms: millis(wall), text, event }, note);
+        let event = Event::Started { cluster: None, timeout_ms };
+        let entry = log.limiter.header_entry(wall, || log.encode(&event, &text));
+        log.put(StatusEvent { wall_ms: millis(wall), text, event }, entry);
         log
     }
 
     /// Records an infrequent event.
     pub(crate) fn record(&self, event: Event, text: String) {
         let wall = wall().0;
-        let note = self.notes.note(wall, || self.encode(&event, &text));
-        self.put(StatusEvent { wall_ms: millis(wall), text, event }, note);
+        let entry = self.limiter.entry(wall, || self.encode(&event, &text));
+        self.put(StatusEvent { wall_ms: millis(wall), text, event }, entry);
     }
 
     /// Records an event that may repeat, with rate limiting.
     pub(crate) fn record_throttled(&self, event: Event, text: &str) {
-        if let Some(text) = self.notes.worth(&event, text) {
+        if let Some(text) = self.limiter.throttle(&event, text) {
             self.record(event, text);
         }
     }
@@ -55,15 +56,15 @@ impl DecisionLog {
         journal::encode(&source, event, &format!("{source} {text}"))
     }
 
-    fn put(&self, event: StatusEvent, note: Option<JournalNote>) {
+    fn put(&self, event: StatusEvent, entry: Option<JournalEntry>) {
         let mut decisions = lock(&self.status.decisions);
         if decisions.len() == DECISIONS_KEPT {
             decisions.pop_front();
         }
         decisions.push_back(event);
-        if let Some(note) = note {
+        if let Some(entry) = entry {
             // If the data thread has exited, it reports the error itself.
-            let _ = self.data.send(SnapshotAndFetchCommand::Note(note));
+            let _ = self.data.send(SnapshotAndFetchCommand::Journal(entry));
         }
     }
 }

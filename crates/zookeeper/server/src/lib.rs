@@ -52,6 +52,6 @@ mod status;
 pub use config::{ClientKerberosSettings, Config, ReconfigSettings};
 pub use error::{FatalError, StartError};
 pub use net::encryption::{ClientTls, PeerTls, PeerTlsOptions};
-pub use peer_auth::{AcceptedPeerCredentials, OwnLoginCredentials, PeerAcceptor, PeerInitiator, PeerLogins};
+pub use peer_auth::{AcceptedPeerCredentials, LocalPeerCredentials, PeerAcceptor, PeerAuth, PeerInitiator};
 pub use server::Server;
 pub use zookeeper_member::LoginSettings;

@@ -7,39 +7,44 @@ use consensus::{Configuration, NodeId, SmallMap};
 use std::path::Path;
 use storage::Disk;
 use tracing::{info, warn};
-use zookeeper_storage::{keep_servers, read_servers, servers_file};
+use zookeeper_storage::{read_servers, servers_file, write_servers};
 use zookeeper_wire::config::{Ensemble, Server};
 
 /// Precedes each previous membership in a notification.
-const EARLIER: &str = "\n#earlier";
+const PREVIOUS_MARKER: &str = "\n#earlier";
 /// Follows the current membership in a notification to identify the sender as Quorate (see `peer_infos`).
-const QUORATE: &str = "\n#quorate";
+const QUORATE_MARKER: &str = "\n#quorate";
 /// Maximum number of memberships accepted from peers. A healthy ensemble has only a few.
-const HEARD_MAX: usize = 16;
+const REPORTED_MAX: usize = 16;
 
 /// The current membership and the previous ones, newest first.
 #[derive(Debug)]
-pub(crate) struct ServerLists {
+pub(crate) struct Memberships {
     disk: Disk,
-    present: Ensemble,
-    earlier: Vec<Ensemble>,
+    current: Ensemble,
+    previous: Vec<Ensemble>,
     /// Differing memberships reported by peers. A server without history adopts them.
-    heard: Vec<Ensemble>,
+    reported: Vec<Ensemble>,
     /// The current membership that each peer last reported.
-    theirs: SmallMap<NodeId, Ensemble>,
+    by_peer: SmallMap<NodeId, Ensemble>,
 }
 
-impl ServerLists {
+impl Memberships {
     /// Loads the stored memberships and prepends `current`. A server without history is not bound by previous memberships.
     ///
     /// With reconfig enabled, the log determines which ones apply (see `reconfig`).
-    pub(crate) fn open(disk: Disk, present: Ensemble, has_history: bool, by_log: bool) -> Result<ServerLists, StartError> {
-        let kept = read(&disk)?;
-        let configuration = present.configuration();
-        let mut earlier: Vec<Ensemble> = Vec::new();
+    pub(crate) fn open(
+        disk: Disk,
+        current: Ensemble,
+        has_history: bool,
+        reconfig_enabled: bool,
+    ) -> Result<Memberships, StartError> {
+        let stored = read(&disk)?;
+        let configuration = current.configuration();
+        let mut previous: Vec<Ensemble> = Vec::new();
         // A standalone server has diverged from any previous ensemble.
-        let owes = has_history && !present.servers.is_empty();
-        if let Some(later) = kept.first().filter(|later| by_log && owes && later.version > present.version) {
+        let is_bound = has_history && !current.servers.is_empty();
+        if let Some(later) = stored.first().filter(|later| reconfig_enabled && is_bound && later.version > current.version) {
             // Under the old membership, servers could elect a leader that lacks transactions committed under the new one.
             return Err(StartError::Data(format!(
                 "{} has a newer membership (version {:x}) than this server was started with: restart the server",
@@ -47,56 +52,56 @@ impl ServerLists {
                 later.version
             )));
         }
-        let is_open = |list: &Ensemble| !by_log || list.version == present.version;
-        for list in kept.iter().filter(|list| owes && is_open(list)) {
-            let counts = list.configuration();
-            let known = |one: &Configuration| (&one.voters, &one.hierarchy) == (&counts.voters, &counts.hierarchy);
-            if !known(&configuration) && !earlier.iter().any(|earlier| known(&earlier.configuration())) {
-                earlier.push(list.clone());
+        let is_candidate = |membership: &Ensemble| !reconfig_enabled || membership.version == current.version;
+        for membership in stored.iter().filter(|membership| is_bound && is_candidate(membership)) {
+            let quorum = membership.configuration();
+            let same_quorum = |config: &Configuration| (&config.voters, &config.hierarchy) == (&quorum.voters, &quorum.hierarchy);
+            if !same_quorum(&configuration) && !previous.iter().any(|previous| same_quorum(&previous.configuration())) {
+                previous.push(membership.clone());
             }
         }
-        if by_log && !earlier.is_empty() {
+        if reconfig_enabled && !previous.is_empty() {
             return Err(StartError::Data(format!(
                 "the membership was changed, and some servers may still use the previous one ({}): run with \
                  reconfigEnabled=false until the server logs \"membership change complete\"",
-                names(&earlier[0].configuration())
+                voter_ids(&previous[0].configuration())
             )));
         }
         // The file may have the only copy of a pending membership.
-        earlier.extend(kept.into_iter().skip(1).filter(|list| by_log && list.version > present.version));
-        let lists = ServerLists { disk, present, earlier, heard: Vec::new(), theirs: SmallMap::new() };
-        keep_servers(&lists.disk, lists.text().as_bytes())?;
-        for earlier in lists.earlier.iter().filter(|_| !by_log) {
+        previous.extend(stored.into_iter().skip(1).filter(|membership| reconfig_enabled && membership.version > current.version));
+        let memberships = Memberships { disk, current, previous, reported: Vec::new(), by_peer: SmallMap::new() };
+        write_servers(&memberships.disk, memberships.text().as_bytes())?;
+        for previous in memberships.previous.iter().filter(|_| !reconfig_enabled) {
             warn!(
-                earlier = names(&earlier.configuration()),
-                present = names(&configuration),
+                earlier = voter_ids(&previous.configuration()),
+                present = voter_ids(&configuration),
                 "membership changed: the previous membership also counts toward quorums until a majority of it has adopted \
                  the new one. If those servers are permanently lost, remove {} and restart",
-                servers_file(&lists.disk)
+                servers_file(&memberships.disk)
             );
         }
-        Ok(lists)
+        Ok(memberships)
     }
 
     /// A single membership without a backing file.
     #[cfg(test)]
-    pub(crate) fn only(present: &Ensemble) -> ServerLists {
-        ServerLists {
+    pub(crate) fn only(current: &Ensemble) -> Memberships {
+        Memberships {
             disk: Disk::real(Path::new("")),
-            present: present.clone(),
-            earlier: Vec::new(),
-            heard: Vec::new(),
-            theirs: SmallMap::new(),
+            current: current.clone(),
+            previous: Vec::new(),
+            reported: Vec::new(),
+            by_peer: SmallMap::new(),
         }
     }
 
     /// Stores the active and pending memberships from the log, so that a later start without `reconfigEnabled` knows them.
-    pub(crate) fn follow_log(&mut self, present: Ensemble, pending: Vec<Ensemble>) -> Result<(), StartError> {
-        self.present = present;
-        self.earlier = pending;
-        keep_servers(&self.disk, self.text().as_bytes())?;
-        self.heard.clear();
-        self.theirs.clear();
+    pub(crate) fn update_from_log(&mut self, current: Ensemble, pending: Vec<Ensemble>) -> Result<(), StartError> {
+        self.current = current;
+        self.previous = pending;
+        write_servers(&self.disk, self.text().as_bytes())?;
+        self.reported.clear();
+        self.by_peer.clear();
         Ok(())
     }
 
@@ -104,7 +109,7 @@ impl ServerLists {
     /// by peers, because any of these servers may be the leader.
     pub(crate) fn servers(&self) -> impl Iterator<Item = (NodeId, Server)> {
         let mut merged = Ensemble::default();
-        for (&id, server) in self.known().flat_map(|list| &list.servers) {
+        for (&id, server) in self.known().flat_map(|membership| &membership.servers) {
             merged.servers.entry(id).or_insert_with(|| server.clone());
         }
         self.resolve_wildcards(merged).servers.into_iter()
@@ -112,79 +117,80 @@ impl ServerLists {
 
     /// Replaces the wildcard hosts in `membership` with hosts from the known memberships. A server learns its own host from its
     /// peers.
-    pub(crate) fn resolve_wildcards(&self, mut list: Ensemble) -> Ensemble {
-        list.resolve_wildcards(self.known());
-        list
+    pub(crate) fn resolve_wildcards(&self, mut membership: Ensemble) -> Ensemble {
+        membership.resolve_wildcards(self.known());
+        membership
     }
 
     fn known(&self) -> impl Iterator<Item = &Ensemble> {
-        std::iter::once(&self.present).chain(&self.earlier).chain(&self.heard)
+        std::iter::once(&self.current).chain(&self.previous).chain(&self.reported)
     }
 
     /// The hosts that may authenticate as peers: those in this server's memberships, and in the current memberships of those
     /// members. A leader that has not been restarted yet needs the new servers in its followers' membership for a quorum.
     pub(crate) fn hosts(&self) -> impl Iterator<Item = &str> {
-        let own = || std::iter::once(&self.present).chain(&self.earlier);
+        let local = || std::iter::once(&self.current).chain(&self.previous);
         // Skip older versions: a peer that lagged behind a reconfig does not report again after catching up.
-        let theirs = self
-            .theirs
-            .iter()
-            .filter(move |(id, list)| list.version >= self.present.version && own().any(|own| own.servers.contains_key(id)));
-        let servers = own().chain(theirs.map(|(_, list)| list)).flat_map(|list| list.servers.values());
+        let by_peer = self.by_peer.iter().filter(move |(id, membership)| {
+            membership.version >= self.current.version && local().any(|local| local.servers.contains_key(id))
+        });
+        let servers = local().chain(by_peer.map(|(_, membership)| membership)).flat_map(|membership| membership.servers.values());
         servers.flat_map(|server| &server.addresses).map(|address| address.host.as_str())
     }
 
     /// The quorum configurations of the previous memberships.
-    pub(crate) fn earlier(&self) -> Vec<Configuration> {
-        self.earlier.iter().map(Ensemble::configuration).collect()
+    pub(crate) fn previous(&self) -> Vec<Configuration> {
+        self.previous.iter().map(Ensemble::configuration).collect()
     }
 
     /// Records memberships reported by a peer. Returns whether any was new.
-    pub(crate) fn hear(&mut self, lists: &[Ensemble]) -> bool {
-        let before = self.heard.len();
-        for list in lists {
-            if self.heard.len() < HEARD_MAX && *list != self.present && !self.heard.contains(list) {
-                self.heard.push(list.clone());
+    pub(crate) fn record_reported(&mut self, memberships: &[Ensemble]) -> bool {
+        let before = self.reported.len();
+        for membership in memberships {
+            if self.reported.len() < REPORTED_MAX && *membership != self.current && !self.reported.contains(membership) {
+                self.reported.push(membership.clone());
             }
         }
-        self.heard.len() > before
+        self.reported.len() > before
     }
 
     /// Records the current membership of `peer`. Returns whether it changed.
-    pub(crate) fn hear_present(&mut self, peer: NodeId, list: &Ensemble) -> bool {
-        self.theirs.insert(peer, list.clone()).as_ref() != Some(list)
+    pub(crate) fn record_peer_current(&mut self, peer: NodeId, membership: &Ensemble) -> bool {
+        self.by_peer.insert(peer, membership.clone()).as_ref() != Some(membership)
     }
 
     /// Sets the previous memberships to those in `active`, and persists them. Returns whether anything changed.
-    pub(crate) fn keep(&mut self, counting: &[Configuration]) -> Result<bool, StartError> {
-        let counts = |list: &Ensemble, one: &Configuration| list.configuration() == *one;
-        if self.earlier.len() == counting.len() && self.earlier.iter().zip(counting).all(|(list, one)| counts(list, one)) {
+    pub(crate) fn set_previous(&mut self, active: &[Configuration]) -> Result<bool, StartError> {
+        let has_config = |membership: &Ensemble, config: &Configuration| membership.configuration() == *config;
+        if self.previous.len() == active.len()
+            && self.previous.iter().zip(active).all(|(membership, config)| has_config(membership, config))
+        {
             return Ok(false);
         }
-        let before = self.earlier.clone();
-        self.earlier.retain(|list| counting.iter().any(|one| counts(list, one)));
-        for one in counting {
-            if !self.earlier.iter().any(|list| counts(list, one)) {
-                self.earlier.extend(self.heard.iter().find(|list| counts(list, one)).cloned());
+        let before = self.previous.clone();
+        self.previous.retain(|membership| active.iter().any(|config| has_config(membership, config)));
+        for config in active {
+            if !self.previous.iter().any(|membership| has_config(membership, config)) {
+                self.previous.extend(self.reported.iter().find(|membership| has_config(membership, config)).cloned());
             }
         }
         // The full text of an active configuration may be unknown. Do not rewrite the file on every iteration in that case.
-        if self.earlier == before {
+        if self.previous == before {
             return Ok(false);
         }
-        if self.earlier.len() < before.len() {
+        if self.previous.len() < before.len() {
             info!("membership change complete: a majority of the previous membership has adopted the new one");
         }
-        keep_servers(&self.disk, self.text().as_bytes())?;
+        write_servers(&self.disk, self.text().as_bytes())?;
         Ok(true)
     }
 
     /// Encodes the current membership for notifications. Previous ones follow as comments, which Java ignores.
-    pub(crate) fn said(&self) -> Bytes {
-        let mut text = self.present.to_string() + QUORATE;
-        for earlier in &self.earlier {
-            text.push_str(EARLIER);
-            for line in earlier.to_string().lines() {
+    pub(crate) fn encode(&self) -> Bytes {
+        let mut text = self.current.to_string() + QUORATE_MARKER;
+        for previous in &self.previous {
+            text.push_str(PREVIOUS_MARKER);
+            for line in previous.to_string().lines() {
                 text.push_str("\n#");
                 text.push_str(line);
             }
@@ -193,22 +199,22 @@ impl ServerLists {
     }
 
     /// The inverse of `encode`. Returns an empty list if the text is invalid.
-    pub(crate) fn read_said(text: &[u8]) -> Vec<Ensemble> {
+    pub(crate) fn decode(text: &[u8]) -> Vec<Ensemble> {
         let text = std::str::from_utf8(text).unwrap_or_default();
-        let lists = text.split(EARLIER).enumerate().map(|(index, list)| {
-            let list = if index == 0 { list.to_owned() } else { list.replace("\n#", "\n") };
-            list.parse::<Ensemble>().ok().filter(|list| !list.servers.is_empty())
+        let memberships = text.split(PREVIOUS_MARKER).enumerate().map(|(index, membership)| {
+            let membership = if index == 0 { membership.to_owned() } else { membership.replace("\n#", "\n") };
+            membership.parse::<Ensemble>().ok().filter(|membership| !membership.servers.is_empty())
         });
-        lists.take(HEARD_MAX).collect::<Option<_>>().unwrap_or_default()
+        memberships.take(REPORTED_MAX).collect::<Option<_>>().unwrap_or_default()
     }
 
     /// Whether the text came from a Quorate server rather than a Java one.
-    pub(crate) fn is_said_by_quorate(text: &[u8]) -> bool {
-        std::str::from_utf8(text).is_ok_and(|text| text.contains(QUORATE))
+    pub(crate) fn is_from_quorate(text: &[u8]) -> bool {
+        std::str::from_utf8(text).is_ok_and(|text| text.contains(QUORATE_MARKER))
     }
 
     fn text(&self) -> String {
-        let texts: Vec<String> = std::iter::once(&self.present).chain(&self.earlier).map(Ensemble::to_string).collect();
+        let texts: Vec<String> = std::iter::once(&self.current).chain(&self.previous).map(Ensemble::to_string).collect();
         texts.join("\n\n") + "\n"
     }
 }
@@ -219,10 +225,10 @@ pub(crate) fn stored_memberships(data_dir: &Path) -> Result<Vec<Ensemble>, Start
 }
 
 fn read(disk: &Disk) -> Result<Vec<Ensemble>, StartError> {
-    parse(&read_servers(disk)?.unwrap_or_default()).map_err(|why| {
+    parse(&read_servers(disk)?.unwrap_or_default()).map_err(|reason| {
         let file = servers_file(disk);
         StartError::Data(format!(
-            "failed to parse the stored membership in {file}: {why}. If no server.N line was changed recently, remove the \
+            "failed to parse the stored membership in {file}: {reason}. If no server.N line was changed recently, remove the \
              file"
         ))
     })
@@ -230,12 +236,12 @@ fn read(disk: &Disk) -> Result<Vec<Ensemble>, StartError> {
 
 fn parse(text: &[u8]) -> Result<Vec<Ensemble>, String> {
     let text = std::str::from_utf8(text).map_err(|error| error.to_string())?;
-    let lists = text.split("\n\n").filter(|list| !list.trim().is_empty());
-    let lists = lists.map(|list| list.parse::<Ensemble>().map_err(|bad| bad.to_string()));
-    lists.filter(|list| list.as_ref().map_or(true, |list| !list.servers.is_empty())).collect()
+    let memberships = text.split("\n\n").filter(|membership| !membership.trim().is_empty());
+    let memberships = memberships.map(|membership| membership.parse::<Ensemble>().map_err(|error| error.to_string()));
+    memberships.filter(|membership| membership.as_ref().map_or(true, |membership| !membership.servers.is_empty())).collect()
 }
 
-fn names(configuration: &Configuration) -> String {
+fn voter_ids(configuration: &Configuration) -> String {
     configuration.voters.iter().map(|id| id.0.to_string()).collect::<Vec<_>>().join(", ")
 }
 
@@ -248,56 +254,59 @@ mod tests {
     }
 
     #[test]
-    fn a_list_is_remembered_until_it_counts_no_more() {
-        let folder = tempfile::tempdir().unwrap();
-        let disk = Disk::real(folder.path());
-        std::fs::create_dir(folder.path().join("version-2")).unwrap();
-        let open = |ids: &[u64]| ServerLists::open(disk.clone(), ensemble(ids), true, false).unwrap();
-        assert!(open(&[1, 2, 3]).earlier().is_empty());
-        assert!(open(&[1, 2, 3]).earlier().is_empty());
-        let mut lists = open(&[1, 2, 4]);
-        assert_eq!(lists.earlier(), [ensemble(&[1, 2, 3]).configuration()]);
-        assert_eq!(lists.servers().map(|(id, _)| id.0).collect::<Vec<_>>(), [1, 2, 3, 4]);
-        assert!(!lists.keep(&lists.earlier()).unwrap());
-        assert_eq!(open(&[1, 2, 4]).earlier().len(), 1, "previous membership survives a restart");
-        lists.hear(&[ensemble(&[2, 5])]);
-        assert!(lists.keep(&[ensemble(&[2, 5]).configuration()]).unwrap(), "previous membership is replaced");
-        assert_eq!(open(&[1, 2, 4]).earlier(), [ensemble(&[2, 5]).configuration()]);
-        assert!(lists.keep(&[]).unwrap());
-        assert!(open(&[1, 2, 4]).earlier().is_empty());
-        assert!(ServerLists::open(disk.clone(), ensemble(&[5, 6, 7]), false, false).unwrap().earlier().is_empty());
+    fn previous_membership_is_stored_until_retired() {
+        let dir = tempfile::tempdir().unwrap();
+        let disk = Disk::real(dir.path());
+        std::fs::create_dir(dir.path().join("version-2")).unwrap();
+        let open = |ids: &[u64]| Memberships::open(disk.clone(), ensemble(ids), true, false).unwrap();
+        assert!(open(&[1, 2, 3]).previous().is_empty());
+        assert!(open(&[1, 2, 3]).previous().is_empty());
+        let mut memberships = open(&[1, 2, 4]);
+        assert_eq!(memberships.previous(), [ensemble(&[1, 2, 3]).configuration()]);
+        assert_eq!(memberships.servers().map(|(id, _)| id.0).collect::<Vec<_>>(), [1, 2, 3, 4]);
+        assert!(!memberships.set_previous(&memberships.previous()).unwrap());
+        assert_eq!(open(&[1, 2, 4]).previous().len(), 1, "previous membership survives a restart");
+        memberships.record_reported(&[ensemble(&[2, 5])]);
+        assert!(memberships.set_previous(&[ensemble(&[2, 5]).configuration()]).unwrap(), "previous membership is replaced");
+        assert_eq!(open(&[1, 2, 4]).previous(), [ensemble(&[2, 5]).configuration()]);
+        assert!(memberships.set_previous(&[]).unwrap());
+        assert!(open(&[1, 2, 4]).previous().is_empty());
+        assert!(Memberships::open(disk.clone(), ensemble(&[5, 6, 7]), false, false).unwrap().previous().is_empty());
     }
 
     #[test]
-    fn an_old_zoo_cfg_does_not_bring_an_old_list_back() {
-        let folder = tempfile::tempdir().unwrap();
-        let disk = Disk::real(folder.path());
-        std::fs::create_dir(folder.path().join("version-2")).unwrap();
-        let open = |list: Ensemble, has_history| ServerLists::open(disk.clone(), list, has_history, true);
+    fn stale_zoo_cfg_cannot_revert_membership() {
+        let dir = tempfile::tempdir().unwrap();
+        let disk = Disk::real(dir.path());
+        std::fs::create_dir(dir.path().join("version-2")).unwrap();
+        let open = |membership: Ensemble, has_history| Memberships::open(disk.clone(), membership, has_history, true);
         let newer = Ensemble { version: 0x1_0000_0003, ..ensemble(&[1, 2, 3, 4, 5]) };
         open(newer.clone(), true).unwrap();
-        let refused = open(ensemble(&[1, 2, 3]), true).unwrap_err().to_string();
-        assert!(refused.contains("version 100000003"), "{refused}");
-        assert!(open(newer, true).is_ok() && open(ensemble(&[1, 2, 3]), false).is_ok(), "a server without history accepts an older membership");
+        let error = open(ensemble(&[1, 2, 3]), true).unwrap_err().to_string();
+        assert!(error.contains("version 100000003"), "{error}");
+        assert!(
+            open(newer, true).is_ok() && open(ensemble(&[1, 2, 3]), false).is_ok(),
+            "a server without history accepts an older membership"
+        );
     }
 
     #[test]
-    fn what_is_said_to_others_is_understood_and_looks_to_java_like_the_present_list() {
-        let mut lists = ServerLists::only(&ensemble(&[1, 2, 4]));
-        assert_eq!(ServerLists::read_said(&lists.said()), [ensemble(&[1, 2, 4])]);
-        lists.earlier = vec![ensemble(&[1, 2, 3]), ensemble(&[1, 2])];
-        let said = lists.said();
-        assert_eq!(ServerLists::read_said(&said), [ensemble(&[1, 2, 4]), ensemble(&[1, 2, 3]), ensemble(&[1, 2])]);
-        assert_eq!(std::str::from_utf8(&said).unwrap().parse(), Ok(ensemble(&[1, 2, 4])));
-        assert!(ServerLists::read_said(b"version=0").is_empty() && ServerLists::read_said(b"\xff").is_empty());
+    fn encoding_round_trips_and_java_sees_only_current_membership() {
+        let mut memberships = Memberships::only(&ensemble(&[1, 2, 4]));
+        assert_eq!(Memberships::decode(&memberships.encode()), [ensemble(&[1, 2, 4])]);
+        memberships.previous = vec![ensemble(&[1, 2, 3]), ensemble(&[1, 2])];
+        let encoded = memberships.encode();
+        assert_eq!(Memberships::decode(&encoded), [ensemble(&[1, 2, 4]), ensemble(&[1, 2, 3]), ensemble(&[1, 2])]);
+        assert_eq!(std::str::from_utf8(&encoded).unwrap().parse(), Ok(ensemble(&[1, 2, 4])));
+        assert!(Memberships::decode(b"version=0").is_empty() && Memberships::decode(b"\xff").is_empty());
     }
 
     #[test]
-    fn a_damaged_list_is_named() {
-        let folder = tempfile::tempdir().unwrap();
-        std::fs::create_dir(folder.path().join("version-2")).unwrap();
-        std::fs::write(folder.path().join("version-2/quorate.servers"), "server.1=nonsense").unwrap();
-        let said = ServerLists::open(Disk::real(folder.path()), ensemble(&[1, 2]), true, false).unwrap_err().to_string();
-        assert!(said.contains("version-2/quorate.servers") && said.contains("nonsense"), "{said}");
+    fn corrupt_membership_error_names_the_file() {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::create_dir(dir.path().join("version-2")).unwrap();
+        std::fs::write(dir.path().join("version-2/quorate.servers"), "server.1=nonsense").unwrap();
+        let error = Memberships::open(Disk::real(dir.path()), ensemble(&[1, 2]), true, false).unwrap_err().to_string();
+        assert!(error.contains("version-2/quorate.servers") && error.contains("nonsense"), "{error}");
     }
 }

@@ -15,13 +15,21 @@ pub(crate) enum MessageFromProtocol {
     /// The snapshot being taken is durable.
     Saved(PublishedSnapshot),
     /// The leader's snapshot is installed, resulting in `tree`.
-    Installed { position: Position, tree: Box<Tree> },
+    Installed {
+        position: Position,
+        tree: Box<Tree>,
+    },
     /// The membership has changed. `moved_by` is the transaction that changed this server's addresses, if any.
-    ListChanged { moved_by: Option<Position> },
+    MembershipChanged {
+        moved_by: Option<Position>,
+    },
     /// A restore is about to replace all data. The replica must stop serving.
     Restoring,
     /// The uploaded snapshot is installed in a new replica. The admin request waits for `reply`.
-    Restored { replica: Box<Replica>, tell: oneshot::Sender<Result<(), String>> },
+    Restored {
+        replica: Box<Replica>,
+        reply: oneshot::Sender<Result<(), String>>,
+    },
     /// The protocol loop has exited with this error.
     Stopped(FatalError),
 }
@@ -30,9 +38,12 @@ pub(crate) enum MessageFromProtocol {
 pub(crate) enum MessageFromReplica {
     Command(ProtocolCommand),
     /// Transfer leadership to this server, on an operator's request.
-    Lead,
+    AcquireLeadership,
     /// Replace all of this leader's data with an uploaded snapshot. `membership_version` is the version in the current tree.
-    Restore { restore: Box<PreparedRestore>, list_version: i64 },
+    Restore {
+        restore: Box<PreparedRestore>,
+        membership_version: i64,
+    },
     /// Subsequent commands come from the replica delivered by [`MessageFromProtocol::Restored`].
     Replaced,
 }
@@ -42,7 +53,7 @@ pub(crate) enum AdminRequest {
     /// Take a snapshot, and reply once it is durable.
     Snapshot(oneshot::Sender<PublishedSnapshot>),
     /// Transfer leadership to this server.
-    Lead,
+    AcquireLeadership,
     /// Replace all of this leader's data.
     Replace(PreparedRestore),
 }
@@ -51,24 +62,24 @@ pub(crate) enum AdminRequest {
 pub(crate) struct PreparedRestore {
     pub(crate) snapshot: ReceivedSnapshot,
     /// The epoch in which this leader assigned the snapshot's zxid.
-    pub(crate) led: u64,
+    pub(crate) leader_epoch: u64,
     /// The highest epoch in the uploaded tree. All future transactions must have a higher one.
-    pub(crate) beyond: u64,
+    pub(crate) snapshot_epoch: u64,
     /// Receives `Ok` once the snapshot is installed here, or the reason why nothing was changed.
-    pub(crate) tell: oneshot::Sender<Result<(), String>>,
+    pub(crate) reply: oneshot::Sender<Result<(), String>>,
 }
 
 impl PreparedRestore {
     /// Discards the snapshot and reports `reason` to the operator.
-    pub(crate) fn refuse(self, why: String) {
+    pub(crate) fn reject(self, reason: String) {
         spawn_blocking(move || {
             let _ = self.snapshot.sealed.discard();
-            let _ = self.tell.send(Err(why));
+            let _ = self.reply.send(Err(reason));
         });
     }
 
     /// The error for a leader or membership change after the snapshot's zxid was assigned.
-    pub(crate) fn outdated() -> String {
+    pub(crate) fn outdated_reason() -> String {
         "the leader or the membership changed while the snapshot was being written: retry the restore".to_owned()
     }
 }

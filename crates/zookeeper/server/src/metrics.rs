@@ -67,24 +67,24 @@ pub(crate) type Gauges = Vec<(&'static str, GaugeNumber)>;
 /// A sampled value.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub(crate) enum GaugeNumber {
-    Whole(i64),
-    Real(f64),
+    Integer(i64),
+    Float(f64),
 }
 
 /// All values that go into one metrics report.
 pub(crate) struct MetricsInput<'a> {
     pub(crate) gauges: Gauges,
-    pub(crate) of_clients: &'a MntrCounters,
-    pub(crate) of_member: &'a MemberCounters,
+    pub(crate) client_counters: &'a MntrCounters,
+    pub(crate) member_counters: &'a MemberCounters,
 }
 
 impl MetricsInput<'_> {
     /// Visits every metric: first the gauges, then the counters and summaries.
-    fn each(&self, sink: &mut dyn FnMut(&'static str, MetricValueByType<'_>)) {
+    fn for_each(&self, sink: &mut dyn FnMut(&'static str, MetricValueByType<'_>)) {
         for &(name, gauge) in &self.gauges {
             sink(name, MetricValueByType::Gauge(gauge));
         }
-        let (clients, member) = (self.of_clients, self.of_member);
+        let (clients, member) = (self.client_counters, self.member_counters);
         each!(sink, Counter of clients => bytes_received_count, response_bytes, watch_bytes, connection_request_count);
         each!(sink, Counter of clients => connection_revalidate_count, connection_rejected, connection_drop_count);
         each!(sink, Counter of clients => sessionless_connections_expired, cnxn_closed_without_zk_server_running);
@@ -106,7 +106,7 @@ impl MetricsInput<'_> {
     /// The key-value pairs after the header of `mntr`. A summary expands to five pairs, a distribution to nine.
     pub(crate) fn flat(&self) -> Vec<(String, GaugeNumber)> {
         let mut lines = Vec::new();
-        self.each(&mut |name, value| text::flatten(name, value, &mut lines));
+        self.for_each(&mut |name, value| text::flatten(name, value, &mut lines));
         lines
     }
 

@@ -17,11 +17,11 @@ mod kerberos_auth;
 
 pub use kerberos_auth::{PeerAcceptor, PeerInitiator};
 
-use crate::membership::ServerLists;
+use crate::membership::Memberships;
 use crate::net::socket::ClientOrPeerSocket;
 use bytes::{Buf, BufMut, BytesMut};
 use kerberos::TOKEN_BYTES_MAX;
-use runtime::clock::unforeseen;
+use runtime::clock::random_u64;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::io::{Error, ErrorKind, Result};
@@ -36,7 +36,7 @@ use zookeeper_wire::digest_md5::SERVERS;
 const MAGIC: i64 = 0x5f24_3501_3501_edcc;
 
 /// Timeout for a peer to start authenticating when authentication is optional.
-const SILENCE: Duration = Duration::from_secs(2);
+const OPTIONAL_AUTH_TIMEOUT: Duration = Duration::from_secs(2);
 
 const IN_PROGRESS: i32 = 0;
 const SUCCESS: i32 = 1;
@@ -44,17 +44,17 @@ const ERROR: i32 = -1;
 
 /// Peer authentication settings (`quorum.auth.*`).
 #[derive(Debug)]
-pub struct PeerLogins {
+pub struct PeerAuth {
     /// Credentials for outgoing connections. `None` with `learnerRequireSasl=false`.
-    pub own: Option<OwnLoginCredentials>,
+    pub local: Option<LocalPeerCredentials>,
     /// Credentials accepted on incoming connections.
-    pub others: AcceptedPeerCredentials,
+    pub accepted: AcceptedPeerCredentials,
     /// Whether incoming connections must authenticate (`serverRequireSasl`).
     pub required: bool,
 }
 
 /// The `QuorumLearner` section of jaas.conf.
-pub enum OwnLoginCredentials {
+pub enum LocalPeerCredentials {
     /// DIGEST-MD5.
     Password {
         /// The user name presented to peers.
@@ -75,11 +75,11 @@ pub enum AcceptedPeerCredentials {
 }
 
 /// Omits the password.
-impl fmt::Debug for OwnLoginCredentials {
+impl fmt::Debug for LocalPeerCredentials {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            OwnLoginCredentials::Password { user, .. } => user.fmt(f),
-            OwnLoginCredentials::Kerberos(own) => own.fmt(f),
+            LocalPeerCredentials::Password { user, .. } => user.fmt(f),
+            LocalPeerCredentials::Kerberos(local) => local.fmt(f),
         }
     }
 }
@@ -89,7 +89,7 @@ impl fmt::Debug for AcceptedPeerCredentials {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             AcceptedPeerCredentials::Passwords(users) => users.keys().fmt(f),
-            AcceptedPeerCredentials::Kerberos(tickets) => tickets.fmt(f),
+            AcceptedPeerCredentials::Kerberos(acceptor) => acceptor.fmt(f),
         }
     }
 }
@@ -99,46 +99,47 @@ struct QuorumAuthPacket {
     token: Vec<u8>,
 }
 
-impl PeerLogins {
+impl PeerAuth {
     /// Updates the hosts that may authenticate with Kerberos.
-    pub(crate) fn learn(&self, lists: &ServerLists) {
-        if let AcceptedPeerCredentials::Kerberos(tickets) = &self.others {
-            tickets.set_hosts(lists.hosts());
+    pub(crate) fn update_memberships(&self, memberships: &Memberships) {
+        if let AcceptedPeerCredentials::Kerberos(acceptor) = &self.accepted {
+            acceptor.set_hosts(memberships.hosts());
         }
     }
 
     /// Authenticates an outgoing connection. The first of `endpoints` provides the peer's host name.
-    pub(crate) async fn log_in(&self, socket: &ClientOrPeerSocket, places: &[HostPort]) -> Result<()> {
-        let (user, password) = match &self.own {
+    pub(crate) async fn authenticate(&self, socket: &ClientOrPeerSocket, endpoints: &[HostPort]) -> Result<()> {
+        let (user, password) = match &self.local {
             None => return Ok(()),
-            Some(OwnLoginCredentials::Kerberos(own)) => {
-                return own.log_in(socket, places.first().map_or("", |place| &place.host)).await;
+            Some(LocalPeerCredentials::Kerberos(local)) => {
+                return local.authenticate(socket, endpoints.first().map_or("", |endpoint| &endpoint.host)).await;
             }
-            Some(OwnLoginCredentials::Password { user, password }) => (user, password),
+            Some(LocalPeerCredentials::Password { user, password }) => (user, password),
         };
-        let refused =
-            |why: &str| Error::new(ErrorKind::PermissionDenied, format!("failed to authenticate to the peer as {user}: {why}"));
-        say(socket, IN_PROGRESS, b"").await?;
+        let auth_error = |reason: &str| {
+            Error::new(ErrorKind::PermissionDenied, format!("failed to authenticate to the peer as {user}: {reason}"))
+        };
+        write_packet(socket, IN_PROGRESS, b"").await?;
         // Do not read ahead: later bytes belong to the election or quorum protocol.
-        let challenge = hear_exactly(socket).await?;
-        let answer = SERVERS.answer(&challenge.token, &nonce(), user, password).filter(|_| challenge.status == IN_PROGRESS);
-        let answer = answer.ok_or_else(|| refused("no valid challenge received"))?;
-        say(socket, IN_PROGRESS, &answer.text).await?;
-        let reply = hear_exactly(socket).await?;
+        let challenge = read_packet_unbuffered(socket).await?;
+        let response = SERVERS.respond(&challenge.token, &nonce(), user, password).filter(|_| challenge.status == IN_PROGRESS);
+        let response = response.ok_or_else(|| auth_error("no valid challenge received"))?;
+        write_packet(socket, IN_PROGRESS, &response.text).await?;
+        let reply = read_packet_unbuffered(socket).await?;
         match reply.status {
-            SUCCESS if reply.token == answer.reply.as_bytes() => Ok(()),
-            SUCCESS => Err(refused("the peer failed mutual authentication")),
-            _ => Err(refused("unknown user or wrong password")),
+            SUCCESS if reply.token == response.reply.as_bytes() => Ok(()),
+            SUCCESS => Err(auth_error("the peer failed mutual authentication")),
+            _ => Err(auth_error("unknown user or wrong password")),
         }
     }
 
     /// Accepts a peer if it authenticates or authentication is optional. `unread` holds buffered, unprocessed input.
-    pub(crate) async fn admit(&self, socket: &ClientOrPeerSocket, unread: &mut BytesMut) -> Result<()> {
-        let judged = self.judge(socket, unread).await;
-        match judged {
+    pub(crate) async fn accept(&self, socket: &ClientOrPeerSocket, unread: &mut BytesMut) -> Result<()> {
+        let result = self.verify(socket, unread).await;
+        match result {
             Err(error) if self.required => {
                 // The peer may have disconnected.
-                let _ = say(socket, ERROR, b"").await;
+                let _ = write_packet(socket, ERROR, b"").await;
                 Err(Error::new(ErrorKind::PermissionDenied, error))
             }
             Err(error) if error.kind() == ErrorKind::PermissionDenied => {
@@ -147,18 +148,18 @@ impl PeerLogins {
                     from,
                     "accepting a peer that failed to authenticate, because quorum.auth.serverRequireSasl is false: {error}"
                 );
-                say(socket, ERROR, b"").await
+                write_packet(socket, ERROR, b"").await
             }
             // The peer authenticated, sent nothing, or skipped authentication.
             _ => Ok(()),
         }
     }
 
-    async fn judge(&self, mut socket: &ClientOrPeerSocket, unread: &mut BytesMut) -> Result<()> {
+    async fn verify(&self, mut socket: &ClientOrPeerSocket, unread: &mut BytesMut) -> Result<()> {
         while unread.len() < 8 {
             let read = socket.read_buf(unread);
             // If authentication is optional, the peer may be waiting for this server to send first.
-            let read = if self.required { Ok(read.await) } else { timeout(SILENCE, read).await };
+            let read = if self.required { Ok(read.await) } else { timeout(OPTIONAL_AUTH_TIMEOUT, read).await };
             if !matches!(read, Ok(Ok(1..))) {
                 return Err(Error::new(ErrorKind::UnexpectedEof, "peer did not authenticate"));
             }
@@ -166,25 +167,25 @@ impl PeerLogins {
         if (&unread[..8]).get_i64() != MAGIC {
             return Err(Error::other("peer did not authenticate, but quorum.auth.serverRequireSasl is true"));
         }
-        let first = hear(socket, unread).await?;
-        let users = match &self.others {
-            AcceptedPeerCredentials::Kerberos(tickets) => return tickets.judge(socket, unread, first.token).await,
+        let first = read_packet(socket, unread).await?;
+        let users = match &self.accepted {
+            AcceptedPeerCredentials::Kerberos(acceptor) => return acceptor.verify(socket, unread, first.token).await,
             AcceptedPeerCredentials::Passwords(users) => users,
         };
         let nonce = nonce();
-        say(socket, IN_PROGRESS, SERVERS.challenge(&nonce).as_bytes()).await?;
-        let answer = hear(socket, unread).await?;
-        let judged = SERVERS.judge(&nonce, &answer.token, |user| users.get(user).map(String::as_str));
-        let proven = judged.map_err(|why| Error::new(ErrorKind::PermissionDenied, why))?;
-        say(socket, SUCCESS, proven.reply.as_bytes()).await
+        write_packet(socket, IN_PROGRESS, SERVERS.challenge(&nonce).as_bytes()).await?;
+        let response = read_packet(socket, unread).await?;
+        let result = SERVERS.verify(&nonce, &response.token, |user| users.get(user).map(String::as_str));
+        let verified = result.map_err(|reason| Error::new(ErrorKind::PermissionDenied, reason))?;
+        write_packet(socket, SUCCESS, verified.reply.as_bytes()).await
     }
 }
 
 fn nonce() -> String {
-    format!("{:016x}{:016x}", unforeseen(), unforeseen())
+    format!("{:016x}{:016x}", random_u64(), random_u64())
 }
 
-async fn say(mut socket: &ClientOrPeerSocket, status: i32, token: &[u8]) -> Result<()> {
+async fn write_packet(mut socket: &ClientOrPeerSocket, status: i32, token: &[u8]) -> Result<()> {
     let mut bytes = BytesMut::new();
     bytes.put_i64(MAGIC);
     bytes.put_i32(status);
@@ -193,7 +194,7 @@ async fn say(mut socket: &ClientOrPeerSocket, status: i32, token: &[u8]) -> Resu
     socket.write_all(&bytes).await
 }
 
-async fn hear(mut socket: &ClientOrPeerSocket, unread: &mut BytesMut) -> Result<QuorumAuthPacket> {
+async fn read_packet(mut socket: &ClientOrPeerSocket, unread: &mut BytesMut) -> Result<QuorumAuthPacket> {
     loop {
         if let Some(mut head) = unread.get(..16) {
             let (magic, status, length) = (head.get_i64(), head.get_i32(), head.get_i32());
@@ -209,7 +210,7 @@ async fn hear(mut socket: &ClientOrPeerSocket, unread: &mut BytesMut) -> Result<
     }
 }
 
-async fn hear_exactly(mut socket: &ClientOrPeerSocket) -> Result<QuorumAuthPacket> {
+async fn read_packet_unbuffered(mut socket: &ClientOrPeerSocket) -> Result<QuorumAuthPacket> {
     let (magic, status, length) = (socket.read_i64().await?, socket.read_i32().await?, socket.read_i32().await?);
     let mut token = vec![0; token_length(magic, length)?];
     socket.read_exact(&mut token).await?;
@@ -226,52 +227,52 @@ mod tests {
     use super::*;
     use tokio::net::{TcpListener, TcpStream};
 
-    fn logins(password: &str, required: bool) -> PeerLogins {
+    fn peer_auth(password: &str, required: bool) -> PeerAuth {
         let (user, password) = ("servers".to_owned(), password.to_owned());
-        let others = AcceptedPeerCredentials::Passwords(BTreeMap::from([(user.clone(), password.clone())]));
-        PeerLogins { own: Some(OwnLoginCredentials::Password { user, password }), others, required }
+        let accepted = AcceptedPeerCredentials::Passwords(BTreeMap::from([(user.clone(), password.clone())]));
+        PeerAuth { local: Some(LocalPeerCredentials::Password { user, password }), accepted, required }
     }
 
     /// Returns whether the handshake succeeds for the initiator and for the acceptor, and whether subsequent bytes arrive intact.
-    async fn meet(caller: &PeerLogins, called: &PeerLogins) -> (bool, bool, bool) {
+    async fn handshake(initiator: &PeerAuth, acceptor: &PeerAuth) -> (bool, bool, bool) {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("bind a free port");
         let address = listener.local_addr().expect("get local address");
-        let call = async {
+        let connect = async {
             let socket = ClientOrPeerSocket::Plain(TcpStream::connect(address).await.expect("connect"));
-            let in_time = caller.log_in(&socket, &[]).await.is_ok();
-            if in_time {
+            let authenticated = initiator.authenticate(&socket, &[]).await.is_ok();
+            if authenticated {
                 (&socket).write_all(b"what follows").await.expect("write to socket");
             }
-            in_time
+            authenticated
         };
         let listen = async {
             let socket = ClientOrPeerSocket::Plain(listener.accept().await.expect("accept").0);
             let mut unread = BytesMut::new();
-            let admitted = called.admit(&socket, &mut unread).await.is_ok();
-            while admitted && unread.len() < 12 && (&socket).read_buf(&mut unread).await.is_ok_and(|read| read > 0) {}
-            (admitted, admitted && unread == b"what follows"[..])
+            let accepted = acceptor.accept(&socket, &mut unread).await.is_ok();
+            while accepted && unread.len() < 12 && (&socket).read_buf(&mut unread).await.is_ok_and(|read| read > 0) {}
+            (accepted, accepted && unread == b"what follows"[..])
         };
-        let (caller, (called, followed)) = tokio::join!(call, listen);
-        (caller, called, followed)
+        let (initiator, (acceptor, payload_intact)) = tokio::join!(connect, listen);
+        (initiator, acceptor, payload_intact)
     }
 
     #[tokio::test]
-    async fn servers_log_in_if_they_have_to() {
-        let silent = PeerLogins { own: None, ..logins("a", false) };
-        assert_eq!(meet(&logins("a", true), &logins("a", true)).await, (true, true, true));
-        assert_eq!(meet(&silent, &logins("a", false)).await, (true, true, true), "authentication is optional");
-        assert_eq!(meet(&silent, &logins("a", true)).await, (true, false, false));
-        assert_eq!(meet(&logins("b", false), &logins("a", true)).await, (false, false, false));
+    async fn authentication_is_enforced_only_if_required() {
+        let anonymous = PeerAuth { local: None, ..peer_auth("a", false) };
+        assert_eq!(handshake(&peer_auth("a", true), &peer_auth("a", true)).await, (true, true, true));
+        assert_eq!(handshake(&anonymous, &peer_auth("a", false)).await, (true, true, true), "authentication is optional");
+        assert_eq!(handshake(&anonymous, &peer_auth("a", true)).await, (true, false, false));
+        assert_eq!(handshake(&peer_auth("b", false), &peer_auth("a", true)).await, (false, false, false));
         assert_eq!(
-            meet(&logins("b", false), &logins("a", false)).await,
+            handshake(&peer_auth("b", false), &peer_auth("a", false)).await,
             (false, true, false),
             "the acceptor allows the peer, but the initiator gives up"
         );
     }
 
     #[test]
-    fn a_password_is_not_shown() {
-        let shown = format!("{:?}", logins("hidden", true));
-        assert!(shown.contains("servers") && !shown.contains("hidden"), "{shown}");
+    fn debug_output_omits_passwords() {
+        let output = format!("{:?}", peer_auth("hidden", true));
+        assert!(output.contains("servers") && !output.contains("hidden"), "{output}");
     }
 }

@@ -12,7 +12,7 @@ use crate::disk::{DiskEvent, LogCommand, SnapshotAndFetchCommand, SnapshotTransf
 use crate::engine::{ProtocolEffect, ProtocolRunner};
 use crate::error::FatalError;
 use crate::journal::DecisionLog;
-use crate::membership::ServerLists;
+use crate::membership::Memberships;
 use crate::messages::{MessageFromProtocol, MessageFromReplica, PreparedRestore};
 use crate::metrics::MetricsTransitionTracker;
 use crate::peer::election::ElectionTransport;
@@ -34,9 +34,9 @@ use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tracing::{error, info, warn};
 use zab::{Decision, LeaveReason, Message, Packet, StepDownReason};
-use zookeeper_member::turn::pass_to_protocol;
+use zookeeper_member::iteration::pass_to_protocol;
 use zookeeper_storage::PublishedSnapshot;
-use zookeeper_wire::config::{Ensemble, servers};
+use zookeeper_wire::config::{Ensemble, ensemble_state};
 use zookeeper_wire::quorum::SenderInfo;
 
 /// The `Send` components from which the protocol loop is built on its thread.
@@ -44,8 +44,8 @@ pub(crate) struct ProtocolLoopParts {
     pub(crate) config: Config,
     pub(crate) clock: Clock,
     pub(crate) protocol: ProtocolRunner,
-    pub(crate) lists: ServerLists,
-    pub(crate) newest: Option<PublishedSnapshot>,
+    pub(crate) memberships: Memberships,
+    pub(crate) latest_snapshot: Option<PublishedSnapshot>,
     pub(crate) election_ports: Vec<std::net::TcpListener>,
     pub(crate) quorum_ports: Vec<std::net::TcpListener>,
     pub(crate) disk: mpsc::UnboundedReceiver<DiskEvent>,
@@ -53,7 +53,7 @@ pub(crate) struct ProtocolLoopParts {
     pub(crate) to_replica: mpsc::UnboundedSender<MessageFromProtocol>,
     pub(crate) log: Sender<LogCommand>,
     pub(crate) data: Sender<SnapshotAndFetchCommand>,
-    pub(crate) snapshotting: SnapshotTransfers,
+    pub(crate) snapshot_transfers: SnapshotTransfers,
     pub(crate) status: Arc<SharedStatus>,
     pub(crate) journal: DecisionLog,
     pub(crate) panic_watch: PanicWatch,
@@ -65,29 +65,29 @@ struct ProtocolLoop {
     /// Start time of the current iteration.
     now: Instant,
     protocol: ProtocolRunner,
-    lists: ServerLists,
+    memberships: Memberships,
     election: Rc<ElectionTransport>,
     quorum: Rc<QuorumTransport>,
     log: Sender<LogCommand>,
     data: Sender<SnapshotAndFetchCommand>,
-    snapshotting: SnapshotTransfers,
+    snapshot_transfers: SnapshotTransfers,
     status: Arc<SharedStatus>,
     journal: DecisionLog,
     to_replica: mpsc::UnboundedSender<MessageFromProtocol>,
     /// Messages to send to the replica at the end of the iteration.
-    for_replica: Vec<MessageFromProtocol>,
-    newest: Option<PublishedSnapshot>,
+    replica_outbox: Vec<MessageFromProtocol>,
+    latest_snapshot: Option<PublishedSnapshot>,
     /// The current connection of each link. Events from any other connection are ignored.
     connections: SmallMap<(NodeId, LinkKind), PeerConnectionId>,
     /// The highest connection id when each peer's link was last closed. Queued events up to that id are stale.
     closed_through: SmallMap<NodeId, PeerConnectionId>,
     /// Log reads for peers, deferred until their outboxes drain.
-    fetches: SmallMap<NodeId, consensus::Fetch>,
+    deferred_fetches: SmallMap<NodeId, consensus::Fetch>,
     /// Peers that have been silent since this server lost its quorum as leader. A notification from one shows the direction of
     /// the partition.
-    unheard: SmallSet<NodeId>,
+    lost_peers: SmallSet<NodeId>,
     effects: Vec<ProtocolEffect>,
-    tally: MetricsTransitionTracker,
+    metrics_tracker: MetricsTransitionTracker,
     /// Set if reconfig is enabled and the files are writable.
     files: Option<DynamicConfigFiles>,
     /// The membership versions in those files.
@@ -95,7 +95,7 @@ struct ProtocolLoop {
     /// The active membership with its wildcards resolved: the base of the next reconfig.
     membership_text: Bytes,
     /// The memberships that each peer has sent over its current election connection.
-    peer_lists: SmallMap<NodeId, Vec<Ensemble>>,
+    peer_memberships: SmallMap<NodeId, Vec<Ensemble>>,
     /// A restore to install after this iteration.
     restore: Option<PreparedRestore>,
     /// Set after a restore, while queued commands still come from the old replica.
@@ -104,82 +104,85 @@ struct ProtocolLoop {
 
 /// Serves the peer ports on this thread, and runs the loop until a fatal error.
 pub(crate) async fn run(parts: ProtocolLoopParts) {
-    let ProtocolLoopParts { config, clock, lists, snapshotting, disk, from_replica, panic_watch, .. } = parts;
+    let ProtocolLoopParts { config, clock, memberships, snapshot_transfers, disk, from_replica, panic_watch, .. } = parts;
     let (peer_events, peers) = mpsc::unbounded_channel();
     let inbox = Inbox::new(peer_events);
-    let speaker = SenderInfo { sid: config.id as i64, configuration: Bytes::from(config.ensemble.to_string()) };
-    let election = ElectionTransport::new(&config, &lists, inbox.clone(), panic_watch.clone());
-    let quorum = QuorumTransport::new(&config, &lists, speaker, snapshotting.receiver(), inbox, panic_watch);
-    let watch = |ports: Vec<_>| ports.into_iter().map(TcpListener::from_std).collect::<Result<Vec<_>, _>>();
-    let opened = watch(parts.election_ports).and_then(|ports| {
+    let sender_info = SenderInfo { sid: config.id as i64, configuration: Bytes::from(config.ensemble.to_string()) };
+    let election = ElectionTransport::new(&config, &memberships, inbox.clone(), panic_watch.clone());
+    let quorum = QuorumTransport::new(&config, &memberships, sender_info, snapshot_transfers.receiver(), inbox, panic_watch);
+    let register = |ports: Vec<_>| ports.into_iter().map(TcpListener::from_std).collect::<Result<Vec<_>, _>>();
+    let opened = register(parts.election_ports).and_then(|ports| {
         election.open(ports);
-        watch(parts.quorum_ports).map(|ports| quorum.open(ports))
+        register(parts.quorum_ports).map(|ports| quorum.open(ports))
     });
-    let mut it = ProtocolLoop {
+    let mut event_loop = ProtocolLoop {
         files: DynamicConfigFiles::new(&config),
         config,
         clock,
         now: clock.now(),
         protocol: parts.protocol,
-        lists,
+        memberships,
         election,
         quorum,
         log: parts.log,
         data: parts.data,
-        snapshotting,
+        snapshot_transfers,
         status: parts.status,
         journal: parts.journal,
         to_replica: parts.to_replica,
-        for_replica: Vec::new(),
-        newest: parts.newest,
+        replica_outbox: Vec::new(),
+        latest_snapshot: parts.latest_snapshot,
         connections: SmallMap::new(),
         closed_through: SmallMap::new(),
-        fetches: SmallMap::new(),
-        unheard: SmallSet::new(),
+        deferred_fetches: SmallMap::new(),
+        lost_peers: SmallSet::new(),
         effects: Vec::new(),
-        tally: MetricsTransitionTracker::default(),
+        metrics_tracker: MetricsTransitionTracker::default(),
         stored_versions: Vec::new(),
         membership_text: Bytes::new(),
-        peer_lists: SmallMap::new(),
+        peer_memberships: SmallMap::new(),
         restore: None,
         drops_old_commands: false,
     };
-    let stop = match opened {
-        Ok(()) => it.run(ProtocolInputQueues { peers, disk, replica: from_replica }).await,
+    let error = match opened {
+        Ok(()) => event_loop.run(ProtocolInputQueues { peers, disk, replica: from_replica }).await,
         Err(error) => FatalError::Setting(format!("failed to register the peer ports with the runtime: {error}")),
     };
     // Log now: the replica loop also reports the error, but may be busy.
-    error!(%stop, "protocol loop stopped");
-    let _ = it.to_replica.send(MessageFromProtocol::Stopped(stop));
+    error!(%error, "protocol loop stopped");
+    let _ = event_loop.to_replica.send(MessageFromProtocol::Stopped(error));
 }
 
 impl ProtocolLoop {
     async fn run(&mut self, mut queues: ProtocolInputQueues<PeerEvent, DiskEvent, MessageFromReplica>) -> FatalError {
-        let (mut timer, mut wall_watch) = (LoopTimer::new(self.clock), ClockJumpDetector::new(self.clock));
+        let (mut timer, mut clock_jumps) = (LoopTimer::new(self.clock), ClockJumpDetector::new(self.clock));
         let mut batch = ProtocolInputBatch::default();
         loop {
             timer.set(self.protocol.deadline());
             // Stop reading from peers while the replica lags too far behind, to bound memory use.
-            let listens = !self.protocol.is_full();
-            queues.fill(&mut batch, &mut timer, listens).await;
+            let read_peers = !self.protocol.is_full();
+            queues.fill(&mut batch, &mut timer, read_peers).await;
             // The whole batch shares one timestamp.
             self.now = self.clock.now();
-            if let Some((event, text)) = wall_watch.look(self.now, wall()) {
+            if let Some((event, text)) = clock_jumps.check(self.now, wall()) {
                 info!("{text}");
                 self.journal.record(event, text);
             }
-            if let Err(stop) = self.turn(&mut batch) {
-                return stop;
+            if let Err(error) = self.run_iteration(&mut batch) {
+                return error;
             }
             if let Some(restore) = self.restore.take()
-                && let Err(stop) = self.finish_restore(restore, &mut queues.disk).await
+                && let Err(error) = self.finish_restore(restore, &mut queues.disk).await
             {
-                return stop;
+                return error;
             }
         }
     }
 
-    fn turn(&mut self, batch: &mut ProtocolInputBatch<PeerEvent, DiskEvent, MessageFromReplica>) -> Result<(), FatalError> {
+    fn run_iteration(
+        &mut self,
+        batch: &mut ProtocolInputBatch<PeerEvent, DiskEvent, MessageFromReplica>,
+    ) -> Result<(), FatalError> {
         for event in batch.disk.drain(..) {
             self.on_disk(event)?;
         }
@@ -192,23 +195,25 @@ impl ProtocolLoop {
                 MessageFromReplica::Replaced => self.drops_old_commands = false,
                 MessageFromReplica::Command(_) if self.drops_old_commands => {}
                 MessageFromReplica::Command(command) => self.protocol.on_command(self.now, command, &mut self.effects),
-                MessageFromReplica::Lead => self.ask_to_lead(),
-                MessageFromReplica::Restore { restore: prepared, list_version } => restore = Some((*prepared, list_version)),
+                MessageFromReplica::AcquireLeadership => self.request_leadership(),
+                MessageFromReplica::Restore { restore: prepared, membership_version } => {
+                    restore = Some((*prepared, membership_version))
+                }
             }
         }
         if batch.timeout && self.protocol.deadline() <= self.now {
             self.handle(Input::Timeout);
         }
         while !self.effects.is_empty() {
-            self.carry_out()?;
+            self.execute_effects()?;
         }
         self.quorum.flush();
         self.quorum.serve_observers(self.protocol.consensus().is_observer_master());
-        self.keep_lists();
+        self.persist_previous_memberships();
         self.publish();
         // Must come last: nothing may be proposed between the check and the restore.
-        if let Some((restore, list_version)) = restore {
-            self.begin_restore(restore, list_version);
+        if let Some((restore, membership_version)) = restore {
+            self.begin_restore(restore, membership_version);
         }
         self.send_to_replica();
         Ok(())
@@ -222,13 +227,13 @@ impl ProtocolLoop {
         self.quorum.traffic(&mut status.traffic);
         drop(status);
         if let Some(reconfig) = &self.config.reconfig {
-            *lock(&self.status.ensemble) = servers(protocol, reconfig.voters_min)
-                .map(|state| znodes::EnsembleState { list: self.membership_text.clone(), ..state });
+            *lock(&self.status.ensemble) = ensemble_state(protocol, reconfig.voters_min)
+                .map(|state| znodes::EnsembleState { config: self.membership_text.clone(), ..state });
         }
     }
 
     fn send_to_replica(&mut self) {
-        for message in self.for_replica.drain(..) {
+        for message in self.replica_outbox.drain(..) {
             // If the replica loop has exited, it has reported the error.
             let _ = self.to_replica.send(message);
         }
@@ -241,42 +246,44 @@ impl ProtocolLoop {
     /// Disk events for the replica pass through this loop, which orders them after the reports of earlier iterations.
     fn on_disk(&mut self, event: DiskEvent) -> Result<(), FatalError> {
         match event {
-            DiskEvent::Persisted { ticket, took, count } => {
-                self.tally.on_synced(&mut lock(&self.status.metrics), took, count);
+            DiskEvent::Persisted { ticket, duration: elapsed, count } => {
+                self.metrics_tracker.on_synced(&mut lock(&self.status.metrics), elapsed, count);
                 self.handle(Input::Persisted { ticket });
             }
             DiskEvent::Fetched { reader, entries } => self.handle(Input::Fetched { reader, entries }),
             DiskEvent::Saved(durable) => {
-                self.tally.on_saved(&mut lock(&self.status.metrics), self.now);
-                self.newest = Some(durable.clone());
-                self.for_replica.push(MessageFromProtocol::Saved(durable));
+                self.metrics_tracker.on_snapshot_saved(&mut lock(&self.status.metrics), self.now);
+                self.latest_snapshot = Some(durable.clone());
+                self.replica_outbox.push(MessageFromProtocol::Saved(durable));
             }
-            DiskEvent::Installed { position, tree } => self.for_replica.push(MessageFromProtocol::Installed { position, tree }),
-            DiskEvent::Failed(stop) => return Err(stop),
+            DiskEvent::Installed { position, tree } => {
+                self.replica_outbox.push(MessageFromProtocol::Installed { position, tree })
+            }
+            DiskEvent::Failed(error) => return Err(error),
         }
         Ok(())
     }
 
-    fn carry_out(&mut self) -> Result<(), FatalError> {
-        let list_news = self.keep_memberships()?;
+    fn execute_effects(&mut self) -> Result<(), FatalError> {
+        let membership_change = self.persist_memberships()?;
         let mut persists = Vec::new();
         let mut effects = std::mem::take(&mut self.effects);
         for effect in effects.drain(..) {
-            self.carry_out_one(effect, &mut persists)?;
+            self.execute_effect(effect, &mut persists)?;
         }
         if self.effects.is_empty() {
             self.effects = effects;
         }
         self.persist(&mut persists);
-        self.for_replica.extend(list_news);
+        self.replica_outbox.extend(membership_change);
         Ok(())
     }
 
-    fn carry_out_one(&mut self, effect: ProtocolEffect, persists: &mut Vec<Persist>) -> Result<(), FatalError> {
+    fn execute_effect(&mut self, effect: ProtocolEffect, persists: &mut Vec<Persist>) -> Result<(), FatalError> {
         match effect {
-            ProtocolEffect::Report(report) => self.for_replica.push(MessageFromProtocol::Report(report)),
+            ProtocolEffect::Report(report) => self.replica_outbox.push(MessageFromProtocol::Report(report)),
             ProtocolEffect::Persist(persist) => {
-                self.tally.on_persist(&mut lock(&self.status.metrics), &persist);
+                self.metrics_tracker.on_persist(&mut lock(&self.status.metrics), &persist);
                 persists.push(persist);
             }
             ProtocolEffect::Send { to, message: Message::Notification(notification) } => {
@@ -286,16 +293,16 @@ impl ProtocolLoop {
                 self.quorum.send(to, &packet)
             }
             ProtocolEffect::Send { to, message } => {
-                let beside = self.reconfig_info(&message);
+                let reconfig = self.reconfig_info(&message);
                 if let Message::Packet(packet) = message {
-                    self.quorum.send_with(to, &packet, &beside);
+                    self.quorum.send_with_reconfig(to, &packet, &reconfig);
                 }
             }
             ProtocolEffect::Fetch(fetch) => self.fetch(fetch),
             ProtocolEffect::Connect { peer, link: LinkKind::Quorum } => {
                 // The peer is now the leader, so any existing link to it is stale.
                 self.connections.remove(&(peer, LinkKind::Quorum));
-                self.closed_through.insert(peer, self.quorum.newest());
+                self.closed_through.insert(peer, self.quorum.last_connection_id());
                 if self.protocol.consensus().observer_master() == Some(peer) {
                     self.quorum.connect_to_master(peer);
                 } else {
@@ -305,19 +312,19 @@ impl ProtocolLoop {
             // Election connections are opened on demand.
             ProtocolEffect::Connect { .. } => {}
             ProtocolEffect::Disconnect { peer, link: LinkKind::Quorum } => {
-                self.closed_through.insert(peer, self.quorum.newest());
+                self.closed_through.insert(peer, self.quorum.last_connection_id());
                 self.quorum.close(peer);
-                self.forget(peer, LinkKind::Quorum, LinkLoss::Lost);
+                self.remove_connection(peer, LinkKind::Quorum, LinkLoss::Lost);
             }
             ProtocolEffect::Disconnect { .. } => {}
             ProtocolEffect::SaveSnapshot { snapshot, chunks } => {
-                self.tally.on_snapshot(self.now);
-                self.tell_data(SnapshotAndFetchCommand::Save { position: snapshot.position, chunks });
+                self.metrics_tracker.on_snapshot_started(self.now);
+                self.send_to_data_thread(SnapshotAndFetchCommand::Save { position: snapshot.position, chunks });
             }
-            ProtocolEffect::CutLog { .. } => {
-                if let Some(covered) = self.newest.clone() {
+            ProtocolEffect::CompactLog { .. } => {
+                if let Some(snapshot) = self.latest_snapshot.clone() {
                     self.persist(persists);
-                    self.tell_log(LogCommand::Cut(covered));
+                    self.send_to_log_thread(LogCommand::Roll(snapshot));
                 }
             }
             ProtocolEffect::SendSnapshot { to, message } => {
@@ -326,24 +333,24 @@ impl ProtocolLoop {
             }
             ProtocolEffect::InstallSnapshot { snapshot, entries } => {
                 self.persist(persists);
-                let arrived = self.snapshotting.take_arrived();
+                let staged = self.snapshot_transfers.take_staged();
                 // The protocol installs each received snapshot at most once, and before the next one arrives.
-                let arrived = arrived.filter(|arrived| arrived.sealed.position() == snapshot.position).ok_or_else(|| {
+                let staged = staged.filter(|staged| staged.sealed.position() == snapshot.position).ok_or_else(|| {
                     FatalError::Data(format!("cannot install the snapshot at {}: it is no longer staged", snapshot.position))
                 })?;
-                self.tell_data(SnapshotAndFetchCommand::Merge { arrived, entries });
+                self.send_to_data_thread(SnapshotAndFetchCommand::Merge { received: staged, entries });
             }
             ProtocolEffect::DiscardSnapshot => {
-                if let Some(arrived) = self.snapshotting.take_arrived() {
-                    arrived.sealed.discard()?;
+                if let Some(staged) = self.snapshot_transfers.take_staged() {
+                    staged.sealed.discard()?;
                 }
             }
             ProtocolEffect::ChangeRole { epoch, role } => {
                 // An observer's role names its master.
-                let master = self.protocol.consensus().observer_master().filter(|&it| role == Role::Learner { leader: Some(it) });
+                let master = self.protocol.consensus().observer_master().filter(|&id| role == Role::Learner { leader: Some(id) });
                 let leader = if master.is_some() { self.protocol.consensus().leader() } else { role.leader(self.config.me()) };
                 let [leader, master] = [leader, master].map(|id| id.map(|NodeId(id)| id));
-                let took = self.tally.on_role(&mut lock(&self.status.metrics), self.now, role);
+                let elapsed = self.metrics_tracker.on_role(&mut lock(&self.status.metrics), self.now, role);
                 // Use Java's wording, which operators search their logs for.
                 let state = match role {
                     Role::Leader => "LEADING",
@@ -351,29 +358,32 @@ impl ProtocolLoop {
                     Role::Learner { .. } => "OBSERVING",
                     Role::PreCandidate | Role::Candidate => "LOOKING",
                 };
-                match took {
-                    Some(took) => info!(epoch, leader, master, "{state} - LEADER ELECTION TOOK - {took} MS"),
+                match elapsed {
+                    Some(elapsed) => info!(epoch, leader, master, "{state} - LEADER ELECTION TOOK - {elapsed} MS"),
                     None => info!(epoch, leader, master, "{state}"),
                 }
             }
-            ProtocolEffect::ReplicaHangs(silence) => {
-                let text = format!("is attempting a leadership transfer: the state machine has been unresponsive for {} s", silence.as_secs());
+            ProtocolEffect::ReplicaUnresponsive(elapsed) => {
+                let text = format!(
+                    "is attempting a leadership transfer: the state machine has been unresponsive for {} s",
+                    elapsed.as_secs()
+                );
                 error!("{text}");
-                self.journal.record(Event::StateMachineHung { elapsed_ms: millis(silence) }, text);
+                self.journal.record(Event::StateMachineHung { elapsed_ms: millis(elapsed) }, text);
             }
-            ProtocolEffect::NothingApplied(waited) => {
-                let text = format!("has applied no transactions for {} s, although some are pending", waited.as_secs());
+            ProtocolEffect::ApplyStalled(elapsed) => {
+                let text = format!("has applied no transactions for {} s, although some are pending", elapsed.as_secs());
                 warn!("{text}");
-                self.journal.record(Event::ApplyStalled { elapsed_ms: millis(waited) }, text);
+                self.journal.record(Event::ApplyStalled { elapsed_ms: millis(elapsed) }, text);
             }
             ProtocolEffect::Explain(decision) => {
-                self.explain(&decision);
-                self.unheard = match decision {
+                self.record_decision(&decision);
+                self.lost_peers = match decision {
                     Decision::StoppedLeading { because: StepDownReason::QuorumLost { .. }, .. } => {
-                        self.lists.servers().map(|(id, _)| id).collect()
+                        self.memberships.servers().map(|(id, _)| id).collect()
                     }
                     Decision::Leads { .. } | Decision::Serves { .. } => SmallSet::new(),
-                    _ => std::mem::take(&mut self.unheard),
+                    _ => std::mem::take(&mut self.lost_peers),
                 };
             }
         }
@@ -382,7 +392,7 @@ impl ProtocolLoop {
 
     fn persist(&self, persists: &mut Vec<Persist>) {
         if !persists.is_empty() {
-            self.tell_log(LogCommand::Persist(std::mem::take(persists)));
+            self.send_to_log_thread(LogCommand::Persist(std::mem::take(persists)));
         }
     }
 
@@ -390,9 +400,9 @@ impl ProtocolLoop {
     fn fetch(&mut self, fetch: consensus::Fetch) {
         match fetch.reader {
             FetchRecipient::Peer(peer) if !self.quorum.is_drained(peer) => {
-                self.fetches.insert(peer, fetch);
+                self.deferred_fetches.insert(peer, fetch);
             }
-            _ => self.tell_data(SnapshotAndFetchCommand::Fetch(fetch)),
+            _ => self.send_to_data_thread(SnapshotAndFetchCommand::Fetch(fetch)),
         }
     }
 
@@ -400,34 +410,34 @@ impl ProtocolLoop {
         let Message::Packet(packet @ Packet::Snapshot { position }) = message else {
             unreachable!("SendSnapshot carries a Snapshot packet");
         };
-        let leaving = self.snapshotting.send(*position);
-        self.quorum.send_snapshot(to, packet, leaving);
+        let snapshot = self.snapshot_transfers.send(*position);
+        self.quorum.send_snapshot(to, packet, snapshot);
     }
 
-    fn explain(&self, decision: &Decision) {
+    fn record_decision(&self, decision: &Decision) {
         let text = decision.to_string();
         info!("{text}");
         // Never throttle these: the leader history is reconstructed from them.
-        let tells_who_leads = matches!(
+        let is_leader_change = matches!(
             decision,
             Decision::Leads { .. } | Decision::Serves { .. } | Decision::StoppedLeading { epoch: Some(_), .. }
         );
-        if tells_who_leads {
+        if is_leader_change {
             self.journal.record(decision.into(), text);
         } else {
             self.journal.record_throttled(decision.into(), &text);
         }
         if let Decision::Left { leader, because: LeaveReason::Silence { .. } } = *decision {
-            self.quorum.look(leader);
+            self.quorum.probe(leader);
         }
     }
 
     // If a disk thread has exited, it reports the error itself.
-    fn tell_log(&self, command: LogCommand) {
+    fn send_to_log_thread(&self, command: LogCommand) {
         let _ = self.log.send(command);
     }
 
-    fn tell_data(&self, command: SnapshotAndFetchCommand) {
+    fn send_to_data_thread(&self, command: SnapshotAndFetchCommand) {
         let _ = self.data.send(command);
     }
 }

@@ -29,7 +29,7 @@ pub(crate) fn reconfiguration(config: &Config) -> Option<ReconfigSetup> {
 
 /// Disables the files beside zoo.cfg if they cannot be written, as in a mounted ConfigMap.
 pub(crate) fn skip_read_only_files(config: &mut Config) {
-    if let Some(Err(error)) = DynamicConfigFiles::new(config).map(|files| files.check())
+    if let Some(Err(error)) = DynamicConfigFiles::new(config).map(|files| files.check_writable())
         && let Some(reconfig) = &mut config.reconfig
     {
         warn!(%error, "cannot rewrite zoo.cfg: the membership is stored only in the data directory, where Java ZooKeeper does not read it");
@@ -58,8 +58,8 @@ impl DynamicConfigFiles {
 
     /// Checks at startup that the files are writable. Otherwise all servers would fail at once when the first leader triggers a
     /// write.
-    fn check(&self) -> io::Result<()> {
-        let file = self.beside(".dynamic.check");
+    fn check_writable(&self) -> io::Result<()> {
+        let file = self.with_suffix(".dynamic.check");
         self.write(&file, b"")?;
         remove_file(&file)?;
         // An individually mounted file cannot be replaced.
@@ -67,47 +67,47 @@ impl DynamicConfigFiles {
     }
 
     /// Durably stores the active membership and the pending one, if any.
-    pub(crate) fn keep(&mut self, present: &Ensemble, pending: Option<&Ensemble>) -> io::Result<()> {
-        let next = self.beside(".dynamic.next");
+    pub(crate) fn store(&mut self, active: &Ensemble, pending: Option<&Ensemble>) -> io::Result<()> {
+        let next = self.with_suffix(".dynamic.next");
         if let Some(pending) = pending
             && (self.pending.as_ref() != Some(pending) || !next.exists())
         {
             self.write(&next, &lines(pending, true))?;
             self.pending = Some(pending.clone());
         }
-        if present.version > self.version {
-            let mut present = present.clone();
-            present.servers.entry(self.me).and_modify(|own| *own = own.for_listening(&self.local));
-            let dynamic = self.beside(&format!(".dynamic.{:x}", present.version));
-            self.write(&dynamic, &lines(&present, false))?;
-            self.rewrite(&dynamic, &present)?;
-            self.version = present.version;
+        if active.version > self.version {
+            let mut active = active.clone();
+            active.servers.entry(self.me).and_modify(|server| *server = server.for_listening(&self.local));
+            let dynamic = self.with_suffix(&format!(".dynamic.{:x}", active.version));
+            self.write(&dynamic, &lines(&active, false))?;
+            self.rewrite(&dynamic, &active)?;
+            self.version = active.version;
         }
         if pending.is_none() && self.pending.take().is_some() {
             match remove_file(&next) {
                 Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
-                _ => sync_folder(&next)?,
+                _ => sync_parent_dir(&next)?,
             }
         }
         Ok(())
     }
 
     /// Points zoo.cfg to the dynamic file and removes the keys that moved there. Other lines are preserved.
-    fn rewrite(&self, dynamic: &Path, list: &Ensemble) -> io::Result<()> {
+    fn rewrite(&self, dynamic: &Path, ensemble: &Ensemble) -> io::Result<()> {
         let before = std::fs::read(&self.zoo_cfg)?;
         let lines = logical_lines(&before);
         if !lines.iter().any(|line| key(line) == b"dynamicConfigFile") {
-            self.write(&self.beside(".bak"), &before)?;
+            self.write(&self.with_suffix(".bak"), &before)?;
         }
         // Keep `clientPort` unless this server's `server.N` line has a client port.
-        let has_client = list.servers.get(&self.me).is_some_and(|server| server.client.is_some());
-        let goes = |line: &[u8]| {
+        let has_client = ensemble.servers.get(&self.me).is_some_and(|server| server.client.is_some());
+        let is_superseded = |line: &[u8]| {
             let key = key(line);
             let moved: &[&[u8]] = &[b"server.", b"group.", b"weight.", b"dynamicConfigFile", b"peerType", b"version"];
             moved.iter().any(|moved| key.starts_with(moved))
                 || has_client && key.starts_with(b"clientPort") && key != b"clientPortListenBacklog"
         };
-        let mut after: Vec<u8> = lines.into_iter().filter(|line| !goes(line)).flatten().copied().collect();
+        let mut after: Vec<u8> = lines.into_iter().filter(|line| !is_superseded(line)).flatten().copied().collect();
         if after.last().is_some_and(|&last| last != b'\n') {
             after.push(b'\n');
         }
@@ -118,21 +118,21 @@ impl DynamicConfigFiles {
     /// Replaces a file atomically. It gets the same permissions as zoo.cfg, because it may contain passwords.
     fn write(&self, path: &Path, text: &[u8]) -> io::Result<()> {
         let path = canonicalize(path).unwrap_or_else(|_| path.to_owned());
-        let mut aside = path.clone().into_os_string();
-        aside.push(".tmp");
-        let aside = PathBuf::from(aside);
-        let mut file = File::options().write(true).create(true).truncate(true).mode(0o600).open(&aside)?;
-        let like = self.zoo_cfg.metadata()?;
+        let mut temp_path = path.clone().into_os_string();
+        temp_path.push(".tmp");
+        let temp_path = PathBuf::from(temp_path);
+        let mut file = File::options().write(true).create(true).truncate(true).mode(0o600).open(&temp_path)?;
+        let metadata = self.zoo_cfg.metadata()?;
         // Only root can change the owner.
-        let _ = fchown(&file, Some(like.uid()), Some(like.gid()));
-        file.set_permissions(like.permissions())?;
+        let _ = fchown(&file, Some(metadata.uid()), Some(metadata.gid()));
+        file.set_permissions(metadata.permissions())?;
         file.write_all(text)?;
         file.sync_all()?;
-        rename(&aside, &path).inspect_err(|_| drop(remove_file(&aside)))?;
-        sync_folder(&path)
+        rename(&temp_path, &path).inspect_err(|_| drop(remove_file(&temp_path)))?;
+        sync_parent_dir(&path)
     }
 
-    fn beside(&self, suffix: &str) -> PathBuf {
+    fn with_suffix(&self, suffix: &str) -> PathBuf {
         let mut path = self.zoo_cfg.clone().into_os_string();
         path.push(suffix);
         path.into()
@@ -140,8 +140,8 @@ impl DynamicConfigFiles {
 }
 
 /// Renders a membership as sorted lines. Only the pending file includes the version; the active one has it in its name.
-fn lines(list: &Ensemble, with_version: bool) -> Vec<u8> {
-    let text = list.to_string();
+fn lines(ensemble: &Ensemble, with_version: bool) -> Vec<u8> {
+    let text = ensemble.to_string();
     let mut lines: Vec<&str> = text.lines().filter(|line| with_version || !line.starts_with("version=")).collect();
     lines.sort_unstable();
     lines.join("\n").into_bytes()
@@ -150,17 +150,17 @@ fn lines(list: &Ensemble, with_version: bool) -> Vec<u8> {
 /// Splits a properties file into lines, keeping the terminators. A trailing backslash continues a line.
 fn logical_lines(text: &[u8]) -> Vec<&[u8]> {
     let mut lines = Vec::new();
-    let mut begin = 0;
+    let mut start = 0;
     for (at, _) in text.iter().enumerate().filter(|&(_, &byte)| byte == b'\n') {
-        let line = text[begin..at].strip_suffix(b"\r").unwrap_or(&text[begin..at]);
+        let line = text[start..at].strip_suffix(b"\r").unwrap_or(&text[start..at]);
         let is_comment = line.trim_ascii_start().starts_with(b"#") || line.trim_ascii_start().starts_with(b"!");
         if is_comment || line.iter().rev().take_while(|&&byte| byte == b'\\').count() % 2 == 0 {
-            lines.push(&text[begin..=at]);
-            begin = at + 1;
+            lines.push(&text[start..=at]);
+            start = at + 1;
         }
     }
-    if begin < text.len() {
-        lines.push(&text[begin..]);
+    if start < text.len() {
+        lines.push(&text[start..]);
     }
     lines
 }
@@ -171,9 +171,9 @@ fn key(line: &[u8]) -> &[u8] {
     &line[..end]
 }
 
-fn sync_folder(path: &Path) -> io::Result<()> {
-    let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    File::open(folder)?.sync_all()
+fn sync_parent_dir(path: &Path) -> io::Result<()> {
+    let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    File::open(dir)?.sync_all()
 }
 
 #[cfg(test)]
@@ -183,19 +183,19 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
 
     #[test]
-    fn zoo_cfg_names_the_list_in_force_and_keeps_all_else() {
-        let folder = tempfile::tempdir().unwrap();
-        let zoo_cfg = folder.path().join("zoo.cfg");
+    fn rewrite_points_to_active_membership_and_preserves_other_lines() {
+        let dir = tempfile::tempdir().unwrap();
+        let zoo_cfg = dir.path().join("zoo.cfg");
         let before = "# ours\ntickTime=2000\nclientPort=2181\npeerType = observer\nserver.1=a:1:2\\\n  ;3\n  server.2 = b:1:2\nsyncLimit=5";
         fs::write(&zoo_cfg, before).unwrap();
         let local = Server::parse("a:1:2;3").unwrap();
         let mut files = DynamicConfigFiles { zoo_cfg: zoo_cfg.clone(), me: NodeId(1), local, version: 0, pending: None };
-        let read = |name: &str| fs::read_to_string(folder.path().join(name));
-        let list =
+        let read = |name: &str| fs::read_to_string(dir.path().join(name));
+        let ensemble =
             |version: u64| -> Ensemble { format!("server.10=c:1:2\nserver.2=b:1:2;4\nversion={version:x}").parse().unwrap() };
         let old: Ensemble = "server.1=a:1:2;3\nserver.2=b:1:2".parse().unwrap();
 
-        files.keep(&old, Some(&list(0x1_0000_0003))).unwrap();
+        files.store(&old, Some(&ensemble(0x1_0000_0003))).unwrap();
         assert_eq!(
             read("zoo.cfg.dynamic.next").unwrap(),
             "server.10=c:1:2:participant\nserver.2=b:1:2:participant;0.0.0.0:4\nversion=100000003"
@@ -203,12 +203,12 @@ mod tests {
         assert_eq!(read("zoo.cfg").unwrap(), before, "a pending membership leaves zoo.cfg unchanged");
 
         fs::set_permissions(&zoo_cfg, fs::Permissions::from_mode(0o640)).unwrap();
-        files.check().unwrap();
-        files.keep(&list(0x1_0000_0003), None).unwrap();
+        files.check_writable().unwrap();
+        files.store(&ensemble(0x1_0000_0003), None).unwrap();
         for name in ["zoo.cfg", "zoo.cfg.bak"] {
-            assert_eq!(folder.path().join(name).metadata().unwrap().mode() & 0o777, 0o640, "{name} may hold passwords");
+            assert_eq!(dir.path().join(name).metadata().unwrap().mode() & 0o777, 0o640, "{name} may hold passwords");
         }
-        let dynamic = folder.path().join("zoo.cfg.dynamic.100000003");
+        let dynamic = dir.path().join("zoo.cfg.dynamic.100000003");
         assert_eq!(fs::read_to_string(&dynamic).unwrap(), "server.10=c:1:2:participant\nserver.2=b:1:2:participant;0.0.0.0:4");
         let after = format!("# ours\ntickTime=2000\nclientPort=2181\nsyncLimit=5\ndynamicConfigFile={}\n", dynamic.display());
         assert_eq!((read("zoo.cfg").unwrap(), read("zoo.cfg.bak").unwrap()), (after, before.to_owned()));
@@ -216,7 +216,7 @@ mod tests {
 
         // The next change keeps the backup, and a client port in the server's line replaces clientPort.
         files.me = NodeId(2);
-        files.keep(&list(0x1_0000_0007), None).unwrap();
+        files.store(&ensemble(0x1_0000_0007), None).unwrap();
         assert!(!read("zoo.cfg").unwrap().contains("clientPort") && read("zoo.cfg").unwrap().ends_with(".dynamic.100000007\n"));
         assert_eq!(read("zoo.cfg.bak").unwrap(), before);
     }

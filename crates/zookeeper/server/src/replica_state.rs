@@ -39,7 +39,7 @@ pub(crate) struct ReplicaThreadState {
     config: Rc<Config>,
     clock: Clock,
     pub(super) replica: RefCell<Replica>,
-    asked: RefCell<CommandsFromClients>,
+    commands: RefCell<CommandsFromClients>,
     waker: Cell<Option<Waker>>,
     next_token: Cell<u64>,
     /// The status shared with the protocol loop.
@@ -48,7 +48,7 @@ pub(crate) struct ReplicaThreadState {
     /// Detects panics in tasks that must run for the server's lifetime.
     pub(crate) panic_watch: PanicWatch,
     /// The leaders of the last few minutes.
-    pub(crate) reigns: RefCell<LeaderHistory>,
+    pub(crate) leader_history: RefCell<LeaderHistory>,
     pub(crate) uploads: UploadedSnapshotImporter,
     /// Number of snapshots installed from a leader.
     pub(crate) installs: Cell<u64>,
@@ -58,14 +58,17 @@ pub(crate) struct ReplicaThreadState {
 #[derive(Default)]
 pub(crate) struct CommandsFromClients {
     pub(crate) requests: QueuedReplicaRequests,
-    pub(crate) hand_over: Vec<(RequestToken, oneshot::Sender<Outcome>)>,
-    pub(crate) orders: Vec<AdminRequest>,
-    pub(crate) news: Vec<(journal::Event, &'static str)>,
+    pub(crate) leadership_transfers: Vec<(RequestToken, oneshot::Sender<Outcome>)>,
+    pub(crate) admin_requests: Vec<AdminRequest>,
+    pub(crate) journal_events: Vec<(journal::Event, &'static str)>,
 }
 
 impl CommandsFromClients {
     fn is_empty(&self) -> bool {
-        self.requests.is_empty() && self.hand_over.is_empty() && self.orders.is_empty() && self.news.is_empty()
+        self.requests.is_empty()
+            && self.leadership_transfers.is_empty()
+            && self.admin_requests.is_empty()
+            && self.journal_events.is_empty()
     }
 }
 
@@ -103,13 +106,13 @@ impl ReplicaThreadState {
             config,
             clock,
             replica: RefCell::new(replica),
-            asked: RefCell::default(),
+            commands: RefCell::default(),
             waker: Cell::default(),
             next_token: Cell::new(u64::MAX),
             shared,
             serving: Cell::new(false),
             panic_watch: PanicWatch::default(),
-            reigns: RefCell::default(),
+            leader_history: RefCell::default(),
             uploads,
             installs: Cell::new(0),
         })
@@ -146,29 +149,29 @@ impl ReplicaThreadState {
     }
 
     /// Queues client requests for the replica.
-    pub(crate) fn ask(&self, requests: QueuedReplicaRequests) {
-        self.asked.borrow_mut().requests.append(requests);
+    pub(crate) fn submit(&self, requests: QueuedReplicaRequests) {
+        self.commands.borrow_mut().requests.append(requests);
         self.wake();
     }
 
     /// Queues a journal entry.
     pub(crate) fn record(&self, event: journal::Event, text: &'static str) {
-        self.asked.borrow_mut().news.push((event, text));
+        self.commands.borrow_mut().journal_events.push((event, text));
         self.wake();
     }
 
     /// Requests a leadership transfer to the most up-to-date member.
-    pub(crate) fn hand_over(&self) -> oneshot::Receiver<Outcome> {
-        let (tell, told) = oneshot::channel();
+    pub(crate) fn transfer_leadership(&self) -> oneshot::Receiver<Outcome> {
+        let (sender, receiver) = oneshot::channel();
         // Count down, because client tokens count up.
         let token = RequestToken(self.next_token.replace(self.next_token.get() - 1));
-        self.asked.borrow_mut().hand_over.push((token, tell));
+        self.commands.borrow_mut().leadership_transfers.push((token, sender));
         self.wake();
-        told
+        receiver
     }
 
-    pub(crate) fn order(&self, order: AdminRequest) {
-        self.asked.borrow_mut().orders.push(order);
+    pub(crate) fn admin_request(&self, admin_request: AdminRequest) {
+        self.commands.borrow_mut().admin_requests.push(admin_request);
         self.wake();
     }
 
@@ -188,8 +191,8 @@ impl ReplicaThreadState {
     }
 
     /// The last transaction, as reported to clients.
-    pub(crate) fn last_told(&self) -> Position {
-        zookeeper_member::last_told(&self.status(), self.config.is_standalone(), self.serving())
+    pub(crate) fn last_reported(&self) -> Position {
+        zookeeper_member::reported_position(&self.status(), self.config.is_standalone(), self.serving())
     }
 
     pub(crate) fn mode(&self) -> Mode {
@@ -214,8 +217,8 @@ impl ReplicaThreadState {
     }
 
     /// Bytes received on the quorum link to `peer`.
-    pub(crate) fn heard(&self, peer: NodeId) -> u64 {
-        lock(&self.shared.protocol).link(peer).map_or(0, |link| link.heard)
+    pub(crate) fn received_bytes(&self, peer: NodeId) -> u64 {
+        lock(&self.shared.protocol).link(peer).map_or(0, |link| link.received_bytes)
     }
 
     /// The protocol's status as of its last iteration.
@@ -224,10 +227,10 @@ impl ReplicaThreadState {
     }
 
     /// Takes the commands queued since the last iteration.
-    pub(crate) fn poll_asked(&self, cx: &mut Context<'_>) -> Poll<CommandsFromClients> {
-        let asked = self.asked.take();
-        if !asked.is_empty() {
-            return Poll::Ready(asked);
+    pub(crate) fn poll_commands(&self, cx: &mut Context<'_>) -> Poll<CommandsFromClients> {
+        let commands = self.commands.take();
+        if !commands.is_empty() {
+            return Poll::Ready(commands);
         }
         self.waker.set(Some(cx.waker().clone()));
         Poll::Pending

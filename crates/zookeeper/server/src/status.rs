@@ -11,7 +11,7 @@ pub(crate) use mutex::lock;
 
 use crate::engine::Protocol;
 use crate::metrics::MemberCounters;
-use crate::peer::quorum::LinkReceivedAndUnsent;
+use crate::peer::quorum::LinkStats;
 use consensus::{Instant, NodeId, Position};
 use journal::StatusEvent;
 use links::LinkStates;
@@ -71,12 +71,12 @@ pub(crate) struct ProtocolStatus {
     pub(crate) is_observer_master: bool,
     pub(crate) serves_read_only: bool,
     /// Whether more than one membership counts toward quorums.
-    pub(crate) is_list_changing: bool,
+    pub(crate) is_membership_changing: bool,
     pub(crate) has_vote: bool,
     pub(crate) voters: BTreeSet<NodeId>,
     /// A leader's learners, or the observers that a follower serves.
     pub(crate) learners: Vec<(NodeId, LearnerStatus)>,
-    pub(crate) traffic: Vec<LinkReceivedAndUnsent>,
+    pub(crate) traffic: Vec<LinkStats>,
 }
 
 impl ProtocolStatus {
@@ -86,10 +86,10 @@ impl ProtocolStatus {
         (self.leader, self.established) = (protocol.leader(), protocol.established());
         (self.accepted_epoch, self.current_epoch, self.round) =
             (protocol.accepted_epoch(), protocol.current_epoch(), protocol.round());
-        (self.last, self.synced, self.writes_since) = (protocol.last(), protocol.synced(), protocol.writes_since());
+        (self.last, self.synced, self.writes_since) = (protocol.last(), protocol.synced(), protocol.write_pending_since());
         self.is_observer_master = protocol.is_observer_master();
         self.serves_read_only = protocol.serves_read_only();
-        self.is_list_changing = protocol.memberships().count() > 1 || !protocol.earlier_lists().is_empty();
+        self.is_membership_changing = protocol.memberships().count() > 1 || !protocol.earlier_lists().is_empty();
         self.has_vote = configuration.weight(protocol.id()) > 0;
         if self.voters != configuration.voters {
             self.voters = configuration.voters.clone();
@@ -109,22 +109,22 @@ impl ProtocolStatus {
     }
 
     /// Statistics of the quorum link to `peer`, if connected.
-    pub(crate) fn link(&self, peer: NodeId) -> Option<&LinkReceivedAndUnsent> {
+    pub(crate) fn link(&self, peer: NodeId) -> Option<&LinkStats> {
         self.traffic.iter().find(|link| link.peer == peer)
     }
 }
 
 impl SharedStatus {
     /// All other members, plus this leader's learners.
-    pub(crate) fn others(&self, me: NodeId) -> Vec<NodeId> {
+    pub(crate) fn peers(&self, me: NodeId) -> Vec<NodeId> {
         let (servers, protocol) = (self.servers(), self.protocol());
         let learners = protocol.learners.iter().filter(|_| !protocol.is_observer_master).map(|&(id, _)| id);
         servers.servers.keys().copied().chain(learners).filter(|&id| id != me).collect()
     }
 
     /// Fails if anything known so far rules out a restore on this server. The error includes the remedy.
-    pub(crate) fn may_begin_restore(&self, me: NodeId) -> Result<(), String> {
-        if let Some(id) = self.others(me).into_iter().find(|&id| self.peer_infos.is_quorate(id) == Some(false)) {
+    pub(crate) fn check_restore_preconditions(&self, me: NodeId) -> Result<(), String> {
+        if let Some(id) = self.peers(me).into_iter().find(|&id| self.peer_infos.is_quorate(id) == Some(false)) {
             return Err(format!(
                 "server {} runs Java ZooKeeper or an older Quorate, so a restore could leave servers with different trees: \
                  replace it first, or stop all servers and copy the same data directory to each",
@@ -132,19 +132,21 @@ impl SharedStatus {
             ));
         }
         let protocol = self.protocol();
-        if protocol.is_list_changing {
+        if protocol.is_membership_changing {
             return Err("a membership change is in progress: complete it first".to_owned());
         }
         if !protocol.has_vote {
-            return Err("this server is not a voter: run the restore on a voter, which replicates the data to this server".to_owned());
+            return Err(
+                "this server is not a voter: run the restore on a voter, which replicates the data to this server".to_owned()
+            );
         }
         Ok(())
     }
 
     /// Also requires every peer to be known to run Quorate. A leader receives notifications from all running servers.
-    pub(crate) fn may_restore(&self, me: NodeId) -> Result<(), String> {
-        self.may_begin_restore(me)?;
-        match self.others(me).into_iter().find(|&id| self.peer_infos.is_quorate(id).is_none()) {
+    pub(crate) fn check_restore_allowed(&self, me: NodeId) -> Result<(), String> {
+        self.check_restore_preconditions(me)?;
+        match self.peers(me).into_iter().find(|&id| self.peer_infos.is_quorate(id).is_none()) {
             Some(NodeId(id)) => Err(format!(
                 "server {id} has not been seen since this server started and may run Java ZooKeeper: start it, or remove it \
                  from the membership"

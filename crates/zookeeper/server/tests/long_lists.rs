@@ -1,6 +1,6 @@
 //! Paged listings of watches and ephemeral nodes.
 
-use crate::support::standalone::{Client, Standalone, ask};
+use crate::support::standalone::{Client, Standalone, round_trip};
 use serde_json::{Value, json};
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -9,10 +9,10 @@ use znodes::{Acl, CreateMode, Id, Permissions, QueryOp, WriteOp};
 use zookeeper_wire::client::RequestWithHeader;
 
 /// Enough nodes to fill several pages.
-const MANY: i32 = 5_000;
+const NODE_COUNT: i32 = 5_000;
 
 fn server() -> Standalone {
-    Standalone::start(|config| config.words = vec!["*".to_owned()])
+    Standalone::start(|config| config.four_letter_words = vec!["*".to_owned()])
 }
 
 /// Sets watches on `paths`, which need not exist.
@@ -25,18 +25,18 @@ fn watch(client: &mut Client, paths: impl Iterator<Item = String>) {
 
 fn command(server: &Standalone, name: &str) -> Value {
     // HTTP/1.0 avoids chunked encoding.
-    let answer = ask(server.admin, format!("GET /commands/{name} HTTP/1.0\r\n\r\n").as_bytes());
-    let (_, body) = answer.split_once("\r\n\r\n").expect("response has headers and a body");
+    let response = round_trip(server.admin, format!("GET /commands/{name} HTTP/1.0\r\n\r\n").as_bytes());
+    let (_, body) = response.split_once("\r\n\r\n").expect("response has headers and a body");
     serde_json::from_str(body).expect("valid JSON")
 }
 
 #[test]
-fn long_lists_are_whole() {
+fn paged_listings_are_complete() {
     let server = server();
     let mut client = Client::new(server.clients);
     let acl = vec![Acl { permissions: Permissions::ALL, id: Id { scheme: "world".to_owned(), id: "anyone".to_owned() } }];
     let mode = CreateMode::Ephemeral { sequential: false };
-    let paths: Vec<String> = (0..MANY).map(|number| format!("/a-node-of-this-session-{number:05}")).collect();
+    let paths: Vec<String> = (0..NODE_COUNT).map(|number| format!("/a-node-of-this-session-{number:05}")).collect();
     for (xid, path) in (1..).zip(&paths) {
         client.send(&RequestWithHeader::write(
             xid,
@@ -52,19 +52,19 @@ fn long_lists_are_whole() {
     let by_path: String = paths.iter().map(|path| format!("{path}\n\t0x{session:x}\n")).collect();
     assert!(server.word("wchp") == format!("{by_path}\n"), "wchp");
     let dump = server.word("dump");
-    let owned = format!("Sessions with Ephemerals (1):\n{}Connections dump:\n", list.replacen('\n', ":\n", 1));
-    assert!(dump.contains(&owned), "dump");
+    let ephemerals = format!("Sessions with Ephemerals (1):\n{}Connections dump:\n", list.replacen('\n', ":\n", 1));
+    assert!(dump.contains(&ephemerals), "dump");
 
     let by_session = json!({ session.to_string(): paths });
     assert!(command(&server, "watches")["session_id_to_watched_paths"] == by_session, "watches");
     assert!(command(&server, "dump")["session_id_to_ephemeral_paths"] == by_session, "dump over HTTP");
     let by_path: Value = paths.iter().map(|path| (path.clone(), json!([session]))).collect();
-    let said = command(&server, "watches_by_path");
-    assert!(said["path_to_session_ids"] == by_path && said["error"].is_null(), "watches_by_path");
+    let reply = command(&server, "watches_by_path");
+    assert!(reply["path_to_session_ids"] == by_path && reply["error"].is_null(), "watches_by_path");
 }
 
 #[test]
-fn no_page_is_made_before_the_last_was_read() {
+fn pages_are_generated_on_demand() {
     const PATHS: usize = 2_000;
     const LENGTH: usize = 10_000;
     let server = server();

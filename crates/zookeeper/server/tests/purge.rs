@@ -8,21 +8,21 @@ use znodes::{CreateMode, WriteOp};
 use zookeeper_wire::client::RequestWithHeader;
 use zookeeper_wire::opcode;
 
-fn count(folder: &TempDir, kind: &str) -> usize {
-    let files = read_dir(folder.path().join("version-2")).expect("list data directory").flatten();
-    files.filter(|file| file.file_name().to_string_lossy().starts_with(kind)).count()
+fn count(dir: &TempDir, prefix: &str) -> usize {
+    let files = read_dir(dir.path().join("version-2")).expect("list data directory").flatten();
+    files.filter(|file| file.file_name().to_string_lossy().starts_with(prefix)).count()
 }
 
-fn wait(what: &str, mut condition: impl FnMut() -> bool) {
+fn wait(description: &str, mut condition: impl FnMut() -> bool) {
     let deadline = Instant::now() + Duration::from_secs(20);
     while !condition() {
-        assert!(Instant::now() < deadline, "timed out waiting for {what}");
+        assert!(Instant::now() < deadline, "timed out waiting for {description}");
         std::thread::sleep(Duration::from_millis(5));
     }
 }
 
 /// Writes until there are more than `threshold` snapshots.
-fn write(server: &Standalone, folder: &TempDir, many: usize) {
+fn write(server: &Standalone, dir: &TempDir, threshold: usize) {
     let mut client = Client::new(server.clients);
     let mut xid = 0;
     wait("enough snapshots", || {
@@ -37,29 +37,29 @@ fn write(server: &Standalone, folder: &TempDir, many: usize) {
             WriteOp::Create { path: "/n".to_owned(), data: None, acl: vec![acl], mode, op: opcode::CREATE },
         ));
         client.frame().expect("read reply");
-        count(folder, "snapshot.") > many
+        count(dir, "snapshot.") > threshold
     });
 }
 
 #[test]
-fn old_files_go_at_the_start_and_whenever_the_interval_has_passed_and_not_before() {
-    let folder = tempdir().expect("create temp dir");
+fn purges_only_at_startup_and_after_each_interval() {
+    let dir = tempdir().expect("create temp dir");
     let serve = |interval| {
         Standalone::start(|config| {
-            (config.data_dir, config.data_log_dir) = (folder.path().to_owned(), folder.path().to_owned());
+            (config.data_dir, config.data_log_dir) = (dir.path().to_owned(), dir.path().to_owned());
             (config.snap_count, config.prealloc_bytes, config.purge_interval) = (2, 1 << 16, interval);
         })
     };
-    write(&serve(None), &folder, 8);
+    write(&serve(None), &dir, 8);
 
     let server = serve(Some(Duration::from_secs(3600)));
-    wait("old snapshots to be purged", || count(&folder, "snapshot.") == 3);
-    wait("old logs to be purged", || count(&folder, "log.") <= 4);
-    write(&server, &folder, 8);
+    wait("old snapshots to be purged", || count(&dir, "snapshot.") == 3);
+    wait("old logs to be purged", || count(&dir, "log.") <= 4);
+    write(&server, &dir, 8);
     drop(server);
 
     let server = serve(Some(Duration::from_millis(50)));
-    wait("the purge at startup", || count(&folder, "snapshot.") == 3);
-    write(&server, &folder, 3);
-    wait("the periodic purge", || count(&folder, "snapshot.") == 3);
+    wait("the purge at startup", || count(&dir, "snapshot.") == 3);
+    write(&server, &dir, 3);
+    wait("the periodic purge", || count(&dir, "snapshot.") == 3);
 }

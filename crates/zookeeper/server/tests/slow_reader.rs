@@ -6,31 +6,31 @@ use std::num::NonZeroUsize;
 use znodes::{Acl, CreateMode, Id, Permissions, QueryOp, WriteOp};
 use zookeeper_wire::client::RequestWithHeader;
 
-const DATA: usize = 500_000;
+const DATA_BYTES: usize = 500_000;
 const READS: i32 = 200;
 
 #[test]
-fn who_reads_late_hears_everything_and_keeps_nobody_waiting() {
-    (1..=3).filter_map(NonZeroUsize::new).for_each(read_late);
+fn slow_reader_gets_all_replies_without_blocking_others() {
+    (1..=3).filter_map(NonZeroUsize::new).for_each(run_slow_reader);
 }
 
-fn read_late(threads: NonZeroUsize) {
+fn run_slow_reader(threads: NonZeroUsize) {
     let server = Standalone::start(|config| config.threads = threads);
-    let mut late = Client::new(server.clients);
+    let mut slow = Client::new(server.clients);
     let acl = vec![Acl { permissions: Permissions::ALL, id: Id { scheme: "world".to_owned(), id: "anyone".to_owned() } }];
     let mode = CreateMode::Persistent { sequential: false };
-    let create = WriteOp::Create { path: "/big".to_owned(), data: Some(Bytes::from(vec![7; DATA])), acl, mode, op: 1 };
-    late.send(&RequestWithHeader::write(1, create));
-    late.frame().expect("read create reply");
+    let create = WriteOp::Create { path: "/big".to_owned(), data: Some(Bytes::from(vec![7; DATA_BYTES])), acl, mode, op: 1 };
+    slow.send(&RequestWithHeader::write(1, create));
+    slow.frame().expect("read create reply");
 
     let read = |xid| RequestWithHeader::read(xid, QueryOp::GetData { path: "/big".to_owned() }, false);
-    (0..READS).for_each(|xid| late.send(&read(xid)));
+    (0..READS).for_each(|xid| slow.send(&read(xid)));
     let mut other = Client::new(server.clients);
     other.send(&read(1));
-    assert!(other.frame().is_some_and(|frame| frame.len() > DATA), "other clients are still served");
+    assert!(other.frame().is_some_and(|frame| frame.len() > DATA_BYTES), "other clients are still served");
     for xid in 0..READS {
-        let frame = late.frame().unwrap_or_else(|| panic!("missing reply {xid}"));
+        let frame = slow.frame().unwrap_or_else(|| panic!("missing reply {xid}"));
         assert_eq!(frame[..4], xid.to_be_bytes());
-        assert!(frame.len() > DATA);
+        assert!(frame.len() > DATA_BYTES);
     }
 }

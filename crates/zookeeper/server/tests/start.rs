@@ -13,10 +13,10 @@ use zookeeper_wire::config::{QuorumAndElectionAddress, Server};
 const LENGTH: i32 = 2_000_000_000;
 
 #[test]
-fn nobody_is_let_in_who_would_have_to_wait_for_the_log() {
-    let folder = tempdir().expect("create temp dir");
+fn election_and_client_ports_refuse_connections_while_loading() {
+    let dir = tempdir().expect("create temp dir");
     let [quorum_port, election_port, client_port] = [(); 3].map(|()| free_port());
-    let mut config = Config::new(folder.path());
+    let mut config = Config::new(dir.path());
     config.client_address = Some((Ipv4Addr::LOCALHOST, client_port).into());
     for id in 1..=3 {
         let (quorum_port, election_port) = if id == 1 { (quorum_port, election_port) } else { (free_port(), free_port()) };
@@ -24,10 +24,12 @@ fn nobody_is_let_in_who_would_have_to_wait_for_the_log() {
         config.ensemble.servers.insert(NodeId(id), Server { addresses, observer: false, client: None });
     }
     // Invalid snapshots that are slow to read: sparse files in which one node has 2 GB of zeros.
-    let data = folder.path().join("version-2");
+    let data = dir.path().join("version-2");
     std::fs::create_dir(&data).expect("create directory");
     let mut snapshot = File::create(data.join("snapshot.100000001")).expect("create snapshot");
-    snapshot.write_all(&[&b"ZKSN\0\0\0\x02"[..], &[0xff; 8], &[0; 12], &LENGTH.to_be_bytes()].concat()).expect("write snapshot header");
+    snapshot
+        .write_all(&[&b"ZKSN\0\0\0\x02"[..], &[0xff; 8], &[0; 12], &LENGTH.to_be_bytes()].concat())
+        .expect("write snapshot header");
     snapshot.set_len(LENGTH as u64).expect("extend sparse file");
     for number in 2..=9 {
         std::fs::hard_link(data.join("snapshot.100000001"), data.join(format!("snapshot.10000000{number}")))

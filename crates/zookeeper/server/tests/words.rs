@@ -1,33 +1,33 @@
 //! Four-letter words, AdminServer commands and metrics.
 
-use crate::support::standalone::{Standalone, ask};
+use crate::support::standalone::{Standalone, round_trip};
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 #[test]
-fn who_was_told_goodbye_and_stays_takes_the_place_of_another() {
-    const PLACES: usize = 8;
-    let server = Standalone::start(|config| config.max_client_connections = PLACES as u32);
+fn lingering_connection_counts_toward_the_limit() {
+    const CONNECTIONS_MAX: usize = 8;
+    let server = Standalone::start(|config| config.max_client_connections = CONNECTIONS_MAX as u32);
     // Sends `srvr` and keeps the socket open. Returns `None` if the connection limit is reached.
-    let visit = || {
+    let connect = || {
         let mut stream = TcpStream::connect(server.clients).expect("connect");
-        let mut told = String::new();
-        let heard = stream.write_all(b"srvr").and_then(|()| stream.read_to_string(&mut told));
-        heard.is_ok_and(|length| length > 0).then_some(stream)
+        let mut output = String::new();
+        let result = stream.write_all(b"srvr").and_then(|()| stream.read_to_string(&mut output));
+        result.is_ok_and(|length| length > 0).then_some(stream)
     };
     // Sockets linger for at most a second, so a slow machine may need several attempts.
-    assert!((0..20).any(|_| (0..=PLACES).map(|_| visit()).collect::<Vec<_>>().last().is_some_and(Option::is_none)));
+    assert!((0..20).any(|_| (0..=CONNECTIONS_MAX).map(|_| connect()).collect::<Vec<_>>().last().is_some_and(Option::is_none)));
     let deadline = Instant::now() + Duration::from_secs(20);
-    while visit().is_none() {
+    while connect().is_none() {
         assert!(Instant::now() < deadline, "connection slot was not released");
         std::thread::sleep(Duration::from_millis(10));
     }
 }
 
 #[test]
-fn words_are_answered_if_they_are_allowed() {
-    let server = Standalone::start(|config| config.words = vec!["*".to_owned()]);
+fn only_whitelisted_words_are_executed() {
+    let server = Standalone::start(|config| config.four_letter_words = vec!["*".to_owned()]);
     assert_eq!(server.word("ruok"), "imok");
     assert_eq!(server.word("isro"), "rw");
     assert_eq!(server.word("crst"), "Connection stats reset.\n");
@@ -61,19 +61,19 @@ fn words_are_answered_if_they_are_allowed() {
 }
 
 #[test]
-fn the_admin_server_answers_every_command() {
+fn admin_server_handles_every_command() {
     let server = Standalone::start(|_| {});
     let list = Standalone::get(server.admin, "/commands");
     let names: Vec<&str> = list.lines().filter_map(|line| line.strip_prefix("<a href=\"/commands/")?.split('"').next()).collect();
     assert_eq!(names.len(), 28, "{names:?}");
     for name in names.into_iter().filter(|name| !matches!(*name, "snapshot" | "restore")) {
-        let answer = Standalone::get(server.admin, &format!("/commands/{name}"));
-        assert!(answer.starts_with("HTTP/1.1 200"), "{name}: {answer}");
-        let (_, body) = answer.split_once("\r\n\r\n").expect("response has headers and a body");
-        let said: serde_json::Value = serde_json::from_str(body).unwrap_or_else(|error| panic!("{name}: {error} in {body}"));
-        assert_eq!(said["command"], *name);
-        let refuses = matches!(name, "leader" | "set_trace_mask");
-        assert_eq!(said["error"].is_null(), !refuses, "{name}: {said}");
+        let response = Standalone::get(server.admin, &format!("/commands/{name}"));
+        assert!(response.starts_with("HTTP/1.1 200"), "{name}: {response}");
+        let (_, body) = response.split_once("\r\n\r\n").expect("response has headers and a body");
+        let reply: serde_json::Value = serde_json::from_str(body).unwrap_or_else(|error| panic!("{name}: {error} in {body}"));
+        assert_eq!(reply["command"], *name);
+        let expects_error = matches!(name, "leader" | "set_trace_mask");
+        assert_eq!(reply["error"].is_null(), !expects_error, "{name}: {reply}");
     }
     assert!(
         Standalone::get(server.admin, "/commands/stat").contains("\"node_count\" : 5"),
@@ -81,15 +81,15 @@ fn the_admin_server_answers_every_command() {
     );
     assert!(Standalone::get(server.admin, "/commands/snapshot").starts_with("HTTP/1.1 401"));
     for (port, path) in [(server.admin, "/commands/ruok"), (server.metrics, "/metrics")] {
-        let answer = ask(port, format!("HEAD {path} HTTP/1.1\r\nHost: here\r\nConnection: close\r\n\r\n").as_bytes());
-        assert!(answer.starts_with("HTTP/1.1 200") && answer.ends_with("\r\n\r\n"), "{answer}");
+        let response = round_trip(port, format!("HEAD {path} HTTP/1.1\r\nHost: here\r\nConnection: close\r\n\r\n").as_bytes());
+        assert!(response.starts_with("HTTP/1.1 200") && response.ends_with("\r\n\r\n"), "{response}");
     }
     assert!(Standalone::get(server.admin, "/commands/nonsense").contains("Unknown command: nonsense"));
     assert!(Standalone::get(server.admin, "/else").starts_with("HTTP/1.1 404"));
 }
 
 #[test]
-fn prometheus_reads_what_mntr_says() {
+fn prometheus_exports_mntr_metrics() {
     let server = Standalone::start(|_| {});
     let metrics = Standalone::get(server.metrics, "/metrics");
     for line in

@@ -3,25 +3,25 @@
 use crate::snapshot::SnapshotError;
 use consensus::Position;
 use std::fmt;
-use storage::Fault;
+use storage::DiskError;
 
 /// An error from opening a server's directories.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
     /// A disk operation failed.
     #[error(transparent)]
-    Fault(#[from] Fault),
+    Disk(#[from] DiskError),
     /// Another process holds the directory lock.
-    #[error("{folder} is in use by another process")]
+    #[error("{dir} is in use by another process")]
     InUse {
         /// The directory's path.
-        folder: String,
+        dir: String,
     },
     /// The directory contains another system's data.
-    #[error("{folder} contains the data of {owner}, not of a ZooKeeper server")]
+    #[error("{dir} contains the data of {owner}, not of a ZooKeeper server")]
     Foreign {
         /// The directory's path.
-        folder: String,
+        dir: String,
         /// The other system.
         owner: &'static str,
     },
@@ -33,17 +33,17 @@ pub enum OpenError {
     },
     /// dataLogDir is empty, but dataDir contains snapshots.
     #[error(
-        "dataLogDir {folder} is empty, but dataDir {data} contains snapshots: check that the transaction log disk is \
+        "dataLogDir {dir} is empty, but dataDir {data} contains snapshots: check that the transaction log disk is \
          mounted, because it may hold the only copy of some transactions. If the log is permanently lost, or only the \
-         snapshots were copied here, create the directory {made} and restart"
+         snapshots were copied here, create the directory {version_dir} and restart"
     )]
-    LogGone {
+    LogDirEmpty {
         /// The transaction log directory.
-        folder: String,
+        dir: String,
         /// The snapshot directory.
         data: String,
         /// The directory that the operator can create to start anyway.
-        made: String,
+        version_dir: String,
     },
     /// Transaction log recovery failed.
     #[error(transparent)]
@@ -53,21 +53,21 @@ pub enum OpenError {
     Snapshot(#[from] SnapshotError),
     /// There is a log, but no snapshot.
     #[error(
-        "{folder} has a transaction log but no snapshot, so data may be missing. If it was written by ZooKeeper before \
+        "{dir} has a transaction log but no snapshot, so data may be missing. If it was written by ZooKeeper before \
          3.5.3, start once with snapshot.trust.empty=true"
     )]
     NoSnapshot {
         /// The snapshot directory.
-        folder: String,
+        dir: String,
     },
     /// `snapshot.trust.empty` is set, but the directory had a snapshot before.
     #[error(
-        "{folder} has lost its snapshots, and snapshot.trust.empty=true applies only to the first start. Restore them, or empty the data \
+        "{dir} has lost its snapshots, and snapshot.trust.empty=true applies only to the first start. Restore them, or empty the data \
          directories to sync from the leader. If the transaction log is complete, create the file {marker} and start again"
     )]
     SnapshotsLost {
         /// The snapshot directory.
-        folder: String,
+        dir: String,
         /// The file that permits one start.
         marker: String,
     },
@@ -78,9 +78,7 @@ pub enum OpenError {
         file: String,
     },
     /// The epoch files are inconsistent with each other or with the log.
-    #[error(
-        "inconsistent epochs: the last transaction has epoch {last}, currentEpoch is {current}, acceptedEpoch is {accepted}"
-    )]
+    #[error("inconsistent epochs: the last transaction has epoch {last}, currentEpoch is {current}, acceptedEpoch is {accepted}")]
     Epochs {
         /// The epoch of the last transaction.
         last: u64,
@@ -96,10 +94,10 @@ pub enum OpenError {
 pub enum LogError {
     /// A disk operation failed.
     #[error(transparent)]
-    Fault(#[from] Fault),
+    Disk(#[from] DiskError),
     /// Data that may have been synced is unreadable. The log was not modified.
     #[error("{file} is corrupt at byte {offset}: synced data is unreadable; the log was not modified")]
-    Damaged {
+    Corrupt {
         /// The log file's path.
         file: String,
         /// Offset at which the corruption starts.
@@ -158,10 +156,10 @@ pub enum Warning {
         /// Number of bytes after the file header.
         bytes: u64,
         /// The directory that the file was moved to.
-        folder: String,
+        dir: String,
     },
     /// A torn write after the last valid transaction was truncated.
-    LogCut {
+    LogTruncated {
         /// The log file's path.
         file: String,
         /// End offset of the last valid transaction.
@@ -178,16 +176,16 @@ impl fmt::Display for Warning {
                 "snapshot.trust.empty=true: found no snapshot, and assumed that the transaction log is complete. Remove the setting now",
             ),
             Warning::TrustEmptyUnused => f.write_str("snapshot.trust.empty=true is not needed, and can hide lost snapshots: remove it"),
-            Warning::SnapshotSkipped(why) => write!(f, "skipped an unreadable snapshot: {why}"),
-            Warning::SnapshotRemoved(why) => write!(f, "removed a partially received snapshot: {why}"),
-            Warning::LogSkipped(why) => {
-                write!(f, "skipped an old log file that a snapshot covers: {why}")
+            Warning::SnapshotSkipped(error) => write!(f, "skipped an unreadable snapshot: {error}"),
+            Warning::SnapshotRemoved(error) => write!(f, "removed a partially received snapshot: {error}"),
+            Warning::LogSkipped(error) => {
+                write!(f, "skipped an old log file that a snapshot covers: {error}")
             }
             Warning::LogRemoved { file } => write!(f, "removed empty log file {file}"),
-            Warning::LogSetAside { file, bytes, folder } => {
-                write!(f, "moved {file} to {folder}: its {bytes} bytes contain no complete transaction")
+            Warning::LogSetAside { file, bytes, dir } => {
+                write!(f, "moved {file} to {dir}: its {bytes} bytes contain no complete transaction")
             }
-            Warning::LogCut { file, offset, bytes } => {
+            Warning::LogTruncated { file, offset, bytes } => {
                 write!(f, "truncated {bytes} bytes of an incomplete transaction from {file} at byte {offset}")
             }
         }

@@ -3,14 +3,14 @@
 use crate::snapshot::{SnapshotError, Snapshots, SyncedTemporarySnapshot};
 use bytes::Bytes;
 use consensus::{Entry, RestoreError, StateMachine};
-use storage::Fault;
+use storage::DiskError;
 
 /// An error from [`merge`].
 #[derive(Debug, thiserror::Error)]
 pub enum MergeError<E> {
     /// A disk operation failed.
     #[error(transparent)]
-    Fault(#[from] Fault),
+    Disk(#[from] DiskError),
     /// The snapshot cannot be read back.
     #[error(transparent)]
     Snapshot(#[from] SnapshotError),
@@ -27,14 +27,14 @@ pub enum MergeError<E> {
 /// slow, but does not need access to the log.
 pub fn merge<M: StateMachine, E>(
     snapshots: &Snapshots,
-    arrived: SyncedTemporarySnapshot,
+    received: SyncedTemporarySnapshot,
     entries: &[Entry],
     restore: impl FnOnce(&mut dyn Iterator<Item = Bytes>) -> Result<M, RestoreError>,
     mut apply: impl FnMut(&mut M, &Entry) -> Result<(), E>,
 ) -> Result<(SyncedTemporarySnapshot, M), MergeError<E>> {
-    let mut machine = read(&arrived, restore)?;
+    let mut machine = read(&received, restore)?;
     let Some(last) = entries.last() else {
-        return Ok((arrived, machine));
+        return Ok((received, machine));
     };
     for entry in entries {
         apply(&mut machine, entry).map_err(MergeError::Entry)?;
@@ -46,26 +46,26 @@ pub fn merge<M: StateMachine, E>(
     }
     machine.end_snapshot(cursor);
     let sealed = writer.finish()?;
-    arrived.discard()?;
+    received.discard()?;
     Ok((sealed, machine))
 }
 
 fn read<M, E>(
-    arrived: &SyncedTemporarySnapshot,
+    received: &SyncedTemporarySnapshot,
     restore: impl FnOnce(&mut dyn Iterator<Item = Bytes>) -> Result<M, RestoreError>,
 ) -> Result<M, MergeError<E>> {
-    let mut reader = arrived.read()?;
-    let mut failed = None;
+    let mut reader = received.read()?;
+    let mut read_error = None;
     let mut chunks = std::iter::from_fn(|| {
         reader.next_chunk().unwrap_or_else(|error| {
-            failed = Some(error);
+            read_error = Some(error);
             None
         })
     });
     let machine = restore(&mut chunks);
     // Read to the end to verify the checksums. A mismatch invalidates whatever `restore` returned, including an error.
     chunks.by_ref().for_each(drop);
-    match failed {
+    match read_error {
         Some(error) => Err(error.into()),
         None => Ok(machine?),
     }

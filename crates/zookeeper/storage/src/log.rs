@@ -14,7 +14,6 @@
 //! entries, then the epochs. An append at an earlier position first truncates the log durably ([`truncate`]).
 
 mod appender;
-mod evidence;
 mod index;
 mod mark;
 mod purge;
@@ -22,24 +21,25 @@ mod reader;
 mod record;
 mod recovery;
 mod set_aside;
+mod tail_scan;
 mod truncate;
 
 pub use reader::LogReader;
-pub(crate) use recovery::any;
+pub(crate) use recovery::has_log_files;
 pub use set_aside::SetAsideData;
 
-use crate::directory::{self, FOLDER, log_path, sync_folder};
+use crate::directory::{self, VERSION_DIR, log_path, sync_version_dir};
 use crate::epochs::Epochs;
 use crate::error::{OpenError, Warning};
 use crate::options::Options;
 use crate::snapshot::{PublishedSnapshot, Snapshots, SyncedTemporarySnapshot};
 use appender::Appender;
-use consensus::{Append, Entry, Persist, Position, Promise};
+use consensus::{Append, Entry, HardState, Persist, Position};
 use index::Index;
-use recovery::{RecoveredLog, numbers, recover};
+use recovery::{RecoveredLog, file_zxids, recover};
 use std::io;
 use std::sync::{Arc, Mutex};
-use storage::{Disk, DiskOperation, Fault, File, fault};
+use storage::{Disk, DiskError, DiskOperation, File, disk_error};
 
 struct LogFile {
     /// The zxid in the file name.
@@ -67,15 +67,15 @@ pub struct Log {
     options: Options,
     snapshots: Snapshots,
     epochs: Epochs,
-    promise: Promise,
+    hard_state: HardState,
     files: Vec<LogFile>,
     index: Arc<Mutex<Index>>,
     base: Position,
     last: Position,
     /// The newest snapshot known to be valid, which the next startup may need.
-    whole: Position,
+    valid_snapshot: Position,
     /// Snapshots that cannot be read.
-    pub(crate) damaged: Vec<Position>,
+    pub(crate) corrupt_snapshots: Vec<Position>,
     current: Option<Appender>,
     set_aside: Vec<SetAsideData>,
     failed: bool,
@@ -92,19 +92,19 @@ impl Log {
     ) -> Result<(Log, RecoveredContents), OpenError> {
         let recovery = recover(disk, &snapshots.positions()?, snapshot, options.batch_bytes as u64, options.tail_bytes)?;
         let RecoveredLog { files, index, base, last, before, tail, warnings } = recovery;
-        let epochs = Epochs::open(data, last.epoch, options.alone)?;
+        let epochs = Epochs::open(data, last.epoch, options.standalone)?;
         let log = Log {
             disk: disk.clone(),
             options,
             snapshots,
-            promise: epochs.promise(),
+            hard_state: epochs.hard_state(),
             epochs,
             files,
             index,
             base,
             last,
-            whole: snapshot,
-            damaged: Vec::new(),
+            valid_snapshot: snapshot,
+            corrupt_snapshots: Vec::new(),
             current: None,
             set_aside: Vec::new(),
             failed: false,
@@ -114,14 +114,14 @@ impl Log {
 
     /// Writes `batch` in order. It is durable once the next [`Log::sync`] returns. An append at an earlier position first sets
     /// aside the later entries ([`Log::take_set_aside`]) and durably truncates the log.
-    pub fn write(&mut self, batch: &[Persist]) -> Result<(), Fault> {
+    pub fn write(&mut self, batch: &[Persist]) -> Result<(), DiskError> {
         self.unless_failed(|log| {
-            for Persist { promise, append, .. } in batch {
+            for Persist { promise: hard_state, append, .. } in batch {
                 if let Some(append) = append {
                     log.append(append)?;
                 }
-                if let Some(promise) = promise {
-                    log.promise = *promise;
+                if let Some(hard_state) = hard_state {
+                    log.hard_state = *hard_state;
                 }
             }
             log.flush()
@@ -129,66 +129,66 @@ impl Log {
     }
 
     /// Makes everything written so far durable: first the entries, then the epochs.
-    pub fn sync(&mut self) -> Result<(), Fault> {
+    pub fn sync(&mut self) -> Result<(), DiskError> {
         self.unless_failed(|log| {
             log.sync_entries()?;
-            log.epochs.keep(&log.promise, log.last.epoch)
+            log.epochs.persist(&log.hard_state, log.last.epoch)
         })
     }
 
     /// Records that a local snapshot is durable and, as in Java, rolls the log: the next entry starts a new file.
-    pub fn cut(&mut self, covered: &PublishedSnapshot) -> Result<(), Fault> {
-        self.whole = self.whole.max(covered.position());
-        self.damaged.retain(|&damaged| damaged != covered.position());
-        self.unless_failed(Log::end_file)
+    pub fn roll(&mut self, covered: &PublishedSnapshot) -> Result<(), DiskError> {
+        self.valid_snapshot = self.valid_snapshot.max(covered.position());
+        self.corrupt_snapshots.retain(|&position| position != covered.position());
+        self.unless_failed(Log::close_file)
     }
 
     /// Installs a snapshot produced by [`crate::merge`]: truncates the log after it, publishes it, and removes the old log files.
     /// Durable on return; a crash leaves the old state or the new one.
     ///
     /// The snapshot is known to match the local history up to `shared`. Later local transactions are set aside first.
-    pub fn install(&mut self, sealed: SyncedTemporarySnapshot, shared: Position) -> Result<PublishedSnapshot, Fault> {
+    pub fn install(&mut self, sealed: SyncedTemporarySnapshot, shared: Position) -> Result<PublishedSnapshot, DiskError> {
         // Sync first: recovery must not see the new state with stale epochs.
         self.sync()?;
         self.unless_failed(|log| {
             let position = sealed.position();
-            log.end_file()?;
+            log.close_file()?;
             // Transactions before the log's base exist only in snapshots.
             let in_log = shared > Position::ZERO && shared >= log.base;
             match log.last {
                 last if last <= shared => {}
-                _ if in_log => log.set_rest_aside(shared)?,
+                _ if in_log => log.set_suffix_aside(shared)?,
                 _ => log.set_all_aside()?,
             }
-            log.announce(position.epoch)?;
+            log.prepare_epoch(position.epoch)?;
             // Entries that the leader lacks were never acknowledged by a quorum, and must not be replayed on top of its snapshot.
             log.truncate(position)?;
             let durable = sealed.publish()?;
             // A Java server may have left newer snapshots with uncommitted data, and recovery would pick the newest.
             log.snapshots.remove_newer(position)?;
-            log.end_file()?;
+            log.close_file()?;
             log.remove_all()?;
             log.files.clear();
             *log.index.lock().expect("index lock poisoned") = Index::new(position);
-            (log.base, log.last, log.whole) = (position, position, position);
+            (log.base, log.last, log.valid_snapshot) = (position, position, position);
             Ok(durable)
         })
     }
 
     /// Recreates the log directory if an operator moved it away, so that a snapshot can be installed.
-    pub fn make_folder_if_gone(&mut self) -> Result<(), Fault> {
-        self.unless_failed(|log| directory::make_if_gone(&log.disk))
+    pub fn ensure_dir(&mut self) -> Result<(), DiskError> {
+        self.unless_failed(|log| directory::ensure_version_dir(&log.disk))
     }
 
     /// Syncs and closes the log.
-    pub fn close(mut self) -> Result<(), Fault> {
+    pub fn close(mut self) -> Result<(), DiskError> {
         self.sync()?;
-        self.unless_failed(Log::end_file)
+        self.unless_failed(Log::close_file)
     }
 
     /// The latest hard state, which may not be synced yet.
-    pub fn promise(&self) -> Promise {
-        self.promise
+    pub fn hard_state(&self) -> HardState {
+        self.hard_state
     }
 
     /// The position preceding the first entry.
@@ -206,51 +206,51 @@ impl Log {
         LogReader::new(self.disk.clone(), Arc::clone(&self.index))
     }
 
-    fn unless_failed<T>(&mut self, work: impl FnOnce(&mut Log) -> Result<T, Fault>) -> Result<T, Fault> {
+    fn unless_failed<T>(&mut self, work: impl FnOnce(&mut Log) -> Result<T, DiskError>) -> Result<T, DiskError> {
         if self.failed {
             let source = io::Error::other("an earlier write or sync failed");
-            return Err(fault(&self.disk, DiskOperation::Continue, FOLDER)(source));
+            return Err(disk_error(&self.disk, DiskOperation::Continue, VERSION_DIR)(source));
         }
         let result = work(self);
         self.failed = result.is_err();
         result
     }
 
-    fn append(&mut self, append: &Append) -> Result<(), Fault> {
+    fn append(&mut self, append: &Append) -> Result<(), DiskError> {
         let Append { after, entries } = append;
         assert!(self.base <= *after, "log starts after {} and cannot be truncated to {after}", self.base);
         if self.last > *after {
-            self.end_file()?;
-            self.set_rest_aside(*after)?;
+            self.close_file()?;
+            self.set_suffix_aside(*after)?;
             self.truncate(*after)?;
         }
         for entry in entries {
             let position = entry.position;
             assert!(self.last < position, "{position} does not follow {}", self.last);
             assert_eq!(record::position(&entry.data), Some(position), "transaction zxid does not match the entry position");
-            self.announce(position.epoch)?;
+            self.prepare_epoch(position.epoch)?;
             self.add(entry)?;
         }
         Ok(())
     }
 
     /// Records `epoch` as pending, because its transactions may become durable before currentEpoch is updated.
-    fn announce(&mut self, epoch: u64) -> Result<(), Fault> {
+    fn prepare_epoch(&mut self, epoch: u64) -> Result<(), DiskError> {
         let last = self.last.epoch;
         if last > self.epochs.current() && epoch > last {
             // Only one epoch can be pending, so make the previous one current.
             self.sync_entries()?;
-            self.epochs.complete(last)?;
+            self.epochs.set_current(last)?;
         }
-        self.epochs.announce(epoch)
+        self.epochs.set_pending(epoch)
     }
 
-    fn add(&mut self, entry: &Entry) -> Result<(), Fault> {
+    fn add(&mut self, entry: &Entry) -> Result<(), DiskError> {
         if self.current.as_ref().is_some_and(|current| current.is_full_for(entry)) {
             self.sync_entries()?;
         }
         if self.current.is_none() {
-            let current = Appender::begin(&self.disk, self.options, entry.position)?;
+            let current = Appender::create(&self.disk, self.options, entry.position)?;
             self.index.lock().expect("index lock poisoned").add_file(current.number(), current.file());
             let (number, file, position) = (current.number(), current.file(), entry.position);
             self.files.push(LogFile { number, file, first: position, last: position });
@@ -264,7 +264,7 @@ impl Log {
     }
 
     /// Writes the buffered records and makes them visible to readers.
-    fn flush(&mut self) -> Result<(), Fault> {
+    fn flush(&mut self) -> Result<(), DiskError> {
         let Some(current) = &mut self.current else { return Ok(()) };
         let written = current.flush()?;
         let mut index = self.index.lock().expect("index lock poisoned");
@@ -274,33 +274,33 @@ impl Log {
         Ok(())
     }
 
-    fn sync_entries(&mut self) -> Result<(), Fault> {
+    fn sync_entries(&mut self) -> Result<(), DiskError> {
         self.flush()?;
         self.current.as_mut().map_or(Ok(()), Appender::sync)
     }
 
     /// Syncs and closes the current file. Recovery treats the existence of a later file as proof that earlier ones were durable.
-    fn end_file(&mut self) -> Result<(), Fault> {
+    fn close_file(&mut self) -> Result<(), DiskError> {
         self.sync_entries()?;
-        self.current.take().map_or(Ok(()), Appender::end_file)
+        self.current.take().map_or(Ok(()), Appender::close)
     }
 
     /// Durably discards the entries following `after`.
-    fn truncate(&mut self, after: Position) -> Result<(), Fault> {
+    fn truncate(&mut self, after: Position) -> Result<(), DiskError> {
         if self.last <= after {
             return Ok(());
         }
-        self.end_file()?;
+        self.close_file()?;
         while let Some(LogFile { number, .. }) = self.files.pop_if(|file| file.first > after) {
             directory::remove(&self.disk, &log_path(number))?;
             // Sync each removal, or a crash could leave a gap between files that no snapshot covers.
-            sync_folder(&self.disk)?;
+            sync_version_dir(&self.disk)?;
             self.index.lock().expect("index lock poisoned").truncate(number);
         }
         self.last = self.base;
         let Some(file) = self.files.last_mut() else { return Ok(()) };
         if file.last > after {
-            let truncate::TruncationPoint { end, last } = truncate::place(&self.disk, file, after)?;
+            let truncate::TruncationPoint { end, last } = truncate::find_point(&self.disk, file, after)?;
             file.file = truncate::rewrite(&self.disk, file, end)?;
             file.last = last;
             self.index.lock().expect("index lock poisoned").replace(file.number, Arc::clone(&file.file), end, last);
@@ -312,15 +312,15 @@ impl Log {
     /// Removes all log files, which a durable snapshot must cover. Recovery ignores a log that ends before the snapshot, so
     /// undetectable gaps in such a log are harmless. The last file may reach the snapshot and is therefore removed and synced
     /// first. The others, possibly hundreds, share one sync.
-    fn remove_all(&mut self) -> Result<(), Fault> {
-        let mut names = numbers(&self.disk)?;
-        let last = names.pop();
-        for names in [Vec::from_iter(last), names] {
-            for &number in names.iter().rev() {
+    fn remove_all(&mut self) -> Result<(), DiskError> {
+        let mut zxids = file_zxids(&self.disk)?;
+        let last = zxids.pop();
+        for zxids in [Vec::from_iter(last), zxids] {
+            for &number in zxids.iter().rev() {
                 directory::remove(&self.disk, &log_path(number))?;
             }
-            if !names.is_empty() {
-                sync_folder(&self.disk)?;
+            if !zxids.is_empty() {
+                sync_version_dir(&self.disk)?;
             }
         }
         Ok(())

@@ -3,8 +3,8 @@
 //! The file is stored with the data because previous memberships matter only for that data: a server that starts with an empty
 //! directory has acknowledged nothing. Java ignores the file.
 
-use crate::directory::{create_anew, path, read_small, sync_folder, unfinished};
-use storage::{Disk, DiskOperation, Fault, fault};
+use crate::directory::{path, read_small, recreate_file, sync_version_dir, temp_path};
+use storage::{Disk, DiskError, DiskOperation, disk_error};
 
 const SERVERS: &str = "quorate.servers";
 
@@ -17,16 +17,16 @@ pub fn servers_file(data: &Disk) -> String {
 }
 
 /// Reads the stored memberships. Returns `None` if the file does not exist.
-pub fn read_servers(data: &Disk) -> Result<Option<Vec<u8>>, Fault> {
+pub fn read_servers(data: &Disk) -> Result<Option<Vec<u8>>, DiskError> {
     read_small(data, &path(SERVERS), LENGTH_MAX)
 }
 
 /// Atomically and durably replaces the stored memberships.
-pub fn keep_servers(data: &Disk, text: &[u8]) -> Result<(), Fault> {
-    let aside = unfinished("servers");
-    let file = create_anew(data, &aside)?;
-    file.write_at(0, text).map_err(fault(data, DiskOperation::Write, &aside))?;
-    file.sync().map_err(fault(data, DiskOperation::Sync, &aside))?;
-    data.rename(&aside, &path(SERVERS)).map_err(fault(data, DiskOperation::Rename, &aside))?;
-    sync_folder(data)
+pub fn write_servers(data: &Disk, text: &[u8]) -> Result<(), DiskError> {
+    let temp = temp_path("servers");
+    let file = recreate_file(data, &temp)?;
+    file.write_at(0, text).map_err(disk_error(data, DiskOperation::Write, &temp))?;
+    file.sync().map_err(disk_error(data, DiskOperation::Sync, &temp))?;
+    data.rename(&temp, &path(SERVERS)).map_err(disk_error(data, DiskOperation::Rename, &temp))?;
+    sync_version_dir(data)
 }

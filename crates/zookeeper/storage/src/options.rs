@@ -6,34 +6,34 @@ pub struct Options {
     /// Increment by which a log file is sparsely extended (`preAllocSize`). Default: 64 MiB.
     pub preallocate_bytes: u64,
     /// Increment in which zeros are physically written ahead, so that most syncs write no metadata. Default: 512 KiB.
-    pub step_bytes: u64,
+    pub zero_fill_bytes: u64,
     /// Maximum unsynced bytes, unless a single entry is larger. A valid record further than this past an invalid one proves that
     /// the invalid one was durable. Default: 1 MiB.
     pub batch_bytes: usize,
     /// Maximum size of the recent entries that recovery returns. Default: 16 MiB.
     pub tail_bytes: usize,
     /// Number of snapshots to retain, with the logs that they need (`autopurge.snapRetainCount`). `None` retains all. Default: 3.
-    pub snapshots_kept: Option<usize>,
+    pub snapshot_retain_count: Option<usize>,
     /// Whether an empty directory is trusted as a new server's (`zookeeper.db.autocreate`). If not, an ensemble member requires
     /// an `initialize` file. Default: true.
     pub autocreate: bool,
     /// Whether a log without a snapshot is trusted as the complete history (`zookeeper.snapshot.trust.empty`). Default: false.
     pub trust_empty_snapshot: bool,
     /// Whether the server runs in standalone mode. Default: false.
-    pub alone: bool,
+    pub standalone: bool,
 }
 
 impl Default for Options {
     fn default() -> Options {
         Options {
             preallocate_bytes: 64 << 20,
-            step_bytes: 512 << 10,
+            zero_fill_bytes: 512 << 10,
             batch_bytes: 1 << 20,
             tail_bytes: 16 << 20,
-            snapshots_kept: Some(3),
+            snapshot_retain_count: Some(3),
             autocreate: true,
             trust_empty_snapshot: false,
-            alone: false,
+            standalone: false,
         }
     }
 }

@@ -13,8 +13,8 @@
 
 mod catalog;
 mod copy;
-mod outline;
 mod reader;
+mod scanner;
 mod seal;
 mod source;
 mod writer;
@@ -26,17 +26,17 @@ pub use reader::SnapshotReader;
 pub use writer::{SnapshotReceiver, SnapshotWriter};
 
 use consensus::Position;
-use storage::Fault;
+use storage::DiskError;
 
 /// An error from reading a snapshot.
 #[derive(Debug, thiserror::Error)]
 pub enum SnapshotError {
     /// A disk operation failed.
     #[error(transparent)]
-    Fault(#[from] Fault),
+    Disk(#[from] DiskError),
     /// The snapshot is corrupt or truncated.
     #[error("{file} is corrupt at byte {offset}: expected {expected}")]
-    Damaged {
+    Corrupt {
         /// The snapshot's path.
         file: String,
         /// Offset in the uncompressed data.
@@ -46,7 +46,7 @@ pub enum SnapshotError {
     },
     /// The snapshot does not exist.
     #[error("no snapshot found at {position}")]
-    NoSuch {
+    NotFound {
         /// The requested position.
         position: Position,
     },
@@ -56,7 +56,7 @@ pub enum SnapshotError {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ReceiveProgress {
     /// Number of input bytes that belong to the snapshot.
-    pub taken: usize,
+    pub consumed: usize,
     /// Whether the snapshot has ended. Later bytes on the connection are not part of it.
-    pub whole: bool,
+    pub complete: bool,
 }

@@ -10,39 +10,40 @@
 //!   in an ensemble                     quorate.alone does not exist
 //! ```
 
-use crate::directory::{ALONE, create_anew, read_small};
-use crate::epochs::number;
-use consensus::Promise;
+use crate::directory::{STANDALONE_EPOCH, read_small, recreate_file};
+use crate::epochs::parse_number;
+use consensus::HardState;
 use std::io;
-use storage::{Disk, DiskOperation, Fault, fault};
+use storage::{Disk, DiskError, DiskOperation, disk_error};
 
 /// Updates `quorate.alone` and returns whether the server may continue in its epoch. If not, it must start the next one.
-pub(crate) fn look(data: &Disk, alone: bool, promise: Promise) -> Result<bool, Fault> {
-    if !alone {
-        return forget(data).map(|()| false);
+pub(crate) fn resolve_epoch(data: &Disk, standalone: bool, hard_state: HardState) -> Result<bool, DiskError> {
+    if !standalone {
+        return remove_epoch(data).map(|()| false);
     }
-    let noted = read_small(data, ALONE, 64)?.filter(|bytes| bytes.ends_with(b"\n")).and_then(|bytes| number(&bytes));
-    let goes_on = promise.epoch == 0 || promise.current == promise.epoch && noted == Some(promise.epoch);
-    if !goes_on {
-        note(data, promise.epoch + 1)?;
+    let recorded =
+        read_small(data, STANDALONE_EPOCH, 64)?.filter(|bytes| bytes.ends_with(b"\n")).and_then(|bytes| parse_number(&bytes));
+    let can_resume = hard_state.epoch == 0 || hard_state.current == hard_state.epoch && recorded == Some(hard_state.epoch);
+    if !can_resume {
+        write_epoch(data, hard_state.epoch + 1)?;
     }
-    Ok(goes_on)
+    Ok(can_resume)
 }
 
-fn note(data: &Disk, epoch: u64) -> Result<(), Fault> {
+fn write_epoch(data: &Disk, epoch: u64) -> Result<(), DiskError> {
     // A torn write is ignored on read and only costs another epoch.
-    let file = create_anew(data, ALONE)?;
-    file.write_at(0, format!("{epoch}\n").as_bytes()).map_err(fault(data, DiskOperation::Write, ALONE))?;
-    file.sync().map_err(fault(data, DiskOperation::Sync, ALONE))?;
-    data.sync_dir("").map_err(fault(data, DiskOperation::Sync, ""))
+    let file = recreate_file(data, STANDALONE_EPOCH)?;
+    file.write_at(0, format!("{epoch}\n").as_bytes()).map_err(disk_error(data, DiskOperation::Write, STANDALONE_EPOCH))?;
+    file.sync().map_err(disk_error(data, DiskOperation::Sync, STANDALONE_EPOCH))?;
+    data.sync_dir("").map_err(disk_error(data, DiskOperation::Sync, ""))
 }
 
-fn forget(data: &Disk) -> Result<(), Fault> {
-    match data.remove(ALONE) {
+fn remove_epoch(data: &Disk) -> Result<(), DiskError> {
+    match data.remove(STANDALONE_EPOCH) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         removed => {
-            removed.map_err(fault(data, DiskOperation::Remove, ALONE))?;
-            data.sync_dir("").map_err(fault(data, DiskOperation::Sync, ""))
+            removed.map_err(disk_error(data, DiskOperation::Remove, STANDALONE_EPOCH))?;
+            data.sync_dir("").map_err(disk_error(data, DiskOperation::Sync, ""))
         }
     }
 }

@@ -1,18 +1,18 @@
 //! Opens and recovers a server's directories.
 
-use crate::directory::{self, FOLDER, JOURNAL, LOCK};
-use crate::epochs::number;
+use crate::directory::{self, JOURNAL, LOCK, VERSION_DIR};
+use crate::epochs::parse_number;
 use crate::error::{LogError, OpenError, Warning};
-use crate::log::{Log, RecoveredContents, any};
+use crate::log::{Log, RecoveredContents, has_log_files};
 use crate::membership::read_servers;
 use crate::options::Options;
 use crate::snapshot::{PublishedSnapshot, SnapshotSearch, Snapshots};
 use crate::standalone;
 use bytes::Bytes;
-use consensus::{Entry, Position, Promise};
+use consensus::{Entry, HardState, Position};
 use journal::{Journal, JournalLine};
 use std::io;
-use storage::{Disk, DiskOperation, Fault, fault, list_dir};
+use storage::{Disk, DiskError, DiskOperation, disk_error, list_dir};
 
 /// The marker file of an etcd data directory in formats 1 and 2.
 const ETCD_MARKER: &str = "quorate";
@@ -23,7 +23,7 @@ const INITIALIZE: &str = "initialize";
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Recovered {
     /// acceptedEpoch (`epoch`) and currentEpoch (`current`).
-    pub promise: Promise,
+    pub hard_state: HardState,
     /// The last transaction, in the log or the newest snapshot.
     pub last: Position,
     /// The position of the newest snapshot; zero for a new server's initial snapshot.
@@ -38,7 +38,7 @@ pub struct Recovered {
     /// acknowledged data, so it cannot vote for itself (Java gives it zxid −1).
     pub trusted: bool,
     /// Whether the server is standalone and may continue in its epoch, because no other server has written in it.
-    pub goes_on: bool,
+    pub can_resume_epoch: bool,
 }
 
 /// The components of an open store, for the caller to distribute.
@@ -73,17 +73,17 @@ pub struct Lock {
 /// Fails on an I/O error or if the file does not contain a number.
 pub fn my_id(data: &Disk) -> Result<Option<u64>, OpenError> {
     let Some(bytes) = directory::read_small(data, MY_ID, 64)? else { return Ok(None) };
-    number(&bytes).map(Some).ok_or_else(|| OpenError::NotANumber { file: data.describe(MY_ID) })
+    parse_number(&bytes).map(Some).ok_or_else(|| OpenError::NotANumber { file: data.describe(MY_ID) })
 }
 
 /// The last `count` lines of a server's journal, oldest first. Needs no lock: the server may be running.
-pub fn journal_tail(data: &Disk, count: usize) -> Result<Vec<JournalLine>, Fault> {
+pub fn journal_tail(data: &Disk, count: usize) -> Result<Vec<JournalLine>, DiskError> {
     Journal::tail_of(data, JOURNAL, count)
 }
 
 /// Appends a line to the journal of a stopped server. See [`Journal::add`].
-pub fn journal_add(data: &Disk, time: &str, text: &str) -> Result<(), Fault> {
-    Journal::add_as(data, LOCK, JOURNAL, time, text)
+pub fn journal_add(data: &Disk, time: &str, text: &str) -> Result<(), DiskError> {
+    Journal::append_offline_as(data, LOCK, JOURNAL, time, text)
 }
 
 /// Locks a server's directories, creating them if necessary, and runs crash recovery. `data` is dataDir and `log` is dataLogDir;
@@ -94,43 +94,43 @@ pub fn journal_add(data: &Disk, time: &str, text: &str) -> Result<(), Fault> {
 ///
 /// Rejected directories are not modified, except that a torn log tail may have been truncated.
 pub fn open(data: Disk, log: Disk, options: Options, empty: impl FnOnce() -> Vec<Bytes>) -> Result<OpenedStoreParts, OpenError> {
-    let apart = data.describe("") != log.describe("");
+    let separate_log_dir = data.describe("") != log.describe("");
     // Check before creating any file, because the directory may belong to another program.
-    refuse_foreign(&data)?;
-    directory::make(&data)?;
+    reject_foreign(&data)?;
+    directory::create_version_dir(&data)?;
     let data_lock = take_lock(&data)?;
     let mut log_lock = None;
-    if apart {
-        refuse_foreign(&log)?;
-        refuse_gone(&data, &log)?;
-        directory::make(&log)?;
+    if separate_log_dir {
+        reject_foreign(&log)?;
+        reject_empty_log_dir(&data, &log)?;
+        directory::create_version_dir(&log)?;
         log_lock = Some(take_lock(&log)?);
-        refuse_misplaced(&data, &log)?;
+        reject_misplaced(&data, &log)?;
     }
     for disk in [&data, &log] {
-        directory::remove_unfinished(disk)?;
+        directory::remove_temp_files(disk)?;
         // A rename by a previous process may be visible but not yet durable.
-        directory::sync_folder(disk)?;
+        directory::sync_version_dir(disk)?;
     }
 
     let snapshots = Snapshots::new(&data);
-    let SnapshotSearch { mut newest, mut wrong } = snapshots.search()?;
+    let SnapshotSearch { mut newest, mut invalid } = snapshots.search()?;
     // `snapshot.0` is empty, so its corruption loses nothing.
-    wrong.retain(|(position, _)| *position > Position::ZERO);
+    invalid.retain(|(position, _)| *position > Position::ZERO);
     let mut trusted = true;
     let mut trust_warning = options.trust_empty_snapshot.then_some(Warning::TrustEmptyUnused);
     if newest.is_none() {
-        if let Some((_, error)) = wrong.into_iter().next() {
+        if let Some((_, error)) = invalid.into_iter().next() {
             return Err(error.into());
         }
-        wrong = Vec::new();
-        if !any(&log)? {
-            trusted = options.autocreate || options.alone || directory::read_small(&data, INITIALIZE, 0)?.is_some();
+        invalid = Vec::new();
+        if !has_log_files(&log)? {
+            trusted = options.autocreate || options.standalone || directory::read_small(&data, INITIALIZE, 0)?.is_some();
         } else if !options.trust_empty_snapshot {
-            return Err(OpenError::NoSnapshot { folder: data.describe(FOLDER) });
+            return Err(OpenError::NoSnapshot { dir: data.describe(VERSION_DIR) });
         } else if read_servers(&data)?.is_some() && directory::read_small(&data, INITIALIZE, 0)?.is_none() {
             // An earlier start wrote a snapshot, so the setting is left over, and the log may have been purged since.
-            return Err(OpenError::SnapshotsLost { folder: data.describe(FOLDER), marker: data.describe(INITIALIZE) });
+            return Err(OpenError::SnapshotsLost { dir: data.describe(VERSION_DIR), marker: data.describe(INITIALIZE) });
         } else {
             trust_warning = Some(Warning::MissingSnapshotTrusted);
         }
@@ -138,53 +138,53 @@ pub fn open(data: Disk, log: Disk, options: Options, empty: impl FnOnce() -> Vec
     let snapshot = newest.as_ref().map_or(Position::ZERO, PublishedSnapshot::position);
     let (mut log, contents) = match Log::open(&data, &log, options, snapshots.clone(), snapshot) {
         // The unreadable snapshot may have covered the gap, so report it as the cause.
-        Err(OpenError::Log(LogError::Missing { .. })) if !wrong.is_empty() => return Err(wrong.swap_remove(0).1.into()),
+        Err(OpenError::Log(LogError::Missing { .. })) if !invalid.is_empty() => return Err(invalid.swap_remove(0).1.into()),
         opened => opened?,
     };
-    log.damaged = wrong.iter().map(|(position, _)| *position).collect();
-    let RecoveredContents { base, last, before, tail, warnings: of_log } = contents;
-    let promise = log.promise();
+    log.corrupt_snapshots = invalid.iter().map(|(position, _)| *position).collect();
+    let RecoveredContents { base, last, before, tail, warnings: log_warnings } = contents;
+    let hard_state = log.hard_state();
     // An invalid snapshot beyond the log is fatal, unless the server never entered its epoch and thus never acknowledged it.
-    if let Some(newer) = wrong.iter().position(|(position, _)| *position > last && position.epoch <= promise.current) {
-        return Err(wrong.swap_remove(newer).1.into());
+    if let Some(newer) = invalid.iter().position(|(position, _)| *position > last && position.epoch <= hard_state.current) {
+        return Err(invalid.swap_remove(newer).1.into());
     }
-    if wrong.iter().any(|(position, _)| *position > last) {
+    if invalid.iter().any(|(position, _)| *position > last) {
         snapshots.remove_newer(last)?;
     }
     if newest.is_none() && trusted {
         // With this snapshot, the next start no longer needs `snapshot.trust.empty`.
-        newest = Some(first_snapshot(&snapshots, empty())?);
+        newest = Some(write_initial_snapshot(&snapshots, empty())?);
     }
     remove_initialize(&data)?;
-    let goes_on = standalone::look(&data, options.alone, promise)?;
+    let can_resume_epoch = standalone::resolve_epoch(&data, options.standalone, hard_state)?;
     let journal = Journal::open_as(&data, JOURNAL)?;
-    let recovered = Recovered { promise, last, snapshot, base, before, tail, trusted, goes_on };
+    let recovered = Recovered { hard_state, last, snapshot, base, before, tail, trusted, can_resume_epoch };
     let snapshot_warning = |(position, error)| {
         if position > last { Warning::SnapshotRemoved(error) } else { Warning::SnapshotSkipped(error) }
     };
-    let warnings = wrong.into_iter().map(snapshot_warning).chain(of_log).chain(trust_warning).collect();
+    let warnings = invalid.into_iter().map(snapshot_warning).chain(log_warnings).chain(trust_warning).collect();
     let lock = Lock { _data: data_lock, _log: log_lock };
     Ok(OpenedStoreParts { recovered, log, newest, snapshots, journal, warnings, lock })
 }
 
 /// Fails if the directory contains etcd data. As in Java, unrelated files such as zoo.cfg are allowed.
-pub fn refuse_foreign(disk: &Disk) -> Result<(), OpenError> {
+pub fn reject_foreign(disk: &Disk) -> Result<(), OpenError> {
     let names = list_dir(disk, "")?.unwrap_or_default();
-    let holds = |name: &str| names.iter().any(|found| found == name);
-    let foreign = |owner| Err(OpenError::Foreign { folder: disk.describe(""), owner });
-    if holds("member") && (list_dir(disk, "member/snap")?.is_some() || list_dir(disk, "member/wal")?.is_some()) {
+    let contains = |name: &str| names.iter().any(|entry| entry == name);
+    let foreign = |owner| Err(OpenError::Foreign { dir: disk.describe(""), owner });
+    if contains("member") && (list_dir(disk, "member/snap")?.is_some() || list_dir(disk, "member/wal")?.is_some()) {
         return foreign("Go etcd");
     }
-    if holds(ETCD_MARKER) {
+    if contains(ETCD_MARKER) {
         return foreign("a Quorate etcd member");
     }
     Ok(())
 }
 
 /// ZOOKEEPER-2967: if the operator swaps the two directories, the server would start with an empty tree.
-fn refuse_misplaced(data: &Disk, log: &Disk) -> Result<(), OpenError> {
-    let find = |disk: &Disk, wrong: fn(&str) -> bool| -> Result<(), OpenError> {
-        match list_dir(disk, FOLDER)?.unwrap_or_default().into_iter().find(|name| wrong(name)) {
+fn reject_misplaced(data: &Disk, log: &Disk) -> Result<(), OpenError> {
+    let find = |disk: &Disk, is_misplaced: fn(&str) -> bool| -> Result<(), OpenError> {
+        match list_dir(disk, VERSION_DIR)?.unwrap_or_default().into_iter().find(|name| is_misplaced(name)) {
             Some(name) => Err(OpenError::Misplaced { file: disk.describe(&directory::path(&name)) }),
             None => Ok(()),
         }
@@ -195,37 +195,41 @@ fn refuse_misplaced(data: &Disk, log: &Disk) -> Result<(), OpenError> {
 
 /// Rejects an empty dataLogDir, which may be an unmounted disk. The server would otherwise vote without the transactions that it
 /// acknowledged since its last snapshot. Java has no such check.
-fn refuse_gone(data: &Disk, log: &Disk) -> Result<(), OpenError> {
-    let is_new = list_dir(log, FOLDER)?.is_none();
-    let names = list_dir(data, FOLDER)?.unwrap_or_default();
+fn reject_empty_log_dir(data: &Disk, log: &Disk) -> Result<(), OpenError> {
+    let is_new = list_dir(log, VERSION_DIR)?.is_none();
+    let names = list_dir(data, VERSION_DIR)?.unwrap_or_default();
     if is_new && names.iter().any(|name| directory::snapshot_zxid(name).is_some()) {
-        return Err(OpenError::LogGone { folder: log.describe(""), data: data.describe(""), made: log.describe(FOLDER) });
+        return Err(OpenError::LogDirEmpty {
+            dir: log.describe(""),
+            data: data.describe(""),
+            version_dir: log.describe(VERSION_DIR),
+        });
     }
     Ok(())
 }
 
 fn take_lock(disk: &Disk) -> Result<storage::Lock, OpenError> {
     match disk.lock(LOCK) {
-        Err(error) if error.kind() == io::ErrorKind::WouldBlock => Err(OpenError::InUse { folder: disk.describe("") }),
-        locked => Ok(locked.map_err(fault(disk, DiskOperation::Open, LOCK))?),
+        Err(error) if error.kind() == io::ErrorKind::WouldBlock => Err(OpenError::InUse { dir: disk.describe("") }),
+        locked => Ok(locked.map_err(disk_error(disk, DiskOperation::Open, LOCK))?),
     }
 }
 
-fn first_snapshot(snapshots: &Snapshots, pieces: Vec<Bytes>) -> Result<PublishedSnapshot, Fault> {
+fn write_initial_snapshot(snapshots: &Snapshots, chunks: Vec<Bytes>) -> Result<PublishedSnapshot, DiskError> {
     let mut writer = snapshots.take(Position::ZERO)?;
-    for piece in pieces {
-        writer.write(&piece)?;
+    for chunk in chunks {
+        writer.write(&chunk)?;
     }
     writer.finish()?.publish()
 }
 
 /// The `initialize` file is valid for one start only (FileTxnSnapLog.restore).
-fn remove_initialize(data: &Disk) -> Result<(), Fault> {
+fn remove_initialize(data: &Disk) -> Result<(), DiskError> {
     match data.remove(INITIALIZE) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         removed => {
-            removed.map_err(fault(data, DiskOperation::Remove, INITIALIZE))?;
-            data.sync_dir("").map_err(fault(data, DiskOperation::Sync, ""))
+            removed.map_err(disk_error(data, DiskOperation::Remove, INITIALIZE))?;
+            data.sync_dir("").map_err(disk_error(data, DiskOperation::Sync, ""))
         }
     }
 }

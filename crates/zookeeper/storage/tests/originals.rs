@@ -5,7 +5,7 @@ mod java_directories;
 use crate::java_server::Java;
 use crate::trees::{apply, exists, open, restore, tree};
 use bytes::Bytes;
-use consensus::{Append, Entry, EntryKind, NodeId, Persist, Position, Promise, StateMachine, Ticket, WallTime};
+use consensus::{Append, Entry, EntryKind, HardState, NodeId, Persist, Position, StateMachine, Ticket, WallTime};
 use std::time::Duration;
 use znodes::{Acl, ClientWriteRequest, CreateMode, Id, Permissions, Tree, WriteOp};
 use zookeeper_storage::OpenedStoreParts;
@@ -30,7 +30,7 @@ impl Writer {
         let after = self.store.log.last();
         let mut position = after;
         let mut entries = Vec::new();
-        let promise = Promise { epoch, current: epoch, ..Promise::default() };
+        let hard_state = HardState { epoch, current: epoch, ..HardState::default() };
         for request in requests {
             position = if position.epoch == epoch { Position::new(epoch, position.index + 1) } else { Position::new(epoch, 1) };
             let wall = WallTime(Duration::from_millis(1_700_000_000_000 + position.index));
@@ -42,7 +42,7 @@ impl Writer {
         }
         self.ticket += 1;
         let append = Some(Append { after, entries });
-        self.store.log.write(&[Persist { ticket: Ticket(self.ticket), promise: Some(promise), append }]).unwrap();
+        self.store.log.write(&[Persist { ticket: Ticket(self.ticket), promise: Some(hard_state), append }]).unwrap();
         self.store.log.sync().unwrap();
     }
 
@@ -54,7 +54,7 @@ impl Writer {
         }
         self.tree.end_snapshot(cursor);
         let durable = writer.finish().unwrap().publish().unwrap();
-        self.store.log.cut(&durable).unwrap();
+        self.store.log.roll(&durable).unwrap();
     }
 }
 
@@ -68,36 +68,37 @@ fn open_acl() -> Acl {
     Acl { permissions: Permissions::ALL, id: Id { scheme: "world".into(), id: "anyone".into() } }
 }
 
-const KEPT: CreateMode = CreateMode::Persistent { sequential: false };
+const PERSISTENT: CreateMode = CreateMode::Persistent { sequential: false };
 
 /// A mix of request types, including failing ones.
 fn requests(session: i64, from: i32) -> Vec<ClientWriteRequest> {
     let request = |cxid, op| ClientWriteRequest { session, cxid, ids: Vec::new(), op };
     let root = format!("/app{from}");
-    let mut all = vec![request(0, WriteOp::CreateSession { timeout: 30_000 }), create(session, 1, &root, "top", KEPT)];
+    let mut all = vec![request(0, WriteOp::CreateSession { timeout: 30_000 }), create(session, 1, &root, "top", PERSISTENT)];
     for number in 0..40 {
-        all.push(create(session, 2, &format!("{root}/n{number}"), &"x".repeat(number * 7), KEPT));
+        all.push(create(session, 2, &format!("{root}/n{number}"), &"x".repeat(number * 7), PERSISTENT));
         all.push(create(session, 3, &format!("{root}/s-"), "", CreateMode::Persistent { sequential: true }));
     }
     all.push(create(session, 4, &format!("{root}/here"), "", CreateMode::Ephemeral { sequential: false }));
-    all.push(create(session, 5, &format!("{root}/missing/child"), "", KEPT));
+    all.push(create(session, 5, &format!("{root}/missing/child"), "", PERSISTENT));
     all.push(request(6, WriteOp::Delete { path: format!("{root}/n3"), version: -1 }));
     all.push(request(7, WriteOp::SetData { path: format!("{root}/n4"), data: Some("changed".into()), version: 0 }));
     let reader = Acl { permissions: Permissions::READ, ..open_acl() };
     all.push(request(8, WriteOp::SetAcl { path: format!("{root}/n5"), acl: vec![reader], version: -1 }));
-    let both = [WriteOp::Check { path: root.clone(), version: 0 }, WriteOp::Delete { path: format!("{root}/n6"), version: 0 }];
-    all.push(request(9, WriteOp::Multi(both.to_vec())));
-    let neither = [WriteOp::Delete { path: format!("{root}/n7"), version: 0 }, WriteOp::Check { path: root, version: 77 }];
-    all.push(request(10, WriteOp::Multi(neither.to_vec())));
+    let valid_multi =
+        [WriteOp::Check { path: root.clone(), version: 0 }, WriteOp::Delete { path: format!("{root}/n6"), version: 0 }];
+    all.push(request(9, WriteOp::Multi(valid_multi.to_vec())));
+    let failing_multi = [WriteOp::Delete { path: format!("{root}/n7"), version: 0 }, WriteOp::Check { path: root, version: 77 }];
+    all.push(request(10, WriteOp::Multi(failing_multi.to_vec())));
     all
 }
 
 #[test]
-fn java_goes_on_with_what_was_written_here_and_this_with_what_java_wrote() {
+fn data_dir_round_trips_through_java() {
     for version in ["zookeeper-3.9.3", "zookeeper-3.8.0"] {
         let Some(java) = Java::find(version) else { return };
-        let folder = tempfile::tempdir().unwrap();
-        let data = folder.path().join("data");
+        let dir = tempfile::tempdir().unwrap();
+        let data = dir.path().join("data");
         let store = open(&data);
         let mut writer = Writer { tree: restore(store.newest.as_ref().unwrap()), store, ticket: 0 };
         writer.write(1, requests(0x0100_0000_0000_0001, 1));
@@ -114,27 +115,27 @@ fn java_goes_on_with_what_was_written_here_and_this_with_what_java_wrote() {
             std::fs::read_dir(data.join("version-2")).unwrap().map(|entry| entry.unwrap().path().display().to_string()).collect();
         let mut logged = 0;
         for log in names.iter().filter(|name| name.contains("/log.")) {
-            let text = java.print("org.apache.zookeeper.server.persistence.TxnLogToolkit", &["-d", log]);
+            let text = java.run_tool("org.apache.zookeeper.server.persistence.TxnLogToolkit", &["-d", log]);
             assert!(text.contains("EOF reached after"), "{text}");
             logged += text.lines().filter(|line| line.contains(" zxid 0x")).count();
         }
         assert_eq!(logged, 3 * requests(1, 1).len());
         let snapshot = names.iter().find(|name| name.contains("/snapshot.1")).unwrap();
-        let text = java.print("org.apache.zookeeper.server.SnapshotFormatter", &[snapshot]);
+        let text = java.run_tool("org.apache.zookeeper.server.SnapshotFormatter", &[snapshot]);
         assert!(text.contains("/app1/n4"), "{text}");
 
         // A Java server can serve the data.
         let server = java.serve(&data, &["preAllocSize=64"]);
-        let answer = server.client("ls -R /\nget /app1/n4\nget /app3/n2\ngetAcl /app2/n5\nls /app2");
-        let found = paths(&answer);
+        let output = server.client("ls -R /\nget /app1/n4\nget /app3/n2\ngetAcl /app2/n5\nls /app2");
+        let found = paths(&output);
         assert!(found.iter().all(|path| exists(&writer.tree, path)), "{found:?}");
-        assert!(found.len() > 3 * 70, "{answer}");
+        assert!(found.len() > 3 * 70, "{output}");
         for text in ["changed", "xxxxxxxxxxxxxx", "'world,'anyone\n: r\n", "/app2/s-0000000079"] {
-            assert!(answer.contains(text), "no {text:?} in {answer}");
+            assert!(output.contains(text), "no {text:?} in {output}");
         }
-        assert!(!answer.contains("/app1/n3\n") && !answer.contains("/app1/n6\n") && answer.contains("/app1/n7\n"), "{answer}");
-        let answer = server.client("create /java here\ncreate -e /java/now x\nset /app1/n4 again\ndelete /app1/n7\nls /");
-        assert!(answer.contains("java"), "{answer}");
+        assert!(!output.contains("/app1/n3\n") && !output.contains("/app1/n6\n") && output.contains("/app1/n7\n"), "{output}");
+        let output = server.client("create /java here\ncreate -e /java/now x\nset /app1/n4 again\ndelete /app1/n7\nls /");
+        assert!(output.contains("java"), "{output}");
         let log = server.kill();
         // Java verifies digests during replay and logs any mismatch.
         assert!(!log.contains("not matching") && !log.contains("mismatch"), "{log}");
@@ -149,10 +150,10 @@ fn java_goes_on_with_what_was_written_here_and_this_with_what_java_wrote() {
 }
 
 #[test]
-fn a_snapshot_that_java_packed_is_read() {
+fn reads_gzip_snapshot_from_java() {
     let Some(java) = Java::find("zookeeper-3.9.3") else { return };
-    let folder = tempfile::tempdir().unwrap();
-    let data = folder.path().join("data");
+    let dir = tempfile::tempdir().unwrap();
+    let data = dir.path().join("data");
     let commands: String = (0..60).map(|number| format!("create /n{number} {}\n", "some-data".repeat(number + 1))).collect();
     let lines = ["snapshot.compression.method=gz", "snapCount=20", "preAllocSize=64"];
     let server = java.serve(&data, &lines);

@@ -1,29 +1,29 @@
 //! Tests of which directory states recovery accepts and rejects.
 
-use crate::ledger::{Line, SMALL, body, entry, fill, history, line, lines, open, persist, stream};
+use crate::ledger::{SMALL, TxnId, body, entry, history, open, persist, snapshot_txns, stream, txn_id, write_chunks};
 use crate::memory::MemoryDisk;
-use consensus::{Append, NodeId, Position, Promise};
+use consensus::{Append, HardState, NodeId, Position};
 use storage::Disk;
 use storage::FileSystem;
 use zookeeper_storage::{LogError, OpenError, OpenedStoreParts, Options, SnapshotError};
 
 /// Writes and syncs transactions at the given `(epoch, index)` positions.
-fn write(store: &mut OpenedStoreParts, positions: &[(u64, u64)]) -> Vec<Line> {
+fn write(store: &mut OpenedStoreParts, positions: &[(u64, u64)]) -> Vec<TxnId> {
     let entries: Vec<_> =
         positions.iter().map(|&(epoch, index)| entry(Position::new(epoch, index), epoch * 100 + index, 50)).collect();
     let epoch = entries.last().unwrap().position.epoch;
-    let promise = Promise { epoch, current: epoch, ..Promise::default() };
-    let lines = entries.iter().map(line).collect();
-    store.log.write(&[persist(1, Some(promise), Some(Append { after: store.log.last(), entries }))]).unwrap();
+    let hard_state = HardState { epoch, current: epoch, ..HardState::default() };
+    let txns = entries.iter().map(txn_id).collect();
+    store.log.write(&[persist(1, Some(hard_state), Some(Append { after: store.log.last(), entries }))]).unwrap();
     store.log.sync().unwrap();
-    lines
+    txns
 }
 
-fn snapshot(store: &mut OpenedStoreParts, lines: &[Line]) {
-    let position = lines.last().unwrap().0;
+fn snapshot(store: &mut OpenedStoreParts, txns: &[TxnId]) {
+    let position = txns.last().unwrap().0;
     let writer = store.snapshots.take(position).unwrap();
-    let durable = fill(writer, &stream(position, lines)).unwrap().finish().unwrap().publish().unwrap();
-    store.log.cut(&durable).unwrap();
+    let durable = write_chunks(writer, &stream(position, txns)).unwrap().finish().unwrap().publish().unwrap();
+    store.log.roll(&durable).unwrap();
 }
 
 fn purge(store: &mut OpenedStoreParts) {
@@ -35,7 +35,7 @@ fn names(disk: &MemoryDisk) -> Vec<String> {
     names.map(|path| path.trim_start_matches("version-2/").to_owned()).collect()
 }
 
-fn refusal(disk: &MemoryDisk, options: Options) -> OpenError {
+fn open_error(disk: &MemoryDisk, options: Options) -> OpenError {
     match open(&disk.disk(), options) {
         Ok(_) => panic!("expected open to fail"),
         Err(error) => error,
@@ -43,7 +43,7 @@ fn refusal(disk: &MemoryDisk, options: Options) -> OpenError {
 }
 
 #[test]
-fn a_new_server_begins_as_javas_do() {
+fn new_server_layout_matches_java() {
     let disk = MemoryDisk::new();
     let store = open(&disk.disk(), SMALL).unwrap();
     assert!(store.recovered.trusted && store.warnings.is_empty());
@@ -51,19 +51,19 @@ fn a_new_server_begins_as_javas_do() {
     assert_eq!(names(&disk), ["acceptedEpoch", "currentEpoch", "snapshot.0"]);
     assert_eq!(disk.bytes("version-2/currentEpoch"), b"0");
     assert!(disk.files("").contains(&"quorate.lock".to_owned()));
-    assert!(matches!(refusal(&disk, SMALL), OpenError::InUse { .. }));
+    assert!(matches!(open_error(&disk, SMALL), OpenError::InUse { .. }));
     drop(store);
     assert_eq!(open(&disk.disk(), SMALL).unwrap().recovered.last, Position::ZERO);
 }
 
 #[test]
-fn nothing_is_given_of_what_follows_a_transaction_that_is_gone_with_its_successors() {
+fn read_from_purged_position_is_empty() {
     let disk = MemoryDisk::new();
-    let mut store = open(&disk.disk(), Options { snapshots_kept: Some(1), ..SMALL }).unwrap();
-    let mut lines = write(&mut store, &[(1, 1), (1, 2), (1, 3)]);
-    snapshot(&mut store, &lines);
-    lines.extend(write(&mut store, &[(4, 1), (4, 2)]));
-    snapshot(&mut store, &lines);
+    let mut store = open(&disk.disk(), Options { snapshot_retain_count: Some(1), ..SMALL }).unwrap();
+    let mut txns = write(&mut store, &[(1, 1), (1, 2), (1, 3)]);
+    snapshot(&mut store, &txns);
+    txns.extend(write(&mut store, &[(4, 1), (4, 2)]));
+    snapshot(&mut store, &txns);
     purge(&mut store);
     let positions = |first: (u64, u64)| {
         let first = Position::new(first.0, first.1).zxid();
@@ -76,71 +76,71 @@ fn nothing_is_given_of_what_follows_a_transaction_that_is_gone_with_its_successo
 }
 
 #[test]
-fn a_start_does_not_read_what_files_reserve_ahead() {
+fn recovery_skips_preallocated_space() {
     const FILES: u64 = 6;
     // Larger than the apparent length of a sync mark that is misread as a record.
-    const RESERVED: u64 = 8 << 20;
-    let options = Options { preallocate_bytes: RESERVED, ..SMALL };
+    const PREALLOCATED: u64 = 8 << 20;
+    let options = Options { preallocate_bytes: PREALLOCATED, ..SMALL };
     let disk = MemoryDisk::new();
-    let mut lines = Vec::new();
+    let mut txns = Vec::new();
     for index in 1..=FILES {
-        lines.extend(write(&mut open(&disk.disk(), options).unwrap(), &[(1, index)]));
+        txns.extend(write(&mut open(&disk.disk(), options).unwrap(), &[(1, index)]));
     }
-    let before = disk.read();
-    assert_eq!(history(&open(&disk.disk(), options).unwrap()), lines);
-    let read = disk.read() - before;
-    assert!(read < FILES * RESERVED / 8, "read {read} bytes from {FILES} files with one transaction each");
+    let before = disk.bytes_read();
+    assert_eq!(history(&open(&disk.disk(), options).unwrap()), txns);
+    let read = disk.bytes_read() - before;
+    assert!(read < FILES * PREALLOCATED / 8, "read {read} bytes from {FILES} files with one transaction each");
 }
 
 #[test]
-fn a_start_reads_what_the_newest_snapshot_lacks_and_a_little_before_for_servers_that_lag() {
-    let options = Options { snapshots_kept: None, ..SMALL };
+fn recovery_reads_only_recent_log_files() {
+    let options = Options { snapshot_retain_count: None, ..SMALL };
     let disk = MemoryDisk::new();
     let mut store = open(&disk.disk(), options).unwrap();
-    let mut lines = Vec::new();
+    let mut txns = Vec::new();
     for file in 0..10 {
         for index in 1..=20 {
-            lines.extend(write(&mut store, &[(1, file * 20 + index)]));
+            txns.extend(write(&mut store, &[(1, file * 20 + index)]));
         }
-        snapshot(&mut store, &lines);
+        snapshot(&mut store, &txns);
     }
-    lines.extend(write(&mut store, &[(1, 201)]));
+    txns.extend(write(&mut store, &[(1, 201)]));
     drop(store);
     // Corruption in a file that is not read is harmless.
-    disk.damage("version-2/log.100000015", |bytes| bytes[600] ^= 1);
+    disk.corrupt("version-2/log.100000015", |bytes| bytes[600] ^= 1);
     let store = open(&disk.disk(), options).unwrap();
-    assert_eq!((store.recovered.last, history(&store)), (Position::new(1, 201), lines));
+    assert_eq!((store.recovered.last, history(&store)), (Position::new(1, 201), txns));
     assert_eq!(store.recovered.base, Position::new(1, 180), "one file before the snapshot is enough to fill the tail");
     assert!(store.warnings.is_empty());
     assert_eq!(disk.files("version-2").iter().filter(|path| path.contains("/log.")).count(), 11, "no file is removed");
 }
 
 #[test]
-fn an_empty_folder_is_trusted_only_if_somebody_says_so() {
-    let careful = Options { autocreate: false, ..SMALL };
+fn empty_dir_requires_initialize_without_autocreate() {
+    let no_autocreate = Options { autocreate: false, ..SMALL };
     let disk = MemoryDisk::new();
-    let store = open(&disk.disk(), careful).unwrap();
+    let store = open(&disk.disk(), no_autocreate).unwrap();
     assert!(!store.recovered.trusted && store.newest.is_none());
     drop(store);
     assert!(!names(&disk).contains(&"snapshot.0".to_owned()));
     disk.put("initialize", b"");
-    let store = open(&disk.disk(), careful).unwrap();
+    let store = open(&disk.disk(), no_autocreate).unwrap();
     assert!(store.recovered.trusted);
     // The file is valid for one start only.
     assert!(!disk.files("").contains(&"initialize".to_owned()));
 }
 
 #[test]
-fn other_systems_folders_are_refused_by_name() {
+fn foreign_data_is_rejected() {
     for (path, owner) in [("quorate", "a Quorate etcd member"), ("member/snap/db", "Go etcd")] {
         let disk = MemoryDisk::new();
         disk.create_dir("").unwrap();
-        if let Some((folder, _)) = path.rsplit_once('/') {
-            disk.create_dir(folder).unwrap();
+        if let Some((dir, _)) = path.rsplit_once('/') {
+            disk.create_dir(dir).unwrap();
         }
         disk.put(path, b"x");
         let before = disk.operations();
-        let error = refusal(&disk, SMALL).to_string();
+        let error = open_error(&disk, SMALL).to_string();
         assert!(error.contains(owner), "{error}");
         assert_eq!(disk.operations(), before);
     }
@@ -155,38 +155,38 @@ fn other_systems_folders_are_refused_by_name() {
 }
 
 #[test]
-fn exchanged_folders_are_refused() {
-    let folder = tempfile::tempdir().unwrap();
-    let (data, log) = (Disk::real(&folder.path().join("data")), Disk::real(&folder.path().join("log")));
+fn swapped_or_unmounted_dirs_are_rejected() {
+    let dir = tempfile::tempdir().unwrap();
+    let (data, log) = (Disk::real(&dir.path().join("data")), Disk::real(&dir.path().join("log")));
     let open = |data: &Disk, log: &Disk| {
         zookeeper_storage::open(data.clone(), log.clone(), SMALL, || vec![stream(Position::ZERO, &[]).into()])
     };
     let mut store = open(&data, &log).unwrap();
     let entries = vec![entry(Position::new(1, 1), 1, 10)];
-    let promise = Promise { epoch: 1, current: 1, ..Promise::default() };
-    store.log.write(&[persist(1, Some(promise), Some(Append { after: Position::ZERO, entries }))]).unwrap();
+    let hard_state = HardState { epoch: 1, current: 1, ..HardState::default() };
+    store.log.write(&[persist(1, Some(hard_state), Some(Append { after: Position::ZERO, entries }))]).unwrap();
     store.log.sync().unwrap();
     assert!(matches!(open(&data, &log), Err(OpenError::InUse { .. })));
     drop(store);
-    assert!(folder.path().join("log/version-2/log.100000001").exists());
+    assert!(dir.path().join("log/version-2/log.100000001").exists());
     assert!(matches!(open(&log, &data), Err(OpenError::Misplaced { .. })));
     assert_eq!(history(&open(&data, &log).unwrap()).len(), 1);
     // With the log disk unmounted, transactions acknowledged since the snapshot would be lost.
-    let unmounted = Disk::real(&folder.path().join("elsewhere"));
-    let refused = open(&data, &unmounted).err().unwrap();
-    assert!(matches!(refused, OpenError::LogGone { .. }), "{refused}");
-    assert!(matches!(open(&data, &unmounted), Err(OpenError::LogGone { .. })), "a retry must also fail");
+    let unmounted = Disk::real(&dir.path().join("elsewhere"));
+    let error = open(&data, &unmounted).err().unwrap();
+    assert!(matches!(error, OpenError::LogDirEmpty { .. }), "{error}");
+    assert!(matches!(open(&data, &unmounted), Err(OpenError::LogDirEmpty { .. })), "a retry must also fail");
     // The operator accepts the loss by creating the directory.
     unmounted.create_dir("version-2").unwrap();
     assert_eq!(history(&open(&data, &unmounted).unwrap()).len(), 0);
 }
 
 #[test]
-fn a_log_without_a_snapshot_is_refused_unless_it_is_trusted() {
+fn log_without_snapshot_requires_trust_empty() {
     let disk = MemoryDisk::new();
     let written = write(&mut open(&disk.disk(), SMALL).unwrap(), &[(1, 1), (1, 2)]);
     disk.remove("version-2/snapshot.0").unwrap();
-    assert!(matches!(refusal(&disk, SMALL), OpenError::NoSnapshot { .. }));
+    assert!(matches!(open_error(&disk, SMALL), OpenError::NoSnapshot { .. }));
     let store = open(&disk.disk(), Options { trust_empty_snapshot: true, ..SMALL }).unwrap();
     assert_eq!(history(&store), written);
     drop(store);
@@ -195,13 +195,13 @@ fn a_log_without_a_snapshot_is_refused_unless_it_is_trusted() {
 }
 
 #[test]
-fn a_leftover_snapshot_trust_empty_does_not_hide_lost_snapshots() {
+fn leftover_trust_empty_does_not_hide_lost_snapshots() {
     let (disk, trusting) = (MemoryDisk::new(), Options { trust_empty_snapshot: true, ..SMALL });
     let written = write(&mut open(&disk.disk(), trusting).unwrap(), &[(1, 1), (1, 2)]);
-    zookeeper_storage::keep_servers(&disk.disk(), b"version=0").unwrap();
+    zookeeper_storage::write_servers(&disk.disk(), b"version=0").unwrap();
     for _ in 0..2 {
         disk.remove("version-2/snapshot.0").unwrap();
-        assert!(matches!(refusal(&disk, trusting), OpenError::SnapshotsLost { .. }));
+        assert!(matches!(open_error(&disk, trusting), OpenError::SnapshotsLost { .. }));
         disk.put("initialize", b"");
         let store = open(&disk.disk(), trusting).unwrap();
         assert_eq!(history(&store), written);
@@ -210,7 +210,7 @@ fn a_leftover_snapshot_trust_empty_does_not_hide_lost_snapshots() {
 }
 
 #[test]
-fn a_bad_snapshot_is_passed_over_only_if_nothing_is_lost() {
+fn corrupt_snapshot_is_skipped_only_if_log_covers_it() {
     let disk = MemoryDisk::new();
     let mut store = open(&disk.disk(), SMALL).unwrap();
     let mut written = write(&mut store, &[(1, 1), (1, 2), (1, 3)]);
@@ -218,7 +218,7 @@ fn a_bad_snapshot_is_passed_over_only_if_nothing_is_lost() {
     written.extend(write(&mut store, &[(1, 4)]));
     drop(store);
     // Java writes snapshots in place, so a power failure can truncate one.
-    disk.damage("version-2/snapshot.100000003", |bytes| bytes.truncate(bytes.len() / 2));
+    disk.corrupt("version-2/snapshot.100000003", |bytes| bytes.truncate(bytes.len() / 2));
     let store = open(&disk.disk(), SMALL).unwrap();
     assert_eq!(history(&store), written);
     assert_eq!(store.warnings.len(), 1);
@@ -226,50 +226,50 @@ fn a_bad_snapshot_is_passed_over_only_if_nothing_is_lost() {
     drop(store);
     // Without the log file that covers it, the corrupt snapshot is fatal.
     disk.remove("version-2/log.100000001").unwrap();
-    let error = refusal(&disk, SMALL);
-    assert!(matches!(error, OpenError::Snapshot(SnapshotError::Damaged { .. })), "{error}");
+    let error = open_error(&disk, SMALL);
+    assert!(matches!(error, OpenError::Snapshot(SnapshotError::Corrupt { .. })), "{error}");
 }
 
 #[test]
-fn a_bad_snapshot_beyond_the_log_is_missed() {
+fn corrupt_snapshot_beyond_log_is_fatal() {
     let disk = MemoryDisk::new();
     let mut store = open(&disk.disk(), SMALL).unwrap();
     let written = write(&mut store, &[(1, 1), (1, 2), (1, 3)]);
     // A leader's snapshot, with a transaction that was never logged here.
-    let mut leaders = written.clone();
-    leaders.push((Position::new(2, 9), 209));
-    let mut receiving = store.snapshots.receive(NodeId(3), Position::new(2, 9)).unwrap();
-    assert!(receiving.write(&body(&leaders)).unwrap().whole);
-    let installed = store.log.install(receiving.finish().unwrap(), Position::ZERO).unwrap();
-    assert_eq!(lines(installed.read().unwrap()).unwrap(), leaders);
+    let mut leader_history = written.clone();
+    leader_history.push((Position::new(2, 9), 209));
+    let mut receiver = store.snapshots.receive(NodeId(3), Position::new(2, 9)).unwrap();
+    assert!(receiver.write(&body(&leader_history)).unwrap().complete);
+    let installed = store.log.install(receiver.finish().unwrap(), Position::ZERO).unwrap();
+    assert_eq!(snapshot_txns(installed.read().unwrap()).unwrap(), leader_history);
     drop(store);
     // Epoch 2 is in currentEpoch.tmp, but was never accepted.
-    assert!(matches!(refusal(&disk, SMALL), OpenError::Epochs { last: 2, accepted: 1, .. }));
+    assert!(matches!(open_error(&disk, SMALL), OpenError::Epochs { last: 2, accepted: 1, .. }));
     disk.put("version-2/acceptedEpoch", b"2");
-    assert_eq!(history(&open(&disk.disk(), SMALL).unwrap()), leaders);
-    disk.damage("version-2/snapshot.200000009", |bytes| bytes[40] ^= 1);
-    let error = refusal(&disk, SMALL);
-    assert!(matches!(error, OpenError::Snapshot(SnapshotError::Damaged { .. })), "{error}");
+    assert_eq!(history(&open(&disk.disk(), SMALL).unwrap()), leader_history);
+    disk.corrupt("version-2/snapshot.200000009", |bytes| bytes[40] ^= 1);
+    let error = open_error(&disk, SMALL);
+    assert!(matches!(error, OpenError::Snapshot(SnapshotError::Corrupt { .. })), "{error}");
 }
 
 #[test]
-fn a_log_of_another_version_is_refused_by_its_name() {
+fn unsupported_log_version_is_rejected() {
     let disk = MemoryDisk::new();
     let mut store = open(&disk.disk(), SMALL).unwrap();
     let written = write(&mut store, &[(1, 1), (1, 2)]);
     drop(store);
     disk.put("version-2/log.100000003", b"ZKLG\0\0\0\x03\0\0\0\0\0\0\0\0what follows is framed otherwise");
-    let error = refusal(&disk, SMALL);
+    let error = open_error(&disk, SMALL);
     assert!(matches!(error, OpenError::Log(LogError::Version { version: 3, .. })), "{error}");
     // The file is not modified, so a retry fails too.
-    let error = refusal(&disk, SMALL);
+    let error = open_error(&disk, SMALL);
     assert!(error.to_string().contains("log.100000003 has log format version 3"), "{error}");
     disk.remove("version-2/log.100000003").unwrap();
     assert_eq!(history(&open(&disk.disk(), SMALL).unwrap()), written);
 }
 
 #[test]
-fn a_file_under_a_name_that_nobody_gives_is_left_alone() {
+fn non_canonical_file_name_is_ignored() {
     let disk = MemoryDisk::new();
     disk.create_dir("version-2").unwrap();
     disk.put("version-2/log.0000001", b"somebody's copy");
@@ -286,36 +286,36 @@ fn a_file_under_a_name_that_nobody_gives_is_left_alone() {
 }
 
 #[test]
-fn what_a_leaders_snapshot_is_followed_by_is_left() {
+fn receiver_stops_at_end_of_snapshot() {
     let disk = MemoryDisk::new();
     let store = open(&disk.disk(), SMALL).unwrap();
-    let held = vec![(Position::new(1, 1), 1)];
-    let mut sent = body(&held);
+    let txns = vec![(Position::new(1, 1), 1)];
+    let mut sent = body(&txns);
     let length = sent.len();
     sent.extend(b"\0\0\0\x0aBenWasHere");
-    let mut receiving = store.snapshots.receive(NodeId(3), Position::new(1, 1)).unwrap();
-    let progress = receiving.write(&sent).unwrap();
-    assert_eq!((progress.taken, progress.whole), (length, true));
-    let sealed = receiving.finish().unwrap();
-    assert_eq!(lines(sealed.read().unwrap()).unwrap(), held);
+    let mut receiver = store.snapshots.receive(NodeId(3), Position::new(1, 1)).unwrap();
+    let progress = receiver.write(&sent).unwrap();
+    assert_eq!((progress.consumed, progress.complete), (length, true));
+    let sealed = receiver.finish().unwrap();
+    assert_eq!(snapshot_txns(sealed.read().unwrap()).unwrap(), txns);
     // Sending the snapshot reproduces the received bytes.
     let durable = sealed.publish().unwrap();
     let mut reader = store.snapshots.open_for_sending(durable.position()).unwrap();
-    let mut again = Vec::new();
+    let mut copy = Vec::new();
     while let Some(chunk) = reader.next_chunk().unwrap() {
-        again.extend(chunk);
+        copy.extend(chunk);
     }
-    assert_eq!(again, body(&held));
-    let none = store.snapshots.open_for_sending(Position::new(9, 9)).map(|_| ());
-    assert!(matches!(none, Err(SnapshotError::NoSuch { .. })));
+    assert_eq!(copy, body(&txns));
+    let missing = store.snapshots.open_for_sending(Position::new(9, 9)).map(|_| ());
+    assert!(matches!(missing, Err(SnapshotError::NotFound { .. })));
     // Malformed input is rejected on receipt.
-    let mut receiving = store.snapshots.receive(NodeId(3), Position::new(1, 1)).unwrap();
-    assert!(matches!(receiving.write(&[0xff; 64]), Err(SnapshotError::Damaged { .. })));
-    receiving.discard().unwrap();
+    let mut receiver = store.snapshots.receive(NodeId(3), Position::new(1, 1)).unwrap();
+    assert!(matches!(receiver.write(&[0xff; 64]), Err(SnapshotError::Corrupt { .. })));
+    receiver.discard().unwrap();
 }
 
 #[test]
-fn old_snapshots_and_the_logs_before_them_go() {
+fn purge_removes_old_snapshots_and_logs() {
     let disk = MemoryDisk::new();
     let mut store = open(&disk.disk(), SMALL).unwrap();
     let mut written = Vec::new();
@@ -334,13 +334,13 @@ fn old_snapshots_and_the_logs_before_them_go() {
 }
 
 #[test]
-fn a_gap_that_a_snapshot_covers_begins_the_history_anew() {
+fn log_starts_after_gap_covered_by_snapshot() {
     // A Java learner keeps appending to the same file after receiving a snapshot.
     let disk = MemoryDisk::new();
     let mut store = open(&disk.disk(), SMALL).unwrap();
     let mut written = write(&mut store, &[(1, 1), (1, 2), (1, 8), (1, 9), (3, 1)]);
     drop(store);
-    let error = refusal(&disk, SMALL);
+    let error = open_error(&disk, SMALL);
     let OpenError::Log(LogError::Missing { before, after, .. }) = &error else { panic!("{error}") };
     assert_eq!((*before, *after), (Position::new(1, 2), Position::new(1, 8)));
     written.insert(2, (Position::new(1, 7), 107));
@@ -349,7 +349,7 @@ fn a_gap_that_a_snapshot_covers_begins_the_history_anew() {
         let other = MemoryDisk::new();
         let store = open(&other.disk(), SMALL).unwrap();
         let writer = store.snapshots.take(Position::new(1, 7)).unwrap();
-        fill(writer, &stream(Position::new(1, 7), &written[..3])).unwrap().finish().unwrap().publish().unwrap();
+        write_chunks(writer, &stream(Position::new(1, 7), &written[..3])).unwrap().finish().unwrap().publish().unwrap();
         disk.put("version-2/snapshot.100000007", &other.bytes("version-2/snapshot.100000007"));
         open(&disk.disk(), SMALL).unwrap()
     };
@@ -358,15 +358,15 @@ fn a_gap_that_a_snapshot_covers_begins_the_history_anew() {
 }
 
 #[test]
-fn a_transaction_that_was_logged_twice_counts_once() {
+fn duplicate_transaction_is_recovered_once() {
     let disk = MemoryDisk::new();
     let written = write(&mut open(&disk.disk(), SMALL).unwrap(), &[(1, 1), (1, 2), (1, 3)]);
     let first = disk.bytes("version-2/log.100000001");
     // Duplicate the last two records in a second file.
-    let mut again = first[..16].to_vec();
+    let mut copy = first[..16].to_vec();
     let record = (first[16..].iter().rposition(|&byte| byte == b'B').unwrap() + 1) / 3;
-    again.extend_from_slice(&first[16 + record..16 + 3 * record]);
-    disk.put("version-2/log.100000002", &again);
+    copy.extend_from_slice(&first[16 + record..16 + 3 * record]);
+    disk.put("version-2/log.100000002", &copy);
     let store = open(&disk.disk(), SMALL).unwrap();
     assert_eq!(history(&store), written);
     drop(store);
@@ -375,38 +375,38 @@ fn a_transaction_that_was_logged_twice_counts_once() {
         let other = MemoryDisk::new();
         let mut store = open(&other.disk(), SMALL).unwrap();
         let entries = vec![entry(Position::new(1, 1), 1, 3), entry(Position::new(1, 2), 77, 3)];
-        let promise = Promise { epoch: 1, current: 1, ..Promise::default() };
-        store.log.write(&[persist(1, Some(promise), Some(Append { after: Position::ZERO, entries }))]).unwrap();
+        let hard_state = HardState { epoch: 1, current: 1, ..HardState::default() };
+        store.log.write(&[persist(1, Some(hard_state), Some(Append { after: Position::ZERO, entries }))]).unwrap();
         other.bytes("version-2/log.100000001")
     });
-    assert!(matches!(refusal(&disk, SMALL), OpenError::Log(LogError::Inconsistent { .. })));
+    assert!(matches!(open_error(&disk, SMALL), OpenError::Log(LogError::Inconsistent { .. })));
 }
 
 #[test]
-fn epochs_that_do_not_fit_are_refused_and_interrupted_ones_completed() {
+fn recovery_validates_and_repairs_epochs() {
     let disk = MemoryDisk::new();
     write(&mut open(&disk.disk(), SMALL).unwrap(), &[(3, 1)]);
     disk.put("version-2/currentEpoch", b"2");
-    let error = refusal(&disk, SMALL);
+    let error = open_error(&disk, SMALL);
     assert!(matches!(error, OpenError::Epochs { last: 3, current: 2, accepted: 3 }), "{error}");
     disk.put("version-2/currentEpoch.tmp", b"3");
     let store = open(&disk.disk(), SMALL).unwrap();
-    assert_eq!((store.recovered.promise.epoch, store.recovered.promise.current), (3, 3));
+    assert_eq!((store.recovered.hard_state.epoch, store.recovered.hard_state.current), (3, 3));
     drop(store);
     assert_eq!(disk.bytes("version-2/currentEpoch"), b"3");
     disk.put("version-2/acceptedEpoch", b"2");
-    assert!(matches!(refusal(&disk, SMALL), OpenError::Epochs { .. }));
+    assert!(matches!(open_error(&disk, SMALL), OpenError::Epochs { .. }));
     // A standalone Java server has no epoch files.
     disk.remove("version-2/acceptedEpoch").unwrap();
     disk.remove("version-2/currentEpoch").unwrap();
-    let promise = open(&disk.disk(), SMALL).unwrap().recovered.promise;
-    assert_eq!((promise.epoch, promise.current), (3, 3));
+    let hard_state = open(&disk.disk(), SMALL).unwrap().recovered.hard_state;
+    assert_eq!((hard_state.epoch, hard_state.current), (3, 3));
     disk.put("version-2/acceptedEpoch", b"what");
-    assert!(matches!(refusal(&disk, SMALL), OpenError::NotANumber { .. }));
+    assert!(matches!(open_error(&disk, SMALL), OpenError::NotANumber { .. }));
 }
 
 #[test]
-fn a_cut_goes_back_over_files() {
+fn truncation_spans_multiple_files() {
     let disk = MemoryDisk::new();
     let mut store = open(&disk.disk(), SMALL).unwrap();
     let mut written = Vec::new();
@@ -420,7 +420,7 @@ fn a_cut_goes_back_over_files() {
     store.log.write(&[persist(1, None, Some(Append { after, entries: Vec::new() }))]).unwrap();
     assert_eq!(store.log.last(), after);
     let read = store.log.reader().read(0, u64::MAX, 10_000).unwrap();
-    assert_eq!(read.iter().map(line).collect::<Vec<_>>(), written[..3]);
+    assert_eq!(read.iter().map(txn_id).collect::<Vec<_>>(), written[..3]);
     // Truncation is durable without a sync, so truncated entries cannot reappear after new ones.
     let store = open(&disk.after_the_worst_power_failure().disk(), SMALL).unwrap();
     assert_eq!(history(&store), written[..3]);

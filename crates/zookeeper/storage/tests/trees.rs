@@ -11,10 +11,10 @@ fn settings() -> Settings {
 }
 
 pub(crate) fn open(data: &Path) -> OpenedStoreParts {
-    open_as(data, Options::default()).unwrap()
+    open_with(data, Options::default()).unwrap()
 }
 
-pub(crate) fn open_as(data: &Path, options: Options) -> Result<OpenedStoreParts, OpenError> {
+pub(crate) fn open_with(data: &Path, options: Options) -> Result<OpenedStoreParts, OpenError> {
     let disk = Disk::real(data);
     let empty = || {
         let mut tree = Tree::new(settings());
@@ -50,7 +50,7 @@ pub(crate) fn tree(store: &OpenedStoreParts) -> Tree {
 pub(crate) fn apply(tree: &mut Tree, entry: &Entry) {
     let txn = zookeeper_wire::txn::decode(&entry.data).unwrap();
     assert_eq!(zookeeper_wire::txn::encode(&txn), entry.data, "transaction must round-trip");
-    let _answer = tree.apply(entry.position, txn, &mut Vec::new());
+    let _response = tree.apply(entry.position, txn, &mut Vec::new());
 }
 
 pub(crate) fn exists(tree: &Tree, path: &str) -> bool {
@@ -60,9 +60,9 @@ pub(crate) fn exists(tree: &Tree, path: &str) -> bool {
 /// Java needs a native library for snappy, so this test uses a fixture. ZooKeeper 3.8.0 wrote it after `create /n<i>` with
 /// `some-data-` repeated 30 i + 1 times, for i in 0..=20.
 #[test]
-fn a_snapshot_that_java_packed_with_snappy_is_read() {
-    let folder = tempfile::tempdir().unwrap();
-    let data = folder.path().join("data");
+fn reads_snappy_snapshot_from_java() {
+    let dir = tempfile::tempdir().unwrap();
+    let data = dir.path().join("data");
     std::fs::create_dir_all(data.join("version-2")).unwrap();
     std::fs::write(data.join("version-2/snapshot.17.snappy"), include_bytes!("java_files/snapshot.17.snappy")).unwrap();
     let store = open(&data);

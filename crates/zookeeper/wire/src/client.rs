@@ -7,18 +7,17 @@
 //!
 //! Replies are sent in request order. Some xids are reserved: see [`xid`].
 
-mod call;
 mod connect;
 mod incoming;
 mod reply;
+mod request;
 
-pub use call::{RequestBody, RequestWithHeader};
 pub use connect::{ConnectRequest, ConnectResponse};
 pub use incoming::{FrameFromServer, ReplyBody, decode};
 pub use reply::{
-    encode_added_watch, encode_answer, encode_children, encode_data, encode_event, encode_header, encode_sasl,
-    encode_sasl_failure,
+    encode_added_watch, encode_children, encode_data, encode_event, encode_header, encode_reply, encode_sasl, encode_sasl_failure,
 };
+pub use request::{RequestBody, RequestWithHeader};
 pub use znodes::Reconfig;
 
 use crate::Malformed;
@@ -43,12 +42,12 @@ pub const FRAME_LIMIT: usize = 0xf_ffff;
 /// connection, as Java does ("Len error"). A server must check for a [`crate::words::FourLetterWord`] before the first frame.
 pub fn frame(buffer: &mut BytesMut, limit: usize) -> Result<Option<Bytes>, Malformed> {
     let Some(length) = buffer.first_chunk().map(|length| i32::from_be_bytes(*length)) else { return Ok(None) };
-    let Some(within) = usize::try_from(length).ok().filter(|&within| within <= limit) else {
+    let Some(frame_len) = usize::try_from(length).ok().filter(|&frame_len| frame_len <= limit) else {
         return Err(Malformed::number(0, format!("a frame length of at most {limit}"), length.into()));
     };
-    if buffer.len() - 4 < within {
+    if buffer.len() - 4 < frame_len {
         return Ok(None);
     }
     buffer.advance(4);
-    Ok(Some(buffer.split_to(within).freeze()))
+    Ok(Some(buffer.split_to(frame_len).freeze()))
 }

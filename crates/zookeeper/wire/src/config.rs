@@ -20,7 +20,7 @@ mod text;
 mod wildcards;
 
 pub use address::HostPort;
-pub use membership::{list_in, list_of, membership, read_membership, servers};
+pub use membership::{ensemble_from_membership, ensemble_from_txn, ensemble_state, membership, read_membership};
 pub use reconfig::reconfigure;
 pub use server::{QuorumAndElectionAddress, Server};
 
@@ -47,7 +47,7 @@ pub struct BadLine {
     /// The 1-based line number.
     pub line: usize,
     /// The error message, without a trailing period.
-    pub why: String,
+    pub reason: String,
 }
 
 impl Ensemble {
@@ -55,8 +55,8 @@ impl Ensemble {
     pub fn configuration(&self) -> Configuration {
         let mut configuration = Configuration::default();
         for (&id, server) in &self.servers {
-            let side = if server.observer { &mut configuration.learners } else { &mut configuration.voters };
-            side.insert(id);
+            let set = if server.observer { &mut configuration.learners } else { &mut configuration.voters };
+            set.insert(id);
         }
         configuration.hierarchy = self.is_hierarchical().then(|| Hierarchy {
             groups: self.groups.iter().flat_map(|(&group, members)| members.iter().map(move |&id| (id, group))).collect(),
@@ -73,7 +73,7 @@ impl Ensemble {
 
 impl fmt::Display for BadLine {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "line {}: {}", self.line, self.why)
+        write!(f, "line {}: {}", self.line, self.reason)
     }
 }
 

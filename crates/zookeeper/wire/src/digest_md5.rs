@@ -13,9 +13,9 @@ use consensus::SmallMap;
 use md5::{Digest, Md5};
 
 /// Maximum size of a digest response (RFC 2831 §2.1.2).
-const ANSWER_BYTES_MAX: usize = 4096;
+const RESPONSE_BYTES_MAX: usize = 4096;
 /// Java always uses this nonce count, regardless of the one in the response.
-const ONCE: &[u8] = b"00000001";
+const NONCE_COUNT: &[u8] = b"00000001";
 
 /// The SASL service that a client or peer authenticates to.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -56,46 +56,46 @@ impl Service {
 
     /// Verifies the response to the challenge with `nonce`. `password` looks up a user's password. The error is a message for the
     /// operator.
-    pub fn judge<'a>(
+    pub fn verify<'a>(
         &self,
         nonce: &str,
-        answer: &[u8],
+        received: &[u8],
         password: impl FnOnce(&str) -> Option<&'a str>,
     ) -> Result<AuthenticatedUser, &'static str> {
-        if answer.len() > ANSWER_BYTES_MAX {
+        if received.len() > RESPONSE_BYTES_MAX {
             return Err("digest response is too long");
         }
-        let answer = Directives::read(answer).ok_or("malformed digest response")?;
-        if answer.get("nonce") != Some(nonce.as_bytes()) {
+        let received = Directives::read(received).ok_or("malformed digest response")?;
+        if received.get("nonce") != Some(nonce.as_bytes()) {
             return Err("nonce does not match the challenge");
         }
-        let uri = answer.get("digest-uri").unwrap_or_default();
-        if answer.get("realm") != Some(self.realm.as_bytes()) || !uri.eq_ignore_ascii_case(self.uri().as_bytes()) {
+        let uri = received.get("digest-uri").unwrap_or_default();
+        if received.get("realm") != Some(self.realm.as_bytes()) || !uri.eq_ignore_ascii_case(self.uri().as_bytes()) {
             return Err("realm or digest-uri does not match this service");
         }
-        if answer.get("qop").is_some_and(|protection| protection != b"auth") {
+        if received.get("qop").is_some_and(|protection| protection != b"auth") {
             return Err("unsupported qop: ZooKeeper does not support SASL signing or encryption");
         }
-        let is_utf8 = answer.get("charset").is_some();
-        let user = answer.get("username").map(|name| text(name, is_utf8)).ok_or("digest response has no username")?;
-        let client_nonce = answer.get("cnonce").ok_or("digest response has no cnonce")?;
+        let is_utf8 = received.get("charset").is_some();
+        let user = received.get("username").map(|name| text(name, is_utf8)).ok_or("digest response has no username")?;
+        let client_nonce = received.get("cnonce").ok_or("digest response has no cnonce")?;
         let password = password(&user).ok_or("unknown user")?;
-        let proof = DigestInput { service: self, nonce: nonce.as_bytes(), client_nonce, user: &user, password };
-        let (response, reply) = proof.make(uri, answer.get("authzid"));
+        let input = DigestInput { service: self, nonce: nonce.as_bytes(), client_nonce, user: &user, password };
+        let (response, reply) = input.compute(uri, received.get("authzid"));
         // A constant-time comparison is unnecessary: both digests depend on a single-use nonce.
-        if answer.get("response") != Some(response.as_bytes()) {
+        if received.get("response") != Some(response.as_bytes()) {
             return Err("incorrect password");
         }
         Ok(AuthenticatedUser { user, reply: format!("rspauth={reply}") })
     }
 
     /// Computes the response to a challenge. Returns `None` if the challenge is not valid DIGEST-MD5.
-    pub fn answer(&self, challenge: &[u8], client_nonce: &str, user: &str, password: &str) -> Option<ComputedDigestResponse> {
+    pub fn respond(&self, challenge: &[u8], client_nonce: &str, user: &str, password: &str) -> Option<ComputedDigestResponse> {
         let challenge = Directives::read(challenge)?;
         let nonce = challenge.get("nonce")?;
-        let proof = DigestInput { service: self, nonce, client_nonce: client_nonce.as_bytes(), user, password };
+        let input = DigestInput { service: self, nonce, client_nonce: client_nonce.as_bytes(), user, password };
         let (uri, realm, quoted) = (self.uri(), self.realm, |text: &str| text.replace('\\', "\\\\").replace('"', "\\\""));
-        let (response, reply) = proof.make(uri.as_bytes(), None);
+        let (response, reply) = input.compute(uri.as_bytes(), None);
         let text = format!(
             "charset=utf-8,username=\"{}\",realm=\"{realm}\",nonce=\"{}\",nc=00000001,cnonce=\"{client_nonce}\",digest-uri=\"{uri}\",\
              maxbuf=65536,response={response},qop=auth",
@@ -121,18 +121,18 @@ struct DigestInput<'a> {
 
 impl DigestInput<'_> {
     /// Computes the client's `response` and the server's `rspauth` (RFC 2831 §2.1.2.1 and §2.1.3).
-    fn make(&self, uri: &[u8], on_behalf_of: Option<&[u8]>) -> (String, String) {
+    fn compute(&self, uri: &[u8], authzid: Option<&[u8]>) -> (String, String) {
         let DigestInput { service, nonce, client_nonce, user, password } = self;
         let secret = Md5::digest([&bytes(user), service.realm.as_bytes(), &bytes(password)].join(&b':'));
         let mut session = [&secret[..], nonce, client_nonce].join(&b':');
-        if let Some(other) = on_behalf_of {
+        if let Some(other) = authzid {
             session.push(b':');
             session.extend(other);
         }
         let session = hex(&session);
         let prove = |method: &[u8]| {
             let action = hex(&[method, uri].join(&b':'));
-            hex(&[session.as_bytes(), nonce, ONCE, client_nonce, b"auth", action.as_bytes()].join(&b':'))
+            hex(&[session.as_bytes(), nonce, NONCE_COUNT, client_nonce, b"auth", action.as_bytes()].join(&b':'))
         };
         (prove(b"AUTHENTICATE"), prove(b""))
     }
@@ -144,7 +144,7 @@ fn hex(bytes: &[u8]) -> String {
 
 /// Encodes as Latin-1 if possible, regardless of the client's charset (RFC 2831 §2.1.2.1).
 fn bytes(text: &str) -> Vec<u8> {
-    let latin: Option<Vec<u8>> = text.chars().map(|letter| u8::try_from(u32::from(letter)).ok()).collect();
+    let latin: Option<Vec<u8>> = text.chars().map(|ch| u8::try_from(u32::from(ch)).ok()).collect();
     latin.unwrap_or_else(|| text.as_bytes().to_vec())
 }
 
@@ -187,12 +187,12 @@ fn value(text: &[u8]) -> Option<(Vec<u8>, &[u8])> {
         return Some((text[..end].trim_ascii().to_vec(), &text[end..]));
     };
     let mut value = Vec::new();
-    let mut letters = quoted.iter().enumerate();
-    while let Some((at, &letter)) = letters.next() {
-        match letter {
-            b'"' => return Some((value, &quoted[at + 1..])),
-            b'\\' => value.push(*letters.next()?.1),
-            letter => value.push(letter),
+    let mut chars = quoted.iter().enumerate();
+    while let Some((index, &ch)) = chars.next() {
+        match ch {
+            b'"' => return Some((value, &quoted[index + 1..])),
+            b'\\' => value.push(*chars.next()?.1),
+            ch => value.push(ch),
         }
     }
     None
@@ -204,26 +204,26 @@ mod tests {
 
     /// An exchange captured between the Java client and a Java server.
     const NONCE: &str = "Pbpj1oshNOgRlKqgdEHNYBA4YFvSYVufgUhIPvFh";
-    const ANSWER: &str = "charset=utf-8,username=\"bob\",realm=\"zk-sasl-md5\",nonce=\"Pbpj1oshNOgRlKqgdEHNYBA4YFvSYVufgUhIPvFh\",nc=00000001,cnonce=\"OrApypwDM9QtFGDYovmSiIw3Y+fpojFJX205E8LJ\",digest-uri=\"zookeeper/zk-sasl-md5\",maxbuf=65536,response=c4878a9559cd3b9dccb0da77b31cf0ba,qop=auth,authzid=\"bob\"";
+    const RESPONSE: &str = "charset=utf-8,username=\"bob\",realm=\"zk-sasl-md5\",nonce=\"Pbpj1oshNOgRlKqgdEHNYBA4YFvSYVufgUhIPvFh\",nc=00000001,cnonce=\"OrApypwDM9QtFGDYovmSiIw3Y+fpojFJX205E8LJ\",digest-uri=\"zookeeper/zk-sasl-md5\",maxbuf=65536,response=c4878a9559cd3b9dccb0da77b31cf0ba,qop=auth,authzid=\"bob\"";
     const REPLY: &str = "rspauth=6265d8b6bdd78cbbb5190c7d949c3aa0";
 
-    fn judged(answer: &str) -> Result<AuthenticatedUser, &'static str> {
-        CLIENTS.judge(NONCE, answer.as_bytes(), |user| (user == "bob").then_some("bobsecret"))
+    fn verify_response(response: &str) -> Result<AuthenticatedUser, &'static str> {
+        CLIENTS.verify(NONCE, response.as_bytes(), |user| (user == "bob").then_some("bobsecret"))
     }
 
     #[test]
-    fn a_client_of_javas_logs_in_as_at_javas_server() {
-        assert_eq!(judged(ANSWER), Ok(AuthenticatedUser { user: "bob".to_owned(), reply: REPLY.to_owned() }));
+    fn java_client_exchange_matches_java_server() {
+        assert_eq!(verify_response(RESPONSE), Ok(AuthenticatedUser { user: "bob".to_owned(), reply: REPLY.to_owned() }));
     }
 
     #[test]
-    fn blanks_and_upper_case_change_nothing() {
-        let answer = ANSWER.replace(',', " , ").replace("username", "UserName");
-        assert!(judged(&answer).is_ok());
+    fn whitespace_and_directive_case_are_ignored() {
+        let response = RESPONSE.replace(',', " , ").replace("username", "UserName");
+        assert!(verify_response(&response).is_ok());
     }
 
     #[test]
-    fn whatever_was_changed_is_refused() {
+    fn tampered_response_is_rejected() {
         for (part, other) in [
             ("username=\"bob\"", "username=\"eve\""),
             ("username=\"bob\"", "username=\"bob\",username=\"bob\""),
@@ -237,36 +237,38 @@ mod tests {
             ("username=\"bob\"", "username=\"bob"),
             ("username=\"bob\"", "authzid=\"super\",username=\"bob\""),
         ] {
-            assert!(ANSWER.contains(part), "{part}");
-            assert!(judged(&ANSWER.replacen(part, other, 1)).is_err(), "{other}");
+            assert!(RESPONSE.contains(part), "{part}");
+            assert!(verify_response(&RESPONSE.replacen(part, other, 1)).is_err(), "{other}");
         }
-        let long = ANSWER.to_string() + &",x=y".repeat(1024);
-        for none in ["", "=", "\"", "username", "x=\"\\", &long] {
-            assert!(judged(none).is_err(), "{none}");
+        let long = RESPONSE.to_string() + &",x=y".repeat(1024);
+        for invalid in ["", "=", "\"", "username", "x=\"\\", &long] {
+            assert!(verify_response(invalid).is_err(), "{invalid}");
         }
-        let (wrong, none) =
-            (CLIENTS.judge(NONCE, ANSWER.as_bytes(), |_| Some("x")), CLIENTS.judge(NONCE, ANSWER.as_bytes(), |_| None));
-        assert_eq!((wrong, none), (Err("incorrect password"), Err("unknown user")));
+        let (wrong, invalid) =
+            (CLIENTS.verify(NONCE, RESPONSE.as_bytes(), |_| Some("x")), CLIENTS.verify(NONCE, RESPONSE.as_bytes(), |_| None));
+        assert_eq!((wrong, invalid), (Err("incorrect password"), Err("unknown user")));
     }
 
     #[test]
-    fn names_are_written_as_rfc_2831_says() {
+    fn name_encoding_follows_rfc_2831() {
         assert_eq!((bytes("jürg"), bytes("j€")), (b"j\xfcrg".to_vec(), "j€".as_bytes().to_vec()));
         assert_eq!((text("jürg".as_bytes(), true), text(b"j\xfcrg", false)), ("jürg".to_owned(), "jürg".to_owned()));
     }
 
     #[test]
-    fn servers_log_in_to_each_other() {
+    fn peers_authenticate_mutually() {
         let challenge = SERVERS.challenge("n\\1");
         assert_eq!(challenge, "realm=\"zk-quorum-sasl-md5\",nonce=\"n\\1\",charset=utf-8,algorithm=md5-sess");
-        let answered = |user: &str, password: &str| {
-            let answer = SERVERS.answer(SERVERS.challenge("n1").as_bytes(), "c", user, password).expect("valid challenge");
-            SERVERS.judge("n1", &answer.text, |_| Some("s€cret")).map(|proven| (proven.user, proven.reply == answer.reply))
+        let authenticate = |user: &str, password: &str| {
+            let response = SERVERS.respond(SERVERS.challenge("n1").as_bytes(), "c", user, password).expect("valid challenge");
+            SERVERS
+                .verify("n1", &response.text, |_| Some("s€cret"))
+                .map(|verified| (verified.user, verified.reply == response.reply))
         };
-        assert_eq!(answered("a\"b\\c", "s€cret"), Ok(("a\"b\\c".to_owned(), true)));
-        assert_eq!(answered("a", "x"), Err("incorrect password"));
-        assert_eq!(SERVERS.answer(b"rspauth=1", "c", "a", "b"), None);
-        let answer = SERVERS.answer(SERVERS.challenge("n1").as_bytes(), "c", "a", "b").expect("valid challenge");
-        assert_eq!(CLIENTS.judge("n1", &answer.text, |_| Some("b")), Err("realm or digest-uri does not match this service"));
+        assert_eq!(authenticate("a\"b\\c", "s€cret"), Ok(("a\"b\\c".to_owned(), true)));
+        assert_eq!(authenticate("a", "x"), Err("incorrect password"));
+        assert_eq!(SERVERS.respond(b"rspauth=1", "c", "a", "b"), None);
+        let response = SERVERS.respond(SERVERS.challenge("n1").as_bytes(), "c", "a", "b").expect("valid challenge");
+        assert_eq!(CLIENTS.verify("n1", &response.text, |_| Some("b")), Err("realm or digest-uri does not match this service"));
     }
 }

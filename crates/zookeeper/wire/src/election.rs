@@ -1,10 +1,10 @@
 //! The election port protocol: an initial message that identifies the sender, followed by notifications (Java:
 //! `QuorumCnxManager`, `FastLeaderElection`).
 
-mod greeting;
+mod initial_message;
 mod notification;
 
-pub use greeting::InitialMessage;
+pub use initial_message::InitialMessage;
 pub use notification::{ReceivedNotification, VERSION, encode, frame, notification};
 
 /// Maximum frame size (Java: `QuorumCnxManager.PACKETMAXSIZE`).

@@ -5,8 +5,8 @@ mod query;
 mod write;
 
 pub(crate) use multi::MultiHeader;
-pub(crate) use query::{number_of_query, read_query, write_query};
-pub(crate) use write::{number_of, read_reconfig, read_write, try_write, write_reconfig, write_write};
+pub(crate) use query::{query_opcode, read_query, write_query};
+pub(crate) use write::{opcode_of, read_reconfig, read_write, try_write, write_reconfig, write_write};
 
 /// The result of decoding a record.
 pub(crate) type DecodeResult<T> = Result<T, crate::Malformed>;

@@ -8,7 +8,7 @@
 
 mod decode;
 mod encode;
-pub(crate) mod number;
+pub(crate) mod packet_type;
 pub mod snapshot;
 
 pub use decode::{PacketExtras, ReceivedPacket, TXN_MAX, decode, decode_from_leader};

@@ -6,8 +6,8 @@
 //! ```
 
 use crate::jute::{Reader, Writer};
-use crate::operation::{number_of, read_write, write_write};
-use crate::quorum::number;
+use crate::operation::{opcode_of, read_write, write_write};
+use crate::quorum::packet_type;
 use crate::{Malformed, opcode};
 use bytes::{Bytes, BytesMut};
 use znodes::{ClientWriteRequest, ErrorCode, WriteOp};
@@ -30,12 +30,12 @@ pub fn append(request: &ClientWriteRequest, out: &mut BytesMut) {
 }
 
 fn write(request: &ClientWriteRequest, writer: &mut Writer) {
-    writer.int(number::REQUEST);
+    writer.int(packet_type::REQUEST);
     writer.long(-1);
     writer.framed(|writer| {
         writer.long(request.session);
         writer.int(request.cxid);
-        writer.int(number_of(&request.op));
+        writer.int(opcode_of(&request.op));
         write_write(&request.op, writer);
     });
     writer.ids(&request.ids);
@@ -46,18 +46,18 @@ fn write(request: &ClientWriteRequest, writer: &mut Writer) {
 pub fn decode(packet: &Bytes, limit: usize) -> Result<ClientWriteRequest, Malformed> {
     let mut reader = Reader::new(packet, packet.len());
     let kind = reader.int()?;
-    if kind != number::REQUEST {
+    if kind != packet_type::REQUEST {
         return Err(Malformed::number(0, "a REQUEST", kind.into()));
     }
     reader.long()?;
-    let Some(data) = reader.buffer()? else { return reader.refuse("non-null REQUEST data") };
+    let Some(data) = reader.buffer()? else { return reader.fail("non-null REQUEST data") };
     let ids = reader.ids()?;
 
     let mut reader = Reader::new(&data, limit);
     let (session, cxid, operation) = (reader.long()?, reader.int()?, reader.int()?);
     let record = reader.rest();
     // Java servers reject unknown operations locally and never forward them.
-    let unknown = WriteOp::Refused { op: operation, error: ErrorCode::Unimplemented };
+    let unknown = WriteOp::Rejected { op: operation, error: ErrorCode::Unimplemented };
     let op = read_write(operation, &record, limit).unwrap_or(unknown);
     Ok(ClientWriteRequest { session, cxid, ids, op })
 }
@@ -75,7 +75,7 @@ pub(crate) fn operation_of(data: &[u8]) -> Option<i32> {
 /// leaders and negative cxids on Quorate leaders.
 pub(crate) fn sync() -> Bytes {
     let mut writer = Writer::with_capacity(64);
-    writer.int(number::REQUEST);
+    writer.int(packet_type::REQUEST);
     writer.long(-1);
     writer.framed(|writer| {
         writer.long(0);

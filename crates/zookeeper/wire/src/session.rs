@@ -10,10 +10,10 @@ pub fn password(session: i64) -> [u8; 16] {
     const MASK: u64 = (1 << 48) - 1;
     let mut state = ((session ^ SECRET) as u64 ^ MULTIPLIER) & MASK;
     let mut password = [0; 16];
-    for four in password.chunks_exact_mut(4) {
+    for chunk in password.chunks_exact_mut(4) {
         state = (state.wrapping_mul(MULTIPLIER) + 0xB) & MASK;
         // `Random.next(32)` returns the high bits, and `nextBytes` emits them in little-endian order.
-        four.copy_from_slice(&((state >> 16) as u32).to_le_bytes());
+        chunk.copy_from_slice(&((state >> 16) as u32).to_le_bytes());
     }
     password
 }
@@ -36,7 +36,7 @@ mod tests {
 
     /// The values were computed by Java.
     #[test]
-    fn passwords_are_javas() {
+    fn passwords_match_java() {
         for (session, expected) in [
             (1, "054cc74a37327db215e702e20c73f005"),
             (0x0001_0000_0000_0000, "f22acd4a97e69d6d20a49bb638eadb38"),
@@ -49,7 +49,7 @@ mod tests {
     }
 
     #[test]
-    fn ids_begin_with_the_server() {
+    fn session_id_starts_with_server_id() {
         assert_eq!(first_id(3, 0x1_2345_6789), 0x0301_2345_6789_0000);
         assert_eq!(first_id(1, 0xff00_0000_0000), 0x0100_0000_0000_0000, "the high bits of the time are discarded");
         assert_eq!(first_id(128, 0), i64::MIN + 1);

@@ -13,9 +13,9 @@ use bytes::{Bytes, BytesMut};
 use consensus::Position;
 use znodes::{Header, TreeDigest, Txn, TxnOpCode};
 
-const HEADER: usize = 32;
+const HEADER_BYTES: usize = 32;
 
-const DIGEST: usize = 12;
+const DIGEST_BYTES: usize = 12;
 
 /// Decodes a transaction. Its data shares memory with `payload`; the tree copies the data that it retains.
 ///
@@ -26,7 +26,7 @@ pub fn decode(payload: &Bytes) -> Result<Txn, Malformed> {
     let mut reader = Reader::new(payload, payload.len());
     let header = header(&mut reader)?;
     let change = record::read(header.kind, &mut reader)?;
-    let digest = if reader.remaining() >= DIGEST {
+    let digest = if reader.remaining() >= DIGEST_BYTES {
         Some(TreeDigest { version: reader.int()?, value: reader.long()? as u64 })
     } else {
         None
@@ -48,7 +48,7 @@ pub fn append(txn: &Txn, out: &mut BytesMut) {
 
 /// Encodes closeSession without its list of ephemeral nodes. Servers before 3.6 use this format, as do those with
 /// `closeSessionTxn.enabled=false`, which would misread the record as the digest.
-pub fn encode_bare_end(txn: &Txn) -> Bytes {
+pub fn encode_legacy_close_session(txn: &Txn) -> Bytes {
     assert_eq!(txn.header.kind, TxnOpCode::CLOSE_SESSION, "only closeSession can omit its record");
     let mut writer = Writer::new();
     write(txn, false, &mut writer);
@@ -72,19 +72,19 @@ fn write(txn: &Txn, with_record: bool, writer: &mut Writer) {
 
 /// Reads the position from the header, without decoding the rest.
 pub fn position_of(payload: &[u8]) -> Option<Position> {
-    let zxid = payload.get(..HEADER)?.get(12..)?.first_chunk::<8>()?;
+    let zxid = payload.get(..HEADER_BYTES)?.get(12..)?.first_chunk::<8>()?;
     Some(Position::from_zxid(u64::from_be_bytes(*zxid)))
 }
 
 /// Whether the transaction is a reconfig. Reads only the header.
 pub fn is_reconfig(payload: &[u8]) -> bool {
-    let kind = payload.get(..HEADER).and_then(|header| header.last_chunk::<4>());
+    let kind = payload.get(..HEADER_BYTES).and_then(|header| header.last_chunk::<4>());
     kind.is_some_and(|kind| i32::from_be_bytes(*kind) == TxnOpCode::RECONFIG.0)
 }
 
 /// Reads the session and cxid from the header, without decoding the rest.
 pub fn origin_of(payload: &[u8]) -> Option<(i64, i32)> {
-    let header = payload.get(..HEADER)?;
+    let header = payload.get(..HEADER_BYTES)?;
     let session = i64::from_be_bytes(*header.first_chunk()?);
     let cxid = i32::from_be_bytes(*header.get(8..)?.first_chunk()?);
     Some((session, cxid))

@@ -101,7 +101,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_word_is_found_by_its_bytes_and_its_name() {
+    fn words_round_trip_by_bytes_and_name() {
         for word in FourLetterWord::ALL {
             assert_eq!(FourLetterWord::from_bytes(word.bytes()), Some(word));
             assert_eq!(FourLetterWord::from_name(word.name()), Some(word));
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn a_length_is_no_word() {
+    fn frame_length_is_not_a_word() {
         for length in [0, 44, 0xf_ffff, 64 << 20] {
             assert_eq!(FourLetterWord::from_bytes(i32::to_be_bytes(length)), None);
         }

@@ -21,7 +21,7 @@ fn java(name: &str) -> Bytes {
     (0..hex.len()).step_by(2).map(byte).collect()
 }
 
-fn open() -> Vec<Acl> {
+fn open_acl() -> Vec<Acl> {
     vec![Acl { permissions: Permissions::ALL, id: id("world", "anyone") }]
 }
 
@@ -46,7 +46,7 @@ fn stat() -> Stat {
 }
 
 fn create(mode: CreateMode, op: i32, data: Option<&'static str>) -> WriteOp {
-    WriteOp::Create { path: "/a".into(), data: data.map(Bytes::from), acl: open(), mode, op }
+    WriteOp::Create { path: "/a".into(), data: data.map(Bytes::from), acl: open_acl(), mode, op }
 }
 
 /// Adds a length prefix.
@@ -56,7 +56,7 @@ fn framed(record: &Bytes) -> Bytes {
     frame.freeze()
 }
 
-fn call(name: &str, expected: RequestWithHeader) {
+fn assert_request(name: &str, expected: RequestWithHeader) {
     let record = java(name);
     let decoded = RequestWithHeader::decode(&record, DEFAULT_LIMIT).unwrap();
     assert_eq!(decoded, expected, "{name}");
@@ -66,7 +66,7 @@ fn call(name: &str, expected: RequestWithHeader) {
 }
 
 #[test]
-fn a_connect_request() {
+fn connect_request_matches_java() {
     let record = java("connect_request");
     let request = ConnectRequest::decode(&record).unwrap();
     assert_eq!((request.session, request.timeout, request.read_only), (0x0100_0abc, 30_000, Some(true)));
@@ -79,18 +79,24 @@ fn a_connect_request() {
 }
 
 #[test]
-fn calls() {
-    call("call_create2", RequestWithHeader::write(7, create(CreateMode::Ephemeral { sequential: true }, 15, Some("x"))));
-    call("call_create_ttl", RequestWithHeader::write(8, create(CreateMode::Ttl { ttl: 1000, sequential: false }, 21, None)));
+fn requests_match_java() {
+    assert_request(
+        "call_create2",
+        RequestWithHeader::write(7, create(CreateMode::Ephemeral { sequential: true }, 15, Some("x"))),
+    );
+    assert_request(
+        "call_create_ttl",
+        RequestWithHeader::write(8, create(CreateMode::Ttl { ttl: 1000, sequential: false }, 21, None)),
+    );
     let multi = WriteOp::Multi(vec![
         create(CreateMode::Persistent { sequential: false }, 1, Some("x")),
         WriteOp::Check { path: "/b".into(), version: 3 },
         WriteOp::SetData { path: "/c".into(), data: Some("y".into()), version: -1 },
         WriteOp::Delete { path: "/d".into(), version: 2 },
     ]);
-    call("call_multi", RequestWithHeader::write(9, multi));
+    assert_request("call_multi", RequestWithHeader::write(9, multi));
     let reads = vec![QueryOp::GetData { path: "/a".into() }, QueryOp::GetChildren { path: "/b".into() }];
-    call("call_multi_read", RequestWithHeader::read(10, QueryOp::MultiRead(reads), false));
+    assert_request("call_multi_read", RequestWithHeader::read(10, QueryOp::MultiRead(reads), false));
     let watched = SetWatches {
         relative_zxid: 5,
         data: vec!["/a".into()],
@@ -99,29 +105,35 @@ fn calls() {
         persistent: vec!["/d".into()],
         persistent_recursive: vec!["/e".into()],
     };
-    call("call_set_watches2", RequestWithHeader { xid: -8, op: opcode::SET_WATCHES2, request: RequestBody::SetWatches(watched) });
+    assert_request(
+        "call_set_watches2",
+        RequestWithHeader { xid: -8, op: opcode::SET_WATCHES2, request: RequestBody::SetWatches(watched) },
+    );
     let auth = RequestBody::Auth { scheme: "digest".into(), auth: Some("u:p".into()) };
-    call("call_auth", RequestWithHeader { xid: -4, op: opcode::AUTH, request: auth });
+    assert_request("call_auth", RequestWithHeader { xid: -4, op: opcode::AUTH, request: auth });
     let reconfig = Reconfig { joining: Some("server.4=h:1:2".into()), leaving: None, members: None, from_version: -1 };
-    call("call_reconfig", RequestWithHeader { xid: 11, op: opcode::RECONFIG, request: RequestBody::Reconfig(reconfig) });
+    assert_request(
+        "call_reconfig",
+        RequestWithHeader { xid: 11, op: opcode::RECONFIG, request: RequestBody::Reconfig(reconfig) },
+    );
 }
 
-fn reply(name: &str, op: i32, xid: i32, zxid: i64, expected: OpResponse) {
+fn assert_reply(name: &str, op: i32, xid: i32, zxid: i64, expected: OpResponse) {
     let record = java(name);
     let decoded = client::decode(&record, |_| Some(op)).unwrap();
-    assert_eq!(decoded, FrameFromServer::Reply { xid, zxid, reply: Ok(ReplyBody::Answer(expected.clone())) }, "{name}");
+    assert_eq!(decoded, FrameFromServer::Reply { xid, zxid, reply: Ok(ReplyBody::Response(expected.clone())) }, "{name}");
     let mut out = BytesMut::new();
-    client::encode_answer(xid, zxid, op, &Ok(expected), &mut out);
+    client::encode_reply(xid, zxid, op, &Ok(expected), &mut out);
     assert_eq!(out, framed(&record), "{name}");
 }
 
 #[test]
-fn replies() {
+fn replies_match_java() {
     let created = |path: &str, stat| OpResponse::Created { path: path.into(), stat };
-    reply("reply_create2", opcode::CREATE2, 7, 0x1_0000_0003, created("/a0000000001", stat()));
-    reply("reply_data_null", opcode::GET_DATA, 7, 9, OpResponse::Data { data: None, stat: stat() });
-    reply("reply_acl", opcode::GET_ACL, 3, 4, OpResponse::Acl { acl: open(), stat: stat() });
-    let done = |kind, answer| MultiOpResult::Done { kind, answer };
+    assert_reply("reply_create2", opcode::CREATE2, 7, 0x1_0000_0003, created("/a0000000001", stat()));
+    assert_reply("reply_data_null", opcode::GET_DATA, 7, 9, OpResponse::Data { data: None, stat: stat() });
+    assert_reply("reply_acl", opcode::GET_ACL, 3, 4, OpResponse::Acl { acl: open_acl(), stat: stat() });
+    let done = |kind, response| MultiOpResult::Done { kind, response };
     let results = vec![
         done(1, created("/a", Stat::default())),
         done(15, created("/t", stat())),
@@ -129,13 +141,13 @@ fn replies() {
         done(5, OpResponse::Stat(stat())),
         done(2, OpResponse::Deleted),
     ];
-    reply("reply_multi", opcode::MULTI, 9, 4, OpResponse::Multi(results));
+    assert_reply("reply_multi", opcode::MULTI, 9, 4, OpResponse::Multi(results));
     let failed = [0, -101, -2].map(|code| MultiOpResult::Failed { code });
-    reply("reply_multi_failed", opcode::MULTI, 9, 4, OpResponse::Multi(failed.into()));
+    assert_reply("reply_multi_failed", opcode::MULTI, 9, 4, OpResponse::Multi(failed.into()));
 }
 
 #[test]
-fn an_event() {
+fn event_matches_java() {
     let record = java("reply_event");
     let expected = FrameFromServer::Event { zxid: 0x2_0000_0001, event: WatchEventKind::ChildrenChanged, path: "/a".into() };
     assert_eq!(client::decode(&record, |_| None).unwrap(), expected);
@@ -149,12 +161,12 @@ fn transaction(kind: TxnOpCode, change: Change, digest: Option<u64>) -> Txn {
     Txn { header, change, digest: digest.map(|value| TreeDigest { version: 2, value }) }
 }
 
-fn both_ways(name: &str, expected: Txn) {
-    understood(name, &expected);
+fn assert_round_trip(name: &str, expected: Txn) {
+    assert_decodes(name, &expected);
     assert_eq!(txn::encode(&expected), java(name), "{name}");
 }
 
-fn understood(name: &str, expected: &Txn) {
+fn assert_decodes(name: &str, expected: &Txn) {
     let payload = java(name);
     assert_eq!(&txn::decode(&payload).unwrap(), expected, "{name}");
     assert_eq!(txn::position_of(&payload), Some(expected.header.position), "{name}");
@@ -162,7 +174,7 @@ fn understood(name: &str, expected: &Txn) {
 }
 
 fn created(data: Option<&'static str>, ephemeral: bool, parent_cversion: i32, ttl: Option<i64>) -> Change {
-    Change::Create { path: "/a".into(), data: data.map(Bytes::from), acl: open(), ephemeral, parent_cversion, ttl }
+    Change::Create { path: "/a".into(), data: data.map(Bytes::from), acl: open_acl(), ephemeral, parent_cversion, ttl }
 }
 
 fn create2() -> Txn {
@@ -180,36 +192,40 @@ fn create2() -> Txn {
 }
 
 #[test]
-fn transactions() {
-    both_ways("txn_create2", create2());
-    both_ways("txn_ttl", transaction(TxnOpCode::CREATE_TTL, created(None, false, 4, Some(5000)), None));
-    both_ways("txn_container", transaction(TxnOpCode::CREATE_CONTAINER, created(Some(""), false, 4, None), None));
-    both_ways("txn_delete", transaction(TxnOpCode::DELETE, Change::Delete { path: "/a".into() }, None));
+fn transactions_match_java() {
+    assert_round_trip("txn_create2", create2());
+    assert_round_trip("txn_ttl", transaction(TxnOpCode::CREATE_TTL, created(None, false, 4, Some(5000)), None));
+    assert_round_trip("txn_container", transaction(TxnOpCode::CREATE_CONTAINER, created(Some(""), false, 4, None), None));
+    assert_round_trip("txn_delete", transaction(TxnOpCode::DELETE, Change::Delete { path: "/a".into() }, None));
     let set = Change::SetData { path: "/a".into(), data: Some("x".into()), version: 4 };
-    both_ways("txn_set_data", transaction(TxnOpCode::SET_DATA, set, None));
-    let set = Change::SetAcl { path: "/a".into(), acl: open(), version: 4 };
-    both_ways("txn_set_acl", transaction(TxnOpCode::SET_ACL, set, None));
+    assert_round_trip("txn_set_data", transaction(TxnOpCode::SET_DATA, set, None));
+    let set = Change::SetAcl { path: "/a".into(), acl: open_acl(), version: 4 };
+    assert_round_trip("txn_set_acl", transaction(TxnOpCode::SET_ACL, set, None));
     let session = Change::CreateSession { timeout: 30_000 };
-    both_ways("txn_create_session", transaction(TxnOpCode::CREATE_SESSION, session, None));
+    assert_round_trip("txn_create_session", transaction(TxnOpCode::CREATE_SESSION, session, None));
     let close = Change::CloseSession { paths: vec!["/a".into(), "/b".into()] };
-    both_ways("txn_close_session", transaction(TxnOpCode::CLOSE_SESSION, close, Some(77)));
-    both_ways("txn_error", transaction(TxnOpCode::ERROR, Change::Error { code: -101 }, Some(77)));
+    assert_round_trip("txn_close_session", transaction(TxnOpCode::CLOSE_SESSION, close, Some(77)));
+    assert_round_trip("txn_error", transaction(TxnOpCode::ERROR, Change::Error { code: -101 }, Some(77)));
     let parts = vec![
         (TxnOpCode::CREATE, created(Some("x"), false, 1, None)),
         (TxnOpCode::CHECK, Change::Check { path: "/b".into(), version: 3 }),
         (TxnOpCode::ERROR, Change::Error { code: -2 }),
     ];
-    both_ways("txn_multi", transaction(TxnOpCode::MULTI, Change::Multi(parts), Some(77)));
+    assert_round_trip("txn_multi", transaction(TxnOpCode::MULTI, Change::Multi(parts), Some(77)));
 }
 
 #[test]
-fn transactions_of_older_versions_are_understood() {
-    understood("txn_create_v0", &transaction(TxnOpCode::CREATE, created(Some("x"), false, -1, None), None));
+fn legacy_transactions_decode() {
+    assert_decodes("txn_create_v0", &transaction(TxnOpCode::CREATE, created(Some("x"), false, -1, None), None));
     let close = Change::CloseSession { paths: Vec::new() };
-    understood("txn_close_session_old", &transaction(TxnOpCode::CLOSE_SESSION, close.clone(), None));
-    let end = transaction(TxnOpCode::CLOSE_SESSION, close, Some(77));
-    understood("txn_close_session_old_digest", &end);
-    assert_eq!(txn::encode_bare_end(&end), java("txn_close_session_old_digest"), "the legacy encoding matches Java's");
+    assert_decodes("txn_close_session_old", &transaction(TxnOpCode::CLOSE_SESSION, close.clone(), None));
+    let close_txn = transaction(TxnOpCode::CLOSE_SESSION, close, Some(77));
+    assert_decodes("txn_close_session_old_digest", &close_txn);
+    assert_eq!(
+        txn::encode_legacy_close_session(&close_txn),
+        java("txn_close_session_old_digest"),
+        "the legacy encoding matches Java's"
+    );
 }
 
 fn packet(name: &str) -> ReceivedPacket {
@@ -219,32 +235,32 @@ fn packet(name: &str) -> ReceivedPacket {
     received
 }
 
-fn said_the_same_way(name: &str, expected: Packet) {
-    let speaker = SenderInfo { sid: 2, configuration: Bytes::new() };
+fn assert_packet(name: &str, expected: Packet) {
+    let sender = SenderInfo { sid: 2, configuration: Bytes::new() };
     assert_eq!(packet(name).packet, expected, "{name}");
-    assert_eq!(speaker.encode(&expected), java(name), "{name}");
+    assert_eq!(sender.encode(&expected), java(name), "{name}");
 }
 
 #[test]
-fn packets() {
+fn packets_match_java() {
     let info = Packet::LearnerInfo { accepted: 3, observer: false, config_version: 0x1_0000_0005 };
-    assert_eq!(packet("packet_follower_info").also, PacketExtras::Learner { sid: Some(2), protocol: 0x10000 });
-    said_the_same_way("packet_follower_info", info);
-    said_the_same_way("packet_uptodate", Packet::UpToDate);
+    assert_eq!(packet("packet_follower_info").extras, PacketExtras::Learner { sid: Some(2), protocol: 0x10000 });
+    assert_packet("packet_follower_info", info);
+    assert_packet("packet_uptodate", Packet::UpToDate);
     let (current, last) = (Some(2), Some(Position::new(2, 7)));
-    said_the_same_way("packet_ack_epoch", Packet::AckEpoch { current, last });
-    said_the_same_way("packet_ack_epoch_again", Packet::AckEpoch { current: None, last: None });
+    assert_packet("packet_ack_epoch", Packet::AckEpoch { current, last });
+    assert_packet("packet_ack_epoch_again", Packet::AckEpoch { current: None, last: None });
     let data = txn::encode(&create2());
     let entry = Entry { position: Position::new(5, 9), kind: EntryKind::Command, data };
-    said_the_same_way("packet_proposal", Packet::Proposal { entry });
+    assert_packet("packet_proposal", Packet::Proposal { entry });
     // A Java leader's ping has null data. Ours has empty data, which Java accepts in both directions.
     assert_eq!(packet("packet_ping").packet, Packet::Ping { last: Position::new(2, 7), touched: Vec::new() });
 }
 
 #[test]
-fn a_request() {
+fn forwarded_request_matches_java() {
     let bytes = java("packet_request");
-    said_the_same_way("packet_request", Packet::Request(bytes.clone()));
+    assert_packet("packet_request", Packet::Request(bytes.clone()));
     let request = request::decode(&bytes, DEFAULT_LIMIT).unwrap();
     let op = create(CreateMode::Ephemeral { sequential: true }, 15, Some("x"));
     let ids = vec![id("ip", "127.0.0.1"), id("digest", "u:h")];
@@ -253,13 +269,13 @@ fn a_request() {
 }
 
 #[test]
-fn children_are_written_alike_wherever_they_stand() {
+fn streamed_and_collected_children_encode_identically() {
     let stat = Stat { num_children: 2, czxid: 7, ..Stat::default() };
     let children = vec!["a".to_owned(), "b".to_owned()];
     for op in [opcode::GET_CHILDREN, opcode::GET_CHILDREN2] {
-        let (mut gathered, mut listed) = (BytesMut::new(), BytesMut::new());
-        client::encode_children(3, 9, op, children.iter().map(String::as_str), &stat, &mut listed);
-        client::encode_answer(3, 9, op, &Ok(OpResponse::Children { children: children.clone(), stat }), &mut gathered);
-        assert_eq!(listed, gathered);
+        let (mut collected, mut streamed) = (BytesMut::new(), BytesMut::new());
+        client::encode_children(3, 9, op, children.iter().map(String::as_str), &stat, &mut streamed);
+        client::encode_reply(3, 9, op, &Ok(OpResponse::Children { children: children.clone(), stat }), &mut collected);
+        assert_eq!(streamed, collected);
     }
 }

@@ -53,16 +53,16 @@ fn create_op() -> impl Strategy<Value = WriteOp> {
 }
 
 fn op() -> impl Strategy<Value = WriteOp> {
-    let of_multi = || {
+    let node_op = || {
         prop_oneof![
             create_op(),
             (path(), any::<i32>()).prop_map(|(path, version)| WriteOp::Delete { path, version }),
             (path(), data(), any::<i32>()).prop_map(|(path, data, version)| WriteOp::SetData { path, data, version }),
         ]
     };
-    let in_multi = prop_oneof![of_multi(), (path(), any::<i32>()).prop_map(|(path, version)| WriteOp::Check { path, version })];
+    let in_multi = prop_oneof![node_op(), (path(), any::<i32>()).prop_map(|(path, version)| WriteOp::Check { path, version })];
     prop_oneof![
-        4 => of_multi(),
+        4 => node_op(),
         1 => (path(), acl(), any::<i32>()).prop_map(|(path, acl, version)| WriteOp::SetAcl { path, acl, version }),
         1 => Just(WriteOp::CloseSession),
         1 => vec(in_multi, 0..5).prop_map(WriteOp::Multi),
@@ -172,19 +172,19 @@ proptest! {
     #[test]
     fn transactions(txn in transaction()) {
         let payload = txn::encode(&txn);
-        let again = txn::decode(&payload).unwrap();
-        prop_assert_eq!(txn::encode(&again), payload.clone());
+        let decoded = txn::decode(&payload).unwrap();
+        prop_assert_eq!(txn::encode(&decoded), payload.clone());
         prop_assert_eq!(txn::position_of(&payload), Some(txn.header.position));
         let record = payload.len() - 32 - if txn.digest.is_some() { 12 } else { 0 };
-        prop_assert!(txn.change.weight() >= record, "estimated {} bytes for a record of {record}", txn.change.weight());
-        prop_assert_eq!(again, txn);
+        prop_assert!(txn.change.encoded_size() >= record, "estimated {} bytes for a record of {record}", txn.change.encoded_size());
+        prop_assert_eq!(decoded, txn);
     }
 
     #[test]
-    fn what_follows_a_transaction_does_no_harm(txn in transaction(), later in vec(any::<u8>(), 0..30)) {
+    fn trailing_transaction_bytes_are_ignored(txn in transaction(), trailing in vec(any::<u8>(), 0..30)) {
         prop_assume!(txn.digest.is_some());
         let mut payload = BytesMut::from(&txn::encode(&txn)[..]);
-        payload.extend_from_slice(&later);
+        payload.extend_from_slice(&trailing);
         prop_assert_eq!(txn::decode(&payload.freeze()).unwrap(), txn);
     }
 
@@ -196,7 +196,7 @@ proptest! {
     }
 
     #[test]
-    fn writes_of_clients(xid: i32, op in op()) {
+    fn client_writes(xid: i32, op in op()) {
         let call = RequestWithHeader::write(xid, op);
         let mut out = BytesMut::new();
         call.encode(&mut out);
@@ -204,7 +204,7 @@ proptest! {
     }
 
     #[test]
-    fn reads_of_clients(xid: i32, op in query(), watch: bool) {
+    fn client_reads(xid: i32, op in query(), watch: bool) {
         let watchable = matches!(op, QueryOp::Exists { .. } | QueryOp::GetData { .. } | QueryOp::GetChildren { .. });
         let call = RequestWithHeader::read(xid, op, watch && watchable);
         let mut out = BytesMut::new();
@@ -213,20 +213,20 @@ proptest! {
     }
 
     #[test]
-    fn packets_in_a_row(packets in vec(packet(), 0..5), cut in any::<prop::sample::Index>()) {
-        let speaker = SenderInfo { sid: 3, configuration: Bytes::from_static(b"version=0") };
-        let stream: Vec<u8> = packets.iter().flat_map(|packet| speaker.encode(packet)).collect();
+    fn packet_streams(packets in vec(packet(), 0..5), split in any::<prop::sample::Index>()) {
+        let sender = SenderInfo { sid: 3, configuration: Bytes::from_static(b"version=0") };
+        let stream: Vec<u8> = packets.iter().flat_map(|packet| sender.encode(packet)).collect();
         // Deliver the stream in two chunks, as a socket might.
-        let cut = cut.index(stream.len() + 1);
-        let (mut buffer, mut heard) = (BytesMut::new(), Vec::new());
-        for piece in [&stream[..cut], &stream[cut..]] {
-            buffer.extend_from_slice(piece);
+        let split = split.index(stream.len() + 1);
+        let (mut buffer, mut decoded) = (BytesMut::new(), Vec::new());
+        for chunk in [&stream[..split], &stream[split..]] {
+            buffer.extend_from_slice(chunk);
             while let Some(received) = quorum::decode(&mut buffer, DEFAULT_LIMIT).unwrap() {
-                heard.push(received.packet);
+                decoded.push(received.packet);
             }
         }
         prop_assert!(buffer.is_empty());
-        prop_assert_eq!(heard, packets);
+        prop_assert_eq!(decoded, packets);
     }
 
     #[test]
@@ -235,9 +235,9 @@ proptest! {
         let notification = Notification { state, vote: Vote { epoch, zxid, leader }, round };
         let mut buffer = BytesMut::from(&election::encode(&notification, configuration.as_bytes())[..]);
         let frame = election::frame(&mut buffer).unwrap().unwrap();
-        let heard = election::notification(&frame).unwrap();
-        prop_assert_eq!(heard.notification, notification);
-        prop_assert_eq!(heard.configuration, Some(Bytes::from(configuration)));
+        let decoded = election::notification(&frame).unwrap();
+        prop_assert_eq!(decoded.notification, notification);
+        prop_assert_eq!(decoded.configuration, Some(Bytes::from(configuration)));
         // The older formats are prefixes of the current one.
         let old = election::notification(&frame.slice(..40)).unwrap();
         prop_assert_eq!((old.notification, old.version), (notification, 0));
@@ -246,32 +246,32 @@ proptest! {
     }
 
     #[test]
-    fn greetings(sid in 0..i64::MAX, hosts in vec(("[a-z.]{1,9}|::1", any::<u16>()), 1..4), rest in vec(any::<u8>(), 0..9)) {
+    fn initial_messages(sid in 0..i64::MAX, hosts in vec(("[a-z.]{1,9}|::1", any::<u16>()), 1..4), rest in vec(any::<u8>(), 0..9)) {
         let addresses = hosts.into_iter().map(|(host, port)| HostPort { host, port }).collect();
-        let greeting = InitialMessage { sid, addresses };
-        let mut buffer = BytesMut::from(&greeting.encode()[..]);
+        let initial = InitialMessage { sid, addresses };
+        let mut buffer = BytesMut::from(&initial.encode()[..]);
         buffer.extend_from_slice(&rest);
-        prop_assert_eq!(InitialMessage::decode(&mut buffer).unwrap(), Some(greeting));
+        prop_assert_eq!(InitialMessage::decode(&mut buffer).unwrap(), Some(initial));
         prop_assert_eq!(&buffer[..], rest);
     }
 }
 
 #[test]
-fn a_greeting_of_before_3_5_is_an_id() {
+fn initial_message_before_3_5_is_only_an_id() {
     let mut buffer = BytesMut::from(&[0, 0, 0, 0, 0, 0, 0, 9, 1][..]);
     assert_eq!(InitialMessage::decode(&mut buffer).unwrap(), Some(InitialMessage { sid: 9, addresses: Vec::new() }));
     assert_eq!(buffer[..], [1]);
 }
 
 #[test]
-fn refusals_keep_their_reason() {
+fn forwarded_rejection_keeps_error_code() {
     use znodes::ErrorCode;
     let all = [ErrorCode::BadArguments, ErrorCode::MarshallingError, ErrorCode::Unimplemented, ErrorCode::ThrottledOp];
     for (op, error) in [opcode::CREATE, opcode::CREATE_TTL, opcode::DELETE, opcode::SET_ACL, opcode::MULTI]
         .into_iter()
         .flat_map(|op| all.map(|error| (op, error)))
     {
-        let op = WriteOp::Refused { op, error };
+        let op = WriteOp::Rejected { op, error };
         let request = ClientWriteRequest { session: 1, cxid: 2, ids: Vec::new(), op };
         assert_eq!(request::decode(&request::encode(&request), DEFAULT_LIMIT).unwrap(), request);
     }
@@ -279,48 +279,48 @@ fn refusals_keep_their_reason() {
 
 /// A Java leader assigns no zxid to a request that it cannot parse, and then stops committing.
 #[test]
-fn what_lacks_a_name_reaches_a_leader_as_a_whole_record() {
+fn null_field_is_forwarded_as_complete_record() {
     const NULL: &[u8] = b"\xff\xff\xff\xff";
-    let nobody = b"\0\0\0\x02/a\0\0\0\x01\0\0\0\x1f\0\0\0\x05world\xff\xff\xff\xff\xff\xff\xff\xff";
+    let null_id_acl = b"\0\0\0\x02/a\0\0\0\x01\0\0\0\x1f\0\0\0\x05world\xff\xff\xff\xff\xff\xff\xff\xff";
     for (op, record) in [
         (opcode::CREATE, &[NULL, NULL, &[0; 8]].concat()[..]),
         (opcode::DELETE, &[NULL, NULL].concat()),
-        (opcode::SET_ACL, nobody),
+        (opcode::SET_ACL, null_id_acl),
     ] {
         let frame = Bytes::from([&[0, 0, 0, 1], &op.to_be_bytes()[..], record].concat());
-        let RequestBody::Write(refused) = RequestWithHeader::decode(&frame, DEFAULT_LIMIT).unwrap().request else {
+        let RequestBody::Write(rejected) = RequestWithHeader::decode(&frame, DEFAULT_LIMIT).unwrap().request else {
             panic!("operation {op} was rejected without going through the log")
         };
-        assert_eq!(refused, WriteOp::Refused { op, error: znodes::ErrorCode::MarshallingError });
-        let refused = ClientWriteRequest { session: 1, cxid: 2, ids: Vec::new(), op: refused };
-        let whole = ClientWriteRequest { op: WriteOp::Delete { path: String::new(), version: -1 }, ..refused.clone() };
+        assert_eq!(rejected, WriteOp::Rejected { op, error: znodes::ErrorCode::MarshallingError });
+        let rejected = ClientWriteRequest { session: 1, cxid: 2, ids: Vec::new(), op: rejected };
+        let complete = ClientWriteRequest { op: WriteOp::Delete { path: String::new(), version: -1 }, ..rejected.clone() };
         assert!(
-            request::encode(&refused).len() >= request::encode(&whole).len(),
+            request::encode(&rejected).len() >= request::encode(&complete).len(),
             "operation {op}: expected a complete record, not a 4-byte error code"
         );
     }
 }
 
 #[test]
-fn what_clients_may_not_ask_for_is_refused() {
+fn invalid_client_operations_are_rejected() {
     use znodes::ErrorCode;
-    let refused = |op: i32, record: &[u8]| {
+    let rejected = |op: i32, record: &[u8]| {
         let mut frame = BytesMut::from(&[0, 0, 0, 1][..]);
         frame.extend_from_slice(&op.to_be_bytes());
         frame.extend_from_slice(record);
         match RequestWithHeader::decode(&frame.freeze(), DEFAULT_LIMIT).unwrap().request {
-            RequestBody::Refused(error) => error,
-            RequestBody::Write(WriteOp::Refused { error, .. }) => error,
+            RequestBody::Rejected(error) => error,
+            RequestBody::Write(WriteOp::Rejected { error, .. }) => error,
             other => panic!("{other:?}"),
         }
     };
     for op in [0, 10, 99, -1, opcode::CHECK, opcode::CREATE_SESSION, opcode::DELETE_CONTAINER] {
-        assert_eq!(refused(op, b"\0\0\0\x02/a\0\0\0\0"), ErrorCode::Unimplemented, "operation {op}");
+        assert_eq!(rejected(op, b"\0\0\0\x02/a\0\0\0\0"), ErrorCode::Unimplemented, "operation {op}");
     }
-    assert_eq!(refused(opcode::GET_DATA, b"\0\0\0\x02/"), ErrorCode::MarshallingError);
-    assert_eq!(refused(opcode::GET_DATA, b"\xff\xff\xff\xff\0"), ErrorCode::MarshallingError, "null path");
-    assert_eq!(refused(opcode::DELETE, b"\0\0\0\x02/a"), ErrorCode::MarshallingError);
-    assert_eq!(refused(opcode::ADD_WATCH, b"\0\0\0\x02/a\0\0\0\x07"), ErrorCode::MarshallingError);
+    assert_eq!(rejected(opcode::GET_DATA, b"\0\0\0\x02/"), ErrorCode::MarshallingError);
+    assert_eq!(rejected(opcode::GET_DATA, b"\xff\xff\xff\xff\0"), ErrorCode::MarshallingError, "null path");
+    assert_eq!(rejected(opcode::DELETE, b"\0\0\0\x02/a"), ErrorCode::MarshallingError);
+    assert_eq!(rejected(opcode::ADD_WATCH, b"\0\0\0\x02/a\0\0\0\x07"), ErrorCode::MarshallingError);
     let create = b"\0\0\0\x02/a\xff\xff\xff\xff\0\0\0\0\0\0\0\x07";
-    assert_eq!(refused(opcode::CREATE, create), ErrorCode::BadArguments, "invalid create mode");
+    assert_eq!(rejected(opcode::CREATE, create), ErrorCode::BadArguments, "invalid create mode");
 }

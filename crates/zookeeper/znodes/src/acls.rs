@@ -27,7 +27,7 @@ pub(crate) fn anyone(permissions: Permissions) -> Acl {
 
 /// All ACLs in use.
 pub(crate) struct Acls {
-    lists: BTreeMap<AclKey, SharedAcl>,
+    by_key: BTreeMap<AclKey, SharedAcl>,
     keys: BTreeMap<Arc<[Acl]>, AclKey>,
     last: u32,
     open: Arc<[Acl]>,
@@ -36,13 +36,13 @@ pub(crate) struct Acls {
 
 struct SharedAcl {
     acl: Arc<[Acl]>,
-    uses: u32,
+    ref_count: u32,
 }
 
 impl Acls {
     pub(crate) fn new() -> Acls {
         Acls {
-            lists: BTreeMap::new(),
+            by_key: BTreeMap::new(),
             keys: BTreeMap::new(),
             last: 0,
             open: vec![anyone(Permissions::ALL)].into(),
@@ -54,7 +54,7 @@ impl Acls {
         if key == AclKey::OPEN {
             return &self.open;
         }
-        &self.lists.get(&key).expect("referenced ACL is cached").acl
+        &self.by_key.get(&key).expect("referenced ACL is cached").acl
     }
 
     /// The empty ACL, for events that do not involve a parent.
@@ -78,7 +78,7 @@ impl Acls {
     /// Increments an ACL's reference count.
     pub(crate) fn acquire_key(&mut self, key: AclKey) {
         if key != AclKey::OPEN {
-            self.lists.get_mut(&key).expect("referenced ACL is cached").uses += 1;
+            self.by_key.get_mut(&key).expect("referenced ACL is cached").ref_count += 1;
         }
     }
 
@@ -87,16 +87,16 @@ impl Acls {
         if key == AclKey::OPEN {
             return;
         }
-        let list = self.lists.get_mut(&key).expect("referenced ACL is cached");
-        list.uses -= 1;
-        if list.uses == 0 {
+        let shared = self.by_key.get_mut(&key).expect("referenced ACL is cached");
+        shared.ref_count -= 1;
+        if shared.ref_count == 0 {
             self.remove(key);
         }
     }
 
     /// Removes ACLs that were restored from a snapshot but are not referenced by any node.
     pub(crate) fn remove_unused(&mut self) {
-        let unused: Vec<AclKey> = self.lists.iter().filter(|(_, list)| list.uses == 0).map(|(&key, _)| key).collect();
+        let unused: Vec<AclKey> = self.by_key.iter().filter(|(_, shared)| shared.ref_count == 0).map(|(&key, _)| key).collect();
         for key in unused {
             self.remove(key);
         }
@@ -104,7 +104,7 @@ impl Acls {
 
     /// Inserts an ACL from a snapshot. Returns `None` if the key is taken.
     pub(crate) fn restore(&mut self, key: AclKey, acl: Vec<Acl>) -> Option<()> {
-        if self.lists.contains_key(&key) || key == AclKey::OPEN {
+        if self.by_key.contains_key(&key) || key == AclKey::OPEN {
             return None;
         }
         self.insert(key, acl.into(), 0);
@@ -118,24 +118,24 @@ impl Acls {
     }
 
     pub(crate) fn len(&self) -> usize {
-        self.lists.len()
+        self.by_key.len()
     }
 
     /// All ACLs, sorted by key.
     pub(crate) fn to_vec(&self) -> Vec<(AclKey, Arc<[Acl]>)> {
-        self.lists.iter().map(|(&key, list)| (key, list.acl.clone())).collect()
+        self.by_key.iter().map(|(&key, shared)| (key, shared.acl.clone())).collect()
     }
 
-    fn insert(&mut self, key: AclKey, acl: Arc<[Acl]>, uses: u32) {
+    fn insert(&mut self, key: AclKey, acl: Arc<[Acl]>, ref_count: u32) {
         // Java snapshots may contain duplicate ACLs. Lookups return the later key.
         self.keys.insert(acl.clone(), key);
-        self.lists.insert(key, SharedAcl { acl, uses });
+        self.by_key.insert(key, SharedAcl { acl, ref_count });
     }
 
     fn remove(&mut self, key: AclKey) {
-        let list = self.lists.remove(&key).expect("referenced ACL is cached");
-        if self.keys.get(&list.acl) == Some(&key) {
-            self.keys.remove(&list.acl);
+        let shared = self.by_key.remove(&key).expect("referenced ACL is cached");
+        if self.keys.get(&shared.acl) == Some(&key) {
+            self.keys.remove(&shared.acl);
         }
     }
 }
@@ -145,15 +145,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_list_lives_as_long_as_somebody_uses_it() {
+    fn acl_is_removed_with_last_reference() {
         let mut acls = Acls::new();
-        let reading = || vec![anyone(Permissions::READ)];
-        let key = acls.acquire(reading());
-        assert_eq!(acls.acquire(reading()), key);
+        let read_acl = || vec![anyone(Permissions::READ)];
+        let key = acls.acquire(read_acl());
+        assert_eq!(acls.acquire(read_acl()), key);
         acls.release(key);
-        assert_eq!(acls.get(key)[..], reading()[..]);
+        assert_eq!(acls.get(key)[..], read_acl()[..]);
         acls.release(key);
         assert_eq!(acls.len(), 0);
-        assert!(acls.acquire(reading()) > key, "keys are never reused");
+        assert!(acls.acquire(read_acl()) > key, "keys are never reused");
     }
 }

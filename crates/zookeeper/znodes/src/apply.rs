@@ -45,7 +45,7 @@ impl Tree {
                 Ok(OpResponse::SessionClosed)
             }
             Change::Create { path, data, acl, ephemeral, parent_cversion, ttl } => {
-                let owner = EphemeralOwner::field(kind, header.session, ephemeral, ttl);
+                let owner = EphemeralOwner::encode(kind, header.session, ephemeral, ttl);
                 let stat = self.create(header, NewNode { path: path.clone(), data, acl, owner, parent_cversion }, events)?;
                 Ok(OpResponse::Created { path, stat })
             }
@@ -69,24 +69,24 @@ impl Tree {
         let code = |change: &Change| if let Change::Error { code } = change { Some(*code) } else { None };
         if let Some(failed) = changes.iter().position(|(_, change)| code(change).is_some()) {
             // If any operation failed, none is applied, even though the log contains the earlier ones.
-            let outcome = |(at, (_, change)): (usize, &(TxnOpCode, Change))| MultiOpResult::Failed {
-                code: code(change).unwrap_or(if at < failed { 0 } else { ErrorCode::RuntimeInconsistency.number() }),
+            let outcome = |(index, (_, change)): (usize, &(TxnOpCode, Change))| MultiOpResult::Failed {
+                code: code(change).unwrap_or(if index < failed { 0 } else { ErrorCode::RuntimeInconsistency.number() }),
             };
-            let answers: Vec<MultiOpResult> = changes.iter().enumerate().map(outcome).collect();
+            let results: Vec<MultiOpResult> = changes.iter().enumerate().map(outcome).collect();
             // SessionMoved is a connection error, not an operation error (Java: `FinalRequestProcessor`).
             let moved = MultiOpResult::Failed { code: ErrorCode::SessionMoved.number() };
-            return if answers.contains(&moved) { Err(ErrorCode::SessionMoved) } else { Ok(OpResponse::Multi(answers)) };
+            return if results.contains(&moved) { Err(ErrorCode::SessionMoved) } else { Ok(OpResponse::Multi(results)) };
         }
-        let mut answers = Vec::with_capacity(changes.len());
+        let mut results = Vec::with_capacity(changes.len());
         for (kind, change) in changes {
             let outcome = self.apply_change(header, kind, change, events);
-            answers.push(match outcome {
-                Ok(answer) => MultiOpResult::Done { kind: result_kind(kind), answer },
+            results.push(match outcome {
+                Ok(response) => MultiOpResult::Done { kind: result_kind(kind), response },
                 // This happens only during replay, when no client is waiting for the response.
                 Err(code) => MultiOpResult::Failed { code: code.number() },
             });
         }
-        Ok(OpResponse::Multi(answers))
+        Ok(OpResponse::Multi(results))
     }
 
     fn create(&mut self, header: &Header, creation: NewNode, events: &mut Vec<Event>) -> Result<Stat, ErrorCode> {
@@ -95,7 +95,7 @@ impl Tree {
         let parent = self.parent_of(&path).ok_or(ErrorCode::NoNode)?;
         // During replay the child may have been deleted again, and the parent's Stat is then newer than this transaction. (If the
         // node still exists, Java updates the parent only for a plain `create`.)
-        self.renumber(parent, |parent| {
+        self.update_stat(parent, |parent| {
             let cversion = if parent_cversion == -1 { parent.cversion.wrapping_add(1) } else { parent_cversion };
             if cversion > parent.cversion {
                 (parent.cversion, parent.pzxid) = (cversion, zxid);
@@ -106,22 +106,22 @@ impl Tree {
         }
         let acl = self.acls.acquire(acl);
         let bytes: &[u8] = data.as_deref().unwrap_or(&[]);
-        let numbers = digest::StoredStat::created(zxid, header.time, owner, digest::content(&path, bytes));
+        let stored_stat = digest::StoredStat::created(zxid, header.time, owner, digest::content(&path, bytes));
         let path: Arc<str> = path.into();
-        let slot = self.attach(Node::new(path.clone(), data.as_deref(), numbers, acl), parent);
+        let slot = self.attach(Node::new(path.clone(), data.as_deref(), stored_stat, acl), parent);
         // Take the Stat first, because the quota update below may write to this same node. The client must get the Stat as of
         // creation (Java: `DataTree.createNode`).
         let stat = self.stat_of(slot);
-        if let Some(subject) = quota::limited(&path) {
-            self.quotas.insert(subject);
+        if let Some(quota_path) = quota::limits_target(&path) {
+            self.quotas.insert(quota_path);
         }
-        if let Some(subject) = quota::measured(&path) {
-            self.measure(subject);
+        if let Some(quota_path) = quota::stats_target(&path) {
+            self.recompute_quota_usage(quota_path);
         }
-        self.charge(&path, 1, bytes.len() as i64);
+        self.update_quota_usage(&path, 1, bytes.len() as i64);
         let acl = self.acls.get(acl).clone();
         let parent_acl = self.acls.get(self.nodes.get(parent).acl).clone();
-        events.push(Event::Node { path, what: NodeEventKind::Created, acl, parent_acl });
+        events.push(Event::Node { path, kind: NodeEventKind::Created, acl, parent_acl });
         Ok(stat)
     }
 
@@ -134,26 +134,26 @@ impl Tree {
         let parent = self.parent_of(path).ok_or(ErrorCode::NoNode)?;
         // The parent's cversion counts only creations. Its pzxid may already come from a later child, or from a sibling deleted
         // in this transaction.
-        if self.nodes.get(parent).numbers.pzxid < zxid {
-            self.renumber(parent, |parent| parent.pzxid = zxid);
+        if self.nodes.get(parent).stat.pzxid < zxid {
+            self.update_stat(parent, |parent| parent.pzxid = zxid);
         }
         let slot = self.nodes.find(path).ok_or(ErrorCode::NoNode)?;
         let node = self.nodes.get(slot);
         let (path, bytes) = (node.path.clone(), node.data_length() as i64);
         let acl = self.acls.get(node.acl).clone();
         let parent_acl = self.acls.get(self.nodes.get(parent).acl).clone();
-        self.detach_all(slot);
-        if let Some(subject) = quota::limited(&path) {
-            self.quotas.remove(subject);
+        self.detach_subtree(slot);
+        if let Some(quota_path) = quota::limits_target(&path) {
+            self.quotas.remove(quota_path);
         }
-        self.charge(&path, -1, -bytes);
-        events.push(Event::Node { path, what: NodeEventKind::Deleted, acl, parent_acl });
+        self.update_quota_usage(&path, -1, -bytes);
+        events.push(Event::Node { path, kind: NodeEventKind::Deleted, acl, parent_acl });
         Ok(())
     }
 
     /// Removes a subtree. A deleted node has children only during replay. They, and the node itself, were created by later
     /// transactions, which will recreate them.
-    fn detach_all(&mut self, top: NodeSlot) {
+    fn detach_subtree(&mut self, top: NodeSlot) {
         let mut slot = top;
         loop {
             while let Some(child) = self.nodes.first_child(slot) {
@@ -180,15 +180,15 @@ impl Tree {
         let slot = self.nodes.find(path).ok_or(ErrorCode::NoNode)?;
         let (path, growth) = self.put_data(slot, data.as_deref());
         let content = digest::content(&path, data.as_deref().unwrap_or(&[]));
-        self.renumber(slot, |node| {
+        self.update_stat(slot, |node| {
             (node.mzxid, node.mtime, node.version, node.content) = (zxid, header.time, version, content);
         });
         let stat = self.stat_of(slot);
         if growth != 0 {
-            self.charge(&path, 0, growth);
+            self.update_quota_usage(&path, 0, growth);
         }
         let acl = self.acls.get(self.nodes.get(slot).acl).clone();
-        events.push(Event::Node { path, what: NodeEventKind::DataChanged, acl, parent_acl: self.acls.empty().clone() });
+        events.push(Event::Node { path, kind: NodeEventKind::DataChanged, acl, parent_acl: self.acls.empty().clone() });
         Ok(stat)
     }
 
@@ -208,7 +208,7 @@ impl Tree {
         let after = self.acls.acquire(acl);
         let before = core::mem::replace(&mut self.nodes.get_mut(slot).acl, after);
         self.acls.release(before);
-        self.renumber(slot, |node| node.aversion = version);
+        self.update_stat(slot, |node| node.aversion = version);
         Ok(self.stat_of(slot))
     }
 
@@ -224,29 +224,29 @@ impl Tree {
             }
         }
         self.sessions.remove(&header.session);
-        if let Some(leading) = &mut self.leading {
-            leading.tracker.remove(header.session);
+        if let Some(leader_state) = &mut self.leader_state {
+            leader_state.tracker.remove(header.session);
             if self.settings.local_sessions {
-                leading.ended.add(header.session);
+                leader_state.closed.add(header.session);
             }
         }
         events.push(Event::SessionClosed(header.session));
     }
 
     /// Updates the usage of the quota that covers `path`, without changing any version (Java: `DataTree.updateQuotaStat`).
-    fn charge(&mut self, path: &str, count: i64, bytes: i64) {
-        let Some(stats) = self.quotas.of(path).map(quota::stats_of) else { return };
+    fn update_quota_usage(&mut self, path: &str, count: i64, bytes: i64) {
+        let Some(stats) = self.quotas.longest_prefix(path).map(quota::stats_of) else { return };
         let Some(slot) = self.nodes.find(&stats) else { return };
         let usage = QuotaValues::parse(self.nodes.get(slot).data.as_deref().unwrap_or(&[])).plus(count, bytes);
         self.put_data(slot, Some(usage.to_string().as_bytes()));
     }
 
     /// Recomputes and stores the usage of the subtree at `quota_path` (Java: `DataTree.updateQuotaForPath`).
-    pub(crate) fn measure(&mut self, subject: &str) {
-        let Some(slot) = self.nodes.find(&quota::stats_of(subject)) else { return };
+    pub(crate) fn recompute_quota_usage(&mut self, quota_path: &str) {
+        let Some(slot) = self.nodes.find(&quota::stats_of(quota_path)) else { return };
         let (mut count, mut bytes) = (0, 0);
-        if let Some(top) = self.nodes.find(subject) {
-            for node in self.nodes.below(top) {
+        if let Some(top) = self.nodes.find(quota_path) {
+            for node in self.nodes.subtree(top) {
                 count += 1;
                 bytes += node.data_length() as i64;
             }

@@ -20,33 +20,33 @@ impl Settings {
     }
 
     /// Like [`allows`](Settings::allows), but returns `NoAuth` on denial.
-    pub(crate) fn permit(&self, acl: &[Acl], wanted: Permissions, ids: &[Id]) -> Result<(), ErrorCode> {
+    pub(crate) fn check_acl(&self, acl: &[Acl], wanted: Permissions, ids: &[Id]) -> Result<(), ErrorCode> {
         if self.allows(acl, wanted, ids) { Ok(()) } else { Err(ErrorCode::NoAuth) }
     }
 
     /// Validates a requested ACL, removes duplicates, and expands `auth` to the authenticated identities in `ids` (Java:
     /// `PrepRequestProcessor.fixupACL`).
-    pub(crate) fn fix(&self, acl: Vec<Acl>, ids: &[Id]) -> Result<Vec<Acl>, ErrorCode> {
+    pub(crate) fn fixup_acl(&self, acl: Vec<Acl>, ids: &[Id]) -> Result<Vec<Acl>, ErrorCode> {
         if acl.is_empty() {
             return Err(ErrorCode::InvalidAcl);
         }
         let mut seen = BTreeSet::new();
         let is_first: Vec<bool> = acl.iter().map(|entry| seen.insert(entry)).collect();
-        let proven: Vec<&Id> = ids.iter().filter(|id| self.proves(&id.scheme)).collect();
-        let proven_bytes: usize = proven.iter().map(|id| sizes::of_entry(id)).sum();
-        let mut spelled_bytes = 0;
+        let authenticated: Vec<&Id> = ids.iter().filter(|id| self.is_authenticated_scheme(&id.scheme)).collect();
+        let authenticated_bytes: usize = authenticated.iter().map(|id| sizes::acl_entry_size(id)).sum();
+        let mut expanded_bytes = 0;
         let mut fixed = Vec::with_capacity(acl.len());
         for (entry, _) in acl.into_iter().zip(is_first).filter(|(_, is_first)| *is_first) {
             if entry.id.scheme == "auth" {
-                if proven.is_empty() {
+                if authenticated.is_empty() {
                     return Err(ErrorCode::InvalidAcl);
                 }
                 // Expansion can make a small ACL very large. Stop before it exceeds the transaction size limit.
-                spelled_bytes += proven_bytes;
-                if spelled_bytes > self.txn_bytes_max {
+                expanded_bytes += authenticated_bytes;
+                if expanded_bytes > self.txn_bytes_max {
                     return Err(ErrorCode::MarshallingError);
                 }
-                fixed.extend(proven.iter().map(|&id| Acl { permissions: entry.permissions, id: id.clone() }));
+                fixed.extend(authenticated.iter().map(|&id| Acl { permissions: entry.permissions, id: id.clone() }));
             } else if is_anyone(&entry.id) || (self.has_scheme(&entry.id.scheme) && is_valid(&entry.id)) {
                 fixed.push(entry);
             } else {
@@ -67,12 +67,12 @@ impl Settings {
 
     /// Whether this scheme has an authentication provider (Java: `ProviderRegistry`).
     fn has_scheme(&self, scheme: &str) -> bool {
-        scheme == "ip" || self.proves(scheme)
+        scheme == "ip" || self.is_authenticated_scheme(scheme)
     }
 
     /// Whether identities in this scheme are authenticated. An `ip` identity is not (Java:
     /// `AuthenticationProvider.isAuthenticated`).
-    fn proves(&self, scheme: &str) -> bool {
+    fn is_authenticated_scheme(&self, scheme: &str) -> bool {
         match scheme {
             "digest" => self.schemes.digest,
             "sasl" => self.schemes.sasl,
@@ -157,8 +157,8 @@ fn v4(text: &str) -> Option<u32> {
 
 fn ip_matches(address: &str, entry: &str) -> bool {
     let (Some(address), Some((network, bits))) = (Address::read(address), network(entry)) else { return false };
-    let differ = (address.number ^ network.number).checked_shr(network.width - bits).unwrap_or(0);
-    address.width == network.width && differ == 0
+    let prefix_diff = (address.number ^ network.number).checked_shr(network.width - bits).unwrap_or(0);
+    address.width == network.width && prefix_diff == 0
 }
 
 #[cfg(test)]
@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_logged_in_may_do_what_anyone_may_who_has() {
+    fn sasl_anyone_entry_matches_every_sasl_user() {
         let mut settings = Settings::default();
         settings.schemes.sasl = true;
         let acl = [entry(Permissions::READ, "sasl", "all")];
@@ -200,20 +200,20 @@ mod tests {
     }
 
     #[test]
-    fn addresses_match_by_their_first_bits() {
+    fn addresses_match_by_prefix() {
         for (address, entry) in
             [("10.1.2.3", "10.1.2.3"), ("10.1.2.3", "10.1.0.0/16"), ("1.2.3.4", "9.9.9.9/0"), ("10.1.2.3", "10.1.2.0/31")]
         {
             assert_eq!(ip_matches(address, entry), entry != "10.1.2.0/31", "{address} {entry}");
         }
-        for (address, entry, same) in [
+        for (address, entry, expected) in [
             ("0:0:0:0:0:0:0:1", "::1", true),
             ("2001:db8::7", "2001:db8::/32", true),
             ("2001:db9::7", "2001:db8::/32", false),
             ("::1", "::/0", true),
             ("10.1.2.3", "::/0", false),
         ] {
-            assert_eq!(ip_matches(address, entry), same, "{address} {entry}");
+            assert_eq!(ip_matches(address, entry), expected, "{address} {entry}");
         }
         for bad in ["10.1.2", "10.1.2.3.4", "10.1.2.256", "10.1.2.3/33", "10.1.2.3/-1", "::1/129", "::g", ""] {
             assert!(network(bad).is_none(), "{bad}");
@@ -221,13 +221,13 @@ mod tests {
     }
 
     #[test]
-    fn lists_are_fixed_before_they_are_set() {
+    fn fixup_deduplicates_expands_and_validates() {
         let settings = Settings::default();
         let ids = [id("ip", "10.0.0.1"), id("digest", "bob:x"), id("digest", "ann:y")];
         let all = entry(Permissions::ALL, "world", "anyone");
-        assert_eq!(settings.fix(vec![all.clone(), all.clone()], &ids), Ok(vec![all]));
-        let spelled = vec![entry(Permissions::READ, "digest", "bob:x"), entry(Permissions::READ, "digest", "ann:y")];
-        assert_eq!(settings.fix(vec![entry(Permissions::READ, "auth", "")], &ids), Ok(spelled));
+        assert_eq!(settings.fixup_acl(vec![all.clone(), all.clone()], &ids), Ok(vec![all]));
+        let expanded = vec![entry(Permissions::READ, "digest", "bob:x"), entry(Permissions::READ, "digest", "ann:y")];
+        assert_eq!(settings.fixup_acl(vec![entry(Permissions::READ, "auth", "")], &ids), Ok(expanded));
         for bad in [
             vec![],
             vec![entry(Permissions::ALL, "world", "someone")],
@@ -236,9 +236,9 @@ mod tests {
             vec![entry(Permissions::ALL, "digest", "bob:")],
             vec![entry(Permissions::ALL, "ip", "here")],
         ] {
-            assert_eq!(settings.fix(bad.clone(), &ids), Err(ErrorCode::InvalidAcl), "{bad:?}");
+            assert_eq!(settings.fixup_acl(bad.clone(), &ids), Err(ErrorCode::InvalidAcl), "{bad:?}");
         }
-        let unproven = settings.fix(vec![entry(Permissions::ALL, "auth", "")], &ids[..1]);
-        assert_eq!(unproven, Err(ErrorCode::InvalidAcl));
+        let unauthenticated = settings.fixup_acl(vec![entry(Permissions::ALL, "auth", "")], &ids[..1]);
+        assert_eq!(unauthenticated, Err(ErrorCode::InvalidAcl));
     }
 }

@@ -39,11 +39,11 @@ impl StoredStat {
     /// The node's contribution to the tree digest.
     pub(crate) fn digest(&self) -> u64 {
         let mut bytes = [0; 60];
-        for (at, long) in [self.czxid, self.mzxid, self.pzxid, self.ctime, self.mtime].into_iter().enumerate() {
-            bytes[at * 8..at * 8 + 8].copy_from_slice(&long.to_be_bytes());
+        for (index, long) in [self.czxid, self.mzxid, self.pzxid, self.ctime, self.mtime].into_iter().enumerate() {
+            bytes[index * 8..index * 8 + 8].copy_from_slice(&long.to_be_bytes());
         }
-        for (at, int) in [self.version, self.cversion, self.aversion].into_iter().enumerate() {
-            bytes[40 + at * 4..44 + at * 4].copy_from_slice(&int.to_be_bytes());
+        for (index, int) in [self.version, self.cversion, self.aversion].into_iter().enumerate() {
+            bytes[40 + index * 4..44 + index * 4].copy_from_slice(&int.to_be_bytes());
         }
         bytes[52..].copy_from_slice(&self.owner.to_be_bytes());
         let mut hasher = Hasher::new_with_initial(self.content);
@@ -61,7 +61,7 @@ pub(crate) fn content(path: &str, data: &[u8]) -> u32 {
 }
 
 /// Whether the node at `path` is included in the tree digest.
-pub(crate) fn counts(path: &str) -> bool {
+pub(crate) fn includes(path: &str) -> bool {
     !path.strip_prefix(ZOOKEEPER).is_some_and(|rest| rest.starts_with('/'))
 }
 
@@ -70,19 +70,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_is_below_zookeeper_does_not_count() {
-        assert!(counts("/") && counts("/zookeeper") && counts("/zookeepers/a"));
-        assert!(!counts("/zookeeper/quota") && !counts("/zookeeper/config"));
+    fn only_descendants_of_zookeeper_are_excluded() {
+        assert!(includes("/") && includes("/zookeeper") && includes("/zookeepers/a"));
+        assert!(!includes("/zookeeper/quota") && !includes("/zookeeper/config"));
     }
 
     #[test]
-    fn a_node_may_be_summed_in_two_steps() {
-        let numbers = StoredStat::created(0x1_0000_0001, 1_700_000_000_000, 0, content("/a", b"data"));
-        let mut whole = alloc::vec::Vec::from(*b"/adata");
-        for long in [numbers.czxid, numbers.mzxid, numbers.pzxid, numbers.ctime, numbers.mtime] {
-            whole.extend_from_slice(&long.to_be_bytes());
+    fn incremental_crc_matches_single_pass() {
+        let stat = StoredStat::created(0x1_0000_0001, 1_700_000_000_000, 0, content("/a", b"data"));
+        let mut input = alloc::vec::Vec::from(*b"/adata");
+        for long in [stat.czxid, stat.mzxid, stat.pzxid, stat.ctime, stat.mtime] {
+            input.extend_from_slice(&long.to_be_bytes());
         }
-        whole.extend_from_slice(&[0; 20]);
-        assert_eq!(numbers.digest(), u64::from(crc32fast::hash(&whole)));
+        input.extend_from_slice(&[0; 20]);
+        assert_eq!(stat.digest(), u64::from(crc32fast::hash(&input)));
     }
 }

@@ -11,7 +11,7 @@ pub enum Event {
         /// The node's path.
         path: Arc<str>,
         /// The kind of change.
-        what: NodeEventKind,
+        kind: NodeEventKind,
         /// The node's ACL, or its last ACL if it was deleted. Watchers without read permission are not notified.
         acl: Arc<[Acl]>,
         /// The parent's ACL, which controls delivery of the children-changed event. Empty for `DataChanged`.
@@ -35,9 +35,9 @@ pub enum NodeEventKind {
 impl core::fmt::Display for Event {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
         match self {
-            Event::Node { path, what: NodeEventKind::Created, .. } => write!(f, "{path} was created"),
-            Event::Node { path, what: NodeEventKind::Deleted, .. } => write!(f, "{path} was deleted"),
-            Event::Node { path, what: NodeEventKind::DataChanged, .. } => write!(f, "the data of {path} changed"),
+            Event::Node { path, kind: NodeEventKind::Created, .. } => write!(f, "{path} was created"),
+            Event::Node { path, kind: NodeEventKind::Deleted, .. } => write!(f, "{path} was deleted"),
+            Event::Node { path, kind: NodeEventKind::DataChanged, .. } => write!(f, "the data of {path} changed"),
             Event::SessionClosed(id) => write!(f, "session 0x{id:x} ended"),
         }
     }

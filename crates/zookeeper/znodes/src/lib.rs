@@ -67,7 +67,7 @@ pub use event::{Event, NodeEventKind};
 pub use owner::EphemeralOwner;
 pub use paths::PathSet;
 pub use query::{ClientInfo, MultiOpResult, OpResponse, Query, QueryOp, Response};
-pub use quota::{QuotaValues, limited, limits_of, stats_of};
+pub use quota::{QuotaValues, limits_of, limits_target, stats_of};
 pub use reconfig::{EnsembleState, Reconfig};
 pub use replace::ConfigZnodeContent;
 pub use request::{ClientWriteRequest, CreateMode, WriteOp};

@@ -1,7 +1,7 @@
 //! Implements the state machine trait for the tree.
 
-use crate::local::EndedSessions;
-use crate::owner::may_be_a_mark;
+use crate::local::ClosedSessions;
+use crate::owner::may_be_ttl_marker;
 use crate::pending::PendingChanges;
 use crate::sweep::ContainerSweep;
 use crate::tracker::SessionTracker;
@@ -29,17 +29,17 @@ impl StateMachine for Tree {
     }
 
     fn abandon(&mut self) {
-        self.outlook = PendingChanges::new(self.settings.hash_seed);
-        self.leading = None;
-        (self.servers, self.prepared_reconfig) = (None, Position::ZERO);
+        self.pending = PendingChanges::new(self.settings.hash_seed);
+        self.leader_state = None;
+        (self.ensemble, self.prepared_reconfig) = (None, Position::ZERO);
     }
 
     fn apply(&mut self, position: Position, command: Txn, events: &mut Vec<Event>) -> Response {
         assert!(position > self.applied, "applied {position} after {}", self.applied);
         assert_eq!(command.header.position, position, "transaction header must match its log position");
-        let told = command.digest.filter(|digest| digest.version == TreeDigest::VERSION).map(|digest| digest.value);
+        let expected_digest = command.digest.filter(|digest| digest.version == TreeDigest::VERSION).map(|digest| digest.value);
         let response = self.apply_txn(command, events);
-        self.advance(position, told);
+        self.advance(position, expected_digest);
         response
     }
 
@@ -53,38 +53,38 @@ impl StateMachine for Tree {
     }
 
     fn read(&self, query: Query) -> Response {
-        self.answer(&query)
+        self.run_query(&query)
     }
 
     /// Restarts every session's timeout. The first server to send a request for a session becomes its owner (Java: the
     /// `LeaderSessionTracker` constructor).
     fn lead(&mut self, now: Instant) {
         self.now = now;
-        self.outlook.clear();
+        self.pending.clear();
         let mut tracker = SessionTracker::new(self.settings.tick);
         for (&id, &timeout) in &self.sessions {
             tracker.track(now, id, timeout);
         }
         // Java snapshots can contain ephemeral nodes without a session. Java deletes them at startup, bypassing the log
         // (`ZooKeeperServer.loadData`); here their session expires normally. Skip ids that could be TTL markers.
-        for &id in self.ephemerals.keys().filter(|&id| !self.sessions.contains_key(id) && !may_be_a_mark(*id)) {
+        for &id in self.ephemerals.keys().filter(|&id| !self.sessions.contains_key(id) && !may_be_ttl_marker(*id)) {
             tracker.track(now, id, 0);
         }
-        self.leading = Some(LeaderExpiryState {
+        self.leader_state = Some(LeaderExpiryState {
             tracker,
             sweep: ContainerSweep::new(now, &self.settings),
-            ended: EndedSessions::default(),
+            closed: ClosedSessions::default(),
             expired: Vec::new(),
         });
     }
 
     fn hear(&mut self, now: Instant, from: NodeId, note: SessionNote) -> Option<SessionNote> {
         self.now = now;
-        let tracker = &mut self.leading.as_mut()?.tracker;
+        let tracker = &mut self.leader_state.as_mut()?.tracker;
         match note {
             SessionNote::Touched(sessions) => {
-                for (id, left) in sessions {
-                    tracker.hear(now, id, left);
+                for (id, remaining_ms) in sessions {
+                    tracker.record_touch(now, id, remaining_ms);
                 }
                 None
             }
@@ -100,19 +100,19 @@ impl StateMachine for Tree {
     }
 
     fn deadline(&self) -> Instant {
-        let Some(leading) = &self.leading else { return Instant::NEVER };
-        leading.tracker.deadline().min(leading.sweep.deadline())
+        let Some(leader_state) = &self.leader_state else { return Instant::NEVER };
+        leader_state.tracker.deadline().min(leader_state.sweep.deadline())
     }
 
     fn due(&mut self, now: Instant) -> Vec<ClientWriteRequest> {
         self.now = now;
-        let Some(mut leading) = self.leading.take() else { return Vec::new() };
-        let expired = leading.tracker.expire(now);
-        leading.expired = expired.iter().map(|id| (*id, self.sessions.get(id).copied().unwrap_or(0))).collect();
+        let Some(mut leader_state) = self.leader_state.take() else { return Vec::new() };
+        let expired = leader_state.tracker.expire(now);
+        leader_state.expired = expired.iter().map(|id| (*id, self.sessions.get(id).copied().unwrap_or(0))).collect();
         let mut due: Vec<(i64, WriteOp)> = expired.into_iter().map(|session| (session, WriteOp::CloseSession)).collect();
-        due.extend(leading.sweep.due(now, self).into_iter().map(|path| (0, WriteOp::DeleteContainer { path })));
-        self.leading = Some(leading);
-        due.into_iter().map(|(session, op)| self.own_request(session, op)).collect()
+        due.extend(leader_state.sweep.due(now, self).into_iter().map(|path| (0, WriteOp::DeleteContainer { path })));
+        self.leader_state = Some(leader_state);
+        due.into_iter().map(|(session, op)| self.internal_request(session, op)).collect()
     }
 
     fn begin_snapshot(&mut self) -> SnapshotCursor {
@@ -138,26 +138,26 @@ impl Restore for Tree {
 }
 
 impl Tree {
-    fn advance(&mut self, position: Position, told: Option<u64>) {
+    fn advance(&mut self, position: Position, expected_digest: Option<u64>) {
         self.applied = position;
-        self.outlook.applied(position);
+        self.pending.applied(position);
         if self.settings.digest {
-            self.verify.check(position, self.digest, told);
+            self.verify.check(position, self.digest, expected_digest);
         }
     }
 
     /// Builds a leader-initiated request. Its cxid is from a range that clients do not use, so the two cannot collide.
-    fn own_request(&mut self, session: i64, op: WriteOp) -> ClientWriteRequest {
-        self.own_requests = self.own_requests.wrapping_add(1);
-        ClientWriteRequest { session, cxid: i32::MIN | (self.own_requests & i32::MAX), ids: Vec::new(), op }
+    fn internal_request(&mut self, session: i64, op: WriteOp) -> ClientWriteRequest {
+        self.internal_requests = self.internal_requests.wrapping_add(1);
+        ClientWriteRequest { session, cxid: i32::MIN | (self.internal_requests & i32::MAX), ids: Vec::new(), op }
     }
 
     /// Returns the leader-only state, initializing it if `lead` has not been called.
-    pub(crate) fn leading(&mut self) -> &mut LeaderExpiryState {
-        if self.leading.is_none() {
+    pub(crate) fn leader_state(&mut self) -> &mut LeaderExpiryState {
+        if self.leader_state.is_none() {
             self.lead(self.now);
         }
-        self.leading.as_mut().expect("leader state was just initialized")
+        self.leader_state.as_mut().expect("leader state was just initialized")
     }
 }
 

@@ -34,7 +34,7 @@ pub(crate) const ROOT: NodeSlot = 0;
 pub(crate) struct Node {
     pub(crate) path: Arc<str>,
     pub(crate) data: Option<Bytes>,
-    pub(crate) numbers: StoredStat,
+    pub(crate) stat: StoredStat,
     pub(crate) acl: AclKey,
     children: u32,
     descendants: u32,
@@ -58,13 +58,13 @@ impl Clone for Flag {
 
 impl Node {
     /// Creates an unlinked node. The data is copied, because it is often a slice that would keep a larger buffer alive.
-    pub(crate) fn new(path: Arc<str>, data: Option<&[u8]>, numbers: StoredStat, acl: AclKey) -> Node {
+    pub(crate) fn new(path: Arc<str>, data: Option<&[u8]>, stat: StoredStat, acl: AclKey) -> Node {
         let data = data.map(Bytes::copy_from_slice);
         let (parent, first_child, next, previous) = (NONE, NONE, NONE, NONE);
         Node {
             path,
             data,
-            numbers,
+            stat,
             acl,
             children: 0,
             descendants: 0,
@@ -138,7 +138,7 @@ impl Nodes {
             return Some(ROOT);
         }
         let hash = self.hash(path);
-        self.index.find(spread(hash), |place| place.hash == hash && *self.get(place.slot).path == *path).map(|place| place.slot)
+        self.index.find(spread(hash), |entry| entry.hash == hash && *self.get(entry.slot).path == *path).map(|entry| entry.slot)
     }
 
     pub(crate) fn get(&self, slot: NodeSlot) -> &Node {
@@ -181,7 +181,7 @@ impl Nodes {
             node.next = self.get(parent).first_child;
         }
         let next = node.next;
-        let slot = self.take_slot(node);
+        let slot = self.allocate_slot(node);
         if parent != NONE {
             if next != NONE {
                 self.links_mut(next).previous = slot;
@@ -189,9 +189,9 @@ impl Nodes {
             let node = self.get_mut(parent);
             node.first_child = slot;
             node.children += 1;
-            self.count_above(parent, |descendants| *descendants += 1);
+            self.update_ancestors(parent, |descendants| *descendants += 1);
         }
-        self.index.insert_unique(spread(hash), IndexEntry { hash, slot }, |place| spread(place.hash));
+        self.index.insert_unique(spread(hash), IndexEntry { hash, slot }, |entry| spread(entry.hash));
         slot
     }
 
@@ -212,9 +212,9 @@ impl Nodes {
             self.links_mut(next).previous = previous;
         }
         self.get_mut(parent).children -= 1;
-        self.count_above(parent, |descendants| *descendants -= 1);
+        self.update_ancestors(parent, |descendants| *descendants -= 1);
         let hash = self.hash(&path);
-        match self.index.find_entry(spread(hash), |place| place.slot == slot) {
+        match self.index.find_entry(spread(hash), |entry| entry.slot == slot) {
             Ok(entry) => drop(entry.remove()),
             Err(_) => unreachable!("{path} is not in the index"),
         }
@@ -232,11 +232,11 @@ impl Nodes {
     }
 
     /// Iterates over a subtree in pre-order.
-    pub(crate) fn below(&self, top: NodeSlot) -> impl Iterator<Item = &Node> {
-        let mut at = Some(top);
+    pub(crate) fn subtree(&self, top: NodeSlot) -> impl Iterator<Item = &Node> {
+        let mut current = Some(top);
         core::iter::from_fn(move || {
-            let slot = at?;
-            at = self.slots.after(slot, top, true);
+            let slot = current?;
+            current = self.slots.next_preorder(slot, top, true);
             Some(self.get(slot))
         })
     }
@@ -247,7 +247,7 @@ impl Nodes {
     }
 
     /// Updates the descendant counts of `slot` and its ancestors, in O(depth).
-    fn count_above(&mut self, mut slot: NodeSlot, change: impl Fn(&mut u32)) {
+    fn update_ancestors(&mut self, mut slot: NodeSlot, change: impl Fn(&mut u32)) {
         while slot != NONE {
             let node = self.links_mut(slot);
             change(&mut node.descendants);
@@ -263,7 +263,7 @@ impl Nodes {
         self.hasher.hash_one(path) as u32
     }
 
-    fn take_slot(&mut self, node: Node) -> NodeSlot {
+    fn allocate_slot(&mut self, node: Node) -> NodeSlot {
         let vacant = || Node::new(self.vacant.clone(), None, StoredStat::default(), AclKey::OPEN);
         let slot = self.free.pop().unwrap_or_else(|| NodeSlot::try_from(self.slots.grow(vacant)).unwrap_or(NONE));
         assert!(slot != NONE, "node slots exhausted");
@@ -275,9 +275,9 @@ impl Nodes {
 impl Slots<Node> {
     /// Returns the successor of `slot` in a pre-order traversal of the subtree at `top`. Skips the children of `slot` unless
     /// `descend` is set.
-    pub(crate) fn after(&self, mut slot: NodeSlot, top: NodeSlot, enter: bool) -> Option<NodeSlot> {
+    pub(crate) fn next_preorder(&self, mut slot: NodeSlot, top: NodeSlot, descend: bool) -> Option<NodeSlot> {
         let node = self.get(slot as usize);
-        if enter && node.first_child != NONE {
+        if descend && node.first_child != NONE {
             return Some(node.first_child);
         }
         while slot != top {
@@ -310,11 +310,11 @@ mod tests {
     }
 
     fn paths(nodes: &Nodes, top: &str) -> Vec<Arc<str>> {
-        nodes.below(nodes.find(top).unwrap()).map(|node| node.path.clone()).collect()
+        nodes.subtree(nodes.find(top).unwrap()).map(|node| node.path.clone()).collect()
     }
 
     #[test]
-    fn a_node_is_small() {
+    fn node_size_is_bounded() {
         assert!(size_of::<Node>() <= 144, "{}", size_of::<Node>());
     }
 
@@ -333,28 +333,28 @@ mod tests {
     }
 
     #[test]
-    fn every_node_knows_how_many_are_below_it() {
-        let mut chance = consensus::Chance::new(1);
+    fn descendant_counts_stay_correct() {
+        let mut rng = consensus::Rng::new(1);
         let mut nodes = tree(&[]);
         for step in 0..2_000 {
-            let alive: Vec<Arc<str>> = nodes.below(ROOT).map(|node| node.path.clone()).collect();
-            let path = &alive[chance.below(alive.len() as u64) as usize];
+            let alive: Vec<Arc<str>> = nodes.subtree(ROOT).map(|node| node.path.clone()).collect();
+            let path = &alive[rng.below(alive.len() as u64) as usize];
             let slot = nodes.find(path).unwrap();
-            if slot != ROOT && nodes.get(slot).children() == 0 && chance.below(2) == 0 {
+            if slot != ROOT && nodes.get(slot).children() == 0 && rng.below(2) == 0 {
                 nodes.remove(slot);
             } else {
                 nodes.insert(node(&alloc::format!("{}/{step}", path.trim_end_matches('/'))), slot);
             }
-            for node in nodes.below(ROOT) {
+            for node in nodes.subtree(ROOT) {
                 let slot = nodes.find(&node.path).unwrap();
-                assert_eq!(node.descendants() as usize, nodes.below(slot).count() - 1, "{} after step {step}", node.path);
+                assert_eq!(node.descendants() as usize, nodes.subtree(slot).count() - 1, "{} after step {step}", node.path);
             }
         }
         assert!(nodes.len() > 100, "{}", nodes.len());
     }
 
     #[test]
-    fn a_shared_node_is_reported_also_after_its_page_was_copied() {
+    fn shared_flag_survives_page_copy() {
         let mut nodes = tree(&["/a", "/b"]);
         let (a, b) = (nodes.find("/a").unwrap(), nodes.find("/b").unwrap());
         nodes.take_outdated();

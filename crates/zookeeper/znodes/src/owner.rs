@@ -18,21 +18,21 @@ const RESERVED: u64 = 0x00ff_ff00_0000_0000;
 pub(crate) const TTL_MAX: i64 = 0x00ff_ffff_ffff;
 
 /// Markers for TTL nodes. Without extended types, they look like sessions of server 255.
-pub(crate) const TTL_MARKS: RangeInclusive<i64> = EXTENDED as i64 + 1..=EXTENDED as i64 + TTL_MAX;
+pub(crate) const TTL_MARKERS: RangeInclusive<i64> = EXTENDED as i64 + 1..=EXTENDED as i64 + TTL_MAX;
 /// TTL markers in 3.5.3, which look like sessions of server 128 (Java: `EphemeralTypeEmulate353`).
-const TTL_MARKS_353: RangeInclusive<i64> = CONTAINER + 1..=CONTAINER + TTL_MAX;
+const TTL_MARKERS_353: RangeInclusive<i64> = CONTAINER + 1..=CONTAINER + TTL_MAX;
 
 /// Whether this session id could also be the marker of a TTL node. Closing such a session would delete all nodes with that marker. So it
 /// may be closed only if it is known to exist, or to have existed.
-pub(crate) fn may_be_a_mark(session: i64) -> bool {
-    TTL_MARKS.contains(&session) || TTL_MARKS_353.contains(&session)
+pub(crate) fn may_be_ttl_marker(session: i64) -> bool {
+    TTL_MARKERS.contains(&session) || TTL_MARKERS_353.contains(&session)
 }
 
 /// The owner of a node, decoded from `ephemeralOwner`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum EphemeralOwner {
     /// A persistent node.
-    Nobody,
+    Persistent,
     /// An ephemeral node owned by this session.
     Session(i64),
     /// A container, deleted after its last child.
@@ -43,10 +43,10 @@ pub enum EphemeralOwner {
 
 impl EphemeralOwner {
     /// Decodes the field. Without extended types, a TTL marker decodes as a session.
-    pub fn of(field: i64, extended_types: bool) -> EphemeralOwner {
+    pub fn decode(field: i64, extended_types: bool) -> EphemeralOwner {
         let bits = field as u64;
         match field {
-            0 => EphemeralOwner::Nobody,
+            0 => EphemeralOwner::Persistent,
             CONTAINER => EphemeralOwner::Container,
             _ if extended_types && bits & EXTENDED == EXTENDED && bits & RESERVED == 0 => EphemeralOwner::Ttl(field & TTL_MAX),
             session => EphemeralOwner::Session(session),
@@ -54,7 +54,7 @@ impl EphemeralOwner {
     }
 
     /// Encodes the field for a node created by a transaction of this kind (Java: `DataTree.processTxn`).
-    pub(crate) fn field(kind: TxnOpCode, session: i64, ephemeral: bool, ttl: Option<i64>) -> i64 {
+    pub(crate) fn encode(kind: TxnOpCode, session: i64, ephemeral: bool, ttl: Option<i64>) -> i64 {
         match kind {
             TxnOpCode::CREATE_CONTAINER => CONTAINER,
             TxnOpCode::CREATE_TTL => EXTENDED as i64 | (ttl.unwrap_or(0) & TTL_MAX),
@@ -69,30 +69,30 @@ mod tests {
     use super::*;
 
     #[test]
-    fn fields_say_what_they_were_made_of() {
-        let of = |kind, ephemeral, ttl| EphemeralOwner::of(EphemeralOwner::field(kind, 7, ephemeral, ttl), true);
-        assert_eq!(of(TxnOpCode::CREATE, false, None), EphemeralOwner::Nobody);
-        assert_eq!(of(TxnOpCode::CREATE2, true, None), EphemeralOwner::Session(7));
-        assert_eq!(of(TxnOpCode::CREATE_CONTAINER, false, None), EphemeralOwner::Container);
-        assert_eq!(of(TxnOpCode::CREATE_TTL, false, Some(1_000)), EphemeralOwner::Ttl(1_000));
-        assert_eq!(EphemeralOwner::field(TxnOpCode::CREATE_TTL, 7, false, Some(1)) as u64, 0xff00_0000_0000_0001);
+    fn owner_field_round_trips() {
+        let decode = |kind, ephemeral, ttl| EphemeralOwner::decode(EphemeralOwner::encode(kind, 7, ephemeral, ttl), true);
+        assert_eq!(decode(TxnOpCode::CREATE, false, None), EphemeralOwner::Persistent);
+        assert_eq!(decode(TxnOpCode::CREATE2, true, None), EphemeralOwner::Session(7));
+        assert_eq!(decode(TxnOpCode::CREATE_CONTAINER, false, None), EphemeralOwner::Container);
+        assert_eq!(decode(TxnOpCode::CREATE_TTL, false, Some(1_000)), EphemeralOwner::Ttl(1_000));
+        assert_eq!(EphemeralOwner::encode(TxnOpCode::CREATE_TTL, 7, false, Some(1)) as u64, 0xff00_0000_0000_0001);
         assert_eq!(
-            EphemeralOwner::of(0xff00_0000_0000_0001_u64 as i64, false),
+            EphemeralOwner::decode(0xff00_0000_0000_0001_u64 as i64, false),
             EphemeralOwner::Session(0xff00_0000_0000_0001_u64 as i64)
         );
     }
 
     #[test]
-    fn marks_are_told_from_sessions() {
+    fn ttl_markers_differ_from_session_ids() {
         let year = 365 * 86_400_000;
-        assert!(may_be_a_mark(EphemeralOwner::field(TxnOpCode::CREATE_TTL, 7, false, Some(year))));
+        assert!(may_be_ttl_marker(EphemeralOwner::encode(TxnOpCode::CREATE_TTL, 7, false, Some(year))));
         assert!(
-            may_be_a_mark(EphemeralOwner::field(TxnOpCode::CREATE_TTL, 7, false, Some(TTL_MAX)))
-                && may_be_a_mark(i64::MIN | year)
+            may_be_ttl_marker(EphemeralOwner::encode(TxnOpCode::CREATE_TTL, 7, false, Some(TTL_MAX)))
+                && may_be_ttl_marker(i64::MIN | year)
         );
         // Sessions of servers 1, 128 and 255, each with one day of machine uptime.
         for session in [0x0100_0526_5c00_0000, 0x8000_0526_5c00_0000, 0xff00_0526_5c00_0000_u64] {
-            assert!(!may_be_a_mark(session as i64), "{session:x}");
+            assert!(!may_be_ttl_marker(session as i64), "{session:x}");
         }
     }
 }

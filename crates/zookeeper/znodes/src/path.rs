@@ -46,7 +46,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_root_has_no_parent() {
+    fn root_has_no_parent() {
         assert_eq!(parent("/"), None);
         assert_eq!(parent("/a"), Some("/"));
         assert_eq!(parent("/a/b"), Some("/a"));
@@ -54,7 +54,7 @@ mod tests {
     }
 
     #[test]
-    fn paths_are_refused_as_java_refuses_them() {
+    fn validation_matches_java() {
         for good in ["/", "/a", "/a/b", "/a/..b", "/.a", "/a...", "/zookeeper/quota", "/\u{e9}", "/a b"] {
             assert!(is_valid(good), "{good:?}");
         }

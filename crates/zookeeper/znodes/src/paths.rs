@@ -13,7 +13,7 @@ pub struct PathSet {
 }
 
 /// Encoded size of a path, including its length prefix.
-pub(crate) fn weight(path: &str) -> usize {
+pub(crate) fn encoded_size(path: &str) -> usize {
     4 + path.len()
 }
 
@@ -24,7 +24,7 @@ impl PathSet {
     }
 
     pub(crate) fn insert(&mut self, path: Arc<str>) {
-        let bytes = weight(&path);
+        let bytes = encoded_size(&path);
         if self.set.insert(path) {
             self.bytes += bytes;
         }
@@ -32,7 +32,7 @@ impl PathSet {
 
     pub(crate) fn remove(&mut self, path: &str) {
         if self.set.remove(path) {
-            self.bytes -= weight(path);
+            self.bytes -= encoded_size(path);
         }
     }
 

@@ -18,7 +18,7 @@ use hashbrown::HashMap;
 #[derive(Clone, Debug)]
 pub(crate) struct PendingNode {
     pub(crate) path: Arc<str>,
-    pub(crate) numbers: StoredStat,
+    pub(crate) stat: StoredStat,
     pub(crate) children: u32,
     pub(crate) acl: Arc<[Acl]>,
     pub(crate) data_length: usize,
@@ -33,7 +33,7 @@ pub(crate) struct PendingChanges {
     /// The paths changed by each transaction, in log order.
     order: VecDeque<(Position, Arc<str>)>,
     /// The last pending position and the tree digest after it. `None` if nothing is pending.
-    ahead: Option<(Position, u64)>,
+    last_digest: Option<(Position, u64)>,
     /// Rollback state for the multi that is being prepared.
     undo: Option<UndoRecord>,
 }
@@ -48,14 +48,14 @@ struct LatestPendingChange {
 #[derive(Debug)]
 struct UndoRecord {
     order: usize,
-    ahead: Option<(Position, u64)>,
+    last_digest: Option<(Position, u64)>,
     records: Vec<(Arc<str>, Option<LatestPendingChange>)>,
 }
 
 impl PendingChanges {
     pub(crate) fn new(seed: u64) -> PendingChanges {
         let records = HashMap::with_hasher(FixedState::with_seed(seed));
-        PendingChanges { records, owned: BTreeMap::new(), order: VecDeque::new(), ahead: None, undo: None }
+        PendingChanges { records, owned: BTreeMap::new(), order: VecDeque::new(), last_digest: None, undo: None }
     }
 
     /// Returns a node's pending state: `None` if it has no pending change, `Some(None)` if it will be deleted.
@@ -65,12 +65,12 @@ impl PendingChanges {
 
     /// The tree digest after all pending changes.
     pub(crate) fn digest(&self) -> Option<u64> {
-        self.ahead.map(|(_, digest)| digest)
+        self.last_digest.map(|(_, digest)| digest)
     }
 
     /// Records that the transaction at `position` changes a node from `before` to `after`. `digest` is the tree digest before the
     /// change.
-    pub(crate) fn expect(
+    pub(crate) fn stage(
         &mut self,
         position: Position,
         path: Arc<str>,
@@ -79,15 +79,15 @@ impl PendingChanges {
         digest: u64,
     ) {
         let mut digest = digest;
-        if digest::counts(&path) {
+        if digest::includes(&path) {
             digest = digest.wrapping_sub(before.map_or(0, StoredStat::digest));
-            digest = digest.wrapping_add(after.as_ref().map_or(0, |after| after.numbers.digest()));
+            digest = digest.wrapping_add(after.as_ref().map_or(0, |after| after.stat.digest()));
         }
-        self.ahead = Some((position, digest));
+        self.last_digest = Some((position, digest));
         self.order.push_back((position, path.clone()));
-        let earlier = self.put(path.clone(), Some(LatestPendingChange { position, state: after.map(Box::new) }));
+        let previous = self.put(path.clone(), Some(LatestPendingChange { position, state: after.map(Box::new) }));
         if let Some(undo) = &mut self.undo {
-            undo.records.push((path, earlier));
+            undo.records.push((path, previous));
         }
     }
 
@@ -102,24 +102,24 @@ impl PendingChanges {
     }
 
     /// Starts recording rollback state for a multi.
-    pub(crate) fn begin(&mut self) {
+    pub(crate) fn begin_multi(&mut self) {
         assert!(self.undo.is_none(), "nested multi");
-        self.undo = Some(UndoRecord { order: self.order.len(), ahead: self.ahead, records: Vec::new() });
+        self.undo = Some(UndoRecord { order: self.order.len(), last_digest: self.last_digest, records: Vec::new() });
     }
 
     /// Keeps the changes of a successful multi.
-    pub(crate) fn keep(&mut self) {
+    pub(crate) fn commit_multi(&mut self) {
         self.undo = None;
     }
 
     /// Discards the changes of a failed multi (Java: `rollbackPendingChanges`).
     pub(crate) fn undo(&mut self) {
         let Some(undo) = self.undo.take() else { return };
-        for (path, earlier) in undo.records.into_iter().rev() {
-            self.put(path, earlier);
+        for (path, previous) in undo.records.into_iter().rev() {
+            self.put(path, previous);
         }
         self.order.truncate(undo.order);
-        self.ahead = undo.ahead;
+        self.last_digest = undo.last_digest;
     }
 
     /// Drops the changes up to `position`, which the tree has now applied.
@@ -132,8 +132,8 @@ impl PendingChanges {
                 self.put(path, None);
             }
         }
-        if self.ahead.is_some_and(|(last, _)| last <= position) {
-            self.ahead = None;
+        if self.last_digest.is_some_and(|(last, _)| last <= position) {
+            self.last_digest = None;
         }
     }
 
@@ -142,16 +142,16 @@ impl PendingChanges {
         self.records.clear();
         self.owned.clear();
         self.order.clear();
-        (self.ahead, self.undo) = (None, None);
+        (self.last_digest, self.undo) = (None, None);
     }
 
     fn put(&mut self, path: Arc<str>, record: Option<LatestPendingChange>) -> Option<LatestPendingChange> {
         let owner = record.as_ref().and_then(LatestPendingChange::owner);
-        let earlier = match record {
+        let previous = match record {
             Some(record) => self.records.insert(path.clone(), record),
             None => self.records.remove(&path),
         };
-        if let Some(before) = earlier.as_ref().and_then(LatestPendingChange::owner)
+        if let Some(before) = previous.as_ref().and_then(LatestPendingChange::owner)
             && let Some(paths) = self.owned.get_mut(&before)
         {
             paths.remove(&path);
@@ -162,12 +162,12 @@ impl PendingChanges {
         if let Some(owner) = owner {
             self.owned.entry(owner).or_default().insert(path);
         }
-        earlier
+        previous
     }
 }
 
 impl LatestPendingChange {
     fn owner(&self) -> Option<i64> {
-        self.state.as_ref().map(|node| node.numbers.owner).filter(|&owner| owner != 0)
+        self.state.as_ref().map(|node| node.stat.owner).filter(|&owner| owner != 0)
     }
 }

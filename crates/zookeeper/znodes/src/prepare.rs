@@ -9,7 +9,7 @@ use crate::path::{self, CONFIG};
 use crate::paths::{self, PathSet};
 use crate::pending::PendingNode;
 use crate::quota::{self, QuotaValues};
-use crate::sizes::{ENVELOPE, PART};
+use crate::sizes::{MULTI_OP_OVERHEAD_BYTES, TXN_OVERHEAD_BYTES};
 use crate::{
     Acl, Change, ClientWriteRequest, CreateMode, ErrorCode, Header, Id, Permissions, Reconfig, Tree, TreeDigest, Txn, TxnOpCode,
     WriteOp,
@@ -39,105 +39,105 @@ type PreparedTxn = Result<(TxnOpCode, Change), ErrorCode>;
 impl Tree {
     pub(crate) fn prepare_txn(&mut self, position: Position, from: NodeId, request: ClientWriteRequest) -> Txn {
         let ClientWriteRequest { session, cxid, ids, op } = request;
-        let asking = RequestContext { session, ids, from, position, zxid: position.zxid() as i64, time: self.wall };
+        let ctx = RequestContext { session, ids, from, position, zxid: position.zxid() as i64, time: self.wall };
         let prepared = match op {
-            WriteOp::Multi(ops) => self.prepare_multi(&asking, ops),
+            WriteOp::Multi(ops) => self.prepare_multi(&ctx, ops),
             // Java has no standalone check transaction, and its followers would fail to read the log.
             WriteOp::Check { .. } => Err(ErrorCode::Unimplemented),
-            op => self.prepare_op(&asking, op),
+            op => self.prepare_op(&ctx, op),
         };
         // A rejected request still occupies a log position, but has no digest.
         let (kind, change, digest) = match prepared {
-            Ok((kind, change)) => (kind, change, self.settings.digest.then(|| self.digest_ahead())),
+            Ok((kind, change)) => (kind, change, self.settings.digest.then(|| self.pending_digest())),
             Err(code) => (TxnOpCode::ERROR, Change::Error { code: code.number() }, None),
         };
-        let header = Header { session, cxid, position, time: asking.time, kind };
+        let header = Header { session, cxid, position, time: ctx.time, kind };
         Txn { header, change, digest: digest.map(|value| TreeDigest { version: TreeDigest::VERSION, value }) }
     }
 
-    fn prepare_op(&mut self, asking: &RequestContext, op: WriteOp) -> PreparedTxn {
+    fn prepare_op(&mut self, ctx: &RequestContext, op: WriteOp) -> PreparedTxn {
         match op {
-            WriteOp::CreateSession { timeout } => self.prepare_create_session(asking, timeout),
-            WriteOp::CloseSession => Ok(self.prepare_close_session(asking)),
-            WriteOp::Create { path, data, acl, mode, op } => self.prepare_create(asking, path, data, acl, mode, op),
-            WriteOp::Delete { path, version } => self.prepare_delete(asking, path, version),
-            WriteOp::DeleteContainer { path } => self.prepare_delete_container(asking, path),
-            WriteOp::SetData { path, data, version } => self.prepare_set_data(asking, path, data, version),
-            WriteOp::SetAcl { path, acl, version } => self.prepare_set_acl(asking, path, acl, version),
-            WriteOp::Check { path, version } => self.prepare_check(asking, path, version),
-            WriteOp::Reconfig(ask) => self.prepare_reconfig(asking, &ask),
+            WriteOp::CreateSession { timeout } => self.prepare_create_session(ctx, timeout),
+            WriteOp::CloseSession => Ok(self.prepare_close_session(ctx)),
+            WriteOp::Create { path, data, acl, mode, op } => self.prepare_create(ctx, path, data, acl, mode, op),
+            WriteOp::Delete { path, version } => self.prepare_delete(ctx, path, version),
+            WriteOp::DeleteContainer { path } => self.prepare_delete_container(ctx, path),
+            WriteOp::SetData { path, data, version } => self.prepare_set_data(ctx, path, data, version),
+            WriteOp::SetAcl { path, acl, version } => self.prepare_set_acl(ctx, path, acl, version),
+            WriteOp::Check { path, version } => self.prepare_check(ctx, path, version),
+            WriteOp::Reconfig(reconfig) => self.prepare_reconfig(ctx, &reconfig),
             WriteOp::Multi(_) => Err(ErrorCode::MarshallingError),
-            WriteOp::Refused { error, .. } => Err(error),
+            WriteOp::Rejected { error, .. } => Err(error),
         }
     }
 
     /// Prepares an atomic multi. As in Java, the transaction keeps the operations before a failed one, although none will be
     /// applied.
-    fn prepare_multi(&mut self, asking: &RequestContext, ops: Vec<WriteOp>) -> PreparedTxn {
-        if !ops.iter().all(may_be_in_a_multi) {
+    fn prepare_multi(&mut self, ctx: &RequestContext, ops: Vec<WriteOp>) -> PreparedTxn {
+        if !ops.iter().all(is_allowed_in_multi) {
             return Err(ErrorCode::MarshallingError);
         }
         let mut failed = false;
         let mut changes = Vec::with_capacity(ops.len());
-        let mut bytes = ENVELOPE + Change::Multi(Vec::new()).weight();
-        self.outlook.begin();
+        let mut bytes = TXN_OVERHEAD_BYTES + Change::Multi(Vec::new()).encoded_size();
+        self.pending.begin_multi();
         for op in ops {
-            let prepared = if failed { Err(ErrorCode::RuntimeInconsistency) } else { self.prepare_op(asking, op) };
+            let prepared = if failed { Err(ErrorCode::RuntimeInconsistency) } else { self.prepare_op(ctx, op) };
             let (kind, change) = prepared.unwrap_or_else(|code| {
-                self.outlook.undo();
+                self.pending.undo();
                 failed = true;
                 (TxnOpCode::ERROR, Change::Error { code: code.number() })
             });
-            bytes += PART + change.weight();
+            bytes += MULTI_OP_OVERHEAD_BYTES + change.encoded_size();
             if bytes > self.settings.txn_bytes_max {
                 // Stop early: no server could read this transaction. Java returns this error when it cannot serialize a record.
-                self.outlook.undo();
+                self.pending.undo();
                 return Err(ErrorCode::MarshallingError);
             }
             changes.push((kind, change));
         }
-        self.outlook.keep();
+        self.pending.commit_multi();
         Ok((TxnOpCode::MULTI, Change::Multi(changes)))
     }
 
-    fn prepare_create_session(&mut self, asking: &RequestContext, timeout: i32) -> PreparedTxn {
+    fn prepare_create_session(&mut self, ctx: &RequestContext, timeout: i32) -> PreparedTxn {
         let now = self.now;
-        let tracker = &mut self.leading().tracker;
-        tracker.track(now, asking.session, timeout);
-        tracker.set_owner(asking.session, asking.from)?;
+        let tracker = &mut self.leader_state().tracker;
+        tracker.track(now, ctx.session, timeout);
+        tracker.set_owner(ctx.session, ctx.from)?;
         Ok((TxnOpCode::CREATE_SESSION, Change::CreateSession { timeout }))
     }
 
     /// Does not check session ownership, because the request may come from expiry.
-    fn prepare_close_session(&mut self, asking: &RequestContext) -> (TxnOpCode, Change) {
-        let mut paths = self.ephemerals.get(&asking.session).cloned().unwrap_or_default().into_set();
+    fn prepare_close_session(&mut self, ctx: &RequestContext) -> (TxnOpCode, Change) {
+        let mut paths = self.ephemerals.get(&ctx.session).cloned().unwrap_or_default().into_set();
         // Pending changes override the tree, even if they give a node to another session.
-        paths.retain(|path| self.outlook.get(path).is_none());
-        paths.extend(self.outlook.owned_by(asking.session).cloned());
+        paths.retain(|path| self.pending.get(path).is_none());
+        paths.extend(self.pending.owned_by(ctx.session).cloned());
         // There may be many paths. Siblings are adjacent, so update their parent only once.
-        let mut above: Option<(&str, StoredStat, PendingNode)> = None;
+        let mut current_parent: Option<(&str, StoredStat, PendingNode)> = None;
         for path in &paths {
-            let Ok(node) = self.expected(path) else { continue };
+            let Ok(node) = self.pending_node(path) else { continue };
             let parent = path::parent(path).unwrap_or(path);
-            if above.as_ref().is_none_or(|(path, ..)| *path != parent) {
-                self.expect_all(asking, above.take());
-                let Ok(expected) = self.expected(parent) else { continue };
-                above = Some((parent, expected.numbers, expected));
+            if current_parent.as_ref().is_none_or(|(path, ..)| *path != parent) {
+                self.stage_parent(ctx, current_parent.take());
+                let Ok(pending_node) = self.pending_node(parent) else { continue };
+                current_parent = Some((parent, pending_node.stat, pending_node));
             }
-            let (_, _, parent) = above.as_mut().expect("parent was just looked up");
+            let (_, _, parent) = current_parent.as_mut().expect("parent was just looked up");
             parent.children -= 1;
-            parent.numbers.pzxid = asking.zxid;
-            self.expect_gone(asking, node);
+            parent.stat.pzxid = ctx.zxid;
+            self.stage_removal(ctx, node);
         }
-        self.expect_all(asking, above);
-        self.leading().tracker.close(asking.session);
+        self.stage_parent(ctx, current_parent);
+        self.leader_state().tracker.close(ctx.session);
         let paths = paths.iter().map(|path| path.to_string()).collect();
         (TxnOpCode::CLOSE_SESSION, Change::CloseSession { paths })
     }
 
     fn prepare_create(
         &mut self,
-        asking: &RequestContext,
+        ctx: &RequestContext,
         path: String,
         data: Option<Bytes>,
         acl: Vec<Acl>,
@@ -163,156 +163,156 @@ impl Tree {
         }
         // Ephemeral nodes require a global session. A server upgrades a local session before forwarding the create.
         if ephemeral {
-            self.check_global_session(asking)?
+            self.check_global_session(ctx)?
         } else {
-            self.check_session(asking)?
+            self.check_session(ctx)?
         }
         if path.contains('\0') || !path.contains('/') {
             return Err(ErrorCode::BadArguments);
         }
-        let acl = self.settings.fix(acl, &asking.ids)?;
-        let mut parent = self.expected_parent(&path).ok_or(ErrorCode::NoNode)?;
-        self.settings.permit(&parent.acl, Permissions::CREATE, &asking.ids)?;
+        let acl = self.settings.fixup_acl(acl, &ctx.ids)?;
+        let mut parent = self.pending_parent(&path).ok_or(ErrorCode::NoNode)?;
+        self.settings.check_acl(&parent.acl, Permissions::CREATE, &ctx.ids)?;
         // The sequence number counts all children ever created, including deleted ones.
-        let path = if sequential { format!("{path}{:010}", parent.numbers.cversion) } else { path };
+        let path = if sequential { format!("{path}{:010}", parent.stat.cversion) } else { path };
         if !path::is_valid(&path) {
             return Err(ErrorCode::BadArguments);
         }
-        if self.expected(&path).is_ok() {
+        if self.pending_node(&path).is_ok() {
             return Err(ErrorCode::NodeExists);
         }
-        if matches!(self.owner(&parent.numbers), EphemeralOwner::Session(_)) {
+        if matches!(self.owner(&parent.stat), EphemeralOwner::Session(_)) {
             return Err(ErrorCode::NoChildrenForEphemerals);
         }
         let bytes: &[u8] = data.as_deref().unwrap_or(&[]);
         self.check_quota(&path, 1, bytes.len() as i64)?;
         if ephemeral {
-            self.check_ephemerals(asking.session, &path)?;
+            self.check_ephemerals(ctx.session, &path)?;
         }
 
-        let before = parent.numbers;
+        let before = parent.stat;
         let parent_cversion = before.cversion.wrapping_add(1);
-        (parent.numbers.cversion, parent.numbers.pzxid) = (parent_cversion, asking.zxid);
+        (parent.stat.cversion, parent.stat.pzxid) = (parent_cversion, ctx.zxid);
         parent.children += 1;
-        let owner = EphemeralOwner::field(kind, asking.session, ephemeral, ttl);
+        let owner = EphemeralOwner::encode(kind, ctx.session, ephemeral, ttl);
         let node = PendingNode {
             path: path.as_str().into(),
-            numbers: StoredStat::created(asking.zxid, asking.time, owner, digest::content(&path, bytes)),
+            stat: StoredStat::created(ctx.zxid, ctx.time, owner, digest::content(&path, bytes)),
             children: 0,
             acl: acl.as_slice().into(),
             data_length: bytes.len(),
         };
         let change = Change::Create { path, data, acl, ephemeral, parent_cversion, ttl };
         self.check_size(&change)?;
-        self.expect(asking, Some(before), parent);
-        self.expect(asking, None, node);
+        self.stage(ctx, Some(before), parent);
+        self.stage(ctx, None, node);
         Ok((kind, change))
     }
 
-    fn prepare_delete(&mut self, asking: &RequestContext, path: String, version: i32) -> PreparedTxn {
-        self.check_session(asking)?;
+    fn prepare_delete(&mut self, ctx: &RequestContext, path: String, version: i32) -> PreparedTxn {
+        self.check_session(ctx)?;
         let parent = self.parent_to_delete_from(&path)?;
-        self.settings.permit(&parent.acl, Permissions::DELETE, &asking.ids)?;
-        let node = self.expected(&path)?;
-        check_version(node.numbers.version, version)?;
+        self.settings.check_acl(&parent.acl, Permissions::DELETE, &ctx.ids)?;
+        let node = self.pending_node(&path)?;
+        check_version(node.stat.version, version)?;
         if node.children > 0 {
             return Err(ErrorCode::NotEmpty);
         }
-        self.expect_deleted(asking, node, parent);
+        self.stage_delete(ctx, node, parent);
         Ok((TxnOpCode::DELETE, Change::Delete { path }))
     }
 
     /// Prepares a leader-initiated delete. There is no ACL check, but the node must still be an empty container or TTL node.
-    fn prepare_delete_container(&mut self, asking: &RequestContext, path: String) -> PreparedTxn {
+    fn prepare_delete_container(&mut self, ctx: &RequestContext, path: String) -> PreparedTxn {
         let parent = self.parent_to_delete_from(&path)?;
-        let node = self.expected(&path)?;
+        let node = self.pending_node(&path)?;
         if node.children > 0 {
             return Err(ErrorCode::NotEmpty);
         }
         // Java would delete a persistent node that has replaced the container in the meantime.
-        if matches!(self.owner(&node.numbers), EphemeralOwner::Session(_) | EphemeralOwner::Nobody) {
+        if matches!(self.owner(&node.stat), EphemeralOwner::Session(_) | EphemeralOwner::Persistent) {
             return Err(ErrorCode::BadVersion);
         }
-        self.expect_deleted(asking, node, parent);
+        self.stage_delete(ctx, node, parent);
         Ok((TxnOpCode::DELETE_CONTAINER, Change::Delete { path }))
     }
 
-    fn prepare_set_data(&mut self, asking: &RequestContext, path: String, data: Option<Bytes>, version: i32) -> PreparedTxn {
-        self.check_session(asking)?;
+    fn prepare_set_data(&mut self, ctx: &RequestContext, path: String, data: Option<Bytes>, version: i32) -> PreparedTxn {
+        self.check_session(ctx)?;
         check_path(&path)?;
-        let mut node = self.expected(&path)?;
-        self.settings.permit(&node.acl, Permissions::WRITE, &asking.ids)?;
+        let mut node = self.pending_node(&path)?;
+        self.settings.check_acl(&node.acl, Permissions::WRITE, &ctx.ids)?;
         let bytes: &[u8] = data.as_deref().unwrap_or(&[]);
         self.check_quota(&path, 0, bytes.len() as i64 - node.data_length as i64)?;
-        let before = node.numbers;
+        let before = node.stat;
         let version = check_version(before.version, version)?;
         let content = digest::content(&path, bytes);
-        node.numbers = StoredStat { version, mtime: asking.time, mzxid: asking.zxid, content, ..before };
+        node.stat = StoredStat { version, mtime: ctx.time, mzxid: ctx.zxid, content, ..before };
         node.data_length = bytes.len();
         let change = Change::SetData { path, data, version };
         self.check_size(&change)?;
-        self.expect(asking, Some(before), node);
+        self.stage(ctx, Some(before), node);
         Ok((TxnOpCode::SET_DATA, change))
     }
 
-    fn prepare_set_acl(&mut self, asking: &RequestContext, path: String, acl: Vec<Acl>, version: i32) -> PreparedTxn {
-        self.check_session(asking)?;
+    fn prepare_set_acl(&mut self, ctx: &RequestContext, path: String, acl: Vec<Acl>, version: i32) -> PreparedTxn {
+        self.check_session(ctx)?;
         check_path(&path)?;
-        let acl = self.settings.fix(acl, &asking.ids)?;
-        let mut node = self.expected(&path)?;
-        self.settings.permit(&node.acl, Permissions::ADMIN, &asking.ids)?;
-        let before = node.numbers;
+        let acl = self.settings.fixup_acl(acl, &ctx.ids)?;
+        let mut node = self.pending_node(&path)?;
+        self.settings.check_acl(&node.acl, Permissions::ADMIN, &ctx.ids)?;
+        let before = node.stat;
         let version = check_version(before.aversion, version)?;
-        node.numbers.aversion = version;
+        node.stat.aversion = version;
         node.acl = acl.as_slice().into();
         let change = Change::SetAcl { path, acl, version };
         self.check_size(&change)?;
-        self.expect(asking, Some(before), node);
+        self.stage(ctx, Some(before), node);
         Ok((TxnOpCode::SET_ACL, change))
     }
 
     /// Prepares a reconfig as a setData on `/zookeeper/config`. The node's version stays -1.
-    fn prepare_reconfig(&mut self, asking: &RequestContext, ask: &Reconfig) -> PreparedTxn {
-        if self.servers.is_none() {
+    fn prepare_reconfig(&mut self, ctx: &RequestContext, reconfig: &Reconfig) -> PreparedTxn {
+        if self.ensemble.is_none() {
             return Err(ErrorCode::ReconfigDisabled);
         }
-        self.check_session(asking)?;
-        let Some(servers) = &self.servers else { return Err(ErrorCode::ReconfigDisabled) };
+        self.check_session(ctx)?;
+        let Some(servers) = &self.ensemble else { return Err(ErrorCode::ReconfigDisabled) };
         if servers.is_changing || servers.version < self.prepared_reconfig {
             return Err(ErrorCode::ReconfigInProgress);
         }
-        if ask.from_version != -1 && ask.from_version != servers.version.zxid() as i64 {
+        if reconfig.from_version != -1 && reconfig.from_version != servers.version.zxid() as i64 {
             return Err(ErrorCode::BadVersion);
         }
-        let list = (servers.change)(servers, ask, asking.position)?;
-        let mut node = self.expected(CONFIG)?;
-        self.settings.permit(&node.acl, Permissions::WRITE, &asking.ids)?;
-        let before = node.numbers;
-        let content = digest::content(CONFIG, list.as_bytes());
-        node.numbers = StoredStat { version: -1, mtime: asking.time, mzxid: asking.zxid, content, ..before };
-        node.data_length = list.len();
-        let change = Change::SetData { path: CONFIG.to_string(), data: Some(list.into()), version: -1 };
+        let config = (servers.change)(servers, reconfig, ctx.position)?;
+        let mut node = self.pending_node(CONFIG)?;
+        self.settings.check_acl(&node.acl, Permissions::WRITE, &ctx.ids)?;
+        let before = node.stat;
+        let content = digest::content(CONFIG, config.as_bytes());
+        node.stat = StoredStat { version: -1, mtime: ctx.time, mzxid: ctx.zxid, content, ..before };
+        node.data_length = config.len();
+        let change = Change::SetData { path: CONFIG.to_string(), data: Some(config.into()), version: -1 };
         self.check_size(&change)?;
-        self.expect(asking, Some(before), node);
-        self.prepared_reconfig = asking.position;
+        self.stage(ctx, Some(before), node);
+        self.prepared_reconfig = ctx.position;
         Ok((TxnOpCode::RECONFIG, change))
     }
 
-    fn prepare_check(&mut self, asking: &RequestContext, path: String, version: i32) -> PreparedTxn {
-        self.check_session(asking)?;
+    fn prepare_check(&mut self, ctx: &RequestContext, path: String, version: i32) -> PreparedTxn {
+        self.check_session(ctx)?;
         check_path(&path)?;
-        let node = self.expected(&path)?;
-        self.settings.permit(&node.acl, Permissions::READ, &asking.ids)?;
-        let version = check_version(node.numbers.version, version)?;
+        let node = self.pending_node(&path)?;
+        self.settings.check_acl(&node.acl, Permissions::READ, &ctx.ids)?;
+        let version = check_version(node.stat.version, version)?;
         Ok((TxnOpCode::CHECK, Change::Check { path, version }))
     }
 
-    fn check_session(&mut self, asking: &RequestContext) -> Result<(), ErrorCode> {
-        if self.may_be_local(asking.session, asking.from) { Ok(()) } else { self.check_global_session(asking) }
+    fn check_session(&mut self, ctx: &RequestContext) -> Result<(), ErrorCode> {
+        if self.may_be_local(ctx.session, ctx.from) { Ok(()) } else { self.check_global_session(ctx) }
     }
 
-    fn check_global_session(&mut self, asking: &RequestContext) -> Result<(), ErrorCode> {
-        self.leading().tracker.check(asking.session, asking.from)
+    fn check_global_session(&mut self, ctx: &RequestContext) -> Result<(), ErrorCode> {
+        self.leader_state().tracker.check(ctx.session, ctx.from)
     }
 
     /// Checks against the applied usage. As in Java, pending changes are not counted.
@@ -320,12 +320,12 @@ impl Tree {
         if !self.settings.enforce_quota {
             return Ok(());
         }
-        let Some(subject) = self.quotas.of(path) else { return Ok(()) };
+        let Some(quota_path) = self.quotas.longest_prefix(path) else { return Ok(()) };
         let text = |path: String| self.nodes.find(&path).map(|slot| self.nodes.get(slot).data.as_deref().unwrap_or(&[]));
-        let (Some(limits), Some(stats)) = (text(quota::limits_of(subject)), text(quota::stats_of(subject))) else {
+        let (Some(limits), Some(stats)) = (text(quota::limits_of(quota_path)), text(quota::stats_of(quota_path))) else {
             return Ok(());
         };
-        match QuotaValues::parse(limits).forbids(&QuotaValues::parse(stats), count, bytes) {
+        match QuotaValues::parse(limits).is_exceeded(&QuotaValues::parse(stats), count, bytes) {
             true => Err(ErrorCode::QuotaExceeded),
             false => Ok(()),
         }
@@ -334,85 +334,89 @@ impl Tree {
     /// Every server must be able to read a logged transaction. A follower that cannot will disconnect, which costs the leader its
     /// quorum, and the next leader resends the same transaction (ZOOKEEPER-2101).
     fn check_size(&self, change: &Change) -> Result<(), ErrorCode> {
-        if ENVELOPE + change.weight() > self.settings.txn_bytes_max { Err(ErrorCode::MarshallingError) } else { Ok(()) }
+        if TXN_OVERHEAD_BYTES + change.encoded_size() > self.settings.txn_bytes_max {
+            Err(ErrorCode::MarshallingError)
+        } else {
+            Ok(())
+        }
     }
 
     /// closeSession lists all of a session's ephemeral nodes and cannot be rejected, so their total size must be limited up front
     /// (ZOOKEEPER-4306; Java has no such limit). Existing nodes with pending changes are counted twice, which is conservative.
     fn check_ephemerals(&self, session: i64, path: &str) -> Result<(), ErrorCode> {
-        let end = ENVELOPE + Change::CloseSession { paths: Vec::new() }.weight();
+        let overhead = TXN_OVERHEAD_BYTES + Change::CloseSession { paths: Vec::new() }.encoded_size();
         let applied = self.ephemerals.get(&session).map_or(0, PathSet::bytes);
-        let bytes = applied + self.outlook.owned_bytes(session) + paths::weight(path);
+        let bytes = applied + self.pending.owned_bytes(session) + paths::encoded_size(path);
         let limit = EPHEMERAL_BYTES_MAX.min(self.settings.txn_bytes_max);
-        if end + bytes > limit { Err(ErrorCode::MarshallingError) } else { Ok(()) }
+        if overhead + bytes > limit { Err(ErrorCode::MarshallingError) } else { Ok(()) }
     }
 
     fn parent_to_delete_from(&self, path: &str) -> Result<PendingNode, ErrorCode> {
         if !path.contains('/') || path.contains('\0') || path::is_special(path) {
             return Err(ErrorCode::BadArguments);
         }
-        self.expected_parent(path).ok_or(ErrorCode::NoNode)
+        self.pending_parent(path).ok_or(ErrorCode::NoNode)
     }
 
     /// Looks up a node, including pending changes (Java: `getRecordForPath`).
-    fn expected(&self, path: &str) -> Result<PendingNode, ErrorCode> {
-        if let Some(expected) = self.outlook.get(path) {
-            return expected.cloned().ok_or(ErrorCode::NoNode);
+    fn pending_node(&self, path: &str) -> Result<PendingNode, ErrorCode> {
+        if let Some(pending_node) = self.pending.get(path) {
+            return pending_node.cloned().ok_or(ErrorCode::NoNode);
         }
         let node = self.nodes.get(self.nodes.find(path).ok_or(ErrorCode::NoNode)?);
         Ok(PendingNode {
             path: node.path.clone(),
-            numbers: node.numbers,
+            stat: node.stat,
             children: node.children(),
             acl: self.acls.get(node.acl).clone(),
             data_length: node.data_length(),
         })
     }
 
-    fn expected_parent(&self, path: &str) -> Option<PendingNode> {
+    fn pending_parent(&self, path: &str) -> Option<PendingNode> {
         let slash = path.rfind('/')?;
-        self.expected(&path[..slash]).ok()
+        self.pending_node(&path[..slash]).ok()
     }
 
-    fn expect_deleted(&mut self, asking: &RequestContext, node: PendingNode, mut parent: PendingNode) {
-        let before = parent.numbers;
+    fn stage_delete(&mut self, ctx: &RequestContext, node: PendingNode, mut parent: PendingNode) {
+        let before = parent.stat;
         parent.children -= 1;
-        parent.numbers.pzxid = asking.zxid;
-        self.expect(asking, Some(before), parent);
-        self.expect_gone(asking, node);
+        parent.stat.pzxid = ctx.zxid;
+        self.stage(ctx, Some(before), parent);
+        self.stage_removal(ctx, node);
     }
 
-    fn expect_gone(&mut self, asking: &RequestContext, node: PendingNode) {
-        let digest = self.digest_ahead();
-        self.outlook.expect(asking.position, node.path, Some(&node.numbers), None, digest);
+    fn stage_removal(&mut self, ctx: &RequestContext, node: PendingNode) {
+        let digest = self.pending_digest();
+        self.pending.stage(ctx.position, node.path, Some(&node.stat), None, digest);
     }
 
-    fn expect_all(&mut self, asking: &RequestContext, changed: Option<(&str, StoredStat, PendingNode)>) {
+    fn stage_parent(&mut self, ctx: &RequestContext, changed: Option<(&str, StoredStat, PendingNode)>) {
         if let Some((_, before, after)) = changed {
-            self.expect(asking, Some(before), after);
+            self.stage(ctx, Some(before), after);
         }
     }
 
-    fn expect(&mut self, asking: &RequestContext, before: Option<StoredStat>, after: PendingNode) {
-        let digest = self.digest_ahead();
-        self.outlook.expect(asking.position, after.path.clone(), before.as_ref(), Some(after), digest);
+    fn stage(&mut self, ctx: &RequestContext, before: Option<StoredStat>, after: PendingNode) {
+        let digest = self.pending_digest();
+        self.pending.stage(ctx.position, after.path.clone(), before.as_ref(), Some(after), digest);
     }
 
     /// The digest of the tree when everything prepared so far is applied.
-    fn digest_ahead(&self) -> u64 {
-        self.outlook.digest().unwrap_or(self.digest)
+    fn pending_digest(&self) -> u64 {
+        self.pending.digest().unwrap_or(self.digest)
     }
 }
 
 /// Accepts the operations of Java's `MultiOperationRecord`, and those rejected during decoding.
-fn may_be_in_a_multi(op: &WriteOp) -> bool {
+fn is_allowed_in_multi(op: &WriteOp) -> bool {
     matches!(
         op,
         WriteOp::Create { .. }
             | WriteOp::Delete { .. }
             | WriteOp::SetData { .. }
             | WriteOp::Check { .. }
-            | WriteOp::Refused { .. }
+            | WriteOp::Rejected { .. }
     )
 }
 

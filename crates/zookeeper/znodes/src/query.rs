@@ -81,7 +81,7 @@ pub enum OpResponse {
     },
     Count(i32),
     Paths(Vec<String>),
-    Who(Vec<ClientInfo>),
+    WhoAmI(Vec<ClientInfo>),
     Synced {
         path: Option<String>,
     },
@@ -95,7 +95,7 @@ pub enum OpResponse {
 pub enum MultiOpResult {
     /// The opcode for the result header, and the result: `Created`, `Deleted`, `Stat`, `Data` or `Children`. A check uses
     /// `Deleted`, since neither has a payload.
-    Done { kind: i32, answer: OpResponse },
+    Done { kind: i32, response: OpResponse },
     /// The error code, or 0 for operations before the failed one. Kept as an integer because a Java leader may send unknown
     /// codes.
     Failed { code: i32 },

@@ -28,16 +28,16 @@ impl PathsWithQuota {
     }
 
     /// Returns the longest prefix of `path` that has a quota. The root never has one.
-    pub(crate) fn of(&self, path: &str) -> Option<&str> {
+    pub(crate) fn longest_prefix(&self, path: &str) -> Option<&str> {
         if self.prefixes.is_empty() {
             return None;
         }
-        let mut at = Some(path);
-        while let Some(path) = at {
+        let mut current = Some(path);
+        while let Some(path) = current {
             if let Some(prefix) = self.prefixes.get(path) {
                 return Some(prefix);
             }
-            at = path::parent(path);
+            current = path::parent(path);
         }
         None
     }
@@ -48,18 +48,18 @@ impl PathsWithQuota {
 }
 
 /// If `path` is a limits node, returns the path that the quota applies to.
-pub fn limited(path: &str) -> Option<&str> {
-    subject(path, LIMITS)
+pub fn limits_target(path: &str) -> Option<&str> {
+    target(path, LIMITS)
 }
 
 /// If `path` is a stats node, returns the path that the quota applies to.
-pub(crate) fn measured(path: &str) -> Option<&str> {
-    subject(path, STATS)
+pub(crate) fn stats_target(path: &str) -> Option<&str> {
+    target(path, STATS)
 }
 
-fn subject<'a>(path: &'a str, name: &str) -> Option<&'a str> {
-    let subject = path.strip_prefix(QUOTA)?.strip_suffix(name)?.strip_suffix('/')?;
-    (subject.len() > 1 && subject.starts_with('/')).then_some(subject)
+fn target<'a>(path: &'a str, name: &str) -> Option<&'a str> {
+    let target = path.strip_prefix(QUOTA)?.strip_suffix(name)?.strip_suffix('/')?;
+    (target.len() > 1 && target.starts_with('/')).then_some(target)
 }
 
 /// Returns the path of the limits node for `path`.
@@ -115,9 +115,9 @@ impl QuotaValues {
 
     /// Whether adding `count` nodes and `bytes` bytes to `usage` would exceed a hard limit in `self` (Java:
     /// `ZooKeeperServer.checkQuota`). A zero delta is not checked.
-    pub(crate) fn forbids(&self, usage: &QuotaValues, count: i64, bytes: i64) -> bool {
-        let above = |hard: i64, used: i64, more: i64| more != 0 && hard > -1 && used.saturating_add(more) > hard;
-        above(self.get("countHardLimit"), usage.count(), count) || above(self.get("byteHardLimit"), usage.bytes(), bytes)
+    pub(crate) fn is_exceeded(&self, usage: &QuotaValues, count: i64, bytes: i64) -> bool {
+        let exceeds = |hard: i64, used: i64, delta: i64| delta != 0 && hard > -1 && used.saturating_add(delta) > hard;
+        exceeds(self.get("countHardLimit"), usage.count(), count) || exceeds(self.get("byteHardLimit"), usage.bytes(), bytes)
     }
 
     /// Returns `count`, `bytes`, `countHardLimit` or `byteHardLimit`, or −1 if it is unset.
@@ -136,8 +136,8 @@ impl fmt::Display for QuotaValues {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "count={},bytes={}", self.count(), self.bytes())?;
         let others = self.values.iter().filter(|(key, _)| !matches!(key.as_str(), "count" | "bytes"));
-        for (at, (key, value)) in others.enumerate() {
-            write!(f, "{};{key}={value}", if at == 0 { "=" } else { "" })?;
+        for (index, (key, value)) in others.enumerate() {
+            write!(f, "{};{key}={value}", if index == 0 { "=" } else { "" })?;
         }
         Ok(())
     }
@@ -148,35 +148,35 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_lowest_quota_counts() {
+    fn longest_prefix_quota_applies() {
         let mut quotas = PathsWithQuota::default();
         quotas.insert("/a");
         quotas.insert("/a/b/c");
-        assert_eq!(quotas.of("/a/b"), Some("/a"));
-        assert_eq!(quotas.of("/a/b/c"), Some("/a/b/c"));
-        assert_eq!(quotas.of("/a/b/cd"), Some("/a"));
-        assert_eq!(quotas.of("/ab"), None);
+        assert_eq!(quotas.longest_prefix("/a/b"), Some("/a"));
+        assert_eq!(quotas.longest_prefix("/a/b/c"), Some("/a/b/c"));
+        assert_eq!(quotas.longest_prefix("/a/b/cd"), Some("/a"));
+        assert_eq!(quotas.longest_prefix("/ab"), None);
         quotas.remove("/a");
-        assert_eq!(quotas.of("/a/b"), None);
+        assert_eq!(quotas.longest_prefix("/a/b"), None);
     }
 
     #[test]
-    fn limits_and_usage_are_known_by_their_paths() {
-        assert_eq!(limited("/zookeeper/quota/a/b/zookeeper_limits"), Some("/a/b"));
-        assert_eq!(measured("/zookeeper/quota/a/zookeeper_stats"), Some("/a"));
+    fn quota_nodes_are_recognized_by_path() {
+        assert_eq!(limits_target("/zookeeper/quota/a/b/zookeeper_limits"), Some("/a/b"));
+        assert_eq!(stats_target("/zookeeper/quota/a/zookeeper_stats"), Some("/a"));
         for other in [
             "/zookeeper/quota/zookeeper_limits",
             "/zookeeper/quotas/a/zookeeper_limits",
             "/a/zookeeper_limits",
             "/zookeeper/quota/a",
         ] {
-            assert_eq!(limited(other), None, "{other}");
+            assert_eq!(limits_target(other), None, "{other}");
         }
         assert_eq!(limits_of("/a"), "/zookeeper/quota/a/zookeeper_limits");
     }
 
     #[test]
-    fn usage_reads_as_java_writes_it() {
+    fn usage_format_matches_java() {
         let text = "count=4,bytes=5=;byteHardLimit=9;countHardLimit=10";
         let usage = QuotaValues::parse(text.as_bytes());
         assert_eq!(usage.to_string(), text);
@@ -186,13 +186,13 @@ mod tests {
     }
 
     #[test]
-    fn only_hard_limits_forbid_and_only_change() {
+    fn only_growth_past_hard_limit_is_rejected() {
         let usage = QuotaValues::new(4, 100);
-        assert!(!QuotaValues::parse(b"count=4,bytes=100").forbids(&usage, 1, 1));
+        assert!(!QuotaValues::parse(b"count=4,bytes=100").is_exceeded(&usage, 1, 1));
         let hard = QuotaValues::parse(b"count=-1,bytes=-1=;countHardLimit=4;byteHardLimit=100");
-        assert!(hard.forbids(&usage, 1, 0));
-        assert!(hard.forbids(&usage, 0, 1));
-        assert!(!hard.forbids(&usage, 0, -1));
-        assert!(!hard.forbids(&usage, 0, 0));
+        assert!(hard.is_exceeded(&usage, 1, 0));
+        assert!(hard.is_exceeded(&usage, 0, 1));
+        assert!(!hard.is_exceeded(&usage, 0, -1));
+        assert!(!hard.is_exceeded(&usage, 0, 0));
     }
 }

@@ -12,12 +12,12 @@ const GET_DATA: i32 = 4;
 const GET_CHILDREN: i32 = 8;
 
 impl Tree {
-    pub(crate) fn answer(&self, query: &Query) -> Response {
-        self.look(query.session, &query.ids, &query.op)
+    pub(crate) fn run_query(&self, query: &Query) -> Response {
+        self.query(query.session, &query.ids, &query.op)
     }
 
     /// Runs the read of a [`Query`] for a client with the identities `ids`.
-    pub fn look(&self, session: i64, ids: &[Id], op: &QueryOp) -> Response {
+    pub fn query(&self, session: i64, ids: &[Id], op: &QueryOp) -> Response {
         match op {
             QueryOp::Exists { path } => self.exists(path, ids),
             QueryOp::GetData { path } => self.get_data(path, ids),
@@ -30,7 +30,7 @@ impl Tree {
             QueryOp::GetEphemerals { prefix } => Ok(OpResponse::Paths(self.get_ephemerals(session, prefix))),
             QueryOp::WhoAmI => {
                 let info = |id: &Id| ClientInfo { scheme: id.scheme.clone(), user: self.settings.user(id).to_string() };
-                Ok(OpResponse::Who(ids.iter().map(info).collect()))
+                Ok(OpResponse::WhoAmI(ids.iter().map(info).collect()))
             }
             QueryOp::Sync { path } => Ok(OpResponse::Synced { path: path.clone() }),
             QueryOp::MultiRead(ops) => Ok(OpResponse::Multi(self.multi_read(ops, ids)?)),
@@ -89,25 +89,25 @@ impl Tree {
     }
 
     fn multi_read(&self, ops: &[QueryOp], ids: &[Id]) -> Result<Vec<MultiOpResult>, ErrorCode> {
-        let mut answers = Vec::with_capacity(ops.len());
+        let mut results = Vec::with_capacity(ops.len());
         for op in ops {
-            let (kind, answer) = match op {
+            let (kind, response) = match op {
                 QueryOp::GetData { path } => (GET_DATA, self.get_data(path, ids)),
                 QueryOp::GetChildren { path } => (GET_CHILDREN, self.get_children(path, ids)),
                 _ => return Err(ErrorCode::MarshallingError),
             };
-            answers.push(match answer {
-                Ok(answer) => MultiOpResult::Done { kind, answer },
+            results.push(match response {
+                Ok(response) => MultiOpResult::Done { kind, response },
                 Err(code) => MultiOpResult::Failed { code: code.number() },
             });
         }
-        Ok(answers)
+        Ok(results)
     }
 
     /// The node at `path`, if a client with the identities `ids` has any of the permissions `wanted` on it.
     fn readable(&self, path: &str, wanted: Permissions, ids: &[Id]) -> Result<NodeSlot, ErrorCode> {
         let slot = self.nodes.find(path).ok_or(ErrorCode::NoNode)?;
-        self.settings.permit(self.acls.get(self.nodes.get(slot).acl), wanted, ids)?;
+        self.settings.check_acl(self.acls.get(self.nodes.get(slot).acl), wanted, ids)?;
         Ok(slot)
     }
 }

@@ -26,13 +26,13 @@ pub struct Reconfig {
 #[derive(Clone, Debug)]
 pub struct EnsembleState {
     /// The active configuration, as text.
-    pub list: Bytes,
+    pub config: Bytes,
     /// Position of the transaction that created the active configuration.
     pub version: Position,
     /// Whether a membership change is pending.
     pub is_changing: bool,
     /// The leader, and the followers that have all committed transactions.
-    pub in_step: BTreeSet<NodeId>,
+    pub synced: BTreeSet<NodeId>,
     /// Minimum number of voters in a new configuration.
     pub voters_min: usize,
     /// Validates a request and computes the new configuration, with the given position as its version.
@@ -41,7 +41,7 @@ pub struct EnsembleState {
 
 impl Tree {
     /// Updates the ensemble state on the leader. `None` disables reconfig.
-    pub fn show_servers(&mut self, servers: Option<EnsembleState>) {
-        self.servers = servers;
+    pub fn set_ensemble_state(&mut self, state: Option<EnsembleState>) {
+        self.ensemble = state;
     }
 }

@@ -19,19 +19,19 @@ impl Tree {
     /// Returns the content of `/zookeeper/config`.
     pub fn config_node(&self) -> ConfigZnodeContent {
         let Some(node) = self.nodes.find(CONFIG).map(|slot| self.nodes.get(slot)) else { return ConfigZnodeContent::default() };
-        ConfigZnodeContent { text: node.data.clone().unwrap_or_default(), version: node.numbers.mzxid, time: node.numbers.mtime }
+        ConfigZnodeContent { text: node.data.clone().unwrap_or_default(), version: node.stat.mzxid, time: node.stat.mtime }
     }
 
     /// The highest zxid in a tree that was just restored from a snapshot. Scans every node.
     pub fn max_zxid(&self) -> Position {
-        let numbers = self.nodes.below(ROOT).filter(|node| &*node.path != CONFIG).map(|node| &node.numbers);
-        let of_nodes = numbers.flat_map(|numbers| [numbers.czxid, numbers.mzxid, numbers.pzxid]);
-        let of_digest = self.verify.fuzzy_until.map(|(zxid, _)| zxid);
-        Position::from_zxid(of_nodes.chain(of_digest).fold(0, i64::max) as u64)
+        let stats = self.nodes.subtree(ROOT).filter(|node| &*node.path != CONFIG).map(|node| &node.stat);
+        let node_zxids = stats.flat_map(|stats| [stats.czxid, stats.mzxid, stats.pzxid]);
+        let digest_zxid = self.verify.fuzzy_until.map(|(zxid, _)| zxid);
+        Position::from_zxid(node_zxids.chain(digest_zxid).fold(0, i64::max) as u64)
     }
 
     /// Makes a restored tree of any origin the state at `position` of the ensemble described by `config`.
-    pub fn stand_for(&mut self, position: Position, config: &ConfigZnodeContent) {
+    pub fn rebase(&mut self, position: Position, config: &ConfigZnodeContent) {
         self.applied = position;
         // Digests from another history do not apply.
         self.verify = DigestCheck::default();

@@ -3,7 +3,7 @@
 use crate::acls::anyone;
 use crate::digest::{self, StoredStat};
 use crate::nodes::Node;
-use crate::owner::TTL_MARKS;
+use crate::owner::TTL_MARKERS;
 use crate::path::CONFIG;
 use crate::paths::PathSet;
 use crate::verify::DigestCheck;
@@ -38,8 +38,8 @@ impl Tree {
     /// Returns a TTL node that is misread as ephemeral because extended types are disabled. It would never expire here, and Java
     /// deletes it at startup.
     pub fn unrecognized_ttl(&self) -> Option<&str> {
-        let mut marks = self.ephemerals.range(TTL_MARKS).filter(|(id, _)| !self.sessions.contains_key(id));
-        marks.find_map(|(_, paths)| paths.first()).map(|path| &**path)
+        let mut markers = self.ephemerals.range(TTL_MARKERS).filter(|(id, _)| !self.sessions.contains_key(id));
+        markers.find_map(|(_, paths)| paths.first()).map(|path| &**path)
     }
 
     /// Live sessions and their timeouts in milliseconds.
@@ -54,12 +54,12 @@ impl Tree {
 
     /// Takes the sessions that expired in the leader's last check, with their timeouts in milliseconds.
     pub fn take_expired(&mut self) -> Vec<(i64, i32)> {
-        self.leading.as_mut().map(|leading| core::mem::take(&mut leading.expired)).unwrap_or_default()
+        self.leader_state.as_mut().map(|leader_state| core::mem::take(&mut leader_state.expired)).unwrap_or_default()
     }
 
     /// Sessions grouped by expiry time. Empty unless this member is the leader.
     pub fn session_expiries(&self) -> BTreeMap<Instant, Vec<i64>> {
-        self.leading.as_ref().map(|leading| leading.tracker.expiries()).unwrap_or_default()
+        self.leader_state.as_ref().map(|leader_state| leader_state.tracker.expiries()).unwrap_or_default()
     }
 
     /// Number of container nodes.
@@ -104,7 +104,7 @@ impl Tree {
 
     /// Call after applying a leader's snapshot and the transactions sent with it. On the wire a snapshot has no digest, so the
     /// end of its fuzzy range is unknown. Mismatches and digests recorded up to now are therefore meaningless, and are discarded.
-    pub fn settle(&mut self) {
+    pub fn reset_digest_check(&mut self) {
         self.verify = DigestCheck::default();
     }
 
@@ -117,23 +117,23 @@ impl Tree {
             // Snapshots from before 3.5 lack this node.
             let parent = self.parent_of(CONFIG)?;
             let acl = self.acls.acquire(vec![anyone(Permissions::READ)]);
-            let numbers = StoredStat { aversion: -1, ..StoredStat::default() };
-            Some(self.attach(Node::new(CONFIG.into(), None, numbers, acl), parent))
+            let stat = StoredStat { aversion: -1, ..StoredStat::default() };
+            Some(self.attach(Node::new(CONFIG.into(), None, stat, acl), parent))
         });
         let Some(slot) = slot else { return };
         self.put_data(slot, Some(text));
-        self.renumber(slot, |node| {
+        self.update_stat(slot, |node| {
             (node.version, node.mzxid, node.mtime, node.content) = (-1, version, time, content);
         });
     }
 
     /// The version (mzxid) of `/zookeeper/config`.
     pub fn configuration_version(&self) -> i64 {
-        self.nodes.find(CONFIG).map_or(0, |slot| self.nodes.get(slot).numbers.mzxid)
+        self.nodes.find(CONFIG).map_or(0, |slot| self.nodes.get(slot).stat.mzxid)
     }
 
     /// All paths in the subtree at `top`, in pre-order. For tools and tests.
     pub fn paths(&self, top: &str) -> Vec<String> {
-        self.nodes.find(top).map_or(Vec::new(), |slot| self.nodes.below(slot).map(|node| String::from(&*node.path)).collect())
+        self.nodes.find(top).map_or(Vec::new(), |slot| self.nodes.subtree(slot).map(|node| String::from(&*node.path)).collect())
     }
 }

@@ -83,7 +83,7 @@ pub enum WriteOp {
     /// multi: applies all operations atomically.
     Multi(Vec<WriteOp>),
     /// An invalid request. It still goes through the log, like any write.
-    Refused {
+    Rejected {
         /// The opcode.
         op: i32,
         /// The error to return.

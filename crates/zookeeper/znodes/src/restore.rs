@@ -17,74 +17,74 @@ use consensus::{Position, RestoreError};
 use reader::SnapshotFieldReader;
 
 /// Maps the snapshot's ACL ids to this tree's keys.
-type AclNumbers = BTreeMap<i64, AclKey>;
+type AclKeyMap = BTreeMap<i64, AclKey>;
 
 impl Tree {
     /// Restores a tree from a snapshot. [`consensus::StateMachine::restore`] does the same with default settings.
     pub fn restore_with(settings: Settings, chunks: &mut dyn Iterator<Item = Bytes>) -> Result<Tree, RestoreError> {
         let mut reader = SnapshotFieldReader::new(chunks);
         let zxid = reader.i64("a zxid")?;
-        let mut tree = Tree::bare(settings, StoredStat::default());
+        let mut tree = Tree::with_root_only(settings, StoredStat::default());
         tree.applied = Position::from_zxid(zxid as u64);
         for _ in 0..reader.count("the session count")? {
             let (id, timeout) = (reader.i64("a session id")?, reader.i32("a session timeout")?);
             tree.sessions.insert(id, timeout);
         }
-        let mut lists = tree.restore_acls(&mut reader)?;
-        tree.restore_nodes(&mut reader, &mut lists)?;
+        let mut acl_keys = tree.restore_acls(&mut reader)?;
+        tree.restore_nodes(&mut reader, &mut acl_keys)?;
         tree.acls.remove_unused();
         tree.restore_quotas();
         tree.restore_digest(&mut reader)?;
         Ok(tree)
     }
 
-    fn restore_acls(&mut self, reader: &mut SnapshotFieldReader) -> Result<AclNumbers, RestoreError> {
-        let mut lists = AclNumbers::new();
+    fn restore_acls(&mut self, reader: &mut SnapshotFieldReader) -> Result<AclKeyMap, RestoreError> {
+        let mut acl_keys = AclKeyMap::new();
         for _ in 0..reader.count("the ACL count")? {
-            let at = reader.offset();
-            let number = reader.i64("an ACL id")?;
+            let offset = reader.offset();
+            let acl_id = reader.i64("an ACL id")?;
             let mut acl = Vec::new();
             for _ in 0..reader.count("an ACL entry count")? {
                 acl.push(read_acl(reader)?);
             }
-            let key = self.list_key(number);
-            if lists.insert(number, key).is_some() || self.acls.restore(key, acl).is_none() {
-                return Err(SnapshotFieldReader::error_at(at, "a unique ACL id"));
+            let key = self.acl_key(acl_id);
+            if acl_keys.insert(acl_id, key).is_some() || self.acls.restore(key, acl).is_none() {
+                return Err(SnapshotFieldReader::error_at(offset, "a unique ACL id"));
             }
         }
-        Ok(lists)
+        Ok(acl_keys)
     }
 
     /// Java's ACL ids have 64 bits and our keys have 32. An out-of-range id gets a fresh key.
-    fn list_key(&self, number: i64) -> AclKey {
-        match u32::try_from(number) {
-            Ok(number) if (1..u32::MAX / 2).contains(&number) => AclKey(number),
+    fn acl_key(&self, acl_id: i64) -> AclKey {
+        match u32::try_from(acl_id) {
+            Ok(acl_id) if (1..u32::MAX / 2).contains(&acl_id) => AclKey(acl_id),
             _ => AclKey((u32::MAX / 2).max(self.acls.last().0 + 1)),
         }
     }
 
-    fn restore_nodes(&mut self, reader: &mut SnapshotFieldReader, lists: &mut AclNumbers) -> Result<(), RestoreError> {
-        let at = reader.offset();
+    fn restore_nodes(&mut self, reader: &mut SnapshotFieldReader, acl_keys: &mut AclKeyMap) -> Result<(), RestoreError> {
+        let offset = reader.offset();
         if !reader.string("the root path")?.is_empty() {
-            return Err(SnapshotFieldReader::error_at(at, "an empty root path"));
+            return Err(SnapshotFieldReader::error_at(offset, "an empty root path"));
         }
-        let (data, acl, numbers) = self.restore_node(reader, "/", lists)?;
-        self.become_root(data, acl, numbers);
+        let (data, acl, stat) = self.restore_node(reader, "/", acl_keys)?;
+        self.restore_root(data, acl, stat);
         loop {
-            let at = reader.offset();
+            let offset = reader.offset();
             let path = reader.string("a node path or the end marker /")?;
             if path == "/" {
                 return Ok(());
             }
             let parent = path::parent(&path).filter(|_| path.starts_with('/') && !path::name(&path).is_empty());
             let Some(parent) = parent.and_then(|parent| self.nodes.find(parent)) else {
-                return Err(SnapshotFieldReader::error_at(at, &format!("a path whose parent precedes it, found {path:?}")));
+                return Err(SnapshotFieldReader::error_at(offset, &format!("a path whose parent precedes it, found {path:?}")));
             };
             if self.nodes.find(&path).is_some() {
-                return Err(SnapshotFieldReader::error_at(at, &format!("a unique path, found duplicate {path:?}")));
+                return Err(SnapshotFieldReader::error_at(offset, &format!("a unique path, found duplicate {path:?}")));
             }
-            let (data, acl, numbers) = self.restore_node(reader, &path, lists)?;
-            self.attach(Node::new(path.into(), data.as_deref(), numbers, acl), parent);
+            let (data, acl, stat) = self.restore_node(reader, &path, acl_keys)?;
+            self.attach(Node::new(path.into(), data.as_deref(), stat, acl), parent);
         }
     }
 
@@ -92,26 +92,26 @@ impl Tree {
         &mut self,
         reader: &mut SnapshotFieldReader,
         path: &str,
-        lists: &mut AclNumbers,
+        acl_keys: &mut AclKeyMap,
     ) -> Result<(Option<Vec<u8>>, AclKey, StoredStat), RestoreError> {
         let data = reader.buffer("a node's data")?;
-        let number = reader.i64("a node's ACL id")?;
+        let acl_id = reader.i64("a node's ACL id")?;
         let content = digest::content(path, data.as_deref().unwrap_or(&[]));
-        let numbers = read_numbers(reader, content)?;
-        let acl = if number == -1 { AclKey::OPEN } else { self.use_list(number, lists) };
-        Ok((data, acl, numbers))
+        let stat = read_stat(reader, content)?;
+        let acl = if acl_id == -1 { AclKey::OPEN } else { self.acquire_acl(acl_id, acl_keys) };
+        Ok((data, acl, stat))
     }
 
     /// A fuzzy Java snapshot may reference an ACL that it does not contain. The node denies all access until the transaction that
     /// set the ACL is replayed.
-    fn use_list(&mut self, number: i64, lists: &mut AclNumbers) -> AclKey {
-        let key = match lists.get(&number) {
+    fn acquire_acl(&mut self, acl_id: i64, acl_keys: &mut AclKeyMap) -> AclKey {
+        let key = match acl_keys.get(&acl_id) {
             Some(&key) => key,
             None => {
-                let key = self.list_key(number);
-                let nobody = vec![crate::acls::anyone(Permissions(0))];
-                self.acls.restore(key, nobody).expect("ACL key is unused");
-                lists.insert(number, key);
+                let key = self.acl_key(acl_id);
+                let deny_all = vec![crate::acls::anyone(Permissions(0))];
+                self.acls.restore(key, deny_all).expect("ACL key is unused");
+                acl_keys.insert(acl_id, key);
                 key
             }
         };
@@ -119,21 +119,21 @@ impl Tree {
         key
     }
 
-    fn become_root(&mut self, data: Option<Vec<u8>>, acl: AclKey, numbers: StoredStat) {
-        let content = numbers.content;
+    fn restore_root(&mut self, data: Option<Vec<u8>>, acl: AclKey, stat: StoredStat) {
+        let content = stat.content;
         self.put_data(ROOT, data.as_deref());
         self.nodes.get_mut(ROOT).acl = acl;
-        self.renumber(ROOT, |root| *root = StoredStat { content, ..numbers });
+        self.update_stat(ROOT, |root| *root = StoredStat { content, ..stat });
     }
 
     /// Recomputes quota usage (Java: `DataTree.setupQuota`).
     fn restore_quotas(&mut self) {
         let Some(top) = self.nodes.find(path::QUOTA) else { return };
-        let subjects: Vec<String> =
-            self.nodes.below(top).filter_map(|node| quota::limited(&node.path)).map(String::from).collect();
-        for subject in subjects {
-            self.measure(&subject);
-            self.quotas.insert(&subject);
+        let quota_paths: Vec<String> =
+            self.nodes.subtree(top).filter_map(|node| quota::limits_target(&node.path)).map(String::from).collect();
+        for quota_path in quota_paths {
+            self.recompute_quota_usage(&quota_path);
+            self.quotas.insert(&quota_path);
         }
     }
 
@@ -149,8 +149,8 @@ impl Tree {
         }
         // Ignore a digest that predates the snapshot. Java leaders write one at the start of an epoch, and write zeros before the
         // first transaction.
-        let useful = zxid > 0 && zxid >= self.applied.zxid() as i64;
-        if self.settings.digest && version == TreeDigest::VERSION && useful {
+        let is_current = zxid > 0 && zxid >= self.applied.zxid() as i64;
+        if self.settings.digest && version == TreeDigest::VERSION && is_current {
             self.verify.fuzzy_until = Some((zxid, value));
             if zxid == self.applied.zxid() as i64 {
                 self.verify.check(self.applied, self.digest, None);
@@ -167,7 +167,7 @@ fn read_acl(reader: &mut SnapshotFieldReader) -> Result<Acl, RestoreError> {
     Ok(Acl { permissions, id: Id { scheme, id } })
 }
 
-fn read_numbers(reader: &mut SnapshotFieldReader, content: u32) -> Result<StoredStat, RestoreError> {
+fn read_stat(reader: &mut SnapshotFieldReader, content: u32) -> Result<StoredStat, RestoreError> {
     Ok(StoredStat {
         czxid: reader.i64("a node's czxid")?,
         mzxid: reader.i64("a node's mzxid")?,

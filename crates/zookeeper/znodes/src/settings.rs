@@ -89,9 +89,9 @@ impl Default for Settings {
 impl Settings {
     /// Clamps a requested session timeout, in milliseconds, to the configured range (Java:
     /// `ZooKeeperServer.processConnectRequest`).
-    pub fn session_timeout(&self, asked: i32) -> i32 {
-        let millis = |span: Duration| i32::try_from(span.as_millis()).unwrap_or(i32::MAX);
-        asked.max(millis(self.session_timeout_min)).min(millis(self.session_timeout_max))
+    pub fn session_timeout(&self, requested: i32) -> i32 {
+        let millis = |duration: Duration| i32::try_from(duration.as_millis()).unwrap_or(i32::MAX);
+        requested.max(millis(self.session_timeout_min)).min(millis(self.session_timeout_max))
     }
 
     /// Returns the identities of a client authenticated as `digest` (`user:base64(sha1(user:password))`). Java:

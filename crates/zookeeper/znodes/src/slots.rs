@@ -7,42 +7,43 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 /// Chosen so that a page of nodes plus the `Arc` counters fits the allocator's 2 KiB size class.
-const PAGE: usize = 14;
-const SHELF: usize = 128;
+const SLOTS_PER_PAGE: usize = 14;
+const PAGES_PER_SEGMENT: usize = 128;
 
-type Shelf<T> = Vec<Arc<[T; PAGE]>>;
+type Segment<T> = Vec<Arc<[T; SLOTS_PER_PAGE]>>;
 
 /// A two-level copy-on-write array.
 #[derive(Clone)]
 pub(crate) struct Slots<T> {
-    shelves: Vec<Arc<Shelf<T>>>,
+    segments: Vec<Arc<Segment<T>>>,
     len: usize,
 }
 
 impl<T: Clone> Slots<T> {
     pub(crate) fn new() -> Slots<T> {
-        Slots { shelves: Vec::new(), len: 0 }
+        Slots { segments: Vec::new(), len: 0 }
     }
 
     pub(crate) fn get(&self, slot: usize) -> &T {
-        let page = slot / PAGE;
-        &self.shelves[page / SHELF][page % SHELF][slot % PAGE]
+        let page = slot / SLOTS_PER_PAGE;
+        &self.segments[page / PAGES_PER_SEGMENT][page % PAGES_PER_SEGMENT][slot % SLOTS_PER_PAGE]
     }
 
     pub(crate) fn get_mut(&mut self, slot: usize) -> &mut T {
-        let page = slot / PAGE;
-        let shelf = Arc::make_mut(&mut self.shelves[page / SHELF]);
-        &mut Arc::make_mut(&mut shelf[page % SHELF])[slot % PAGE]
+        let page = slot / SLOTS_PER_PAGE;
+        let segment = Arc::make_mut(&mut self.segments[page / PAGES_PER_SEGMENT]);
+        &mut Arc::make_mut(&mut segment[page % PAGES_PER_SEGMENT])[slot % SLOTS_PER_PAGE]
     }
 
     /// Appends a slot initialized with `vacant()`, and returns its index.
     pub(crate) fn grow(&mut self, vacant: impl Fn() -> T) -> usize {
         let slot = self.len;
-        if slot.is_multiple_of(PAGE * SHELF) {
-            self.shelves.push(Arc::default());
+        if slot.is_multiple_of(SLOTS_PER_PAGE * PAGES_PER_SEGMENT) {
+            self.segments.push(Arc::default());
         }
-        if slot.is_multiple_of(PAGE) {
-            Arc::make_mut(&mut self.shelves[slot / PAGE / SHELF]).push(Arc::new(core::array::from_fn(|_| vacant())));
+        if slot.is_multiple_of(SLOTS_PER_PAGE) {
+            Arc::make_mut(&mut self.segments[slot / SLOTS_PER_PAGE / PAGES_PER_SEGMENT])
+                .push(Arc::new(core::array::from_fn(|_| vacant())));
         }
         self.len += 1;
         slot
@@ -54,15 +55,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_change_copies_one_page_and_leaves_the_clone_as_it_was() {
-        let (mut slots, count) = (Slots::new(), 2 * PAGE * SHELF + 3);
-        for number in 0..count {
-            assert_eq!(slots.grow(|| 0), number);
-            *slots.get_mut(number) = number;
+    fn write_copies_one_page_and_preserves_clone() {
+        let (mut slots, count) = (Slots::new(), 2 * SLOTS_PER_PAGE * PAGES_PER_SEGMENT + 3);
+        for index in 0..count {
+            assert_eq!(slots.grow(|| 0), index);
+            *slots.get_mut(index) = index;
         }
         let clone = slots.clone();
-        *slots.get_mut(PAGE * SHELF) = 0;
-        assert_eq!((0..count).filter(|&slot| !core::ptr::eq(slots.get(slot), clone.get(slot))).count(), PAGE);
+        *slots.get_mut(SLOTS_PER_PAGE * PAGES_PER_SEGMENT) = 0;
+        assert_eq!((0..count).filter(|&slot| !core::ptr::eq(slots.get(slot), clone.get(slot))).count(), SLOTS_PER_PAGE);
         for slot in 0..count {
             slots.grow(|| 0);
             *slots.get_mut(slot) = 0;

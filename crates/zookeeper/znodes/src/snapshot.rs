@@ -39,12 +39,12 @@ pub struct SnapshotCursor {
 /// The part of the snapshot that is written next.
 #[derive(Clone, Copy)]
 enum Stage {
-    Head,
+    Header,
     Sessions,
     Acls,
     Node(NodeSlot),
     End,
-    Over,
+    Done,
 }
 
 impl SnapshotCursor {
@@ -58,14 +58,14 @@ impl SnapshotCursor {
             nodes: tree.nodes.freeze(),
             later_nodes: None,
             digest: digest_of(tree),
-            stage: Stage::Head,
+            stage: Stage::Header,
         }
     }
 
     /// Encodes the next chunk of about `budget` bytes. Returns `None` at the end.
     pub fn next_chunk(&mut self, budget: usize) -> Option<Bytes> {
         let mut out = BytesMut::with_capacity(budget.clamp(1 << 10, 1 << 20) + (1 << 10));
-        while out.len() < budget.max(1) && !matches!(self.stage, Stage::Over) {
+        while out.len() < budget.max(1) && !matches!(self.stage, Stage::Done) {
             self.stage = self.write_one(&mut out);
         }
         (!out.is_empty()).then(|| out.freeze())
@@ -80,7 +80,7 @@ impl SnapshotCursor {
     /// Writes one record and returns the next stage.
     fn write_one(&mut self, out: &mut BytesMut) -> Stage {
         match self.stage {
-            Stage::Head => {
+            Stage::Header => {
                 out.put_u64(self.zxid);
                 out.put_i32(count(self.sessions.len()));
                 Stage::Sessions
@@ -100,7 +100,7 @@ impl SnapshotCursor {
                 put_acl(out, &acl);
                 Stage::Acls
             }
-            Stage::Node(slot) => self.nodes.after(slot, ROOT, self.write_node(slot, out)).map_or(Stage::End, Stage::Node),
+            Stage::Node(slot) => self.nodes.next_preorder(slot, ROOT, self.write_node(slot, out)).map_or(Stage::End, Stage::Node),
             Stage::End => {
                 put_string(out, "/");
                 if let Some((zxid, digest)) = self.digest {
@@ -108,9 +108,9 @@ impl SnapshotCursor {
                     out.put_i32(TreeDigest::VERSION);
                     out.put_u64(digest);
                 }
-                Stage::Over
+                Stage::Done
             }
-            Stage::Over => Stage::Over,
+            Stage::Done => Stage::Done,
         }
     }
 
@@ -127,7 +127,7 @@ impl SnapshotCursor {
             None => out.put_i32(-1),
         }
         out.put_i64(original.acl.number());
-        put_numbers(out, &node.numbers);
+        put_stat(out, &node.stat);
         true
     }
 }
@@ -135,19 +135,19 @@ impl SnapshotCursor {
 /// While a tree is replaying over a fuzzy snapshot, its digest is not comparable, so the expected digest is stored instead.
 fn digest_of(tree: &Tree) -> Option<(i64, u64)> {
     // Java writes zero if nothing has been applied yet.
-    let own = if tree.applied == Position::ZERO { 0 } else { tree.digest };
-    tree.settings.digest.then(|| tree.verify.fuzzy_until.unwrap_or((tree.applied.zxid() as i64, own)))
+    let current = if tree.applied == Position::ZERO { 0 } else { tree.digest };
+    tree.settings.digest.then(|| tree.verify.fuzzy_until.unwrap_or((tree.applied.zxid() as i64, current)))
 }
 
-fn put_numbers(out: &mut BytesMut, numbers: &StoredStat) {
-    for long in [numbers.czxid, numbers.mzxid, numbers.ctime, numbers.mtime] {
+fn put_stat(out: &mut BytesMut, stat: &StoredStat) {
+    for long in [stat.czxid, stat.mzxid, stat.ctime, stat.mtime] {
         out.put_i64(long);
     }
-    for int in [numbers.version, numbers.cversion, numbers.aversion] {
+    for int in [stat.version, stat.cversion, stat.aversion] {
         out.put_i32(int);
     }
-    out.put_i64(numbers.owner);
-    out.put_i64(numbers.pzxid);
+    out.put_i64(stat.owner);
+    out.put_i64(stat.pzxid);
 }
 
 fn put_acl(out: &mut BytesMut, acl: &[Acl]) {

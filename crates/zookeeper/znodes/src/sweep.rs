@@ -11,18 +11,18 @@ use core::ops::Bound;
 use core::time::Duration;
 
 /// Number of nodes scanned before yielding to other work.
-const NODES_AT_A_TIME: usize = 1_000;
+const SCAN_BATCH_SIZE: usize = 1_000;
 
 /// The leader's periodic search for containers and TTL nodes to delete: its schedule and its results.
 #[derive(Debug)]
 pub(crate) struct ContainerSweep {
     interval: Duration,
     /// Minimum delay between deletions.
-    pause: Duration,
+    delete_interval: Duration,
     /// Time at which the next scan starts or the current one continues.
-    next_look: Instant,
-    looking: Option<SweepCursor>,
-    found: VecDeque<String>,
+    next_scan: Instant,
+    cursor: Option<SweepCursor>,
+    candidates: VecDeque<String>,
     next_delete: Instant,
 }
 
@@ -38,70 +38,71 @@ impl ContainerSweep {
         let interval = settings.container_check_interval;
         ContainerSweep {
             interval,
-            pause: Duration::from_secs(60) / settings.containers_per_minute.max(1),
-            next_look: now + interval,
-            looking: None,
-            found: VecDeque::new(),
+            delete_interval: Duration::from_secs(60) / settings.containers_per_minute.max(1),
+            next_scan: now + interval,
+            cursor: None,
+            candidates: VecDeque::new(),
             next_delete: now,
         }
     }
 
     pub(crate) fn deadline(&self) -> Instant {
-        if self.found.is_empty() { self.next_look } else { self.next_delete }
+        if self.candidates.is_empty() { self.next_scan } else { self.next_delete }
     }
 
     /// Returns the paths to delete now.
     pub(crate) fn due(&mut self, now: Instant, tree: &Tree) -> Vec<String> {
-        if self.found.is_empty() && self.next_look <= now {
-            self.look(now, tree);
+        if self.candidates.is_empty() && self.next_scan <= now {
+            self.scan(now, tree);
         }
         let mut due = Vec::new();
         while self.next_delete <= now
-            && let Some(path) = self.found.pop_front()
+            && let Some(path) = self.candidates.pop_front()
         {
             due.push(path);
             // Do not catch up on missed intervals: the delay exists to spread the load.
-            self.next_delete = now + self.pause;
+            self.next_delete = now + self.delete_interval;
         }
         due
     }
 
-    fn look(&mut self, now: Instant, tree: &Tree) {
-        let place = self.looking.take().unwrap_or(SweepCursor::Containers(None));
-        let (slots, after) = match place {
+    fn scan(&mut self, now: Instant, tree: &Tree) {
+        let cursor = self.cursor.take().unwrap_or(SweepCursor::Containers(None));
+        let (slots, after) = match cursor {
             SweepCursor::Containers(after) => (&tree.containers, after),
             SweepCursor::Ttls(after) => (&tree.ttls, after),
         };
         let batch = batch(slots, after);
-        self.found.extend(batch.iter().filter(|&&slot| tree.may_go(slot)).map(|&slot| tree.nodes.get(slot).path.to_string()));
-        let last = batch.last().copied().filter(|_| batch.len() == NODES_AT_A_TIME);
-        self.looking = match (place, last) {
+        self.candidates
+            .extend(batch.iter().filter(|&&slot| tree.is_expired(slot)).map(|&slot| tree.nodes.get(slot).path.to_string()));
+        let last = batch.last().copied().filter(|_| batch.len() == SCAN_BATCH_SIZE);
+        self.cursor = match (cursor, last) {
             (SweepCursor::Containers(_), Some(last)) => Some(SweepCursor::Containers(Some(last))),
             (SweepCursor::Containers(_), None) => Some(SweepCursor::Ttls(None)),
             (SweepCursor::Ttls(_), Some(last)) => Some(SweepCursor::Ttls(Some(last))),
             (SweepCursor::Ttls(_), None) => None,
         };
-        self.next_look = if self.looking.is_some() { now } else { now + self.interval };
+        self.next_scan = if self.cursor.is_some() { now } else { now + self.interval };
     }
 }
 
 fn batch(slots: &BTreeSet<NodeSlot>, after: Option<NodeSlot>) -> Vec<NodeSlot> {
     let from = after.map_or(Bound::Unbounded, Bound::Excluded);
-    slots.range((from, Bound::Unbounded)).take(NODES_AT_A_TIME).copied().collect()
+    slots.range((from, Bound::Unbounded)).take(SCAN_BATCH_SIZE).copied().collect()
 }
 
 impl Tree {
     /// Whether the node is childless and is a used container, a container unused for too long, or an expired TTL node.
-    fn may_go(&self, slot: NodeSlot) -> bool {
+    fn is_expired(&self, slot: NodeSlot) -> bool {
         let node = self.nodes.get(slot);
-        let age = self.wall.saturating_sub(node.numbers.mtime);
+        let age = self.wall.saturating_sub(node.stat.mtime);
         let never_used = i64::try_from(self.settings.container_never_used.as_millis()).unwrap_or(i64::MAX);
         node.children() == 0
-            && match self.owner(&node.numbers) {
+            && match self.owner(&node.stat) {
                 // A newly created container is empty too, but must be kept.
-                EphemeralOwner::Container => node.numbers.cversion > 0 || (never_used != 0 && age > never_used),
+                EphemeralOwner::Container => node.stat.cversion > 0 || (never_used != 0 && age > never_used),
                 EphemeralOwner::Ttl(ttl) => ttl != 0 && age > ttl,
-                EphemeralOwner::Nobody | EphemeralOwner::Session(_) => false,
+                EphemeralOwner::Persistent | EphemeralOwner::Session(_) => false,
             }
     }
 }

@@ -16,27 +16,27 @@ pub fn text(bytes: &[u8]) -> String {
     let mut rest = bytes;
     loop {
         let error = match core::str::from_utf8(rest) {
-            Ok(good) if text.is_empty() => return good.into(),
-            Ok(good) => {
-                text.push_str(good);
+            Ok(valid) if text.is_empty() => return valid.into(),
+            Ok(valid) => {
+                text.push_str(valid);
                 return text;
             }
             Err(error) => error,
         };
-        let (good, bad) = rest.split_at(error.valid_up_to());
-        text.push_str(core::str::from_utf8(good).expect("prefix is valid UTF-8"));
-        let (character, length) = match (half(bad), bad.get(3..).and_then(half)) {
-            (Some(high @ 0xd800..=0xdbff), Some(low @ 0xdc00..=0xdfff)) => (whole(high, low), 6),
+        let (valid, invalid) = rest.split_at(error.valid_up_to());
+        text.push_str(core::str::from_utf8(valid).expect("prefix is valid UTF-8"));
+        let (character, length) = match (decode_surrogate(invalid), invalid.get(3..).and_then(decode_surrogate)) {
+            (Some(high @ 0xd800..=0xdbff), Some(low @ 0xdc00..=0xdfff)) => (combine_surrogates(high, low), 6),
             (Some(_), _) => (char::REPLACEMENT_CHARACTER, 3),
-            (None, _) => (char::REPLACEMENT_CHARACTER, error.error_len().unwrap_or(bad.len())),
+            (None, _) => (char::REPLACEMENT_CHARACTER, error.error_len().unwrap_or(invalid.len())),
         };
         text.push(character);
-        rest = &bad[length..];
+        rest = &invalid[length..];
     }
 }
 
 /// Decodes a three-byte surrogate at the start of `bytes`.
-fn half(bytes: &[u8]) -> Option<u32> {
+fn decode_surrogate(bytes: &[u8]) -> Option<u32> {
     match *bytes {
         [0xed, second @ 0xa0..=0xbf, third @ 0x80..=0xbf, ..] => {
             Some(0xd000 | u32::from(second & 0x3f) << 6 | u32::from(third & 0x3f))
@@ -45,9 +45,9 @@ fn half(bytes: &[u8]) -> Option<u32> {
     }
 }
 
-fn whole(high: u32, low: u32) -> char {
-    let beyond = (high - 0xd800) << 10 | (low - 0xdc00);
-    char::from_u32(0x1_0000 + beyond).expect("surrogate pair is a valid char")
+fn combine_surrogates(high: u32, low: u32) -> char {
+    let offset = (high - 0xd800) << 10 | (low - 0xdc00);
+    char::from_u32(0x1_0000 + offset).expect("surrogate pair is a valid char")
 }
 
 #[cfg(test)]
@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_halves_that_java_writes_are_one_character() {
+    fn surrogate_pair_decodes_to_one_char() {
         assert_eq!(text(b"\xed\xa1\x82\xed\xbe\xb7:x"), "\u{20bb7}:x");
         assert_eq!(text("a\u{20bb7}:ü".as_bytes()), "a\u{20bb7}:ü");
         assert_eq!(text(b"ab\xed\xa0\x80\xed\xb0\x80\xed\xaf\xbf\xed\xbf\xbf"), "ab\u{10000}\u{10ffff}");
@@ -64,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_character_is_replaced_as_java_replaces_it() {
+    fn invalid_sequences_are_replaced_as_in_java() {
         assert_eq!(text(b"a\xed\xa1\x82b"), "a\u{fffd}b");
         assert_eq!(text(b"\xed\xbe\xb7\xed\xa1\x82"), "\u{fffd}\u{fffd}");
         assert_eq!(text(b"/\xff"), "/\u{fffd}");

@@ -9,23 +9,23 @@ use crate::{Change, Header, Tree, Txn};
 impl Tree {
     /// Whether this transaction created or last modified a node in the tree. `false` is inconclusive: the change may have been
     /// overwritten, and many transactions leave no such evidence.
-    pub fn bears_trace_of(&self, txn: &Txn) -> bool {
-        self.bears_trace(&txn.header, &txn.change)
+    pub fn reflects_txn(&self, txn: &Txn) -> bool {
+        self.reflects_change(&txn.header, &txn.change)
     }
 
-    fn bears_trace(&self, header: &Header, change: &Change) -> bool {
-        let made = (header.position.zxid() as i64, header.time);
+    fn reflects_change(&self, header: &Header, change: &Change) -> bool {
+        let stamp = (header.position.zxid() as i64, header.time);
         let stat = |path: &str| self.stat(path).unwrap_or_default();
         match change {
             Change::Create { path, .. } => {
                 let stat = stat(path);
-                (stat.czxid, stat.ctime) == made
+                (stat.czxid, stat.ctime) == stamp
             }
             Change::SetData { path, .. } => {
                 let stat = stat(path);
-                (stat.mzxid, stat.mtime) == made
+                (stat.mzxid, stat.mtime) == stamp
             }
-            Change::Multi(changes) => changes.iter().any(|(_, change)| self.bears_trace(header, change)),
+            Change::Multi(changes) => changes.iter().any(|(_, change)| self.reflects_change(header, change)),
             _ => false,
         }
     }

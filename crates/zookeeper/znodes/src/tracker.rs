@@ -42,25 +42,25 @@ impl SessionTracker {
     pub fn track(&mut self, now: Instant, id: i64, timeout: i32) {
         let (expires, bucket) = (self.expiry(now, timeout), Instant::NEVER);
         self.sessions.entry(id).or_insert(TrackedSession { timeout, expires, bucket, closing: false, owner: None });
-        self.postpone(id, expires);
+        self.reschedule(id, expires);
     }
 
     /// Applies a reported touch with `remaining_ms` left. Never shortens the timeout: the report may be stale, and another server
     /// may have seen later activity.
-    pub fn hear(&mut self, now: Instant, id: i64, left: i32) {
-        let expires = self.expiry(now, left);
+    pub fn record_touch(&mut self, now: Instant, id: i64, remaining_ms: i32) {
+        let expires = self.expiry(now, remaining_ms);
         if self.sessions.get(&id).is_some_and(|session| !session.closing && session.expires < expires) {
-            self.postpone(id, expires);
+            self.reschedule(id, expires);
         }
     }
 
     /// Restarts a session's timeout when its client reconnects. Returns `false` if the session is not live.
     pub fn touch(&mut self, now: Instant, id: i64, timeout: i32) -> bool {
-        let lives = self.sessions.get(&id).is_some_and(|session| !session.closing);
-        if lives {
-            self.postpone(id, self.expiry(now, timeout));
+        let is_live = self.sessions.get(&id).is_some_and(|session| !session.closing);
+        if is_live {
+            self.reschedule(id, self.expiry(now, timeout));
         }
-        lives
+        is_live
     }
 
     /// Records that the session's client is now connected to `owner`.
@@ -92,7 +92,7 @@ impl SessionTracker {
     }
 
     /// Whether the session is tracked, even if it is closing.
-    pub fn knows(&self, id: i64) -> bool {
+    pub fn contains(&self, id: i64) -> bool {
         self.sessions.contains_key(&id)
     }
 
@@ -131,7 +131,7 @@ impl SessionTracker {
                     expired.push(id);
                     expires = self.expiry(now, timeout);
                 }
-                self.postpone(id, expires);
+                self.reschedule(id, expires);
             }
         }
         expired
@@ -146,7 +146,7 @@ impl SessionTracker {
         expiries
     }
 
-    fn postpone(&mut self, id: i64, expires: Instant) {
+    fn reschedule(&mut self, id: i64, expires: Instant) {
         let session = self.sessions.get_mut(&id).expect("session is tracked");
         session.expires = expires;
         if expires < session.bucket {
@@ -169,8 +169,8 @@ impl SessionTracker {
     fn expiry(&self, now: Instant, timeout: i32) -> Instant {
         let timeout = Duration::from_millis(u64::try_from(timeout).unwrap_or(0));
         let tick = u64::try_from(self.tick.as_nanos()).unwrap_or(u64::MAX);
-        let over = (now + timeout).as_nanos();
-        Instant::from_nanos((over / tick + 1).saturating_mul(tick).min(u64::MAX - 1))
+        let deadline_nanos = (now + timeout).as_nanos();
+        Instant::from_nanos((deadline_nanos / tick + 1).saturating_mul(tick).min(u64::MAX - 1))
     }
 }
 
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn a_session_expires_at_the_tick_after_its_time_out() {
+    fn session_expires_at_first_tick_after_timeout() {
         let mut tracker = SessionTracker::new(TICK);
         tracker.track(at(100), 7, 4_000);
         assert_eq!(tracker.deadline(), at(5_000));
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_not_gone_after_another_time_out_is_named_again() {
+    fn expiry_repeats_until_session_is_removed() {
         let mut tracker = SessionTracker::new(TICK);
         tracker.track(at(0), 7, 1_000);
         assert_eq!(tracker.expire(at(2_000)), vec![7]);
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn a_shorter_time_out_counts_at_once() {
+    fn shorter_timeout_applies_immediately() {
         let mut tracker = SessionTracker::new(TICK);
         tracker.track(at(0), 7, 40_000);
         tracker.touch(at(0), 7, 4_000);
@@ -219,22 +219,22 @@ mod tests {
     }
 
     #[test]
-    fn late_news_of_a_session_shortens_nothing() {
+    fn stale_touch_does_not_shorten_timeout() {
         let mut tracker = SessionTracker::new(TICK);
         tracker.track(at(0), 7, 500);
         assert!(tracker.touch(at(600), 7, 500));
         // A delayed report of activity on another server at 450 ms.
-        tracker.hear(at(900), 7, 50);
+        tracker.record_touch(at(900), 7, 50);
         assert_eq!(tracker.expire(at(1_000)), vec![]);
-        tracker.hear(at(1_900), 7, 200);
+        tracker.record_touch(at(1_900), 7, 200);
         assert_eq!(tracker.expire(at(2_000)), vec![]);
         assert_eq!(tracker.expire(at(3_000)), vec![7]);
-        tracker.hear(at(3_000), 7, 500);
+        tracker.record_touch(at(3_000), 7, 500);
         assert_eq!(tracker.check(7, ME), Err(ErrorCode::SessionExpired));
     }
 
     #[test]
-    fn a_session_belongs_to_the_server_that_its_client_came_to_last() {
+    fn session_is_owned_by_last_connected_server() {
         let mut tracker = SessionTracker::new(TICK);
         assert_eq!(tracker.check(7, ME), Err(ErrorCode::SessionExpired));
         tracker.track(at(0), 7, 4_000);

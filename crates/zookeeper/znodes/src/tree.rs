@@ -2,7 +2,7 @@
 
 use crate::acls::{AclKey, Acls, anyone};
 use crate::digest::{self, StoredStat};
-use crate::local::EndedSessions;
+use crate::local::ClosedSessions;
 use crate::nodes::{Node, NodeSlot, Nodes, ROOT};
 use crate::owner::EphemeralOwner;
 use crate::path::{self, CONFIG, QUOTA, ZOOKEEPER};
@@ -41,14 +41,14 @@ pub struct Tree {
     pub(crate) data_size: u64,
     pub(crate) verify: DigestCheck,
 
-    pub(crate) outlook: PendingChanges,
-    pub(crate) leading: Option<LeaderExpiryState>,
+    pub(crate) pending: PendingChanges,
+    pub(crate) leader_state: Option<LeaderExpiryState>,
     /// The ensemble state, supplied by the leader's server.
-    pub(crate) servers: Option<EnsembleState>,
+    pub(crate) ensemble: Option<EnsembleState>,
     /// The last reconfig prepared by this leader. `ensemble` may not reflect it yet.
     pub(crate) prepared_reconfig: Position,
     /// Number of leader-initiated requests so far.
-    pub(crate) own_requests: i32,
+    pub(crate) internal_requests: i32,
 }
 
 /// State that only the leader keeps.
@@ -56,7 +56,7 @@ pub struct Tree {
 pub(crate) struct LeaderExpiryState {
     pub(crate) tracker: SessionTracker,
     pub(crate) sweep: ContainerSweep,
-    pub(crate) ended: EndedSessions,
+    pub(crate) closed: ClosedSessions,
     /// Sessions that expired in the last check, with their timeouts.
     pub(crate) expired: Vec<(i64, i32)>,
 }
@@ -64,21 +64,21 @@ pub(crate) struct LeaderExpiryState {
 impl Tree {
     /// Creates the initial tree: the root, `/zookeeper`, `/zookeeper/quota` and `/zookeeper/config`.
     pub fn new(settings: Settings) -> Tree {
-        let mut tree = Tree::bare(settings, StoredStat { content: digest::content("/", &[]), ..StoredStat::default() });
+        let mut tree = Tree::with_root_only(settings, StoredStat { content: digest::content("/", &[]), ..StoredStat::default() });
         // Java: `DataTree.addConfigNode` restricts the ACL with `setACL(.., -1)`, which sets aversion to -1.
-        let reading = tree.acls.acquire(vec![anyone(Permissions::READ)]);
-        for (path, aversion, acl) in [(ZOOKEEPER, 0, AclKey::OPEN), (QUOTA, 0, AclKey::OPEN), (CONFIG, -1, reading)] {
-            let numbers = StoredStat { aversion, content: digest::content(path, &[]), ..StoredStat::default() };
+        let read_acl = tree.acls.acquire(vec![anyone(Permissions::READ)]);
+        for (path, aversion, acl) in [(ZOOKEEPER, 0, AclKey::OPEN), (QUOTA, 0, AclKey::OPEN), (CONFIG, -1, read_acl)] {
+            let stat = StoredStat { aversion, content: digest::content(path, &[]), ..StoredStat::default() };
             let parent = tree.nodes.find(path::parent(path).expect("path has a parent")).expect("parent was created first");
-            tree.attach(Node::new(path.into(), Some(&[]), numbers, acl), parent);
+            tree.attach(Node::new(path.into(), Some(&[]), stat, acl), parent);
         }
         tree
     }
 
-    pub(crate) fn bare(settings: Settings, root: StoredStat) -> Tree {
+    pub(crate) fn with_root_only(settings: Settings, root: StoredStat) -> Tree {
         let seed = settings.hash_seed;
         let root = Node::new("/".into(), Some(&[]), root, AclKey::OPEN);
-        let digest = if settings.digest { root.numbers.digest() } else { 0 };
+        let digest = if settings.digest { root.stat.digest() } else { 0 };
         Tree {
             applied: Position::ZERO,
             now: Instant::ZERO,
@@ -93,11 +93,11 @@ impl Tree {
             digest,
             data_size: 1, // the root's path
             verify: DigestCheck::default(),
-            outlook: PendingChanges::new(seed),
-            leading: None,
-            servers: None,
+            pending: PendingChanges::new(seed),
+            leader_state: None,
+            ensemble: None,
             prepared_reconfig: Position::ZERO,
-            own_requests: 0,
+            internal_requests: 0,
             settings,
         }
     }
@@ -114,38 +114,38 @@ impl Tree {
 
     pub(crate) fn stat_of(&self, slot: NodeSlot) -> Stat {
         let node = self.nodes.get(slot);
-        let (numbers, children) = (&node.numbers, node.children() as i32);
+        let (stat, children) = (&node.stat, node.children() as i32);
         Stat {
-            czxid: numbers.czxid,
-            mzxid: numbers.mzxid,
-            ctime: numbers.ctime,
-            mtime: numbers.mtime,
-            version: numbers.version,
+            czxid: stat.czxid,
+            mzxid: stat.mzxid,
+            ctime: stat.ctime,
+            mtime: stat.mtime,
+            version: stat.version,
             // The tree stores the number of child creations. Clients get the number of creations plus deletions (Java: `DataNode.copyStat`).
-            cversion: numbers.cversion.wrapping_mul(2).wrapping_sub(children),
-            aversion: numbers.aversion,
-            ephemeral_owner: match self.owner(numbers) {
+            cversion: stat.cversion.wrapping_mul(2).wrapping_sub(children),
+            aversion: stat.aversion,
+            ephemeral_owner: match self.owner(stat) {
                 EphemeralOwner::Session(session) => session,
-                EphemeralOwner::Nobody | EphemeralOwner::Container | EphemeralOwner::Ttl(_) => 0,
+                EphemeralOwner::Persistent | EphemeralOwner::Container | EphemeralOwner::Ttl(_) => 0,
             },
             data_length: node.data_length() as i32,
             num_children: children,
-            pzxid: numbers.pzxid,
+            pzxid: stat.pzxid,
         }
     }
 
-    pub(crate) fn owner(&self, numbers: &StoredStat) -> EphemeralOwner {
-        EphemeralOwner::of(numbers.owner, self.settings.extended_types)
+    pub(crate) fn owner(&self, stat: &StoredStat) -> EphemeralOwner {
+        EphemeralOwner::decode(stat.owner, self.settings.extended_types)
     }
 
     /// Inserts a node under its parent, and updates the size, digest and owner indexes.
     pub(crate) fn attach(&mut self, node: Node, parent: NodeSlot) -> NodeSlot {
-        let (path, owner) = (node.path.clone(), self.owner(&node.numbers));
+        let (path, owner) = (node.path.clone(), self.owner(&node.stat));
         self.data_size += (path.len() + node.data_length()) as u64;
-        self.count_in(&path, &node.numbers);
+        self.add_to_digest(&path, &node.stat);
         let slot = self.nodes.insert(node, parent);
         match owner {
-            EphemeralOwner::Nobody => {}
+            EphemeralOwner::Persistent => {}
             EphemeralOwner::Session(session) => {
                 self.ephemerals.entry(session).or_default().insert(path);
             }
@@ -162,12 +162,12 @@ impl Tree {
     /// Removes a leaf node, releases its ACL, and updates the size, digest and owner indexes.
     pub(crate) fn detach(&mut self, slot: NodeSlot) {
         let node = self.nodes.get(slot);
-        let (path, numbers, acl) = (node.path.clone(), node.numbers, node.acl);
+        let (path, stat, acl) = (node.path.clone(), node.stat, node.acl);
         self.data_size -= (path.len() + node.data_length()) as u64;
-        self.count_out(&path, &numbers);
+        self.remove_from_digest(&path, &stat);
         self.acls.release(acl);
-        match self.owner(&numbers) {
-            EphemeralOwner::Nobody => {}
+        match self.owner(&stat) {
+            EphemeralOwner::Persistent => {}
             EphemeralOwner::Session(session) => {
                 if let Some(paths) = self.ephemerals.get_mut(&session) {
                     paths.remove(&path);
@@ -187,25 +187,25 @@ impl Tree {
     }
 
     /// Modifies a node's Stat and updates the tree digest.
-    pub(crate) fn renumber(&mut self, slot: NodeSlot, change: impl FnOnce(&mut StoredStat)) {
+    pub(crate) fn update_stat(&mut self, slot: NodeSlot, change: impl FnOnce(&mut StoredStat)) {
         let node = self.nodes.get_mut(slot);
-        let before = node.numbers;
-        change(&mut node.numbers);
-        let after = node.numbers;
-        if self.settings.digest && digest::counts(&node.path) {
+        let before = node.stat;
+        change(&mut node.stat);
+        let after = node.stat;
+        if self.settings.digest && digest::includes(&node.path) {
             self.digest = self.digest.wrapping_sub(before.digest()).wrapping_add(after.digest());
         }
     }
 
-    fn count_in(&mut self, path: &str, numbers: &StoredStat) {
-        if self.settings.digest && digest::counts(path) {
-            self.digest = self.digest.wrapping_add(numbers.digest());
+    fn add_to_digest(&mut self, path: &str, stat: &StoredStat) {
+        if self.settings.digest && digest::includes(path) {
+            self.digest = self.digest.wrapping_add(stat.digest());
         }
     }
 
-    fn count_out(&mut self, path: &str, numbers: &StoredStat) {
-        if self.settings.digest && digest::counts(path) {
-            self.digest = self.digest.wrapping_sub(numbers.digest());
+    fn remove_from_digest(&mut self, path: &str, stat: &StoredStat) {
+        if self.settings.digest && digest::includes(path) {
+            self.digest = self.digest.wrapping_sub(stat.digest());
         }
     }
 

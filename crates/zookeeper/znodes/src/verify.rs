@@ -16,26 +16,26 @@ pub(crate) struct DigestCheck {
 }
 
 /// Java: `DataTree.DIGEST_LOG_INTERVAL` and `DIGEST_LOG_LIMIT`.
-const LOG_EVERY: u64 = 128;
+const LOG_INTERVAL: u64 = 128;
 const LOG_LIMIT: usize = 1_024;
 
 impl DigestCheck {
     /// Compares the tree digest at `position` with the one that the leader sent.
-    pub(crate) fn check(&mut self, position: Position, digest: u64, told: Option<u64>) {
+    pub(crate) fn check(&mut self, position: Position, digest: u64, leader_digest: Option<u64>) {
         let zxid = position.zxid() as i64;
-        let told = match self.fuzzy_until {
-            None => told,
+        let leader_digest = match self.fuzzy_until {
+            None => leader_digest,
             Some((until, _)) if zxid < until => return,
             Some((until, expected)) => {
                 self.fuzzy_until = None;
-                if zxid == until { Some(expected) } else { told }
+                if zxid == until { Some(expected) } else { leader_digest }
             }
         };
-        if told.is_some_and(|told| told != digest) {
+        if leader_digest.is_some_and(|leader_digest| leader_digest != digest) {
             self.mismatches += 1;
             self.first_mismatch.get_or_insert(position);
         }
-        if position.zxid().is_multiple_of(LOG_EVERY) {
+        if position.zxid().is_multiple_of(LOG_INTERVAL) {
             if self.log.len() == LOG_LIMIT {
                 self.log.pop_front();
             }
@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nothing_is_compared_while_a_restored_tree_is_fuzzy() {
+    fn verification_is_skipped_while_tree_is_fuzzy() {
         let mut verify = DigestCheck { fuzzy_until: Some((3, 30)), ..DigestCheck::default() };
         verify.check(Position::from_zxid(2), 0, Some(20));
         assert_eq!(verify.mismatches, 0);

@@ -114,8 +114,8 @@ impl<W: Ord + Copy> Watches<W> {
     }
 
     /// checkWatches: whether a matching watch exists (Java: `DataTree.containsWatcher`). If not, the reply is NOWATCHER.
-    pub fn contains(&self, path: &str, watcher: W, which: WatcherType) -> bool {
-        match which {
+    pub fn contains(&self, path: &str, watcher: W, watcher_type: WatcherType) -> bool {
+        match watcher_type {
             WatcherType::Children => self.children.contains(path, watcher, Some(WatchMode::Standard)),
             WatcherType::Data => self.data.contains(path, watcher, Some(WatchMode::Standard)),
             WatcherType::Persistent => self.data.contains(path, watcher, Some(WatchMode::Persistent)),
@@ -125,8 +125,8 @@ impl<W: Ord + Copy> Watches<W> {
     }
 
     /// removeWatches: returns whether a matching watch existed (Java: `DataTree.removeWatch`). If not, the reply is NOWATCHER.
-    pub fn remove(&mut self, path: &str, watcher: W, which: WatcherType) -> bool {
-        match which {
+    pub fn remove(&mut self, path: &str, watcher: W, watcher_type: WatcherType) -> bool {
+        match watcher_type {
             WatcherType::Children => self.children.remove(path, watcher, Some(WatchMode::Standard)),
             WatcherType::Data => self.data.remove(path, watcher, Some(WatchMode::Standard)),
             WatcherType::PersistentRecursive => self.data.remove(path, watcher, Some(WatchMode::PersistentRecursive)),
@@ -136,16 +136,16 @@ impl<W: Ord + Copy> Watches<W> {
     }
 
     fn remove_from_both(&mut self, path: &str, watcher: W, mode: Option<WatchMode>) -> bool {
-        let of_children = self.children.remove(path, watcher, mode);
-        let of_data = self.data.remove(path, watcher, mode);
-        of_children || of_data
+        let removed_child = self.children.remove(path, watcher, mode);
+        let removed_data = self.data.remove(path, watcher, mode);
+        removed_child || removed_data
     }
 
     /// Removes up to `limit` watches of a disconnected watcher, and returns the number removed. A result below `limit` means that
     /// none remain. Remaining watches can still fire.
-    pub fn forget(&mut self, watcher: W, most: usize) -> usize {
-        let of_data = self.data.forget(watcher, most);
-        of_data + self.children.forget(watcher, most - of_data)
+    pub fn remove_watcher(&mut self, watcher: W, limit: usize) -> usize {
+        let removed_data = self.data.remove_watcher(watcher, limit);
+        removed_data + self.children.remove_watcher(watcher, limit - removed_data)
     }
 
     /// Number of watches in both tables (zk_watch_count in `mntr`).
@@ -169,7 +169,7 @@ impl<W: Ord + Copy> Watches<W> {
     }
 
     /// Data watches grouped by path, for `wchp`. Starts after the path `after`, if given.
-    pub fn by_path(&self, behind: Option<&str>) -> impl Iterator<Item = (&Arc<str>, impl Iterator<Item = W> + '_)> + '_ {
-        self.data.by_path(behind)
+    pub fn by_path(&self, after: Option<&str>) -> impl Iterator<Item = (&Arc<str>, impl Iterator<Item = W> + '_)> + '_ {
+        self.data.by_path(after)
     }
 }

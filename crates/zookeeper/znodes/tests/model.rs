@@ -8,7 +8,7 @@ use znodes::{Acl, CreateMode, Permissions, Settings, Tree, WriteOp};
 
 /// A request from one of three sessions.
 #[derive(Clone, Debug)]
-struct Ask {
+struct Step {
     session: i64,
     op: WriteOp,
 }
@@ -20,7 +20,7 @@ fn path() -> impl Strategy<Value = String> {
 }
 
 /// Any test path except the root. Path validation is tested elsewhere.
-fn below_the_root() -> impl Strategy<Value = String> {
+fn non_root_path() -> impl Strategy<Value = String> {
     prop::sample::select(&PATHS[..7]).prop_map(String::from)
 }
 
@@ -48,8 +48,8 @@ fn version() -> impl Strategy<Value = i32> {
 
 fn write() -> impl Strategy<Value = WriteOp> {
     prop_oneof![
-        6 => (below_the_root(), data(), acl(), mode()).prop_map(|(path, data, acl, (mode, op))| WriteOp::Create { path, data, acl, mode, op }),
-        4 => (below_the_root(), version()).prop_map(|(path, version)| WriteOp::Delete { path, version }),
+        6 => (non_root_path(), data(), acl(), mode()).prop_map(|(path, data, acl, (mode, op))| WriteOp::Create { path, data, acl, mode, op }),
+        4 => (non_root_path(), version()).prop_map(|(path, version)| WriteOp::Delete { path, version }),
         3 => (path(), data(), version()).prop_map(|(path, data, version)| WriteOp::SetData { path, data, version }),
     ]
 }
@@ -59,7 +59,7 @@ fn multi() -> impl Strategy<Value = WriteOp> {
     prop::collection::vec(prop_oneof![6 => write(), 1 => check], 0..5).prop_map(WriteOp::Multi)
 }
 
-fn ask() -> impl Strategy<Value = Ask> {
+fn step() -> impl Strategy<Value = Step> {
     let op = prop_oneof![
         12 => write(),
         3 => multi(),
@@ -67,21 +67,21 @@ fn ask() -> impl Strategy<Value = Ask> {
         1 => Just(WriteOp::CloseSession),
         2 => Just(WriteOp::CreateSession { timeout: 5_000 }),
     ];
-    (1..4_i64, op).prop_map(|(session, op)| Ask { session, op })
+    (1..4_i64, op).prop_map(|(session, op)| Step { session, op })
 }
 
 /// Creates three sessions, followed by random requests.
-fn history() -> impl Strategy<Value = Vec<Ask>> {
-    prop::collection::vec(ask(), 1..60).prop_map(|asks| {
-        let begin = (1..4).map(|session| Ask { session, op: WriteOp::CreateSession { timeout: 5_000 } });
+fn history() -> impl Strategy<Value = Vec<Step>> {
+    prop::collection::vec(step(), 1..60).prop_map(|steps| {
+        let setup = (1..4).map(|session| Step { session, op: WriteOp::CreateSession { timeout: 5_000 } });
         // The id of a closed session is never reused.
-        let mut ended = std::collections::BTreeSet::new();
-        begin
-            .chain(asks)
-            .filter(|ask| match ask.op {
-                WriteOp::CreateSession { .. } => !ended.contains(&ask.session),
+        let mut closed = std::collections::BTreeSet::new();
+        setup
+            .chain(steps)
+            .filter(|step| match step.op {
+                WriteOp::CreateSession { .. } => !closed.contains(&step.session),
                 WriteOp::CloseSession => {
-                    ended.insert(ask.session);
+                    closed.insert(step.session);
                     true
                 }
                 _ => true,
@@ -112,9 +112,9 @@ fn assert_same(tree: &Tree, other: &Tree) {
     assert_eq!((tree.container_count(), tree.acl_count()), (other.container_count(), other.acl_count()));
 }
 
-fn ask_all(leader: &mut Leader, asks: impl Iterator<Item = Ask>) {
-    for ask in asks {
-        let _outcome = leader.ask_as(ask.session, &[], ask.op);
+fn execute_all(leader: &mut Leader, steps: impl Iterator<Item = Step>) {
+    for step in steps {
+        let _outcome = leader.execute_as(step.session, &[], step.op);
     }
 }
 
@@ -122,13 +122,13 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 400, ..ProptestConfig::default() })]
 
     #[test]
-    fn the_tree_does_what_the_model_does(history in history()) {
+    fn tree_matches_model(history in history()) {
         let (mut leader, mut model) = (leader(), Model::new());
-        for ask in history {
-            leader.wait(1);
+        for step in history {
+            leader.advance_clock(1);
             let (zxid, time) = (leader.next.zxid() as i64, leader.wall.0.as_millis() as i64);
-            let answer = leader.ask_as(ask.session, &[], ask.op.clone());
-            prop_assert_eq!(&answer, &model.ask(zxid, time, ask.session, &ask.op), "{:?}", ask);
+            let response = leader.execute_as(step.session, &[], step.op.clone());
+            prop_assert_eq!(&response, &model.execute(zxid, time, step.session, &step.op), "{:?}", step);
             prop_assert_eq!(sorted(&leader.tree), model.paths());
             for path in model.paths().iter().filter(|path| !path.starts_with("/zookeeper")) {
                 prop_assert_eq!(leader.tree.stat(path), model.stat(path), "{}", path);
@@ -142,10 +142,10 @@ proptest! {
     }
 
     #[test]
-    fn what_is_prepared_ahead_is_what_would_be_prepared_in_turn(history in history(), batches in prop::collection::vec(1..12_usize, 64)) {
-        let (mut turn, mut ahead) = (leader(), leader());
-        for ask in &history {
-            let _outcome = turn.ask_as(ask.session, &[], ask.op.clone());
+    fn pipelined_prepare_matches_serial_prepare(history in history(), batches in prop::collection::vec(1..12_usize, 64)) {
+        let (mut serial, mut pipelined) = (leader(), leader());
+        for step in &history {
+            let _outcome = serial.execute_as(step.session, &[], step.op.clone());
         }
         let mut rest = &history[..];
         for batch in batches {
@@ -153,44 +153,44 @@ proptest! {
             rest = later;
             let prepared: Vec<_> = now
                 .iter()
-                .map(|ask| {
-                    let request = ahead.request(ask.session, &[], ask.op.clone());
-                    ahead.prepare(ME, request)
+                .map(|step| {
+                    let request = pipelined.request(step.session, &[], step.op.clone());
+                    pipelined.prepare(ME, request)
                 })
                 .collect();
             for txn in prepared {
-                let _outcome = ahead.apply(txn);
+                let _outcome = pipelined.apply(txn);
             }
         }
-        prop_assert_eq!(&turn.log, &ahead.log);
-        prop_assert_eq!(turn.events, ahead.events);
-        assert_same(&turn.tree, &ahead.tree);
+        prop_assert_eq!(&serial.log, &pipelined.log);
+        prop_assert_eq!(serial.events, pipelined.events);
+        assert_same(&serial.tree, &pipelined.tree);
     }
 
     #[test]
-    fn a_fuzzy_snapshot_and_what_came_after_it_make_the_tree(
+    fn fuzzy_snapshot_plus_replay_restores_tree(
         history in history(),
-        begin in 0..30_usize,
+        prefix_len in 0..30_usize,
         budget in 1..300_usize,
         between in prop::collection::vec(0..4_usize, 60),
     ) {
         let mut leader = leader();
         let mut history = history.into_iter();
-        ask_all(&mut leader, history.by_ref().take(begin));
-        let begun = leader.tree.applied();
+        execute_all(&mut leader, history.by_ref().take(prefix_len));
+        let snapshot_start = leader.tree.applied();
         let mut cursor = leader.tree.begin_snapshot();
         let mut between = between.into_iter().cycle();
         let mut chunks = Vec::new();
         while let Some(chunk) = leader.tree.snapshot_chunk(&mut cursor, budget) {
             chunks.push(chunk);
-            ask_all(&mut leader, history.by_ref().take(between.next().unwrap()));
+            execute_all(&mut leader, history.by_ref().take(between.next().unwrap()));
             cursor.make_fuzzy(&leader.tree);
         }
         leader.tree.end_snapshot(cursor);
-        ask_all(&mut leader, history.by_ref().take(60));
+        execute_all(&mut leader, history.by_ref().take(60));
         let mut restored = Tree::restore_with(leader.tree.settings().clone(), &mut chunks.into_iter()).unwrap();
-        prop_assert_eq!(restored.applied(), begun);
-        for txn in leader.log.iter().filter(|txn| txn.header.position > begun) {
+        prop_assert_eq!(restored.applied(), snapshot_start);
+        for txn in leader.log.iter().filter(|txn| txn.header.position > snapshot_start) {
             let _outcome = restored.apply(txn.header.position, txn.clone(), &mut Vec::new());
         }
         prop_assert_eq!(restored.digest_mismatches(), (0, None));
@@ -198,31 +198,31 @@ proptest! {
     }
 
     #[test]
-    fn a_snapshot_is_of_its_moment_while_another_thread_encodes_it(history in history(), begin in 0..30_usize) {
+    fn detached_snapshot_ignores_concurrent_writes(history in history(), prefix_len in 0..30_usize) {
         let mut leader = leader();
         let mut history = history.into_iter();
-        ask_all(&mut leader, history.by_ref().take(begin));
+        execute_all(&mut leader, history.by_ref().take(prefix_len));
         let expected = crate::support::snapshot(&mut leader.tree, 1_000).concat();
         let (during, after) = (leader.tree.detached_snapshot(1), leader.tree.detached_snapshot(100));
         let during = std::thread::spawn(|| during.collect::<Vec<_>>());
-        ask_all(&mut leader, history);
+        execute_all(&mut leader, history);
         prop_assert_eq!(&during.join().unwrap().concat(), &expected);
         prop_assert_eq!(&after.collect::<Vec<_>>().concat(), &expected);
     }
 
     #[test]
-    fn a_fuzzy_snapshot_of_javas_comes_out_right_too(history in history(), begin in 0..30_usize) {
+    fn java_fuzzy_snapshot_plus_replay_restores_tree(history in history(), prefix_len in 0..30_usize) {
         // A Java snapshot may include nodes and ACLs from after its start. Simulate one in which everything was written at the
         // end.
         let mut leader = leader();
-        for ask in &history {
-            let _outcome = leader.ask_as(ask.session, &[], ask.op.clone());
+        for step in &history {
+            let _outcome = leader.execute_as(step.session, &[], step.op.clone());
         }
-        let begun = leader.log.get(begin).map_or(leader.tree.applied(), |txn| txn.header.position);
-        let mut whole = crate::support::snapshot(&mut leader.tree, 1_000).concat();
-        whole[..8].copy_from_slice(&begun.zxid().to_be_bytes());
-        let mut restored = Tree::restore_with(leader.tree.settings().clone(), &mut [whole.into()].into_iter()).unwrap();
-        for txn in leader.log.iter().filter(|txn| txn.header.position > begun) {
+        let snapshot_start = leader.log.get(prefix_len).map_or(leader.tree.applied(), |txn| txn.header.position);
+        let mut bytes = crate::support::snapshot(&mut leader.tree, 1_000).concat();
+        bytes[..8].copy_from_slice(&snapshot_start.zxid().to_be_bytes());
+        let mut restored = Tree::restore_with(leader.tree.settings().clone(), &mut [bytes.into()].into_iter()).unwrap();
+        for txn in leader.log.iter().filter(|txn| txn.header.position > snapshot_start) {
             let _outcome = restored.apply(txn.header.position, txn.clone(), &mut Vec::new());
         }
         prop_assert_eq!(restored.digest_mismatches(), (0, None));

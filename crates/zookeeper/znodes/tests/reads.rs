@@ -1,6 +1,6 @@
 //! Tests of reads and quotas.
 
-use crate::support::{Leader, create, delete, entry, id, open, set, set_acl};
+use crate::support::{Leader, create, delete, entry, id, open_acl, set, set_acl};
 use znodes::{AuthSchemes, ClientInfo, ErrorCode, MultiOpResult, OpResponse, Permissions, QueryOp, Settings};
 
 fn leader() -> Leader {
@@ -14,11 +14,11 @@ fn children(leader: &Leader, path: &str) -> Vec<String> {
 }
 
 #[test]
-fn reads_tell_what_is_there() {
+fn reads_return_current_state() {
     let mut leader = leader();
-    leader.ask(create("/a", "data")).unwrap();
-    leader.ask(create("/a/b", "")).unwrap();
-    leader.ask(create("/a/b/c", "")).unwrap();
+    leader.execute(create("/a", "data")).unwrap();
+    leader.execute(create("/a/b", "")).unwrap();
+    leader.execute(create("/a/b/c", "")).unwrap();
     let stat = leader.stat("/a");
     assert_eq!(leader.read(QueryOp::Exists { path: "/a".into() }), Ok(OpResponse::Stat(stat)));
     assert_eq!(leader.read(QueryOp::GetData { path: "/a".into() }), Ok(OpResponse::Data { data: Some("data".into()), stat }));
@@ -42,7 +42,7 @@ fn reads_tell_what_is_there() {
 #[test]
 fn data_is_not_copied_when_it_is_read() {
     let mut leader = leader();
-    leader.ask(create("/a", "data")).unwrap();
+    leader.execute(create("/a", "data")).unwrap();
     let read = || match leader.read(QueryOp::GetData { path: "/a".into() }) {
         Ok(OpResponse::Data { data: Some(data), .. }) => data,
         other => panic!("{other:?}"),
@@ -51,10 +51,10 @@ fn data_is_not_copied_when_it_is_read() {
 }
 
 #[test]
-fn exists_and_the_like_need_read() {
+fn reads_require_read_permission() {
     let mut leader = leader();
-    leader.ask(create("/a", "")).unwrap();
-    leader.ask(set_acl("/a", vec![entry(Permissions::WRITE, "world", "anyone")], -1)).unwrap();
+    leader.execute(create("/a", "")).unwrap();
+    leader.execute(set_acl("/a", vec![entry(Permissions::WRITE, "world", "anyone")], -1)).unwrap();
     for op in [
         QueryOp::Exists { path: "/a".into() },
         QueryOp::GetData { path: "/a".into() },
@@ -67,11 +67,11 @@ fn exists_and_the_like_need_read() {
 }
 
 #[test]
-fn digests_are_masked_for_whoever_may_not_set_them() {
+fn digests_are_masked_without_admin_permission() {
     let mut leader = leader();
-    leader.ask(create("/a", "")).unwrap();
+    leader.execute(create("/a", "")).unwrap();
     let acl = vec![entry(Permissions::ALL, "digest", "bob:hash"), entry(Permissions::READ, "ip", "10.0.0.0/8")];
-    leader.ask(set_acl("/a", acl.clone(), -1)).unwrap();
+    leader.execute(set_acl("/a", acl.clone(), -1)).unwrap();
     let stat = leader.stat("/a");
     let get = QueryOp::GetAcl { path: "/a".into() };
     assert_eq!(leader.read_as(&[id("digest", "bob:hash")], get.clone()), Ok(OpResponse::Acl { acl: acl.clone(), stat }));
@@ -79,25 +79,25 @@ fn digests_are_masked_for_whoever_may_not_set_them() {
     assert_eq!(leader.read_as(&[id("ip", "10.1.1.1")], get), Ok(OpResponse::Acl { acl: masked, stat }));
     // All initial nodes have an open ACL, except /zookeeper/config.
     let stat = leader.stat("/zookeeper");
-    assert_eq!(leader.read(QueryOp::GetAcl { path: "/zookeeper".into() }), Ok(OpResponse::Acl { acl: open(), stat }));
-    assert_eq!(leader.ask(set("/zookeeper/config", "", -1)), Err(ErrorCode::NoAuth));
+    assert_eq!(leader.read(QueryOp::GetAcl { path: "/zookeeper".into() }), Ok(OpResponse::Acl { acl: open_acl(), stat }));
+    assert_eq!(leader.execute(set("/zookeeper/config", "", -1)), Err(ErrorCode::NoAuth));
 }
 
 #[test]
-fn who_am_i() {
+fn whoami_lists_identities() {
     let schemes = AuthSchemes { x509: true, ..Settings::default().schemes };
     let leader = Leader::new(Settings { schemes, ..Settings::default() });
     let ids = [id("ip", "10.0.0.1"), id("digest", "bob:hash"), id("x509", "CN=bob"), id("super", "x"), id("odd", "y")];
     let info = |scheme: &str, user: &str| ClientInfo { scheme: scheme.into(), user: user.into() };
     let expected =
         vec![info("ip", "10.0.0.1"), info("digest", "bob"), info("x509", "CN=bob"), info("super", ""), info("odd", "")];
-    assert_eq!(leader.read_as(&ids, QueryOp::WhoAmI), Ok(OpResponse::Who(expected)));
+    assert_eq!(leader.read_as(&ids, QueryOp::WhoAmI), Ok(OpResponse::WhoAmI(expected)));
 }
 
 #[test]
-fn a_multi_read_answers_each_on_its_own() {
+fn multi_read_operations_fail_independently() {
     let mut leader = leader();
-    leader.ask(create("/a", "x")).unwrap();
+    leader.execute(create("/a", "x")).unwrap();
     let ops = vec![
         QueryOp::GetData { path: "/a".into() },
         QueryOp::GetData { path: "/b".into() },
@@ -105,9 +105,9 @@ fn a_multi_read_answers_each_on_its_own() {
     ];
     let stat = leader.stat("/a");
     let expected = vec![
-        MultiOpResult::Done { kind: 4, answer: OpResponse::Data { data: Some("x".into()), stat } },
+        MultiOpResult::Done { kind: 4, response: OpResponse::Data { data: Some("x".into()), stat } },
         MultiOpResult::Failed { code: -101 },
-        MultiOpResult::Done { kind: 8, answer: OpResponse::Children { children: vec![], stat } },
+        MultiOpResult::Done { kind: 8, response: OpResponse::Children { children: vec![], stat } },
     ];
     assert_eq!(leader.read(QueryOp::MultiRead(ops)), Ok(OpResponse::Multi(expected)));
     assert_eq!(leader.read(QueryOp::MultiRead(vec![QueryOp::WhoAmI])), Err(ErrorCode::MarshallingError));
@@ -115,51 +115,51 @@ fn a_multi_read_answers_each_on_its_own() {
 
 /// Mimics zkCli's setquota.
 fn set_quota(leader: &mut Leader, path: &str, limits: &str) {
-    leader.ask(create(&format!("/zookeeper/quota{path}"), "")).unwrap();
-    leader.ask(create(&format!("/zookeeper/quota{path}/zookeeper_limits"), limits)).unwrap();
-    leader.ask(create(&format!("/zookeeper/quota{path}/zookeeper_stats"), "count=-1,bytes=-1")).unwrap();
+    leader.execute(create(&format!("/zookeeper/quota{path}"), "")).unwrap();
+    leader.execute(create(&format!("/zookeeper/quota{path}/zookeeper_limits"), limits)).unwrap();
+    leader.execute(create(&format!("/zookeeper/quota{path}/zookeeper_stats"), "count=-1,bytes=-1")).unwrap();
 }
 
 #[test]
-fn usage_is_counted_from_the_quotas_beginning() {
+fn usage_is_tracked_while_quota_exists() {
     let mut leader = leader();
-    leader.ask(create("/a", "12")).unwrap();
-    leader.ask(create("/a/b", "345")).unwrap();
+    leader.execute(create("/a", "12")).unwrap();
+    leader.execute(create("/a/b", "345")).unwrap();
     set_quota(&mut leader, "/a", "count=2,bytes=10");
     let stats = "/zookeeper/quota/a/zookeeper_stats";
     assert_eq!(leader.data(stats), "count=2,bytes=5");
     let version = leader.stat(stats).version;
-    leader.ask(create("/a/c", "6")).unwrap();
-    leader.ask(set("/a/b", "", -1)).unwrap();
+    leader.execute(create("/a/c", "6")).unwrap();
+    leader.execute(set("/a/b", "", -1)).unwrap();
     assert_eq!(leader.data(stats), "count=3,bytes=3");
-    leader.ask(delete("/a/c", -1)).unwrap();
+    leader.execute(delete("/a/c", -1)).unwrap();
     assert_eq!(leader.data(stats), "count=2,bytes=2");
     assert_eq!(leader.stat(stats).version, version, "usage updates do not change the version");
     assert_eq!(leader.tree.quotas().collect::<Vec<_>>(), ["/a"]);
     let mut reloaded = Leader::with(leader.reloaded());
     assert_eq!(reloaded.data(stats), "count=2,bytes=2");
-    reloaded.begin(crate::support::SESSION);
-    reloaded.ask(delete("/zookeeper/quota/a/zookeeper_limits", -1)).unwrap();
-    reloaded.ask(create("/a/d", "")).unwrap();
+    reloaded.create_session(crate::support::SESSION);
+    reloaded.execute(delete("/zookeeper/quota/a/zookeeper_limits", -1)).unwrap();
+    reloaded.execute(create("/a/d", "")).unwrap();
     assert_eq!(reloaded.data(stats), "count=2,bytes=2");
 }
 
 #[test]
-fn hard_limits_are_limits_where_they_are_enforced() {
+fn hard_limits_apply_only_when_enforced() {
     for (enforce_quota, expected) in [(true, Err(ErrorCode::QuotaExceeded)), (false, Ok(()))] {
         let mut leader = Leader::new(Settings { enforce_quota, ..Settings::default() });
-        leader.ask(create("/a", "")).unwrap();
+        leader.execute(create("/a", "")).unwrap();
         set_quota(&mut leader, "/a", "count=-1,bytes=-1=;byteHardLimit=4;countHardLimit=2");
-        leader.ask(create("/a/b", "1234")).unwrap();
-        assert_eq!(leader.ask(create("/a/c", "")).map(|_| ()), expected);
-        assert_eq!(leader.ask(set("/a/b", "12345", -1)).map(|_| ()), expected);
-        leader.ask(set("/a/b", "1", -1)).unwrap();
-        leader.ask(create("/b", "not below")).unwrap();
+        leader.execute(create("/a/b", "1234")).unwrap();
+        assert_eq!(leader.execute(create("/a/c", "")).map(|_| ()), expected);
+        assert_eq!(leader.execute(set("/a/b", "12345", -1)).map(|_| ()), expected);
+        leader.execute(set("/a/b", "1", -1)).unwrap();
+        leader.execute(create("/b", "not below")).unwrap();
     }
 }
 
 #[test]
-fn the_configuration_is_this_servers_own() {
+fn config_node_does_not_affect_digest() {
     let mut leader = leader();
     let digest = leader.tree.digest();
     leader.tree.set_configuration(b"server.1=...\nversion=0", 0, 5);

@@ -1,6 +1,8 @@
 //! Tests of point-in-time, fuzzy and corrupt snapshots.
 
-use crate::support::{Leader, SESSION, create, create_as, delete, entry, ephemeral, open, sequential, set, set_acl, snapshot};
+use crate::support::{
+    Leader, SESSION, create, create_as, delete, entry, ephemeral, open_acl, sequential, set, set_acl, snapshot,
+};
 use bytes::{BufMut, Bytes, BytesMut};
 use consensus::{Position, StateMachine};
 use znodes::{CreateMode, ErrorCode, Permissions, QueryOp, Settings, Tree, Txn, WriteOp};
@@ -14,20 +16,20 @@ fn leader() -> Leader {
 }
 
 /// Builds a tree with every type of node.
-fn grown() -> Leader {
+fn populated_leader() -> Leader {
     let mut leader = leader();
-    leader.begin(7);
+    leader.create_session(7);
     for path in ["/a", "/a/b", "/a/b/c", "/d"] {
-        leader.ask(create(path, path)).unwrap();
+        leader.execute(create(path, path)).unwrap();
     }
-    leader.ask(ephemeral("/e")).unwrap();
-    leader.ask_as(7, &[], ephemeral("/a/e")).unwrap();
-    leader.ask(create_as("/c", "", CreateMode::Container)).unwrap();
-    leader.ask(create_as("/t", "", CreateMode::Ttl { ttl: 5, sequential: false })).unwrap();
-    leader.ask(sequential("/a/s")).unwrap();
-    leader.ask(set("/d", "again", -1)).unwrap();
-    leader.ask(set_acl("/d", vec![entry(Permissions::READ, "world", "anyone")], -1)).unwrap();
-    leader.ask(delete("/a/b/c", -1)).unwrap();
+    leader.execute(ephemeral("/e")).unwrap();
+    leader.execute_as(7, &[], ephemeral("/a/e")).unwrap();
+    leader.execute(create_as("/c", "", CreateMode::Container)).unwrap();
+    leader.execute(create_as("/t", "", CreateMode::Ttl { ttl: 5, sequential: false })).unwrap();
+    leader.execute(sequential("/a/s")).unwrap();
+    leader.execute(set("/d", "again", -1)).unwrap();
+    leader.execute(set_acl("/d", vec![entry(Permissions::READ, "world", "anyone")], -1)).unwrap();
+    leader.execute(delete("/a/b/c", -1)).unwrap();
     leader
 }
 
@@ -55,17 +57,17 @@ fn assert_same(one: &Tree, other: &Tree) {
 }
 
 #[test]
-fn a_snapshot_holds_the_whole_tree_whatever_its_pieces() {
-    let mut leader = grown();
+fn snapshot_round_trips_for_any_chunk_size() {
+    let mut leader = populated_leader();
     for budget in [1, 7, 100, 1 << 20] {
         let chunks = snapshot(&mut leader.tree, budget);
         assert_same(&restore(chunks).unwrap(), &leader.tree);
     }
     // Chunk boundaries do not matter.
-    let whole: Vec<u8> = snapshot(&mut leader.tree, 100).concat();
-    let pieces = whole.chunks(3).map(Bytes::copy_from_slice).collect();
-    assert_same(&restore(pieces).unwrap(), &leader.tree);
-    assert_eq!(restore(vec![whole.into()]).unwrap().digest_mismatches(), (0, None));
+    let encoded: Vec<u8> = snapshot(&mut leader.tree, 100).concat();
+    let small_chunks = encoded.chunks(3).map(Bytes::copy_from_slice).collect();
+    assert_same(&restore(small_chunks).unwrap(), &leader.tree);
+    assert_eq!(restore(vec![encoded.into()]).unwrap().digest_mismatches(), (0, None));
 }
 
 /// Replays the transactions after the start of the snapshot.
@@ -77,11 +79,11 @@ fn replay(tree: &mut Tree, log: &[Txn]) {
 }
 
 #[test]
-fn a_snapshot_that_was_overtaken_comes_out_right() {
+fn fuzzy_snapshot_converges_after_replay() {
     // The writes for each step of the traversal. They cover every kind of change, on both visited and unvisited nodes.
     let changes: Vec<Vec<WriteOp>> = vec![
         vec![delete("/e", -1), create("/e", "not ephemeral any more")],
-        vec![set_acl("/d", open(), -1), set("/d", "x", -1)],
+        vec![set_acl("/d", open_acl(), -1), set("/d", "x", -1)],
         vec![set_acl("/d", vec![entry(Permissions::ALL, "ip", "10.0.0.1")], -1)],
         vec![create("/a/b/new", ""), create("/a/b/new/below", "")],
         vec![WriteOp::Multi(vec![create("/m", ""), delete("/m", -1), create("/m", "2")])],
@@ -90,23 +92,23 @@ fn a_snapshot_that_was_overtaken_comes_out_right() {
     ];
     for budget in [1, 60, 200, 400] {
         for offset in 0..changes.len() {
-            let mut leader = grown();
+            let mut leader = populated_leader();
             let mut cursor = leader.tree.begin_snapshot();
-            let begun = leader.tree.applied();
+            let snapshot_start = leader.tree.applied();
             let mut chunks = Vec::new();
-            let mut coming = changes.iter().cycle().skip(offset).take(changes.len());
+            let mut remaining = changes.iter().cycle().skip(offset).take(changes.len());
             let super_user = [crate::support::id("super", "")];
             while let Some(chunk) = leader.tree.snapshot_chunk(&mut cursor, budget) {
                 chunks.push(chunk);
-                for op in coming.next().into_iter().flatten() {
+                for op in remaining.next().into_iter().flatten() {
                     let session = if matches!(op, WriteOp::CloseSession) { 7 } else { SESSION };
-                    let _outcome = leader.ask_as(session, &super_user, op.clone());
+                    let _outcome = leader.execute_as(session, &super_user, op.clone());
                 }
                 cursor.make_fuzzy(&leader.tree);
             }
             leader.tree.end_snapshot(cursor);
             let mut restored = restore(chunks).unwrap();
-            assert_eq!(restored.applied(), begun);
+            assert_eq!(restored.applied(), snapshot_start);
             replay(&mut restored, &leader.log);
             assert_same(&restored, &leader.tree);
             assert_eq!(restored.digest_mismatches(), (0, None), "budget {budget}, offset {offset}");
@@ -115,13 +117,13 @@ fn a_snapshot_that_was_overtaken_comes_out_right() {
 }
 
 #[test]
-fn a_snapshot_of_a_tree_that_is_still_fuzzy_is_no_alarm() {
-    let mut leader = grown();
+fn snapshot_of_fuzzy_tree_has_no_digest_mismatch() {
+    let mut leader = populated_leader();
     let mut cursor = leader.tree.begin_snapshot();
     for data in ["1", "2"] {
-        leader.ask(set("/a", data, -1)).unwrap();
+        leader.execute(set("/a", data, -1)).unwrap();
     }
-    leader.ask(set("/a/b", "3", -1)).unwrap();
+    leader.execute(set("/a/b", "3", -1)).unwrap();
     cursor.make_fuzzy(&leader.tree);
     let mut fuzzy = restore(core::iter::from_fn(|| cursor.next_chunk(100)).collect()).unwrap();
     let mut restored = restore(snapshot(&mut fuzzy, 100)).unwrap();
@@ -131,14 +133,14 @@ fn a_snapshot_of_a_tree_that_is_still_fuzzy_is_no_alarm() {
 }
 
 #[test]
-fn two_snapshots_may_be_under_way() {
-    let mut leader = grown();
+fn snapshots_can_overlap() {
+    let mut leader = populated_leader();
     let mut one = leader.tree.begin_snapshot();
     let mut first = vec![leader.tree.snapshot_chunk(&mut one, 1).unwrap()];
-    leader.ask(set_acl("/a", vec![entry(Permissions::ALL, "ip", "10.0.0.1")], -1)).unwrap();
+    leader.execute(set_acl("/a", vec![entry(Permissions::ALL, "ip", "10.0.0.1")], -1)).unwrap();
     let mut two = leader.tree.begin_snapshot();
-    leader.ask_as(SESSION, &[crate::support::id("super", "")], set_acl("/a", open(), -1)).unwrap();
-    leader.ask(delete("/e", -1)).unwrap();
+    leader.execute_as(SESSION, &[crate::support::id("super", "")], set_acl("/a", open_acl(), -1)).unwrap();
+    leader.execute(delete("/e", -1)).unwrap();
     first.extend(core::iter::from_fn(|| leader.tree.snapshot_chunk(&mut one, 50)));
     leader.tree.end_snapshot(one);
     let second = core::iter::from_fn(|| leader.tree.snapshot_chunk(&mut two, 50)).collect();
@@ -151,13 +153,13 @@ fn two_snapshots_may_be_under_way() {
 }
 
 #[test]
-fn applying_the_whole_log_again_changes_nothing() {
-    let mut leader = grown();
+fn full_log_replay_is_idempotent() {
+    let mut leader = populated_leader();
     let chunks = snapshot(&mut leader.tree, 1_000);
     // Simulate a fuzzy Java snapshot that started before the first transaction.
-    let mut whole = chunks.concat();
-    whole[..8].copy_from_slice(&0_u64.to_be_bytes());
-    let mut restored = restore(vec![whole.into()]).unwrap();
+    let mut encoded = chunks.concat();
+    encoded[..8].copy_from_slice(&0_u64.to_be_bytes());
+    let mut restored = restore(vec![encoded.into()]).unwrap();
     assert_eq!(restored.applied(), Position::ZERO);
     replay(&mut restored, &leader.log);
     assert_same(&restored, &leader.tree);
@@ -165,14 +167,14 @@ fn applying_the_whole_log_again_changes_nothing() {
 }
 
 #[test]
-fn a_snapshot_without_a_digest_is_read_too() {
-    let mut leader = grown();
-    let whole = snapshot(&mut leader.tree, 1_000).concat();
-    let body = Bytes::from(whole).slice(..).split_off(0);
+fn snapshot_without_digest_restores() {
+    let mut leader = populated_leader();
+    let encoded = snapshot(&mut leader.tree, 1_000).concat();
+    let body = Bytes::from(encoded).slice(..).split_off(0);
     let body = body.slice(..body.len() - 20);
     assert_same(&restore(vec![body]).unwrap(), &leader.tree);
     let mut plain = Leader::new(Settings { digest: false, ..Settings::default() });
-    plain.ask(create("/a", "")).unwrap();
+    plain.execute(create("/a", "")).unwrap();
     assert_eq!((plain.tree.digest(), plain.tree.tree_digest()), (0, None));
     assert!(plain.log.iter().all(|txn| txn.digest.is_none()));
     let chunks = snapshot(&mut plain.tree, 1_000);
@@ -182,80 +184,80 @@ fn a_snapshot_without_a_digest_is_read_too() {
 
 /// A snapshot on the wire has no digest, so the tree cannot be verified until the accompanying transactions are applied.
 #[test]
-fn a_fuzzy_snapshot_without_a_digest_is_no_alarm_once_it_has_settled() {
-    let mut leader = grown();
+fn reset_clears_mismatches_from_fuzzy_replay() {
+    let mut leader = populated_leader();
     let mut cursor = leader.tree.begin_snapshot();
     let mut chunks = Vec::new();
     while let Some(chunk) = leader.tree.snapshot_chunk(&mut cursor, 60) {
         chunks.push(chunk);
-        leader.ask(set("/a", "once more", -1)).unwrap();
-        leader.ask(set("/a/s0000000002", "once more", -1)).unwrap();
+        leader.execute(set("/a", "once more", -1)).unwrap();
+        leader.execute(set("/a/s0000000002", "once more", -1)).unwrap();
         cursor.make_fuzzy(&leader.tree);
     }
     leader.tree.end_snapshot(cursor);
-    let whole = Bytes::from(chunks.concat());
-    let mut restored = restore(vec![whole.slice(..whole.len() - 20)]).unwrap();
+    let encoded = Bytes::from(chunks.concat());
+    let mut restored = restore(vec![encoded.slice(..encoded.len() - 20)]).unwrap();
     replay(&mut restored, &leader.log);
     assert_ne!(restored.digest_mismatches().0, 0, "the tree is inconsistent during replay");
-    restored.settle();
+    restored.reset_digest_check();
     assert_same(&restored, &leader.tree);
     assert_eq!((restored.digest_mismatches(), restored.digest_log().count()), ((0, None), 0));
-    leader.ask(set("/a/s0000000002", "and again", -1)).unwrap();
+    leader.execute(set("/a/s0000000002", "and again", -1)).unwrap();
     replay(&mut restored, &leader.log);
     assert_eq!(restored.digest_mismatches(), (0, None));
 }
 
 #[test]
-fn a_fresh_trees_snapshot_is_javas() {
+fn initial_snapshot_matches_java() {
     let mut tree = Tree::new(Settings::default());
-    let whole = snapshot(&mut tree, 1_000).concat();
+    let encoded = snapshot(&mut tree, 1_000).concat();
     // Java's snapshot.0 also has a 16-byte header, and 47 bytes of seals and the last zxid.
-    assert_eq!(whole.len() - 8, 478 - 16 - 47);
-    assert_eq!(whole[whole.len() - 20..], [&[0; 8][..], &[0, 0, 0, 2], &[0; 8]].concat());
-    let restored = restore(vec![whole.into()]).unwrap();
+    assert_eq!(encoded.len() - 8, 478 - 16 - 47);
+    assert_eq!(encoded[encoded.len() - 20..], [&[0; 8][..], &[0, 0, 0, 2], &[0; 8]].concat());
+    let restored = restore(vec![encoded.into()]).unwrap();
     assert_eq!((restored.digest(), restored.digest_mismatches()), (1_371_985_504, (0, None)));
 }
 
 #[test]
-fn a_wrong_digest_is_counted() {
-    let mut leader = grown();
-    let mut whole = snapshot(&mut leader.tree, 1_000).concat();
-    *whole.last_mut().unwrap() ^= 1;
-    let restored = restore(vec![whole.into()]).unwrap();
+fn digest_mismatch_is_counted() {
+    let mut leader = populated_leader();
+    let mut encoded = snapshot(&mut leader.tree, 1_000).concat();
+    *encoded.last_mut().unwrap() ^= 1;
+    let restored = restore(vec![encoded.into()]).unwrap();
     assert_eq!(restored.digest_mismatches(), (1, Some(leader.tree.applied())));
 }
 
 #[test]
-fn a_snapshot_that_ends_early_is_refused_where_it_ends() {
-    let mut leader = grown();
-    let whole = Bytes::from(snapshot(&mut leader.tree, 1_000).concat());
-    for len in (0..whole.len()).filter(|&len| len != whole.len() - 20) {
-        let error = restore(vec![whole.slice(..len)]).unwrap_err();
+fn truncated_snapshot_is_rejected_with_offset() {
+    let mut leader = populated_leader();
+    let encoded = Bytes::from(snapshot(&mut leader.tree, 1_000).concat());
+    for len in (0..encoded.len()).filter(|&len| len != encoded.len() - 20) {
+        let error = restore(vec![encoded.slice(..len)]).unwrap_err();
         assert!(error.offset <= len as u64, "{error}");
     }
-    let longer = [&whole[..], b"x"].concat();
-    assert_eq!(restore(vec![longer.into()]).unwrap_err().offset, whole.len() as u64);
+    let longer = [&encoded[..], b"x"].concat();
+    assert_eq!(restore(vec![longer.into()]).unwrap_err().offset, encoded.len() as u64);
 }
 
 #[test]
-fn damage_never_panics() {
-    let mut leader = grown();
-    let whole = snapshot(&mut leader.tree, 1_000).concat();
-    for at in 0..whole.len() {
+fn corruption_never_panics() {
+    let mut leader = populated_leader();
+    let encoded = snapshot(&mut leader.tree, 1_000).concat();
+    for offset in 0..encoded.len() {
         for flip in [0x01, 0x80, 0xff] {
-            let mut damaged = whole.clone();
-            damaged[at] ^= flip;
-            if let Ok(mut tree) = restore(vec![damaged.into()]) {
+            let mut corrupt = encoded.clone();
+            corrupt[offset] ^= flip;
+            if let Ok(mut tree) = restore(vec![corrupt.into()]) {
                 // Field values may be wrong, which the digest detects, but the structure must be valid.
-                let again = snapshot(&mut tree, 1_000);
-                assert!(restore(again).is_ok());
+                let reencoded = snapshot(&mut tree, 1_000);
+                assert!(restore(reencoded).is_ok());
             }
         }
     }
 }
 
 #[test]
-fn a_count_that_was_forged_costs_nothing() {
+fn forged_count_is_rejected_without_allocating() {
     for count in [i32::MAX, -2] {
         let mut forged = BytesMut::new();
         forged.put_i64(5);
@@ -277,7 +279,7 @@ fn string(out: &mut BytesMut, text: &str) {
 }
 
 #[test]
-fn a_list_that_a_fuzzy_snapshot_lacks_allows_nothing_until_it_is_set_again() {
+fn missing_acl_denies_access_until_set() {
     let mut body = BytesMut::new();
     body.put_i64(Position::new(1, 1).zxid() as i64);
     body.put_i32(0);
@@ -291,14 +293,14 @@ fn a_list_that_a_fuzzy_snapshot_lacks_allows_nothing_until_it_is_set_again() {
     string(&mut body, "/");
     let mut leader = Leader::with(restore(vec![body.freeze()]).unwrap());
     assert_eq!(leader.read(QueryOp::GetData { path: "/a".into() }), Err(ErrorCode::NoAuth));
-    leader.begin(SESSION);
-    leader.ask_as(SESSION, &[crate::support::id("super", "")], set_acl("/a", open(), -1)).unwrap();
+    leader.create_session(SESSION);
+    leader.execute_as(SESSION, &[crate::support::id("super", "")], set_acl("/a", open_acl(), -1)).unwrap();
     assert!(leader.read(QueryOp::GetData { path: "/a".into() }).is_ok());
     assert_same(&leader.reloaded(), &leader.tree);
 }
 
 #[test]
-fn transactions_before_3_3_do_not_name_the_parents_cversion() {
+fn create_before_3_3_increments_parent_cversion() {
     let mut leader = leader();
     let request = leader.request(SESSION, &[], create("/a", ""));
     let mut txn = leader.prepare(crate::support::ME, request);
@@ -310,14 +312,14 @@ fn transactions_before_3_3_do_not_name_the_parents_cversion() {
 }
 
 #[test]
-fn ephemerals_that_nobody_owns_end_when_somebody_leads() {
-    let mut leader = grown();
-    let mut whole = snapshot(&mut leader.tree, 1_000).concat();
+fn new_leader_deletes_orphaned_ephemerals() {
+    let mut leader = populated_leader();
+    let mut encoded = snapshot(&mut leader.tree, 1_000).concat();
     // Change the id of the second session, orphaning its ephemeral node.
-    assert_eq!(whole[8..12], 2_i32.to_be_bytes());
-    whole[24..32].copy_from_slice(&9_i64.to_be_bytes());
-    let mut leader = Leader::with(restore(vec![whole.into()]).unwrap());
-    leader.wait(3_000);
-    assert_eq!(leader.time().len(), 1);
+    assert_eq!(encoded[8..12], 2_i32.to_be_bytes());
+    encoded[24..32].copy_from_slice(&9_i64.to_be_bytes());
+    let mut leader = Leader::with(restore(vec![encoded.into()]).unwrap());
+    leader.advance_clock(3_000);
+    assert_eq!(leader.run_timers().len(), 1);
     assert_eq!(leader.tree.ephemerals().keys().collect::<Vec<_>>(), [&7]);
 }

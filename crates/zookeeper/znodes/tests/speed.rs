@@ -1,7 +1,7 @@
 //! Benchmark of a large tree. Run with `cargo test --release -p znodes speed:: -- --ignored --nocapture`.
 
 use crate::support::{Leader, ME, SESSION, create, ephemeral, set};
-use consensus::{Chance, StateMachine};
+use consensus::{Rng, StateMachine};
 use std::hint::black_box;
 use std::time::{Duration, Instant};
 use znodes::{AddMode, OpResponse, Query, QueryOp, Settings, Tree, Watches, WriteOp};
@@ -15,117 +15,117 @@ fn path(number: u64) -> String {
     format!("/bench/n{number:010}")
 }
 
-fn resident() -> u64 {
+fn rss_kib() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let line = status.lines().find(|line| line.starts_with("VmRSS:")).unwrap_or("VmRSS: 0 kB");
     line.split_whitespace().nth(1).and_then(|kib| kib.parse().ok()).unwrap_or(0)
 }
 
-fn each(what: &str, count: u64, took: Duration) {
-    println!("{what:<40} {:>8.0} ns", took.as_nanos() as f64 / count as f64);
+fn report_per_op(label: &str, count: u64, elapsed: Duration) {
+    println!("{label:<40} {:>8.0} ns", elapsed.as_nanos() as f64 / count as f64);
 }
 
 #[test]
 #[ignore = "benchmark"]
-fn measure() {
-    let before = resident();
+fn benchmark_large_tree() {
+    let before = rss_kib();
     let mut leader = Leader::new(Settings { hash_seed: 7, ..Settings::default() });
-    leader.ask(create("/bench", "")).unwrap();
+    leader.execute(create("/bench", "")).unwrap();
     let data = "x".repeat(256);
-    let begun = Instant::now();
+    let start = Instant::now();
     for number in 0..NODES {
-        leader.ask(create(&path(number), &data)).unwrap();
+        leader.execute(create(&path(number), &data)).unwrap();
         leader.log.clear();
         leader.events.clear();
     }
-    each("create, prepared and applied", NODES, begun.elapsed());
-    println!("{NODES} nodes of 256 bytes: {} MiB", (resident() - before) / 1024);
+    report_per_op("create, prepared and applied", NODES, start.elapsed());
+    println!("{NODES} nodes of 256 bytes: {} MiB", (rss_kib() - before) / 1024);
 
-    let mut chance = Chance::new(1);
-    let (mut preparing, mut applying) = (Duration::ZERO, Duration::ZERO);
+    let mut rng = Rng::new(1);
+    let (mut prepare_time, mut apply_time) = (Duration::ZERO, Duration::ZERO);
     for _ in 0..ROUNDS / 1_000 {
         let requests: Vec<_> = (0..1_000)
             .map(|_| {
-                let op = set(&path(chance.below(NODES)), &data, -1);
+                let op = set(&path(rng.below(NODES)), &data, -1);
                 leader.request(SESSION, &[], op)
             })
             .collect();
-        let begun = Instant::now();
+        let start = Instant::now();
         let txns: Vec<_> = requests.into_iter().map(|request| leader.prepare(ME, request)).collect();
-        preparing += begun.elapsed();
+        prepare_time += start.elapsed();
         leader.log.clear();
-        let begun = Instant::now();
+        let start = Instant::now();
         for txn in txns {
             black_box(leader.apply(txn)).unwrap();
         }
-        applying += begun.elapsed();
+        apply_time += start.elapsed();
         leader.events.clear();
     }
-    each("setData, prepared, 1,000 outstanding", ROUNDS, preparing);
-    each("setData, applied", ROUNDS, applying);
+    report_per_op("setData, prepared, 1,000 outstanding", ROUNDS, prepare_time);
+    report_per_op("setData, applied", ROUNDS, apply_time);
 
-    let mut reading = Duration::ZERO;
+    let mut read_time = Duration::ZERO;
     for _ in 0..ROUNDS / 1_000 {
         let queries: Vec<_> = (0..1_000)
-            .map(|_| Query { session: SESSION, ids: vec![], op: QueryOp::GetData { path: path(chance.below(NODES)) } })
+            .map(|_| Query { session: SESSION, ids: vec![], op: QueryOp::GetData { path: path(rng.below(NODES)) } })
             .collect();
-        let begun = Instant::now();
+        let start = Instant::now();
         for query in queries {
             assert!(matches!(black_box(leader.tree.read(query)), Ok(OpResponse::Data { .. })));
         }
-        reading += begun.elapsed();
+        read_time += start.elapsed();
     }
-    each("getData", ROUNDS, reading);
-    println!("RSS growth after reads: {} MiB", (resident() - before) / 1024);
+    report_per_op("getData", ROUNDS, read_time);
+    println!("RSS growth after reads: {} MiB", (rss_kib() - before) / 1024);
 
-    let begun = Instant::now();
+    let start = Instant::now();
     let children = leader.read(QueryOp::GetChildren { path: "/bench".into() });
-    each("getChildren, per child", NODES, begun.elapsed());
+    report_per_op("getChildren, per child", NODES, start.elapsed());
     drop(children);
 
-    let begun = Instant::now();
+    let start = Instant::now();
     let mut cursor = leader.tree.begin_snapshot();
-    println!("snapshot: started in {:?}", begun.elapsed());
+    println!("snapshot: started in {:?}", start.elapsed());
     let (mut longest, mut bytes, mut chunks) = (Duration::ZERO, 0, Vec::new());
-    let begun = Instant::now();
+    let start = Instant::now();
     loop {
-        let piece = Instant::now();
+        let chunk_start = Instant::now();
         let Some(chunk) = leader.tree.snapshot_chunk(&mut cursor, 64 << 10) else { break };
-        longest = longest.max(piece.elapsed());
+        longest = longest.max(chunk_start.elapsed());
         bytes += chunk.len();
         chunks.push(chunk);
     }
-    println!("snapshot: {} MiB in {:?}, slowest 64 KiB chunk {longest:?}", bytes >> 20, begun.elapsed());
+    println!("snapshot: {} MiB in {:?}, slowest 64 KiB chunk {longest:?}", bytes >> 20, start.elapsed());
     leader.tree.end_snapshot(cursor);
-    let begun = Instant::now();
+    let start = Instant::now();
     let restored = Tree::restore_with(leader.tree.settings().clone(), &mut chunks.into_iter()).unwrap();
-    println!("restore: {:?}", begun.elapsed());
+    println!("restore: {:?}", start.elapsed());
     assert_eq!(restored.digest(), leader.tree.digest());
 
     for number in 0..EPHEMERALS {
-        leader.ask(ephemeral(&path(NODES + number))).unwrap();
+        leader.execute(ephemeral(&path(NODES + number))).unwrap();
         leader.log.clear();
     }
     leader.events.clear();
     let request = leader.request(SESSION, &[], WriteOp::CloseSession);
-    let begun = Instant::now();
-    let end = leader.prepare(ME, request);
-    each("closeSession prepare, per ephemeral", EPHEMERALS, begun.elapsed());
-    let begun = Instant::now();
-    leader.apply(end).unwrap();
-    each("closeSession apply, per ephemeral", EPHEMERALS, begun.elapsed());
+    let start = Instant::now();
+    let close = leader.prepare(ME, request);
+    report_per_op("closeSession prepare, per ephemeral", EPHEMERALS, start.elapsed());
+    let start = Instant::now();
+    leader.apply(close).unwrap();
+    report_per_op("closeSession apply, per ephemeral", EPHEMERALS, start.elapsed());
     let mut watches: Watches<u32> = Watches::new();
     watches.add("/", 1, AddMode::PersistentRecursive);
-    let begun = Instant::now();
+    let start = Instant::now();
     for event in &leader.events {
         black_box(watches.fire(event, |_, _, _| true));
     }
-    each("closeSession, per event (one watcher)", EPHEMERALS, begun.elapsed());
+    report_per_op("closeSession, per event (one watcher)", EPHEMERALS, start.elapsed());
 
     let mut watches: Watches<u32> = Watches::new();
-    let begun = Instant::now();
+    let start = Instant::now();
     for number in 0..100_000 {
         watches.watch_data(&path(number), (number % 1_000) as u32);
     }
-    each("watch registration", 100_000, begun.elapsed());
+    report_per_op("watch registration", 100_000, start.elapsed());
 }

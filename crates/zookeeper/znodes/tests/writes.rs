@@ -1,7 +1,7 @@
 //! Tests of writes and their errors.
 
 use crate::support::{
-    Leader, ME, SESSION, check, create, create_as, created, delete, entry, ephemeral, id, open, sequential, set, set_acl,
+    Leader, ME, SESSION, check, create, create_as, created, delete, entry, ephemeral, id, open_acl, sequential, set, set_acl,
 };
 use std::time::{Duration, Instant};
 use znodes::{
@@ -14,20 +14,22 @@ fn leader() -> Leader {
 }
 
 #[test]
-fn a_second_reconfig_waits_for_the_first_though_the_protocol_has_not_heard_of_that_yet() {
+fn second_reconfig_is_rejected_while_first_is_only_prepared() {
     let mut leader = Leader::new(Settings { skip_acl: true, ..Settings::default() });
     let reconfig = |leader: &mut Leader, version| {
-        let (list, in_step) = (bytes::Bytes::new(), [ME].into());
+        let (config, synced) = (bytes::Bytes::new(), [ME].into());
         let change = |_: &_, _: &_, _| Ok("a list".to_owned());
-        leader.tree.show_servers(Some(znodes::EnsembleState {
-            list,
+        leader.tree.set_ensemble_state(Some(znodes::EnsembleState {
+            config,
             version,
             is_changing: false,
-            in_step,
+            synced,
             voters_min: 1,
             change,
         }));
-        leader.ask(WriteOp::Reconfig(znodes::Reconfig { joining: None, leaving: None, members: None, from_version: -1 })).err()
+        leader
+            .execute(WriteOp::Reconfig(znodes::Reconfig { joining: None, leaving: None, members: None, from_version: -1 }))
+            .err()
     };
     let first = leader.next;
     assert_eq!(reconfig(&mut leader, consensus::Position::ZERO), None);
@@ -36,7 +38,7 @@ fn a_second_reconfig_waits_for_the_first_though_the_protocol_has_not_heard_of_th
 }
 
 #[test]
-fn a_fresh_tree_is_javas() {
+fn initial_tree_matches_java() {
     let tree = Tree::new(Settings::default());
     assert_eq!(tree.digest(), 1_371_985_504);
     assert_eq!(tree.node_count(), 5);
@@ -48,22 +50,22 @@ fn a_fresh_tree_is_javas() {
 }
 
 #[test]
-fn a_created_node_has_the_numbers_of_its_transaction() {
+fn created_node_stat_matches_transaction() {
     let mut leader = leader();
-    let answer = leader.ask(create("/a", "data"));
+    let response = leader.execute(create("/a", "data"));
     let (zxid, time) = (0x1_0000_0002, 1_700_000_000_000);
     let stat = Stat { czxid: zxid, mzxid: zxid, pzxid: zxid, ctime: time, mtime: time, data_length: 4, ..Stat::default() };
-    assert_eq!(answer, Ok(OpResponse::Created { path: "/a".into(), stat }));
+    assert_eq!(response, Ok(OpResponse::Created { path: "/a".into(), stat }));
     assert_eq!(leader.stat("/a"), stat);
     let root = leader.stat("/");
     assert_eq!((root.cversion, root.pzxid, root.num_children), (0, zxid, 2));
 }
 
 #[test]
-fn creations_are_refused_in_javas_order() {
+fn create_errors_follow_java_order() {
     let mut leader = leader();
-    leader.ask(create("/a", "")).unwrap();
-    leader.ask(ephemeral("/e")).unwrap();
+    leader.execute(create("/a", "")).unwrap();
+    leader.execute(ephemeral("/e")).unwrap();
     let cases = [
         (create("/a", ""), ErrorCode::NodeExists),
         (create("/", ""), ErrorCode::NodeExists),
@@ -82,20 +84,20 @@ fn creations_are_refused_in_javas_order() {
         ),
     ];
     for (op, error) in cases {
-        assert_eq!(leader.ask(op.clone()), Err(error), "{op:?}");
+        assert_eq!(leader.execute(op.clone()), Err(error), "{op:?}");
     }
     assert_eq!(leader.tree.paths("/").len(), 6);
 }
 
 #[test]
-fn the_counter_of_sequential_nodes_is_the_parents_cversion() {
+fn sequence_number_is_parent_cversion() {
     let mut leader = leader();
-    leader.ask(create("/q", "")).unwrap();
-    assert_eq!(created(leader.ask(sequential("/q/n-"))), "/q/n-0000000000");
-    assert_eq!(created(leader.ask(sequential("/q/n-"))), "/q/n-0000000001");
-    leader.ask(delete("/q/n-0000000001", -1)).unwrap();
-    assert_eq!(created(leader.ask(sequential("/q/n-"))), "/q/n-0000000002");
-    assert_eq!(created(leader.ask(sequential("/q/"))), "/q/0000000003");
+    leader.execute(create("/q", "")).unwrap();
+    assert_eq!(created(leader.execute(sequential("/q/n-"))), "/q/n-0000000000");
+    assert_eq!(created(leader.execute(sequential("/q/n-"))), "/q/n-0000000001");
+    leader.execute(delete("/q/n-0000000001", -1)).unwrap();
+    assert_eq!(created(leader.execute(sequential("/q/n-"))), "/q/n-0000000002");
+    assert_eq!(created(leader.execute(sequential("/q/"))), "/q/0000000003");
     // Four created, one deleted.
     assert_eq!((leader.stat("/q").cversion, leader.stat("/q").num_children), (5, 3));
 }
@@ -103,30 +105,30 @@ fn the_counter_of_sequential_nodes_is_the_parents_cversion() {
 #[test]
 fn versions_guard_writes() {
     let mut leader = leader();
-    leader.ask(create("/a", "0")).unwrap();
-    assert_eq!(leader.ask(set("/a", "1", 1)), Err(ErrorCode::BadVersion));
-    assert!(leader.ask(set("/a", "one", 0)).is_ok());
-    assert!(leader.ask(set("/a", "two", -1)).is_ok());
+    leader.execute(create("/a", "0")).unwrap();
+    assert_eq!(leader.execute(set("/a", "1", 1)), Err(ErrorCode::BadVersion));
+    assert!(leader.execute(set("/a", "one", 0)).is_ok());
+    assert!(leader.execute(set("/a", "two", -1)).is_ok());
     let stat = leader.stat("/a");
     assert_eq!((stat.version, stat.data_length, stat.mzxid), (2, 3, 0x1_0000_0005));
     assert_eq!(stat.czxid, 0x1_0000_0002);
-    assert_eq!(leader.ask(delete("/a", 1)), Err(ErrorCode::BadVersion));
-    assert_eq!(leader.ask(delete("/a", 2)), Ok(OpResponse::Deleted));
-    assert_eq!(leader.ask(delete("/a", -1)), Err(ErrorCode::NoNode));
-    assert_eq!(leader.ask(set("/a", "", -1)), Err(ErrorCode::NoNode));
+    assert_eq!(leader.execute(delete("/a", 1)), Err(ErrorCode::BadVersion));
+    assert_eq!(leader.execute(delete("/a", 2)), Ok(OpResponse::Deleted));
+    assert_eq!(leader.execute(delete("/a", -1)), Err(ErrorCode::NoNode));
+    assert_eq!(leader.execute(set("/a", "", -1)), Err(ErrorCode::NoNode));
 }
 
 #[test]
-fn deletions_are_refused_in_javas_order() {
+fn delete_errors_follow_java_order() {
     let mut leader = leader();
-    leader.ask(create("/a", "")).unwrap();
-    leader.ask(create("/a/b", "")).unwrap();
-    assert_eq!(leader.ask(delete("/a", -1)), Err(ErrorCode::NotEmpty));
+    leader.execute(create("/a", "")).unwrap();
+    leader.execute(create("/a/b", "")).unwrap();
+    assert_eq!(leader.execute(delete("/a", -1)), Err(ErrorCode::NotEmpty));
     for special in ["/", "/zookeeper", "/zookeeper/quota", "/zookeeper/config", "a"] {
-        assert_eq!(leader.ask(delete(special, -1)), Err(ErrorCode::BadArguments), "{special}");
+        assert_eq!(leader.execute(delete(special, -1)), Err(ErrorCode::BadArguments), "{special}");
     }
     let pzxid = leader.stat("/a").pzxid;
-    leader.ask(delete("/a/b", -1)).unwrap();
+    leader.execute(delete("/a/b", -1)).unwrap();
     let parent = leader.stat("/a");
     assert!(parent.pzxid > pzxid);
     // The client-visible cversion includes the deletion, although the stored one counts only creations.
@@ -134,77 +136,77 @@ fn deletions_are_refused_in_javas_order() {
 }
 
 #[test]
-fn refusals_take_their_place_in_the_log_without_a_digest() {
+fn rejected_write_is_logged_without_digest() {
     let mut leader = leader();
     let request = leader.request(SESSION, &[], delete("/nowhere", -1));
     let txn = leader.prepare(ME, request);
     assert_eq!((txn.header.kind, txn.digest), (TxnOpCode::ERROR, None));
     assert_eq!(txn.change, Change::Error { code: -101 });
     assert_eq!(leader.apply(txn), Err(ErrorCode::NoNode));
-    assert_eq!(leader.ask(WriteOp::Refused { op: 1, error: ErrorCode::MarshallingError }), Err(ErrorCode::MarshallingError));
-    assert_eq!(leader.ask(check("/", -1)), Err(ErrorCode::Unimplemented));
+    assert_eq!(leader.execute(WriteOp::Rejected { op: 1, error: ErrorCode::MarshallingError }), Err(ErrorCode::MarshallingError));
+    assert_eq!(leader.execute(check("/", -1)), Err(ErrorCode::Unimplemented));
 }
 
 #[test]
-fn access_lists_are_checked_where_java_checks_them() {
+fn acl_checks_match_java() {
     let mut leader = leader();
     let bob = [id("ip", "10.0.0.1"), id("digest", "bob:x")];
     let acl = vec![entry(Permissions::ALL, "auth", "")];
     let op = WriteOp::Create { path: "/b".into(), data: None, acl, mode: CreateMode::Persistent { sequential: false }, op: 1 };
-    leader.ask_as(SESSION, &bob, op).unwrap();
-    for op in [create("/b/c", ""), set("/b", "", -1), set_acl("/b", open(), -1)] {
-        assert_eq!(leader.ask(op.clone()), Err(ErrorCode::NoAuth), "{op:?}");
+    leader.execute_as(SESSION, &bob, op).unwrap();
+    for op in [create("/b/c", ""), set("/b", "", -1), set_acl("/b", open_acl(), -1)] {
+        assert_eq!(leader.execute(op.clone()), Err(ErrorCode::NoAuth), "{op:?}");
     }
     assert_eq!(leader.read(QueryOp::GetData { path: "/b".into() }), Err(ErrorCode::NoAuth));
-    leader.ask_as(SESSION, &bob, create("/b/c", "")).unwrap();
+    leader.execute_as(SESSION, &bob, create("/b/c", "")).unwrap();
     // DELETE is checked on the parent.
-    assert_eq!(leader.ask(delete("/b/c", -1)), Err(ErrorCode::NoAuth));
-    leader.ask_as(SESSION, &[id("super", "")], delete("/b/c", -1)).unwrap();
-    leader.ask(delete("/b", -1)).unwrap();
+    assert_eq!(leader.execute(delete("/b/c", -1)), Err(ErrorCode::NoAuth));
+    leader.execute_as(SESSION, &[id("super", "")], delete("/b/c", -1)).unwrap();
+    leader.execute(delete("/b", -1)).unwrap();
 }
 
 #[test]
-fn set_acl_counts_in_aversion() {
+fn set_acl_increments_aversion() {
     let mut leader = leader();
-    leader.ask(create("/a", "")).unwrap();
-    assert_eq!(leader.ask(set_acl("/a", vec![], -1)), Err(ErrorCode::InvalidAcl));
-    assert_eq!(leader.ask(set_acl("/a", open(), 1)), Err(ErrorCode::BadVersion));
+    leader.execute(create("/a", "")).unwrap();
+    assert_eq!(leader.execute(set_acl("/a", vec![], -1)), Err(ErrorCode::InvalidAcl));
+    assert_eq!(leader.execute(set_acl("/a", open_acl(), 1)), Err(ErrorCode::BadVersion));
     leader.events.clear();
-    leader.ask(set_acl("/a", vec![entry(Permissions::READ, "world", "anyone")], 0)).unwrap();
+    leader.execute(set_acl("/a", vec![entry(Permissions::READ, "world", "anyone")], 0)).unwrap();
     assert_eq!((leader.stat("/a").aversion, leader.stat("/a").version), (1, 0));
     assert!(leader.events.is_empty(), "setACL emits no event");
-    assert_eq!(leader.ask(set("/a", "", -1)), Err(ErrorCode::NoAuth));
+    assert_eq!(leader.execute(set("/a", "", -1)), Err(ErrorCode::NoAuth));
 }
 
 /// Quadratic deduplication would take about 30 seconds.
 #[test]
-fn a_long_list_loses_soon_what_is_twice_and_keeps_its_order() {
+fn acl_deduplication_is_fast_and_keeps_order() {
     let mut leader = leader();
-    leader.ask(create("/a", "")).unwrap();
+    leader.execute(create("/a", "")).unwrap();
     let many: Vec<Acl> = (0..40_000).rev().map(|user| entry(Permissions::ALL, "digest", &format!("user:{user:05}"))).collect();
-    let twice = many.iter().chain(&many).cloned().collect();
-    let begun = Instant::now();
-    leader.ask(set_acl("/a", twice, -1)).unwrap();
-    assert!(begun.elapsed() < Duration::from_secs(5));
+    let duplicated = many.iter().chain(&many).cloned().collect();
+    let start = Instant::now();
+    leader.execute(set_acl("/a", duplicated, -1)).unwrap();
+    assert!(start.elapsed() < Duration::from_secs(5));
     assert_eq!(leader.log.last().unwrap().change, Change::SetAcl { path: "/a".into(), acl: many, version: 1 });
 }
 
 #[test]
-fn a_multi_is_all() {
+fn successful_multi_applies_all_operations() {
     let mut leader = leader();
     let ops = vec![create("/a", ""), sequential("/a/n"), set("/a", "x", 0), check("/a", 1), delete("/a/n0000000000", -1)];
-    let Ok(OpResponse::Multi(answers)) = leader.ask(WriteOp::Multi(ops)) else { panic!() };
+    let Ok(OpResponse::Multi(results)) = leader.execute(WriteOp::Multi(ops)) else { panic!() };
     let kinds: Vec<i32> =
-        answers.iter().map(|answer| if let MultiOpResult::Done { kind, .. } = answer { *kind } else { 0 }).collect();
+        results.iter().map(|response| if let MultiOpResult::Done { kind, .. } = response { *kind } else { 0 }).collect();
     assert_eq!(kinds, [15, 15, 5, 13, 2]);
     assert_eq!((leader.stat("/a").num_children, leader.stat("/a").cversion, leader.stat("/a").version), (0, 2, 1));
-    assert_eq!(leader.ask(WriteOp::Multi(vec![])), Ok(OpResponse::Multi(vec![])));
+    assert_eq!(leader.execute(WriteOp::Multi(vec![])), Ok(OpResponse::Multi(vec![])));
 }
 
 #[test]
-fn or_nothing() {
+fn failed_multi_applies_nothing() {
     let mut leader = leader();
-    leader.ask(create("/q", "")).unwrap();
+    leader.execute(create("/q", "")).unwrap();
     let digest = leader.tree.digest();
     let ops = vec![sequential("/q/n"), create("/a", ""), check("/a", 7), create("/b", "")];
     let request = leader.request(SESSION, &[], WriteOp::Multi(ops));
@@ -223,48 +225,54 @@ fn or_nothing() {
 }
 
 #[test]
-fn a_multi_may_not_hold_everything() {
+fn multi_rejects_disallowed_operations() {
     let mut leader = leader();
-    for op in [set_acl("/", open(), -1), WriteOp::CloseSession, WriteOp::Multi(vec![])] {
-        assert_eq!(leader.ask(WriteOp::Multi(vec![op])), Err(ErrorCode::MarshallingError));
+    for op in [set_acl("/", open_acl(), -1), WriteOp::CloseSession, WriteOp::Multi(vec![])] {
+        assert_eq!(leader.execute(WriteOp::Multi(vec![op])), Err(ErrorCode::MarshallingError));
     }
-    let refused = WriteOp::Refused { op: 16, error: ErrorCode::Unimplemented };
-    assert_eq!(leader.ask(WriteOp::Multi(vec![refused])), Ok(OpResponse::Multi(vec![MultiOpResult::Failed { code: -6 }])));
+    let rejected = WriteOp::Rejected { op: 16, error: ErrorCode::Unimplemented };
+    assert_eq!(leader.execute(WriteOp::Multi(vec![rejected])), Ok(OpResponse::Multi(vec![MultiOpResult::Failed { code: -6 }])));
 }
 
 #[test]
-fn changes_are_told_with_the_lists_that_decide_who_may_hear() {
+fn events_carry_node_and_parent_acls() {
     let mut leader = leader();
     leader.events.clear();
-    leader.ask(create("/a", "")).unwrap();
-    leader.ask(set("/a", "x", -1)).unwrap();
-    leader.ask(delete("/a", -1)).unwrap();
-    let told: Vec<_> = leader
+    leader.execute(create("/a", "")).unwrap();
+    leader.execute(set("/a", "x", -1)).unwrap();
+    leader.execute(delete("/a", -1)).unwrap();
+    let events: Vec<_> = leader
         .events
         .iter()
         .map(|event| match event {
-            Event::Node { path, what, acl, parent_acl } => (&**path, *what, acl.len(), parent_acl.len()),
+            Event::Node { path, kind, acl, parent_acl } => (&**path, *kind, acl.len(), parent_acl.len()),
             Event::SessionClosed(_) => panic!("unexpected SessionClosed"),
         })
         .collect();
     let expected =
         [("/a", NodeEventKind::Created, 1, 1), ("/a", NodeEventKind::DataChanged, 1, 0), ("/a", NodeEventKind::Deleted, 1, 1)];
-    assert_eq!(told, expected);
+    assert_eq!(events, expected);
 }
 
 #[test]
 fn null_data_stays_null() {
     let mut leader = leader();
-    let op =
-        WriteOp::Create { path: "/a".into(), data: None, acl: open(), mode: CreateMode::Persistent { sequential: false }, op: 1 };
-    leader.ask(op).unwrap();
-    let data = |response| if let Ok(OpResponse::Data { data, .. }) = response { data } else { panic!("expected a data response") };
+    let op = WriteOp::Create {
+        path: "/a".into(),
+        data: None,
+        acl: open_acl(),
+        mode: CreateMode::Persistent { sequential: false },
+        op: 1,
+    };
+    leader.execute(op).unwrap();
+    let data =
+        |response| if let Ok(OpResponse::Data { data, .. }) = response { data } else { panic!("expected a data response") };
     assert_eq!(data(leader.read(QueryOp::GetData { path: "/a".into() })), None);
     assert_eq!(leader.reloaded().digest(), leader.tree.digest());
 }
 
 #[test]
-fn what_the_leader_expects_is_what_comes() {
+fn prepared_digest_matches_applied_digest() {
     let mut leader = leader();
     let ops =
         [create("/a", "1"), create("/a/b", ""), set("/a", "22", 0), delete("/a/b", -1), sequential("/a/s"), ephemeral("/e")];
@@ -276,8 +284,8 @@ fn what_the_leader_expects_is_what_comes() {
         })
         .collect();
     for txn in txns {
-        let told = txn.digest.unwrap().value;
+        let expected = txn.digest.unwrap().value;
         leader.apply(txn).unwrap();
-        assert_eq!(leader.tree.digest(), told);
+        assert_eq!(leader.tree.digest(), expected);
     }
 }

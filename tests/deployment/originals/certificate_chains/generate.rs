@@ -25,14 +25,14 @@ pub(super) struct Chain {
 }
 
 struct Link {
-    words: Vec<&'static str>,
+    tokens: Vec<&'static str>,
     name: String,
     is_leaf: bool,
 }
 
 pub(super) fn generate(pki: &Pki, id: usize, notation: &'static str) -> Chain {
-    let link = |(depth, words): (usize, &'static str)| Link {
-        words: words.split_whitespace().collect(),
+    let link = |(depth, tokens): (usize, &'static str)| Link {
+        tokens: tokens.split_whitespace().collect(),
         name: format!("c{id}-{depth}"),
         is_leaf: depth == 0,
     };
@@ -61,12 +61,12 @@ pub(super) fn generate(pki: &Pki, id: usize, notation: &'static str) -> Chain {
 }
 
 impl Link {
-    fn has(&self, word: &str) -> bool {
-        self.words.contains(&word)
+    fn has(&self, token: &str) -> bool {
+        self.tokens.contains(&token)
     }
 
     fn option(&self, prefix: &str) -> Option<&'static str> {
-        self.words.iter().find_map(|word| word.strip_prefix(prefix))
+        self.tokens.iter().find_map(|token| token.strip_prefix(prefix))
     }
 
     fn request(&self, pki: &Pki) {
@@ -99,7 +99,7 @@ impl Link {
         } else {
             [("basicConstraints", "critical,CA:true"), ("keyUsage", "critical,keyCertSign")]
         });
-        all.extend(self.words.iter().filter_map(|word| word.split_once('=')).filter(|(name, _)| !name.contains(':')));
+        all.extend(self.tokens.iter().filter_map(|token| token.split_once('=')).filter(|(name, _)| !name.contains(':')));
         let lines = all.iter().filter(|(_, value)| !value.is_empty()).map(|(name, value)| format!("{name}={value}"));
         lines.collect::<Vec<_>>().join("\n") + "\n[example]\nO=Example\n"
     }

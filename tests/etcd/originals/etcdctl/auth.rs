@@ -1,9 +1,9 @@
 //! Runs the same commands as users with different permissions, and compares results and error messages.
 
-use super::side::{Step, differences_with, grant, step, typed};
+use super::side::{Step, compare_clusters_with, grant, step, with_stdin};
 
 /// Creates users and roles. The last step enables authentication.
-fn begin() -> Vec<Step> {
+fn setup_steps() -> Vec<Step> {
     let mut steps = vec![step("auth status"), step("auth enable"), step("user list"), step("role list"), step("user get nobody")];
     for (role, permissions) in [
         ("reader", &["read shared/ --prefix"][..]),
@@ -82,13 +82,13 @@ fn attempts(user: &str) -> Vec<Step> {
         "\nput shared/a t\n\nget other\n\n",
         "version(\"other\") = \"0\"\n\n\n\n",
     ] {
-        steps.push(typed(&as_user("txn"), txn));
+        steps.push(with_stdin(&as_user("txn"), txn));
     }
     steps
 }
 
 /// Root-only operations, and the errors that other users get.
-fn end() -> Vec<Step> {
+fn admin_steps() -> Vec<Step> {
     let root = |line: &str| step(&format!("--user=root:root {line}"));
     vec![
         step("get shared/a"),
@@ -121,12 +121,12 @@ fn end() -> Vec<Step> {
 }
 
 #[test]
-fn users_may_do_the_same_as_with_go_etcd_and_read_the_same_refusals() {
-    differences_with(&["3.5.16"], &["--bcrypt-cost=4"], |program, go, ours, wrong| {
+fn permissions_and_auth_errors_match_go_etcd() {
+    compare_clusters_with(&["3.5.16"], &["--bcrypt-cost=4"], |program, go, ours, diffs| {
         let users = ["reader", "writer", "both", "none"];
         let attempts = users.into_iter().flat_map(attempts);
-        for step in begin().into_iter().chain(attempts).chain(end()) {
-            wrong.compare(&step.to_string(), &go.run(program, &step), &ours.run(program, &step));
+        for step in setup_steps().into_iter().chain(attempts).chain(admin_steps()) {
+            diffs.compare(&step.to_string(), &go.run(program, &step), &ours.run(program, &step));
         }
     });
 }

@@ -33,7 +33,7 @@ pub fn hashes() -> Vec<Step> {
     ]
 }
 
-pub fn upkeep() -> Vec<Step> {
+pub fn steps() -> Vec<Step> {
     vec![
         step("alarm list"),
         step("alarm list -w json"),

@@ -1,11 +1,11 @@
 //! Membership and snapshot commands.
 
-use crate::etcd::originals::etcdctl::side::{Side, Step, differences_with, grant, step};
+use crate::etcd::originals::etcdctl::side::{Side, Step, compare_clusters_with, grant, step};
 use std::path::Path;
 use std::time::Duration;
 
 /// Delay before the first membership change: etcd requires all members to have been connected for 5 s.
-const CONNECTED: Duration = Duration::from_secs(6);
+const RECONFIG_DELAY: Duration = Duration::from_secs(6);
 
 /// `{L}`, `{A}` and `{B}` are the ids of the members.
 fn members() -> Vec<Step> {
@@ -68,8 +68,8 @@ fn members() -> Vec<Step> {
     ]
 }
 
-fn snapshots(file: &str, folder: &str) -> Vec<Step> {
-    let all = [
+fn snapshots(file: &str, dir: &str) -> Vec<Step> {
+    let lines = [
         "snapshot",
         "snapshot save",
         "snapshot save FILE extra",
@@ -83,42 +83,42 @@ fn snapshots(file: &str, folder: &str) -> Vec<Step> {
         "snapshot restore FILE --data-dir=FOLDER/other --name=x",
         "snapshot save /nowhere/at/all.db",
     ];
-    all.iter().map(|line| step(&line.replace("FILE", file).replace("FOLDER", folder))).collect()
+    lines.iter().map(|line| step(&line.replace("FILE", file).replace("FOLDER", dir))).collect()
 }
 
 /// Defines the placeholders for the member ids.
-fn learn_ids(program: &Path, side: &Side) {
-    let listed = side.ask(program, "member list");
+fn define_member_ids(program: &Path, side: &Side) {
+    let listed = side.run_unmasked(program, "member list");
     for (offset, name) in ["L", "A", "B"].into_iter().enumerate() {
-        let is_its = |line: &&str| line.contains(side.endpoint(offset));
-        let line = listed.lines().find(is_its).expect("member is listed");
-        side.call(name, line.split(',').next().expect("line starts with an id"));
+        let has_endpoint = |line: &&str| line.contains(side.endpoint(offset));
+        let line = listed.lines().find(has_endpoint).expect("member is listed");
+        side.define(name, line.split(',').next().expect("line starts with an id"));
     }
-    side.call("peer", &side.cluster.members[0].peer);
+    side.define("peer", &side.cluster.members[0].peer);
 }
 
 #[test]
-fn members_and_snapshots_print_the_same_against_go_etcd() {
-    differences_with(&["3.5.16"], &[], |program, go, ours, wrong| {
-        std::thread::sleep(CONNECTED);
-        let folder = tempfile::tempdir().expect("create temp dir");
-        let all = |side: &Side| {
-            let place = |name: &str| folder.path().join(name).display().to_string();
-            let steps = snapshots(&place("saved"), &place("restored"));
-            let printed: Vec<_> = steps.iter().map(|step| side.run(program, step)).collect();
+fn member_and_snapshot_commands_match_go_etcd() {
+    compare_clusters_with(&["3.5.16"], &[], |program, go, ours, diffs| {
+        std::thread::sleep(RECONFIG_DELAY);
+        let dir = tempfile::tempdir().expect("create temp dir");
+        let run_snapshots = |side: &Side| {
+            let temp_path = |name: &str| dir.path().join(name).display().to_string();
+            let steps = snapshots(&temp_path("saved"), &temp_path("restored"));
+            let outputs: Vec<_> = steps.iter().map(|step| side.run(program, step)).collect();
             for name in ["saved", "restored"] {
-                let path = folder.path().join(name);
+                let path = dir.path().join(name);
                 let _ = std::fs::remove_file(&path).or_else(|_| std::fs::remove_dir_all(&path));
             }
-            steps.into_iter().zip(printed).collect::<Vec<_>>()
+            steps.into_iter().zip(outputs).collect::<Vec<_>>()
         };
-        for ((step, expected), (_, got)) in all(go).into_iter().zip(all(ours)) {
-            wrong.compare(&step.to_string(), &expected, &got);
+        for ((step, expected), (_, got)) in run_snapshots(go).into_iter().zip(run_snapshots(ours)) {
+            diffs.compare(&step.to_string(), &expected, &got);
         }
-        learn_ids(program, go);
-        learn_ids(program, ours);
+        define_member_ids(program, go);
+        define_member_ids(program, ours);
         for step in members() {
-            wrong.compare(&step.to_string(), &go.run(program, &step), &ours.run(program, &step));
+            diffs.compare(&step.to_string(), &go.run(program, &step), &ours.run(program, &step));
         }
     });
 }

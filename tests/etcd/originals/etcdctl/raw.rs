@@ -1,6 +1,6 @@
 //! gRPC requests that etcdctl cannot send. Compares status codes, error messages and deterministic response fields.
 
-use crate::etcd::originals::etcdctl::side::{Side, Wrong};
+use crate::etcd::originals::etcdctl::side::{Differences, Side};
 use etcd_wire::pb::etcdserverpb::alarm_request::AlarmAction;
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
 use etcd_wire::pb::etcdserverpb::lease_client::LeaseClient;
@@ -21,9 +21,9 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Response, Status};
 
 /// Sends every request to both clusters and compares the results.
-pub fn compare(go: &Side, ours: &Side, wrong: &mut Wrong) {
+pub fn compare(go: &Side, ours: &Side, diffs: &mut Differences) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("build runtime");
-    let asked = |side: &Side| {
+    let record = |side: &Side| {
         runtime.block_on(async {
             let channel = |offset| {
                 Endpoint::from_shared(side.endpoint(offset).to_owned())
@@ -31,31 +31,31 @@ pub fn compare(go: &Side, ours: &Side, wrong: &mut Wrong) {
                     .timeout(Duration::from_secs(10))
                     .connect_lazy()
             };
-            let mut said = leases(channel(0), channel(1)).await;
-            said.extend(watches(channel(0)).await);
-            said.extend(alarms(channel(0)).await);
-            said
+            let mut transcript = leases(channel(0), channel(1)).await;
+            transcript.extend(watches(channel(0)).await);
+            transcript.extend(alarms(channel(0)).await);
+            transcript
         })
     };
-    let (expected, got) = (asked(go), asked(ours));
-    for ((what, expected), (_, got)) in expected.iter().zip(&got) {
-        wrong.compare(&format!("gRPC: {what}"), expected, got);
+    let (expected, got) = (record(go), record(ours));
+    for ((label, expected), (_, got)) in expected.iter().zip(&got) {
+        diffs.compare(&format!("gRPC: {label}"), expected, got);
     }
-    wrong.compare("gRPC: response count", &expected.len(), &got.len());
+    diffs.compare("gRPC: response count", &expected.len(), &got.len());
 }
 
 /// Pairs of request label and formatted result.
-type Said = Vec<(String, String)>;
+type Transcript = Vec<(String, String)>;
 
-fn outcome<T, U: Debug>(outcome: Result<Response<T>, Status>, say: impl FnOnce(T) -> U) -> String {
+fn outcome<T, U: Debug>(outcome: Result<Response<T>, Status>, extract: impl FnOnce(T) -> U) -> String {
     match outcome {
-        Ok(answer) => format!("{:?}", say(answer.into_inner())),
+        Ok(response) => format!("{:?}", extract(response.into_inner())),
         Err(status) => format!("{:?}: {}", status.code(), status.message()),
     }
 }
 
-async fn leases(leader: Channel, follower: Channel) -> Said {
-    let mut said = Said::new();
+async fn leases(leader: Channel, follower: Channel) -> Transcript {
+    let mut transcript = Transcript::new();
     let mut kv = KvClient::new(leader.clone());
     for (name, channel) in [("leader", leader), ("follower", follower)] {
         let mut client = LeaseClient::new(channel);
@@ -64,52 +64,56 @@ async fn leases(leader: Channel, follower: Channel) -> Said {
         let long = [(4711, 60), (4711, 60), (-4, 60), (4715, 9_000_000_000), (4716, 9_000_000_001)];
         let grants = long.into_iter().chain([(short, 1), (short + 1, 0), (short + 2, -1)]);
         for (id, ttl) in grants {
-            let answer = client.lease_grant(LeaseGrantRequest { ttl, id }).await;
-            let answer = outcome(answer, |answer| (answer.id, answer.ttl, answer.error));
-            said.push((format!("{name}: grant {id} for {ttl}"), answer));
+            let response = client.lease_grant(LeaseGrantRequest { ttl, id }).await;
+            let response = outcome(response, |response| (response.id, response.ttl, response.error));
+            transcript.push((format!("{name}: grant {id} for {ttl}"), response));
         }
         for key in ["hung/2", "hung/1"] {
             let put = PutRequest { key: key.into(), lease: 4711, ..PutRequest::default() };
-            said.push((format!("{name}: put {key}"), outcome(kv.put(put).await, |_| ())));
+            transcript.push((format!("{name}: put {key}"), outcome(kv.put(put).await, |_| ())));
         }
         for (id, keys) in [(4711, true), (4711, false), (0, true), (-4, false), (99, true)] {
-            let answer = client.lease_time_to_live(LeaseTimeToLiveRequest { id, keys }).await;
-            let answer = outcome(answer, |answer| {
-                let mut keys = answer.keys;
+            let response = client.lease_time_to_live(LeaseTimeToLiveRequest { id, keys }).await;
+            let response = outcome(response, |response| {
+                let mut keys = response.keys;
                 keys.sort();
                 // Allow for the time elapsed since the grant.
-                (answer.id, answer.granted_ttl - answer.ttl <= 10, answer.granted_ttl, keys)
+                (response.id, response.granted_ttl - response.ttl <= 10, response.granted_ttl, keys)
             });
-            said.push((format!("{name}: time to live of {id}, keys {keys}"), answer));
+            transcript.push((format!("{name}: time to live of {id}, keys {keys}"), response));
         }
         let requests = [4711, 99, 0, -4, 4711].map(|id| LeaseKeepAliveRequest { id });
-        match client.lease_keep_alive(Outgoing::of(requests)).await {
-            Err(status) => said.push((format!("{name}: keep-alive"), format!("{status:?}"))),
-            Ok(answers) => {
-                let mut answers = answers.into_inner();
+        match client.lease_keep_alive(RequestStream::of(requests)).await {
+            Err(status) => transcript.push((format!("{name}: keep-alive"), format!("{status:?}"))),
+            Ok(responses) => {
+                let mut responses = responses.into_inner();
                 for _ in requests {
-                    let answer = tokio::time::timeout(Duration::from_secs(10), answers.message()).await;
-                    said.push((
+                    let response = tokio::time::timeout(Duration::from_secs(10), responses.message()).await;
+                    transcript.push((
                         format!("{name}: keep-alive"),
-                        format!("{:?}", answer.map(|answer| answer.map(|said| said.map(|said| (said.id, said.ttl))))),
+                        format!(
+                            "{:?}",
+                            response.map(|response| response
+                                .map(|transcript| transcript.map(|transcript| (transcript.id, transcript.ttl))))
+                        ),
                     ));
                 }
             }
         }
         for id in [4711, 4711, 99, 0, -4, 4715] {
-            let answer = client.lease_revoke(LeaseRevokeRequest { id }).await;
-            said.push((format!("{name}: revoke {id}"), outcome(answer, |_| ())));
+            let response = client.lease_revoke(LeaseRevokeRequest { id }).await;
+            transcript.push((format!("{name}: revoke {id}"), outcome(response, |_| ())));
         }
     }
-    said
+    transcript
 }
 
 /// Sends a series of requests on one watch stream and records the responses.
-async fn watches(leader: Channel) -> Said {
-    let mut said = Said::new();
+async fn watches(leader: Channel) -> Transcript {
+    let mut transcript = Transcript::new();
     let mut kv = KvClient::new(leader.clone());
     let put = |key: &'static str| PutRequest { key: key.into(), value: "x".into(), ..PutRequest::default() };
-    let base = kv.put(put("raw/0")).await.map_or(0, |answer| answer.into_inner().header.map_or(0, |header| header.revision));
+    let base = kv.put(put("raw/0")).await.map_or(0, |response| response.into_inner().header.map_or(0, |header| header.revision));
     let create = |watch_id: i64, start: i64| WatchCreateRequest {
         key: "raw/".into(),
         range_end: "raw0".into(),
@@ -122,7 +126,7 @@ async fn watches(leader: Channel) -> Said {
     let progress = || WatchRequest { request_union: Some(RequestUnion::ProgressRequest(WatchProgressRequest {})) };
     let (requests, outgoing) = mpsc::channel(32);
     let everything = WatchCreateRequest { key: vec![0].into(), range_end: vec![0].into(), ..create(0, 0) };
-    let asked: Vec<(&str, WatchRequest, usize)> = vec![
+    let cases: Vec<(&str, WatchRequest, usize)> = vec![
         ("create", created(create(0, 0)), 1),
         ("create 5", created(create(5, 0)), 1),
         ("create 5 again", created(create(5, 0)), 1),
@@ -146,44 +150,44 @@ async fn watches(leader: Channel) -> Said {
         ("create on a compacted revision", created(create(0, 1)), 2),
     ];
     // Go etcd sends headers only with the first response, so queue a request before opening the stream.
-    requests.send(asked[0].1.clone()).await.expect("queue first request");
-    let mut stream = match WatchClient::new(leader).watch(Outgoing(outgoing)).await {
+    requests.send(cases[0].1.clone()).await.expect("queue first request");
+    let mut stream = match WatchClient::new(leader).watch(RequestStream(outgoing)).await {
         Ok(stream) => stream.into_inner(),
         Err(status) => return vec![("watch".into(), format!("{status:?}"))],
     };
-    for (index, (what, request, answers)) in asked.into_iter().enumerate() {
+    for (index, (label, request, response_count)) in cases.into_iter().enumerate() {
         if index > 0 && requests.send(request).await.is_err() {
-            said.push((format!("watch: {what}"), "stream closed".into()));
+            transcript.push((format!("watch: {label}"), "stream closed".into()));
             break;
         }
-        let mut heard = Vec::new();
-        for _ in 0..answers {
-            heard.push(next(&mut stream, base).await);
+        let mut received = Vec::new();
+        for _ in 0..response_count {
+            received.push(next_response(&mut stream, base).await);
         }
         // A watcher's cancel response may precede its create response.
-        heard.sort();
-        said.extend(heard.into_iter().map(|heard| (format!("watch: {what}"), heard)));
+        received.sort();
+        transcript.extend(received.into_iter().map(|received| (format!("watch: {label}"), received)));
     }
     // Each watcher receives the event in a separate response.
     let _ = kv.put(put("raw/1")).await;
-    let mut heard = Vec::new();
+    let mut received = Vec::new();
     for _ in 0..5 {
-        heard.push(next(&mut stream, base).await);
+        received.push(next_response(&mut stream, base).await);
     }
-    heard.sort();
-    said.extend(heard.into_iter().map(|heard| ("watch: a put".to_owned(), heard)));
-    said
+    received.sort();
+    transcript.extend(received.into_iter().map(|received| ("watch: a put".to_owned(), received)));
+    transcript
 }
 
 /// Formats the next response, with revisions relative to `base`.
-async fn next(stream: &mut etcd_wire::grpc::Streaming<WatchResponse>, base: i64) -> String {
-    let answer = match tokio::time::timeout(Duration::from_secs(5), stream.message()).await {
+async fn next_response(stream: &mut etcd_wire::grpc::Streaming<WatchResponse>, base: i64) -> String {
+    let response = match tokio::time::timeout(Duration::from_secs(5), stream.message()).await {
         Err(_) => return "silence".into(),
         Ok(Err(status)) => return format!("{:?}: {}", status.code(), status.message()),
         Ok(Ok(None)) => return "end of stream".into(),
-        Ok(Ok(Some(answer))) => answer,
+        Ok(Ok(Some(response))) => response,
     };
-    let events: Vec<(i32, String, i64)> = answer
+    let events: Vec<(i32, String, i64)> = response
         .events
         .iter()
         .filter_map(|event| {
@@ -192,19 +196,19 @@ async fn next(stream: &mut etcd_wire::grpc::Streaming<WatchResponse>, base: i64)
         .collect();
     format!(
         "watch {} at {}: created {}, canceled {} {:?}, compacted {}, fragment {}, {events:?}",
-        answer.watch_id,
-        answer.header.map_or(0, |header| header.revision - base),
-        answer.created,
-        answer.canceled,
-        answer.cancel_reason,
-        answer.compact_revision,
-        answer.fragment,
+        response.watch_id,
+        response.header.map_or(0, |header| header.revision - base),
+        response.created,
+        response.canceled,
+        response.cancel_reason,
+        response.compact_revision,
+        response.fragment,
     )
 }
 
 /// An alarm blocks writes until it is disarmed.
-async fn alarms(leader: Channel) -> Said {
-    let mut said = Said::new();
+async fn alarms(leader: Channel) -> Transcript {
+    let mut transcript = Transcript::new();
     let mut maintenance = MaintenanceClient::new(leader.clone());
     let mut kv = KvClient::new(leader.clone());
     let mut leases = LeaseClient::new(leader);
@@ -215,39 +219,41 @@ async fn alarms(leader: Channel) -> Said {
     let none = AlarmType::None;
     for kind in [AlarmType::Nospace, AlarmType::Corrupt] {
         for (action, kind) in [(get, none), (on, kind), (on, kind), (get, none), (get, kind)] {
-            let answer = maintenance.alarm(alarm(action, kind)).await;
-            let answer =
-                outcome(answer, |answer| answer.alarms.iter().map(|alarm| (alarm.member_id, alarm.alarm)).collect::<Vec<_>>());
-            said.push((format!("alarm {action:?} {kind:?}"), answer));
+            let response = maintenance.alarm(alarm(action, kind)).await;
+            let response = outcome(response, |response| {
+                response.alarms.iter().map(|alarm| (alarm.member_id, alarm.alarm)).collect::<Vec<_>>()
+            });
+            transcript.push((format!("alarm {action:?} {kind:?}"), response));
         }
         let put = PutRequest { key: "alarmed".into(), ..PutRequest::default() };
-        said.push((format!("put under {kind:?}"), outcome(kv.put(put).await, |_| ())));
+        transcript.push((format!("put under {kind:?}"), outcome(kv.put(put).await, |_| ())));
         let range = etcd_wire::pb::etcdserverpb::RangeRequest { key: "alarmed".into(), ..Default::default() };
-        said.push((format!("range under {kind:?}"), outcome(kv.range(range).await, |answer| answer.count)));
+        transcript.push((format!("range under {kind:?}"), outcome(kv.range(range).await, |response| response.count)));
         let delete = etcd_wire::pb::etcdserverpb::DeleteRangeRequest { key: "alarmed".into(), ..Default::default() };
-        said.push((format!("delete under {kind:?}"), outcome(kv.delete_range(delete).await, |answer| answer.deleted)));
+        transcript.push((format!("delete under {kind:?}"), outcome(kv.delete_range(delete).await, |response| response.deleted)));
         let granted = leases.lease_grant(LeaseGrantRequest { ttl: 60, id: 815 }).await;
-        said.push((format!("grant under {kind:?}"), outcome(granted, |answer| answer.id)));
+        transcript.push((format!("grant under {kind:?}"), outcome(granted, |response| response.id)));
         let revoked = leases.lease_revoke(LeaseRevokeRequest { id: 815 }).await;
-        said.push((format!("revoke under {kind:?}"), outcome(revoked, |_| ())));
+        transcript.push((format!("revoke under {kind:?}"), outcome(revoked, |_| ())));
         for (action, kind) in [(off, kind), (off, kind), (get, none)] {
-            let answer = maintenance.alarm(alarm(action, kind)).await;
-            let answer =
-                outcome(answer, |answer| answer.alarms.iter().map(|alarm| (alarm.member_id, alarm.alarm)).collect::<Vec<_>>());
-            said.push((format!("alarm {action:?} {kind:?}"), answer));
+            let response = maintenance.alarm(alarm(action, kind)).await;
+            let response = outcome(response, |response| {
+                response.alarms.iter().map(|alarm| (alarm.member_id, alarm.alarm)).collect::<Vec<_>>()
+            });
+            transcript.push((format!("alarm {action:?} {kind:?}"), response));
         }
         let put = PutRequest { key: "alarmed".into(), ..PutRequest::default() };
-        said.push((format!("put after {kind:?}"), outcome(kv.put(put).await, |_| ())));
+        transcript.push((format!("put after {kind:?}"), outcome(kv.put(put).await, |_| ())));
     }
-    said
+    transcript
 }
 
 /// The request half of a bidirectional stream.
-struct Outgoing<T>(mpsc::Receiver<T>);
+struct RequestStream<T>(mpsc::Receiver<T>);
 
-impl<T: Send + 'static> Outgoing<T> {
+impl<T: Send + 'static> RequestStream<T> {
     /// Yields `messages`, then keeps the stream open for 30 s.
-    fn of<const N: usize>(messages: [T; N]) -> Outgoing<T> {
+    fn of<const N: usize>(messages: [T; N]) -> RequestStream<T> {
         let (requests, outgoing) = mpsc::channel(N);
         for message in messages {
             assert!(requests.try_send(message).is_ok(), "channel is full");
@@ -256,11 +262,11 @@ impl<T: Send + 'static> Outgoing<T> {
             tokio::time::sleep(Duration::from_secs(30)).await;
             drop(requests);
         });
-        Outgoing(outgoing)
+        RequestStream(outgoing)
     }
 }
 
-impl<T> futures_core::Stream for Outgoing<T> {
+impl<T> futures_core::Stream for RequestStream<T> {
     type Item = T;
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<T>> {

@@ -1,6 +1,6 @@
 //! Harness that runs etcdctl against two clusters and compares the output.
 
-use crate::support::compare::{Printed, etcdctl, mask};
+use crate::support::compare::{CommandOutput, etcdctl, mask};
 use crate::support::{Cluster, Kind, etcdctls, peer};
 use std::cell::RefCell;
 use std::fmt::{self, Write};
@@ -17,10 +17,10 @@ pub struct Step {
 }
 
 pub fn step(line: &str) -> Step {
-    Step { arguments: words(line), input: String::new(), grants: None }
+    Step { arguments: split_args(line), input: String::new(), grants: None }
 }
 
-pub fn typed(line: &str, input: impl Into<String>) -> Step {
+pub fn with_stdin(line: &str, input: impl Into<String>) -> Step {
     Step { input: input.into(), ..step(line) }
 }
 
@@ -29,8 +29,8 @@ pub fn grant(name: &'static str, line: &str) -> Step {
 }
 
 /// Splits at spaces; `''` is an empty argument.
-fn words(line: &str) -> Vec<String> {
-    line.split(' ').filter(|word| !word.is_empty()).map(|word| if word == "''" { String::new() } else { word.into() }).collect()
+fn split_args(line: &str) -> Vec<String> {
+    line.split(' ').filter(|arg| !arg.is_empty()).map(|arg| if arg == "''" { String::new() } else { arg.into() }).collect()
 }
 
 impl fmt::Display for Step {
@@ -42,8 +42,8 @@ impl fmt::Display for Step {
 
 impl Step {
     /// Whether the output is ordered by ids, which differ between clusters.
-    fn lists(&self) -> bool {
-        let has = |wanted: &str| self.arguments.iter().any(|word| word == wanted);
+    fn is_listing(&self) -> bool {
+        let has = |wanted: &str| self.arguments.iter().any(|arg| arg == wanted);
         has("member") || has("endpoint") || has("alarm") || has("defrag") || (has("lease") && has("list")) || has("--keys")
     }
 }
@@ -52,7 +52,7 @@ pub struct Side {
     pub cluster: Cluster,
     names: Vec<(String, String)>,
     leader: usize,
-    leases: RefCell<Vec<(String, String)>>,
+    placeholders: RefCell<Vec<(String, String)>>,
 }
 
 impl Side {
@@ -63,13 +63,13 @@ impl Side {
         let mut names = Vec::new();
         for (i, member) in cluster.members.iter().enumerate() {
             let name = ["L", "A", "B"][(i + 3 - leader) % 3];
-            for (what, url) in [("CLIENT", &member.client), ("PEER", &member.peer)] {
-                names.push((url.clone(), format!("{what}-{name}")));
-                names.push((url.trim_start_matches("http://").to_owned(), format!("{what}-{name}")));
+            for (label, url) in [("CLIENT", &member.client), ("PEER", &member.peer)] {
+                names.push((url.clone(), format!("{label}-{name}")));
+                names.push((url.trim_start_matches("http://").to_owned(), format!("{label}-{name}")));
             }
             names.push((member.name.clone(), format!("NAME-{name}")));
         }
-        Side { cluster, names, leader, leases: RefCell::default() }
+        Side { cluster, names, leader, placeholders: RefCell::default() }
     }
 
     pub fn endpoint(&self, offset: usize) -> &str {
@@ -77,82 +77,82 @@ impl Side {
     }
 
     /// Defines the placeholder `{name}`.
-    pub fn call(&self, name: &str, value: &str) {
-        self.leases.borrow_mut().push((name.to_owned(), value.to_owned()));
+    pub fn define(&self, name: &str, value: &str) {
+        self.placeholders.borrow_mut().push((name.to_owned(), value.to_owned()));
     }
 
     /// Returns etcdctl's stdout without masking.
-    pub fn ask(&self, program: &Path, line: &str) -> String {
+    pub fn run_unmasked(&self, program: &Path, line: &str) -> String {
         etcdctl(program, self.endpoint(0), &line.split(' ').collect::<Vec<_>>(), "").stdout
     }
 
     /// Returns the step's arguments with placeholders expanded.
     pub fn resolve(&self, step: &Step) -> Vec<String> {
         let all = self.cluster.endpoints().join(",");
-        let resolve = |word: &String| {
-            let mut word = word.replace("{all}", &all);
+        let resolve = |arg: &String| {
+            let mut arg = arg.replace("{all}", &all);
             for offset in 0..3 {
-                word = word.replace(&format!("{{{}}}", offset + 1), self.endpoint(offset));
+                arg = arg.replace(&format!("{{{}}}", offset + 1), self.endpoint(offset));
             }
-            for (name, id) in self.leases.borrow().iter() {
-                word = word.replace(&format!("{{{name}}}"), id);
+            for (name, id) in self.placeholders.borrow().iter() {
+                arg = arg.replace(&format!("{{{name}}}"), id);
             }
-            word
+            arg
         };
         step.arguments.iter().map(resolve).collect()
     }
 
-    pub fn mask(&self, printed: &Printed) -> Printed {
-        mask(printed, &self.names)
+    pub fn mask(&self, output: &CommandOutput) -> CommandOutput {
+        mask(output, &self.names)
     }
 
-    pub fn run(&self, program: &Path, step: &Step) -> Printed {
+    pub fn run(&self, program: &Path, step: &Step) -> CommandOutput {
         let arguments = self.resolve(step);
         let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
         let input = self.resolve(&Step { arguments: vec![step.input.clone()], ..super::side::step("") });
-        let printed = etcdctl(program, self.endpoint(0), &arguments, &input[0]);
+        let output = etcdctl(program, self.endpoint(0), &arguments, &input[0]);
         if let Some(name) = step.grants {
-            self.call(name, printed.stdout.split_whitespace().nth(1).unwrap_or("none"));
+            self.define(name, output.stdout.split_whitespace().nth(1).unwrap_or("none"));
         }
-        let masked = self.mask(&printed);
-        if step.lists() { sorted(&masked) } else { masked }
+        let masked = self.mask(&output);
+        if step.is_listing() { sorted(&masked) } else { masked }
     }
 }
 
 /// Sorts lines and JSON objects so that listings compare as sets.
-pub fn sorted(printed: &Printed) -> Printed {
-    let stdout = parts_in_order(&printed.stdout).replace("},{", "},\n{").replace("[{", "[\n{").replace("}]", "},\n]");
+pub fn sorted(output: &CommandOutput) -> CommandOutput {
+    let stdout = sort_inline_lists(&output.stdout).replace("},{", "},\n{").replace("[{", "[\n{").replace("}]", "},\n]");
     let mut lines: Vec<&str> = stdout.lines().collect();
     lines.sort_unstable();
-    let mut errors: Vec<&str> = printed.stderr.lines().collect();
+    let mut errors: Vec<&str> = output.stderr.lines().collect();
     errors.sort_unstable();
-    Printed { code: printed.code, stdout: lines.join("\n"), stderr: errors.join("\n") }
+    CommandOutput { code: output.code, stdout: lines.join("\n"), stderr: errors.join("\n") }
 }
 
 /// Sorts a lease's keys, which are in Go map order, and `ETCD_INITIAL_CLUSTER`, which is in member id order.
-fn parts_in_order(text: &str) -> String {
+fn sort_inline_lists(text: &str) -> String {
     let list = regex::Regex::new(r#"(keys\(\[|"keys":\[|ETCD_INITIAL_CLUSTER=)([^\]\n]*)"#).expect("valid regex");
-    let sorted = |found: &regex::Captures| {
-        let by = if found[1].starts_with("keys") { " " } else { "," };
-        let quoted = |letter| letter == '"' && found[1].ends_with('=');
-        let mut keys: Vec<&str> = found[2].trim_matches(quoted).split(by).collect();
+    let sorted = |captures: &regex::Captures| {
+        let separator = if captures[1].starts_with("keys") { " " } else { "," };
+        let quoted = |c| c == '"' && captures[1].ends_with('=');
+        let mut keys: Vec<&str> = captures[2].trim_matches(quoted).split(separator).collect();
         keys.sort_unstable();
-        format!("{}{}", &found[1], keys.join(by))
+        format!("{}{}", &captures[1], keys.join(separator))
     };
     list.replace_all(text, sorted).into_owned()
 }
 
-pub struct Wrong {
+pub struct Differences {
     version: &'static str,
-    found: String,
+    report: String,
     compared: u32,
 }
 
-impl Wrong {
-    pub fn compare<T: PartialEq + fmt::Display>(&mut self, what: &str, expected: &T, got: &T) {
+impl Differences {
+    pub fn compare<T: PartialEq + fmt::Display>(&mut self, label: &str, expected: &T, got: &T) {
         self.compared += 1;
         if expected != got {
-            writeln!(self.found, "=== etcdctl {} {what}\n=== Go etcd: {expected}\n=== Quorate: {got}\n", self.version)
+            writeln!(self.report, "=== etcdctl {} {label}\n=== Go etcd: {expected}\n=== Quorate: {got}\n", self.version)
                 .expect("write to String");
         }
     }
@@ -160,19 +160,19 @@ impl Wrong {
 
 /// Runs `script` with each etcdctl version against two new clusters, and reports all differences together. With
 /// `QUORATE_COMPARE=go`, both clusters run Go etcd, which exposes nondeterministic output that tests must not compare.
-pub fn differences(script: impl Fn(&Path, &Side, &Side, &mut Wrong)) {
-    differences_with(&["3.5.16", "3.4.23"], &[], script);
+pub fn compare_clusters(script: impl Fn(&Path, &Side, &Side, &mut Differences)) {
+    compare_clusters_with(&["3.5.16", "3.4.23"], &[], script);
 }
 
 /// Like [`compare_clusters`], with the given etcdctl versions and member flags.
-pub fn differences_with(versions: &[&str], flags: &[&str], script: impl Fn(&Path, &Side, &Side, &mut Wrong)) {
+pub fn compare_clusters_with(versions: &[&str], flags: &[&str], script: impl Fn(&Path, &Side, &Side, &mut Differences)) {
     let (Some(etcdctls), Some(_)) = (etcdctls(), peer("etcd-3.5.16/etcd")) else { return };
     let ours = if std::env::var_os("QUORATE_COMPARE").is_some_and(|kind| kind == "go") { Kind::Go } else { Kind::Quorate };
-    let mut wrong = Wrong { version: "", found: String::new(), compared: 0 };
+    let mut diffs = Differences { version: "", report: String::new(), compared: 0 };
     for (version, program) in etcdctls.iter().filter(|(version, _)| versions.contains(version)) {
-        wrong.version = version;
-        script(program, &Side::start(Kind::Go, flags), &Side::start(ours, flags), &mut wrong);
+        diffs.version = version;
+        script(program, &Side::start(Kind::Go, flags), &Side::start(ours, flags), &mut diffs);
     }
-    assert!(wrong.found.is_empty(), "{}", wrong.found);
-    assert!(wrong.compared > 0, "nothing was compared");
+    assert!(diffs.report.is_empty(), "{}", diffs.report);
+    assert!(diffs.compared > 0, "nothing was compared");
 }

@@ -1,7 +1,7 @@
 //! Long-running commands: `watch`, `lease keep-alive`, `lock` and `elect`.
 
 use crate::etcd::originals::etcdctl::side::{Side, Step};
-use crate::support::compare::{Printed, command};
+use crate::support::compare::{CommandOutput, command};
 use crate::support::http_get;
 use rustix::process::{Pid, Signal, kill_process};
 use std::io::{Read, Write};
@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 pub struct Stream {
     child: Child,
     stdin: Option<ChildStdin>,
-    said: Arc<Mutex<Vec<u8>>>,
+    output: Arc<Mutex<Vec<u8>>>,
     readers: Vec<JoinHandle<Vec<u8>>>,
 }
 
@@ -27,23 +27,23 @@ impl Stream {
         let mut child = command(program, side.endpoint(0), &arguments).spawn().expect("spawn etcdctl");
         let mut stdin = child.stdin.take().expect("piped");
         stdin.write_all(step.input.as_bytes()).expect("write to stdin");
-        let said = Arc::new(Mutex::new(Vec::new()));
+        let output = Arc::new(Mutex::new(Vec::new()));
         let stdout = child.stdout.take().expect("piped");
         let stderr = child.stderr.take().expect("piped");
-        let readers = vec![read(stdout, said.clone()), read(stderr, Arc::default())];
-        Stream { child, stdin: Some(stdin), said, readers }
+        let readers = vec![spawn_reader(stdout, output.clone()), spawn_reader(stderr, Arc::default())];
+        Stream { child, stdin: Some(stdin), output, readers }
     }
 
     /// Waits until `text` has been printed `times` times. Returns false if the process exits first, or after 30 s.
     pub fn wait_for(&mut self, text: &str, times: usize) -> bool {
-        let begin = Instant::now();
-        while begin.elapsed() < Duration::from_secs(30) {
-            let ended = self.child.try_wait().expect("poll etcdctl").is_some();
-            let said = String::from_utf8_lossy(&self.said.lock().expect("not poisoned")).matches(text).count();
-            if said >= times {
+        let started = Instant::now();
+        while started.elapsed() < Duration::from_secs(30) {
+            let exited = self.child.try_wait().expect("poll etcdctl").is_some();
+            let count = String::from_utf8_lossy(&self.output.lock().expect("not poisoned")).matches(text).count();
+            if count >= times {
                 return true;
             }
-            if ended {
+            if exited {
                 return false;
             }
             std::thread::sleep(Duration::from_millis(10));
@@ -54,55 +54,55 @@ impl Stream {
     /// Returns whether stdout is still empty after one second.
     pub fn is_silent(&mut self) -> bool {
         std::thread::sleep(Duration::from_secs(1));
-        self.said.lock().expect("not poisoned").is_empty()
+        self.output.lock().expect("not poisoned").is_empty()
     }
 
     /// Stops the process with SIGTERM, since background processes may ignore SIGINT. The exit code is compared only if the
     /// process had already exited.
-    pub fn end(mut self, side: &Side) -> Printed {
-        let by_itself = self.child.try_wait().expect("poll etcdctl");
-        if by_itself.is_none() {
+    pub fn stop(mut self, side: &Side) -> CommandOutput {
+        let exit_status = self.child.try_wait().expect("poll etcdctl");
+        if exit_status.is_none() {
             kill_process(Pid::from_child(&self.child), Signal::TERM).expect("send SIGTERM");
         }
-        self.finish(by_itself.is_some(), side)
+        self.finish(exit_status.is_some(), side)
     }
 
     /// Waits for the process to exit.
-    pub fn join(self, side: &Side) -> Printed {
+    pub fn join(self, side: &Side) -> CommandOutput {
         self.finish(true, side)
     }
 
-    fn finish(mut self, by_itself: bool, side: &Side) -> Printed {
+    fn finish(mut self, normal_exit: bool, side: &Side) -> CommandOutput {
         // Close stdin only when expecting a normal exit: `watch -i` reports EOF as an error.
-        if by_itself {
+        if normal_exit {
             drop(self.stdin.take());
         }
         let status = self.child.wait().expect("wait for etcdctl");
-        let mut said = self.readers.drain(..).map(|reader| reader.join().expect("join reader thread"));
-        let mut text = || String::from_utf8_lossy(&said.next().expect("one reader per pipe")).into_owned();
+        let mut output = self.readers.drain(..).map(|reader| reader.join().expect("join reader thread"));
+        let mut text = || String::from_utf8_lossy(&output.next().expect("one reader per pipe")).into_owned();
         let (stdout, mut stderr) = (text(), text());
-        if !by_itself {
+        if !normal_exit {
             // Whether the signal interrupted a request depends on timing.
             stderr = stderr.lines().filter(|line| !line.contains("context canceled")).map(|line| format!("{line}\n")).collect();
         }
-        side.mask(&Printed { code: status.code().filter(|_| by_itself), stdout, stderr })
+        side.mask(&CommandOutput { code: status.code().filter(|_| normal_exit), stdout, stderr })
     }
 }
 
-fn read(mut from: impl Read + Send + 'static, said: Arc<Mutex<Vec<u8>>>) -> JoinHandle<Vec<u8>> {
+fn spawn_reader(mut source: impl Read + Send + 'static, output: Arc<Mutex<Vec<u8>>>) -> JoinHandle<Vec<u8>> {
     std::thread::spawn(move || {
-        let mut piece = [0; 4096];
-        while let Ok(size @ 1..) = from.read(&mut piece) {
-            said.lock().expect("not poisoned").extend_from_slice(&piece[..size]);
+        let mut chunk = [0; 4096];
+        while let Ok(size @ 1..) = source.read(&mut chunk) {
+            output.lock().expect("not poisoned").extend_from_slice(&chunk[..size]);
         }
-        std::mem::take(&mut *said.lock().expect("not poisoned"))
+        std::mem::take(&mut *output.lock().expect("not poisoned"))
     })
 }
 
 /// A watch command, the writes to run while it is active, and the text that marks the end of its output.
 pub struct Watch {
     pub step: Step,
-    pub meanwhile: Vec<Step>,
+    pub writes: Vec<Step>,
     pub until: &'static str,
     /// Expected occurrences of `until`. Zero means that no output is expected.
     pub times: usize,
@@ -111,8 +111,8 @@ pub struct Watch {
 }
 
 impl Watch {
-    pub fn new(step: Step, meanwhile: Vec<Step>, until: &'static str) -> Watch {
-        Watch { step, meanwhile, until, times: 1, only: None }
+    pub fn new(step: Step, writes: Vec<Step>, until: &'static str) -> Watch {
+        Watch { step, writes, until, times: 1, only: None }
     }
 
     /// Expects `until` twice.
@@ -129,31 +129,31 @@ impl Watch {
         Watch { only: Some(prefix), ..self }
     }
 
-    pub fn run(&self, program: &Path, side: &Side) -> Printed {
-        let before = watchers(side);
+    pub fn run(&self, program: &Path, side: &Side) -> CommandOutput {
+        let before = watcher_count(side);
         let mut stream = Stream::start(program, side, &self.step);
-        if !self.meanwhile.is_empty() {
-            wait_for_a_watcher(side, before, &mut stream);
+        if !self.writes.is_empty() {
+            wait_for_watcher(side, before, &mut stream);
         }
-        for step in &self.meanwhile {
+        for step in &self.writes {
             side.run(program, step);
         }
         let complete = if self.times == 0 { stream.is_silent() } else { stream.wait_for(self.until, self.times) };
-        let mut printed = stream.end(side);
+        let mut output = stream.stop(side);
         if let Some(prefix) = self.only {
-            let mut lines: Vec<&str> = printed.stdout.lines().filter(|line| line.starts_with(prefix)).collect();
+            let mut lines: Vec<&str> = output.stdout.lines().filter(|line| line.starts_with(prefix)).collect();
             lines.sort_unstable();
-            printed.stdout = lines.join("\n");
+            output.stdout = lines.join("\n");
         }
         if !complete {
-            printed.stderr.push_str("(expected output not seen)");
+            output.stderr.push_str("(expected output not seen)");
         }
-        printed
+        output
     }
 }
 
 /// Sums the watcher count metric over all members.
-fn watchers(side: &Side) -> Option<u64> {
+fn watcher_count(side: &Side) -> Option<u64> {
     let count = |offset: usize| -> Option<u64> {
         let metrics = http_get(side.endpoint(offset), "/metrics")?;
         let line = metrics.lines().find(|line| line.starts_with("etcd_debugging_mvcc_watcher_total "))?;
@@ -163,11 +163,11 @@ fn watchers(side: &Side) -> Option<u64> {
 }
 
 /// Waits until the watch is registered, or until etcdctl exits because it was rejected.
-fn wait_for_a_watcher(side: &Side, before: Option<u64>, stream: &mut Stream) {
+fn wait_for_watcher(side: &Side, before: Option<u64>, stream: &mut Stream) {
     let before = before.expect("members export etcd_debugging_mvcc_watcher_total");
-    let begin = Instant::now();
-    while watchers(side).is_none_or(|now| now <= before) && stream.child.try_wait().expect("poll etcdctl").is_none() {
-        assert!(begin.elapsed() < Duration::from_secs(30), "watch was not created");
+    let started = Instant::now();
+    while watcher_count(side).is_none_or(|now| now <= before) && stream.child.try_wait().expect("poll etcdctl").is_none() {
+        assert!(started.elapsed() < Duration::from_secs(30), "watch was not created");
         std::thread::sleep(Duration::from_millis(10));
     }
 }

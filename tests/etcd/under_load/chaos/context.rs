@@ -1,21 +1,21 @@
 //! State shared by all clients: the clock, endpoints, recorded histories and test progress.
 
-use crate::etcd::under_load::chaos::leased::Leased;
-use crate::etcd::under_load::chaos::model::Done;
-use crate::etcd::under_load::chaos::watched::Watched;
+use crate::etcd::under_load::chaos::lease_histories::LeaseHistory;
+use crate::etcd::under_load::chaos::model::Operation;
+use crate::etcd::under_load::chaos::watch_histories::WatchHistory;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use tonic::transport::{Channel, Endpoint};
 
-pub struct Scene {
+pub struct TestContext {
     /// Client URL of each member.
     pub endpoints: Vec<String>,
     pub seed: u64,
-    begin: Instant,
+    started: Instant,
     /// Total number of operations to invoke.
     pub operations: u64,
-    pub called: AtomicU64,
+    pub invoked: AtomicU64,
     /// Highest revision in any response.
     pub head: AtomicI64,
     /// Revision up to which the audit watcher has received all events.
@@ -23,9 +23,9 @@ pub struct Scene {
     /// Counter for unique values.
     values: AtomicU64,
     /// When set, clients finish in-flight work and start no more.
-    pub over: AtomicBool,
+    pub stopping: AtomicBool,
     /// Revision that watchers must reach before they stop, or 0 until it is known.
-    pub last: AtomicI64,
+    pub final_revision: AtomicI64,
     pub compactions: AtomicU32,
     pub record: Mutex<Record>,
 }
@@ -33,30 +33,30 @@ pub struct Scene {
 /// The histories recorded by clients.
 #[derive(Default)]
 pub struct Record {
-    pub done: Vec<Done>,
-    pub watched: Vec<Watched>,
-    pub leased: Vec<Leased>,
+    pub operations: Vec<Operation>,
+    pub watches: Vec<WatchHistory>,
+    pub leases: Vec<LeaseHistory>,
     /// Violations detected without a history check.
-    pub wrong: Vec<String>,
+    pub violations: Vec<String>,
     /// Request time and revision of each compaction.
-    pub compacted: Vec<(u64, i64)>,
+    pub compactions: Vec<(u64, i64)>,
     /// Total number of acknowledged lease renewals.
     pub renewals: u64,
 }
 
-impl Scene {
-    pub fn new(endpoints: Vec<String>, seed: u64, operations: u64) -> Scene {
-        Scene {
+impl TestContext {
+    pub fn new(endpoints: Vec<String>, seed: u64, operations: u64) -> TestContext {
+        TestContext {
             endpoints,
             seed,
-            begin: Instant::now(),
+            started: Instant::now(),
             operations,
-            called: AtomicU64::new(0),
+            invoked: AtomicU64::new(0),
             head: AtomicI64::new(0),
             audited: AtomicI64::new(0),
             values: AtomicU64::new(0),
-            over: AtomicBool::new(false),
-            last: AtomicI64::new(0),
+            stopping: AtomicBool::new(false),
+            final_revision: AtomicI64::new(0),
             compactions: AtomicU32::new(0),
             record: Mutex::default(),
         }
@@ -64,23 +64,23 @@ impl Scene {
 
     /// Nanoseconds since the test started.
     pub fn now(&self) -> u64 {
-        self.begin.elapsed().as_nanos() as u64
+        self.started.elapsed().as_nanos() as u64
     }
 
-    pub fn value(&self) -> u64 {
+    pub fn next_value(&self) -> u64 {
         self.values.fetch_add(1, Ordering::Relaxed) + 1
     }
 
-    pub fn is_over(&self) -> bool {
-        self.over.load(Ordering::SeqCst)
+    pub fn is_stopping(&self) -> bool {
+        self.stopping.load(Ordering::SeqCst)
     }
 
-    pub fn reached(&self, revision: i64) {
+    pub fn observe_revision(&self, revision: i64) {
         self.head.fetch_max(revision, Ordering::Relaxed);
     }
 
-    pub fn wrong(&self, what: String) {
-        self.record().wrong.push(what);
+    pub fn report_violation(&self, message: String) {
+        self.record().violations.push(message);
     }
 
     pub fn record(&self) -> std::sync::MutexGuard<'_, Record> {
@@ -95,11 +95,11 @@ impl Scene {
 }
 
 /// Seeded SplitMix64 generator.
-pub struct Chance(u64);
+pub struct Rng(u64);
 
-impl Chance {
-    pub fn new(seed: u64, stream: u64) -> Chance {
-        Chance(seed ^ stream.wrapping_mul(0xa076_1d64_78bd_642f))
+impl Rng {
+    pub fn new(seed: u64, stream: u64) -> Rng {
+        Rng(seed ^ stream.wrapping_mul(0xa076_1d64_78bd_642f))
     }
 
     pub fn below(&mut self, bound: u64) -> u64 {

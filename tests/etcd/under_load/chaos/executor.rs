@@ -5,14 +5,14 @@ use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
 
 /// Shuts down on drop.
-pub struct Engine {
+pub struct Executor {
     handle: Handle,
     stop: Option<oneshot::Sender<()>>,
     thread: Option<JoinHandle<()>>,
 }
 
-impl Engine {
-    pub fn start(name: &str) -> Engine {
+impl Executor {
+    pub fn start(name: &str) -> Executor {
         let runtime = Builder::new_current_thread().enable_all().build().expect("build runtime");
         let handle = runtime.handle().clone();
         let (stop, stopped) = oneshot::channel();
@@ -20,7 +20,7 @@ impl Engine {
             let _ = runtime.block_on(stopped);
         };
         let thread = std::thread::Builder::new().name(name.to_owned()).spawn(run).expect("spawn thread");
-        Engine { handle, stop: Some(stop), thread: Some(thread) }
+        Executor { handle, stop: Some(stop), thread: Some(thread) }
     }
 
     pub fn handle(&self) -> &Handle {
@@ -28,7 +28,7 @@ impl Engine {
     }
 }
 
-impl Drop for Engine {
+impl Drop for Executor {
     fn drop(&mut self) {
         drop(self.stop.take());
         // Do not block while unwinding.

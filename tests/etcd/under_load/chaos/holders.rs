@@ -1,10 +1,10 @@
 //! Clients that acquire leases, renew them for a while, and then revoke or abandon them.
 
-use crate::etcd::under_load::chaos::leased::Leased;
-use crate::etcd::under_load::chaos::load::KEYS;
-use crate::etcd::under_load::chaos::model::{Call, Done, Key, Step};
-use crate::etcd::under_load::chaos::scene::{Chance, Scene};
-use crate::etcd::under_load::chaos::wire::{self, Outgoing};
+use crate::etcd::under_load::chaos::context::{Rng, TestContext};
+use crate::etcd::under_load::chaos::lease_histories::LeaseHistory;
+use crate::etcd::under_load::chaos::model::{Call, Key, Operation, Step};
+use crate::etcd::under_load::chaos::wire::{self, RequestStream};
+use crate::etcd::under_load::chaos::workload::KEYS;
 use etcd_wire::grpc::Streaming;
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
 use etcd_wire::pb::etcdserverpb::lease_client::LeaseClient;
@@ -17,97 +17,98 @@ use tokio::sync::mpsc;
 /// Start of the range of leased keys, which is above all other keys.
 pub const FIRST_KEY: Key = 3 * KEYS;
 pub const LAST_KEY: Key = 90_000_000;
-const PATIENCE: Duration = Duration::from_secs(3);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Allocates the next leased key.
-pub struct Keys(pub AtomicU32);
+pub struct KeyAllocator(pub AtomicU32);
 
 /// Holds one lease at a time until the test stops.
-pub async fn holder(number: u32, keys: Arc<Keys>, scene: Arc<Scene>) {
-    let mut chance = Chance::new(scene.seed, (3 << 32) + u64::from(number));
-    let mut member = number as usize;
-    while !scene.is_over() {
+pub async fn holder(client_id: u32, keys: Arc<KeyAllocator>, context: Arc<TestContext>) {
+    let mut rng = Rng::new(context.seed, (3 << 32) + u64::from(client_id));
+    let mut member = client_id as usize;
+    while !context.is_stopping() {
         member += 1;
-        let ttl = 2 + chance.below(3) as i64;
-        let sent = scene.now();
+        let ttl = 2 + rng.below(3) as i64;
+        let sent = context.now();
         let request = LeaseGrantRequest { ttl, id: 0 };
-        let granted = tokio::time::timeout(PATIENCE, LeaseClient::new(scene.channel(member)).lease_grant(request)).await;
+        let granted = tokio::time::timeout(REQUEST_TIMEOUT, LeaseClient::new(context.channel(member)).lease_grant(request)).await;
         let Ok(Ok(granted)) = granted else {
             tokio::time::sleep(Duration::from_millis(50)).await;
             continue;
         };
         let granted = granted.into_inner();
         let key = keys.0.fetch_add(1, Ordering::Relaxed);
-        let mut lease = Leased { id: granted.id, key, renewed: vec![(sent, granted.ttl)], revoked: None };
-        if put(number, &lease, member, &scene).await {
-            hold(&mut lease, &mut member, ttl, &mut chance, &scene).await;
+        let mut lease = LeaseHistory { id: granted.id, key, renewals: vec![(sent, granted.ttl)], revoked_at: None };
+        if put(client_id, &lease, member, &context).await {
+            hold(&mut lease, &mut member, ttl, &mut rng, &context).await;
         }
-        let mut record = scene.record();
-        record.renewals += lease.renewed.len() as u64 - 1;
-        record.leased.push(lease);
+        let mut record = context.record();
+        record.renewals += lease.renewals.len() as u64 - 1;
+        record.leases.push(lease);
     }
 }
 
 /// Attaches the lease's key. Returns whether the put was acknowledged.
-async fn put(number: u32, lease: &Leased, member: usize, scene: &Scene) -> bool {
-    let call = Call::one(Step::Put { key: lease.key, value: scene.value(), lease: lease.id });
-    let called = scene.now();
-    let mut kv = KvClient::new(scene.channel(member));
-    let outcome = tokio::time::timeout(PATIENCE, wire::perform(&mut kv, &call)).await;
-    let answer = match outcome {
-        Ok(Ok(answer)) => Some((scene.now(), answer)),
-        Ok(Err(wire::Failure::Garbled(what))) => {
-            scene.wrong(format!("holder {number} called {call:?}: {what}"));
+async fn put(client_id: u32, lease: &LeaseHistory, member: usize, context: &TestContext) -> bool {
+    let call = Call::single(Step::Put { key: lease.key, value: context.next_value(), lease: lease.id });
+    let invoked_at = context.now();
+    let mut kv = KvClient::new(context.channel(member));
+    let outcome = tokio::time::timeout(REQUEST_TIMEOUT, wire::execute(&mut kv, &call)).await;
+    let response = match outcome {
+        Ok(Ok(response)) => Some((context.now(), response)),
+        Ok(Err(wire::Failure::Malformed(reason))) => {
+            context.report_violation(format!("holder {client_id} called {call:?}: {reason}"));
             None
         }
         _ => None,
     };
-    let acknowledged = answer.is_some();
-    scene.record().done.push(Done { client: 1_000 + number, call, called, answer });
+    let acknowledged = response.is_some();
+    context.record().operations.push(Operation { client: 1_000 + client_id, call, invoked_at, response });
     acknowledged
 }
 
 /// Renews the lease a random number of times, then revokes it or lets it expire.
-async fn hold(lease: &mut Leased, member: &mut usize, ttl: i64, chance: &mut Chance, scene: &Scene) {
-    let renewals = chance.below(7);
+async fn hold(lease: &mut LeaseHistory, member: &mut usize, ttl: i64, rng: &mut Rng, context: &TestContext) {
+    let renewals = rng.below(7);
     let mut stream = None;
     for _ in 0..renewals {
         // Usually renew at a third of the TTL, and sometimes close to expiry.
-        let pause = ttl as u64 * if chance.one_in(4) { 800 } else { 333 };
+        let pause = ttl as u64 * if rng.one_in(4) { 800 } else { 333 };
         tokio::time::sleep(Duration::from_millis(pause)).await;
-        if scene.is_over() {
+        if context.is_stopping() {
             break;
         }
-        let sent = scene.now();
-        match tokio::time::timeout(PATIENCE, renew(&mut stream, *member, lease.id, scene)).await {
+        let sent = context.now();
+        match tokio::time::timeout(REQUEST_TIMEOUT, renew(&mut stream, *member, lease.id, context)).await {
             // The lease has expired and cannot be renewed.
-            Ok(Some(answer)) if answer.ttl <= 0 => return,
-            Ok(Some(answer)) => lease.renewed.push((sent, answer.ttl)),
+            Ok(Some(response)) if response.ttl <= 0 => return,
+            Ok(Some(response)) => lease.renewals.push((sent, response.ttl)),
             _ => {
                 *member += 1;
                 stream = None;
             }
         }
     }
-    if chance.one_in(3) {
-        lease.revoked = Some(scene.now());
+    if rng.one_in(3) {
+        lease.revoked_at = Some(context.now());
         let request = LeaseRevokeRequest { id: lease.id };
-        let _ = tokio::time::timeout(PATIENCE, LeaseClient::new(scene.channel(*member)).lease_revoke(request)).await;
+        let _ = tokio::time::timeout(REQUEST_TIMEOUT, LeaseClient::new(context.channel(*member)).lease_revoke(request)).await;
     }
 }
 
 type KeepAlive = (mpsc::Sender<LeaseKeepAliveRequest>, Streaming<LeaseKeepAliveResponse>);
 
 /// Sends one keep-alive, opening the stream if necessary.
-async fn renew(stream: &mut Option<KeepAlive>, member: usize, id: i64, scene: &Scene) -> Option<LeaseKeepAliveResponse> {
+async fn renew(stream: &mut Option<KeepAlive>, member: usize, id: i64, context: &TestContext) -> Option<LeaseKeepAliveResponse> {
     if stream.is_none() {
         let (requests, outgoing) = mpsc::channel(1);
         requests.send(LeaseKeepAliveRequest { id }).await.ok()?;
-        let answers = LeaseClient::new(scene.channel(member)).lease_keep_alive(Outgoing(outgoing)).await.ok()?.into_inner();
-        *stream = Some((requests, answers));
+        let responses =
+            LeaseClient::new(context.channel(member)).lease_keep_alive(RequestStream(outgoing)).await.ok()?.into_inner();
+        *stream = Some((requests, responses));
     } else if let Some((requests, _)) = stream {
         requests.send(LeaseKeepAliveRequest { id }).await.ok()?;
     }
-    let (_, answers) = stream.as_mut()?;
-    answers.message().await.ok()?
+    let (_, responses) = stream.as_mut()?;
+    responses.message().await.ok()?
 }

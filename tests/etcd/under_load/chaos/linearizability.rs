@@ -4,11 +4,11 @@
 //! Operations are sorted by revision and replayed on a model, each response is compared, and one sweep checks that order against
 //! real time, in O(n log n) overall. Indeterminate writes are resolved from the audit watcher's events.
 
-use crate::etcd::under_load::chaos::model::{Change, Done, Held, Key, State, Step};
+use crate::etcd::under_load::chaos::model::{Change, Entry, Key, Operation, State, Step};
 use std::collections::{BTreeMap, HashMap};
 
 /// A change observed by a watcher, without the previous value.
-pub type Seen = (Key, Option<Held>);
+pub type ObservedChange = (Key, Option<Entry>);
 
 /// All changes, indexed by revision from [`Log::FIRST`].
 #[derive(Debug, Default)]
@@ -33,54 +33,55 @@ impl Log {
 }
 
 /// Replays `operations` against `audit_log`, the observed changes of every revision. Fails with the first violation.
-pub fn check(done: &[Done], ghost: &[(i64, Vec<Seen>)]) -> Result<Log, String> {
-    let unknown = Unknown::of(done);
+pub fn check(operations: &[Operation], audit_log: &[(i64, Vec<ObservedChange>)]) -> Result<Log, String> {
+    let indeterminate = IndeterminateWrites::of(operations);
     let mut writes: BTreeMap<i64, usize> = BTreeMap::new();
     let mut reads: Vec<(i64, usize)> = Vec::new();
-    for (index, operation) in done.iter().enumerate() {
-        let Some((_, answer)) = &operation.answer else { continue };
-        if !answer.wrote() {
-            reads.push((if operation.call.revision > 0 { operation.call.revision } else { answer.revision }, index));
-        } else if let Some(other) = writes.insert(answer.revision, index) {
+    for (index, operation) in operations.iter().enumerate() {
+        let Some((_, response)) = &operation.response else { continue };
+        if !response.wrote() {
+            reads.push((if operation.call.revision > 0 { operation.call.revision } else { response.revision }, index));
+        } else if let Some(other) = writes.insert(response.revision, index) {
             return Err(format!(
                 "two writes were acknowledged at revision {}: {:?} and {:?}",
-                answer.revision, done[other], operation
+                response.revision, operations[other], operation
             ));
         }
     }
     reads.sort_unstable();
     let mut reads = reads.into_iter().peekable();
-    let mut settled: Vec<Effect> = Vec::new();
+    let mut effects: Vec<Effect> = Vec::new();
     let (mut state, mut log) = (State::default(), Log::default());
     let check_reads = |state: &State, upto: i64, reads: &mut std::iter::Peekable<std::vec::IntoIter<(i64, usize)>>| {
         while let Some((_, index)) = reads.next_if(|&(revision, _)| revision <= upto) {
-            compare(state, &done[index])?;
+            compare(state, &operations[index])?;
         }
         Ok::<(), String>(())
     };
     check_reads(&state, Log::FIRST - 1, &mut reads)?;
-    for (revision, seen) in ghost {
+    for (revision, observed) in audit_log {
         if *revision != log.head() + 1 {
             return Err(format!("audit log is missing revision {}; the next is {revision}", log.head() + 1));
         }
         let changes = match writes.remove(revision) {
             Some(index) => {
-                let operation = &done[index];
+                let operation = &operations[index];
                 let changes = compare(&state, operation)?;
-                let alike = changes.len() == seen.len() && changes.iter().zip(seen).all(|(c, s)| (c.key, c.now) == *s);
-                if !alike {
-                    return Err(format!("revision {revision} was acknowledged as {operation:?}, but observed as {seen:?}"));
+                let matches =
+                    changes.len() == observed.len() && changes.iter().zip(observed).all(|(c, s)| (c.key, c.current) == *s);
+                if !matches {
+                    return Err(format!("revision {revision} was acknowledged as {operation:?}, but observed as {observed:?}"));
                 }
                 changes
             }
             None => {
-                let (changes, called) = unknown.explain(&state, *revision, seen)?;
-                settled.push(Effect {
-                    place: *revision,
-                    read: false,
-                    called,
-                    answered: u64::MAX,
-                    what: seen.first().map_or(0, |seen| seen.0),
+                let (changes, invoked_at) = indeterminate.resolve(&state, *revision, observed)?;
+                effects.push(Effect {
+                    revision: *revision,
+                    is_read: false,
+                    invoked_at,
+                    completed_at: u64::MAX,
+                    origin: observed.first().map_or(0, |observed| observed.0),
                 });
                 changes
             }
@@ -93,110 +94,112 @@ pub fn check(done: &[Done], ghost: &[(i64, Vec<Seen>)]) -> Result<Log, String> {
         return Err(format!(
             "lost write: revision {revision} was acknowledged, but the history ends at {}: {:?}",
             log.head(),
-            done[index]
+            operations[index]
         ));
     }
     if let Some((revision, index)) = reads.next() {
-        return Err(format!("a read saw revision {revision}, but the history ends at {}: {:?}", log.head(), done[index]));
+        return Err(format!("a read saw revision {revision}, but the history ends at {}: {:?}", log.head(), operations[index]));
     }
-    never_twice(&log)?;
-    settled.extend(done.iter().filter_map(Effect::of));
-    sweep(settled)?;
+    check_applied_once(&log)?;
+    effects.extend(operations.iter().filter_map(Effect::of));
+    check_real_time_order(effects)?;
     Ok(log)
 }
 
 /// Checks a response against the model and returns the operation's changes.
-fn compare(state: &State, operation: &Done) -> Result<Vec<Change>, String> {
-    let (_, told) = operation.answer.as_ref().expect("only completed operations are compared");
-    let (mut expected, changes) = state.answer(&operation.call, told.revision);
+fn compare(state: &State, operation: &Operation) -> Result<Vec<Change>, String> {
+    let (_, actual) = operation.response.as_ref().expect("only completed operations are compared");
+    let (mut expected, changes) = state.evaluate(&operation.call, actual.revision);
     // `succeeded` is meaningless without comparisons.
     if operation.call.guards.is_empty() {
-        expected.succeeded = told.succeeded;
+        expected.succeeded = actual.succeeded;
     }
-    if expected == *told {
+    if expected == *actual {
         return Ok(changes);
     }
     let kind = if changes.is_empty() { "stale or incorrect read" } else { "incorrect write response" };
     Err(format!(
         "{kind} at revision {}: client {} called {:?}\n  received {:?}\n  expected {:?}",
-        told.revision, operation.client, operation.call, told, expected
+        actual.revision, operation.client, operation.call, actual, expected
     ))
 }
 
 /// Writes for which the client received no response.
-struct Unknown {
+struct IndeterminateWrites {
     puts: HashMap<u64, u64>,
     deletes: Vec<(Key, Key, u64)>,
 }
 
-impl Unknown {
-    fn of(done: &[Done]) -> Unknown {
-        let mut unknown = Unknown { puts: HashMap::new(), deletes: Vec::new() };
-        for operation in done.iter().filter(|done| done.answer.is_none()) {
+impl IndeterminateWrites {
+    fn of(operations: &[Operation]) -> IndeterminateWrites {
+        let mut indeterminate = IndeterminateWrites { puts: HashMap::new(), deletes: Vec::new() };
+        for operation in operations.iter().filter(|operations| operations.response.is_none()) {
             for step in operation.call.steps() {
                 match *step {
-                    Step::Put { value, .. } => drop(unknown.puts.insert(value, operation.called)),
-                    Step::Delete { from, to } => unknown.deletes.push((from, to, operation.called)),
+                    Step::Put { value, .. } => drop(indeterminate.puts.insert(value, operation.invoked_at)),
+                    Step::Delete { from, to } => indeterminate.deletes.push((from, to, operation.invoked_at)),
                     Step::Range { .. } => {}
                 }
             }
         }
-        unknown
+        indeterminate
     }
 
     /// Attributes each change of an unacknowledged revision to an indeterminate write or the end of a lease. Returns the changes
     /// and the earliest time at which they could have been applied.
-    fn explain(&self, state: &State, revision: i64, seen: &[Seen]) -> Result<(Vec<Change>, u64), String> {
+    fn resolve(&self, state: &State, revision: i64, observed: &[ObservedChange]) -> Result<(Vec<Change>, u64), String> {
         let mut changes = Vec::new();
         let mut earliest = 0;
-        for &(key, now) in seen {
-            let before = state.get(key);
-            match now {
-                Some(held) => {
-                    let Some(&called) = self.puts.get(&held.value) else {
-                        return Err(format!("no client wrote the value at revision {revision}: {key:08} = {held:?}"));
+        for &(key, current) in observed {
+            let previous = state.get(key);
+            match current {
+                Some(entry) => {
+                    let Some(&invoked_at) = self.puts.get(&entry.value) else {
+                        return Err(format!("no client wrote the value at revision {revision}: {key:08} = {entry:?}"));
                     };
-                    earliest = earliest.max(called);
-                    let (created, version) = before.map_or((revision, 1), |held| (held.created, held.version + 1));
-                    if (held.created, held.modified, held.version) != (created, revision, version) {
-                        return Err(format!("{key:08} was observed as {held:?} at revision {revision}, after {before:?}"));
+                    earliest = earliest.max(invoked_at);
+                    let (created, version) = previous.map_or((revision, 1), |entry| (entry.create_revision, entry.version + 1));
+                    if (entry.create_revision, entry.mod_revision, entry.version) != (created, revision, version) {
+                        return Err(format!("{key:08} was observed as {entry:?} at revision {revision}, after {previous:?}"));
                     }
                 }
                 None => {
-                    let Some(held) = before else {
+                    let Some(entry) = previous else {
                         return Err(format!("{key:08} was deleted at revision {revision}, but did not exist"));
                     };
-                    let asked = self
+                    let first_delete = self
                         .deletes
                         .iter()
                         .filter(|(from, to, _)| (*from..*to).contains(&key))
-                        .map(|&(_, _, called)| called)
+                        .map(|&(_, _, invoked_at)| invoked_at)
                         .min();
-                    match asked {
-                        Some(called) if held.lease == 0 => earliest = earliest.max(called),
-                        None if held.lease == 0 => {
-                            return Err(format!("no client deleted {key:08}, which disappeared at revision {revision}: {held:?}"));
+                    match first_delete {
+                        Some(invoked_at) if entry.lease == 0 => earliest = earliest.max(invoked_at),
+                        None if entry.lease == 0 => {
+                            return Err(format!(
+                                "no client deleted {key:08}, which disappeared at revision {revision}: {entry:?}"
+                            ));
                         }
                         _ => {}
                     }
                 }
             }
-            changes.push(Change { key, now, before });
+            changes.push(Change { key, current, previous });
         }
         Ok((changes, earliest))
     }
 }
 
 /// Every put has a unique value, so a repeated value means that a proposal was applied twice.
-fn never_twice(log: &Log) -> Result<(), String> {
+fn check_applied_once(log: &Log) -> Result<(), String> {
     let mut written: HashMap<u64, i64> = HashMap::new();
     for (revision, change) in log.from(Log::FIRST) {
-        if let Some(held) = change.now
-            && let Some(before) = written.insert(held.value, revision)
+        if let Some(entry) = change.current
+            && let Some(previous) = written.insert(entry.value, revision)
         {
             return Err(format!(
-                "the same put was applied twice, at {before} and at {revision}: {:08} = {}",
-                change.key, held.value
+                "the same put was applied twice, at {previous} and at {revision}: {:08} = {}",
+                change.key, entry.value
             ));
         }
     }
@@ -206,62 +209,62 @@ fn never_twice(log: &Log) -> Result<(), String> {
 /// An operation's position in revision order and its real-time interval.
 #[derive(Clone, Copy, Debug)]
 struct Effect {
-    place: i64,
+    revision: i64,
     /// A read is ordered after the write with the same revision.
-    read: bool,
-    called: u64,
-    answered: u64,
-    what: u32,
+    is_read: bool,
+    invoked_at: u64,
+    completed_at: u64,
+    origin: u32,
 }
 
 impl Effect {
-    fn of(done: &Done) -> Option<Effect> {
-        let (answered, answer) = done.answer.as_ref()?;
+    fn of(operation: &Operation) -> Option<Effect> {
+        let (completed_at, response) = operation.response.as_ref()?;
         // Serializable reads may be stale, so they have no real-time constraint.
-        if done.call.serializable {
+        if operation.call.serializable {
             return None;
         }
         Some(Effect {
-            place: answer.revision,
-            read: !answer.wrote(),
-            called: done.called,
-            answered: *answered,
-            what: done.client,
+            revision: response.revision,
+            is_read: !response.wrote(),
+            invoked_at: operation.invoked_at,
+            completed_at: *completed_at,
+            origin: operation.client,
         })
     }
 }
 
 /// An operation invoked after another completed must not be ordered before it. Scans backwards, tracking the earliest completion
 /// among the later effects.
-fn sweep(mut effects: Vec<Effect>) -> Result<(), String> {
-    effects.sort_unstable_by_key(|effect| (effect.place, effect.read));
+fn check_real_time_order(mut effects: Vec<Effect>) -> Result<(), String> {
+    effects.sort_unstable_by_key(|effect| (effect.revision, effect.is_read));
     // Reads at the same revision are unordered, so compare each group only with later groups.
-    let sooner = |one: Option<Effect>, other: Option<Effect>| match (one, other) {
-        (Some(one), Some(other)) => Some(if other.answered < one.answered { other } else { one }),
+    let first_completed = |one: Option<Effect>, other: Option<Effect>| match (one, other) {
+        (Some(one), Some(other)) => Some(if other.completed_at < one.completed_at { other } else { one }),
         (one, other) => one.or(other),
     };
     let (mut earliest, mut group): (Option<Effect>, Option<Effect>) = (None, None);
-    let mut at = None;
+    let mut position = None;
     for effect in effects.iter().rev() {
-        if at != Some((effect.place, effect.read)) {
-            earliest = sooner(earliest, group.take());
-            at = Some((effect.place, effect.read));
+        if position != Some((effect.revision, effect.is_read)) {
+            earliest = first_completed(earliest, group.take());
+            position = Some((effect.revision, effect.is_read));
         }
         if let Some(later) = earliest
-            && later.answered < effect.called
+            && later.completed_at < effect.invoked_at
         {
             return Err(format!(
                 "stale {}: client {} completed at revision {} at {} ns, but {}, invoked at {} ns, took effect at revision {}",
-                if effect.read { "read" } else { "write" },
-                later.what,
-                later.place,
-                later.answered,
-                effect.what,
-                effect.called,
-                effect.place,
+                if effect.is_read { "read" } else { "write" },
+                later.origin,
+                later.revision,
+                later.completed_at,
+                effect.origin,
+                effect.invoked_at,
+                effect.revision,
             ));
         }
-        group = sooner(group, Some(*effect));
+        group = first_completed(group, Some(*effect));
     }
     Ok(())
 }

@@ -9,10 +9,10 @@ pub type Key = u32;
 
 /// A value and its MVCC metadata.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Held {
+pub struct Entry {
     pub value: u64,
-    pub created: i64,
-    pub modified: i64,
+    pub create_revision: i64,
+    pub mod_revision: i64,
     pub version: i64,
     pub lease: i64,
 }
@@ -27,10 +27,10 @@ pub enum Step {
 
 /// The result of a step. Puts and deletes return the previous values.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Told {
-    Put(Option<Held>),
-    Deleted(Vec<(Key, Held)>),
-    Ranged(Vec<(Key, Held)>),
+pub enum StepResult {
+    Put(Option<Entry>),
+    Deleted(Vec<(Key, Entry)>),
+    Ranged(Vec<(Key, Entry)>),
 }
 
 /// The field that a guard compares.
@@ -63,20 +63,20 @@ pub struct Call {
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Answer {
+pub struct CallResult {
     pub revision: i64,
     pub succeeded: bool,
-    pub told: Vec<Told>,
+    pub results: Vec<StepResult>,
 }
 
 /// A recorded request. Times are nanoseconds on the test clock.
 #[derive(Clone, Debug)]
-pub struct Done {
+pub struct Operation {
     pub client: u32,
     pub call: Call,
-    pub called: u64,
+    pub invoked_at: u64,
     /// Completion time and result, or `None` if the outcome is indeterminate.
-    pub answer: Option<(u64, Answer)>,
+    pub response: Option<(u64, CallResult)>,
 }
 
 /// A change to one key.
@@ -84,16 +84,16 @@ pub struct Done {
 pub struct Change {
     pub key: Key,
     /// `None` if the key was deleted.
-    pub now: Option<Held>,
-    pub before: Option<Held>,
+    pub current: Option<Entry>,
+    pub previous: Option<Entry>,
 }
 
 /// All keys at a revision.
 #[derive(Clone, Default, Debug)]
-pub struct State(BTreeMap<Key, Held>);
+pub struct State(BTreeMap<Key, Entry>);
 
 impl Call {
-    pub fn one(step: Step) -> Call {
+    pub fn single(step: Step) -> Call {
         Call { then: vec![step], ..Call::default() }
     }
 
@@ -106,49 +106,49 @@ impl Call {
     }
 }
 
-impl Answer {
+impl CallResult {
     /// Whether the response reports a modification.
     pub fn wrote(&self) -> bool {
-        self.told.iter().any(|told| match told {
-            Told::Put(_) => true,
-            Told::Deleted(keys) => !keys.is_empty(),
-            Told::Ranged(_) => false,
+        self.results.iter().any(|result| match result {
+            StepResult::Put(_) => true,
+            StepResult::Deleted(keys) => !keys.is_empty(),
+            StepResult::Ranged(_) => false,
         })
     }
 }
 
 impl State {
-    pub fn get(&self, key: Key) -> Option<Held> {
+    pub fn get(&self, key: Key) -> Option<Entry> {
         self.0.get(&key).copied()
     }
 
-    pub fn range(&self, from: Key, to: Key) -> Vec<(Key, Held)> {
-        self.0.range(from..to).map(|(&key, &held)| (key, held)).collect()
+    pub fn range(&self, from: Key, to: Key) -> Vec<(Key, Entry)> {
+        self.0.range(from..to).map(|(&key, &entry)| (key, entry)).collect()
     }
 
-    pub fn holds(&self, guard: &Guard) -> bool {
-        let held = self.get(guard.key);
+    pub fn satisfies(&self, guard: &Guard) -> bool {
+        let entry = self.get(guard.key);
         guard.equals
-            == held.map_or(0, |held| match guard.target {
-                Target::Modified => held.modified,
-                Target::Version => held.version,
+            == entry.map_or(0, |entry| match guard.target {
+                Target::Modified => entry.mod_revision,
+                Target::Version => entry.version,
             })
     }
 
     /// Returns the expected result and changes of executing `call` at `revision`, without applying them.
-    pub fn answer(&self, call: &Call, revision: i64) -> (Answer, Vec<Change>) {
-        let succeeded = call.guards.iter().all(|guard| self.holds(guard));
-        let mut state = Overlay { under: self, over: BTreeMap::new() };
+    pub fn evaluate(&self, call: &Call, revision: i64) -> (CallResult, Vec<Change>) {
+        let succeeded = call.guards.iter().all(|guard| self.satisfies(guard));
+        let mut state = Overlay { base: self, pending: BTreeMap::new() };
         let mut changes = Vec::new();
         let steps = if succeeded { &call.then } else { &call.otherwise };
-        let told = steps.iter().map(|step| state.step(step, revision, &mut changes)).collect();
-        (Answer { revision, succeeded, told }, changes)
+        let results = steps.iter().map(|step| state.step(step, revision, &mut changes)).collect();
+        (CallResult { revision, succeeded, results }, changes)
     }
 
     pub fn apply(&mut self, changes: &[Change]) {
         for change in changes {
-            match change.now {
-                Some(held) => self.0.insert(change.key, held),
+            match change.current {
+                Some(entry) => self.0.insert(change.key, entry),
                 None => self.0.remove(&change.key),
             };
         }
@@ -157,45 +157,46 @@ impl State {
 
 /// A transaction's pending changes on top of a base state.
 struct Overlay<'a> {
-    under: &'a State,
-    over: BTreeMap<Key, Option<Held>>,
+    base: &'a State,
+    pending: BTreeMap<Key, Option<Entry>>,
 }
 
 impl Overlay<'_> {
-    fn get(&self, key: Key) -> Option<Held> {
-        self.over.get(&key).copied().unwrap_or_else(|| self.under.get(key))
+    fn get(&self, key: Key) -> Option<Entry> {
+        self.pending.get(&key).copied().unwrap_or_else(|| self.base.get(key))
     }
 
-    fn range(&self, from: Key, to: Key) -> Vec<(Key, Held)> {
-        let mut found: BTreeMap<Key, Held> = self.under.range(from, to).into_iter().collect();
-        for (&key, held) in self.over.range(from..to) {
-            match held {
-                Some(held) => found.insert(key, *held),
-                None => found.remove(&key),
+    fn range(&self, from: Key, to: Key) -> Vec<(Key, Entry)> {
+        let mut entries: BTreeMap<Key, Entry> = self.base.range(from, to).into_iter().collect();
+        for (&key, entry) in self.pending.range(from..to) {
+            match entry {
+                Some(entry) => entries.insert(key, *entry),
+                None => entries.remove(&key),
             };
         }
-        found.into_iter().collect()
+        entries.into_iter().collect()
     }
 
-    fn step(&mut self, step: &Step, revision: i64, changes: &mut Vec<Change>) -> Told {
+    fn step(&mut self, step: &Step, revision: i64, changes: &mut Vec<Change>) -> StepResult {
         match *step {
             Step::Put { key, value, lease } => {
-                let before = self.get(key);
-                let (created, version) = before.map_or((revision, 1), |held| (held.created, held.version + 1));
-                let now = Some(Held { value, created, modified: revision, version, lease });
-                changes.push(Change { key, now, before });
-                self.over.insert(key, now);
-                Told::Put(before)
+                let previous = self.get(key);
+                let (create_revision, version) =
+                    previous.map_or((revision, 1), |entry| (entry.create_revision, entry.version + 1));
+                let current = Some(Entry { value, create_revision, mod_revision: revision, version, lease });
+                changes.push(Change { key, current, previous });
+                self.pending.insert(key, current);
+                StepResult::Put(previous)
             }
             Step::Delete { from, to } => {
-                let found = self.range(from, to);
-                for &(key, held) in &found {
-                    changes.push(Change { key, now: None, before: Some(held) });
-                    self.over.insert(key, None);
+                let entries = self.range(from, to);
+                for &(key, entry) in &entries {
+                    changes.push(Change { key, current: None, previous: Some(entry) });
+                    self.pending.insert(key, None);
                 }
-                Told::Deleted(found)
+                StepResult::Deleted(entries)
             }
-            Step::Range { from, to } => Told::Ranged(self.range(from, to)),
+            Step::Range { from, to } => StepResult::Ranged(self.range(from, to)),
         }
     }
 }

@@ -22,11 +22,11 @@ fn inode(local: u16, remote: u16) -> Option<u32> {
     use rustix::net::{AddressFamily, RecvFlags, SendFlags, SocketType, netlink, recv, send, socket};
 
     /// Size of `struct nlmsghdr`.
-    const HEADER: usize = 16;
+    const HEADER_BYTES: usize = 16;
     const SOCK_DIAG_BY_FAMILY: u16 = 20;
 
-    let [here, any] = [Ipv4Addr::LOCALHOST.octets(), [0; 4]];
-    let question = [
+    let [loopback, padding] = [Ipv4Addr::LOCALHOST.octets(), [0; 4]];
+    let request = [
         &72_u32.to_ne_bytes()[..], // struct nlmsghdr: total length
         &SOCK_DIAG_BY_FAMILY.to_ne_bytes(),
         &1_u16.to_ne_bytes(), // NLM_F_REQUEST
@@ -35,19 +35,19 @@ fn inode(local: u16, remote: u16) -> Option<u32> {
         &[0xff; 4],    // any state
         &local.to_be_bytes(),
         &remote.to_be_bytes(),
-        &[here, any, any, any].concat(),
-        &[here, any, any, any].concat(),
+        &[loopback, padding, padding, padding].concat(),
+        &[loopback, padding, padding, padding].concat(),
         &[0; 4],    // any interface
         &[0xff; 8], // any cookie
     ]
     .concat();
     let kernel = socket(AddressFamily::NETLINK, SocketType::DGRAM, Some(netlink::SOCK_DIAG)).expect("open netlink socket");
-    send(&kernel, &question, SendFlags::empty()).expect("send sock_diag request");
-    let mut answer = [0; 256];
-    let (size, _) = recv(&kernel, &mut answer[..], RecvFlags::empty()).expect("receive sock_diag response");
-    let is_found = answer[4..6] == SOCK_DIAG_BY_FAMILY.to_ne_bytes();
+    send(&kernel, &request, SendFlags::empty()).expect("send sock_diag request");
+    let mut response = [0; 256];
+    let (size, _) = recv(&kernel, &mut response[..], RecvFlags::empty()).expect("receive sock_diag response");
+    let is_found = response[4..6] == SOCK_DIAG_BY_FAMILY.to_ne_bytes();
     // The last field of struct inet_diag_msg.
-    let inode = answer[..size].get(HEADER + 68..HEADER + 72)?.try_into().ok()?;
+    let inode = response[..size].get(HEADER_BYTES + 68..HEADER_BYTES + 72)?.try_into().ok()?;
     is_found.then(|| u32::from_ne_bytes(inode))
 }
 
@@ -57,13 +57,13 @@ fn inode(_local: u16, _remote: u16) -> Option<u32> {
 }
 
 #[test]
-fn the_kernel_knows_who_dialled() {
+fn finds_socket_owner() {
     let listener = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("bind listener");
     let remote = listener.local_addr().expect("get local address").port();
-    let dialled = std::net::TcpStream::connect((Ipv4Addr::LOCALHOST, remote)).expect("connect to listener");
-    let local = dialled.local_addr().expect("get local address").port();
+    let stream = std::net::TcpStream::connect((Ipv4Addr::LOCALHOST, remote)).expect("connect to listener");
+    let local = stream.local_addr().expect("get local address").port();
     let pids = [1, std::process::id()].map(AtomicU32::new);
     assert_eq!(owner(local, remote, &pids), Some(1));
-    drop(dialled);
+    drop(stream);
     assert_eq!(owner(local, remote, &pids), None, "a closed socket has no owner");
 }

@@ -1,8 +1,8 @@
 //! Watch clients that switch between members and resume from their last revision.
 
-use crate::etcd::under_load::chaos::scene::{Chance, Scene};
-use crate::etcd::under_load::chaos::watched::{Heard, Watched};
-use crate::etcd::under_load::chaos::wire::{self, Failure, Outgoing};
+use crate::etcd::under_load::chaos::context::{Rng, TestContext};
+use crate::etcd::under_load::chaos::watch_histories::{Notification, WatchHistory};
+use crate::etcd::under_load::chaos::wire::{self, Failure, RequestStream};
 use etcd_wire::pb::etcdserverpb::watch_client::WatchClient;
 use etcd_wire::pb::etcdserverpb::watch_create_request::FilterType;
 use etcd_wire::pb::etcdserverpb::watch_request::RequestUnion;
@@ -14,141 +14,152 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 
 /// Timeout for opening a watch stream.
-const PATIENCE: Duration = Duration::from_secs(3);
+const OPEN_TIMEOUT: Duration = Duration::from_secs(3);
 /// Maximum number of consecutive 500 ms idle periods before switching members.
-const SILENCES: u32 = 6;
+const IDLE_PERIODS_MAX: u32 = 6;
 
-enum End {
+enum StreamEnd {
     /// The watcher reached the final revision.
     Complete,
     /// The stream failed, or the watcher is due to switch members.
-    Over,
+    Reconnect,
     /// The next revision was compacted. Holds the compact revision.
     Compacted(i64),
 }
 
 /// Watches from `history.start` to the final revision. `is_audit` marks the audit watcher, which covers all keys and holds back
 /// the compactor.
-pub async fn watcher(number: u32, mut watched: Watched, audits: bool, scene: Arc<Scene>) {
-    let mut chance = Chance::new(scene.seed, (2 << 32) + u64::from(number));
-    let mut next = watched.start;
+pub async fn watcher(number: u32, mut history: WatchHistory, is_audit: bool, context: Arc<TestContext>) {
+    let mut rng = Rng::new(context.seed, (2 << 32) + u64::from(number));
+    let mut next = history.start;
     let mut response = 0;
     for member in number as usize.. {
-        match listen(member, &mut watched, &mut next, &mut response, audits, &mut chance, &scene).await {
-            End::Complete => break,
-            End::Over => {}
-            End::Compacted(to) => {
+        match run_stream(member, &mut history, &mut next, &mut response, is_audit, &mut rng, &context).await {
+            StreamEnd::Complete => break,
+            StreamEnd::Reconnect => {}
+            StreamEnd::Compacted(to) => {
                 if to <= next {
-                    scene.wrong(format!("watcher {} requested revision {next}, but was canceled with compact revision {to}", watched.name));
+                    context.report_violation(format!(
+                        "watcher {} requested revision {next}, but was canceled with compact revision {to}",
+                        history.name
+                    ));
                 }
-                watched.heard.push(Heard::Jump { to });
+                history.notifications.push(Notification::Compacted { to });
                 next = next.max(to);
             }
         }
-        watched.resumed += 1;
+        history.resumed += 1;
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
-    scene.record().watched.push(watched);
+    context.record().watches.push(history);
 }
 
-async fn listen(
+async fn run_stream(
     member: usize,
-    watched: &mut Watched,
+    history: &mut WatchHistory,
     next: &mut i64,
     count: &mut u32,
-    audits: bool,
-    chance: &mut Chance,
-    scene: &Scene,
-) -> End {
+    is_audit: bool,
+    rng: &mut Rng,
+    context: &TestContext,
+) -> StreamEnd {
     let (requests, outgoing) = mpsc::channel(8);
     let request = |union| WatchRequest { request_union: Some(union) };
-    let create = RequestUnion::CreateRequest(create(watched, *next));
+    let create = RequestUnion::CreateRequest(create(history, *next));
     requests.send(request(create)).await.expect("queue create request");
-    let mut client = WatchClient::new(scene.channel(member)).max_decoding_message_size(usize::MAX);
-    let Ok(Ok(answer)) = tokio::time::timeout(PATIENCE, client.watch(Outgoing(outgoing))).await else { return End::Over };
-    let mut stream = answer.into_inner();
+    let mut client = WatchClient::new(context.channel(member)).max_decoding_message_size(usize::MAX);
+    let Ok(Ok(response)) = tokio::time::timeout(OPEN_TIMEOUT, client.watch(RequestStream(outgoing))).await else {
+        return StreamEnd::Reconnect;
+    };
+    let mut stream = response.into_inner();
     // Stay on this member for a random duration.
-    let stay = if audits { 10_000 } else { 4_000 };
-    let leave = tokio::time::Instant::now() + Duration::from_millis(200 + chance.below(stay));
-    let mut silent = 0;
+    let stay_ms = if is_audit { 10_000 } else { 4_000 };
+    let switch_at = tokio::time::Instant::now() + Duration::from_millis(200 + rng.below(stay_ms));
+    let mut idle_periods = 0;
     loop {
-        let last = scene.last.load(Ordering::SeqCst);
+        let last = context.final_revision.load(Ordering::SeqCst);
         if last != 0 && *next > last {
-            watched.end = last;
-            return End::Complete;
+            history.end = last;
+            return StreamEnd::Complete;
         }
-        if last == 0 && tokio::time::Instant::now() > leave {
-            return End::Over;
+        if last == 0 && tokio::time::Instant::now() > switch_at {
+            return StreamEnd::Reconnect;
         }
-        let said = match tokio::time::timeout(Duration::from_millis(500), stream.message()).await {
-            Ok(Ok(Some(said))) => said,
-            Ok(_) => return End::Over,
+        let message = match tokio::time::timeout(Duration::from_millis(500), stream.message()).await {
+            Ok(Ok(Some(message))) => message,
+            Ok(_) => return StreamEnd::Reconnect,
             Err(_) => {
                 // Request progress to distinguish an idle stream from a partitioned member.
-                silent += 1;
-                let asked = requests.try_send(request(RequestUnion::ProgressRequest(WatchProgressRequest {})));
-                if asked.is_err() || silent > SILENCES {
-                    return End::Over;
+                idle_periods += 1;
+                let sent = requests.try_send(request(RequestUnion::ProgressRequest(WatchProgressRequest {})));
+                if sent.is_err() || idle_periods > IDLE_PERIODS_MAX {
+                    return StreamEnd::Reconnect;
                 }
                 continue;
             }
         };
-        silent = 0;
+        idle_periods = 0;
         *count += 1;
-        if said.compact_revision > 0 {
-            return End::Compacted(said.compact_revision);
+        if message.compact_revision > 0 {
+            return StreamEnd::Compacted(message.compact_revision);
         }
-        if said.canceled {
-            return End::Over;
+        if message.canceled {
+            return StreamEnd::Reconnect;
         }
-        if let Err(Failure::Garbled(what)) = take(&said, watched, next, *count, scene) {
-            scene.wrong(format!("watcher {}: {what}", watched.name));
+        if let Err(Failure::Malformed(reason)) = record_response(&message, history, next, *count, context) {
+            context.report_violation(format!("watcher {}: {reason}", history.name));
         }
-        if audits {
-            scene.audited.store(*next - 1, Ordering::SeqCst);
+        if is_audit {
+            context.audited.store(*next - 1, Ordering::SeqCst);
         }
-        if chance.one_in(500) {
+        if rng.one_in(500) {
             let _ = requests.try_send(request(RequestUnion::ProgressRequest(WatchProgressRequest {})));
         }
     }
 }
 
-fn create(watched: &Watched, start: i64) -> WatchCreateRequest {
+fn create(history: &WatchHistory, start: i64) -> WatchCreateRequest {
     let mut filters = Vec::new();
-    if !watched.puts {
+    if !history.puts {
         filters.push(FilterType::Noput.into());
     }
-    if !watched.deletes {
+    if !history.deletes {
         filters.push(FilterType::Nodelete.into());
     }
     WatchCreateRequest {
-        key: wire::key_text(watched.from).into(),
-        range_end: wire::key_text(watched.to).into(),
+        key: wire::encode_key(history.from).into(),
+        range_end: wire::encode_key(history.to).into(),
         start_revision: start,
-        prev_kv: watched.before,
+        prev_kv: history.prev_kv,
         filters,
         ..WatchCreateRequest::default()
     }
 }
 
 /// Records a response's events and advances `next`.
-fn take(said: &WatchResponse, watched: &mut Watched, next: &mut i64, response: u32, scene: &Scene) -> Result<(), Failure> {
-    let at = scene.now();
-    for event in &said.events {
-        let kv = event.kv.as_ref().ok_or_else(|| Failure::Garbled("event without a key".to_owned()))?;
-        let (key, now) = match event.r#type() {
-            EventType::Put => wire::held(kv).map(|(key, held)| (key, Some(held)))?,
-            EventType::Delete => (wire::key_of(&kv.key)?, None),
+fn record_response(
+    message: &WatchResponse,
+    history: &mut WatchHistory,
+    next: &mut i64,
+    response: u32,
+    context: &TestContext,
+) -> Result<(), Failure> {
+    let at = context.now();
+    for event in &message.events {
+        let kv = event.kv.as_ref().ok_or_else(|| Failure::Malformed("event without a key".to_owned()))?;
+        let (key, current) = match event.r#type() {
+            EventType::Put => wire::entry(kv).map(|(key, entry)| (key, Some(entry)))?,
+            EventType::Delete => (wire::decode_key(&kv.key)?, None),
         };
-        let before = event.prev_kv.as_ref().map(wire::held).transpose()?.map(|(_, held)| held);
-        watched.heard.push(Heard::Event { revision: kv.mod_revision, key, now, before, at, response });
+        let previous = event.prev_kv.as_ref().map(wire::entry).transpose()?.map(|(_, entry)| entry);
+        history.notifications.push(Notification::Event { revision: kv.mod_revision, key, current, previous, at, response });
         *next = (*next).max(kv.mod_revision + 1);
     }
-    let header = said.header.as_ref().map_or(0, |header| header.revision);
+    let header = message.header.as_ref().map_or(0, |header| header.revision);
     // Requested progress notifications have watch id -1, and periodic ones have the watcher's id. Both guarantee that all earlier
     // events were delivered.
-    if said.events.is_empty() && !said.created && header > 0 {
-        watched.heard.push(Heard::Bookmark { revision: header });
+    if message.events.is_empty() && !message.created && header > 0 {
+        history.notifications.push(Notification::Bookmark { revision: header });
         *next = (*next).max(header + 1);
     }
     Ok(())

@@ -1,6 +1,6 @@
 //! Conversion between model types and etcd's gRPC messages.
 
-use crate::etcd::under_load::chaos::model::{Answer, Call, Guard, Held, Key, Step, Target, Told};
+use crate::etcd::under_load::chaos::model::{Call, CallResult, Entry, Guard, Key, Step, StepResult, Target};
 use etcd_wire::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
 use etcd_wire::pb::etcdserverpb::request_op::Request as Op;
@@ -18,42 +18,43 @@ use tonic::transport::Channel;
 #[derive(Debug)]
 pub enum Failure {
     /// The request failed or timed out. It may have been applied, or may be applied later.
-    Unanswered,
+    Indeterminate,
     /// The requested revision is compacted.
     Compacted,
     /// The response is invalid for the request, which is itself a violation.
-    Garbled(String),
+    Malformed(String),
 }
 
-pub fn key_text(key: Key) -> Vec<u8> {
+pub fn encode_key(key: Key) -> Vec<u8> {
     format!("{key:08}").into_bytes()
 }
 
-pub fn key_of(text: &[u8]) -> Result<Key, Failure> {
+pub fn decode_key(text: &[u8]) -> Result<Key, Failure> {
     let number = std::str::from_utf8(text).ok().filter(|text| text.len() == 8).and_then(|text| text.parse().ok());
-    number.ok_or_else(|| Failure::Garbled(format!("unexpected key: {:?}", String::from_utf8_lossy(text))))
+    number.ok_or_else(|| Failure::Malformed(format!("unexpected key: {:?}", String::from_utf8_lossy(text))))
 }
 
 /// Encodes a value with padding derived from it, so that truncated or mixed values are detected.
-pub fn value_text(value: u64) -> Vec<u8> {
+pub fn encode_value(value: u64) -> Vec<u8> {
     let mut text = format!("{value:020}").into_bytes();
     text.extend((0..value % 250).map(|byte| b'a' + ((value + byte) % 26) as u8));
     text
 }
 
-pub fn held(kv: &KeyValue) -> Result<(Key, Held), Failure> {
+pub fn entry(kv: &KeyValue) -> Result<(Key, Entry), Failure> {
     let value: Option<u64> =
         kv.value.get(..20).and_then(|digits| std::str::from_utf8(digits).ok()).and_then(|text| text.parse().ok());
-    let value = value.filter(|value| value_text(*value) == kv.value);
-    let value = value.ok_or_else(|| Failure::Garbled(format!("corrupt value: {kv:?}")))?;
-    let held = Held { value, created: kv.create_revision, modified: kv.mod_revision, version: kv.version, lease: kv.lease };
-    Ok((key_of(&kv.key)?, held))
+    let value = value.filter(|value| encode_value(*value) == kv.value);
+    let value = value.ok_or_else(|| Failure::Malformed(format!("corrupt value: {kv:?}")))?;
+    let entry =
+        Entry { value, create_revision: kv.create_revision, mod_revision: kv.mod_revision, version: kv.version, lease: kv.lease };
+    Ok((decode_key(&kv.key)?, entry))
 }
 
 /// The request half of a bidirectional stream.
-pub struct Outgoing<T>(pub mpsc::Receiver<T>);
+pub struct RequestStream<T>(pub mpsc::Receiver<T>);
 
-impl<T> futures_core::Stream for Outgoing<T> {
+impl<T> futures_core::Stream for RequestStream<T> {
     type Item = T;
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<T>> {
@@ -62,21 +63,21 @@ impl<T> futures_core::Stream for Outgoing<T> {
 }
 
 /// Executes `call` without a timeout.
-pub async fn perform(kv: &mut KvClient<Channel>, call: &Call) -> Result<Answer, Failure> {
+pub async fn execute(kv: &mut KvClient<Channel>, call: &Call) -> Result<CallResult, Failure> {
     if let ([], [step], []) = (&call.guards[..], &call.then[..], &call.otherwise[..]) {
         return Ok(match step {
             Step::Put { key, value, lease } => {
-                let answer = kv.put(put(*key, *value, *lease)).await.map_err(refused)?.into_inner();
-                plain(answer.header.as_ref(), told_put(&answer)?)?
+                let response = kv.put(put(*key, *value, *lease)).await.map_err(classify_error)?.into_inner();
+                single_result(response.header.as_ref(), put_result(&response)?)?
             }
             Step::Delete { from, to } => {
-                let answer = kv.delete_range(delete(*from, *to)).await.map_err(refused)?.into_inner();
-                plain(answer.header.as_ref(), told_deleted(&answer)?)?
+                let response = kv.delete_range(delete(*from, *to)).await.map_err(classify_error)?.into_inner();
+                single_result(response.header.as_ref(), delete_result(&response)?)?
             }
             Step::Range { from, to } => {
                 let request = RangeRequest { revision: call.revision, serializable: call.serializable, ..range(*from, *to) };
-                let answer = kv.range(request).await.map_err(refused)?.into_inner();
-                plain(answer.header.as_ref(), told_range(&answer)?)?
+                let response = kv.range(request).await.map_err(classify_error)?.into_inner();
+                single_result(response.header.as_ref(), range_result(&response)?)?
             }
         });
     }
@@ -86,30 +87,30 @@ pub async fn perform(kv: &mut KvClient<Channel>, call: &Call) -> Result<Answer, 
         success: operations(&call.then),
         failure: operations(&call.otherwise),
     };
-    let answer = kv.txn(request).await.map_err(refused)?.into_inner();
-    let told: Result<Vec<Told>, Failure> = answer
+    let response = kv.txn(request).await.map_err(classify_error)?.into_inner();
+    let results: Result<Vec<StepResult>, Failure> = response
         .responses
         .iter()
         .map(|op| match &op.response {
-            Some(Response::ResponsePut(answer)) => told_put(answer),
-            Some(Response::ResponseDeleteRange(answer)) => told_deleted(answer),
-            Some(Response::ResponseRange(answer)) => told_range(answer),
-            other => Err(Failure::Garbled(format!("unexpected step response: {other:?}"))),
+            Some(Response::ResponsePut(response)) => put_result(response),
+            Some(Response::ResponseDeleteRange(response)) => delete_result(response),
+            Some(Response::ResponseRange(response)) => range_result(response),
+            other => Err(Failure::Malformed(format!("unexpected step response: {other:?}"))),
         })
         .collect();
-    Ok(Answer { revision: revision(answer.header.as_ref())?, succeeded: answer.succeeded, told: told? })
+    Ok(CallResult { revision: revision(response.header.as_ref())?, succeeded: response.succeeded, results: results? })
 }
 
 fn put(key: Key, value: u64, lease: i64) -> PutRequest {
-    PutRequest { key: key_text(key).into(), value: value_text(value).into(), lease, prev_kv: true, ..PutRequest::default() }
+    PutRequest { key: encode_key(key).into(), value: encode_value(value).into(), lease, prev_kv: true, ..PutRequest::default() }
 }
 
 fn delete(from: Key, to: Key) -> DeleteRangeRequest {
-    DeleteRangeRequest { key: key_text(from).into(), range_end: key_text(to).into(), prev_kv: true }
+    DeleteRangeRequest { key: encode_key(from).into(), range_end: encode_key(to).into(), prev_kv: true }
 }
 
 fn range(from: Key, to: Key) -> RangeRequest {
-    RangeRequest { key: key_text(from).into(), range_end: key_text(to).into(), ..RangeRequest::default() }
+    RangeRequest { key: encode_key(from).into(), range_end: encode_key(to).into(), ..RangeRequest::default() }
 }
 
 fn operation(step: &Step) -> RequestOp {
@@ -130,44 +131,44 @@ fn compare(guard: &Guard) -> Compare {
     Compare {
         result: CompareResult::Equal.into(),
         target: target.into(),
-        key: key_text(guard.key).into(),
+        key: encode_key(guard.key).into(),
         target_union: Some(union),
         ..Compare::default()
     }
 }
 
-fn plain(header: Option<&ResponseHeader>, told: Told) -> Result<Answer, Failure> {
-    Ok(Answer { revision: revision(header)?, succeeded: true, told: vec![told] })
+fn single_result(header: Option<&ResponseHeader>, result: StepResult) -> Result<CallResult, Failure> {
+    Ok(CallResult { revision: revision(header)?, succeeded: true, results: vec![result] })
 }
 
 fn revision(header: Option<&ResponseHeader>) -> Result<i64, Failure> {
-    header.map(|header| header.revision).ok_or_else(|| Failure::Garbled("response without a header".to_owned()))
+    header.map(|header| header.revision).ok_or_else(|| Failure::Malformed("response without a header".to_owned()))
 }
 
-fn told_put(answer: &PutResponse) -> Result<Told, Failure> {
-    Ok(Told::Put(answer.prev_kv.as_ref().map(held).transpose()?.map(|(_, held)| held)))
+fn put_result(response: &PutResponse) -> Result<StepResult, Failure> {
+    Ok(StepResult::Put(response.prev_kv.as_ref().map(entry).transpose()?.map(|(_, entry)| entry)))
 }
 
-fn told_deleted(answer: &DeleteRangeResponse) -> Result<Told, Failure> {
-    let keys: Vec<(Key, Held)> = answer.prev_kvs.iter().map(held).collect::<Result<_, _>>()?;
-    if answer.deleted != keys.len() as i64 {
-        return Err(Failure::Garbled(format!("{} deleted, but {} previous values", answer.deleted, keys.len())));
+fn delete_result(response: &DeleteRangeResponse) -> Result<StepResult, Failure> {
+    let keys: Vec<(Key, Entry)> = response.prev_kvs.iter().map(entry).collect::<Result<_, _>>()?;
+    if response.deleted != keys.len() as i64 {
+        return Err(Failure::Malformed(format!("{} deleted, but {} previous values", response.deleted, keys.len())));
     }
-    Ok(Told::Deleted(keys))
+    Ok(StepResult::Deleted(keys))
 }
 
-fn told_range(answer: &RangeResponse) -> Result<Told, Failure> {
-    if answer.more || answer.count != answer.kvs.len() as i64 {
-        return Err(Failure::Garbled(format!(
+fn range_result(response: &RangeResponse) -> Result<StepResult, Failure> {
+    if response.more || response.count != response.kvs.len() as i64 {
+        return Err(Failure::Malformed(format!(
             "range returned {} keys, with count = {} and more = {}",
-            answer.kvs.len(),
-            answer.count,
-            answer.more
+            response.kvs.len(),
+            response.count,
+            response.more
         )));
     }
-    Ok(Told::Ranged(answer.kvs.iter().map(held).collect::<Result<_, _>>()?))
+    Ok(StepResult::Ranged(response.kvs.iter().map(entry).collect::<Result<_, _>>()?))
 }
 
-fn refused(status: tonic::Status) -> Failure {
-    if status.message().contains("has been compacted") { Failure::Compacted } else { Failure::Unanswered }
+fn classify_error(status: tonic::Status) -> Failure {
+    if status.message().contains("has been compacted") { Failure::Compacted } else { Failure::Indeterminate }
 }

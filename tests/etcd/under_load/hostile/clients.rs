@@ -34,20 +34,20 @@ pub fn request(path: &str, body: Body) -> Request<Body> {
     request.body(body).expect("valid request")
 }
 
-pub fn whole(bytes: impl Into<Bytes>) -> Body {
+pub fn full_body(bytes: impl Into<Bytes>) -> Body {
     Full::new(bytes.into()).boxed()
 }
 
 /// A body that yields `bytes` and never finishes.
-pub fn endless(bytes: &Bytes) -> Body {
+pub fn stalled_body(bytes: &Bytes) -> Body {
     let mut first = Some(bytes.clone());
-    let frames = Pieces(Box::new(move || first.take()));
+    let frames = Chunks(Box::new(move || first.take()));
     StreamBody::new(frames).boxed()
 }
 
-struct Pieces(Box<dyn FnMut() -> Option<Bytes> + Send + Sync>);
+struct Chunks(Box<dyn FnMut() -> Option<Bytes> + Send + Sync>);
 
-impl futures_core::Stream for Pieces {
+impl futures_core::Stream for Chunks {
     type Item = Result<Frame<Bytes>, Infallible>;
 
     fn poll_next(mut self: Pin<&mut Self>, _: &mut std::task::Context<'_>) -> Poll<Option<Self::Item>> {
@@ -64,20 +64,20 @@ pub fn framed(message: &[u8]) -> Vec<u8> {
 /// Returns the call's gRPC status code, or `None` on a transport error.
 pub async fn call(url: &str, path: &str, body: Vec<u8>) -> Option<String> {
     let mut client = connect(url).await;
-    let answer = tokio::time::timeout(Duration::from_secs(30), async {
-        let answer = client.send_request(request(path, whole(body))).await.ok()?;
-        code(answer).await
+    let response = tokio::time::timeout(Duration::from_secs(30), async {
+        let response = client.send_request(request(path, full_body(body))).await.ok()?;
+        code(response).await
     });
-    answer.await.expect("response arrives within 30 s")
+    response.await.expect("response arrives within 30 s")
 }
 
-pub async fn code(answer: Response<Incoming>) -> Option<String> {
-    let said = |value: &hyper::header::HeaderValue| value.to_str().unwrap_or("?").to_owned();
-    if let Some(status) = answer.headers().get("grpc-status") {
-        return Some(said(status));
+pub async fn code(response: Response<Incoming>) -> Option<String> {
+    let to_text = |value: &hyper::header::HeaderValue| value.to_str().unwrap_or("?").to_owned();
+    if let Some(status) = response.headers().get("grpc-status") {
+        return Some(to_text(status));
     }
-    let body = answer.into_body().collect().await.ok()?;
-    body.trailers()?.get("grpc-status").map(said)
+    let body = response.into_body().collect().await.ok()?;
+    body.trailers()?.get("grpc-status").map(to_text)
 }
 
 /// Waits until the connection can send a request. Returns false if it is closed.
@@ -90,12 +90,12 @@ pub fn put(key: &str) -> RequestOp {
 }
 
 /// A transaction with `count` puts.
-pub fn wide(count: usize) -> TxnRequest {
+pub fn wide_txn(count: usize) -> TxnRequest {
     TxnRequest { success: (0..count).map(|n| put(&format!("wide/{n}"))).collect(), ..TxnRequest::default() }
 }
 
 /// A transaction with `count` comparisons.
-pub fn compares(count: usize) -> TxnRequest {
+pub fn compare_txn(count: usize) -> TxnRequest {
     let compare = Compare {
         result: CompareResult::Equal.into(),
         target: CompareTarget::Version.into(),
@@ -106,7 +106,7 @@ pub fn compares(count: usize) -> TxnRequest {
 }
 
 /// Encodes a transaction nested `levels` deep by hand, because the message type would overflow the stack.
-pub fn deep(levels: usize) -> Vec<u8> {
+pub fn nested_txn(levels: usize) -> Vec<u8> {
     let mut bytes = Vec::new();
     for _ in 0..levels {
         // TxnRequest.success = 2, RequestOp.request_txn = 4
@@ -129,7 +129,7 @@ fn field(tag: u8, content: &[u8]) -> Vec<u8> {
 }
 
 /// A framed range request for the whole keyspace.
-pub fn everything() -> Vec<u8> {
+pub fn range_all() -> Vec<u8> {
     let all = RangeRequest { key: vec![0].into(), range_end: vec![0].into(), serializable: true, ..RangeRequest::default() };
     framed(&all.encode_to_vec())
 }

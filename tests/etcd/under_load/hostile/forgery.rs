@@ -12,7 +12,7 @@ const SNAP: u32 = 7;
 const VOTE: u32 = 5;
 
 /// The cluster state known to an impersonator.
-pub struct Scene {
+pub struct ClusterView {
     pub victim: u64,
     pub others: Vec<u64>,
     pub leader: u64,
@@ -22,36 +22,37 @@ pub struct Scene {
 
 /// The claimed sender and recipient of a message.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Voice {
-    Stranger,
+pub enum Sender {
+    NonMember,
     Victim,
     Member,
     OtherMember,
     MemberToAnother,
 }
 
-impl Voice {
-    pub const ALL: [Voice; 5] = [Voice::Stranger, Voice::Victim, Voice::Member, Voice::OtherMember, Voice::MemberToAnother];
+impl Sender {
+    pub const ALL: [Sender; 5] =
+        [Sender::NonMember, Sender::Victim, Sender::Member, Sender::OtherMember, Sender::MemberToAnother];
 
-    fn names(self, scene: &Scene) -> (u64, u64) {
+    fn ids(self, view: &ClusterView) -> (u64, u64) {
         match self {
-            Voice::Stranger => (0xdead, scene.victim),
-            Voice::Victim => (scene.victim, scene.victim),
-            Voice::Member => (scene.others[0], scene.victim),
-            Voice::OtherMember => (scene.others[1], scene.victim),
-            Voice::MemberToAnother => (scene.others[0], scene.others[1]),
+            Sender::NonMember => (0xdead, view.victim),
+            Sender::Victim => (view.victim, view.victim),
+            Sender::Member => (view.others[0], view.victim),
+            Sender::OtherMember => (view.others[1], view.victim),
+            Sender::MemberToAnother => (view.others[0], view.others[1]),
         }
     }
 }
 
 /// Messages of one type with extreme values.
-pub fn messages(kind: u32, voice: Voice, scene: &Scene) -> Vec<Message> {
-    let (from, to) = voice.names(scene);
-    let known = matches!(voice, Voice::Member | Voice::OtherMember);
-    let terms: &[u64] = if known {
-        &[0, 1, scene.term, scene.term + 1, 1 << 40, 1 << 61, (1 << 61) + 1, 1 << 62, u64::MAX]
+pub fn messages(kind: u32, sender: Sender, view: &ClusterView) -> Vec<Message> {
+    let (from, to) = sender.ids(view);
+    let is_member = matches!(sender, Sender::Member | Sender::OtherMember);
+    let terms: &[u64] = if is_member {
+        &[0, 1, view.term, view.term + 1, 1 << 40, 1 << 61, (1 << 61) + 1, 1 << 62, u64::MAX]
     } else {
-        &[scene.term, u64::MAX]
+        &[view.term, u64::MAX]
     };
     let mut messages = Vec::new();
     for &term in terms {
@@ -81,23 +82,22 @@ pub fn messages(kind: u32, voice: Voice, scene: &Scene) -> Vec<Message> {
 }
 
 /// Encoded messages with very large payloads or entry counts.
-pub fn oversized(scene: &Scene) -> Vec<Vec<u8>> {
-    let (from, to) = Voice::Member.names(scene);
-    let plain =
-        |kind| Message { r#type: Some(kind), to: Some(to), from: Some(from), term: Some(scene.term), ..Message::default() };
+pub fn oversized(view: &ClusterView) -> Vec<Vec<u8>> {
+    let (from, to) = Sender::Member.ids(view);
+    let base = |kind| Message { r#type: Some(kind), to: Some(to), from: Some(from), term: Some(view.term), ..Message::default() };
     // Protobuf allows appending a repeated field, and repeating its bytes is faster than encoding a million entries.
     let empty_entry = Message { entries: vec![Entry::default()], ..Message::default() }.encode_to_vec();
     let mut messages = Vec::new();
     for kind in 0..=24 {
         let entry = Entry { data: Some(vec![7; 1 << 20].into()), ..Entry::default() };
-        messages.push(Message { context: Some(vec![7; 1 << 20].into()), ..plain(kind) }.encode_to_vec());
-        messages.push(Message { entries: vec![entry], ..plain(kind) }.encode_to_vec());
+        messages.push(Message { context: Some(vec![7; 1 << 20].into()), ..base(kind) }.encode_to_vec());
+        messages.push(Message { entries: vec![entry], ..base(kind) }.encode_to_vec());
         for count in [200_000, 1_000_000] {
-            messages.push([plain(kind).encode_to_vec(), empty_entry.repeat(count)].concat());
+            messages.push([base(kind).encode_to_vec(), empty_entry.repeat(count)].concat());
         }
     }
-    let run = (1..=200_000).map(|offset| entry(scene.term, scene.index + offset, b"")).collect();
-    messages.push(Message { index: Some(scene.index), log_term: Some(scene.term), entries: run, ..plain(APP) }.encode_to_vec());
+    let run = (1..=200_000).map(|offset| entry(view.term, view.index + offset, b"")).collect();
+    messages.push(Message { index: Some(view.index), log_term: Some(view.term), entries: run, ..base(APP) }.encode_to_vec());
     messages
 }
 
@@ -125,53 +125,53 @@ pub fn undecodable() -> Vec<(u32, Vec<u8>)> {
 }
 
 /// Forges an append from the leader that adds and commits one entry.
-pub fn append(scene: &Scene, (kind, data): (u32, Vec<u8>)) -> Message {
-    let entry = Entry { r#type: Some(kind), term: Some(scene.term), index: Some(scene.index + 1), data: Some(data.into()) };
+pub fn append(view: &ClusterView, (kind, data): (u32, Vec<u8>)) -> Message {
+    let entry = Entry { r#type: Some(kind), term: Some(view.term), index: Some(view.index + 1), data: Some(data.into()) };
     Message {
         r#type: Some(APP),
-        to: Some(scene.victim),
-        from: Some(scene.leader),
-        term: Some(scene.term),
-        log_term: Some(scene.term),
-        index: Some(scene.index),
+        to: Some(view.victim),
+        from: Some(view.leader),
+        term: Some(view.term),
+        log_term: Some(view.term),
+        index: Some(view.index),
         entries: vec![entry],
-        commit: Some(scene.index + 1),
+        commit: Some(view.index + 1),
         ..Message::default()
     }
 }
 
 /// Returns invalid snapshot requests as (extra headers, body).
-pub fn snapshots(scene: &Scene) -> Vec<(String, Vec<u8>)> {
-    let ours = "x-quorate-incarnation: 7\r\n".to_owned();
-    let (from, to) = Voice::Member.names(scene);
-    let all: Vec<u64> = scene.others.iter().copied().chain([scene.victim]).collect();
+pub fn snapshots(view: &ClusterView) -> Vec<(String, Vec<u8>)> {
+    let quorate_header = "x-quorate-incarnation: 7\r\n".to_owned();
+    let (from, to) = Sender::Member.ids(view);
+    let all: Vec<u64> = view.others.iter().copied().chain([view.victim]).collect();
     let head = |term, index, voters| {
         let message = Message {
             r#type: Some(SNAP),
             to: Some(to),
             from: Some(from),
             term: Some(term),
-            snapshot: Some(snapshot(scene.term, index, voters)),
+            snapshot: Some(snapshot(view.term, index, voters)),
             ..Message::default()
         };
         framed(&message.encode_to_vec())
     };
     let content =
         |bytes: &[u8], length: u64, sum: u32| [b"QUORSNAP", &length.to_be_bytes()[..], bytes, &sum.to_be_bytes()].concat();
-    let whole = |bytes: &[u8]| content(bytes, bytes.len() as u64, checksum(bytes));
-    let beyond = scene.index + 1_000_000;
+    let checksummed = |bytes: &[u8]| content(bytes, bytes.len() as u64, checksum(bytes));
+    let future_index = view.index + 1_000_000;
     let mut bodies = vec![
-        (String::new(), [head(scene.term, beyond, all.clone()), vec![0; 1 << 20]].concat()),
-        (ours.clone(), u64::MAX.to_be_bytes().to_vec()),
-        (ours.clone(), [u64::MAX.to_be_bytes().to_vec(), vec![0; 1 << 16]].concat()),
-        (ours.clone(), [head(scene.term, beyond, all.clone()), content(b"short", u64::MAX, 0)].concat()),
-        (ours.clone(), [head(scene.term, beyond, all.clone()), content(b"damaged", 7, 1)].concat()),
-        (ours.clone(), [head(scene.term, beyond, vec![]), whole(b"nobody votes")].concat()),
+        (String::new(), [head(view.term, future_index, all.clone()), vec![0; 1 << 20]].concat()),
+        (quorate_header.clone(), u64::MAX.to_be_bytes().to_vec()),
+        (quorate_header.clone(), [u64::MAX.to_be_bytes().to_vec(), vec![0; 1 << 16]].concat()),
+        (quorate_header.clone(), [head(view.term, future_index, all.clone()), content(b"short", u64::MAX, 0)].concat()),
+        (quorate_header.clone(), [head(view.term, future_index, all.clone()), content(b"damaged", 7, 1)].concat()),
+        (quorate_header.clone(), [head(view.term, future_index, vec![]), checksummed(b"nobody votes")].concat()),
     ];
-    for index in [1, scene.index, beyond, 1 << 62, u64::MAX] {
-        for term in [scene.term, scene.term + 1, u64::MAX] {
-            for nonsense in [&b""[..], b"nonsense", &[0; 100_000]] {
-                bodies.push((ours.clone(), [head(term, index, all.clone()), whole(nonsense)].concat()));
+    for index in [1, view.index, future_index, 1 << 62, u64::MAX] {
+        for term in [view.term, view.term + 1, u64::MAX] {
+            for payload in [&b""[..], b"nonsense", &[0; 100_000]] {
+                bodies.push((quorate_header.clone(), [head(term, index, all.clone()), checksummed(payload)].concat()));
             }
         }
     }
@@ -190,13 +190,14 @@ fn framed(bytes: &[u8]) -> Vec<u8> {
 }
 
 /// Serves malformed peer streams at `url` for `duration`. Returns the number of streams served.
-pub fn serve_streams(url: &str, cluster: u64, scene: &Scene, duration: Duration) -> usize {
-    let listener = TcpListener::bind(url.strip_prefix("http://").expect("HTTP URL")).expect("bind the stopped member's peer port");
+pub fn serve_streams(url: &str, cluster: u64, view: &ClusterView, duration: Duration) -> usize {
+    let listener =
+        TcpListener::bind(url.strip_prefix("http://").expect("HTTP URL")).expect("bind the stopped member's peer port");
     listener.set_nonblocking(true).expect("set nonblocking");
-    let bodies = streams(scene);
-    let end = Instant::now() + duration;
+    let bodies = streams(view);
+    let deadline = Instant::now() + duration;
     let (mut served, mut held) = (0, Vec::new());
-    while Instant::now() < end {
+    while Instant::now() < deadline {
         let Ok((mut socket, _)) = listener.accept() else {
             std::thread::sleep(Duration::from_millis(1));
             continue;
@@ -220,7 +221,7 @@ pub fn serve_streams(url: &str, cluster: u64, scene: &Scene, duration: Duration)
     served
 }
 
-fn streams(scene: &Scene) -> Vec<Vec<u8>> {
+fn streams(view: &ClusterView) -> Vec<Vec<u8>> {
     let mut bodies = vec![
         u64::MAX.to_be_bytes().to_vec(),
         vec![0xff; 100_000],
@@ -236,10 +237,10 @@ fn streams(scene: &Scene) -> Vec<Vec<u8>> {
         [&[1][..], &u64::MAX.to_be_bytes(), &vec![0; 1 << 20]].concat(),
     ];
     // Impersonate the stopped member.
-    let speaker = Scene { victim: scene.others[0], others: vec![scene.victim, scene.others[1]], ..*scene };
+    let impersonated = ClusterView { victim: view.others[0], others: vec![view.victim, view.others[1]], ..*view };
     for kind in 0..=24 {
         let frames: Vec<u8> =
-            messages(kind, Voice::Member, &speaker).iter().flat_map(|message| framed(&message.encode_to_vec())).collect();
+            messages(kind, Sender::Member, &impersonated).iter().flat_map(|message| framed(&message.encode_to_vec())).collect();
         bodies.push(frames);
     }
     bodies

@@ -1,8 +1,8 @@
 //! A cluster under a light write load, with invariants to check after each attack.
 
-use crate::etcd::under_load::Quiet;
+use crate::etcd::under_load::LoadPermit;
+use crate::etcd::under_load::hostile::forgery::ClusterView;
 use crate::etcd::under_load::hostile::raw;
-use crate::etcd::under_load::hostile::voices::Scene;
 use crate::support::{Cluster, Kind, wait};
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
 use etcd_wire::pb::etcdserverpb::maintenance_client::MaintenanceClient;
@@ -21,7 +21,7 @@ use tokio::runtime::Runtime;
 use tonic::transport::{Channel, Endpoint};
 
 /// Maximum RSS of a member: well above normal usage, and well below the amount of data sent to it.
-const RESIDENT_MAX: u64 = 1 << 30;
+const RSS_BYTES_MAX: u64 = 1 << 30;
 /// Timeouts that exceed scheduling stalls on a busy machine, so that only an attack can cause a leader change.
 const TIMING: [&str; 2] = ["--heartbeat-interval=300", "--election-timeout=3000"];
 
@@ -34,51 +34,54 @@ pub enum Leader {
     Any,
 }
 
-pub struct Place {
+pub struct MemberUrls {
     pub client: String,
     pub peer: String,
 }
 
-pub struct Ward {
+pub struct Harness {
     cluster: RefCell<Cluster>,
-    places: Vec<Place>,
+    urls: Vec<MemberUrls>,
     runtime: Runtime,
-    load: Load,
+    workload: Workload,
     leadership: Cell<(u64, u64)>,
     headers: OnceCell<String>,
-    _alone: Quiet,
+    _permit: LoadPermit,
 }
 
-impl Ward {
-    pub fn open() -> Ward {
-        let alone = Quiet::wait();
+impl Harness {
+    pub fn open() -> Harness {
+        let permit = LoadPermit::acquire();
         // The tests open thousands of connections.
         let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
         setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }).expect("raise file descriptor limit");
         let cluster = Cluster::start_with(&[Kind::Quorate; 3], &TIMING, &[]);
-        let places: Vec<Place> =
-            cluster.members.iter().map(|member| Place { client: member.client.clone(), peer: member.peer.clone() }).collect();
+        let urls: Vec<MemberUrls> = cluster
+            .members
+            .iter()
+            .map(|member| MemberUrls { client: member.client.clone(), peer: member.peer.clone() })
+            .collect();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("build runtime");
-        let load = Load::start(places.iter().map(|place| place.client.clone()).collect());
-        let ward = Ward {
+        let workload = Workload::start(urls.iter().map(|urls| urls.client.clone()).collect());
+        let harness = Harness {
             cluster: RefCell::new(cluster),
-            places,
+            urls,
             runtime,
-            load,
+            workload,
             leadership: Cell::default(),
             headers: OnceCell::new(),
-            _alone: alone,
+            _permit: permit,
         };
-        ward.check("startup", Leader::Any);
-        ward
+        harness.check("startup", Leader::Any);
+        harness
     }
 
-    pub fn members(&self) -> impl Iterator<Item = &Place> {
-        self.places.iter()
+    pub fn members(&self) -> impl Iterator<Item = &MemberUrls> {
+        self.urls.iter()
     }
 
-    pub fn member(&self, index: usize) -> &Place {
-        &self.places[index]
+    pub fn member(&self, index: usize) -> &MemberUrls {
+        &self.urls[index]
     }
 
     pub fn block_on<T>(&self, future: impl Future<Output = T>) -> T {
@@ -87,7 +90,7 @@ impl Ward {
 
     pub fn status(&self, index: usize) -> Option<StatusResponse> {
         self.block_on(async {
-            let mut client = MaintenanceClient::new(connect(&self.places[index].client).await?);
+            let mut client = MaintenanceClient::new(connect(&self.urls[index].client).await?);
             Some(client.status(StatusRequest::default()).await.ok()?.into_inner())
         })
     }
@@ -112,24 +115,24 @@ impl Ward {
     }
 
     /// Collects the cluster state needed to forge messages to `victim`.
-    pub fn scene(&self, victim: usize) -> Scene {
-        let status = self.agreed();
+    pub fn view(&self, victim: usize) -> ClusterView {
+        let status = self.agreed_status();
         let id = |index| self.header(index).1;
         let others = (0..3).filter(|&index| index != victim).map(id).collect();
-        Scene { victim: id(victim), others, leader: status.leader, term: status.raft_term, index: status.raft_index }
+        ClusterView { victim: id(victim), others, leader: status.leader, term: status.raft_term, index: status.raft_index }
     }
 
     /// Like `view`, but first waits until no entries are in flight.
-    pub fn settled_scene(&self, victim: usize) -> Scene {
+    pub fn settled_view(&self, victim: usize) -> ClusterView {
         let mut last = 0;
         wait("the log to stop growing", || {
             let indexes: BTreeSet<u64> = (0..3).filter_map(|index| Some(self.status(index)?.raft_index)).collect();
-            let rests = indexes.len() == 1 && indexes.contains(&last);
+            let is_stable = indexes.len() == 1 && indexes.contains(&last);
             last = indexes.last().copied().unwrap_or(0);
             std::thread::sleep(Duration::from_millis(200));
-            rests
+            is_stable
         });
-        self.scene(victim)
+        self.view(victim)
     }
 
     /// POSTs one message to `/raft` and returns the HTTP status code.
@@ -138,7 +141,7 @@ impl Ward {
     }
 
     pub fn post_bytes(&self, victim: usize, message: &[u8]) -> String {
-        raw::ask(&self.places[victim].peer, "POST", "/raft", self.cached_headers(), message)
+        raw::http_status(&self.urls[victim].peer, "POST", "/raft", self.cached_headers(), message)
     }
 
     fn cached_headers(&self) -> &str {
@@ -146,7 +149,7 @@ impl Ward {
     }
 
     pub fn leader(&self) -> usize {
-        let leader = self.agreed().leader;
+        let leader = self.agreed_status().leader;
         (0..3).find(|&index| self.header(index).1 == leader).expect("leader is a member")
     }
 
@@ -171,56 +174,59 @@ impl Ward {
     }
 
     pub fn pause_load(&self) {
-        self.load.paused.store(true, Ordering::SeqCst);
+        self.workload.paused.store(true, Ordering::SeqCst);
     }
 
     pub fn resume_load(&self) {
-        self.load.paused.store(false, Ordering::SeqCst);
+        self.workload.paused.store(false, Ordering::SeqCst);
     }
 
     /// Waits until all running members agree on the leader and term, and returns one member's status.
-    fn agreed(&self) -> StatusResponse {
-        let mut agreed = None;
+    fn agreed_status(&self) -> StatusResponse {
+        let mut agreed_status = None;
         wait("all members to agree on a leader", || {
             let running: Vec<usize> = (0..3).filter(|&index| self.cluster.borrow().members[index].is_running()).collect();
             let all: Vec<StatusResponse> = running.iter().filter_map(|&index| self.status(index)).collect();
             let views: BTreeSet<(u64, u64)> = all.iter().map(|status| (status.leader, status.raft_term)).collect();
-            let one = all.len() == running.len() && views.len() == 1 && views.iter().all(|&(leader, _)| leader != 0);
-            agreed = all.into_iter().next().filter(|_| one);
-            agreed.is_some()
+            let unanimous = all.len() == running.len() && views.len() == 1 && views.iter().all(|&(leader, _)| leader != 0);
+            agreed_status = all.into_iter().next().filter(|_| unanimous);
+            agreed_status.is_some()
         });
-        agreed.expect("members agreed")
+        agreed_status.expect("members agreed")
     }
 
     /// Asserts that all members are healthy and within the memory limit, that puts succeed, and that no acknowledged put is lost.
     pub fn check(&self, after: &str, leader: Leader) {
         let mut sizes = Vec::new();
         for member in &self.cluster.borrow().members {
-            let resident = resident(member.pid()).unwrap_or_else(|| panic!("{} exited after {after}", member.name));
-            assert!(resident < RESIDENT_MAX, "{} uses {} MiB after {after}", member.name, resident >> 20);
-            sizes.push(resident >> 20);
+            let rss_bytes = rss_bytes(member.pid()).unwrap_or_else(|| panic!("{} exited after {after}", member.name));
+            assert!(rss_bytes < RSS_BYTES_MAX, "{} uses {} MiB after {after}", member.name, rss_bytes >> 20);
+            sizes.push(rss_bytes >> 20);
             member.wait_healthy();
         }
-        let before = self.load.count();
-        wait(&format!("puts to succeed after {after}"), || self.load.count() > before + 10);
+        let before = self.workload.count();
+        wait(&format!("puts to succeed after {after}"), || self.workload.count() > before + 10);
 
-        let status = self.agreed();
-        let now = (status.leader, status.raft_term);
-        let then = self.leadership.replace(now);
-        assert!(leader == Leader::Any || then == now, "leader (id, term) changed from {then:x?} to {now:x?} after {after}");
+        let status = self.agreed_status();
+        let current = (status.leader, status.raft_term);
+        let previous = self.leadership.replace(current);
+        assert!(
+            leader == Leader::Any || previous == current,
+            "leader (id, term) changed from {previous:x?} to {current:x?} after {after}"
+        );
 
-        let acknowledged = self.load.acknowledged.lock().expect("not poisoned").clone();
-        for place in &self.places {
-            let found = self.block_on(found(&place.client));
-            let lost: Vec<&String> = acknowledged.difference(&found).take(5).collect();
-            assert!(lost.is_empty(), "acknowledged keys {lost:?} are missing on {} after {after}", place.client);
+        let acknowledged = self.workload.acknowledged.lock().expect("not poisoned").clone();
+        for urls in &self.urls {
+            let stored_keys = self.block_on(stored_keys(&urls.client));
+            let lost: Vec<&String> = acknowledged.difference(&stored_keys).take(5).collect();
+            assert!(lost.is_empty(), "acknowledged keys {lost:?} are missing on {} after {after}", urls.client);
         }
         println!("after {after}: {sizes:?} MiB resident, {} puts acknowledged", acknowledged.len());
     }
 }
 
 /// Returns a process's RSS in bytes, or `None` if it has exited.
-pub fn resident(pid: u32) -> Option<u64> {
+pub fn rss_bytes(pid: u32) -> Option<u64> {
     let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
     let line = status.lines().find(|line| line.starts_with("VmRSS:"))?;
     let kilobytes: u64 = line.split_whitespace().nth(1)?.parse().ok()?;
@@ -233,43 +239,43 @@ pub async fn connect(url: &str) -> Option<Channel> {
 }
 
 /// Lists the workload's keys with linearizable reads.
-async fn found(url: &str) -> BTreeSet<String> {
+async fn stored_keys(url: &str) -> BTreeSet<String> {
     let mut kv = KvClient::new(connect(url).await.expect("connect to member"));
     let mut keys = BTreeSet::new();
     let mut next = b"load/".to_vec();
     loop {
         let range =
             RangeRequest { key: next.into(), range_end: "load0".into(), keys_only: true, limit: 1000, ..RangeRequest::default() };
-        let answer = kv.range(range).await.expect("range succeeds").into_inner();
-        keys.extend(answer.kvs.iter().map(|kv| String::from_utf8_lossy(&kv.key).into_owned()));
-        match answer.kvs.last() {
-            Some(last) if answer.more => next = [&last.key[..], &[0]].concat(),
+        let response = kv.range(range).await.expect("range succeeds").into_inner();
+        keys.extend(response.kvs.iter().map(|kv| String::from_utf8_lossy(&kv.key).into_owned()));
+        match response.kvs.last() {
+            Some(last) if response.more => next = [&last.key[..], &[0]].concat(),
             _ => return keys,
         }
     }
 }
 
 /// Background puts of unique keys to each member, at a low rate.
-struct Load {
+struct Workload {
     acknowledged: Arc<Mutex<BTreeSet<String>>>,
     paused: Arc<AtomicBool>,
-    over: Arc<AtomicBool>,
+    stop: Arc<AtomicBool>,
     thread: Option<JoinHandle<()>>,
 }
 
-impl Load {
-    fn start(urls: Vec<String>) -> Load {
-        let (acknowledged, paused, over) = (Arc::default(), Arc::<AtomicBool>::default(), Arc::<AtomicBool>::default());
-        let shared = (Arc::clone(&acknowledged), paused.clone(), over.clone());
+impl Workload {
+    fn start(urls: Vec<String>) -> Workload {
+        let (acknowledged, paused, stop) = (Arc::default(), Arc::<AtomicBool>::default(), Arc::<AtomicBool>::default());
+        let shared = (Arc::clone(&acknowledged), paused.clone(), stop.clone());
         let thread = std::thread::spawn(move || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("build runtime");
             runtime.block_on(async {
-                let (acknowledged, paused, over) = shared;
+                let (acknowledged, paused, stop) = shared;
                 let tasks: Vec<_> = urls
                     .into_iter()
                     .enumerate()
-                    .map(|(number, url)| {
-                        tokio::spawn(client(number, url, Arc::clone(&acknowledged), paused.clone(), over.clone()))
+                    .map(|(client_id, url)| {
+                        tokio::spawn(client(client_id, url, Arc::clone(&acknowledged), paused.clone(), stop.clone()))
                     })
                     .collect();
                 for task in tasks {
@@ -277,7 +283,7 @@ impl Load {
                 }
             });
         });
-        Load { acknowledged, paused, over, thread: Some(thread) }
+        Workload { acknowledged, paused, stop, thread: Some(thread) }
     }
 
     fn count(&self) -> usize {
@@ -285,9 +291,9 @@ impl Load {
     }
 }
 
-impl Drop for Load {
+impl Drop for Workload {
     fn drop(&mut self) {
-        self.over.store(true, Ordering::SeqCst);
+        self.stop.store(true, Ordering::SeqCst);
         if let Some(thread) = self.thread.take() {
             let _ = thread.join();
         }
@@ -295,17 +301,17 @@ impl Drop for Load {
 }
 
 async fn client(
-    number: usize,
+    client_id: usize,
     url: String,
     acknowledged: Arc<Mutex<BTreeSet<String>>>,
     paused: Arc<AtomicBool>,
-    over: Arc<AtomicBool>,
+    stop: Arc<AtomicBool>,
 ) {
     let mut kv = None;
     for n in 0.. {
         // Rate limit.
         tokio::time::sleep(Duration::from_millis(20)).await;
-        if over.load(Ordering::SeqCst) {
+        if stop.load(Ordering::SeqCst) {
             return;
         }
         if paused.load(Ordering::SeqCst) {
@@ -315,7 +321,7 @@ async fn client(
             kv = connect(&url).await.map(KvClient::new);
         }
         let Some(client) = &mut kv else { continue };
-        let key = format!("load/{number}/{n:08}");
+        let key = format!("load/{client_id}/{n:08}");
         let put = PutRequest { key: key.clone().into(), value: "x".into(), ..Default::default() };
         match client.put(put).await {
             Ok(_) => {

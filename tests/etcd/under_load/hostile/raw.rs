@@ -17,31 +17,31 @@ impl Connection {
         Connection(stream)
     }
 
-    pub fn say(mut self, bytes: &[u8]) -> Connection {
+    pub fn send(mut self, bytes: &[u8]) -> Connection {
         let _ = self.0.write_all(bytes);
         self
     }
 
     /// Sends `bytes`, then reads until the server closes the connection or is idle for `timeout`.
-    pub fn say_and_listen(self, bytes: &[u8], patience: Duration) -> Vec<u8> {
-        let mut stream = self.say(bytes).0;
-        let _ = stream.set_read_timeout(Some(patience));
-        let mut answer = Vec::new();
-        let mut space = [0; 4096];
-        while let Ok(count @ 1..) = stream.read(&mut space) {
-            answer.extend_from_slice(&space[..count]);
-            if answer.len() > 1 << 20 {
+    pub fn send_and_read(self, bytes: &[u8], timeout: Duration) -> Vec<u8> {
+        let mut stream = self.send(bytes).0;
+        let _ = stream.set_read_timeout(Some(timeout));
+        let mut response = Vec::new();
+        let mut buffer = [0; 4096];
+        while let Ok(count @ 1..) = stream.read(&mut buffer) {
+            response.extend_from_slice(&buffer[..count]);
+            if response.len() > 1 << 20 {
                 break;
             }
         }
-        answer
+        response
     }
 }
 
 /// Sends a well-formed request. Returns the HTTP status code, or "" if there is no response.
-pub fn ask(url: &str, method: &str, path: &str, headers: &str, body: &[u8]) -> String {
+pub fn http_status(url: &str, method: &str, path: &str, headers: &str, body: &[u8]) -> String {
     let head =
         format!("{method} {path} HTTP/1.1\r\nhost: x\r\nconnection: close\r\ncontent-length: {}\r\n{headers}\r\n", body.len());
-    let answer = Connection::open(url).say_and_listen(&[head.as_bytes(), body].concat(), Duration::from_secs(10));
-    String::from_utf8_lossy(&answer).split(' ').nth(1).unwrap_or("").to_owned()
+    let response = Connection::open(url).send_and_read(&[head.as_bytes(), body].concat(), Duration::from_secs(10));
+    String::from_utf8_lossy(&response).split(' ').nth(1).unwrap_or("").to_owned()
 }

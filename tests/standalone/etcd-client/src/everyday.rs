@@ -1,6 +1,6 @@
 //! Watches, leases, and a lock built on both.
 
-use crate::{failure, show};
+use crate::{failure, format_kv};
 use etcd_client::{
     Client, Compare, CompareOp, DeleteOptions, Error, Event, EventType, GetOptions, LeaseGrantOptions, LeaseTimeToLiveOptions,
     PutOptions, SortOrder, SortTarget, Txn, TxnOp, WatchFilterType, WatchOptions, WatchStream,
@@ -17,56 +17,61 @@ pub(crate) async fn watches(client: &mut Client, other: &mut Client) -> Result<(
         client.put(format!("w/{i}"), format!("x{i}"), None).await?;
     }
     client.delete("w/2", None).await?;
-    events(&mut stream, 5).await?;
+    print_events(&mut stream, 5).await?;
     println!("progress:");
     client.get("w/0", None).await?;
     stream.request_progress().await?;
-    if let Some(said) = stream.message().await? {
-        println!("  watch {}, {} events, at the head {}", said.watch_id(), said.events().len(), revision(&said) == head + 5);
+    if let Some(response) = stream.message().await? {
+        println!(
+            "  watch {}, {} events, at the head {}",
+            response.watch_id(),
+            response.events().len(),
+            revision(&response) == head + 5
+        );
     }
     println!("from the past:");
-    events(&mut client.watch("w/", Some(WatchOptions::new().with_prefix().with_start_revision(head))).await?, 6).await?;
+    print_events(&mut client.watch("w/", Some(WatchOptions::new().with_prefix().with_start_revision(head))).await?, 6).await?;
     println!("from the past, deletions only:");
     let deletions = WatchOptions::new().with_prefix().with_start_revision(1).with_filters([WatchFilterType::NoPut]);
-    events(&mut client.watch("w/", Some(deletions)).await?, 1).await?;
+    print_events(&mut client.watch("w/", Some(deletions)).await?, 1).await?;
     println!("from the future:");
     let mut stream = other.watch("w/f", Some(WatchOptions::new().with_start_revision(head + 7))).await?;
     client.put("w/f", "too early", None).await?;
     client.put("w/f", "in time", None).await?;
-    events(&mut stream, 1).await?;
+    print_events(&mut stream, 1).await?;
     println!("events of one transaction:");
     let mut stream = client.watch("w/", Some(WatchOptions::new().with_prefix().with_watch_id(7))).await?;
     stream.watch("w/a", Some(WatchOptions::new().with_watch_id(8).with_fragment())).await?;
-    while !matches!(stream.message().await?, Some(said) if said.created() && said.watch_id() == 8) {}
+    while !matches!(stream.message().await?, Some(response) if response.created() && response.watch_id() == 8) {}
     let puts = [TxnOp::put("w/a", "1", None), TxnOp::put("w/b", "2", None), TxnOp::delete("w/0", None)];
     client.txn(Txn::new().and_then(puts)).await?;
-    let mut heard = Vec::new();
-    while heard.len() < 2 {
-        if let Some(said) = stream.message().await?.filter(|said| !said.events().is_empty()) {
-            heard.push((said.watch_id(), said.events().iter().map(say).collect::<Vec<_>>()));
+    let mut received = Vec::new();
+    while received.len() < 2 {
+        if let Some(response) = stream.message().await?.filter(|response| !response.events().is_empty()) {
+            received.push((response.watch_id(), response.events().iter().map(format_event).collect::<Vec<_>>()));
         }
     }
-    heard.sort();
-    heard.iter().for_each(|(watch, events)| println!("  watch {watch}: {}", events.join("; ")));
+    received.sort();
+    received.iter().for_each(|(watch, events)| println!("  watch {watch}: {}", events.join("; ")));
     stream.cancel(7).await?;
-    while let Some(said) = stream.message().await? {
-        if said.canceled() {
-            println!("  watch {} canceled, {:?}", said.watch_id(), said.cancel_reason());
+    while let Some(response) = stream.message().await? {
+        if response.canceled() {
+            println!("  watch {} canceled, {:?}", response.watch_id(), response.cancel_reason());
             break;
         }
     }
     client.compact(head + 2, None).await?;
     println!("compacted:");
     let mut stream = client.watch("w/", Some(WatchOptions::new().with_prefix().with_start_revision(head + 1))).await?;
-    while let Some(said) = stream.message().await? {
+    while let Some(response) = stream.message().await? {
         println!(
             "  created {}, canceled {}, {:?}, compacted {}",
-            said.created(),
-            said.canceled(),
-            said.cancel_reason(),
-            said.compact_revision()
+            response.created(),
+            response.canceled(),
+            response.cancel_reason(),
+            response.compact_revision()
         );
-        if said.canceled() {
+        if response.canceled() {
             break;
         }
     }
@@ -91,20 +96,20 @@ pub(crate) async fn leases(client: &mut Client) -> Result<(), Error> {
     let (mut keeper, mut kept) = client.lease_keep_alive(4711).await?;
     for _ in 0..2 {
         keeper.keep_alive().await?;
-        println!("renewed: {:?}", kept.message().await?.map(|answer| (answer.id(), answer.ttl())));
+        println!("renewed: {:?}", kept.message().await?.map(|response| (response.id(), response.ttl())));
     }
     let mut stream = client.watch("l/", Some(WatchOptions::new().with_prefix())).await?;
     client.lease_revoke(4711).await?;
-    events(&mut stream, 2).await?;
+    print_events(&mut stream, 2).await?;
     println!("revoked twice: {}", failure(client.lease_revoke(4711).await));
     println!("keep-alive after revoke: {}", failure(client.lease_keep_alive(4711).await));
     println!("TTL after revoke: {}", client.lease_time_to_live(4711, None).await?.ttl());
 
     let short = client.lease_grant(2, None).await?.id();
-    let begin = Instant::now();
+    let started = Instant::now();
     client.put("l/short", "x", Some(PutOptions::new().with_lease(short))).await?;
-    events(&mut stream, 2).await?;
-    println!("expired, not early: {}", begin.elapsed() > Duration::from_millis(1_900));
+    print_events(&mut stream, 2).await?;
+    println!("expired, not early: {}", started.elapsed() > Duration::from_millis(1_900));
     Ok(())
 }
 
@@ -122,8 +127,8 @@ impl Lock {
         let key = format!("door/{lease:x}");
         let absent = Compare::create_revision(key.as_str(), CompareOp::Equal, 0);
         let put = TxnOp::put(key.as_str(), "", Some(PutOptions::new().with_lease(lease)));
-        let done = client.txn(Txn::new().when([absent]).and_then([put])).await?;
-        Ok(Lock { key, revision: done.header().map_or(0, |header| header.revision()), lease })
+        let response = client.txn(Txn::new().when([absent]).and_then([put])).await?;
+        Ok(Lock { key, revision: response.header().map_or(0, |header| header.revision()), lease })
     }
 
     async fn is_held(&self, client: &mut Client) -> Result<bool, Error> {
@@ -159,25 +164,25 @@ pub(crate) async fn locks(first: &mut Client, second: &mut Client) -> Result<(),
     Ok(())
 }
 
-fn revision(said: &etcd_client::WatchResponse) -> i64 {
-    said.header().map_or(0, |header| header.revision())
+fn revision(response: &etcd_client::WatchResponse) -> i64 {
+    response.header().map_or(0, |header| header.revision())
 }
 
 /// Prints the next `count` events.
-async fn events(stream: &mut WatchStream, mut count: usize) -> Result<(), Error> {
+async fn print_events(stream: &mut WatchStream, mut count: usize) -> Result<(), Error> {
     while count > 0 {
-        let Some(said) = stream.message().await? else { break };
-        for event in said.events() {
-            println!("  {}", say(event));
+        let Some(response) = stream.message().await? else { break };
+        for event in response.events() {
+            println!("  {}", format_event(event));
             count -= 1;
         }
     }
     Ok(())
 }
 
-fn say(event: &Event) -> String {
+fn format_event(event: &Event) -> String {
     let kind = if event.event_type() == EventType::Put { "put" } else { "delete" };
-    let before = event.prev_kv().map_or_else(String::new, |kv| format!(" after {}", show(kv)));
+    let before = event.prev_kv().map_or_else(String::new, |kv| format!(" after {}", format_kv(kv)));
     // Omit the lease id, which differs between runs.
     let kv = event.kv().map_or_else(
         || "none".into(),

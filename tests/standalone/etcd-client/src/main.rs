@@ -19,16 +19,16 @@ async fn main() -> Result<(), Error> {
         println!("put k{i}: revision {}", put.header().map_or(0, |header| header.revision()));
     }
     let put = client.put("k1", "again", Some(PutOptions::new().with_prev_key())).await?;
-    println!("put k1: previous {}", put.prev_key().map_or_else(|| "none".into(), show));
+    println!("put k1: previous {}", put.prev_key().map_or_else(|| "none".into(), format_kv));
     println!("put to an unknown lease: {}", failure(client.put("k1", "x", Some(PutOptions::new().with_lease(77))).await));
     println!("put without a key: {}", failure(client.put("", "x", None).await));
 
     let options = GetOptions::new().with_prefix().with_sort(SortTarget::Mod, SortOrder::Descend).with_limit(3);
     let got = client.get("k", Some(options)).await?;
     println!("get k*: count {}, more {}", got.count(), got.more());
-    got.kvs().iter().for_each(|kv| println!("  {}", show(kv)));
+    got.kvs().iter().for_each(|kv| println!("  {}", format_kv(kv)));
     let got = client.get("k1", Some(GetOptions::new().with_revision(3))).await?;
-    got.kvs().iter().for_each(|kv| println!("get k1 at 3: {}", show(kv)));
+    got.kvs().iter().for_each(|kv| println!("get k1 at 3: {}", format_kv(kv)));
     println!("get from the future: {}", failure(client.get("k1", Some(GetOptions::new().with_revision(999))).await));
 
     let txn = Txn::new()
@@ -40,16 +40,16 @@ async fn main() -> Result<(), Error> {
         ])
         .or_else([TxnOp::get("k0", None)]);
     for _ in 0..2 {
-        let done = client.txn(txn.clone()).await?;
-        println!("txn: succeeded {}", done.succeeded());
-        done.op_responses().iter().for_each(|response| show_op(response, 1));
+        let txn_response = client.txn(txn.clone()).await?;
+        println!("txn: succeeded {}", txn_response.succeeded());
+        txn_response.op_responses().iter().for_each(|response| print_op(response, 1));
     }
     let duplicate = Txn::new().and_then([TxnOp::put("d", "1", None), TxnOp::put("d", "2", None)]);
     println!("txn with a key twice: {}", failure(client.txn(duplicate).await));
 
     let deleted = client.delete("k", Some(DeleteOptions::new().with_prefix().with_prev_key())).await?;
     println!("delete k*: {}", deleted.deleted());
-    deleted.prev_kvs().iter().for_each(|kv| println!("  {}", show(kv)));
+    deleted.prev_kvs().iter().for_each(|kv| println!("  {}", format_kv(kv)));
 
     let mut names: Vec<String> = client.member_list().await?.members().iter().map(|member| member.name().to_owned()).collect();
     names.sort();
@@ -67,12 +67,12 @@ async fn main() -> Result<(), Error> {
     for i in 0..6 {
         all.put("balanced", i.to_string(), None).await?;
         let got = all.get("balanced", None).await?;
-        got.kvs().iter().for_each(|kv| println!("balanced: {}", show(kv)));
+        got.kvs().iter().for_each(|kv| println!("balanced: {}", format_kv(kv)));
     }
     Ok(())
 }
 
-fn show(kv: &KeyValue) -> String {
+fn format_kv(kv: &KeyValue) -> String {
     format!(
         "{} = {} (created {}, modified {}, version {}, lease {})",
         kv.key_str().unwrap_or("?"),
@@ -84,15 +84,15 @@ fn show(kv: &KeyValue) -> String {
     )
 }
 
-fn show_op(response: &TxnOpResponse, depth: usize) {
+fn print_op(response: &TxnOpResponse, depth: usize) {
     let indent = "  ".repeat(depth);
     match response {
         TxnOpResponse::Put(_) => println!("{indent}put"),
-        TxnOpResponse::Get(got) => got.kvs().iter().for_each(|kv| println!("{indent}get {}", show(kv))),
+        TxnOpResponse::Get(got) => got.kvs().iter().for_each(|kv| println!("{indent}get {}", format_kv(kv))),
         TxnOpResponse::Delete(deleted) => println!("{indent}delete {}", deleted.deleted()),
-        TxnOpResponse::Txn(done) => {
-            println!("{indent}txn: succeeded {}", done.succeeded());
-            done.op_responses().iter().for_each(|inner| show_op(inner, depth + 1));
+        TxnOpResponse::Txn(txn_response) => {
+            println!("{indent}txn: succeeded {}", txn_response.succeeded());
+            txn_response.op_responses().iter().for_each(|inner| print_op(inner, depth + 1));
         }
     }
 }

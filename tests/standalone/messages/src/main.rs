@@ -20,26 +20,26 @@ const HEALTH: &str = "health.proto";
 
 fn main() -> Result<(), Box<dyn Error>> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(3).ok_or("cannot find the repository root")?;
-    let folder = root.join("crates/etcd/wire/src/pb");
-    let mut texts = BTreeMap::<PathBuf, String>::new();
+    let dir = root.join("crates/etcd/wire/src/pb");
+    let mut sources = BTreeMap::<PathBuf, String>::new();
     let (modules, descriptors) = generate(&root.join("crates/etcd/wire/proto"))?;
     for (name, text) in modules {
-        split(&folder.join(name), &text, &mut texts);
+        split(&dir.join(name), &text, &mut sources);
     }
-    let mut files = BTreeMap::from([(folder.join("descriptors.bin"), descriptors)]);
-    for (path, text) in texts {
+    let mut files = BTreeMap::from([(dir.join("descriptors.bin"), descriptors)]);
+    for (path, text) in sources {
         files.insert(path, format(root, &text)?.into_bytes());
     }
     match std::env::args().nth(1).as_deref() {
-        Some("write") => write(&folder, &files),
-        Some("check") => check(&folder, &files),
+        Some("write") => write(&dir, &files),
+        Some("check") => check(&dir, &files),
         _ => Err("usage: messages check|write".into()),
     }
 }
 
-fn write(folder: &Path, files: &BTreeMap<PathBuf, Vec<u8>>) -> Result<(), Box<dyn Error>> {
-    if folder.exists() {
-        fs::remove_dir_all(folder)?;
+fn write(dir: &Path, files: &BTreeMap<PathBuf, Vec<u8>>) -> Result<(), Box<dyn Error>> {
+    if dir.exists() {
+        fs::remove_dir_all(dir)?;
     }
     for (path, content) in files {
         fs::create_dir_all(path.parent().ok_or("output path has no parent directory")?)?;
@@ -48,19 +48,23 @@ fn write(folder: &Path, files: &BTreeMap<PathBuf, Vec<u8>>) -> Result<(), Box<dy
     Ok(())
 }
 
-fn check(folder: &Path, files: &BTreeMap<PathBuf, Vec<u8>>) -> Result<(), Box<dyn Error>> {
+fn check(dir: &Path, files: &BTreeMap<PathBuf, Vec<u8>>) -> Result<(), Box<dyn Error>> {
     let mut tracked = BTreeMap::new();
-    read(folder, &mut tracked)?;
+    read(dir, &mut tracked)?;
     let differ = |path: &&PathBuf| tracked.get(*path) != files.get(*path);
     let differing: BTreeSet<&PathBuf> = files.keys().chain(tracked.keys()).filter(differ).collect();
-    if differing.is_empty() { Ok(()) } else { Err(format!("generated files are out of date: {differing:?}; run `cargo xtask fix`").into()) }
+    if differing.is_empty() {
+        Ok(())
+    } else {
+        Err(format!("generated files are out of date: {differing:?}; run `cargo xtask fix`").into())
+    }
 }
 
 /// Rust source by module name.
-type Texts = BTreeMap<String, String>;
+type Sources = BTreeMap<String, String>;
 
 /// Returns one Rust module per .proto file, and the encoded file descriptor set.
-fn generate(folder: &Path) -> Result<(Texts, Vec<u8>), Box<dyn Error>> {
+fn generate(dir: &Path) -> Result<(Sources, Vec<u8>), Box<dyn Error>> {
     let mut config = Config::new();
     // Decode keys and values as zero-copy slices of the receive buffer.
     config
@@ -69,10 +73,10 @@ fn generate(folder: &Path) -> Result<(Texts, Vec<u8>), Box<dyn Error>> {
         .protoc_executable(protoc_bin_vendored::protoc_bin_path()?);
     let mut parts = Vec::new();
     let mut requests = Vec::new();
-    let mut described = config.load_fds(&FILES, &[folder])?;
-    let files = described.file.clone();
+    let mut descriptor_set = config.load_fds(&FILES, &[dir])?;
+    let files = descriptor_set.file.clone();
     // Strip comments and source locations.
-    described.file.iter_mut().for_each(|file| file.source_code_info = None);
+    descriptor_set.file.iter_mut().for_each(|file| file.source_code_info = None);
     for file in files {
         let name = file.name().trim_end_matches(".proto").to_owned();
         if name != file.package() && file.name() != HEALTH {
@@ -81,14 +85,14 @@ fn generate(folder: &Path) -> Result<(Texts, Vec<u8>), Box<dyn Error>> {
         requests.push((Module::from_parts([name]), file));
     }
     let generated = config.generate(requests)?;
-    let mut texts: Texts = generated.into_iter().map(|(name, text)| (name.to_string(), text)).collect();
-    described.file.retain(|file| file.name() != HEALTH);
+    let mut sources: Sources = generated.into_iter().map(|(name, text)| (name.to_string(), text)).collect();
+    descriptor_set.file.retain(|file| file.name() != HEALTH);
     // Expose a package that spans several files as one module.
     for (part, package) in parts {
-        texts.entry(part.clone()).or_default().push_str(&format!("use super::{package}::*;\n"));
-        texts.entry(package).or_default().push_str(&format!("pub use super::{part}::*;\n"));
+        sources.entry(part.clone()).or_default().push_str(&format!("use super::{package}::*;\n"));
+        sources.entry(package).or_default().push_str(&format!("pub use super::{part}::*;\n"));
     }
-    Ok((texts, described.encode_to_vec()))
+    Ok((sources, descriptor_set.encode_to_vec()))
 }
 
 /// Moves each inline module to a separate file.
@@ -118,12 +122,16 @@ fn format(root: &Path, text: &str) -> Result<String, Box<dyn Error>> {
         .map_err(|error| format!("failed to run rustfmt (install it with `rustup component add rustfmt`): {error}"))?;
     rustfmt.stdin.take().expect("stdin is piped").write_all(text.as_bytes())?;
     let output = rustfmt.wait_with_output()?;
-    if output.status.success() { Ok(String::from_utf8(output.stdout)?) } else { Err("rustfmt rejected the generated code".into()) }
+    if output.status.success() {
+        Ok(String::from_utf8(output.stdout)?)
+    } else {
+        Err("rustfmt rejected the generated code".into())
+    }
 }
 
 /// Reads all files under a directory, recursively.
-fn read(folder: &Path, files: &mut BTreeMap<PathBuf, Vec<u8>>) -> Result<(), Box<dyn Error>> {
-    for entry in fs::read_dir(folder)? {
+fn read(dir: &Path, files: &mut BTreeMap<PathBuf, Vec<u8>>) -> Result<(), Box<dyn Error>> {
+    for entry in fs::read_dir(dir)? {
         let path = entry?.path();
         if path.is_dir() {
             read(&path, files)?;

@@ -10,13 +10,13 @@ const FEATURE: &str = "#[cfg(feature = \"grpc\")]";
 #[derive(Default)]
 pub(crate) struct Services {
     /// Request and response types used by the current file's services.
-    carried: BTreeSet<String>,
+    message_types: BTreeSet<String>,
 }
 
 impl ServiceGenerator for Services {
     fn generate(&mut self, service: Service, text: &mut String) {
         for method in &service.methods {
-            self.carried.extend([method.input_type.clone(), method.output_type.clone()]);
+            self.message_types.extend([method.input_type.clone(), method.output_type.clone()]);
         }
         let module = service.name.to_lowercase();
         let written = client(&service, &module, text).and_then(|()| server(&service, &module, text));
@@ -24,9 +24,9 @@ impl ServiceGenerator for Services {
     }
 
     fn finalize(&mut self, text: &mut String) {
-        let carried: Vec<String> = std::mem::take(&mut self.carried).into_iter().collect();
-        if !carried.is_empty() {
-            text.push_str(&format!("{FEATURE}\ncrate::grpc::messages!({});\n", carried.join(", ")));
+        let message_types: Vec<String> = std::mem::take(&mut self.message_types).into_iter().collect();
+        if !message_types.is_empty() {
+            text.push_str(&format!("{FEATURE}\ncrate::grpc::messages!({});\n", message_types.join(", ")));
         }
     }
 }
@@ -56,7 +56,7 @@ fn client(service: &Service, module: &str, text: &mut String) -> std::fmt::Resul
         let (rust, input, output) = (&method.name, local(&method.input_type), local(&method.output_type));
         let (request, output) = match kind(method) {
             "unary" => (format!("IntoRequest<{input}>"), output),
-            "many_answers" => (format!("IntoRequest<{input}>"), format!("Streaming<{output}>")),
+            "server_streaming" => (format!("IntoRequest<{input}>"), format!("Streaming<{output}>")),
             _ => (format!("IntoStreamingRequest<Message = {input}>"), format!("Streaming<{output}>")),
         };
         writeln!(
@@ -76,7 +76,7 @@ fn server(service: &Service, module: &str, text: &mut String) -> std::fmt::Resul
     writeln!(
         text,
         "    use crate::grpc::Streaming;
-    use crate::grpc::server::{{CallHandler, HandlerResult, not_built}};
+    use crate::grpc::server::{{CallHandler, HandlerResult, not_implemented}};
     use std::future::Future;
     use std::sync::Arc;
     use tonic::Request;
@@ -88,13 +88,13 @@ fn server(service: &Service, module: &str, text: &mut String) -> std::fmt::Resul
         let (rust, input, output) = (&method.name, local(&method.input_type), local(&method.output_type));
         let (input, output) = match kind(method) {
             "unary" => (input, output),
-            "many_answers" => (input, format!("BoxStream<{output}>")),
+            "server_streaming" => (input, format!("BoxStream<{output}>")),
             _ => (format!("Streaming<{input}>"), format!("BoxStream<{output}>")),
         };
         writeln!(
             text,
             "        fn {rust}(&self, _: Request<{input}>) -> impl Future<Output = HandlerResult<{output}>> + Send {{
-            not_built()
+            not_implemented()
         }}"
         )?;
     }
@@ -122,7 +122,7 @@ fn server(service: &Service, module: &str, text: &mut String) -> std::fmt::Resul
 fn kind(method: &Method) -> &'static str {
     match (method.client_streaming, method.server_streaming) {
         (false, false) => "unary",
-        (false, true) => "many_answers",
+        (false, true) => "server_streaming",
         (true, true) => "streams",
         (true, false) => panic!("{}: client-only streaming is not supported", method.proto_name),
     }

@@ -23,13 +23,13 @@ async fn drive(hosts: &str) -> Result<(), zk::Error> {
     println!("connected: timeout {:?}, {:?}", client.session_timeout(), client.state());
     nodes(&client).await?;
     watches(&client, hosts).await?;
-    several(&client).await?;
-    access(&client).await?;
+    multi(&client).await?;
+    acls(&client).await?;
     locks(&client, hosts).await?;
     sessions(hosts).await
 }
 
-fn show(stat: &zk::Stat) -> String {
+fn format_stat(stat: &zk::Stat) -> String {
     format!(
         "version {} cversion {} aversion {} length {} children {} ephemeral {}",
         stat.version,
@@ -44,19 +44,19 @@ fn show(stat: &zk::Stat) -> String {
 async fn nodes(client: &zk::Client) -> Result<(), zk::Error> {
     client.mkdir("/crate/deep/er", OPEN).await?;
     let (stat, _) = client.create("/crate/a", b"data", OPEN).await?;
-    println!("created: {}", show(&stat));
+    println!("created: {}", format_stat(&stat));
     println!("again: {:?}", client.create("/crate/a", b"", OPEN).await.err());
     let (data, stat) = client.get_data("/crate/a").await?;
-    println!("data: {data:?} {}", show(&stat));
-    println!("set: {}", show(&client.set_data("/crate/a", b"more", Some(0)).await?));
+    println!("data: {data:?} {}", format_stat(&stat));
+    println!("set: {}", format_stat(&client.set_data("/crate/a", b"more", Some(0)).await?));
     println!("set, wrong: {:?}", client.set_data("/crate/a", b"", Some(9)).await.err());
     for _ in 0..3 {
         let (_, sequence) = client.create("/crate/deep/s-", b"", SEQUENTIAL).await?;
         println!("sequence: {sequence}");
     }
     client.create("/crate/box", b"", CONTAINER).await?;
-    let lasting = zk::CreateMode::Persistent.with_acls(zk::Acls::anyone_all()).with_ttl(Duration::from_secs(60));
-    println!("ttl: {:?}", client.create("/crate/ttl", b"", &lasting).await.map(|(stat, _)| show(&stat)));
+    let with_ttl = zk::CreateMode::Persistent.with_acls(zk::Acls::anyone_all()).with_ttl(Duration::from_secs(60));
+    println!("ttl: {:?}", client.create("/crate/ttl", b"", &with_ttl).await.map(|(stat, _)| format_stat(&stat)));
     client.create("/crate/mine", b"", EPHEMERAL).await?;
     println!("ephemerals: {:?}", client.list_ephemerals("/crate").await?);
     println!("below an ephemeral: {:?}", client.create("/crate/mine/x", b"", OPEN).await.err());
@@ -88,7 +88,7 @@ async fn watches(client: &zk::Client, hosts: &str) -> Result<(), zk::Error> {
     Ok(())
 }
 
-async fn several(client: &zk::Client) -> Result<(), zk::Error> {
+async fn multi(client: &zk::Client) -> Result<(), zk::Error> {
     let mut writer = client.new_multi_writer();
     writer.add_create("/crate/m", b"m", OPEN)?;
     writer.add_set_data("/crate/m", b"n", Some(0))?;
@@ -105,7 +105,7 @@ async fn several(client: &zk::Client) -> Result<(), zk::Error> {
     reader.add_get_data("/none")?;
     for result in reader.commit().await? {
         match result {
-            zk::MultiReadResult::Data { data, stat } => println!("read: {data:?} {}", show(&stat)),
+            zk::MultiReadResult::Data { data, stat } => println!("read: {data:?} {}", format_stat(&stat)),
             zk::MultiReadResult::Children { children } => println!("read: {} children", children.len()),
             zk::MultiReadResult::Error { err } => println!("read: {err:?}"),
             _ => println!("read: unknown result type"),
@@ -114,14 +114,14 @@ async fn several(client: &zk::Client) -> Result<(), zk::Error> {
     Ok(())
 }
 
-async fn access(client: &zk::Client) -> Result<(), zk::Error> {
+async fn acls(client: &zk::Client) -> Result<(), zk::Error> {
     client.auth("digest", b"user:secret").await?;
     println!("who: {:?}", client.list_auth_users().await?.iter().any(|user| user.user() == "user"));
-    let mine = zk::CreateMode::Persistent.with_acls(zk::Acls::creator_all());
-    client.create("/crate/secret", b"s", &mine).await?;
+    let creator_only = zk::CreateMode::Persistent.with_acls(zk::Acls::creator_all());
+    client.create("/crate/secret", b"s", &creator_only).await?;
     let (acl, stat) = client.get_acl("/crate/secret").await?;
-    println!("acl: {acl:?} {}", show(&stat));
-    println!("set acl: {}", show(&client.set_acl("/crate/secret", &zk::Acls::anyone_read(), Some(0)).await?));
+    println!("acl: {acl:?} {}", format_stat(&stat));
+    println!("set acl: {}", format_stat(&client.set_acl("/crate/secret", &zk::Acls::anyone_read(), Some(0)).await?));
     println!("now: {:?}", client.set_data("/crate/secret", b"", None).await.err());
     println!("config: {}", String::from_utf8_lossy(&client.get_config().await?.0).lines().count());
     Ok(())
@@ -142,7 +142,7 @@ async fn locks(client: &zk::Client, hosts: &str) -> Result<(), zk::Error> {
     println!("locked twice: {early}");
     drop(held);
     let held = waiting.await?;
-    println!("then locked: {}", show(&held.set_data("/crate/guarded", b"2", Some(0)).await?));
+    println!("then locked: {}", format_stat(&held.set_data("/crate/guarded", b"2", Some(0)).await?));
     Ok(())
 }
 
@@ -153,6 +153,6 @@ async fn sessions(hosts: &str) -> Result<(), zk::Error> {
     let last = hosts.rsplit(',').next().expect("connect string has an address");
     let again = zk::Client::connector().with_session(session).connect(last).await?;
     again.sync("/").await?;
-    println!("moved: {:?}", again.check_stat("/crate/moving").await?.map(|stat| show(&stat)));
+    println!("moved: {:?}", again.check_stat("/crate/moving").await?.map(|stat| format_stat(&stat)));
     Ok(())
 }

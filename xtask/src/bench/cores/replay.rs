@@ -8,7 +8,7 @@ use std::io::{Error, Read, Result, Write};
 use std::time::{Duration, Instant};
 
 /// Reads in flight per connection. Their responses fit in the server's 64 KiB buffer, so none is split across frames.
-const READS: usize = 128;
+const READS_IN_FLIGHT: usize = 128;
 const VALUE: [u8; 256] = [b'x'; 256];
 
 /// HTTP/2 frame types and flags (RFC 9113 §6).
@@ -20,7 +20,7 @@ const GOAWAY: u8 = 7;
 const WINDOW_UPDATE: u8 = 8;
 const END_STREAM: u8 = 1;
 const END_HEADERS: u8 = 4;
-const FRAME_HEAD: usize = 9;
+const FRAME_HEADER_BYTES: usize = 9;
 
 /// A connection that reads a private set of keys or a private znode.
 pub(super) struct ReplayedConnection {
@@ -29,29 +29,29 @@ pub(super) struct ReplayedConnection {
     /// The encoded reads.
     requests: Vec<u8>,
     /// etcd only: offsets of the stream id fields in `requests`.
-    stream_places: Vec<[usize; 2]>,
-    stream: u32,
+    stream_id_offsets: Vec<[usize; 2]>,
+    last_stream_id: u32,
     received: Vec<u8>,
     filled: usize,
 }
 
 /// Replays reads on all connections for `duration`. Returns the number of responses.
-pub(super) fn replay(connections: &mut [ReplayedConnection], span: Duration) -> Result<usize> {
-    let (begun, mut answers) = (Instant::now(), 0);
+pub(super) fn replay(connections: &mut [ReplayedConnection], duration: Duration) -> Result<usize> {
+    let (started, mut responses) = (Instant::now(), 0);
     connections.iter_mut().try_for_each(ReplayedConnection::send)?;
     loop {
-        let goes_on = begun.elapsed() < span;
+        let is_running = started.elapsed() < duration;
         for connection in &mut *connections {
-            if connection.receive(READS)? != READS {
+            if connection.receive(READS_IN_FLIGHT)? != READS_IN_FLIGHT {
                 return Err(Error::other("a read response did not contain the value"));
             }
-            answers += READS;
-            if goes_on {
+            responses += READS_IN_FLIGHT;
+            if is_running {
                 connection.send()?;
             }
         }
-        if !goes_on {
-            return Ok(answers);
+        if !is_running {
+            return Ok(responses);
         }
     }
 }
@@ -59,40 +59,41 @@ pub(super) fn replay(connections: &mut [ReplayedConnection], span: Duration) -> 
 impl ReplayedConnection {
     /// Creates the data to be read under `name` and encodes the reads.
     pub(super) fn open(product: Product, socket: Box<dyn Socket>, name: &str) -> Result<ReplayedConnection> {
-        let (requests, stream_places, received) = (Vec::new(), Vec::new(), vec![0; 256 << 10]);
-        let mut it = ReplayedConnection { product, socket, requests, stream_places, stream: 1, received, filled: 0 };
+        let (requests, stream_id_offsets, received) = (Vec::new(), Vec::new(), vec![0; 256 << 10]);
+        let mut connection =
+            ReplayedConnection { product, socket, requests, stream_id_offsets, last_stream_id: 1, received, filled: 0 };
         match product {
-            Product::Etcd => it.prepare_etcd(name)?,
-            Product::ZooKeeper => it.prepare_zookeeper(name)?,
+            Product::Etcd => connection.prepare_etcd(name)?,
+            Product::ZooKeeper => connection.prepare_zookeeper(name)?,
         }
-        Ok(it)
+        Ok(connection)
     }
 
     fn prepare_etcd(&mut self, name: &str) -> Result<()> {
         // Headers are sent once and then referenced by HPACK table index, as Go's client does (RFC 7541 §6).
-        let remembered = |name: &str, value: &str| [&[0x40][..], &with_u8_length(name), &with_u8_length(value)].concat();
-        let [put, range] = ["Put", "Range"].map(|method| remembered(":path", &format!("/etcdserverpb.KV/{method}")));
-        let (post, kind) = ([0x83, 0x86], remembered("content-type", "application/grpc"));
+        let indexed_literal = |name: &str, value: &str| [&[0x40][..], &with_u8_length(name), &with_u8_length(value)].concat();
+        let [put, range] = ["Put", "Range"].map(|method| indexed_literal(":path", &format!("/etcdserverpb.KV/{method}")));
+        let (post, content_type) = ([0x83, 0x86], indexed_literal("content-type", "application/grpc"));
         let key = |number: usize| [&[0x0a][..], &with_u8_length(&format!("{name}/{number:010}"))].concat();
         // A 2 GB flow-control window is enough for a whole run.
         let window = frame(WINDOW_UPDATE, 0, &2_000_000_000_u32.to_be_bytes());
         self.socket.write_all(&[&b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"[..], &frame(SETTINGS, 0, &[]), &window].concat())?;
-        for number in 0..READS {
-            let head = if number == 0 { [&post[..], &put, &kind].concat() } else { [post, [0xbf, 0xbe]].concat() };
+        for number in 0..READS_IN_FLIGHT {
+            let head = if number == 0 { [&post[..], &put, &content_type].concat() } else { [post, [0xbf, 0xbe]].concat() };
             self.add_call(&head, &[&key(number)[..], &[0x12, 0x80, 0x02], &VALUE].concat());
         }
-        self.send_once(READS)?;
+        self.send_once(READS_IN_FLIGHT)?;
         let serializable = |number| [key(number), vec![0x38, 1]].concat();
         self.add_call(&[&post[..], &range, &[0xbf]].concat(), &serializable(0));
         self.send_once(1)?;
-        (0..READS).for_each(|number| self.add_call(&[post, [0xbe, 0xbf]].concat(), &serializable(number)));
+        (0..READS_IN_FLIGHT).for_each(|number| self.add_call(&[post, [0xbe, 0xbf]].concat(), &serializable(number)));
         Ok(())
     }
 
     fn add_call(&mut self, head: &[u8], message: &[u8]) {
         let first = self.requests.len();
         self.requests.extend(frame(HEADERS, END_HEADERS, head));
-        self.stream_places.push([first + 5, self.requests.len() + 5]);
+        self.stream_id_offsets.push([first + 5, self.requests.len() + 5]);
         self.requests.extend(frame(DATA, END_STREAM, &[&[0][..], &with_u32_length(message)].concat()));
     }
 
@@ -101,28 +102,28 @@ impl ReplayedConnection {
         // Version, last zxid, timeout, session, password.
         self.requests = with_u32_length(&[&[0; 12][..], &int(30_000), &[0; 8], &with_u32_length(&[0; 16])].concat());
         self.send_once(1)?;
-        let anyone = [&int(1)[..], &int(31), &with_u32_length(b"world"), &with_u32_length(b"anyone")].concat();
+        let open_acl = [&int(1)[..], &int(31), &with_u32_length(b"world"), &with_u32_length(b"anyone")].concat();
         // An xid, the operation, and its fields: create, then getData.
-        self.requests = with_u32_length(&[&int(1)[..], &int(1), &path, &with_u32_length(&VALUE), &anyone, &int(0)].concat());
+        self.requests = with_u32_length(&[&int(1)[..], &int(1), &path, &with_u32_length(&VALUE), &open_acl, &int(0)].concat());
         self.send_once(1)?;
-        self.requests = with_u32_length(&[&int(2)[..], &int(4), &path, &[0]].concat()).repeat(READS);
+        self.requests = with_u32_length(&[&int(2)[..], &int(4), &path, &[0]].concat()).repeat(READS_IN_FLIGHT);
         Ok(())
     }
 
     fn send_once(&mut self, count: usize) -> Result<()> {
         self.send()?;
         self.requests.clear();
-        self.stream_places.clear();
+        self.stream_id_offsets.clear();
         self.receive(count).map(drop)
     }
 
     // This and `receive` are on the hot path of an unoptimized crate, so they use plain indexing.
     fn send(&mut self) -> Result<()> {
-        let (requests, places) = (&mut self.requests[..], &self.stream_places[..]);
+        let (requests, offsets) = (&mut self.requests[..], &self.stream_id_offsets[..]);
         let mut call = 0;
-        while call < places.len() {
-            self.stream += 2;
-            let ([head, data], id) = (places[call], self.stream.to_be_bytes());
+        while call < offsets.len() {
+            self.last_stream_id += 2;
+            let ([head, data], id) = (offsets[call], self.last_stream_id.to_be_bytes());
             [requests[head], requests[head + 1], requests[head + 2], requests[head + 3]] = id;
             [requests[data], requests[data + 1], requests[data + 2], requests[data + 3]] = id;
             call += 1;
@@ -133,29 +134,29 @@ impl ReplayedConnection {
     /// Waits for `missing` responses. Returns how many were long enough to contain the value.
     fn receive(&mut self, mut missing: usize) -> Result<usize> {
         let (is_etcd, mut with_value) = (self.product == Product::Etcd, 0);
-        let head = if is_etcd { FRAME_HEAD } else { 4 };
+        let head = if is_etcd { FRAME_HEADER_BYTES } else { 4 };
         while missing > 0 {
             match self.socket.read(&mut self.received[self.filled..])? {
                 0 => return Err(Error::other("the server closed the connection")),
                 count => self.filled += count,
             }
-            let (bytes, mut at) = (&self.received[..self.filled], 0);
-            while at + head <= bytes.len() {
+            let (bytes, mut offset) = (&self.received[..self.filled], 0);
+            while offset + head <= bytes.len() {
                 // The length field is three bytes in HTTP/2 and four in ZooKeeper, but all lengths here are below 64 KiB.
-                let low = if is_etcd { at + 2 } else { at + 3 };
+                let low = if is_etcd { offset + 2 } else { offset + 3 };
                 let length = (bytes[low - 1] as usize) << 8 | bytes[low] as usize;
-                if at + head + length > bytes.len() {
+                if offset + head + length > bytes.len() {
                     break;
                 }
-                if is_etcd && matches!(bytes[at + 3], RST_STREAM | GOAWAY) {
+                if is_etcd && matches!(bytes[offset + 3], RST_STREAM | GOAWAY) {
                     return Err(Error::other("the server rejected a call"));
                 }
-                missing -= (!is_etcd || (bytes[at + 3] == HEADERS && bytes[at + 4] & END_STREAM != 0)) as usize;
-                with_value += (length > VALUE.len() && (!is_etcd || bytes[at + 3] == DATA)) as usize;
-                at += head + length;
+                missing -= (!is_etcd || (bytes[offset + 3] == HEADERS && bytes[offset + 4] & END_STREAM != 0)) as usize;
+                with_value += (length > VALUE.len() && (!is_etcd || bytes[offset + 3] == DATA)) as usize;
+                offset += head + length;
             }
-            self.received.copy_within(at..self.filled, 0);
-            self.filled -= at;
+            self.received.copy_within(offset..self.filled, 0);
+            self.filled -= offset;
         }
         Ok(with_value)
     }

@@ -20,11 +20,11 @@ pub(super) trait Socket: Read + Write + Send {}
 impl<T: Read + Write + Send> Socket for T {}
 
 /// Writes a self-signed [`KEY_STORE`] into `dir` and returns a client configuration that trusts it.
-pub(super) fn certify(folder: &Path) -> Result<Arc<ClientConfig>> {
+pub(super) fn create_certificate(dir: &Path) -> Result<Arc<ClientConfig>> {
     let arguments = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout - -subj /CN=server \
         -addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=critical,CA:FALSE";
     let pem = read(Command::new("openssl").args(arguments.split(' '))).map_err(Error::other)?;
-    fs::write(folder.join(KEY_STORE), &pem)?;
+    fs::write(dir.join(KEY_STORE), &pem)?;
     let mut roots = RootCertStore::empty();
     roots.add(CertificateDer::from_pem_slice(pem.as_bytes()).map_err(Error::other)?).map_err(Error::other)?;
     #[expect(deprecated, reason = "the server uses the same provider")]

@@ -14,14 +14,14 @@ fn is_free(port: u16) -> bool {
 }
 
 /// Waits briefly for `port` to become free, since a killed cluster takes time to release its ports. Returns false on timeout.
-pub fn becomes_free(port: u16) -> bool {
-    const MOMENT: Duration = Duration::from_secs(1);
-    let begin = Instant::now();
+pub fn wait_until_free(port: u16) -> bool {
+    const TIMEOUT: Duration = Duration::from_secs(1);
+    let start = Instant::now();
     loop {
         if is_free(port) {
             return true;
         }
-        if begin.elapsed() > MOMENT {
+        if start.elapsed() > TIMEOUT {
             return false;
         }
         std::thread::sleep(Duration::from_millis(10));
@@ -35,14 +35,14 @@ pub fn free_ports(count: usize) -> io::Result<Vec<u16>> {
     const FIRST: u16 = 24_000;
     const COUNT: u16 = 8_000;
     // Start at a random offset (each hasher has a different seed), so that concurrent processes rarely collide.
-    let begin = RandomState::new().hash_one(()) % u64::from(COUNT);
-    let ports = (FIRST..FIRST + COUNT).cycle().skip(begin as usize).take(COUNT.into());
+    let offset = RandomState::new().hash_one(()) % u64::from(COUNT);
+    let ports = (FIRST..FIRST + COUNT).cycle().skip(offset as usize).take(COUNT.into());
     let ports: Vec<u16> = ports.filter(|&port| is_free(port)).take(count).collect();
     if ports.len() < count { Err(io::ErrorKind::AddrInUse.into()) } else { Ok(ports) }
 }
 
 /// Describes the process listening on `port`, such as "etcd (pid 4711)", if it is visible to the current user.
-pub fn holder(port: u16) -> String {
+pub fn port_owner(port: u16) -> String {
     match listening_process(port) {
         Some((pid, name)) => format!("{name} (pid {pid})"),
         // The lookup needs /proc.
@@ -63,7 +63,7 @@ fn listening_process(port: u16) -> Option<(u32, String)> {
         .filter_map(|table| fs::read_to_string(table).ok())
         .flat_map(|table| listening_inodes(&table, port))
         .collect();
-    inodes.iter().find_map(|inode| process_of(inode))
+    inodes.iter().find_map(|inode| socket_owner(inode))
 }
 
 /// Returns the inodes of the sockets listening on `port` in a /proc/net/tcp table.
@@ -79,11 +79,11 @@ fn listening_inodes(table: &str, port: u16) -> Vec<String> {
 }
 
 /// Returns the pid and name of the process that has the socket open.
-fn process_of(inode: &str) -> Option<(u32, String)> {
-    let wanted = format!("socket:[{inode}]");
+fn socket_owner(inode: &str) -> Option<(u32, String)> {
+    let link_target = format!("socket:[{inode}]");
     for process in fs::read_dir("/proc").ok()?.flatten() {
         let Some(pid) = process.file_name().to_str().and_then(|name| name.parse().ok()) else { continue };
-        if has_open(&process.path(), &wanted) {
+        if has_open(&process.path(), &link_target) {
             let name = fs::read_to_string(process.path().join("comm")).unwrap_or_default();
             return Some((pid, name.trim().to_owned()));
         }
@@ -91,9 +91,9 @@ fn process_of(inode: &str) -> Option<(u32, String)> {
     None
 }
 
-fn has_open(process: &Path, wanted: &str) -> bool {
+fn has_open(process: &Path, link_target: &str) -> bool {
     let Ok(files) = fs::read_dir(process.join("fd")) else { return false };
-    files.flatten().any(|file| fs::read_link(file.path()).is_ok_and(|target| target.as_os_str() == wanted))
+    files.flatten().any(|file| fs::read_link(file.path()).is_ok_and(|target| target.as_os_str() == link_target))
 }
 
 #[cfg(test)]
@@ -101,17 +101,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_holder_of_a_port_is_named() {
+    fn port_owner_is_identified() {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("bind a free port");
         let port = listener.local_addr().expect("listener is bound").port();
         assert!(!is_free(port));
-        assert!(holder(port).ends_with(&format!("(pid {})", std::process::id())), "{}", holder(port));
+        assert!(port_owner(port).ends_with(&format!("(pid {})", std::process::id())), "{}", port_owner(port));
         drop(listener);
         assert!(is_free(port));
     }
 
     #[test]
-    fn only_listeners_of_that_port_count() {
+    fn matches_only_listeners_on_the_port() {
         let table = "  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode\n\
                      0: 0100007F:094B 00000000:0000 0A 00000000:00000000 00:00000000 00000000     0        0 111 1\n\
                      1: 0100007F:094B 0100007F:C001 01 00000000:00000000 00:00000000 00000000     0        0 222 1\n\
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn free_ports_are_all_different() {
+    fn free_ports_are_distinct() {
         let mut ports = free_ports(8).expect("find free ports");
         ports.sort_unstable();
         ports.dedup();

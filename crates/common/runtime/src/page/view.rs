@@ -96,11 +96,11 @@ pub struct Vote {
 
 impl Vote {
     /// How long a vote is displayed.
-    const SHOWN_MS: u64 = 5_000;
+    const DISPLAY_MS: u64 = 5_000;
 
     /// Whether the vote is recent enough to display.
     pub fn is_fresh(&self, now: u64) -> bool {
-        self.at + Vote::SHOWN_MS > now
+        self.at + Vote::DISPLAY_MS > now
     }
 }
 

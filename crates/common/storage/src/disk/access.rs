@@ -8,10 +8,10 @@ use std::io;
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 
-const PRIVATE_FOLDER: u32 = 0o700;
-const PRIVATE_FILE: u32 = 0o600;
+const PRIVATE_DIR_MODE: u32 = 0o700;
+const PRIVATE_FILE_MODE: u32 = 0o600;
 /// Group and other permission bits.
-const OTHERS: u32 = 0o077;
+const NON_OWNER_BITS: u32 = 0o077;
 
 /// The permissions of new files and directories.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -28,10 +28,10 @@ impl FileAccess {
         match self {
             FileAccess::Umask => options.open(path),
             FileAccess::Owner => {
-                let file = options.mode(PRIVATE_FILE).open(path)?;
+                let file = options.mode(PRIVATE_FILE_MODE).open(path)?;
                 // An unusual umask may also clear the owner's bits.
-                if file.metadata()?.permissions().mode() & PRIVATE_FILE != PRIVATE_FILE {
-                    file.set_permissions(Permissions::from_mode(PRIVATE_FILE))?;
+                if file.metadata()?.permissions().mode() & PRIVATE_FILE_MODE != PRIVATE_FILE_MODE {
+                    file.set_permissions(Permissions::from_mode(PRIVATE_FILE_MODE))?;
                 }
                 Ok(file)
             }
@@ -39,16 +39,16 @@ impl FileAccess {
     }
 
     /// Creates a directory and any missing parents.
-    pub(super) fn create_folder(self, path: &Path, missing: &[&Path]) -> io::Result<()> {
+    pub(super) fn create_dir(self, path: &Path, missing: &[&Path]) -> io::Result<()> {
         match self {
             FileAccess::Umask => fs::create_dir_all(path),
             // Create parents first.
-            FileAccess::Owner => missing.iter().rev().try_for_each(|folder| {
-                match DirBuilder::new().mode(PRIVATE_FOLDER).create(folder) {
+            FileAccess::Owner => missing.iter().rev().try_for_each(|dir| {
+                match DirBuilder::new().mode(PRIVATE_DIR_MODE).create(dir) {
                     Err(error) if error.kind() == io::ErrorKind::AlreadyExists => return Ok(()),
                     created => created?,
                 }
-                fs::set_permissions(folder, Permissions::from_mode(PRIVATE_FOLDER))
+                fs::set_permissions(dir, Permissions::from_mode(PRIVATE_DIR_MODE))
             }),
         }
     }
@@ -56,11 +56,11 @@ impl FileAccess {
 
 /// Restricts a file or directory to its owner if other users have any access to it.
 pub fn make_private(path: &Path) -> io::Result<()> {
-    let found = fs::metadata(path)?;
-    if found.permissions().mode() & OTHERS == 0 {
+    let metadata = fs::metadata(path)?;
+    if metadata.permissions().mode() & NON_OWNER_BITS == 0 {
         return Ok(());
     }
-    fs::set_permissions(path, Permissions::from_mode(if found.is_dir() { PRIVATE_FOLDER } else { PRIVATE_FILE }))
+    fs::set_permissions(path, Permissions::from_mode(if metadata.is_dir() { PRIVATE_DIR_MODE } else { PRIVATE_FILE_MODE }))
 }
 
 #[cfg(test)]
@@ -73,10 +73,10 @@ mod tests {
     }
 
     #[test]
-    fn only_the_owner_may_read_what_a_private_disk_makes() {
+    fn private_disk_creates_owner_only_files() {
         let root = tempfile::tempdir().expect("create temp dir");
-        let folder = root.path().join("above/member");
-        let disk = Disk::private(&folder);
+        let dir = root.path().join("above/member");
+        let disk = Disk::private(&dir);
         disk.create_dir("").and_then(|()| disk.create_dir("log")).expect("create directories");
         disk.create("log/1.log").and_then(|file| file.sync()).expect("create file");
         disk.lock("lock").expect("lock");

@@ -16,19 +16,19 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-const SCRATCH: &str = ".lossy";
-const PAGE: usize = 4096;
+const SCRATCH_DIR: &str = ".lossy";
+const PAGE_BYTES: usize = 4096;
 
 /// An in-memory overlay of unsynced changes on an OS directory. Directory creation is durable immediately.
 pub(crate) struct LossyOverlay {
     real: RealFiles,
-    memory: Arc<Mutex<UnsyncedFolderState>>,
+    state: Arc<Mutex<OverlayState>>,
 }
 
 #[derive(Default)]
-struct UnsyncedFolderState {
+struct OverlayState {
     /// Directories whose entries have been loaded into `files`.
-    folders: SmallSet<String>,
+    loaded_dirs: SmallSet<String>,
     /// This process's view of the loaded directories.
     files: SmallMap<String, Arc<Mutex<Contents>>>,
     /// Files removed from the overlay but still on the real disk.
@@ -42,82 +42,82 @@ struct Contents {
     /// Current path of the backing file.
     path: String,
     /// Pages modified since the last sync.
-    pages: BTreeMap<u64, Box<[u8; PAGE]>>,
+    pages: BTreeMap<u64, Box<[u8; PAGE_BYTES]>>,
     length: u64,
 }
 
 impl LossyOverlay {
     /// Creates an overlay on `root`, which need not exist yet.
     pub(crate) fn new(root: impl Into<PathBuf>) -> LossyOverlay {
-        LossyOverlay { real: RealFiles::new(root), memory: Arc::default() }
+        LossyOverlay { real: RealFiles::new(root), state: Arc::default() }
     }
 
     /// Locks the state and loads the files of `dir` if necessary.
-    fn look_into(&self, folder: &str) -> io::Result<MutexGuard<'_, UnsyncedFolderState>> {
-        let mut memory = self.memory();
-        if !memory.folders.contains(folder) {
-            for name in self.real.list(folder)? {
-                let path = if folder.is_empty() { name } else { format!("{folder}/{name}") };
+    fn load_dir(&self, dir: &str) -> io::Result<MutexGuard<'_, OverlayState>> {
+        let mut state = self.state();
+        if !state.loaded_dirs.contains(dir) {
+            for name in self.real.list(dir)? {
+                let path = if dir.is_empty() { name } else { format!("{dir}/{name}") };
                 // This skips directories, which cannot be opened for writing.
                 if let Ok(real) = self.real.open(&path) {
-                    let contents = Contents::of(real, path.clone())?;
-                    memory.files.insert(path, Arc::new(Mutex::new(contents)));
+                    let contents = Contents::new(real, path.clone())?;
+                    state.files.insert(path, Arc::new(Mutex::new(contents)));
                 }
             }
-            memory.folders.insert(folder.to_owned());
+            state.loaded_dirs.insert(dir.to_owned());
         }
-        Ok(memory)
+        Ok(state)
     }
 
-    fn memory(&self) -> MutexGuard<'_, UnsyncedFolderState> {
-        self.memory.lock().expect("lock poisoned")
+    fn state(&self) -> MutexGuard<'_, OverlayState> {
+        self.state.lock().expect("lock poisoned")
     }
 
     /// Returns the path that backs a new file until its directory is synced.
-    fn scratch(&self, memory: &mut UnsyncedFolderState) -> io::Result<String> {
-        if memory.created == 0 {
-            self.real.create_dir(SCRATCH)?;
+    fn scratch(&self, state: &mut OverlayState) -> io::Result<String> {
+        if state.created == 0 {
+            self.real.create_dir(SCRATCH_DIR)?;
             // Remove files that a previous process created but never made durable.
-            for name in self.real.list(SCRATCH)? {
-                self.real.remove(&format!("{SCRATCH}/{name}"))?;
+            for name in self.real.list(SCRATCH_DIR)? {
+                self.real.remove(&format!("{SCRATCH_DIR}/{name}"))?;
             }
         }
-        memory.created += 1;
-        Ok(format!("{SCRATCH}/{}", memory.created))
+        state.created += 1;
+        Ok(format!("{SCRATCH_DIR}/{}", state.created))
     }
 }
 
-fn folder_of(path: &str) -> &str {
-    path.rsplit_once('/').map_or("", |(folder, _)| folder)
+fn parent_dir(path: &str) -> &str {
+    path.rsplit_once('/').map_or("", |(dir, _)| dir)
 }
 
 impl FileSystem for LossyOverlay {
     fn open(&self, path: &str) -> io::Result<File> {
-        let memory = self.look_into(folder_of(path))?;
-        let contents = memory.files.get(path).ok_or(io::ErrorKind::NotFound)?;
+        let state = self.load_dir(parent_dir(path))?;
+        let contents = state.files.get(path).ok_or(io::ErrorKind::NotFound)?;
         Ok(Box::new(LossyFile { contents: Arc::clone(contents) }))
     }
 
     fn create(&self, path: &str) -> io::Result<File> {
-        let mut memory = self.look_into(folder_of(path))?;
-        if memory.files.contains_key(path) {
+        let mut state = self.load_dir(parent_dir(path))?;
+        if state.files.contains_key(path) {
             return Err(io::ErrorKind::AlreadyExists.into());
         }
-        let scratch = self.scratch(&mut memory)?;
-        let contents = Arc::new(Mutex::new(Contents::of(self.real.create(&scratch)?, scratch)?));
-        memory.files.insert(path.to_owned(), Arc::clone(&contents));
+        let scratch = self.scratch(&mut state)?;
+        let contents = Arc::new(Mutex::new(Contents::new(self.real.create(&scratch)?, scratch)?));
+        state.files.insert(path.to_owned(), Arc::clone(&contents));
         Ok(Box::new(LossyFile { contents }))
     }
 
-    fn list(&self, folder: &str) -> io::Result<Vec<String>> {
-        let memory = self.look_into(folder)?;
-        let here = |path: &&String| folder_of(path) == folder;
+    fn list(&self, dir: &str) -> io::Result<Vec<String>> {
+        let state = self.load_dir(dir)?;
+        let in_dir = |path: &&String| parent_dir(path) == dir;
         let name = |path: &String| path.rsplit('/').next().unwrap_or(path).to_owned();
-        let mut names: SmallSet<String> = memory.files.keys().filter(here).map(name).collect();
+        let mut names: SmallSet<String> = state.files.keys().filter(in_dir).map(name).collect();
         // Subdirectories bypass the overlay.
-        for name in self.real.list(folder)? {
-            let path = if folder.is_empty() { name.clone() } else { format!("{folder}/{name}") };
-            if name != SCRATCH && self.real.list(&path).is_ok() {
+        for name in self.real.list(dir)? {
+            let path = if dir.is_empty() { name.clone() } else { format!("{dir}/{name}") };
+            if name != SCRATCH_DIR && self.real.list(&path).is_ok() {
                 names.insert(name);
             }
         }
@@ -125,18 +125,18 @@ impl FileSystem for LossyOverlay {
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
-        let mut memory = self.look_into(folder_of(from))?;
-        let contents = memory.files.remove(from).ok_or(io::ErrorKind::NotFound)?;
-        if let Some(replaced) = memory.files.insert(to.to_owned(), contents) {
-            memory.removed.push((to.to_owned(), replaced));
+        let mut state = self.load_dir(parent_dir(from))?;
+        let contents = state.files.remove(from).ok_or(io::ErrorKind::NotFound)?;
+        if let Some(replaced) = state.files.insert(to.to_owned(), contents) {
+            state.removed.push((to.to_owned(), replaced));
         }
         Ok(())
     }
 
     fn remove(&self, path: &str) -> io::Result<()> {
-        let mut memory = self.look_into(folder_of(path))?;
-        let contents = memory.files.remove(path).ok_or(io::ErrorKind::NotFound)?;
-        memory.removed.push((path.to_owned(), contents));
+        let mut state = self.load_dir(parent_dir(path))?;
+        let contents = state.files.remove(path).ok_or(io::ErrorKind::NotFound)?;
+        state.removed.push((path.to_owned(), contents));
         Ok(())
     }
 
@@ -144,39 +144,39 @@ impl FileSystem for LossyOverlay {
         self.real.create_dir(path)
     }
 
-    fn sync_dir(&self, folder: &str) -> io::Result<()> {
-        let mut memory = self.look_into(folder)?;
-        let here = |path: &str| folder_of(path) == folder;
+    fn sync_dir(&self, dir: &str) -> io::Result<()> {
+        let mut state = self.load_dir(dir)?;
+        let in_dir = |path: &str| parent_dir(path) == dir;
         // Move each file to its final path, after any file that still occupies that path.
-        let mut homeless: Vec<String> = Vec::new();
-        for (path, contents) in memory.files.iter().filter(|(path, _)| here(path)) {
+        let mut pending_renames: Vec<String> = Vec::new();
+        for (path, contents) in state.files.iter().filter(|(path, _)| in_dir(path)) {
             if lock(contents).path != *path {
-                homeless.push(path.clone());
+                pending_renames.push(path.clone());
             }
         }
-        while !homeless.is_empty() {
-            let taken: SmallSet<String> = homeless.iter().map(|path| lock(&memory.files[path]).path.clone()).collect();
-            let free = homeless.iter().position(|path| !taken.contains(path));
-            let path = homeless.remove(free.unwrap_or(0));
-            let mut contents = lock(&memory.files[&path]);
+        while !pending_renames.is_empty() {
+            let occupied: SmallSet<String> = pending_renames.iter().map(|path| lock(&state.files[path]).path.clone()).collect();
+            let free = pending_renames.iter().position(|path| !occupied.contains(path));
+            let path = pending_renames.remove(free.unwrap_or(0));
+            let mut contents = lock(&state.files[&path]);
             self.real.rename(&contents.path, &path)?;
             contents.path = path;
         }
         // Apply removals, unless another file now occupies the path.
-        let (gone, elsewhere) = std::mem::take(&mut memory.removed).into_iter().partition(|(path, _)| here(path));
-        memory.removed = elsewhere;
-        let gone: Vec<(String, Arc<Mutex<Contents>>)> = gone;
-        for (_, contents) in gone {
-            let place = lock(&contents).path.clone();
-            let replaced = memory.files.values().any(|other| lock(other).path == place);
+        let (removals, other_removals) = std::mem::take(&mut state.removed).into_iter().partition(|(path, _)| in_dir(path));
+        state.removed = other_removals;
+        let removals: Vec<(String, Arc<Mutex<Contents>>)> = removals;
+        for (_, contents) in removals {
+            let real_path = lock(&contents).path.clone();
+            let replaced = state.files.values().any(|other| lock(other).path == real_path);
             if !replaced {
-                match self.real.remove(&place) {
+                match self.real.remove(&real_path) {
                     Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
                     _ => {}
                 }
             }
         }
-        self.real.sync_dir(folder)
+        self.real.sync_dir(dir)
     }
 
     fn lock(&self, path: &str) -> io::Result<Lock> {
@@ -187,8 +187,8 @@ impl FileSystem for LossyOverlay {
         self.real.describe(path)
     }
 
-    fn inode(&self, folder: &str) -> io::Result<String> {
-        self.real.inode(folder)
+    fn inode(&self, dir: &str) -> io::Result<String> {
+        self.real.inode(dir)
     }
 }
 
@@ -204,8 +204,8 @@ fn lock(contents: &Arc<Mutex<Contents>>) -> MutexGuard<'_, Contents> {
 impl DiskFile for LossyFile {
     fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
         let contents = lock(&self.contents);
-        let left = usize::try_from(contents.length.saturating_sub(offset)).unwrap_or(usize::MAX);
-        let count = buffer.len().min(left);
+        let remaining = usize::try_from(contents.length.saturating_sub(offset)).unwrap_or(usize::MAX);
+        let count = buffer.len().min(remaining);
         contents.read(offset, &mut buffer[..count])?;
         Ok(count)
     }
@@ -224,7 +224,7 @@ impl DiskFile for LossyFile {
 }
 
 impl Contents {
-    fn of(real: File, path: String) -> io::Result<Contents> {
+    fn new(real: File, path: String) -> io::Result<Contents> {
         let length = real.len()?;
         Ok(Contents { real, path, pages: BTreeMap::new(), length })
     }
@@ -232,25 +232,25 @@ impl Contents {
     fn read(&self, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
         let count = self.real.read_at(offset, buffer)?;
         buffer[count..].fill(0);
-        for (page, within, part) in pages(offset, buffer.len()) {
+        for (page, page_offset, part) in pages(offset, buffer.len()) {
             if let Some(bytes) = self.pages.get(&page) {
-                buffer[part.clone()].copy_from_slice(&bytes[within..within + part.len()]);
+                buffer[part.clone()].copy_from_slice(&bytes[page_offset..page_offset + part.len()]);
             }
         }
         Ok(())
     }
 
     fn write(&mut self, offset: u64, data: &[u8]) -> io::Result<()> {
-        for (page, within, part) in pages(offset, data.len()) {
+        for (page, page_offset, part) in pages(offset, data.len()) {
             if !self.pages.contains_key(&page) {
-                let mut bytes = Box::new([0; PAGE]);
-                if part.len() < PAGE {
-                    self.real.read_at(page * PAGE as u64, &mut bytes[..])?;
+                let mut bytes = Box::new([0; PAGE_BYTES]);
+                if part.len() < PAGE_BYTES {
+                    self.real.read_at(page * PAGE_BYTES as u64, &mut bytes[..])?;
                 }
                 self.pages.insert(page, bytes);
             }
             let bytes = self.pages.get_mut(&page).expect("page was just inserted");
-            bytes[within..within + part.len()].copy_from_slice(&data[part]);
+            bytes[page_offset..page_offset + part.len()].copy_from_slice(&data[part]);
         }
         self.length = self.length.max(offset + data.len() as u64);
         Ok(())
@@ -258,8 +258,8 @@ impl Contents {
 
     fn sync(&mut self) -> io::Result<()> {
         for (page, bytes) in &self.pages {
-            let offset = page * PAGE as u64;
-            let count = usize::try_from(self.length - offset).map_or(PAGE, |left| left.min(PAGE));
+            let offset = page * PAGE_BYTES as u64;
+            let count = usize::try_from(self.length - offset).map_or(PAGE_BYTES, |remaining| remaining.min(PAGE_BYTES));
             self.real.write_at(offset, &bytes[..count])?;
         }
         self.real.sync()?;
@@ -273,10 +273,10 @@ fn pages(offset: u64, length: usize) -> impl Iterator<Item = (u64, usize, std::o
     let mut done = 0;
     std::iter::from_fn(move || {
         let at = offset + done as u64;
-        let within = (at % PAGE as u64) as usize;
-        let count = (PAGE - within).min(length - done);
+        let page_offset = (at % PAGE_BYTES as u64) as usize;
+        let count = (PAGE_BYTES - page_offset).min(length - done);
         let part = done..done + count;
         done += count;
-        (count > 0).then_some((at / PAGE as u64, within, part))
+        (count > 0).then_some((at / PAGE_BYTES as u64, page_offset, part))
     })
 }

@@ -4,12 +4,12 @@ use super::File;
 use std::io;
 
 /// Rewrites `from..end` with its current contents.
-pub fn write_again(file: &File, from: u64, end: u64) -> io::Result<()> {
+pub fn rewrite_range(file: &File, from: u64, end: u64) -> io::Result<()> {
     let mut buffer = vec![0; 1 << 16];
     let mut offset = from;
     while offset < end {
-        let want = usize::try_from(end - offset).map_or(buffer.len(), |left| left.min(buffer.len()));
-        let count = file.read_at(offset, &mut buffer[..want])?;
+        let chunk_len = usize::try_from(end - offset).map_or(buffer.len(), |remaining| remaining.min(buffer.len()));
+        let count = file.read_at(offset, &mut buffer[..chunk_len])?;
         if count == 0 {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
@@ -24,7 +24,7 @@ pub fn write_zeros(file: &File, from: u64, end: u64) -> io::Result<()> {
     let zeros = vec![0; 1 << 16];
     let mut offset = from;
     while offset < end {
-        let count = usize::try_from(end - offset).map_or(zeros.len(), |left| left.min(zeros.len()));
+        let count = usize::try_from(end - offset).map_or(zeros.len(), |remaining| remaining.min(zeros.len()));
         file.write_at(offset, &zeros[..count])?;
         offset += count as u64;
     }

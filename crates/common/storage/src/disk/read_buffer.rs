@@ -3,7 +3,7 @@
 use crate::disk::File;
 use std::io;
 
-const BYTES: u64 = 1 << 20;
+const DEFAULT_CAPACITY: u64 = 1 << 20;
 
 /// An in-memory window into a file.
 pub struct ReadBuffer<'a> {
@@ -16,11 +16,11 @@ pub struct ReadBuffer<'a> {
 impl<'a> ReadBuffer<'a> {
     /// A buffer for reading a whole file of `length` bytes.
     pub fn new(file: &'a File, length: u64) -> ReadBuffer<'a> {
-        ReadBuffer::of(file, length.min(BYTES) as usize)
+        ReadBuffer::with_capacity(file, length.min(DEFAULT_CAPACITY) as usize)
     }
 
     /// Creates a buffer that reads `size` bytes at a time.
-    pub fn of(file: &'a File, size: usize) -> ReadBuffer<'a> {
+    pub fn with_capacity(file: &'a File, size: usize) -> ReadBuffer<'a> {
         ReadBuffer { file, start: 0, filled: 0, buffer: vec![0; size] }
     }
 

@@ -14,7 +14,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 /// Maximum time to wait for a free file descriptor.
-const PATIENCE: Duration = Duration::from_secs(5);
+const FD_WAIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// An OS directory.
 #[derive(Clone, Debug)]
@@ -22,14 +22,14 @@ pub(crate) struct RealFiles {
     root: Arc<Path>,
     access: FileAccess,
     /// The root path shown in messages.
-    known_as: Arc<Path>,
+    display_root: Arc<Path>,
 }
 
 impl RealFiles {
     /// `root` need not exist yet. The umask determines the permissions of new files.
     pub(crate) fn new(root: impl Into<PathBuf>) -> RealFiles {
         let root: Arc<Path> = root.into().into();
-        RealFiles { known_as: root.clone(), root, access: FileAccess::Umask }
+        RealFiles { display_root: root.clone(), root, access: FileAccess::Umask }
     }
 
     /// Like [`RealFiles::new`], but new files and directories are accessible only to their owner.
@@ -39,11 +39,11 @@ impl RealFiles {
 
     /// Like [`RealFiles::private`], for a copy of `original`. Messages show the original paths.
     pub(crate) fn copy(root: &Path, original: &Path) -> RealFiles {
-        RealFiles { known_as: original.into(), ..RealFiles::private(root) }
+        RealFiles { display_root: original.into(), ..RealFiles::private(root) }
     }
 
     fn path(&self, path: &str) -> PathBuf {
-        within(&self.root, path)
+        join_path(&self.root, path)
     }
 }
 
@@ -72,24 +72,24 @@ impl Drop for FileLock {
     }
 }
 
-fn within(root: &Path, path: &str) -> PathBuf {
+fn join_path(root: &Path, path: &str) -> PathBuf {
     if path.is_empty() { root.to_path_buf() } else { root.join(path) }
 }
 
 impl FileSystem for RealFiles {
     fn open(&self, path: &str) -> io::Result<super::File> {
-        Ok(Box::new(patiently(|| OpenOptions::new().read(true).write(true).open(self.path(path)))?))
+        Ok(Box::new(retry_on_fd_exhaustion(|| OpenOptions::new().read(true).write(true).open(self.path(path)))?))
     }
 
     fn create(&self, path: &str) -> io::Result<super::File> {
-        Ok(Box::new(patiently(|| {
+        Ok(Box::new(retry_on_fd_exhaustion(|| {
             self.access.open(OpenOptions::new().read(true).write(true).create_new(true), &self.path(path))
         })?))
     }
 
-    fn list(&self, folder: &str) -> io::Result<Vec<String>> {
+    fn list(&self, dir: &str) -> io::Result<Vec<String>> {
         let mut names = Vec::new();
-        for entry in patiently(|| fs::read_dir(self.path(folder)))? {
+        for entry in retry_on_fd_exhaustion(|| fs::read_dir(self.path(dir)))? {
             names.push(entry?.file_name().to_string_lossy().into_owned());
         }
         names.sort_unstable();
@@ -111,25 +111,24 @@ impl FileSystem for RealFiles {
 
     fn create_dir(&self, path: &str) -> io::Result<()> {
         let path = self.path(path);
-        let missing: Vec<&Path> =
-            path.ancestors().take_while(|folder| !folder.as_os_str().is_empty() && !folder.exists()).collect();
-        self.access.create_folder(&path, &missing)?;
+        let missing: Vec<&Path> = path.ancestors().take_while(|dir| !dir.as_os_str().is_empty() && !dir.exists()).collect();
+        self.access.create_dir(&path, &missing)?;
         // A caller that syncs files in the directory expects the directory itself to survive a power failure.
         for created in missing {
             let parent = created.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
-            sync_folder(parent)?;
+            fsync_dir(parent)?;
         }
         Ok(())
     }
 
-    fn sync_dir(&self, folder: &str) -> io::Result<()> {
-        sync_folder(&self.path(folder))
+    fn sync_dir(&self, dir: &str) -> io::Result<()> {
+        fsync_dir(&self.path(dir))
     }
 
     fn lock(&self, path: &str) -> io::Result<Lock> {
         let mut options = OpenOptions::new();
         options.read(true).write(true).create(true).truncate(false);
-        let file = patiently(|| self.access.open(&mut options, &self.path(path)))?;
+        let file = retry_on_fd_exhaustion(|| self.access.open(&mut options, &self.path(path)))?;
         match FileLock::exclusive(file) {
             Ok(lock) => Ok(Box::new(lock)),
             Err(TryLockError::WouldBlock) => Err(io::ErrorKind::WouldBlock.into()),
@@ -138,36 +137,36 @@ impl FileSystem for RealFiles {
     }
 
     fn describe(&self, path: &str) -> String {
-        within(&self.known_as, path).display().to_string()
+        join_path(&self.display_root, path).display().to_string()
     }
 
-    fn other(&self, folder: &str) -> Option<Disk> {
-        Some(Disk::real(Path::new(folder)))
+    fn open_other(&self, dir: &str) -> Option<Disk> {
+        Some(Disk::real(Path::new(dir)))
     }
 
-    fn inode(&self, folder: &str) -> io::Result<String> {
-        let found = fs::metadata(self.path(folder))?;
-        Ok(format!("{}:{}", found.dev(), found.ino()))
+    fn inode(&self, dir: &str) -> io::Result<String> {
+        let metadata = fs::metadata(self.path(dir))?;
+        Ok(format!("{}:{}", metadata.dev(), metadata.ino()))
     }
 }
 
-fn sync_folder(path: &Path) -> io::Result<()> {
-    patiently(|| File::open(path))?.sync_all()
+fn fsync_dir(path: &Path) -> io::Result<()> {
+    retry_on_fd_exhaustion(|| File::open(path))?.sync_all()
 }
 
 /// Retries `open` while file descriptors are exhausted, so that a burst of connections does not stop the member. Retrying is safe
 /// because such a failure has no effect on the disk.
-fn patiently<T>(mut open: impl FnMut() -> io::Result<T>) -> io::Result<T> {
+fn retry_on_fd_exhaustion<T>(mut open: impl FnMut() -> io::Result<T>) -> io::Result<T> {
     // These values are the same on all of Rust's Unix targets.
     const ENFILE: i32 = 23;
     const EMFILE: i32 = 24;
-    let begin = Instant::now();
+    let start = Instant::now();
     loop {
         match open() {
-            Err(error) if matches!(error.raw_os_error(), Some(EMFILE | ENFILE)) && begin.elapsed() < PATIENCE => {
+            Err(error) if matches!(error.raw_os_error(), Some(EMFILE | ENFILE)) && start.elapsed() < FD_WAIT_TIMEOUT => {
                 sleep(Duration::from_millis(20));
             }
-            done => return done,
+            result => return result,
         }
     }
 }
@@ -219,9 +218,9 @@ impl DiskFile for File {
     }
 
     #[cfg(target_os = "linux")]
-    fn punch(&self, bytes: Range<u64>) -> io::Result<()> {
+    fn punch_hole(&self, range: Range<u64>) -> io::Result<()> {
         use rustix::fs::{FallocateFlags, fallocate};
-        Ok(fallocate(self, FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE, bytes.start, bytes.end - bytes.start)?)
+        Ok(fallocate(self, FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE, range.start, range.end - range.start)?)
     }
 
     #[cfg(not(target_os = "linux"))]
@@ -229,7 +228,7 @@ impl DiskFile for File {
         Err(io::ErrorKind::Unsupported.into())
     }
 
-    fn written(&self, offset: u64) -> io::Result<Range<u64>> {
+    fn next_data_range(&self, offset: u64) -> io::Result<Range<u64>> {
         // Seeking is safe because all reads and writes are positional.
         match seek(self, SeekFrom::Data(offset)) {
             Ok(start) => Ok(start..seek(self, SeekFrom::Hole(start))?),
@@ -245,19 +244,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_missing_descriptor_is_waited_for() {
-        let mut left = 3;
-        let opened = patiently(|| {
-            left -= 1;
-            if left > 0 { Err(io::Error::from_raw_os_error(24)) } else { Ok(left) }
+    fn open_retries_on_fd_exhaustion() {
+        let mut remaining = 3;
+        let opened = retry_on_fd_exhaustion(|| {
+            remaining -= 1;
+            if remaining > 0 { Err(io::Error::from_raw_os_error(24)) } else { Ok(remaining) }
         });
         assert_eq!(opened.expect("third attempt succeeds"), 0);
-        let refused = patiently(|| -> io::Result<()> { Err(io::ErrorKind::NotFound.into()) });
-        assert_eq!(refused.expect_err("other errors are not retried").kind(), io::ErrorKind::NotFound);
+        let result = retry_on_fd_exhaustion(|| -> io::Result<()> { Err(io::ErrorKind::NotFound.into()) });
+        assert_eq!(result.expect_err("other errors are not retried").kind(), io::ErrorKind::NotFound);
     }
 
     #[test]
-    fn more_slices_are_written_than_one_call_takes() {
+    fn vectored_write_handles_more_than_iov_max_slices() {
         let file = tempfile::tempfile().expect("create temp file");
         let data: Vec<u8> = (0..15_000).map(|number| (number % 251) as u8).collect();
         DiskFile::write_vectored_at(&file, 7, &data.chunks(3).collect::<Vec<_>>()).expect("write");
@@ -268,40 +267,43 @@ mod tests {
 
     #[test]
     #[cfg(target_os = "linux")]
-    fn a_vectored_write_says_that_the_disk_is_full() {
+    fn vectored_write_reports_full_disk() {
         let full = OpenOptions::new().write(true).open("/dev/full").expect("open /dev/full");
-        let refused = DiskFile::write_vectored_at(&full, 0, &[b"head", b"entry"]).expect_err("writes to /dev/full fail");
-        assert_eq!(refused.kind(), io::ErrorKind::StorageFull);
+        let error = DiskFile::write_vectored_at(&full, 0, &[b"head", b"entry"]).expect_err("writes to /dev/full fail");
+        assert_eq!(error.kind(), io::ErrorKind::StorageFull);
     }
 
     #[test]
-    fn what_was_written_is_found_behind_a_hole() {
+    fn next_data_range_skips_holes() {
         let file = tempfile::tempfile().expect("create temp file");
         DiskFile::write_at(&file, 0, b"head").and_then(|()| DiskFile::write_at(&file, (8 << 20) - 1, b"end")).expect("write");
         let length = (8 << 20) + 2;
         // A file system without sparse files reports a single range.
-        let head = file.written(0).expect("find data range");
+        let head = file.next_data_range(0).expect("find data range");
         assert!(head.start == 0 && (4..=length).contains(&head.end), "{head:?}");
         if head.end < length {
-            let end = file.written(head.end).expect("find data range");
+            let end = file.next_data_range(head.end).expect("find data range");
             assert!((head.end..8 << 20).contains(&end.start) && end.end == length, "{end:?}");
         }
-        assert!(file.written(length).expect("find data range").is_empty());
+        assert!(file.next_data_range(length).expect("find data range").is_empty());
     }
 
     #[test]
-    fn a_folder_is_made_with_all_above_it() {
+    fn create_dir_creates_parents() {
         let root = tempfile::tempdir().expect("create temp dir");
         let disk = RealFiles::new(root.path().join("a/b"));
-        disk.create_dir("").and_then(|()| disk.create_dir("c/d")).and_then(|()| disk.create_dir("c/d")).expect("create directories");
+        disk.create_dir("")
+            .and_then(|()| disk.create_dir("c/d"))
+            .and_then(|()| disk.create_dir("c/d"))
+            .expect("create directories");
         assert!(root.path().join("a/b/c/d").is_dir());
     }
 
     #[test]
-    fn a_lock_ends_though_a_process_that_is_just_starting_has_the_file_open() {
-        let folder = tempfile::tempdir().expect("create temp dir");
-        let disk = RealFiles::new(folder.path());
-        let lock = FileLock::exclusive(File::create(folder.path().join("lock")).expect("create file")).expect("lock");
+    fn drop_unlocks_despite_inherited_descriptor() {
+        let dir = tempfile::tempdir().expect("create temp dir");
+        let disk = RealFiles::new(dir.path());
+        let lock = FileLock::exclusive(File::create(dir.path().join("lock")).expect("create file")).expect("lock");
         let inherited = lock.0.try_clone().expect("duplicate descriptor");
         assert_eq!(disk.lock("lock").err().map(|error| error.kind()), Some(io::ErrorKind::WouldBlock));
         drop(lock);

@@ -12,9 +12,9 @@
 //! the next compaction corrects that.
 
 use super::Log;
-use super::segment::{self, FOLDER, Segment};
-use crate::disk::fault;
-use crate::error::{DiskOperation, Fault};
+use super::segment::{self, DIR, Segment};
+use crate::disk::disk_error;
+use crate::error::{DiskError, DiskOperation};
 use consensus::Position;
 
 /// Proof that everything up to a position is durable outside the WAL.
@@ -38,34 +38,34 @@ impl DurablePosition {
 impl Log {
     /// Drops the segments whose entries are all at or below index `upto`, which must not exceed `covered`. [`Log::remove_next`]
     /// deletes their files.
-    pub fn cut_below(&mut self, upto: u64, covered: &DurablePosition) -> Result<(), Fault> {
+    pub fn compact(&mut self, upto: u64, covered: &DurablePosition) -> Result<(), DiskError> {
         let durable = covered.position().index;
         assert!(upto <= durable, "cannot compact past the durable position: {upto} > {durable}");
-        let keep = self.segments.iter().rposition(|segment| segment.base.index <= upto).unwrap_or(0);
-        if keep == 0 {
+        let first_retained = self.segments.iter().rposition(|segment| segment.base.index <= upto).unwrap_or(0);
+        if first_retained == 0 {
             return Ok(());
         }
         // The new first segment carries the hard state, so it must be durable first.
         self.sync()?;
-        let Segment { number, base, .. } = self.segments[keep];
-        self.history.cut(base);
-        self.index.lock().expect("index lock poisoned").cut(base.index, number);
-        self.cut_off.extend(self.segments.drain(..keep).map(|gone| gone.number));
+        let Segment { number, base, .. } = self.segments[first_retained];
+        self.history.compact(base);
+        self.index.lock().expect("index lock poisoned").compact(base.index, number);
+        self.pending_removal.extend(self.segments.drain(..first_retained).map(|obsolete| obsolete.number));
         Ok(())
     }
 
     /// Number of compacted segments whose files await removal.
-    pub fn to_remove(&self) -> usize {
-        self.cut_off.len()
+    pub fn pending_removals(&self) -> usize {
+        self.pending_removal.len()
     }
 
     /// Durably removes the oldest compacted segment file, if any.
-    pub fn remove_next(&mut self) -> Result<(), Fault> {
+    pub fn remove_next(&mut self) -> Result<(), DiskError> {
         self.unless_failed(|log| {
-            let Some(number) = log.cut_off.pop_front() else { return Ok(()) };
+            let Some(number) = log.pending_removal.pop_front() else { return Ok(()) };
             let path = segment::path(number);
-            log.disk.remove(&path).map_err(fault(&log.disk, DiskOperation::Remove, &path))?;
-            log.disk.sync_dir(FOLDER).map_err(fault(&log.disk, DiskOperation::Sync, FOLDER))
+            log.disk.remove(&path).map_err(disk_error(&log.disk, DiskOperation::Remove, &path))?;
+            log.disk.sync_dir(DIR).map_err(disk_error(&log.disk, DiskOperation::Sync, DIR))
         })
     }
 }

@@ -24,20 +24,20 @@
 
 use crate::identity::Identity;
 use bytes::{Buf, BufMut};
-use consensus::{NodeId, Position, Promise};
+use consensus::{HardState, NodeId, Position};
 
 /// Size of an atomic disk write.
 pub(super) const SECTOR: usize = 512;
 
 /// Size of the segment header, and thus the offset of the first record.
-pub(super) const HEADER: u64 = SECTOR as u64;
+pub(super) const HEADER_BYTES: u64 = SECTOR as u64;
 
 /// The current format version.
 pub(super) const FORMAT: u32 = 1;
 
 const MAGIC: [u8; 8] = *b"QUORLOG\n";
 const VOTED: u64 = 1;
-const FRESH: u64 = 2;
+const RESET: u64 = 2;
 
 /// The header of a segment.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -53,9 +53,9 @@ pub(super) struct Header {
     /// The last entry before this segment.
     pub(super) base: Position,
     /// The hard state at the start of the segment.
-    pub(super) promise: Promise,
+    pub(super) hard_state: HardState,
     /// Whether the log was reset at this segment, making all earlier segments obsolete.
-    pub(super) fresh: bool,
+    pub(super) is_reset: bool,
 }
 
 /// The result of parsing a file's first sector.
@@ -63,9 +63,9 @@ pub(super) struct Header {
 pub(super) enum FirstSector {
     Header(Header),
     /// A header with an unsupported format version.
-    Later(u32),
+    UnsupportedFormat(u32),
     /// A torn or corrupt header.
-    Bad,
+    Invalid,
 }
 
 impl Header {
@@ -82,11 +82,11 @@ impl Header {
             self.synced,
             self.base.epoch,
             self.base.index,
-            self.promise.epoch,
-            self.promise.current,
-            self.promise.committed,
-            self.promise.vote.map_or(0, |vote| vote.0),
-            if self.promise.vote.is_some() { VOTED } else { 0 } | if self.fresh { FRESH } else { 0 },
+            self.hard_state.epoch,
+            self.hard_state.current,
+            self.hard_state.committed,
+            self.hard_state.vote.map_or(0, |vote| vote.0),
+            if self.hard_state.vote.is_some() { VOTED } else { 0 } | if self.is_reset { RESET } else { 0 },
         ] {
             buffer.put_u64_le(number);
         }
@@ -97,16 +97,16 @@ impl Header {
 
     pub(super) fn decode(sector: &[u8]) -> FirstSector {
         if sector.len() < SECTOR || sector[..8] != MAGIC {
-            return FirstSector::Bad;
+            return FirstSector::Invalid;
         }
         let sector = &sector[..SECTOR];
         let mut rest = &sector[8..];
         let format = rest.get_u32_le();
         if rest.get_u32_le() != checksum(sector) {
-            return FirstSector::Bad;
+            return FirstSector::Invalid;
         }
         if format != FORMAT {
-            return FirstSector::Later(format);
+            return FirstSector::UnsupportedFormat(format);
         }
         let mut identity = Identity([0; 16]);
         rest.copy_to_slice(&mut identity.0);
@@ -116,8 +116,8 @@ impl Header {
         let (epoch, current, committed) = (number(), number(), number());
         let (vote, flags) = (number(), number());
         let vote = (flags & VOTED != 0).then_some(NodeId(vote));
-        let promise = Promise { epoch, current, vote, committed };
-        FirstSector::Header(Header { identity, segment, first, synced, base, promise, fresh: flags & FRESH != 0 })
+        let hard_state = HardState { epoch, current, vote, committed };
+        FirstSector::Header(Header { identity, segment, first, synced, base, hard_state, is_reset: flags & RESET != 0 })
     }
 }
 
@@ -130,17 +130,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_header_reads_back_and_no_flipped_bit_goes_unnoticed() {
-        let promise = Promise { epoch: 7, current: 3, vote: Some(NodeId(9)), committed: 12 };
+    fn header_round_trips_and_detects_bit_flips() {
+        let hard_state = HardState { epoch: 7, current: 3, vote: Some(NodeId(9)), committed: 12 };
         let base = Position::new(6, 40);
-        let header = Header { identity: Identity([5; 16]), segment: 2, first: 17, synced: 15, base, promise, fresh: true };
+        let header = Header { identity: Identity([5; 16]), segment: 2, first: 17, synced: 15, base, hard_state, is_reset: true };
         let mut sector = Vec::new();
         header.encode(&mut sector);
-        assert!(matches!(Header::decode(&sector), FirstSector::Header(found) if found == header));
+        assert!(matches!(Header::decode(&sector), FirstSector::Header(decoded) if decoded == header));
         for bit in 0..SECTOR * 8 {
-            let mut damaged = sector.clone();
-            damaged[bit / 8] ^= 1 << (bit % 8);
-            assert!(matches!(Header::decode(&damaged), FirstSector::Bad), "bit {bit}");
+            let mut corrupt = sector.clone();
+            corrupt[bit / 8] ^= 1 << (bit % 8);
+            assert!(matches!(Header::decode(&corrupt), FirstSector::Invalid), "bit {bit}");
         }
     }
 }

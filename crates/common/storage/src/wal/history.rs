@@ -34,7 +34,7 @@ impl EpochHistory {
     }
 
     /// Whether `position` is an entry in the log or its base.
-    pub(super) fn holds(&self, position: Position) -> bool {
+    pub(super) fn contains(&self, position: Position) -> bool {
         // Fast path: most appends follow the last entry.
         if position.index == self.last {
             return position == self.last();
@@ -48,7 +48,7 @@ impl EpochHistory {
 
     /// Discards the entries following `after`, which the log must contain.
     pub(super) fn truncate(&mut self, after: Position) {
-        debug_assert!(self.holds(after), "log does not contain {after}");
+        debug_assert!(self.contains(after), "log does not contain {after}");
         if after.index < self.last {
             self.runs.truncate(self.runs.partition_point(|run| run.0 <= after.index));
             self.last = after.index;
@@ -65,8 +65,8 @@ impl EpochHistory {
     }
 
     /// Discards the entries up to and including `base`, which the log must contain.
-    pub(super) fn cut(&mut self, base: Position) {
-        debug_assert!(self.holds(base), "log does not contain {base}");
+    pub(super) fn compact(&mut self, base: Position) {
+        debug_assert!(self.contains(base), "log does not contain {base}");
         let run = self.runs.partition_point(|run| run.0 <= base.index);
         if run > 0 {
             self.runs.drain(..run - 1);
@@ -94,10 +94,10 @@ mod tests {
     }
 
     #[test]
-    fn a_truncation_forgets_the_runs_behind_it() {
+    fn truncate_drops_later_runs() {
         let mut history = history(&[1, 1, 2, 2, 5]);
         assert_eq!(history.runs(), [(1, 1), (3, 2), (5, 5)]);
-        assert!(history.holds(Position::new(2, 4)) && !history.holds(Position::new(1, 4)));
+        assert!(history.contains(Position::new(2, 4)) && !history.contains(Position::new(1, 4)));
         history.truncate(Position::new(2, 3));
         assert_eq!((history.runs(), history.last()), (&[(1, 1), (3, 2)][..], Position::new(2, 3)));
         history.push(Position::new(6, 4));
@@ -105,17 +105,17 @@ mod tests {
     }
 
     #[test]
-    fn a_cut_keeps_the_epochs_of_what_stays() {
+    fn compact_preserves_remaining_epochs() {
         for base in 0..=5 {
             let epochs = [1, 1, 2, 2, 5];
             let mut history = history(&epochs);
             let epoch = if base == 0 { 0 } else { epochs[base as usize - 1] };
-            history.cut(Position::new(epoch, base));
-            let mut wanted = EpochHistory::after(Position::new(epoch, base));
+            history.compact(Position::new(epoch, base));
+            let mut expected = EpochHistory::after(Position::new(epoch, base));
             for index in base + 1..=5 {
-                wanted.push(Position::new(epochs[index as usize - 1], index));
+                expected.push(Position::new(epochs[index as usize - 1], index));
             }
-            assert_eq!(history, wanted);
+            assert_eq!(history, expected);
         }
     }
 }

@@ -27,7 +27,7 @@ pub(super) struct Index<F = File> {
     segments: SmallMap<u64, Arc<F>>,
     points: VecDeque<IndexPoint>,
     /// Whether the next append must start a new point.
-    begin: bool,
+    force_point: bool,
 }
 
 /// A run of records to read: its start, its file, and the last entry index to return from it.
@@ -36,7 +36,7 @@ pub(super) type RecordsToRead<F> = (IndexPoint, Arc<F>, u64);
 impl<F> Index<F> {
     /// Creates an empty index that starts after `base`.
     pub(super) fn after(base: u64) -> Index<F> {
-        Index { base, last: base, segments: SmallMap::new(), points: VecDeque::new(), begin: true }
+        Index { base, last: base, segments: SmallMap::new(), points: VecDeque::new(), force_point: true }
     }
 
     /// Makes a segment available to readers.
@@ -48,7 +48,7 @@ impl<F> Index<F> {
     pub(super) fn append(&mut self, segment: u64, offset: u64, after: u64, count: u64) {
         if after < self.last {
             self.points.truncate(self.points.partition_point(|point| point.first <= after));
-            self.begin = true;
+            self.force_point = true;
             self.last = after;
             self.base = self.base.min(after);
         }
@@ -57,15 +57,15 @@ impl<F> Index<F> {
             return;
         }
         let near = |point: &IndexPoint| point.segment == segment && offset - point.offset < POINT_BYTES;
-        if self.begin || !self.points.back().is_some_and(near) {
+        if self.force_point || !self.points.back().is_some_and(near) {
             self.points.push_back(IndexPoint { first: after + 1, segment, offset });
-            self.begin = false;
+            self.force_point = false;
         }
         self.last = after + count;
     }
 
     /// Drops the entries up to `base` and the segments before `segment`.
-    pub(super) fn cut(&mut self, base: u64, segment: u64) {
+    pub(super) fn compact(&mut self, base: u64, segment: u64) {
         self.segments.retain(|&number, _| number >= segment);
         while self.points.front().is_some_and(|point| point.segment < segment) {
             self.points.pop_front();
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn a_truncation_begins_a_point_so_that_what_was_cut_off_is_never_reached() {
+    fn truncation_starts_new_point() {
         let mut index = Index::after(0);
         index.add_segment(1, Arc::new(()));
         index.append(1, 512, 0, 5);
@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn a_truncation_alone_is_remembered_until_entries_come() {
+    fn empty_truncation_starts_point_at_next_append() {
         let mut index = Index::after(0);
         index.add_segment(1, Arc::new(()));
         index.append(1, 512, 0, 5);
@@ -131,13 +131,13 @@ mod tests {
     }
 
     #[test]
-    fn a_cut_hides_what_went_and_keeps_the_rest() {
+    fn compact_drops_only_the_prefix() {
         let mut index = Index::after(0);
         for number in 1..=3 {
             index.add_segment(number, Arc::new(()));
             index.append(number, 512, (number - 1) * 10, 10);
         }
-        index.cut(10, 2);
+        index.compact(10, 2);
         assert_eq!(points(&index, 10, 30), []);
         assert_eq!(points(&index, 11, 25), [(11, 512, 20), (21, 512, 25)]);
     }

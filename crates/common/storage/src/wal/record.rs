@@ -25,7 +25,7 @@
 
 use crate::identity::Identity;
 use bytes::{Buf, BufMut, Bytes};
-use consensus::{Entry, EntryKind, EntrySink, GatherBuffer, NodeId, Position, Promise};
+use consensus::{Entry, EntryKind, EntrySink, GatherBuffer, HardState, NodeId, Position};
 
 /// Size of the record header.
 pub(super) const RECORD_HEADER: usize = 24;
@@ -33,7 +33,7 @@ pub(super) const RECORD_HEADER: usize = 24;
 /// Record alignment in bytes.
 pub(super) const ALIGN: u64 = 8;
 
-const PROMISE: u8 = 1;
+const HARD_STATE: u8 = 1;
 const VOTED: u8 = 2;
 const APPEND: u8 = 4;
 
@@ -56,7 +56,7 @@ impl ChecksumSeed {
 
 /// An unverified record header.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct RecordHead {
+pub(super) struct RecordHeader {
     checksum: u32,
     /// Payload size in bytes; 0 for a sync mark.
     pub(super) length: u32,
@@ -66,14 +66,14 @@ pub(super) struct RecordHead {
     pub(super) synced: u64,
 }
 
-impl RecordHead {
+impl RecordHeader {
     /// Decodes a header without verifying it. Returns `None` if `bytes` is too short.
-    pub(super) fn decode(mut bytes: &[u8]) -> Option<RecordHead> {
+    pub(super) fn decode(mut bytes: &[u8]) -> Option<RecordHeader> {
         if bytes.len() < RECORD_HEADER {
             return None;
         }
         let (checksum, length) = (bytes.get_u32_le(), bytes.get_u32_le());
-        Some(RecordHead { checksum, length, number: bytes.get_u64_le(), synced: bytes.get_u64_le() })
+        Some(RecordHeader { checksum, length, number: bytes.get_u64_le(), synced: bytes.get_u64_le() })
     }
 
     /// Total record size, including the header and padding.
@@ -102,20 +102,20 @@ pub(super) struct RecordContext {
 /// Appends a record to `out`.
 pub(super) fn encode(
     out: &mut GatherBuffer,
-    place: RecordContext,
-    promise: Option<&Promise>,
+    context: RecordContext,
+    hard_state: Option<&HardState>,
     append: Option<(Position, &[Entry])>,
 ) {
-    frame(out, place, |out| {
+    frame(out, context, |out| {
         let buffer = out.own();
-        let voted = promise.is_some_and(|promise| promise.vote.is_some());
-        let flags = [(promise.is_some(), PROMISE), (voted, VOTED), (append.is_some(), APPEND)];
+        let voted = hard_state.is_some_and(|hard_state| hard_state.vote.is_some());
+        let flags = [(hard_state.is_some(), HARD_STATE), (voted, VOTED), (append.is_some(), APPEND)];
         buffer.put_u8(flags.iter().filter(|(set, _)| *set).map(|(_, flag)| flag).sum());
-        if let Some(promise) = promise {
-            buffer.put_u64_le(promise.epoch);
-            buffer.put_u64_le(promise.current);
-            buffer.put_u64_le(promise.committed);
-            buffer.put_u64_le(promise.vote.map_or(0, |vote| vote.0));
+        if let Some(hard_state) = hard_state {
+            buffer.put_u64_le(hard_state.epoch);
+            buffer.put_u64_le(hard_state.current);
+            buffer.put_u64_le(hard_state.committed);
+            buffer.put_u64_le(hard_state.vote.map_or(0, |vote| vote.0));
         }
         if let Some((after, entries)) = append {
             buffer.put_u64_le(after.epoch);
@@ -136,24 +136,24 @@ pub(super) fn encode(
 }
 
 /// Encodes a sync mark.
-pub(super) fn encode_mark(place: RecordContext) -> Vec<u8> {
+pub(super) fn encode_mark(context: RecordContext) -> Vec<u8> {
     let mut out = GatherBuffer::default();
-    frame(&mut out, place, |_| {});
+    frame(&mut out, context, |_| {});
     out.slices(0).flatten().copied().collect()
 }
 
-fn frame(out: &mut GatherBuffer, place: RecordContext, payload: impl FnOnce(&mut GatherBuffer)) {
+fn frame(out: &mut GatherBuffer, context: RecordContext, payload: impl FnOnce(&mut GatherBuffer)) {
     let (start, before) = (out.own().len(), out.written());
     let buffer = out.own();
     buffer.put_bytes(0, 8);
-    buffer.put_u64_le(place.number);
-    buffer.put_u64_le(place.synced);
+    buffer.put_u64_le(context.number);
+    buffer.put_u64_le(context.synced);
     payload(out);
     let size = out.written() - before;
     let length = u32::try_from(size - RECORD_HEADER).expect("record length fits in u32");
     out.own()[start + 4..start + 8].copy_from_slice(&length.to_le_bytes());
     out.own().put_bytes(0, size.next_multiple_of(ALIGN as usize) - size);
-    let checksum = place.seed.checksum(place.offset, out.slices(start + 4));
+    let checksum = context.seed.checksum(context.offset, out.slices(start + 4));
     out.own()[start..start + 4].copy_from_slice(&checksum.to_le_bytes());
 }
 
@@ -165,7 +165,7 @@ pub(super) fn entry_bytes(entry: &Entry) -> usize {
 /// The payload of a record.
 #[derive(Debug)]
 pub(super) struct Payload<'a> {
-    pub(super) promise: Option<Promise>,
+    pub(super) hard_state: Option<HardState>,
     pub(super) append: Option<AppendRecord<'a>>,
 }
 
@@ -191,12 +191,12 @@ impl<'a> Payload<'a> {
     /// Decodes a payload whose checksum has been verified. Returns `None` if it is malformed.
     pub(super) fn decode(mut bytes: &'a [u8]) -> Option<Payload<'a>> {
         let flags = bytes.try_get_u8().ok()?;
-        let mut payload = Payload { promise: None, append: None };
-        if flags & PROMISE != 0 {
+        let mut payload = Payload { hard_state: None, append: None };
+        if flags & HARD_STATE != 0 {
             let (epoch, current) = (bytes.try_get_u64_le().ok()?, bytes.try_get_u64_le().ok()?);
             let (committed, vote) = (bytes.try_get_u64_le().ok()?, bytes.try_get_u64_le().ok()?);
             let vote = (flags & VOTED != 0).then_some(NodeId(vote));
-            payload.promise = Some(Promise { epoch, current, vote, committed });
+            payload.hard_state = Some(HardState { epoch, current, vote, committed });
         }
         if flags & APPEND != 0 {
             let after = Position { epoch: bytes.try_get_u64_le().ok()?, index: bytes.try_get_u64_le().ok()? };
@@ -211,15 +211,15 @@ impl<'a> Payload<'a> {
 impl<'a> AppendRecord<'a> {
     /// Iterates over the entries. Yields a final `None` item if the encoding is malformed.
     pub(super) fn entries(&self) -> impl Iterator<Item = Option<EntryBytes<'a>>> {
-        let (mut bytes, mut left, mut index) = (self.entries, self.count, self.after.index);
+        let (mut bytes, mut remaining, mut index) = (self.entries, self.count, self.after.index);
         std::iter::from_fn(move || {
-            if left == 0 {
+            if remaining == 0 {
                 return if std::mem::take(&mut bytes).is_empty() { None } else { Some(None) };
             }
-            (left, index) = (left - 1, index.checked_add(1)?);
+            (remaining, index) = (remaining - 1, index.checked_add(1)?);
             let entry = EntryBytes::decode(&mut bytes, index);
             if entry.is_none() {
-                (left, bytes) = (0, &[]);
+                (remaining, bytes) = (0, &[]);
             }
             Some(entry)
         })
@@ -254,21 +254,21 @@ impl<'a> EntryBytes<'a> {
 mod tests {
     use super::*;
 
-    fn place(offset: u64) -> RecordContext {
+    fn context(offset: u64) -> RecordContext {
         RecordContext { seed: ChecksumSeed::of(Identity([1; 16]), 3), offset, number: 8, synced: 5 }
     }
 
     /// Encodes a record into a buffer that already contains one, and returns the new record.
-    fn encoded(promise: Option<&Promise>, append: Option<(Position, &[Entry])>) -> Vec<u8> {
+    fn encoded(hard_state: Option<&HardState>, append: Option<(Position, &[Entry])>) -> Vec<u8> {
         let mut out = GatherBuffer::default();
-        encode(&mut out, place(0), promise, append);
+        encode(&mut out, context(0), hard_state, append);
         let start = out.written();
-        encode(&mut out, place(512), promise, append);
-        out.into_pieces().concat().split_off(start)
+        encode(&mut out, context(512), hard_state, append);
+        out.into_chunks().concat().split_off(start)
     }
 
     #[test]
-    fn a_record_with_large_entries_reads_back() {
+    fn record_with_large_entries_round_trips() {
         // One of these lengths needs no padding, so the record ends with shared data.
         for length in 5000..5008 {
             let entry = |index| Entry {
@@ -278,29 +278,29 @@ mod tests {
             };
             let entries = [entry(11), entry(12), entry(13)];
             let record = encoded(None, Some((Position::new(3, 10), &entries)));
-            let head = RecordHead::decode(&record).unwrap();
-            assert!(head.matches(&record, place(512).seed, 512));
-            let append = Payload::decode(&record[RECORD_HEADER..][..head.length as usize]).unwrap().append.unwrap();
+            let header = RecordHeader::decode(&record).unwrap();
+            assert!(header.matches(&record, context(512).seed, 512));
+            let append = Payload::decode(&record[RECORD_HEADER..][..header.length as usize]).unwrap().append.unwrap();
             assert_eq!(append.entries().map(|entry| entry.unwrap().to_entry()).collect::<Vec<_>>(), entries);
         }
     }
 
     #[test]
-    fn a_record_reads_back() {
-        let promise = Promise { epoch: 4, current: 1, vote: Some(NodeId(2)), committed: 9 };
+    fn record_round_trips() {
+        let hard_state = HardState { epoch: 4, current: 1, vote: Some(NodeId(2)), committed: 9 };
         let entry = |epoch, index, kind, data: &'static str| Entry {
             position: Position::new(epoch, index),
             kind,
             data: Bytes::from_static(data.as_bytes()),
         };
         let entries = [entry(3, 11, EntryKind::Command, "put"), entry(4, 12, EntryKind::Configuration, "")];
-        let buffer = encoded(Some(&promise), Some((Position::new(3, 10), &entries)));
+        let buffer = encoded(Some(&hard_state), Some((Position::new(3, 10), &entries)));
 
-        let head = RecordHead::decode(&buffer).unwrap();
-        assert_eq!((head.number, head.synced, head.size()), (8, 5, buffer.len() as u64));
-        assert!(head.matches(&buffer, place(512).seed, 512));
-        let payload = Payload::decode(&buffer[RECORD_HEADER..RECORD_HEADER + head.length as usize]).unwrap();
-        assert_eq!(payload.promise, Some(promise));
+        let header = RecordHeader::decode(&buffer).unwrap();
+        assert_eq!((header.number, header.synced, header.size()), (8, 5, buffer.len() as u64));
+        assert!(header.matches(&buffer, context(512).seed, 512));
+        let payload = Payload::decode(&buffer[RECORD_HEADER..RECORD_HEADER + header.length as usize]).unwrap();
+        assert_eq!(payload.hard_state, Some(hard_state));
         let append = payload.append.unwrap();
         assert_eq!((append.after, append.count), (Position::new(3, 10), 2));
         let read: Vec<Entry> = append.entries().map(|entry| entry.unwrap().to_entry()).collect();
@@ -308,28 +308,28 @@ mod tests {
     }
 
     #[test]
-    fn a_record_is_valid_in_its_own_place_only() {
-        let buffer = encoded(Some(&Promise::default()), None);
-        let head = RecordHead::decode(&buffer).unwrap();
-        assert!(head.matches(&buffer, place(512).seed, 512));
-        assert!(!head.matches(&buffer, place(512).seed, 520));
-        assert!(!head.matches(&buffer, ChecksumSeed::of(Identity([1; 16]), 4), 512));
-        assert!(!head.matches(&buffer, ChecksumSeed::of(Identity([2; 16]), 3), 512));
+    fn checksum_binds_record_to_its_location() {
+        let buffer = encoded(Some(&HardState::default()), None);
+        let header = RecordHeader::decode(&buffer).unwrap();
+        assert!(header.matches(&buffer, context(512).seed, 512));
+        assert!(!header.matches(&buffer, context(512).seed, 520));
+        assert!(!header.matches(&buffer, ChecksumSeed::of(Identity([1; 16]), 4), 512));
+        assert!(!header.matches(&buffer, ChecksumSeed::of(Identity([2; 16]), 3), 512));
     }
 
     #[test]
-    fn no_flipped_bit_goes_unnoticed() {
-        let buffer = encoded(Some(&Promise::default()), None);
+    fn every_bit_flip_is_detected() {
+        let buffer = encoded(Some(&HardState::default()), None);
         for bit in 0..buffer.len() * 8 {
-            let mut damaged = buffer.clone();
-            damaged[bit / 8] ^= 1 << (bit % 8);
-            let head = RecordHead::decode(&damaged).unwrap();
-            assert!(!head.matches(&damaged, place(512).seed, 512), "bit {bit}");
+            let mut corrupt = buffer.clone();
+            corrupt[bit / 8] ^= 1 << (bit % 8);
+            let header = RecordHeader::decode(&corrupt).unwrap();
+            assert!(!header.matches(&corrupt, context(512).seed, 512), "bit {bit}");
         }
     }
 
     #[test]
-    fn a_count_that_the_bytes_do_not_bear_out_is_refused() {
+    fn wrong_entry_count_is_rejected() {
         let append = AppendRecord { after: Position::ZERO, count: u32::MAX, entries: &[0; 20] };
         assert_eq!(append.entries().map(|entry| entry.is_some()).collect::<Vec<_>>(), [true, false]);
         let append = AppendRecord { after: Position::ZERO, count: 1, entries: &[0; 20] };

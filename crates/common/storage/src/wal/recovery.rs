@@ -12,16 +12,16 @@
 //! crash or failed sync without a reboot: the data may exist only in the page cache, marked clean, and a sync persists it only if
 //! it is rewritten.
 
-use super::evidence::search;
-use super::header::{FORMAT, FirstSector, HEADER};
+use super::header::{FORMAT, FirstSector, HEADER_BYTES};
 use super::history::EpochHistory;
 use super::index::Index;
-use super::record::{ChecksumSeed, Payload, RECORD_HEADER, RecordHead};
-use super::segment::{self, FoundSegment, Segment};
-use crate::disk::{Disk, ReadBuffer, fault, write_again, write_zeros};
-use crate::error::{DiskOperation, Fault};
+use super::record::{ChecksumSeed, Payload, RECORD_HEADER, RecordHeader};
+use super::segment::{self, Segment, SegmentFile};
+use super::tail_scan::scan_tail;
+use crate::disk::{Disk, ReadBuffer, disk_error, rewrite_range, write_zeros};
+use crate::error::{DiskError, DiskOperation};
 use crate::identity::Identity;
-use consensus::{Position, Promise};
+use consensus::{HardState, Position};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -30,10 +30,10 @@ use std::sync::Arc;
 pub enum RecoveryError {
     /// A disk operation failed.
     #[error(transparent)]
-    Fault(#[from] Fault),
+    Disk(#[from] DiskError),
     /// Synced data is unreadable. The log was not modified.
     #[error("{segment} is corrupt at byte {offset}: synced data is unreadable; the WAL was not modified")]
-    Damaged {
+    Corrupt {
         /// The segment's path.
         segment: String,
         /// Offset at which the corruption starts.
@@ -54,24 +54,24 @@ pub enum RecoveryError {
         offset: u64,
     },
     /// The log belongs to another member.
-    #[error("{segment} belongs to {found}, not to {wanted}")]
-    Stranger {
+    #[error("{segment} belongs to {found}, not to {expected}")]
+    IdentityMismatch {
         /// The segment's path.
         segment: String,
         /// The identity in the segment header.
         found: Identity,
         /// This member's identity.
-        wanted: Identity,
+        expected: Identity,
     },
     /// A segment was written by a newer release.
-    #[error("{segment} has format {found}, but this release supports formats up to {known}")]
+    #[error("{segment} has format {found}, but this release supports formats up to {supported}")]
     Version {
         /// The segment's path.
         segment: String,
         /// The segment's format version.
         found: u32,
         /// The highest supported format version.
-        known: u32,
+        supported: u32,
     },
 }
 
@@ -80,7 +80,7 @@ pub(super) struct RecoveredLog {
     /// Never empty. The last segment is the active one.
     pub(super) segments: Vec<Segment>,
     pub(super) history: EpochHistory,
-    pub(super) promise: Promise,
+    pub(super) hard_state: HardState,
     pub(super) index: Index,
     /// Offset of the next record in the last segment.
     pub(super) tail: u64,
@@ -92,38 +92,39 @@ pub(super) struct RecoveredLog {
 
 /// Replays the log and repairs the effects of a crash.
 pub(super) fn recover(disk: &Disk, identity: Identity) -> Result<RecoveredLog, RecoveryError> {
-    let mut void = segment::list(disk)?;
-    for listed in &void {
-        refuse_others(disk, listed, identity)?;
+    let mut obsolete = segment::list(disk)?;
+    for segment_file in &obsolete {
+        check_identity_and_format(disk, segment_file, identity)?;
     }
-    let start = void.iter().rposition(|listed| listed.header().is_some_and(|header| header.fresh)).unwrap_or(0);
-    let live = void.split_off(start);
-    let mut walk = LogScanner::begin(disk, identity, &live)?;
-    walk.read_all()?;
-    let end = walk.judge()?;
-    walk.mend(end, void)?;
-    let LogScanner { history, promise, mut index, next, read, .. } = walk;
+    let start =
+        obsolete.iter().rposition(|segment_file| segment_file.header().is_some_and(|header| header.is_reset)).unwrap_or(0);
+    let live = obsolete.split_off(start);
+    let mut scanner = LogScanner::new(disk, identity, &live)?;
+    scanner.read_all()?;
+    let end = scanner.verify_tail()?;
+    scanner.repair(end, obsolete)?;
+    let LogScanner { history, hard_state, mut index, next, scanned, .. } = scanner;
 
     let mut recovery =
-        RecoveredLog { segments: Vec::new(), history, promise, index: Index::after(0), tail: 0, allocated: 0, next };
-    for (listed, (base, end)) in live.into_iter().zip(read) {
-        let file = Arc::new(listed.file);
-        index.add_segment(listed.number, Arc::clone(&file));
-        recovery.segments.push(Segment { number: listed.number, base, file });
-        (recovery.tail, recovery.allocated) = (end, listed.length);
+        RecoveredLog { segments: Vec::new(), history, hard_state, index: Index::after(0), tail: 0, allocated: 0, next };
+    for (segment_file, (base, end)) in live.into_iter().zip(scanned) {
+        let file = Arc::new(segment_file.file);
+        index.add_segment(segment_file.number, Arc::clone(&file));
+        recovery.segments.push(Segment { number: segment_file.number, base, file });
+        (recovery.tail, recovery.allocated) = (end, segment_file.length);
     }
     recovery.index = index;
     Ok(recovery)
 }
 
-fn refuse_others(disk: &Disk, listed: &FoundSegment, wanted: Identity) -> Result<(), RecoveryError> {
-    let segment = || disk.describe(&segment::path(listed.number));
-    match &listed.found {
-        FirstSector::Header(header) if header.identity != wanted => {
-            Err(RecoveryError::Stranger { segment: segment(), found: header.identity, wanted })
+fn check_identity_and_format(disk: &Disk, segment_file: &SegmentFile, expected: Identity) -> Result<(), RecoveryError> {
+    let segment = || disk.describe(&segment::path(segment_file.number));
+    match &segment_file.first_sector {
+        FirstSector::Header(header) if header.identity != expected => {
+            Err(RecoveryError::IdentityMismatch { segment: segment(), found: header.identity, expected })
         }
-        &FirstSector::Later(found) => Err(RecoveryError::Version { segment: segment(), found, known: FORMAT }),
-        FirstSector::Header(_) | FirstSector::Bad => Ok(()),
+        &FirstSector::UnsupportedFormat(found) => Err(RecoveryError::Version { segment: segment(), found, supported: FORMAT }),
+        FirstSector::Header(_) | FirstSector::Invalid => Ok(()),
     }
 }
 
@@ -131,7 +132,7 @@ fn refuse_others(disk: &Disk, listed: &FoundSegment, wanted: Identity) -> Result
 #[derive(Clone, Copy)]
 struct RecordLocation {
     /// Index into the live segments.
-    live: usize,
+    segment_index: usize,
     offset: u64,
 }
 
@@ -139,94 +140,94 @@ struct RecordLocation {
 struct LogScanner<'a> {
     disk: &'a Disk,
     identity: Identity,
-    live: &'a [FoundSegment],
+    live: &'a [SegmentFile],
     history: EpochHistory,
-    promise: Promise,
+    hard_state: HardState,
     index: Index,
     /// The next expected record number.
     next: u64,
     /// The last record proven durable.
     synced: u64,
     /// Numbers and locations of the records after `synced`.
-    unsure: VecDeque<(u64, RecordLocation)>,
+    unconfirmed: VecDeque<(u64, RecordLocation)>,
     /// The base position and end offset of each scanned segment.
-    read: Vec<(Position, u64)>,
+    scanned: Vec<(Position, u64)>,
 }
 
 impl<'a> LogScanner<'a> {
-    fn begin(disk: &'a Disk, identity: Identity, live: &'a [FoundSegment]) -> Result<LogScanner<'a>, RecoveryError> {
+    fn new(disk: &'a Disk, identity: Identity, live: &'a [SegmentFile]) -> Result<LogScanner<'a>, RecoveryError> {
         let Some(first) = live.first() else {
             return Err(RecoveryError::Missing { segment: disk.describe(&segment::path(1)) });
         };
         let Some(header) = first.header() else {
-            return Err(RecoveryError::Damaged { segment: disk.describe(&segment::path(first.number)), offset: 0 });
+            return Err(RecoveryError::Corrupt { segment: disk.describe(&segment::path(first.number)), offset: 0 });
         };
         Ok(LogScanner {
             disk,
             identity,
             live,
             history: EpochHistory::after(header.base),
-            promise: header.promise,
+            hard_state: header.hard_state,
             index: Index::after(header.base.index),
             next: header.first,
             synced: header.synced,
-            unsure: VecDeque::new(),
-            read: Vec::new(),
+            unconfirmed: VecDeque::new(),
+            scanned: Vec::new(),
         })
     }
 
     /// Reads segments up to the first discontinuity.
     fn read_all(&mut self) -> Result<(), RecoveryError> {
-        for live in 0..self.live.len() {
-            let listed = &self.live[live];
-            let Some(header) = listed.header() else { break };
-            if listed.number != self.live[0].number + live as u64 || header.first > self.next {
+        for segment_index in 0..self.live.len() {
+            let segment_file = &self.live[segment_index];
+            let Some(header) = segment_file.header() else { break };
+            if segment_file.number != self.live[0].number + segment_index as u64 || header.first > self.next {
                 break;
             }
-            if header.first < self.next || header.base != self.history.last() || header.promise != self.promise {
-                return Err(self.inconsistent(RecordLocation { live, offset: 0 }));
+            if header.first < self.next || header.base != self.history.last() || header.hard_state != self.hard_state {
+                return Err(self.inconsistent(RecordLocation { segment_index, offset: 0 }));
             }
-            self.hear(header.synced);
-            self.read.push((header.base, HEADER));
-            self.read_segment(live)?;
+            self.advance_synced(header.synced);
+            self.scanned.push((header.base, HEADER_BYTES));
+            self.read_segment(segment_index)?;
         }
         Ok(())
     }
 
     /// Reads records up to the first missing or invalid one.
-    fn read_segment(&mut self, live: usize) -> Result<(), RecoveryError> {
-        let listed = &self.live[live];
-        let path = segment::path(listed.number);
-        let seed = ChecksumSeed::of(self.identity, listed.number);
-        let mut window = ReadBuffer::new(&listed.file, listed.length);
-        let mut offset = HEADER;
+    fn read_segment(&mut self, segment_index: usize) -> Result<(), RecoveryError> {
+        let segment_file = &self.live[segment_index];
+        let path = segment::path(segment_file.number);
+        let seed = ChecksumSeed::of(self.identity, segment_file.number);
+        let mut window = ReadBuffer::new(&segment_file.file, segment_file.length);
+        let mut offset = HEADER_BYTES;
         loop {
-            self.read[live].1 = offset;
-            let at = window.at(offset, RECORD_HEADER).map_err(fault(self.disk, DiskOperation::Read, &path))?;
-            let Some(head) = RecordHead::decode(at) else { break };
-            if head.length == 0 || head.number != self.next || head.size() > listed.length - offset {
+            self.scanned[segment_index].1 = offset;
+            let bytes = window.at(offset, RECORD_HEADER).map_err(disk_error(self.disk, DiskOperation::Read, &path))?;
+            let Some(header) = RecordHeader::decode(bytes) else { break };
+            if header.length == 0 || header.number != self.next || header.size() > segment_file.length - offset {
                 break;
             }
-            let record = window.at(offset, head.size() as usize).map_err(fault(self.disk, DiskOperation::Read, &path))?;
-            if !head.matches(record, seed, offset) {
+            let record = window.at(offset, header.size() as usize).map_err(disk_error(self.disk, DiskOperation::Read, &path))?;
+            if !header.matches(record, seed, offset) {
                 break;
             }
-            let payload = &record[RECORD_HEADER..RECORD_HEADER + head.length as usize];
-            let place = RecordLocation { live, offset };
-            self.take(payload, place).ok_or_else(|| self.inconsistent(place))?;
-            self.hear(head.synced);
-            self.unsure.push_back((self.next, place));
+            let payload = &record[RECORD_HEADER..RECORD_HEADER + header.length as usize];
+            let location = RecordLocation { segment_index, offset };
+            self.replay_record(payload, location).ok_or_else(|| self.inconsistent(location))?;
+            self.advance_synced(header.synced);
+            self.unconfirmed.push_back((self.next, location));
             self.next += 1;
-            offset += head.size();
+            offset += header.size();
         }
         Ok(())
     }
 
     /// Replays one record. Returns `None` if it is inconsistent with earlier records.
-    fn take(&mut self, payload: &[u8], place: RecordLocation) -> Option<()> {
+    fn replay_record(&mut self, payload: &[u8], location: RecordLocation) -> Option<()> {
         let payload = Payload::decode(payload)?;
-        if let Some(promise) = payload.promise {
-            self.promise = promise;
+        if let Some(hard_state) = payload.hard_state {
+            self.hard_state = hard_state;
         }
         let Some(append) = payload.append else {
             return Some(());
@@ -234,12 +235,12 @@ impl<'a> LogScanner<'a> {
         if append.after.index < self.history.base().index {
             // The first retained segment's base entry was later overwritten, so the log starts at the truncation point.
             self.history = EpochHistory::after(append.after);
-        } else if self.history.holds(append.after) {
+        } else if self.history.contains(append.after) {
             self.history.truncate(append.after);
         } else {
             return None;
         }
-        for (base, _) in &mut self.read {
+        for (base, _) in &mut self.scanned {
             if base.index > append.after.index {
                 *base = append.after;
             }
@@ -247,44 +248,44 @@ impl<'a> LogScanner<'a> {
         for entry in append.entries() {
             self.history.push(entry?.position);
         }
-        let number = self.live[place.live].number;
-        self.index.append(number, place.offset, append.after.index, u64::from(append.count));
+        let number = self.live[location.segment_index].number;
+        self.index.append(number, location.offset, append.after.index, u64::from(append.count));
         Some(())
     }
 
     /// Marks all records up to `synced` as proven durable.
-    fn hear(&mut self, synced: u64) {
+    fn advance_synced(&mut self, synced: u64) {
         self.synced = self.synced.max(synced);
-        while self.unsure.front().is_some_and(|unsure| unsure.0 <= self.synced) {
-            self.unsure.pop_front();
+        while self.unconfirmed.front().is_some_and(|unconfirmed| unconfirmed.0 <= self.synced) {
+            self.unconfirmed.pop_front();
         }
     }
 
     /// Verifies that no durable record is missing after the last valid one. Returns the offset up to which the tail must be
     /// zeroed.
-    fn judge(&mut self) -> Result<u64, RecoveryError> {
-        let last = self.read.len() - 1;
-        let tail = self.read[last].1;
-        let mut witnessed = 0;
-        let mut clear = tail;
-        for (live, listed) in self.live.iter().enumerate().skip(last) {
-            let path = segment::path(listed.number);
-            let seed = ChecksumSeed::of(self.identity, listed.number);
-            if live > last {
-                witnessed = witnessed.max(listed.header().map_or(0, |header| header.synced));
+    fn verify_tail(&mut self) -> Result<u64, RecoveryError> {
+        let last = self.scanned.len() - 1;
+        let tail = self.scanned[last].1;
+        let mut proven_synced = 0;
+        let mut zero_end = tail;
+        for (segment_index, segment_file) in self.live.iter().enumerate().skip(last) {
+            let path = segment::path(segment_file.number);
+            let seed = ChecksumSeed::of(self.identity, segment_file.number);
+            if segment_index > last {
+                proven_synced = proven_synced.max(segment_file.header().map_or(0, |header| header.synced));
             }
-            let from = if live == last { tail } else { HEADER };
-            let evidence = search(&listed.file, seed, from, listed.length, self.next).map_err(fault(
+            let from = if segment_index == last { tail } else { HEADER_BYTES };
+            let scan = scan_tail(&segment_file.file, seed, from, segment_file.length, self.next).map_err(disk_error(
                 self.disk,
                 DiskOperation::Read,
                 &path,
             ))?;
-            witnessed = witnessed.max(evidence.synced);
-            if live == last {
-                clear = evidence.end;
+            proven_synced = proven_synced.max(scan.synced);
+            if segment_index == last {
+                zero_end = scan.end;
             }
-            if witnessed >= self.next {
-                return Err(self.damaged(last));
+            if proven_synced >= self.next {
+                return Err(self.corruption_error(last));
             }
         }
         // Record numbers are contiguous across a gap in segment numbers, so the missing segment did exist.
@@ -292,74 +293,75 @@ impl<'a> LogScanner<'a> {
             && later.number != self.live[last].number + 1
             && later.header().is_some_and(|header| header.first == self.next)
         {
-            return Err(self.damaged(last));
+            return Err(self.corruption_error(last));
         }
-        self.hear(witnessed);
-        Ok(clear)
+        self.advance_synced(proven_synced);
+        Ok(zero_end)
     }
 
     /// Builds the error for the corruption that stopped the scan in segment `last`.
-    fn damaged(&self, last: usize) -> RecoveryError {
+    fn corruption_error(&self, last: usize) -> RecoveryError {
         let number = self.live[last].number;
         let describe = |number| self.disk.describe(&segment::path(number));
         match self.live.get(last + 1) {
             Some(later) if later.number != number + 1 => RecoveryError::Missing { segment: describe(number + 1) },
-            Some(later) if later.header().is_none() => RecoveryError::Damaged { segment: describe(later.number), offset: 0 },
-            _ => RecoveryError::Damaged { segment: describe(number), offset: self.read[last].1 },
+            Some(later) if later.header().is_none() => RecoveryError::Corrupt { segment: describe(later.number), offset: 0 },
+            _ => RecoveryError::Corrupt { segment: describe(number), offset: self.scanned[last].1 },
         }
     }
 
-    fn inconsistent(&self, place: RecordLocation) -> RecoveryError {
-        let segment = self.disk.describe(&segment::path(self.live[place.live].number));
-        RecoveryError::Inconsistent { segment, offset: place.offset }
+    fn inconsistent(&self, location: RecordLocation) -> RecoveryError {
+        let segment = self.disk.describe(&segment::path(self.live[location.segment_index].number));
+        RecoveryError::Inconsistent { segment, offset: location.offset }
     }
 
     /// Makes the replayed records durable and erases everything else.
-    fn mend(&self, clear: u64, void: Vec<FoundSegment>) -> Result<(), RecoveryError> {
-        let last = self.read.len() - 1;
+    fn repair(&self, zero_end: u64, obsolete: Vec<SegmentFile>) -> Result<(), RecoveryError> {
+        let last = self.scanned.len() - 1;
         // Remove in reverse order, so that after a crash the log is still torn at the same record.
         for later in self.live[last + 1..].iter().rev() {
             self.remove(later.number)?;
         }
-        self.sync_folder()?;
+        self.sync_dir()?;
 
-        let tail = self.read[last].1;
-        let again = self.unsure.front().map_or(RecordLocation { live: last, offset: tail }, |unsure| unsure.1);
-        for live in again.live..=last {
-            let FoundSegment { number, file, .. } = &self.live[live];
+        let tail = self.scanned[last].1;
+        let rewrite_from =
+            self.unconfirmed.front().map_or(RecordLocation { segment_index: last, offset: tail }, |unconfirmed| unconfirmed.1);
+        for segment_index in rewrite_from.segment_index..=last {
+            let SegmentFile { number, file, .. } = &self.live[segment_index];
             let path = segment::path(*number);
-            let from = if live == again.live { again.offset } else { HEADER };
+            let from = if segment_index == rewrite_from.segment_index { rewrite_from.offset } else { HEADER_BYTES };
             // If the first record is not proven durable, neither is the segment header.
-            let from = if from == HEADER { 0 } else { from };
-            let end = self.read[live].1;
-            let clear = if live == last { clear } else { end };
-            if from == clear {
+            let from = if from == HEADER_BYTES { 0 } else { from };
+            let end = self.scanned[segment_index].1;
+            let zero_end = if segment_index == last { zero_end } else { end };
+            if from == zero_end {
                 continue;
             }
-            write_again(file, from, end).map_err(fault(self.disk, DiskOperation::Write, &path))?;
-            write_zeros(file, end, clear).map_err(fault(self.disk, DiskOperation::Write, &path))?;
-            file.sync().map_err(fault(self.disk, DiskOperation::Sync, &path))?;
+            rewrite_range(file, from, end).map_err(disk_error(self.disk, DiskOperation::Write, &path))?;
+            write_zeros(file, end, zero_end).map_err(disk_error(self.disk, DiskOperation::Write, &path))?;
+            file.sync().map_err(disk_error(self.disk, DiskOperation::Sync, &path))?;
         }
-        if !void.is_empty() {
-            let FoundSegment { number, file, .. } = &self.live[0];
+        if !obsolete.is_empty() {
+            let SegmentFile { number, file, .. } = &self.live[0];
             let path = segment::path(*number);
             // The reset header must be durable before the obsolete segments are removed.
-            write_again(file, 0, HEADER).map_err(fault(self.disk, DiskOperation::Write, &path))?;
-            file.sync().map_err(fault(self.disk, DiskOperation::Sync, &path))?;
-            for earlier in &void {
+            rewrite_range(file, 0, HEADER_BYTES).map_err(disk_error(self.disk, DiskOperation::Write, &path))?;
+            file.sync().map_err(disk_error(self.disk, DiskOperation::Sync, &path))?;
+            for earlier in &obsolete {
                 self.remove(earlier.number)?;
             }
-            self.sync_folder()?;
+            self.sync_dir()?;
         }
         Ok(())
     }
 
-    fn remove(&self, number: u64) -> Result<(), Fault> {
+    fn remove(&self, number: u64) -> Result<(), DiskError> {
         let path = segment::path(number);
-        self.disk.remove(&path).map_err(fault(self.disk, DiskOperation::Remove, &path))
+        self.disk.remove(&path).map_err(disk_error(self.disk, DiskOperation::Remove, &path))
     }
 
-    fn sync_folder(&self) -> Result<(), Fault> {
-        self.disk.sync_dir(segment::FOLDER).map_err(fault(self.disk, DiskOperation::Sync, segment::FOLDER))
+    fn sync_dir(&self) -> Result<(), DiskError> {
+        self.disk.sync_dir(segment::DIR).map_err(disk_error(self.disk, DiskOperation::Sync, segment::DIR))
     }
 }

@@ -15,7 +15,7 @@ pub enum LogStep<Command> {
     /// Write the batch and sync once.
     Write(Vec<Persist>),
     /// Execute a command other than a write.
-    CarryOut(Command),
+    Execute(Command),
     /// Remove one obsolete file, if any, then call [`LogSchedule::removed`].
     Remove,
     /// There is nothing to do until the next command.
@@ -44,21 +44,21 @@ impl<Command> LogSchedule<Command> {
     /// the command if it is not a write.
     pub fn next(
         &mut self,
-        mut waiting: impl FnMut() -> Option<Command>,
-        writes: impl Fn(Command) -> Result<Vec<Persist>, Command>,
+        mut dequeue: impl FnMut() -> Option<Command>,
+        into_writes: impl Fn(Command) -> Result<Vec<Persist>, Command>,
     ) -> LogStep<Command> {
         if self.removable && self.removal_due {
             self.removal_due = false;
             return LogStep::Remove;
         }
         let mut batch = Vec::new();
-        while let Some(command) = self.next.take().or_else(&mut waiting) {
-            match writes(command) {
+        while let Some(command) = self.next.take().or_else(&mut dequeue) {
+            match into_writes(command) {
                 Ok(persists) => batch.extend(persists),
                 // The command may make files obsolete, but queued writes take priority over removing them.
                 Err(other) if batch.is_empty() => {
                     (self.removable, self.removal_due) = (true, false);
-                    return LogStep::CarryOut(other);
+                    return LogStep::Execute(other);
                 }
                 Err(other) => {
                     self.next = Some(other);
@@ -77,13 +77,13 @@ impl<Command> LogSchedule<Command> {
     }
 
     /// Supplies the command that ended a [`LogStep::Wait`].
-    pub fn begin(&mut self, command: Command) {
+    pub fn resume_with(&mut self, command: Command) {
         self.next = Some(command);
     }
 
     /// Completes a [`LogStep::Remove`]. `has_more` indicates whether obsolete files remain.
-    pub fn removed(&mut self, others: bool) {
-        self.removable = others;
+    pub fn removed(&mut self, has_more: bool) {
+        self.removable = has_more;
     }
 }
 
@@ -97,7 +97,7 @@ mod tests {
         Other,
     }
 
-    fn writes(command: Command) -> Result<Vec<Persist>, Command> {
+    fn into_writes(command: Command) -> Result<Vec<Persist>, Command> {
         match command {
             Command::Write(ticket) => Ok(vec![Persist { ticket: Ticket(ticket), promise: None, append: None }]),
             Command::Other => Err(Command::Other),
@@ -105,33 +105,33 @@ mod tests {
     }
 
     /// Returns a short description of the next step.
-    fn step(schedule: &mut LogSchedule<Command>, waiting: &mut Vec<Command>) -> String {
-        let take = || if waiting.is_empty() { None } else { Some(waiting.remove(0)) };
-        match schedule.next(take, writes) {
+    fn step(schedule: &mut LogSchedule<Command>, queue: &mut Vec<Command>) -> String {
+        let dequeue = || if queue.is_empty() { None } else { Some(queue.remove(0)) };
+        match schedule.next(dequeue, into_writes) {
             LogStep::Write(batch) => format!("write {}", batch.len()),
-            LogStep::CarryOut(_) => "other".to_owned(),
+            LogStep::Execute(_) => "other".to_owned(),
             LogStep::Remove => "remove".to_owned(),
             LogStep::Wait => "wait".to_owned(),
         }
     }
 
     #[test]
-    fn what_waits_is_written_at_once_and_one_file_goes_between_two_batches() {
+    fn batches_writes_and_removes_one_file_between_batches() {
         let mut schedule = LogSchedule::default();
-        let mut waiting = vec![Command::Write(1), Command::Write(2), Command::Other, Command::Write(3)];
+        let mut queue = vec![Command::Write(1), Command::Write(2), Command::Other, Command::Write(3)];
         let mut steps = Vec::new();
         for _ in 0..8 {
-            steps.push(step(&mut schedule, &mut waiting));
+            steps.push(step(&mut schedule, &mut queue));
             if steps.last().is_some_and(|step| step == "remove") {
                 schedule.removed(steps.len() < 7);
-                waiting.extend((steps.len() == 2).then_some(Command::Write(4)));
+                queue.extend((steps.len() == 2).then_some(Command::Write(4)));
             }
         }
         assert_eq!(steps, ["write 2", "remove", "other", "write 2", "remove", "remove", "remove", "wait"]);
-        schedule.begin(Command::Other);
-        assert_eq!(step(&mut schedule, &mut waiting), "other");
-        waiting.push(Command::Write(5));
-        assert_eq!(step(&mut schedule, &mut waiting), "write 1", "queued writes take priority");
-        assert_eq!(step(&mut schedule, &mut waiting), "remove", "compaction leaves files to remove");
+        schedule.resume_with(Command::Other);
+        assert_eq!(step(&mut schedule, &mut queue), "other");
+        queue.push(Command::Write(5));
+        assert_eq!(step(&mut schedule, &mut queue), "write 1", "queued writes take priority");
+        assert_eq!(step(&mut schedule, &mut queue), "remove", "compaction leaves files to remove");
     }
 }

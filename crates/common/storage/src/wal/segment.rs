@@ -1,13 +1,13 @@
 //! WAL segment files.
 
-use super::header::{FirstSector, HEADER, Header};
-use crate::disk::{Disk, File, ReadBuffer, fault, list_dir};
-use crate::error::{DiskOperation, Fault};
+use super::header::{FirstSector, HEADER_BYTES, Header};
+use crate::disk::{Disk, File, ReadBuffer, disk_error, list_dir};
+use crate::error::{DiskError, DiskOperation};
 use consensus::Position;
 use std::sync::Arc;
 
 /// The subdirectory that contains the segments.
-pub(super) const FOLDER: &str = "log";
+pub(super) const DIR: &str = "log";
 
 const SUFFIX: &str = ".log";
 
@@ -21,7 +21,7 @@ pub(super) struct Segment {
 
 /// The path of a segment.
 pub(super) fn path(number: u64) -> String {
-    format!("{FOLDER}/{number:016}{SUFFIX}")
+    format!("{DIR}/{number:016}{SUFFIX}")
 }
 
 fn number(name: &str) -> Option<u64> {
@@ -29,47 +29,48 @@ fn number(name: &str) -> Option<u64> {
 }
 
 /// A segment file before recovery.
-pub(super) struct FoundSegment {
+pub(super) struct SegmentFile {
     pub(super) number: u64,
     pub(super) file: File,
     pub(super) length: u64,
-    pub(super) found: FirstSector,
+    pub(super) first_sector: FirstSector,
 }
 
-impl FoundSegment {
+impl SegmentFile {
     /// The header, if it is valid.
     pub(super) fn header(&self) -> Option<&Header> {
-        match &self.found {
+        match &self.first_sector {
             FirstSector::Header(header) => Some(header),
-            FirstSector::Later(_) | FirstSector::Bad => None,
+            FirstSector::UnsupportedFormat(_) | FirstSector::Invalid => None,
         }
     }
 }
 
 /// Opens all segments in order. Other files are ignored.
-pub(super) fn list(disk: &Disk) -> Result<Vec<FoundSegment>, Fault> {
-    let names = disk.list(FOLDER).map_err(fault(disk, DiskOperation::List, FOLDER))?;
+pub(super) fn list(disk: &Disk) -> Result<Vec<SegmentFile>, DiskError> {
+    let names = disk.list(DIR).map_err(disk_error(disk, DiskOperation::List, DIR))?;
     let mut numbers: Vec<u64> = names.iter().filter_map(|name| number(name)).collect();
     numbers.sort_unstable();
-    numbers.into_iter().map(|number| look(disk, number)).collect()
+    numbers.into_iter().map(|number| open(disk, number)).collect()
 }
 
 /// Returns the paths of all segments, or an empty list if there is no log.
-pub(super) fn paths(disk: &Disk) -> Result<Vec<String>, Fault> {
-    let names = list_dir(disk, FOLDER)?.unwrap_or_default();
+pub(super) fn paths(disk: &Disk) -> Result<Vec<String>, DiskError> {
+    let names = list_dir(disk, DIR)?.unwrap_or_default();
     Ok(names.iter().filter_map(|name| number(name)).map(path).collect())
 }
 
-fn look(disk: &Disk, number: u64) -> Result<FoundSegment, Fault> {
+fn open(disk: &Disk, number: u64) -> Result<SegmentFile, DiskError> {
     let path = path(number);
-    let file = disk.open(&path).map_err(fault(disk, DiskOperation::Open, &path))?;
-    let length = file.len().map_err(fault(disk, DiskOperation::Read, &path))?;
-    let mut window = ReadBuffer::of(&file, HEADER as usize);
-    let found = Header::decode(window.at(0, HEADER as usize).map_err(fault(disk, DiskOperation::Read, &path))?);
+    let file = disk.open(&path).map_err(disk_error(disk, DiskOperation::Open, &path))?;
+    let length = file.len().map_err(disk_error(disk, DiskOperation::Read, &path))?;
+    let mut window = ReadBuffer::with_capacity(&file, HEADER_BYTES as usize);
+    let first_sector =
+        Header::decode(window.at(0, HEADER_BYTES as usize).map_err(disk_error(disk, DiskOperation::Read, &path))?);
     // A header that does not match the file name is invalid.
-    let found = match found {
-        FirstSector::Header(header) if header.segment != number => FirstSector::Bad,
-        found => found,
+    let first_sector = match first_sector {
+        FirstSector::Header(header) if header.segment != number => FirstSector::Invalid,
+        first_sector => first_sector,
     };
-    Ok(FoundSegment { number, file, length, found })
+    Ok(SegmentFile { number, file, length, first_sector })
 }

@@ -15,7 +15,7 @@
 //! Limitation: corruption of the last synced records looks like a torn tail if power failed before the next batch or the sync
 //! mark reached the disk.
 
-use super::record::{ALIGN, ChecksumSeed, RECORD_HEADER, RecordHead};
+use super::record::{ALIGN, ChecksumSeed, RECORD_HEADER, RecordHeader};
 use crate::disk::{File, ReadBuffer};
 use std::io;
 use std::ops::RangeInclusive;
@@ -24,7 +24,7 @@ use std::ops::RangeInclusive;
 const STRIDE: usize = 64 << 10;
 
 /// Upper bound on the total size of the remaining segments.
-const MOST_BYTES: u64 = 1 << 40;
+const LOG_BYTES_MAX: u64 = 1 << 40;
 
 /// The result of scanning a segment after a given offset.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -37,10 +37,10 @@ pub(super) struct TailScan {
 
 /// Scans a segment from offset `from`, where record `next` was expected but not found. Stops early on proof that the record was
 /// durable.
-pub(super) fn search(file: &File, seed: ChecksumSeed, from: u64, length: u64, next: u64) -> io::Result<TailScan> {
-    let mut evidence = TailScan { synced: 0, end: from };
+pub(super) fn scan_tail(file: &File, seed: ChecksumSeed, from: u64, length: u64, next: u64) -> io::Result<TailScan> {
+    let mut scan = TailScan { synced: 0, end: from };
     // The minimum record size bounds the highest plausible record number.
-    let highest = next.saturating_add(MOST_BYTES / RECORD_HEADER as u64);
+    let highest = next.saturating_add(LOG_BYTES_MAX / RECORD_HEADER as u64);
     let (mut strides, mut records) = (ReadBuffer::new(file, length), ReadBuffer::new(file, length));
     let mut at = from.next_multiple_of(ALIGN);
     while at < length {
@@ -55,25 +55,25 @@ pub(super) fn search(file: &File, seed: ChecksumSeed, from: u64, length: u64, ne
                 if word.iter().all(|&byte| byte == 0) {
                     continue;
                 }
-                let place = at + offset as u64;
-                let Some(head) = record_at(&mut records, seed, place, length, next..=highest)? else {
-                    evidence.end = place + word.len() as u64;
+                let candidate = at + offset as u64;
+                let Some(header) = record_at(&mut records, seed, candidate, length, next..=highest)? else {
+                    scan.end = candidate + word.len() as u64;
                     continue;
                 };
-                evidence.synced = evidence.synced.max(head.synced);
-                if evidence.synced >= next {
-                    return Ok(evidence);
+                scan.synced = scan.synced.max(header.synced);
+                if scan.synced >= next {
+                    return Ok(scan);
                 }
-                if head.length > 0 || head.number != next {
-                    evidence.end = place + head.size();
+                if header.length > 0 || header.number != next {
+                    scan.end = candidate + header.size();
                 }
-                skip = offset as u64 + head.size();
+                skip = offset as u64 + header.size();
                 break;
             }
         }
         at += skip.next_multiple_of(ALIGN);
     }
-    Ok(evidence)
+    Ok(scan)
 }
 
 /// Returns the header of the valid record or sync mark at `offset`, if any.
@@ -83,14 +83,14 @@ fn record_at(
     offset: u64,
     length: u64,
     numbers: RangeInclusive<u64>,
-) -> io::Result<Option<RecordHead>> {
-    let Some(head) = RecordHead::decode(window.at(offset, RECORD_HEADER)?) else {
+) -> io::Result<Option<RecordHeader>> {
+    let Some(header) = RecordHeader::decode(window.at(offset, RECORD_HEADER)?) else {
         return Ok(None);
     };
     // These cheap checks reject almost all garbage before the full record is read.
-    if !numbers.contains(&head.number) || head.synced >= head.number || head.size() > length - offset {
+    if !numbers.contains(&header.number) || header.synced >= header.number || header.size() > length - offset {
         return Ok(None);
     }
-    let record = window.at(offset, head.size() as usize)?;
-    Ok(head.matches(record, seed, offset).then_some(head))
+    let record = window.at(offset, header.size() as usize)?;
+    Ok(header.matches(record, seed, offset).then_some(header))
 }

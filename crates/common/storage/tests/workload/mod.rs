@@ -1,19 +1,19 @@
 //! A random WAL workload and a model of the expected state.
 
 use bytes::Bytes;
-use consensus::{Append, Chance, Entry, EntryKind, NodeId, Persist, Position, Promise, Ticket};
+use consensus::{Append, Entry, EntryKind, HardState, NodeId, Persist, Position, Rng, Ticket};
 use std::fmt;
-use storage::{Fault, Identity, Log, LogOptions};
+use storage::{DiskError, Identity, Log, LogOptions};
 
 pub(crate) const IDENTITY: Identity = Identity(*b"cluster1member01");
 
 /// Small enough that a short test fills several segments.
-pub(crate) const SMALL: LogOptions = LogOptions { segment_bytes: 8 << 10, step_bytes: 1 << 10, record_bytes: 600 };
+pub(crate) const SMALL: LogOptions = LogOptions { segment_bytes: 8 << 10, preallocate_bytes: 1 << 10, record_bytes: 600 };
 
 /// The logical contents of a log.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct State {
-    pub(crate) promise: Promise,
+    pub(crate) hard_state: HardState,
     pub(crate) base: Position,
     pub(crate) entries: Vec<Entry>,
 }
@@ -21,14 +21,14 @@ pub(crate) struct State {
 /// Compact output for readable assertion failures.
 impl fmt::Debug for State {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:?} after {}:", self.promise, self.base)?;
+        write!(f, "{:?} after {}:", self.hard_state, self.base)?;
         self.entries.iter().try_for_each(|entry| write!(f, " {}={}", entry.position, entry.data.len()))
     }
 }
 
 impl State {
     pub(crate) fn new() -> State {
-        State { promise: Promise::default(), base: Position::ZERO, entries: Vec::new() }
+        State { hard_state: HardState::default(), base: Position::ZERO, entries: Vec::new() }
     }
 
     pub(crate) fn last(&self) -> Position {
@@ -40,8 +40,8 @@ impl State {
     }
 
     pub(crate) fn apply(&mut self, persist: &Persist) {
-        if let Some(promise) = persist.promise {
-            self.promise = promise;
+        if let Some(hard_state) = persist.promise {
+            self.hard_state = hard_state;
         }
         if let Some(Append { after, entries }) = &persist.append {
             self.entries.truncate((after.index - self.base.index) as usize);
@@ -50,7 +50,7 @@ impl State {
     }
 
     /// Returns the states that a crash while writing `persist` can leave: one per prefix of its entries.
-    pub(crate) fn beginnings(&self, persist: &Persist) -> Vec<State> {
+    pub(crate) fn partial_states(&self, persist: &Persist) -> Vec<State> {
         let Some(append) = &persist.append else { return Vec::new() };
         let part = |count: usize| {
             let entries = append.entries[..count].to_vec();
@@ -68,8 +68,8 @@ impl State {
 
     /// Reads the state of `log` in batches of about `budget` bytes.
     pub(crate) fn read(log: &Log, budget: usize) -> State {
-        let contents = log.contents();
-        let (first, last) = (contents.base.index + 1, contents.last);
+        let metadata = log.metadata();
+        let (first, last) = (metadata.base.index + 1, metadata.last);
         let mut entries: Vec<Entry> = Vec::new();
         while first + (entries.len() as u64) <= last {
             let read = log.reader().read(first + entries.len() as u64, last, budget).unwrap();
@@ -83,14 +83,14 @@ impl State {
                 runs.push((entry.position.index, entry.position.epoch));
             }
         }
-        assert_eq!(contents.terms, runs);
-        State { promise: contents.promise, base: contents.base, entries }
+        assert_eq!(metadata.terms, runs);
+        State { hard_state: metadata.hard_state, base: metadata.base, entries }
     }
 }
 
 /// Generates the writes of a member that alternates between follower and leader.
 pub(crate) struct Writer {
-    chance: Chance,
+    rng: Rng,
     epoch: u64,
     ticket: u64,
     written: u64,
@@ -98,52 +98,52 @@ pub(crate) struct Writer {
 
 impl Writer {
     pub(crate) fn new(seed: u64) -> Writer {
-        Writer { chance: Chance::new(seed), epoch: 1, ticket: 0, written: 0 }
+        Writer { rng: Rng::new(seed), epoch: 1, ticket: 0, written: 0 }
     }
 
-    pub(crate) fn chance(&mut self) -> &mut Chance {
-        &mut self.chance
+    pub(crate) fn rng(&mut self) -> &mut Rng {
+        &mut self.rng
     }
 
     /// Generates the next write for a log in `state`. Entries up to `committed` are never truncated.
-    pub(crate) fn next(&mut self, state: &State, settled: u64) -> Persist {
+    pub(crate) fn next(&mut self, state: &State, committed: u64) -> Persist {
         self.ticket += 1;
-        let mut promise = None;
-        if self.chance.one_in(1, 4) {
-            self.epoch += self.chance.below(2);
-            let vote = self.chance.one_in(1, 2).then(|| NodeId(self.chance.below(5)));
-            promise = Some(Promise { epoch: self.epoch, current: 0, vote, committed: settled });
+        let mut hard_state = None;
+        if self.rng.one_in(1, 4) {
+            self.epoch += self.rng.below(2);
+            let vote = self.rng.one_in(1, 2).then(|| NodeId(self.rng.below(5)));
+            hard_state = Some(HardState { epoch: self.epoch, current: 0, vote, committed });
         }
         let mut append = None;
-        if promise.is_none() || self.chance.one_in(1, 2) {
+        if hard_state.is_none() || self.rng.one_in(1, 2) {
             let mut after = state.last().index;
-            if self.chance.one_in(1, 8) {
-                let low = settled.max(state.base.index);
-                after = low + self.chance.below(after - low + 1);
+            if self.rng.one_in(1, 8) {
+                let low = committed.max(state.base.index);
+                after = low + self.rng.below(after - low + 1);
                 self.epoch += 1;
             }
-            let count = self.chance.below(6);
+            let count = self.rng.below(6);
             let entries = (after + 1..=after + count).map(|index| self.entry(index)).collect();
             append = Some(Append { after: state.at(after), entries });
         }
-        Persist { ticket: Ticket(self.ticket), promise, append }
+        Persist { ticket: Ticket(self.ticket), promise: hard_state, append }
     }
 
     /// Generates an entry with unique data.
     fn entry(&mut self, index: u64) -> Entry {
         self.written += 1;
-        let length = if self.chance.one_in(1, 20) { 3_000 } else { self.chance.below(200) as usize };
+        let length = if self.rng.one_in(1, 20) { 3_000 } else { self.rng.below(200) as usize };
         let mut data = format!("{:08}", self.written).into_bytes();
         // Pad with bytes that a buggy reader could misinterpret.
-        data.resize(8 + length, [0, 1, 0xff][self.chance.below(3) as usize]);
-        let kind = if self.chance.one_in(1, 9) { EntryKind::Configuration } else { EntryKind::Command };
+        data.resize(8 + length, [0, 1, 0xff][self.rng.below(3) as usize]);
+        let kind = if self.rng.one_in(1, 9) { EntryKind::Configuration } else { EntryKind::Command };
         Entry { position: Position::new(self.epoch, index), kind, data: Bytes::from(data) }
     }
 }
 
 /// Removes all compacted segment files.
-pub(crate) fn remove_cut_off(log: &mut Log) -> Result<(), Fault> {
-    while log.to_remove() > 0 {
+pub(crate) fn remove_compacted(log: &mut Log) -> Result<(), DiskError> {
+    while log.pending_removals() > 0 {
         log.remove_next()?;
     }
     Ok(())

@@ -2,9 +2,9 @@
 
 use crate::args::snapshot::{DataDirArgs, RecoverArgs};
 use crate::error::{Error, Result};
-use etcd_migrate::data_dir::log_folder;
-use etcd_migrate::recover::{StoppedMemberSummary, look_at_last_member, recover_last_member};
-use etcd_migrate::to_etcd::give_to_etcd;
+use etcd_migrate::data_dir::resolve_wal_dir;
+use etcd_migrate::recover::{StoppedMemberSummary, inspect_last_member, recover_last_member};
+use etcd_migrate::to_etcd::convert_to_etcd;
 use etcd_wire::json::rfc3339;
 use std::fs;
 use std::path::Path;
@@ -21,19 +21,17 @@ pub(crate) fn to_etcd(args: &DataDirArgs) -> Result {
 }
 
 fn convert(DataDirArgs { data_dir, wal_dir }: &DataDirArgs) -> Result<String, String> {
-    let wal_dir = wal_dir.as_deref().map_or(Ok(None), |directory| log_folder(data_dir, directory))?;
-    let backup = give_to_etcd(data_dir, wal_dir.as_deref()).map_err(|error| error.to_string())?;
+    let wal_dir = wal_dir.as_deref().map_or(Ok(None), |directory| resolve_wal_dir(data_dir, directory))?;
+    let backup = convert_to_etcd(data_dir, wal_dir.as_deref()).map_err(|error| error.to_string())?;
     let directory = data_dir.display();
-    let log = wal_dir.map_or_else(String::new, |wal_dir| {
+    let wal_note = wal_dir.map_or_else(String::new, |wal_dir| {
         format!(", but without --wal-dir={}: the WAL is now in {directory}/member/wal", wal_dir.display())
     });
-    let quota = quota_for(data_dir).map_or_else(String::new, |bytes| {
-        format!(
-            " Go etcd rejects writes above its default quota of 2 GiB, so also pass --quota-backend-bytes={bytes}."
-        )
+    let quota_note = quota_for(data_dir).map_or_else(String::new, |bytes| {
+        format!(" Go etcd rejects writes above its default quota of 2 GiB, so also pass --quota-backend-bytes={bytes}.")
     });
     Ok(format!(
-        "Converted {directory} for Go etcd. Start Go etcd with the same flags{log}.{quota}\nQuorate's files are kept in {}. \
+        "Converted {directory} for Go etcd. Start Go etcd with the same flags{wal_note}.{quota_note}\nQuorate's files are kept in {}. \
          They become stale once Go etcd starts; delete them after verifying that the member is healthy.",
         backup.display()
     ))
@@ -48,11 +46,11 @@ fn quota_for(data_dir: &Path) -> Option<u64> {
 }
 
 fn recover(RecoverArgs { member: DataDirArgs { data_dir, wal_dir }, yes }: &RecoverArgs) -> Result<String, String> {
-    let wal_dir = wal_dir.as_deref().map_or(Ok(None), |directory| log_folder(data_dir, directory))?;
-    let action = if *yes { recover_last_member } else { look_at_last_member };
+    let wal_dir = wal_dir.as_deref().map_or(Ok(None), |directory| resolve_wal_dir(data_dir, directory))?;
+    let action = if *yes { recover_last_member } else { inspect_last_member };
     let summary = action(data_dir, wal_dir.as_deref()).map_err(|error| error.to_string())?;
     let directory = data_dir.display();
-    if summary.is_alone() {
+    if summary.is_only_member() {
         return Ok(format!(
             "{directory}: {} is already the only member of its cluster. Start it as before.",
             summary.member.name
@@ -71,9 +69,9 @@ fn recover(RecoverArgs { member: DataDirArgs { data_dir, wal_dir }, yes }: &Reco
 }
 
 fn describe(summary: &StoppedMemberSummary) -> String {
-    let StoppedMemberSummary { identity, member, others, last, committed, written, .. } = summary;
-    let written = written.and_then(|written| written.duration_since(UNIX_EPOCH).ok());
-    let written = written.map(|since| format!(", written at {}", rfc3339(Duration::from_secs(since.as_secs()))));
+    let StoppedMemberSummary { identity, member, others, last, committed, wal_modified, .. } = summary;
+    let wal_modified = wal_modified.and_then(|wal_modified| wal_modified.duration_since(UNIX_EPOCH).ok());
+    let wal_modified = wal_modified.map(|since| format!(", written at {}", rfc3339(Duration::from_secs(since.as_secs()))));
     let others: Vec<String> = others
         .iter()
         .map(|other| {
@@ -95,7 +93,7 @@ fn describe(summary: &StoppedMemberSummary) -> String {
         member.name,
         last.index,
         last.epoch,
-        written.unwrap_or_default(),
+        wal_modified.unwrap_or_default(),
         others.join("; ")
     );
     if uncommitted > 0 {

@@ -2,7 +2,7 @@
 
 use crate::args::snapshot::RestoreArgs;
 use crate::error::{Error, Result};
-use etcd_migrate::data_dir::log_folder;
+use etcd_migrate::data_dir::resolve_wal_dir;
 use etcd_migrate::restore::{RestoreOptions, RestoreReport, RestoreTarget, RestoredFrom, restore};
 use etcd_wire::bootstrap::parse_initial_cluster;
 use etcd_wire::url::Url;
@@ -18,7 +18,7 @@ fn restore_options(args: &RestoreArgs) -> Result<RestoreOptions, String> {
     let initial_cluster = parse_initial_cluster(&args.initial_cluster).map_err(|error| format!("--initial-cluster {error}"))?;
     let urls: Result<Vec<Url>, _> = args.initial_advertise_peer_urls.iter().map(|url| Url::parse(url)).collect();
     let data_dir = args.data_dir.clone().unwrap_or_else(|| PathBuf::from(format!("{}.etcd", args.name)));
-    let wal_dir = args.wal_dir.as_deref().map_or(Ok(None), |directory| log_folder(&data_dir, directory))?;
+    let wal_dir = args.wal_dir.as_deref().map_or(Ok(None), |directory| resolve_wal_dir(&data_dir, directory))?;
     let member = RestoreTarget {
         wal_dir,
         initial_cluster,
@@ -27,24 +27,24 @@ fn restore_options(args: &RestoreArgs) -> Result<RestoreOptions, String> {
         name: args.name.clone(),
         data_dir,
     };
-    let skip_revisions = args.mark_compacted.then_some(args.bump_revision);
+    let bump_revision = args.mark_compacted.then_some(args.bump_revision);
     Ok(RestoreOptions {
         copies: args.copies.clone(),
         skip_hash_check: args.skip_hash_check,
         without_logs: args.without_logs,
         member,
-        skip_revisions,
+        bump_revision,
     })
 }
 
 fn print_report(options: &RestoreOptions, report: &RestoreReport) {
     let RestoreReport { from, identity, keys, revision, hash } = report;
     match from {
-        RestoredFrom::Copies { found, taken, .. } => {
-            for (number, found) in found.iter().enumerate() {
-                let taken = if number == *taken { " (selected: most recent)" } else { "" };
-                let ends = if found.without_log { "no WAL, data file ends with" } else { "log ends with" };
-                println!("{}: {}, {ends} entry {}{taken}", found.copy.display(), found.identity, found.last);
+        RestoredFrom::Copies { summaries: found, selected, .. } => {
+            for (index, found) in found.iter().enumerate() {
+                let selected = if index == *selected { " (selected: most recent)" } else { "" };
+                let description = if found.without_log { "no WAL, data file ends with" } else { "log ends with" };
+                println!("{}: {}, {description} entry {}{selected}", found.path.display(), found.identity, found.last);
             }
         }
         RestoredFrom::DataFile => eprintln!(
@@ -64,9 +64,9 @@ fn print_report(options: &RestoreOptions, report: &RestoreReport) {
         );
     }
     if options.member.initial_cluster.len() > 1 {
-        let same = if matches!(from, RestoredFrom::Snapshot { .. }) { "snapshot" } else { "copies" };
+        let source = if matches!(from, RestoredFrom::Snapshot { .. }) { "snapshot" } else { "copies" };
         println!(
-            "Restore the other members from the same {same} and with the same --initial-cluster: members restored from \
+            "Restore the other members from the same {source} and with the same --initial-cluster: members restored from \
              different data form a different cluster and reject this member."
         );
     }

@@ -6,7 +6,7 @@ use crate::connection::{Client, Policy, Session, describe};
 use crate::error::{Error, Result};
 use crate::output;
 use bytes::Bytes;
-use cli::dev_endpoints::{Product, note_path, read_dev};
+use cli::dev_endpoints::{Product, endpoints_file_path, read_dev};
 use etcd_migrate::snapshot_status::snapshot_status;
 use etcd_wire::pb::etcdserverpb::SnapshotRequest;
 use ring::digest;
@@ -45,7 +45,7 @@ pub(super) async fn save(ctx: &Context, path: &Path) -> Result {
 }
 
 fn dev_cluster_shadows_default_endpoint() -> bool {
-    read_dev(&note_path(Product::Etcd)).is_some_and(|dev| !dev.listens_at(DEFAULT_ENDPOINT))
+    read_dev(&endpoints_file_path(Product::Etcd)).is_some_and(|dev| !dev.listens_at(DEFAULT_ENDPOINT))
         && DEFAULT_ENDPOINT.parse().is_ok_and(|address| TcpStream::connect_timeout(&address, Duration::from_secs(1)).is_ok())
 }
 

@@ -91,7 +91,7 @@ impl Endpoint {
     /// Improves the reason for a failure with the server's TLS alert, or with a hint about a missing `https://`.
     pub(super) fn explain(&self, reason: String) -> String {
         match &self.tls {
-            Some(tls) => tls.last_words().unwrap_or(reason),
+            Some(tls) => tls.last_alert().unwrap_or(reason),
             None if reason.contains("broken pipe") => {
                 format!("connection closed; if the member requires TLS, use https:// ({reason})")
             }
@@ -113,7 +113,13 @@ fn connector(args: &TlsArgs, application_protocols: &'static [&'static str]) -> 
         (None, Some(_)) => return Err("--key requires --cert".to_owned()),
     };
     let (authorities, trust_any_server) = (path(&args.cacert), args.insecure_skip_tls_verify);
-    let settings = Settings { own, authorities, trust_any_server, application_protocols, ..Settings::default() };
+    let settings = Settings {
+        identity: own,
+        ca_file: authorities,
+        insecure_skip_verify: trust_any_server,
+        application_protocols,
+        ..Settings::default()
+    };
     Connector::new(settings, None).map_err(|error| error.to_string())
 }
 

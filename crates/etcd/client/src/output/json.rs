@@ -37,7 +37,7 @@ responses! {
 }
 
 pub(super) fn message(full_name: &str, message: &impl Message) -> String {
-    let descriptor = MessageType::named(full_name).unwrap_or_else(|| panic!("unknown message type {full_name}"));
+    let descriptor = MessageType::by_name(full_name).unwrap_or_else(|| panic!("unknown message type {full_name}"));
     to_json(descriptor, &message.encode_to_vec(), JsonForm::Etcdctl).expect("prost produces valid protobuf")
 }
 

@@ -61,8 +61,10 @@ impl Printer {
         let role = match (request.is_learner, has_other_learner) {
             (true, _) => "It remains a learner until you run `quorate member promote`",
             (false, false) => "It becomes a voter once it has caught up",
-            (false, true) => "Because the cluster already has a learner, the new member counts toward the quorum immediately, so start \
-                 it promptly",
+            (false, true) => {
+                "Because the cluster already has a learner, the new member counts toward the quorum immediately, so start \
+                 it promptly"
+            }
         };
         let text = format!("{summary}. {role}. To start it, run on its host:\n\n{}\n", start_command(name, added, members));
         self.text(&MemberListResponse { header: response.header, members: members.clone() }, &text)

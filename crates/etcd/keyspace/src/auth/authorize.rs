@@ -38,36 +38,36 @@ struct Authorizer<'a> {
 
 impl<V: ValueStore> Keyspace<V> {
     /// Checks that the caller may run the command.
-    pub(crate) fn judge(&self, caller: Option<&Caller>, command: &Command) -> Result<(), KeyspaceError> {
+    pub(crate) fn authorize(&self, caller: Option<&Caller>, command: &Command) -> Result<(), KeyspaceError> {
         if !self.auth.store.is_enabled() {
             return Ok(());
         }
-        let nobody = Caller::default();
-        self.judge_of(caller.unwrap_or(&nobody)).command(command).map_err(KeyspaceError::from)
+        let anonymous = Caller::default();
+        self.authorizer(caller.unwrap_or(&anonymous)).command(command).map_err(KeyspaceError::from)
     }
 
     /// Checks that the user may run the query. `revision` is the token's auth revision, or `None` if the user was looked up by
     /// name.
-    pub(crate) fn judge_query(&self, user: &Bytes, revision: Option<u64>, query: &Query) -> Result<(), KeyspaceError> {
-        self.auth.store.judge_query(&self.leases, user, revision, query)
+    pub(crate) fn authorize_query(&self, user: &Bytes, revision: Option<u64>, query: &Query) -> Result<(), KeyspaceError> {
+        self.auth.store.authorize_query(&self.leases, user, revision, query)
     }
 
     /// Checks that the user may watch these keys.
-    pub fn judge_watch(&self, user: &Bytes, revision: Option<u64>, key: &Bytes, range_end: &Bytes) -> Result<(), AuthError> {
+    pub fn authorize_watch(&self, user: &Bytes, revision: Option<u64>, key: &Bytes, range_end: &Bytes) -> Result<(), AuthError> {
         // An empty key means the smallest possible key.
         let key = if key.is_empty() { &Bytes::from_static(b"\0") } else { key };
         let caller = Caller { user: user.clone(), revision: revision.unwrap_or(self.auth.store.revision) };
-        self.judge_of(&caller).range(Access::Read, key, range_end)
+        self.authorizer(&caller).range(Access::Read, key, range_end)
     }
 
-    fn judge_of<'a>(&'a self, caller: &'a Caller) -> Authorizer<'a> {
+    fn authorizer<'a>(&'a self, caller: &'a Caller) -> Authorizer<'a> {
         Authorizer { store: &self.auth.store, leases: &self.leases, caller }
     }
 }
 
 impl AuthStore {
     /// See [`Keyspace::authorize_query`].
-    pub(crate) fn judge_query(
+    pub(crate) fn authorize_query(
         &self,
         leases: &Leases,
         user: &Bytes,
@@ -78,21 +78,25 @@ impl AuthStore {
             return Ok(());
         }
         let caller = Caller { user: user.clone(), revision: revision.unwrap_or(self.revision) };
-        let judge = Authorizer { store: self, leases, caller: &caller };
+        let authorizer = Authorizer { store: self, leases, caller: &caller };
         match query {
-            Query::Range(range) => judge.range(Access::Read, &range.key, &range.range_end)?,
-            Query::Txn(txn) => judge.txn(txn)?,
-            Query::May(right) => judge.right(right)?,
+            Query::Range(range) => authorizer.range(Access::Read, &range.key, &range.range_end)?,
+            Query::Txn(txn) => authorizer.txn(txn)?,
+            Query::CheckPermission(permission) => authorizer.permission(permission)?,
             _ => {}
         }
         // As in etcd (doSerialize), only queries that return keys reject a stale token. `root` is exempt when reading a lease's
         // keys.
-        let keys = match query {
+        let reads_keys = match query {
             Query::Range(_) | Query::Txn(_) => true,
-            Query::May(PermissionQuery::ReadLease(_)) => judge.root().is_err(),
+            Query::CheckPermission(PermissionQuery::ReadLease(_)) => authorizer.require_root().is_err(),
             _ => false,
         };
-        if keys && caller.revision != 0 && caller.revision != self.revision { Err(AuthError::OldRevision.into()) } else { Ok(()) }
+        if reads_keys && caller.revision != 0 && caller.revision != self.revision {
+            Err(AuthError::OldRevision.into())
+        } else {
+            Ok(())
+        }
     }
 }
 
@@ -110,7 +114,7 @@ impl Authorizer<'_> {
     }
 
     /// etcd's isOpPermitted.
-    fn range(&self, want: Access, key: &Bytes, range_end: &Bytes) -> Result<(), AuthError> {
+    fn range(&self, access: Access, key: &Bytes, range_end: &Bytes) -> Result<(), AuthError> {
         if !self.store.is_enabled() {
             return Ok(());
         }
@@ -121,16 +125,17 @@ impl Authorizer<'_> {
             return Err(AuthError::OldRevision);
         }
         let user = self.user().ok_or(AuthError::PermissionDenied)?;
-        if user.is_root() || self.covers(user, want, key, range_end) { Ok(()) } else { Err(AuthError::PermissionDenied) }
+        if user.is_root() || self.covers(user, access, key, range_end) { Ok(()) } else { Err(AuthError::PermissionDenied) }
     }
 
-    fn covers(&self, user: &User, want: Access, key: &Bytes, range_end: &Bytes) -> bool {
+    fn covers(&self, user: &User, access: Access, key: &Bytes, range_end: &Bytes) -> bool {
         let roles = user.roles.iter().filter_map(|role| self.store.roles.get(role));
-        let to_write = want == Access::Write;
+        let is_write = access == Access::Write;
         if !range_end.is_empty() && range_end[..] != *b"\0" && range_end <= key {
-            return PermissionTree::of(roles.flat_map(|role| role.permitting(to_write))).covers(key, range_end);
+            return PermissionTree::from_permissions(roles.flat_map(|role| role.permissions_for(is_write)))
+                .covers(key, range_end);
         }
-        cover(roles.map(|role| role.spans(to_write)), key, range_end)
+        cover(roles.map(|role| role.spans(is_write)), key, range_end)
     }
 
     fn user(&self) -> Option<&User> {
@@ -138,7 +143,7 @@ impl Authorizer<'_> {
     }
 
     /// etcd's IsAdminPermitted. Ignores the auth revision, because expired leases are revoked as `root`.
-    fn root(&self) -> Result<(), AuthError> {
+    fn require_root(&self) -> Result<(), AuthError> {
         if !self.store.is_enabled() {
             return Ok(());
         }
@@ -180,19 +185,21 @@ impl Authorizer<'_> {
         self.lease(Access::Write, id)
     }
 
-    fn lease(&self, want: Access, id: i64) -> Result<(), AuthError> {
-        if id == 0 || self.root().is_ok() || self.may_everything(want) {
+    fn lease(&self, access: Access, id: i64) -> Result<(), AuthError> {
+        if id == 0 || self.require_root().is_ok() || self.covers_all_keys(access) {
             return Ok(());
         }
-        self.leases.keys_of(id).try_for_each(|key| self.range(want, key, &Bytes::new()))
+        self.leases.keys_of(id).try_for_each(|key| self.range(access, key, &Bytes::new()))
     }
 
     /// Fast path that avoids checking each key of a lease.
-    fn may_everything(&self, want: Access) -> bool {
+    fn covers_all_keys(&self, access: Access) -> bool {
         self.caller.revision >= self.store.revision
             && self.user().is_some_and(|user| {
                 let roles = user.roles.iter().filter_map(|role| self.store.roles.get(role));
-                roles.map(|role| role.spans(want == Access::Write)).any(|spans| spans.end_at(b"\0") == Some(&SpanEnd::Nowhere))
+                roles
+                    .map(|role| role.spans(access == Access::Write))
+                    .any(|spans| spans.end_at(b"\0") == Some(&SpanEnd::Unbounded))
             })
     }
 
@@ -200,17 +207,19 @@ impl Authorizer<'_> {
         match request {
             // The password has already been verified.
             AuthRequest::Authenticate { .. } => Ok(()),
-            AuthRequest::UserGet { name } => self.root().or_else(|why| if *name == self.caller.user { Ok(()) } else { Err(why) }),
-            AuthRequest::RoleGet { name } => {
-                self.root().or_else(|why| if self.user().is_some_and(|user| user.has_role(name)) { Ok(()) } else { Err(why) })
+            AuthRequest::UserGet { name } => {
+                self.require_root().or_else(|error| if *name == self.caller.user { Ok(()) } else { Err(error) })
             }
-            _ => self.root(),
+            AuthRequest::RoleGet { name } => self
+                .require_root()
+                .or_else(|error| if self.user().is_some_and(|user| user.has_role(name)) { Ok(()) } else { Err(error) }),
+            _ => self.require_root(),
         }
     }
 
-    fn right(&self, right: &PermissionQuery) -> Result<(), AuthError> {
-        match right {
-            PermissionQuery::LoggedIn
+    fn permission(&self, permission: &PermissionQuery) -> Result<(), AuthError> {
+        match permission {
+            PermissionQuery::Authenticated
             | PermissionQuery::ReadLease(_)
             | PermissionQuery::RenewLease(_)
             | PermissionQuery::ReadLeases
@@ -219,11 +228,11 @@ impl Authorizer<'_> {
                 Err(AuthError::UserEmpty)
             }
             // A token suffices, even if the user is not in the store.
-            PermissionQuery::LoggedIn => Ok(()),
-            PermissionQuery::Root => self.root(),
+            PermissionQuery::Authenticated => Ok(()),
+            PermissionQuery::Root => self.require_root(),
             PermissionQuery::ReadLease(id) => self.lease(Access::Read, *id),
             PermissionQuery::RenewLease(id) => self.lease(Access::Write, *id),
-            PermissionQuery::ReadLeases if self.root().is_ok() || self.may_everything(Access::Read) => Ok(()),
+            PermissionQuery::ReadLeases if self.require_root().is_ok() || self.covers_all_keys(Access::Read) => Ok(()),
             PermissionQuery::ReadLeases => self.leases.ids().try_for_each(|id| self.lease(Access::Read, id)),
             PermissionQuery::Write(command) => self.command(command),
         }
@@ -232,7 +241,7 @@ impl Authorizer<'_> {
 
 impl Command {
     /// Whether members may disagree on a user's permission for this command once it is in the log, even without an alarm.
-    pub fn is_judged_differently(&self) -> bool {
+    pub fn authorization_may_diverge(&self) -> bool {
         let Command::Txn(txn) = self else { return false };
         txn.success.iter().chain(&txn.failure).any(|op| match op {
             Op::Put(put) => put.lease != 0 || put.prev_kv,
@@ -243,6 +252,6 @@ impl Command {
 }
 
 /// The identity under which the leader revokes expired leases.
-pub(crate) fn root(store: &AuthStore) -> Option<Caller> {
+pub(crate) fn root_caller(store: &AuthStore) -> Option<Caller> {
     store.is_enabled().then(|| Caller { user: Bytes::from_static(ROOT), revision: store.revision })
 }

@@ -9,48 +9,48 @@ use bytes::Bytes;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum LoginEvent {
     /// A user authenticated.
-    In {
+    TokenIssued {
         /// The user name.
         user: Bytes,
         /// The token prefix.
         token: Bytes,
     },
     /// A user was deleted or has a new password. The user's tokens are now invalid.
-    Out {
+    TokensRevoked {
         /// The user name.
         user: Bytes,
     },
     /// Auth was disabled, which invalidates all tokens.
-    AllOut,
+    AllTokensRevoked,
 }
 
 /// Login events that have not been taken yet.
 #[derive(Debug, Default)]
 pub(crate) struct LoginEventQueue {
     /// False until events are first taken.
-    is_kept: bool,
-    news: Vec<LoginEvent>,
+    is_recording: bool,
+    pending: Vec<LoginEvent>,
 }
 
 impl LoginEventQueue {
-    pub(super) fn note(&mut self, news: LoginEvent) {
-        if self.is_kept {
-            self.news.push(news);
+    pub(super) fn record(&mut self, event: LoginEvent) {
+        if self.is_recording {
+            self.pending.push(event);
         }
     }
 }
 
 impl AuthStoreAndEvents {
     /// Keeps recording events if the replaced state machine did.
-    pub(crate) fn succeed(&mut self, before: &AuthStoreAndEvents) {
-        self.account.is_kept = before.account.is_kept;
+    pub(crate) fn inherit_from(&mut self, previous: &AuthStoreAndEvents) {
+        self.events.is_recording = previous.events.is_recording;
     }
 }
 
 impl<V: ValueStore> Keyspace<V> {
     /// Takes the login events since the last call. The first call enables recording, so the caller must keep draining the queue.
-    pub fn take_login_news(&mut self) -> Vec<LoginEvent> {
-        self.auth.account.is_kept = true;
-        core::mem::take(&mut self.auth.account.news)
+    pub fn take_login_events(&mut self) -> Vec<LoginEvent> {
+        self.auth.events.is_recording = true;
+        core::mem::take(&mut self.auth.events.pending)
     }
 }

@@ -113,7 +113,7 @@ pub struct Caller {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum PermissionQuery {
     /// The caller is authenticated.
-    LoggedIn,
+    Authenticated,
     /// The caller has the `root` role.
     Root,
     /// The caller may list this lease's keys.

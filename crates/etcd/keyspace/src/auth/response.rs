@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 /// A successful auth response.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum AuthAnswer {
+pub enum AuthResponse {
     /// Success without a payload.
     Done,
     /// Response to [`super::AuthRequest::Status`].
@@ -17,11 +17,11 @@ pub enum AuthAnswer {
         revision: u64,
     },
     /// Response to [`super::AuthRequest::Authenticate`].
-    LoggedIn {
+    Authenticated {
         /// The auth revision.
         revision: u64,
         /// The log index preceding the authentication entry.
-        after: u64,
+        prev_index: u64,
     },
     /// All users, all roles, or one user's roles.
     Names(Vec<Bytes>),

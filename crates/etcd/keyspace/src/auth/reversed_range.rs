@@ -12,7 +12,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 /// Index of the black sentinel node.
-const NONE: usize = 0;
+const NIL: usize = 0;
 
 /// A red-black tree of permissions, ordered by start key.
 pub(super) struct PermissionTree {
@@ -22,7 +22,7 @@ pub(super) struct PermissionTree {
 
 struct Node {
     /// An empty key sorts last, as in etcd.
-    first: SpanEnd,
+    start: SpanEnd,
     end: SpanEnd,
     parent: usize,
     /// Left and right child. Equal start keys go right.
@@ -31,40 +31,41 @@ struct Node {
 }
 
 impl PermissionTree {
-    pub(super) fn of<'a>(permissions: impl Iterator<Item = &'a Permission>) -> PermissionTree {
-        let none = Node { first: SpanEnd::Nowhere, end: SpanEnd::Nowhere, parent: NONE, children: [NONE; 2], is_red: false };
-        let mut tree = PermissionTree { nodes: Vec::from([none]), root: NONE };
-        permissions.for_each(|permission| tree.insert(place(&permission.key), end(permission)));
+    pub(super) fn from_permissions<'a>(permissions: impl Iterator<Item = &'a Permission>) -> PermissionTree {
+        let sentinel =
+            Node { start: SpanEnd::Unbounded, end: SpanEnd::Unbounded, parent: NIL, children: [NIL; 2], is_red: false };
+        let mut tree = PermissionTree { nodes: Vec::from([sentinel]), root: NIL };
+        permissions.for_each(|permission| tree.insert(bound(&permission.key), end(permission)));
         tree
     }
 
     /// Whether etcd finds a permission covering `key` when queried with `range_end <= key`.
     pub(super) fn covers(&self, key: &Bytes, range_end: &Bytes) -> bool {
-        self.covers_below(self.root, &place(key), &place(range_end))
+        self.subtree_covers(self.root, &bound(key), &bound(range_end))
     }
 
-    fn covers_below(&self, at: usize, key: &SpanEnd, range_end: &SpanEnd) -> bool {
-        if at == NONE {
+    fn subtree_covers(&self, node: usize, key: &SpanEnd, range_end: &SpanEnd) -> bool {
+        if node == NIL {
             return false;
         }
-        let Node { first, end, children: [before, behind], .. } = &self.nodes[at];
-        if key < first {
-            return self.covers_below(*before, key, range_end);
+        let Node { start, end, children: [left, right], .. } = &self.nodes[node];
+        if key < start {
+            return self.subtree_covers(*left, key, range_end);
         }
         // Both subtrees are skipped if this node starts at or after `range_end`.
         key < end
-            || first < range_end && (self.covers_below(*before, key, range_end) || self.covers_below(*behind, key, range_end))
+            || start < range_end && (self.subtree_covers(*left, key, range_end) || self.subtree_covers(*right, key, range_end))
     }
 
-    fn insert(&mut self, first: SpanEnd, end: SpanEnd) {
-        let (mut parent, mut side, mut at) = (NONE, 0, self.root);
-        while at != NONE {
-            side = usize::from(first >= self.nodes[at].first);
-            (parent, at) = (at, self.nodes[at].children[side]);
+    fn insert(&mut self, start: SpanEnd, end: SpanEnd) {
+        let (mut parent, mut side, mut node) = (NIL, 0, self.root);
+        while node != NIL {
+            side = usize::from(start >= self.nodes[node].start);
+            (parent, node) = (node, self.nodes[node].children[side]);
         }
         let new = self.nodes.len();
-        self.nodes.push(Node { first, end, parent, children: [NONE; 2], is_red: true });
-        if parent == NONE {
+        self.nodes.push(Node { start, end, parent, children: [NIL; 2], is_red: true });
+        if parent == NIL {
             self.root = new;
         } else {
             self.nodes[parent].children[side] = new;
@@ -73,51 +74,51 @@ impl PermissionTree {
     }
 
     /// Restores the invariant that no red node has a red parent.
-    fn balance(&mut self, mut at: usize) {
-        while self.nodes[self.nodes[at].parent].is_red {
-            let parent = self.nodes[at].parent;
-            let above = self.nodes[parent].parent;
-            let side = usize::from(self.nodes[above].children[1] == parent);
-            let beside = self.nodes[above].children[1 - side];
-            if self.nodes[beside].is_red {
-                (self.nodes[beside].is_red, self.nodes[parent].is_red, self.nodes[above].is_red) = (false, false, true);
-                at = above;
+    fn balance(&mut self, mut node: usize) {
+        while self.nodes[self.nodes[node].parent].is_red {
+            let parent = self.nodes[node].parent;
+            let grandparent = self.nodes[parent].parent;
+            let side = usize::from(self.nodes[grandparent].children[1] == parent);
+            let uncle = self.nodes[grandparent].children[1 - side];
+            if self.nodes[uncle].is_red {
+                (self.nodes[uncle].is_red, self.nodes[parent].is_red, self.nodes[grandparent].is_red) = (false, false, true);
+                node = grandparent;
                 continue;
             }
-            if self.nodes[parent].children[1 - side] == at {
-                at = parent;
-                self.rotate(at, side);
+            if self.nodes[parent].children[1 - side] == node {
+                node = parent;
+                self.rotate(node, side);
             }
-            let parent = self.nodes[at].parent;
-            (self.nodes[parent].is_red, self.nodes[above].is_red) = (false, true);
-            self.rotate(above, 1 - side);
+            let parent = self.nodes[node].parent;
+            (self.nodes[parent].is_red, self.nodes[grandparent].is_red) = (false, true);
+            self.rotate(grandparent, 1 - side);
         }
         let root = self.root;
         self.nodes[root].is_red = false;
     }
 
     /// Rotates a node down toward `side`. Its opposite child replaces it.
-    fn rotate(&mut self, at: usize, side: usize) {
-        let child = self.nodes[at].children[1 - side];
-        let (inner, parent) = (self.nodes[child].children[side], self.nodes[at].parent);
-        self.nodes[at].children[1 - side] = inner;
-        if inner != NONE {
-            self.nodes[inner].parent = at;
+    fn rotate(&mut self, node: usize, side: usize) {
+        let child = self.nodes[node].children[1 - side];
+        let (inner, parent) = (self.nodes[child].children[side], self.nodes[node].parent);
+        self.nodes[node].children[1 - side] = inner;
+        if inner != NIL {
+            self.nodes[inner].parent = node;
         }
         self.nodes[child].parent = parent;
-        if parent == NONE {
+        if parent == NIL {
             self.root = child;
         } else {
-            let side = usize::from(self.nodes[parent].children[1] == at);
+            let side = usize::from(self.nodes[parent].children[1] == node);
             self.nodes[parent].children[side] = child;
         }
-        self.nodes[child].children[side] = at;
-        self.nodes[at].parent = child;
+        self.nodes[child].children[side] = node;
+        self.nodes[node].parent = child;
     }
 }
 
-fn place(key: &Bytes) -> SpanEnd {
-    if key.is_empty() { SpanEnd::Nowhere } else { SpanEnd::Before(key.clone()) }
+fn bound(key: &Bytes) -> SpanEnd {
+    if key.is_empty() { SpanEnd::Unbounded } else { SpanEnd::Before(key.clone()) }
 }
 
 #[cfg(test)]
@@ -132,12 +133,12 @@ mod tests {
             range_end: range_end.into(),
         };
         let permissions: Vec<Permission> = ranges.iter().map(permission).collect();
-        PermissionTree::of(permissions.iter()).covers(&key.into(), &range_end.into())
+        PermissionTree::from_permissions(permissions.iter()).covers(&key.into(), &range_end.into())
     }
 
     /// Expected results are from Go etcd 3.5.16.
     #[test]
-    fn what_begins_behind_the_end_hides_what_is_below_it() {
+    fn node_starting_after_range_end_hides_its_subtrees() {
         let three = [("a", "b"), ("c", "d"), ("e", "f")];
         assert!(!covers(&three, "e", "b") && covers(&three, "e", "d") && covers(&three, "a", "a") && covers(&three, "c", "a"));
         let two = [("a", "c"), ("d", "f")];
@@ -146,30 +147,30 @@ mod tests {
     }
 
     #[test]
-    fn the_tree_is_in_order_and_even() {
+    fn tree_is_sorted_and_balanced() {
         for count in 0..200_u8 {
             let key = |n: u8| Bytes::copy_from_slice(&[n.wrapping_mul(37).max(1)]);
             let permissions: Vec<Permission> =
                 (0..count).map(|n| Permission { kind: PermissionKind::Read, key: key(n), range_end: Bytes::new() }).collect();
-            let tree = PermissionTree::of(permissions.iter());
+            let tree = PermissionTree::from_permissions(permissions.iter());
             let mut found = Vec::new();
-            tree.look(tree.root, &mut found);
+            tree.check_subtree(tree.root, &mut found);
             assert!(found.len() == usize::from(count) && found.is_sorted());
         }
     }
 
     impl PermissionTree {
         /// Collects the start keys in order and returns the black height.
-        fn look(&self, at: usize, found: &mut Vec<SpanEnd>) -> usize {
-            if at == NONE {
+        fn check_subtree(&self, node: usize, found: &mut Vec<SpanEnd>) -> usize {
+            if node == NIL {
                 return 1;
             }
-            let Node { first, children, is_red, .. } = &self.nodes[at];
+            let Node { start, children, is_red, .. } = &self.nodes[node];
             assert!(!is_red || children.iter().all(|&child| !self.nodes[child].is_red));
-            let before = self.look(children[0], found);
-            found.push(first.clone());
-            assert_eq!(self.look(children[1], found), before);
-            before + usize::from(!is_red)
+            let black_height = self.check_subtree(children[0], found);
+            found.push(start.clone());
+            assert_eq!(self.check_subtree(children[1], found), black_height);
+            black_height + usize::from(!is_red)
         }
     }
 }

@@ -60,7 +60,7 @@ impl Role {
     /// A role with these permissions, in this order.
     pub fn new(permissions: Vec<Permission>) -> Role {
         let spans = |permits: fn(PermissionKind) -> bool| {
-            KeySpans::of(permissions.iter().filter(|permission| permits(permission.kind) && permission.is_valid()))
+            KeySpans::from_permissions(permissions.iter().filter(|permission| permits(permission.kind) && permission.is_valid()))
         };
         Role { reads: spans(PermissionKind::reads), writes: spans(PermissionKind::writes), permissions }
     }
@@ -71,14 +71,14 @@ impl Role {
     }
 
     /// The permissions that grant write access if `is_write`, otherwise read access, in order.
-    pub(super) fn permitting(&self, to_write: bool) -> impl Iterator<Item = &Permission> {
-        let permits = if to_write { PermissionKind::writes } else { PermissionKind::reads };
+    pub(super) fn permissions_for(&self, is_write: bool) -> impl Iterator<Item = &Permission> {
+        let permits = if is_write { PermissionKind::writes } else { PermissionKind::reads };
         self.permissions.iter().filter(move |permission| permits(permission.kind))
     }
 
     /// The writable keys if `is_write`, otherwise the readable keys.
-    pub(super) fn spans(&self, to_write: bool) -> &KeySpans {
-        if to_write { &self.writes } else { &self.reads }
+    pub(super) fn spans(&self, is_write: bool) -> &KeySpans {
+        if is_write { &self.writes } else { &self.reads }
     }
 
     /// Adds a permission. As in etcd, it replaces one with the same range only if that is the first with its start key. Otherwise
@@ -87,10 +87,12 @@ impl Role {
         let mut permissions = core::mem::take(&mut self.permissions);
         let first = permissions.partition_point(|other| other.key < permission.key);
         match permissions.get_mut(first) {
-            Some(same) if same.key == permission.key && same.range_end == permission.range_end => same.kind = permission.kind,
+            Some(existing) if existing.key == permission.key && existing.range_end == permission.range_end => {
+                existing.kind = permission.kind
+            }
             _ => {
-                let behind = permissions.partition_point(|other| other.key <= permission.key);
-                permissions.insert(behind, permission);
+                let index = permissions.partition_point(|other| other.key <= permission.key);
+                permissions.insert(index, permission);
             }
         }
         *self = Role::new(permissions);

@@ -8,19 +8,19 @@ use bytes::Bytes;
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) enum SpanEnd {
     Before(Bytes),
-    Nowhere,
+    Unbounded,
 }
 
 impl SpanEnd {
     /// Converts a non-empty `range_end`.
-    pub(super) fn of_range(range_end: &Bytes) -> SpanEnd {
-        if range_end[..] == *b"\0" { SpanEnd::Nowhere } else { SpanEnd::Before(range_end.clone()) }
+    pub(super) fn from_range_end(range_end: &Bytes) -> SpanEnd {
+        if range_end[..] == *b"\0" { SpanEnd::Unbounded } else { SpanEnd::Before(range_end.clone()) }
     }
 
     fn is_after(&self, key: &[u8]) -> bool {
         match self {
             SpanEnd::Before(end) => key < &end[..],
-            SpanEnd::Nowhere => true,
+            SpanEnd::Unbounded => true,
         }
     }
 }
@@ -31,18 +31,18 @@ pub(super) struct KeySpans(Vec<(Bytes, SpanEnd)>);
 
 impl KeySpans {
     /// Merges the ranges of `permissions`.
-    pub(super) fn of<'a>(permissions: impl Iterator<Item = &'a Permission>) -> KeySpans {
+    pub(super) fn from_permissions<'a>(permissions: impl Iterator<Item = &'a Permission>) -> KeySpans {
         let mut all: Vec<(Bytes, SpanEnd)> = permissions.map(|permission| (permission.key.clone(), end(permission))).collect();
         all.sort_unstable();
         let mut spans: Vec<(Bytes, SpanEnd)> = Vec::new();
-        for (first, end) in all {
+        for (start, end) in all {
             match spans.last_mut() {
-                Some((_, last)) if last.is_after(&first) || *last == SpanEnd::Before(first.clone()) => {
+                Some((_, last)) if last.is_after(&start) || *last == SpanEnd::Before(start.clone()) => {
                     if end > *last {
                         *last = end;
                     }
                 }
-                _ => spans.push((first, end)),
+                _ => spans.push((start, end)),
             }
         }
         KeySpans(spans)
@@ -50,8 +50,8 @@ impl KeySpans {
 
     /// The end of the span that contains `key`.
     pub(super) fn end_at(&self, key: &[u8]) -> Option<&SpanEnd> {
-        let behind = self.0.partition_point(|(first, _)| &first[..] <= key);
-        let (_, end) = &self.0[..behind].last()?;
+        let index = self.0.partition_point(|(start, _)| &start[..] <= key);
+        let (_, end) = &self.0[..index].last()?;
         end.is_after(key).then_some(end)
     }
 }
@@ -65,21 +65,21 @@ pub(super) fn end(permission: &Permission) -> SpanEnd {
         next.push(0);
         SpanEnd::Before(next.into())
     } else {
-        SpanEnd::of_range(&permission.range_end)
+        SpanEnd::from_range_end(&permission.range_end)
     }
 }
 
 /// Whether the union of `spans` covers a range, which must not be reversed. An empty `range_end` denotes a single key.
 pub(super) fn cover<'a>(spans: impl Iterator<Item = &'a KeySpans> + Clone, key: &Bytes, range_end: &Bytes) -> bool {
-    let wanted = (!range_end.is_empty()).then(|| SpanEnd::of_range(range_end));
+    let required_end = (!range_end.is_empty()).then(|| SpanEnd::from_range_end(range_end));
     let mut at = key.clone();
     loop {
         let Some(reached) = spans.clone().filter_map(|spans| spans.end_at(&at)).max() else { return false };
-        match (&wanted, reached) {
+        match (&required_end, reached) {
             (None, _) => return true,
-            (Some(wanted), reached) if reached >= wanted => return true,
+            (Some(required_end), reached) if reached >= required_end => return true,
             (Some(_), SpanEnd::Before(next)) => at = next.clone(),
-            (Some(_), SpanEnd::Nowhere) => return true,
+            (Some(_), SpanEnd::Unbounded) => return true,
         }
     }
 }
@@ -95,11 +95,11 @@ mod tests {
             key: key.into(),
             range_end: range_end.into(),
         };
-        KeySpans::of(ranges.iter().map(permission).collect::<Vec<_>>().iter())
+        KeySpans::from_permissions(ranges.iter().map(permission).collect::<Vec<_>>().iter())
     }
 
     #[test]
-    fn ranges_that_touch_are_one() {
+    fn adjacent_ranges_are_merged() {
         let all = spans(&[("c", "d"), ("a", "b"), ("b", "c"), ("b", "bb"), ("x", ""), ("y", "\0"), ("z", "")]);
         assert_eq!(all.0.len(), 3);
         let covers = |key: &'static str, end: &'static str| cover([&all].into_iter(), &key.into(), &end.into());
@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn several_roles_cover_what_none_covers_alone() {
+    fn roles_jointly_cover_a_range() {
         let (one, other) = (spans(&[("a", "c"), ("e", "g")]), spans(&[("c", "e"), ("g", "\0")]));
         let covers = |key: &'static str, end: &'static str| cover([&one, &other].into_iter(), &key.into(), &end.into());
         assert!(covers("a", "\0") && covers("b", "f"));

@@ -6,14 +6,14 @@ use alloc::vec::Vec;
 
 /// Appends a change as a row of etcd's `key` bucket: the row key, then the value. Returns the row key's length.
 pub fn etcd_row(at: Revision, change: &KeyChange, out: &mut Vec<u8>) -> usize {
-    let begun = out.len();
+    let start = out.len();
     out.extend(at.main.to_be_bytes());
     out.push(b'_');
     out.extend(at.sub.to_be_bytes());
     if matches!(change, KeyChange::Delete { .. }) {
         out.push(b't');
     }
-    let length = out.len() - begun;
+    let length = out.len() - start;
     match change {
         // Clients cannot write the empty key. It represents the valueless row that etcd's restore inserts to bump the revision
         // (etcdutl: unsafeBumpBucketsRevision), which Go members retain.
@@ -55,7 +55,7 @@ mod tests {
     use bytes::Bytes;
 
     #[test]
-    fn a_row_is_etcds_row() {
+    fn row_encoding_matches_etcd() {
         let kv = KeyValue {
             key: Bytes::from_static(b"k"),
             create_revision: 2,
@@ -75,7 +75,11 @@ mod tests {
         assert_eq!(row, b"\0\0\0\0\0\0\0\x02_\0\0\0\0\0\0\0\0t\x0a\x01k");
 
         row.clear();
-        let raised = KeyValue { create_revision: 2, mod_revision: 2, version: 1, ..KeyValue::default() };
-        assert_eq!(etcd_row(Revision::new(2, 0), &KeyChange::Put(raised), &mut row), row.len(), "row should have no value");
+        let revision_bump = KeyValue { create_revision: 2, mod_revision: 2, version: 1, ..KeyValue::default() };
+        assert_eq!(
+            etcd_row(Revision::new(2, 0), &KeyChange::Put(revision_bump), &mut row),
+            row.len(),
+            "row should have no value"
+        );
     }
 }

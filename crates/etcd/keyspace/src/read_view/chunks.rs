@@ -6,16 +6,16 @@ use crate::deferred::DeferredRead;
 use crate::history::{KeyHistory, KeyRevision};
 use crate::sizes::kvs_bytes;
 use crate::value_length::ValueLength;
-use crate::view::fetched;
+use crate::view::expect_put;
 use crate::{
-    Answer, DeferredAnswer, KeyList, KeyRange, KeyValue, KeyspaceError, OpAnswer, Query, RangeAnswer, RangeRequest, ReadValues,
-    Revision, TxnAnswer,
+    DeferredResponse, KeyList, KeyRange, KeyValue, KeyspaceError, KeyspaceResponse, OpResult, Query, RangeRequest, RangeResult,
+    ReadValues, Revision, TxnResult,
 };
 use alloc::vec::Vec;
 use bytes::Bytes;
 
 /// Number of keys measured per batch. Their values are read in revision order, so each file page is read once per batch.
-const MEASURED_AT_ONCE: usize = 1 << 17;
+const MEASURE_BATCH_SIZE: usize = 1 << 17;
 
 /// The position in a chunked range read. Any view that contains its revision can resume it.
 #[derive(Clone, Debug)]
@@ -24,9 +24,9 @@ pub struct RangeCursor {
     /// The last visible change.
     upto: Revision,
     /// The number of unread keys.
-    left: usize,
+    remaining: usize,
     keys_only: bool,
-    is_of_deletion: bool,
+    is_prev_kvs: bool,
 }
 
 /// The source of a range's unread keys.
@@ -41,17 +41,17 @@ enum RemainingKeys {
 impl RangeCursor {
     fn done() -> RangeCursor {
         let keys = RemainingKeys::Span { next: Bytes::new(), end: None };
-        RangeCursor { keys, upto: Revision::default(), left: 0, keys_only: false, is_of_deletion: false }
+        RangeCursor { keys, upto: Revision::default(), remaining: 0, keys_only: false, is_prev_kvs: false }
     }
 
     /// Whether this cursor reads the previous values of a delete.
-    pub fn is_of_deletion(&self) -> bool {
-        self.is_of_deletion
+    pub fn is_prev_kvs(&self) -> bool {
+        self.is_prev_kvs
     }
 
     /// Whether all keys were read.
     pub fn is_done(&self) -> bool {
-        self.left == 0
+        self.remaining == 0
     }
 
     /// Memory used by the precomputed key list, if any.
@@ -66,55 +66,55 @@ impl RangeCursor {
 impl<V: ReadValues> ReadView<V> {
     /// Starts a range or read-only transaction. Returns a response with the first keys, about `bytes` in total, and one cursor
     /// per range for the rest.
-    pub fn begin_in_pieces(&self, query: &Query, mut bytes: usize) -> Result<(Answer, Vec<RangeCursor>), KeyspaceError> {
+    pub fn begin_chunked(&self, query: &Query, mut bytes: usize) -> Result<(KeyspaceResponse, Vec<RangeCursor>), KeyspaceError> {
         let mut cursors = Vec::new();
         let mut begin = |request: &RangeRequest| {
             let at = self.view().revision_to_read(request.revision)?;
             let count = self.index.count(KeyRange::new(&request.key, &request.range_end), at);
-            let (mut cursor, more) = self.find(request, Revision::end_of(at), count);
-            let answer = RangeAnswer { revision: self.revision, kvs: self.next_piece(&mut cursor, bytes)?, more, count };
-            bytes = bytes.saturating_sub(answer.bytes());
+            let (mut cursor, more) = self.open_cursor(request, Revision::end_of(at), count);
+            let response = RangeResult { revision: self.revision, kvs: self.next_chunk(&mut cursor, bytes)?, more, count };
+            bytes = bytes.saturating_sub(response.bytes());
             cursors.push(cursor);
-            Ok::<_, KeyspaceError>(answer)
+            Ok::<_, KeyspaceError>(response)
         };
-        let answer = match self.judge(query)? {
-            Query::Range(request) => Answer::Range(begin(request)?),
+        let response = match self.authorize(query)? {
+            Query::Range(request) => KeyspaceResponse::Range(begin(request)?),
             Query::Txn(request) => {
                 let (succeeded, ranges) = self.view().ranges_to_read(request)?;
-                let responses = ranges.into_iter().map(|range| begin(range).map(OpAnswer::Range)).collect::<Result<_, _>>()?;
-                Answer::Txn(TxnAnswer { revision: self.revision, succeeded, responses })
+                let responses = ranges.into_iter().map(|range| begin(range).map(OpResult::Range)).collect::<Result<_, _>>()?;
+                KeyspaceResponse::Txn(TxnResult { revision: self.revision, succeeded, responses })
             }
             _ => return Err(KeyspaceError::Unsupported("a non-KV query on a read view".into())),
         };
-        Ok((answer, cursors))
+        Ok((response, cursors))
     }
 
     /// Like [`Self::begin_chunked`], for a command's deferred response. Returns one cursor per list in
     /// [`KeyspaceResponse::key_lists`].
     pub fn begin_deferred(
         &self,
-        deferred: DeferredAnswer,
+        deferred: DeferredResponse,
         mut bytes: usize,
-    ) -> Result<(Answer, Vec<RangeCursor>), KeyspaceError> {
-        let DeferredAnswer { mut answer, reads } = deferred;
+    ) -> Result<(KeyspaceResponse, Vec<RangeCursor>), KeyspaceError> {
+        let DeferredResponse { mut response, reads } = deferred;
         let begin = |(list, read): (KeyList<'_>, _)| {
             let Some(DeferredRead { request, upto, count }) = read else { return Ok(RangeCursor::done()) };
             self.check_readable(upto)?;
-            let (mut cursor, more) = self.find(&request, upto, count);
+            let (mut cursor, more) = self.open_cursor(&request, upto, count);
             match list.more {
                 Some(flag) => *flag = more,
-                None => cursor.is_of_deletion = true,
+                None => cursor.is_prev_kvs = true,
             }
-            *list.kvs = self.next_piece(&mut cursor, bytes)?;
+            *list.kvs = self.next_chunk(&mut cursor, bytes)?;
             bytes = bytes.saturating_sub(kvs_bytes(list.kvs.iter()));
             Ok(cursor)
         };
-        let cursors = answer.key_lists().into_iter().zip(reads).map(begin).collect::<Result<_, KeyspaceError>>()?;
-        Ok((answer, cursors))
+        let cursors = response.key_lists().into_iter().zip(reads).map(begin).collect::<Result<_, KeyspaceError>>()?;
+        Ok((response, cursors))
     }
 
     /// Returns a cursor for a range of `count` keys, and whether the limit truncates it.
-    fn find(&self, request: &RangeRequest, upto: Revision, count: i64) -> (RangeCursor, bool) {
+    fn open_cursor(&self, request: &RangeRequest, upto: Revision, count: i64) -> (RangeCursor, bool) {
         let (keys, matching) = if request.count_only || request.is_in_key_order() {
             let range = KeyRange::new(&request.key, &request.range_end);
             let end = if let KeyRange::Span(_, end) = range { end.cloned() } else { None };
@@ -123,12 +123,12 @@ impl<V: ReadValues> ReadView<V> {
             let (keys, matching) = ListedKeys::begin(&self.view(), request, upto);
             (RemainingKeys::Listed(keys), matching)
         };
-        let left = request.most().unwrap_or(usize::MAX).min(matching);
-        (RangeCursor { keys, upto, left, keys_only: request.keys_only, is_of_deletion: false }, left < matching)
+        let remaining = request.effective_limit().unwrap_or(usize::MAX).min(matching);
+        (RangeCursor { keys, upto, remaining, keys_only: request.keys_only, is_prev_kvs: false }, remaining < matching)
     }
 
     /// Whether this view contains the cursor's revision.
-    pub fn has(&self, cursor: &RangeCursor) -> bool {
+    pub fn can_resume(&self, cursor: &RangeCursor) -> bool {
         self.check_readable(cursor.upto).is_ok()
     }
 
@@ -139,46 +139,46 @@ impl<V: ReadValues> ReadView<V> {
     }
 
     /// Reads the next keys of a range, stopping once at least `bytes` have been read.
-    pub fn next_piece(&self, cursor: &mut RangeCursor, bytes: usize) -> Result<Vec<KeyValue>, KeyspaceError> {
-        let (mut piece, mut size, mut read, keys_only) = (Vec::new(), 0, self.values.reader(), cursor.keys_only);
+    pub fn next_chunk(&self, cursor: &mut RangeCursor, bytes: usize) -> Result<Vec<KeyValue>, KeyspaceError> {
+        let (mut chunk, mut size, mut read, keys_only) = (Vec::new(), 0, self.values.reader(), cursor.keys_only);
         if bytes > 0 && !cursor.is_done() {
-            self.advance(cursor, &mut |key, history, mark| {
-                let kv = match history.lease_at(mark).filter(|_| keys_only) {
-                    Some(lease) => mark.without_value(key, lease),
-                    None => fetched(mark.at, read(mark.at)),
+            self.advance(cursor, &mut |key, history, key_rev| {
+                let kv = match history.lease_at(key_rev).filter(|_| keys_only) {
+                    Some(lease) => key_rev.without_value(key, lease),
+                    None => expect_put(key_rev.at, read(key_rev.at)),
                 };
                 size += size_of::<KeyValue>() + kv.key.len() + kv.value.len();
                 // A fetched key shares its allocation with the value and would keep it alive.
-                piece.push(if keys_only { mark.without_value(key, kv.lease) } else { kv });
+                chunk.push(if keys_only { key_rev.without_value(key, kv.lease) } else { kv });
                 size < bytes
             })?;
         }
-        Ok(piece)
+        Ok(chunk)
     }
 
     /// Passes the next batch of keys to `measure` in arbitrary order, each without its value but with the value's length in the
     /// response. Repeat until the cursor is done. Values are read only if the index lacks their length.
     pub fn measure(&self, cursor: &mut RangeCursor, measure: &mut dyn FnMut(KeyValue, usize)) -> Result<(), KeyspaceError> {
-        let (mut wanted, mut read, keys_only) = (Vec::new(), self.values.reader(), cursor.keys_only);
+        let (mut to_fetch, mut read, keys_only) = (Vec::new(), self.values.reader(), cursor.keys_only);
         let mut keys = 0;
-        self.advance(cursor, &mut |key, history, mark| {
-            let length = history.value_length_at(mark);
+        self.advance(cursor, &mut |key, history, key_rev| {
+            let length = history.value_length_at(key_rev);
             let bytes = if keys_only { Some(0) } else { length.and_then(ValueLength::get) };
-            match history.lease_at(mark).zip(bytes) {
-                Some((lease, bytes)) => measure(mark.without_value(key, lease), bytes),
-                None => wanted.push((mark.at, length)),
+            match history.lease_at(key_rev).zip(bytes) {
+                Some((lease, bytes)) => measure(key_rev.without_value(key, lease), bytes),
+                None => to_fetch.push((key_rev.at, length)),
             }
             keys += 1;
-            keys < MEASURED_AT_ONCE
+            keys < MEASURE_BATCH_SIZE
         })?;
-        wanted.sort_unstable_by(|(one, _), (other, _)| {
-            V::pace();
+        to_fetch.sort_unstable_by(|(one, _), (other, _)| {
+            V::maybe_yield();
             one.cmp(other)
         });
-        for (at, length) in wanted {
-            let mut kv = fetched(at, read(at));
+        for (at, length) in to_fetch {
+            let mut kv = expect_put(at, read(at));
             let bytes = core::mem::take(&mut kv.value).len();
-            if let Some(length) = length.filter(|_| self.values.is_whole()) {
+            if let Some(length) = length.filter(|_| self.values.is_intact()) {
                 length.set(bytes);
             }
             measure(kv, if keys_only { 0 } else { bytes });
@@ -190,7 +190,7 @@ impl<V: ReadValues> ReadView<V> {
     fn advance<'a>(
         &'a self,
         cursor: &mut RangeCursor,
-        take: &mut dyn FnMut(&Bytes, &'a KeyHistory, KeyRevision) -> bool,
+        visit: &mut dyn FnMut(&Bytes, &'a KeyHistory, KeyRevision) -> bool,
     ) -> Result<(), KeyspaceError> {
         let upto = cursor.upto;
         self.check_readable(upto)?;
@@ -200,19 +200,20 @@ impl<V: ReadValues> ReadView<V> {
                 span = (next.clone(), end.clone());
                 &mut self.index.range(KeyRange::Span(&span.0, span.1.as_ref()))
             }
-            RemainingKeys::Listed(keys) => &mut core::iter::from_fn(move || keys.next(&self.index, upto, V::pace)),
+            RemainingKeys::Listed(keys) => &mut core::iter::from_fn(move || keys.next(&self.index, upto, V::maybe_yield)),
         };
-        let found = histories.inspect(|_| V::pace()).filter_map(|(key, history)| Some((key, history, history.get_upto(upto)?)));
-        for (key, history, mark) in found.take(cursor.left) {
-            cursor.left -= 1;
-            if !take(key, history, mark) {
+        let found =
+            histories.inspect(|_| V::maybe_yield()).filter_map(|(key, history)| Some((key, history, history.get_upto(upto)?)));
+        for (key, history, key_rev) in found.take(cursor.remaining) {
+            cursor.remaining -= 1;
+            if !visit(key, history, key_rev) {
                 if let RemainingKeys::Span { next, .. } = &mut cursor.keys {
                     *next = [&key[..], &[0]].concat().into();
                 }
                 return Ok(());
             }
         }
-        assert!(cursor.is_done(), "{} keys counted at revision {} are missing", cursor.left, upto.main);
+        assert!(cursor.is_done(), "{} keys counted at revision {} are missing", cursor.remaining, upto.main);
         Ok(())
     }
 }

@@ -18,7 +18,7 @@ const BATCH_KEYS: usize = 1 << 18;
 pub(super) struct ListedKeys {
     batch: Arc<Vec<Bytes>>,
     /// The number of keys consumed from `batch`.
-    read: usize,
+    consumed: usize,
     /// The request and the rank of this batch's last key. `None` if this is the last batch.
     next_batch: Option<Arc<(RangeRequest, Rank)>>,
 }
@@ -30,32 +30,32 @@ impl ListedKeys {
         request: &RangeRequest,
         upto: Revision,
     ) -> (Self, usize) {
-        let limit = request.most().unwrap_or(usize::MAX);
+        let limit = request.effective_limit().unwrap_or(usize::MAX);
         if request.sort_target != SortTarget::Value {
-            return Self::select(view.index, request, upto, None, limit, V::pace);
+            return Self::select(view.index, request, upto, None, limit, V::maybe_yield);
         }
         // Use a single batch, because each batch would have to reread all values from disk.
-        let found = sorted_batch(view.index, request, upto, None, usize::MAX, V::pace).keys;
-        let value = |place: usize| {
-            V::pace();
-            let (_, (_, history)) = found[place];
+        let found = sorted_batch(view.index, request, upto, None, usize::MAX, V::maybe_yield).keys;
+        let value = |position: usize| {
+            V::maybe_yield();
+            let (_, (_, history)) = found[position];
             view.fetch(history.get_upto(upto).expect("key exists at this revision")).value
         };
-        let order = sorted_by_value(found.len(), &value, request.sort_order == SortOrder::Descend, RUN_BYTES, V::pace);
-        let batch = order.take(limit).map(|place| found[place]).map(|(_, (key, _))| key.clone()).collect();
-        (ListedKeys { batch: Arc::new(batch), read: 0, next_batch: None }, found.len())
+        let order = sorted_by_value(found.len(), &value, request.sort_order == SortOrder::Descend, RUN_BYTES, V::maybe_yield);
+        let batch = order.take(limit).map(|position| found[position]).map(|(_, (key, _))| key.clone()).collect();
+        (ListedKeys { batch: Arc::new(batch), consumed: 0, next_batch: None }, found.len())
     }
 
     /// The next key and its history. Rescans the entire range at the end of a batch. The caller enforces the limit.
-    pub(super) fn next<'a>(&mut self, index: &'a Index, upto: Revision, pace: fn()) -> Option<&'a (Bytes, KeyHistory)> {
-        if self.read == self.batch.len() {
+    pub(super) fn next<'a>(&mut self, index: &'a Index, upto: Revision, maybe_yield: fn()) -> Option<&'a (Bytes, KeyHistory)> {
+        if self.consumed == self.batch.len() {
             let (request, after) = &*self.next_batch.take()?;
             // Free the old batch first, unless a cloned cursor shares it.
             self.batch = Arc::default();
-            *self = Self::select(index, request, upto, Some(*after), BATCH_KEYS, pace).0;
+            *self = Self::select(index, request, upto, Some(*after), BATCH_KEYS, maybe_yield).0;
         }
-        let key = self.batch.get(self.read)?;
-        self.read += 1;
+        let key = self.batch.get(self.consumed)?;
+        self.consumed += 1;
         Some(index.entry(key).expect("view contains every key of a readable revision"))
     }
 
@@ -69,13 +69,13 @@ impl ListedKeys {
         request: &RangeRequest,
         upto: Revision,
         after: Option<Rank>,
-        most: usize,
-        pace: fn(),
+        limit: usize,
+        maybe_yield: fn(),
     ) -> (Self, usize) {
-        let found = sorted_batch(index, request, upto, after, most.min(BATCH_KEYS), pace);
+        let found = sorted_batch(index, request, upto, after, limit.min(BATCH_KEYS), maybe_yield);
         // Only a full batch can have a successor.
         let next_batch = found.keys.get(BATCH_KEYS - 1).map(|(rank, _)| Arc::new((request.clone(), *rank)));
-        let batch = Arc::new(found.keys.iter().inspect(|_| pace()).map(|(_, (key, _))| key.clone()).collect());
-        (ListedKeys { batch, read: 0, next_batch }, found.matching)
+        let batch = Arc::new(found.keys.iter().inspect(|_| maybe_yield()).map(|(_, (key, _))| key.clone()).collect());
+        (ListedKeys { batch, consumed: 0, next_batch }, found.matching)
     }
 }

@@ -2,7 +2,7 @@
 //! paginated reads, fall in between.
 
 use super::ReadView;
-use crate::{AnswerOrError, KeyChange, KeyRange, KeyValue, Op, Query, RangeRequest, ReadValues, Revision};
+use crate::{KeyChange, KeyRange, KeyValue, KeyspaceResult, Op, Query, RangeRequest, ReadValues, Revision};
 use alloc::vec::Vec;
 use core::cell::Cell;
 
@@ -24,7 +24,7 @@ impl Query {
     /// Whether the query sorts, filters or compares a range, and so must visit all its keys before returning any.
     pub fn is_scan(&self) -> bool {
         let scans = |range: &RangeRequest| !range.range_end.is_empty() && !range.count_only && !range.is_in_key_order();
-        match self.asked() {
+        match self.inner() {
             Query::Range(request) => scans(request),
             Query::Txn(request) => {
                 request.compare.iter().any(|compare| !compare.range_end.is_empty())
@@ -37,18 +37,18 @@ impl Query {
 
 impl<V: ReadValues> ReadView<V> {
     /// Serves the query if it is cheap enough for the connection's thread.
-    pub fn read_quickly(&self, query: &Query) -> Option<AnswerOrError> {
-        if !self.looks_at_few_keys(query) {
+    pub fn try_quick_read(&self, query: &Query) -> Option<KeyspaceResult> {
+        if !self.visits_few_keys(query) {
             return None;
         }
         let values = LimitedValues { values: &self.values, bytes: Cell::new(0), is_over_limit: Cell::new(false) };
-        let answer = self.read_from(&values, query);
-        (!values.is_over_limit.get()).then_some(answer)
+        let result = self.read_from(&values, query);
+        (!values.is_over_limit.get()).then_some(result)
     }
 
     /// A cheap cost estimate from the index alone, ignoring value sizes.
-    fn looks_at_few_keys(&self, query: &Query) -> bool {
-        match query.asked() {
+    fn visits_few_keys(&self, query: &Query) -> bool {
+        match query.inner() {
             Query::Range(request) => self.is_short_range(request),
             Query::Txn(request) => {
                 let ops = || request.success.iter().chain(&request.failure);
@@ -64,14 +64,14 @@ impl<V: ReadValues> ReadView<V> {
         let range @ KeyRange::Span(..) = KeyRange::new(&request.key, &request.range_end) else { return true };
         let Ok(at) = self.view().revision_to_read(request.revision) else { return true };
         let Some(count) = self.index.count_within(range, at, QUICK_LEAVES) else { return false };
-        let (count, enough) = (count as usize, request.keys_to_find());
-        let finds_them = || {
+        let (count, needed) = (count as usize, request.scan_limit());
+        let within_key_budget = || {
             // Deleted keys are also visited until they are compacted.
             let mut keys = self.index.range(range);
-            let found = keys.by_ref().take(QUICK_KEYS).filter(|(_, history)| history.get(at).is_some()).take(enough).count();
-            found == enough || keys.next().is_none()
+            let found = keys.by_ref().take(QUICK_KEYS).filter(|(_, history)| history.get(at).is_some()).take(needed).count();
+            found == needed || keys.next().is_none()
         };
-        request.count_only || (count.min(enough) <= QUICK_VALUES && finds_them())
+        request.count_only || (count.min(needed) <= QUICK_VALUES && within_key_budget())
     }
 }
 
@@ -80,9 +80,9 @@ impl<V: ReadValues> ReadValues for LimitedValues<'_, V> {
         self.within_limit(|| self.values.get(at))
     }
 
-    fn get_all(&self, ats: &[Revision]) -> Vec<Option<KeyChange>> {
+    fn get_all(&self, revisions: &[Revision]) -> Vec<Option<KeyChange>> {
         let mut read = self.values.reader();
-        ats.iter().map(|&at| self.within_limit(|| read(at))).collect()
+        revisions.iter().map(|&at| self.within_limit(|| read(at))).collect()
     }
 
     fn scan(&self, from: Revision) -> impl Iterator<Item = (Revision, KeyChange)> {

@@ -20,37 +20,38 @@ enum ValueSortKey {
 pub(super) fn sorted_by_value(
     count: usize,
     value: &dyn Fn(usize) -> Bytes,
-    descends: bool,
+    descending: bool,
     run_bytes: usize,
-    pace: fn(),
+    maybe_yield: fn(),
 ) -> impl Iterator<Item = usize> {
-    let directed = move |value| if descends { ValueSortKey::Descending(Reverse(value)) } else { ValueSortKey::Ascending(value) };
+    let sort_key =
+        move |value| if descending { ValueSortKey::Descending(Reverse(value)) } else { ValueSortKey::Ascending(value) };
     let (mut runs, mut run, mut bytes) = (Vec::new(), Vec::new(), 0);
-    for place in 0..count {
-        let value = value(place);
+    for index in 0..count {
+        let value = value(index);
         bytes += size_of::<(ValueSortKey, usize)>() + value.len();
-        run.push((directed(value), place));
-        if bytes >= run_bytes || place + 1 == count {
+        run.push((sort_key(value), index));
+        if bytes >= run_bytes || index + 1 == count {
             run.sort_unstable_by(|one, other| {
-                pace();
+                maybe_yield();
                 one.cmp(other)
             });
-            runs.push(run.drain(..).map(|(_, place)| place).collect::<Vec<_>>().into_iter());
+            runs.push(run.drain(..).map(|(_, index)| index).collect::<Vec<_>>().into_iter());
             bytes = 0;
         }
     }
     let mut heads = BinaryHeap::new();
-    let mut unread: Vec<usize> = (0..runs.len()).collect();
+    let mut to_refill: Vec<usize> = (0..runs.len()).collect();
     core::iter::from_fn(move || {
         if let [only] = &mut runs[..] {
             return only.next();
         }
-        for run in unread.drain(..) {
-            heads.extend(runs[run].next().map(|place| Reverse((directed(value(place)), place, run))));
+        for run in to_refill.drain(..) {
+            heads.extend(runs[run].next().map(|index| Reverse((sort_key(value(index)), index, run))));
         }
-        let Reverse((_, place, run)) = heads.pop()?;
-        unread.push(run);
-        Some(place)
+        let Reverse((_, index, run)) = heads.pop()?;
+        to_refill.push(run);
+        Some(index)
     })
 }
 
@@ -59,14 +60,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn runs_of_any_length_give_the_order_of_a_stable_sort() {
-        let value = |place: usize| Bytes::from(alloc::vec![(place * 7 % 5) as u8; place % 3]);
+    fn matches_stable_sort_for_any_run_size() {
+        let value = |index: usize| Bytes::from(alloc::vec![(index * 7 % 5) as u8; index % 3]);
         for (count, run_bytes) in [(0, 1), (1, 1), (40, 1), (40, 300), (40, RUN_BYTES)] {
-            let (mut up, mut down): (Vec<usize>, Vec<usize>) = ((0..count).collect(), (0..count).collect());
-            up.sort_by_key(|&place| value(place));
-            down.sort_by_key(|&place| Reverse(value(place)));
-            assert_eq!(sorted_by_value(count, &value, false, run_bytes, || ()).collect::<Vec<_>>(), up);
-            assert_eq!(sorted_by_value(count, &value, true, run_bytes, || ()).collect::<Vec<_>>(), down);
+            let (mut ascending, mut descending): (Vec<usize>, Vec<usize>) = ((0..count).collect(), (0..count).collect());
+            ascending.sort_by_key(|&index| value(index));
+            descending.sort_by_key(|&index| Reverse(value(index)));
+            assert_eq!(sorted_by_value(count, &value, false, run_bytes, || ()).collect::<Vec<_>>(), ascending);
+            assert_eq!(sorted_by_value(count, &value, true, run_bytes, || ()).collect::<Vec<_>>(), descending);
         }
     }
 }

@@ -23,7 +23,7 @@ pub trait Counted: Clone {
     }
 
     /// Whether the value was live at a revision.
-    fn counts_at(&self, _revision: i64) -> bool {
+    fn is_live_at(&self, _revision: i64) -> bool {
         false
     }
 }
@@ -37,15 +37,15 @@ impl AddAssign for LiveCount {
 
 impl<K: Ord, V: Counted> SharedMap<K, V> {
     /// The current number of live entries.
-    pub fn alive(&self) -> i64 {
+    pub fn live_count(&self) -> i64 {
         self.0.as_ref().map_or(0, |root| root.sum().alive)
     }
 
     /// The number of entries in `start..end` that were live at revision `at`. `None` if that requires visiting more than
     /// `leaf_budget` leaves.
-    pub fn count(&self, first: &K, end: Option<&K>, at: i64, mut leaves: usize) -> Option<i64> {
+    pub fn count(&self, start: &K, end: Option<&K>, at: i64, mut leaf_budget: usize) -> Option<i64> {
         match &self.0 {
-            Some(root) if end.is_none_or(|end| first < end) => root.count(Some(first), end, at, &mut leaves),
+            Some(root) if end.is_none_or(|end| start < end) => root.count(Some(start), end, at, &mut leaf_budget),
             _ => Some(0),
         }
     }
@@ -62,22 +62,22 @@ impl<K: Ord, V: Counted> Node<K, V> {
     }
 
     /// A bound is `None` if the range extends beyond this node on that side.
-    fn count(&self, first: Option<&K>, end: Option<&K>, at: i64, leaves: &mut usize) -> Option<i64> {
+    fn count(&self, start: Option<&K>, end: Option<&K>, at: i64, leaf_budget: &mut usize) -> Option<i64> {
         match self {
             Node::Leaf(entries) => {
-                *leaves = leaves.checked_sub(1)?;
-                let place = |bound: &K| entries.partition_point(|(key, _)| key < bound);
-                let within = &entries[first.map_or(0, place)..end.map_or(entries.len(), place)];
-                Some(within.iter().filter(|(_, value)| value.counts_at(at)).count() as i64)
+                *leaf_budget = leaf_budget.checked_sub(1)?;
+                let position = |bound: &K| entries.partition_point(|(key, _)| key < bound);
+                let within = &entries[start.map_or(0, position)..end.map_or(entries.len(), position)];
+                Some(within.iter().filter(|(_, value)| value.is_live_at(at)).count() as i64)
             }
             Node::Branch(children) => {
-                let place = |bound: &K| child_for(children, bound);
-                let (lowest, highest) = (first.map_or(0, place), end.map_or(children.len() - 1, place));
+                let position = |bound: &K| child_for(children, bound);
+                let (lowest, highest) = (start.map_or(0, position), end.map_or(children.len() - 1, position));
                 let mut count = 0;
-                for (number, child) in (lowest..).zip(&children[lowest..=highest]) {
-                    count += match (first.filter(|_| number == lowest), end.filter(|_| number == highest)) {
+                for (index, child) in (lowest..).zip(&children[lowest..=highest]) {
+                    count += match (start.filter(|_| index == lowest), end.filter(|_| index == highest)) {
                         (None, None) if child.count.since <= at => child.count.alive,
-                        (first, end) => child.node.count(first, end, at, leaves)?,
+                        (start, end) => child.node.count(start, end, at, leaf_budget)?,
                     };
                 }
                 Some(count)

@@ -1,6 +1,6 @@
 //! Edits the map one leaf at a time, then splits full nodes and merges small ones.
 
-use super::{Child, Counted, FULL, LiveCount, Node, SharedMap, child_for};
+use super::{Child, Counted, LiveCount, Node, SPLIT_THRESHOLD, SharedMap, child_for};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -15,7 +15,7 @@ pub struct LeafMut<'a, K, V> {
     /// The next leaf's lower bound.
     pub next: Option<&'a K>,
     /// The caller adds any change of the live count here.
-    pub counted: &'a mut LiveCount,
+    pub count_delta: &'a mut LiveCount,
 }
 
 impl<K: Ord + Clone, V: Counted> SharedMap<K, V> {
@@ -30,7 +30,7 @@ impl<K: Ord + Clone, V: Counted> SharedMap<K, V> {
     pub fn insert(&mut self, key: &K, value: V) {
         self.edit(key, |leaf| {
             assert!(!leaf.has_key, "duplicate key");
-            *leaf.counted += value.count();
+            *leaf.count_delta += value.count();
             leaf.entries.insert(leaf.at, (key.clone(), value));
         });
     }
@@ -39,7 +39,7 @@ impl<K: Ord + Clone, V: Counted> SharedMap<K, V> {
         // Most rewritten etcd keys have few revisions, so start small.
         let root = self.0.get_or_insert_with(|| Arc::new(Node::Leaf(Vec::with_capacity(1))));
         if let Some(right) = Arc::make_mut(root).edit(key, None, &mut LiveCount::default(), change) {
-            let left = Child { from: right.from.clone(), count: root.sum(), node: root.clone() };
+            let left = Child { lower_bound: right.lower_bound.clone(), count: root.sum(), node: root.clone() };
             *root = Arc::new(Node::Branch(Vec::from([left, right])));
         }
         while let Node::Branch(children) = &**root
@@ -59,38 +59,39 @@ impl<K: Ord + Clone, V: Counted> Node<K, V> {
         &mut self,
         key: &K,
         next: Option<&K>,
-        counted: &mut LiveCount,
+        count_delta: &mut LiveCount,
         change: &mut dyn FnMut(LeafMut<'_, K, V>),
     ) -> Option<Child<K, V>> {
-        let place = match self {
+        let position = match self {
             Node::Leaf(entries) => {
                 // Fast path for appends, since revisions are inserted in order.
                 let is_last = next.is_none() && entries.last().is_none_or(|(last, _)| last < key);
                 let found = if is_last { Err(entries.len()) } else { entries.binary_search_by(|(other, _)| other.cmp(key)) };
                 let (Ok(at) | Err(at)) = found;
-                change(LeafMut { entries, at, has_key: found.is_ok(), next, counted });
+                change(LeafMut { entries, at, has_key: found.is_ok(), next, count_delta });
                 at
             }
             Node::Branch(children) => {
                 let at = child_for(children, key);
-                let (before, behind) = children.split_at_mut(at + 1);
-                let (child, next) = (&mut before[at], behind.first().map(|child| &child.from).or(next));
+                let (before, after) = children.split_at_mut(at + 1);
+                let (child, next) = (&mut before[at], after.first().map(|child| &child.lower_bound).or(next));
                 let node = Arc::make_mut(&mut child.node);
-                let had = node.len();
-                if let Some(right) = node.edit(key, next, counted, change) {
+                let old_len = node.len();
+                if let Some(right) = node.edit(key, next, count_delta, change) {
                     child.count = node.sum();
                     children.insert(at + 1, right);
                 } else {
-                    child.count += *counted;
-                    if node.len() < had {
-                        join(children, at);
+                    child.count += *count_delta;
+                    if node.len() < old_len {
+                        merge(children, at);
                     }
                 }
                 at + 1
             }
         };
         // On an append, split at the end so that ascending inserts produce full nodes.
-        (self.len() >= FULL).then(|| self.split(if next.is_none() && place == FULL - 1 { place } else { FULL / 2 }))
+        (self.len() >= SPLIT_THRESHOLD)
+            .then(|| self.split(if next.is_none() && position == SPLIT_THRESHOLD - 1 { position } else { SPLIT_THRESHOLD / 2 }))
     }
 
     fn split(&mut self, at: usize) -> Child<K, V> {
@@ -98,11 +99,11 @@ impl<K: Ord + Clone, V: Counted> Node<K, V> {
             Node::Leaf(entries) => Node::Leaf(entries.split_off(at)),
             Node::Branch(children) => Node::Branch(children.split_off(at)),
         };
-        let from = match &node {
+        let lower_bound = match &node {
             Node::Leaf(entries) => entries[0].0.clone(),
-            Node::Branch(children) => children[0].from.clone(),
+            Node::Branch(children) => children[0].lower_bound.clone(),
         };
-        Child { from, count: node.sum(), node: Arc::new(node) }
+        Child { lower_bound, count: node.sum(), node: Arc::new(node) }
     }
 
     fn len(&self) -> usize {
@@ -114,21 +115,22 @@ impl<K: Ord + Clone, V: Counted> Node<K, V> {
 }
 
 /// Removes an empty child, or merges a small one with a sibling.
-fn join<K: Ord + Clone, V: Counted>(children: &mut Vec<Child<K, V>>, at: usize) {
+fn merge<K: Ord + Clone, V: Counted>(children: &mut Vec<Child<K, V>>, at: usize) {
     if children[at].node.len() == 0 {
         children.remove(at);
         return;
     }
-    let are_small =
-        |&left: &usize| children.get(left + 1).is_some_and(|right| children[left].node.len() + right.node.len() <= FULL * 2 / 3);
+    let are_small = |&left: &usize| {
+        children.get(left + 1).is_some_and(|right| children[left].node.len() + right.node.len() <= SPLIT_THRESHOLD * 2 / 3)
+    };
     let Some(left) = (at.saturating_sub(1)..=at).find(are_small) else { return };
-    let Child { from, count, node } = children.remove(left + 1);
+    let Child { lower_bound, count, node } = children.remove(left + 1);
     children[left].count += count;
     match (Arc::make_mut(&mut children[left].node), Arc::unwrap_or_clone(node)) {
-        (Node::Leaf(entries), Node::Leaf(mut more)) => entries.append(&mut more),
-        (Node::Branch(children), Node::Branch(mut more)) => {
-            more[0].from = from;
-            children.append(&mut more);
+        (Node::Leaf(entries), Node::Leaf(mut right)) => entries.append(&mut right),
+        (Node::Branch(children), Node::Branch(mut right)) => {
+            right[0].lower_bound = lower_bound;
+            children.append(&mut right);
         }
         _ => unreachable!("all leaves are at the same depth"),
     }

@@ -20,14 +20,14 @@ use core::mem;
 pub(super) enum RangeEnd {
     /// An exclusive bound.
     Before(Bytes),
-    Never,
+    Unbounded,
 }
 
 impl RangeEnd {
     fn is_after(&self, key: &[u8]) -> bool {
         match self {
             RangeEnd::Before(end) => key < &end[..],
-            RangeEnd::Never => true,
+            RangeEnd::Unbounded => true,
         }
     }
 }
@@ -40,7 +40,7 @@ struct Node {
     start: Bytes,
     end: RangeEnd,
     /// The maximum end in this subtree.
-    furthest: RangeEnd,
+    max_end: RangeEnd,
     /// The watchers of exactly this range. Empty only in free nodes.
     watchers: BTreeSet<u32>,
     left: u32,
@@ -65,40 +65,40 @@ impl Default for IntervalTree {
 impl IntervalTree {
     /// Adds a watcher of the range.
     pub(super) fn insert(&mut self, start: &Bytes, end: &RangeEnd, watcher: u32) {
-        self.root = self.insert_below(self.root, start, end, watcher);
+        self.root = self.insert_into(self.root, start, end, watcher);
     }
 
     /// Removes a watcher of the range. Panics if it is not registered.
     pub(super) fn remove(&mut self, start: &Bytes, end: &RangeEnd, watcher: u32) {
-        self.root = self.remove_below(self.root, start, end, watcher);
+        self.root = self.remove_from(self.root, start, end, watcher);
     }
 
     /// Appends the watchers of all ranges that contain `key`.
     pub(super) fn stab(&self, key: &[u8], found: &mut Vec<u32>) {
-        self.stab_below(self.root, key, found);
+        self.stab_subtree(self.root, key, found);
     }
 
-    fn stab_below(&self, at: u32, key: &[u8], found: &mut Vec<u32>) {
+    fn stab_subtree(&self, at: u32, key: &[u8], found: &mut Vec<u32>) {
         if at == NONE {
             return;
         }
         let node = &self.nodes[at as usize];
-        if !node.furthest.is_after(key) {
+        if !node.max_end.is_after(key) {
             return;
         }
-        self.stab_below(node.left, key, found);
+        self.stab_subtree(node.left, key, found);
         if &node.start[..] > key {
             return;
         }
         if node.end.is_after(key) {
             found.extend(&node.watchers);
         }
-        self.stab_below(node.right, key, found);
+        self.stab_subtree(node.right, key, found);
     }
 
-    fn insert_below(&mut self, at: u32, start: &Bytes, end: &RangeEnd, watcher: u32) -> u32 {
+    fn insert_into(&mut self, at: u32, start: &Bytes, end: &RangeEnd, watcher: u32) -> u32 {
         if at == NONE {
-            return self.take_node(start, end, watcher);
+            return self.allocate_node(start, end, watcher);
         }
         match self.order(at, start, end) {
             Ordering::Equal => {
@@ -106,18 +106,18 @@ impl IntervalTree {
                 return at;
             }
             Ordering::Less => {
-                let left = self.insert_below(self.node(at).left, start, end, watcher);
+                let left = self.insert_into(self.node(at).left, start, end, watcher);
                 self.node_mut(at).left = left;
             }
             Ordering::Greater => {
-                let right = self.insert_below(self.node(at).right, start, end, watcher);
+                let right = self.insert_into(self.node(at).right, start, end, watcher);
                 self.node_mut(at).right = right;
             }
         }
         self.balance(at)
     }
 
-    fn remove_below(&mut self, at: u32, start: &Bytes, end: &RangeEnd, watcher: u32) -> u32 {
+    fn remove_from(&mut self, at: u32, start: &Bytes, end: &RangeEnd, watcher: u32) -> u32 {
         assert!(at != NONE, "range is not in the tree");
         match self.order(at, start, end) {
             Ordering::Equal => {
@@ -128,11 +128,11 @@ impl IntervalTree {
                 return self.drop_node(at);
             }
             Ordering::Less => {
-                let left = self.remove_below(self.node(at).left, start, end, watcher);
+                let left = self.remove_from(self.node(at).left, start, end, watcher);
                 self.node_mut(at).left = left;
             }
             Ordering::Greater => {
-                let right = self.remove_below(self.node(at).right, start, end, watcher);
+                let right = self.remove_from(self.node(at).right, start, end, watcher);
                 self.node_mut(at).right = right;
             }
         }
@@ -151,23 +151,23 @@ impl IntervalTree {
         self.free.push(at);
         // Free the keys, which may be large.
         let node = self.node_mut(at);
-        (node.start, node.end, node.furthest) = (Bytes::new(), RangeEnd::Never, RangeEnd::Never);
+        (node.start, node.end, node.max_end) = (Bytes::new(), RangeEnd::Unbounded, RangeEnd::Unbounded);
         if right == NONE {
             return left;
         }
-        let (rest, next) = self.take_first(right);
+        let (rest, next) = self.detach_min(right);
         let node = self.node_mut(next);
         (node.left, node.right) = (left, rest);
         self.balance(next)
     }
 
     /// Detaches a subtree's minimum node. Returns the new subtree root and that node.
-    fn take_first(&mut self, at: u32) -> (u32, u32) {
+    fn detach_min(&mut self, at: u32) -> (u32, u32) {
         let (left, right) = (self.node(at).left, self.node(at).right);
         if left == NONE {
             return (right, at);
         }
-        let (rest, first) = self.take_first(left);
+        let (rest, first) = self.detach_min(left);
         self.node_mut(at).left = rest;
         (self.balance(at), first)
     }
@@ -177,15 +177,15 @@ impl IntervalTree {
         let (left, right) = (self.node(at).left, self.node(at).right);
         if self.height(left) > self.height(right) + 1 {
             if self.height(self.node(left).left) < self.height(self.node(left).right) {
-                let turned = self.rotate_left(left);
-                self.node_mut(at).left = turned;
+                let rotated = self.rotate_left(left);
+                self.node_mut(at).left = rotated;
             }
             return self.rotate_right(at);
         }
         if self.height(right) > self.height(left) + 1 {
             if self.height(self.node(right).right) < self.height(self.node(right).left) {
-                let turned = self.rotate_right(right);
-                self.node_mut(at).right = turned;
+                let rotated = self.rotate_right(right);
+                self.node_mut(at).right = rotated;
             }
             return self.rotate_left(at);
         }
@@ -194,42 +194,46 @@ impl IntervalTree {
     }
 
     fn rotate_left(&mut self, at: u32) -> u32 {
-        let up = self.node(at).right;
-        let middle = mem::replace(&mut self.node_mut(up).left, at);
+        let pivot = self.node(at).right;
+        let middle = mem::replace(&mut self.node_mut(pivot).left, at);
         self.node_mut(at).right = middle;
         self.update(at);
-        self.update(up);
-        up
+        self.update(pivot);
+        pivot
     }
 
     fn rotate_right(&mut self, at: u32) -> u32 {
-        let up = self.node(at).left;
-        let middle = mem::replace(&mut self.node_mut(up).right, at);
+        let pivot = self.node(at).left;
+        let middle = mem::replace(&mut self.node_mut(pivot).right, at);
         self.node_mut(at).left = middle;
         self.update(at);
-        self.update(up);
-        up
+        self.update(pivot);
+        pivot
     }
 
     fn update(&mut self, at: u32) {
         let node = self.node(at);
         let height = 1 + self.height(node.left).max(self.height(node.right));
         let children = [node.left, node.right].into_iter().filter(|&child| child != NONE);
-        let furthest =
-            children.map(|child| &self.node(child).furthest).chain([&node.end]).max().expect("includes the node's own end").clone();
+        let max_end = children
+            .map(|child| &self.node(child).max_end)
+            .chain([&node.end])
+            .max()
+            .expect("includes the node's own end")
+            .clone();
         let node = self.node_mut(at);
-        (node.height, node.furthest) = (height, furthest);
+        (node.height, node.max_end) = (height, max_end);
     }
 
     fn height(&self, at: u32) -> u8 {
         if at == NONE { 0 } else { self.node(at).height }
     }
 
-    fn take_node(&mut self, start: &Bytes, end: &RangeEnd, watcher: u32) -> u32 {
+    fn allocate_node(&mut self, start: &Bytes, end: &RangeEnd, watcher: u32) -> u32 {
         let mut node = Node {
             start: start.clone(),
             end: end.clone(),
-            furthest: end.clone(),
+            max_end: end.clone(),
             watchers: BTreeSet::new(),
             left: NONE,
             right: NONE,
@@ -257,7 +261,7 @@ impl IntervalTree {
 mod tests {
     use super::*;
     use alloc::vec;
-    use consensus::Chance;
+    use consensus::Rng;
 
     impl IntervalTree {
         /// Checks order, balance and maximum ends. Returns the height.
@@ -270,15 +274,15 @@ mod tests {
             let (left, right) = (self.check(node.left), self.check(node.right));
             assert!(left.abs_diff(right) <= 1, "balanced");
             assert_eq!(node.height, 1 + left.max(right));
-            let mut furthest = node.end.clone();
+            let mut max_end = node.end.clone();
             for (child, order) in [(node.left, Ordering::Less), (node.right, Ordering::Greater)] {
                 if child != NONE {
                     let child = self.node(child);
                     assert_eq!(child.start.cmp(&node.start).then_with(|| child.end.cmp(&node.end)), order);
-                    furthest = furthest.max(child.furthest.clone());
+                    max_end = max_end.max(child.max_end.clone());
                 }
             }
-            assert_eq!(node.furthest, furthest);
+            assert_eq!(node.max_end, max_end);
             node.height
         }
     }
@@ -288,34 +292,31 @@ mod tests {
     }
 
     #[test]
-    fn a_key_finds_everyone_whose_range_holds_it() {
+    fn stab_matches_naive_search() {
         for seed in 0..50 {
-            let mut chance = Chance::new(seed);
+            let mut rng = Rng::new(seed);
             let mut intervals = IntervalTree::default();
             let mut naive: Vec<(Bytes, RangeEnd, u32)> = Vec::new();
             for watcher in 0..300 {
-                if chance.one_in(2, 5) && !naive.is_empty() {
-                    let (start, end, watcher) = naive.swap_remove(chance.below(naive.len() as u64) as usize);
+                if rng.one_in(2, 5) && !naive.is_empty() {
+                    let (start, end, watcher) = naive.swap_remove(rng.below(naive.len() as u64) as usize);
                     intervals.remove(&start, &end, watcher);
                 } else {
-                    let start = chance.below(20);
-                    let end = match chance.below(22) {
+                    let start = rng.below(20);
+                    let end = match rng.below(22) {
                         n if n < 21 => RangeEnd::Before(key(start + 1 + n % (21 - start))),
-                        _ => RangeEnd::Never,
+                        _ => RangeEnd::Unbounded,
                     };
                     intervals.insert(&key(start), &end, watcher);
                     naive.push((key(start), end, watcher));
                 }
                 intervals.check(intervals.root);
-                let stabbed = key(chance.below(22));
+                let probe = key(rng.below(22));
                 let mut found = Vec::new();
-                intervals.stab(&stabbed, &mut found);
+                intervals.stab(&probe, &mut found);
                 found.sort_unstable();
-                let mut expected: Vec<_> = naive
-                    .iter()
-                    .filter(|(start, end, _)| *start <= stabbed && end.is_after(&stabbed))
-                    .map(|&(.., id)| id)
-                    .collect();
+                let mut expected: Vec<_> =
+                    naive.iter().filter(|(start, end, _)| *start <= probe && end.is_after(&probe)).map(|&(.., id)| id).collect();
                 expected.sort_unstable();
                 assert_eq!(found, expected);
             }
@@ -323,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn ten_thousand_ranges_in_order_make_a_low_tree() {
+    fn sorted_inserts_stay_balanced() {
         let mut intervals = IntervalTree::default();
         for watcher in 0..10_000_u32 {
             let start = Bytes::copy_from_slice(&watcher.to_be_bytes());

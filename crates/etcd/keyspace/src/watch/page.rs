@@ -42,24 +42,27 @@ impl Page {
     ///
     /// The end of `changes` is treated as the end of history. A caller that has only part of the requested range must lower
     /// `request.upto` accordingly.
-    pub fn gather<E>(want: PageRequest, changes: impl Iterator<Item = Result<(Revision, KeyChange), E>>) -> Result<Page, E> {
-        assert!(want.from <= want.upto, "page request covers no revision: {want:?}");
-        let mut page = Page { from: want.from, through: want.upto, changes: Vec::new() };
+    pub fn from_changes<E>(
+        request: PageRequest,
+        changes: impl Iterator<Item = Result<(Revision, KeyChange), E>>,
+    ) -> Result<Page, E> {
+        assert!(request.from <= request.upto, "page request covers no revision: {request:?}");
+        let mut page = Page { from: request.from, through: request.upto, changes: Vec::new() };
         let mut bytes = 0_usize;
         // Start index of the last revision, which is dropped if it exceeds the budget.
-        let mut begins = 0;
+        let mut revision_start = 0;
         for change in changes {
             let (at, change) = change?;
-            debug_assert!(at.main >= want.from, "{at} is before the page");
-            if at.main > want.upto {
+            debug_assert!(at.main >= request.from, "{at} is before the page");
+            if at.main > request.upto {
                 break;
             }
             if page.changes.last().is_none_or(|(last, _)| last.main < at.main) {
-                begins = page.changes.len();
+                revision_start = page.changes.len();
             }
             bytes = bytes.saturating_add(change.bytes() as usize);
-            if bytes > want.budget && begins > 0 {
-                page.changes.truncate(begins);
+            if bytes > request.budget && revision_start > 0 {
+                page.changes.truncate(revision_start);
                 page.through = at.main - 1;
                 break;
             }
@@ -69,9 +72,9 @@ impl Page {
     }
 
     /// Reads a page from a store that has the entire range in memory.
-    pub(crate) fn scan<V: ValueStore + ?Sized>(values: &V, want: PageRequest) -> Page {
-        let changes = values.scan(Revision::new(want.from, 0)).map(Ok::<_, Infallible>);
-        match Page::gather(want, changes) {
+    pub(crate) fn scan<V: ValueStore + ?Sized>(values: &V, request: PageRequest) -> Page {
+        let changes = values.scan(Revision::new(request.from, 0)).map(Ok::<_, Infallible>);
+        match Page::from_changes(request, changes) {
             Ok(page) => page,
             Err(never) => match never {},
         }
@@ -96,14 +99,14 @@ mod tests {
     }
 
     fn page(values: &MemoryValues, from: i64, upto: i64, changes: usize) -> (i64, Vec<i64>) {
-        let one = KeyChange::Delete { key: Bytes::from_static(b"k") }.bytes() as usize;
-        let page = Page::scan(values, PageRequest { from, upto, budget: changes * one });
+        let change_bytes = KeyChange::Delete { key: Bytes::from_static(b"k") }.bytes() as usize;
+        let page = Page::scan(values, PageRequest { from, upto, budget: changes * change_bytes });
         assert_eq!(page.from, from);
         (page.through, page.changes.iter().map(|(at, _)| at.main).collect())
     }
 
     #[test]
-    fn a_page_ends_between_revisions() {
+    fn page_ends_at_revision_boundary() {
         let values = values(&[(2, 1), (3, 3), (4, 1), (7, 2), (8, 1)]);
         assert_eq!(page(&values, 2, 8, 100), (8, [2, 3, 3, 3, 4, 7, 7, 8].into()));
         assert_eq!(page(&values, 2, 8, 4), (3, [2, 3, 3, 3].into()));
@@ -113,14 +116,14 @@ mod tests {
     }
 
     #[test]
-    fn a_first_revision_comes_however_large_it_is() {
+    fn first_revision_may_exceed_budget() {
         let values = values(&[(2, 1), (3, 3), (4, 1)]);
         assert_eq!(page(&values, 3, 4, 1), (3, [3, 3, 3].into()));
         assert_eq!(page(&values, 2, 4, 0), (2, [2].into()));
     }
 
     #[test]
-    fn nothing_comes_from_after_the_end() {
+    fn page_stops_at_requested_revision() {
         assert_eq!(page(&values(&[(2, 1), (3, 2), (4, 1)]), 2, 3, 100), (3, [2, 3, 3].into()));
     }
 }

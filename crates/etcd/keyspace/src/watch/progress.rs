@@ -7,7 +7,7 @@
 //! ```
 
 use super::WatchDispatcher;
-use super::response::{NOBODY, WatchPayload, WatchResponse};
+use super::response::{INVALID_WATCH_ID, WatchPayload, WatchResponse};
 use super::stream::StreamId;
 use super::watcher::SyncState;
 use alloc::vec::Vec;
@@ -18,58 +18,62 @@ impl WatchDispatcher {
     /// Otherwise the client may retry, as with etcd (watchableStore's progressAll).
     pub fn request_progress(&mut self, id: StreamId) {
         let Some(stream) = self.streams.get(&id) else { return };
-        let waits = |slot: &u32| self.watchers[*slot].start > self.head;
-        if stream.watchers.is_empty() || stream.is_behind() || self.is_full(id) || stream.watchers.values().any(waits) {
+        let starts_in_future = |slot: &u32| self.watchers[*slot].start_revision > self.head;
+        if stream.watchers.is_empty()
+            || stream.has_unsynced()
+            || self.is_full(id)
+            || stream.watchers.values().any(starts_in_future)
+        {
             return;
         }
-        self.say(id, WatchResponse { watch_id: NOBODY, revision: self.head, what: WatchPayload::Progress });
+        self.send(id, WatchResponse { watch_id: INVALID_WATCH_ID, revision: self.head, payload: WatchPayload::Progress });
     }
 
     /// Notifies the idle watchers of the streams that are due.
     pub(super) fn notify_progress(&mut self, now: Instant) {
-        while let Some(&(at, id)) = self.ticks.first()
+        while let Some(&(at, id)) = self.progress_timers.first()
             && at <= now
         {
-            self.ticks.pop_first();
+            self.progress_timers.pop_first();
             let full = self.is_full(id);
             let stream = self.streams.get_mut(&id).expect("closed streams have no timer");
             let next = stream.tick_after(now);
             stream.next_tick = Some(next);
             let slots: Vec<u32> = stream.watchers.values().copied().collect();
-            self.ticks.insert((next, id));
+            self.progress_timers.insert((next, id));
             for slot in slots {
                 let watcher = &mut self.watchers[slot];
                 if !watcher.progress_notify {
                     continue;
                 }
-                let quiet = core::mem::replace(&mut watcher.quiet, true);
-                if quiet && watcher.pace == SyncState::Synced && watcher.start <= self.head && !full {
-                    let response = WatchResponse { watch_id: watcher.id, revision: self.head, what: WatchPayload::Progress };
-                    self.say(id, response);
+                let idle = core::mem::replace(&mut watcher.idle, true);
+                if idle && watcher.state == SyncState::Synced && watcher.start_revision <= self.head && !full {
+                    let response = WatchResponse { watch_id: watcher.id, revision: self.head, payload: WatchPayload::Progress };
+                    self.send(id, response);
                 }
             }
         }
     }
 
     /// Registers a watcher for progress notifications, starting the stream's timer if needed.
-    pub(super) fn notify_from_now_on(&mut self, now: Instant, id: StreamId) {
+    pub(super) fn subscribe_progress(&mut self, now: Instant, id: StreamId) {
         let stream = self.streams.get_mut(&id).expect("stream outlives its watchers");
-        stream.notified += 1;
+        stream.progress_watchers += 1;
         if stream.next_tick.is_none() {
             let next = stream.tick_after(now);
             stream.next_tick = Some(next);
-            self.ticks.insert((next, id));
+            self.progress_timers.insert((next, id));
         }
     }
 
     /// Unregisters a watcher, stopping the stream's timer if it was the last.
-    pub(super) fn notify_no_more(&mut self, id: StreamId) {
+    pub(super) fn unsubscribe_progress(&mut self, id: StreamId) {
         let stream = self.streams.get_mut(&id).expect("stream outlives its watchers");
-        stream.notified -= 1;
-        if stream.notified == 0
+        stream.progress_watchers -= 1;
+        if stream.progress_watchers == 0
             && let Some(tick) = stream.next_tick.take()
         {
-            self.ticks.remove(&(tick, id));
+            self.progress_timers.remove(&(tick, id));
         }
     }
 }

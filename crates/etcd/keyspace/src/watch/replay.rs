@@ -13,7 +13,7 @@ use crate::{Keyspace, ValueStore};
 use alloc::vec::Vec;
 
 /// Maximum number of in-memory pages replayed per loop iteration.
-const PAGES_PER_TURN: usize = 4;
+const PAGES_PER_ITERATION: usize = 4;
 /// Maximum number of concurrently replaying watchers per stream. They share the stream's buffer, so more would only thrash
 /// between states.
 const REPLAYING_PER_STREAM: usize = 256;
@@ -21,14 +21,14 @@ const REPLAYING_PER_STREAM: usize = 256;
 impl WatchDispatcher {
     /// Replays a few in-memory pages. Returns a request if a page must be read from disk. No further page is requested until it
     /// is passed to [`WatchDispatcher::on_page_read`].
-    pub fn replay<V: ValueStore>(&mut self, machine: &Keyspace<V>) -> Option<PageRequest> {
-        for _ in 0..PAGES_PER_TURN {
-            let want = self.next_want(machine)?;
-            match machine.values.page(want) {
-                Some(page) => self.serve(machine, page),
+    pub fn replay<V: ValueStore>(&mut self, keyspace: &Keyspace<V>) -> Option<PageRequest> {
+        for _ in 0..PAGES_PER_ITERATION {
+            let request = self.next_page_request(keyspace)?;
+            match keyspace.values.page(request) {
+                Some(page) => self.serve(keyspace, page),
                 None => {
-                    self.asked = Some(want);
-                    return Some(want);
+                    self.pending_page = Some(request);
+                    return Some(request);
                 }
             }
         }
@@ -36,22 +36,25 @@ impl WatchDispatcher {
     }
 
     /// Delivers the requested page.
-    pub fn supply<V: ValueStore>(&mut self, machine: &Keyspace<V>, page: Page) {
-        assert!(self.asked.take().is_some_and(|want| want.from == page.from && page.through <= want.upto), "page does not match the pending request");
-        self.serve(machine, page);
+    pub fn on_page_read<V: ValueStore>(&mut self, keyspace: &Keyspace<V>, page: Page) {
+        assert!(
+            self.pending_page.take().is_some_and(|request| request.from == page.from && page.through <= request.upto),
+            "page does not match the pending request"
+        );
+        self.serve(keyspace, page);
     }
 
     /// Clears the pending request after a failed read, so that a new one is issued.
-    pub fn unread(&mut self) {
-        self.asked = None;
+    pub fn on_page_failed(&mut self) {
+        self.pending_page = None;
     }
 
     /// Selects the next page to read and the watchers to replay.
-    fn next_want<V: ValueStore>(&mut self, machine: &Keyspace<V>) -> Option<PageRequest> {
-        if self.asked.is_some() {
+    fn next_page_request<V: ValueStore>(&mut self, keyspace: &Keyspace<V>) -> Option<PageRequest> {
+        if self.pending_page.is_some() {
             return None;
         }
-        while let Some(id) = self.turns.pop_front() {
+        while let Some(id) = self.replay_queue.pop_front() {
             let full = self.is_full(id);
             let Some(stream) = self.streams.get_mut(&id) else { continue };
             stream.queued = false;
@@ -59,11 +62,11 @@ impl WatchDispatcher {
             if full {
                 continue;
             }
-            self.choose(id);
-            self.cancel_compacted(machine, id);
+            self.start_replay(id);
+            self.cancel_compacted(keyspace, id);
             let Some(stream) = self.streams.get(&id) else { continue };
             let lowest = stream.replaying.first().map(|&(cursor, _)| cursor);
-            self.queue(id);
+            self.schedule_replay(id);
             if let Some(from) = lowest {
                 return Some(PageRequest { from, upto: self.head, budget: self.options.page_bytes });
             }
@@ -72,72 +75,72 @@ impl WatchDispatcher {
     }
 
     /// Starts replay for the stream's waiting watchers with the lowest cursors.
-    fn choose(&mut self, id: StreamId) {
+    fn start_replay(&mut self, id: StreamId) {
         let Some(stream) = self.streams.get(&id) else { return };
-        let places = REPLAYING_PER_STREAM.saturating_sub(stream.replaying.len());
-        let chosen: Vec<_> = stream.waiting.iter().take(places).copied().collect();
+        let available = REPLAYING_PER_STREAM.saturating_sub(stream.replaying.len());
+        let chosen: Vec<_> = stream.waiting.iter().take(available).copied().collect();
         for (cursor, slot) in chosen {
-            self.go(slot, SyncState::Replaying, cursor);
+            self.transition(slot, SyncState::Replaying, cursor);
         }
     }
 
     /// Cancels the stream's watchers whose next revision was compacted.
-    fn cancel_compacted<V: ValueStore>(&mut self, machine: &Keyspace<V>, id: StreamId) {
+    fn cancel_compacted<V: ValueStore>(&mut self, keyspace: &Keyspace<V>, id: StreamId) {
         while let Some(stream) = self.streams.get(&id)
             && let Some(&(cursor, slot)) = stream.replaying.first()
-            && cursor < machine.compacted
+            && cursor < keyspace.compacted
         {
-            self.say_compacted(slot, machine.compacted);
+            self.cancel_as_compacted(slot, keyspace.compacted);
         }
     }
 
     /// Delivers a page to the watchers whose cursors fall within it. Those that reach the head become synced.
-    fn serve<V: ValueStore>(&mut self, machine: &Keyspace<V>, page: Page) {
+    fn serve<V: ValueStore>(&mut self, keyspace: &Keyspace<V>, page: Page) {
         let within = self.cursors.range((page.from, 0)..=(page.through, u32::MAX));
         let mut served: Vec<u32> = within.map(|&(_, slot)| slot).collect();
         served.retain(|&slot| {
             // A compaction during the read may have removed changes from the page.
-            if self.watchers[slot].cursor < machine.compacted {
-                self.say_compacted(slot, machine.compacted);
+            if self.watchers[slot].cursor < keyspace.compacted {
+                self.cancel_as_compacted(slot, keyspace.compacted);
                 return false;
             }
-            self.leave_cursor(slot);
-            self.watchers[slot].pace = SyncState::Served;
+            self.remove_cursor(slot);
+            self.watchers[slot].state = SyncState::Served;
             true
         });
-        self.tell(machine, SyncState::Served, page.changes, page.through);
+        self.deliver(keyspace, SyncState::Served, page.changes, page.through);
         for slot in served {
             let watcher = &mut self.watchers[slot];
-            if watcher.pace != SyncState::Served {
+            if watcher.state != SyncState::Served {
                 continue;
             }
             watcher.cursor = page.through + 1;
             if watcher.cursor > self.head {
-                self.go(slot, SyncState::Synced, page.through + 1);
+                self.transition(slot, SyncState::Synced, page.through + 1);
             } else {
-                watcher.pace = SyncState::Replaying;
-                self.enter_cursor(slot);
+                watcher.state = SyncState::Replaying;
+                self.insert_cursor(slot);
             }
         }
     }
 
-    fn say_compacted(&mut self, slot: u32, compact_revision: i64) {
+    fn cancel_as_compacted(&mut self, slot: u32, compact_revision: i64) {
         let (stream, watch_id) = (self.watchers[slot].stream, self.watchers[slot].id);
-        self.forget(slot);
-        self.say(stream, WatchResponse { watch_id, revision: 0, what: WatchPayload::Compacted { compact_revision } });
+        self.remove_watcher(slot);
+        self.send(stream, WatchResponse { watch_id, revision: 0, payload: WatchPayload::Compacted { compact_revision } });
     }
 
     /// Indexes the watcher's cursor, so that pages covering it are delivered to the watcher.
-    pub(super) fn enter_cursor(&mut self, slot: u32) {
-        let (id, place) = (self.watchers[slot].stream, (self.watchers[slot].cursor, slot));
-        self.cursors.insert(place);
-        self.streams.get_mut(&id).expect("stream outlives its watchers").replaying.insert(place);
-        self.queue(id);
+    pub(super) fn insert_cursor(&mut self, slot: u32) {
+        let (id, entry) = (self.watchers[slot].stream, (self.watchers[slot].cursor, slot));
+        self.cursors.insert(entry);
+        self.streams.get_mut(&id).expect("stream outlives its watchers").replaying.insert(entry);
+        self.schedule_replay(id);
     }
 
-    pub(super) fn leave_cursor(&mut self, slot: u32) {
-        let (id, place) = (self.watchers[slot].stream, (self.watchers[slot].cursor, slot));
-        self.cursors.remove(&place);
-        self.streams.get_mut(&id).expect("stream outlives its watchers").replaying.remove(&place);
+    pub(super) fn remove_cursor(&mut self, slot: u32) {
+        let (id, entry) = (self.watchers[slot].stream, (self.watchers[slot].cursor, slot));
+        self.cursors.remove(&entry);
+        self.streams.get_mut(&id).expect("stream outlives its watchers").replaying.remove(&entry);
     }
 }

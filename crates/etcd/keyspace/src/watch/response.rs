@@ -36,11 +36,11 @@ pub struct WatchResponse {
     /// The header revision. In an event response, the watcher has received all events up to it.
     pub revision: i64,
     /// The response content.
-    pub what: WatchPayload,
+    pub payload: WatchPayload,
 }
 
 /// clientv3's InvalidWatchID.
-pub(super) const NOBODY: i64 = -1;
+pub(super) const INVALID_WATCH_ID: i64 = -1;
 
 /// The content of a watch response.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -48,7 +48,7 @@ pub enum WatchPayload {
     /// The watcher was created.
     Created,
     /// Creation failed. etcd reports this as both created and canceled.
-    Refused(WatchRefusal),
+    Rejected(WatchRejection),
     /// The watcher was canceled at the client's request.
     Canceled,
     /// The watcher was canceled because its next revision was compacted. The header revision is 0, as in etcd.
@@ -71,7 +71,7 @@ pub enum WatchPayload {
 
 /// Why a watcher was not created.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum WatchRefusal {
+pub enum WatchRejection {
     /// The end is not after the key.
     EmptyRange,
     /// The start revision is negative.
@@ -86,22 +86,24 @@ pub enum WatchRefusal {
     InvalidToken,
 }
 
-impl WatchRefusal {
+impl WatchRejection {
     /// etcd's cancel_reason (server/mvcc/watcher.go). etcd does not limit watch keys, so `TooManyKeys` reuses another of its
     /// errors. The `NegativeStart` text is specific to Quorate.
     pub fn reason(self) -> &'static str {
         match self {
-            WatchRefusal::EmptyRange => "mvcc: watcher range is empty",
-            WatchRefusal::NegativeStart => "mvcc: watcher start revision is negative",
-            WatchRefusal::DuplicateId => "mvcc: duplicate watch ID provided on the WatchStream",
-            WatchRefusal::TooManyKeys => "etcdserver: too many requests",
+            WatchRejection::EmptyRange => "mvcc: watcher range is empty",
+            WatchRejection::NegativeStart => "mvcc: watcher start revision is negative",
+            WatchRejection::DuplicateId => "mvcc: duplicate watch ID provided on the WatchStream",
+            WatchRejection::TooManyKeys => "etcdserver: too many requests",
             // Go's format for gRPC errors, which clientv3 matches to decide whether to reauthenticate.
-            WatchRefusal::Auth(AuthError::UserEmpty) => "rpc error: code = InvalidArgument desc = etcdserver: user name is empty",
-            WatchRefusal::Auth(AuthError::OldRevision) => {
+            WatchRejection::Auth(AuthError::UserEmpty) => {
+                "rpc error: code = InvalidArgument desc = etcdserver: user name is empty"
+            }
+            WatchRejection::Auth(AuthError::OldRevision) => {
                 "rpc error: code = InvalidArgument desc = etcdserver: revision of auth store is old"
             }
-            WatchRefusal::Auth(_) => "rpc error: code = PermissionDenied desc = etcdserver: permission denied",
-            WatchRefusal::InvalidToken => "rpc error: code = Unauthenticated desc = etcdserver: invalid auth token",
+            WatchRejection::Auth(_) => "rpc error: code = PermissionDenied desc = etcdserver: permission denied",
+            WatchRejection::InvalidToken => "rpc error: code = Unauthenticated desc = etcdserver: invalid auth token",
         }
     }
 }
@@ -124,12 +126,12 @@ impl WatchEvent {
     /// Approximate size in bytes when sent to one watcher.
     pub fn weight(&self, prev_kv: bool) -> usize {
         let bytes = |kv: &KeyValue| kv.key.len() + kv.value.len();
-        let now = match &self.change {
+        let current = match &self.change {
             KeyChange::Put(kv) => bytes(kv),
             KeyChange::Delete { key } => key.len(),
         };
-        let before = if prev_kv { self.prev_kv.as_ref().map_or(0, bytes) } else { 0 };
-        OVERHEAD + now + before
+        let previous = if prev_kv { self.prev_kv.as_ref().map_or(0, bytes) } else { 0 };
+        OVERHEAD + current + previous
     }
 }
 
@@ -137,7 +139,7 @@ impl WatchResponse {
     /// Approximate size in bytes. It never changes, so the amount that [`crate::WatchDispatcher`] charges equals the amount later
     /// passed to [`crate::WatchDispatcher::release`].
     pub fn weight(&self) -> usize {
-        match &self.what {
+        match &self.payload {
             WatchPayload::Events { events, prev_kv, .. } => {
                 OVERHEAD + events.iter().map(|event| event.weight(*prev_kv)).sum::<usize>()
             }

@@ -16,16 +16,16 @@ pub(super) struct Stream {
     /// The next candidate for an automatically assigned id. Starts at 0, as in etcd.
     pub(super) next_id: i64,
     /// Bytes that the client has not consumed yet.
-    pub(super) held: usize,
+    pub(super) buffered: usize,
     /// Unsynced watchers by cursor: those waiting for replay, and those being replayed.
     pub(super) waiting: BTreeSet<(i64, u32)>,
     pub(super) replaying: BTreeSet<(i64, u32)>,
     /// Whether the stream is in the replay queue.
     pub(super) queued: bool,
     /// The number of watchers that requested progress notifications.
-    pub(super) notified: usize,
+    pub(super) progress_watchers: usize,
     /// The origin of the progress notification schedule.
-    pub(super) opened: Instant,
+    pub(super) opened_at: Instant,
     pub(super) interval: Duration,
     pub(super) next_tick: Option<Instant>,
 }
@@ -35,12 +35,12 @@ impl Stream {
         Stream {
             watchers: BTreeMap::new(),
             next_id: 0,
-            held: 0,
+            buffered: 0,
             waiting: BTreeSet::new(),
             replaying: BTreeSet::new(),
             queued: false,
-            notified: 0,
-            opened: now,
+            progress_watchers: 0,
+            opened_at: now,
             interval,
             next_tick: None,
         }
@@ -49,12 +49,12 @@ impl Stream {
     /// The next progress notification time, a whole number of intervals after the stream was opened.
     pub(super) fn tick_after(&self, now: Instant) -> Instant {
         let interval = self.interval.as_nanos().max(1);
-        let passed = now.since(self.opened).as_nanos() / interval + 1;
-        let nanos = passed.saturating_mul(interval);
-        self.opened + Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX))
+        let intervals = now.since(self.opened_at).as_nanos() / interval + 1;
+        let nanos = intervals.saturating_mul(interval);
+        self.opened_at + Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX))
     }
 
-    pub(super) fn is_behind(&self) -> bool {
+    pub(super) fn has_unsynced(&self) -> bool {
         !self.waiting.is_empty() || !self.replaying.is_empty()
     }
 }

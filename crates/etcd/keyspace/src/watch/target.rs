@@ -21,7 +21,7 @@ impl WatchTarget {
         let key = Bytes::copy_from_slice(if key.is_empty() { b"\0" } else { key });
         match range_end {
             b"" => Some(WatchTarget::One(key)),
-            b"\0" => Some(WatchTarget::Span(key, RangeEnd::Never)),
+            b"\0" => Some(WatchTarget::Span(key, RangeEnd::Unbounded)),
             end if &key[..] < end => Some(WatchTarget::Span(key, RangeEnd::Before(Bytes::copy_from_slice(end)))),
             _ => None,
         }
@@ -30,7 +30,7 @@ impl WatchTarget {
     /// Total length of the start and end keys.
     pub(super) fn bytes(&self) -> usize {
         match self {
-            WatchTarget::One(key) | WatchTarget::Span(key, RangeEnd::Never) => key.len(),
+            WatchTarget::One(key) | WatchTarget::Span(key, RangeEnd::Unbounded) => key.len(),
             WatchTarget::Span(key, RangeEnd::Before(end)) => key.len() + end.len(),
         }
     }
@@ -53,9 +53,9 @@ impl WatchIndex {
         self.len
     }
 
-    pub(super) fn insert(&mut self, interest: &WatchTarget, watcher: u32) {
+    pub(super) fn insert(&mut self, target: &WatchTarget, watcher: u32) {
         self.len += 1;
-        match interest {
+        match target {
             WatchTarget::One(key) => {
                 self.keys.entry(key.clone()).or_default().insert(watcher);
             }
@@ -64,9 +64,9 @@ impl WatchIndex {
     }
 
     /// Panics if the watcher is not registered.
-    pub(super) fn remove(&mut self, interest: &WatchTarget, watcher: u32) {
+    pub(super) fn remove(&mut self, target: &WatchTarget, watcher: u32) {
         self.len -= 1;
-        match interest {
+        match target {
             WatchTarget::One(key) => {
                 let watchers = self.keys.get_mut(key).expect("watcher is registered");
                 assert!(watchers.remove(&watcher), "watcher is not registered");

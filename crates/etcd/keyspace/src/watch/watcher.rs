@@ -1,8 +1,8 @@
 //! A watcher, and the table of all watchers.
 
-use super::interest::WatchTarget;
 use super::response::{CreateWatchRequest, WatchEvent};
 use super::stream::StreamId;
+use super::target::WatchTarget;
 use crate::KeyChange;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -13,21 +13,21 @@ use core::ops;
 pub(super) struct Watcher {
     pub(super) stream: StreamId,
     pub(super) id: i64,
-    pub(super) interest: WatchTarget,
+    pub(super) target: WatchTarget,
     no_put: bool,
     no_delete: bool,
     pub(super) prev_kv: bool,
     pub(super) fragment: bool,
     pub(super) progress_notify: bool,
     /// Whether no events were sent since the stream's last progress tick.
-    pub(super) quiet: bool,
+    pub(super) idle: bool,
     /// The requested start revision, or 0 for future changes only. No progress is reported before it.
-    pub(super) start: i64,
+    pub(super) start_revision: i64,
     /// The first revision eligible for delivery. Earlier ones were delivered or not requested. May lag the head while synced.
     pub(super) cursor: i64,
-    pub(super) pace: SyncState,
+    pub(super) state: SyncState,
     /// Events awaiting a flush.
-    pub(super) gathered: Vec<Arc<WatchEvent>>,
+    pub(super) pending: Vec<Arc<WatchEvent>>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -46,29 +46,29 @@ impl Watcher {
     pub(super) fn new(
         stream: StreamId,
         id: i64,
-        interest: WatchTarget,
+        target: WatchTarget,
         request: &CreateWatchRequest,
         cursor: i64,
-        pace: SyncState,
+        state: SyncState,
     ) -> Watcher {
         Watcher {
             stream,
             id,
-            interest,
+            target,
             no_put: request.no_put,
             no_delete: request.no_delete,
             prev_kv: request.prev_kv,
             fragment: request.fragment,
             progress_notify: request.progress_notify,
-            quiet: true,
-            start: request.start_revision,
+            idle: true,
+            start_revision: request.start_revision,
             cursor,
-            pace,
-            gathered: Vec::new(),
+            state,
+            pending: Vec::new(),
         }
     }
 
-    pub(super) fn lets_through(&self, change: &KeyChange) -> bool {
+    pub(super) fn passes_filters(&self, change: &KeyChange) -> bool {
         match change {
             KeyChange::Put(_) => !self.no_put,
             KeyChange::Delete { .. } => !self.no_delete,

@@ -6,23 +6,20 @@ use std::io;
 #[derive(Debug, thiserror::Error)]
 pub enum BoltReadError {
     #[error("cannot be read: {0}")]
-    Disk(#[from] io::Error),
+    Io(#[from] io::Error),
     #[error("is not a bbolt file: {0}")]
-    Foreign(&'static str),
+    NotBolt(&'static str),
     #[error("is truncated: found {found} bytes, expected {expected}")]
-    Short {
+    Truncated {
         /// File size in bytes.
         found: u64,
         /// Total size of all pages in bytes.
         expected: u64,
     },
-    #[error("is corrupt: page {page} {what}")]
-    Damaged {
-        page: u64,
-        what: String,
-    },
+    #[error("is corrupt: page {page} {reason}")]
+    Corrupt { page: u64, reason: String },
 }
 
-pub(super) fn damaged(page: u64, what: impl Into<String>) -> BoltReadError {
-    BoltReadError::Damaged { page, what: what.into() }
+pub(super) fn corrupt(page: u64, reason: impl Into<String>) -> BoltReadError {
+    BoltReadError::Corrupt { page, reason: reason.into() }
 }

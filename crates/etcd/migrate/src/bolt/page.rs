@@ -1,11 +1,11 @@
 //! The byte layout of pages.
 
 /// Size of a page header, which is followed by the element array.
-pub(super) const HEADER: usize = 16;
-pub(super) const ELEMENT: usize = 16;
+pub(super) const HEADER_BYTES: usize = 16;
+pub(super) const ELEMENT_BYTES: usize = 16;
 
 /// Flag of a leaf element whose value is a bucket.
-pub(super) const BUCKET: u32 = 1;
+pub(super) const BUCKET_FLAG: u32 = 1;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Kind {
@@ -25,8 +25,8 @@ impl Kind {
         }
     }
 
-    pub(super) fn header(self, id: u64, count: u16, overflow: u32) -> [u8; HEADER] {
-        let mut header = [0; HEADER];
+    pub(super) fn header(self, id: u64, count: u16, overflow: u32) -> [u8; HEADER_BYTES] {
+        let mut header = [0; HEADER_BYTES];
         header[..8].copy_from_slice(&id.to_le_bytes());
         header[8..10].copy_from_slice(&self.flag().to_le_bytes());
         header[10..12].copy_from_slice(&count.to_le_bytes());
@@ -54,10 +54,10 @@ impl Header {
     }
 }
 
-pub(super) fn u32_at(bytes: &[u8], at: usize) -> u32 {
-    u32::from_le_bytes(bytes[at..at + 4].try_into().expect("four bytes"))
+pub(super) fn u32_at(bytes: &[u8], offset: usize) -> u32 {
+    u32::from_le_bytes(bytes[offset..offset + 4].try_into().expect("four bytes"))
 }
 
-pub(super) fn u64_at(bytes: &[u8], at: usize) -> u64 {
-    u64::from_le_bytes(bytes[at..at + 8].try_into().expect("eight bytes"))
+pub(super) fn u64_at(bytes: &[u8], offset: usize) -> u64 {
+    u64::from_le_bytes(bytes[offset..offset + 8].try_into().expect("eight bytes"))
 }

@@ -1,8 +1,8 @@
 //! Reads a bbolt file that no process is writing.
 
-use super::error::{BoltReadError, damaged};
+use super::error::{BoltReadError, corrupt};
 use super::meta::Meta;
-use super::page::{ELEMENT, HEADER, Header, Kind};
+use super::page::{ELEMENT_BYTES, HEADER_BYTES, Header, Kind};
 use super::rows::{Row, RowReader, Value};
 use super::source::ReadAt;
 use bytes::Bytes;
@@ -11,7 +11,7 @@ use bytes::Bytes;
 const HEAD_BYTES: u64 = 64 << 10;
 
 /// Pages 0 and 1 are the meta pages.
-const FIRST: u64 = 2;
+const FIRST_DATA_PAGE: u64 = 2;
 
 /// A bbolt file: a closed database or a snapshot. Bytes after its last page are ignored.
 #[derive(Debug)]
@@ -30,7 +30,10 @@ pub struct Bucket {
 pub(super) enum Root {
     Page(u64),
     /// A leaf embedded in a row of `parent_page`.
-    Inline { within: u64, leaf: Bytes },
+    Inline {
+        parent_page: u64,
+        leaf: Bytes,
+    },
 }
 
 /// A page, which may be only partly read.
@@ -53,10 +56,12 @@ impl<S: ReadAt> BoltFile<S> {
     pub fn open(source: S) -> Result<BoltFile<S>, BoltReadError> {
         let meta = Meta::find(&source)?;
         let found = source.length()?;
-        let expected =
-            meta.end.checked_mul(u64::from(meta.page_bytes)).ok_or_else(|| damaged(0, "has a page count that overflows the file size"))?;
+        let expected = meta
+            .page_count
+            .checked_mul(u64::from(meta.page_bytes))
+            .ok_or_else(|| corrupt(0, "has a page count that overflows the file size"))?;
         if found < expected {
-            return Err(BoltReadError::Short { found, expected });
+            return Err(BoltReadError::Truncated { found, expected });
         }
         Ok(BoltFile { source, meta })
     }
@@ -68,7 +73,7 @@ impl<S: ReadAt> BoltFile<S> {
 
     /// Returns the total size of the pages, which excludes a snapshot's trailing checksum.
     pub fn content_bytes(&self) -> u64 {
-        self.meta.end * u64::from(self.meta.page_bytes)
+        self.meta.page_count * u64::from(self.meta.page_bytes)
     }
 
     pub fn source(&self) -> &S {
@@ -99,8 +104,8 @@ impl<S: ReadAt> BoltFile<S> {
     }
 
     pub(super) fn page(&self, id: u64) -> Result<Page, BoltReadError> {
-        if !(FIRST..self.meta.end).contains(&id) {
-            return Err(damaged(id, format!("is out of range (page count {})", self.meta.end)));
+        if !(FIRST_DATA_PAGE..self.meta.page_count).contains(&id) {
+            return Err(corrupt(id, format!("is out of range (page count {})", self.meta.page_count)));
         }
         let page_bytes = u64::from(self.meta.page_bytes);
         let offset = id * page_bytes;
@@ -109,10 +114,10 @@ impl<S: ReadAt> BoltFile<S> {
         let header = Header::decode(&head);
         let pages = u64::from(header.overflow) + 1;
         if header.id != id {
-            return Err(damaged(id, format!("has page ID {} in its header", header.id)));
+            return Err(corrupt(id, format!("has page ID {} in its header", header.id)));
         }
-        if pages > self.meta.end - id {
-            return Err(damaged(id, format!("spans {pages} pages, past the end of the file")));
+        if pages > self.meta.page_count - id {
+            return Err(corrupt(id, format!("spans {pages} pages, past the end of the file")));
         }
         let length = pages * page_bytes;
         if length > page_bytes {
@@ -123,15 +128,15 @@ impl<S: ReadAt> BoltFile<S> {
     }
 
     /// Reads `length` bytes at offset `start` within the page.
-    pub(super) fn bytes(&self, page: &Page, from: u64, length: u64) -> Result<Bytes, BoltReadError> {
-        let Some(end) = from.checked_add(length).filter(|&end| end <= page.length) else {
-            return Err(damaged(page.id, "has a row that extends past the end of the page"));
+    pub(super) fn bytes(&self, page: &Page, start: u64, length: u64) -> Result<Bytes, BoltReadError> {
+        let Some(end) = start.checked_add(length).filter(|&end| end <= page.length) else {
+            return Err(corrupt(page.id, "has a row that extends past the end of the page"));
         };
         if end <= page.head.len() as u64 {
-            return Ok(page.head.slice(from as usize..end as usize));
+            return Ok(page.head.slice(start as usize..end as usize));
         }
         let mut bytes = vec![0; length as usize];
-        self.source.read_exact_at(page.offset + from, &mut bytes)?;
+        self.source.read_exact_at(page.offset + start, &mut bytes)?;
         Ok(bytes.into())
     }
 }
@@ -139,24 +144,24 @@ impl<S: ReadAt> BoltFile<S> {
 impl Page {
     fn new(id: u64, header: &Header, head: Bytes, length: u64, offset: u64) -> Result<Page, BoltReadError> {
         let Some(kind @ (Kind::Branch | Kind::Leaf)) = header.kind else {
-            return Err(damaged(id, "is neither a leaf nor a branch"));
+            return Err(corrupt(id, "is neither a leaf nor a branch"));
         };
-        if (HEADER + ELEMENT * header.count) as u64 > length {
-            return Err(damaged(id, format!("is too short for its {} elements", header.count)));
+        if (HEADER_BYTES + ELEMENT_BYTES * header.count) as u64 > length {
+            return Err(corrupt(id, format!("is too short for its {} elements", header.count)));
         }
         Ok(Page { id, kind, count: header.count, length, head, offset })
     }
 
     /// Parses the leaf of an inline bucket stored on `parent_page`.
-    pub(super) fn inline(within: u64, leaf: Bytes) -> Result<Page, BoltReadError> {
-        if leaf.len() < HEADER {
-            return Err(damaged(within, "has a truncated inline bucket"));
+    pub(super) fn inline(parent_page: u64, leaf: Bytes) -> Result<Page, BoltReadError> {
+        if leaf.len() < HEADER_BYTES {
+            return Err(corrupt(parent_page, "has a truncated inline bucket"));
         }
         let header = Header::decode(&leaf);
         if header.kind != Some(Kind::Leaf) {
-            return Err(damaged(within, "has an inline bucket that is not a leaf"));
+            return Err(corrupt(parent_page, "has an inline bucket that is not a leaf"));
         }
         let length = leaf.len() as u64;
-        Page::new(within, &header, leaf, length, 0)
+        Page::new(parent_page, &header, leaf, length, 0)
     }
 }

@@ -7,7 +7,7 @@
 //! bbolt merges an underfull page with a sibling, and panics if there is none (node.go: rebalance). Every branch therefore needs
 //! at least two children, so the last full branch is buffered in case it has to give a child to its successor.
 
-use super::page::{ELEMENT, HEADER, Kind};
+use super::page::{ELEMENT_BYTES, HEADER_BYTES, Kind};
 use super::writer::{PAGE_BYTES, PageWriter};
 use std::io::{self, Write};
 
@@ -36,11 +36,11 @@ impl PageBuilder {
     }
 
     fn bytes(&self) -> usize {
-        HEADER + ELEMENT * self.items.len() + self.data.len()
+        HEADER_BYTES + ELEMENT_BYTES * self.items.len() + self.data.len()
     }
 
     fn has_room_for(&self, bytes: usize) -> bool {
-        self.bytes() + ELEMENT + bytes <= PAGE_BYTES
+        self.bytes() + ELEMENT_BYTES + bytes <= PAGE_BYTES
     }
 
     fn first_key(&self) -> &[u8] {
@@ -54,7 +54,7 @@ impl PageBuilder {
         (key, item.tag)
     }
 
-    fn unshift(&mut self, key: &[u8], tag: u64) {
+    fn push_front(&mut self, key: &[u8], tag: u64) {
         self.items.insert(0, PageItem { key_bytes: key.len(), value_bytes: 0, tag });
         self.data.splice(..0, key.iter().copied());
     }
@@ -64,18 +64,18 @@ impl PageBuilder {
         let count = u16::try_from(self.items.len()).expect("element count fits in u16");
         let overflow = u32::try_from(self.bytes().div_ceil(PAGE_BYTES) - 1).expect("overflow count fits in u32");
         let mut page = kind.header(id, count, overflow).to_vec();
-        let mut place = HEADER + ELEMENT * self.items.len();
+        let mut offset = HEADER_BYTES + ELEMENT_BYTES * self.items.len();
         for (number, item) in self.items.iter().enumerate() {
-            let small = |number: usize| u32::try_from(number).expect("row size fits in u32").to_le_bytes();
-            let relative = small(place - HEADER - ELEMENT * number);
+            let le_u32 = |number: usize| u32::try_from(number).expect("row size fits in u32").to_le_bytes();
+            let relative = le_u32(offset - HEADER_BYTES - ELEMENT_BYTES * number);
             let element = if kind == Kind::Leaf {
-                [small(item.tag as usize), relative, small(item.key_bytes), small(item.value_bytes)]
+                [le_u32(item.tag as usize), relative, le_u32(item.key_bytes), le_u32(item.value_bytes)]
             } else {
                 let [a, b, c, d, e, f, g, h] = item.tag.to_le_bytes();
-                [relative, small(item.key_bytes), [a, b, c, d], [e, f, g, h]]
+                [relative, le_u32(item.key_bytes), [a, b, c, d], [e, f, g, h]]
             };
             page.extend(element.as_flattened());
-            place += item.key_bytes + item.value_bytes;
+            offset += item.key_bytes + item.value_bytes;
         }
         page.extend_from_slice(&self.data);
         page
@@ -88,23 +88,23 @@ pub(super) struct BucketBuilder {
     leaf: PageBuilder,
     /// Branch levels, from the bottom up.
     levels: Vec<TreeLevel>,
-    last: Vec<u8>,
+    last_key: Vec<u8>,
 }
 
 #[derive(Default)]
 struct TreeLevel {
     /// The last full branch, which has not been written yet.
     full: Option<PageBuilder>,
-    filling: PageBuilder,
+    current: PageBuilder,
 }
 
 impl BucketBuilder {
     pub(super) fn add<W: Write>(&mut self, pages: &mut PageWriter<W>, key: &[u8], value: &[u8], flags: u32) -> io::Result<()> {
-        assert!(self.last[..] < *key, "keys must be added in ascending order");
-        self.last.clear();
-        self.last.extend_from_slice(key);
+        assert!(self.last_key[..] < *key, "keys must be added in ascending order");
+        self.last_key.clear();
+        self.last_key.extend_from_slice(key);
         if !self.leaf.items.is_empty() && !self.leaf.has_room_for(key.len() + value.len()) {
-            self.end_leaf(pages)?;
+            self.flush_leaf(pages)?;
         }
         self.leaf.add(key, value, u64::from(flags));
         Ok(())
@@ -112,56 +112,56 @@ impl BucketBuilder {
 
     /// Returns the encoded leaf if the bucket is small enough to be inlined (bucket.go: inlineable).
     pub(super) fn inline(&self) -> Option<Vec<u8>> {
-        let small = self.levels.is_empty() && self.leaf.bytes() <= PAGE_BYTES / 4;
-        small.then(|| self.leaf.encode(Kind::Leaf, 0))
+        let is_inlineable = self.levels.is_empty() && self.leaf.bytes() <= PAGE_BYTES / 4;
+        is_inlineable.then(|| self.leaf.encode(Kind::Leaf, 0))
     }
 
     /// Writes the remaining pages and returns the root page ID.
-    pub(super) fn end<W: Write>(mut self, pages: &mut PageWriter<W>) -> io::Result<u64> {
+    pub(super) fn finish<W: Write>(mut self, pages: &mut PageWriter<W>) -> io::Result<u64> {
         if self.levels.is_empty() {
             return pages.write(&self.leaf, Kind::Leaf);
         }
-        self.end_leaf(pages)?;
+        self.flush_leaf(pages)?;
         let mut depth = 0;
         loop {
-            let TreeLevel { full, mut filling } = std::mem::take(&mut self.levels[depth]);
+            let TreeLevel { full, mut current } = std::mem::take(&mut self.levels[depth]);
             let Some(mut full) = full else {
                 // No branch at this level was written, so this is the top level.
-                return if filling.items.len() == 1 { Ok(filling.items[0].tag) } else { pages.write(&filling, Kind::Branch) };
+                return if current.items.len() == 1 { Ok(current.items[0].tag) } else { pages.write(&current, Kind::Branch) };
             };
-            if filling.items.len() == 1 {
+            if current.items.len() == 1 {
                 let (key, page) = full.pop();
-                filling.unshift(&key, page);
+                current.push_front(&key, page);
             }
-            for branch in [full, filling] {
-                self.end_branch(pages, &branch, depth)?;
+            for branch in [full, current] {
+                self.flush_branch(pages, &branch, depth)?;
             }
             depth += 1;
         }
     }
 
-    fn end_leaf<W: Write>(&mut self, pages: &mut PageWriter<W>) -> io::Result<()> {
+    fn flush_leaf<W: Write>(&mut self, pages: &mut PageWriter<W>) -> io::Result<()> {
         let leaf = std::mem::take(&mut self.leaf);
         let page = pages.write(&leaf, Kind::Leaf)?;
-        self.refer(pages, leaf.first_key(), page, 0)
+        self.add_child(pages, leaf.first_key(), page, 0)
     }
 
-    fn end_branch<W: Write>(&mut self, pages: &mut PageWriter<W>, branch: &PageBuilder, depth: usize) -> io::Result<()> {
+    fn flush_branch<W: Write>(&mut self, pages: &mut PageWriter<W>, branch: &PageBuilder, depth: usize) -> io::Result<()> {
         let page = pages.write(branch, Kind::Branch)?;
-        self.refer(pages, branch.first_key(), page, depth + 1)
+        self.add_child(pages, branch.first_key(), page, depth + 1)
     }
 
     /// Adds a child page to the current branch at `depth`.
-    fn refer<W: Write>(&mut self, pages: &mut PageWriter<W>, key: &[u8], page: u64, depth: usize) -> io::Result<()> {
+    fn add_child<W: Write>(&mut self, pages: &mut PageWriter<W>, key: &[u8], page: u64, depth: usize) -> io::Result<()> {
         if self.levels.len() == depth {
             self.levels.push(TreeLevel::default());
         }
         let level = &mut self.levels[depth];
         let mut done = None;
-        if level.filling.items.len() >= MIN_CHILDREN && !level.filling.has_room_for(key.len()) {
-            done = level.full.replace(std::mem::take(&mut level.filling));
+        if level.current.items.len() >= MIN_CHILDREN && !level.current.has_room_for(key.len()) {
+            done = level.full.replace(std::mem::take(&mut level.current));
         }
-        level.filling.add(key, &[], page);
-        done.map_or(Ok(()), |done| self.end_branch(pages, &done, depth))
+        level.current.add(key, &[], page);
+        done.map_or(Ok(()), |done| self.flush_branch(pages, &done, depth))
     }
 }

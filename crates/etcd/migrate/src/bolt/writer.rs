@@ -4,7 +4,7 @@
 //! sink to compute the [`FileLayout`], and then through [`Writer::with_layout`].
 
 use super::meta::Meta;
-use super::page::{BUCKET, Kind};
+use super::page::{BUCKET_FLAG, Kind};
 use super::tree::{BucketBuilder, PageBuilder};
 use std::io::{self, BufWriter, Seek, SeekFrom, Write};
 
@@ -12,8 +12,8 @@ use std::io::{self, BufWriter, Seek, SeekFrom, Write};
 pub const PAGE_BYTES: usize = 4096;
 
 /// The empty freelist follows the two meta pages, as in a new bbolt file.
-const FREELIST: u64 = 2;
-const FIRST_FREE: u64 = 3;
+const FREELIST_PAGE: u64 = 2;
+const FIRST_FREE_PAGE: u64 = 3;
 
 const BUFFER_BYTES: usize = 256 << 10;
 
@@ -30,7 +30,7 @@ pub struct Writer<W: Write> {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct FileLayout {
     root: u64,
-    end: u64,
+    page_count: u64,
 }
 
 /// Writes pages to the output.
@@ -42,18 +42,18 @@ pub(super) struct PageWriter<W: Write> {
 impl<W: Write> Writer<W> {
     /// Starts a file in an empty output. The header pages are zeroed until [`Writer::finish`].
     pub fn new(out: W) -> io::Result<Writer<W>> {
-        Writer::begin(out, &[0; PAGE_BYTES * FIRST_FREE as usize])
+        Writer::with_header(out, &[0; PAGE_BYTES * FIRST_FREE_PAGE as usize])
     }
 
     /// Starts a file with its final header pages. The caller must write the same rows that produced `layout`.
     pub fn with_layout(out: W, layout: FileLayout) -> io::Result<Writer<W>> {
-        Writer::begin(out, &layout.first_pages())
+        Writer::with_header(out, &layout.header_pages())
     }
 
-    fn begin(out: W, first_pages: &[u8]) -> io::Result<Writer<W>> {
+    fn with_header(out: W, header_pages: &[u8]) -> io::Result<Writer<W>> {
         let mut out = BufWriter::with_capacity(BUFFER_BYTES, out);
-        out.write_all(first_pages)?;
-        Ok(Writer { pages: PageWriter { out, next: FIRST_FREE }, root: BucketBuilder::default(), bucket: None })
+        out.write_all(header_pages)?;
+        Ok(Writer { pages: PageWriter { out, next: FIRST_FREE_PAGE }, root: BucketBuilder::default(), bucket: None })
     }
 
     /// Starts the next bucket.
@@ -75,17 +75,17 @@ impl<W: Write> Writer<W> {
         let mut value = vec![0; 16];
         match tree.inline() {
             Some(leaf) => value.extend(leaf),
-            None => value[..8].copy_from_slice(&tree.end(&mut self.pages)?.to_le_bytes()),
+            None => value[..8].copy_from_slice(&tree.finish(&mut self.pages)?.to_le_bytes()),
         }
-        self.root.add(&mut self.pages, &name, &value, BUCKET)
+        self.root.add(&mut self.pages, &name, &value, BUCKET_FLAG)
     }
 
     /// Writes the remaining pages without updating the header pages.
     pub fn end(mut self) -> io::Result<(W, FileLayout)> {
         self.end_bucket()?;
-        let root = self.root.end(&mut self.pages)?;
+        let root = self.root.finish(&mut self.pages)?;
         let PageWriter { out, next: end } = self.pages;
-        Ok((out.into_inner().map_err(io::IntoInnerError::into_error)?, FileLayout { root, end }))
+        Ok((out.into_inner().map_err(io::IntoInnerError::into_error)?, FileLayout { root, page_count: end }))
     }
 }
 
@@ -94,7 +94,7 @@ impl<W: Write + Seek> Writer<W> {
     pub fn finish(self) -> io::Result<W> {
         let (mut out, layout) = self.end()?;
         out.seek(SeekFrom::Start(0))?;
-        out.write_all(&layout.first_pages())?;
+        out.write_all(&layout.header_pages())?;
         Ok(out)
     }
 }
@@ -102,14 +102,15 @@ impl<W: Write + Seek> Writer<W> {
 impl FileLayout {
     /// Returns the file size.
     pub fn bytes(self) -> u64 {
-        self.end * PAGE_BYTES as u64
+        self.page_count * PAGE_BYTES as u64
     }
 
-    fn first_pages(self) -> Vec<u8> {
-        let FileLayout { root, end } = self;
-        let meta = |transaction| Meta { page_bytes: PAGE_BYTES as u32, root, freelist: FREELIST, end, transaction }.encode();
-        let mut pages = [&meta(0)[..], &meta(1), &Kind::Freelist.header(FREELIST, 0, 0)].concat();
-        pages.resize(PAGE_BYTES * FIRST_FREE as usize, 0);
+    fn header_pages(self) -> Vec<u8> {
+        let FileLayout { root, page_count } = self;
+        let meta =
+            |transaction| Meta { page_bytes: PAGE_BYTES as u32, root, freelist: FREELIST_PAGE, page_count, transaction }.encode();
+        let mut pages = [&meta(0)[..], &meta(1), &Kind::Freelist.header(FREELIST_PAGE, 0, 0)].concat();
+        pages.resize(PAGE_BYTES * FIRST_FREE_PAGE as usize, 0);
         pages
     }
 }

@@ -5,7 +5,7 @@ use etcd_storage::{OpenError, ReceiveError};
 use etcd_wire::version::UnsupportedVersion;
 use std::io;
 use std::path::PathBuf;
-use storage::Fault;
+use storage::DiskError;
 
 /// An error from importing a Go etcd data directory.
 #[derive(Debug, thiserror::Error)]
@@ -16,21 +16,18 @@ pub enum ImportError {
         "cannot import the Go etcd data in {} with a separate WAL directory: move the files from --wal-dir to \
          {}/member/wal, and start once without that flag", .0.display(), .0.display()
     )]
-    LogApart(PathBuf),
+    SeparateWalDir(PathBuf),
     #[error(transparent)]
-    Keys(#[from] GoFileError),
-    #[error("invalid WAL in {}: {what}", .path.display())]
-    Log {
+    Database(#[from] GoFileError),
+    #[error("invalid WAL in {}: {detail}", .path.display())]
+    Wal {
         /// The WAL directory or one of its segments.
         path: PathBuf,
-        what: String,
+        detail: String,
     },
     /// The data is inconsistent or uses an unsupported feature.
-    #[error("cannot import Go etcd data from {}: {what}", .folder.display())]
-    Unfit {
-        folder: PathBuf,
-        what: String,
-    },
+    #[error("cannot import Go etcd data from {}: {detail}", .dir.display())]
+    Incompatible { dir: PathBuf, detail: String },
     /// The data was written by an unsupported, newer etcd.
     #[error(transparent)]
     Version(#[from] UnsupportedVersion),
@@ -40,16 +37,12 @@ pub enum ImportError {
     /// Writing the new member's data failed.
     #[error(transparent)]
     Receive(#[from] ReceiveError),
-    #[error("could not {what} {}: {source}", .path.display())]
-    Disk {
-        what: &'static str,
-        path: PathBuf,
-        source: io::Error,
-    },
+    #[error("could not {detail} {}: {source}", .path.display())]
+    Io { detail: &'static str, path: PathBuf, source: io::Error },
 }
 
-impl From<Fault> for ImportError {
-    fn from(fault: Fault) -> ImportError {
-        ImportError::Receive(fault.into())
+impl From<DiskError> for ImportError {
+    fn from(error: DiskError) -> ImportError {
+        ImportError::Receive(error.into())
     }
 }

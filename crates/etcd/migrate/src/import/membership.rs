@@ -15,33 +15,36 @@ use std::path::{Path, PathBuf};
 
 /// Stores the membership as of `contents.applied` in `contents`. If `is_exact`, the database's member list is from the same index
 /// and must match.
-pub(super) fn complete(
+pub(super) fn reconstruct(
     contents: &mut BackendStateWithoutKeys,
-    folder: &Path,
+    dir: &Path,
     log: &GoLogSummary,
     is_exact: bool,
 ) -> Result<(), ImportError> {
-    let unfit = |what: String| ImportError::Unfit { folder: folder.to_owned(), what };
-    let before = newest(folder, log)?;
-    let Position { index: from, .. } = before.position;
+    let incompatible = |detail: String| ImportError::Incompatible { dir: dir.to_owned(), detail };
+    let snapshot = snapshot_membership(dir, log)?;
+    let Position { index: from, .. } = snapshot.position;
     let to = contents.applied.index;
     if from > to {
-        return Err(unfit(format!(
+        return Err(incompatible(format!(
             "a snapshot at index {from} was received from a peer, but the database is still at index {to}; start Go etcd \
              again, and stop it once it is healthy"
         )));
     }
     if log.position(from).is_none() {
-        return Err(unfit(format!("cannot determine the membership: no snapshot reaches the start of the WAL, after entry {}", log.base())));
+        return Err(incompatible(format!(
+            "cannot determine the membership: no snapshot reaches the start of the WAL, after entry {}",
+            log.base()
+        )));
     }
-    let mut machine = machine(&before).map_err(|error| unfit(format!("invalid membership: {error}")))?;
+    let mut machine = machine(&snapshot).map_err(|error| incompatible(format!("invalid membership: {error}")))?;
     if from < to {
         log.entries(from + 1..=to, |entry| {
             let command = match codec::decode(&entry) {
                 Ok(decoded) => decoded.command,
                 // An unsupported command whose effect is already in the database.
                 Err(Malformed::Unsupported(_)) => None,
-                Err(why) => return Err(unfit(format!("cannot decode WAL entry {}: {why}", entry.position))),
+                Err(error) => return Err(incompatible(format!("cannot decode WAL entry {}: {error}", entry.position))),
             };
             match command {
                 Some(change @ (Command::Member(_) | Command::MemberAttributes { .. } | Command::ClusterVersion(_))) => {
@@ -54,28 +57,32 @@ pub(super) fn complete(
     }
     let members: Vec<_> = machine.members().cloned().collect();
     let ids: SmallSet<u64> = members.iter().map(|member| member.id).collect();
-    let in_keys: SmallSet<u64> = contents.members.keys().copied().collect();
-    if is_exact && in_keys != ids {
+    let db_ids: SmallSet<u64> = contents.members.keys().copied().collect();
+    if is_exact && db_ids != ids {
         let list = |ids: &SmallSet<u64>| ids.iter().map(|id| format!("{id:x}")).collect::<Vec<_>>().join(", ");
-        return Err(unfit(format!("membership mismatch: the WAL has {}, but the database has {}", list(&ids), list(&in_keys))));
+        return Err(incompatible(format!(
+            "membership mismatch: the WAL has {}, but the database has {}",
+            list(&ids),
+            list(&db_ids)
+        )));
     }
     contents.members = members.into_iter().map(|member| (member.id, member)).collect();
     contents.cluster_version = machine.status().cluster_version;
-    if let Ok(keyspace::Answer::Members(answer)) = machine.read(keyspace::Query::Members) {
-        contents.removed.extend(answer.removed);
+    if let Ok(keyspace::KeyspaceResponse::Members(response)) = machine.read(keyspace::Query::Members) {
+        contents.removed.extend(response.removed);
     }
     Ok(())
 }
 
 /// Returns the membership in the newest `*.snap` file that the WAL records, or an empty membership if there is none.
-fn newest(folder: &Path, log: &GoLogSummary) -> Result<Membership, ImportError> {
-    let disk = |path: &Path| {
+fn snapshot_membership(dir: &Path, log: &GoLogSummary) -> Result<Membership, ImportError> {
+    let io_error = |path: &Path| {
         let path = path.to_owned();
-        move |source| ImportError::Disk { what: "read", path, source }
+        move |source| ImportError::Io { detail: "read", path, source }
     };
     let mut paths: Vec<PathBuf> = Vec::new();
-    for entry in fs::read_dir(folder).map_err(disk(folder))? {
-        let path = entry.map_err(disk(folder))?.path();
+    for entry in fs::read_dir(dir).map_err(io_error(dir))? {
+        let path = entry.map_err(io_error(dir))?.path();
         if path.extension().is_some_and(|extension| extension == "snap") {
             paths.push(path);
         }
@@ -83,22 +90,22 @@ fn newest(folder: &Path, log: &GoLogSummary) -> Result<Membership, ImportError> 
     // File names start with the term, so this sorts the newest first.
     paths.sort_unstable_by(|a, b| b.cmp(a));
     for path in paths {
-        let found = membership(fs::read(&path).map_err(disk(&path))?.into());
-        let found = found.map_err(|why| ImportError::Unfit { folder: path.clone(), what: why.to_string() })?;
+        let snapshot = membership(fs::read(&path).map_err(io_error(&path))?.into());
+        let snapshot = snapshot.map_err(|error| ImportError::Incompatible { dir: path.clone(), detail: error.to_string() })?;
         // Ignore snapshot files orphaned by a crash (etcd: ValidSnapshotEntries).
-        if log.snapshots.contains(&found.position) && found.position.index <= log.promise.committed {
-            return Ok(found);
+        if log.snapshots.contains(&snapshot.position) && snapshot.position.index <= log.hard_state.committed {
+            return Ok(snapshot);
         }
     }
     Ok(Membership::default())
 }
 
 /// Creates a keyspace with this membership and no keys.
-fn machine(known: &Membership) -> Result<Keyspace<MemoryValues>, RestoreError> {
-    let mut head = SnapshotHead::new(known.position, 1, -1, SmallSet::new());
-    head.members = known.members.values().cloned().collect();
-    head.removed = known.removed.clone();
-    head.cluster_version = known.cluster_version.clone();
+fn machine(cluster: &Membership) -> Result<Keyspace<MemoryValues>, RestoreError> {
+    let mut head = SnapshotHead::new(cluster.position, 1, -1, SmallSet::new());
+    head.members = cluster.members.values().cloned().collect();
+    head.removed = cluster.removed.clone();
+    head.cluster_version = cluster.cluster_version.clone();
     let mut snapshot = head.encode();
     row::snapshot_end(crc32c::crc32c(&snapshot), &mut snapshot);
     Keyspace::restore_into(MemoryValues::default(), &mut std::iter::once(snapshot.into()))

@@ -59,25 +59,26 @@ fn buckets() -> Vec<EncodedBucket> {
 }
 
 /// Writes the data directory. With `restored`, the keys predate the first command, as after `snapshot restore`.
-fn write(folder: &Path, restored: bool) {
-    let [wal, snap] = ["member/wal", "member/snap"].map(|name| folder.join(name));
-    [&wal, &snap].into_iter().for_each(|folder| fs::create_dir_all(folder).expect("create directory"));
+fn write_data_dir(dir: &Path, restored: bool) {
+    let [wal, snap] = ["member/wal", "member/snap"].map(|name| dir.join(name));
+    [&wal, &snap].into_iter().for_each(|dir| fs::create_dir_all(dir).expect("create directory"));
     let segment = File::create(wal.join("0000000000000000-0000000000000000.wal")).expect("create segment file");
     let mut segment = WalSegmentWriter::new(segment, MEMBER, CLUSTER).expect("start segment");
     for (index, (term, kind, data)) in (1..).zip(ENTRIES) {
         let entry = Entry { position: Position::new(term, index), kind, data: data.into() };
         segment.write(&Record::Entry(entry)).expect("write entry");
-        let promise = Promise { epoch: term, current: 0, vote: Some(MEMBER), committed: index };
-        segment.write(&Record::State(promise)).expect("write hard state");
+        let hard_state = HardState { epoch: term, current: 0, vote: Some(MEMBER), committed: index };
+        segment.write(&Record::State(hard_state)).expect("write hard state");
         if restored && index == 1 {
             segment.write(&Record::Snapshot(Position::new(term, index))).expect("write snapshot record");
         }
     }
-    write_db(folder, buckets());
+    write_db(dir, buckets());
 }
 
 fn write_db(data_dir: &Path, buckets: Vec<EncodedBucket>) {
-    let mut file = Writer::new(File::create(data_dir.join("member/snap/db")).expect("create database file")).expect("create writer");
+    let mut file =
+        Writer::new(File::create(data_dir.join("member/snap/db")).expect("create database file")).expect("create writer");
     for EncodedBucket { name, rows } in buckets {
         file.bucket(name.as_bytes()).expect("start bucket");
         rows.iter().for_each(|(key, value)| file.put(key, value).expect("write row"));
@@ -86,15 +87,15 @@ fn write_db(data_dir: &Path, buckets: Vec<EncodedBucket>) {
 }
 
 #[test]
-fn a_member_of_etcd_3_6_goes_on_with_all_that_it_had() {
+fn import_from_etcd_3_6_preserves_state() {
     let root = tempfile::tempdir().expect("create temp dir");
-    write(root.path(), false);
-    let (identity, applied, last) = make(root.path()).expect("import member");
+    write_data_dir(root.path(), false);
+    let (identity, applied, last) = build_member(root.path()).expect("import member");
     assert_eq!((identity, applied, last), (Identity::of(CLUSTER, MEMBER), Position::new(2, 5), Position::new(2, 5)));
 
-    let new = Layout::current(&Staging::import(root.path()).path).disk(Disk::private);
-    let opened = open_keyspace(new, LogOptions::default(), DataFileCacheSizes::default());
-    let Ok(BlankOrKeyspaceFolder::Member(store)) = opened else { panic!("expected member data") };
+    let staged = Layout::current(&Staging::import(root.path()).path).disk(Disk::private);
+    let opened = open_keyspace(staged, LogOptions::default(), DataFileCacheSizes::default());
+    let Ok(OpenOutcome::Member(store)) = opened else { panic!("expected member data") };
     assert_eq!(store.log.base(), Position::ZERO);
     let machine = store.machine;
     let member = keyspace::Member {
@@ -110,26 +111,26 @@ fn a_member_of_etcd_3_6_goes_on_with_all_that_it_had() {
 }
 
 #[test]
-fn who_joins_a_restored_member_gets_what_was_restored() {
+fn import_of_restored_member_compacts_bootstrap_entries() {
     let root = tempfile::tempdir().expect("create temp dir");
-    write(root.path(), true);
-    make(root.path()).expect("import member");
-    let new = Layout::current(&Staging::import(root.path()).path).disk(Disk::private);
-    let opened = open_keyspace(new, LogOptions::default(), DataFileCacheSizes::default());
-    let Ok(BlankOrKeyspaceFolder::Member(store)) = opened else { panic!("expected member data") };
+    write_data_dir(root.path(), true);
+    build_member(root.path()).expect("import member");
+    let staged = Layout::current(&Staging::import(root.path()).path).disk(Disk::private);
+    let opened = open_keyspace(staged, LogOptions::default(), DataFileCacheSizes::default());
+    let Ok(OpenOutcome::Member(store)) = opened else { panic!("expected member data") };
     // A follower that lacks entry 1 gets a snapshot, which contains the keys.
     assert_eq!(store.log.base(), Position::new(1, 1));
 }
 
 #[test]
-fn the_data_of_etcd_3_7_is_rejected_by_the_import_and_by_the_check() {
+fn import_and_preflight_reject_etcd_3_7() {
     for key in ["clusterVersion", "storageVersion"] {
         let root = tempfile::tempdir().unwrap();
-        write(root.path(), false);
+        write_data_dir(root.path(), false);
         let mut buckets = buckets();
         buckets.iter_mut().flat_map(|bucket| &mut bucket.rows).find(|row| row.0 == key.as_bytes()).unwrap().1 = b"3.7.0".to_vec();
         write_db(root.path(), buckets);
-        let error = take_over(root.path(), None).unwrap_err().to_string();
+        let error = import_data_dir(root.path(), None).unwrap_err().to_string();
         assert!(error.contains("is at etcd version 3.7.0"), "{error}");
         assert_eq!(preflight(root.path()).unwrap_err().to_string(), error);
         assert_eq!(Disk::real(root.path()).list("").unwrap(), ["member"]);

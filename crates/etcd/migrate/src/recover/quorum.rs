@@ -2,7 +2,7 @@
 
 use super::{StoppedMemberSummary, describe};
 use bytes::Bytes;
-use consensus::{Births, NodeId};
+use consensus::{DirIds, NodeId};
 use etcd_wire::peer::http::{BIRTHS, CLUSTER_ID, IS_EMPTY, MEMBERS, STARTING, parse_id};
 use etcd_wire::url::{Address, Url, authority};
 use futures_util::future::join_all;
@@ -38,7 +38,7 @@ pub async fn running_quorum(
     summary: &StoppedMemberSummary,
     get: impl AsyncFn(&Url, &str, Duration) -> Option<Response<Bytes>>,
 ) -> Option<String> {
-    survey(summary, async |url| classify(get(url, MEMBERS, TIMEOUT).await, summary.identity.cluster())).await
+    probe_peers(summary, async |url| classify(get(url, MEMBERS, TIMEOUT).await, summary.identity.cluster())).await
 }
 
 /// Like [`running_quorum`], for a command that has no peer certificates: a TLS port that accepts connections counts as a running peer.
@@ -46,7 +46,7 @@ pub(super) fn running_quorum_offline(summary: &StoppedMemberSummary) -> io::Resu
     let connector = Connector::new(Settings::default(), None).map_err(io::Error::other)?;
     let client = Client::builder(TokioExecutor::new()).build(HttpConnector::new(connector, TIMEOUT));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let running = runtime.block_on(survey(summary, async |url| {
+    let running = runtime.block_on(probe_peers(summary, async |url| {
         if !url.is_secure() {
             return classify(timeout(TIMEOUT, get_members(&client, url)).await.ok().flatten(), summary.identity.cluster());
         }
@@ -56,7 +56,7 @@ pub(super) fn running_quorum_offline(summary: &StoppedMemberSummary) -> io::Resu
     Ok(running)
 }
 
-async fn survey(summary: &StoppedMemberSummary, probe: impl AsyncFn(&Url) -> PeerState) -> Option<String> {
+async fn probe_peers(summary: &StoppedMemberSummary, probe: impl AsyncFn(&Url) -> PeerState) -> Option<String> {
     let state = async |member: &Member| {
         let urls: Vec<Url> = member.peer_urls.iter().filter_map(|url| Url::parse(url).ok()).collect();
         join_all(urls.iter().map(|url| probe(url))).await.into_iter().max().unwrap_or(PeerState::Lost)
@@ -90,7 +90,7 @@ fn classify(response: Option<Response<Bytes>>, cluster: u64) -> PeerState {
     let header = |name: &str| response.headers().get(name)?.to_str().ok();
     let is_same_cluster = header(CLUSTER_ID).and_then(parse_id) == Some(NodeId(cluster));
     // Go members respond from local state. Quorate members, which send data directory IDs, confirm with a quorum first.
-    if is_same_cluster && response.status().is_success() && header(BIRTHS).and_then(Births::parse).is_some() {
+    if is_same_cluster && response.status().is_success() && header(BIRTHS).and_then(DirIds::parse).is_some() {
         PeerState::HasQuorum
     } else if is_same_cluster || response.body() == STARTING.as_bytes() && !response.headers().contains_key(IS_EMPTY) {
         PeerState::Running

@@ -17,15 +17,15 @@ pub struct StoppedMemberSummary {
     /// The highest index known to be committed.
     pub committed: u64,
     /// Whether every membership change in the log is known to be committed. If not, an older configuration may still be active.
-    pub is_settled: bool,
+    pub is_membership_committed: bool,
     /// Modification time of the WAL.
-    pub written: Option<SystemTime>,
+    pub wal_modified: Option<SystemTime>,
 }
 
 impl StoppedMemberSummary {
     /// Whether this is already the cluster's only member.
-    pub fn is_alone(&self) -> bool {
-        self.others.is_empty() && !self.member.is_learner && self.is_settled
+    pub fn is_only_member(&self) -> bool {
+        self.others.is_empty() && !self.member.is_learner && self.is_membership_committed
     }
 }
 

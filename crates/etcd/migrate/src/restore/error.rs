@@ -1,12 +1,12 @@
 //! Errors of a restore.
 
-use super::report::InputFolderSummary;
+use super::report::InputDirSummary;
 use crate::backend::GoFileError;
 use crate::initial_cluster::NotInCluster;
-use consensus::{BirthMismatch, Position};
+use consensus::{DirIdMismatch, Position};
 use etcd_storage::{DataError, OpenError, ReceiveError};
 use std::path::PathBuf;
-use storage::Fault;
+use storage::DiskError;
 
 /// An error from a restore.
 #[derive(Debug, thiserror::Error)]
@@ -20,49 +20,38 @@ pub enum RestoreError {
     Snapshot(#[from] GoFileError),
     /// The snapshot contains an inconsistent key history.
     #[error("snapshot {} is inconsistent: expected {expected}", .path.display())]
-    Senseless {
-        path: PathBuf,
-        expected: String,
-    },
+    InconsistentSnapshot { path: PathBuf, expected: String },
     /// A copy of a data file cannot be used.
     #[error("cannot restore from {}: {}. Copy it again while the member is stopped, or use `snapshot save`", .0.display(), .1)]
     DataFile(PathBuf, Box<OpenError>),
     /// A snapshot file was given together with other inputs.
     #[error("{} is a file; specify either a single snapshot file or only directories of stopped members", .0.display())]
-    Mixed(PathBuf),
+    MixedInputs(PathBuf),
     #[error("{} contains no Quorate member data; specify the member's --data-dir", .0.display())]
-    Nobody(PathBuf),
-    #[error("{} belongs to cluster {:x}, but {} belongs to cluster {:x}; use copies from a single cluster", .0.copy.display(), .0.identity.cluster(), .1.copy.display(), .1.identity.cluster())]
-    Clusters(Box<InputFolderSummary>, Box<InputFolderSummary>),
+    NoMember(PathBuf),
+    #[error("{} belongs to cluster {:x}, but {} belongs to cluster {:x}; use copies from a single cluster", .0.path.display(), .0.identity.cluster(), .1.path.display(), .1.identity.cluster())]
+    ClusterMismatch(Box<InputDirSummary>, Box<InputDirSummary>),
     /// The copies have the same cluster ID but diverged histories.
     #[error("{} and {} have diverged histories, because the cluster was re-bootstrapped after data loss: the data directory ID \
          of member {} is {} in the first and {} in the second; use copies from a single history", .0.display(), .1.display(), .2.member, .2.here, .2.there)]
-    Histories(PathBuf, PathBuf, BirthMismatch),
+    DivergedHistories(PathBuf, PathBuf, DirIdMismatch),
     /// A WAL entry cannot be decoded.
-    #[error("cannot replay the WAL of {}: entry {position}: {why}", .copy.display())]
-    Entry {
-        copy: PathBuf,
-        position: Position,
-        why: String,
-    },
+    #[error("cannot replay the WAL of {}: entry {position}: {reason}", .copy.display())]
+    InvalidEntry { copy: PathBuf, position: Position, reason: String },
     #[error("{} already exists and is not empty; set --data-dir to a new directory", .0.display())]
     Exists(PathBuf),
     #[error("another `quorate restore` is running in {}; use a separate --data-dir for each member", .0.display())]
     Busy(PathBuf),
     #[error("cannot bump the revision by {0}: the result is out of range")]
-    Revisions(i64),
+    RevisionOverflow(i64),
     /// Reading the copy or writing the new data directory failed.
     #[error(transparent)]
     Data(#[from] DataError),
     /// The copy's state is inconsistent.
     #[error(transparent)]
     Receive(#[from] ReceiveError),
-    #[error("could not {what} {}: {source}", .path.display())]
-    Disk {
-        what: &'static str,
-        path: PathBuf,
-        source: std::io::Error,
-    },
+    #[error("could not {action} {}: {source}", .path.display())]
+    Io { action: &'static str, path: PathBuf, source: std::io::Error },
 }
 
 /// Returns a hint to append to the error for a copy that cannot be opened.
@@ -70,10 +59,10 @@ fn advice(error: &OpenError) -> &'static str {
     match error {
         OpenError::InUse { .. } => "; stop the member before copying its data directory",
         OpenError::Foreign { .. } => "; specify data directories of Quorate members",
-        OpenError::LogLeftOut { .. } => {
+        OpenError::WalCopyMissing { .. } => {
             ". Also specify the WAL directory that was copied at the same time, or pass --without-logs if it is lost"
         }
-        OpenError::Fault(_) | OpenError::Unknown { .. } | OpenError::Version { .. } => "",
+        OpenError::Disk(_) | OpenError::MissingMarker { .. } | OpenError::Version { .. } => "",
         _ => {
             ". Check that the member was stopped during the copy. A corrupt copy can be omitted if copies from a majority \
              of the members remain"
@@ -81,8 +70,8 @@ fn advice(error: &OpenError) -> &'static str {
     }
 }
 
-impl From<Fault> for RestoreError {
-    fn from(fault: Fault) -> RestoreError {
-        RestoreError::Data(fault.into())
+impl From<DiskError> for RestoreError {
+    fn from(error: DiskError) -> RestoreError {
+        RestoreError::Data(error.into())
     }
 }

@@ -1,19 +1,19 @@
 //! The result of a restore.
 
-use consensus::{Births, NodeId, Position, SmallSet};
+use consensus::{DirIds, NodeId, Position, SmallSet};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use storage::Identity;
 
 /// A summary of one copied data directory.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct InputFolderSummary {
-    pub copy: PathBuf,
+pub struct InputDirSummary {
+    pub path: PathBuf,
     pub identity: Identity,
     /// The last log entry.
     pub last: Position,
     /// Data directory IDs of the members known to this copy.
-    pub births: Births,
+    pub dir_ids: DirIds,
     /// Whether the WAL is lost, so that the copy has only the changes flushed to its data file.
     pub without_log: bool,
 }
@@ -24,9 +24,9 @@ pub enum RestoredFrom {
     /// Copies of data directories.
     Copies {
         /// One summary per copy, in input order.
-        found: Vec<InputFolderSummary>,
+        summaries: Vec<InputDirSummary>,
         /// Index of the copy that was restored.
-        taken: usize,
+        selected: usize,
         /// The voting members of the old cluster.
         voters: BTreeSet<NodeId>,
     },
@@ -54,7 +54,7 @@ pub struct RestoreReport {
 impl RestoredFrom {
     /// Whether the copies cover a majority, so that no acknowledged write can be missing. Always true for a single file.
     pub fn is_complete(&self) -> bool {
-        let RestoredFrom::Copies { found, voters, .. } = self else { return true };
+        let RestoredFrom::Copies { summaries: found, voters, .. } = self else { return true };
         let members: SmallSet<NodeId> =
             found.iter().filter(|found| !found.without_log).map(|found| found.identity.member()).collect();
         // Learners and removed members do not count toward the quorum.

@@ -20,42 +20,43 @@ const SCRATCH: &str = ".restoring";
 
 /// The staging directory, which is deleted on drop.
 #[derive(Debug)]
-pub(super) struct RestoreStagingFolder {
+pub(super) struct RestoreStagingDir {
     data_dir: PathBuf,
     /// Whether the data directory existed before the restore.
-    found: bool,
+    existed: bool,
     /// Excludes concurrent restores.
-    _locked: Option<FileLock>,
+    _lock: Option<FileLock>,
 }
 
-impl RestoreStagingFolder {
+impl RestoreStagingDir {
     /// Creates the staging directory. Fails if `data_dir` is not empty, ignoring leftovers of an interrupted restore.
-    pub(super) fn within(data_dir: &Path) -> Result<RestoreStagingFolder, RestoreError> {
-        let found = !create(data_dir)?;
-        let locked = match FileLock::exclusive(File::open(data_dir).map_err(disk("open", data_dir))?) {
+    pub(super) fn create_in(data_dir: &Path) -> Result<RestoreStagingDir, RestoreError> {
+        let existed = !create(data_dir)?;
+        let lock = match FileLock::exclusive(File::open(data_dir).map_err(io_error("open", data_dir))?) {
             Err(TryLockError::WouldBlock) => return Err(RestoreError::Busy(data_dir.to_owned())),
             // Some file systems do not support locks.
-            locked => locked.ok(),
+            lock => lock.ok(),
         };
         match fs::read_dir(data_dir) {
             Ok(mut entries) => {
                 let conversions = [Staging::import(data_dir), Staging::export(data_dir)];
-                let harmless =
-                    |name: &str| name == SCRATCH || name == "lost+found" || conversions.iter().any(|it| it.is_original(name));
-                if entries.any(|entry| entry.is_ok_and(|entry| !harmless(&entry.file_name().to_string_lossy()))) {
+                let is_ignored = |name: &str| {
+                    name == SCRATCH || name == "lost+found" || conversions.iter().any(|conversion| conversion.is_backup(name))
+                };
+                if entries.any(|entry| entry.is_ok_and(|entry| !is_ignored(&entry.file_name().to_string_lossy()))) {
                     return Err(RestoreError::Exists(data_dir.to_owned()));
                 }
             }
             Err(error) if error.kind() == io::ErrorKind::NotADirectory => return Err(RestoreError::Exists(data_dir.to_owned())),
-            Err(error) => return Err(disk("list", data_dir)(error)),
+            Err(error) => return Err(io_error("list", data_dir)(error)),
         }
-        let scratch = RestoreStagingFolder { data_dir: data_dir.to_owned(), found, _locked: locked };
-        let folder = scratch.path("");
-        match fs::remove_dir_all(&folder) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(disk("remove", &folder)(error)),
+        let scratch = RestoreStagingDir { data_dir: data_dir.to_owned(), existed, _lock: lock };
+        let dir = scratch.path("");
+        match fs::remove_dir_all(&dir) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(io_error("remove", &dir)(error)),
             _ => {}
         }
-        DirBuilder::new().mode(0o700).create(&folder).map_err(disk("create", &folder))?;
+        DirBuilder::new().mode(0o700).create(&dir).map_err(io_error("create", &dir))?;
         Ok(scratch)
     }
 
@@ -63,26 +64,26 @@ impl RestoreStagingFolder {
         self.data_dir.join(SCRATCH).join(name)
     }
 
-    pub(super) fn new_folder(&self) -> PathBuf {
+    pub(super) fn output_dir(&self) -> PathBuf {
         self.path("new")
     }
 
     pub(super) fn remove(&self, name: &str) -> Result<(), RestoreError> {
         let path = self.path(name);
-        fs::remove_dir_all(&path).map_err(disk("remove", &path))
+        fs::remove_dir_all(&path).map_err(io_error("remove", &path))
     }
 
     /// Durably moves the new member into place.
     pub(super) fn finish(self) -> Result<(), RestoreError> {
-        staging::rename(&self.new_folder().join(MEMBER), &self.data_dir.join(MEMBER))?;
+        staging::rename(&self.output_dir().join(MEMBER), &self.data_dir.join(MEMBER))?;
         Ok(staging::sync(&self.data_dir.join(".."))?)
     }
 }
 
-impl Drop for RestoreStagingFolder {
+impl Drop for RestoreStagingDir {
     fn drop(&mut self) {
         let _ = fs::remove_dir_all(self.path(""));
-        if !self.found {
+        if !self.existed {
             // Succeeds only if the directory is empty.
             let _ = fs::remove_dir(&self.data_dir);
         }
@@ -91,22 +92,22 @@ impl Drop for RestoreStagingFolder {
 
 /// Creates the directory and its parents. Returns false if it already existed.
 fn create(data_dir: &Path) -> Result<bool, RestoreError> {
-    let mut folder = DirBuilder::new();
-    folder.mode(0o700);
+    let mut builder = DirBuilder::new();
+    builder.mode(0o700);
     match data_dir
         .parent()
-        .map_or(Ok(()), |above| folder.recursive(true).create(above))
-        .and_then(|()| folder.recursive(false).create(data_dir))
+        .map_or(Ok(()), |parent| builder.recursive(true).create(parent))
+        .and_then(|()| builder.recursive(false).create(data_dir))
     {
         Ok(()) => Ok(true),
         Err(_) if data_dir.exists() => Ok(false),
-        Err(error) => Err(disk("create", data_dir)(error)),
+        Err(error) => Err(io_error("create", data_dir)(error)),
     }
 }
 
-fn disk(what: &'static str, path: &Path) -> impl FnOnce(io::Error) -> RestoreError {
+fn io_error(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> RestoreError {
     let path = path.to_owned();
-    move |source| RestoreError::Disk { what, path, source }
+    move |source| RestoreError::Io { action, path, source }
 }
 
 #[cfg(test)]
@@ -114,26 +115,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_comes_second_leaves_alone_what_the_first_makes() {
+    fn second_restore_does_not_disturb_the_first() {
         let root = tempfile::tempdir().unwrap();
         let data_dir = root.path().join("above/m1");
-        let first = RestoreStagingFolder::within(&data_dir).unwrap();
-        let new = first.new_folder();
+        let first = RestoreStagingDir::create_in(&data_dir).unwrap();
+        let new = first.output_dir();
         fs::create_dir_all(new.join(MEMBER)).unwrap();
-        assert!(matches!(RestoreStagingFolder::within(&data_dir), Err(RestoreError::Busy(_))));
+        assert!(matches!(RestoreStagingDir::create_in(&data_dir), Err(RestoreError::Busy(_))));
         first.finish().unwrap();
-        assert!(matches!(RestoreStagingFolder::within(&data_dir), Err(RestoreError::Exists(_))));
-        let left: Vec<_> = fs::read_dir(&data_dir).unwrap().map(|entry| entry.unwrap().file_name()).collect();
-        assert_eq!(left, [MEMBER]);
+        assert!(matches!(RestoreStagingDir::create_in(&data_dir), Err(RestoreError::Exists(_))));
+        let entries: Vec<_> = fs::read_dir(&data_dir).unwrap().map(|entry| entry.unwrap().file_name()).collect();
+        assert_eq!(entries, [MEMBER]);
     }
 
     #[test]
-    fn who_fails_takes_away_only_what_it_made() {
+    fn failed_restore_removes_only_its_own_files() {
         let root = tempfile::tempdir().unwrap();
         let data_dir = root.path().join("m1");
-        drop(RestoreStagingFolder::within(&data_dir).unwrap());
+        drop(RestoreStagingDir::create_in(&data_dir).unwrap());
         assert!(!data_dir.exists());
-        let failing = RestoreStagingFolder::within(&data_dir).unwrap();
+        let failing = RestoreStagingDir::create_in(&data_dir).unwrap();
         fs::write(data_dir.join("notes"), "").unwrap();
         drop(failing);
         assert!(data_dir.join("notes").exists());

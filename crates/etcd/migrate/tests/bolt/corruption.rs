@@ -1,6 +1,6 @@
 //! Error messages for corrupt files.
 
-use super::written::{Buckets, write};
+use super::round_trip::{Buckets, write};
 use etcd_migrate::bolt::{BoltFile, BoltReadError, PAGE_BYTES, Value};
 
 /// Two leaves below a branch (pages 3, 4 and 5), and the root on page 6.
@@ -9,7 +9,7 @@ fn file() -> Vec<u8> {
     write(&Buckets::from([(b"key".to_vec(), rows)]))
 }
 
-fn trouble(file: &[u8]) -> String {
+fn read_error(file: &[u8]) -> String {
     let walk = || -> Result<(), BoltReadError> {
         let file = BoltFile::open(file)?;
         let mut names = file.rows(&file.root());
@@ -24,31 +24,31 @@ fn trouble(file: &[u8]) -> String {
 }
 
 /// Returns the error after overwriting `bytes` at `offset` in `page`.
-fn with(page: usize, at: usize, bytes: &[u8]) -> String {
+fn patched_error(page: usize, offset: usize, bytes: &[u8]) -> String {
     let mut file = file();
-    let at = page * PAGE_BYTES + at;
-    file[at..at + bytes.len()].copy_from_slice(bytes);
-    trouble(&file)
+    let offset = page * PAGE_BYTES + offset;
+    file[offset..offset + bytes.len()].copy_from_slice(bytes);
+    read_error(&file)
 }
 
 #[test]
-fn damage_is_named() {
-    assert_eq!(trouble(&file()), "nothing");
-    assert_eq!(trouble(b""), "is not a bbolt file: file too short");
-    assert_eq!(trouble(&[7; 10_000]), "is not a bbolt file: invalid magic number");
-    assert_eq!(trouble(&file()[..PAGE_BYTES * 6]), "is truncated: found 24576 bytes, expected 28672");
-    assert_eq!(with(4, 0, &[9]), "is corrupt: page 4 has page ID 9 in its header");
-    assert_eq!(with(4, 8, &[16]), "is corrupt: page 4 is neither a leaf nor a branch");
-    assert_eq!(with(4, 10, &[0, 1]), "is corrupt: page 4 is too short for its 256 elements");
-    assert_eq!(with(4, 10, &[0]), "is corrupt: page 4 is empty");
-    assert_eq!(with(4, 12, &[200]), "is corrupt: page 4 spans 201 pages, past the end of the file");
-    assert_eq!(with(4, 20, &[0, 0]), "is corrupt: page 4 has a row that overlaps the element headers");
-    assert_eq!(with(4, 28, &[0, 200]), "is corrupt: page 4 has a row that extends past the end of the page");
-    assert_eq!(with(4, 24, &[0]), "is corrupt: page 4 has a key below its parent's branch key");
-    assert_eq!(with(3, 40, &[0]), "is corrupt: page 3 has a row with an empty key");
+fn errors_describe_the_corruption() {
+    assert_eq!(read_error(&file()), "nothing");
+    assert_eq!(read_error(b""), "is not a bbolt file: file too short");
+    assert_eq!(read_error(&[7; 10_000]), "is not a bbolt file: invalid magic number");
+    assert_eq!(read_error(&file()[..PAGE_BYTES * 6]), "is truncated: found 24576 bytes, expected 28672");
+    assert_eq!(patched_error(4, 0, &[9]), "is corrupt: page 4 has page ID 9 in its header");
+    assert_eq!(patched_error(4, 8, &[16]), "is corrupt: page 4 is neither a leaf nor a branch");
+    assert_eq!(patched_error(4, 10, &[0, 1]), "is corrupt: page 4 is too short for its 256 elements");
+    assert_eq!(patched_error(4, 10, &[0]), "is corrupt: page 4 is empty");
+    assert_eq!(patched_error(4, 12, &[200]), "is corrupt: page 4 spans 201 pages, past the end of the file");
+    assert_eq!(patched_error(4, 20, &[0, 0]), "is corrupt: page 4 has a row that overlaps the element headers");
+    assert_eq!(patched_error(4, 28, &[0, 200]), "is corrupt: page 4 has a row that extends past the end of the page");
+    assert_eq!(patched_error(4, 24, &[0]), "is corrupt: page 4 has a key below its parent's branch key");
+    assert_eq!(patched_error(3, 40, &[0]), "is corrupt: page 3 has a row with an empty key");
     // Corrupt the child page ID, and then the key, of the branch's second element.
-    assert_eq!(with(5, 40, &[99]), "is corrupt: page 99 is out of range (page count 7)");
-    assert_eq!(with(5, 40, &[3]), "is corrupt: page 3 has a key below its parent's branch key");
-    assert_eq!(with(5, 49, b"a"), "is corrupt: page 5 has branch keys out of order");
-    assert_eq!(with(5, 24, &[5]), "is corrupt: page 5 is part of a cycle");
+    assert_eq!(patched_error(5, 40, &[99]), "is corrupt: page 99 is out of range (page count 7)");
+    assert_eq!(patched_error(5, 40, &[3]), "is corrupt: page 3 has a key below its parent's branch key");
+    assert_eq!(patched_error(5, 49, b"a"), "is corrupt: page 5 has branch keys out of order");
+    assert_eq!(patched_error(5, 24, &[5]), "is corrupt: page 5 is part of a cycle");
 }

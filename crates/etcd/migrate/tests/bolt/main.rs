@@ -2,4 +2,4 @@
 
 mod corruption;
 mod originals;
-mod written;
+mod round_trip;

@@ -1,14 +1,14 @@
 //! Validates written files with `etcdutl snapshot status`, which makes the same checks as `bbolt check`.
 
-use super::written::{Buckets, write};
+use super::round_trip::{Buckets, write};
 use std::path::Path;
 use std::process::Command;
 
 #[test]
-fn go_finds_nothing_wrong() {
-    let folder =
+fn etcdutl_accepts_written_files() {
+    let dir =
         std::env::var_os("QUORATE_PEERS").unwrap_or_else(|| concat!(env!("CARGO_MANIFEST_DIR"), "/../../../target/peers").into());
-    let etcdutl = Path::new(&folder).join("etcd-3.5.16/usr/bin/etcdutl");
+    let etcdutl = Path::new(&dir).join("etcd-3.5.16/usr/bin/etcdutl");
     if !etcdutl.exists() {
         assert!(std::env::var_os("CI").is_none(), "{} is missing: run `cargo xtask peers`", etcdutl.display());
         return;
@@ -21,10 +21,10 @@ fn go_finds_nothing_wrong() {
         std::fs::write(&path, write(&buckets)).unwrap();
         let output = Command::new(&etcdutl).args(["snapshot", "status", "-w", "json"]).arg(&path).output().unwrap();
         std::fs::remove_file(&path).unwrap();
-        let told = String::from_utf8_lossy(&output.stdout);
+        let stdout = String::from_utf8_lossy(&output.stdout);
         assert!(
-            output.status.success() && told.contains(&format!(r#""revision":{rows},"totalKey":{rows},"#)),
-            "{told}{output:?}"
+            output.status.success() && stdout.contains(&format!(r#""revision":{rows},"totalKey":{rows},"#)),
+            "{stdout}{output:?}"
         );
     }
 }

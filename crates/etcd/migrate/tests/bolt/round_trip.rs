@@ -44,22 +44,22 @@ fn read(file: &[u8]) -> Buckets {
 }
 
 /// Returns a map whose keys are the reachable pages. A stand-in for `bbolt check`, which `go_compat` covers.
-fn references(file: &[u8]) -> BTreeMap<u64, u64> {
-    let number = |at: usize, bytes: usize| -> u64 {
+fn reachable_pages(file: &[u8]) -> BTreeMap<u64, u64> {
+    let number = |offset: usize, bytes: usize| -> u64 {
         let mut number = [0; 8];
-        number[..bytes].copy_from_slice(&file[at..at + bytes]);
+        number[..bytes].copy_from_slice(&file[offset..offset + bytes]);
         u64::from_le_bytes(number)
     };
-    let mut waiting = vec![number(PAGE_BYTES + 16 + 16, 8)];
+    let mut pending = vec![number(PAGE_BYTES + 16 + 16, 8)];
     let mut found = BTreeMap::from([(0, 0), (1, 0), (2, 0)]);
-    while let Some(page) = waiting.pop() {
-        let at = page as usize * PAGE_BYTES;
-        let (kind, count, overflow) = (number(at + 8, 2), number(at + 10, 2) as usize, number(at + 12, 4));
+    while let Some(page) = pending.pop() {
+        let offset = page as usize * PAGE_BYTES;
+        let (kind, count, overflow) = (number(offset + 8, 2), number(offset + 10, 2) as usize, number(offset + 12, 4));
         for page in page..=page + overflow {
             assert_eq!(found.insert(page, u64::MAX), None, "page {page} is referenced twice");
         }
-        let elements = (0..count).map(|element| at + 16 + 16 * element);
-        let below: Vec<u64> = match kind {
+        let elements = (0..count).map(|element| offset + 16 + 16 * element);
+        let children: Vec<u64> = match kind {
             1 => elements.map(|element| number(element + 8, 8)).collect(),
             2 => elements
                 .filter(|&element| number(element, 4) == 1)
@@ -68,17 +68,17 @@ fn references(file: &[u8]) -> BTreeMap<u64, u64> {
                 .collect(),
             kind => panic!("page {page} has unexpected kind {kind}"),
         };
-        assert!(kind == 2 || below.len() > 1, "branch {page} has a single child, which makes bbolt panic on rebalance");
-        waiting.extend(below);
+        assert!(kind == 2 || children.len() > 1, "branch {page} has a single child, which makes bbolt panic on rebalance");
+        pending.extend(children);
     }
     found
 }
 
-fn whole(buckets: &Buckets) {
+fn assert_round_trip(buckets: &Buckets) {
     let file = write(buckets);
     assert_eq!(&read(&file), buckets);
     let pages = (file.len() / PAGE_BYTES) as u64;
-    assert!(references(&file).into_keys().eq(0..pages), "every page must be reachable");
+    assert!(reachable_pages(&file).into_keys().eq(0..pages), "every page must be reachable");
 }
 
 fn numbered(count: u32, key: usize, value: usize) -> Buckets {
@@ -91,20 +91,20 @@ fn numbered(count: u32, key: usize, value: usize) -> Buckets {
 }
 
 #[test]
-fn trees_of_every_height_are_whole() {
-    whole(&Buckets::new());
+fn trees_of_every_height_round_trip() {
+    assert_round_trip(&Buckets::new());
     // These key sizes give a fan-out of about 3, 10 and 200.
     for key in [2000, 400, 4] {
         for count in (0..90).chain([1_500]) {
-            whole(&numbered(count, key, 1500));
+            assert_round_trip(&numbered(count, key, 1500));
         }
     }
 }
 
 #[test]
-fn a_large_value_has_pages_of_its_own() {
-    whole(&numbered(5, 4, 3 * PAGE_BYTES));
-    whole(&numbered(3, 4, 1 << 20));
+fn large_values_use_overflow_pages() {
+    assert_round_trip(&numbered(5, 4, 3 * PAGE_BYTES));
+    assert_round_trip(&numbered(3, 4, 1 << 20));
 }
 
 /// Only a value's length affects the tree.
@@ -116,13 +116,13 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 200, ..ProptestConfig::default() })]
 
     #[test]
-    fn what_is_written_is_read(
+    fn arbitrary_buckets_round_trip(
         buckets in prop::collection::btree_map(
             prop::collection::vec(any::<u8>(), 1..20),
             prop::collection::btree_map(prop::collection::vec(any::<u8>(), 1..600), value(), 0..60),
             0..12,
         )
     ) {
-        whole(&buckets);
+        assert_round_trip(&buckets);
     }
 }

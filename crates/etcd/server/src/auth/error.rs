@@ -3,7 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 
-pub(super) const NAMES: [&str; 4] = ["sign-method", "priv-key", "pub-key", "ttl"];
+pub(super) const JWT_OPTIONS: [&str; 4] = ["sign-method", "priv-key", "pub-key", "ttl"];
 
 /// An error in `--auth-token`.
 #[derive(Debug, thiserror::Error)]
@@ -12,7 +12,7 @@ pub enum TokenOptionError {
     #[error("unknown token type {0:?}: expected simple, or jwt with options, such as jwt,sign-method=RS256,priv-key=FILE")]
     Kind(String),
     /// A JWT option is malformed, unknown or repeated.
-    #[error("invalid jwt option {0:?}: expected name=value, with each of {names} at most once", names = NAMES.join(", "))]
+    #[error("invalid jwt option {0:?}: expected name=value, with each of {names} at most once", names = JWT_OPTIONS.join(", "))]
     Option(String),
     /// The signing method is not supported.
     #[error(
@@ -25,10 +25,7 @@ pub enum TokenOptionError {
     NoKey(&'static str),
     /// A key file contains no key of the type that the signing method requires.
     #[error("the {option} file contains no PEM key for {method} (RSA keys need at least 2048 bits)")]
-    Unfit {
-        option: &'static str,
-        method: String,
-    },
+    InvalidKey { option: &'static str, method: String },
     /// The public key would not verify tokens signed with the private key.
     #[error("pub-key does not match priv-key")]
     KeyMismatch,
@@ -37,9 +34,5 @@ pub enum TokenOptionError {
     Ttl(String),
     /// A key file cannot be read.
     #[error("{option}={}: {source}", .path.display())]
-    File {
-        option: &'static str,
-        path: PathBuf,
-        source: io::Error,
-    },
+    File { option: &'static str, path: PathBuf, source: io::Error },
 }

@@ -21,7 +21,7 @@ use token::{Header, ParsedClaims};
 mod token;
 
 /// Maximum number of cached verified tokens. Clients send the same token with every request.
-const REMEMBERED: usize = 4096;
+const CACHED_TOKENS_MAX: usize = 4096;
 
 /// The algorithm that signs and verifies tokens.
 #[derive(Clone, Copy)]
@@ -33,7 +33,7 @@ enum SigningMethod {
 }
 
 impl SigningMethod {
-    fn of(name: &str) -> Option<SigningMethod> {
+    fn from_name(name: &str) -> Option<SigningMethod> {
         Some(match name {
             "HS256" => SigningMethod::Hmac(hmac::HMAC_SHA256),
             "HS384" => SigningMethod::Hmac(hmac::HMAC_SHA384),
@@ -93,24 +93,28 @@ impl JwtKeys {
         private: Option<&[u8]>,
         ttl: Duration,
     ) -> Result<JwtKeys, TokenOptionError> {
-        let how = SigningMethod::of(method).ok_or_else(|| TokenOptionError::Method(method.to_owned()))?;
-        let (signer, verifier) = match how {
+        let signing_method = SigningMethod::from_name(method).ok_or_else(|| TokenOptionError::Method(method.to_owned()))?;
+        let (signer, verifier) = match signing_method {
             SigningMethod::Hmac(algorithm) => {
                 let key = private.filter(|key| !key.is_empty()).ok_or(TokenOptionError::NoKey("priv-key"))?;
                 let key = hmac::Key::new(algorithm, key);
                 (Some(Signer::Hmac(key.clone())), Verifier::Hmac(key))
             }
             _ => {
-                let signer = private.map(|file| signer(how, file).ok_or_else(|| unfit("priv-key", method))).transpose()?;
-                let public = public.map(|file| public_key(how, file).ok_or_else(|| unfit("pub-key", method))).transpose()?;
-                let of_private = signer.as_ref().map(Signer::public_key);
-                if let (Some(one), Some(other)) = (&of_private, &public)
-                    && one != other
+                let signer = private
+                    .map(|file| signer(signing_method, file).ok_or_else(|| invalid_key("priv-key", method)))
+                    .transpose()?;
+                let public = public
+                    .map(|file| public_key(signing_method, file).ok_or_else(|| invalid_key("pub-key", method)))
+                    .transpose()?;
+                let derived_public = signer.as_ref().map(Signer::public_key);
+                if let (Some(derived), Some(configured)) = (&derived_public, &public)
+                    && derived != configured
                 {
                     return Err(TokenOptionError::KeyMismatch);
                 }
-                let key = of_private.or(public).ok_or(TokenOptionError::NoKey("priv-key or pub-key"))?;
-                let algorithm: &'static dyn VerificationAlgorithm = match how {
+                let key = derived_public.or(public).ok_or(TokenOptionError::NoKey("priv-key or pub-key"))?;
+                let algorithm: &'static dyn VerificationAlgorithm = match signing_method {
                     SigningMethod::Rsa(_, algorithm) | SigningMethod::Ecdsa(_, algorithm) => algorithm,
                     SigningMethod::Ed25519 | SigningMethod::Hmac(_) => &sign::ED25519,
                 };
@@ -135,20 +139,20 @@ impl JwtKeys {
     /// Returns the user and auth revision of a valid token.
     pub(super) fn user_of(&self, token: &str) -> Option<(Bytes, u64)> {
         let now = now();
-        let known = self.verified.lock().expect("lock is not poisoned").get(token).cloned();
-        let claims = match known {
+        let cached = self.verified.lock().expect("lock is not poisoned").get(token).cloned();
+        let claims = match cached {
             Some(claims) => claims,
             None => {
                 let claims = self.verify(token)?;
                 let mut verified = self.verified.lock().expect("lock is not poisoned");
-                if verified.len() >= REMEMBERED {
+                if verified.len() >= CACHED_TOKENS_MAX {
                     verified.clear();
                 }
                 verified.insert(token.to_owned(), claims.clone());
                 claims
             }
         };
-        claims.hold_at(now).then(|| (claims.username.into(), claims.revision as u64))
+        claims.is_valid_at(now).then(|| (claims.username.into(), claims.revision as u64))
     }
 
     fn verify(&self, token: &str) -> Option<ParsedClaims> {
@@ -184,9 +188,9 @@ impl Signer {
     }
 }
 
-fn signer(how: SigningMethod, file: &[u8]) -> Option<Signer> {
+fn signer(signing_method: SigningMethod, file: &[u8]) -> Option<Signer> {
     let key = tls::private_key_as_pkcs8(file)?;
-    match how {
+    match signing_method {
         SigningMethod::Rsa(encoding, _) => Some(Signer::Rsa(Box::new(RsaKeyPair::from_pkcs8(&key).ok()?), encoding)),
         SigningMethod::Ecdsa(algorithm, _) => {
             EcdsaKeyPair::from_pkcs8(algorithm, &key, &SystemRandom::new()).ok().map(Signer::Ecdsa)
@@ -197,20 +201,20 @@ fn signer(how: SigningMethod, file: &[u8]) -> Option<Signer> {
 }
 
 /// Extracts the raw public key. Only its shape is checked here; a key of the wrong type fails at verification.
-fn public_key(how: SigningMethod, file: &[u8]) -> Option<Vec<u8>> {
+fn public_key(signing_method: SigningMethod, file: &[u8]) -> Option<Vec<u8>> {
     let key = tls::public_key_bits(file)?;
     // An uncompressed P-256 or P-384 point, an Ed25519 point, or a DER-encoded RSA modulus and exponent.
-    let fits = match how {
+    let has_valid_shape = match signing_method {
         SigningMethod::Ecdsa(..) => matches!((key.len(), key.first()), (65 | 97, Some(4))),
         SigningMethod::Ed25519 => key.len() == 32,
         SigningMethod::Rsa(..) => key.len() > 97,
         SigningMethod::Hmac(_) => false,
     };
-    fits.then_some(key)
+    has_valid_shape.then_some(key)
 }
 
-fn unfit(option: &'static str, method: &str) -> TokenOptionError {
-    TokenOptionError::Unfit { option, method: method.to_owned() }
+fn invalid_key(option: &'static str, method: &str) -> TokenOptionError {
+    TokenOptionError::InvalidKey { option, method: method.to_owned() }
 }
 
 fn encode(part: &impl Serialize) -> String {

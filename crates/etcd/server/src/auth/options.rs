@@ -1,12 +1,12 @@
 //! Parses `--auth-token`: `simple`, or `jwt,sign-method=RS256,priv-key=app.rsa,pub-key=app.rsa.pub,ttl=10m`.
 
 use super::JwtKeys;
-use super::error::{NAMES, TokenOptionError};
+use super::error::{JWT_OPTIONS, TokenOptionError};
 use std::sync::Arc;
 use std::time::Duration;
 
 /// Default JWT lifetime, as in etcd.
-const TTL: Duration = Duration::from_secs(5 * 60);
+const DEFAULT_TTL: Duration = Duration::from_secs(5 * 60);
 
 /// The type of token issued to authenticated users.
 #[derive(Clone, Debug, Default)]
@@ -20,7 +20,7 @@ pub enum TokenKind {
 
 impl TokenKind {
     /// Parses the option and reads its key files. `parse_duration` parses the duration syntax of etcd's flags.
-    pub fn read(option: &str, span: impl Fn(&str) -> Option<Duration>) -> Result<TokenKind, TokenOptionError> {
+    pub fn read(option: &str, parse_duration: impl Fn(&str) -> Option<Duration>) -> Result<TokenKind, TokenOptionError> {
         let mut parts = option.split(',');
         match parts.next() {
             // In etcd an empty value means that no token is valid. An operator who sets it does not intend to use tokens.
@@ -28,19 +28,19 @@ impl TokenKind {
             Some("jwt") => {}
             _ => return Err(TokenOptionError::Kind(option.to_owned())),
         }
-        let mut values: [Option<&str>; NAMES.len()] = [None; NAMES.len()];
+        let mut values: [Option<&str>; JWT_OPTIONS.len()] = [None; JWT_OPTIONS.len()];
         for part in parts {
             let unknown = || TokenOptionError::Option(part.to_owned());
             let (name, value) = part.split_once('=').ok_or_else(unknown)?;
-            let place = NAMES.iter().position(|known| *known == name).ok_or_else(unknown)?;
-            if values[place].replace(value).is_some() {
+            let index = JWT_OPTIONS.iter().position(|known| *known == name).ok_or_else(unknown)?;
+            if values[index].replace(value).is_some() {
                 return Err(unknown());
             }
         }
         let [method, private, public, ttl] = values.map(|value| value.filter(|value| !value.is_empty()));
         let ttl = match ttl {
-            Some(text) => span(text).ok_or_else(|| TokenOptionError::Ttl(text.to_owned()))?,
-            None => TTL,
+            Some(text) => parse_duration(text).ok_or_else(|| TokenOptionError::Ttl(text.to_owned()))?,
+            None => DEFAULT_TTL,
         };
         let read = |option: &'static str, path: Option<&str>| {
             let file = path

@@ -4,7 +4,7 @@
 //! bounded queue. Concurrent jobs run at low priority. A lone job runs at normal priority, so that other processes cannot starve
 //! an application that must reauthenticate before a deadline.
 
-use crate::priority::give_way;
+use crate::priority::lower_thread_priority;
 use keyspace::PasswordHash;
 use ring::rand::{SecureRandom, SystemRandom};
 use std::num::NonZero;
@@ -15,9 +15,9 @@ use tokio::sync::{Semaphore, oneshot};
 /// Maximum number of low-priority worker threads.
 const THREADS_MAX: usize = 4;
 /// Maximum number of pending jobs. Jobs queued beyond this would time out.
-const WAITING_MAX: usize = 128;
+const PENDING_JOBS_MAX: usize = 128;
 /// bcrypt ignores any further bytes.
-const BYTES_MAX: usize = 72;
+const PASSWORD_BYTES_MAX: usize = 72;
 
 type PasswordJob = Box<dyn FnOnce() + Send>;
 
@@ -31,8 +31,8 @@ pub(crate) enum PasswordHashingError {
 }
 
 struct PasswordQueues {
-    alone: mpsc::Sender<PasswordJob>,
-    crowd: mpsc::Sender<PasswordJob>,
+    normal_priority: mpsc::Sender<PasswordJob>,
+    low_priority: mpsc::Sender<PasswordJob>,
 }
 
 /// The threads that hash and verify passwords.
@@ -40,17 +40,17 @@ pub(crate) struct PasswordWorkers {
     cost: u32,
     /// Started on first use.
     jobs: OnceLock<PasswordQueues>,
-    places: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
 }
 
 impl PasswordWorkers {
     /// `cost` is the bcrypt cost: the base-2 logarithm of the number of rounds.
     pub(crate) fn new(cost: u32) -> PasswordWorkers {
-        PasswordWorkers { cost, jobs: OnceLock::new(), places: Arc::new(Semaphore::new(WAITING_MAX)) }
+        PasswordWorkers { cost, jobs: OnceLock::new(), permits: Arc::new(Semaphore::new(PENDING_JOBS_MAX)) }
     }
 
     pub(crate) async fn hash(&self, password: String) -> Result<PasswordHash, PasswordHashingError> {
-        if password.len() > BYTES_MAX {
+        if password.len() > PASSWORD_BYTES_MAX {
             return Err(PasswordHashingError::TooLong);
         }
         let cost = self.cost;
@@ -70,19 +70,19 @@ impl PasswordWorkers {
     }
 
     async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Result<T, PasswordHashingError> {
-        let place = self.places.clone().try_acquire_owned().map_err(|_| PasswordHashingError::Busy)?;
-        let (answer, answered) = oneshot::channel();
+        let permit = self.permits.clone().try_acquire_owned().map_err(|_| PasswordHashingError::Busy)?;
+        let (sender, receiver) = oneshot::channel();
         let job = move || {
             // Skip the work if the request was canceled.
-            if !answer.is_closed() {
-                let _ = answer.send(work());
+            if !sender.is_closed() {
+                let _ = sender.send(work());
             }
-            drop(place);
+            drop(permit);
         };
-        let PasswordQueues { alone, crowd } = self.jobs.get_or_init(PasswordQueues::start);
-        let queue = if self.places.available_permits() + 1 == WAITING_MAX { alone } else { crowd };
+        let PasswordQueues { normal_priority, low_priority } = self.jobs.get_or_init(PasswordQueues::start);
+        let queue = if self.permits.available_permits() + 1 == PENDING_JOBS_MAX { normal_priority } else { low_priority };
         queue.send(Box::new(job)).map_err(|_| PasswordHashingError::Busy)?;
-        answered.await.map_err(|_| PasswordHashingError::Busy)
+        receiver.await.map_err(|_| PasswordHashingError::Busy)
     }
 }
 
@@ -90,20 +90,20 @@ impl PasswordQueues {
     fn start() -> PasswordQueues {
         // On a multi-core host, leave one CPU for other work.
         let threads = available_parallelism().map_or(1, NonZero::get).saturating_sub(1).clamp(1, THREADS_MAX);
-        PasswordQueues { alone: start(1, || ()), crowd: start(threads, give_way) }
+        PasswordQueues { normal_priority: start(1, || ()), low_priority: start(threads, lower_thread_priority) }
     }
 }
 
 /// Spawns worker threads, which exit when the returned sender is dropped.
-fn start(threads: usize, begin: fn()) -> mpsc::Sender<PasswordJob> {
-    let (jobs, received) = mpsc::channel::<PasswordJob>();
-    let received = Arc::new(Mutex::new(received));
+fn start(threads: usize, init_thread: fn()) -> mpsc::Sender<PasswordJob> {
+    let (jobs, receiver) = mpsc::channel::<PasswordJob>();
+    let receiver = Arc::new(Mutex::new(receiver));
     for _ in 0..threads {
-        let received = received.clone();
+        let receiver = receiver.clone();
         let thread = std::thread::Builder::new().name("passwords".to_owned()).spawn(move || {
-            begin();
+            init_thread();
             loop {
-                let job = received.lock().expect("lock is not poisoned").recv();
+                let job = receiver.lock().expect("lock is not poisoned").recv();
                 let Ok(job) = job else { return };
                 job();
             }
@@ -121,7 +121,7 @@ mod tests {
     use std::time::Duration;
 
     #[tokio::test]
-    async fn a_password_is_known_again_by_us_and_by_go() {
+    async fn hash_verifies_and_uses_go_format() {
         let passwords = PasswordWorkers::new(4);
         let hash = passwords.hash("geheim".to_owned()).await.unwrap();
         assert!(hash.0.starts_with(b"$2a$04$"));
@@ -134,20 +134,20 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_so_many_wait() {
+    async fn full_queue_rejects_jobs() {
         let passwords = PasswordWorkers::new(4);
-        let mut held = Vec::new();
-        let mut waiting = Vec::new();
-        for _ in 0..WAITING_MAX {
-            let (hold, until) = mpsc::channel::<()>();
-            held.push(hold);
-            let mut work = Box::pin(passwords.run(move || until.recv().unwrap_err()));
+        let mut senders = Vec::new();
+        let mut pending = Vec::new();
+        for _ in 0..PENDING_JOBS_MAX {
+            let (sender, receiver) = mpsc::channel::<()>();
+            senders.push(sender);
+            let mut work = Box::pin(passwords.run(move || receiver.recv().unwrap_err()));
             assert!(tokio::time::timeout(Duration::ZERO, &mut work).await.is_err());
-            waiting.push(work);
+            pending.push(work);
         }
         assert_eq!(passwords.run(|| ()).await, Err(PasswordHashingError::Busy));
-        drop(held);
-        for work in waiting {
+        drop(senders);
+        for work in pending {
             work.await.unwrap();
         }
         assert_eq!(passwords.run(|| ()).await, Ok(()));

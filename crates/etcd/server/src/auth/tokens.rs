@@ -12,10 +12,10 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
-const LETTERS: usize = 16;
+const PREFIX_LEN: usize = 16;
 const ALPHABET: &[u8; 52] = b"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
 /// Minimum table size at which expired tokens are purged.
-const FEW: usize = 1024;
+const PURGE_THRESHOLD_MIN: usize = 1024;
 
 /// This member's record of authenticated users, and whether authentication is enabled.
 pub(crate) struct Authenticator {
@@ -24,52 +24,57 @@ pub(crate) struct Authenticator {
     alarmed: AtomicBool,
     revision: AtomicU64,
     tokens: Mutex<SimpleTokenTable>,
-    patience: Duration,
+    ttl: Duration,
 }
 
 #[derive(Default)]
 struct SimpleTokenTable {
     /// Keyed by token prefix.
-    known: HashMap<Bytes, SimpleTokenEntry>,
+    entries: HashMap<Bytes, SimpleTokenEntry>,
     /// Table size that triggers the next purge of expired tokens.
-    crowd: usize,
+    purge_threshold: usize,
 }
 
 struct SimpleTokenEntry {
     user: Bytes,
-    ends: Instant,
+    expires_at: Instant,
 }
 
 /// The result of looking up a token.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum TokenLookup {
     /// The token is valid. `revision` is its auth revision, if it carries one.
-    User { name: Bytes, revision: Option<u64> },
+    User {
+        name: Bytes,
+        revision: Option<u64>,
+    },
     /// The token is unknown to this member. Another member may have issued it at applied index `issued_index`.
-    Unknown { after: u64 },
+    Unknown {
+        issued_index: u64,
+    },
     Invalid,
 }
 
 impl Authenticator {
     /// Simple tokens expire after being idle for `ttl`.
-    pub(crate) fn new(kind: TokenKind, patience: Duration, store: &AuthStore) -> Authenticator {
+    pub(crate) fn new(kind: TokenKind, ttl: Duration, store: &AuthStore) -> Authenticator {
         let (enabled, alarmed, revision) = Default::default();
-        let logins = Authenticator { kind, enabled, alarmed, revision, tokens: Mutex::default(), patience };
-        logins.note(store, Vec::new());
-        logins
+        let authenticator = Authenticator { kind, enabled, alarmed, revision, tokens: Mutex::default(), ttl };
+        authenticator.apply(store, Vec::new());
+        authenticator
     }
 
     /// Whether authentication is enabled.
-    pub(crate) fn are_needed(&self) -> bool {
+    pub(crate) fn is_enabled(&self) -> bool {
         self.enabled.load(Ordering::Acquire)
     }
 
     /// Whether an alarm is active, in which case Go members may skip permission checks.
-    pub(crate) fn is_alarmed(&self) -> bool {
+    pub(crate) fn has_alarm(&self) -> bool {
         self.alarmed.load(Ordering::Acquire)
     }
 
-    pub(crate) fn note_alarms(&self, raised: bool) {
+    pub(crate) fn set_alarmed(&self, raised: bool) {
         self.alarmed.store(raised, Ordering::Release);
     }
 
@@ -79,13 +84,13 @@ impl Authenticator {
     }
 
     /// Updates the tokens and the cached auth state after entries were applied.
-    pub(crate) fn note(&self, store: &AuthStore, news: Vec<LoginEvent>) {
-        for news in news {
-            match news {
-                LoginEvent::In { user, token } if !token.is_empty() => self.remember(&user, &token),
-                LoginEvent::In { .. } => {}
-                LoginEvent::Out { user } => self.tokens().known.retain(|_, login| login.user != user),
-                LoginEvent::AllOut => self.forget_all(),
+    pub(crate) fn apply(&self, store: &AuthStore, events: Vec<LoginEvent>) {
+        for events in events {
+            match events {
+                LoginEvent::TokenIssued { user, token } if !token.is_empty() => self.insert_token(&user, &token),
+                LoginEvent::TokenIssued { .. } => {}
+                LoginEvent::TokensRevoked { user } => self.tokens().entries.retain(|_, login| login.user != user),
+                LoginEvent::AllTokensRevoked => self.clear_tokens(),
             }
         }
         self.revision.store(store.revision, Ordering::Release);
@@ -94,66 +99,72 @@ impl Authenticator {
 
     /// Invalidates all simple tokens. This is needed when the state is replaced, because the skipped logins and revocations are
     /// unknown. Clients reauthenticate automatically.
-    pub(crate) fn forget_all(&self) {
-        self.tokens().known.clear();
+    pub(crate) fn clear_tokens(&self) {
+        self.tokens().entries.clear();
     }
 
-    fn remember(&self, user: &Bytes, token: &Bytes) {
+    fn insert_token(&self, user: &Bytes, token: &Bytes) {
         let now = Instant::now();
         let mut tokens = self.tokens();
-        if tokens.known.len() >= tokens.crowd.max(FEW) {
-            tokens.known.retain(|_, login| login.ends > now);
-            tokens.crowd = tokens.known.len() * 2;
+        if tokens.entries.len() >= tokens.purge_threshold.max(PURGE_THRESHOLD_MIN) {
+            tokens.entries.retain(|_, login| login.expires_at > now);
+            tokens.purge_threshold = tokens.entries.len() * 2;
         }
         // Copy the bytes, because slices would keep the whole log entry alive.
-        let login = SimpleTokenEntry { user: Bytes::copy_from_slice(user), ends: now + self.patience };
-        tokens.known.insert(Bytes::copy_from_slice(token), login);
+        let login = SimpleTokenEntry { user: Bytes::copy_from_slice(user), expires_at: now + self.ttl };
+        tokens.entries.insert(Bytes::copy_from_slice(token), login);
     }
 
     /// Resolves a token to its user, and extends the lifetime of a simple token.
-    pub(crate) fn find(&self, token: &str) -> TokenLookup {
+    pub(crate) fn lookup(&self, token: &str) -> TokenLookup {
         if let TokenKind::Jwt(keys) = &self.kind {
             return keys
                 .user_of(token)
                 .map_or(TokenLookup::Invalid, |(name, revision)| TokenLookup::User { name, revision: Some(revision) });
         }
-        let Some((letters, number)) = token.split_once('.') else { return TokenLookup::Invalid };
-        let Ok(after) = number.parse() else { return TokenLookup::Invalid };
+        let Some((prefix, index)) = token.split_once('.') else { return TokenLookup::Invalid };
+        let Ok(issued_index) = index.parse() else { return TokenLookup::Invalid };
         let now = Instant::now();
         let mut tokens = self.tokens();
-        match tokens.known.get_mut(letters.as_bytes()) {
-            Some(login) if login.ends > now => {
-                login.ends = now + self.patience;
+        match tokens.entries.get_mut(prefix.as_bytes()) {
+            Some(login) if login.expires_at > now => {
+                login.expires_at = now + self.ttl;
                 TokenLookup::User { name: login.user.clone(), revision: None }
             }
             Some(_) => {
-                tokens.known.remove(letters.as_bytes());
+                tokens.entries.remove(prefix.as_bytes());
                 TokenLookup::Invalid
             }
-            None => TokenLookup::Unknown { after },
+            None => TokenLookup::Unknown { issued_index },
         }
     }
 
     /// Generates the random prefix of a simple token. Empty for JWTs, which members do not store.
-    pub(crate) fn begin_token(&self) -> Bytes {
+    pub(crate) fn generate_prefix(&self) -> Bytes {
         if matches!(self.kind, TokenKind::Jwt(_)) {
             return Bytes::new();
         }
-        let mut letters = Vec::with_capacity(LETTERS);
-        while letters.len() < LETTERS {
-            let mut drawn = [0; 2 * LETTERS];
-            SystemRandom::new().fill(&mut drawn).expect("the system RNG is available");
+        let mut prefix = Vec::with_capacity(PREFIX_LEN);
+        while prefix.len() < PREFIX_LEN {
+            let mut random = [0; 2 * PREFIX_LEN];
+            SystemRandom::new().fill(&mut random).expect("the system RNG is available");
             // Rejection sampling avoids modulo bias.
-            let fair = drawn.into_iter().filter(|&byte| usize::from(byte) < 256 / ALPHABET.len() * ALPHABET.len());
-            letters.extend(fair.map(|byte| ALPHABET[usize::from(byte) % ALPHABET.len()]).take(LETTERS - letters.len()));
+            let unbiased = random.into_iter().filter(|&byte| usize::from(byte) < 256 / ALPHABET.len() * ALPHABET.len());
+            prefix.extend(unbiased.map(|byte| ALPHABET[usize::from(byte) % ALPHABET.len()]).take(PREFIX_LEN - prefix.len()));
         }
-        letters.into()
+        prefix.into()
     }
 
     /// Builds the complete token for an authenticated user. The error text is etcd's.
-    pub(crate) fn finish_token(&self, begun: &Bytes, user: &str, revision: u64, after: u64) -> Result<String, &'static str> {
+    pub(crate) fn issue_token(
+        &self,
+        prefix: &Bytes,
+        user: &str,
+        revision: u64,
+        issued_index: u64,
+    ) -> Result<String, &'static str> {
         match &self.kind {
-            TokenKind::Simple => Ok(format!("{}.{after}", String::from_utf8_lossy(begun))),
+            TokenKind::Simple => Ok(format!("{}.{issued_index}", String::from_utf8_lossy(prefix))),
             TokenKind::Jwt(keys) => keys.token(user, revision),
         }
     }
@@ -174,47 +185,50 @@ impl fmt::Debug for Authenticator {
 mod tests {
     use super::*;
 
-    fn logins(patience: Duration) -> Authenticator {
-        Authenticator::new(TokenKind::Simple, patience, &AuthStore::default())
+    fn authenticator(ttl: Duration) -> Authenticator {
+        Authenticator::new(TokenKind::Simple, ttl, &AuthStore::default())
     }
 
-    fn log_in(logins: &Authenticator, user: &'static str) -> String {
-        let token = logins.begin_token();
-        logins.note(&AuthStore::default(), vec![LoginEvent::In { user: user.into(), token: token.clone() }]);
-        logins.finish_token(&token, user, 1, 7).unwrap()
+    fn log_in(authenticator: &Authenticator, user: &'static str) -> String {
+        let token = authenticator.generate_prefix();
+        authenticator.apply(&AuthStore::default(), vec![LoginEvent::TokenIssued { user: user.into(), token: token.clone() }]);
+        authenticator.issue_token(&token, user, 1, 7).unwrap()
     }
 
     #[test]
-    fn a_token_is_good_until_its_user_has_another_password() {
-        let logins = logins(Duration::from_secs(60));
-        let (alice, bob) = (log_in(&logins, "alice"), log_in(&logins, "bob"));
-        assert_eq!(alice.len(), LETTERS + ".7".len());
+    fn token_is_valid_until_revoked() {
+        let authenticator = authenticator(Duration::from_secs(60));
+        let (alice, bob) = (log_in(&authenticator, "alice"), log_in(&authenticator, "bob"));
+        assert_eq!(alice.len(), PREFIX_LEN + ".7".len());
         let user = |name: &'static str| TokenLookup::User { name: name.into(), revision: None };
-        assert_eq!((logins.find(&alice), logins.find(&bob)), (user("alice"), user("bob")));
-        logins.note(&AuthStore::default(), vec![LoginEvent::Out { user: "alice".into() }]);
-        assert_eq!((logins.find(&alice), logins.find(&bob)), (TokenLookup::Unknown { after: 7 }, user("bob")));
-        logins.note(&AuthStore::default(), vec![LoginEvent::AllOut]);
-        assert_eq!(logins.find(&bob), TokenLookup::Unknown { after: 7 });
-        for nonsense in ["", ".", ".7", "a", "a.b", "a.7.8"] {
-            assert!(matches!(logins.find(nonsense), TokenLookup::Invalid | TokenLookup::Unknown { .. }), "{nonsense}");
+        assert_eq!((authenticator.lookup(&alice), authenticator.lookup(&bob)), (user("alice"), user("bob")));
+        authenticator.apply(&AuthStore::default(), vec![LoginEvent::TokensRevoked { user: "alice".into() }]);
+        assert_eq!(
+            (authenticator.lookup(&alice), authenticator.lookup(&bob)),
+            (TokenLookup::Unknown { issued_index: 7 }, user("bob"))
+        );
+        authenticator.apply(&AuthStore::default(), vec![LoginEvent::AllTokensRevoked]);
+        assert_eq!(authenticator.lookup(&bob), TokenLookup::Unknown { issued_index: 7 });
+        for malformed in ["", ".", ".7", "a", "a.b", "a.7.8"] {
+            assert!(matches!(authenticator.lookup(malformed), TokenLookup::Invalid | TokenLookup::Unknown { .. }), "{malformed}");
         }
     }
 
     #[test]
-    fn a_token_that_nobody_uses_is_forgotten() {
-        let logins = logins(Duration::ZERO);
-        let token = log_in(&logins, "alice");
-        assert_eq!(logins.find(&token), TokenLookup::Invalid);
-        for _ in 0..3 * FEW {
-            log_in(&logins, "bob");
+    fn idle_tokens_expire() {
+        let authenticator = authenticator(Duration::ZERO);
+        let token = log_in(&authenticator, "alice");
+        assert_eq!(authenticator.lookup(&token), TokenLookup::Invalid);
+        for _ in 0..3 * PURGE_THRESHOLD_MIN {
+            log_in(&authenticator, "bob");
         }
-        assert!(logins.tokens().known.len() <= FEW);
+        assert!(authenticator.tokens().entries.len() <= PURGE_THRESHOLD_MIN);
     }
 
     #[test]
-    fn who_logs_in_with_tokens_that_nobody_remembers_leaves_no_empty_one_behind() {
-        let logins = logins(Duration::from_secs(60));
-        logins.note(&AuthStore::default(), vec![LoginEvent::In { user: "alice".into(), token: Bytes::new() }]);
-        assert_eq!(logins.find(".7"), TokenLookup::Unknown { after: 7 });
+    fn jwt_login_stores_no_empty_token() {
+        let authenticator = authenticator(Duration::from_secs(60));
+        authenticator.apply(&AuthStore::default(), vec![LoginEvent::TokenIssued { user: "alice".into(), token: Bytes::new() }]);
+        assert_eq!(authenticator.lookup(".7"), TokenLookup::Unknown { issued_index: 7 });
     }
 }

@@ -4,7 +4,7 @@ use crate::config::Config;
 use crate::peer::TransportState;
 use crate::peer::version::server_version;
 use crate::shared::handle::{Operation, ReplicaHandle};
-use crate::shared::status::StatusBoard;
+use crate::shared::status::SharedStatus;
 use consensus::Role;
 use etcd_wire::url::Url;
 use etcd_wire::version::{MIN_CLUSTER, SERVER, Version};
@@ -19,7 +19,7 @@ use tracing::{info, warn};
 /// Interval at which the leader checks member versions, as in etcd.
 const VERSION_INTERVAL: Duration = Duration::from_secs(4);
 /// Delay between attempts to publish.
-const AGAIN: Duration = Duration::from_millis(100);
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Publishes this member's attributes, retrying indefinitely. On return, the cluster has a leader and this member is replicating
 /// its log. Runs on every start, because the flags may have changed.
@@ -27,61 +27,61 @@ pub(crate) async fn publish(handle: ReplicaHandle, shared: Arc<TransportState>, 
     let client_urls: Vec<String> = config.advertise_client_urls.iter().map(Url::to_string).collect();
     loop {
         // Wait for a linearizable read, because the local cluster version may be stale or missing.
-        let Some(members) = handle.agreed_members().await else {
+        let Some(members) = handle.linearizable_members().await else {
             info!("waiting for a leader before serving clients");
-            tokio::time::sleep(AGAIN).await;
+            tokio::time::sleep(RETRY_DELAY).await;
             continue;
         };
         let cluster = handle.cluster_version().await.as_deref().and_then(Version::parse);
-        let is_known = cluster.is_some_and(Version::has_v3_cluster_entries);
-        let peers = if is_known { Vec::new() } else { peer_versions(&shared, &members.members).await };
+        let supports_v3_entries = cluster.is_some_and(Version::has_v3_cluster_entries);
+        let peers = if supports_v3_entries { Vec::new() } else { peer_versions(&shared, &members.members).await };
         shared.has_legacy_peer.store(has_legacy_peer(cluster, &peers), Ordering::Relaxed);
         let (id, name) = (shared.identity.me.0, config.name.clone());
-        match handle.ask(Operation::Write(Command::MemberAttributes { id, name, client_urls: client_urls.clone() })).await {
+        match handle.request(Operation::Write(Command::MemberAttributes { id, name, client_urls: client_urls.clone() })).await {
             Ok(Ok(_)) => {
                 info!(name = config.name, "published local member to cluster through raft");
                 let _ = handle.outcome(Operation::Announced).await;
                 return;
             }
             Ok(Err(error)) => warn!(%error, "failed to publish member attributes"),
-            Err(why) => warn!(?why, "failed to publish member attributes; retrying"),
+            Err(reason) => warn!(?reason, "failed to publish member attributes; retrying"),
         }
-        tokio::time::sleep(AGAIN).await;
+        tokio::time::sleep(RETRY_DELAY).await;
     }
 }
 
 /// While this member is the leader, keeps the cluster version at the lowest version of all members.
-pub(crate) async fn keep_cluster_version(handle: ReplicaHandle, board: StatusBoard, shared: Arc<TransportState>) {
-    let mut leadership: watch::Receiver<_> = board.leadership();
+pub(crate) async fn monitor_cluster_version(handle: ReplicaHandle, status_board: SharedStatus, shared: Arc<TransportState>) {
+    let mut leadership: watch::Receiver<_> = status_board.leadership();
     loop {
         tokio::select! {
             changed = leadership.changed() => if changed.is_err() { return },
             () = tokio::time::sleep(VERSION_INTERVAL) => {}
         }
-        if board.status().role == Role::Leader {
-            agree(&handle, &shared).await;
+        if status_board.status().role == Role::Leader {
+            update_cluster_version(&handle, &shared).await;
         }
     }
 }
 
-async fn agree(handle: &ReplicaHandle, shared: &TransportState) {
+async fn update_cluster_version(handle: &ReplicaHandle, shared: &TransportState) {
     let (Some(members), Some(status)) = (handle.members().await, handle.machine_status().await) else { return };
     let peers = peer_versions(shared, &members.members).await;
     // `None`, for a peer that does not respond, is the minimum.
     let lowest = peers.iter().copied().fold(Version::parse(SERVER), Option::min);
-    let now = status.cluster_version.as_deref().and_then(Version::parse);
-    let wanted = match (now, lowest) {
+    let current = status.cluster_version.as_deref().and_then(Version::parse);
+    let target = match (current, lowest) {
         // No cluster version yet: use the lowest version if all peers responded, and otherwise the minimum supported one.
         (None, Some(lowest)) => lowest.cluster(),
         (None, None) => Version::parse(MIN_CLUSTER).expect("MIN_CLUSTER is a valid version"),
         // After that, only upgrade, and only within the major version (etcd: IsValidVersionChange).
-        (Some(now), Some(lowest)) if lowest.major == now.major && lowest.minor > now.minor => lowest.cluster(),
+        (Some(current), Some(lowest)) if lowest.major == current.major && lowest.minor > current.minor => lowest.cluster(),
         _ => return,
     };
-    shared.has_legacy_peer.store(has_legacy_peer(now, &peers), Ordering::Relaxed);
-    info!(version = %wanted, "setting the cluster version");
-    if let Err(why) = handle.ask(Operation::Write(Command::ClusterVersion(wanted.to_string()))).await {
-        warn!(?why, "failed to set the cluster version");
+    shared.has_legacy_peer.store(has_legacy_peer(current, &peers), Ordering::Relaxed);
+    info!(version = %target, "setting the cluster version");
+    if let Err(reason) = handle.request(Operation::Write(Command::ClusterVersion(target.to_string()))).await {
+        warn!(?reason, "failed to set the cluster version");
     }
 }
 

@@ -11,7 +11,7 @@
 
 use crate::config::Retention;
 use crate::shared::handle::{Operation, ReplicaHandle};
-use crate::shared::status::StatusBoard;
+use crate::shared::status::SharedStatus;
 use consensus::Role;
 use keyspace::{Command, CompactRequest, KeyspaceError};
 use std::collections::VecDeque;
@@ -24,7 +24,7 @@ const REVISION_INTERVAL: Duration = Duration::from_secs(5 * 60);
 /// Maximum interval between compactions in periodic mode.
 const PERIOD_INTERVAL_MAX: Duration = Duration::from_secs(60 * 60);
 /// Number of revision samples per compaction interval.
-const LOOKS: u32 = 10;
+const SAMPLES_PER_INTERVAL: u32 = 10;
 
 /// Decides when to compact, and at which revision. The caller supplies the time.
 #[derive(Debug)]
@@ -37,7 +37,7 @@ enum Compactor {
     Periodic {
         period: Duration,
         /// Sampled revisions, oldest first.
-        looks: VecDeque<i64>,
+        samples: VecDeque<i64>,
         /// Time of the last compaction; initially the start time.
         last: Duration,
         /// Delay until the next compaction; initially the full retention period.
@@ -51,73 +51,74 @@ impl Compactor {
         match retention {
             Retention::Revisions(retention) => Compactor::Revision { retention, last: 0 },
             Retention::Period(period) => {
-                Compactor::Periodic { period, looks: VecDeque::from([revision]), last: now, interval: period }
+                Compactor::Periodic { period, samples: VecDeque::from([revision]), last: now, interval: period }
             }
         }
     }
 
-    fn pause(&self) -> Duration {
+    fn sample_interval(&self) -> Duration {
         match self {
             Compactor::Revision { .. } => REVISION_INTERVAL,
-            Compactor::Periodic { period, .. } => (*period).min(PERIOD_INTERVAL_MAX) / LOOKS,
+            Compactor::Periodic { period, .. } => (*period).min(PERIOD_INTERVAL_MAX) / SAMPLES_PER_INTERVAL,
         }
     }
 
     /// Returns the revision to compact at, if a compaction is due.
-    fn look(&self, now: Duration, leads: bool, revision: i64) -> Option<i64> {
+    fn due_revision(&self, now: Duration, is_leader: bool, revision: i64) -> Option<i64> {
         match self {
-            _ if !leads => None,
+            _ if !is_leader => None,
             Compactor::Revision { retention, last } => {
-                let at = revision.checked_sub_unsigned(*retention)?;
-                (at > 0 && at != *last).then_some(at)
+                let target = revision.checked_sub_unsigned(*retention)?;
+                (target > 0 && target != *last).then_some(target)
             }
             Compactor::Periodic { last, interval, .. } if now.saturating_sub(*last) < *interval => None,
-            Compactor::Periodic { looks, .. } => looks.front().copied(),
+            Compactor::Periodic { samples, .. } => samples.front().copied(),
         }
     }
 
     /// Records that the history is compacted at `target`, by this request or an earlier one.
-    fn compacted(&mut self, now: Duration, at: i64) {
+    fn record_compaction(&mut self, now: Duration, target: i64) {
         match self {
-            Compactor::Revision { last, .. } => *last = at,
+            Compactor::Revision { last, .. } => *last = target,
             Compactor::Periodic { last, .. } => *last = now,
         }
     }
 
     /// Records the current revision at the end of a tick.
-    fn note(&mut self, tried: bool, revision: i64) {
-        let pause = self.pause();
-        let Compactor::Periodic { period, looks, interval, .. } = self else { return };
-        if tried {
+    fn record_sample(&mut self, attempted: bool, revision: i64) {
+        let sample_interval = self.sample_interval();
+        let Compactor::Periodic { period, samples, interval, .. } = self else { return };
+        if attempted {
             *interval = (*period).min(PERIOD_INTERVAL_MAX);
         }
-        looks.push_back(revision);
-        let kept = usize::try_from(period.as_nanos() / pause.as_nanos().max(1)).unwrap_or(usize::MAX).saturating_add(1);
-        while looks.len() > kept {
-            looks.pop_front();
+        samples.push_back(revision);
+        let samples_max =
+            usize::try_from(period.as_nanos() / sample_interval.as_nanos().max(1)).unwrap_or(usize::MAX).saturating_add(1);
+        while samples.len() > samples_max {
+            samples.pop_front();
         }
     }
 }
 
 /// Runs auto-compaction for the lifetime of the member.
-pub(crate) async fn run(handle: ReplicaHandle, board: StatusBoard, retention: Retention) {
-    let beginning = Instant::now();
-    let mut compactor = Compactor::new(retention, Duration::ZERO, board.revision());
+pub(crate) async fn run(handle: ReplicaHandle, status_board: SharedStatus, retention: Retention) {
+    let start = Instant::now();
+    let mut compactor = Compactor::new(retention, Duration::ZERO, status_board.revision());
     loop {
-        tokio::time::sleep(compactor.pause()).await;
-        let at = compactor.look(beginning.elapsed(), board.status().role == Role::Leader, board.revision());
-        if let Some(at) = at
-            && compact(&handle, at).await
+        tokio::time::sleep(compactor.sample_interval()).await;
+        let target = compactor.due_revision(start.elapsed(), status_board.status().role == Role::Leader, status_board.revision());
+        if let Some(target) = target
+            && compact(&handle, target).await
         {
-            compactor.compacted(beginning.elapsed(), at);
+            compactor.record_compaction(start.elapsed(), target);
         }
-        compactor.note(at.is_some(), board.revision());
+        compactor.record_sample(target.is_some(), status_board.revision());
     }
 }
 
 /// Proposes a compaction. Returns false if it must be retried.
 async fn compact(handle: &ReplicaHandle, revision: i64) -> bool {
-    match handle.ask(Operation::Write(Command::Compact(CompactRequest { revision, ..CompactRequest::default() }))).await {
+    match handle.request(Operation::Write(Command::Compact(CompactRequest { revision, ..CompactRequest::default() }))).await {
         Ok(Ok(_)) => {
             info!(revision, "completed auto-compaction");
             true
@@ -127,8 +128,8 @@ async fn compact(handle: &ReplicaHandle, revision: i64) -> bool {
             warn!(%error, revision, "auto-compaction failed; will retry");
             false
         }
-        Err(why) => {
-            warn!(?why, revision, "auto-compaction failed; will retry");
+        Err(reason) => {
+            warn!(?reason, revision, "auto-compaction failed; will retry");
             false
         }
     }
@@ -141,68 +142,68 @@ mod tests {
     const MINUTE: Duration = Duration::from_secs(60);
 
     /// Simulates a store that gains one revision per minute. Returns the (minute, revision) of each compaction.
-    fn compactions(retention: Retention, minutes: u32, leads: impl Fn(u32) -> bool) -> Vec<(u32, i64)> {
+    fn compactions(retention: Retention, minutes: u32, is_leader: impl Fn(u32) -> bool) -> Vec<(u32, i64)> {
         let revision = |now: Duration| 1 + (now.as_secs() / 60) as i64;
         let mut compactor = Compactor::new(retention, Duration::ZERO, 1);
         let (mut now, mut done) = (Duration::ZERO, Vec::new());
-        while now + compactor.pause() <= MINUTE * minutes {
-            now += compactor.pause();
+        while now + compactor.sample_interval() <= MINUTE * minutes {
+            now += compactor.sample_interval();
             let minute = (now.as_secs() / 60) as u32;
-            let at = compactor.look(now, leads(minute), revision(now));
-            if let Some(at) = at {
-                compactor.compacted(now, at);
-                done.push((minute, at));
+            let target = compactor.due_revision(now, is_leader(minute), revision(now));
+            if let Some(target) = target {
+                compactor.record_compaction(now, target);
+                done.push((minute, target));
             }
-            compactor.note(at.is_some(), revision(now));
+            compactor.record_sample(target.is_some(), revision(now));
         }
         done
     }
 
     #[test]
-    fn behind_an_hour_it_compacts_every_hour_at_the_oldest_revision_seen() {
+    fn one_hour_retention_compacts_hourly_at_oldest_sample() {
         assert_eq!(compactions(Retention::Period(60 * MINUTE), 190, |_| true), [(60, 1), (120, 55), (180, 115)]);
     }
 
     #[test]
-    fn behind_ten_minutes_it_compacts_every_ten_minutes() {
+    fn ten_minute_retention_compacts_every_ten_minutes() {
         assert_eq!(compactions(Retention::Period(10 * MINUTE), 35, |_| true), [(10, 1), (20, 10), (30, 20)]);
     }
 
     #[test]
-    fn behind_two_hours_it_waits_two_hours_and_then_compacts_every_hour() {
+    fn two_hour_retention_waits_then_compacts_hourly() {
         assert_eq!(compactions(Retention::Period(120 * MINUTE), 250, |_| true), [(120, 1), (180, 55), (240, 115)]);
     }
 
     #[test]
-    fn behind_revisions_it_compacts_every_five_minutes_if_there_is_anything_new() {
+    fn revision_mode_compacts_every_five_minutes_unless_idle() {
         assert_eq!(compactions(Retention::Revisions(10), 20, |_| true), [(10, 1), (15, 6), (20, 11)]);
         let mut compactor = Compactor::new(Retention::Revisions(10), Duration::ZERO, 1);
-        assert_eq!(compactor.look(MINUTE, true, 100), Some(90));
-        compactor.compacted(MINUTE, 90);
-        assert_eq!(compactor.look(MINUTE, true, 100), None);
-        assert_eq!(compactor.look(MINUTE, true, 101), Some(91));
+        assert_eq!(compactor.due_revision(MINUTE, true, 100), Some(90));
+        compactor.record_compaction(MINUTE, 90);
+        assert_eq!(compactor.due_revision(MINUTE, true, 100), None);
+        assert_eq!(compactor.due_revision(MINUTE, true, 101), Some(91));
     }
 
     #[test]
-    fn who_comes_to_lead_goes_on_where_the_leader_before_would_have() {
+    fn new_leader_uses_samples_taken_as_follower() {
         assert_eq!(compactions(Retention::Period(60 * MINUTE), 130, |minute| minute > 100), [(102, 37)]);
         assert_eq!(compactions(Retention::Revisions(10), 20, |minute| minute > 10), [(15, 6), (20, 11)]);
     }
 
     #[test]
-    fn what_failed_is_tried_again_at_the_next_look() {
+    fn failed_compaction_is_retried_on_next_tick() {
         let retention = Retention::Period(10 * MINUTE);
         let mut compactor = Compactor::new(retention, Duration::ZERO, 1);
         for minute in 1..=12i64 {
-            let at = compactor.look(MINUTE * minute as u32, true, 1 + minute);
+            let target = compactor.due_revision(MINUTE * minute as u32, true, 1 + minute);
             let expected = match minute {
                 10 => Some(1),
                 11 => Some(1),
                 12 => Some(2),
                 _ => None,
             };
-            assert_eq!(at, expected, "in minute {minute}");
-            compactor.note(at.is_some(), 1 + minute);
+            assert_eq!(target, expected, "in minute {minute}");
+            compactor.record_sample(target.is_some(), 1 + minute);
         }
     }
 }

@@ -10,19 +10,19 @@
 
 use crate::peer::Transport;
 use crate::peer::lease::{self, LeaderReply, LeaseQuery};
-use crate::shared::handle::{NoAnswer, Operation, ReplicaHandle, RequestOutcome};
-use crate::shared::status::{Leadership, StatusBoard};
+use crate::shared::handle::{NoResponse, Operation, ReplicaHandle, RequestOutcome};
+use crate::shared::status::{Leadership, SharedStatus};
 use consensus::{NodeId, Position};
-use keyspace::{Answer, AnswerOrError, Command, KeyspaceError, LeaseCheckpoint, Query, Renewal};
+use keyspace::{Command, KeyspaceError, KeyspaceResponse, KeyspaceResult, LeaseCheckpoint, Query, Renewal};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep, timeout_at};
 
 /// Delay between retries, as in etcd.
-const AGAIN: Duration = Duration::from_millis(50);
+const RETRY_DELAY: Duration = Duration::from_millis(50);
 /// Retry delay for an expired lease. Revocation can take seconds, and the retries must not hold up other requests.
-const AGAIN_EXPIRED: Duration = Duration::from_millis(250);
+const EXPIRED_RETRY_DELAY: Duration = Duration::from_millis(250);
 /// Maximum number of in-flight requests to the leader, each on its own connection. Thousands of clients may renew through one
 /// member over a high-latency link.
 const FORWARDED_MAX: usize = 64;
@@ -31,10 +31,10 @@ const FORWARDED_MAX: usize = 64;
 #[derive(Clone, Debug)]
 pub(crate) struct LeaseQueryForwarder {
     handle: ReplicaHandle,
-    board: StatusBoard,
+    status_board: SharedStatus,
     transport: Arc<Transport>,
-    patience: Duration,
-    forwarding: Arc<Semaphore>,
+    timeout: Duration,
+    forward_permits: Arc<Semaphore>,
 }
 
 /// An error from serving a lease query locally.
@@ -42,7 +42,7 @@ pub(crate) struct LeaseQueryForwarder {
 pub(crate) enum LocalLeaseQueryError {
     NotLeader,
     /// The replica rejected the request or has stopped.
-    NoAnswer(NoAnswer),
+    NoResponse(NoResponse),
 }
 
 /// An error from a lease query, after all retries.
@@ -58,32 +58,32 @@ pub(crate) enum LeaseQueryError {
 impl LeaseQueryForwarder {
     pub(crate) fn new(
         handle: ReplicaHandle,
-        board: StatusBoard,
+        status_board: SharedStatus,
         transport: Arc<Transport>,
-        patience: Duration,
+        timeout: Duration,
     ) -> LeaseQueryForwarder {
-        LeaseQueryForwarder { handle, board, transport, patience, forwarding: Arc::new(Semaphore::new(FORWARDED_MAX)) }
+        LeaseQueryForwarder { handle, status_board, transport, timeout, forward_permits: Arc::new(Semaphore::new(FORWARDED_MAX)) }
     }
 
     /// Queries the leader, retrying until the timeout. Switches to a new leader immediately.
-    pub(crate) async fn ask(&self, question: LeaseQuery) -> Result<LeaderReply, LeaseQueryError> {
-        let deadline = Instant::now() + self.patience;
-        let mut leadership = self.board.leadership();
+    pub(crate) async fn query(&self, query: LeaseQuery) -> Result<LeaderReply, LeaseQueryError> {
+        let deadline = Instant::now() + self.timeout;
+        let mut leadership = self.status_board.leadership();
         loop {
-            let Ok(known) = timeout_at(deadline, leadership.wait_for(|known| known.leader.is_some())).await else {
+            let Ok(current) = timeout_at(deadline, leadership.wait_for(|current| current.leader.is_some())).await else {
                 return Err(LeaseQueryError::NoLeader);
             };
-            let Ok(Some(leader)) = known.map(|known| known.leader) else { return Err(LeaseQueryError::Stopped) };
-            let answered = tokio::select! {
-                answered = timeout_at(deadline, self.ask_member(leader, question)) => answered.map_err(|_| LeaseQueryError::TimedOut)?,
-                _ = led_by_another(&mut leadership, leader) => continue,
+            let Ok(Some(leader)) = current.map(|current| current.leader) else { return Err(LeaseQueryError::Stopped) };
+            let result = tokio::select! {
+                result = timeout_at(deadline, self.query_member(leader, query)) => result.map_err(|_| LeaseQueryError::TimedOut)?,
+                _ = leader_changed(&mut leadership, leader) => continue,
             };
-            match answered {
+            match result {
                 // As in etcd, a late renewal gets its response only after the lease is revoked.
-                Ok(LeaderReply::Expired) => sleep(AGAIN_EXPIRED).await,
-                Ok(word) => return Ok(word),
-                Err(LocalLeaseQueryError::NoAnswer(NoAnswer::Stopped)) => return Err(LeaseQueryError::Stopped),
-                Err(_) => sleep(AGAIN).await,
+                Ok(LeaderReply::Expired) => sleep(EXPIRED_RETRY_DELAY).await,
+                Ok(reply) => return Ok(reply),
+                Err(LocalLeaseQueryError::NoResponse(NoResponse::Stopped)) => return Err(LeaseQueryError::Stopped),
+                Err(_) => sleep(RETRY_DELAY).await,
             }
             if Instant::now() >= deadline {
                 return Err(LeaseQueryError::TimedOut);
@@ -92,22 +92,22 @@ impl LeaseQueryForwarder {
     }
 
     /// Serves the query locally. Fails unless this member is the leader.
-    pub(crate) async fn ask_here(&self, question: LeaseQuery) -> Result<LeaderReply, LocalLeaseQueryError> {
-        match question {
+    pub(crate) async fn query_local(&self, query: LeaseQuery) -> Result<LeaderReply, LocalLeaseQueryError> {
+        match query {
             LeaseQuery::Renew { id } => self.renew(id).await,
-            LeaseQuery::Look { id, keys } => self.look(id, keys).await,
+            LeaseQuery::TimeToLive { id, keys } => self.time_to_live(id, keys).await,
         }
     }
 
-    async fn ask_member(&self, leader: NodeId, question: LeaseQuery) -> Result<LeaderReply, LocalLeaseQueryError> {
-        if leader == self.me() {
-            return self.ask_here(question).await;
+    async fn query_member(&self, leader: NodeId, query: LeaseQuery) -> Result<LeaderReply, LocalLeaseQueryError> {
+        if leader == self.local_id() {
+            return self.query_local(query).await;
         }
         let peer = self.transport.peer(leader).ok_or(LocalLeaseQueryError::NotLeader)?;
-        let _turn = self.forwarding.acquire().await.expect("the semaphore is never closed");
+        let _permit = self.forward_permits.acquire().await.expect("the semaphore is never closed");
         for url in peer.urls.all() {
-            if let Some(word) = lease::ask(&self.transport.shared, leader, &url, question).await {
-                return Ok(word);
+            if let Some(reply) = lease::query_leader(&self.transport.shared, leader, &url, query).await {
+                return Ok(reply);
             }
         }
         Err(LocalLeaseQueryError::NotLeader)
@@ -116,7 +116,7 @@ impl LeaseQueryForwarder {
     async fn renew(&self, id: i64) -> Result<LeaderReply, LocalLeaseQueryError> {
         let (position, renewal) = match self.read(Query::LeaseRenew { id }).await? {
             (_, Err(KeyspaceError::LeaseNotFound)) => return Ok(LeaderReply::NoLease),
-            (position, Ok(Answer::LeaseRenewal(renewal))) => (position, renewal),
+            (position, Ok(KeyspaceResponse::LeaseRenewal(renewal))) => (position, renewal),
             _ => return Err(LocalLeaseQueryError::NotLeader),
         };
         match renewal {
@@ -125,9 +125,9 @@ impl LeaseQueryForwarder {
                 let clear = Command::LeaseCheckpoint(vec![LeaseCheckpoint { id, remaining_ttl: 0 }]);
                 // If the entry was applied in another term, the new leader may already have started its timer without this
                 // renewal.
-                match self.handle.outcome(Operation::Write(clear)).await.map_err(LocalLeaseQueryError::NoAnswer)? {
+                match self.handle.outcome(Operation::Write(clear)).await.map_err(LocalLeaseQueryError::NoResponse)? {
                     RequestOutcome::Applied(applied, _) if applied.epoch == position.epoch => Ok(LeaderReply::Renewed(ttl)),
-                    RequestOutcome::Refused(refusal) => Err(LocalLeaseQueryError::NoAnswer(NoAnswer::Refused(refusal))),
+                    RequestOutcome::Rejected(rejection) => Err(LocalLeaseQueryError::NoResponse(NoResponse::Rejected(rejection))),
                     _ => Err(LocalLeaseQueryError::NotLeader),
                 }
             }
@@ -136,32 +136,32 @@ impl LeaseQueryForwarder {
         }
     }
 
-    async fn look(&self, id: i64, keys: bool) -> Result<LeaderReply, LocalLeaseQueryError> {
+    async fn time_to_live(&self, id: i64, keys: bool) -> Result<LeaderReply, LocalLeaseQueryError> {
         match self.read(Query::Lease { id, keys }).await?.1 {
-            Ok(Answer::Lease { lease: None, .. }) => Ok(LeaderReply::NoLease),
-            Ok(Answer::Lease { lease: Some(lease), .. }) if lease.left.is_some() => Ok(LeaderReply::Lease(lease)),
+            Ok(KeyspaceResponse::Lease { lease: None, .. }) => Ok(LeaderReply::NoLease),
+            Ok(KeyspaceResponse::Lease { lease: Some(lease), .. }) if lease.expires_in.is_some() => Ok(LeaderReply::Lease(lease)),
             _ => Err(LocalLeaseQueryError::NotLeader),
         }
     }
 
     /// Reads the local state machine after confirming leadership.
-    async fn read(&self, query: Query) -> Result<(Position, AnswerOrError), LocalLeaseQueryError> {
-        if self.board.status().leader != Some(self.me()) {
+    async fn read(&self, query: Query) -> Result<(Position, KeyspaceResult), LocalLeaseQueryError> {
+        if self.status_board.status().leader != Some(self.local_id()) {
             return Err(LocalLeaseQueryError::NotLeader);
         }
-        match self.handle.outcome(Operation::Read(query)).await.map_err(LocalLeaseQueryError::NoAnswer)? {
+        match self.handle.outcome(Operation::Read(query)).await.map_err(LocalLeaseQueryError::NoResponse)? {
             RequestOutcome::Read(position, response) => Ok((position, response)),
-            RequestOutcome::Refused(refusal) => Err(LocalLeaseQueryError::NoAnswer(NoAnswer::Refused(refusal))),
+            RequestOutcome::Rejected(rejection) => Err(LocalLeaseQueryError::NoResponse(NoResponse::Rejected(rejection))),
             _ => Err(LocalLeaseQueryError::NotLeader),
         }
     }
 
-    fn me(&self) -> NodeId {
+    fn local_id(&self) -> NodeId {
         self.transport.shared.identity.me
     }
 }
 
 /// Returns when another member becomes the leader, or when there is no leader.
-async fn led_by_another(leadership: &mut watch::Receiver<Leadership>, leader: NodeId) {
-    let _ = leadership.wait_for(|known| known.leader != Some(leader)).await;
+async fn leader_changed(leadership: &mut watch::Receiver<Leadership>, leader: NodeId) {
+    let _ = leadership.wait_for(|current| current.leader != Some(leader)).await;
 }

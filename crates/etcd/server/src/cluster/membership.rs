@@ -4,17 +4,17 @@
 //! member that never starts therefore cannot cause quorum loss, even in a single-member cluster.
 
 use crate::peer::Transport;
-use crate::peer::http::{empty, request, whole};
-use crate::shared::handle::{NoAnswer, Operation, ReplicaHandle};
-use crate::shared::status::{LearnerProgress, StatusBoard};
+use crate::peer::http::{empty, read_response, request};
+use crate::shared::handle::{NoResponse, Operation, ReplicaHandle};
+use crate::shared::status::{LearnerProgress, SharedStatus};
 use consensus::NodeId;
 use etcd_wire::bootstrap::member_id;
 use etcd_wire::error::KnownError;
 use etcd_wire::peer::http::promote_path;
 use etcd_wire::url::Url;
 use hyper::{Method, StatusCode};
-use keyspace::{Answer, Command, KeyspaceError, Member, MemberChange, MembersAnswer};
-use replica::Refusal;
+use keyspace::{Command, KeyspaceError, KeyspaceResponse, Member, MemberChange, MembersResult};
+use replica::Rejection;
 use runtime::clock::wall;
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,7 +22,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tracing::info;
 
 /// Minimum time that a peer must be connected to count as healthy (etcd's HealthInterval).
-const HEALTHY: Duration = Duration::from_secs(5);
+const HEALTH_INTERVAL: Duration = Duration::from_secs(5);
 /// Percentage of the leader's log that a learner needs to count as in sync (etcd's readyPercentThreshold).
 const READY_PERCENT: u64 = 90;
 /// Interval between attempts at a membership change.
@@ -30,18 +30,18 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The reason why a membership change failed.
 #[derive(Debug)]
-pub(crate) enum MembershipRefusal {
+pub(crate) enum MembershipRejection {
     /// A standard etcd error.
     Known(KnownError),
     /// The change was invalid by the time its entry was applied.
     Invalid(KeyspaceError),
     /// The outcome is unknown.
-    NoAnswer(NoAnswer),
+    NoResponse(NoResponse),
 }
 
-impl From<KnownError> for MembershipRefusal {
-    fn from(known: KnownError) -> MembershipRefusal {
-        MembershipRefusal::Known(known)
+impl From<KnownError> for MembershipRejection {
+    fn from(known: KnownError) -> MembershipRejection {
+        MembershipRejection::Known(known)
     }
 }
 
@@ -49,41 +49,43 @@ impl From<KnownError> for MembershipRefusal {
 #[derive(Clone)]
 pub(crate) struct MembershipChangeHandle {
     pub(crate) handle: ReplicaHandle,
-    pub(crate) board: StatusBoard,
+    pub(crate) status_board: SharedStatus,
     pub(crate) transport: Arc<Transport>,
     /// Whether to reject changes that would cause quorum loss (`--strict-reconfig-check`).
     pub(crate) strict: bool,
-    pub(crate) patience: Duration,
+    pub(crate) request_timeout: Duration,
 }
 
 impl MembershipChangeHandle {
     /// Adds an unstarted member. Returns its ID and the new membership.
-    pub(crate) async fn add(&self, peer_urls: &[String], is_learner: bool) -> Result<(u64, MembersAnswer), MembershipRefusal> {
-        self.one_at_a_time(|| self.try_add(peer_urls, is_learner)).await
+    pub(crate) async fn add(&self, peer_urls: &[String], is_learner: bool) -> Result<(u64, MembersResult), MembershipRejection> {
+        self.retry_while_busy(|| self.try_add(peer_urls, is_learner)).await
     }
 
     /// Removes a member permanently.
-    pub(crate) async fn remove(&self, id: u64) -> Result<MembersAnswer, MembershipRefusal> {
-        self.one_at_a_time(|| self.try_remove(id)).await
+    pub(crate) async fn remove(&self, id: u64) -> Result<MembersResult, MembershipRejection> {
+        self.retry_while_busy(|| self.try_remove(id)).await
     }
 
     /// Retries while another change is in flight. Each attempt validates again, because the other change may invalidate this one.
-    async fn one_at_a_time<T, F: Future<Output = Result<T, MembershipRefusal>>>(
+    async fn retry_while_busy<T, F: Future<Output = Result<T, MembershipRejection>>>(
         &self,
         attempt: impl Fn() -> F,
-    ) -> Result<T, MembershipRefusal> {
-        let until = Instant::now() + self.patience;
+    ) -> Result<T, MembershipRejection> {
+        let deadline = Instant::now() + self.request_timeout;
         loop {
             match attempt().await {
-                Err(MembershipRefusal::NoAnswer(NoAnswer::Refused(Refusal::TooManyRequests))) if Instant::now() < until => {
+                Err(MembershipRejection::NoResponse(NoResponse::Rejected(Rejection::TooManyRequests)))
+                    if Instant::now() < deadline =>
+                {
                     sleep(RETRY_INTERVAL).await;
                 }
-                done => return done,
+                result => return result,
             }
         }
     }
 
-    async fn try_add(&self, peer_urls: &[String], is_learner: bool) -> Result<(u64, MembersAnswer), MembershipRefusal> {
+    async fn try_add(&self, peer_urls: &[String], is_learner: bool) -> Result<(u64, MembersResult), MembershipRejection> {
         let peer_urls = urls(peer_urls)?;
         let members = self.members().await?;
         // All members, including Go members, allow only one learner at a time.
@@ -91,17 +93,18 @@ impl MembershipChangeHandle {
             return Err(KnownError::TooManyLearners.into());
         }
         // If the cluster already has a learner, a new voter counts toward the quorum immediately, as in etcd.
-        let crowded = members.iter().any(|member| member.is_learner);
+        let has_learner = members.iter().any(|member| member.is_learner);
         if !is_learner {
-            self.check_addition(&members, crowded)?;
+            self.check_addition(&members, has_learner)?;
         }
-        let joins = !is_learner && !crowded;
+        let auto_promote = !is_learner && !has_learner;
         let id = member_id(peer_urls.iter().map(String::as_str), "", Some(wall().0.as_secs())).0;
-        let member = Member { id, peer_urls, is_learner: is_learner || joins, becomes_voter: joins, ..Member::default() };
+        let member =
+            Member { id, peer_urls, is_learner: is_learner || auto_promote, becomes_voter: auto_promote, ..Member::default() };
         Ok((id, self.change(MemberChange::Add(member)).await?))
     }
 
-    async fn try_remove(&self, id: u64) -> Result<MembersAnswer, MembershipRefusal> {
+    async fn try_remove(&self, id: u64) -> Result<MembersResult, MembershipRejection> {
         let members = self.members().await?;
         let is_learner = members.iter().any(|member| member.id == id && member.is_learner);
         // Always check the removal of the last voter, even without the strict check: no change could ever be committed after it.
@@ -112,7 +115,7 @@ impl MembershipChangeHandle {
     }
 
     /// Updates a member's peer URLs.
-    pub(crate) async fn update(&self, id: u64, peer_urls: &[String]) -> Result<MembersAnswer, MembershipRefusal> {
+    pub(crate) async fn update(&self, id: u64, peer_urls: &[String]) -> Result<MembersResult, MembershipRejection> {
         let peer_urls = urls(peer_urls)?;
         // Go members before 3.5.31 overwrite the learner flag with the one in the entry.
         let is_learner = self.members().await?.iter().any(|member| member.id == id && member.is_learner);
@@ -120,67 +123,71 @@ impl MembershipChangeHandle {
     }
 
     /// Promotes a learner that has caught up. Followers forward the request, because only the leader tracks progress.
-    pub(crate) async fn promote(&self, id: u64) -> Result<MembersAnswer, MembershipRefusal> {
-        let until = Instant::now() + self.patience;
-        let mut leadership = self.board.leadership();
+    pub(crate) async fn promote(&self, id: u64) -> Result<MembersResult, MembershipRejection> {
+        let deadline = Instant::now() + self.request_timeout;
+        let mut leadership = self.status_board.leadership();
         loop {
             let leader = leadership.borrow_and_update().leader;
             match leader {
-                Some(leader) if leader == self.me() => {
-                    return self.promote_here(id, |learner| learner.matched * 100 >= learner.last * READY_PERCENT).await;
+                Some(leader) if leader == self.local_id() => {
+                    return self.promote_local(id, |learner| learner.matched * 100 >= learner.last * READY_PERCENT).await;
                 }
-                Some(leader) => match self.promote_at(leader, id).await {
-                    Ok(()) => return self.agreed_members().await,
-                    Err(Some(why)) => return Err(why.into()),
+                Some(leader) => match self.forward_promote(leader, id).await {
+                    Ok(()) => return self.linearizable_members().await,
+                    Err(Some(reason)) => return Err(reason.into()),
                     Err(None) => sleep(RETRY_INTERVAL).await,
                 },
                 None => {
                     let _ = timeout(RETRY_INTERVAL, leadership.changed()).await;
                 }
             }
-            if Instant::now() >= until {
+            if Instant::now() >= deadline {
                 return Err(KnownError::Timeout.into());
             }
         }
     }
 
     /// Promotes a learner at the leader, if its progress satisfies `is_in_sync`.
-    pub(crate) async fn promote_here(
+    pub(crate) async fn promote_local(
         &self,
         id: u64,
         is_in_sync: fn(&LearnerProgress) -> bool,
-    ) -> Result<MembersAnswer, MembershipRefusal> {
-        let members = self.agreed_members().await?.members;
+    ) -> Result<MembersResult, MembershipRejection> {
+        let members = self.linearizable_members().await?.members;
         match members.iter().find(|member| member.id == id) {
             None => return Err(KnownError::MemberNotFound.into()),
             Some(member) if !member.is_learner => return Err(KnownError::MemberNotLearner.into()),
             Some(_) => {}
         }
-        if !self.board.learners().iter().any(|learner| learner.id.0 == id && is_in_sync(learner)) {
+        if !self.status_board.learners().iter().any(|learner| learner.id.0 == id && is_in_sync(learner)) {
             return Err(KnownError::LearnerNotReady.into());
         }
         // The learner counts as started (etcd's IsReadyToPromoteMember).
-        let started = started(&members) + 1;
-        if self.strict && started < quorum(voters(&members).count() + 1) {
+        let started_voters = started_voters(&members) + 1;
+        if self.strict && started_voters < quorum(voters(&members).count() + 1) {
             return Err(KnownError::MemberNotEnoughStarted.into());
         }
         self.change(MemberChange::Promote { id }).await
     }
 
     /// Forwards a promotion to a Quorate or Go leader. `Err(None)` means that the peer is not the leader or did not respond.
-    pub(crate) async fn promote_at(&self, leader: NodeId, id: u64) -> Result<(), Option<KnownError>> {
+    pub(crate) async fn forward_promote(&self, leader: NodeId, id: u64) -> Result<(), Option<KnownError>> {
         let peer = self.transport.peer(leader).ok_or(None)?;
         for url in peer.urls.all() {
             let Ok(request) = request(Method::POST, &url, &promote_path(id), empty()) else { continue };
-            let answer = async { whole(self.transport.shared.client.ask(request).await?).await };
-            let Ok(Ok((head, body))) = timeout(self.patience, answer).await else { continue };
-            let says =
+            let response = async { read_response(self.transport.shared.client.send(request).await?).await };
+            let Ok(Ok((head, body))) = timeout(self.request_timeout, response).await else { continue };
+            let body_contains =
                 |known: KnownError| String::from_utf8_lossy(&body).contains(known.text().trim_start_matches("etcdserver: "));
             return match head.status() {
                 StatusCode::OK => Ok(()),
                 StatusCode::NOT_FOUND => Err(Some(KnownError::MemberNotFound)),
-                StatusCode::PRECONDITION_FAILED if says(KnownError::LearnerNotReady) => Err(Some(KnownError::LearnerNotReady)),
-                StatusCode::PRECONDITION_FAILED if says(KnownError::MemberNotLearner) => Err(Some(KnownError::MemberNotLearner)),
+                StatusCode::PRECONDITION_FAILED if body_contains(KnownError::LearnerNotReady) => {
+                    Err(Some(KnownError::LearnerNotReady))
+                }
+                StatusCode::PRECONDITION_FAILED if body_contains(KnownError::MemberNotLearner) => {
+                    Err(Some(KnownError::MemberNotLearner))
+                }
                 _ => Err(None),
             };
         }
@@ -189,19 +196,19 @@ impl MembershipChangeHandle {
 
     /// etcd's mayAddMember. A member that starts as a learner cannot endanger the quorum, so the connectivity check counts the
     /// new member only if it votes immediately.
-    fn check_addition(&self, members: &[Member], counted_at_once: bool) -> Result<(), KnownError> {
-        let voting = voters(members).count();
-        if counted_at_once && voting < 3 {
+    fn check_addition(&self, members: &[Member], votes_immediately: bool) -> Result<(), KnownError> {
+        let voter_count = voters(members).count();
+        if votes_immediately && voter_count < 3 {
             return Err(KnownError::TooManyLearners);
         }
         if !self.strict {
             return Ok(());
         }
-        let started = started(members);
-        if started < quorum(voting + 1) && !(started == 1 && voting == 1) {
+        let started_voters = started_voters(members);
+        if started_voters < quorum(voter_count + 1) && !(started_voters == 1 && voter_count == 1) {
             return Err(KnownError::MemberNotEnoughStarted);
         }
-        if voting > 1 && self.healthy(members) < quorum(voting + usize::from(counted_at_once)) {
+        if voter_count > 1 && self.healthy_voters(members) < quorum(voter_count + usize::from(votes_immediately)) {
             return Err(KnownError::Unhealthy);
         }
         Ok(())
@@ -209,51 +216,51 @@ impl MembershipChangeHandle {
 
     /// etcd's mayRemoveMember.
     fn check_removal(&self, members: &[Member], id: u64) -> Result<(), KnownError> {
-        let voting = voters(members).count();
-        let left: Vec<Member> = members.iter().filter(|member| member.id != id).cloned().collect();
-        if started(&left) < quorum(voters(&left).count()) {
+        let voter_count = voters(members).count();
+        let remaining: Vec<Member> = members.iter().filter(|member| member.id != id).cloned().collect();
+        if started_voters(&remaining) < quorum(voters(&remaining).count()) {
             return Err(KnownError::MemberNotEnoughStarted);
         }
         // Removing a member that is down does not shrink the active quorum.
-        let is_down = id != self.me().0 && !self.transport.connected().contains_key(&NodeId(id));
-        if !is_down && self.healthy(members).saturating_sub(1) < quorum(voting.saturating_sub(1)) {
+        let is_down = id != self.local_id().0 && !self.transport.connected().contains_key(&NodeId(id));
+        if !is_down && self.healthy_voters(members).saturating_sub(1) < quorum(voter_count.saturating_sub(1)) {
             return Err(KnownError::Unhealthy);
         }
         Ok(())
     }
 
     /// Counts the voters that have been connected for `HEALTH_INTERVAL`, including this member.
-    fn healthy(&self, members: &[Member]) -> usize {
+    fn healthy_voters(&self, members: &[Member]) -> usize {
         let connected = self.transport.connected();
-        let lasting = |member: &&Member| {
-            member.id == self.me().0 || connected.get(&NodeId(member.id)).is_some_and(|&stood| stood >= HEALTHY)
+        let is_healthy = |member: &&Member| {
+            member.id == self.local_id().0 || connected.get(&NodeId(member.id)).is_some_and(|&uptime| uptime >= HEALTH_INTERVAL)
         };
-        voters(members).filter(lasting).count()
+        voters(members).filter(is_healthy).count()
     }
 
-    async fn change(&self, change: MemberChange) -> Result<MembersAnswer, MembershipRefusal> {
+    async fn change(&self, change: MemberChange) -> Result<MembersResult, MembershipRejection> {
         // A configuration entry for member 0 is a no-op and gets no response.
         if change.member() == 0 {
             return Err(KnownError::MemberNotFound.into());
         }
         info!(?change, "proposing a membership change");
-        match self.handle.ask(Operation::Write(Command::Member(change))).await {
-            Ok(Ok(Answer::Members(members))) => Ok(members),
-            Ok(Err(error)) => Err(MembershipRefusal::Invalid(error)),
-            Ok(Ok(_)) => Err(MembershipRefusal::NoAnswer(NoAnswer::Stopped)),
-            Err(why) => Err(MembershipRefusal::NoAnswer(why)),
+        match self.handle.request(Operation::Write(Command::Member(change))).await {
+            Ok(Ok(KeyspaceResponse::Members(members))) => Ok(members),
+            Ok(Err(error)) => Err(MembershipRejection::Invalid(error)),
+            Ok(Ok(_)) => Err(MembershipRejection::NoResponse(NoResponse::Stopped)),
+            Err(reason) => Err(MembershipRejection::NoResponse(reason)),
         }
     }
 
-    async fn members(&self) -> Result<Vec<Member>, MembershipRefusal> {
-        self.handle.members().await.map(|answer| answer.members).ok_or(MembershipRefusal::NoAnswer(NoAnswer::Stopped))
+    async fn members(&self) -> Result<Vec<Member>, MembershipRejection> {
+        self.handle.members().await.map(|response| response.members).ok_or(MembershipRejection::NoResponse(NoResponse::Stopped))
     }
 
-    async fn agreed_members(&self) -> Result<MembersAnswer, MembershipRefusal> {
-        self.handle.agreed_members().await.ok_or(MembershipRefusal::Known(KnownError::Timeout))
+    async fn linearizable_members(&self) -> Result<MembersResult, MembershipRejection> {
+        self.handle.linearizable_members().await.ok_or(MembershipRejection::Known(KnownError::Timeout))
     }
 
-    fn me(&self) -> NodeId {
+    fn local_id(&self) -> NodeId {
         self.transport.shared.identity.me
     }
 }
@@ -270,7 +277,7 @@ fn voters(members: &[Member]) -> impl Iterator<Item = &Member> {
     members.iter().filter(|member| !member.is_learner)
 }
 
-fn started(members: &[Member]) -> usize {
+fn started_voters(members: &[Member]) -> usize {
     voters(members).filter(|member| !member.name.is_empty()).count()
 }
 

@@ -17,23 +17,23 @@ const SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
 const REQUEST_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs on every member until it stops.
-pub(crate) async fn keep_promoting(membership: MembershipChangeHandle, journal: DecisionLogger) {
+pub(crate) async fn run_auto_promotion(membership: MembershipChangeHandle, journal: DecisionLogger) {
     let (clock, shared) = (Clock::new(), &membership.transport.shared);
     let mut pending: Option<(u64, CatchUp)> = None;
     loop {
         sleep(SAMPLE_INTERVAL).await;
         // An overloaded replica rejects this read, too.
-        let Some(answer) = membership.handle.members().await else { continue };
+        let Some(response) = membership.handle.members().await else { continue };
         let mut overdue = None;
-        if let Some(member) = answer.members.iter().find(|member| member.becomes_voter) {
+        if let Some(member) = response.members.iter().find(|member| member.becomes_voter) {
             pending.take_if(|(id, _)| *id != member.id);
             let (_, catch_up) = pending.get_or_insert_with(|| (member.id, CatchUp::new(clock.now(), shared.election_timeout)));
             overdue = catch_up.is_overdue(clock.now()).then(|| describe_overdue(member));
             try_promote(&membership, member, catch_up, clock.now()).await;
         }
         shared.metrics.promotion_overdue(overdue.is_some());
-        if membership.board.overdue_promotion() != overdue {
-            membership.board.set_overdue_promotion(overdue.clone());
+        if membership.status_board.overdue_promotion() != overdue {
+            membership.status_board.set_overdue_promotion(overdue.clone());
             if let (Some(warning), Some((id, _))) = (overdue, &pending) {
                 journal.warn(Event::PromotionOverdue { peer: NodeId(*id).to_string() }, warning);
             }
@@ -47,21 +47,21 @@ async fn try_promote(membership: &MembershipChangeHandle, member: &Member, catch
         return;
     }
     let (id, transport) = (NodeId(member.id), &membership.transport);
-    let progress = membership.board.learners().into_iter().find(|learner| learner.id == id);
+    let progress = membership.status_board.learners().into_iter().find(|learner| learner.id == id);
     let Some(progress) = progress.filter(|_| transport.connected().contains_key(&id)) else {
         catch_up.interrupt();
         // A Go leader does not know that the member is to become a voter.
-        let leader = membership.board.status().leader;
-        if let Some(leader) = transport.seen().into_iter().find(|peer| peer.is_go && leader == Some(peer.id)) {
-            let _ = membership.promote_at(leader.id, member.id).await;
+        let leader = membership.status_board.status().leader;
+        if let Some(leader) = transport.link_reports().into_iter().find(|peer| peer.is_go && leader == Some(peer.id)) {
+            let _ = membership.forward_promote(leader.id, member.id).await;
             sleep(REQUEST_INTERVAL).await;
         }
         return;
     };
     if catch_up.on_progress(now, progress.matched, progress.last) {
-        match membership.promote_here(member.id, |_| true).await {
+        match membership.promote_local(member.id, |_| true).await {
             Ok(_) => info!(member = member.name, "promoted a caught-up learner to voter"),
-            Err(why) => warn!(member = member.name, ?why, "failed to promote a caught-up learner"),
+            Err(reason) => warn!(member = member.name, ?reason, "failed to promote a caught-up learner"),
         }
         catch_up.interrupt();
     }

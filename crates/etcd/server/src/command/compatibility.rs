@@ -10,20 +10,23 @@ pub fn flag_table() -> String {
         write!(text, "\n## {heading}\n\n| flag | etcd | default | support |\n|---|---|---|---|\n")
             .expect("writing to a String cannot fail");
         for flag in flags {
-            let era = match flag.era {
+            let versions = match flag.versions {
                 EtcdVersions::Both => "3.5, 3.6",
-                EtcdVersions::New => "3.6",
-                EtcdVersions::Old => "3.5",
-                EtcdVersions::Ours => "–",
+                EtcdVersions::Since36 => "3.6",
+                EtcdVersions::Until35 => "3.5",
+                EtcdVersions::QuorateOnly => "–",
             };
             let default = if flag.default.is_empty() { String::new() } else { format!("`{}`", flag.default) };
-            let state = match flag.state {
-                FlagSupport::Built if flag.era == EtcdVersions::Ours => format!("Quorate only: {}", flag.help.trim_end_matches('.')),
-                FlagSupport::Built => "supported".to_owned(),
-                FlagSupport::Warned(why) => format!("not supported: {why}"),
-                FlagSupport::Refused(why) => format!("**rejected**: {why}"),
+            let support = match flag.support {
+                FlagSupport::Supported if flag.versions == EtcdVersions::QuorateOnly => {
+                    format!("Quorate only: {}", flag.help.trim_end_matches('.'))
+                }
+                FlagSupport::Supported => "supported".to_owned(),
+                FlagSupport::Ignored(reason) => format!("not supported: {reason}"),
+                FlagSupport::Rejected(reason) => format!("**rejected**: {reason}"),
             };
-            writeln!(text, "| `--{}` | {era} | {default} | {state} |", flag.name).expect("writing to a String cannot fail");
+            writeln!(text, "| `--{}` | {versions} | {default} | {support} |", flag.name)
+                .expect("writing to a String cannot fail");
         }
     }
     text

@@ -20,7 +20,7 @@ impl Source {
     pub(super) fn name_of(self, flag: &Flag) -> String {
         match self {
             Source::Flag => format!("--{}", flag.name),
-            Source::Environment => flag.variable(),
+            Source::Environment => flag.env_var(),
             Source::File => flag.key.unwrap_or(flag.name).to_owned(),
         }
     }
@@ -28,10 +28,10 @@ impl Source {
 
 /// A configuration error that keeps a member from starting.
 #[derive(Debug)]
-pub(super) enum ConfigFault {
+pub(super) enum ConfigError {
     /// An unexpected positional argument.
     NotAFlag {
-        word: String,
+        argument: String,
     },
     UnknownFlag {
         name: String,
@@ -39,26 +39,26 @@ pub(super) enum ConfigFault {
         nearest: Option<&'static str>,
     },
     /// The last flag lacks its value.
-    NoValue {
+    MissingValue {
         flag: &'static str,
     },
-    BadValue {
+    InvalidValue {
         flag: &'static str,
         value: String,
         source: Source,
-        wanted: ExpectedValue,
+        expected: ExpectedValue,
     },
     /// An unsupported flag that is unsafe to ignore.
-    NotBuilt {
+    Unsupported {
         flag: &'static str,
         source: Source,
         /// The consequence of ignoring the flag.
-        why: &'static str,
+        reason: &'static str,
     },
     /// The configuration file cannot be read or parsed.
     File {
         path: String,
-        why: String,
+        reason: String,
     },
     /// The configuration file has an unknown key.
     UnknownKey {
@@ -68,61 +68,61 @@ pub(super) enum ConfigFault {
         nearest: Option<&'static str>,
     },
     /// A host name does not resolve yet. Holds the full message.
-    Unknown(String),
+    UnresolvedHost(String),
     /// A validation error. Uses etcd's message where one exists.
-    Rule(String),
+    Invalid(String),
 }
 
-impl ConfigFault {
+impl ConfigError {
     /// Matches etcd: 2 for flag parsing errors, 1 for everything else.
     pub(super) fn exit_code(&self) -> u8 {
         match self {
-            ConfigFault::UnknownFlag { .. }
-            | ConfigFault::NoValue { .. }
-            | ConfigFault::BadValue { source: Source::Flag, .. } => 2,
+            ConfigError::UnknownFlag { .. }
+            | ConfigError::MissingValue { .. }
+            | ConfigError::InvalidValue { source: Source::Flag, .. } => 2,
             _ => 1,
         }
     }
 }
 
-impl fmt::Display for ConfigFault {
+impl fmt::Display for ConfigError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let guess = |nearest: &Option<&str>, dashes: &str| match nearest {
+        let suggestion = |nearest: &Option<&str>, dashes: &str| match nearest {
             Some(name) => format!("; did you mean {dashes}{name}?"),
             None => String::new(),
         };
         match self {
-            ConfigFault::NotAFlag { word } => write!(f, "'{word}' is not a valid flag"),
-            ConfigFault::UnknownFlag { name, nearest } => {
-                write!(f, "flag provided but not defined: -{name}{}", guess(nearest, "--"))
+            ConfigError::NotAFlag { argument } => write!(f, "'{argument}' is not a valid flag"),
+            ConfigError::UnknownFlag { name, nearest } => {
+                write!(f, "flag provided but not defined: -{name}{}", suggestion(nearest, "--"))
             }
-            ConfigFault::NoValue { flag } => write!(f, "flag needs an argument: -{flag}"),
-            ConfigFault::BadValue { flag, value, source, wanted } => {
-                let place = match source {
+            ConfigError::MissingValue { flag } => write!(f, "flag needs an argument: -{flag}"),
+            ConfigError::InvalidValue { flag, value, source, expected } => {
+                let setting = match source {
                     Source::Flag => format!("flag -{flag}"),
-                    Source::Environment => flag_of(flag).variable(),
+                    Source::Environment => flag_of(flag).env_var(),
                     Source::File => format!("key {}", Source::File.name_of(flag_of(flag))),
                 };
-                write!(f, "invalid value {value:?} for {place}: expected {}", wanted.0)
+                write!(f, "invalid value {value:?} for {setting}: expected {}", expected.0)
             }
-            ConfigFault::NotBuilt { flag, source, why } => {
-                write!(f, "{} is not supported and cannot be safely ignored: {why}", source.name_of(flag_of(flag)))
+            ConfigError::Unsupported { flag, source, reason } => {
+                write!(f, "{} is not supported and cannot be safely ignored: {reason}", source.name_of(flag_of(flag)))
             }
-            ConfigFault::File { path, why } => write!(f, "cannot use the configuration file {path}: {why}"),
-            ConfigFault::UnknownKey { path, key, nearest } => {
-                write!(f, "unknown key {key:?} in the configuration file {path}{}", guess(nearest, ""))
+            ConfigError::File { path, reason } => write!(f, "cannot use the configuration file {path}: {reason}"),
+            ConfigError::UnknownKey { path, key, nearest } => {
+                write!(f, "unknown key {key:?} in the configuration file {path}{}", suggestion(nearest, ""))
             }
-            ConfigFault::Unknown(sentence) | ConfigFault::Rule(sentence) => f.write_str(sentence),
+            ConfigError::UnresolvedHost(message) | ConfigError::Invalid(message) => f.write_str(message),
         }
     }
 }
 
-impl std::error::Error for ConfigFault {}
+impl std::error::Error for ConfigError {}
 
 fn flag_of(name: &str) -> &'static Flag {
     super::flags::find(name).expect("the flag is in the table")
 }
 
-pub(super) fn rule<T>(sentence: impl Into<String>) -> Result<T, ConfigFault> {
-    Err(ConfigFault::Rule(sentence.into()))
+pub(super) fn invalid<T>(message: impl Into<String>) -> Result<T, ConfigError> {
+    Err(ConfigError::Invalid(message.into()))
 }

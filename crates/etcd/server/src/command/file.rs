@@ -1,6 +1,6 @@
 //! Parses etcd's YAML configuration file. Keys match the flag names, except in the TLS and socket sections.
 
-use super::error::{ConfigFault, Source};
+use super::error::{ConfigError, Source};
 use super::flags::{self, Flag};
 use super::value::{ExpectedValue, FlagKind, ParsedFlagValue};
 use cli::nearest::nearest;
@@ -11,17 +11,17 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 /// Logging keys from older sample files. etcd ignores them, like all unknown keys.
-const GONE: [&str; 3] = ["debug", "log-package-levels", "log-output"];
+const OBSOLETE_KEYS: [&str; 3] = ["debug", "log-package-levels", "log-output"];
 
 type Values = BTreeMap<&'static str, (ParsedFlagValue, Source)>;
 
 /// Reads a file into a map from flag name to value.
-pub(super) fn read(path: &str) -> Result<Values, ConfigFault> {
-    let unusable = |why: String| ConfigFault::File { path: path.to_owned(), why };
-    let bytes = text::read(Path::new(path)).map_err(|error| unusable(error.to_string()))?;
+pub(super) fn read(path: &str) -> Result<Values, ConfigError> {
+    let file_error = |reason: String| ConfigError::File { path: path.to_owned(), reason };
+    let bytes = text::read(Path::new(path)).map_err(|error| file_error(error.to_string()))?;
     // Invalid UTF-8 is allowed only in comments.
     let text = String::from_utf8_lossy(&bytes);
-    let documents = documents(&text).map_err(|error| unusable(error.to_string()))?;
+    let documents = documents(&text).map_err(|error| file_error(error.to_string()))?;
     let mut reader = YamlConfigReader { path, values: Values::new() };
     match documents.first() {
         None | Some(Yaml::Value(Scalar::Null)) => {}
@@ -30,7 +30,7 @@ pub(super) fn read(path: &str) -> Result<Values, ConfigFault> {
                 reader.entry("", key, node)?;
             }
         }
-        Some(_) => return Err(unusable("expected a mapping of `key: value` pairs".to_owned())),
+        Some(_) => return Err(file_error("expected a mapping of `key: value` pairs".to_owned())),
     }
     Ok(reader.values)
 }
@@ -52,20 +52,20 @@ struct YamlConfigReader<'a> {
 }
 
 impl YamlConfigReader<'_> {
-    fn entry(&mut self, section: &str, key: &Yaml<'_>, node: &Yaml<'_>) -> Result<(), ConfigFault> {
+    fn entry(&mut self, section: &str, key: &Yaml<'_>, node: &Yaml<'_>) -> Result<(), ConfigError> {
         let key = format!("{section}{}", scalar(key).unwrap_or_default());
         if let (Yaml::Mapping(entries), true) = (node, is_section(&key)) {
             let section = format!("{key}.");
             return entries.iter().try_for_each(|(key, node)| self.entry(&section, key, node));
         }
-        if GONE.contains(&key.as_str()) {
+        if OBSOLETE_KEYS.contains(&key.as_str()) {
             return Ok(());
         }
         if matches!(node, Yaml::Value(Scalar::Null)) && (is_section(&key) || find(&key).is_some()) {
             // A key without a value keeps the default, as in etcd's sample file.
             return Ok(());
         }
-        let flag = find(&key).ok_or_else(|| ConfigFault::UnknownKey {
+        let flag = find(&key).ok_or_else(|| ConfigError::UnknownKey {
             path: self.path.to_owned(),
             // TLS flags have nested keys in the file, so suggest those first.
             nearest: flags::find(&key)
@@ -74,35 +74,35 @@ impl YamlConfigReader<'_> {
             key: key.clone(),
         })?;
         let text = match node {
-            Yaml::Sequence(items) if matches!(flag.kind, FlagKind::Words) => {
+            Yaml::Sequence(items) if matches!(flag.kind, FlagKind::List) => {
                 Some(items.iter().filter_map(scalar).collect::<Vec<_>>().join(","))
             }
             node => scalar(node),
         };
-        let bad = |wanted| ConfigFault::BadValue {
+        let invalid_value = |expected| ConfigError::InvalidValue {
             flag: flag.name,
             value: text.clone().unwrap_or_else(|| "a list".to_owned()),
             source: Source::File,
-            wanted,
+            expected,
         };
         let value = match (&text, flag.kind) {
-            (None, _) => return Err(bad(ExpectedValue("a single value".to_owned()))),
+            (None, _) => return Err(invalid_value(ExpectedValue("a single value".to_owned()))),
             (Some(text), _) if text.contains(char::REPLACEMENT_CHARACTER) => {
-                return Err(bad(ExpectedValue("valid UTF-8".to_owned())));
+                return Err(invalid_value(ExpectedValue("valid UTF-8".to_owned())));
             }
             // YAML 1.1 booleans, which etcd's parser accepts.
             (Some(text), FlagKind::Bool) if is_one_of(text, &["yes", "on", "y"]) => Ok(ParsedFlagValue::Bool(true)),
             (Some(text), FlagKind::Bool) if is_one_of(text, &["no", "off", "n"]) => Ok(ParsedFlagValue::Bool(false)),
             // etcd accepts only nanoseconds here. The flag syntax is unambiguous, so accept it too.
-            (Some(text), FlagKind::Span) => match text.parse() {
-                Ok(nanoseconds) => Ok(ParsedFlagValue::Span(nanoseconds)),
+            (Some(text), FlagKind::Duration) => match text.parse() {
+                Ok(nanoseconds) => Ok(ParsedFlagValue::Duration(nanoseconds)),
                 Err(_) => ParsedFlagValue::parse(flag.kind, text),
             },
             // An empty value keeps etcd's default.
-            (Some(text), FlagKind::Urls | FlagKind::Words | FlagKind::OneOf(_)) if text.is_empty() => return Ok(()),
+            (Some(text), FlagKind::Urls | FlagKind::List | FlagKind::OneOf(_)) if text.is_empty() => return Ok(()),
             (Some(text), kind) => ParsedFlagValue::parse(kind, text),
         };
-        self.values.insert(flag.name, (value.map_err(bad)?, Source::File));
+        self.values.insert(flag.name, (value.map_err(invalid_value)?, Source::File));
         Ok(())
     }
 }

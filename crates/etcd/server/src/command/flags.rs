@@ -20,10 +20,10 @@ pub(super) struct Flag {
     pub kind: FlagKind,
     /// etcd's default, as text.
     pub default: &'static str,
-    pub state: FlagSupport,
+    pub support: FlagSupport,
     /// The YAML key, with a dot between section and name. `None` if the flag cannot be set in the file.
     pub key: Option<&'static str>,
-    pub era: EtcdVersions,
+    pub versions: EtcdVersions,
     pub help: &'static str,
 }
 
@@ -31,11 +31,11 @@ pub(super) struct Flag {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum FlagSupport {
     /// Behaves as in etcd.
-    Built,
+    Supported,
     /// Not supported, but safe to ignore. The member logs the reason once as a warning.
-    Warned(&'static str),
+    Ignored(&'static str),
     /// Not supported, and ignoring it could endanger data or access control. Startup fails with the reason.
-    Refused(&'static str),
+    Rejected(&'static str),
 }
 
 /// The etcd versions that have a flag.
@@ -43,15 +43,15 @@ pub(super) enum FlagSupport {
 pub(super) enum EtcdVersions {
     /// 3.5 and 3.6.
     Both,
-    New,
+    Since36,
     /// Removed in 3.6, or accepted but ignored by etcd.
-    Old,
-    Ours,
+    Until35,
+    QuorateOnly,
 }
 
 impl Flag {
     /// Returns the name of the flag's environment variable.
-    pub(super) fn variable(&self) -> String {
+    pub(super) fn env_var(&self) -> String {
         format!("ETCD_{}", self.name.to_uppercase().replace('-', "_"))
     }
 
@@ -59,13 +59,13 @@ impl Flag {
         ParsedFlagValue::parse(self.kind, self.default).expect("flag defaults are valid")
     }
 
-    const fn warned(mut self, why: &'static str) -> Flag {
-        self.state = FlagSupport::Warned(why);
+    const fn ignored(mut self, reason: &'static str) -> Flag {
+        self.support = FlagSupport::Ignored(reason);
         self
     }
 
-    const fn refused(mut self, why: &'static str) -> Flag {
-        self.state = FlagSupport::Refused(why);
+    const fn rejected(mut self, reason: &'static str) -> Flag {
+        self.support = FlagSupport::Rejected(reason);
         self
     }
 
@@ -80,23 +80,23 @@ impl Flag {
     }
 
     const fn new_in_36(mut self) -> Flag {
-        self.era = EtcdVersions::New;
+        self.versions = EtcdVersions::Since36;
         self
     }
 
-    const fn ours(mut self) -> Flag {
-        self.era = EtcdVersions::Ours;
+    const fn quorate_only(mut self) -> Flag {
+        self.versions = EtcdVersions::QuorateOnly;
         self
     }
 
-    const fn gone_in_36(mut self) -> Flag {
-        self.era = EtcdVersions::Old;
+    const fn removed_in_36(mut self) -> Flag {
+        self.versions = EtcdVersions::Until35;
         self
     }
 }
 
 const fn flag(name: &'static str, kind: FlagKind, default: &'static str, help: &'static str) -> Flag {
-    Flag { name, kind, default, state: FlagSupport::Built, key: Some(name), era: EtcdVersions::Both, help }
+    Flag { name, kind, default, support: FlagSupport::Supported, key: Some(name), versions: EtcdVersions::Both, help }
 }
 
 /// The table's sections, each with its heading.
@@ -123,7 +123,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     #[test]
-    fn every_default_is_a_value_of_its_kind() {
+    fn every_default_parses() {
         for flag in all() {
             let parsed = ParsedFlagValue::parse(flag.kind, flag.default);
             assert!(parsed.is_ok(), "--{} defaults to {:?}: {parsed:?}", flag.name, flag.default);
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn no_flag_stands_in_the_table_twice() {
+    fn flag_names_and_keys_are_unique() {
         let mut names = BTreeSet::new();
         let mut keys = BTreeSet::new();
         for flag in all() {
@@ -145,17 +145,17 @@ mod tests {
     #[test]
     fn every_reason_is_a_sentence() {
         for flag in all() {
-            if let FlagSupport::Warned(why) | FlagSupport::Refused(why) = flag.state {
-                assert!(why.len() > 20 && !why.ends_with('.'), "--{}: {why:?}", flag.name);
+            if let FlagSupport::Ignored(reason) | FlagSupport::Rejected(reason) = flag.support {
+                assert!(reason.len() > 20 && !reason.ends_with('.'), "--{}: {reason:?}", flag.name);
             }
         }
     }
 
     #[test]
-    fn flags_that_guard_access_are_never_ignored() {
+    fn access_control_flags_are_never_ignored() {
         for name in ["cert-file", "client-cert-auth", "client-crl-file", "peer-trusted-ca-file", "host-whitelist", "auth-token"] {
             let flag = find(name).expect("the flag is in the table");
-            assert!(!matches!(flag.state, FlagSupport::Warned(_)), "--{name}");
+            assert!(!matches!(flag.support, FlagSupport::Ignored(_)), "--{name}");
         }
     }
 }

@@ -5,7 +5,7 @@
 //!   otherwise                         ──▶ a flag, else its variable, else the default
 //! ```
 
-use super::error::{ConfigFault, Source};
+use super::error::{ConfigError, Source};
 use super::file;
 use super::flags::{self, Flag, FlagSupport};
 use super::value::{FlagKind, ParsedFlagValue};
@@ -37,50 +37,52 @@ pub(super) enum CommandLine {
 pub(super) fn read(
     arguments: &[String],
     environment: impl Iterator<Item = (String, String)>,
-) -> Result<CommandLine, ConfigFault> {
-    let mut given = FlagValues::default();
-    if given.read_arguments(arguments)? {
+) -> Result<CommandLine, ConfigError> {
+    let mut flag_values = FlagValues::default();
+    if flag_values.read_arguments(arguments)? {
         return Ok(CommandLine::Help);
     }
-    if given.bool("version") {
+    if flag_values.bool("version") {
         return Ok(CommandLine::Version);
     }
     let mut environment: BTreeMap<String, String> =
         environment.filter(|(name, value)| name.starts_with("ETCD_") && !value.is_empty()).collect();
-    let path = match given.text("config-file") {
+    let path = match flag_values.text("config-file") {
         "" => environment.remove("ETCD_CONFIG_FILE").unwrap_or_default(),
         path => path.to_owned(),
     };
     if path.is_empty() {
-        given.read_environment(environment)?;
+        flag_values.read_environment(environment)?;
     } else {
         // This Quorate-only flag is passed deliberately for a single start, so it applies even with a configuration file.
-        let found_anew = given.values.remove_entry("found-anew");
-        let others = given.values.keys().any(|name| *name != "config-file") || !environment.is_empty();
-        given = FlagValues { values: file::read(&path)?, warnings: Vec::new() };
-        given.values.extend(found_anew);
-        if others {
-            given.warnings.push(format!("flags and ETCD_* variables are ignored, because the configuration file {path} is used"));
+        let rebootstrap = flag_values.values.remove_entry("found-anew");
+        let has_other_settings = flag_values.values.keys().any(|name| *name != "config-file") || !environment.is_empty();
+        flag_values = FlagValues { values: file::read(&path)?, warnings: Vec::new() };
+        flag_values.values.extend(rebootstrap);
+        if has_other_settings {
+            flag_values
+                .warnings
+                .push(format!("flags and ETCD_* variables are ignored, because the configuration file {path} is used"));
         }
     }
-    given.judge()?;
-    Ok(CommandLine::Member(given))
+    flag_values.check_support()?;
+    Ok(CommandLine::Member(flag_values))
 }
 
 impl FlagValues {
     /// Parses Go's flag syntax: `-name value`, `--name=value`, `--bool`. Returns whether help was requested.
-    fn read_arguments(&mut self, arguments: &[String]) -> Result<bool, ConfigFault> {
+    fn read_arguments(&mut self, arguments: &[String]) -> Result<bool, ConfigError> {
         let mut rest = arguments.iter();
         while let Some(argument) = rest.next() {
             if argument == "--" {
                 return match rest.next() {
-                    Some(word) => Err(ConfigFault::NotAFlag { word: word.clone() }),
+                    Some(positional) => Err(ConfigError::NotAFlag { argument: positional.clone() }),
                     None => Ok(false),
                 };
             }
             let Some(name) = argument.strip_prefix("--").or_else(|| argument.strip_prefix('-')).filter(|name| !name.is_empty())
             else {
-                return Err(ConfigFault::NotAFlag { word: argument.clone() });
+                return Err(ConfigError::NotAFlag { argument: argument.clone() });
             };
             let (name, inline) = match name.split_once('=') {
                 Some((name, value)) => (name, Some(value)),
@@ -89,7 +91,7 @@ impl FlagValues {
             if matches!(name, "help" | "h") {
                 return Ok(true);
             }
-            let flag = flags::find(name).ok_or_else(|| ConfigFault::UnknownFlag {
+            let flag = flags::find(name).ok_or_else(|| ConfigError::UnknownFlag {
                 name: name.to_owned(),
                 nearest: nearest(name, flags::all().map(|flag| flag.name)),
             })?;
@@ -97,64 +99,65 @@ impl FlagValues {
                 Some(value) => value,
                 // As in Go, only a boolean flag may omit its value, and setting it to false requires `=`.
                 None if flag.kind == FlagKind::Bool => "true",
-                None => rest.next().ok_or(ConfigFault::NoValue { flag: flag.name })?,
+                None => rest.next().ok_or(ConfigError::MissingValue { flag: flag.name })?,
             };
             self.set(flag, value, Source::Flag)?;
         }
         Ok(false)
     }
 
-    fn read_environment(&mut self, mut environment: BTreeMap<String, String>) -> Result<(), ConfigFault> {
+    fn read_environment(&mut self, mut environment: BTreeMap<String, String>) -> Result<(), ConfigError> {
         // Container images set this variable to their etcd version. It does not mean `--version`.
         environment.remove("ETCD_VERSION");
         for flag in flags::all() {
-            let Some(value) = environment.remove(&flag.variable()) else { continue };
-            if self.is_given(flag.name) {
-                self.warnings.push(format!("{} is ignored, because --{} is set", flag.variable(), flag.name));
+            let Some(value) = environment.remove(&flag.env_var()) else { continue };
+            if self.is_set(flag.name) {
+                self.warnings.push(format!("{} is ignored, because --{} is set", flag.env_var(), flag.name));
             } else {
                 self.set(flag, &value, Source::Environment)?;
             }
         }
         // Only warn: Kubernetes injects variables such as ETCD_SERVICE_HOST if a service is named etcd.
         for name in environment.keys() {
-            let guess = nearest(name, flags::all().map(|flag| flag.variable()).collect::<Vec<_>>().iter().map(String::as_str))
-                .map_or_else(String::new, |near| format!("; did you mean {near}?"));
-            self.warnings.push(format!("unrecognized environment variable {name}{guess}"));
+            let suggestion =
+                nearest(name, flags::all().map(|flag| flag.env_var()).collect::<Vec<_>>().iter().map(String::as_str))
+                    .map_or_else(String::new, |candidate| format!("; did you mean {candidate}?"));
+            self.warnings.push(format!("unrecognized environment variable {name}{suggestion}"));
         }
         Ok(())
     }
 
-    fn set(&mut self, flag: &'static Flag, text: &str, source: Source) -> Result<(), ConfigFault> {
-        let value = ParsedFlagValue::parse(flag.kind, text).map_err(|wanted| ConfigFault::BadValue {
+    fn set(&mut self, flag: &'static Flag, text: &str, source: Source) -> Result<(), ConfigError> {
+        let value = ParsedFlagValue::parse(flag.kind, text).map_err(|expected| ConfigError::InvalidValue {
             flag: flag.name,
             value: text.to_owned(),
             source,
-            wanted,
+            expected,
         })?;
         self.values.insert(flag.name, (value, source));
         Ok(())
     }
 
     /// Rejects unsupported flags that are unsafe to ignore, and warns about the other unsupported ones.
-    fn judge(&mut self) -> Result<(), ConfigFault> {
+    fn check_support(&mut self) -> Result<(), ConfigError> {
         for (name, (value, source)) in &self.values {
             let flag = flags::find(name).expect("the flag is in the table");
-            if *value == flag.default_value() || turned_off(flag, value) {
+            if *value == flag.default_value() || is_disabled(flag, value) {
                 continue;
             }
-            match flag.state {
-                FlagSupport::Built => {}
-                FlagSupport::Refused(why) => {
-                    return Err(ConfigFault::NotBuilt { flag: flag.name, source: *source, why });
+            match flag.support {
+                FlagSupport::Supported => {}
+                FlagSupport::Rejected(reason) => {
+                    return Err(ConfigError::Unsupported { flag: flag.name, source: *source, reason });
                 }
-                FlagSupport::Warned(why) => self.warnings.push(format!("{} has no effect: {why}", source.name_of(flag))),
+                FlagSupport::Ignored(reason) => self.warnings.push(format!("{} has no effect: {reason}", source.name_of(flag))),
             }
         }
         Ok(())
     }
 
     /// Whether the flag was set explicitly.
-    pub(super) fn is_given(&self, name: &str) -> bool {
+    pub(super) fn is_set(&self, name: &str) -> bool {
         self.values.contains_key(name)
     }
 
@@ -191,15 +194,15 @@ impl FlagValues {
     }
 
     /// Negative durations are clamped to zero.
-    pub(super) fn span(&self, name: &str) -> Duration {
+    pub(super) fn duration(&self, name: &str) -> Duration {
         match self.value(name) {
-            ParsedFlagValue::Span(nanoseconds) => Duration::from_nanos(u64::try_from(nanoseconds).unwrap_or(0)),
+            ParsedFlagValue::Duration(nanoseconds) => Duration::from_nanos(u64::try_from(nanoseconds).unwrap_or(0)),
             other => unreachable!("--{name}: expected a duration, got {other:?}"),
         }
     }
 
     /// Whether the values came from a configuration file.
-    pub(crate) fn is_given_by_file(&self) -> bool {
+    pub(crate) fn is_from_file(&self) -> bool {
         self.values.values().any(|(_, source)| *source == Source::File)
     }
 
@@ -210,20 +213,20 @@ impl FlagValues {
         }
     }
 
-    pub(super) fn words(&self, name: &str) -> Vec<String> {
+    pub(super) fn list(&self, name: &str) -> Vec<String> {
         match self.value(name) {
-            ParsedFlagValue::Words(words) => words,
+            ParsedFlagValue::List(list) => list,
             other => unreachable!("--{name}: expected a list, got {other:?}"),
         }
     }
 }
 
 /// Whether a non-default value also leaves the feature disabled.
-fn turned_off(flag: &Flag, value: &ParsedFlagValue) -> bool {
+fn is_disabled(flag: &Flag, value: &ParsedFlagValue) -> bool {
     match (flag.name, value) {
         // etcd treats an empty list as "allow all".
-        ("host-whitelist" | "cors", ParsedFlagValue::Words(words)) => {
-            words.iter().all(String::is_empty) || words.iter().any(|w| w == "*")
+        ("host-whitelist" | "cors", ParsedFlagValue::List(list)) => {
+            list.iter().all(String::is_empty) || list.iter().any(|w| w == "*")
         }
         ("auto-compaction-retention", ParsedFlagValue::Text(text)) => matches!(text.as_str(), "" | "0" | "0s" | "0m" | "0h"),
         (_, ParsedFlagValue::Text(text)) => text.is_empty(),

@@ -28,9 +28,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_message_arrives_at_either_kind_of_socket() {
-        let folder = tempfile::tempdir().expect("create temp dir");
-        let path = folder.path().join("notify");
+    fn notifies_path_and_abstract_sockets() {
+        let dir = tempfile::tempdir().expect("create temp dir");
+        let path = dir.path().join("notify");
         let name = format!("quorate-notify-{}", std::process::id());
         let abstract_name = SocketAddr::from_abstract_name(&name).expect("valid abstract name");
         for (listener, address) in [

@@ -11,10 +11,10 @@ pub(super) enum ParsedFlagValue {
     Number(u64),
     Signed(i64),
     /// In nanoseconds.
-    Span(i64),
+    Duration(i64),
     /// Sorted and deduplicated.
     Urls(Vec<Url>),
-    Words(Vec<String>),
+    List(Vec<String>),
 }
 
 /// A description of the expected value, for error messages.
@@ -26,27 +26,27 @@ impl ParsedFlagValue {
     pub(super) fn parse(kind: FlagKind, text: &str) -> Result<ParsedFlagValue, ExpectedValue> {
         match kind {
             FlagKind::Text => Ok(ParsedFlagValue::Text(text.to_owned())),
-            FlagKind::Bool => bool(text).map(ParsedFlagValue::Bool).ok_or_else(|| wanted("true or false")),
-            FlagKind::Number(max) => match whole(text) {
+            FlagKind::Bool => parse_bool(text).map(ParsedFlagValue::Bool).ok_or_else(|| expected("true or false")),
+            FlagKind::Number(max) => match parse_uint(text) {
                 Some(number) if number <= max => Ok(ParsedFlagValue::Number(number)),
-                _ if max == u64::MAX => Err(wanted("a non-negative integer")),
+                _ if max == u64::MAX => Err(expected("a non-negative integer")),
                 _ => Err(ExpectedValue(format!("an integer from 0 to {max}"))),
             },
             FlagKind::Signed => {
                 let (negative, digits) = text.strip_prefix('-').map_or((false, text), |rest| (true, rest));
-                let number = whole(digits).and_then(|number| i64::try_from(number).ok());
-                number.map(|n| ParsedFlagValue::Signed(if negative { -n } else { n })).ok_or_else(|| wanted("an integer"))
+                let number = parse_uint(digits).and_then(|number| i64::try_from(number).ok());
+                number.map(|n| ParsedFlagValue::Signed(if negative { -n } else { n })).ok_or_else(|| expected("an integer"))
             }
-            FlagKind::Span => {
-                span(text).map(ParsedFlagValue::Span).ok_or_else(|| wanted("a duration such as 100ms, 5s or 1h30m"))
-            }
+            FlagKind::Duration => parse_duration(text)
+                .map(ParsedFlagValue::Duration)
+                .ok_or_else(|| expected("a duration such as 100ms, 5s or 1h30m")),
             FlagKind::Urls => urls(text).map(ParsedFlagValue::Urls),
-            FlagKind::Words if text.is_empty() => Ok(ParsedFlagValue::Words(Vec::new())),
-            FlagKind::Words => Ok(ParsedFlagValue::Words(text.split(',').map(|word| word.trim().to_owned()).collect())),
+            FlagKind::List if text.is_empty() => Ok(ParsedFlagValue::List(Vec::new())),
+            FlagKind::List => Ok(ParsedFlagValue::List(text.split(',').map(|item| item.trim().to_owned()).collect())),
             // Go also accepts uppercase log levels.
-            FlagKind::OneOf(words) => match words.iter().find(|word| word.eq_ignore_ascii_case(text)) {
-                Some(word) => Ok(ParsedFlagValue::Text((*word).to_owned())),
-                None => Err(ExpectedValue(words.join(" or "))),
+            FlagKind::OneOf(choices) => match choices.iter().find(|item| item.eq_ignore_ascii_case(text)) {
+                Some(item) => Ok(ParsedFlagValue::Text((*item).to_owned())),
+                None => Err(ExpectedValue(choices.join(" or "))),
             },
         }
     }
@@ -64,7 +64,7 @@ pub(super) fn urls(text: &str) -> Result<Vec<Url>, ExpectedValue> {
 }
 
 /// Matches Go's `strconv.ParseBool`.
-fn bool(text: &str) -> Option<bool> {
+fn parse_bool(text: &str) -> Option<bool> {
     match text {
         "1" | "t" | "T" | "true" | "TRUE" | "True" => Some(true),
         "0" | "f" | "F" | "false" | "FALSE" | "False" => Some(false),
@@ -73,7 +73,7 @@ fn bool(text: &str) -> Option<bool> {
 }
 
 /// Matches Go's `strconv.ParseUint` with base 0: accepts 0x, 0o, 0b, and a leading 0 for octal.
-fn whole(text: &str) -> Option<u64> {
+fn parse_uint(text: &str) -> Option<u64> {
     let lower = text.to_ascii_lowercase().replace('_', "");
     let (digits, radix) = match lower.as_bytes() {
         [b'0', b'x', ..] => (&lower[2..], 16),
@@ -87,7 +87,7 @@ fn whole(text: &str) -> Option<u64> {
 }
 
 /// Matches Go's `time.ParseDuration`. Returns nanoseconds.
-fn span(text: &str) -> Option<i64> {
+fn parse_duration(text: &str) -> Option<i64> {
     let (sign, mut rest) = match text.as_bytes().first()? {
         b'-' => (-1.0, &text[1..]),
         b'+' => (1.0, &text[1..]),
@@ -121,8 +121,8 @@ fn span(text: &str) -> Option<i64> {
     (signed.abs() < i64::MAX as f64).then_some(signed.round() as i64)
 }
 
-fn wanted(what: &str) -> ExpectedValue {
-    ExpectedValue(what.to_owned())
+fn expected(description: &str) -> ExpectedValue {
+    ExpectedValue(description.to_owned())
 }
 
 /// The type of a flag's value.
@@ -136,11 +136,11 @@ pub(super) enum FlagKind {
     /// A signed integer.
     Signed,
     /// A duration such as `1h15m` or `100ms`. The configuration file uses nanoseconds.
-    Span,
+    Duration,
     /// Comma-separated URLs.
     Urls,
     /// Comma-separated strings.
-    Words,
+    List,
     /// One of a fixed set of values.
     OneOf(&'static [&'static str]),
 }
@@ -150,18 +150,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_are_read_as_go_reads_them() {
+    fn integer_parsing_matches_go() {
         for (text, number) in
             [("0", Some(0)), ("0x10", Some(16)), ("010", Some(8)), ("1_000", Some(1000)), ("-1", None), ("+1", None)]
         {
-            assert_eq!(whole(text), number, "{text}");
+            assert_eq!(parse_uint(text), number, "{text}");
         }
         assert!(ParsedFlagValue::parse(FlagKind::Number(31), "32").is_err());
         assert_eq!(ParsedFlagValue::parse(FlagKind::Signed, "-7"), Ok(ParsedFlagValue::Signed(-7)));
     }
 
     #[test]
-    fn spans_are_read_as_go_reads_them() {
+    fn duration_parsing_matches_go() {
         let second = 1_000_000_000;
         for (text, nanoseconds) in [
             ("100ms", Some(second / 10)),
@@ -175,16 +175,16 @@ mod tests {
             ("", None),
             ("5 s", None),
         ] {
-            assert_eq!(span(text), nanoseconds, "{text:?}");
+            assert_eq!(parse_duration(text), nanoseconds, "{text:?}");
         }
     }
 
     #[test]
-    fn a_list_of_urls_is_sorted_and_without_repetition() {
+    fn urls_are_sorted_and_deduplicated() {
         let list = urls("http://b:1,http://a:1,http://b:1")
             .map(|urls| urls.iter().map(|url| url.as_str().to_owned()).collect::<Vec<_>>());
         assert_eq!(list, Ok(vec!["http://a:1".to_owned(), "http://b:1".to_owned()]));
         assert_eq!(urls(""), Ok(vec![]));
-        assert!(urls("http://127.0.0.1").is_err_and(|wanted| wanted.0.contains("no port")));
+        assert!(urls("http://127.0.0.1").is_err_and(|expected| expected.0.contains("no port")));
     }
 }

@@ -1,7 +1,7 @@
 //! The thread for slow writes: the data file and the journal.
 
 use super::release::SpaceRelease;
-use super::{DataEvent, DiskThreadsEvent, failed};
+use super::{DataEvent, DiskThreadsEvent, failure_reporter};
 use crate::error::FatalError;
 use crate::metrics::Metrics;
 use etcd_member::DataFileId;
@@ -9,7 +9,7 @@ use etcd_storage::DataFile;
 use journal::Journal;
 use keyspace::FlushBatch;
 use runtime::disk_thread::DiskThread;
-use runtime::journal_queue::{JournalNote, JournalWriter};
+use runtime::journal_queue::{JournalEntry, JournalWriter};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
@@ -22,7 +22,7 @@ pub(crate) enum DataCommand {
     /// Write the state machine's changes to the data file.
     Flush { file: DataFileId, data: DataFile, flush: FlushBatch },
     /// Append a line to the journal.
-    Note(JournalNote),
+    Journal(JournalEntry),
 }
 
 /// Starts the data thread. It holds the data directory lock for as long as it may write, which on a hung disk can be long after
@@ -34,13 +34,13 @@ pub(crate) fn start(
     events: UnboundedSender<DiskThreadsEvent>,
     metrics: Arc<Metrics>,
 ) -> std::io::Result<DiskThread<DataCommand>> {
-    DiskThread::start(format!("{name}-data"), failed(events.clone()), move |commands| {
+    DiskThread::start(format!("{name}-data"), failure_reporter(events.clone()), move |commands| {
         let _lock = lock;
         let mut journal = JournalWriter::new(journal);
-        if let Err(stop) = write(&mut journal, commands, &events, &metrics) {
-            failed(events)(Some(stop));
-            journal.write_last(commands, |command| match command {
-                DataCommand::Note(note) => Some(note),
+        if let Err(error) = run(&mut journal, commands, &events, &metrics) {
+            failure_reporter(events)(Some(error));
+            journal.drain_after_failure(commands, |command| match command {
+                DataCommand::Journal(record) => Some(record),
                 DataCommand::Flush { .. } => None,
             });
         }
@@ -48,28 +48,28 @@ pub(crate) fn start(
     })
 }
 
-fn write(
+fn run(
     journal: &mut JournalWriter,
     commands: &Receiver<DataCommand>,
     events: &UnboundedSender<DiskThreadsEvent>,
     metrics: &Metrics,
 ) -> Result<(), FatalError> {
     let mut release = SpaceRelease::default();
-    let mut waiting = VecDeque::new();
+    let mut pending = VecDeque::new();
     loop {
-        match waiting.pop_front().map_or_else(|| journal.next_before(commands, release.deadline()), Ok) {
+        match pending.pop_front().map_or_else(|| journal.next_before(commands, release.deadline()), Ok) {
             Ok(DataCommand::Flush { file, data, flush }) => {
-                let begun = Instant::now();
+                let started_at = Instant::now();
                 let durable = data.write(&flush)?;
-                metrics.backend_committed(begun.elapsed());
+                metrics.backend_committed(started_at.elapsed());
                 // Drop the changes before notifying the replica, which would have to copy them if they were still shared.
                 drop(flush.changes);
                 // The replica may have stopped.
                 let _ = events.send(DiskThreadsEvent::Data(DataEvent::Flushed(file, durable)));
                 release.on_flushed(file, data, !flush.removed.is_empty());
             }
-            Ok(DataCommand::Note(note)) => journal.write(note),
-            Err(RecvTimeoutError::Timeout) => release.step(commands, &mut waiting)?,
+            Ok(DataCommand::Journal(record)) => journal.write(record),
+            Err(RecvTimeoutError::Timeout) => release.step(commands, &mut pending)?,
             Err(RecvTimeoutError::Disconnected) => return Ok(()),
         }
     }

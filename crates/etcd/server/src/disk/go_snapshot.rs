@@ -12,7 +12,7 @@ use super::snapshot::SnapshotChunk;
 use consensus::{NodeId, Snapshot};
 use etcd_migrate::backend::GoFile;
 use etcd_migrate::bolt::ReadAt;
-use etcd_storage::{AnonymousTempFile, DataFolder, SealedData};
+use etcd_storage::{AnonymousTempFile, DataFileDir, SealedData};
 use etcd_wire::v2_store::Membership;
 use std::io::{self, Write};
 use std::path::Path;
@@ -42,43 +42,46 @@ impl ReadAt for ReceivedFile {
 
 /// Receives a Go leader's snapshot and converts it to a data file. Returns `None` if the transfer was interrupted.
 pub(super) fn write(
-    folder: &DataFolder,
+    dir: &DataFileDir,
     from: NodeId,
     snapshot: &Snapshot,
     cluster: Membership,
     received: &mut mpsc::Receiver<SnapshotChunk>,
 ) -> Option<Result<SealedData, String>> {
-    let mut file = match folder.unnamed("from-go") {
+    let mut file = match dir.create_temp_file("from-go") {
         Ok(file) => file,
-        Err(why) => return Some(Err(why.to_string())),
+        Err(error) => return Some(Err(error.to_string())),
     };
-    while let SnapshotChunk::Content(piece) = received.blocking_recv()? {
-        if let Err(error) = file.write_all(&piece) {
+    while let SnapshotChunk::Content(chunk) = received.blocking_recv()? {
+        if let Err(error) = file.write_all(&chunk) {
             return Some(Err(error.to_string()));
         }
     }
-    Some(convert(folder, from, snapshot, cluster, ReceivedFile(file)))
+    Some(convert(dir, from, snapshot, cluster, ReceivedFile(file)))
 }
 
 fn convert(
-    folder: &DataFolder,
+    dir: &DataFileDir,
     from: NodeId,
     snapshot: &Snapshot,
     cluster: Membership,
     file: ReceivedFile,
 ) -> Result<SealedData, String> {
-    let mut file = GoFile::read(Path::new("the received database file"), file).map_err(|why| why.to_string())?;
+    let mut file = GoFile::read(Path::new("the received database file"), file).map_err(|error| error.to_string())?;
     let contents = &mut file.contents;
     if contents.applied.index != snapshot.position.index {
-        return Err(format!("the snapshot metadata is for entry {}, but the database is at entry {}", snapshot.position, contents.applied));
+        return Err(format!(
+            "the snapshot metadata is for entry {}, but the database is at entry {}",
+            snapshot.position, contents.applied
+        ));
     }
     let Membership { members, removed, cluster_version, .. } = cluster;
     contents.applied = snapshot.position;
     (contents.members, contents.removed, contents.cluster_version) = (members, removed, cluster_version);
-    let mut failed = None;
-    let mut pieces = file.pieces(&mut failed).map_err(|why| why.to_string())?;
-    let made = folder.receive(&format!("from-{from}"), &mut pieces);
-    drop(pieces);
+    let mut failure = None;
+    let mut chunks = file.chunks(&mut failure).map_err(|error| error.to_string())?;
+    let result = dir.receive(&format!("from-{from}"), &mut chunks);
+    drop(chunks);
     // A read failure truncates the stream and makes `receive` fail, so report that failure as the cause.
-    made.map_err(|why| failed.map_or_else(|| why.to_string(), |why| why.to_string()))
+    result.map_err(|error| failure.map_or_else(|| error.to_string(), |error| error.to_string()))
 }

@@ -1,14 +1,14 @@
 //! The thread that writes the WAL.
 
-use super::{DataEvent, DiskThreadsEvent, failed};
+use super::{DataEvent, DiskThreadsEvent, failure_reporter};
 use crate::error::FatalError;
 use crate::metrics::Metrics;
-use consensus::{Births, Persist, Snapshot, Ticket};
-use etcd_storage::{BirthsFile, SealedData};
+use consensus::{DirIds, Persist, Snapshot, Ticket};
+use etcd_storage::{DirIdsFile, SealedData};
 use runtime::disk_thread::{DiskThread, LogWriter, write_log};
 use std::sync::Arc;
 use std::time::Instant;
-use storage::{DurablePosition, Fault, Lock, Log};
+use storage::{DiskError, DurablePosition, Lock, Log};
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::oneshot;
 
@@ -17,11 +17,11 @@ pub(crate) enum LogCommand {
     /// Write and sync a batch.
     Persist(Vec<Persist>),
     /// Discard entries up to `upto` that the data file covers.
-    Cut { upto: u64, covered: DurablePosition },
+    Compact { upto: u64, covered: DurablePosition },
     /// Replace the data file and the WAL with a peer's snapshot.
     Install { snapshot: Snapshot, sealed: Box<SealedData> },
     /// Store the members' known data directory IDs. `done` is signalled once they are durable.
-    Remember { file: Arc<BirthsFile>, births: Births, done: oneshot::Sender<()> },
+    StoreDirIds { file: Arc<DirIdsFile>, dir_ids: DirIds, done: oneshot::Sender<()> },
 }
 
 /// Starts the log thread, which holds the data directory lock for as long as it may write.
@@ -32,8 +32,8 @@ pub(crate) fn start(
     events: UnboundedSender<DiskThreadsEvent>,
     metrics: Arc<Metrics>,
 ) -> std::io::Result<DiskThread<LogCommand>> {
-    let failed = failed(events.clone());
-    DiskThread::start(format!("{name}-log"), failed, move |commands| {
+    let on_failure = failure_reporter(events.clone());
+    DiskThread::start(format!("{name}-log"), on_failure, move |commands| {
         let _lock = lock;
         write_log(&mut LogWorker { log, events, metrics }, commands).map_err(FatalError::from)
     })
@@ -47,36 +47,36 @@ struct LogWorker {
 
 impl LogWriter for LogWorker {
     type Command = LogCommand;
-    type Fault = Fault;
+    type Error = DiskError;
 
     fn writes(command: LogCommand) -> Result<Vec<Persist>, LogCommand> {
         if let LogCommand::Persist(persists) = command { Ok(persists) } else { Err(command) }
     }
 
-    fn persist(&mut self, batch: &[Persist]) -> Result<(), Fault> {
+    fn persist(&mut self, batch: &[Persist]) -> Result<(), DiskError> {
         let start = Instant::now();
         self.log.write(batch)?;
         let written = Instant::now();
         self.log.sync()?;
-        self.metrics.log_written(bytes(batch), written - start);
+        self.metrics.log_written(payload_bytes(batch), written - start);
         self.metrics.log_synced(written.elapsed());
         if let Some(last) = batch.last() {
-            self.tell(last.ticket);
+            self.notify_persisted(last.ticket);
         }
         Ok(())
     }
 
-    fn carry_out(&mut self, command: LogCommand) -> Result<(), Fault> {
+    fn execute(&mut self, command: LogCommand) -> Result<(), DiskError> {
         match command {
             LogCommand::Persist(_) => unreachable!("Persist commands are handled by `persist`"),
-            LogCommand::Cut { upto, covered } => self.log.cut_below(upto, &covered),
+            LogCommand::Compact { upto, covered } => self.log.compact(upto, &covered),
             LogCommand::Install { snapshot, sealed } => {
                 let machine = Box::new(sealed.install(&mut self.log)?);
                 let _ = self.events.send(DiskThreadsEvent::Data(DataEvent::Installed { snapshot, machine }));
                 Ok(())
             }
-            LogCommand::Remember { file, births, done } => {
-                file.keep(&births)?;
+            LogCommand::StoreDirIds { file, dir_ids, done } => {
+                file.save(&dir_ids)?;
                 // The receiver may have been dropped with its connection.
                 let _ = done.send(());
                 Ok(())
@@ -84,20 +84,20 @@ impl LogWriter for LogWorker {
         }
     }
 
-    fn remove_one(&mut self) -> Result<bool, Fault> {
+    fn remove_one(&mut self) -> Result<bool, DiskError> {
         self.log.remove_next()?;
-        Ok(self.log.to_remove() > 0)
+        Ok(self.log.pending_removals() > 0)
     }
 }
 
 impl LogWorker {
-    fn tell(&self, ticket: Ticket) {
+    fn notify_persisted(&self, ticket: Ticket) {
         // The protocol loop may have stopped.
         let _ = self.events.send(DiskThreadsEvent::Persisted(ticket));
     }
 }
 
-fn bytes(batch: &[Persist]) -> u64 {
+fn payload_bytes(batch: &[Persist]) -> u64 {
     let entries = batch.iter().filter_map(|persist| persist.append.as_ref()).flat_map(|append| &append.entries);
     entries.map(|entry| entry.data.len() as u64).sum()
 }
@@ -106,8 +106,8 @@ fn bytes(batch: &[Persist]) -> u64 {
 mod tests {
     use super::*;
     use bytes::Bytes;
-    use consensus::{Append, Entry, EntryKind, NodeId, Position, Promise, StateMachine};
-    use etcd_storage::{BlankOrKeyspaceFolder, DataFileCacheSizes, open_keyspace};
+    use consensus::{Append, Entry, EntryKind, HardState, NodeId, Position, StateMachine};
+    use etcd_storage::{DataFileCacheSizes, OpenOutcome, open_keyspace};
     use keyspace::{Command, PutRequest};
     use runtime::disk_thread::step;
     use std::sync::mpsc::channel;
@@ -117,28 +117,28 @@ mod tests {
     const ENTRIES: u64 = 40;
 
     fn persist(index: u64) -> LogCommand {
-        let at = |index| if index == 0 { Position::ZERO } else { Position::new(1, index) };
-        let entry = Entry { position: at(index), kind: EntryKind::Command, data: Bytes::from(vec![7; 600]) };
-        let append = Some(Append { after: at(index - 1), entries: vec![entry] });
+        let position = |index| if index == 0 { Position::ZERO } else { Position::new(1, index) };
+        let entry = Entry { position: position(index), kind: EntryKind::Command, data: Bytes::from(vec![7; 600]) };
+        let append = Some(Append { after: position(index - 1), entries: vec![entry] });
         LogCommand::Persist(vec![Persist { ticket: Ticket(index), promise: None, append }])
     }
 
     #[test]
-    fn a_write_waits_for_the_removal_of_one_segment_at_most() {
-        let folder = tempfile::tempdir().unwrap();
+    fn write_waits_for_at_most_one_segment_removal() {
+        let dir = tempfile::tempdir().unwrap();
         // One entry per segment.
-        let small = LogOptions { segment_bytes: 1 << 10, step_bytes: 1 << 10, ..LogOptions::default() };
-        let opened = open_keyspace(Disk::real(folder.path()), small, DataFileCacheSizes::default());
-        let Ok(BlankOrKeyspaceFolder::Blank(blank)) = opened else { panic!("expected a blank directory") };
+        let small = LogOptions { segment_bytes: 1 << 10, preallocate_bytes: 1 << 10, ..LogOptions::default() };
+        let opened = open_keyspace(Disk::real(dir.path()), small, DataFileCacheSizes::default());
+        let Ok(OpenOutcome::Blank(blank)) = opened else { panic!("expected a blank directory") };
         let identity = Identity::of(1, NodeId(2));
-        let store = blank.create_keyspace(identity, Promise::default(), Vec::new(), DataFileCacheSizes::default()).unwrap();
-        let segments = || std::fs::read_dir(folder.path().join("log")).unwrap().count();
+        let store = blank.create_keyspace(identity, HardState::default(), Vec::new(), DataFileCacheSizes::default()).unwrap();
+        let segments = || std::fs::read_dir(dir.path().join("log")).unwrap().count();
 
-        let (events, mut told) = unbounded_channel();
+        let (events, mut event_rx) = unbounded_channel();
         let mut writer = LogWorker { log: store.log, events, metrics: Arc::new(Metrics::new(NodeId(2))) };
-        let (commands, received) = channel();
+        let (commands, command_rx) = channel();
         let mut schedule = LogSchedule::default();
-        let mut step = |writer: &mut LogWorker| step(writer, &mut schedule, &received).unwrap();
+        let mut step = |writer: &mut LogWorker| step(writer, &mut schedule, &command_rx).unwrap();
         for index in 1..=ENTRIES {
             commands.send(persist(index)).unwrap();
             while step(&mut writer) {}
@@ -153,7 +153,7 @@ mod tests {
 
         let before = segments();
         assert!(before as u64 >= ENTRIES);
-        commands.send(LogCommand::Cut { upto: ENTRIES, covered }).unwrap();
+        commands.send(LogCommand::Compact { upto: ENTRIES, covered }).unwrap();
         assert!(step(&mut writer));
         assert_eq!(segments(), before, "compaction must defer segment removal");
         for index in ENTRIES + 1..ENTRIES + 10 {
@@ -166,10 +166,11 @@ mod tests {
         // Once idle, the thread removes the remaining segments and exits.
         commands.send(persist(ENTRIES + 10)).unwrap();
         drop(commands);
-        write_log(&mut writer, &received).unwrap();
+        write_log(&mut writer, &command_rx).unwrap();
         assert!(segments() <= 12, "{} segments are left", segments());
         drop(writer);
-        let tickets = std::iter::from_fn(|| told.try_recv().ok()).filter(|event| matches!(event, DiskThreadsEvent::Persisted(_)));
+        let tickets =
+            std::iter::from_fn(|| event_rx.try_recv().ok()).filter(|event| matches!(event, DiskThreadsEvent::Persisted(_)));
         assert_eq!(tickets.count() as u64, ENTRIES + 10);
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! Every read is bounded in bytes. This thread never writes or syncs, so reads do not queue behind writes to a slow disk.
 
-use super::{DataEvent, DiskThreadsEvent, failed};
+use super::{DataEvent, DiskThreadsEvent, failure_reporter};
 use crate::error::FatalError;
 use consensus::Fetch;
 use etcd_member::DataFileId;
@@ -17,7 +17,7 @@ pub(crate) enum ReadCommand {
     /// Reads entries from the WAL.
     Fetch(Fetch),
     /// Reads a page of the MVCC history.
-    Page { file: DataFileId, reader: HistoryReader, want: PageRequest },
+    Page { file: DataFileId, reader: HistoryReader, request: PageRequest },
 }
 
 /// Spawns the read thread.
@@ -26,21 +26,21 @@ pub(crate) fn start(
     log: LogReader,
     events: UnboundedSender<DiskThreadsEvent>,
 ) -> std::io::Result<DiskThread<ReadCommand>> {
-    let failed = failed(events.clone());
-    DiskThread::start(format!("{name}-reads"), failed, move |commands| {
+    let on_failure = failure_reporter(events.clone());
+    DiskThread::start(format!("{name}-reads"), on_failure, move |commands| {
         for command in commands {
             // The send fails only if the protocol loop has exited.
-            let _ = events.send(carry_out(&log, command)?);
+            let _ = events.send(execute(&log, command)?);
         }
         Ok(())
     })
 }
 
-fn carry_out(log: &LogReader, command: ReadCommand) -> Result<DiskThreadsEvent, FatalError> {
+fn execute(log: &LogReader, command: ReadCommand) -> Result<DiskThreadsEvent, FatalError> {
     Ok(match command {
         ReadCommand::Fetch(Fetch { reader, first, last, budget }) => {
             DiskThreadsEvent::Fetched { reader, entries: log.read(first, last, budget)? }
         }
-        ReadCommand::Page { file, reader, want } => DiskThreadsEvent::Data(DataEvent::Page(file, reader.read(want)?)),
+        ReadCommand::Page { file, reader, request } => DiskThreadsEvent::Data(DataEvent::Page(file, reader.read(request)?)),
     })
 }

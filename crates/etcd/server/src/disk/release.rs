@@ -9,23 +9,23 @@ use std::time::{Duration, Instant};
 use tracing::{info, warn};
 
 /// Delay between the last flush that removed data and the scan. The scan is postponed while a reader still pins the space.
-const SEARCH_AFTER: Duration = Duration::from_secs(3);
+const SCAN_DELAY: Duration = Duration::from_secs(3);
 /// Maximum time that a scan may delay a flush. Clients are not blocked.
-const SEARCH_DELAYS: Duration = Duration::from_secs(1);
+const FLUSH_DELAY_MAX: Duration = Duration::from_secs(1);
 /// Maximum size of one hole. WAL syncs block while the file system frees blocks, so holes are small and each is followed by a
 /// pause.
 const HOLE_BYTES: u64 = 1 << 20;
 /// Pause after a full-size hole, scaled down for smaller ones.
-const HOLE_REST: Duration = Duration::from_millis(25);
+const HOLE_PAUSE: Duration = Duration::from_millis(25);
 /// Minimum ratio of the pause to the time spent punching the hole. Lengthens the pause on a slow disk.
-const REST_OVER_WORK: u32 = 9;
+const PAUSE_TO_WORK_RATIO: u32 = 9;
 
 /// Pending space reclamation for the most recently flushed data file.
 #[derive(Default)]
 pub(super) struct SpaceRelease {
     /// Set only while work is pending, because the handle keeps a replaced file on disk.
     file: Option<(DataFileId, DataFile)>,
-    search_at: Option<Instant>,
+    scan_at: Option<Instant>,
     punch_at: Option<Instant>,
     punched_bytes: u64,
 }
@@ -33,16 +33,16 @@ pub(super) struct SpaceRelease {
 impl SpaceRelease {
     /// Returns when [`SpaceRelease::step`] is next due.
     pub(super) fn deadline(&self) -> Option<Instant> {
-        self.search_at.into_iter().chain(self.punch_at).min()
+        self.scan_at.into_iter().chain(self.punch_at).min()
     }
 
     pub(super) fn on_flushed(&mut self, id: DataFileId, data: DataFile, has_removed: bool) {
-        if self.file.as_ref().is_some_and(|(known, _)| *known != id) {
+        if self.file.as_ref().is_some_and(|(current, _)| *current != id) {
             *self = SpaceRelease::default();
         }
         if has_removed && data.has_space_to_release() {
             self.file = Some((id, data));
-            self.search_at = Some(Instant::now() + SEARCH_AFTER);
+            self.scan_at = Some(Instant::now() + SCAN_DELAY);
         }
     }
 
@@ -53,13 +53,13 @@ impl SpaceRelease {
         waiting: &mut VecDeque<Command>,
     ) -> Result<(), FatalError> {
         let Some((_, data)) = self.file.clone() else { return Ok(()) };
-        if self.search_at.is_none_or(|at| at > Instant::now()) {
+        if self.scan_at.is_none_or(|at| at > Instant::now()) {
             self.punch(&data);
         } else if data.is_space_held() {
-            self.search_at = Some(Instant::now() + SEARCH_AFTER);
+            self.scan_at = Some(Instant::now() + SCAN_DELAY);
         } else {
-            search(&data, commands, waiting)?;
-            (self.search_at, self.punch_at) = (None, Some(Instant::now()));
+            scan(&data, commands, waiting)?;
+            (self.scan_at, self.punch_at) = (None, Some(Instant::now()));
         }
         if self.deadline().is_none() {
             *self = SpaceRelease::default();
@@ -68,7 +68,7 @@ impl SpaceRelease {
     }
 
     fn punch(&mut self, data: &DataFile) {
-        let begun = Instant::now();
+        let started = Instant::now();
         self.punch_at = None;
         match data.punch_hole(HOLE_BYTES) {
             Ok(0) => {
@@ -76,25 +76,25 @@ impl SpaceRelease {
             }
             Ok(bytes) => {
                 self.punched_bytes += bytes;
-                let rest = HOLE_REST.mul_f64(bytes as f64 / HOLE_BYTES as f64).max(begun.elapsed() * REST_OVER_WORK);
-                self.punch_at = Some(Instant::now() + rest);
+                let pause = HOLE_PAUSE.mul_f64(bytes as f64 / HOLE_BYTES as f64).max(started.elapsed() * PAUSE_TO_WORK_RATIO);
+                self.punch_at = Some(Instant::now() + pause);
             }
             Err(error) => warn!(%error, "cannot punch holes in the data file; its free space stays allocated and will be reused"),
         }
     }
 }
 
-fn search<Command>(data: &DataFile, commands: &Receiver<Command>, waiting: &mut VecDeque<Command>) -> Result<(), FatalError> {
-    let mut waits_since = None;
+fn scan<Command>(data: &DataFile, commands: &Receiver<Command>, waiting: &mut VecDeque<Command>) -> Result<(), FatalError> {
+    let mut waiting_since = None;
     Ok(data.find_free_space(&mut || {
         match commands.try_recv() {
             Ok(command) => {
                 waiting.push_back(command);
-                waits_since.get_or_insert_with(Instant::now);
+                waiting_since.get_or_insert_with(Instant::now);
             }
             Err(TryRecvError::Disconnected) => return true,
             Err(TryRecvError::Empty) => {}
         }
-        waits_since.is_some_and(|since| since.elapsed() > SEARCH_DELAYS)
+        waiting_since.is_some_and(|since| since.elapsed() > FLUSH_DELAY_MAX)
     })?)
 }

@@ -8,7 +8,7 @@ use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot, watch};
 /// A snapshot that is being received and written to disk.
 pub(crate) struct IncomingSnapshot {
     /// Dropping this sender before [`SnapshotChunk::End`] discards the snapshot.
-    pub(crate) pieces: mpsc::Sender<SnapshotChunk>,
+    pub(crate) chunks: mpsc::Sender<SnapshotChunk>,
     /// The result, available after [`SnapshotChunk::End`].
     pub(crate) sealed: oneshot::Receiver<Result<IncomingSnapshotPermit, String>>,
     /// Becomes true when a newer leader is waiting to send its snapshot.
@@ -31,7 +31,7 @@ pub(crate) enum SnapshotChunk {
 pub(crate) struct OutgoingSnapshot {
     pub(crate) snapshot: Snapshot,
     pub(crate) format: SnapshotFormat,
-    pub(crate) pieces: mpsc::Receiver<Result<Bytes, String>>,
+    pub(crate) chunks: mpsc::Receiver<Result<Bytes, String>>,
 }
 
 /// The format of a snapshot, which depends on the receiver.

@@ -6,7 +6,7 @@ use super::snapshot::{IncomingSnapshot, IncomingSnapshotPermit, OutgoingSnapshot
 use bytes::Bytes;
 use consensus::{Configuration, NodeId, Snapshot, StateMachine};
 use etcd_migrate::export::ExportError;
-use etcd_storage::{DataFile, DataFolder, Machine, SealedData};
+use etcd_storage::{DataFile, DataFileDir, Machine, SealedData};
 use etcd_wire::v2_store::Membership;
 use keyspace::Member;
 use runtime::task::spawn;
@@ -17,22 +17,22 @@ use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
 /// Maximum number of chunks buffered between the network and the disk.
-const PIECES: usize = 4;
+const BUFFERED_CHUNKS_MAX: usize = 4;
 /// Approximate chunk size.
-const PIECE_BYTES: usize = 64 << 10;
+const CHUNK_BYTES: usize = 64 << 10;
 /// Maximum time that a newer leader's snapshot waits for the previous transfer to abort.
-const GIVING_UP: Duration = Duration::from_secs(3);
+const ABORT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// This member's incoming and outgoing snapshot transfers.
 pub(crate) struct SnapshotTransfers {
-    folder: DataFolder,
+    dir: DataFileDir,
     /// The source of outgoing snapshots.
     file: Mutex<DataFile>,
     /// The snapshot that is fully received but not yet installed.
-    arrived: Arc<Mutex<Option<ReceivedSnapshot>>>,
+    received: Arc<Mutex<Option<ReceivedSnapshot>>>,
     /// Limits incoming snapshots, in transfer or awaiting the protocol, to one. Each needs disk space and the memory of a state
     /// machine.
-    arriving: Arc<Semaphore>,
+    receiving: Arc<Semaphore>,
     /// The term of the incoming snapshot's sender, and a channel to signal that a newer leader is waiting.
     sender: Mutex<(u64, watch::Sender<bool>)>,
     /// Serializes the size computation of snapshots in etcd's format.
@@ -43,20 +43,20 @@ pub(crate) struct SnapshotTransfers {
 type ReceivedSnapshot = (Snapshot, SealedData);
 
 impl SnapshotTransfers {
-    pub(crate) fn new(folder: DataFolder, file: DataFile) -> SnapshotTransfers {
-        let [arriving, exporting] = [(); 2].map(|()| Arc::new(Semaphore::new(1)));
+    pub(crate) fn new(dir: DataFileDir, file: DataFile) -> SnapshotTransfers {
+        let [receiving, exporting] = [(); 2].map(|()| Arc::new(Semaphore::new(1)));
         SnapshotTransfers {
-            folder,
+            dir,
             file: Mutex::new(file),
-            arrived: Arc::default(),
-            arriving,
+            received: Arc::default(),
+            receiving,
             sender: Mutex::new((0, watch::Sender::new(false))),
             exporting,
         }
     }
 
-    pub(crate) fn take_arrived(&self) -> Option<ReceivedSnapshot> {
-        self.arrived.lock().expect("lock poisoned").take()
+    pub(crate) fn take_received(&self) -> Option<ReceivedSnapshot> {
+        self.received.lock().expect("lock poisoned").take()
     }
 
     /// Replaces the data file that snapshots are read from.
@@ -70,20 +70,20 @@ impl SnapshotTransfers {
 
     /// Acquires the permit to receive a snapshot from the leader of `term`. A deposed leader's transfer is aborted if it has
     /// stalled, but not if it is still progressing or is complete.
-    async fn turn(&self, term: u64) -> Result<OwnedSemaphorePermit, String> {
-        let taken = || "another snapshot is being received".to_owned();
-        if let Ok(turn) = self.arriving.clone().try_acquire_owned() {
-            return Ok(turn);
+    async fn permit(&self, term: u64) -> Result<OwnedSemaphorePermit, String> {
+        let busy_error = || "another snapshot is being received".to_owned();
+        if let Ok(permit) = self.receiving.clone().try_acquire_owned() {
+            return Ok(permit);
         }
         {
-            let earlier = self.sender.lock().expect("lock poisoned");
-            if earlier.0 >= term {
-                return Err(taken());
+            let previous = self.sender.lock().expect("lock poisoned");
+            if previous.0 >= term {
+                return Err(busy_error());
             }
-            earlier.1.send_replace(true);
+            previous.1.send_replace(true);
         }
-        let turn = timeout(GIVING_UP, self.arriving.clone().acquire_owned()).await.map_err(|_| taken())?;
-        Ok(turn.expect("semaphore is never closed"))
+        let permit = timeout(ABORT_TIMEOUT, self.receiving.clone().acquire_owned()).await.map_err(|_| busy_error())?;
+        Ok(permit.expect("semaphore is never closed"))
     }
 
     /// Starts receiving a snapshot from the leader of `term`. Fails if another one is in progress. If the sender is a Go member,
@@ -93,71 +93,75 @@ impl SnapshotTransfers {
         from: NodeId,
         term: u64,
         snapshot: Snapshot,
-        go: Option<Membership>,
+        go_membership: Option<Membership>,
     ) -> Result<IncomingSnapshot, String> {
-        let turn = self.turn(term).await?;
-        let (wait, outdated) = watch::channel(false);
-        *self.sender.lock().expect("lock poisoned") = (term, wait);
-        let (pieces, mut received) = mpsc::channel(PIECES);
-        let (tell, sealed) = oneshot::channel();
-        let (arrived, folder) = (self.arrived.clone(), self.folder.clone());
+        let permit = self.permit(term).await?;
+        let (outdated_tx, outdated) = watch::channel(false);
+        *self.sender.lock().expect("lock poisoned") = (term, outdated_tx);
+        let (chunks, mut chunk_rx) = mpsc::channel(BUFFERED_CHUNKS_MAX);
+        let (sealed_tx, sealed) = oneshot::channel();
+        let (received, dir) = (self.received.clone(), self.dir.clone());
         spawn_blocking(move || {
-            let made = match go {
-                Some(cluster) => go_snapshot::write(&folder, from, &snapshot, cluster, &mut received),
-                None => write(&folder, from, &mut received),
+            let written = match go_membership {
+                Some(cluster) => go_snapshot::write(&dir, from, &snapshot, cluster, &mut chunk_rx),
+                None => write(&dir, from, &mut chunk_rx),
             };
-            let Some(result) = made else { return };
+            let Some(result) = written else { return };
             let result = result.and_then(|sealed| {
-                if let Err(why) = check(&snapshot, sealed.machine()) {
+                if let Err(error) = check(&snapshot, sealed.machine()) {
                     let _ = sealed.discard();
-                    return Err(why);
+                    return Err(error);
                 }
                 // A snapshot that is still here was never announced to the protocol: its request ended early and released the permit.
-                let earlier = arrived.lock().expect("lock poisoned").replace((snapshot, sealed));
-                if let Some((_, earlier)) = earlier {
-                    let _ = earlier.discard();
+                let previous = received.lock().expect("lock poisoned").replace((snapshot, sealed));
+                if let Some((_, previous)) = previous {
+                    let _ = previous.discard();
                 }
-                Ok(IncomingSnapshotPermit(turn))
+                Ok(IncomingSnapshotPermit(permit))
             });
-            let _ = tell.send(result);
+            let _ = sealed_tx.send(result);
         });
-        Ok(IncomingSnapshot { pieces, sealed, outdated })
+        Ok(IncomingSnapshot { chunks, sealed, outdated })
     }
 }
 
 /// Writes all chunks to a new data file. Returns `None` if the transfer was aborted.
-fn write(folder: &DataFolder, from: NodeId, pieces: &mut mpsc::Receiver<SnapshotChunk>) -> Option<Result<SealedData, String>> {
-    let (mut ended, mut gone) = (false, false);
-    let mut chunks = std::iter::from_fn(|| match pieces.blocking_recv() {
+fn write(dir: &DataFileDir, from: NodeId, chunk_rx: &mut mpsc::Receiver<SnapshotChunk>) -> Option<Result<SealedData, String>> {
+    let (mut ended, mut aborted) = (false, false);
+    let mut chunks = std::iter::from_fn(|| match chunk_rx.blocking_recv() {
         Some(SnapshotChunk::Content(chunk)) => Some(chunk),
         Some(SnapshotChunk::End) => {
             ended = true;
             None
         }
         None => {
-            gone = true;
+            aborted = true;
             None
         }
     });
-    match folder.receive(&format!("from-{from}"), &mut chunks) {
+    match dir.receive(&format!("from-{from}"), &mut chunks) {
         Ok(sealed) if ended => Some(Ok(sealed)),
         Ok(sealed) => {
             let _ = sealed.discard();
-            (!gone).then(|| Err("trailing data after the snapshot".to_owned()))
+            (!aborted).then(|| Err("trailing data after the snapshot".to_owned()))
         }
-        Err(_) if gone => None,
-        Err(why) => Some(Err(why.to_string())),
+        Err(_) if aborted => None,
+        Err(error) => Some(Err(error.to_string())),
     }
 }
 
 /// Checks that a snapshot's content matches its declared metadata.
 fn check(snapshot: &Snapshot, machine: &Machine) -> Result<(), String> {
-    let (said, held) = (snapshot.position, machine.applied());
-    if said != held {
-        return Err(format!("the snapshot declares position {said} but ends at {held}"));
+    let (declared, actual) = (snapshot.position, machine.applied());
+    if declared != actual {
+        return Err(format!("the snapshot declares position {declared} but ends at {actual}"));
     }
-    let held = configuration(machine.members());
-    if snapshot.configuration == held { Ok(()) } else { Err("the snapshot's membership differs from the declared one".to_owned()) }
+    let actual = configuration(machine.members());
+    if snapshot.configuration == actual {
+        Ok(())
+    } else {
+        Err("the snapshot's membership differs from the declared one".to_owned())
+    }
 }
 
 fn configuration<'a>(members: impl Iterator<Item = &'a Member>) -> Configuration {
@@ -168,7 +172,7 @@ fn configuration<'a>(members: impl Iterator<Item = &'a Member>) -> Configuration
 
 impl SnapshotTransfers {
     /// Returns whether a snapshot taken now would include `member`. A newly added member is not in the data file yet.
-    pub(crate) async fn knows(&self, member: NodeId) -> bool {
+    pub(crate) async fn includes_member(&self, member: NodeId) -> bool {
         let file = self.file();
         let known = move || file.stream().is_ok_and(|stream| stream.head().members.iter().any(|known| known.id == member.0));
         spawn_blocking(known).await.unwrap_or(false)
@@ -189,114 +193,114 @@ fn open(file: &DataFile) -> Result<OutgoingSnapshot, String> {
         return Err("there is no snapshot to send".to_owned());
     }
     let snapshot = Snapshot { position: head.applied, configuration: configuration(head.members.iter()) };
-    let (feed, pieces) = mpsc::channel(PIECES);
-    let leaving = OutgoingSnapshot { snapshot, format: SnapshotFormat::Quorate { bytes: stream.content_bytes() }, pieces };
+    let (chunk_tx, chunks) = mpsc::channel(BUFFERED_CHUNKS_MAX);
+    let outgoing = OutgoingSnapshot { snapshot, format: SnapshotFormat::Quorate { bytes: stream.content_bytes() }, chunks };
     let read = move || {
-        while let Some(piece) = stream.next_chunk(PIECE_BYTES).transpose() {
-            storage::pace(PIECE_BYTES);
-            let failed = piece.is_err();
-            let piece: Result<Bytes, String> = piece.map_err(|error| error.to_string());
-            if feed.blocking_send(piece).is_err() || failed {
+        while let Some(chunk) = stream.next_chunk(CHUNK_BYTES).transpose() {
+            storage::pace(CHUNK_BYTES);
+            let failed = chunk.is_err();
+            let chunk: Result<Bytes, String> = chunk.map_err(|error| error.to_string());
+            if chunk_tx.blocking_send(chunk).is_err() || failed {
                 return;
             }
         }
     };
     spawn_blocking(|| storage::paced(read));
-    Ok(leaving)
+    Ok(outgoing)
 }
 
 impl SnapshotTransfers {
     /// Opens the latest snapshot in the format that Go members expect.
     pub(crate) async fn open_for_go(&self) -> Result<OutgoingSnapshot, String> {
-        let mut file = self.export().await.map_err(|why| why.to_string())?;
+        let mut file = self.export().await.map_err(|error| error.to_string())?;
         let cluster = file.cluster().clone();
         if cluster.members.is_empty() {
             return Err("there is no snapshot to send".to_owned());
         }
         let snapshot = Snapshot { position: cluster.position, configuration: configuration(cluster.members.values()) };
-        let (feed, pieces) = mpsc::channel(PIECES);
+        let (chunk_tx, chunks) = mpsc::channel(BUFFERED_CHUNKS_MAX);
         spawn(async move {
             loop {
-                let piece = file.next_piece_for_go(PIECE_BYTES).await.map_err(|why| why.to_string());
-                let (failed, ended) = (piece.is_err(), piece.as_ref().is_ok_and(bytes::Bytes::is_empty));
-                if ended || feed.send(piece).await.is_err() || failed {
+                let chunk = file.next_chunk_for_go(CHUNK_BYTES).await.map_err(|error| error.to_string());
+                let (failed, ended) = (chunk.is_err(), chunk.as_ref().is_ok_and(bytes::Bytes::is_empty));
+                if ended || chunk_tx.send(chunk).await.is_err() || failed {
                     return;
                 }
             }
         });
-        Ok(OutgoingSnapshot { snapshot, format: SnapshotFormat::Go(cluster), pieces })
+        Ok(OutgoingSnapshot { snapshot, format: SnapshotFormat::Go(cluster), chunks })
     }
 
     /// Exports the data file's current state as a bbolt snapshot.
     pub(crate) async fn export(&self) -> Result<BoltSnapshotReader, ExportError> {
-        let turn = self.exporting.clone().acquire_owned().await.expect("semaphore is never closed");
-        bolt_snapshot::export(self.file(), turn, bolt_snapshot::PATIENCE).await
+        let permit = self.exporting.clone().acquire_owned().await.expect("semaphore is never closed");
+        bolt_snapshot::export(self.file(), permit, bolt_snapshot::IDLE_TIMEOUT).await
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use consensus::{Position, Promise};
-    use etcd_storage::{BlankOrKeyspaceFolder, DataFileCacheSizes, open_keyspace};
+    use consensus::{HardState, Position};
+    use etcd_storage::{DataFileCacheSizes, OpenOutcome, open_keyspace};
     use keyspace::{Keyspace, MemoryValues};
     use std::path::Path;
     use storage::{Disk, Identity, LogOptions};
 
     /// Creates the snapshot transfers of a new member.
-    fn snapshotting(folder: &Path) -> SnapshotTransfers {
-        let opened = open_keyspace(Disk::real(folder), LogOptions::default(), DataFileCacheSizes::default());
-        let Ok(BlankOrKeyspaceFolder::Blank(blank)) = opened else { panic!("expected an empty data directory") };
+    fn transfers(dir: &Path) -> SnapshotTransfers {
+        let opened = open_keyspace(Disk::real(dir), LogOptions::default(), DataFileCacheSizes::default());
+        let Ok(OpenOutcome::Blank(blank)) = opened else { panic!("expected an empty data directory") };
         let identity = Identity::of(1, NodeId(2));
-        let store = blank.create_keyspace(identity, Promise::default(), Vec::new(), DataFileCacheSizes::default()).unwrap();
-        SnapshotTransfers::new(store.folder, store.machine.values().file().clone())
+        let store = blank.create_keyspace(identity, HardState::default(), Vec::new(), DataFileCacheSizes::default()).unwrap();
+        SnapshotTransfers::new(store.data_file_dir, store.machine.values().file().clone())
     }
 
     /// Receives a complete snapshot of an empty keyspace.
-    async fn arrive(snapshotting: &SnapshotTransfers) -> Result<IncomingSnapshotPermit, String> {
+    async fn receive_empty(transfers: &SnapshotTransfers) -> Result<IncomingSnapshotPermit, String> {
         let empty = Snapshot { position: Position::ZERO, configuration: Configuration::default() };
         let mut machine = Keyspace::<MemoryValues>::new();
         let mut cursor = machine.begin_snapshot();
-        let IncomingSnapshot { pieces, sealed, .. } = snapshotting.begin(NodeId(7), 1, empty, None).await?;
+        let IncomingSnapshot { chunks, sealed, .. } = transfers.begin(NodeId(7), 1, empty, None).await?;
         while let Some(chunk) = machine.snapshot_chunk(&mut cursor, 100) {
-            pieces.send(SnapshotChunk::Content(chunk)).await.unwrap();
+            chunks.send(SnapshotChunk::Content(chunk)).await.unwrap();
         }
         machine.end_snapshot(cursor);
-        pieces.send(SnapshotChunk::End).await.unwrap();
+        chunks.send(SnapshotChunk::End).await.unwrap();
         sealed.await.unwrap()
     }
 
     #[tokio::test]
-    async fn no_snapshot_takes_the_place_of_one_that_the_replica_was_told_of() {
-        let folder = tempfile::tempdir().unwrap();
-        let snapshotting = snapshotting(folder.path());
+    async fn announced_snapshot_is_never_replaced() {
+        let dir = tempfile::tempdir().unwrap();
+        let transfers = transfers(dir.path());
 
-        let turn = arrive(&snapshotting).await.unwrap();
-        assert_eq!(arrive(&snapshotting).await.unwrap_err(), "another snapshot is being received");
-        assert!(snapshotting.take_arrived().is_some());
-        drop(turn);
+        let permit = receive_empty(&transfers).await.unwrap();
+        assert_eq!(receive_empty(&transfers).await.unwrap_err(), "another snapshot is being received");
+        assert!(transfers.take_received().is_some());
+        drop(permit);
         // This snapshot is never announced to the protocol. It must not block the next one.
-        drop(arrive(&snapshotting).await.unwrap());
-        let _turn = arrive(&snapshotting).await.unwrap();
-        assert!(snapshotting.take_arrived().is_some());
-        assert!(snapshotting.take_arrived().is_none());
+        drop(receive_empty(&transfers).await.unwrap());
+        let _permit = receive_empty(&transfers).await.unwrap();
+        assert!(transfers.take_received().is_some());
+        assert!(transfers.take_received().is_none());
     }
 
     #[tokio::test]
-    async fn a_leader_that_stopped_in_the_middle_is_in_no_newer_ones_way() {
-        let folder = tempfile::tempdir().unwrap();
-        let snapshotting = snapshotting(folder.path());
+    async fn stalled_transfer_does_not_block_newer_leader() {
+        let dir = tempfile::tempdir().unwrap();
+        let transfers = transfers(dir.path());
         let empty = Snapshot { position: Position::ZERO, configuration: Configuration::default() };
-        let mut stalled = snapshotting.begin(NodeId(7), 3, empty.clone(), None).await.unwrap();
+        let mut stalled = transfers.begin(NodeId(7), 3, empty.clone(), None).await.unwrap();
         for term in [2, 3] {
-            assert!(snapshotting.begin(NodeId(8), term, empty.clone(), None).await.is_err(), "{term}");
+            assert!(transfers.begin(NodeId(8), term, empty.clone(), None).await.is_err(), "{term}");
         }
         // Acts like the task that reads the snapshot's request.
         let reading = tokio::spawn(async move {
             stalled.outdated.wait_for(|outdated| *outdated).await.unwrap();
             drop(stalled);
         });
-        assert!(snapshotting.begin(NodeId(8), 4, empty, None).await.is_ok());
+        assert!(transfers.begin(NodeId(8), 4, empty, None).await.is_ok());
         reading.await.unwrap();
     }
 }

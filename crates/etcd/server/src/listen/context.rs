@@ -8,10 +8,10 @@ use crate::config::Config;
 use crate::disk::SnapshotTransfers;
 use crate::metrics::Metrics;
 use crate::peer::rejected::RejectedPeers;
-use crate::shared::handle::{NoAnswer, Operation, ReplicaHandle};
+use crate::shared::handle::{NoResponse, Operation, ReplicaHandle};
 use crate::shared::quota::{self, Quota};
-use crate::shared::status::StatusBoard;
-use crate::shared::unsent::{AnswerReservation, UnreadAnswers};
+use crate::shared::status::SharedStatus;
+use crate::shared::unsent::{ResponseReservation, UnsentResponses};
 use crate::shared::views::PublishedView;
 use crate::shared::watch::{MessageToWatchStream, WatchHandle};
 use crate::shared::workers::Workers;
@@ -19,8 +19,8 @@ use consensus::{NodeId, Role};
 use etcd_member::Options;
 use etcd_wire::error::{ClientError, KnownError};
 use etcd_wire::kv::ResponseHeaderWithoutRevision;
-use keyspace::{Answer, KeyspaceError, Query, StreamId};
-use replica::Refusal;
+use keyspace::{KeyspaceError, KeyspaceResponse, Query, StreamId};
+use replica::Rejection;
 use std::sync::Arc;
 use tokio::sync::mpsc::UnboundedReceiver;
 use tonic::Status;
@@ -34,20 +34,20 @@ pub(super) const HAS_LEADER: &str = "hasleader";
 #[derive(Clone)]
 pub(crate) struct ClientServiceContext {
     pub(super) config: Arc<Config>,
-    pub(super) me: NodeId,
+    pub(super) member_id: NodeId,
     cluster: u64,
     pub(super) handle: ReplicaHandle,
     pub(super) views: Arc<PublishedView>,
     pub(super) workers: Arc<Workers>,
     pub(super) membership: MembershipChangeHandle,
     pub(super) watches: WatchHandle,
-    pub(super) board: StatusBoard,
+    pub(super) status: SharedStatus,
     pub(super) lessor: LeaseQueryForwarder,
     pub(super) snapshotting: Arc<SnapshotTransfers>,
     pub(super) metrics: Arc<Metrics>,
-    pub(super) meter: Arc<ClientBudgets>,
-    pub(super) strangers: RejectedPeers,
-    pub(super) logins: Arc<Authenticator>,
+    pub(super) budgets: Arc<ClientBudgets>,
+    pub(super) rejected_peers: RejectedPeers,
+    pub(super) authenticator: Arc<Authenticator>,
     pub(super) passwords: Arc<PasswordWorkers>,
     quota: Arc<Quota>,
 }
@@ -59,14 +59,14 @@ pub(crate) struct ClientServiceDependencies {
     pub(crate) workers: Arc<Workers>,
     pub(crate) membership: MembershipChangeHandle,
     pub(crate) watches: WatchHandle,
-    pub(crate) board: StatusBoard,
+    pub(crate) status: SharedStatus,
     pub(crate) lessor: LeaseQueryForwarder,
     pub(crate) snapshotting: Arc<SnapshotTransfers>,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) quota: Arc<Quota>,
-    pub(crate) unsent: UnreadAnswers,
-    pub(crate) strangers: RejectedPeers,
-    pub(crate) logins: Arc<Authenticator>,
+    pub(crate) unsent: UnsentResponses,
+    pub(crate) rejected_peers: RejectedPeers,
+    pub(crate) authenticator: Arc<Authenticator>,
 }
 
 /// Which members may serve a request.
@@ -75,62 +75,67 @@ pub(super) enum VoterRequirement {
     /// Voting members only.
     Voter,
     /// Any member.
-    Anyone,
+    AnyMember,
 }
 
 impl ClientServiceContext {
-    pub(crate) fn new(config: Arc<Config>, me: NodeId, cluster: u64, inside: ClientServiceDependencies) -> ClientServiceContext {
+    pub(crate) fn new(
+        config: Arc<Config>,
+        member_id: NodeId,
+        cluster: u64,
+        dependencies: ClientServiceDependencies,
+    ) -> ClientServiceContext {
         let ClientServiceDependencies {
             handle,
             views,
             workers,
             membership,
             watches,
-            board,
+            status,
             lessor,
             snapshotting,
             metrics,
             quota,
             unsent,
-            strangers,
-            logins,
-        } = inside;
-        let meter = Arc::new(ClientBudgets::new(unsent));
+            rejected_peers,
+            authenticator,
+        } = dependencies;
+        let budgets = Arc::new(ClientBudgets::new(unsent));
         let passwords = Arc::new(PasswordWorkers::new(config.bcrypt_cost));
         ClientServiceContext {
             config,
-            me,
+            member_id,
             cluster,
             handle,
             views,
             workers,
             membership,
             watches,
-            board,
+            status,
             lessor,
             snapshotting,
             metrics,
-            meter,
-            strangers,
-            logins,
+            budgets,
+            rejected_peers,
+            authenticator,
             passwords,
             quota,
         }
     }
 
     /// Checks that `bytes` more fit in the storage quota. If not, raises the NOSPACE alarm (etcd: quotaAlarmer).
-    pub(super) async fn afford(&self, bytes: u64) -> Result<(), Status> {
-        if self.quota.affords(bytes) {
+    pub(super) async fn check_quota(&self, bytes: u64) -> Result<(), Status> {
+        if self.quota.allows(bytes) {
             return Ok(());
         }
-        Box::pin(quota::raise(&self.handle, &self.quota, self.me)).await;
-        Err(refused(KeyspaceError::NoSpace))
+        Box::pin(quota::raise(&self.handle, &self.quota, self.member_id)).await;
+        Err(keyspace_error_status(KeyspaceError::NoSpace))
     }
 
     /// Checks that this member may serve a unary request (etcd's unary interceptor).
-    pub(super) fn admit(&self, metadata: &MetadataMap, by: VoterRequirement) -> Result<(), Status> {
-        if self.admitted(metadata, by, "unary")? && self.board.term_and_role().leader.is_none() {
-            return Err(known(KnownError::NoLeader));
+    pub(super) fn admit(&self, metadata: &MetadataMap, requirement: VoterRequirement) -> Result<(), Status> {
+        if self.check_admission(metadata, requirement, "unary")? && self.status.term_and_role().leader.is_none() {
+            return Err(known_error(KnownError::NoLeader));
         }
         Ok(())
     }
@@ -143,9 +148,9 @@ impl ClientServiceContext {
     /// reconnect. A client cancels a watch permanently on a "no leader" error, so new streams get the same grace period as open
     /// ones.
     pub(super) fn admit_stream(&self, metadata: &MetadataMap) -> Result<bool, Status> {
-        let needs_leader = self.admitted(metadata, VoterRequirement::Voter, "stream")?;
-        if needs_leader && is_abandoned(self) {
-            return Err(known(KnownError::NoLeader));
+        let needs_leader = self.check_admission(metadata, VoterRequirement::Voter, "stream")?;
+        if needs_leader && is_leaderless_too_long(self) {
+            return Err(known_error(KnownError::NoLeader));
         }
         Ok(needs_leader)
     }
@@ -153,105 +158,105 @@ impl ClientServiceContext {
     /// Like [`Self::admit`], but an election is tolerated as for a stream. Clients authenticate before they reopen a watch, and cancel the watch
     /// if that fails with "no leader".
     pub(super) fn admit_authentication(&self, metadata: &MetadataMap) -> Result<(), Status> {
-        let needs_leader = self.admitted(metadata, VoterRequirement::Voter, "unary")?;
-        if needs_leader && is_abandoned(self) { Err(known(KnownError::NoLeader)) } else { Ok(()) }
+        let needs_leader = self.check_admission(metadata, VoterRequirement::Voter, "unary")?;
+        if needs_leader && is_leaderless_too_long(self) { Err(known_error(KnownError::NoLeader)) } else { Ok(()) }
     }
 
     /// Checks that this member may serve a finite response stream: a snapshot or a chunked range.
-    pub(super) fn admit_answers(&self, metadata: &MetadataMap, by: VoterRequirement) -> Result<(), Status> {
-        let needs_leader = self.admitted(metadata, by, "stream")?;
-        if needs_leader && is_abandoned(self) { Err(known(KnownError::NoLeader)) } else { Ok(()) }
+    pub(super) fn admit_finite_stream(&self, metadata: &MetadataMap, requirement: VoterRequirement) -> Result<(), Status> {
+        let needs_leader = self.check_admission(metadata, requirement, "stream")?;
+        if needs_leader && is_leaderless_too_long(self) { Err(known_error(KnownError::NoLeader)) } else { Ok(()) }
     }
 
     /// Rejects a voter-only request on a learner, and records metrics. Returns whether the request requires a leader.
-    fn admitted(&self, metadata: &MetadataMap, by: VoterRequirement, kind: &'static str) -> Result<bool, Status> {
-        if by == VoterRequirement::Voter && matches!(self.board.term_and_role().role, Role::Learner { .. }) {
-            return Err(known(KnownError::NotSupportedForLearner));
+    fn check_admission(&self, metadata: &MetadataMap, requirement: VoterRequirement, kind: &'static str) -> Result<bool, Status> {
+        if requirement == VoterRequirement::Voter && matches!(self.status.term_and_role().role, Role::Learner { .. }) {
+            return Err(known_error(KnownError::NotSupportedForLearner));
         }
-        let said = |key| metadata.get(key).and_then(|value| value.to_str().ok());
-        self.metrics.client_request(kind, said(API_VERSION).unwrap_or("unknown"));
-        Ok(said(HAS_LEADER) == Some("true"))
+        let value_of = |key| metadata.get(key).and_then(|value| value.to_str().ok());
+        self.metrics.client_request(kind, value_of(API_VERSION).unwrap_or("unknown"));
+        Ok(value_of(HAS_LEADER) == Some("true"))
     }
 
     /// Opens a watch stream.
     pub(super) fn open_watch(&self) -> Result<(StreamId, UnboundedReceiver<MessageToWatchStream>), Status> {
         /// Approximate memory of a stream until the replica registers it.
         const BYTES: usize = 4 << 10;
-        Ok(self.watches.open(self.handle.place(BYTES).map_err(|why| no_answer(why, true))?))
+        Ok(self.watches.open(self.handle.permit(BYTES).map_err(|reason| replica_error_status(reason, true))?))
     }
 
     /// A response header with the current term.
     pub(super) fn header(&self) -> ResponseHeaderWithoutRevision {
         ResponseHeaderWithoutRevision {
             cluster_id: self.cluster,
-            member_id: self.me.0,
-            raft_term: self.board.term_and_role().term,
+            member_id: self.member_id.0,
+            raft_term: self.status.term_and_role().term,
         }
     }
 
     /// Submits an operation to the replica.
-    pub(super) async fn ask(&self, what: Operation) -> Result<Answer, Status> {
-        self.ask_for_much(what).await.map(|(answer, _)| answer)
+    pub(super) async fn submit(&self, operation: Operation) -> Result<KeyspaceResponse, Status> {
+        self.submit_reserved(operation).await.map(|(response, _)| response)
     }
 
     /// Like [`Self::submit`], and also returns the response's memory reservation.
-    pub(super) async fn ask_for_much(&self, what: Operation) -> Result<(Answer, AnswerReservation), Status> {
-        let read = matches!(what, Operation::Read(_) | Operation::ReadHere(_));
-        match self.handle.ask_for_much(what).await {
-            Ok((Ok(answer), held)) => Ok((answer, held)),
-            Ok((Err(error), _)) => Err(refused(error)),
-            Err(why) => Err(no_answer(why, read)),
+    pub(super) async fn submit_reserved(&self, operation: Operation) -> Result<(KeyspaceResponse, ResponseReservation), Status> {
+        let read = matches!(operation, Operation::Read(_) | Operation::LocalRead(_));
+        match self.handle.request_with_reservation(operation).await {
+            Ok((Ok(response), reservation)) => Ok((response, reservation)),
+            Ok((Err(error), _)) => Err(keyspace_error_status(error)),
+            Err(reason) => Err(replica_error_status(reason, read)),
         }
     }
 
     /// Waits until a quorum-confirmed read index is applied, which makes subsequent local reads linearizable. `bytes` is the size
     /// of the query that the caller holds while waiting.
-    pub(super) async fn confirm(&self, bytes: usize) -> Result<(), Status> {
-        self.handle.confirm(bytes).await.map_err(|why| no_answer(why, true))
+    pub(super) async fn wait_read_index(&self, bytes: usize) -> Result<(), Status> {
+        self.handle.wait_read_index(bytes).await.map_err(|reason| replica_error_status(reason, true))
     }
 
     /// Runs a serializable or linearizable query on the replica thread.
-    pub(super) async fn read(&self, query: Query, here: bool) -> Result<Answer, Status> {
-        self.ask(if here { Operation::ReadHere(query) } else { Operation::Read(query) }).await
+    pub(super) async fn read(&self, query: Query, serializable: bool) -> Result<KeyspaceResponse, Status> {
+        self.submit(if serializable { Operation::LocalRead(query) } else { Operation::Read(query) }).await
     }
 }
 
 /// Converts a replica failure to a gRPC status.
-pub(super) fn no_answer(why: NoAnswer, read: bool) -> Status {
-    known(match why {
-        NoAnswer::Stopped => KnownError::Stopped,
-        NoAnswer::Refused(refusal) => match refusal {
-            Refusal::TooManyRequests => KnownError::TooManyRequests,
+pub(super) fn replica_error_status(reason: NoResponse, read: bool) -> Status {
+    known_error(match reason {
+        NoResponse::Stopped => KnownError::Stopped,
+        NoResponse::Rejected(rejection) => match rejection {
+            Rejection::TooManyRequests => KnownError::TooManyRequests,
             // A read is safe to retry, which this etcd error tells the client.
-            Refusal::LeaderChanged if read => KnownError::LeaderChanged,
-            Refusal::LeaderChanged => KnownError::TimeoutDueToLeaderFail,
-            Refusal::ConnectionLost => KnownError::TimeoutDueToConnectionLost,
-            Refusal::TimedOut => KnownError::Timeout,
+            Rejection::LeaderChanged if read => KnownError::LeaderChanged,
+            Rejection::LeaderChanged => KnownError::TimeoutDueToLeaderFail,
+            Rejection::ConnectionLost => KnownError::TimeoutDueToConnectionLost,
+            Rejection::TimedOut => KnownError::Timeout,
             // Go etcd waits for a leader until the call's deadline, after which clients retry. Return the same error.
-            Refusal::NeverSent => return Status::deadline_exceeded("context deadline exceeded"),
-            Refusal::NotLeader => KnownError::NotLeader,
-            Refusal::BadTransferee => KnownError::BadLeaderTransferee,
+            Rejection::NeverSent => return Status::deadline_exceeded("context deadline exceeded"),
+            Rejection::NotLeader => KnownError::NotLeader,
+            Rejection::BadTransferee => KnownError::BadLeaderTransferee,
         },
     })
 }
 
 /// Converts a well-known etcd error to a gRPC status.
-pub(super) fn known(known: KnownError) -> Status {
-    ClientError::from(known).into()
+pub(super) fn known_error(known_error: KnownError) -> Status {
+    ClientError::from(known_error).into()
 }
 
 /// Converts a state machine error to a gRPC status.
-pub(super) fn refused(error: KeyspaceError) -> Status {
+pub(super) fn keyspace_error_status(error: KeyspaceError) -> Status {
     ClientError::from(error).into()
 }
 
 /// The internal error for a state machine response of the wrong type, which indicates a bug.
-pub(super) fn mixed_up(answer: &Answer) -> Status {
-    Status::internal(format!("quorate: unexpected response type: {answer:?}"))
+pub(super) fn unexpected_response(response: &KeyspaceResponse) -> Status {
+    Status::internal(format!("quorate: unexpected response type: {response:?}"))
 }
 
 /// Whether the member has been without a leader for too long to serve streams that require one.
-fn is_abandoned(port: &ClientServiceContext) -> bool {
-    let leaderless = port.board.leadership().borrow().leaderless;
-    leaderless.is_some_and(|since| Options::default().ends_led_streams(since.elapsed(), port.config.election_timeout))
+fn is_leaderless_too_long(ctx: &ClientServiceContext) -> bool {
+    let leaderless = ctx.status.leadership().borrow().leaderless_since;
+    leaderless.is_some_and(|since| Options::default().closes_require_leader_streams(since.elapsed(), ctx.config.election_timeout))
 }

@@ -8,12 +8,12 @@ use etcd_wire::error::{ClientError, KnownError};
 use tonic::Status;
 
 /// The error for an exhausted budget.
-pub(super) fn too_many() -> Status {
+pub(super) fn too_many_requests() -> Status {
     ClientError::from(KnownError::TooManyRequests).into()
 }
 
 /// The error for a response that overflows gRPC's 32-bit length prefix.
-pub(super) fn too_long() -> Status {
+pub(super) fn response_too_large() -> Status {
     Status::resource_exhausted("grpc: response exceeds 4 GiB; set a limit or use RangeStream")
 }
 

@@ -9,49 +9,51 @@ pub(super) mod range_stream;
 pub(super) mod reply;
 pub(super) mod streamed;
 
-use super::context::{ClientServiceContext, known, no_answer, refused};
-use super::limits::too_many;
+use super::context::{ClientServiceContext, keyspace_error_status, known_error, replica_error_status};
+use super::limits::too_many_requests;
 use crate::shared::handle::Operation;
-use crate::shared::unsent::{AnswerReservation, UnreadAnswers};
+use crate::shared::unsent::{ResponseReservation, UnsentResponses};
 use crate::shared::views::{BorrowedView, ReadView};
 use crate::shared::workers::WorkerThreadPool;
 use consensus::StateMachine;
 use etcd_wire::error::KnownError;
-use keyspace::{Answer, AnswerOrError, Keyspace, KeyspaceError, Query};
+use keyspace::{Keyspace, KeyspaceError, KeyspaceResponse, KeyspaceResult, Query};
 use std::sync::Arc;
 use std::time::Instant;
 use tonic::Status;
 
 /// Minimum size of a response that is charged up front. Smaller ones are charged only once they block on the client.
-const COUNTED_BYTES: usize = 4 << 10;
+const CHARGED_BYTES_MIN: usize = 4 << 10;
 
 impl ClientServiceContext {
     /// Runs a serializable or linearizable query. The response counts as unread until its reservation is dropped.
-    pub(super) async fn read_much(&self, query: Query, here: bool) -> Result<(Answer, AnswerReservation), Status> {
-        if !query.is_about_keys() {
-            return self.ask_for_much(if here { Operation::ReadHere(query) } else { Operation::Read(query) }).await;
+    pub(super) async fn read_reserved(
+        &self,
+        query: Query,
+        serializable: bool,
+    ) -> Result<(KeyspaceResponse, ResponseReservation), Status> {
+        if !query.is_kv_read() {
+            return self.submit_reserved(if serializable { Operation::LocalRead(query) } else { Operation::Read(query) }).await;
         }
         let bytes = <Keyspace>::query_bytes(&query);
-        if !here {
-            self.confirm(bytes).await?;
+        if !serializable {
+            self.wait_read_index(bytes).await?;
         }
-        if let Some(answer) = self.read_quickly(&query).await? {
-            return Ok(answer);
+        if let Some(response) = self.try_read_inline(&query).await? {
+            return Ok(response);
         }
-        let (pool, view) = (self.workers.for_query(&query), self.view().await?.keep());
-        Box::pin(
-            self.read_on_worker(pool, view, bytes, move |view, unsent| checked_and_reserved(&view, view.read(&query), unsent)),
-        )
-        .await
+        let (pool, view) = (self.workers.for_query(&query), self.view().await?.into_owned());
+        Box::pin(self.read_on_worker(pool, view, bytes, move |view, unsent| check_and_reserve(&view, view.read(&query), unsent)))
+            .await
     }
 
     /// Runs a key query on the current thread against local state. Returns `None` if it is too expensive.
-    pub(super) async fn read_quickly(&self, query: &Query) -> Result<Option<(Answer, AnswerReservation)>, Status> {
+    pub(super) async fn try_read_inline(&self, query: &Query) -> Result<Option<(KeyspaceResponse, ResponseReservation)>, Status> {
         let view = self.view().await?;
-        if self.meter.unsent.is_full() {
-            return Err(too_many());
+        if self.budgets.unsent.is_full() {
+            return Err(too_many_requests());
         }
-        view.read_quickly(query).map(|read| checked_and_reserved(&view, read, &self.meter.unsent)).transpose()
+        view.try_quick_read(query).map(|read| check_and_reserve(&view, read, &self.budgets.unsent)).transpose()
     }
 
     /// Runs `read` on a worker. `bytes` is the size of the query. Fails if the queue is full, the request times out in the queue,
@@ -61,16 +63,16 @@ impl ClientServiceContext {
         pool: &WorkerThreadPool,
         view: Arc<ReadView>,
         bytes: usize,
-        read: impl FnOnce(Arc<ReadView>, &UnreadAnswers) -> Result<T, Status> + Send + 'static,
+        read: impl FnOnce(Arc<ReadView>, &UnsentResponses) -> Result<T, Status> + Send + 'static,
     ) -> Result<T, Status> {
-        let place = self.handle.read_place(bytes).map_err(|why| no_answer(why, true))?;
-        let (unsent, deadline) = (self.meter.unsent.clone(), Instant::now() + self.config.request_timeout());
+        let permit = self.handle.read_permit(bytes).map_err(|reason| replica_error_status(reason, true))?;
+        let (unsent, deadline) = (self.budgets.unsent.clone(), Instant::now() + self.config.request_timeout());
         let job = move || {
-            drop(place);
+            drop(permit);
             if Instant::now() > deadline {
-                return Err(known(KnownError::Timeout));
+                return Err(known_error(KnownError::Timeout));
             }
-            if unsent.is_full() { Err(too_many()) } else { read(view, &unsent) }
+            if unsent.is_full() { Err(too_many_requests()) } else { read(view, &unsent) }
         };
         pool.run(job).await
     }
@@ -87,18 +89,18 @@ impl ClientServiceContext {
     }
 }
 
-fn checked_and_reserved(
+fn check_and_reserve(
     view: &ReadView,
-    read: AnswerOrError,
-    unsent: &UnreadAnswers,
-) -> Result<(Answer, AnswerReservation), Status> {
-    let answer = checked(view, read)?;
-    let bytes = answer.bytes();
-    Ok((answer, if bytes < COUNTED_BYTES { AnswerReservation::none() } else { AnswerReservation::of(unsent, bytes) }))
+    read: KeyspaceResult,
+    unsent: &UnsentResponses,
+) -> Result<(KeyspaceResponse, ResponseReservation), Status> {
+    let response = check_read(view, read)?;
+    let bytes = response.bytes();
+    Ok((response, if bytes < CHARGED_BYTES_MIN { ResponseReservation::none() } else { ResponseReservation::of(unsent, bytes) }))
 }
 
 /// Discards the result if reading the data file failed, so that bad data never reaches a client. The replica stops the member in
 /// its next iteration.
-pub(super) fn checked<T>(view: &ReadView, read: Result<T, KeyspaceError>) -> Result<T, Status> {
-    if view.is_whole() { read.map_err(refused) } else { Err(known(KnownError::Stopped)) }
+pub(super) fn check_read<T>(view: &ReadView, read: Result<T, KeyspaceError>) -> Result<T, Status> {
+    if view.is_intact() { read.map_err(keyspace_error_status) } else { Err(known_error(KnownError::Stopped)) }
 }

@@ -22,15 +22,15 @@ use super::limits::check_message_size;
 use super::limits::requests::RequestBudget;
 use super::limits::streams::{STREAM_BYTES, StreamBudget};
 use super::reads::reply::Reply;
-use crate::budget::{BudgetShare, shared};
+use crate::budget::{BudgetReservation, with_reservation};
 use auth::AuthService;
 use bytes::Bytes;
 use call_metrics::CallMetricsGuard;
 use cluster::ClusterService;
 use election::ElectionService;
 use etcd_wire::grpc::OutgoingMessage;
-use etcd_wire::grpc::server::{CallHandler, typed};
-use etcd_wire::pb::NOT_BUILT;
+use etcd_wire::grpc::server::{CallHandler, decode_request};
+use etcd_wire::pb::NOT_IMPLEMENTED;
 use etcd_wire::pb::etcdserverpb::{auth_server, cluster_server, kv_server, lease_server, maintenance_server, watch_server};
 use etcd_wire::pb::health::health_server;
 use etcd_wire::pb::v3electionpb::election_server;
@@ -55,7 +55,7 @@ const KV: &str = "etcdserverpb.KV";
 
 /// All gRPC services.
 pub(crate) struct Services {
-    pub(super) port: Arc<ClientServiceContext>,
+    pub(super) ctx: Arc<ClientServiceContext>,
     kv: Arc<KvService>,
     cluster: Arc<ClusterService>,
     maintenance: Arc<MaintenanceService>,
@@ -72,23 +72,23 @@ pub(crate) struct Services {
 }
 
 impl Services {
-    pub(super) fn new(port: Arc<ClientServiceContext>, request_budget: RequestBudget) -> Services {
-        let ids = Arc::new(Mutex::new(RequestIdGenerator::new(port.me, wall().0)));
-        let streams = usize::try_from(port.config.max_concurrent_streams).unwrap_or(usize::MAX);
+    pub(super) fn new(ctx: Arc<ClientServiceContext>, request_budget: RequestBudget) -> Services {
+        let ids = Arc::new(Mutex::new(RequestIdGenerator::new(ctx.member_id, wall().0)));
+        let streams = usize::try_from(ctx.config.max_concurrent_streams).unwrap_or(usize::MAX);
         Services {
             gateway_calls: Arc::new(Semaphore::new(streams.min(Semaphore::MAX_PERMITS))),
-            kv: Arc::new(KvService(port.clone())),
-            cluster: Arc::new(ClusterService(port.clone())),
-            maintenance: Arc::new(MaintenanceService(port.clone())),
-            watch: Arc::new(WatchService(port.clone())),
-            lease: Arc::new(LeaseService::new(port.clone(), ids.clone())),
-            auth: Arc::new(AuthService(port.clone())),
-            lock: Arc::new(LockService::new(port.clone(), ids.clone())),
-            election: Arc::new(ElectionService::new(port.clone(), ids)),
-            health: Arc::new(HealthService(port.clone())),
-            methods: MethodTable::new(&port.metrics, port.config.max_request_bytes),
+            kv: Arc::new(KvService(ctx.clone())),
+            cluster: Arc::new(ClusterService(ctx.clone())),
+            maintenance: Arc::new(MaintenanceService(ctx.clone())),
+            watch: Arc::new(WatchService(ctx.clone())),
+            lease: Arc::new(LeaseService::new(ctx.clone(), ids.clone())),
+            auth: Arc::new(AuthService(ctx.clone())),
+            lock: Arc::new(LockService::new(ctx.clone(), ids.clone())),
+            election: Arc::new(ElectionService::new(ctx.clone(), ids)),
+            health: Arc::new(HealthService(ctx.clone())),
+            methods: MethodTable::new(&ctx.metrics, ctx.config.max_request_bytes),
             request_budget,
-            port,
+            ctx,
         }
     }
 
@@ -102,13 +102,13 @@ impl Services {
         was_compressed: bool,
     ) -> Result<Reply, Status> {
         let is_kv = method.name.grpc_service == KV;
-        let _share = admit_message(&self.request_budget, method, request.get_ref(), is_kv && !was_compressed)?;
+        let _reservation = admit_message(&self.request_budget, method, request.get_ref(), is_kv && !was_compressed)?;
         // Each branch is boxed, so that a call keeps only the memory of its own handler.
         match method.name.grpc_method {
-            "Range" if is_kv => Box::pin(kv::range(ctx, typed(request)?)).await,
-            "Put" if is_kv => Box::pin(kv::put(ctx, typed(request)?)).await,
-            "Txn" if is_kv => Box::pin(kv::txn(ctx, typed(request)?)).await,
-            "DeleteRange" if is_kv => Box::pin(kv::delete_range(ctx, typed(request)?)).await,
+            "Range" if is_kv => Box::pin(kv::range(ctx, decode_request(request)?)).await,
+            "Put" if is_kv => Box::pin(kv::put(ctx, decode_request(request)?)).await,
+            "Txn" if is_kv => Box::pin(kv::txn(ctx, decode_request(request)?)).await,
+            "DeleteRange" if is_kv => Box::pin(kv::delete_range(ctx, decode_request(request)?)).await,
             _ => {
                 let CallHandler::Unary(handler) = self.handler(method)? else {
                     unreachable!("{} is listed as unary", method.path)
@@ -126,10 +126,10 @@ impl Services {
         request: Request<BoxStream<Bytes>>,
         streams: &StreamBudget,
     ) -> Result<ResponseStream, Status> {
-        let mut call = CallMetricsGuard::begin(method.metrics.clone(), self.port.config.extensive_metrics);
+        let mut call = CallMetricsGuard::begin(method.metrics.clone(), self.ctx.config.extensive_metrics);
         let (messages, reservations) =
             self.open_stream(method, request, streams).await.inspect_err(|status| call.finish(status.code()))?;
-        let budgets = method.is_subscription().then(|| self.port.meter.clone());
+        let budgets = method.is_subscription().then(|| self.ctx.budgets.clone());
         Ok(ResponseStream { messages: Ok(messages), call, budgets, _reservations: reservations })
     }
 
@@ -139,14 +139,14 @@ impl Services {
         mut request: Request<BoxStream<Bytes>>,
         streams: &StreamBudget,
     ) -> Result<(BoxStream<OutgoingMessage>, Reservations), Status> {
-        let (reservation, mut share) = (streams.reserve(STREAM_BYTES)?, None);
+        let (reservation, mut message_reservation) = (streams.reserve(STREAM_BYTES)?, None);
         request.extensions_mut().insert(streams.clone());
         if method.name.is_stream() {
             // Each message is charged until its last slice is dropped.
             let (budget, method) = (self.request_budget.clone(), method.clone());
             let admit = move |message: Bytes| {
                 Ok(match admit_message(&budget, &method, &message, false)? {
-                    Some(share) => shared(message, Arc::new(share)),
+                    Some(message_reservation) => with_reservation(message, Arc::new(message_reservation)),
                     None => message,
                 })
             };
@@ -154,10 +154,10 @@ impl Services {
         } else {
             // The single request message is charged until the call ends, because handlers keep copies of its fields.
             let message = request.get_mut().next().await.ok_or_else(missing_message)??;
-            share = admit_message(&self.request_budget, method, &message, false)?;
+            message_reservation = admit_message(&self.request_budget, method, &message, false)?;
             *request.get_mut() = Box::pin(stream::iter([Ok(message)]));
         }
-        Ok((self.handler(method)?.call(request).await?.into_inner(), (reservation, share)))
+        Ok((self.handler(method)?.call(request).await?.into_inner(), (reservation, message_reservation)))
     }
 
     fn handler(&self, method: &Method) -> Result<CallHandler, Status> {
@@ -184,7 +184,7 @@ fn admit_message(
     method: &Method,
     message: &[u8],
     is_uncompressed_kv: bool,
-) -> Result<Option<BudgetShare>, Status> {
+) -> Result<Option<BudgetReservation>, Status> {
     check_message_size(message.len(), method.message_bytes_max)?;
     budget.decoded(method.descriptor.map(|descriptor| descriptor.input), message, is_uncompressed_kv)
 }
@@ -195,8 +195,8 @@ pub(super) fn missing_message() -> Status {
 }
 
 fn name_if_unsupported(status: Status, method: &Method) -> Status {
-    if status.code() == Code::Unimplemented && status.message() == NOT_BUILT {
-        return Status::unimplemented(format!("{}: {NOT_BUILT}", &method.path[1..]));
+    if status.code() == Code::Unimplemented && status.message() == NOT_IMPLEMENTED {
+        return Status::unimplemented(format!("{}: {NOT_IMPLEMENTED}", &method.path[1..]));
     }
     status
 }

@@ -28,7 +28,7 @@ use tonic::body::Body;
 /// The services that a client port offers.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum ClientPortApis {
-    Everything,
+    All,
     GrpcOnly,
     HttpOnly,
     /// `/metrics` and the health checks.
@@ -37,5 +37,5 @@ pub(super) enum ClientPortApis {
 
 /// Converts hyper's HTTP/1.1 request body to the common body type.
 fn boxed(request: Request<Incoming>) -> Request<Body> {
-    request.map(|body| Body::new(body.map_err(|broken| Status::cancelled(broken.to_string()))))
+    request.map(|body| Body::new(body.map_err(|error| Status::cancelled(error.to_string()))))
 }

@@ -1,7 +1,7 @@
 //! Implements the replica's codec with etcd's encoding.
 
 use crate::peer::blocks::BLOCK_BYTES;
-use crate::peer::validate::applicable;
+use crate::peer::validate::decode_entry;
 use bytes::Bytes;
 use consensus::{Entry, EntryKind, NodeId};
 use etcd_storage::Machine;
@@ -22,8 +22,8 @@ pub(crate) struct EtcdCodec {
 
 impl EtcdCodec {
     /// `since_epoch` is the member's start time relative to the Unix epoch.
-    pub(crate) fn new(me: NodeId, since_1970: Duration, has_legacy_peer: Arc<AtomicBool>) -> EtcdCodec {
-        EtcdCodec { ids: RequestIdGenerator::new(me, since_1970), has_legacy_peer }
+    pub(crate) fn new(me: NodeId, since_epoch: Duration, has_legacy_peer: Arc<AtomicBool>) -> EtcdCodec {
+        EtcdCodec { ids: RequestIdGenerator::new(me, since_epoch), has_legacy_peer }
     }
 }
 
@@ -34,7 +34,7 @@ impl replica::Codec for EtcdCodec {
         RequestId(self.ids.next_request().into())
     }
 
-    fn is_own(&self, id: RequestId) -> Option<bool> {
+    fn is_local_id(&self, id: RequestId) -> Option<bool> {
         Some(self.ids.is_own(id.0 as u64))
     }
 
@@ -49,7 +49,7 @@ impl replica::Codec for EtcdCodec {
     }
 
     fn decode_request(&self, kind: EntryKind, data: &Bytes) -> Result<(RequestId, Command), Undecodable> {
-        let decoded = codec::decode_data(kind, data).map_err(|why| Undecodable(why.to_string()))?;
+        let decoded = codec::decode_data(kind, data).map_err(|error| Undecodable(error.to_string()))?;
         match decoded {
             // A Go 3.6 member may propose a request that changes nothing, such as a downgrade validation. It is appended
             // unchanged ([`Self::encode`]) and skipped on apply.
@@ -66,7 +66,7 @@ impl replica::Codec for EtcdCodec {
     }
 
     fn decode(&self, entry: &Entry) -> Result<DecodedEntry<Command>, Undecodable> {
-        let codec::DecodedEntry { id, mut command } = applicable(entry)?;
+        let codec::DecodedEntry { id, mut command } = decode_entry(entry)?;
         if let Some(command) = &mut command {
             // An entry from a peer may keep a whole block alive.
             command.unshare_minor_values(entry.data.len().max(BLOCK_BYTES));

@@ -2,10 +2,10 @@
 
 use crate::metrics::Metrics;
 use crate::shared::handle::RequestOutcome;
-use crate::shared::unsent::{AnswerReservation, UnreadAnswers};
+use crate::shared::unsent::{ResponseReservation, UnsentResponses};
 use crate::shared::views::{ReadView, ViewSender};
-use keyspace::Answer;
-use replica::{Refusal, RequestToken};
+use keyspace::KeyspaceResponse;
+use replica::{Rejection, RequestToken};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Instant;
@@ -14,16 +14,16 @@ use tokio::sync::oneshot;
 pub(crate) struct PendingRequests {
     requests: HashMap<RequestToken, PendingRequest>,
     /// Responses produced in this iteration and not yet sent.
-    made: Vec<(oneshot::Sender<RequestOutcome>, RequestOutcome)>,
-    last: u64,
-    unsent: UnreadAnswers,
+    ready: Vec<(oneshot::Sender<RequestOutcome>, RequestOutcome)>,
+    last_token: u64,
+    unsent: UnsentResponses,
     metrics: Arc<Metrics>,
 }
 
 struct PendingRequest {
-    answer: oneshot::Sender<RequestOutcome>,
-    held: AnswerReservation,
-    by: RequestKindForMetrics,
+    response_tx: oneshot::Sender<RequestOutcome>,
+    reservation: ResponseReservation,
+    kind: RequestKindForMetrics,
     view: Option<ViewSender>,
 }
 
@@ -41,26 +41,26 @@ pub(crate) enum RequestKindForMetrics {
 }
 
 impl PendingRequests {
-    pub(crate) fn new(unsent: UnreadAnswers, metrics: Arc<Metrics>) -> PendingRequests {
-        PendingRequests { requests: HashMap::new(), made: Vec::new(), last: 0, unsent, metrics }
+    pub(crate) fn new(unsent: UnsentResponses, metrics: Arc<Metrics>) -> PendingRequests {
+        PendingRequests { requests: HashMap::new(), ready: Vec::new(), last_token: 0, unsent, metrics }
     }
 
     /// Registers a pending request and returns a unique token for it.
     pub(crate) fn add(
         &mut self,
-        answer: oneshot::Sender<RequestOutcome>,
-        held: AnswerReservation,
-        by: RequestKindForMetrics,
+        response_tx: oneshot::Sender<RequestOutcome>,
+        reservation: ResponseReservation,
+        kind: RequestKindForMetrics,
     ) -> RequestToken {
-        self.last += 1;
-        let token = RequestToken(self.last);
-        self.requests.insert(token, PendingRequest { answer, held, by, view: None });
+        self.last_token += 1;
+        let token = RequestToken(self.last_token);
+        self.requests.insert(token, PendingRequest { response_tx, reservation, kind, view: None });
         token
     }
 
     /// Returns whether the client is still waiting for the response.
-    pub(crate) fn is_there(&self, token: RequestToken) -> bool {
-        self.requests.get(&token).is_some_and(|request| !request.answer.is_closed())
+    pub(crate) fn is_awaited(&self, token: RequestToken) -> bool {
+        self.requests.get(&token).is_some_and(|request| !request.response_tx.is_closed())
     }
 
     /// Registers the channel that receives the read view if the response is deferred.
@@ -76,30 +76,30 @@ impl PendingRequests {
     }
 
     /// Queues the response until [`PendingRequests::release`].
-    pub(crate) fn answer(&mut self, token: RequestToken, outcome: RequestOutcome) {
-        let Some(PendingRequest { answer, held, by, .. }) = self.requests.remove(&token) else { return };
-        match (&outcome, by) {
-            (RequestOutcome::Refused(_), RequestKindForMetrics::Log) => self.metrics.proposal_failed(),
-            (RequestOutcome::Refused(refusal), RequestKindForMetrics::Quorum) => {
-                self.metrics.read_failed(matches!(refusal, Refusal::TimedOut | Refusal::ConnectionLost));
+    pub(crate) fn reply(&mut self, token: RequestToken, outcome: RequestOutcome) {
+        let Some(PendingRequest { response_tx: reply, reservation, kind, .. }) = self.requests.remove(&token) else { return };
+        match (&outcome, kind) {
+            (RequestOutcome::Rejected(_), RequestKindForMetrics::Log) => self.metrics.proposal_failed(),
+            (RequestOutcome::Rejected(rejection), RequestKindForMetrics::Quorum) => {
+                self.metrics.read_failed(matches!(rejection, Rejection::TimedOut | Rejection::ConnectionLost));
             }
-            (RequestOutcome::Read(_, Ok(Answer::HashKv(_))), RequestKindForMetrics::Checksum(asked)) => {
-                self.metrics.hashed(asked.elapsed())
+            (RequestOutcome::Read(_, Ok(KeyspaceResponse::HashKv(_))), RequestKindForMetrics::Checksum(started)) => {
+                self.metrics.hashed(started.elapsed())
             }
             _ => {}
         }
         // Account for this response's size before any more responses are built.
-        if let RequestOutcome::Applied(_, Ok(answer)) | RequestOutcome::Read(_, Ok(answer)) = &outcome {
-            held.count(&self.unsent, answer.bytes());
+        if let RequestOutcome::Applied(_, Ok(reply)) | RequestOutcome::Read(_, Ok(reply)) = &outcome {
+            reservation.charge(&self.unsent, reply.bytes());
         }
-        self.made.push((answer, outcome));
+        self.ready.push((reply, outcome));
     }
 
     /// Sends the responses queued in this iteration.
     pub(crate) fn release(&mut self) {
-        for (answer, outcome) in self.made.drain(..) {
+        for (response_tx, outcome) in self.ready.drain(..) {
             // The client may have disconnected.
-            let _ = answer.send(outcome);
+            let _ = response_tx.send(outcome);
         }
     }
 }

@@ -10,10 +10,10 @@ use crate::disk::{DiskThreadsEvent, LogCommand, ReadCommand, SnapshotTransfers};
 use crate::error::FatalError;
 use crate::metrics::Metrics;
 use crate::peer::inbox::PeerEvent;
-use crate::peer::leader_probe::look;
+use crate::peer::leader_probe::probe_leader;
 use crate::peer::member_list::StoredMemberList;
 use crate::peer::{Transport, snapshot};
-use crate::shared::status::{LearnerProgress, StatusBoard};
+use crate::shared::status::{LearnerProgress, SharedStatus};
 use consensus::{Input, Instant, LinkKind, LinkLoss, NodeId, Role, Snapshot};
 use journal::{Event, millis};
 use raft::{CampaignReason, Decision};
@@ -30,7 +30,7 @@ use tokio::time::sleep;
 use tracing::{error, info, warn};
 
 /// Delay before retrying a failed snapshot transfer.
-const SNAPSHOT_PAUSE: Duration = Duration::from_secs(1);
+const SNAPSHOT_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 pub(crate) type ProtocolInputs = ProtocolInputQueues<PeerEvent, DiskThreadsEvent, MessageFromReplica>;
 
@@ -40,10 +40,10 @@ pub(crate) struct ProtocolOutputs {
     pub(crate) transport: Arc<Transport>,
     pub(crate) log: Sender<LogCommand>,
     pub(crate) reads: Sender<ReadCommand>,
-    pub(crate) snapshotting: Arc<SnapshotTransfers>,
+    pub(crate) snapshots: Arc<SnapshotTransfers>,
     /// Used by tasks that this loop spawns to report back to it.
     pub(crate) peers: mpsc::UnboundedSender<PeerEvent>,
-    pub(crate) board: StatusBoard,
+    pub(crate) status: SharedStatus,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) journal: DecisionLogger,
 }
@@ -55,7 +55,7 @@ pub(crate) struct ProtocolLoop {
     now: Instant,
     outputs: ProtocolOutputs,
     /// Held until the protocol's effects for a received snapshot have been executed.
-    arrived: Option<IncomingSnapshotPermit>,
+    snapshot_permit: Option<IncomingSnapshotPermit>,
     /// The data file's latest durable position, required to compact the log.
     flushed: Option<DurablePosition>,
     data_file_lags: bool,
@@ -72,7 +72,7 @@ impl ProtocolLoop {
             clock,
             now,
             outputs,
-            arrived: None,
+            snapshot_permit: None,
             flushed: None,
             data_file_lags: false,
             leader: None,
@@ -82,26 +82,26 @@ impl ProtocolLoop {
 
     /// Runs until the disk fails.
     pub(crate) async fn run(mut self, mut inputs: ProtocolInputs) -> FatalError {
-        let (mut timer, mut wall_watch) = (LoopTimer::new(self.clock), ClockJumpDetector::new(self.clock));
+        let (mut timer, mut jump_detector) = (LoopTimer::new(self.clock), ClockJumpDetector::new(self.clock));
         let mut batch = ProtocolInputBatch::default();
         loop {
             timer.set(self.protocol.deadline());
             // Stop reading peer messages while the state machine or the data file lags too far, or they would pile up in memory.
-            let listens = !self.data_file_lags && !self.protocol.is_full();
-            inputs.fill(&mut batch, &mut timer, listens).await;
+            let reads_peers = !self.data_file_lags && !self.protocol.is_full();
+            inputs.fill(&mut batch, &mut timer, reads_peers).await;
             // The whole batch shares one timestamp.
             self.now = self.clock.now();
-            if let Some((event, text)) = wall_watch.look(self.now, wall()) {
+            if let Some((event, text)) = jump_detector.check(self.now, wall()) {
                 self.outputs.journal.record(event, text);
             }
-            if let Err(stop) = self.turn(&mut batch) {
-                error!(%stop, "stopping");
-                return stop;
+            if let Err(error) = self.run_iteration(&mut batch) {
+                error!(%error, "stopping");
+                return error;
             }
         }
     }
 
-    fn turn(
+    fn run_iteration(
         &mut self,
         batch: &mut ProtocolInputBatch<PeerEvent, DiskThreadsEvent, MessageFromReplica>,
     ) -> Result<(), FatalError> {
@@ -118,11 +118,11 @@ impl ProtocolLoop {
             self.handle(Input::Timeout);
         }
         // Publish before reporting to the replica, so that a client never sees a status older than its response.
-        self.note_learners();
+        self.publish_learner_progress();
         let raft = self.protocol.consensus();
         let own = (self.outputs.me, raft.last().index);
-        self.outputs.board.note_logs(|| raft.progress().map(|(id, progress)| (id, progress.matched())).chain([own]));
-        self.carry_out()
+        self.outputs.status.refresh_last_indexes(|| raft.progress().map(|(id, progress)| (id, progress.matched())).chain([own]));
+        self.execute_effects()
     }
 
     fn handle(&mut self, input: Input<raft::Message>) {
@@ -134,8 +134,8 @@ impl ProtocolLoop {
             DiskThreadsEvent::Persisted(ticket) => self.handle(Input::Persisted { ticket }),
             DiskThreadsEvent::Fetched { reader, entries } => self.handle(Input::Fetched { reader, entries }),
             // Routed through this loop to order it after the reports of earlier iterations.
-            DiskThreadsEvent::Data(event) => self.tell_replica(MessageFromProtocol::Data(event)),
-            DiskThreadsEvent::Failed(stop) => return Err(stop),
+            DiskThreadsEvent::Data(event) => self.send_to_replica(MessageFromProtocol::Data(event)),
+            DiskThreadsEvent::Failed(error) => return Err(error),
         }
         Ok(())
     }
@@ -143,14 +143,14 @@ impl ProtocolLoop {
     fn on_peer(&mut self, event: PeerEvent) {
         let me = self.outputs.me;
         match event {
-            PeerEvent::Received { from, message, room } => {
-                drop(room);
+            PeerEvent::Received { from, message, reservation } => {
+                drop(reservation);
                 self.handle(Input::Receive { from, message });
             }
             PeerEvent::Connected { peer, incarnation } => {
                 info!("peer-id" = %peer, "peer became active");
                 self.outputs.metrics.peer_connected(me, peer);
-                self.tell_replica(MessageFromProtocol::Connected { peer, incarnation });
+                self.send_to_replica(MessageFromProtocol::Connected { peer, incarnation });
                 self.handle(Input::Connected { peer, link: LinkKind::Peer, incarnation });
             }
             PeerEvent::Disconnected { peer, how } => {
@@ -162,22 +162,23 @@ impl ProtocolLoop {
                 }
                 self.handle(Input::Disconnected { peer, link: LinkKind::Peer, how });
             }
-            PeerEvent::Far { peer, round_trip } => {
-                let (took, timeout) = (millis(round_trip), millis(self.outputs.transport.shared.election_timeout));
-                let text = format!("round-trip time to {peer} is {took} ms, too high for the election timeout of {timeout} ms");
-                let event = Event::PeerSlow { peer: peer.to_string(), round_trip_ms: took, timeout_ms: timeout };
+            PeerEvent::HighLatency { peer, round_trip } => {
+                let (round_trip_ms, timeout) = (millis(round_trip), millis(self.outputs.transport.shared.election_timeout));
+                let text =
+                    format!("round-trip time to {peer} is {round_trip_ms} ms, too high for the election timeout of {timeout} ms");
+                let event = Event::PeerSlow { peer: peer.to_string(), round_trip_ms, timeout_ms: timeout };
                 self.outputs.journal.record_throttled(event, &text);
             }
-            PeerEvent::Seen { peer, sight } => {
-                let event = Event::PeerProbed { peer: peer.to_string(), result: sight.into() };
-                self.outputs.journal.record_throttled(event, &format!("probed {peer}: {sight}"));
+            PeerEvent::Probed { peer, result } => {
+                let event = Event::PeerProbed { peer: peer.to_string(), result: result.into() };
+                self.outputs.journal.record_throttled(event, &format!("probed {peer}: {result}"));
             }
             PeerEvent::SnapshotSent { to, delivered } => {
                 self.outputs.metrics.snapshot_sent(to, delivered);
                 self.handle(Input::SnapshotSent { to, delivered });
             }
-            PeerEvent::SnapshotArrived { from, message, turn } => {
-                self.arrived = Some(turn);
+            PeerEvent::SnapshotArrived { from, message, permit } => {
+                self.snapshot_permit = Some(permit);
                 self.handle(Input::SnapshotArrived { from, message });
             }
         }
@@ -187,17 +188,17 @@ impl ProtocolLoop {
         match message {
             MessageFromReplica::Command(command) => self.protocol.on_command(self.now, command, &mut self.effects),
             MessageFromReplica::Flushed(flushed) => self.flushed = flushed,
-            MessageFromReplica::Members { cluster, removed, index } => self.keep_members(&cluster, removed, index),
+            MessageFromReplica::Members { cluster, removed, index } => self.update_membership(&cluster, removed, index),
             MessageFromReplica::DataFileLags(data_file_lags) => self.data_file_lags = data_file_lags,
         }
     }
 
-    fn carry_out(&mut self) -> Result<(), FatalError> {
+    fn execute_effects(&mut self) -> Result<(), FatalError> {
         let mut persists = Vec::new();
         let mut effects = std::mem::take(&mut self.effects);
         for effect in effects.drain(..) {
             match effect {
-                ProtocolEffect::Report(report) => self.tell_replica(MessageFromProtocol::Report(report)),
+                ProtocolEffect::Report(report) => self.send_to_replica(MessageFromProtocol::Report(report)),
                 ProtocolEffect::Persist(persist) => persists.push(persist),
                 ProtocolEffect::Send { to, message } => self.outputs.transport.send(to, message),
                 ProtocolEffect::Fetch(fetch) => drop(self.outputs.reads.send(ReadCommand::Fetch(fetch))),
@@ -206,10 +207,10 @@ impl ProtocolLoop {
                 ProtocolEffect::SaveSnapshot { .. } => {
                     unreachable!("the data file serves as the snapshot")
                 }
-                ProtocolEffect::CutLog { upto } => {
+                ProtocolEffect::CompactLog { upto } => {
                     if let Some(covered) = self.flushed {
                         self.persist(&mut persists);
-                        self.tell_log(LogCommand::Cut { upto, covered });
+                        self.send_to_log(LogCommand::Compact { upto, covered });
                     }
                 }
                 ProtocolEffect::SendSnapshot { to, message } => self.send_snapshot(to, message),
@@ -218,37 +219,38 @@ impl ProtocolLoop {
                     self.install(&snapshot)?;
                 }
                 ProtocolEffect::DiscardSnapshot => {
-                    if let Some((_, sealed)) = self.outputs.snapshotting.take_arrived() {
+                    if let Some((_, sealed)) = self.outputs.snapshots.take_received() {
                         sealed.discard()?;
                     }
                 }
-                ProtocolEffect::ChangeRole { epoch, role } => self.tell_of_role(epoch, role),
-                ProtocolEffect::ReplicaHangs(silence) => {
-                    let seconds = silence.as_secs();
+                ProtocolEffect::ChangeRole { epoch, role } => self.log_role_change(epoch, role),
+                ProtocolEffect::ReplicaUnresponsive(elapsed) => {
+                    let seconds = elapsed.as_secs();
                     let text = format!("trying to transfer leadership: the state machine has not responded for {seconds} s");
-                    self.outputs.journal.warn(Event::StateMachineHung { elapsed_ms: millis(silence) }, text);
+                    self.outputs.journal.warn(Event::StateMachineHung { elapsed_ms: millis(elapsed) }, text);
                 }
-                ProtocolEffect::NothingApplied(waited) => {
-                    let text = format!("the state machine has applied no entries for {} s although some are pending", waited.as_secs());
+                ProtocolEffect::ApplyStalled(waited) => {
+                    let text =
+                        format!("the state machine has applied no entries for {} s although some are pending", waited.as_secs());
                     self.outputs.journal.warn(Event::ApplyStalled { elapsed_ms: millis(waited) }, text);
                 }
-                ProtocolEffect::Explain(decision) => self.explain(&decision),
+                ProtocolEffect::Explain(decision) => self.record_decision(&decision),
             }
         }
         self.effects = effects;
         self.persist(&mut persists);
-        self.arrived = None;
+        self.snapshot_permit = None;
         Ok(())
     }
 
     fn persist(&self, persists: &mut Vec<consensus::Persist>) {
         if !persists.is_empty() {
-            self.tell_log(LogCommand::Persist(std::mem::take(persists)));
+            self.send_to_log(LogCommand::Persist(std::mem::take(persists)));
         }
     }
 
     fn send_snapshot(&self, to: NodeId, message: raft::Message) {
-        let (transport, source) = (self.outputs.transport.clone(), self.outputs.snapshotting.clone());
+        let (transport, source) = (self.outputs.transport.clone(), self.outputs.snapshots.clone());
         let events = self.outputs.peers.clone();
         // After an unnoticed panic the outcome would never be reported, and the log would be retained for this peer forever.
         let panic_watch = transport.shared.panic_watch.clone();
@@ -256,27 +258,28 @@ impl ProtocolLoop {
             let delivered = snapshot::send(transport, to, message, source).await;
             if !delivered {
                 // Back off: the protocol retries immediately and would most likely fail again.
-                sleep(SNAPSHOT_PAUSE).await;
+                sleep(SNAPSHOT_RETRY_DELAY).await;
             }
             let _ = events.send(PeerEvent::SnapshotSent { to, delivered });
         }));
     }
 
     fn install(&mut self, snapshot: &Snapshot) -> Result<(), FatalError> {
-        match self.outputs.snapshotting.take_arrived() {
-            Some((arrived, sealed)) if arrived == *snapshot => {
-                self.tell_log(LogCommand::Install { snapshot: arrived, sealed: Box::new(sealed) });
+        match self.outputs.snapshots.take_received() {
+            Some((received, sealed)) if received == *snapshot => {
+                self.send_to_log(LogCommand::Install { snapshot: received, sealed: Box::new(sealed) });
                 Ok(())
             }
             // The protocol installs a snapshot immediately or never, and no other snapshot is accepted in between.
-            _ => {
-                Err(FatalError::Log(format!("cannot install the snapshot at entry {}: it is no longer available", snapshot.position)))
-            }
+            _ => Err(FatalError::Log(format!(
+                "cannot install the snapshot at entry {}: it is no longer available",
+                snapshot.position
+            ))),
         }
     }
 
     /// Logs a role change in Go etcd's wording, which operators search for.
-    fn tell_of_role(&mut self, term: u64, role: Role) {
+    fn log_role_change(&mut self, term: u64, role: Role) {
         let me = self.outputs.me;
         info!("{me} became {role} at term {term}");
         let leader = role.leader(me);
@@ -292,37 +295,37 @@ impl ProtocolLoop {
         }
     }
 
-    fn explain(&self, decision: &raft::Decision) {
-        self.outputs.journal.explain(decision);
+    fn record_decision(&self, decision: &raft::Decision) {
+        self.outputs.journal.record_decision(decision);
         if let Decision::Stood { why: CampaignReason::Silence { leader, .. }, .. } = *decision {
             let transport = self.outputs.transport.clone();
             let panic_watch = transport.shared.panic_watch.clone();
-            spawn(panic_watch.task(look(transport, leader, self.outputs.peers.clone())));
+            spawn(panic_watch.task(probe_leader(transport, leader, self.outputs.peers.clone())));
         }
     }
 
     /// Restricts the transport to the current membership.
-    fn keep_members(&self, cluster: &StoredMemberList, removed: Vec<NodeId>, index: u64) {
+    fn update_membership(&self, cluster: &StoredMemberList, removed: Vec<NodeId>, index: u64) {
         let transport = &self.outputs.transport;
         if removed.contains(&self.outputs.me) {
             warn!("this member was removed from the cluster");
             let shared = transport.shared.clone();
             spawn(async move {
-                sleep(shared.farewell()).await;
+                sleep(shared.removal_grace_period()).await;
                 shared.removed.notify_one();
             });
         }
-        transport.keep(cluster, removed, index);
+        transport.set_membership(cluster, removed, index);
     }
 
     /// Publishes the learners' progress, which promotions depend on.
-    fn note_learners(&self) {
+    fn publish_learner_progress(&self) {
         let raft = self.protocol.consensus();
         let learners = &raft.configuration().learners;
-        if !learners.is_empty() || !self.outputs.board.learners().is_empty() {
+        if !learners.is_empty() || !self.outputs.status.learners().is_empty() {
             let last = raft.last().index;
             let followers = raft.progress().filter(|(id, _)| learners.contains(id));
-            self.outputs.board.note_learners(followers.map(|(id, progress)| LearnerProgress {
+            self.outputs.status.set_learners(followers.map(|(id, progress)| LearnerProgress {
                 id,
                 matched: progress.matched(),
                 last,
@@ -331,11 +334,11 @@ impl ProtocolLoop {
     }
 
     // Send errors are ignored: a thread that exits reports its own failure.
-    fn tell_log(&self, command: LogCommand) {
+    fn send_to_log(&self, command: LogCommand) {
         let _ = self.outputs.log.send(command);
     }
 
-    fn tell_replica(&self, message: MessageFromProtocol) {
+    fn send_to_replica(&self, message: MessageFromProtocol) {
         let _ = self.outputs.replica.send(message);
     }
 }

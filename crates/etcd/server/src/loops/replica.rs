@@ -16,19 +16,19 @@ use crate::metrics::Metrics;
 use crate::peer::member_list::StoredMemberList;
 use crate::shared::handle::{Operation, ReplicaRequest};
 use crate::shared::quota::Quota;
-use crate::shared::status::StatusBoard;
-use crate::shared::unsent::UnreadAnswers;
+use crate::shared::status::SharedStatus;
+use crate::shared::unsent::UnsentResponses;
 use crate::shared::views::PublishedView;
 use crate::shared::watch::MessageToWatchStream;
 use crate::shared::workers::Workers;
 use consensus::{Instant, NodeId, Role, StateMachine, WallTime};
 use etcd_member::{Housekeeping, HousekeepingEffect, HousekeepingExecutor, PeerKinds, Publisher, Startup};
 use etcd_storage::{DataValues, Machine};
-use keyspace::{Answer, MembersAnswer, PermissionQuery, Query};
-use replica::{ProtocolReport, Refusal, RequestToken};
+use keyspace::{KeyspaceResponse, MembersResult, PermissionQuery, Query};
+use replica::{ProtocolReport, Rejection, RequestToken};
 use runtime::clock::{Clock, wall};
 use runtime::panic_watch::PanicWatch;
-use runtime::task::{gather, spawn};
+use runtime::task::{poll_batch, spawn};
 use runtime::timer::LoopTimer;
 use std::future::poll_fn;
 use std::sync::Arc;
@@ -41,11 +41,11 @@ use tokio::sync::mpsc;
 use tracing::{error, info};
 
 /// Wake-up interval of an idle replica, so that it picks up data file errors and size changes from other threads.
-const IDLE_TURN: Duration = Duration::from_millis(200);
+const IDLE_WAKEUP_INTERVAL: Duration = Duration::from_millis(200);
 
 pub(crate) struct ReplicaInputs {
     pub(crate) protocol: mpsc::UnboundedReceiver<MessageFromProtocol>,
-    pub(crate) asks: mpsc::UnboundedReceiver<ReplicaRequest>,
+    pub(crate) requests: mpsc::UnboundedReceiver<ReplicaRequest>,
 }
 
 pub(crate) struct ReplicaOutputs {
@@ -53,17 +53,17 @@ pub(crate) struct ReplicaOutputs {
     pub(crate) protocol: mpsc::UnboundedSender<MessageFromReplica>,
     pub(crate) data: Sender<DataCommand>,
     pub(crate) reads: Sender<ReadCommand>,
-    pub(crate) snapshotting: Arc<SnapshotTransfers>,
+    pub(crate) snapshots: Arc<SnapshotTransfers>,
     /// Used by tasks that this loop spawns to report their results.
     pub(crate) disk: mpsc::UnboundedSender<DiskThreadsEvent>,
     pub(crate) panic_watch: PanicWatch,
     pub(crate) workers: Arc<Workers>,
     pub(crate) views: Arc<PublishedView>,
-    pub(crate) board: StatusBoard,
+    pub(crate) status: SharedStatus,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) quota: Arc<Quota>,
-    pub(crate) unsent: UnreadAnswers,
-    pub(crate) logins: Arc<Authenticator>,
+    pub(crate) unsent: UnsentResponses,
+    pub(crate) authenticator: Arc<Authenticator>,
     pub(crate) journal: DecisionLogger,
 }
 
@@ -79,7 +79,7 @@ pub(crate) struct ReplicaLoop {
     outputs: ReplicaOutputs,
     peer_kinds: PeerKinds,
     streams: Streams,
-    waiting: PendingRequests,
+    pending: PendingRequests,
     step_budget: BackgroundWorkBudget,
     /// The value last sent to the protocol loop.
     data_file_lags: bool,
@@ -88,9 +88,9 @@ pub(crate) struct ReplicaLoop {
 
 /// The events collected in one iteration.
 #[derive(Default)]
-struct ReplicaTurnInputs {
+struct ReplicaInputBatch {
     protocol: Vec<MessageFromProtocol>,
-    asks: Vec<ReplicaRequest>,
+    requests: Vec<ReplicaRequest>,
     timeout: bool,
 }
 
@@ -104,11 +104,11 @@ impl ReplicaLoop {
         streams: Streams,
         outputs: ReplicaOutputs,
     ) -> ReplicaLoop {
-        let configuration = replica.standing().configuration;
+        let configuration = replica.snapshot_metadata().configuration;
         let members = configuration.voters.into_iter().chain(configuration.learners);
         let peer_kinds = PeerKinds::new(members.filter(|&member| member != outputs.me));
-        replica.machine_mut().keep_lease_checkpoints(peer_kinds.are_all_ours());
-        let it = ReplicaLoop {
+        replica.machine_mut().set_lease_checkpoints(peer_kinds.all_run_quorate());
+        let replica_loop = ReplicaLoop {
             replica,
             housekeeping,
             startup,
@@ -118,95 +118,95 @@ impl ReplicaLoop {
             clock,
             peer_kinds,
             streams,
-            waiting: PendingRequests::new(outputs.unsent.clone(), outputs.metrics.clone()),
+            pending: PendingRequests::new(outputs.unsent.clone(), outputs.metrics.clone()),
             outputs,
             step_budget: BackgroundWorkBudget::new(),
             data_file_lags: false,
             effects: Vec::new(),
         };
         // Publish before serving clients, so that a joining member is not mistaken for a voter.
-        it.note_status();
-        it
+        replica_loop.publish_status();
+        replica_loop
     }
 
     /// Runs until the data file fails or a log entry cannot be decoded.
     pub(crate) async fn run(mut self, mut inputs: ReplicaInputs) -> FatalError {
-        self.note_members();
+        self.publish_membership();
         self.publish();
-        let (mut timer, mut idle_turn) = (LoopTimer::new(self.clock), self.now);
-        let mut batch = ReplicaTurnInputs::default();
+        let (mut timer, mut idle_wakeup) = (LoopTimer::new(self.clock), self.now);
+        let mut batch = ReplicaInputBatch::default();
         loop {
-            if idle_turn <= self.now {
-                idle_turn = self.now + IDLE_TURN;
+            if idle_wakeup <= self.now {
+                idle_wakeup = self.now + IDLE_WAKEUP_INTERVAL;
             }
-            let deadline = self.replica.deadline().min(self.housekeeping.deadline()).min(idle_turn);
+            let deadline = self.replica.deadline().min(self.housekeeping.deadline()).min(idle_wakeup);
             if deadline == Instant::ZERO {
                 // More work is due now, but first let this thread's other tasks consume responses and deliver peer messages.
                 tokio::task::yield_now().await;
             }
             timer.set(deadline);
             poll_fn(|cx| {
-                let protocol = gather(&mut inputs.protocol, cx, &mut batch.protocol);
-                let asks = gather(&mut inputs.asks, cx, &mut batch.asks);
+                let protocol = poll_batch(&mut inputs.protocol, cx, &mut batch.protocol);
+                let requests = poll_batch(&mut inputs.requests, cx, &mut batch.requests);
                 let watches = self.streams.poll(cx);
-                batch.timeout = timer.has_rung(cx);
-                if protocol || asks || watches || batch.timeout { Poll::Ready(()) } else { Poll::Pending }
+                batch.timeout = timer.has_fired(cx);
+                if protocol || requests || watches || batch.timeout { Poll::Ready(()) } else { Poll::Pending }
             })
             .await;
-            if let Err(stop) = self.turn(&mut batch) {
+            if let Err(error) = self.run_iteration(&mut batch) {
                 self.outputs.views.withdraw();
-                error!(%stop, "stopping");
-                return stop;
+                error!(%error, "stopping");
+                return error;
             }
         }
     }
 
-    fn turn(&mut self, batch: &mut ReplicaTurnInputs) -> Result<(), FatalError> {
+    fn run_iteration(&mut self, batch: &mut ReplicaInputBatch) -> Result<(), FatalError> {
         // The whole batch shares one timestamp.
         (self.now, self.wall) = (self.clock.now(), wall());
-        if self.publisher.withdraws(self.now, self.outputs.views.take_wanted()) {
+        if self.publisher.should_withdraw(self.now, self.outputs.views.take_requested()) {
             self.outputs.views.withdraw();
         }
         let applied = self.replica.status().applied;
-        let asked = !batch.asks.is_empty();
+        let has_requests = !batch.requests.is_empty();
         self.replica.shed_queries(self.outputs.unsent.is_full());
         // Handle protocol messages first: they can change where client requests are routed.
         for message in batch.protocol.drain(..) {
             self.on_protocol(message)?;
         }
-        self.on_asks(&mut batch.asks);
+        self.on_requests(&mut batch.requests);
         if batch.timeout && self.replica.deadline() <= self.now {
             self.handle(Event::Timeout);
         }
-        let busy = asked || self.replica.status().applied != applied;
+        let busy = has_requests || self.replica.status().applied != applied;
         if self.replica.status().applied != applied {
             self.outputs.metrics.applied(self.clock.now().since(self.now));
         }
-        self.look_for_fault()?;
+        self.check_data_file_error()?;
         // Record authentications before sending any response: the client may use its token immediately.
         let machine = self.replica.machine_mut();
-        let news = machine.take_login_news();
-        self.outputs.logins.note(machine.auth(), news);
-        self.outputs.logins.note_alarms(machine.is_alarmed());
-        if self.publisher.publishes_before_answers() {
+        let auth_events = machine.take_login_events();
+        self.outputs.authenticator.apply(machine.auth(), auth_events);
+        self.outputs.authenticator.set_alarmed(machine.has_alarms());
+        if self.publisher.should_publish_before_responses() {
             self.publish();
         }
-        self.carry_out()?;
+        self.execute_effects()?;
         // Publish before sending responses and watch events: a client on another thread proceeds immediately and must not see an
         // older status.
-        self.note_status();
-        self.waiting.release();
-        self.keep_house(busy)?;
-        self.outputs.quota.note(self.replica.machine().bytes());
+        self.publish_status();
+        self.pending.release();
+        self.run_housekeeping(busy)?;
+        self.outputs.quota.set_used(self.replica.machine().bytes());
         self.publish();
         let before = self.startup.state();
         if self.startup.advance(self.replica.machine()) != before {
-            self.outputs.board.set_startup(self.startup.state());
+            self.outputs.status.set_startup(self.startup.state());
         }
-        self.waiting.release();
-        if self.data_file_lags != self.housekeeping.is_deaf(self.replica.machine()) {
+        self.pending.release();
+        if self.data_file_lags != self.housekeeping.needs_backpressure(self.replica.machine()) {
             self.data_file_lags = !self.data_file_lags;
-            self.tell_protocol(MessageFromReplica::DataFileLags(self.data_file_lags));
+            self.send_to_protocol(MessageFromReplica::DataFileLags(self.data_file_lags));
         }
         Ok(())
     }
@@ -216,28 +216,28 @@ impl ReplicaLoop {
     }
 
     /// Runs the housekeeping that follows each iteration of the replica.
-    fn keep_house(&mut self, busy: bool) -> Result<(), FatalError> {
-        self.streams.pass_on(&mut self.housekeeping);
-        let mut hands = HousekeepingDriver {
+    fn run_housekeeping(&mut self, busy: bool) -> Result<(), FatalError> {
+        self.streams.forward_commands(&mut self.housekeeping);
+        let mut driver = HousekeepingDriver {
             outputs: &self.outputs,
             streams: &self.streams,
-            waiting: &mut self.waiting,
+            pending: &mut self.pending,
             step_budget: &mut self.step_budget,
         };
-        let kept = self.housekeeping.turn(self.clock.now(), busy, &mut self.replica, &mut hands);
-        if kept.is_err() {
-            self.look_for_fault()?;
+        let result = self.housekeeping.run_iteration(self.clock.now(), busy, &mut self.replica, &mut driver);
+        if result.is_err() {
+            self.check_data_file_error()?;
         }
-        self.streams.settle();
+        self.streams.end_if_stopped();
         let watches = self.housekeeping.watches();
-        self.outputs.metrics.watches.note(watches.streams(), watches.watchers(), watches.behind());
+        self.outputs.metrics.watches.set_counts(watches.streams(), watches.watchers(), watches.unsynced());
         Ok(())
     }
 
     /// Fails if a data file read has failed. Responses built from such a read must never be sent.
-    fn look_for_fault(&mut self) -> Result<(), FatalError> {
-        match self.replica.machine_mut().values_mut().take_fault() {
-            Some(fault) => Err(fault.into()),
+    fn check_data_file_error(&mut self) -> Result<(), FatalError> {
+        match self.replica.machine_mut().values_mut().take_error() {
+            Some(error) => Err(error.into()),
             None => Ok(()),
         }
     }
@@ -257,7 +257,7 @@ impl ReplicaLoop {
             MessageFromProtocol::Data(event) => self.on_data(event)?,
             MessageFromProtocol::Connected { peer, incarnation } => {
                 self.peer_kinds.on_connected(peer, incarnation);
-                self.replica.machine_mut().keep_lease_checkpoints(self.peer_kinds.are_all_ours());
+                self.replica.machine_mut().set_lease_checkpoints(self.peer_kinds.all_run_quorate());
             }
         }
         Ok(())
@@ -267,58 +267,58 @@ impl ReplicaLoop {
         match event {
             DataEvent::Flushed(file, durable) => {
                 let machine = self.replica.machine_mut();
-                if let Some(standing) = self.housekeeping.on_flushed(file, durable.position(), durable, machine) {
-                    self.tell_protocol(MessageFromReplica::Flushed(self.housekeeping.newest()));
-                    self.handle(Event::Durable(standing));
+                if let Some(snapshot) = self.housekeeping.on_flushed(file, durable.position(), durable, machine) {
+                    self.send_to_protocol(MessageFromReplica::Flushed(self.housekeeping.latest_proof()));
+                    self.handle(Event::Durable(snapshot));
                 }
             }
             DataEvent::Page(file, page) => self.housekeeping.on_page(file, page),
             DataEvent::Hashed(file, job, hash) => self.housekeeping.on_hashed(file, *job, hash, self.replica.machine_mut()),
             DataEvent::Installed { snapshot, mut machine } => {
                 // The state machine being replaced may have produced responses in this iteration.
-                self.look_for_fault()?;
+                self.check_data_file_error()?;
                 self.send_views();
                 info!(index = snapshot.position.index, "installed a snapshot from a peer");
                 self.housekeeping.on_installed(snapshot.position);
-                self.outputs.snapshotting.set_file(machine.values().file().clone());
-                machine.succeed(self.replica.machine());
-                self.outputs.logins.forget_all();
+                self.outputs.snapshots.set_file(machine.values().file().clone());
+                machine.inherit_from(self.replica.machine());
+                self.outputs.authenticator.clear_tokens();
                 self.handle(Event::Installed { snapshot, machine });
-                self.note_members();
+                self.publish_membership();
             }
         }
         Ok(())
     }
 
     /// Proposes all writes as one batch and confirms all linearizable reads as another.
-    fn on_asks(&mut self, asks: &mut Vec<ReplicaRequest>) {
+    fn on_requests(&mut self, requests: &mut Vec<ReplicaRequest>) {
         let (mut writes, mut reads) = (Vec::new(), Vec::new());
-        let refusing = self.housekeeping.refuses_writes(self.replica.machine());
-        for ReplicaRequest { what, answer, held, place } in asks.drain(..) {
-            drop(place);
-            let wait = |by| self.waiting.add(answer, held, by);
-            match what {
-                Operation::Write(_) | Operation::DeferrableWrite(..) if refusing => {
-                    let token = wait(RequestKindForMetrics::Log);
-                    self.waiting.answer(token, replica::Answer::Refused(Refusal::TooManyRequests));
+        let rejects_writes = self.housekeeping.rejects_writes(self.replica.machine());
+        for ReplicaRequest { operation, response_tx, reservation, permit } in requests.drain(..) {
+            drop(permit);
+            let register = |kind| self.pending.add(response_tx, reservation, kind);
+            match operation {
+                Operation::Write(_) | Operation::DeferrableWrite(..) if rejects_writes => {
+                    let token = register(RequestKindForMetrics::Log);
+                    self.pending.reply(token, replica::RequestResult::Rejected(Rejection::TooManyRequests));
                 }
-                Operation::Write(command) => writes.push((wait(RequestKindForMetrics::Log), command)),
+                Operation::Write(command) => writes.push((register(RequestKindForMetrics::Log), command)),
                 Operation::DeferrableWrite(command, view) => {
-                    let token = wait(RequestKindForMetrics::Log);
-                    self.waiting.await_view(token, view);
+                    let token = register(RequestKindForMetrics::Log);
+                    self.pending.await_view(token, view);
                     writes.push((token, command));
                 }
-                Operation::Read(query) => reads.push((wait(RequestKindForMetrics::Quorum), query)),
-                Operation::Confirm(is_taken) => {
+                Operation::Read(query) => reads.push((register(RequestKindForMetrics::Quorum), query)),
+                Operation::ReadIndex(is_taken) => {
                     is_taken.store(true, Ordering::SeqCst);
-                    reads.push((wait(RequestKindForMetrics::Quorum), Query::May(PermissionQuery::LoggedIn)));
+                    reads.push((register(RequestKindForMetrics::Quorum), Query::CheckPermission(PermissionQuery::Authenticated)));
                 }
-                Operation::ReadHere(query) => {
-                    let token = wait(RequestKindForMetrics::Member);
+                Operation::LocalRead(query) => {
+                    let token = register(RequestKindForMetrics::Member);
                     self.handle(Event::LocalQuery(token, query));
                 }
                 Operation::Transfer(to) => {
-                    let token = wait(RequestKindForMetrics::Log);
+                    let token = register(RequestKindForMetrics::Log);
                     if let Some(to) = to {
                         let event = journal::Event::TransferRequested { to: to.to_string() };
                         self.outputs.journal.record(event, format!("received a request to transfer leadership to {to}"));
@@ -326,15 +326,15 @@ impl ReplicaLoop {
                     self.handle(Event::TransferLeadership { token, to });
                 }
                 Operation::Announced => self.startup.on_announced(),
-                Operation::Settle => {
-                    let token = wait(RequestKindForMetrics::Member);
-                    self.housekeeping.settle(self.replica.machine().applied().index, token);
+                Operation::Flush => {
+                    let token = register(RequestKindForMetrics::Member);
+                    self.housekeeping.wait_durable(self.replica.machine().applied().index, token);
                 }
-                Operation::Swept => self.housekeeping.sweep_all(wait(RequestKindForMetrics::Member)),
-                Operation::Checksum(of) => {
-                    let token = wait(RequestKindForMetrics::Checksum(std::time::Instant::now()));
-                    if !self.housekeeping.checksum(of, token) {
-                        self.waiting.answer(token, replica::Answer::Refused(Refusal::TooManyRequests));
+                Operation::WaitForSweep => self.housekeeping.sweep_all(register(RequestKindForMetrics::Member)),
+                Operation::Checksum(target) => {
+                    let token = register(RequestKindForMetrics::Checksum(std::time::Instant::now()));
+                    if !self.housekeeping.checksum(target, token) {
+                        self.pending.reply(token, replica::RequestResult::Rejected(Rejection::TooManyRequests));
                     }
                 }
             }
@@ -347,18 +347,18 @@ impl ReplicaLoop {
         }
     }
 
-    fn carry_out(&mut self) -> Result<(), FatalError> {
+    fn execute_effects(&mut self) -> Result<(), FatalError> {
         self.send_views();
         let mut effects = std::mem::take(&mut self.effects);
         for effect in effects.drain(..) {
             match effect {
-                Effect::Command(command) => self.tell_protocol(MessageFromReplica::Command(command)),
-                Effect::Answer { token, answer } => self.waiting.answer(token, answer),
-                Effect::Happened { .. } | Effect::HeardOfSession(_) => unreachable!("the keyspace emits neither"),
-                Effect::Reconfigured(_) => self.note_members(),
+                Effect::Command(command) => self.send_to_protocol(MessageFromReplica::Command(command)),
+                Effect::Respond { token, result: response } => self.pending.reply(token, response),
+                Effect::Notify { .. } | Effect::SessionMessage(_) => unreachable!("the keyspace emits neither"),
+                Effect::Reconfigured(_) => self.publish_membership(),
                 // A Raft member always serves.
                 Effect::Serving(_) => {}
-                Effect::Stop(why) => return Err(FatalError::Log(why)),
+                Effect::Stop(reason) => return Err(FatalError::Log(reason)),
             }
         }
         self.effects = effects;
@@ -369,16 +369,18 @@ impl ReplicaLoop {
     /// replaced.
     fn send_views(&mut self) {
         for effect in &self.effects {
-            if let Effect::Answer { token, answer: replica::Answer::Applied(_, Ok(Answer::Deferred(_))) } = effect {
-                self.waiting.send_view(*token, self.replica.machine().unswept_view());
+            if let Effect::Respond { token, result: replica::RequestResult::Applied(_, Ok(KeyspaceResponse::Deferred(_))) } =
+                effect
+            {
+                self.pending.send_view(*token, self.replica.machine().unswept_view());
             }
         }
     }
 
     /// Sends the current membership to the transport.
-    fn note_members(&mut self) {
+    fn publish_membership(&mut self) {
         let machine = self.replica.machine();
-        let Ok(Answer::Members(MembersAnswer { members, removed })) = machine.read(Query::Members) else { return };
+        let Ok(KeyspaceResponse::Members(MembersResult { members, removed })) = machine.read(Query::Members) else { return };
         if members.is_empty() {
             // Nothing has been applied yet, so the startup membership still holds.
             return;
@@ -386,18 +388,18 @@ impl ReplicaLoop {
         let me = self.outputs.me;
         let others: Vec<NodeId> = members.iter().map(|member| NodeId(member.id)).filter(|&member| member != me).collect();
         let removed: Vec<NodeId> = removed.into_iter().map(NodeId).collect();
-        self.tell_protocol(MessageFromReplica::Members {
+        self.send_to_protocol(MessageFromReplica::Members {
             cluster: StoredMemberList::of(members),
             removed,
             index: machine.applied().index,
         });
         self.peer_kinds.set_members(others);
-        self.replica.machine_mut().keep_lease_checkpoints(self.peer_kinds.are_all_ours());
+        self.replica.machine_mut().set_lease_checkpoints(self.peer_kinds.all_run_quorate());
     }
 
-    fn note_status(&self) {
+    fn publish_status(&self) {
         let revision = self.replica.machine().revision();
-        self.outputs.quota.note(self.replica.machine().bytes());
+        self.outputs.quota.set_used(self.replica.machine().bytes());
         let mut status = self.replica.status();
         if let Role::Follower { leader } = status.role
             && !self.replica.configuration().voters.contains(&self.outputs.me)
@@ -405,13 +407,13 @@ impl ReplicaLoop {
             // This member is joining and has not yet reached the log entry that adds it.
             status.role = Role::Learner { leader };
         }
-        if self.outputs.board.note(status, revision) {
+        if self.outputs.status.update(status, revision) {
             self.outputs.metrics.leader_changed();
         }
     }
 
     // Send errors are ignored: a loop that exits reports its own failure.
-    fn tell_protocol(&self, message: MessageFromReplica) {
+    fn send_to_protocol(&self, message: MessageFromReplica) {
         let _ = self.outputs.protocol.send(message);
     }
 }
@@ -420,19 +422,21 @@ impl ReplicaLoop {
 struct HousekeepingDriver<'a> {
     outputs: &'a ReplicaOutputs,
     streams: &'a Streams,
-    waiting: &'a mut PendingRequests,
+    pending: &'a mut PendingRequests,
     step_budget: &'a mut BackgroundWorkBudget,
 }
 
 impl HousekeepingExecutor<DataValues> for HousekeepingDriver<'_> {
-    fn carry_out(&mut self, machine: &Machine, task: HousekeepingEffect) {
+    fn execute(&mut self, machine: &Machine, task: HousekeepingEffect) {
         // Send errors are ignored: a disk thread that exits reports its own failure.
         match task {
-            HousekeepingEffect::Reply(stream, response) => self.streams.tell(stream, MessageToWatchStream::Answer(response)),
-            HousekeepingEffect::Tell(stream, response) => self.streams.tell(stream, MessageToWatchStream::News(response)),
-            HousekeepingEffect::Answer(token, answer) => self.waiting.answer(token, answer),
-            HousekeepingEffect::Read(file, want) => {
-                let _ = self.outputs.reads.send(ReadCommand::Page { file, reader: machine.values().pages(), want });
+            HousekeepingEffect::Reply(stream, response) => self.streams.send(stream, MessageToWatchStream::Response(response)),
+            HousekeepingEffect::Notify(stream, response) => {
+                self.streams.send(stream, MessageToWatchStream::Notification(response))
+            }
+            HousekeepingEffect::Respond(token, response) => self.pending.reply(token, response),
+            HousekeepingEffect::Read(file, request) => {
+                let _ = self.outputs.reads.send(ReadCommand::Page { file, reader: machine.values().history_reader(), request });
             }
             HousekeepingEffect::Hash(file, mut job) => {
                 let (view, events) = (machine.read_view(), self.outputs.disk.clone());
@@ -452,11 +456,11 @@ impl HousekeepingExecutor<DataValues> for HousekeepingDriver<'_> {
         self.step_budget.steps(busy)
     }
 
-    fn spent(&mut self, steps: usize) {
+    fn record_steps(&mut self, steps: usize) {
         self.step_budget.on_steps(steps);
     }
 
-    fn is_waited_for(&self, token: RequestToken) -> bool {
-        self.waiting.is_there(token)
+    fn has_waiter(&self, token: RequestToken) -> bool {
+        self.pending.is_awaited(token)
     }
 }

@@ -15,4 +15,4 @@ pub(crate) type Replica = replica::Replica<Machine, Codec>;
 /// An input to the replica.
 pub(crate) type Event = replica::Event<Machine, keyspace::Command, keyspace::Query>;
 /// An action that the replica requests.
-pub(crate) type Effect = replica::Effect<keyspace::AnswerOrError, Infallible>;
+pub(crate) type Effect = replica::Effect<keyspace::KeyspaceResult, Infallible>;

@@ -13,7 +13,7 @@ use tls::ExpiryMonitor;
 pub(crate) struct CertificateExpiry(Arc<OnceLock<[Option<ExpiryMonitor>; 2]>>);
 
 impl CertificateExpiry {
-    pub(crate) fn follow(&self, monitors: [Option<ExpiryMonitor>; 2]) {
+    pub(crate) fn set_monitors(&self, monitors: [Option<ExpiryMonitor>; 2]) {
         self.0.get_or_init(|| monitors);
     }
 }

@@ -5,11 +5,11 @@ use consensus::SmallSet;
 use std::fmt::Write;
 
 /// Converts OpenMetrics text to the classic format, where a counter's family name includes `_total` and there is no `# EOF`.
-pub(super) fn classic(open: &str) -> String {
+pub(super) fn classic(open_metrics: &str) -> String {
     let counters: SmallSet<&str> =
-        open.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.strip_suffix(" counter")).collect();
-    let mut text = String::with_capacity(open.len() + 1024);
-    for line in open.lines() {
+        open_metrics.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.strip_suffix(" counter")).collect();
+    let mut text = String::with_capacity(open_metrics.len() + 1024);
+    for line in open_metrics.lines() {
         if line == "# EOF" || line.starts_with("# UNIT ") {
             continue;
         }
@@ -29,11 +29,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_counters_have_another_name() {
-        let open = "# HELP puts Puts.\n# TYPE puts counter\nputs_total{a=\"# EOF\"} 1\n# HELP size Size.\n# TYPE size gauge\nsize 2\n\
+    fn only_counters_are_renamed() {
+        let open_metrics = "# HELP puts Puts.\n# TYPE puts counter\nputs_total{a=\"# EOF\"} 1\n# HELP size Size.\n# TYPE size gauge\nsize 2\n\
                     # EOF\n";
         let expected = "# HELP puts_total Puts.\n# TYPE puts_total counter\nputs_total{a=\"# EOF\"} 1\n# HELP size Size.\n\
                         # TYPE size gauge\nsize 2\n";
-        assert_eq!(classic(open), expected);
+        assert_eq!(classic(open_metrics), expected);
     }
 }

@@ -8,25 +8,25 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// Commonly reported API versions. clientv3 sends its version; other clients send none.
-const USUAL_VERSIONS: [&str; 5] = ["unknown", "3.4", "3.5", "3.6", "3.7"];
+const COMMON_VERSIONS: [&str; 5] = ["unknown", "3.4", "3.5", "3.6", "3.7"];
 
 /// Approximate limit on the number of counters for other versions. Further versions count as unknown.
-const OTHERS_MAX: usize = 64;
+const OTHER_COUNTERS_MAX: usize = 64;
 
 pub(super) struct ClientRequestCounters {
     requests: Family<ClientRequestLabels, ShardedCounter>,
     /// Cached counters for unary requests with a common version, to avoid a label lookup.
-    usual: [OnceLock<ShardedCounter>; USUAL_VERSIONS.len()],
+    common: [OnceLock<ShardedCounter>; COMMON_VERSIONS.len()],
     /// Number of counters allocated for other versions.
-    others: AtomicUsize,
+    other_counters: AtomicUsize,
 }
 
 impl ClientRequestCounters {
     pub(super) fn new(r: &mut Registry) -> ClientRequestCounters {
         ClientRequestCounters {
             requests: metric(r, "etcd_server_client_requests", "Client requests by kind and client version"),
-            usual: std::array::from_fn(|_| OnceLock::new()),
-            others: AtomicUsize::new(0),
+            common: std::array::from_fn(|_| OnceLock::new()),
+            other_counters: AtomicUsize::new(0),
         }
     }
 
@@ -35,15 +35,15 @@ impl ClientRequestCounters {
     fn admits(&self, labels: &ClientRequestLabels) -> bool {
         let version = labels.client_api_version.as_str();
         let is_version = version.len() <= 5 && version.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
-        let is_known = USUAL_VERSIONS.contains(&version) || self.requests.get(labels).is_some();
-        is_known || (is_version && self.others.fetch_add(1, Ordering::Relaxed) < OTHERS_MAX)
+        let is_known = COMMON_VERSIONS.contains(&version) || self.requests.get(labels).is_some();
+        is_known || (is_version && self.other_counters.fetch_add(1, Ordering::Relaxed) < OTHER_COUNTERS_MAX)
     }
 }
 
 impl Metrics {
     pub(crate) fn client_request(&self, kind: &'static str, client_api_version: &str) {
-        let usual = USUAL_VERSIONS.iter().position(|&usual| kind == "unary" && usual == client_api_version);
-        if let Some(counter) = usual.and_then(|at| self.clients.usual[at].get()) {
+        let common = COMMON_VERSIONS.iter().position(|&common| kind == "unary" && common == client_api_version);
+        if let Some(counter) = common.and_then(|index| self.clients.common[index].get()) {
             counter.inc();
             return;
         }
@@ -53,9 +53,9 @@ impl Metrics {
         }
         let counter = self.clients.requests.get_or_create(&labels).clone();
         counter.inc();
-        if let Some(at) = usual {
+        if let Some(index) = common {
             // If another thread set it first, it set the same counter.
-            let _ = self.clients.usual[at].set(counter);
+            let _ = self.clients.common[index].set(counter);
         }
     }
 }
@@ -71,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn clients_cannot_make_counters_without_end() {
+    fn version_label_cardinality_is_bounded() {
         let metrics = Metrics::new(consensus::NodeId(1));
         for version in (0..1000).map(|number| number.to_string()).chain(["0", "3.5", "<b>"].map(str::to_owned)) {
             metrics.client_request("unary", &version);

@@ -26,16 +26,16 @@ impl DiskMetrics {
 }
 
 impl Metrics {
-    pub(crate) fn log_written(&self, bytes: u64, took: Duration) {
+    pub(crate) fn log_written(&self, bytes: u64, elapsed: Duration) {
         self.disk.log_bytes.inc_by(bytes);
-        self.disk.write_seconds.observe(took.as_secs_f64());
+        self.disk.write_seconds.observe(elapsed.as_secs_f64());
     }
 
-    pub(crate) fn log_synced(&self, took: Duration) {
-        self.disk.sync_seconds.observe(took.as_secs_f64());
+    pub(crate) fn log_synced(&self, elapsed: Duration) {
+        self.disk.sync_seconds.observe(elapsed.as_secs_f64());
     }
 
-    pub(crate) fn backend_committed(&self, took: Duration) {
-        self.disk.backend_seconds.observe(took.as_secs_f64());
+    pub(crate) fn backend_committed(&self, elapsed: Duration) {
+        self.disk.backend_seconds.observe(elapsed.as_secs_f64());
     }
 }

@@ -27,15 +27,15 @@ impl HealthMetrics {
 
 impl Metrics {
     /// Records the result of a `/health` request.
-    pub(crate) fn health(&self, well: bool) {
-        let counts = if well { &self.health.success } else { &self.health.failures };
+    pub(crate) fn health(&self, healthy: bool) {
+        let counts = if healthy { &self.health.success } else { &self.health.failures };
         counts.inc();
     }
 
     /// Records the result of a sub-check of `/livez` or `/readyz`.
-    pub(crate) fn health_check(&self, kind: &'static str, name: &'static str, well: bool) {
-        self.health.check.get_or_create(&CheckLabels { r#type: kind, name }).set(well.into());
-        let status = if well { "success" } else { "error" };
+    pub(crate) fn health_check(&self, kind: &'static str, name: &'static str, healthy: bool) {
+        self.health.check.get_or_create(&CheckLabels { r#type: kind, name }).set(healthy.into());
+        let status = if healthy { "success" } else { "error" };
         self.health.checks.get_or_create(&CheckResultLabels { r#type: kind, name, status }).inc();
     }
 }

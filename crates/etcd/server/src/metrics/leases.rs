@@ -24,26 +24,22 @@ impl LeaseMetrics {
             granted: metric(r, "etcd_debugging_lease_granted", "Leases granted"),
             revoked: metric(r, "etcd_debugging_lease_revoked", "Leases revoked"),
             renewed: metric(r, "etcd_debugging_lease_renewed", "Lease renewals served by this member as leader"),
-            expired: metric(
-                r,
-                "etcd_debugging_server_lease_expired",
-                "Expired leases revoked by this member as leader",
-            ),
+            expired: metric(r, "etcd_debugging_server_lease_expired", "Expired leases revoked by this member as leader"),
             ttls: metric(r, "etcd_debugging_lease_ttl_total", "TTLs of granted leases, in seconds"),
         }
     }
 
-    pub(crate) fn set(&self, tally: LeaseCounts) {
-        let counted = [
-            (&self.granted, tally.granted),
-            (&self.revoked, tally.revoked),
-            (&self.renewed, tally.renewed),
-            (&self.expired, tally.expired),
+    pub(crate) fn set(&self, counts: LeaseCounts) {
+        let counters = [
+            (&self.granted, counts.granted),
+            (&self.revoked, counts.revoked),
+            (&self.renewed, counts.renewed),
+            (&self.expired, counts.expired),
         ];
-        for (counter, count) in counted {
+        for (counter, count) in counters {
             counter.inner().store(count, Ordering::Relaxed);
         }
-        *self.ttls.0.lock().expect("lock poisoned") = tally;
+        *self.ttls.0.lock().expect("lock poisoned") = counts;
     }
 }
 
@@ -53,10 +49,10 @@ struct TtlHistogram(Arc<Mutex<LeaseCounts>>);
 
 impl EncodeMetric for TtlHistogram {
     fn encode(&self, mut encoder: MetricEncoder<'_>) -> fmt::Result {
-        let tally = *self.0.lock().expect("lock poisoned");
+        let counts = *self.0.lock().expect("lock poisoned");
         let bounds = (0..TTL_BUCKETS).map(|power| f64::from(1 << power)).chain([f64::INFINITY]);
-        let buckets: Vec<(f64, u64)> = bounds.zip(tally.ttls).collect();
-        encoder.encode_histogram::<NoLabelSet>(tally.ttl_seconds as f64, tally.granted, &buckets, None)
+        let buckets: Vec<(f64, u64)> = bounds.zip(counts.ttls).collect();
+        encoder.encode_histogram::<NoLabelSet>(counts.ttl_seconds as f64, counts.granted, &buckets, None)
     }
 
     fn metric_type(&self) -> MetricType {
@@ -70,12 +66,13 @@ mod tests {
     use prometheus_client::encoding::text::encode;
 
     #[test]
-    fn leases_are_shown_under_the_names_of_etcd() {
+    fn lease_metrics_use_etcd_names() {
         let mut registry = Registry::default();
         let metrics = LeaseMetrics::new(&mut registry);
-        let mut tally = LeaseCounts { granted: 3, revoked: 2, renewed: 9, expired: 1, ttl_seconds: 70, ..LeaseCounts::default() };
-        (tally.ttls[2], tally.ttls[6]) = (2, 1);
-        metrics.set(tally);
+        let mut counts =
+            LeaseCounts { granted: 3, revoked: 2, renewed: 9, expired: 1, ttl_seconds: 70, ..LeaseCounts::default() };
+        (counts.ttls[2], counts.ttls[6]) = (2, 1);
+        metrics.set(counts);
         let mut text = String::new();
         encode(&mut text, &registry).unwrap();
         for line in [
@@ -90,7 +87,7 @@ mod tests {
             "etcd_debugging_lease_ttl_total_bucket{le=\"64.0\"} 3",
             "etcd_debugging_lease_ttl_total_bucket{le=\"+Inf\"} 3",
         ] {
-            assert!(text.lines().any(|shown| shown == line), "{line} is not in\n{text}");
+            assert!(text.lines().any(|actual| actual == line), "{line} is not in\n{text}");
         }
     }
 }

@@ -32,7 +32,11 @@ impl MvccMetrics {
             compacted: metric(r, "etcd_debugging_mvcc_compact_revision", "The revision of the last compaction"),
             keys: metric(r, "etcd_debugging_mvcc_keys_total", "Current number of keys"),
             db_size: metric(r, "etcd_mvcc_db_total_size_in_bytes", "Size of all stored revisions, in bytes"),
-            db_size_in_use: metric(r, "etcd_mvcc_db_total_size_in_use_in_bytes", "Size of the revisions that are still readable, in bytes"),
+            db_size_in_use: metric(
+                r,
+                "etcd_mvcc_db_total_size_in_use_in_bytes",
+                "Size of the revisions that are still readable, in bytes",
+            ),
             reads: ShardedCounter::default(),
             ranges: metric(r, "etcd_mvcc_range", "Ranges served by this member"),
             puts: metric(r, "etcd_mvcc_put", "Puts applied by this member"),
@@ -68,16 +72,16 @@ impl Metrics {
     }
 
     /// Updates the counters of operations applied from the log.
-    pub(crate) fn keys(&self, tally: OperationCounts) {
+    pub(crate) fn set_operation_counts(&self, counts: OperationCounts) {
         let MvccMetrics { ranges, puts, deletes, txns, reads, .. } = &self.mvcc;
-        let ranged = tally.ranges + reads.get();
-        for (counter, count) in [(ranges, ranged), (puts, tally.puts), (deletes, tally.deletes), (txns, tally.txns)] {
+        let total_ranges = counts.ranges + reads.get();
+        for (counter, count) in [(ranges, total_ranges), (puts, counts.puts), (deletes, counts.deletes), (txns, counts.txns)] {
             counter.inner().store(count, Ordering::Relaxed);
         }
     }
 
     /// Records the duration of a HashKV request.
-    pub(crate) fn hashed(&self, took: Duration) {
-        self.mvcc.hash_seconds.observe(took.as_secs_f64());
+    pub(crate) fn hashed(&self, elapsed: Duration) {
+        self.mvcc.hash_seconds.observe(elapsed.as_secs_f64());
     }
 }

@@ -32,22 +32,23 @@ impl PeerMetrics {
             received: metric(r, "etcd_network_peer_received_bytes", "Bytes received from peers"),
             send_failures: metric(r, "etcd_network_peer_sent_failures", "Messages that could not be sent"),
             receive_failures: metric(r, "etcd_network_peer_received_failures", "Received messages that could not be decoded"),
-            heartbeat_send_failures: metric(r, "etcd_server_heartbeat_send_failures", "Heartbeats dropped because the send queue was full"),
+            heartbeat_send_failures: metric(
+                r,
+                "etcd_server_heartbeat_send_failures",
+                "Heartbeats dropped because the send queue was full",
+            ),
             snapshots_sent: metric(r, "etcd_network_snapshot_send_success", "Successful snapshot sends"),
             snapshot_failures: metric(r, "etcd_network_snapshot_send_failures", "Failed snapshot sends"),
-            round_trips: histograms(
-                r,
-                "etcd_network_peer_round_trip_time_seconds",
-                "Round-trip time to peers",
-                || Histogram::new(exponential_buckets(0.0001, 2.0, 16)),
-            ),
+            round_trips: histograms(r, "etcd_network_peer_round_trip_time_seconds", "Round-trip time to peers", || {
+                Histogram::new(exponential_buckets(0.0001, 2.0, 16))
+            }),
         }
     }
 }
 
 impl Metrics {
     /// Exports the peer's failure counter at zero, so that `rate()` has a baseline.
-    pub(crate) fn know_peer(&self, to: NodeId) {
+    pub(crate) fn register_peer(&self, to: NodeId) {
         drop(self.peers.send_failures.get_or_create(&PeerLabel::new(to)));
     }
 
@@ -86,8 +87,8 @@ impl Metrics {
         counts.get_or_create(&PeerLabel::new(to)).inc();
     }
 
-    pub(crate) fn round_trip(&self, to: NodeId, took: Duration) {
-        self.peers.round_trips.get_or_create(&PeerLabel::new(to)).observe(took.as_secs_f64());
+    pub(crate) fn round_trip(&self, to: NodeId, elapsed: Duration) {
+        self.peers.round_trips.get_or_create(&PeerLabel::new(to)).observe(elapsed.as_secs_f64());
     }
 }
 

@@ -20,16 +20,21 @@ impl Collector for ProcessCollector {
             gauge(&mut encoder, "process_resident_memory_bytes", "Resident memory size, in bytes", usage.resident_bytes)?;
             gauge(&mut encoder, "process_virtual_memory_bytes", "Virtual memory size, in bytes", usage.virtual_bytes)?;
             if let Some(started) = usage.started {
-                gauge(&mut encoder, "process_start_time_seconds", "Process start time, in seconds since the Unix epoch", started)?;
+                gauge(
+                    &mut encoder,
+                    "process_start_time_seconds",
+                    "Process start time, in seconds since the Unix epoch",
+                    started,
+                )?;
             }
         }
         if let Some(open) = open_files() {
             gauge(&mut encoder, "process_open_fds", "Open file descriptors", open as f64)?;
             gauge(&mut encoder, "os_fd_used", "Open file descriptors", open as f64)?;
         }
-        if let Some(most) = open_files_max() {
-            gauge(&mut encoder, "process_max_fds", "Maximum number of open file descriptors", most as f64)?;
-            gauge(&mut encoder, "os_fd_limit", "Maximum number of open file descriptors", most as f64)?;
+        if let Some(max) = open_files_max() {
+            gauge(&mut encoder, "process_max_fds", "Maximum number of open file descriptors", max as f64)?;
+            gauge(&mut encoder, "os_fd_limit", "Maximum number of open file descriptors", max as f64)?;
         }
         Ok(())
     }

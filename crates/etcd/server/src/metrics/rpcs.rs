@@ -8,10 +8,10 @@ use prometheus_client::registry::Registry;
 use std::time::Duration;
 
 /// Buckets for RPC latency, in seconds (prometheus.DefBuckets).
-const SECONDS: [f64; 11] = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0];
+const LATENCY_BUCKETS: [f64; 11] = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0];
 
 /// All status codes except `OK` (google.golang.org/grpc/codes).
-const FAILURES: [&str; 16] = [
+const FAILURE_CODES: [&str; 16] = [
     "Aborted",
     "AlreadyExists",
     "Canceled",
@@ -47,7 +47,7 @@ impl RpcMetrics {
             handled: metric(r, "grpc_server_handled", "RPCs completed, by status code"),
             received: metric(r, "grpc_server_msg_received", "Messages received in RPCs"),
             sent: metric(r, "grpc_server_msg_sent", "Messages sent in RPCs"),
-            seconds: histograms(r, "grpc_server_handling_seconds", "Latency of RPCs", || Histogram::new(SECONDS)),
+            seconds: histograms(r, "grpc_server_handling_seconds", "Latency of RPCs", || Histogram::new(LATENCY_BUCKETS)),
             received_bytes: metric(r, "etcd_network_client_grpc_received_bytes", "Bytes received from gRPC clients"),
             sent_bytes: metric(r, "etcd_network_client_grpc_sent_bytes", "Bytes sent to gRPC clients"),
         }
@@ -57,7 +57,7 @@ impl RpcMetrics {
 /// The counters that every call of an RPC updates.
 pub(crate) struct RpcCounters {
     pub(crate) started: ShardedCounter,
-    pub(crate) done: ShardedCounter,
+    pub(crate) succeeded: ShardedCounter,
     /// Messages received.
     pub(crate) received: ShardedCounter,
     pub(crate) sent: ShardedCounter,
@@ -66,27 +66,27 @@ pub(crate) struct RpcCounters {
 impl Metrics {
     /// Returns an RPC's counters and exports them at zero: dashboards subtract handled from started RPCs, and `rate()` needs a
     /// sample before the first failure.
-    pub(crate) fn rpc(&self, name: RpcMethodLabels) -> RpcCounters {
+    pub(crate) fn rpc(&self, labels: RpcMethodLabels) -> RpcCounters {
         let RpcMetrics { started, handled, received, sent, .. } = &self.rpcs;
-        for code in FAILURES {
-            drop(handled.get_or_create(&name.with(code)));
+        for code in FAILURE_CODES {
+            drop(handled.get_or_create(&labels.with_code(code)));
         }
         RpcCounters {
-            started: started.get_or_create(&name).clone(),
-            done: handled.get_or_create(&name.with("OK")).clone(),
-            received: received.get_or_create(&name).clone(),
-            sent: sent.get_or_create(&name).clone(),
+            started: started.get_or_create(&labels).clone(),
+            succeeded: handled.get_or_create(&labels.with_code("OK")).clone(),
+            received: received.get_or_create(&labels).clone(),
+            sent: sent.get_or_create(&labels).clone(),
         }
     }
 
     /// Counts an RPC that completed with a code other than `OK`.
-    pub(crate) fn rpc_failed(&self, name: RpcMethodLabels, grpc_code: &'static str) {
-        self.rpcs.handled.get_or_create(&name.with(grpc_code)).inc();
+    pub(crate) fn rpc_failed(&self, labels: RpcMethodLabels, grpc_code: &'static str) {
+        self.rpcs.handled.get_or_create(&labels.with_code(grpc_code)).inc();
     }
 
     /// Records an RPC's latency. Called only if the histogram is enabled.
-    pub(crate) fn rpc_took(&self, name: RpcMethodLabels, took: Duration) {
-        self.rpcs.seconds.get_or_create(&name).observe(took.as_secs_f64());
+    pub(crate) fn record_rpc_latency(&self, labels: RpcMethodLabels, elapsed: Duration) {
+        self.rpcs.seconds.get_or_create(&labels).observe(elapsed.as_secs_f64());
     }
 
     pub(crate) fn grpc_received_bytes(&self) -> &ShardedCounter {
@@ -113,7 +113,7 @@ impl RpcMethodLabels {
         self.grpc_type == "bidi_stream"
     }
 
-    fn with(self, grpc_code: &'static str) -> RpcStatusLabels {
+    fn with_code(self, grpc_code: &'static str) -> RpcStatusLabels {
         let RpcMethodLabels { grpc_method, grpc_service, grpc_type } = self;
         RpcStatusLabels { grpc_code, grpc_method, grpc_service, grpc_type }
     }

@@ -19,10 +19,10 @@ pub(crate) struct Shards(OnceLock<Box<[Shard; SHARDS]>>);
 #[repr(align(128))]
 struct Shard(AtomicU64);
 
-static THREADS_SEEN: AtomicUsize = AtomicUsize::new(0);
+static NEXT_SHARD: AtomicUsize = AtomicUsize::new(0);
 
 thread_local! {
-    static OWN_SHARD: usize = THREADS_SEEN.fetch_add(1, Ordering::Relaxed) % SHARDS;
+    static THREAD_SHARD: usize = NEXT_SHARD.fetch_add(1, Ordering::Relaxed) % SHARDS;
 }
 
 impl Atomic<u64> for Shards {
@@ -30,8 +30,8 @@ impl Atomic<u64> for Shards {
         self.inc_by(1)
     }
 
-    fn inc_by(&self, more: u64) -> u64 {
-        self.0.get_or_init(Box::default)[OWN_SHARD.with(|own| *own)].0.fetch_add(more, Ordering::Relaxed)
+    fn inc_by(&self, amount: u64) -> u64 {
+        self.0.get_or_init(Box::default)[THREAD_SHARD.with(|index| *index)].0.fetch_add(amount, Ordering::Relaxed)
     }
 
     fn get(&self) -> u64 {
@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_thread_counts_also_if_there_are_more_threads_than_shards() {
+    fn sum_is_exact_with_more_threads_than_shards() {
         let counter = ShardedCounter::default();
         assert_eq!(counter.get(), 0);
         std::thread::scope(|scope| {

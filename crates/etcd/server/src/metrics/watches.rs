@@ -9,7 +9,7 @@ use std::sync::atomic::AtomicU64;
 pub(crate) struct WatchMetrics {
     streams: Gauge<u64, AtomicU64>,
     watchers: Gauge<u64, AtomicU64>,
-    behind: Gauge<u64, AtomicU64>,
+    slow_watchers: Gauge<u64, AtomicU64>,
     events: Counter,
     pending: Gauge,
 }
@@ -19,23 +19,23 @@ impl WatchMetrics {
         let metrics = WatchMetrics {
             streams: Gauge::default(),
             watchers: Gauge::default(),
-            behind: Gauge::default(),
+            slow_watchers: Gauge::default(),
             events: Counter::default(),
             pending: Gauge::default(),
         };
         let name = |name: &str| format!("etcd_debugging_mvcc_{name}");
         registry.register(name("watch_stream_total"), "Open watch streams", metrics.streams.clone());
         registry.register(name("watcher_total"), "Watchers", metrics.watchers.clone());
-        registry.register(name("slow_watcher_total"), "Unsynced slow watchers", metrics.behind.clone());
+        registry.register(name("slow_watcher_total"), "Unsynced slow watchers", metrics.slow_watchers.clone());
         registry.register(name("events"), "Events sent to watchers", metrics.events.clone());
         registry.register(name("pending_events_total"), "Events waiting to be sent", metrics.pending.clone());
         metrics
     }
 
-    pub(crate) fn note(&self, streams: usize, watchers: usize, behind: usize) {
+    pub(crate) fn set_counts(&self, streams: usize, watchers: usize, slow_watchers: usize) {
         self.streams.set(streams as u64);
         self.watchers.set(watchers as u64);
-        self.behind.set(behind as u64);
+        self.slow_watchers.set(slow_watchers as u64);
     }
 
     /// Records events queued for a client.

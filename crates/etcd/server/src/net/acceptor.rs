@@ -8,16 +8,16 @@ use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
-use tls::{Acceptor, CertificateParams, Connector, HandshakeThread, Settings, Socket, Stream, keep_self_signed};
+use tls::{Acceptor, CertificateParams, Connector, HandshakeThread, Settings, Socket, Stream, ensure_self_signed};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tracing::{debug, warn};
 
 /// The first byte of a TLS handshake (RFC 8446 §5.1). No plaintext request starts with it.
-const HANDSHAKE: u8 = 0x16;
+const TLS_HANDSHAKE_BYTE: u8 = 0x16;
 /// Minimum interval between log lines about rejected connections. Identical lines use [`LOG_REPEAT_INTERVAL`].
-const PAUSE: Duration = Duration::from_millis(100);
-const REPEAT: Duration = Duration::from_secs(10);
+const LOG_INTERVAL: Duration = Duration::from_millis(100);
+const LOG_REPEAT_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The user named by a connection's client certificate, stored in the extensions of each request. A token takes precedence over
 /// it. As in etcd, it is not used for requests through the JSON gateway.
@@ -37,7 +37,7 @@ impl Schemes {
     }
 
     /// Combines the schemes of URLs that share a port.
-    pub(crate) fn and(self, other: Schemes) -> Schemes {
+    pub(crate) fn merge(self, other: Schemes) -> Schemes {
         Schemes { plain: self.plain || other.plain, secure: self.secure || other.secure }
     }
 }
@@ -47,8 +47,8 @@ impl Schemes {
 pub(crate) struct PortAcceptor {
     acceptor: Option<Acceptor>,
     /// The log message for a rejected connection. The wording is etcd's.
-    refusal: &'static str,
-    told: Arc<Mutex<Option<(Instant, String)>>>,
+    rejection_message: &'static str,
+    last_logged: Arc<Mutex<Option<(Instant, String)>>>,
 }
 
 /// A member's TLS acceptors and its connector to peers.
@@ -63,19 +63,19 @@ impl TlsAcceptorsAndConnector {
     /// Loads all certificates, generating self-signed ones where auto TLS is enabled.
     pub(crate) fn open(config: &Config) -> Result<TlsAcceptorsAndConnector, StartError> {
         let clients = [&config.listen_client_urls, &config.listen_client_http_urls, &config.listen_metrics_urls];
-        let own = |name: &str, urls: &[&Vec<Url>], good_for: Option<Duration>, given: &Settings| {
-            let Some(good_for) = good_for.filter(|_| given.own.is_none()) else { return Ok(given.clone()) };
+        let auto_tls = |name: &str, urls: &[&Vec<Url>], validity: Option<Duration>, configured: &Settings| {
+            let Some(validity) = validity.filter(|_| configured.identity.is_none()) else { return Ok(configured.clone()) };
             let hosts: Vec<String> = urls.iter().copied().flatten().filter_map(host).collect();
-            let folder = config.data_dir.join("fixtures").join(name);
-            let own = keep_self_signed(&folder, CertificateParams { common_name: "", hosts: &hosts, good_for })?;
+            let dir = config.data_dir.join("fixtures").join(name);
+            let auto_tls = ensure_self_signed(&dir, CertificateParams { common_name: "", hosts: &hosts, validity })?;
             // No CA signs these certificates, so this member accepts any server certificate when it dials a peer.
-            Ok::<_, StartError>(Settings { own: Some(own), trust_any_server: true, ..given.clone() })
+            Ok::<_, StartError>(Settings { identity: Some(auto_tls), insecure_skip_verify: true, ..configured.clone() })
         };
-        let clients = own("client", &clients, config.client_auto_tls, &config.client_tls)?;
-        let peers = own("peer", &[&config.listen_peer_urls], config.peer_auto_tls, &config.peer_tls)?;
+        let clients = auto_tls("client", &clients, config.client_auto_tls, &config.client_tls)?;
+        let peers = auto_tls("peer", &[&config.listen_peer_urls], config.peer_auto_tls, &config.peer_tls)?;
         // Use separate handshake threads, so that thousands of reconnecting clients cannot delay peer connections.
         let thread = |settings: &Settings, kind: &str| {
-            let thread = settings.own.is_some().then(|| HandshakeThread::start(&format!("{} {kind}", config.name)));
+            let thread = settings.identity.is_some().then(|| HandshakeThread::start(&format!("{} {kind}", config.name)));
             thread.transpose().map_err(StartError::Thread)
         };
         let (clients_thread, peers_thread) = (thread(&clients, "tls")?, thread(&peers, "peer tls")?);
@@ -83,13 +83,14 @@ impl TlsAcceptorsAndConnector {
             let Some(thread) = thread.clone() else { return Ok(None) };
             Acceptor::new(Settings { application_protocols: protocols, ..settings.clone() }, thread).map(Some)
         };
-        let entrance = |acceptor, refusal| PortAcceptor { acceptor, refusal, told: Arc::default() };
+        let port_acceptor =
+            |acceptor, rejection_message| PortAcceptor { acceptor, rejection_message, last_logged: Arc::default() };
         Ok(TlsAcceptorsAndConnector {
-            clients: entrance(
+            clients: port_acceptor(
                 acceptor(&clients, &clients_thread, &["h2", "http/1.1"])?,
                 "rejected connection on client endpoint",
             ),
-            peers: entrance(acceptor(&peers, &peers_thread, &["http/1.1"])?, "rejected connection on peer endpoint"),
+            peers: port_acceptor(acceptor(&peers, &peers_thread, &["http/1.1"])?, "rejected connection on peer endpoint"),
             connector: Connector::new(peers, peers_thread.or(clients_thread))?,
         })
     }
@@ -107,43 +108,43 @@ impl PortAcceptor {
 
     /// Accepts a connection that uses one of this port's schemes. `wrap` converts the socket into the underlying transport
     /// stream.
-    pub(crate) async fn enter<S: Socket + 'static>(
+    pub(crate) async fn accept<S: Socket + 'static>(
         &self,
         (socket, from): (TcpStream, SocketAddr),
-        speech: Schemes,
-        patience: Duration,
-        carry: impl FnOnce(TcpStream) -> S,
+        schemes: Schemes,
+        first_byte_timeout: Duration,
+        wrap: impl FnOnce(TcpStream) -> S,
     ) -> Option<(Stream, Option<ClientCertificateUser>)> {
         let mut first = [0];
-        match timeout(patience, socket.peek(&mut first)).await {
+        match timeout(first_byte_timeout, socket.peek(&mut first)).await {
             Ok(Ok(1..)) => {}
             // A probe that only checks whether the port is open closes without sending anything.
-            ended => {
-                debug!(%from, ?ended, "connection closed or timed out before sending any data");
+            result => {
+                debug!(%from, ?result, "connection closed or timed out before sending any data");
                 return None;
             }
         }
-        let secure = first[0] == HANDSHAKE;
+        let secure = first[0] == TLS_HANDSHAKE_BYTE;
         match &self.acceptor {
-            _ if !secure && speech.plain => Some((Stream::plain(carry(socket)), None)),
-            Some(acceptor) if secure && speech.secure => match acceptor.accept(socket, from.ip(), carry).await {
+            _ if !secure && schemes.plain => Some((Stream::plain(wrap(socket)), None)),
+            Some(acceptor) if secure && schemes.secure => match acceptor.accept(socket, from.ip(), wrap).await {
                 Ok((stream, caller)) => Some((stream, caller.common_name.map(|name| ClientCertificateUser(name.into())))),
                 Err(error) if matches!(error.kind(), ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset) => {
-                    self.tell(from, "the client disconnected during the TLS handshake; it may not trust this member's certificate");
+                    self.log_rejection(
+                        from,
+                        "the client disconnected during the TLS handshake; it may not trust this member's certificate",
+                    );
                     None
                 }
                 Err(error) => {
-                    self.tell(from, &error.to_string());
+                    self.log_rejection(from, &error.to_string());
                     None
                 }
             },
             _ => {
-                let why = if secure {
-                    "received a TLS handshake on an http:// port"
-                } else {
-                    "received plaintext on an https:// port"
-                };
-                self.tell(from, why);
+                let reason =
+                    if secure { "received a TLS handshake on an http:// port" } else { "received plaintext on an https:// port" };
+                self.log_rejection(from, reason);
                 // Drain the socket: closing it with unread data causes an error at the other end.
                 let _ = socket.try_read(&mut [0; 4096]);
                 None
@@ -152,13 +153,15 @@ impl PortAcceptor {
     }
 
     /// Logs a rejected connection, subject to rate limiting.
-    fn tell(&self, from: SocketAddr, why: &str) {
-        let mut told = self.told.lock().expect("lock poisoned");
-        let same = format!("{} {why}", from.ip());
-        let too_soon = |(when, what): &(Instant, String)| when.elapsed() < if *what == same { REPEAT } else { PAUSE };
-        if !told.as_ref().is_some_and(too_soon) {
-            *told = Some((Instant::now(), same));
-            warn!(remote_addr = %from, error = why, "{}", self.refusal);
+    fn log_rejection(&self, from: SocketAddr, reason: &str) {
+        let mut last_logged = self.last_logged.lock().expect("lock poisoned");
+        let key = format!("{} {reason}", from.ip());
+        let too_soon = |(logged_at, last_key): &(Instant, String)| {
+            logged_at.elapsed() < if *last_key == key { LOG_REPEAT_INTERVAL } else { LOG_INTERVAL }
+        };
+        if !last_logged.as_ref().is_some_and(too_soon) {
+            *last_logged = Some((Instant::now(), key));
+            warn!(remote_addr = %from, error = reason, "{}", self.rejection_message);
         }
     }
 }

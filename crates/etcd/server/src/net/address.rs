@@ -25,7 +25,7 @@ impl Endpoint {
     pub(crate) async fn connect(&self) -> Result<TcpStream> {
         match self {
             Endpoint::Tcp(address) => {
-                cuts::passable(*address).await;
+                cuts::wait_until_reachable(*address).await;
                 TcpStream::connect(address).await
             }
             // A missing socket file means that the listening process has exited.
@@ -38,7 +38,7 @@ impl Endpoint {
 }
 
 /// The remote address reported for Unix socket clients.
-const THIS_MACHINE: (Ipv4Addr, u16) = (Ipv4Addr::LOCALHOST, 0);
+const UNIX_CLIENT_ADDRESS: (Ipv4Addr, u16) = (Ipv4Addr::LOCALHOST, 0);
 
 /// A listening socket.
 #[derive(Debug)]
@@ -80,7 +80,7 @@ impl Listener {
             }
             Listener::Unix(file) => {
                 let (socket, _) = file.listener.accept().await?;
-                Ok((from_unix(socket)?, THIS_MACHINE.into()))
+                Ok((from_unix(socket)?, UNIX_CLIENT_ADDRESS.into()))
             }
         }
     }
@@ -100,7 +100,7 @@ pub(crate) async fn resolve(url: &Url) -> Result<Vec<Endpoint>> {
 
 /// Connects to the first of the URL's addresses that accepts.
 pub(crate) async fn connect(url: &Url) -> Result<TcpStream> {
-    let mut last = Error::new(ErrorKind::NotFound, format!("{} resolves to no address", authority(url)));
+    let mut last_error = Error::new(ErrorKind::NotFound, format!("{} resolves to no address", authority(url)));
     for endpoint in resolve(url).await? {
         match endpoint.connect().await {
             Ok(socket) => {
@@ -108,48 +108,48 @@ pub(crate) async fn connect(url: &Url) -> Result<TcpStream> {
                 let _ = socket.set_nodelay(true);
                 return Ok(socket);
             }
-            Err(error) => last = error,
+            Err(error) => last_error = error,
         }
     }
-    Err(last)
+    Err(last_error)
 }
 
 /// Listens on a URL's addresses. An error names the URL.
 pub(crate) async fn listen(url: &Url) -> std::result::Result<Vec<Listener>, StartError> {
-    let failed = |source| StartError::Listen { url: url.to_string(), source };
+    let listen_error = |source| StartError::Listen { url: url.to_string(), source };
     let addresses = match url.address() {
         // Wildcard host: bind dual-stack if IPv6 is available, as Go does.
         Address::Tcp { host, port } if host.is_empty() => match bind(SocketAddr::from(([0_u16; 8], *port))) {
             Ok(listener) => return Ok(vec![Listener::Tcp(listener)]),
-            Err(error) if error.kind() == ErrorKind::AddrInUse => return Err(failed(error)),
+            Err(error) if error.kind() == ErrorKind::AddrInUse => return Err(listen_error(error)),
             Err(_) => vec![SocketAddr::from(([0; 4], *port))],
         },
-        Address::Unix(path) => return Ok(vec![Listener::Unix(bind_file(Path::new(path)).await.map_err(failed)?)]),
+        Address::Unix(path) => return Ok(vec![Listener::Unix(bind_unix(Path::new(path)).await.map_err(listen_error)?)]),
         Address::Tcp { .. } => {
-            let endpoints = resolve(url).await.map_err(failed)?.into_iter();
+            let endpoints = resolve(url).await.map_err(listen_error)?.into_iter();
             endpoints.filter_map(|endpoint| if let Endpoint::Tcp(address) = endpoint { Some(address) } else { None }).collect()
         }
     };
     // `localhost` may resolve to both 127.0.0.1 and ::1, even on a host without IPv6.
     let mut listeners = Vec::new();
-    let mut last = None;
+    let mut last_error = None;
     for address in addresses {
         match bind(address) {
             Ok(listener) => listeners.push(Listener::Tcp(listener)),
-            Err(error) if error.kind() == ErrorKind::AddrNotAvailable => last = Some(error),
-            Err(error) => return Err(failed(error)),
+            Err(error) if error.kind() == ErrorKind::AddrNotAvailable => last_error = Some(error),
+            Err(error) => return Err(listen_error(error)),
         }
     }
-    match last {
-        Some(error) if listeners.is_empty() => Err(failed(error)),
+    match last_error {
+        Some(error) if listeners.is_empty() => Err(listen_error(error)),
         _ => Ok(listeners),
     }
 }
 
 /// Binds a Unix socket. Replaces a stale socket file, as etcd does, but not one that is in use.
-async fn bind_file(path: &Path) -> Result<UnixSocketListener> {
-    let is_left = UnixStream::connect(path).await.is_err_and(|error| error.kind() == ErrorKind::ConnectionRefused);
-    if is_left && symlink_metadata(path)?.file_type().is_socket() {
+async fn bind_unix(path: &Path) -> Result<UnixSocketListener> {
+    let is_stale = UnixStream::connect(path).await.is_err_and(|error| error.kind() == ErrorKind::ConnectionRefused);
+    if is_stale && symlink_metadata(path)?.file_type().is_socket() {
         remove_file(path)?;
     }
     Ok(UnixSocketListener { listener: UnixListener::bind(path)?, path: path.to_owned() })
@@ -171,9 +171,9 @@ mod tests {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
     #[tokio::test]
-    async fn a_socket_that_was_left_is_replaced_and_one_in_use_is_not() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("socket");
+    async fn only_stale_unix_sockets_are_replaced() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("socket");
         let url = Url::parse(&format!("unix://{}", path.display())).unwrap();
         drop(UnixListener::bind(&path).unwrap());
         let listeners = listen(&url).await.unwrap();
@@ -184,9 +184,9 @@ mod tests {
         let _ = listeners[0].accept().await.unwrap();
         let (mut socket, _) = listeners[0].accept().await.unwrap();
         client.write_all(b"question").await.unwrap();
-        let mut heard = [0; 8];
-        socket.read_exact(&mut heard).await.unwrap();
-        assert_eq!(&heard, b"question");
+        let mut received = [0; 8];
+        socket.read_exact(&mut received).await.unwrap();
+        assert_eq!(&received, b"question");
         drop(listeners);
         assert!(!path.exists());
 

@@ -9,7 +9,7 @@ use raft::{Body, Message};
 
 pub(crate) const BLOCK_BYTES: usize = 64 << 10;
 /// A new block is started when less than this remains.
-const ROOM_MIN: usize = 4 << 10;
+const SPARE_BYTES_MIN: usize = 4 << 10;
 /// A burst earns credit for at most two later blocks.
 const CREDIT_MAX: usize = 2 * BLOCK_BYTES;
 
@@ -26,8 +26,10 @@ pub(super) struct Blocks {
 
 impl Blocks {
     /// Reserves space for a read after `unread`, which must be shorter than a block. Reuses the block if no entry pins it.
-    pub(super) fn make_room(&mut self) {
-        if !self.unread.try_reclaim(BLOCK_BYTES - self.unread.len()) && self.unread.capacity() - self.unread.len() < ROOM_MIN {
+    pub(super) fn reserve(&mut self) {
+        if !self.unread.try_reclaim(BLOCK_BYTES - self.unread.len())
+            && self.unread.capacity() - self.unread.len() < SPARE_BYTES_MIN
+        {
             let old = std::mem::replace(&mut self.unread, BytesMut::with_capacity(BLOCK_BYTES));
             self.unread.extend_from_slice(&old);
             self.is_shared = false;
@@ -59,21 +61,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn entries_keep_at_most_twice_their_size_whatever_comes_between_them() {
+    fn entries_pin_at_most_twice_their_size() {
         for other_reads in [0, 1, 10, 1000] {
-            let (mut blocks, mut kept) = (Blocks::default(), Vec::new());
+            let (mut blocks, mut pinned) = (Blocks::default(), Vec::new());
             for read in 0..1000 * (other_reads + 1) {
-                blocks.make_room();
+                blocks.reserve();
                 blocks.unread.extend_from_slice(&[7; 300]);
                 let mut data = blocks.unread.split().freeze();
                 if read % (other_reads + 1) == 0 {
-                    let (place, block_end) = (data.as_ptr(), blocks.unread.as_ptr().addr() + blocks.unread.capacity());
+                    let (original_ptr, block_end) = (data.as_ptr(), blocks.unread.as_ptr().addr() + blocks.unread.capacity());
                     blocks.share_or_copy(&mut data);
-                    kept.extend((data.as_ptr() == place).then_some((block_end, data)));
+                    pinned.extend((data.as_ptr() == original_ptr).then_some((block_end, data)));
                 }
             }
-            kept.dedup_by_key(|(block_end, _)| *block_end);
-            assert!((1..=2 * 300_000).contains(&(kept.len() * BLOCK_BYTES)), "{other_reads}: {} blocks", kept.len());
+            pinned.dedup_by_key(|(block_end, _)| *block_end);
+            assert!((1..=2 * 300_000).contains(&(pinned.len() * BLOCK_BYTES)), "{other_reads}: {} blocks", pinned.len());
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use hyper::Uri;
 use hyper_util::rt::TokioIo;
-use runtime::cuts::{CutSwitch, way};
+use runtime::cuts::{CutSwitch, switch};
 use std::error::Error;
 use std::io::ErrorKind;
 use std::pin::Pin;
@@ -16,25 +16,25 @@ use tower::Service;
 #[derive(Clone, Debug)]
 pub(crate) struct PeerConnector {
     inner: HttpConnector,
-    patience: Duration,
+    dial_timeout: Duration,
 }
 
 impl PeerConnector {
     /// See [`HttpConnector::new`].
-    pub(crate) fn new(tls: Connector, patience: Duration) -> PeerConnector {
-        PeerConnector { inner: HttpConnector::new(tls, patience), patience }
+    pub(crate) fn new(tls: Connector, dial_timeout: Duration) -> PeerConnector {
+        PeerConnector { inner: HttpConnector::new(tls, dial_timeout), dial_timeout }
     }
 }
 
 /// Returns the partition switch for `host:port`, if any. `quorate dev` identifies members by socket address.
-fn way_to(authority: &str) -> Option<CutSwitch> {
-    authority.parse().ok().and_then(way)
+fn partition_switch_for(authority: &str) -> Option<CutSwitch> {
+    authority.parse().ok().and_then(switch)
 }
 
 /// Wraps a connection so that it blocks while `host:port` is partitioned.
-pub(crate) fn held(authority: &str, stream: Stream) -> Stream {
-    match way_to(authority) {
-        Some(way) => Stream::plain(way.hold(stream)),
+pub(crate) fn partitionable(authority: &str, stream: Stream) -> Stream {
+    match partition_switch_for(authority) {
+        Some(switch) => Stream::plain(switch.wrap(stream)),
         None => stream,
     }
 }
@@ -51,14 +51,14 @@ impl Service<Uri> for PeerConnector {
     }
 
     fn call(&mut self, uri: Uri) -> Connecting {
-        let way = uri.authority().and_then(|authority| way_to(authority.as_str()));
+        let switch = uri.authority().and_then(|authority| partition_switch_for(authority.as_str()));
         let connecting = self.inner.call(uri);
-        let Some(way) = way else { return connecting };
-        let patience = self.patience;
+        let Some(switch) = switch else { return connecting };
+        let dial_timeout = self.dial_timeout;
         Box::pin(async move {
-            timeout(patience, way.healed()).await.map_err(|_| std::io::Error::from(ErrorKind::TimedOut))?;
+            timeout(dial_timeout, switch.healed()).await.map_err(|_| std::io::Error::from(ErrorKind::TimedOut))?;
             let stream = connecting.await?.into_inner();
-            Ok(TokioIo::new(Stream::plain(way.hold(stream))))
+            Ok(TokioIo::new(Stream::plain(switch.wrap(stream))))
         })
     }
 }

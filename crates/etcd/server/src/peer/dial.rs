@@ -3,7 +3,7 @@
 use super::blocks::Blocks;
 use super::framing::Decoder;
 use super::identity::incarnation;
-use super::known_members::{BirthCheckFailure, COPY};
+use super::known_members::{DUPLICATE_STATUS, PeerIdentityError};
 use super::link::{OpenStream, StreamEnd};
 use super::rejected::RejectionKind;
 use super::stream_reader::{StreamReader, get};
@@ -13,7 +13,7 @@ use bytes::Bytes;
 use consensus::NodeId;
 use etcd_wire::Malformed;
 use etcd_wire::peer::ReceivedMessage;
-use etcd_wire::peer::http::{RAFT_TO, Refusal, SERVER_VERSION, StreamType};
+use etcd_wire::peer::http::{RAFT_TO, Rejection, SERVER_VERSION, StreamType};
 use etcd_wire::url::{Url, authority};
 use etcd_wire::version::Version;
 use hyper::{HeaderMap, Response, StatusCode};
@@ -27,14 +27,14 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tracing::{debug, info, warn};
 
 /// Minimum interval between dials of one stream, as in etcd.
-const REDIAL: Duration = Duration::from_millis(100);
+const REDIAL_INTERVAL: Duration = Duration::from_millis(100);
 /// Dial interval after repeated identity check failures, which only an operator can resolve.
-const REDIAL_STRANGER: Duration = Duration::from_secs(1);
-const REFUSALS: u32 = 10;
+const REJECTED_REDIAL_INTERVAL: Duration = Duration::from_secs(1);
+const REJECTIONS_BEFORE_BACKOFF: u32 = 10;
 /// Idle timeout of a stream: three link heartbeat intervals.
-const SILENCE_MAX: Duration = Duration::from_secs(5);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 
-type Answer = Response<StreamReader<Stream>>;
+type StreamResponse = Response<StreamReader<Stream>>;
 
 /// An error opening a stream.
 #[derive(Debug, thiserror::Error)]
@@ -50,20 +50,23 @@ enum DialError {
     #[error("this member was removed from the cluster")]
     Removed,
     #[error("{status}: {text}")]
-    Refused { status: StatusCode, text: String },
+    Status { status: StatusCode, text: String },
     #[error(transparent)]
-    Rejected(#[from] BirthCheckFailure),
+    Rejected(#[from] PeerIdentityError),
     #[error("the peer reports version {0:?}, whose stream protocol is incompatible")]
     Version(String),
 }
 
 impl DialError {
     /// Returns whether this is a version or member id mismatch, which is not reported elsewhere.
-    fn keeps_apart(&self) -> bool {
+    fn is_mismatch(&self) -> bool {
         match self {
             DialError::Version(_) => true,
-            DialError::Refused { status, text } => {
-                matches!(Refusal::read(status.as_u16(), text), Some(Refusal::ToMismatch | Refusal::IncompatibleVersion))
+            DialError::Status { status, text } => {
+                matches!(
+                    Rejection::from_response(status.as_u16(), text),
+                    Some(Rejection::ToMismatch | Rejection::IncompatibleVersion)
+                )
             }
             _ => false,
         }
@@ -73,33 +76,34 @@ impl DialError {
 impl DialError {
     /// Returns whether either side rejected the other's certificate or the peer does not use TLS. Both need operator action. A
     /// server may report the rejection only after the handshake.
-    fn is_distrust(&self) -> bool {
+    fn is_tls_failure(&self) -> bool {
         matches!(self, DialError::Tls(error) | DialError::Http(error) if error.kind() == ErrorKind::InvalidData)
     }
 }
 
 /// Reads one stream from `peer`, redialing indefinitely.
-pub(crate) async fn keep_reading(shared: Arc<TransportState>, peer: Arc<Peer>, kind: StreamType) {
+pub(crate) async fn read_loop(shared: Arc<TransportState>, peer: Arc<Peer>, kind: StreamType) {
     let mut last_error = String::new();
-    let mut strange = 0;
-    for round in 0.. {
-        let Some(url) = peer.urls.number(round) else { return };
+    let mut rejections = 0;
+    for attempt in 0.. {
+        let Some(url) = peer.urls.nth(attempt) else { return };
         let url = &url;
-        let next_dial = Instant::now() + if strange < REFUSALS { REDIAL } else { REDIAL_STRANGER };
+        let next_dial =
+            Instant::now() + if rejections < REJECTIONS_BEFORE_BACKOFF { REDIAL_INTERVAL } else { REJECTED_REDIAL_INTERVAL };
         match read_once(&shared, &peer, kind, url).await {
             Ok(()) => {
                 last_error.clear();
-                strange = 0;
+                rejections = 0;
             }
             Err(error) => {
-                strange = if matches!(error, DialError::Rejected(_)) { strange + 1 } else { 0 };
-                if let DialError::Rejected(BirthCheckFailure::Copy(why)) = &error
-                    && shared.strangers.note(shared.identity.me, RejectionKind::Copy, why)
+                rejections = if matches!(error, DialError::Rejected(_)) { rejections + 1 } else { 0 };
+                if let DialError::Rejected(PeerIdentityError::Duplicate(reason)) = &error
+                    && shared.rejected_peers.record(shared.identity.me, RejectionKind::Duplicate, reason)
                 {
-                    warn!("the cluster rejects this process: {why}");
+                    warn!("the cluster rejects this process: {reason}");
                 }
-                if error.keeps_apart() {
-                    shared.refused_by(peer.id, url, &error.to_string());
+                if error.is_mismatch() {
+                    shared.log_dial_mismatch(peer.id, url, &error.to_string());
                 }
                 if matches!(&error, DialError::Connect(error) if error.kind() == ErrorKind::ConnectionRefused) {
                     peer.link.dial_refused();
@@ -108,10 +112,10 @@ pub(crate) async fn keep_reading(shared: Arc<TransportState>, peer: Arc<Peer>, k
                     shared.removed.notify_one();
                 }
                 // Log only when the error changes, so that a long outage does not flood the log.
-                let distrust = error.is_distrust();
+                let is_tls_failure = error.is_tls_failure();
                 let error = error.to_string();
                 if error != last_error {
-                    if distrust {
+                    if is_tls_failure {
                         warn!(peer = %peer.id, %url, error, "cannot establish TLS with peer");
                     }
                     debug!(peer = %peer.id, stream = ?kind, %url, error, "could not open a stream");
@@ -129,20 +133,20 @@ async fn read_once(shared: &TransportState, peer: &Arc<Peer>, kind: StreamType, 
         .await
         .map_err(|_| DialError::TimedOut(shared.dial_timeout))?
         .map_err(DialError::Connect)?;
-    let stream = shared.client.speak(url, socket).await.map_err(DialError::Tls)?;
+    let stream = shared.client.wrap_socket(url, socket).await.map_err(DialError::Tls)?;
     let (path, headers) = (kind.path(shared.identity.me), headers(shared, peer, url));
-    let answer = timeout(SILENCE_MAX, get(stream, &path, &headers))
+    let response = timeout(IDLE_TIMEOUT, get(stream, &path, &headers))
         .await
-        .map_err(|_| DialError::TimedOut(SILENCE_MAX))?
+        .map_err(|_| DialError::TimedOut(IDLE_TIMEOUT))?
         .map_err(DialError::Http)?;
-    shared.look_at_answer(peer.id, url, answer.headers());
-    read(shared, peer, kind, accept(shared, peer, answer).await?).await;
+    shared.log_response_mismatch(peer.id, url, response.headers());
+    read(shared, peer, kind, check_response(shared, peer, response).await?).await;
     Ok(())
 }
 
 fn headers(shared: &TransportState, peer: &Peer, url: &Url) -> HeaderMap {
     let mut headers = HeaderMap::new();
-    shared.introduce(&mut headers);
+    shared.add_request_headers(&mut headers);
     headers.insert(RAFT_TO, peer.id.to_string().parse().expect("hex digits are a valid header value"));
     if let Ok(host) = authority(url).parse() {
         headers.insert(hyper::header::HOST, host);
@@ -151,43 +155,47 @@ fn headers(shared: &TransportState, peer: &Peer, url: &Url) -> HeaderMap {
 }
 
 /// Checks that the peer accepted the stream.
-async fn accept(shared: &TransportState, peer: &Peer, answer: Answer) -> Result<Answer, DialError> {
+async fn check_response(shared: &TransportState, peer: &Peer, response: StreamResponse) -> Result<StreamResponse, DialError> {
     // The stream protocol differed before 3.0, so check the version before the status (etcd's streamReader.dial). Skip the check
     // for an error response without a version, such as from a member that is still starting.
-    let version = answer.headers().get(SERVER_VERSION).and_then(|value| value.to_str().ok());
-    if version.is_some() || answer.status().is_success() {
+    let version = response.headers().get(SERVER_VERSION).and_then(|value| value.to_str().ok());
+    if version.is_some() || response.status().is_success() {
         let version = version.unwrap_or("2.0.0");
         if Version::parse(version).is_none_or(|version| version.major < 3) {
             return Err(DialError::Version(version.to_owned()));
         }
-        shared.meet(&peer.link, answer.headers()).await?;
+        shared.verify_link(&peer.link, response.headers()).await?;
     }
-    match answer.status() {
-        StatusCode::OK => Ok(answer),
+    match response.status() {
+        StatusCode::OK => Ok(response),
         StatusCode::GONE => Err(DialError::Removed),
         status => {
-            let text = timeout(SILENCE_MAX, answer.into_body().text()).await.unwrap_or_default();
-            Err(if status == COPY { BirthCheckFailure::Copy(text).into() } else { DialError::Refused { status, text } })
+            let text = timeout(IDLE_TIMEOUT, response.into_body().text()).await.unwrap_or_default();
+            Err(if status == DUPLICATE_STATUS {
+                PeerIdentityError::Duplicate(text).into()
+            } else {
+                DialError::Status { status, text }
+            })
         }
     }
 }
 
 /// Reads frames until the stream ends.
-async fn read(shared: &TransportState, peer: &Arc<Peer>, kind: StreamType, answer: Answer) {
-    let standing = peer.link.stand(incarnation(answer.headers()));
+async fn read(shared: &TransportState, peer: &Arc<Peer>, kind: StreamType, response: StreamResponse) {
+    let stream = peer.link.open_stream(incarnation(response.headers()));
     peer.outbox(StreamType::Message).expect_probe();
     info!(peer = %peer.id, stream = ?kind, "reading from peer");
     let received = shared.metrics.peer_received(peer.id);
-    let mut body = answer.into_body();
+    let mut body = response.into_body();
     let mut decoder = Decoder::new(kind, shared.identity.me, peer.id);
-    let mut refused = RefusedMessageLog::default();
+    let mut rejected = RejectedMessageLog::default();
     // Resetting one timer is cheaper than creating one per frame.
-    let mut silence = pin!(sleep(SILENCE_MAX));
+    let mut idle_timer = pin!(sleep(IDLE_TIMEOUT));
     let end = loop {
-        silence.as_mut().reset(Instant::now() + SILENCE_MAX);
+        idle_timer.as_mut().reset(Instant::now() + IDLE_TIMEOUT);
         let (count, data) = tokio::select! {
             biased;
-            read = body.read(decoder.room_in_frame()) => match read {
+            read = body.read(decoder.spare_frame_capacity()) => match read {
                 Ok(read) => read,
                 Err(error) => {
                     if error.kind() == ErrorKind::Other {
@@ -196,10 +204,10 @@ async fn read(shared: &TransportState, peer: &Arc<Peer>, kind: StreamType, answe
                     break StreamEnd::Closed;
                 }
             },
-            () = &mut silence => break StreamEnd::Abandoned,
+            () = &mut idle_timer => break StreamEnd::Abandoned,
         };
         received.inc_by(count as u64);
-        match deliver(shared, &standing, &mut decoder, data, &mut body.blocks, &mut refused).await {
+        match deliver(shared, &stream, &mut decoder, data, &mut body.blocks, &mut rejected).await {
             Ok(true) => {}
             Ok(false) => break StreamEnd::Abandoned,
             Err(error) => {
@@ -210,22 +218,22 @@ async fn read(shared: &TransportState, peer: &Arc<Peer>, kind: StreamType, answe
         }
     };
     info!(peer = %peer.id, stream = ?kind, ?end, "stream ended");
-    standing.end(end);
+    stream.end(end);
 }
 
 /// Logs and counts a stream's messages that contain entries this member cannot apply.
 #[derive(Default)]
-struct RefusedMessageLog {
-    last: String,
+struct RejectedMessageLog {
+    last_error: String,
 }
 
-impl RefusedMessageLog {
+impl RejectedMessageLog {
     /// Logs only when the error changes, because the leader keeps resending the entry.
-    fn note(&mut self, shared: &TransportState, from: NodeId, why: &Undecodable) {
+    fn record(&mut self, shared: &TransportState, from: NodeId, reason: &Undecodable) {
         shared.metrics.peer_receive_failed(from);
-        if self.last != why.0 {
-            warn!(peer = %from, %why, "rejected a log entry that this member cannot apply");
-            self.last.clone_from(&why.0);
+        if self.last_error != reason.0 {
+            warn!(peer = %from, %reason, "rejected a log entry that this member cannot apply");
+            self.last_error.clone_from(&reason.0);
         }
     }
 }
@@ -233,27 +241,27 @@ impl RefusedMessageLog {
 /// Delivers all complete messages. Returns false if the link was lost meanwhile.
 async fn deliver(
     shared: &TransportState,
-    standing: &OpenStream,
+    stream: &OpenStream,
     decoder: &mut Decoder,
-    mut arrived: Bytes,
+    mut input: Bytes,
     blocks: &mut Blocks,
-    refused: &mut RefusedMessageLog,
+    rejected: &mut RejectedMessageLog,
 ) -> Result<bool, Malformed> {
-    while let Some(received) = decoder.decode(&mut arrived)? {
+    while let Some(received) = decoder.decode(&mut input)? {
         match received {
             ReceivedMessage::LinkHeartbeat => {}
             ReceivedMessage::Ignored { kind } => debug!(kind, "ignored a message of a type that members do not send"),
             ReceivedMessage::Message(mut envelope) => {
-                if !shared.takes(&envelope) {
+                if !shared.accepts(&envelope) {
                     continue;
                 }
-                if let Err(why) = validate::check(&envelope.message) {
+                if let Err(reason) = validate::check(&envelope.message) {
                     // Keep the stream open: it may also carry heartbeats.
-                    refused.note(shared, envelope.from, &why);
+                    rejected.record(shared, envelope.from, &reason);
                     continue;
                 }
                 blocks.limit_sharing(&mut envelope.message);
-                if !standing.deliver(envelope).await {
+                if !stream.deliver(envelope).await {
                     return Ok(false);
                 }
             }

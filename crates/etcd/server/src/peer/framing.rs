@@ -52,17 +52,17 @@ impl Decoder {
         }
     }
 
-    pub(crate) fn room_in_frame(&mut self) -> Option<Limit<&mut Vec<u8>>> {
+    pub(crate) fn spare_frame_capacity(&mut self) -> Option<Limit<&mut Vec<u8>>> {
         match self {
-            Decoder::MsgApp(decoder) => decoder.room_in_frame(),
-            Decoder::Message(decoder) => decoder.room_in_frame(),
+            Decoder::MsgApp(decoder) => decoder.spare_frame_capacity(),
+            Decoder::Message(decoder) => decoder.spare_frame_capacity(),
         }
     }
 
-    pub(crate) fn decode(&mut self, arrived: &mut Bytes) -> Result<Option<ReceivedMessage>, Malformed> {
+    pub(crate) fn decode(&mut self, input: &mut Bytes) -> Result<Option<ReceivedMessage>, Malformed> {
         match self {
-            Decoder::MsgApp(decoder) => decoder.decode(arrived),
-            Decoder::Message(decoder) => decoder.decode(arrived),
+            Decoder::MsgApp(decoder) => decoder.decode(input),
+            Decoder::Message(decoder) => decoder.decode(input),
         }
     }
 }

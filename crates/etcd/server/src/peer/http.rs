@@ -1,6 +1,6 @@
 //! One-off HTTP/1.1 requests to peers: messages without a stream, snapshots and queries.
 
-use super::connector::{PeerConnector, held};
+use super::connector::{PeerConnector, partitionable};
 use bytes::Bytes;
 use etcd_wire::url::{Address, Url, authority};
 use http_body_util::combinators::UnsyncBoxBody;
@@ -17,9 +17,9 @@ use tokio::net::TcpStream;
 pub(crate) type RequestBody = UnsyncBoxBody<Bytes, std::io::Error>;
 
 /// Default maximum size of a response body.
-const ANSWER_BYTES_MAX: usize = 4 << 20;
+const RESPONSE_BYTES_MAX: usize = 4 << 20;
 /// Idle timeout for pooled connections, matching etcd's listeners.
-const IDLE: Duration = Duration::from_secs(5);
+const POOL_IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Sends requests to other members over pooled connections.
 #[derive(Clone, Debug)]
@@ -40,16 +40,19 @@ pub(crate) enum HttpError {
 impl HttpClient {
     pub(crate) fn new(tls: Connector, dial_timeout: Duration) -> HttpClient {
         let connector = PeerConnector::new(tls.clone(), dial_timeout);
-        let client = Client::builder(TokioExecutor::new()).pool_idle_timeout(IDLE).pool_timer(TokioTimer::new()).build(connector);
+        let client = Client::builder(TokioExecutor::new())
+            .pool_idle_timeout(POOL_IDLE_TIMEOUT)
+            .pool_timer(TokioTimer::new())
+            .build(connector);
         HttpClient { client, tls }
     }
 
     /// Wraps a socket connected to `url`, performing the TLS handshake if the scheme requires it.
-    pub(crate) async fn speak(&self, url: &Url, socket: TcpStream) -> std::io::Result<Stream> {
-        self.greet(url, socket).await.map(|stream| held(&authority(url), stream))
+    pub(crate) async fn wrap_socket(&self, url: &Url, socket: TcpStream) -> std::io::Result<Stream> {
+        self.handshake(url, socket).await.map(|stream| partitionable(&authority(url), stream))
     }
 
-    async fn greet(&self, url: &Url, socket: TcpStream) -> std::io::Result<Stream> {
+    async fn handshake(&self, url: &Url, socket: TcpStream) -> std::io::Result<Stream> {
         if !url.is_secure() {
             return Ok(Stream::plain(socket));
         }
@@ -61,15 +64,15 @@ impl HttpClient {
     }
 
     /// Sends a request and waits for the response headers.
-    pub(crate) async fn ask(&self, request: Request<RequestBody>) -> Result<Response<Incoming>, HttpError> {
+    pub(crate) async fn send(&self, request: Request<RequestBody>) -> Result<Response<Incoming>, HttpError> {
         self.client.request(request).await.map_err(|error| HttpError::Failed(with_causes(&error)))
     }
 
     /// Sends a GET request and reads the full response.
-    pub(crate) async fn get(&self, url: &Url, path: &str, patience: Duration) -> Result<(Response<()>, Bytes), HttpError> {
+    pub(crate) async fn get(&self, url: &Url, path: &str, timeout: Duration) -> Result<(Response<()>, Bytes), HttpError> {
         let request = request(Method::GET, url, path, empty())?;
-        let answer = async { whole(self.ask(request).await?).await };
-        tokio::time::timeout(patience, answer).await.map_err(|_| HttpError::TimedOut(patience))?
+        let response = async { read_response(self.send(request).await?).await };
+        tokio::time::timeout(timeout, response).await.map_err(|_| HttpError::TimedOut(timeout))?
     }
 }
 
@@ -82,14 +85,17 @@ pub(crate) fn request(method: Method, url: &Url, path: &str, body: RequestBody) 
 }
 
 /// Reads the full response, up to the default size limit.
-pub(crate) async fn whole(answer: Response<Incoming>) -> Result<(Response<()>, Bytes), HttpError> {
-    whole_up_to(ANSWER_BYTES_MAX, answer).await
+pub(crate) async fn read_response(response: Response<Incoming>) -> Result<(Response<()>, Bytes), HttpError> {
+    read_response_limited(RESPONSE_BYTES_MAX, response).await
 }
 
 /// Reads the full response. Fails if the body exceeds `bytes_max`.
-pub(crate) async fn whole_up_to(most: usize, answer: Response<Incoming>) -> Result<(Response<()>, Bytes), HttpError> {
-    let (head, body) = answer.into_parts();
-    let body = Limited::new(body, most).collect().await.map_err(|error| HttpError::Failed(error.to_string()))?;
+pub(crate) async fn read_response_limited(
+    bytes_max: usize,
+    response: Response<Incoming>,
+) -> Result<(Response<()>, Bytes), HttpError> {
+    let (head, body) = response.into_parts();
+    let body = Limited::new(body, bytes_max).collect().await.map_err(|error| HttpError::Failed(error.to_string()))?;
     Ok((Response::from_parts(head, ()), body.to_bytes()))
 }
 
@@ -102,7 +108,7 @@ pub(crate) fn empty() -> RequestBody {
 }
 
 /// Formats an unexpected response for the log.
-pub(crate) fn refusal(status: StatusCode, body: &[u8]) -> String {
+pub(crate) fn describe_response(status: StatusCode, body: &[u8]) -> String {
     format!("{status}: {}", String::from_utf8_lossy(body).trim_end())
 }
 

@@ -1,7 +1,7 @@
 //! The HTTP headers in which members identify themselves to each other.
 
 use consensus::NodeId;
-use etcd_wire::peer::http::{CLUSTER_ID, MIN_CLUSTER_VERSION, PEER_URLS, Refusal, SERVER_FROM, SERVER_VERSION, check};
+use etcd_wire::peer::http::{CLUSTER_ID, MIN_CLUSTER_VERSION, PEER_URLS, Rejection, SERVER_FROM, SERVER_VERSION, check};
 use etcd_wire::url::Url;
 use etcd_wire::version::{MIN_CLUSTER, SERVER};
 use hyper::header::{HeaderMap, HeaderValue};
@@ -12,7 +12,7 @@ const INCARNATION: &str = "x-quorate-incarnation";
 
 /// Quorate extension: the process's peer listen URLs. They differ from `X-PeerURLs` if it runs on a copy of a member's data
 /// directory.
-pub(crate) const LISTENS: &str = "x-quorate-listens";
+pub(crate) const LISTEN_URLS: &str = "x-quorate-listens";
 
 /// Quorate extension: the log index as of which `X-PeerURLs` is valid. The URLs with the higher index win.
 const URLS_AS_OF: &str = "x-quorate-urls-as-of";
@@ -32,7 +32,7 @@ pub(crate) struct Identity {
     pub(crate) cluster: u64,
     pub(crate) incarnation: u64,
     peer_urls: Arc<RwLock<PeerUrlsAtIndex>>,
-    listens: String,
+    listen_urls: String,
 }
 
 impl Identity {
@@ -42,20 +42,20 @@ impl Identity {
         cluster: u64,
         incarnation: u64,
         (peer_urls, as_of): (&[Url], u64),
-        listens: &[Url],
+        listen_urls: &[Url],
     ) -> Identity {
         let peer_urls = Arc::new(RwLock::new(PeerUrlsAtIndex { urls: peer_urls.to_vec(), as_of }));
-        Identity { me, cluster, incarnation, peer_urls, listens: joined(listens) }
+        Identity { me, cluster, incarnation, peer_urls, listen_urls: join_urls(listen_urls) }
     }
 
     /// Updates the advertised URLs as of log index `as_of`.
-    pub(super) fn move_to(&self, urls: &[Url], as_of: u64) {
-        let mut known = self.peer_urls.write().expect("lock poisoned");
+    pub(super) fn set_peer_urls(&self, urls: &[Url], as_of: u64) {
+        let mut current = self.peer_urls.write().expect("lock poisoned");
         // Keep the startup URLs until this member appears in the log.
         if !urls.is_empty() {
-            known.urls = urls.to_vec();
+            current.urls = urls.to_vec();
         }
-        known.as_of = as_of;
+        current.as_of = as_of;
     }
 
     /// Returns the log index as of which this member knows the peer URLs.
@@ -67,37 +67,37 @@ impl Identity {
         self.peer_urls.read().expect("lock poisoned")
     }
 
-    pub(crate) fn put_on_request(&self, headers: &mut HeaderMap) {
-        headers.insert(SERVER_FROM, text(&self.me));
+    pub(crate) fn add_request_headers(&self, headers: &mut HeaderMap) {
+        headers.insert(SERVER_FROM, header_value(&self.me));
         headers.insert(SERVER_VERSION, HeaderValue::from_static(SERVER));
         headers.insert(MIN_CLUSTER_VERSION, HeaderValue::from_static(MIN_CLUSTER));
-        self.put_cluster(headers);
-        headers.insert(INCARNATION, text(&format_args!("{:x}", self.incarnation)));
+        self.add_cluster_id(headers);
+        headers.insert(INCARNATION, header_value(&format_args!("{:x}", self.incarnation)));
         let PeerUrlsAtIndex { urls, as_of } = &*self.peer_urls();
-        headers.insert(PEER_URLS, text(&joined(urls)));
-        headers.insert(URLS_AS_OF, text(as_of));
-        headers.insert(LISTENS, text(&self.listens));
+        headers.insert(PEER_URLS, header_value(&join_urls(urls)));
+        headers.insert(URLS_AS_OF, header_value(as_of));
+        headers.insert(LISTEN_URLS, header_value(&self.listen_urls));
     }
 
     /// Adds the headers of a `/raft*` response. Stream responses also carry the version and the incarnation.
-    pub(crate) fn put_on_answer(&self, headers: &mut HeaderMap, stream: bool) {
-        self.put_cluster(headers);
+    pub(crate) fn add_response_headers(&self, headers: &mut HeaderMap, stream: bool) {
+        self.add_cluster_id(headers);
         if stream {
             headers.insert(SERVER_VERSION, HeaderValue::from_static(SERVER));
-            headers.insert(INCARNATION, text(&format_args!("{:x}", self.incarnation)));
+            headers.insert(INCARNATION, header_value(&format_args!("{:x}", self.incarnation)));
         }
     }
 
     /// Adds the cluster id without identifying the sender.
-    pub(crate) fn put_cluster(&self, headers: &mut HeaderMap) {
-        headers.insert(CLUSTER_ID, text(&format_args!("{:x}", self.cluster)));
+    pub(crate) fn add_cluster_id(&self, headers: &mut HeaderMap) {
+        headers.insert(CLUSTER_ID, header_value(&format_args!("{:x}", self.cluster)));
     }
 
     /// Checks that a request comes from a compatible member of this cluster.
-    pub(crate) fn check(&self, headers: &HeaderMap) -> Result<(), Refusal> {
+    pub(crate) fn check(&self, headers: &HeaderMap) -> Result<(), Rejection> {
         // Treat a non-text header as invalid rather than missing.
-        let said = |name| headers.get(name).map(|value| value.to_str().unwrap_or(""));
-        check(said(SERVER_VERSION), said(MIN_CLUSTER_VERSION), said(CLUSTER_ID), self.cluster)
+        let header = |name| headers.get(name).map(|value| value.to_str().unwrap_or(""));
+        check(header(SERVER_VERSION), header(MIN_CLUSTER_VERSION), header(CLUSTER_ID), self.cluster)
     }
 }
 
@@ -107,17 +107,17 @@ pub(crate) fn incarnation(headers: &HeaderMap) -> u64 {
 }
 
 /// Returns the sender's advertised URLs. Go members send no index.
-pub(crate) fn urls_said(headers: &HeaderMap) -> Option<PeerUrlsAtIndex> {
-    let said = |name| headers.get(name).and_then(|value| value.to_str().ok());
-    let urls: Vec<Url> = said(PEER_URLS)?.split(',').map(Url::parse).collect::<Result<_, _>>().ok()?;
-    Some(PeerUrlsAtIndex { urls, as_of: said(URLS_AS_OF).and_then(|index| index.parse().ok()).unwrap_or(0) })
+pub(crate) fn advertised_urls(headers: &HeaderMap) -> Option<PeerUrlsAtIndex> {
+    let header = |name| headers.get(name).and_then(|value| value.to_str().ok());
+    let urls: Vec<Url> = header(PEER_URLS)?.split(',').map(Url::parse).collect::<Result<_, _>>().ok()?;
+    Some(PeerUrlsAtIndex { urls, as_of: header(URLS_AS_OF).and_then(|index| index.parse().ok()).unwrap_or(0) })
 }
 
-fn joined(urls: &[Url]) -> String {
+fn join_urls(urls: &[Url]) -> String {
     urls.iter().map(Url::as_str).collect::<Vec<_>>().join(",")
 }
 
-fn text(value: &impl ToString) -> HeaderValue {
+fn header_value(value: &impl ToString) -> HeaderValue {
     // A URL may contain characters that are invalid in a header. Send an empty value in that case.
     HeaderValue::from_str(&value.to_string()).unwrap_or(HeaderValue::from_static(""))
 }
@@ -127,20 +127,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn members_of_one_cluster_welcome_each_other_and_nobody_else() {
+    fn check_accepts_only_compatible_members_of_same_cluster() {
         let ours = Identity::new(NodeId(0x8211_f1d0_f64f_3269), 0xef37_ad9d_c622_a7c4, 7, (&[], 0), &[]);
         let mut headers = HeaderMap::new();
-        ours.put_on_request(&mut headers);
+        ours.add_request_headers(&mut headers);
         assert_eq!(headers[SERVER_FROM], "8211f1d0f64f3269");
         assert_eq!(headers[CLUSTER_ID], "ef37ad9dc622a7c4");
         assert_eq!(incarnation(&headers), 7);
         assert_eq!(ours.check(&headers), Ok(()));
 
         let theirs = Identity::new(NodeId(1), 2, 3, (&[], 0), &[]);
-        assert_eq!(theirs.check(&headers), Err(Refusal::ClusterIdMismatch));
+        assert_eq!(theirs.check(&headers), Err(Rejection::ClusterIdMismatch));
         headers.insert(SERVER_VERSION, HeaderValue::from_static("2.3.8"));
-        assert_eq!(ours.check(&headers), Err(Refusal::IncompatibleVersion));
+        assert_eq!(ours.check(&headers), Err(Rejection::IncompatibleVersion));
         headers.remove(SERVER_VERSION);
-        assert_eq!(ours.check(&headers), Err(Refusal::IncompatibleVersion));
+        assert_eq!(ours.check(&headers), Err(Rejection::IncompatibleVersion));
     }
 }

@@ -17,7 +17,7 @@ pub(crate) enum PeerEvent {
     Received {
         from: NodeId,
         message: Message,
-        room: InboxSpace,
+        reservation: InboxSpace,
     },
     Connected {
         peer: NodeId,
@@ -34,17 +34,17 @@ pub(crate) enum PeerEvent {
     SnapshotArrived {
         from: NodeId,
         message: Message,
-        turn: IncomingSnapshotPermit,
+        permit: IncomingSnapshotPermit,
     },
     /// The round-trip time to a peer may be too high for the election timeout.
-    Far {
+    HighLatency {
         peer: NodeId,
         round_trip: Duration,
     },
     /// The result of probing a silent leader.
-    Seen {
+    Probed {
         peer: NodeId,
-        sight: SilentLeaderDiagnosis,
+        result: SilentLeaderDiagnosis,
     },
 }
 
@@ -58,24 +58,24 @@ pub(crate) struct InboxSpace {
 #[derive(Clone, Debug)]
 pub(crate) struct PerPeerInboxSender {
     events: mpsc::UnboundedSender<PeerEvent>,
-    room: Arc<Semaphore>,
+    space: Arc<Semaphore>,
 }
 
 impl PerPeerInboxSender {
     /// Creates a sender to `events` with a separate byte limit.
     pub(crate) fn new(events: mpsc::UnboundedSender<PeerEvent>) -> PerPeerInboxSender {
-        PerPeerInboxSender { events, room: Arc::new(Semaphore::new(UNREAD_BYTES_MAX)) }
+        PerPeerInboxSender { events, space: Arc::new(Semaphore::new(UNREAD_BYTES_MAX)) }
     }
 
     /// Reserves `bytes` of inbox space, waiting if necessary.
-    pub(crate) async fn room(&self, bytes: usize) -> InboxSpace {
+    pub(crate) async fn space(&self, bytes: usize) -> InboxSpace {
         let bytes = u32::try_from(bytes.min(UNREAD_BYTES_MAX)).expect("limit fits in u32");
-        let permit = self.room.clone().acquire_many_owned(bytes).await.expect("semaphore is never closed");
+        let permit = self.space.clone().acquire_many_owned(bytes).await.expect("semaphore is never closed");
         InboxSpace { _permit: permit }
     }
 
     /// Queues an event. Send errors are ignored, since a connection cannot act on the protocol loop having exited.
-    pub(crate) fn put(&self, event: PeerEvent) {
+    pub(crate) fn send(&self, event: PeerEvent) {
         let _ = self.events.send(event);
     }
 }

@@ -6,8 +6,8 @@
 
 use super::rejected::{RejectedPeers, RejectionKind};
 use crate::disk::LogCommand;
-use consensus::{BirthMismatch, Births, NodeId, SmallMap};
-use etcd_storage::BirthsFile;
+use consensus::{DirIdMismatch, DirIds, NodeId, SmallMap};
+use etcd_storage::DirIdsFile;
 use etcd_wire::peer::http::BIRTHS;
 use hyper::StatusCode;
 use hyper::header::{HeaderMap, HeaderValue};
@@ -18,75 +18,75 @@ use tracing::warn;
 
 /// The data directory ids that this member knows, in memory and on disk.
 #[derive(Debug)]
-pub(crate) struct BirthRegistry {
+pub(crate) struct DirIdRegistry {
     /// Display names of all members, including the local one.
     names: RwLock<SmallMap<NodeId, String>>,
-    known: Mutex<Births>,
+    known: Mutex<DirIds>,
     /// The lock serializes writes to the file.
-    file: tokio::sync::Mutex<Arc<BirthsFile>>,
+    file: tokio::sync::Mutex<Arc<DirIdsFile>>,
     /// The channel to the log thread, which writes the file. It is set once that thread runs.
     writer: OnceLock<Sender<LogCommand>>,
-    grown: watch::Sender<()>,
-    strangers: RejectedPeers,
+    changed: watch::Sender<()>,
+    rejected_peers: RejectedPeers,
 }
 
 /// The status used to reject a duplicate of a member.
-pub(crate) const COPY: StatusCode = StatusCode::CONFLICT;
+pub(crate) const DUPLICATE_STATUS: StatusCode = StatusCode::CONFLICT;
 
 /// A failed peer identity check, with a message for the operator. No data may be exchanged with the peer.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-pub(crate) enum BirthCheckFailure {
+pub(crate) enum PeerIdentityError {
     /// The peer descends from a different bootstrap.
     #[error("{0}")]
     OtherHistory(String),
     /// The process is not the member that it claims to be.
     #[error("{0}")]
-    Copy(String),
+    Duplicate(String),
     /// The check could not be completed.
     #[error("{0}")]
-    Unclear(String),
+    Inconclusive(String),
 }
 
-impl BirthCheckFailure {
+impl PeerIdentityError {
     /// Never 403 or 410, which a Go member interprets as its own removal.
     pub(crate) fn status(&self) -> StatusCode {
         match self {
-            BirthCheckFailure::OtherHistory(_) => StatusCode::PRECONDITION_FAILED,
-            BirthCheckFailure::Copy(_) => COPY,
-            BirthCheckFailure::Unclear(_) => StatusCode::BAD_REQUEST,
+            PeerIdentityError::OtherHistory(_) => StatusCode::PRECONDITION_FAILED,
+            PeerIdentityError::Duplicate(_) => DUPLICATE_STATUS,
+            PeerIdentityError::Inconclusive(_) => StatusCode::BAD_REQUEST,
         }
     }
 }
 
-impl BirthRegistry {
+impl DirIdRegistry {
     pub(crate) fn new(
         names: SmallMap<NodeId, String>,
-        file: BirthsFile,
-        known: Births,
-        strangers: RejectedPeers,
-    ) -> BirthRegistry {
-        BirthRegistry {
+        file: DirIdsFile,
+        known: DirIds,
+        rejected_peers: RejectedPeers,
+    ) -> DirIdRegistry {
+        DirIdRegistry {
             names: RwLock::new(names),
             known: Mutex::new(known),
             file: tokio::sync::Mutex::new(Arc::new(file)),
-            grown: watch::channel(()).0,
+            changed: watch::channel(()).0,
             writer: OnceLock::new(),
-            strangers,
+            rejected_peers,
         }
     }
 
     /// Starts persisting new ids through the log thread. Until then this member only queries its peers, so no ids need to be
     /// recorded.
-    pub(crate) fn written_by(&self, writer: Sender<LogCommand>) {
+    pub(crate) fn set_writer(&self, writer: Sender<LogCommand>) {
         // There is only one writer, so repeated calls can be ignored.
         let _ = self.writer.set(writer);
     }
 
-    pub(super) fn call(&self, names: SmallMap<NodeId, String>) {
+    pub(super) fn set_names(&self, names: SmallMap<NodeId, String>) {
         *self.names.write().expect("lock poisoned") = names;
     }
 
-    pub(super) fn count(&self) -> usize {
+    pub(super) fn member_count(&self) -> usize {
         self.names().len()
     }
 
@@ -108,96 +108,102 @@ impl BirthRegistry {
     }
 
     /// Replaces the member ids in `text` with display names.
-    pub(crate) fn in_names(&self, sentence: &str) -> String {
+    pub(crate) fn replace_ids_with_names(&self, text: &str) -> String {
         self.names()
             .iter()
             .filter(|(_, name)| !name.is_empty())
-            .fold(sentence.to_owned(), |told, (id, name)| told.replace(&id.to_string(), name))
+            .fold(text.to_owned(), |text, (id, name)| text.replace(&id.to_string(), name))
     }
 
-    pub(crate) fn knows(&self, member: NodeId) -> bool {
+    pub(crate) fn is_member(&self, member: NodeId) -> bool {
         self.names().contains_key(&member)
     }
 
     /// Adds the known data directory ids to `headers`.
-    pub(crate) fn put_on(&self, headers: &mut HeaderMap) {
-        let births = HeaderValue::from_str(&self.known().to_string()).expect("digits and punctuation are a valid header value");
-        headers.insert(BIRTHS, births);
+    pub(crate) fn add_header(&self, headers: &mut HeaderMap) {
+        let dir_ids = HeaderValue::from_str(&self.known().to_string()).expect("digits and punctuation are a valid header value");
+        headers.insert(BIRTHS, dir_ids);
     }
 
     /// Checks the data directory ids in `peer`'s headers and merges them. Returns once any new ids are durable.
-    pub(crate) async fn meet(&self, peer: NodeId, headers: &HeaderMap) -> Result<(), BirthCheckFailure> {
-        let Some(said) = headers.get(BIRTHS) else { return Ok(()) };
-        let theirs = said.to_str().ok().and_then(Births::parse);
+    pub(crate) async fn check_and_merge(&self, peer: NodeId, headers: &HeaderMap) -> Result<(), PeerIdentityError> {
+        let Some(header) = headers.get(BIRTHS) else { return Ok(()) };
+        let theirs = header.to_str().ok().and_then(DirIds::parse);
         let theirs = theirs.ok_or_else(|| {
-            BirthCheckFailure::Unclear(format!("invalid {BIRTHS} header {said:?}: expected a list of hexadecimal member-id=directory-id pairs"))
+            PeerIdentityError::Inconclusive(format!(
+                "invalid {BIRTHS} header {header:?}: expected a list of hexadecimal member-id=directory-id pairs"
+            ))
         })?;
         // Ignore the ids of nodes that are not members.
-        let theirs = theirs.among(|member| self.knows(member));
-        if !self.joined(&theirs, peer)?.1 {
-            self.strangers.reconciled(peer);
+        let theirs = theirs.filtered(|member| self.is_member(member));
+        if !self.merged_with(&theirs, peer)?.1 {
+            self.rejected_peers.clear_history_mismatch(peer);
             return Ok(());
         }
         let file = self.file.lock().await;
         // Merge again: another task may have added ids before the lock was acquired.
-        let (both, more) = self.joined(&theirs, peer)?;
-        if let Some(writer) = self.writer.get().filter(|_| more) {
-            let (done, kept) = oneshot::channel();
-            let _ = writer.send(LogCommand::Remember { file: file.clone(), births: both.clone(), done });
+        let (merged, has_new) = self.merged_with(&theirs, peer)?;
+        if let Some(writer) = self.writer.get().filter(|_| has_new) {
+            let (done, persisted) = oneshot::channel();
+            let _ = writer.send(LogCommand::StoreDirIds { file: file.clone(), dir_ids: merged.clone(), done });
             // A disk failure stops the member.
-            kept.await.map_err(|_| BirthCheckFailure::Unclear("this member is stopping".to_owned()))?;
-            *self.known() = both;
-            self.grown.send_replace(());
+            persisted.await.map_err(|_| PeerIdentityError::Inconclusive("this member is stopping".to_owned()))?;
+            *self.known() = merged;
+            self.changed.send_replace(());
         }
         Ok(())
     }
 
     /// Returns the union of both sets of ids, and whether it contains new ones.
-    fn joined(&self, theirs: &Births, peer: NodeId) -> Result<(Births, bool), BirthCheckFailure> {
+    fn merged_with(&self, theirs: &DirIds, peer: NodeId) -> Result<(DirIds, bool), PeerIdentityError> {
         let known = self.known();
-        match known.meet(theirs) {
-            Ok(both) => {
-                let more = both != *known;
-                Ok((both, more))
+        match known.merge(theirs) {
+            Ok(merged) => {
+                let has_new = merged != *known;
+                Ok((merged, has_new))
             }
-            Err(difference) => {
+            Err(mismatch) => {
                 // If several ids differ, prefer the peer's own, so that the report is stable.
-                let own = known.get(peer).zip(theirs.get(peer)).filter(|(here, there)| here != there);
-                let difference = own.map_or(difference, |(here, there)| BirthMismatch { member: peer, here, there });
+                let own = known.get(peer).zip(theirs.get(peer)).filter(|(local, remote)| local != remote);
+                let mismatch = own.map_or(mismatch, |(local, remote)| DirIdMismatch { member: peer, here: local, there: remote });
                 drop(known);
-                Err(self.part(peer, difference))
+                Err(self.reject(peer, mismatch))
             }
         }
     }
 
-    fn part(&self, peer: NodeId, difference: BirthMismatch) -> BirthCheckFailure {
-        let BirthMismatch { member, here, there } = difference;
+    fn reject(&self, peer: NodeId, mismatch: DirIdMismatch) -> PeerIdentityError {
+        let DirIdMismatch { member, here: local, there: remote } = mismatch;
         let name = self.name(peer);
-        let whose = if member == peer { "its data directory id".to_owned() } else { format!("the data directory id of {}", self.name(member)) };
-        let why = format!(
-            "{name} has a different history of this cluster, which was re-bootstrapped after disks were lost: {whose} is \
-             {here} according to this member and {there} according to the peer. The two members reject each other's \
+        let subject = if member == peer {
+            "its data directory id".to_owned()
+        } else {
+            format!("the data directory id of {}", self.name(member))
+        };
+        let reason = format!(
+            "{name} has a different history of this cluster, which was re-bootstrapped after disks were lost: {subject} is \
+             {local} according to this member and {remote} according to the peer. The two members reject each other's \
              messages, and local data is unchanged. Decide which history to keep. To rejoin a member from the other one, \
              move its data directory aside and start it with an empty one; `quorate restore` creates a separate cluster from \
              a data directory"
         );
-        if self.strangers.note(peer, RejectionKind::OtherHistory, &why) {
-            warn!(peer = %peer, "{why}");
+        if self.rejected_peers.record(peer, RejectionKind::OtherHistory, &reason) {
+            warn!(peer = %peer, "{reason}");
         }
-        BirthCheckFailure::OtherHistory(why)
+        PeerIdentityError::OtherHistory(reason)
     }
 
     /// Returns a receiver that is notified whenever ids are added.
-    pub(crate) fn growth(&self) -> watch::Receiver<()> {
-        self.grown.subscribe()
+    pub(crate) fn subscribe(&self) -> watch::Receiver<()> {
+        self.changed.subscribe()
     }
 
-    fn known(&self) -> MutexGuard<'_, Births> {
+    fn known(&self) -> MutexGuard<'_, DirIds> {
         self.known.lock().expect("lock poisoned")
     }
 }
 
 /// Parses the data directory ids in a response's headers.
-pub(crate) fn said(headers: &HeaderMap) -> Option<Births> {
-    headers.get(BIRTHS)?.to_str().ok().and_then(Births::parse)
+pub(crate) fn parse_dir_ids(headers: &HeaderMap) -> Option<DirIds> {
+    headers.get(BIRTHS)?.to_str().ok().and_then(DirIds::parse)
 }

@@ -16,45 +16,45 @@ use tokio::sync::mpsc::UnboundedSender;
 use tokio::time::timeout;
 
 /// Timeout for connecting, and separately for the response.
-const PATIENCE: Duration = Duration::from_secs(1);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Probes `peer` and reports the result to `events`.
-pub(crate) async fn look(transport: Arc<Transport>, peer: NodeId, events: UnboundedSender<PeerEvent>) {
+pub(crate) async fn probe_leader(transport: Arc<Transport>, peer: NodeId, events: UnboundedSender<PeerEvent>) {
     let Some(urls) = transport.peer(peer).map(|peer| peer.urls.all()) else { return };
-    let mut sight = None;
+    let mut diagnosis = None;
     for url in &urls {
-        let found = look_at(&transport, url).await;
+        let result = probe_url(&transport, url).await;
         // A URL that responds is more informative than one that does not.
-        let is_more = |known: SilentLeaderDiagnosis| {
-            matches!(found, SilentLeaderDiagnosis::Answers(_)) || known == SilentLeaderDiagnosis::Gone
+        let supersedes = |previous: SilentLeaderDiagnosis| {
+            matches!(result, SilentLeaderDiagnosis::Responded(_)) || previous == SilentLeaderDiagnosis::Refused
         };
-        if sight.is_none_or(is_more) {
-            sight = Some(found);
+        if diagnosis.is_none_or(supersedes) {
+            diagnosis = Some(result);
         }
     }
-    if let Some(sight) = sight {
+    if let Some(diagnosis) = diagnosis {
         // The send fails only if the protocol loop has exited.
-        let _ = events.send(PeerEvent::Seen { peer, sight });
+        let _ = events.send(PeerEvent::Probed { peer, result: diagnosis });
     }
 }
 
-async fn look_at(transport: &Transport, url: &Url) -> SilentLeaderDiagnosis {
-    let begun = Instant::now();
-    let Ok(Ok(endpoints)) = timeout(PATIENCE, resolve(url)).await else { return SilentLeaderDiagnosis::Unreachable };
-    let mut sight = SilentLeaderDiagnosis::Gone;
+async fn probe_url(transport: &Transport, url: &Url) -> SilentLeaderDiagnosis {
+    let started = Instant::now();
+    let Ok(Ok(endpoints)) = timeout(PROBE_TIMEOUT, resolve(url)).await else { return SilentLeaderDiagnosis::Unreachable };
+    let mut diagnosis = SilentLeaderDiagnosis::Refused;
     for endpoint in endpoints {
-        match timeout(PATIENCE, endpoint.connect()).await {
+        match timeout(PROBE_TIMEOUT, endpoint.connect()).await {
             Ok(Ok(_)) => {
-                let answer = transport.shared.client.get(url, PROBING, PATIENCE).await;
-                return if answer.is_ok() {
-                    SilentLeaderDiagnosis::Answers(begun.elapsed())
+                let response = transport.shared.client.get(url, PROBING, PROBE_TIMEOUT).await;
+                return if response.is_ok() {
+                    SilentLeaderDiagnosis::Responded(started.elapsed())
                 } else {
-                    SilentLeaderDiagnosis::StandsStill
+                    SilentLeaderDiagnosis::Unresponsive
                 };
             }
             Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => {}
-            _ => sight = SilentLeaderDiagnosis::Unreachable,
+            _ => diagnosis = SilentLeaderDiagnosis::Unreachable,
         }
     }
-    sight
+    diagnosis
 }

@@ -4,7 +4,7 @@
 //! the lease does not exist.
 
 use super::TransportState;
-use super::http::{HttpError, full, request, whole_up_to};
+use super::http::{HttpError, full, read_response_limited, request};
 use consensus::NodeId;
 use etcd_wire::pb::etcdserverpb as pb;
 use etcd_wire::pb::leasepb::{LeaseInternalRequest, LeaseInternalResponse};
@@ -12,33 +12,35 @@ use etcd_wire::peer::http::{LEASES, LEASES_INTERNAL, PROTOBUF};
 use etcd_wire::url::Url;
 use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::{Method, StatusCode};
-use keyspace::TimeToLiveAnswer;
+use keyspace::TimeToLiveResult;
 use prost::Message;
 use tracing::debug;
 
 /// Maximum response size. A response may list a million short keys attached to one lease.
-const ANSWER_BYTES_MAX: usize = 64 << 20;
+const RESPONSE_BYTES_MAX: usize = 64 << 20;
 
 /// Sends a query to `leader` at `url`. Returns `None` if there is no usable response.
-pub(crate) async fn ask(shared: &TransportState, leader: NodeId, url: &Url, question: LeaseQuery) -> Option<LeaderReply> {
+pub(crate) async fn query_leader(shared: &TransportState, leader: NodeId, url: &Url, query: LeaseQuery) -> Option<LeaderReply> {
     let to = (leader, url);
-    match question {
+    match query {
         LeaseQuery::Renew { id } => {
-            let asked = pb::LeaseKeepAliveRequest { id };
-            let renewed = |answer: pb::LeaseKeepAliveResponse| (answer.id == id).then_some(LeaderReply::Renewed(answer.ttl));
-            post(shared, to, LEASES, asked.encode_to_vec(), renewed).await
+            let request = pb::LeaseKeepAliveRequest { id };
+            let renewed =
+                |response: pb::LeaseKeepAliveResponse| (response.id == id).then_some(LeaderReply::Renewed(response.ttl));
+            post(shared, to, LEASES, request.encode_to_vec(), renewed).await
         }
-        LeaseQuery::Look { id, keys } => {
-            let asked = LeaseInternalRequest { lease_time_to_live_request: Some(pb::LeaseTimeToLiveRequest { id, keys }) };
-            let looked = |answer: LeaseInternalResponse| answer.lease_time_to_live_response.filter(|a| a.id == id).map(lease);
-            post(shared, to, LEASES_INTERNAL, asked.encode_to_vec(), looked).await
+        LeaseQuery::TimeToLive { id, keys } => {
+            let request = LeaseInternalRequest { lease_time_to_live_request: Some(pb::LeaseTimeToLiveRequest { id, keys }) };
+            let to_reply =
+                |response: LeaseInternalResponse| response.lease_time_to_live_response.filter(|a| a.id == id).map(lease);
+            post(shared, to, LEASES_INTERNAL, request.encode_to_vec(), to_reply).await
         }
     }
 }
 
-fn lease(answer: pb::LeaseTimeToLiveResponse) -> LeaderReply {
-    let pb::LeaseTimeToLiveResponse { id, ttl, granted_ttl, keys, .. } = answer;
-    LeaderReply::Lease(TimeToLiveAnswer { id, granted_ttl, remaining_ttl: 0, left: Some(ttl), keys })
+fn lease(response: pb::LeaseTimeToLiveResponse) -> LeaderReply {
+    let pb::LeaseTimeToLiveResponse { id, ttl, granted_ttl, keys, .. } = response;
+    LeaderReply::Lease(TimeToLiveResult { id, granted_ttl, remaining_ttl: 0, expires_in: Some(ttl), keys })
 }
 
 /// Posts `body` and maps the response to a [`LeaderReply`], if possible.
@@ -47,25 +49,25 @@ async fn post<A: Message + Default>(
     (leader, url): (NodeId, &Url),
     path: &str,
     body: Vec<u8>,
-    word: impl FnOnce(A) -> Option<LeaderReply>,
+    to_reply: impl FnOnce(A) -> Option<LeaderReply>,
 ) -> Option<LeaderReply> {
-    let answered = async {
+    let exchange = async {
         let mut request = request(Method::POST, url, path, full(body.into()))?;
-        shared.introduce(request.headers_mut());
+        shared.add_request_headers(request.headers_mut());
         request.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(PROTOBUF));
-        let answer = whole_up_to(ANSWER_BYTES_MAX, shared.client.ask(request).await?).await?;
-        shared.answered(leader, answer.0.headers()).await.map_err(|stranger| HttpError::Failed(stranger.to_string()))?;
-        Ok::<_, HttpError>(answer)
+        let response = read_response_limited(RESPONSE_BYTES_MAX, shared.client.send(request).await?).await?;
+        shared.verify_history(leader, response.0.headers()).await.map_err(|error| HttpError::Failed(error.to_string()))?;
+        Ok::<_, HttpError>(response)
     };
-    let (head, body) = match answered.await {
-        Ok(answer) => answer,
+    let (head, body) = match exchange.await {
+        Ok(response) => response,
         Err(error) => {
             debug!(%url, path, %error, "failed to forward a lease query to the leader");
             return None;
         }
     };
     match head.status() {
-        StatusCode::OK => A::decode(body).ok().and_then(word),
+        StatusCode::OK => A::decode(body).ok().and_then(to_reply),
         StatusCode::NOT_FOUND => Some(LeaderReply::NoLease),
         // Go leaders also return this status, after one second.
         StatusCode::REQUEST_TIMEOUT => Some(LeaderReply::Expired),
@@ -79,10 +81,8 @@ async fn post<A: Message + Default>(
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum LeaseQuery {
     /// A keep-alive.
-    Renew {
-        id: i64,
-    },
-    Look {
+    Renew { id: i64 },
+    TimeToLive {
         id: i64,
         /// Whether to list the attached keys.
         keys: bool,
@@ -99,5 +99,5 @@ pub(crate) enum LeaderReply {
     /// The lease has expired but is not revoked yet. A lagging leader gives the same reply. The caller should retry.
     Expired,
     /// The lease's details, including its remaining TTL.
-    Lease(TimeToLiveAnswer),
+    Lease(TimeToLiveResult),
 }

@@ -15,7 +15,7 @@
 //! ```
 
 use super::inbox::{PeerEvent, PerPeerInboxSender};
-use super::outbox::weight;
+use super::outbox::estimated_size;
 use super::urls::UrlPicker;
 use crate::disk::snapshot::IncomingSnapshotPermit;
 use crate::net::address::resolve;
@@ -30,7 +30,7 @@ use std::time::{Duration, Instant};
 
 /// Delays before re-probing a peer that still accepts connections. An exiting process may close its listener after its other
 /// sockets.
-const SECOND_LOOKS: [Duration; 4] =
+const REPROBE_DELAYS: [Duration; 4] =
     [Duration::from_millis(1), Duration::from_millis(4), Duration::from_millis(20), Duration::from_millis(60)];
 
 /// The link to one peer.
@@ -49,12 +49,12 @@ struct State {
     /// The link state as last reported to the protocol.
     link: SinglePeerLinkTracker,
     /// Number of open streams in the current generation.
-    standing: usize,
+    open_streams: usize,
     /// The peer closed a stream and none has opened since, so its process may have died.
     suspected: bool,
     probing: bool,
     /// When the link came up.
-    since: Option<Instant>,
+    up_since: Option<Instant>,
 }
 
 /// An open stream. Its end is reported by [`OpenStream::end`] or on drop.
@@ -86,19 +86,19 @@ impl Link {
     }
 
     /// Registers a new stream to or from the peer's process `incarnation`.
-    pub(crate) fn stand(self: &Arc<Link>, incarnation: u64) -> OpenStream {
+    pub(crate) fn open_stream(self: &Arc<Link>, incarnation: u64) -> OpenStream {
         let mut state = self.state();
         // The peer's process was replaced, possibly by the other implementation. The old one is dead even if its streams still
         // look open.
         if state.link.is_up() && incarnation != state.link.incarnation() {
             self.report_down(&mut state, LinkLoss::Lost);
         }
-        state.standing += 1;
+        state.open_streams += 1;
         state.suspected = false;
         if !state.link.is_up() {
             state.link.connect(incarnation);
-            state.since = Some(Instant::now());
-            self.inbox.put(PeerEvent::Connected { peer: self.peer, incarnation });
+            state.up_since = Some(Instant::now());
+            self.inbox.send(PeerEvent::Connected { peer: self.peer, incarnation });
         }
         OpenStream { link: self.clone(), generation: state.link.generation(), end: StreamEnd::Closed }
     }
@@ -107,21 +107,21 @@ impl Link {
     pub(crate) async fn deliver_posted(&self, envelope: Envelope, incarnation: u64) {
         let Envelope { from, message, .. } = envelope;
         let generation = self.state().link.generation();
-        let room = self.inbox.room(weight(&message)).await;
+        let reservation = self.inbox.space(estimated_size(&message)).await;
         let state = self.state();
         if state.link.accepts_request(generation, incarnation) {
-            self.inbox.put(PeerEvent::Received { from, message, room });
+            self.inbox.send(PeerEvent::Received { from, message, reservation });
         }
     }
 
     /// Reports that a snapshot from the peer has been fully received.
-    pub(crate) fn snapshot_arrived(&self, envelope: Envelope, turn: IncomingSnapshotPermit) {
-        self.inbox.put(PeerEvent::SnapshotArrived { from: envelope.from, message: envelope.message, turn });
+    pub(crate) fn snapshot_arrived(&self, envelope: Envelope, permit: IncomingSnapshotPermit) {
+        self.inbox.send(PeerEvent::SnapshotArrived { from: envelope.from, message: envelope.message, permit });
     }
 
     /// Reports a round-trip time that is too high for the election timeout.
-    pub(crate) fn is_far(&self, round_trip: Duration) {
-        self.inbox.put(PeerEvent::Far { peer: self.peer, round_trip });
+    pub(crate) fn report_high_latency(&self, round_trip: Duration) {
+        self.inbox.send(PeerEvent::HighLatency { peer: self.peer, round_trip });
     }
 
     pub(crate) fn peer(&self) -> NodeId {
@@ -138,18 +138,18 @@ impl Link {
         self.state().link.is_up()
     }
 
-    pub(super) fn seen(&self) -> LinkState {
+    pub(super) fn link_state(&self) -> LinkState {
         self.state().link.state()
     }
 
     /// Returns `None` if the link is down.
-    pub(crate) fn stands_for(&self) -> Option<Duration> {
+    pub(crate) fn uptime(&self) -> Option<Duration> {
         let state = self.state();
-        state.since.filter(|_| state.link.is_up()).map(|since| since.elapsed())
+        state.up_since.filter(|_| state.link.is_up()).map(|up_since| up_since.elapsed())
     }
 
     /// Takes the link down and invalidates its streams, for example because the peer has a different cluster history.
-    pub(crate) fn part(&self) {
+    pub(crate) fn disconnect(&self) {
         let mut state = self.state();
         if state.link.is_up() {
             self.report_down(&mut state, LinkLoss::Lost);
@@ -159,22 +159,22 @@ impl Link {
     /// Handles a refused dial. If the peer's streams have already closed, its process may be dead.
     pub(crate) fn dial_refused(self: &Arc<Link>) {
         let mut state = self.state();
-        if state.suspected && state.standing == 0 {
+        if state.suspected && state.open_streams == 0 {
             self.probe(&mut state);
         }
     }
 
-    fn ended(self: &Arc<Link>, generation: u64, end: StreamEnd) {
+    fn on_stream_end(self: &Arc<Link>, generation: u64, end: StreamEnd) {
         let mut state = self.state();
         if !state.link.accepts(generation) {
             return;
         }
-        state.standing -= 1;
+        state.open_streams -= 1;
         if end == StreamEnd::Closed {
             state.suspected = true;
             self.probe(&mut state);
         }
-        if state.standing == 0 && !state.probing {
+        if state.open_streams == 0 && !state.probing {
             self.report_down(&mut state, LinkLoss::Lost);
         }
     }
@@ -184,16 +184,16 @@ impl Link {
         let Ok(runtime) = tokio::runtime::Handle::try_current() else { return };
         if !state.probing {
             state.probing = true;
-            runtime.spawn(self.panic_watch.task(self.clone().probe_until_clear()));
+            runtime.spawn(self.panic_watch.task(self.clone().run_probes()));
         }
     }
 
-    async fn probe_until_clear(self: Arc<Link>) {
-        for pause in [Duration::ZERO].into_iter().chain(SECOND_LOOKS) {
+    async fn run_probes(self: Arc<Link>) {
+        for pause in [Duration::ZERO].into_iter().chain(REPROBE_DELAYS) {
             if !pause.is_zero() {
                 tokio::time::sleep(pause).await;
             }
-            let refused = nobody_listens(&self.urls.present_and_past(), self.dial_timeout).await;
+            let refused = all_addresses_refuse(&self.urls.current_and_previous(), self.dial_timeout).await;
             let mut state = self.state();
             if !state.suspected {
                 break; // a new stream has opened
@@ -204,13 +204,13 @@ impl Link {
                 self.report_down(&mut state, LinkLoss::Refused);
                 return;
             }
-            if state.standing == 0 && state.link.is_up() {
+            if state.open_streams == 0 && state.link.is_up() {
                 self.report_down(&mut state, LinkLoss::Lost);
             }
         }
         let mut state = self.state();
         state.probing = false;
-        if state.standing == 0 && state.link.is_up() {
+        if state.open_streams == 0 && state.link.is_up() {
             self.report_down(&mut state, LinkLoss::Lost);
         }
     }
@@ -218,10 +218,10 @@ impl Link {
     /// Reports the link as down. `Refused` is reported even if the link was already reported as lost.
     fn report_down(&self, state: &mut State, how: LinkLoss) {
         if state.link.is_up() || how == LinkLoss::Refused {
-            self.inbox.put(PeerEvent::Disconnected { peer: self.peer, how });
+            self.inbox.send(PeerEvent::Disconnected { peer: self.peer, how });
         }
-        state.link.lose(how);
-        state.standing = 0;
+        state.link.disconnect(how);
+        state.open_streams = 0;
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -233,18 +233,18 @@ impl OpenStream {
     /// Delivers a message to the protocol. Returns false if the link was lost meanwhile, which invalidates the stream.
     pub(crate) async fn deliver(&self, envelope: Envelope) -> bool {
         let Envelope { from, message, .. } = envelope;
-        let room = self.link.inbox.room(weight(&message)).await;
+        let reservation = self.link.inbox.space(estimated_size(&message)).await;
         // Check and enqueue under one lock, so that no message from this generation follows `Disconnected`.
         let state = self.link.state();
         let valid = state.link.accepts(self.generation);
         if valid {
-            self.link.inbox.put(PeerEvent::Received { from, message, room });
+            self.link.inbox.send(PeerEvent::Received { from, message, reservation });
         }
         valid
     }
 
     /// Returns whether the link has been reported as lost since this stream opened.
-    pub(crate) fn is_void(&self) -> bool {
+    pub(crate) fn is_stale(&self) -> bool {
         !self.link.state().link.accepts(self.generation)
     }
 
@@ -260,25 +260,25 @@ impl OpenStream {
 
 impl Drop for OpenStream {
     fn drop(&mut self) {
-        self.link.ended(self.generation, self.end);
+        self.link.on_stream_end(self.generation, self.end);
     }
 }
 
 /// Returns whether every address of the peer refuses a new connection. Timeouts, unreachable networks and DNS failures are
 /// inconclusive.
-async fn nobody_listens(urls: &[Url], dial_timeout: Duration) -> bool {
-    let mut asked = 0;
+async fn all_addresses_refuse(urls: &[Url], dial_timeout: Duration) -> bool {
+    let mut probed = 0;
     for url in urls {
         let Ok(endpoints) = resolve(url).await else { return false };
         for endpoint in endpoints {
-            asked += 1;
+            probed += 1;
             match tokio::time::timeout(dial_timeout, endpoint.connect()).await {
                 Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => {}
                 _ => return false,
             }
         }
     }
-    asked > 0
+    probed > 0
 }
 
 #[cfg(test)]
@@ -312,94 +312,94 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_process_that_is_gone_is_refused() {
+    async fn dead_process_is_reported_as_refused() {
         let (listener, port) = listener().await;
         let (link, mut events) = link_to(port).await;
-        let stream = link.stand(1);
+        let stream = link.open_stream(1);
         drop(listener);
         stream.end(StreamEnd::Closed);
         assert_eq!(disconnected(&mut events).await, LinkLoss::Refused);
     }
 
     #[tokio::test]
-    async fn who_still_listens_is_only_lost() {
+    async fn listening_peer_is_reported_as_lost() {
         let (_listener, port) = listener().await;
         let (link, mut events) = link_to(port).await;
-        link.stand(1).end(StreamEnd::Closed);
+        link.open_stream(1).end(StreamEnd::Closed);
         assert_eq!(disconnected(&mut events).await, LinkLoss::Lost);
     }
 
     #[tokio::test]
-    async fn a_listener_that_closes_last_is_seen_at_a_second_look() {
+    async fn reprobe_detects_listener_that_closes_last() {
         let (listener, port) = listener().await;
         let (link, mut events) = link_to(port).await;
-        link.stand(1).end(StreamEnd::Closed);
+        link.open_stream(1).end(StreamEnd::Closed);
         assert_eq!(disconnected(&mut events).await, LinkLoss::Lost);
         drop(listener);
         assert_eq!(disconnected(&mut events).await, LinkLoss::Refused);
     }
 
     #[tokio::test]
-    async fn silence_proves_nothing() {
+    async fn timeout_is_reported_as_lost() {
         let (listener, port) = listener().await;
         drop(listener);
         let (link, mut events) = link_to(port).await;
-        link.stand(1).end(StreamEnd::Abandoned);
+        link.open_stream(1).end(StreamEnd::Abandoned);
         assert_eq!(disconnected(&mut events).await, LinkLoss::Lost);
     }
 
     #[tokio::test]
-    async fn one_stream_of_two_may_end_without_a_word() {
+    async fn link_stays_up_while_one_stream_is_open() {
         let (_listener, port) = listener().await;
         let (link, mut events) = link_to(port).await;
-        let stays = link.stand(1);
-        link.stand(1).end(StreamEnd::Closed);
+        let remaining = link.open_stream(1);
+        link.open_stream(1).end(StreamEnd::Closed);
         while link.state().probing {
             tokio::task::yield_now().await;
         }
         assert!(matches!(events.try_recv(), Ok(PeerEvent::Connected { incarnation: 1, .. })));
         assert!(events.try_recv().is_err(), "the link must stay up");
-        assert!(!stays.is_void());
+        assert!(!remaining.is_stale());
     }
 
     #[tokio::test]
-    async fn another_process_makes_the_old_streams_void() {
+    async fn new_incarnation_invalidates_old_streams() {
         let (_listener, port) = listener().await;
         let (link, mut events) = link_to(port).await;
-        let old = link.stand(1);
-        let new = link.stand(2);
-        assert!(old.is_void() && !new.is_void());
+        let old = link.open_stream(1);
+        let new = link.open_stream(2);
+        assert!(old.is_stale() && !new.is_stale());
         assert!(matches!(events.try_recv(), Ok(PeerEvent::Connected { incarnation: 1, .. })));
         assert!(matches!(events.try_recv(), Ok(PeerEvent::Disconnected { how: LinkLoss::Lost, .. })));
         assert!(matches!(events.try_recv(), Ok(PeerEvent::Connected { incarnation: 2, .. })));
         drop(old);
         assert!(events.try_recv().is_err(), "closing a stale stream must emit no event");
         // The peer is replaced by a Go member, which sends no incarnation.
-        let go = link.stand(0);
-        assert!(new.is_void() && !go.is_void() && link.incarnation() == 0);
+        let go = link.open_stream(0);
+        assert!(new.is_stale() && !go.is_stale() && link.incarnation() == 0);
     }
 
     #[tokio::test]
-    async fn nothing_more_passes_between_two_that_part() {
+    async fn disconnect_stops_delivery() {
         let (_listener, port) = listener().await;
         let (link, mut events) = link_to(port).await;
-        let stream = link.stand(1);
-        link.part();
+        let stream = link.open_stream(1);
+        link.disconnect();
         let message = raft::Message { term: 1, body: raft::Body::Appended { upto: 7 } };
-        assert!(stream.is_void() && !stream.deliver(Envelope { from: PEER, to: NodeId(1), message }).await);
+        assert!(stream.is_stale() && !stream.deliver(Envelope { from: PEER, to: NodeId(1), message }).await);
         assert!(matches!(events.try_recv(), Ok(PeerEvent::Connected { .. })));
         assert!(matches!(events.try_recv(), Ok(PeerEvent::Disconnected { how: LinkLoss::Lost, .. })));
-        link.part();
+        link.disconnect();
         assert!(events.try_recv().is_err());
     }
 
     #[tokio::test]
-    async fn what_a_process_posted_is_lost_once_another_answers_for_its_member() {
+    async fn posts_from_replaced_incarnation_are_dropped() {
         let (_listener, port) = listener().await;
         let (link, mut events) = link_to(port).await;
         let message = || raft::Message { term: 1, body: raft::Body::Appended { upto: 7 } };
         let envelope = || Envelope { from: NodeId(2), to: NodeId(1), message: message() };
-        let _new = link.stand(2);
+        let _new = link.open_stream(2);
         assert!(matches!(events.try_recv(), Ok(PeerEvent::Connected { incarnation: 2, .. })));
         link.deliver_posted(envelope(), 1).await;
         assert!(events.try_recv().is_err());
@@ -411,14 +411,14 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_a_dead_process_posted_is_lost() {
+    async fn posts_from_dead_process_are_dropped() {
         let (listener, port) = listener().await;
         let (link, mut events) = link_to(port).await;
         let body = || raft::Body::Heartbeat { commit: 0, context: bytes::Bytes::new() };
         let envelope = || Envelope { from: PEER, to: NodeId(1), message: raft::Message { term: 1, body: body() } };
-        let stream = link.stand(1);
+        let stream = link.open_stream(1);
         // Fill the inbox, so that the posted message has to wait.
-        let full = link.inbox.room(usize::MAX).await;
+        let full = link.inbox.space(usize::MAX).await;
         let (to, message) = (link.clone(), envelope());
         let waiting = tokio::spawn(async move { to.deliver_posted(message, 1).await });
         tokio::task::yield_now().await;
@@ -430,7 +430,7 @@ mod tests {
         // A message that was still in flight.
         link.deliver_posted(envelope(), 1).await;
         assert!(events.try_recv().is_err());
-        let _next = link.stand(2);
+        let _next = link.open_stream(2);
         link.deliver_posted(envelope(), 2).await;
         assert!(matches!(events.try_recv(), Ok(PeerEvent::Connected { .. })));
         assert!(matches!(events.try_recv(), Ok(PeerEvent::Received { .. })));

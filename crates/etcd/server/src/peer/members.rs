@@ -4,7 +4,7 @@
 //! - A lagging member is contacted by peers that it does not know yet, or knows at outdated URLs. Each request carries the
 //!   sender's URLs (`X-PeerURLs`, as in etcd) and the log index as of which they are valid ([`Transport::resolve_peer`]).
 
-use super::identity::{PeerUrlsAtIndex, urls_said};
+use super::identity::{PeerUrlsAtIndex, advertised_urls};
 use super::member_list::StoredMemberList;
 use super::{Peer, Transport, start_peer};
 use consensus::{NodeId, SmallMap, SmallSet};
@@ -34,80 +34,82 @@ impl PeerTable {
 
 impl Transport {
     pub(crate) fn peer(&self, id: NodeId) -> Option<Arc<Peer>> {
-        self.known().peers.get(&id).cloned()
+        self.table().peers.get(&id).cloned()
     }
 
     pub(crate) fn peers(&self) -> Vec<Arc<Peer>> {
-        self.known().peers.values().cloned().collect()
+        self.table().peers.values().cloned().collect()
     }
 
     /// Returns the link uptime of each connected peer.
     pub(crate) fn connected(&self) -> SmallMap<NodeId, Duration> {
-        self.known().peers.iter().filter_map(|(&id, peer)| Some((id, peer.link.stands_for()?))).collect()
+        self.table().peers.iter().filter_map(|(&id, peer)| Some((id, peer.link.uptime()?))).collect()
     }
 
     /// Applies the membership as of log index `as_of`.
-    pub(crate) fn keep(&self, cluster: &StoredMemberList, removed: impl IntoIterator<Item = NodeId>, as_of: u64) {
+    pub(crate) fn set_membership(&self, cluster: &StoredMemberList, removed: impl IntoIterator<Item = NodeId>, as_of: u64) {
         let me = self.shared.identity.me;
-        self.shared.known_members.call(cluster.names());
-        self.shared.identity.move_to(&cluster.urls_of(me), as_of);
-        let mut known = self.known_mut();
-        known.removed.extend(removed);
-        let PeerTable { peers, removed } = &mut *known;
-        let gone: Vec<Arc<Peer>> = removed.iter().filter_map(|id| peers.remove(id)).collect();
-        for gone in gone {
-            info!(peer = %gone.id, "a member was removed");
-            let farewell = self.shared.farewell();
+        self.shared.known_members.set_names(cluster.names());
+        self.shared.identity.set_peer_urls(&cluster.urls_of(me), as_of);
+        let mut table = self.table_mut();
+        table.removed.extend(removed);
+        let PeerTable { peers, removed } = &mut *table;
+        let departed: Vec<Arc<Peer>> = removed.iter().filter_map(|id| peers.remove(id)).collect();
+        for departed in departed {
+            info!(peer = %departed.id, "a member was removed");
+            let grace_period = self.shared.removal_grace_period();
             spawn(async move {
-                sleep(farewell).await;
-                gone.stop();
+                sleep(grace_period).await;
+                departed.stop();
             });
         }
         for (id, urls) in cluster.others(me).filter(|(id, _)| !removed.contains(id)) {
-            self.put(peers, id, PeerUrlsAtIndex { urls, as_of });
+            self.upsert(peers, id, PeerUrlsAtIndex { urls, as_of });
         }
     }
 
     /// Returns the peer that sent a request, first adding it or updating its URLs if its headers are newer than the local
     /// membership.
-    pub(super) fn find(&self, id: NodeId, headers: &HeaderMap) -> Option<Arc<Peer>> {
+    pub(super) fn resolve_peer(&self, id: NodeId, headers: &HeaderMap) -> Option<Arc<Peer>> {
         let peer = self.peer(id);
-        let Some(said) = urls_said(headers).filter(|_| id != self.shared.identity.me) else { return peer };
+        let Some(advertised) = advertised_urls(headers).filter(|_| id != self.shared.identity.me) else { return peer };
         let newer = match &peer {
-            Some(peer) => said.urls != peer.urls.all() && said.as_of > self.shared.identity.urls_as_of().max(peer.urls.as_of()),
+            Some(peer) => {
+                advertised.urls != peer.urls.all() && advertised.as_of > self.shared.identity.urls_as_of().max(peer.urls.as_of())
+            }
             None => true,
         };
         if !newer {
             return peer;
         }
-        let mut known = self.known_mut();
-        let PeerTable { peers, removed } = &mut *known;
-        if removed.contains(&id) || (peer.is_none() && peers.len() >= self.shared.known_members.count() + UNLISTED_MAX) {
+        let mut table = self.table_mut();
+        let PeerTable { peers, removed } = &mut *table;
+        if removed.contains(&id) || (peer.is_none() && peers.len() >= self.shared.known_members.member_count() + UNLISTED_MAX) {
             return None;
         }
-        let urls = said.urls.iter().map(Url::as_str).collect::<Vec<_>>().join(",");
+        let urls = advertised.urls.iter().map(Url::as_str).collect::<Vec<_>>().join(",");
         info!(peer = %id, urls, "using the URLs advertised by peer");
-        self.put(peers, id, said);
+        self.upsert(peers, id, advertised);
         peers.get(&id).cloned()
     }
 
     pub(crate) fn is_removed(&self, id: NodeId) -> bool {
-        self.known().removed.contains(&id)
+        self.table().removed.contains(&id)
     }
 
-    fn put(&self, peers: &mut SmallMap<NodeId, Arc<Peer>>, id: NodeId, at: PeerUrlsAtIndex) {
+    fn upsert(&self, peers: &mut SmallMap<NodeId, Arc<Peer>>, id: NodeId, urls: PeerUrlsAtIndex) {
         match peers.get(&id) {
             // Keep existing connections: the process stays at its old URLs until it is restarted.
-            Some(peer) => peer.urls.move_to(at),
-            None => drop(peers.insert(id, start_peer(&self.shared, id, at, &self.events))),
+            Some(peer) => peer.urls.update(urls),
+            None => drop(peers.insert(id, start_peer(&self.shared, id, urls, &self.events))),
         }
     }
 
-    fn known(&self) -> RwLockReadGuard<'_, PeerTable> {
-        self.known.read().expect("lock poisoned")
+    fn table(&self) -> RwLockReadGuard<'_, PeerTable> {
+        self.peer_table.read().expect("lock poisoned")
     }
 
-    fn known_mut(&self) -> RwLockWriteGuard<'_, PeerTable> {
-        self.known.write().expect("lock poisoned")
+    fn table_mut(&self) -> RwLockWriteGuard<'_, PeerTable> {
+        self.peer_table.write().expect("lock poisoned")
     }
 }

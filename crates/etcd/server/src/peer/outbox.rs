@@ -26,7 +26,7 @@ pub(crate) struct Outbox {
 #[derive(Debug, Default)]
 struct State {
     /// Sequence number of the current connection, or 0 before the first.
-    attachment: u64,
+    generation: u64,
     attached: bool,
     queue: VecDeque<Message>,
     bytes: usize,
@@ -49,14 +49,14 @@ pub(crate) enum PushResult {
 #[derive(Debug)]
 pub(crate) struct QueueReader {
     outbox: Arc<Outbox>,
-    number: u64,
+    generation: u64,
 }
 
 impl Outbox {
     /// Attaches a new connection and discards the messages queued for the previous one.
     pub(crate) fn attach(self: &Arc<Outbox>) -> QueueReader {
         let mut state = self.state();
-        state.attachment += 1;
+        state.generation += 1;
         state.attached = true;
         state.queue.clear();
         state.bytes = 0;
@@ -64,7 +64,7 @@ impl Outbox {
         if let Some(waker) = state.waker.take() {
             waker.wake();
         }
-        QueueReader { outbox: self.clone(), number: state.attachment }
+        QueueReader { outbox: self.clone(), generation: state.generation }
     }
 
     pub(crate) fn push(&self, message: Message) -> PushResult {
@@ -76,14 +76,14 @@ impl Outbox {
             return PushResult::Full;
         }
         if state.queue.back().is_some_and(|last| supersedes(&message, last)) {
-            state.bytes -= state.queue.pop_back().as_ref().map_or(0, weight);
+            state.bytes -= state.queue.pop_back().as_ref().map_or(0, estimated_size);
         }
         let is_repeated = match message.body {
             // Never delay `upto: 0`: it is itself a heartbeat response, which informs a deposed leader of the current term.
             Body::Appended { upto: upto @ 1.. } => state.acknowledged.replace((message.term, upto)) == Some((message.term, upto)),
             _ => false,
         };
-        state.bytes += weight(&message);
+        state.bytes += estimated_size(&message);
         state.queue.push_back(message);
         if !is_repeated && let Some(waker) = state.waker.take() {
             waker.wake();
@@ -110,11 +110,11 @@ impl QueueReader {
     /// Polls for the next message. Returns `None` once another connection has attached.
     pub(crate) fn poll_next(&self, cx: &mut Context<'_>) -> Poll<Option<Message>> {
         let mut state = self.outbox.state();
-        if state.attachment != self.number {
+        if state.generation != self.generation {
             return Poll::Ready(None);
         }
         if let Some(message) = state.queue.pop_front() {
-            state.bytes -= weight(&message);
+            state.bytes -= estimated_size(&message);
             return Poll::Ready(Some(message));
         }
         state.waker = Some(cx.waker().clone());
@@ -125,8 +125,8 @@ impl QueueReader {
 impl Drop for QueueReader {
     fn drop(&mut self) {
         let mut state = self.outbox.state();
-        if state.attachment == self.number {
-            *state = State { attachment: self.number, ..State::default() };
+        if state.generation == self.generation {
+            *state = State { generation: self.generation, ..State::default() };
         }
     }
 }
@@ -142,7 +142,7 @@ fn supersedes(newer: &Message, older: &Message) -> bool {
 }
 
 /// Returns the approximate size of a message in bytes.
-pub(crate) fn weight(message: &Message) -> usize {
+pub(crate) fn estimated_size(message: &Message) -> usize {
     64 + match &message.body {
         Body::Append { entries, .. } => entries.iter().map(|entry| 32 + entry.data.len()).sum(),
         Body::Propose { proposals } => proposals.iter().map(|(_, data)| 32 + data.len()).sum(),
@@ -164,13 +164,13 @@ mod tests {
         Message { term, body: Body::TimeoutNow }
     }
 
-    fn next(attachment: &QueueReader) -> Poll<Option<u64>> {
+    fn next(reader: &QueueReader) -> Poll<Option<u64>> {
         let mut cx = Context::from_waker(Waker::noop());
-        attachment.poll_next(&mut cx).map(|message| message.map(|message| message.term))
+        reader.poll_next(&mut cx).map(|message| message.map(|message| message.term))
     }
 
     #[test]
-    fn a_newer_connection_takes_over_an_empty_queue() {
+    fn new_connection_takes_over_and_clears_queue() {
         let outbox = Arc::new(Outbox::default());
         assert_eq!(outbox.push(message(1)), PushResult::Detached(message(1)));
         let older = outbox.attach();
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_append_is_dropped_only_for_one_that_says_the_same() {
+    fn empty_append_is_dropped_only_if_superseded() {
         let append = |term, after, count, commit| {
             let entry = |index| Entry { position: Position::new(1, index), kind: EntryKind::Command, data: Bytes::new() };
             let entries = (after + 1..=after + count).map(entry).collect();
@@ -201,23 +201,23 @@ mod tests {
             (append(1, 5, 0, 5), append(2, 5, 1, 5), 0),
         ] {
             let outbox = Arc::new(Outbox::default());
-            let _attachment = outbox.attach();
+            let _reader = outbox.attach();
             outbox.push(older.clone());
             outbox.push(newer.clone());
             let state = outbox.state();
             assert_eq!(state.queue, &[older, newer][dropped..]);
-            assert_eq!(state.bytes, state.queue.iter().map(weight).sum::<usize>());
+            assert_eq!(state.bytes, state.queue.iter().map(estimated_size).sum::<usize>());
         }
     }
 
     #[test]
-    fn a_repeated_acknowledgement_leaves_with_the_next_message() {
+    fn repeated_ack_is_sent_with_next_message() {
         let outbox = Arc::new(Outbox::default());
         // Returns the number of messages written by a connection that runs only when woken.
-        let written = |attachment: &QueueReader, term, body| {
+        let written = |reader: &QueueReader, term, body| {
             outbox.push(Message { term, body });
             let is_woken = outbox.state().waker.is_none();
-            (0..).take_while(|_| is_woken && next(attachment).is_ready()).count()
+            (0..).take_while(|_| is_woken && next(reader).is_ready()).count()
         };
         let first = outbox.attach();
         assert_eq!(written(&first, 1, Body::Appended { upto: 5 }), 1);
@@ -237,9 +237,9 @@ mod tests {
     }
 
     #[test]
-    fn what_is_over_the_bound_is_dropped() {
+    fn full_queue_drops_messages() {
         let outbox = Arc::new(Outbox::default());
-        let _attachment = outbox.attach();
+        let _reader = outbox.attach();
         for term in 0..MESSAGES_MAX as u64 {
             assert_eq!(outbox.push(message(term)), PushResult::Queued);
         }
@@ -247,9 +247,9 @@ mod tests {
     }
 
     #[test]
-    fn a_message_that_is_larger_than_the_bound_goes_alone() {
+    fn oversized_message_is_accepted_below_byte_limit() {
         let outbox = Arc::new(Outbox::default());
-        let attachment = outbox.attach();
+        let reader = outbox.attach();
         let position = Position::new(1, 1);
         let data = Bytes::from(vec![0; BYTES_MAX + 1]);
         let entry = Entry { position, kind: EntryKind::Command, data };
@@ -258,7 +258,7 @@ mod tests {
         assert_eq!(outbox.push(large.clone()), PushResult::Queued);
         assert_eq!(outbox.push(large.clone()), PushResult::Full);
         assert_eq!(outbox.push(message(2)), PushResult::Full);
-        assert_eq!(next(&attachment), Poll::Ready(Some(1)));
+        assert_eq!(next(&reader), Poll::Ready(Some(1)));
         assert_eq!(outbox.push(message(2)), PushResult::Queued);
         assert_eq!(outbox.push(large), PushResult::Queued);
     }

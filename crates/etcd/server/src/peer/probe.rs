@@ -4,7 +4,7 @@
 //! ids spread quickly after a bootstrap.
 
 use super::TransportState;
-use super::http::{HttpError, empty, request, whole};
+use super::http::{HttpError, empty, read_response, request};
 use super::link::Link;
 use super::urls::UrlPicker;
 use etcd_wire::peer::http::PROBING;
@@ -17,35 +17,36 @@ use tokio::time::{Instant, timeout};
 /// Interval between probes of a peer, as in etcd.
 const INTERVAL: Duration = Duration::from_secs(4);
 /// Number of consecutive slow probes before high latency is reported. A single one may just mean that a process was busy.
-const PROOFS: u32 = 3;
-const SOON: Duration = Duration::from_millis(300);
+const SLOW_PROBES_THRESHOLD: u32 = 3;
+const RECHECK_INTERVAL: Duration = Duration::from_millis(300);
 
 /// Probes a peer indefinitely, using the first URL that responds.
-pub(super) async fn keep_probing(shared: Arc<TransportState>, link: Arc<Link>, urls: Arc<UrlPicker>) {
-    let mut growth = shared.known_members.growth();
-    let (mut late, mut least) = (0, Duration::MAX);
+pub(super) async fn probe_loop(shared: Arc<TransportState>, link: Arc<Link>, urls: Arc<UrlPicker>) {
+    let mut dir_id_updates = shared.known_members.subscribe();
+    let (mut slow_probes, mut min_rtt) = (0, Duration::MAX);
     loop {
         for url in &urls.all() {
-            let began = Instant::now();
+            let started = Instant::now();
             if let Ok(Ok(())) = timeout(INTERVAL, probe(&shared, &link, url)).await {
-                let took = began.elapsed();
-                shared.metrics.round_trip(link.peer(), took);
+                let rtt = started.elapsed();
+                shared.metrics.round_trip(link.peer(), rtt);
                 // Elections need a round-trip time of at most half the election timeout.
-                (late, least) = if took * 2 > shared.election_timeout { (late + 1, least.min(took)) } else { (0, Duration::MAX) };
+                (slow_probes, min_rtt) =
+                    if rtt * 2 > shared.election_timeout { (slow_probes + 1, min_rtt.min(rtt)) } else { (0, Duration::MAX) };
                 break;
             }
         }
-        if late == PROOFS {
-            link.is_far(least);
+        if slow_probes == SLOW_PROBES_THRESHOLD {
+            link.report_high_latency(min_rtt);
         }
-        let pause = if (1..PROOFS).contains(&late) { SOON } else { INTERVAL };
-        let _ = timeout(pause, growth.changed()).await;
+        let pause = if (1..SLOW_PROBES_THRESHOLD).contains(&slow_probes) { RECHECK_INTERVAL } else { INTERVAL };
+        let _ = timeout(pause, dir_id_updates.changed()).await;
     }
 }
 
 async fn probe(shared: &TransportState, link: &Link, url: &Url) -> Result<(), HttpError> {
     let mut request = request(Method::GET, url, PROBING, empty())?;
-    shared.introduce(request.headers_mut());
-    let (head, _) = whole(shared.client.ask(request).await?).await?;
-    shared.meet(link, head.headers()).await.map_err(|stranger| HttpError::Failed(stranger.to_string()))
+    shared.add_request_headers(request.headers_mut());
+    let (head, _) = read_response(shared.client.send(request).await?).await?;
+    shared.verify_link(link, head.headers()).await.map_err(|error| HttpError::Failed(error.to_string()))
 }

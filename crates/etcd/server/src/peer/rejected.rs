@@ -6,11 +6,11 @@ use std::time::{Duration, Instant};
 
 /// Maximum number of entries, needed because callers choose their ids. At the limit the table is cleared; active callers are soon
 /// recorded again.
-const NOTED_MAX: usize = 1024;
+const ENTRIES_MAX: usize = 1024;
 
 /// Time for which an inactive rejected peer is still reported, and the minimum interval between warnings. A history mismatch is
 /// reported until it is resolved.
-const KEPT: Duration = Duration::from_secs(60);
+const RETENTION: Duration = Duration::from_secs(60);
 
 /// The rejected peers and the reasons, as text for status reports. Clones share the list.
 #[derive(Clone, Debug, Default)]
@@ -21,63 +21,64 @@ pub(crate) enum RejectionKind {
     /// The peer descends from a different bootstrap of the cluster.
     OtherHistory,
     /// The process is not the member that it claims to be.
-    Copy,
+    Duplicate,
     /// The cluster id (most likely), member id or version does not match.
-    Apart,
+    Mismatch,
 }
 
 #[derive(Debug)]
 struct Rejection {
-    why: String,
-    met: Instant,
-    warned: Instant,
+    reason: String,
+    last_seen: Instant,
+    last_warned: Instant,
 }
 
 impl RejectedPeers {
     /// Records the rejection of a peer that claims to be `member`. Returns whether to log a warning: once per reason for a
     /// different history, likewise but at most once a minute for a duplicate, and every minute for a mismatch.
-    pub(crate) fn note(&self, member: NodeId, kind: RejectionKind, why: &str) -> bool {
+    pub(crate) fn record(&self, member: NodeId, kind: RejectionKind, reason: &str) -> bool {
         let now = Instant::now();
-        let mut noted = self.noted();
-        let Some(known) = noted.get_mut(&(member, kind)) else {
-            if noted.len() >= NOTED_MAX {
-                noted.clear();
+        let mut entries = self.entries();
+        let Some(entry) = entries.get_mut(&(member, kind)) else {
+            if entries.len() >= ENTRIES_MAX {
+                entries.clear();
             }
-            noted.insert((member, kind), Rejection { why: why.to_owned(), met: now, warned: now });
+            entries.insert((member, kind), Rejection { reason: reason.to_owned(), last_seen: now, last_warned: now });
             return true;
         };
-        known.met = now;
-        let rested = now - known.warned >= KEPT;
-        let tell = match kind {
-            RejectionKind::OtherHistory => known.why != why,
-            RejectionKind::Copy => known.why != why && rested,
-            RejectionKind::Apart => rested,
+        entry.last_seen = now;
+        let interval_elapsed = now - entry.last_warned >= RETENTION;
+        let should_warn = match kind {
+            RejectionKind::OtherHistory => entry.reason != reason,
+            RejectionKind::Duplicate => entry.reason != reason && interval_elapsed,
+            RejectionKind::Mismatch => interval_elapsed,
         };
-        if tell {
-            *known = Rejection { why: why.to_owned(), met: now, warned: now };
+        if should_warn {
+            *entry = Rejection { reason: reason.to_owned(), last_seen: now, last_warned: now };
         }
-        tell
+        should_warn
     }
 
     /// Clears a history mismatch once `member` responds with the same history.
-    pub(crate) fn reconciled(&self, member: NodeId) {
-        self.noted().remove(&(member, RejectionKind::OtherHistory));
+    pub(crate) fn clear_history_mismatch(&self, member: NodeId) {
+        self.entries().remove(&(member, RejectionKind::OtherHistory));
     }
 
     /// Returns the number of peers with this cluster's id but a different history.
     pub(crate) fn other_history_count(&self) -> usize {
-        self.noted().keys().filter(|(_, kind)| *kind == RejectionKind::OtherHistory).count()
+        self.entries().keys().filter(|(_, kind)| *kind == RejectionKind::OtherHistory).count()
     }
 
     /// Returns the current rejections, sorted by member id.
     pub(crate) fn all(&self) -> Vec<(NodeId, String)> {
-        let noted = self.noted();
-        let present =
-            noted.iter().filter(|((_, kind), noted)| *kind == RejectionKind::OtherHistory || noted.met.elapsed() < KEPT);
-        present.map(|(&(member, _), noted)| (member, noted.why.clone())).collect()
+        let entries = self.entries();
+        let active = entries
+            .iter()
+            .filter(|((_, kind), entries)| *kind == RejectionKind::OtherHistory || entries.last_seen.elapsed() < RETENTION);
+        active.map(|(&(member, _), entries)| (member, entries.reason.clone())).collect()
     }
 
-    fn noted(&self) -> MutexGuard<'_, SmallMap<(NodeId, RejectionKind), Rejection>> {
+    fn entries(&self) -> MutexGuard<'_, SmallMap<(NodeId, RejectionKind), Rejection>> {
         self.0.lock().expect("lock poisoned")
     }
 }
@@ -87,19 +88,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_person_is_told_once() {
-        let strangers = RejectedPeers::default();
+    fn warnings_are_deduplicated() {
+        let rejected_peers = RejectedPeers::default();
         let peer = NodeId(7);
-        assert!(strangers.note(peer, RejectionKind::Copy, "process 1"));
-        assert!(!strangers.note(peer, RejectionKind::Copy, "process 1"));
-        assert!(!strangers.note(peer, RejectionKind::Copy, "process 2"), "a different duplicate within the same minute");
-        assert!(strangers.note(peer, RejectionKind::OtherHistory, "disk 3"));
-        assert!(!strangers.note(peer, RejectionKind::OtherHistory, "disk 3"));
-        assert!(strangers.note(peer, RejectionKind::OtherHistory, "disk 4"));
-        assert!(strangers.note(peer, RejectionKind::Apart, "cluster 5"));
-        assert!(!strangers.note(peer, RejectionKind::Apart, "cluster 6"), "within the same minute");
-        assert_eq!(strangers.all().len(), 3);
-        strangers.reconciled(peer);
-        assert_eq!(strangers.all(), [(peer, "process 1".to_owned()), (peer, "cluster 5".to_owned())]);
+        assert!(rejected_peers.record(peer, RejectionKind::Duplicate, "process 1"));
+        assert!(!rejected_peers.record(peer, RejectionKind::Duplicate, "process 1"));
+        assert!(
+            !rejected_peers.record(peer, RejectionKind::Duplicate, "process 2"),
+            "a different duplicate within the same minute"
+        );
+        assert!(rejected_peers.record(peer, RejectionKind::OtherHistory, "disk 3"));
+        assert!(!rejected_peers.record(peer, RejectionKind::OtherHistory, "disk 3"));
+        assert!(rejected_peers.record(peer, RejectionKind::OtherHistory, "disk 4"));
+        assert!(rejected_peers.record(peer, RejectionKind::Mismatch, "cluster 5"));
+        assert!(!rejected_peers.record(peer, RejectionKind::Mismatch, "cluster 6"), "within the same minute");
+        assert_eq!(rejected_peers.all().len(), 3);
+        rejected_peers.clear_history_mismatch(peer);
+        assert_eq!(rejected_peers.all(), [(peer, "process 1".to_owned()), (peer, "cluster 5".to_owned())]);
     }
 }

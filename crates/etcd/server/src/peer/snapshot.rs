@@ -7,7 +7,7 @@
 //!
 //! Numbers are big-endian. The receiver detects the format from the first bytes after the message.
 
-use super::http::{self, refusal, whole};
+use super::http::{self, describe_response, read_response};
 use super::{Peer, Transport};
 use crate::disk::SnapshotTransfers;
 use crate::disk::snapshot::{IncomingSnapshot, IncomingSnapshotPermit, OutgoingSnapshot, SnapshotChunk, SnapshotFormat};
@@ -34,22 +34,22 @@ const MAGIC: &[u8; 8] = b"QUORSNAP";
 /// Maximum size of the message that precedes a snapshot. It lists the members and, if sent by a Go member, all removed members.
 const MESSAGE_BYTES_MAX: u64 = 16 << 20;
 /// Maximum preallocation based on an untrusted length.
-const BELIEVED: usize = 64 << 10;
+const PREALLOCATE_BYTES_MAX: usize = 64 << 10;
 /// Timeout for a transfer that makes no progress.
-const PATIENCE: Duration = Duration::from_secs(10);
+const STALL_TIMEOUT: Duration = Duration::from_secs(10);
 /// The stall timeout while a newer leader is waiting to send its snapshot.
-const MOMENT: Duration = Duration::from_secs(1);
+const OUTDATED_STALL_TIMEOUT: Duration = Duration::from_secs(1);
 /// Interval at which the data file is polled for a newly added member.
-const LOOKING: Duration = Duration::from_millis(50);
+const MEMBERSHIP_POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Timeout for the receiver to persist a fully sent snapshot. It is long because a slow disk reports no progress; a dead receiver
 /// is detected through the connection.
-const SETTLING: Duration = Duration::from_secs(300);
+const PERSIST_TIMEOUT: Duration = Duration::from_secs(300);
 /// Sentinel progress value: the whole body has been sent.
-const HANDED_OVER: u64 = u64::MAX;
+const ALL_SENT: u64 = u64::MAX;
 
 /// The reason for rejecting an incoming snapshot.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum SnapshotRefusal {
+pub(crate) enum SnapshotRejection {
     #[error("wrong raft message type")]
     NoSnapshot,
     #[error("error processing raft message")]
@@ -57,7 +57,7 @@ pub(crate) enum SnapshotRefusal {
     #[error("failed to decode raft message ({0})")]
     Malformed(String),
     #[error("the snapshot was corrupted in transit")]
-    Damaged,
+    Corrupt,
     #[error("the snapshot transfer was interrupted")]
     Truncated,
     #[error("superseded by a snapshot from a newer leader")]
@@ -66,15 +66,17 @@ pub(crate) enum SnapshotRefusal {
     Disk(String),
 }
 
-impl SnapshotRefusal {
+impl SnapshotRejection {
     /// Never 403 or 410, which a Go member interprets as its own removal.
     pub(crate) fn status(&self) -> StatusCode {
         match self {
-            SnapshotRefusal::NoSnapshot
-            | SnapshotRefusal::Malformed(_)
-            | SnapshotRefusal::Damaged
-            | SnapshotRefusal::Truncated => StatusCode::BAD_REQUEST,
-            SnapshotRefusal::Rejected | SnapshotRefusal::Outdated | SnapshotRefusal::Disk(_) => StatusCode::INTERNAL_SERVER_ERROR,
+            SnapshotRejection::NoSnapshot
+            | SnapshotRejection::Malformed(_)
+            | SnapshotRejection::Corrupt
+            | SnapshotRejection::Truncated => StatusCode::BAD_REQUEST,
+            SnapshotRejection::Rejected | SnapshotRejection::Outdated | SnapshotRejection::Disk(_) => {
+                StatusCode::INTERNAL_SERVER_ERROR
+            }
         }
     }
 }
@@ -87,8 +89,8 @@ pub(crate) async fn send(transport: Arc<Transport>, to: NodeId, message: Message
             info!(%to, index = snapshot.position.index, "sent a snapshot");
             true
         }
-        Err(why) => {
-            warn!(%to, why, "could not send a snapshot");
+        Err(error) => {
+            warn!(%to, error, "could not send a snapshot");
             false
         }
     }
@@ -97,16 +99,16 @@ pub(crate) async fn send(transport: Arc<Transport>, to: NodeId, message: Message
 async fn try_send(transport: &Transport, peer: &Peer, term: u64, source: &SnapshotTransfers) -> Result<Snapshot, String> {
     // Wait until the data file lists the peer. Otherwise the peer would reject the snapshot, after a transfer that may take
     // minutes.
-    let begun = Instant::now();
-    while !source.knows(peer.id).await {
-        if begun.elapsed() >= PATIENCE {
+    let started = Instant::now();
+    while !source.includes_member(peer.id).await {
+        if started.elapsed() >= STALL_TIMEOUT {
             return Err("the peer is not in the data file's membership yet".to_owned());
         }
-        tokio::time::sleep(LOOKING).await;
+        tokio::time::sleep(MEMBERSHIP_POLL_INTERVAL).await;
     }
     // Go members send no incarnation.
     let is_go = peer.link.incarnation() == 0;
-    let OutgoingSnapshot { snapshot, format, mut pieces } =
+    let OutgoingSnapshot { snapshot, format, mut chunks } =
         if is_go { source.open_for_go().await? } else { source.open().await? };
     let (picked, url) = peer.urls.pick().ok_or("the peer has no URL")?;
     let message = Message { term, body: Body::InstallSnapshot { snapshot: snapshot.clone() } };
@@ -122,45 +124,45 @@ async fn try_send(transport: &Transport, peer: &Peer, term: u64, source: &Snapsh
     }
 
     let progress = Arc::new(AtomicU64::new(0));
-    let (feed, fed) = mpsc::channel::<Result<Bytes, std::io::Error>>(1);
+    let (body_tx, body_rx) = mpsc::channel::<Result<Bytes, std::io::Error>>(1);
     let counter = progress.clone();
     spawn(async move {
-        let mut sum = 0;
+        let mut crc = 0;
         let mut next = Some(Ok(head.freeze()));
-        while let Some(piece) = next {
+        while let Some(chunk) = next {
             counter.fetch_add(1, Ordering::Relaxed);
-            if feed.send(piece.map_err(std::io::Error::other)).await.is_err() {
+            if body_tx.send(chunk.map_err(std::io::Error::other)).await.is_err() {
                 return;
             }
-            next = pieces.recv().await;
-            if let Some(Ok(piece)) = &next {
-                sum = crc32c::crc32c_append(sum, piece);
+            next = chunks.recv().await;
+            if let Some(Ok(chunk)) = &next {
+                crc = crc32c::crc32c_append(crc, chunk);
             }
         }
-        if is_go || feed.send(Ok(Bytes::copy_from_slice(&sum.to_be_bytes()))).await.is_ok() {
-            counter.store(HANDED_OVER, Ordering::Relaxed);
+        if is_go || body_tx.send(Ok(Bytes::copy_from_slice(&crc.to_be_bytes()))).await.is_ok() {
+            counter.store(ALL_SENT, Ordering::Relaxed);
         }
     });
-    let unanswered = |why: String| {
+    let fail_url = |error: String| {
         // Use another URL for the next attempt.
-        peer.urls.avoid(picked);
-        format!("{url}: {why}")
+        peer.urls.mark_failed(picked);
+        format!("{url}: {error}")
     };
-    let mut request = http::request(Method::POST, &url, SNAPSHOT, ChannelBody(fed).boxed_unsync())
-        .map_err(|error| unanswered(error.to_string()))?;
-    transport.shared.introduce(request.headers_mut());
+    let mut request = http::request(Method::POST, &url, SNAPSHOT, ChannelBody(body_rx).boxed_unsync())
+        .map_err(|error| fail_url(error.to_string()))?;
+    transport.shared.add_request_headers(request.headers_mut());
     request.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(OCTET_STREAM));
 
-    let asking = async { whole(transport.shared.client.ask(request).await?).await };
+    let exchange = async { read_response(transport.shared.client.send(request).await?).await };
     let (head, body) = tokio::select! {
-        answer = asking => answer.map_err(|error| unanswered(error.to_string()))?,
-        waited = stalled(&progress, PATIENCE, SETTLING) => {
-            return Err(unanswered(format!("no progress for {waited:?}")));
+        response = exchange => response.map_err(|error| fail_url(error.to_string()))?,
+        waited = stalled(&progress, STALL_TIMEOUT, PERSIST_TIMEOUT) => {
+            return Err(fail_url(format!("no progress for {waited:?}")));
         }
     };
     match head.status() {
         StatusCode::NO_CONTENT => Ok(snapshot),
-        status => Err(refusal(status, &body)),
+        status => Err(describe_response(status, &body)),
     }
 }
 
@@ -172,7 +174,7 @@ impl hyper::body::Body for ChannelBody {
     type Error = std::io::Error;
 
     fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, std::io::Error>>> {
-        self.0.poll_recv(cx).map(|piece| piece.map(|piece| piece.map(Frame::data)))
+        self.0.poll_recv(cx).map(|chunk| chunk.map(|chunk| chunk.map(Frame::data)))
     }
 }
 
@@ -181,30 +183,30 @@ pub(crate) async fn receive(
     request: Request<Incoming>,
     transport: &Transport,
     receiver: &SnapshotTransfers,
-) -> Result<(), SnapshotRefusal> {
+) -> Result<(), SnapshotRejection> {
     let mut body = BodyReader { body: request.into_body(), unread: BytesMut::new(), outdated: watch::channel(false).1 };
     let message = body.message().await?;
-    let malformed = |error: etcd_wire::Malformed| SnapshotRefusal::Malformed(error.to_string());
+    let malformed = |error: etcd_wire::Malformed| SnapshotRejection::Malformed(error.to_string());
     let ReceivedMessage::Message(envelope) = message::decode(NodeId(0), &message).map_err(malformed)? else {
-        return Err(SnapshotRefusal::NoSnapshot);
+        return Err(SnapshotRejection::NoSnapshot);
     };
-    let Body::InstallSnapshot { snapshot } = &envelope.message.body else { return Err(SnapshotRefusal::NoSnapshot) };
-    let Some(peer) = transport.peer(envelope.from).filter(|_| transport.shared.takes(&envelope)) else {
-        return Err(SnapshotRefusal::Rejected);
+    let Body::InstallSnapshot { snapshot } = &envelope.message.body else { return Err(SnapshotRejection::NoSnapshot) };
+    let Some(peer) = transport.peer(envelope.from).filter(|_| transport.shared.accepts(&envelope)) else {
+        return Err(SnapshotRejection::Rejected);
     };
-    let first = body.take(MAGIC.len()).await?;
-    let is_ours = first == MAGIC.as_slice();
-    let cluster = if is_ours { None } else { Some(v2_store::membership_in_message(&message).map_err(malformed)?) };
+    let first = body.read_exact(MAGIC.len()).await?;
+    let is_quorate = first == MAGIC.as_slice();
+    let cluster = if is_quorate { None } else { Some(v2_store::membership_in_message(&message).map_err(malformed)?) };
     let incoming =
-        receiver.begin(envelope.from, envelope.message.term, snapshot.clone(), cluster).await.map_err(SnapshotRefusal::Disk)?;
-    let sealed = if is_ours { body.ours(incoming).await? } else { body.gos(first, incoming).await? };
-    let turn = match sealed.await {
-        Ok(Ok(turn)) => turn,
-        Ok(Err(why)) => return Err(SnapshotRefusal::Disk(why)),
-        Err(_) => return Err(SnapshotRefusal::Disk("the member is stopping".to_owned())),
+        receiver.begin(envelope.from, envelope.message.term, snapshot.clone(), cluster).await.map_err(SnapshotRejection::Disk)?;
+    let sealed = if is_quorate { body.forward_quorate(incoming).await? } else { body.forward_go(first, incoming).await? };
+    let permit = match sealed.await {
+        Ok(Ok(permit)) => permit,
+        Ok(Err(error)) => return Err(SnapshotRejection::Disk(error)),
+        Err(_) => return Err(SnapshotRejection::Disk("the member is stopping".to_owned())),
     };
     info!(from = %envelope.from, index = snapshot.position.index, "received a snapshot");
-    peer.link.snapshot_arrived(envelope, turn);
+    peer.link.snapshot_arrived(envelope, permit);
     Ok(())
 }
 
@@ -220,98 +222,99 @@ struct BodyReader {
 }
 
 impl BodyReader {
-    async fn message(&mut self) -> Result<Bytes, SnapshotRefusal> {
-        let length = self.take(8).await?.get_u64();
+    async fn message(&mut self) -> Result<Bytes, SnapshotRejection> {
+        let length = self.read_exact(8).await?.get_u64();
         if length > MESSAGE_BYTES_MAX {
-            return Err(SnapshotRefusal::Malformed(format!("{length} bytes exceeds the limit of {MESSAGE_BYTES_MAX}")));
+            return Err(SnapshotRejection::Malformed(format!("{length} bytes exceeds the limit of {MESSAGE_BYTES_MAX}")));
         }
-        self.take(usize::try_from(length).unwrap_or(usize::MAX)).await
+        self.read_exact(usize::try_from(length).unwrap_or(usize::MAX)).await
     }
 
     /// Forwards the rest of a snapshot in Quorate's format and verifies its checksum.
-    async fn ours(&mut self, incoming: IncomingSnapshot) -> Result<StoreResultReceiver, SnapshotRefusal> {
-        let IncomingSnapshot { pieces, sealed, outdated } = incoming;
+    async fn forward_quorate(&mut self, incoming: IncomingSnapshot) -> Result<StoreResultReceiver, SnapshotRejection> {
+        let IncomingSnapshot { chunks, sealed, outdated } = incoming;
         self.outdated = outdated;
-        let mut left = self.take(8).await?.get_u64();
-        let mut sum = 0;
-        while left > 0 {
-            let piece = self.some(usize::try_from(left).unwrap_or(usize::MAX)).await?.ok_or(SnapshotRefusal::Truncated)?;
-            left -= piece.len() as u64;
-            sum = crc32c::crc32c_append(sum, &piece);
+        let mut remaining = self.read_exact(8).await?.get_u64();
+        let mut crc = 0;
+        while remaining > 0 {
+            let chunk =
+                self.read_up_to(usize::try_from(remaining).unwrap_or(usize::MAX)).await?.ok_or(SnapshotRejection::Truncated)?;
+            remaining -= chunk.len() as u64;
+            crc = crc32c::crc32c_append(crc, &chunk);
             // The receiver is dropped only on a disk failure, which `sealed` reports.
-            if pieces.send(SnapshotChunk::Content(piece)).await.is_err() {
+            if chunks.send(SnapshotChunk::Content(chunk)).await.is_err() {
                 return Ok(sealed);
             }
         }
-        if self.take(4).await?.get_u32() != sum {
-            return Err(SnapshotRefusal::Damaged);
+        if self.read_exact(4).await?.get_u32() != crc {
+            return Err(SnapshotRejection::Corrupt);
         }
-        let _ = pieces.send(SnapshotChunk::End).await;
+        let _ = chunks.send(SnapshotChunk::End).await;
         Ok(sealed)
     }
 
     /// Forwards the rest of a Go member's snapshot, which extends to the end of the body.
-    async fn gos(&mut self, first: Bytes, incoming: IncomingSnapshot) -> Result<StoreResultReceiver, SnapshotRefusal> {
-        let IncomingSnapshot { pieces, sealed, outdated } = incoming;
+    async fn forward_go(&mut self, first: Bytes, incoming: IncomingSnapshot) -> Result<StoreResultReceiver, SnapshotRejection> {
+        let IncomingSnapshot { chunks, sealed, outdated } = incoming;
         self.outdated = outdated;
         let mut next = Some(first);
-        while let Some(piece) = next {
-            if pieces.send(SnapshotChunk::Content(piece)).await.is_err() {
+        while let Some(chunk) = next {
+            if chunks.send(SnapshotChunk::Content(chunk)).await.is_err() {
                 return Ok(sealed);
             }
-            next = self.some(usize::MAX).await?;
+            next = self.read_up_to(usize::MAX).await?;
         }
-        let _ = pieces.send(SnapshotChunk::End).await;
+        let _ = chunks.send(SnapshotChunk::End).await;
         Ok(sealed)
     }
 
     /// Reads between 1 and `max` bytes. Returns `None` at the end of the body.
-    async fn some(&mut self, most: usize) -> Result<Option<Bytes>, SnapshotRefusal> {
+    async fn read_up_to(&mut self, max: usize) -> Result<Option<Bytes>, SnapshotRejection> {
         while self.unread.is_empty() {
             let frame = tokio::select! {
-                frame = tokio::time::timeout(PATIENCE, self.body.frame()) => frame,
-                () = silent_while_another_waits(&mut self.outdated) => return Err(SnapshotRefusal::Outdated),
+                frame = tokio::time::timeout(STALL_TIMEOUT, self.body.frame()) => frame,
+                () = outdated_timeout(&mut self.outdated) => return Err(SnapshotRejection::Outdated),
             };
             match frame {
                 Ok(Some(Ok(frame))) => self.unread.extend_from_slice(&frame.into_data().unwrap_or_default()),
                 Ok(None) => return Ok(None),
-                Ok(Some(Err(_))) | Err(_) => return Err(SnapshotRefusal::Truncated),
+                Ok(Some(Err(_))) | Err(_) => return Err(SnapshotRejection::Truncated),
             }
         }
-        let most = most.min(self.unread.len());
-        Ok(Some(self.unread.split_to(most).freeze()))
+        let max = max.min(self.unread.len());
+        Ok(Some(self.unread.split_to(max).freeze()))
     }
 
-    async fn take(&mut self, count: usize) -> Result<Bytes, SnapshotRefusal> {
-        let mut taken = BytesMut::with_capacity(count.min(BELIEVED));
-        while taken.len() < count {
-            let piece = self.some(count - taken.len()).await?.ok_or(SnapshotRefusal::Truncated)?;
-            taken.extend_from_slice(&piece);
+    async fn read_exact(&mut self, count: usize) -> Result<Bytes, SnapshotRejection> {
+        let mut buffer = BytesMut::with_capacity(count.min(PREALLOCATE_BYTES_MAX));
+        while buffer.len() < count {
+            let chunk = self.read_up_to(count - buffer.len()).await?.ok_or(SnapshotRejection::Truncated)?;
+            buffer.extend_from_slice(&chunk);
         }
-        Ok(taken.freeze())
+        Ok(buffer.freeze())
     }
 }
 
 /// Completes after [`OUTDATED_STALL_TIMEOUT`] once a newer leader is waiting.
-async fn silent_while_another_waits(outdated: &mut watch::Receiver<bool>) {
+async fn outdated_timeout(outdated: &mut watch::Receiver<bool>) {
     if outdated.wait_for(|outdated| *outdated).await.is_err() {
         std::future::pending().await
     }
-    tokio::time::sleep(MOMENT).await;
+    tokio::time::sleep(OUTDATED_STALL_TIMEOUT).await;
 }
 
 /// Completes when `progress` stalls, and returns the timeout that expired: `stall_timeout` during the transfer, `persist_timeout`
 /// after it.
-async fn stalled(progress: &AtomicU64, patience: Duration, settling: Duration) -> Duration {
-    let mut seen = progress.load(Ordering::Relaxed);
+async fn stalled(progress: &AtomicU64, stall_timeout: Duration, persist_timeout: Duration) -> Duration {
+    let mut previous = progress.load(Ordering::Relaxed);
     loop {
-        let span = if seen == HANDED_OVER { settling } else { patience };
-        tokio::time::sleep(span).await;
-        let now = progress.load(Ordering::Relaxed);
-        if now == seen {
-            return span;
+        let limit = if previous == ALL_SENT { persist_timeout } else { stall_timeout };
+        tokio::time::sleep(limit).await;
+        let current = progress.load(Ordering::Relaxed);
+        if current == previous {
+            return limit;
         }
-        seen = now;
+        previous = current;
     }
 }
 
@@ -320,18 +323,18 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn silence_is_borne_for_a_moment_only_while_a_newer_leader_waits() {
-        let (tell, mut outdated) = watch::channel(false);
-        assert!(tokio::time::timeout(MOMENT * 2, silent_while_another_waits(&mut outdated)).await.is_err());
-        tell.send(true).unwrap();
-        assert!(tokio::time::timeout(MOMENT * 9, silent_while_another_waits(&mut outdated)).await.is_ok());
+    async fn short_timeout_applies_only_while_newer_leader_waits() {
+        let (outdated_tx, mut outdated) = watch::channel(false);
+        assert!(tokio::time::timeout(OUTDATED_STALL_TIMEOUT * 2, outdated_timeout(&mut outdated)).await.is_err());
+        outdated_tx.send(true).unwrap();
+        assert!(tokio::time::timeout(OUTDATED_STALL_TIMEOUT * 9, outdated_timeout(&mut outdated)).await.is_ok());
     }
 
     #[tokio::test]
-    async fn a_receiver_that_has_everything_is_given_more_time() {
-        let (patience, settling) = (Duration::from_millis(1), Duration::from_millis(2));
-        let waited = async |progress| stalled(&AtomicU64::new(progress), patience, settling).await;
-        assert_eq!(waited(7).await, patience);
-        assert_eq!(waited(HANDED_OVER).await, settling);
+    async fn persist_timeout_applies_once_all_is_sent() {
+        let (stall_timeout, persist_timeout) = (Duration::from_millis(1), Duration::from_millis(2));
+        let waited = async |progress| stalled(&AtomicU64::new(progress), stall_timeout, persist_timeout).await;
+        assert_eq!(waited(7).await, stall_timeout);
+        assert_eq!(waited(ALL_SENT).await, persist_timeout);
     }
 }

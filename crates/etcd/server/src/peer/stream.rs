@@ -1,6 +1,6 @@
 //! The response body of a stream that a peer dialed. It carries framed messages to the peer for the lifetime of the connection.
 
-use super::chunks::Pieces;
+use super::chunks::Chunks;
 use super::framing::Encoder;
 use super::link::{OpenStream, StreamEnd};
 use super::outbox::QueueReader;
@@ -19,7 +19,7 @@ use std::time::Duration;
 use tokio::time::{Instant, Sleep, sleep};
 
 /// Interval between link heartbeats, regardless of other traffic: a third of the reader's idle timeout.
-const HEARTBEAT: Duration = Duration::from_millis(5_000 / 3);
+const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(5_000 / 3);
 /// Approximate size of one socket write.
 const BATCH_BYTES: usize = 256 << 10;
 /// Buffer space reserved for a typical message.
@@ -28,9 +28,9 @@ const MESSAGE_BYTES_RESERVED: usize = 2 << 10;
 pub(crate) struct StreamBody {
     shared: Arc<TransportState>,
     peer: Arc<Peer>,
-    attachment: QueueReader,
+    queue: QueueReader,
     encoder: Encoder,
-    standing: OpenStream,
+    stream: OpenStream,
     heartbeat: Pin<Box<Sleep>>,
     timed_out: WriteTimedOutFlag,
     /// Bytes sent to this peer.
@@ -46,26 +46,26 @@ impl StreamBody {
         incarnation: u64,
         timed_out: WriteTimedOutFlag,
     ) -> StreamBody {
-        let attachment = peer.outbox(kind).attach();
-        let standing = peer.link.stand(incarnation);
-        let heartbeat = Box::pin(sleep(HEARTBEAT));
+        let queue = peer.outbox(kind).attach();
+        let stream = peer.link.open_stream(incarnation);
+        let heartbeat = Box::pin(sleep(HEARTBEAT_INTERVAL));
         let sent = shared.metrics.peer_sent(peer.id);
-        StreamBody { shared, peer, attachment, encoder: Encoder::new(kind), standing, heartbeat, timed_out, sent }
+        StreamBody { shared, peer, queue, encoder: Encoder::new(kind), stream, heartbeat, timed_out, sent }
     }
 }
 
 impl Body for StreamBody {
-    type Data = Pieces;
+    type Data = Chunks;
     type Error = Infallible;
 
-    fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Pieces>, Infallible>>> {
+    fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Chunks>, Infallible>>> {
         let this = &mut *self;
-        if this.standing.is_void() {
+        if this.stream.is_stale() {
             return Poll::Ready(None);
         }
         let mut batch = GatherBuffer::default();
         while batch.written() < BATCH_BYTES {
-            match this.attachment.poll_next(cx) {
+            match this.queue.poll_next(cx) {
                 Poll::Ready(Some(message)) => {
                     batch.own().reserve(MESSAGE_BYTES_RESERVED);
                     let envelope = Envelope { from: this.shared.identity.me, to: this.peer.id, message };
@@ -73,14 +73,14 @@ impl Body for StreamBody {
                 }
                 // A newer connection has taken over, so this close does not indicate a peer failure.
                 Poll::Ready(None) => {
-                    this.standing.set_end(StreamEnd::Abandoned);
+                    this.stream.set_end(StreamEnd::Abandoned);
                     return Poll::Ready(None);
                 }
                 Poll::Pending => break,
             }
         }
         if this.heartbeat.as_mut().poll(cx).is_ready() {
-            this.heartbeat.as_mut().reset(Instant::now() + HEARTBEAT);
+            this.heartbeat.as_mut().reset(Instant::now() + HEARTBEAT_INTERVAL);
             let _ = this.heartbeat.as_mut().poll(cx);
             this.encoder.encode_link_heartbeat(&mut batch);
         }
@@ -88,7 +88,7 @@ impl Body for StreamBody {
             return Poll::Pending;
         }
         this.sent.inc_by(batch.written() as u64);
-        Poll::Ready(Some(Ok(Frame::data(Pieces::new(batch.into_pieces())))))
+        Poll::Ready(Some(Ok(Frame::data(Chunks::new(batch.into_chunks())))))
     }
 }
 
@@ -96,7 +96,7 @@ impl Drop for StreamBody {
     fn drop(&mut self) {
         // The peer stopped reading but did not close the connection.
         if self.timed_out.is_set() {
-            self.standing.set_end(StreamEnd::Abandoned);
+            self.stream.set_end(StreamEnd::Abandoned);
         }
     }
 }

@@ -26,11 +26,11 @@ pub(super) struct StreamReader<S> {
     socket: S,
     pub(super) blocks: Blocks,
     /// Bytes remaining in the current chunk, or in a non-chunked body.
-    left: usize,
+    remaining: usize,
     /// The bytes expected before the next chunk size, or `None` if no chunk follows.
     separator: Option<&'static [u8]>,
     /// Framing bytes beyond the allowance. They fill blocks pinned by a partial append without counting towards its size limit.
-    padding: usize,
+    excess_framing: usize,
 }
 
 /// Sends a GET and reads the head of its response.
@@ -45,7 +45,7 @@ where
     request.extend(b"\r\n");
     socket.write_all(&request).await?;
     socket.flush().await?;
-    let mut body = StreamReader { socket, blocks: Blocks::default(), left: 0, separator: None, padding: 0 };
+    let mut body = StreamReader { socket, blocks: Blocks::default(), remaining: 0, separator: None, excess_framing: 0 };
     let head = loop {
         match body.take_head()? {
             Some(head) if head.status().is_informational() => {}
@@ -59,9 +59,9 @@ where
         (Some(coding), _) => return Err(malformed(format!("transfer encoding {coding:?} instead of chunked"))),
         (None, Some(length)) => {
             let number = length.to_str().ok().and_then(|length| length.parse().ok());
-            body.left = number.ok_or_else(|| malformed(format!("invalid content length {length:?}: not a number")))?;
+            body.remaining = number.ok_or_else(|| malformed(format!("invalid content length {length:?}: not a number")))?;
         }
-        (None, None) => body.left = usize::MAX,
+        (None, None) => body.remaining = usize::MAX,
     }
     Ok(head.map(|()| body))
 }
@@ -71,21 +71,21 @@ impl<S: AsyncRead + Unpin> StreamReader<S> {
     ///
     /// If a large part of the `unfinished` frame is missing, the bytes are read directly into it. Otherwise they are returned.
     pub(super) async fn read(&mut self, unfinished: Option<Limit<&mut Vec<u8>>>) -> Result<(usize, Bytes)> {
-        while self.left == 0 {
+        while self.remaining == 0 {
             if !self.take_chunk_size()? {
                 self.fill().await?;
             }
         }
         if self.blocks.unread.is_empty() {
-            if let Some(frame) = unfinished.filter(|frame| frame.remaining_mut().min(self.left) >= DIRECT_BYTES_MIN) {
-                let count = not_ended(self.socket.read_buf(&mut frame.limit(self.left)).await?)?;
-                self.left -= count;
+            if let Some(frame) = unfinished.filter(|frame| frame.remaining_mut().min(self.remaining) >= DIRECT_BYTES_MIN) {
+                let count = check_eof(self.socket.read_buf(&mut frame.limit(self.remaining)).await?)?;
+                self.remaining -= count;
                 return Ok((count, Bytes::new()));
             }
             self.fill().await?;
         }
-        let count = self.left.min(self.blocks.unread.len());
-        self.left -= count;
+        let count = self.remaining.min(self.blocks.unread.len());
+        self.remaining -= count;
         Ok((count, self.blocks.unread.split_to(count).freeze()))
     }
 
@@ -93,9 +93,9 @@ impl<S: AsyncRead + Unpin> StreamReader<S> {
     pub(super) async fn text(mut self) -> String {
         let mut text = Vec::new();
         while text.len() < TEXT_BYTES_MAX
-            && let Ok((_, piece)) = self.read(None).await
+            && let Ok((_, data)) = self.read(None).await
         {
-            text.extend_from_slice(&piece);
+            text.extend_from_slice(&data);
         }
         text.truncate(TEXT_BYTES_MAX);
         String::from_utf8_lossy(&text).trim_end().to_owned()
@@ -117,19 +117,18 @@ impl<S: AsyncRead + Unpin> StreamReader<S> {
 
     /// Parses a chunk-size line (RFC 9112 §7.1). Returns false if more input is needed.
     fn take_chunk_size(&mut self) -> Result<bool> {
-        let separator = self.separator.ok_or_else(ended)?;
+        let separator = self.separator.ok_or_else(eof_error)?;
         let Some((before, line)) = self.blocks.unread.split_at_checked(separator.len()) else { return Ok(false) };
         if before != separator {
             return Err(malformed("a chunk exceeds its declared size"));
         }
         let Status::Complete((length, size)) = httparse::parse_chunk_size(line).map_err(malformed)? else { return Ok(false) };
         self.blocks.unread.advance(separator.len() + length);
-        self.left = size.try_into().map_err(malformed)?;
-        self.padding = (self.padding + separator.len() + length).saturating_sub(self.left.saturating_mul(FRAMING_PER_BYTE));
-        if self.padding > HEAD_BYTES_MAX {
-            return Err(malformed(format!(
-                "more than {FRAMING_PER_BYTE} bytes of framing per byte of chunk data"
-            )));
+        self.remaining = size.try_into().map_err(malformed)?;
+        self.excess_framing =
+            (self.excess_framing + separator.len() + length).saturating_sub(self.remaining.saturating_mul(FRAMING_PER_BYTE));
+        if self.excess_framing > HEAD_BYTES_MAX {
+            return Err(malformed(format!("more than {FRAMING_PER_BYTE} bytes of framing per byte of chunk data")));
         }
         self.separator = (size > 0).then_some(b"\r\n");
         Ok(true)
@@ -139,22 +138,22 @@ impl<S: AsyncRead + Unpin> StreamReader<S> {
         if self.blocks.unread.len() > HEAD_BYTES_MAX {
             return Err(malformed(format!("the response head or a chunk header has more than {HEAD_BYTES_MAX} bytes")));
         }
-        self.blocks.make_room();
-        not_ended(self.socket.read_buf(&mut self.blocks.unread).await?).map(drop)
+        self.blocks.reserve();
+        check_eof(self.socket.read_buf(&mut self.blocks.unread).await?).map(drop)
     }
 }
 
-fn not_ended(count: usize) -> Result<usize> {
-    if count == 0 { Err(ended()) } else { Ok(count) }
+fn check_eof(count: usize) -> Result<usize> {
+    if count == 0 { Err(eof_error()) } else { Ok(count) }
 }
 
-fn ended() -> Error {
+fn eof_error() -> Error {
     Error::new(ErrorKind::UnexpectedEof, "the peer has closed the stream")
 }
 
 /// Uses `ErrorKind::Other`, because `InvalidData` indicates a TLS failure.
-fn malformed(why: impl std::fmt::Display) -> Error {
-    Error::other(format!("invalid HTTP/1.1 response: {why}"))
+fn malformed(reason: impl std::fmt::Display) -> Error {
+    Error::other(format!("invalid HTTP/1.1 response: {reason}"))
 }
 
 #[cfg(test)]
@@ -172,9 +171,9 @@ mod tests {
 
     /// A response whose bytes arrive at most `step` at a time.
     async fn response(bytes: Vec<u8>, step: usize) -> Result<Response<StreamReader<impl AsyncRead + Unpin>>> {
-        let (ours, mut theirs) = duplex(step);
-        tokio::spawn(async move { theirs.write_all(&bytes).await });
-        get(join(ours, sink()), "/", &HeaderMap::new()).await
+        let (client, mut server) = duplex(step);
+        tokio::spawn(async move { server.write_all(&bytes).await });
+        get(join(client, sink()), "/", &HeaderMap::new()).await
     }
 
     /// Returns the body and the error that ended it.
@@ -186,7 +185,7 @@ mod tests {
         };
         loop {
             match body.read(None).await {
-                Ok((_, piece)) => all.extend(piece),
+                Ok((_, data)) => all.extend(data),
                 Err(error) => return (all, error.to_string()),
             }
         }
@@ -206,7 +205,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_wrong_is_named() {
+    async fn malformed_responses_give_specific_errors() {
         let long = "x".repeat(100_000);
         for (text, expected) in [
             ("SSH-2.0\r\n", "invalid HTTP version"),
@@ -226,12 +225,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_damaged_response_gives_the_same_however_it_is_cut() {
-        let whole = format!("{CHUNKED}2\r\nab\r\nA\r\n0123456789\r\n0\r\n\r\n").into_bytes();
-        for (at, byte) in (0..whole.len()).flat_map(|at| (0..=u8::MAX).map(move |byte| (at, byte))) {
-            let mut damaged = whole.clone();
-            damaged[at] = byte;
-            assert_eq!(outcome(&damaged, 3).await.0, outcome(&damaged, 1000).await.0, "{at}, {byte}");
+    async fn corrupt_response_parses_the_same_for_any_read_size() {
+        let valid = format!("{CHUNKED}2\r\nab\r\nA\r\n0123456789\r\n0\r\n\r\n").into_bytes();
+        for (offset, byte) in (0..valid.len()).flat_map(|offset| (0..=u8::MAX).map(move |byte| (offset, byte))) {
+            let mut corrupt = valid.clone();
+            corrupt[offset] = byte;
+            assert_eq!(outcome(&corrupt, 3).await.0, outcome(&corrupt, 1000).await.0, "{offset}, {byte}");
         }
     }
 
@@ -240,22 +239,22 @@ mod tests {
         let (from, to) = (NodeId(1), NodeId(2));
         let (mut encoder, mut out, mut sent) = (Encoder::new(StreamType::MsgApp), GatherBuffer::default(), Vec::new());
         for (index, &length) in (1..).zip(lengths) {
-            let data = (0..length).map(|at| (at % 251) as u8).collect();
+            let data = (0..length).map(|offset| (offset % 251) as u8).collect();
             let entries = vec![Entry { position: Position::new(1, index + 1), kind: EntryKind::Command, data }];
             sent.extend(entries.clone());
             let body = Body::Append { previous: Position::new(1, index), entries, commit: 0 };
             encoder.encode(&Envelope { from, to, message: Message { term: 1, body } }, &mut out);
         }
         let mut wire = Vec::from(CHUNKED);
-        for chunk in out.into_pieces().concat().chunks(chunk_bytes) {
+        for chunk in out.into_chunks().concat().chunks(chunk_bytes) {
             wire.extend([format!("{:x}\r\n", chunk.len()).as_bytes(), chunk, b"\r\n"].concat());
         }
         let mut body = response(wire, step).await.unwrap().into_body();
         let (mut decoder, mut received, mut uncopied) = (Decoder::new(StreamType::MsgApp, to, from), Vec::new(), 0);
-        while let Ok((count, mut piece)) = body.read(decoder.room_in_frame()).await {
-            uncopied += count - piece.len();
-            let read = piece.as_ptr_range();
-            while let Some(ReceivedMessage::Message(Envelope { mut message, .. })) = decoder.decode(&mut piece).unwrap() {
+        while let Ok((count, mut data)) = body.read(decoder.spare_frame_capacity()).await {
+            uncopied += count - data.len();
+            let read = data.as_ptr_range();
+            while let Some(ReceivedMessage::Message(Envelope { mut message, .. })) = decoder.decode(&mut data).unwrap() {
                 body.blocks.limit_sharing(&mut message);
                 let Body::Append { entries, .. } = message.body else { panic!("only appends were sent") };
                 uncopied += if read.contains(&entries[0].data.as_ptr()) { entries[0].data.len() } else { 0 };
@@ -267,7 +266,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn entries_stay_where_the_socket_put_them() {
+    async fn most_entries_are_not_copied() {
         for (length, count) in [(250, 4000), (2000, 500), (1_000_000, 1)] {
             let uncopied = uncopied(&vec![length; count], usize::MAX, BLOCK_BYTES).await;
             assert!(uncopied > 850_000, "{length}: {uncopied} of a million bytes");
@@ -275,7 +274,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn entries_arrive_whole_across_chunks_reads_and_blocks() {
+    async fn entries_stay_intact_across_chunks_reads_and_blocks() {
         for chunk_bytes in [7, 2048, 100_000, usize::MAX] {
             for step in [100, 40_000, 1 << 20] {
                 uncopied(&[300_000, 0, 1, 70_000, 200_000, 30_000, 30_000, 30_000, 5], chunk_bytes, step).await;

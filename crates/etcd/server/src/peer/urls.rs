@@ -9,67 +9,67 @@ use std::sync::{RwLock, RwLockReadGuard};
 /// its old URLs until the operator restarts it.
 #[derive(Debug)]
 pub(crate) struct UrlPicker {
-    at: RwLock<CurrentAndPreviousUrls>,
+    state: RwLock<CurrentAndPreviousUrls>,
     picked: AtomicUsize,
 }
 
 #[derive(Debug)]
 struct CurrentAndPreviousUrls {
-    now: PeerUrlsAtIndex,
-    before: Vec<Url>,
+    current: PeerUrlsAtIndex,
+    previous: Vec<Url>,
 }
 
 impl UrlPicker {
-    pub(super) fn new(now: PeerUrlsAtIndex) -> UrlPicker {
-        UrlPicker { at: RwLock::new(CurrentAndPreviousUrls { now, before: Vec::new() }), picked: AtomicUsize::new(0) }
+    pub(super) fn new(current: PeerUrlsAtIndex) -> UrlPicker {
+        UrlPicker { state: RwLock::new(CurrentAndPreviousUrls { current, previous: Vec::new() }), picked: AtomicUsize::new(0) }
     }
 
     pub(crate) fn all(&self) -> Vec<Url> {
-        self.at().now.urls.clone()
+        self.state().current.urls.clone()
     }
 
     /// Includes the previous URLs, where the peer's process may still be listening.
-    pub(super) fn present_and_past(&self) -> Vec<Url> {
-        let at = self.at();
-        at.now.urls.iter().chain(&at.before).cloned().collect()
+    pub(super) fn current_and_previous(&self) -> Vec<Url> {
+        let state = self.state();
+        state.current.urls.iter().chain(&state.previous).cloned().collect()
     }
 
     /// Returns the log index as of which the URLs are valid.
     pub(super) fn as_of(&self) -> u64 {
-        self.at().now.as_of
+        self.state().current.as_of
     }
 
     /// Updates the URLs, unless the current ones are from a later log index.
-    pub(super) fn move_to(&self, there: PeerUrlsAtIndex) {
-        let mut at = self.at.write().expect("lock poisoned");
-        if there.as_of < at.now.as_of {
+    pub(super) fn update(&self, updated: PeerUrlsAtIndex) {
+        let mut state = self.state.write().expect("lock poisoned");
+        if updated.as_of < state.current.as_of {
             return;
         }
-        if there.urls != at.now.urls {
-            at.before = std::mem::take(&mut at.now.urls);
+        if updated.urls != state.current.urls {
+            state.previous = std::mem::take(&mut state.current.urls);
         }
-        at.now = there;
+        state.current = updated;
     }
 
     /// Returns the selected URL and its index.
     pub(crate) fn pick(&self) -> Option<(usize, Url)> {
         let picked = self.picked.load(Ordering::Relaxed);
-        Some((picked, self.number(picked)?))
+        Some((picked, self.nth(picked)?))
     }
 
     /// The index wraps around.
-    pub(super) fn number(&self, number: usize) -> Option<Url> {
-        let at = self.at();
-        at.now.urls.get(number % at.now.urls.len().max(1)).cloned()
+    pub(super) fn nth(&self, nth: usize) -> Option<Url> {
+        let state = self.state();
+        state.current.urls.get(nth % state.current.urls.len().max(1)).cloned()
     }
 
     /// Reports that the URL at this index failed. The first report moves all users to the next URL.
-    pub(crate) fn avoid(&self, failed: usize) {
+    pub(crate) fn mark_failed(&self, failed: usize) {
         let _ = self.picked.compare_exchange(failed, failed.wrapping_add(1), Ordering::Relaxed, Ordering::Relaxed);
     }
 
-    fn at(&self) -> RwLockReadGuard<'_, CurrentAndPreviousUrls> {
-        self.at.read().expect("lock poisoned")
+    fn state(&self) -> RwLockReadGuard<'_, CurrentAndPreviousUrls> {
+        self.state.read().expect("lock poisoned")
     }
 }
 
@@ -78,13 +78,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_knows_less_moves_nobody() {
+    fn stale_url_update_is_ignored() {
         let at = |port: u16, as_of| PeerUrlsAtIndex { urls: vec![Url::parse(&format!("http://a:{port}")).unwrap()], as_of };
         let urls = UrlPicker::new(at(1, 10));
-        urls.move_to(at(2, 9));
+        urls.update(at(2, 9));
         assert_eq!(urls.all(), at(1, 10).urls);
-        urls.move_to(at(3, 11));
+        urls.update(at(3, 11));
         assert_eq!((urls.all(), urls.as_of()), (at(3, 11).urls, 11));
-        assert_eq!(urls.present_and_past().len(), 2, "the previous URL must be retained");
+        assert_eq!(urls.current_and_previous().len(), 2, "the previous URL must be retained");
     }
 }

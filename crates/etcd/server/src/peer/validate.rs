@@ -9,12 +9,12 @@ use replica::Undecodable;
 /// the message is dropped before it reaches the log.
 pub(crate) fn check(message: &Message) -> Result<(), Undecodable> {
     match &message.body {
-        Body::Append { entries, .. } => entries.iter().try_for_each(|entry| applicable(entry).map(drop)),
+        Body::Append { entries, .. } => entries.iter().try_for_each(|entry| decode_entry(entry).map(drop)),
         _ => Ok(()),
     }
 }
 
 /// Decodes an entry. Fails if this member cannot apply it.
-pub(crate) fn applicable(entry: &Entry) -> Result<codec::DecodedEntry, Undecodable> {
-    codec::decode(entry).map_err(|why| Undecodable(why.to_string()))
+pub(crate) fn decode_entry(entry: &Entry) -> Result<codec::DecodedEntry, Undecodable> {
+    codec::decode(entry).map_err(|error| Undecodable(error.to_string()))
 }

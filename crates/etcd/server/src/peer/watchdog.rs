@@ -11,13 +11,13 @@ use tokio::net::TcpStream;
 use tokio::time::{Sleep, sleep};
 
 /// Maximum time that a write may block, as in etcd.
-const PATIENCE: Duration = Duration::from_secs(5);
+const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A socket whose writes fail after blocking for five seconds, to disconnect a peer that has stopped reading.
 #[derive(Debug)]
 pub(crate) struct WatchdogStream {
     socket: TcpStream,
-    stuck: Option<Pin<Box<Sleep>>>,
+    write_timer: Option<Pin<Box<Sleep>>>,
     timed_out: WriteTimedOutFlag,
 }
 
@@ -33,22 +33,25 @@ impl WriteTimedOutFlag {
 
 impl WatchdogStream {
     pub(crate) fn new(socket: TcpStream) -> WatchdogStream {
-        WatchdogStream { socket, stuck: None, timed_out: WriteTimedOutFlag::default() }
+        WatchdogStream { socket, write_timer: None, timed_out: WriteTimedOutFlag::default() }
     }
 
     pub(crate) fn timed_out_flag(&self) -> WriteTimedOutFlag {
         self.timed_out.clone()
     }
 
-    fn watch<T>(&mut self, cx: &mut Context<'_>, written: Poll<Result<T>>) -> Poll<Result<T>> {
+    fn check_timeout<T>(&mut self, cx: &mut Context<'_>, written: Poll<Result<T>>) -> Poll<Result<T>> {
         if written.is_ready() {
-            self.stuck = None;
+            self.write_timer = None;
             return written;
         }
-        let stuck = self.stuck.get_or_insert_with(|| Box::pin(sleep(PATIENCE)));
-        if stuck.as_mut().poll(cx).is_ready() {
+        let write_timer = self.write_timer.get_or_insert_with(|| Box::pin(sleep(WRITE_TIMEOUT)));
+        if write_timer.as_mut().poll(cx).is_ready() {
             self.timed_out.0.store(true, Ordering::Relaxed);
-            return Poll::Ready(Err(Error::new(ErrorKind::TimedOut, "write timed out: the peer has read nothing for five seconds")));
+            return Poll::Ready(Err(Error::new(
+                ErrorKind::TimedOut,
+                "write timed out: the peer has read nothing for five seconds",
+            )));
         }
         Poll::Pending
     }
@@ -63,12 +66,12 @@ impl AsyncRead for WatchdogStream {
 impl AsyncWrite for WatchdogStream {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<Result<usize>> {
         let written = Pin::new(&mut self.socket).poll_write(cx, bytes);
-        self.watch(cx, written)
+        self.check_timeout(cx, written)
     }
 
     fn poll_write_vectored(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[IoSlice<'_>]) -> Poll<Result<usize>> {
         let written = Pin::new(&mut self.socket).poll_write_vectored(cx, bytes);
-        self.watch(cx, written)
+        self.check_timeout(cx, written)
     }
 
     fn is_write_vectored(&self) -> bool {

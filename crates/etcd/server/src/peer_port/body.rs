@@ -10,28 +10,28 @@ use std::time::Duration;
 /// limit is far below this value.
 const MESSAGE_BYTES_MAX: usize = 64 << 20;
 /// Maximum total size of partially received bodies.
-const UNREAD_BYTES_MAX: usize = 128 << 20;
+const BUFFERED_BYTES_MAX: usize = 128 << 20;
 /// Timeout for each read, as in etcd's listener.
-const PATIENCE: Duration = Duration::from_secs(5);
+const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Creates the memory budget shared by all requests.
 pub(super) fn budget() -> ByteBudget {
-    ByteBudget::new(UNREAD_BYTES_MAX)
+    ByteBudget::new(BUFFERED_BYTES_MAX)
 }
 
 /// Reads the whole body. Returns `None` if it is too large, is truncated, stalls or exceeds the budget.
-pub(super) async fn whole(mut body: Incoming, budget: &ByteBudget) -> Option<Bytes> {
+pub(super) async fn read_all(mut body: Incoming, budget: &ByteBudget) -> Option<Bytes> {
     if body.size_hint().lower() > MESSAGE_BYTES_MAX as u64 {
         return None;
     }
-    let mut share = budget.take(0)?;
-    let mut all = BytesMut::new();
-    while let Some(frame) = tokio::time::timeout(PATIENCE, body.frame()).await.ok()? {
+    let mut reservation = budget.try_reserve(0)?;
+    let mut buffer = BytesMut::new();
+    while let Some(frame) = tokio::time::timeout(READ_TIMEOUT, body.frame()).await.ok()? {
         let data = frame.ok()?.into_data().unwrap_or_default();
-        if all.len() + data.len() > MESSAGE_BYTES_MAX || !share.grow(data.len()) {
+        if buffer.len() + data.len() > MESSAGE_BYTES_MAX || !reservation.grow(data.len()) {
             return None;
         }
-        all.extend_from_slice(&data);
+        buffer.extend_from_slice(&data);
     }
-    Some(all.freeze())
+    Some(buffer.freeze())
 }

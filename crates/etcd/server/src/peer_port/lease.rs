@@ -6,13 +6,13 @@ use bytes::Bytes;
 use etcd_wire::pb::etcdserverpb as pb;
 use etcd_wire::pb::leasepb::{LeaseInternalRequest, LeaseInternalResponse};
 use hyper::StatusCode;
-use keyspace::TimeToLiveAnswer;
+use keyspace::TimeToLiveResult;
 use prost::Message;
 use std::time::Duration;
 use tokio::time::timeout;
 
 /// Maximum time that a query waits while this member confirms its leadership.
-const PATIENCE: Duration = Duration::from_secs(5);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The reply to a peer's lease query: a body, or an error status with its text.
 pub(super) type LeaseReply = Result<Bytes, (StatusCode, &'static str)>;
@@ -24,9 +24,9 @@ const TIMED_OUT: (StatusCode, &str) =
     (StatusCode::REQUEST_TIMEOUT, "waiting for node to catch up its applied index has timed out\n");
 
 /// Handles `/leases`.
-pub(super) async fn renewed(body: Bytes, lessor: &LeaseQueryForwarder) -> LeaseReply {
+pub(super) async fn renew(body: Bytes, lessor: &LeaseQueryForwarder) -> LeaseReply {
     let pb::LeaseKeepAliveRequest { id } = Message::decode(body).map_err(|_| UNREADABLE)?;
-    match in_time(lessor, LeaseQuery::Renew { id }, StatusCode::BAD_REQUEST).await? {
+    match query_with_timeout(lessor, LeaseQuery::Renew { id }, StatusCode::BAD_REQUEST).await? {
         LeaderReply::Renewed(ttl) => Ok(pb::LeaseKeepAliveResponse { header: None, id, ttl }.encode_to_vec().into()),
         // Go members retry on this status. Waiting for the revocation would block other queries.
         LeaderReply::Expired => Err(TIMED_OUT),
@@ -35,27 +35,28 @@ pub(super) async fn renewed(body: Bytes, lessor: &LeaseQueryForwarder) -> LeaseR
 }
 
 /// Handles `/leases/internal`.
-pub(super) async fn looked(body: Bytes, lessor: &LeaseQueryForwarder) -> LeaseReply {
-    let asked = LeaseInternalRequest::decode(body).map_err(|_| UNREADABLE)?;
-    let pb::LeaseTimeToLiveRequest { id, keys } = asked.lease_time_to_live_request.ok_or(UNREADABLE)?;
-    let LeaderReply::Lease(lease) = in_time(lessor, LeaseQuery::Look { id, keys }, StatusCode::INTERNAL_SERVER_ERROR).await?
+pub(super) async fn time_to_live(body: Bytes, lessor: &LeaseQueryForwarder) -> LeaseReply {
+    let request = LeaseInternalRequest::decode(body).map_err(|_| UNREADABLE)?;
+    let pb::LeaseTimeToLiveRequest { id, keys } = request.lease_time_to_live_request.ok_or(UNREADABLE)?;
+    let LeaderReply::Lease(lease) =
+        query_with_timeout(lessor, LeaseQuery::TimeToLive { id, keys }, StatusCode::INTERNAL_SERVER_ERROR).await?
     else {
         return Err(NOT_FOUND);
     };
-    let TimeToLiveAnswer { granted_ttl, left, keys, .. } = lease;
+    let TimeToLiveResult { granted_ttl, expires_in: left, keys, .. } = lease;
     let header = Some(pb::ResponseHeader::default());
-    let answer = pb::LeaseTimeToLiveResponse { header, id, ttl: left.unwrap_or_default(), granted_ttl, keys };
-    Ok(LeaseInternalResponse { lease_time_to_live_response: Some(answer) }.encode_to_vec().into())
+    let response = pb::LeaseTimeToLiveResponse { header, id, ttl: left.unwrap_or_default(), granted_ttl, keys };
+    Ok(LeaseInternalResponse { lease_time_to_live_response: Some(response) }.encode_to_vec().into())
 }
 
-async fn in_time(
+async fn query_with_timeout(
     lessor: &LeaseQueryForwarder,
-    question: LeaseQuery,
+    query: LeaseQuery,
     not_primary: StatusCode,
 ) -> Result<LeaderReply, (StatusCode, &'static str)> {
-    match timeout(PATIENCE, lessor.ask_here(question)).await {
-        Ok(Ok(word)) => Ok(word),
+    match timeout(QUERY_TIMEOUT, lessor.query_local(query)).await {
+        Ok(Ok(reply)) => Ok(reply),
         Ok(Err(LocalLeaseQueryError::NotLeader)) => Err((not_primary, NOT_PRIMARY)),
-        Ok(Err(LocalLeaseQueryError::NoAnswer(_))) | Err(_) => Err(TIMED_OUT),
+        Ok(Err(LocalLeaseQueryError::NoResponse(_))) | Err(_) => Err(TIMED_OUT),
     }
 }

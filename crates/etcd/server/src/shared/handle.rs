@@ -3,15 +3,15 @@
 //! Client threads can fill the queue faster than the replica drains it. A request therefore counts against the queue limit until
 //! it is dequeued, even if its client has disconnected. After that, the replica's limits apply.
 
-use super::unsent::AnswerReservation;
+use super::unsent::ResponseReservation;
 use super::views::ViewSender;
-use crate::budget::{BudgetShare, ByteBudget};
+use crate::budget::{BudgetReservation, ByteBudget};
 use consensus::{NodeId, StateMachine};
 use etcd_member::ChecksumScope;
 use futures_util::FutureExt;
 use futures_util::future::Shared;
-use keyspace::{Answer, AnswerOrError, Command, HashKv, Keyspace, KeyspaceError, MembersAnswer, Query};
-use replica::Refusal;
+use keyspace::{Command, HashKv, Keyspace, KeyspaceError, KeyspaceResponse, KeyspaceResult, MembersResult, Query};
+use replica::Rejection;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use tokio::sync::{mpsc, oneshot};
@@ -21,20 +21,20 @@ const QUEUED_BYTES_MAX: usize = 512 << 20;
 /// Maximum total size of reads waiting for a quorum or a worker. A separate budget, so that reads cannot crowd out writes.
 const READ_BYTES_MAX: usize = 128 << 20;
 /// Approximate memory used by a request, excluding keys and values.
-const REQUEST_BYTES: usize = 1 << 10;
+const REQUEST_OVERHEAD_BYTES: usize = 1 << 10;
 
 /// A response, with the log position at which it was produced.
-pub(crate) type RequestOutcome = replica::Answer<AnswerOrError>;
+pub(crate) type RequestOutcome = replica::RequestResult<KeyspaceResult>;
 
 /// A request and its response channel.
 #[derive(Debug)]
 pub(crate) struct ReplicaRequest {
-    pub(crate) what: Operation,
-    pub(crate) answer: oneshot::Sender<RequestOutcome>,
+    pub(crate) operation: Operation,
+    pub(crate) response_tx: oneshot::Sender<RequestOutcome>,
     /// Accounts for the response's memory.
-    pub(crate) held: AnswerReservation,
+    pub(crate) reservation: ResponseReservation,
     /// The request's share of the queue budget.
-    pub(crate) place: BudgetShare,
+    pub(crate) permit: BudgetReservation,
 }
 
 /// An operation for the replica.
@@ -48,26 +48,26 @@ pub(crate) enum Operation {
     Read(Query),
     /// A read index request shared by several readers. The replica sets the flag before contacting the quorum; later reads need a
     /// new request.
-    Confirm(Arc<AtomicBool>),
+    ReadIndex(Arc<AtomicBool>),
     /// A serializable read.
-    ReadHere(Query),
+    LocalRead(Query),
     /// Reports that this process's announcement was applied. Has no response.
     Announced,
     /// Transfers leadership.
     Transfer(Option<NodeId>),
     /// Flushes all applied entries to the data file, then responds.
-    Settle,
+    Flush,
     /// Responds once all compacted revisions are removed from memory and from the data file.
-    Swept,
+    WaitForSweep,
     /// Computes a checksum. May be slow, but blocks no other request.
     Checksum(ChecksumScope),
 }
 
 /// The reason why a request got no response from the state machine.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum NoAnswer {
+pub(crate) enum NoResponse {
     /// The replica rejected the request.
-    Refused(Refusal),
+    Rejected(Rejection),
     /// The member is stopping.
     Stopped,
 }
@@ -75,10 +75,10 @@ pub(crate) enum NoAnswer {
 /// A handle for sending requests to the replica.
 #[derive(Clone, Debug)]
 pub(crate) struct ReplicaHandle {
-    asks: mpsc::UnboundedSender<ReplicaRequest>,
+    requests: mpsc::UnboundedSender<ReplicaRequest>,
     queued: ByteBudget,
     reads: ByteBudget,
-    confirmation: Arc<Mutex<Option<SharedReadIndex>>>,
+    read_index: Arc<Mutex<Option<SharedReadIndex>>>,
 }
 
 /// The latest read index request, which several readers can share.
@@ -89,106 +89,114 @@ struct SharedReadIndex {
 }
 
 impl ReplicaHandle {
-    pub(crate) fn new(asks: mpsc::UnboundedSender<ReplicaRequest>) -> ReplicaHandle {
+    pub(crate) fn new(requests: mpsc::UnboundedSender<ReplicaRequest>) -> ReplicaHandle {
         ReplicaHandle {
-            asks,
+            requests,
             queued: ByteBudget::new(QUEUED_BYTES_MAX),
             reads: ByteBudget::new(READ_BYTES_MAX),
-            confirmation: Arc::default(),
+            read_index: Arc::default(),
         }
     }
 
     /// Reserves queue space for work that waits for the replica thread. Fails if the queue is full.
-    pub(crate) fn place(&self, bytes: usize) -> Result<BudgetShare, NoAnswer> {
-        self.queued.take(REQUEST_BYTES + bytes).ok_or(NoAnswer::Refused(Refusal::TooManyRequests))
+    pub(crate) fn permit(&self, bytes: usize) -> Result<BudgetReservation, NoResponse> {
+        self.queued.try_reserve(REQUEST_OVERHEAD_BYTES + bytes).ok_or(NoResponse::Rejected(Rejection::TooManyRequests))
     }
 
     /// Reserves space for a pending read. Fails if the read budget is exhausted.
-    pub(crate) fn read_place(&self, bytes: usize) -> Result<BudgetShare, NoAnswer> {
-        self.reads.take(REQUEST_BYTES + bytes).ok_or(NoAnswer::Refused(Refusal::TooManyRequests))
+    pub(crate) fn read_permit(&self, bytes: usize) -> Result<BudgetReservation, NoResponse> {
+        self.reads.try_reserve(REQUEST_OVERHEAD_BYTES + bytes).ok_or(NoResponse::Rejected(Rejection::TooManyRequests))
     }
 
     /// Sends a request and waits for the state machine's response. The replica enforces the timeout.
-    pub(crate) async fn ask(&self, what: Operation) -> Result<AnswerOrError, NoAnswer> {
-        self.ask_for_much(what).await.map(|(response, _)| response)
+    pub(crate) async fn request(&self, operation: Operation) -> Result<KeyspaceResult, NoResponse> {
+        self.request_with_reservation(operation).await.map(|(response, _)| response)
     }
 
     /// Like [`Self::request`]. The response counts as unsent until the returned reservation is dropped.
-    pub(crate) async fn ask_for_much(&self, what: Operation) -> Result<(AnswerOrError, AnswerReservation), NoAnswer> {
-        let held = AnswerReservation::default();
-        match self.held_outcome(what, held.clone()).await? {
-            RequestOutcome::Applied(_, response) | RequestOutcome::Read(_, response) => Ok((response, held)),
-            RequestOutcome::Refused(refusal) => Err(NoAnswer::Refused(refusal)),
-            RequestOutcome::Transferred => Err(NoAnswer::Stopped),
+    pub(crate) async fn request_with_reservation(
+        &self,
+        operation: Operation,
+    ) -> Result<(KeyspaceResult, ResponseReservation), NoResponse> {
+        let reservation = ResponseReservation::default();
+        match self.outcome_with_reservation(operation, reservation.clone()).await? {
+            RequestOutcome::Applied(_, response) | RequestOutcome::Read(_, response) => Ok((response, reservation)),
+            RequestOutcome::Rejected(rejection) => Err(NoResponse::Rejected(rejection)),
+            RequestOutcome::Transferred => Err(NoResponse::Stopped),
         }
     }
 
     /// Waits for a read index, after which local reads are at least as recent as this call (Raft thesis §6.4). Calls made before
     /// the replica's next iteration share one request. `bytes` is the size of the query that the caller holds while waiting.
-    pub(crate) async fn confirm(&self, bytes: usize) -> Result<(), NoAnswer> {
-        let _place = self.read_place(bytes)?;
+    pub(crate) async fn wait_read_index(&self, bytes: usize) -> Result<(), NoResponse> {
+        let _permit = self.read_permit(bytes)?;
         let outcome = {
-            let mut latest = self.confirmation.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut latest = self.read_index.lock().unwrap_or_else(PoisonError::into_inner);
             latest.take_if(|latest| latest.is_taken.load(Ordering::SeqCst));
-            let open = latest.get_or_insert_with(|| {
-                let ((answer, answered), is_taken) = (oneshot::channel(), Arc::<AtomicBool>::default());
-                let (what, place) = (Operation::Confirm(is_taken.clone()), self.queued.overdraw(0));
+            let pending = latest.get_or_insert_with(|| {
+                let ((response_tx, response_rx), is_taken) = (oneshot::channel(), Arc::<AtomicBool>::default());
+                let (operation, permit) = (Operation::ReadIndex(is_taken.clone()), self.queued.force_reserve(0));
                 // If the replica has stopped, the response channel closes and reports it.
-                let _ = self.asks.send(ReplicaRequest { what, answer, held: AnswerReservation::default(), place });
-                SharedReadIndex { is_taken, outcome: answered.shared() }
+                let _ = self.requests.send(ReplicaRequest {
+                    operation,
+                    response_tx,
+                    reservation: ResponseReservation::default(),
+                    permit,
+                });
+                SharedReadIndex { is_taken, outcome: response_rx.shared() }
             });
-            open.outcome.clone()
+            pending.outcome.clone()
         };
         match outcome.await {
             Ok(RequestOutcome::Read(..)) => Ok(()),
-            Ok(RequestOutcome::Refused(refusal)) => Err(NoAnswer::Refused(refusal)),
-            _ => Err(NoAnswer::Stopped),
+            Ok(RequestOutcome::Rejected(rejection)) => Err(NoResponse::Rejected(rejection)),
+            _ => Err(NoResponse::Stopped),
         }
     }
 
     /// Requests a leadership transfer.
-    pub(crate) async fn transfer(&self, to: Option<NodeId>) -> Result<(), NoAnswer> {
+    pub(crate) async fn transfer(&self, to: Option<NodeId>) -> Result<(), NoResponse> {
         match self.outcome(Operation::Transfer(to)).await? {
-            RequestOutcome::Refused(refusal) => Err(NoAnswer::Refused(refusal)),
+            RequestOutcome::Rejected(rejection) => Err(NoResponse::Rejected(rejection)),
             _ => Ok(()),
         }
     }
 
     /// Waits until all compacted revisions are physically removed.
-    pub(crate) async fn swept(&self) {
-        let _ = self.outcome(Operation::Swept).await;
+    pub(crate) async fn wait_for_sweep(&self) {
+        let _ = self.outcome(Operation::WaitForSweep).await;
     }
 
     /// Flushes all applied entries to the data file.
-    pub(crate) async fn settle(&self) {
-        let _ = self.outcome(Operation::Settle).await;
+    pub(crate) async fn flush(&self) {
+        let _ = self.outcome(Operation::Flush).await;
     }
 
     /// Returns the status of the local state machine.
     pub(crate) async fn machine_status(&self) -> Option<keyspace::Status> {
-        match self.ask(Operation::ReadHere(Query::Status)).await {
-            Ok(Ok(Answer::Status(status))) => Some(status),
+        match self.request(Operation::LocalRead(Query::Status)).await {
+            Ok(Ok(KeyspaceResponse::Status(status))) => Some(status),
             _ => None,
         }
     }
 
     /// Hashes the local history up to `revision`, where 0 means the current revision.
     pub(crate) async fn hash_kv(&self, revision: i64) -> Option<Result<HashKv, KeyspaceError>> {
-        match self.ask(Operation::Checksum(ChecksumScope::History(revision))).await {
-            Ok(Ok(Answer::HashKv(hash))) => Some(Ok(hash)),
+        match self.request(Operation::Checksum(ChecksumScope::History(revision))).await {
+            Ok(Ok(KeyspaceResponse::HashKv(hash))) => Some(Ok(hash)),
             Ok(Err(error)) => Some(Err(error)),
             _ => None,
         }
     }
 
     /// Returns the locally applied current and removed members, or `None` if the member is stopping.
-    pub(crate) async fn members(&self) -> Option<MembersAnswer> {
-        self.listed(Operation::ReadHere(Query::Members)).await
+    pub(crate) async fn members(&self) -> Option<MembersResult> {
+        self.request_members(Operation::LocalRead(Query::Members)).await
     }
 
     /// Like [`Self::members`], but linearizable. Also returns `None` on timeout.
-    pub(crate) async fn agreed_members(&self) -> Option<MembersAnswer> {
-        self.listed(Operation::Read(Query::Members)).await
+    pub(crate) async fn linearizable_members(&self) -> Option<MembersResult> {
+        self.request_members(Operation::Read(Query::Members)).await
     }
 
     /// Returns the cluster version, if it has been decided.
@@ -196,32 +204,36 @@ impl ReplicaHandle {
         self.machine_status().await?.cluster_version
     }
 
-    async fn listed(&self, what: Operation) -> Option<MembersAnswer> {
-        match self.ask(what).await {
-            Ok(Ok(Answer::Members(members))) => Some(members),
+    async fn request_members(&self, operation: Operation) -> Option<MembersResult> {
+        match self.request(operation).await {
+            Ok(Ok(KeyspaceResponse::Members(members))) => Some(members),
             _ => None,
         }
     }
 
     /// Sends a request and waits for the raw outcome.
-    pub(crate) async fn outcome(&self, what: Operation) -> Result<RequestOutcome, NoAnswer> {
-        self.held_outcome(what, AnswerReservation::default()).await
+    pub(crate) async fn outcome(&self, operation: Operation) -> Result<RequestOutcome, NoResponse> {
+        self.outcome_with_reservation(operation, ResponseReservation::default()).await
     }
 
-    async fn held_outcome(&self, what: Operation, held: AnswerReservation) -> Result<RequestOutcome, NoAnswer> {
-        let place = match &what {
-            Operation::Write(command) | Operation::DeferrableWrite(command, _) => self.place(command.bytes())?,
-            Operation::Read(query) | Operation::ReadHere(query) => self.place(<Keyspace>::query_bytes(query))?,
+    async fn outcome_with_reservation(
+        &self,
+        operation: Operation,
+        reservation: ResponseReservation,
+    ) -> Result<RequestOutcome, NoResponse> {
+        let permit = match &operation {
+            Operation::Write(command) | Operation::DeferrableWrite(command, _) => self.permit(command.bytes())?,
+            Operation::Read(query) | Operation::LocalRead(query) => self.permit(<Keyspace>::query_bytes(query))?,
             Operation::Announced
-            | Operation::Confirm(_)
+            | Operation::ReadIndex(_)
             | Operation::Transfer(_)
-            | Operation::Settle
-            | Operation::Swept
-            | Operation::Checksum(_) => self.queued.overdraw(0),
+            | Operation::Flush
+            | Operation::WaitForSweep
+            | Operation::Checksum(_) => self.queued.force_reserve(0),
         };
-        let (answer, answered) = oneshot::channel();
-        self.asks.send(ReplicaRequest { what, answer, held, place }).map_err(|_| NoAnswer::Stopped)?;
-        answered.await.map_err(|_| NoAnswer::Stopped)
+        let (response_tx, response_rx) = oneshot::channel();
+        self.requests.send(ReplicaRequest { operation, response_tx, reservation, permit }).map_err(|_| NoResponse::Stopped)?;
+        response_rx.await.map_err(|_| NoResponse::Stopped)
     }
 }
 
@@ -231,55 +243,57 @@ mod tests {
     use keyspace::PutRequest;
 
     #[test]
-    fn a_read_shares_a_confirmation_only_if_it_came_before_the_replica_took_that() {
-        let (asks, mut queue) = mpsc::unbounded_channel();
-        let handle = ReplicaHandle::new(asks);
+    fn reads_share_a_read_index_only_until_it_is_dequeued() {
+        let (requests, mut queue) = mpsc::unbounded_channel();
+        let handle = ReplicaHandle::new(requests);
         let begin = || {
-            let mut read = Box::pin(handle.confirm(0));
+            let mut read = Box::pin(handle.wait_read_index(0));
             assert_eq!(read.as_mut().now_or_never(), None);
             read
         };
         let early = [begin(), begin()];
-        let ReplicaRequest { what: Operation::Confirm(is_taken), answer, .. } = queue.try_recv().unwrap() else { panic!() };
+        let ReplicaRequest { operation: Operation::ReadIndex(is_taken), response_tx, .. } = queue.try_recv().unwrap() else {
+            panic!()
+        };
         assert!(queue.is_empty());
         is_taken.store(true, Ordering::SeqCst);
         let mut late = begin();
-        answer.send(RequestOutcome::Read(consensus::Position::ZERO, Ok(Answer::Done))).unwrap();
+        response_tx.send(RequestOutcome::Read(consensus::Position::ZERO, Ok(KeyspaceResponse::Done))).unwrap();
         assert_eq!(early.map(FutureExt::now_or_never), [Some(Ok(())); 2]);
         assert_eq!(late.as_mut().now_or_never(), None);
         drop(queue);
-        assert_eq!(late.now_or_never(), Some(Err(NoAnswer::Stopped)));
+        assert_eq!(late.now_or_never(), Some(Err(NoResponse::Stopped)));
     }
 
     #[test]
-    fn reads_that_wait_for_a_quorum_count_by_their_bytes_and_leave_writes_their_room() {
-        let (asks, _queue) = mpsc::unbounded_channel();
-        let handle = ReplicaHandle::new(asks);
-        let mut reads: Vec<_> = (0..200).map(|_| Box::pin(handle.confirm(1 << 20))).collect();
+    fn pending_reads_have_a_separate_byte_budget() {
+        let (requests, _queue) = mpsc::unbounded_channel();
+        let handle = ReplicaHandle::new(requests);
+        let mut reads: Vec<_> = (0..200).map(|_| Box::pin(handle.wait_read_index(1 << 20))).collect();
         let waiting = reads.iter_mut().map(|read| read.now_or_never()).filter(Option::is_none).count();
         assert_eq!(waiting, (READ_BYTES_MAX >> 20) - 1);
-        assert!(handle.place(QUEUED_BYTES_MAX - (1 << 20)).is_ok());
+        assert!(handle.permit(QUEUED_BYTES_MAX - (1 << 20)).is_ok());
     }
 
     #[test]
-    fn a_request_counts_until_the_replica_takes_it_also_if_its_client_has_left() {
-        let (asks, mut queue) = mpsc::unbounded_channel();
-        let handle = ReplicaHandle::new(asks);
+    fn cancelled_request_counts_until_dequeued() {
+        let (requests, mut queue) = mpsc::unbounded_channel();
+        let handle = ReplicaHandle::new(requests);
         let request = PutRequest { value: vec![0; 1 << 20].into(), ..PutRequest::default() };
-        let put_and_leave = || handle.outcome(Operation::Write(Command::Put(request.clone()))).now_or_never().map(Result::err);
-        let queued = (0..1000).take_while(|_| put_and_leave().is_none()).count();
+        let put_and_cancel = || handle.outcome(Operation::Write(Command::Put(request.clone()))).now_or_never().map(Result::err);
+        let queued = (0..1000).take_while(|_| put_and_cancel().is_none()).count();
         assert_eq!(queued, (QUEUED_BYTES_MAX >> 20) - 1);
-        assert_eq!(put_and_leave(), Some(Some(NoAnswer::Refused(Refusal::TooManyRequests))));
+        assert_eq!(put_and_cancel(), Some(Some(NoResponse::Rejected(Rejection::TooManyRequests))));
         drop(queue.try_recv().unwrap());
-        assert_eq!(put_and_leave(), None);
+        assert_eq!(put_and_cancel(), None);
     }
 
     #[test]
-    fn the_queue_and_the_waiting_reads_end_exactly_at_their_limits() {
+    fn queue_and_read_limits_are_exact() {
         let handle = ReplicaHandle::new(mpsc::unbounded_channel().0);
         let (queue, reads) = ((512 << 20) - 1024, (128 << 20) - 1024);
-        assert!(handle.place(queue + 1).is_err() && handle.read_place(reads + 1).is_err());
-        let _full = (handle.place(queue).unwrap(), handle.read_place(reads).unwrap());
-        assert!(handle.place(0).is_err() && handle.read_place(0).is_err());
+        assert!(handle.permit(queue + 1).is_err() && handle.read_permit(reads + 1).is_err());
+        let _full = (handle.permit(queue).unwrap(), handle.read_permit(reads).unwrap());
+        assert!(handle.permit(0).is_err() && handle.read_permit(0).is_err());
     }
 }

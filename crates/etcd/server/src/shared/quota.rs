@@ -16,62 +16,62 @@ use tracing::{info, warn};
 /// Quota cost of a lease (etcd: leaseOverhead).
 pub(crate) const LEASE_BYTES: u64 = 64;
 /// Quota overhead per key (etcd: kvOverhead).
-const KEY_BYTES: u64 = 256;
+const KEY_OVERHEAD_BYTES: u64 = 256;
 /// The alarm clears once free space exceeds the quota divided by this value, so that it does not flap with every put.
-const ROOMY_PART: u64 = 10;
+const HYSTERESIS_DIVISOR: u64 = 10;
 /// Interval at which a member re-evaluates its alarm.
-const LOOK: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The space quota and the current usage.
 #[derive(Debug)]
 pub(crate) struct Quota {
-    most: Option<u64>,
-    held: AtomicU64,
+    limit: Option<u64>,
+    used: AtomicU64,
     /// Set if this member's alarm is raised, is being raised, or must not be changed.
     raised: AtomicBool,
 }
 
 impl Quota {
     /// `limit` is in bytes. `None` means unlimited.
-    pub(crate) fn new(most: Option<u64>) -> Quota {
-        Quota { most, held: AtomicU64::new(0), raised: AtomicBool::new(false) }
+    pub(crate) fn new(limit: Option<u64>) -> Quota {
+        Quota { limit, used: AtomicU64::new(0), raised: AtomicBool::new(false) }
     }
 
-    pub(crate) fn note(&self, bytes: u64) {
-        self.held.store(bytes, Ordering::Relaxed);
+    pub(crate) fn set_used(&self, bytes: u64) {
+        self.used.store(bytes, Ordering::Relaxed);
     }
 
     /// Returns whether `bytes` more fit within the quota. Zero bytes always fit.
-    pub(crate) fn affords(&self, bytes: u64) -> bool {
-        bytes == 0 || self.most.is_none_or(|most| self.held().saturating_add(bytes) < most)
+    pub(crate) fn allows(&self, bytes: u64) -> bool {
+        bytes == 0 || self.limit.is_none_or(|limit| self.used().saturating_add(bytes) < limit)
     }
 
     /// Returns the change, if any, that this member's alarm needs.
-    fn wanted(&self, raised: bool) -> Option<AlarmAction> {
-        let most = self.most?;
+    fn needed_action(&self, raised: bool) -> Option<AlarmAction> {
+        let limit = self.limit?;
         if raised {
-            (self.held() < most - most / ROOMY_PART).then_some(AlarmAction::Deactivate)
+            (self.used() < limit - limit / HYSTERESIS_DIVISOR).then_some(AlarmAction::Deactivate)
         } else {
-            (self.held() >= most).then_some(AlarmAction::Activate)
+            (self.used() >= limit).then_some(AlarmAction::Activate)
         }
     }
 
-    fn held(&self) -> u64 {
-        self.held.load(Ordering::Relaxed)
+    fn used(&self) -> u64 {
+        self.used.load(Ordering::Relaxed)
     }
 }
 
-pub(crate) fn of_put(put: &PutRequest) -> u64 {
-    KEY_BYTES + (put.key.len() + put.value.len()) as u64
+pub(crate) fn put_cost(put: &PutRequest) -> u64 {
+    KEY_OVERHEAD_BYTES + (put.key.len() + put.value.len()) as u64
 }
 
 /// Returns the cost of a transaction's costlier branch, including nested transactions.
-pub(crate) fn of_txn(txn: &TxnRequest) -> u64 {
+pub(crate) fn txn_cost(txn: &TxnRequest) -> u64 {
     let branch = |ops: &[Op]| {
         ops.iter()
             .map(|op| match op {
-                Op::Put(put) => of_put(put),
-                Op::Txn(txn) => of_txn(txn),
+                Op::Put(put) => put_cost(put),
+                Op::Txn(txn) => txn_cost(txn),
                 Op::Range(_) | Op::DeleteRange(_) | Op::Empty => 0,
             })
             .sum::<u64>()
@@ -85,25 +85,25 @@ pub(crate) async fn raise(handle: &ReplicaHandle, quota: &Quota, me: NodeId) {
         return;
     }
     warn!("space quota exceeded; raising the NOSPACE alarm");
-    change(handle, me, AlarmAction::Activate).await;
+    update_alarm(handle, me, AlarmAction::Activate).await;
 }
 
-async fn change(handle: &ReplicaHandle, me: NodeId, action: AlarmAction) {
+async fn update_alarm(handle: &ReplicaHandle, me: NodeId, action: AlarmAction) {
     let request = AlarmRequest { action, member: me.0, alarm: AlarmKind::NoSpace };
-    if let Err(why) = handle.ask(Operation::Write(Command::Alarm(request))).await {
-        warn!(?why, "failed to update the NOSPACE alarm");
+    if let Err(error) = handle.request(Operation::Write(Command::Alarm(request))).await {
+        warn!(?error, "failed to update the NOSPACE alarm");
     }
 }
 
 /// Keeps the alarm of member `me` in sync with its usage, which also changes with writes through other members and with
 /// compaction. Space must stay free for `clear_delay` before the alarm is cleared.
-pub(crate) async fn keep_alarm(handle: ReplicaHandle, quota: Arc<Quota>, me: NodeId, patience: Duration) {
-    if quota.most.is_none() {
+pub(crate) async fn maintain_alarm(handle: ReplicaHandle, quota: Arc<Quota>, me: NodeId, clear_delay: Duration) {
+    if quota.limit.is_none() {
         return;
     }
-    let mut roomy_since = None;
+    let mut free_since = None;
     loop {
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(CHECK_INTERVAL).await;
         let Some(status) = handle.machine_status().await else { return };
         let raised = status.alarms.contains(&Alarm { alarm: AlarmKind::NoSpace, member: me.0 });
         // As in etcd, any change to this alarm also lifts the restrictions of CORRUPT (keyspace's `Alarms::apply`). Only an
@@ -113,15 +113,15 @@ pub(crate) async fn keep_alarm(handle: ReplicaHandle, quota: Arc<Quota>, me: Nod
         if corrupt {
             continue;
         }
-        let wanted = quota.wanted(raised);
-        if wanted != Some(AlarmAction::Deactivate) {
-            roomy_since = None;
+        let needed_action = quota.needed_action(raised);
+        if needed_action != Some(AlarmAction::Deactivate) {
+            free_since = None;
         }
-        match wanted {
+        match needed_action {
             Some(AlarmAction::Activate) => raise(&handle, &quota, me).await,
-            Some(action) if roomy_since.get_or_insert_with(Instant::now).elapsed() >= patience => {
+            Some(action) if free_since.get_or_insert_with(Instant::now).elapsed() >= clear_delay => {
                 info!("space is available again; clearing the NOSPACE alarm");
-                change(&handle, me, action).await;
+                update_alarm(&handle, me, action).await;
             }
             _ => {}
         }
@@ -133,40 +133,40 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_alarm_goes_up_when_the_quota_is_used_up_and_down_when_there_is_room_again() {
+    fn alarm_is_raised_at_quota_and_cleared_with_hysteresis() {
         let quota = Quota::new(Some(1000));
-        for (held, when_down, when_up) in [
+        for (used, if_cleared, if_raised) in [
             (0, None, Some(AlarmAction::Deactivate)),
             (899, None, Some(AlarmAction::Deactivate)),
             (900, None, None),
             (999, None, None),
             (1000, Some(AlarmAction::Activate), None),
         ] {
-            quota.note(held);
-            assert_eq!((quota.wanted(false), quota.wanted(true)), (when_down, when_up), "{held} of 1000");
+            quota.set_used(used);
+            assert_eq!((quota.needed_action(false), quota.needed_action(true)), (if_cleared, if_raised), "{used} of 1000");
         }
         let tiny = Quota::new(Some(5));
-        tiny.note(4);
-        assert_eq!(tiny.wanted(true), Some(AlarmAction::Deactivate));
-        quota.note(900);
-        assert!(quota.affords(99) && !quota.affords(100));
-        quota.note(2000);
-        assert!(quota.affords(0), "deletes need no space");
+        tiny.set_used(4);
+        assert_eq!(tiny.needed_action(true), Some(AlarmAction::Deactivate));
+        quota.set_used(900);
+        assert!(quota.allows(99) && !quota.allows(100));
+        quota.set_used(2000);
+        assert!(quota.allows(0), "deletes need no space");
     }
 
     #[test]
     fn without_a_quota_everything_fits() {
         let quota = Quota::new(None);
-        quota.note(u64::MAX);
-        assert!(quota.affords(u64::MAX));
-        assert_eq!((quota.wanted(true), quota.wanted(false)), (None, None));
+        quota.set_used(u64::MAX);
+        assert!(quota.allows(u64::MAX));
+        assert_eq!((quota.needed_action(true), quota.needed_action(false)), (None, None));
     }
 
     #[test]
-    fn a_transaction_costs_as_its_costlier_branch() {
+    fn txn_cost_is_the_max_of_its_branches() {
         let put = |value: &'static str| Op::Put(PutRequest { key: "k".into(), value: value.into(), ..PutRequest::default() });
         let txn = TxnRequest { success: vec![put("1"), put("2")], failure: vec![put("123")], ..TxnRequest::default() };
-        assert_eq!(of_txn(&txn), 2 * 258);
-        assert_eq!(of_txn(&TxnRequest { success: vec![Op::Txn(txn)], ..TxnRequest::default() }), 2 * 258);
+        assert_eq!(txn_cost(&txn), 2 * 258);
+        assert_eq!(txn_cost(&TxnRequest { success: vec![Op::Txn(txn)], ..TxnRequest::default() }), 2 * 258);
     }
 }

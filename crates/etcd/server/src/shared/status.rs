@@ -14,11 +14,11 @@ use tokio::sync::watch;
 pub(crate) use replica::Status;
 
 /// Maximum number of decisions kept in memory. The journal on disk has more.
-const DECISIONS_KEPT: usize = 64;
+const DECISIONS_MAX: usize = 64;
 
 /// The shared status. The replica writes it, and the other tasks read it.
 #[derive(Clone, Debug)]
-pub(crate) struct StatusBoard {
+pub(crate) struct SharedStatus {
     inner: Arc<Mutex<StatusState>>,
     /// Lock-free, because every client request reads it, from any thread.
     term_and_role: Arc<ArcSwap<TermAndRole>>,
@@ -27,7 +27,7 @@ pub(crate) struct StatusBoard {
     /// Whether `startup` is `Serving`. Every request reads it, so it has no lock.
     is_serving: Arc<AtomicBool>,
     /// Set when a reader has requested each member's last log index.
-    logs_wanted: Arc<AtomicBool>,
+    last_indexes_requested: Arc<AtomicBool>,
 }
 
 /// The part of the status that seldom changes.
@@ -49,17 +49,17 @@ impl TermAndRole {
 pub(crate) struct Leadership {
     pub(crate) term: u64,
     pub(crate) leader: Option<NodeId>,
-    pub(crate) settled: bool,
+    pub(crate) has_applied_in_term: bool,
     /// Start of the current leaderless period.
-    pub(crate) leaderless: Option<Instant>,
+    pub(crate) leaderless_since: Option<Instant>,
 }
 
 impl Leadership {
     /// `leaderless_since` is the previous value of that field.
-    fn of(status: &Status, leaderless: Option<Instant>) -> Leadership {
-        let settled = status.leader.is_some() && status.applied.epoch == status.epoch;
-        let leaderless = status.leader.is_none().then(|| leaderless.unwrap_or_else(Instant::now));
-        Leadership { term: status.epoch, leader: status.leader, settled, leaderless }
+    fn of(status: &Status, leaderless_since: Option<Instant>) -> Leadership {
+        let has_applied_in_term = status.leader.is_some() && status.applied.epoch == status.epoch;
+        let leaderless_since = status.leader.is_none().then(|| leaderless_since.unwrap_or_else(Instant::now));
+        Leadership { term: status.epoch, leader: status.leader, has_applied_in_term, leaderless_since }
     }
 }
 
@@ -71,41 +71,41 @@ struct StatusState {
     /// Populated only on the leader.
     learners: Vec<LearnerProgress>,
     overdue_promotion: Option<String>,
-    reigns: LeaderHistory,
-    logs: SmallMap<NodeId, u64>,
+    leader_history: LeaderHistory,
+    last_indexes: SmallMap<NodeId, u64>,
 }
 
-impl StatusBoard {
-    pub(crate) fn new(status: Status, revision: i64) -> StatusBoard {
+impl SharedStatus {
+    pub(crate) fn new(status: Status, revision: i64) -> SharedStatus {
         let (leadership, _) = watch::channel(Leadership::of(&status, None));
-        let (reigns, logs) = (LeaderHistory::default(), SmallMap::new());
+        let (leader_history, last_indexes) = (LeaderHistory::default(), SmallMap::new());
         let inner = StatusState {
             status,
             revision,
             decisions: VecDeque::new(),
             learners: Vec::new(),
             overdue_promotion: None,
-            reigns,
-            logs,
+            leader_history,
+            last_indexes,
         };
         let term_and_role = Arc::new(ArcSwap::from_pointee(TermAndRole::of(&status)));
-        StatusBoard {
+        SharedStatus {
             inner: Arc::new(Mutex::new(inner)),
             term_and_role,
             leadership,
             startup: watch::Sender::new(StartupState::Replaying),
             is_serving: Arc::default(),
-            logs_wanted: Arc::default(),
+            last_indexes_requested: Arc::default(),
         }
     }
 
     /// Updates the status. Returns true if the leader changed.
-    pub(crate) fn note(&self, status: Status, revision: i64) -> bool {
+    pub(crate) fn update(&self, status: Status, revision: i64) -> bool {
         let mut inner = self.inner();
         let changed = inner.status.leader != status.leader;
         if changed || inner.status.epoch != status.epoch {
             let leader = status.leader.map(|leader| leader.to_string());
-            inner.reigns.note(wall_ms(), leader.as_deref().map(|leader| (leader, status.epoch)));
+            inner.leader_history.record(wall_ms(), leader.as_deref().map(|leader| (leader, status.epoch)));
         }
         if TermAndRole::of(&inner.status) != TermAndRole::of(&status) {
             self.term_and_role.store(Arc::new(TermAndRole::of(&status)));
@@ -113,10 +113,10 @@ impl StatusBoard {
         inner.status = status;
         inner.revision = revision;
         drop(inner);
-        self.leadership.send_if_modified(|known| {
-            let now = Leadership::of(&status, known.leaderless);
-            let modified = *known != now;
-            *known = now;
+        self.leadership.send_if_modified(|current| {
+            let updated = Leadership::of(&status, current.leaderless_since);
+            let modified = *current != updated;
+            *current = updated;
             modified
         });
         changed
@@ -150,10 +150,10 @@ impl StatusBoard {
         self.inner().overdue_promotion.clone()
     }
 
-    pub(crate) fn note_learners(&self, learners: impl Iterator<Item = LearnerProgress>) {
-        let noted = &mut self.inner().learners;
-        noted.clear();
-        noted.extend(learners);
+    pub(crate) fn set_learners(&self, learners: impl Iterator<Item = LearnerProgress>) {
+        let stored = &mut self.inner().learners;
+        stored.clear();
+        stored.extend(learners);
     }
 
     /// Returns the learners' progress. Empty unless this member is the leader.
@@ -161,30 +161,30 @@ impl StatusBoard {
         self.inner().learners.clone()
     }
 
-    pub(crate) fn note_decision(&self, event: StatusEvent) {
+    pub(crate) fn record_decision(&self, event: StatusEvent) {
         let mut inner = self.inner();
-        if inner.decisions.len() == DECISIONS_KEPT {
+        if inner.decisions.len() == DECISIONS_MAX {
             inner.decisions.pop_front();
         }
         inner.decisions.push_back(event);
     }
 
     /// Returns the leaders of the last few minutes, by member id.
-    pub(crate) fn reigns(&self) -> Vec<LeaderPeriod> {
-        self.inner().reigns.all()
+    pub(crate) fn leader_history(&self) -> Vec<LeaderPeriod> {
+        self.inner().leader_history.all()
     }
 
     /// Returns each member's last known log index and requests a refresh. The values date from just after the previous call.
-    pub(crate) fn look_at_logs(&self) -> SmallMap<NodeId, u64> {
-        self.logs_wanted.store(true, Ordering::Relaxed);
-        self.inner().logs.clone()
+    pub(crate) fn poll_last_indexes(&self) -> SmallMap<NodeId, u64> {
+        self.last_indexes_requested.store(true, Ordering::Relaxed);
+        self.inner().last_indexes.clone()
     }
 
     /// Records each member's last log index, if a refresh was requested.
-    pub(crate) fn note_logs<I: Iterator<Item = (NodeId, u64)>>(&self, logs: impl FnOnce() -> I) {
-        if self.logs_wanted.load(Ordering::Relaxed) {
-            self.logs_wanted.store(false, Ordering::Relaxed);
-            self.inner().logs = logs().collect();
+    pub(crate) fn refresh_last_indexes<I: Iterator<Item = (NodeId, u64)>>(&self, last_indexes: impl FnOnce() -> I) {
+        if self.last_indexes_requested.load(Ordering::Relaxed) {
+            self.last_indexes_requested.store(false, Ordering::Relaxed);
+            self.inner().last_indexes = last_indexes().collect();
         }
     }
 

@@ -15,14 +15,14 @@ pub(crate) type ViewSender = tokio::sync::oneshot::Sender<Arc<ReadView>>;
 
 thread_local! {
     /// True on the replica's thread, where a reader can never run during an iteration.
-    static PUBLISHES: Cell<bool> = const { Cell::new(false) };
+    static IS_PUBLISHER_THREAD: Cell<bool> = const { Cell::new(false) };
 }
 
 /// The slot that holds the published view. It is empty during some iterations of the replica loop.
 #[derive(Default)]
 pub(crate) struct PublishedView {
     view: ArcSwapOption<ReadView>,
-    is_wanted: AtomicBool,
+    is_requested: AtomicBool,
 }
 
 /// A briefly borrowed view. Borrowing it writes to no shared memory.
@@ -30,7 +30,7 @@ pub(crate) struct BorrowedView(Guard<Option<Arc<ReadView>>>);
 
 impl PublishedView {
     pub(crate) fn publish(&self, view: ReadView) {
-        PUBLISHES.set(true);
+        IS_PUBLISHER_THREAD.set(true);
         self.view.store(Some(Arc::new(view)));
     }
 
@@ -39,15 +39,15 @@ impl PublishedView {
     }
 
     /// Returns whether another thread has requested the view since the last call.
-    pub(crate) fn take_wanted(&self) -> bool {
-        self.is_wanted.load(Ordering::Relaxed) && self.is_wanted.swap(false, Ordering::Relaxed)
+    pub(crate) fn take_requested(&self) -> bool {
+        self.is_requested.load(Ordering::Relaxed) && self.is_requested.swap(false, Ordering::Relaxed)
     }
 
     /// Returns `None` while the view is withdrawn.
     pub(crate) fn get(&self) -> Option<BorrowedView> {
         let view = self.view.load();
-        if (view.is_none() || !PUBLISHES.get()) && !self.is_wanted.load(Ordering::Relaxed) {
-            self.is_wanted.store(true, Ordering::Relaxed);
+        if (view.is_none() || !IS_PUBLISHER_THREAD.get()) && !self.is_requested.load(Ordering::Relaxed) {
+            self.is_requested.store(true, Ordering::Relaxed);
         }
         view.is_some().then(|| BorrowedView(view))
     }
@@ -55,7 +55,7 @@ impl PublishedView {
 
 impl BorrowedView {
     /// Converts the borrow into an owned reference.
-    pub(crate) fn keep(self) -> Arc<ReadView> {
+    pub(crate) fn into_owned(self) -> Arc<ReadView> {
         Arc::clone(&self)
     }
 }

@@ -9,7 +9,7 @@
 //! A slow client never blocks the member. Unread events are queued up to the stream's limit. Beyond that, the watcher keeps only
 //! a cursor and replays the history when the client resumes reading.
 
-use crate::budget::BudgetShare;
+use crate::budget::BudgetReservation;
 use etcd_member::WatchStreamRequest;
 use etcd_wire::error::KnownError;
 use keyspace::{StreamId, WatchResponse};
@@ -23,9 +23,9 @@ pub(crate) enum WatchCommand {
     /// A client opened a stream.
     Open {
         stream: StreamId,
-        said: mpsc::UnboundedSender<MessageToWatchStream>,
+        sender: mpsc::UnboundedSender<MessageToWatchStream>,
         /// The command's share of the queue budget.
-        _place: BudgetShare,
+        _permit: BudgetReservation,
     },
     /// A client request on an open stream.
     Request(StreamId, WatchStreamRequest),
@@ -37,9 +37,9 @@ pub(crate) enum WatchCommand {
 #[derive(Debug)]
 pub(crate) enum MessageToWatchStream {
     /// Completes a request, with its response if it has one.
-    Answer(Option<WatchResponse>),
+    Response(Option<WatchResponse>),
     /// An unsolicited message, such as events.
-    News(WatchResponse),
+    Notification(WatchResponse),
     /// Ends the stream with this error.
     End(KnownError),
 }
@@ -47,26 +47,26 @@ pub(crate) enum MessageToWatchStream {
 /// A handle through which watch streams send commands.
 #[derive(Clone, Debug)]
 pub(crate) struct WatchHandle {
-    asks: mpsc::UnboundedSender<WatchCommand>,
-    last: Arc<AtomicU64>,
+    commands: mpsc::UnboundedSender<WatchCommand>,
+    last_stream_id: Arc<AtomicU64>,
 }
 
 impl WatchHandle {
     pub(crate) fn new() -> (WatchHandle, mpsc::UnboundedReceiver<WatchCommand>) {
-        let (asks, received) = mpsc::unbounded_channel();
-        (WatchHandle { asks, last: Arc::default() }, received)
+        let (commands, receiver) = mpsc::unbounded_channel();
+        (WatchHandle { commands, last_stream_id: Arc::default() }, receiver)
     }
 
     /// Opens a stream.
-    pub(crate) fn open(&self, place: BudgetShare) -> (StreamId, mpsc::UnboundedReceiver<MessageToWatchStream>) {
-        let stream = StreamId(self.last.fetch_add(1, Ordering::Relaxed) + 1);
-        let (said, hears) = mpsc::unbounded_channel();
-        self.tell(WatchCommand::Open { stream, said, _place: place });
-        (stream, hears)
+    pub(crate) fn open(&self, permit: BudgetReservation) -> (StreamId, mpsc::UnboundedReceiver<MessageToWatchStream>) {
+        let stream = StreamId(self.last_stream_id.fetch_add(1, Ordering::Relaxed) + 1);
+        let (sender, receiver) = mpsc::unbounded_channel();
+        self.send(WatchCommand::Open { stream, sender, _permit: permit });
+        (stream, receiver)
     }
 
     /// Send errors are ignored: a stopped member has already ended all streams.
-    pub(crate) fn tell(&self, ask: WatchCommand) {
-        let _ = self.asks.send(ask);
+    pub(crate) fn send(&self, command: WatchCommand) {
+        let _ = self.commands.send(command);
     }
 }

@@ -1,6 +1,6 @@
 //! Worker threads for jobs that would block a serving thread too long: large reads, large responses and checksums.
 
-use crate::priority::give_way;
+use crate::priority::lower_thread_priority;
 use keyspace::Query;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -29,15 +29,15 @@ pub(crate) struct WorkerThreadPool(Option<Runtime>);
 impl Workers {
     pub(crate) fn new(name: &str) -> io::Result<Workers> {
         let threads = std::thread::available_parallelism().map_or(1, usize::from).max(THREADS_MIN);
-        let pool = |kind: &str, begin: fn()| {
+        let pool = |kind: &str, on_start: fn()| {
             let mut builder = Builder::new_current_thread();
-            builder.thread_name(format!("{name}-{kind}")).max_blocking_threads(threads).on_thread_start(begin);
+            builder.thread_name(format!("{name}-{kind}")).max_blocking_threads(threads).on_thread_start(on_start);
             builder.build().map(|runtime| WorkerThreadPool(Some(runtime)))
         };
         Ok(Workers {
             readers: pool("reader", || ())?,
             scanners: pool("scanner", || ())?,
-            background: pool("background", give_way)?,
+            background: pool("background", lower_thread_priority)?,
         })
     }
 
@@ -49,8 +49,8 @@ impl Workers {
 
 impl WorkerThreadPool {
     /// Runs `work` on one of the pool's threads.
-    pub(crate) fn run<T: Send + 'static>(&self, make: impl FnOnce() -> T + Send + 'static) -> impl Future<Output = T> + 'static {
-        run_on(self.0.as_ref().expect("runtime is present until drop").handle().clone(), make)
+    pub(crate) fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> impl Future<Output = T> + 'static {
+        run_on(self.0.as_ref().expect("runtime is present until drop").handle().clone(), work)
     }
 }
 
@@ -63,24 +63,24 @@ impl Drop for WorkerThreadPool {
 
 /// Runs the closure inline, or on a blocking thread if `is_large`. The current thread serves other clients and may be the
 /// replica's.
-pub(crate) async fn make<T: Send + 'static>(is_much: bool, make: impl FnOnce() -> T + Send + 'static) -> T {
-    if is_much { run_on(Handle::current(), make).await } else { make() }
+pub(crate) async fn offload_if<T: Send + 'static>(is_large: bool, offload_if: impl FnOnce() -> T + Send + 'static) -> T {
+    if is_large { run_on(Handle::current(), offload_if).await } else { offload_if() }
 }
 
-async fn run_on<T: Send + 'static>(pool: Handle, make: impl FnOnce() -> T + Send + 'static) -> T {
-    let made = Arc::new(Mutex::new(None));
-    let place = made.clone();
+async fn run_on<T: Send + 'static>(pool: Handle, work: impl FnOnce() -> T + Send + 'static) -> T {
+    let result = Arc::new(Mutex::new(None));
+    let slot = result.clone();
     let job: Job = Box::new(move || {
         // Skip the job if the caller was cancelled.
-        if Arc::strong_count(&place) > 1 {
-            let made = paced(|| catch_unwind(AssertUnwindSafe(make)));
-            *place.lock().unwrap_or_else(PoisonError::into_inner) = Some(made);
+        if Arc::strong_count(&slot) > 1 {
+            let result = paced(|| catch_unwind(AssertUnwindSafe(work)));
+            *slot.lock().unwrap_or_else(PoisonError::into_inner) = Some(result);
         }
     });
     let _ = pool.spawn_blocking(job).await;
-    let made = made.lock().unwrap_or_else(PoisonError::into_inner).take();
-    match made {
-        Some(made) => made.unwrap_or_else(|panic| resume_unwind(panic)),
+    let result = result.lock().unwrap_or_else(PoisonError::into_inner).take();
+    match result {
+        Some(result) => result.unwrap_or_else(|panic| resume_unwind(panic)),
         // The member is shutting down.
         None => std::future::pending().await,
     }

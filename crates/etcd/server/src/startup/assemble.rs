@@ -6,7 +6,7 @@ use crate::loops::codec::EtcdCodec;
 use crate::loops::types::{Protocol, ProtocolRunner, Replica};
 use crate::peer::member_list::StoredMemberList;
 use consensus::{EntryKind, SmallMap, StateMachine};
-use etcd_storage::{Machine, OpenedMemberFolder};
+use etcd_storage::{Machine, OpenedMemberDir};
 use etcd_wire::conf_change::ConfChange;
 use keyspace::{LeaseFailoverSettings, Member, MemberChange};
 use replica::Options;
@@ -21,17 +21,17 @@ const READ_BYTES: usize = 1 << 20;
 const UNDEFERRED_KEYS_MAX: usize = 16;
 
 /// Recovers the membership.
-pub(crate) fn recover(store: &OpenedMemberFolder) -> Result<StoredMemberList, FatalError> {
+pub(crate) fn recover(store: &OpenedMemberDir) -> Result<StoredMemberList, FatalError> {
     let mut members: SmallMap<u64, Member> = store.machine.members().map(|member| (member.id, member.clone())).collect();
     if members.is_empty() {
-        members = founders(store)?;
+        members = initial_members(store)?;
     }
     Ok(StoredMemberList::of(members.into_values()))
 }
 
 /// Reads the initial members from the log. Until something is applied, the log is uncompacted and starts with one entry per
 /// initial member.
-fn founders(store: &OpenedMemberFolder) -> Result<SmallMap<u64, Member>, FatalError> {
+fn initial_members(store: &OpenedMemberDir) -> Result<SmallMap<u64, Member>, FatalError> {
     let mut members = SmallMap::new();
     let reader = store.log.reader();
     let mut first = store.recovered.base.index + 1;
@@ -45,8 +45,8 @@ fn founders(store: &OpenedMemberFolder) -> Result<SmallMap<u64, Member>, FatalEr
             if entry.kind != EntryKind::Configuration {
                 return Ok(members);
             }
-            let why = |error| FatalError::Log(format!("cannot decode log entry {}: {error}", entry.position));
-            let (_, change) = ConfChange::decode(&entry.data).map_err(why)?;
+            let decode_error = |error| FatalError::Log(format!("cannot decode log entry {}: {error}", entry.position));
+            let (_, change) = ConfChange::decode(&entry.data).map_err(decode_error)?;
             if let Some(MemberChange::Add(member)) = change {
                 members.insert(member.id, member);
             }
@@ -59,8 +59,8 @@ fn founders(store: &OpenedMemberFolder) -> Result<SmallMap<u64, Member>, FatalEr
 /// heartbeats, then in whole seconds.
 fn min_lease_ttl(heartbeat: Duration, election: Duration) -> i64 {
     let ticks = election.as_millis() / heartbeat.as_millis().max(1);
-    let least = ticks * 3 / 2 * heartbeat.as_millis();
-    i64::try_from(least.div_ceil(1000)).unwrap_or(i64::MAX)
+    let min_millis = ticks * 3 / 2 * heartbeat.as_millis();
+    i64::try_from(min_millis.div_ceil(1000)).unwrap_or(i64::MAX)
 }
 
 /// Builds the protocol and the replica from the recovered state.
@@ -79,7 +79,7 @@ pub(crate) fn member(
     machine.set_lease_settings(LeaseFailoverSettings { extension: config.election_timeout, ..LeaseFailoverSettings::default() });
     machine.defer_reads_above(UNDEFERRED_KEYS_MAX);
     let recovered = raft::Recovered {
-        promise: log.promise,
+        promise: log.hard_state,
         base: log.base,
         terms: log.terms.clone(),
         last: log.last,
@@ -115,8 +115,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_shortest_lease_is_that_of_gos_members() {
-        let shortest = |heartbeat, election| min_lease_ttl(Duration::from_millis(heartbeat), Duration::from_millis(election));
-        assert_eq!((shortest(100, 1000), shortest(1000, 5000), shortest(500, 2500)), (2, 7, 4));
+    fn min_lease_ttl_matches_go_etcd() {
+        let min_ttl = |heartbeat, election| min_lease_ttl(Duration::from_millis(heartbeat), Duration::from_millis(election));
+        assert_eq!((min_ttl(100, 1000), min_ttl(1000, 5000), min_ttl(500, 2500)), (2, 7, 4));
     }
 }

@@ -10,7 +10,7 @@ use crate::peer_port::StartGate;
 use crate::shared::handle::ReplicaHandle;
 use consensus::NodeId;
 use etcd_migrate::initial_cluster::check_member;
-use etcd_storage::{BlankFolder, DataFileCacheSizes, OpenedMemberFolder};
+use etcd_storage::{BlankDir, DataFileCacheSizes, OpenedMemberDir};
 use etcd_wire::bootstrap::bootstrap;
 use etcd_wire::json::{self, Member};
 use etcd_wire::peer::http::{CLUSTER_ID, HAS_DATA, MEMBERS, STARTING};
@@ -21,26 +21,26 @@ use storage::Identity;
 use tracing::{info, warn};
 
 /// Timeout for querying whether a peer knows this member. The peer may spend 400 ms of it waiting for a quorum.
-const ASKING: Duration = Duration::from_secs(2);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 /// Delay before querying unresponsive peers again.
-const PAUSE: Duration = Duration::from_millis(100);
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// Minimum time to wait for a connection from an unlisted peer. Peers dial a missing member every 100 ms.
 const DIAL_WAIT_MIN: Duration = Duration::from_millis(300);
 
 /// Bootstraps a member in an empty data directory.
-pub(crate) async fn found(
-    blank: BlankFolder,
+pub(crate) async fn bootstrap_member(
+    blank: BlankDir,
     config: &Config,
     client: &HttpClient,
     gate: &StartGate,
-) -> Result<OpenedMemberFolder, StartError> {
+) -> Result<OpenedMemberDir, StartError> {
     let bootstrap = bootstrap(&config.initial_cluster, &config.initial_cluster_token);
     check_member(&config.initial_cluster, &config.name, &config.initial_advertise_peer_urls)?;
     let me = bootstrap.ids[&config.name];
     let identity = Identity::of(bootstrap.cluster_id, me);
-    gate.say_unborn(identity);
-    refuse_if_known(config, identity, client).await?;
-    if config.initial_cluster.len() == 1 && !config.found_anew {
+    gate.set_bootstrap_identity(identity);
+    ensure_not_bootstrapped(config, identity, client).await?;
+    if config.initial_cluster.len() == 1 && !config.rebootstrap {
         // The first member of a cluster that later grew still lists only itself in --initial-cluster, as with kubeadm. After
         // losing its data it has no peer to query and would bootstrap a second cluster with the same id. Its former peers keep
         // dialing it, so wait for them.
@@ -50,20 +50,20 @@ pub(crate) async fn found(
         }
     }
     info!(%identity, members = bootstrap.entries.len(), "bootstrapping a cluster");
-    let created = blank.create_keyspace(identity, bootstrap.promise, bootstrap.entries, DataFileCacheSizes::default());
+    let created = blank.create_keyspace(identity, bootstrap.hard_state, bootstrap.entries, DataFileCacheSizes::default());
     Ok(created.map_err(FatalError::from)?)
 }
 
 /// Completes if this member bootstrapped alone while its former peers were down, and at least two of them (a possible quorum)
 /// have returned. A recovered member has removed its peers and is not affected.
 pub(crate) async fn duplicate_cluster(config: &Config, handle: &ReplicaHandle, rejected: &RejectedPeers) {
-    while config.initial_cluster.len() == 1 && !config.found_anew {
+    while config.initial_cluster.len() == 1 && !config.rebootstrap {
         if rejected.other_history_count() >= 2
             && handle.members().await.is_some_and(|list| list.members.len() == 1 && list.removed.is_empty())
         {
             return;
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(RETRY_DELAY).await;
     }
     std::future::pending().await
 }
@@ -77,54 +77,54 @@ pub(crate) async fn duplicate_cluster(config: &Config, handle: &ReplicaHandle, r
 /// Also waits while a peer has data but no quorum, because re-bootstrapping would fork the cluster's history. Only an operator
 /// may abandon that data, and only if the peer can distinguish the two histories. A peer that never learned this member's data
 /// directory id would mistake the new log for a continuation of the old one.
-async fn refuse_if_known(config: &Config, me: Identity, client: &HttpClient) -> Result<(), StartError> {
-    let mut silent: Vec<_> = config.initial_cluster.iter().filter(|member| member.name != config.name).collect();
-    let enough = config.initial_cluster.len() / 2;
-    let mut answered = 0;
-    let mut told = None;
+async fn ensure_not_bootstrapped(config: &Config, me: Identity, client: &HttpClient) -> Result<(), StartError> {
+    let mut pending: Vec<_> = config.initial_cluster.iter().filter(|member| member.name != config.name).collect();
+    let responses_needed = config.initial_cluster.len() / 2;
+    let mut responses = 0;
+    let mut last_logged = None;
     loop {
-        let questions: Vec<_> = silent
+        let queries: Vec<_> = pending
             .drain(..)
             .map(|member| {
                 let (client, urls) = (client.clone(), member.peer_urls.clone());
-                let own = config.initial_advertise_peer_urls.clone();
-                (member, tokio::spawn(async move { ask(&client, &urls, me, &own).await }))
+                let own_urls = config.initial_advertise_peer_urls.clone();
+                (member, tokio::spawn(async move { query_peer(&client, &urls, me, &own_urls).await }))
             })
             .collect();
         let mut with_data = Vec::new();
         let mut starting = false;
-        for (member, question) in questions {
-            match question.await.unwrap_or(PeerAnswer::Nothing) {
-                PeerAnswer::Unknown => {
+        for (member, query) in queries {
+            match query.await.unwrap_or(PeerVerdict::Inconclusive) {
+                PeerVerdict::Unknown => {
                     // The peer may have started after the initial version check.
                     check_peers(client, &member.peer_urls).await?;
-                    answered += 1;
+                    responses += 1;
                 }
-                PeerAnswer::Added { peer, id, ran: true } => return Err(already_bootstrapped(config, id, &peer)),
-                PeerAnswer::Added { peer, .. } => {
+                PeerVerdict::Added { peer, id, ran: true } => return Err(already_bootstrapped(config, id, &peer)),
+                PeerVerdict::Added { peer, .. } => {
                     return Err(StartError::Joining(format!(
                         "the value is \"new\", but this member was added to the running cluster at {peer}; start it with \
                          --initial-cluster-state=existing"
                     )));
                 }
-                PeerAnswer::Known(peer) => {
+                PeerVerdict::Known(peer) => {
                     return Err(already_bootstrapped(config, me.member(), &peer));
                 }
-                PeerAnswer::HasData { knows_me: false } if config.found_anew => {
-                    return Err(StartError::CannotPart { member: member.name.clone() });
+                PeerVerdict::HasData { knows_me: false } if config.rebootstrap => {
+                    return Err(StartError::UnsafeRebootstrap { member: member.name.clone() });
                 }
-                PeerAnswer::HasData { .. } => {
+                PeerVerdict::HasData { .. } => {
                     with_data.push(member.name.as_str());
-                    silent.push(member);
+                    pending.push(member);
                 }
-                PeerAnswer::Starting => {
+                PeerVerdict::Starting => {
                     starting = true;
-                    silent.push(member);
+                    pending.push(member);
                 }
-                PeerAnswer::Nothing => silent.push(member),
+                PeerVerdict::Inconclusive => pending.push(member),
             }
         }
-        if answered >= enough && !starting && (config.found_anew || with_data.is_empty()) {
+        if responses >= responses_needed && !starting && (config.rebootstrap || with_data.is_empty()) {
             if !with_data.is_empty() {
                 warn!(
                     "--found-anew: bootstrapping an EMPTY cluster with a new history, without the data of {}; remove the \
@@ -134,14 +134,14 @@ async fn refuse_if_known(config: &Config, me: Identity, client: &HttpClient) -> 
             }
             return Ok(());
         }
-        let waiting: Vec<&str> = silent.iter().map(|member| member.name.as_str()).collect();
-        let now = Some((waiting.join(", "), with_data.join(", ")));
-        if told != now {
-            tell(&waiting, &with_data);
-            told = now;
+        let waiting: Vec<&str> = pending.iter().map(|member| member.name.as_str()).collect();
+        let state = Some((waiting.join(", "), with_data.join(", ")));
+        if last_logged != state {
+            log_waiting(&waiting, &with_data);
+            last_logged = state;
         }
         // A starting peer will soon know whether it has data, so retry sooner.
-        tokio::time::sleep(if starting { PAUSE / 10 } else { PAUSE }).await;
+        tokio::time::sleep(if starting { RETRY_DELAY / 10 } else { RETRY_DELAY }).await;
     }
 }
 
@@ -153,11 +153,11 @@ pub(crate) fn already_bootstrapped(config: &Config, me: NodeId, peer: &Url) -> S
         name: config.name.clone(),
         peer_urls: urls.join(","),
         peer: peer.to_string(),
-        folder: config.data_dir.display().to_string(),
+        dir: config.data_dir.display().to_string(),
     }
 }
 
-fn tell(waiting: &[&str], with_data: &[&str]) {
+fn log_waiting(waiting: &[&str], with_data: &[&str]) {
     if with_data.is_empty() {
         info!(
             waiting_for = waiting.join(", "),
@@ -177,7 +177,7 @@ fn tell(waiting: &[&str], with_data: &[&str]) {
 
 /// The result of querying whether a peer knows this member.
 #[derive(PartialEq, Eq, Debug)]
-enum PeerAnswer {
+enum PeerVerdict {
     /// The peer has seen this member run.
     Known(Url),
     /// The peer has never seen this member run.
@@ -198,45 +198,46 @@ enum PeerAnswer {
     /// The peer does not know yet whether it has data.
     Starting,
     /// No usable response.
-    Nothing,
+    Inconclusive,
 }
 
 /// Queries one peer, trying each of its URLs.
-async fn ask(client: &HttpClient, urls: &[Url], me: Identity, own: &[Url]) -> PeerAnswer {
-    let mut word = PeerAnswer::Nothing;
+async fn query_peer(client: &HttpClient, urls: &[Url], me: Identity, own_urls: &[Url]) -> PeerVerdict {
+    let mut fallback = PeerVerdict::Inconclusive;
     for url in urls {
-        let Ok((head, body)) = client.get(url, MEMBERS, ASKING).await else { continue };
-        match understand(url, head.headers(), &body, me, own) {
-            PeerAnswer::Nothing => {}
-            PeerAnswer::Starting => word = PeerAnswer::Starting,
-            said => return said,
+        let Ok((head, body)) = client.get(url, MEMBERS, QUERY_TIMEOUT).await else { continue };
+        match interpret_response(url, head.headers(), &body, me, own_urls) {
+            PeerVerdict::Inconclusive => {}
+            PeerVerdict::Starting => fallback = PeerVerdict::Starting,
+            verdict => return verdict,
         }
     }
-    word
+    fallback
 }
 
 /// Interprets a `/members` response. The peer has seen `me` run if it knows its data directory id or lists its client URLs, which
 /// a member publishes once it is serving.
-fn understand(url: &Url, headers: &HeaderMap, body: &[u8], me: Identity, own: &[Url]) -> PeerAnswer {
-    let met = known_members::said(headers).is_some_and(|births| births.get(me.member()).is_some());
+fn interpret_response(url: &Url, headers: &HeaderMap, body: &[u8], me: Identity, own_urls: &[Url]) -> PeerVerdict {
+    let knows_dir_id = known_members::parse_dir_ids(headers).is_some_and(|dir_ids| dir_ids.get(me.member()).is_some());
     let cluster = headers.get(CLUSTER_ID).and_then(|id| id.to_str().ok());
     // Do not wait for another cluster's data at a misconfigured address.
     if headers.contains_key(HAS_DATA) && cluster == Some(format!("{:x}", me.cluster()).as_str()) {
-        return PeerAnswer::HasData { knows_me: met };
+        return PeerVerdict::HasData { knows_me: knows_dir_id };
     }
     if body == STARTING.as_bytes() {
-        return PeerAnswer::Starting;
+        return PeerVerdict::Starting;
     }
-    let Ok(members) = json::from_slice::<Vec<Member>>("members", body) else { return PeerAnswer::Nothing };
-    let runs = members.iter().any(|member| !member.client_urls.is_empty());
-    let here =
-        |member: &&Member| !own.is_empty() && own.iter().all(|url| member.peer_urls.iter().any(|known| known == url.as_str()));
+    let Ok(members) = json::from_slice::<Vec<Member>>("members", body) else { return PeerVerdict::Inconclusive };
+    let is_running = members.iter().any(|member| !member.client_urls.is_empty());
+    let has_own_urls = |member: &&Member| {
+        !own_urls.is_empty() && own_urls.iter().all(|url| member.peer_urls.iter().any(|known| known == url.as_str()))
+    };
     // Check this first: a member that was replaced is still remembered under its old id.
-    if let Some(member) = members.iter().find(here).filter(|member| runs && member.id != me.member().0) {
-        return PeerAnswer::Added { peer: url.clone(), id: NodeId(member.id), ran: !member.client_urls.is_empty() };
+    if let Some(member) = members.iter().find(has_own_urls).filter(|member| is_running && member.id != me.member().0) {
+        return PeerVerdict::Added { peer: url.clone(), id: NodeId(member.id), ran: !member.client_urls.is_empty() };
     }
     let announced = members.iter().any(|member| member.id == me.member().0 && !member.client_urls.is_empty());
-    if met || announced { PeerAnswer::Known(url.clone()) } else { PeerAnswer::Unknown }
+    if knows_dir_id || announced { PeerVerdict::Known(url.clone()) } else { PeerVerdict::Unknown }
 }
 
 #[cfg(test)]
@@ -245,28 +246,28 @@ mod tests {
     use hyper::header::{HeaderName, HeaderValue};
 
     #[test]
-    fn only_data_of_this_cluster_are_waited_for() {
+    fn only_data_of_this_cluster_blocks_bootstrap() {
         let me = Identity::of(0xc1, NodeId(1));
-        let said = |cluster: &'static str, births: &'static str| {
-            let headers = [("x-etcd-cluster-id", cluster), ("x-quorate-births", births), ("x-quorate-has-data", "true")];
+        let verdict = |cluster: &'static str, dir_ids: &'static str| {
+            let headers = [("x-etcd-cluster-id", cluster), ("x-quorate-births", dir_ids), ("x-quorate-has-data", "true")];
             let headers = headers.map(|(name, value)| (HeaderName::from_static(name), HeaderValue::from_static(value)));
             let url = Url::parse("http://127.0.0.1:2380").unwrap();
-            understand(&url, &HeaderMap::from_iter(headers), b"etcdserver: no leader\n", me, &[])
+            interpret_response(&url, &HeaderMap::from_iter(headers), b"etcdserver: no leader\n", me, &[])
         };
-        assert_eq!(said("c1", "1=a,2=b"), PeerAnswer::HasData { knows_me: true });
-        assert_eq!(said("c1", "2=b"), PeerAnswer::HasData { knows_me: false });
-        assert_eq!(said("c2", "1=a,2=b"), PeerAnswer::Nothing);
+        assert_eq!(verdict("c1", "1=a,2=b"), PeerVerdict::HasData { knows_me: true });
+        assert_eq!(verdict("c1", "2=b"), PeerVerdict::HasData { knows_me: false });
+        assert_eq!(verdict("c2", "1=a,2=b"), PeerVerdict::Inconclusive);
     }
 
     #[test]
-    fn whoever_takes_the_place_of_a_member_that_is_remembered_is_told_to_join() {
+    fn replacement_for_known_member_must_join() {
         let me = Identity::of(0xc1, NodeId(1));
         let headers = [("x-etcd-cluster-id", "c1"), ("x-quorate-births", "1=a,2=b")];
         let headers = headers.map(|(name, value)| (HeaderName::from_static(name), HeaderValue::from_static(value)));
         let url = |port| Url::parse(&format!("http://127.0.0.1:{port}")).unwrap();
         let members = br#"[{"id":2,"peerURLs":["http://127.0.0.1:2"],"name":"m2","clientURLs":["http://127.0.0.1:3"]},
             {"id":7,"peerURLs":["http://127.0.0.1:1"],"name":""}]"#;
-        let answer = understand(&url(2), &HeaderMap::from_iter(headers), members, me, &[url(1)]);
-        assert_eq!(answer, PeerAnswer::Added { peer: url(2), id: NodeId(7), ran: false });
+        let verdict = interpret_response(&url(2), &HeaderMap::from_iter(headers), members, me, &[url(1)]);
+        assert_eq!(verdict, PeerVerdict::Added { peer: url(2), id: NodeId(7), ran: false });
     }
 }

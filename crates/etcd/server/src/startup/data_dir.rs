@@ -6,20 +6,20 @@ use crate::error::StartError;
 use etcd_migrate::data_dir::{clear_staging, inspect_data_dir};
 use etcd_migrate::import;
 use etcd_storage::layout::{Contents, Layout, MEMBER, migrate};
-use etcd_storage::{BlankOrKeyspaceFolder, ConfiguredLogFolder, DataFileCacheSizes, Folders, keep_private, open_keyspace};
-use runtime::busy::busy;
-use runtime::clock::unforeseen;
+use etcd_storage::{ConfiguredWalDir, DataFileCacheSizes, MemberDirs, OpenOutcome, open_keyspace, restrict_permissions};
+use runtime::busy::log_if_slow;
+use runtime::clock::random_u64;
 use storage::{Disk, LogOptions};
 use tracing::{info, warn};
 
 /// Locks and reads the data directory, in the current format.
-pub(crate) fn open(config: &Config) -> Result<(BlankOrKeyspaceFolder, Disk), StartError> {
+pub(crate) fn open(config: &Config) -> Result<(OpenOutcome, Disk), StartError> {
     // The path must be absolute: it is recorded in the WAL directory, and may be read from any working directory.
     let data_dir = std::path::absolute(&config.data_dir).unwrap_or_else(|_| config.data_dir.clone());
     import::resume(&data_dir)?;
     match inspect_data_dir(&data_dir)? {
-        Contents::GoEtcd => busy(format!("importing the etcd data in {}", data_dir.display()), || {
-            import::take_over(&config.data_dir, config.wal_dir.as_deref())
+        Contents::GoEtcd => log_if_slow(format!("importing the etcd data in {}", data_dir.display()), || {
+            import::import_data_dir(&config.data_dir, config.wal_dir.as_deref())
         })?,
         Contents::Legacy | Contents::Migrating => {
             recovery_flags::record_legacy(config, &Disk::private(&data_dir))?;
@@ -34,15 +34,15 @@ pub(crate) fn open(config: &Config) -> Result<(BlankOrKeyspaceFolder, Disk), Sta
     let new_disk = config.test_disk.unwrap_or(Disk::private);
     let layout = Layout::current(&data_dir);
     let disk = layout.disk(new_disk);
-    let log = config.wal_dir.as_deref().map(|directory| ConfiguredLogFolder { disk: new_disk(directory), draw: unforeseen });
+    let log = config.wal_dir.as_deref().map(|directory| ConfiguredWalDir { disk: new_disk(directory), generate_id: random_u64 });
     let reading = format!("reading the log in {}", config.wal_dir.as_ref().unwrap_or(&config.data_dir).display());
-    let directories = Folders { data: disk.clone(), log };
-    let opened = busy(reading, || open_keyspace(directories, LogOptions::default(), DataFileCacheSizes::default()))?;
+    let directories = MemberDirs { data: disk.clone(), log };
+    let opened = log_if_slow(reading, || open_keyspace(directories, LogOptions::default(), DataFileCacheSizes::default()))?;
     // Any output of an unfinished conversion is now stale.
     clear_staging(&data_dir)?;
     // Restrict permissions only now that the directories are known to belong to a member.
     for directory in [&data_dir, layout.root()].into_iter().chain(config.wal_dir.as_deref()) {
-        if let Err(exposed) = keep_private(directory) {
+        if let Err(exposed) = restrict_permissions(directory) {
             warn!("{exposed}");
         }
     }

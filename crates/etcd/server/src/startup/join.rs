@@ -10,9 +10,9 @@ use crate::peer::http::HttpClient;
 use crate::peer::known_members;
 use crate::peer::member_list::StoredMemberList;
 use crate::peer::version::check_peers;
-use consensus::{NodeId, Promise};
-use etcd_migrate::initial_cluster::are_same;
-use etcd_storage::{BlankFolder, DataFileCacheSizes, OpenedMemberFolder};
+use consensus::{HardState, NodeId};
+use etcd_migrate::initial_cluster::urls_match;
+use etcd_storage::{BlankDir, DataFileCacheSizes, OpenedMemberDir};
 use etcd_wire::json::{self, Member};
 use etcd_wire::peer::http::{CLUSTER_ID, MEMBERS, parse_id};
 use etcd_wire::url::Url;
@@ -22,21 +22,21 @@ use tokio::time::{Instant, sleep};
 use tracing::info;
 
 /// Timeout for one member list request.
-const ASKING: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Total time for which unresponsive peers are retried.
-const PATIENCE: Duration = Duration::from_secs(10);
-const PAUSE: Duration = Duration::from_millis(200);
+const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
+const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// Initializes a member in an empty data directory and returns it with the membership.
 pub(crate) async fn join(
-    blank: BlankFolder,
+    blank: BlankDir,
     config: &Config,
     client: &HttpClient,
-) -> Result<(OpenedMemberFolder, StoredMemberList), StartError> {
-    let ClusterInfo { cluster, members, me } = ask(config, client).await?;
+) -> Result<(OpenedMemberDir, StoredMemberList), StartError> {
+    let ClusterInfo { cluster, members, me } = fetch_cluster_info(config, client).await?;
     let identity = Identity::of(cluster, me);
     info!(%identity, members = members.len(), "joining a cluster");
-    let created = blank.create_keyspace(identity, Promise::default(), Vec::new(), DataFileCacheSizes::default());
+    let created = blank.create_keyspace(identity, HardState::default(), Vec::new(), DataFileCacheSizes::default());
     let members = members.into_iter().map(|member| keyspace::Member {
         id: member.id,
         name: member.name,
@@ -55,64 +55,64 @@ struct ClusterInfo {
     me: NodeId,
 }
 
-async fn ask(config: &Config, client: &HttpClient) -> Result<ClusterInfo, StartError> {
-    let own = &config.initial_advertise_peer_urls;
-    let others = config.initial_cluster.iter().flat_map(|member| &member.peer_urls).filter(|url| !own.contains(url));
+async fn fetch_cluster_info(config: &Config, client: &HttpClient) -> Result<ClusterInfo, StartError> {
+    let own_urls = &config.initial_advertise_peer_urls;
+    let others = config.initial_cluster.iter().flat_map(|member| &member.peer_urls).filter(|url| !own_urls.contains(url));
     let others: Vec<&Url> = others.collect();
     if others.is_empty() {
         return Err(StartError::Joining(
-            "--initial-cluster lists no other member; use the value printed by `quorate member add`"
-                .to_owned(),
+            "--initial-cluster lists no other member; use the value printed by `quorate member add`".to_owned(),
         ));
     }
-    let until = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + JOIN_TIMEOUT;
     loop {
-        let mut silent = Vec::new();
+        let mut failures = Vec::new();
         for &url in &others {
-            match client.get(url, MEMBERS, ASKING).await {
+            match client.get(url, MEMBERS, REQUEST_TIMEOUT).await {
                 Ok((head, body)) => {
                     let cluster = head.headers().get(CLUSTER_ID).and_then(|id| id.to_str().ok()).and_then(parse_id);
                     let members = json::from_slice::<Vec<Member>>("members", &body).unwrap_or_default();
                     // A peer that has only just bootstrapped does not know yet which members ran before.
-                    let serves = members.iter().any(|member| !member.client_urls.is_empty());
-                    let (Some(NodeId(cluster)), true) = (cluster, serves) else {
-                        silent.push(format!("{url}: lists no started member"));
+                    let has_started_member = members.iter().any(|member| !member.client_urls.is_empty());
+                    let (Some(NodeId(cluster)), true) = (cluster, has_started_member) else {
+                        failures.push(format!("{url}: lists no started member"));
                         continue;
                     };
-                    let me = find(config, &members, url)?;
-                    let met = known_members::said(head.headers()).is_some_and(|births| births.get(me).is_some());
+                    let me = find_own_id(config, &members, url)?;
+                    let knows_dir_id =
+                        known_members::parse_dir_ids(head.headers()).is_some_and(|dir_ids| dir_ids.get(me).is_some());
                     let started = members.iter().any(|member| member.id == me.0 && !member.client_urls.is_empty());
-                    if met || started {
+                    if knows_dir_id || started {
                         return Err(already_bootstrapped(config, me, url));
                     }
                     check_peers(client, [url]).await?;
                     return Ok(ClusterInfo { cluster, members, me });
                 }
-                Err(error) => silent.push(format!("{url}: {error}")),
+                Err(error) => failures.push(format!("{url}: {error}")),
             }
         }
-        if Instant::now() >= until {
-            let why = format!("cannot fetch the member list from any member in --initial-cluster ({})", silent.join("; "));
-            return Err(StartError::Joining(why));
+        if Instant::now() >= deadline {
+            let reason = format!("cannot fetch the member list from any member in --initial-cluster ({})", failures.join("; "));
+            return Err(StartError::Joining(reason));
         }
-        sleep(PAUSE).await;
+        sleep(RETRY_DELAY).await;
     }
 }
 
 /// Finds this member's id in `members` by its peer URLs.
-fn find(config: &Config, members: &[Member], asked: &Url) -> Result<NodeId, StartError> {
-    let own = &config.initial_advertise_peer_urls;
+fn find_own_id(config: &Config, members: &[Member], peer_url: &Url) -> Result<NodeId, StartError> {
+    let own_urls = &config.initial_advertise_peer_urls;
     let listed = |member: &&Member| {
         let urls: Vec<Url> = member.peer_urls.iter().filter_map(|url| Url::parse(url).ok()).collect();
-        are_same(&urls, own)
+        urls_match(&urls, own_urls)
     };
     if let Some(me) = members.iter().find(listed) {
         return Ok(NodeId(me.id));
     }
-    let urls = own.iter().map(Url::as_str).collect::<Vec<_>>().join(",");
+    let urls = own_urls.iter().map(Url::as_str).collect::<Vec<_>>().join(",");
     let known = members.iter().map(|member| member.peer_urls.join(",")).collect::<Vec<_>>().join(", ");
     Err(StartError::Joining(format!(
-        "the cluster at {asked} has no member with the peer URL {urls} (it has {known}); add this member first: `quorate \
+        "the cluster at {peer_url} has no member with the peer URL {urls} (it has {known}); add this member first: `quorate \
          member add {} --peer-urls={urls}`",
         config.name
     )))

@@ -7,22 +7,22 @@ use crate::config::Config;
 use crate::error::{FatalError, StartError};
 use crate::peer::http::HttpClient;
 use etcd_migrate::recover::{self, RecoverError, running_quorum};
-use etcd_storage::OpenedMemberFolder;
+use etcd_storage::OpenedMemberDir;
 use etcd_storage::layout::RECOVERY_FLAG;
 use etcd_wire::url::Url;
 use journal::Journal;
 use std::io;
-use storage::{Disk, DiskOperation, Fault};
+use storage::{Disk, DiskError, DiskOperation};
 use tracing::{info, warn};
 
 /// Applies the flags to a member that has data.
 pub(crate) async fn apply(
     config: &Config,
-    store: &mut OpenedMemberFolder,
+    store: &mut OpenedMemberDir,
     disk: &Disk,
     client: &HttpClient,
 ) -> Result<(), StartError> {
-    if config.found_anew {
+    if config.rebootstrap {
         warn!(
             "--found-anew is ignored because this member has data. Remove it: after a quorum loses its disks, it would abandon the remaining data"
         );
@@ -30,29 +30,29 @@ pub(crate) async fn apply(
     if !config.force_new_cluster {
         return Ok(());
     }
-    let ignore = |why: &str| {
+    let ignore = |reason: &str| {
         warn!(
-            "--force-new-cluster is ignored because {why}. Remove the flag. To recover from quorum loss, stop all members and run `quorate recover {} --yes`",
+            "--force-new-cluster is ignored because {reason}. Remove the flag. To recover from quorum loss, stop all members and run `quorate recover {} --yes`",
             config.data_dir.display()
         );
     };
-    if was_seen(disk).map_err(fault(disk))? {
+    if has_marker(disk).map_err(marker_error(disk))? {
         ignore("it was also set at the previous start");
         return Ok(());
     }
-    let summary = match recover::look(store) {
+    let summary = match recover::summarize(store) {
         Ok(summary) => summary,
         Err(RecoverError::Disk(error)) => return Err(error.into()),
-        Err(why) => return Err(FatalError::Log(why.to_string()).into()),
+        Err(reason) => return Err(FatalError::Log(reason.to_string()).into()),
     };
     let get =
         async |url: &Url, path: &str, timeout| client.get(url, path, timeout).await.ok().map(|(head, body)| head.map(|()| body));
-    if summary.is_alone() {
+    if summary.is_only_member() {
         info!("--force-new-cluster: this is already the only member");
     } else if let Some(running) = running_quorum(&summary, get).await {
         ignore(&format!("the cluster still has a quorum (running: {running})"));
     } else {
-        recover::write(&summary, store, disk)?;
+        recover::remove_other_members(&summary, store, disk)?;
         warn!(
             removed = recover::describe(&summary.others),
             "--force-new-cluster: this member is now the cluster's only member and has kept all of its log entries. Remove \
@@ -63,9 +63,9 @@ pub(crate) async fn apply(
 }
 
 /// Records durably whether this start has `--force-new-cluster`. Called before the cluster can grow.
-pub(crate) fn record(config: &Config, disk: &Disk) -> Result<(), Fault> {
+pub(crate) fn record(config: &Config, disk: &Disk) -> Result<(), DiskError> {
     let update = || {
-        match (was_seen(disk)?, config.force_new_cluster) {
+        match (has_marker(disk)?, config.force_new_cluster) {
             (false, false) => return Ok(()),
             (false, true) => disk.create(RECOVERY_FLAG)?.sync()?,
             (true, false) => disk.remove(RECOVERY_FLAG)?,
@@ -74,22 +74,22 @@ pub(crate) fn record(config: &Config, disk: &Disk) -> Result<(), Fault> {
         }
         disk.sync_dir("")
     };
-    update().map_err(fault(disk))
+    update().map_err(marker_error(disk))
 }
 
 /// Records the flag before a migration. Earlier releases wrote no marker, but their journal shows whether the last start began
 /// with this member as the only voter, as a start with the flag does.
-pub(crate) fn record_legacy(config: &Config, disk: &Disk) -> Result<(), Fault> {
+pub(crate) fn record_legacy(config: &Config, disk: &Disk) -> Result<(), DiskError> {
     if !config.force_new_cluster {
         return Ok(());
     }
     if journal::legacy_started_as_only_voter(&Journal::tail(disk, usize::MAX)?) { record(config, disk) } else { Ok(()) }
 }
 
-fn was_seen(disk: &Disk) -> io::Result<bool> {
+fn has_marker(disk: &Disk) -> io::Result<bool> {
     Ok(disk.list("")?.iter().any(|name| name == RECOVERY_FLAG))
 }
 
-fn fault(disk: &Disk) -> impl FnOnce(io::Error) -> Fault {
-    |source| Fault { action: DiskOperation::Write, path: disk.describe(RECOVERY_FLAG), source }
+fn marker_error(disk: &Disk) -> impl FnOnce(io::Error) -> DiskError {
+    |source| DiskError { operation: DiskOperation::Write, path: disk.describe(RECOVERY_FLAG), source }
 }

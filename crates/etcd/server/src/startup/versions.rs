@@ -11,8 +11,8 @@ use tls::{Connector, Settings};
 
 /// Runs the version check of a first start without starting. Blocks, and must not be called from a runtime.
 pub fn check_versions(config: &Config) -> Result<(), StartError> {
-    let trust_any_server = config.peer_auto_tls.is_some() && config.peer_tls.own.is_none();
-    let connector = Connector::new(Settings { trust_any_server, ..config.peer_tls.clone() }, None)?;
+    let trust_any_server = config.peer_auto_tls.is_some() && config.peer_tls.identity.is_none();
+    let connector = Connector::new(Settings { insecure_skip_verify: trust_any_server, ..config.peer_tls.clone() }, None)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(StartError::Thread)?;
     let checked = runtime.block_on(check_first_start(config, &HttpClient::new(connector, config.dial_timeout())));
     // Do not wait for name lookups.

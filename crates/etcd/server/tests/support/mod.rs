@@ -22,14 +22,14 @@ use tonic::transport::{Channel, Endpoint};
 
 /// A temporary directory, removed on drop.
 #[derive(Debug)]
-pub(crate) struct Folder(PathBuf);
+pub(crate) struct TestDir(PathBuf);
 
-impl Folder {
-    pub(crate) fn new() -> Folder {
+impl TestDir {
+    pub(crate) fn new() -> TestDir {
         let unique = format!("quorate-server-{}-{}", std::process::id(), free_port());
         let path = std::env::temp_dir().join(unique);
         std::fs::create_dir_all(&path).expect("create temp dir");
-        Folder(path)
+        TestDir(path)
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -37,7 +37,7 @@ impl Folder {
     }
 }
 
-impl Drop for Folder {
+impl Drop for TestDir {
     fn drop(&mut self) {
         let _ = std::fs::remove_dir_all(&self.0);
     }
@@ -54,7 +54,7 @@ pub(crate) fn local(port: u16) -> Url {
 
 /// A test cluster whose members can be started and stopped individually.
 pub(crate) struct Cluster {
-    _folder: Folder,
+    _dir: TestDir,
     pub(crate) configs: Vec<Config>,
     pub(crate) members: Vec<Option<Server>>,
 }
@@ -62,7 +62,7 @@ pub(crate) struct Cluster {
 impl Cluster {
     /// Starts `count` members, applying `adjust` to each configuration, and waits until they are ready.
     pub(crate) async fn start(count: usize, adjust: impl Fn(&mut Config)) -> Cluster {
-        let mut cluster = Cluster::planned(count, adjust);
+        let mut cluster = Cluster::unstarted(count, adjust);
         // Start concurrently, because bootstrap needs a quorum.
         let starting: Vec<_> = cluster.configs.iter().map(|config| tokio::spawn(Server::start(config.clone()))).collect();
         for (index, member) in starting.into_iter().enumerate() {
@@ -75,15 +75,15 @@ impl Cluster {
     }
 
     /// Configures a cluster without starting any member.
-    pub(crate) fn planned(count: usize, adjust: impl Fn(&mut Config)) -> Cluster {
-        let folder = Folder::new();
+    pub(crate) fn unstarted(count: usize, adjust: impl Fn(&mut Config)) -> Cluster {
+        let dir = TestDir::new();
         let peers: Vec<u16> = (0..count).map(|_| free_port()).collect();
         let specs: Vec<MemberSpec> = (1..)
             .zip(&peers)
             .map(|(number, &port)| MemberSpec { name: format!("m{number}"), peer_urls: vec![local(port)] })
             .collect();
         let configs = specs.iter().zip(peers).map(|(spec, peer)| {
-            let mut config = Config::new(&spec.name, folder.path().join(&spec.name));
+            let mut config = Config::new(&spec.name, dir.path().join(&spec.name));
             config.listen_peer_urls = vec![local(peer)];
             config.initial_advertise_peer_urls = vec![local(peer)];
             config.listen_client_urls = vec![local(free_port())];
@@ -94,7 +94,7 @@ impl Cluster {
             adjust(&mut config);
             config
         });
-        Cluster { configs: configs.collect(), members: (0..count).map(|_| None).collect(), _folder: folder }
+        Cluster { configs: configs.collect(), members: (0..count).map(|_| None).collect(), _dir: dir }
     }
 
     /// Starts a member.
@@ -127,9 +127,9 @@ impl Cluster {
     pub(crate) async fn http(&self, index: usize, path: &str) -> (u16, String) {
         let client: HttpClient<_, Empty<Bytes>> = HttpClient::builder(TokioExecutor::new()).build_http();
         let url = format!("http://{}{path}", self.address(index)).parse().expect("valid URL");
-        let answer = client.get(url).await.expect("HTTP request");
-        let status = answer.status().as_u16();
-        let body = answer.into_body().collect().await.expect("read body").to_bytes();
+        let response = client.get(url).await.expect("HTTP request");
+        let status = response.status().as_u16();
+        let body = response.into_body().collect().await.expect("read body").to_bytes();
         (status, String::from_utf8(body.to_vec()).expect("valid UTF-8"))
     }
 
@@ -169,8 +169,8 @@ impl Client {
 
     /// Returns the value of `key`. Panics if the key does not exist.
     pub(crate) async fn value(&self, key: &str) -> String {
-        let answer = self.get(key).await.expect("range request");
-        let value = answer.kvs.first().unwrap_or_else(|| panic!("key {key} not found")).value.clone();
+        let response = self.get(key).await.expect("range request");
+        let value = response.kvs.first().unwrap_or_else(|| panic!("key {key} not found")).value.clone();
         String::from_utf8(value.to_vec()).expect("valid UTF-8")
     }
 

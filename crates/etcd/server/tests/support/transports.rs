@@ -90,7 +90,7 @@ impl Transport {
         let mut body = json.as_bytes().to_vec();
         if self.is_grpc() {
             request = request.header("content-type", "application/grpc");
-            body = from_json(MethodDescriptor::named(method).unwrap().input, &body).unwrap();
+            body = from_json(MethodDescriptor::by_path(method).unwrap().input, &body).unwrap();
             if self == Transport::GrpcGzip {
                 request = request.header("grpc-encoding", "gzip");
                 let mut gzip = GzEncoder::new(Vec::new(), Compression::fast());

@@ -16,20 +16,20 @@ use keyspace::{FlushBatch, Keyspace, KeyspaceBuilder, Revision};
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use storage::{Disk, DiskOperation, DurablePosition, Fault, Identity, Log, fault};
+use storage::{Disk, DiskError, DiskOperation, DurablePosition, Identity, Log, disk_error};
 
-pub(crate) const FOLDER: &str = "data";
+pub(crate) const DIR: &str = "data";
 pub(crate) const FILE: &str = "data/keyspace.data";
-const UNFINISHED: &str = ".tmp";
+const TEMP_SUFFIX: &str = ".tmp";
 
 /// A shared handle to the directory that contains the data file.
 #[derive(Clone)]
-pub struct DataFolder {
+pub struct DataFileDir {
     disk: Disk,
     identity: Identity,
     options: DataFileCacheSizes,
     /// Makes temporary file names unique.
-    begun: Arc<AtomicU64>,
+    temp_counter: Arc<AtomicU64>,
 }
 
 /// An error from building a data file from a snapshot.
@@ -43,9 +43,9 @@ pub enum ReceiveError {
     Restore(#[from] RestoreError),
 }
 
-impl From<Fault> for ReceiveError {
-    fn from(fault: Fault) -> ReceiveError {
-        ReceiveError::Data(fault.into())
+impl From<DiskError> for ReceiveError {
+    fn from(error: DiskError) -> ReceiveError {
+        ReceiveError::Data(error.into())
     }
 }
 
@@ -54,24 +54,24 @@ pub struct SealedData {
     machine: Machine,
 }
 
-impl DataFolder {
+impl DataFileDir {
     /// Opens or creates the directory and removes leftover temporary files.
-    pub(crate) fn open(disk: &Disk, identity: Identity, options: DataFileCacheSizes) -> Result<DataFolder, Fault> {
-        disk.create_dir(FOLDER).map_err(fault(disk, DiskOperation::Create, FOLDER))?;
-        disk.sync_dir("").map_err(fault(disk, DiskOperation::Sync, ""))?;
-        for name in names(disk)?.iter().filter(|name| name.ends_with(UNFINISHED)) {
-            let path = format!("{FOLDER}/{name}");
-            disk.remove(&path).map_err(fault(disk, DiskOperation::Remove, &path))?;
+    pub(crate) fn open(disk: &Disk, identity: Identity, options: DataFileCacheSizes) -> Result<DataFileDir, DiskError> {
+        disk.create_dir(DIR).map_err(disk_error(disk, DiskOperation::Create, DIR))?;
+        disk.sync_dir("").map_err(disk_error(disk, DiskOperation::Sync, ""))?;
+        for name in names(disk)?.iter().filter(|name| name.ends_with(TEMP_SUFFIX)) {
+            let path = format!("{DIR}/{name}");
+            disk.remove(&path).map_err(disk_error(disk, DiskOperation::Remove, &path))?;
         }
         // A rename by a previous process may be visible but not yet durable.
-        disk.sync_dir(FOLDER).map_err(fault(disk, DiskOperation::Sync, FOLDER))?;
-        Ok(DataFolder { disk: disk.clone(), identity, options, begun: Arc::default() })
+        disk.sync_dir(DIR).map_err(disk_error(disk, DiskOperation::Sync, DIR))?;
+        Ok(DataFileDir { disk: disk.clone(), identity, options, temp_counter: Arc::default() })
     }
 
     /// Loads the state machine from the data file, if it exists.
     pub(crate) fn load(&self) -> Result<Option<Machine>, DataError> {
-        let here = names(&self.disk)?.iter().any(|name| FILE.ends_with(&format!("/{name}")));
-        if !here {
+        let exists = names(&self.disk)?.iter().any(|name| FILE.ends_with(&format!("/{name}")));
+        if !exists {
             return Ok(None);
         }
         let file = DataFile::open(&self.disk, self.identity, FILE, self.options)?;
@@ -79,17 +79,17 @@ impl DataFolder {
     }
 
     /// Creates a synced data file with an empty keyspace.
-    pub(crate) fn found(&self) -> Result<SealedData, DataError> {
+    pub(crate) fn create_empty(&self) -> Result<SealedData, DataError> {
         let file = self.create("new")?;
-        let mut machine = Keyspace::with(DataValues::over(&file, Revision::default(), self.options)?);
-        settle(&mut machine, DataFile::write)?;
+        let mut machine = Keyspace::with_values(DataValues::open(&file, Revision::default(), self.options)?);
+        flush_remaining(&mut machine, DataFile::write)?;
         Ok(SealedData { machine })
     }
 
     /// Builds a synced, uninstalled data file from snapshot chunks. Removes the file on failure.
     pub fn receive(&self, name: &str, chunks: &mut dyn Iterator<Item = Bytes>) -> Result<SealedData, ReceiveError> {
         let file = self.create(name)?;
-        let received = fill(&file, self.options, chunks);
+        let received = restore_snapshot(&file, self.options, chunks);
         if received.is_err() {
             let _ = self.disk.remove(&file.path());
         }
@@ -97,13 +97,13 @@ impl DataFolder {
     }
 
     fn create(&self, name: &str) -> Result<DataFile, DataError> {
-        DataFile::create(&self.disk, self.identity, &self.unfinished(name), self.options)
+        DataFile::create(&self.disk, self.identity, &self.temp_path(name), self.options)
     }
 
     /// Returns an unused temporary path. The next startup removes any file left there.
-    pub(super) fn unfinished(&self, name: &str) -> String {
-        let number = self.begun.fetch_add(1, Ordering::Relaxed);
-        format!("{FOLDER}/{name}-{number}{UNFINISHED}")
+    pub(super) fn temp_path(&self, name: &str) -> String {
+        let number = self.temp_counter.fetch_add(1, Ordering::Relaxed);
+        format!("{DIR}/{name}-{number}{TEMP_SUFFIX}")
     }
 
     pub(super) fn disk(&self) -> &Disk {
@@ -112,53 +112,53 @@ impl DataFolder {
 }
 
 /// Lists the directory, treating a missing one as empty.
-pub(crate) fn names(disk: &Disk) -> Result<Vec<String>, Fault> {
-    match disk.list(FOLDER) {
+pub(crate) fn names(disk: &Disk) -> Result<Vec<String>, DiskError> {
+    match disk.list(DIR) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
-        listed => listed.map_err(fault(disk, DiskOperation::List, FOLDER)),
+        result => result.map_err(disk_error(disk, DiskOperation::List, DIR)),
     }
 }
 
 fn load(file: &DataFile, options: DataFileCacheSizes) -> Result<Machine, DataError> {
     let view = file.view()?;
     let (bytes, _) = view.head()?;
-    let senseless = |error| DataError::Senseless { file: file.describe(), error };
-    let mut builder = KeyspaceBuilder::new(&bytes).map_err(senseless)?;
+    let invalid_row = |error| DataError::InvalidRow { file: file.describe(), error };
+    let mut builder = KeyspaceBuilder::new(&bytes).map_err(invalid_row)?;
     view.leases(|id, row| builder.lease(id, row))?;
     let mut newest = Revision::default();
-    let count = view.marks(|at, row| {
-        newest = at;
-        builder.mark(at, row)
+    let count = view.marks(|revision, row| {
+        newest = revision;
+        builder.mark(revision, row)
     })?;
-    if count != view.sums()?.changes {
-        return Err(file.senseless("one index mark per change"));
+    if count != view.totals()?.changes {
+        return Err(file.invalid_row("one index mark per change"));
     }
-    builder.finish(DataValues::over(file, newest, options)?).map_err(senseless)
+    builder.finish(DataValues::open(file, newest, options)?).map_err(invalid_row)
 }
 
-fn fill(
+fn restore_snapshot(
     file: &DataFile,
     options: DataFileCacheSizes,
     chunks: &mut dyn Iterator<Item = Bytes>,
 ) -> Result<SealedData, ReceiveError> {
-    let values = DataValues::filling(file, options)?;
-    let mut machine = Keyspace::restore_into(values, chunks)?.map_values(DataValues::filled);
-    if let Some(error) = machine.values_mut().take_fault() {
+    let values = DataValues::restoring(file, options)?;
+    let mut machine = Keyspace::restore_into(values, chunks)?.map_values(DataValues::finish_restore);
+    if let Some(error) = machine.values_mut().take_error() {
         return Err(error.into());
     }
-    settle(&mut machine, DataFile::complete)?;
+    flush_remaining(&mut machine, DataFile::complete)?;
     Ok(SealedData { machine })
 }
 
 /// Flushes the state machine's remaining changes with `write`.
-fn settle(
+fn flush_remaining(
     machine: &mut Machine,
     write: impl FnOnce(&DataFile, &FlushBatch) -> Result<DurablePosition, DataError>,
 ) -> Result<DurablePosition, DataError> {
     let flush = machine.flush();
     let durable = write(machine.values().file(), &flush)?;
     machine.flushed();
-    match machine.values_mut().take_fault() {
+    match machine.values_mut().take_error() {
         Some(error) => Err(error),
         None => Ok(durable),
     }
@@ -177,24 +177,24 @@ impl SealedData {
 
     /// Durably replaces the member's data file with this one, resets the WAL to its position, and returns its state machine.
     /// A crash leaves either the old state or one that [`crate::open_keyspace`] completes.
-    pub fn install(self, log: &mut Log) -> Result<Machine, Fault> {
+    pub fn install(self, log: &mut Log) -> Result<Machine, DiskError> {
         log.install_snapshot(self.position(), || self.publish())
     }
 
     /// Durably renames the file over the active data file.
-    pub(crate) fn publish(self) -> Result<Machine, Fault> {
+    pub(crate) fn publish(self) -> Result<Machine, DiskError> {
         let file = self.machine.values().file();
         let (disk, path) = (file.disk(), file.path());
-        disk.rename(&path, FILE).map_err(fault(disk, DiskOperation::Rename, &path))?;
-        disk.sync_dir(FOLDER).map_err(fault(disk, DiskOperation::Sync, FOLDER))?;
+        disk.rename(&path, FILE).map_err(disk_error(disk, DiskOperation::Rename, &path))?;
+        disk.sync_dir(DIR).map_err(disk_error(disk, DiskOperation::Sync, DIR))?;
         file.set_path(FILE);
         Ok(self.machine)
     }
 
     /// Removes the file.
-    pub fn discard(self) -> Result<(), Fault> {
+    pub fn discard(self) -> Result<(), DiskError> {
         let file = self.machine.values().file();
         let path = file.path();
-        file.disk().remove(&path).map_err(fault(file.disk(), DiskOperation::Remove, &path))
+        file.disk().remove(&path).map_err(disk_error(file.disk(), DiskOperation::Remove, &path))
     }
 }

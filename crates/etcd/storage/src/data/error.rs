@@ -1,19 +1,19 @@
 //! Errors of the data file.
 
-use super::pages::Failure;
+use super::pages::PageError;
 use keyspace::{Revision, RowError};
 use std::io;
-use storage::Fault;
+use storage::DiskError;
 
 /// A fatal error from reading or writing a data file.
 #[derive(Debug, thiserror::Error)]
 pub enum DataError {
     /// A disk operation failed.
     #[error(transparent)]
-    Fault(#[from] Fault),
+    Disk(#[from] DiskError),
     /// A page failed checksum verification.
     #[error("{file} is corrupt at byte {offset}")]
-    Damaged {
+    Corrupt {
         /// The data file's path.
         file: String,
         /// Offset of the corrupt page.
@@ -37,39 +37,39 @@ pub enum DataError {
     },
     /// The checksums are valid, but a row is malformed or inconsistent.
     #[error("{file} contains invalid data: {error}")]
-    Senseless {
+    InvalidRow {
         /// The data file's path.
         file: String,
         /// The decoding error.
         error: RowError,
     },
     /// The file was written by a newer release.
-    #[error("{file} has format {found}, but this release supports formats up to {known}")]
+    #[error("{file} has format {found}, but this release supports formats up to {supported}")]
     Version {
         /// The data file's path.
         file: String,
         /// The file's format version.
         found: u32,
         /// The highest supported format version.
-        known: u32,
+        supported: u32,
     },
     /// An error reported by redb.
-    #[error("database error in {file}: {why}")]
+    #[error("database error in {file}: {reason}")]
     Engine {
         /// The data file's path.
         file: String,
         /// The message from redb.
-        why: String,
+        reason: String,
     },
 }
 
 impl DataError {
     /// Converts an error from the page layer below redb.
-    pub(super) fn of(file: String, failure: Failure) -> DataError {
+    pub(super) fn from_page_error(file: String, failure: PageError) -> DataError {
         match failure {
-            Failure::Damaged(offset) => DataError::Damaged { file, offset },
-            Failure::Fault { action, kind, text } => {
-                DataError::Fault(Fault { action, path: file, source: io::Error::new(kind, text) })
+            PageError::Corrupt(offset) => DataError::Corrupt { file, offset },
+            PageError::Disk { operation, kind, message: text } => {
+                DataError::Disk(DiskError { operation, path: file, source: io::Error::new(kind, text) })
             }
         }
     }

@@ -27,14 +27,14 @@ use redb::{
 use std::ops::Bound;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, Weak};
-use storage::{Disk, DiskOperation, DurablePosition, Identity, fault, pace};
+use storage::{Disk, DiskOperation, DurablePosition, Identity, disk_error, pace};
 
 const CHANGES: TableDefinition<'static, u128, &'static [u8]> = TableDefinition::new("changes");
 const MARKS: TableDefinition<'static, u128, &'static [u8]> = TableDefinition::new("marks");
 const LEASES: TableDefinition<'static, i64, &'static [u8]> = TableDefinition::new("leases");
-const REST: TableDefinition<'static, &'static str, &'static [u8]> = TableDefinition::new("rest");
+const META: TableDefinition<'static, &'static str, &'static [u8]> = TableDefinition::new("rest");
 const HEAD: &str = "head";
-const SUMS: &str = "sums";
+const TOTALS: &str = "sums";
 const RECEIVED: &str = "received";
 
 /// A shared handle to a data file, with concurrent readers and a single writer. Closing writes nothing, because unflushed changes
@@ -46,7 +46,7 @@ struct OpenDatabase {
     path: Mutex<String>,
     database: Database,
     pages: CheckedPages,
-    sums: Mutex<DataTotals>,
+    totals: Mutex<DataTotals>,
     /// Bytes of changes that were removed since space was last released, or since the file was opened.
     removed_bytes: AtomicU64,
     /// Reader generations: `(current, older)`. Each view clones the current token. A flush that removes changes starts a new
@@ -74,8 +74,8 @@ impl DataTotals {
     }
 
     fn decode(bytes: &[u8]) -> Option<DataTotals> {
-        let both = u128::from_be_bytes(bytes.try_into().ok()?);
-        Some(DataTotals { changes: (both >> 64) as u64, bytes: both as u64 })
+        let packed = u128::from_be_bytes(bytes.try_into().ok()?);
+        Some(DataTotals { changes: (packed >> 64) as u64, bytes: packed as u64 })
     }
 }
 
@@ -100,9 +100,9 @@ impl DataFile {
         path: &str,
         options: DataFileCacheSizes,
     ) -> Result<DataFile, DataError> {
-        let file = disk.create(path).map_err(fault(disk, DiskOperation::Create, path))?;
-        let data = DataFile::over(disk, path, CheckedPages::create(file, identity), options)?;
-        data.try_to(|| {
+        let file = disk.create(path).map_err(disk_error(disk, DiskOperation::Create, path))?;
+        let data = DataFile::from_pages(disk, path, CheckedPages::create(file, identity), options)?;
+        data.with_redb(|| {
             let transaction = data.0.database.begin_write()?;
             drop(Tables::open(&transaction)?);
             Ok(transaction.commit()?)
@@ -111,31 +111,31 @@ impl DataFile {
     }
 
     pub(super) fn open(disk: &Disk, identity: Identity, path: &str, options: DataFileCacheSizes) -> Result<DataFile, DataError> {
-        let file = disk.open(path).map_err(fault(disk, DiskOperation::Open, path))?;
-        let pages = CheckedPages::open(file, identity).map_err(|unreadable| {
+        let file = disk.open(path).map_err(disk_error(disk, DiskOperation::Open, path))?;
+        let pages = CheckedPages::open(file, identity).map_err(|error| {
             let file = disk.describe(path);
-            match unreadable {
-                PagesOpenError::Failure(failure) => DataError::of(file, failure),
-                PagesOpenError::Version(found) => DataError::Version { file, found, known: FORMAT },
+            match error {
+                PagesOpenError::Page(failure) => DataError::from_page_error(file, failure),
+                PagesOpenError::Version(found) => DataError::Version { file, found, supported: FORMAT },
             }
         })?;
-        let data = DataFile::over(disk, path, pages, options)?;
-        let sums = data.view()?.rest(SUMS)?;
-        let sums = sums.and_then(|sums| DataTotals::decode(&sums)).ok_or_else(|| data.senseless("a totals row"))?;
-        *data.0.sums.lock().expect("totals lock poisoned") = sums;
+        let data = DataFile::from_pages(disk, path, pages, options)?;
+        let totals = data.view()?.meta(TOTALS)?;
+        let totals = totals.and_then(|totals| DataTotals::decode(&totals)).ok_or_else(|| data.invalid_row("a totals row"))?;
+        *data.0.totals.lock().expect("totals lock poisoned") = totals;
         Ok(data)
     }
 
-    fn over(disk: &Disk, path: &str, pages: CheckedPages, options: DataFileCacheSizes) -> Result<DataFile, DataError> {
+    fn from_pages(disk: &Disk, path: &str, pages: CheckedPages, options: DataFileCacheSizes) -> Result<DataFile, DataError> {
         let database = Builder::new().set_cache_size(options.cache_bytes).create_with_backend(pages.clone());
-        let database = database.map_err(|error| trouble(&pages, disk.describe(path), &error.into()))?;
+        let database = database.map_err(|error| convert_error(&pages, disk.describe(path), &error.into()))?;
         let (disk, path) = (disk.clone(), Mutex::new(path.to_owned()));
         Ok(DataFile(Arc::new(OpenDatabase {
             disk,
             path,
             database,
             pages,
-            sums: Mutex::default(),
+            totals: Mutex::default(),
             removed_bytes: AtomicU64::new(0),
             readers: Mutex::default(),
         })))
@@ -143,38 +143,38 @@ impl DataFile {
 
     /// Durably writes a batch of changes.
     pub fn write(&self, flush: &FlushBatch) -> Result<DurablePosition, DataError> {
-        self.write_whole(flush, false)
+        self.commit_flush(flush, false)
     }
 
     /// Durably writes the final batch of a received snapshot.
     pub(super) fn complete(&self, flush: &FlushBatch) -> Result<DurablePosition, DataError> {
-        self.write_whole(flush, true)
+        self.commit_flush(flush, true)
     }
 
     /// Whether the file was built from a snapshot and has not been written since.
     pub(crate) fn is_received(&self) -> Result<bool, DataError> {
-        Ok(self.view()?.rest(RECEIVED)?.is_some())
+        Ok(self.view()?.meta(RECEIVED)?.is_some())
     }
 
-    fn write_whole(&self, flush: &FlushBatch, received: bool) -> Result<DurablePosition, DataError> {
-        self.change(true, |tables, sums| {
-            tables.write(&flush.changes, &[], sums)?;
-            let before = sums.bytes;
-            tables.write(&KeyChangeList::default(), &flush.removed, sums)?;
-            self.0.removed_bytes.fetch_add(before - sums.bytes, Ordering::Relaxed);
+    fn commit_flush(&self, flush: &FlushBatch, received: bool) -> Result<DurablePosition, DataError> {
+        self.write_txn(true, |tables, totals| {
+            tables.write(&flush.changes, &[], totals)?;
+            let before = totals.bytes;
+            tables.write(&KeyChangeList::default(), &flush.removed, totals)?;
+            self.0.removed_bytes.fetch_add(before - totals.bytes, Ordering::Relaxed);
             for (id, terms) in &flush.leases {
                 let before = match terms {
                     Some(terms) => tables.leases.insert(id, &terms[..])?,
                     None => tables.leases.remove(id)?,
                 };
-                sums.bytes -= before.map_or(0, |before| row::lease_frame_bytes(before.value()));
-                sums.bytes += terms.as_ref().map_or(0, |terms| row::lease_frame_bytes(terms));
+                totals.bytes -= before.map_or(0, |before| row::lease_frame_bytes(before.value()));
+                totals.bytes += terms.as_ref().map_or(0, |terms| row::lease_frame_bytes(terms));
             }
-            tables.rest.insert(HEAD, &flush.head[..])?;
+            tables.meta.insert(HEAD, &flush.head[..])?;
             if received {
-                tables.rest.insert(RECEIVED, &[][..])?;
+                tables.meta.insert(RECEIVED, &[][..])?;
             } else {
-                tables.rest.remove(RECEIVED)?;
+                tables.meta.remove(RECEIVED)?;
             }
             Ok(())
         })?;
@@ -188,38 +188,38 @@ impl DataFile {
 
     /// Writes changes to an incomplete file.
     pub(super) fn spill(&self, UnwrittenChanges { changes, removed }: &UnwrittenChanges) -> Result<(), DataError> {
-        self.change(false, |tables, sums| tables.write(changes, removed, sums))
+        self.write_txn(false, |tables, totals| tables.write(changes, removed, totals))
     }
 
-    fn change(
+    fn write_txn(
         &self,
-        whole: bool,
+        quick_repair: bool,
         work: impl FnOnce(&mut Tables<'_>, &mut DataTotals) -> Result<(), redb::Error>,
     ) -> Result<(), DataError> {
-        let mut sums = self.sums();
-        self.try_to(|| {
+        let mut totals = self.totals();
+        self.with_redb(|| {
             let mut transaction = self.0.database.begin_write()?;
-            transaction.set_quick_repair(whole);
+            transaction.set_quick_repair(quick_repair);
             let mut tables = Tables::open(&transaction)?;
-            work(&mut tables, &mut sums)?;
-            tables.rest.insert(SUMS, &sums.encode()[..])?;
+            work(&mut tables, &mut totals)?;
+            tables.meta.insert(TOTALS, &totals.encode()[..])?;
             drop(tables);
             Ok(transaction.commit()?)
         })?;
-        *self.0.sums.lock().expect("totals lock poisoned") = sums;
+        *self.0.totals.lock().expect("totals lock poisoned") = totals;
         Ok(())
     }
 
     /// Returns a point-in-time view of the file.
     pub(super) fn view(&self) -> Result<FileView, DataError> {
-        let _counted = self.0.readers.lock().expect("readers lock poisoned").0.clone();
-        let transaction = self.try_to(|| Ok(self.0.database.begin_read()?))?;
-        let changes = self.try_to(|| Ok(transaction.open_table(CHANGES)?))?;
-        Ok(FileView { file: self.clone(), transaction, changes, _counted })
+        let _reader_token = self.0.readers.lock().expect("readers lock poisoned").0.clone();
+        let transaction = self.with_redb(|| Ok(self.0.database.begin_read()?))?;
+        let changes = self.with_redb(|| Ok(transaction.open_table(CHANGES)?))?;
+        Ok(FileView { file: self.clone(), transaction, changes, _reader_token })
     }
 
-    pub(super) fn sums(&self) -> DataTotals {
-        *self.0.sums.lock().expect("totals lock poisoned")
+    pub(super) fn totals(&self) -> DataTotals {
+        *self.0.totals.lock().expect("totals lock poisoned")
     }
 
     /// Whether a reader still pins pages that contain removed changes. Those pages cannot be freed until it is dropped.
@@ -231,7 +231,7 @@ impl DataFile {
         self.0.removed_bytes.load(Ordering::Relaxed)
     }
 
-    pub(super) fn forget_removed_bytes(&self) {
+    pub(super) fn reset_removed_bytes(&self) {
         self.0.removed_bytes.store(0, Ordering::Relaxed);
     }
 
@@ -260,22 +260,22 @@ impl DataFile {
         self.0.disk.describe(&self.path())
     }
 
-    pub(super) fn senseless(&self, expected: &str) -> DataError {
+    pub(super) fn invalid_row(&self, expected: &str) -> DataError {
         let error = keyspace::RowError { at: None, expected: expected.to_owned() };
-        DataError::Senseless { file: self.describe(), error }
+        DataError::InvalidRow { file: self.describe(), error }
     }
 
     /// Runs a redb operation and converts its error to a [`DataError`].
-    pub(super) fn try_to<T>(&self, work: impl FnOnce() -> Result<T, redb::Error>) -> Result<T, DataError> {
-        work().map_err(|error| trouble(&self.0.pages, self.describe(), &error))
+    pub(super) fn with_redb<T>(&self, work: impl FnOnce() -> Result<T, redb::Error>) -> Result<T, DataError> {
+        work().map_err(|error| convert_error(&self.0.pages, self.describe(), &error))
     }
 }
 
 /// Converts a redb error, preferring the underlying page error if there is one.
-fn trouble(pages: &CheckedPages, file: String, error: &redb::Error) -> DataError {
+fn convert_error(pages: &CheckedPages, file: String, error: &redb::Error) -> DataError {
     match pages.failure() {
-        Some(failure) => DataError::of(file, failure),
-        None => DataError::Engine { file, why: error.to_string() },
+        Some(failure) => DataError::from_page_error(file, failure),
+        None => DataError::Engine { file, reason: error.to_string() },
     }
 }
 
@@ -284,7 +284,7 @@ struct Tables<'t> {
     changes: Table<'t, u128, &'static [u8]>,
     marks: Table<'t, u128, &'static [u8]>,
     leases: Table<'t, i64, &'static [u8]>,
-    rest: Table<'t, &'static str, &'static [u8]>,
+    meta: Table<'t, &'static str, &'static [u8]>,
 }
 
 impl<'t> Tables<'t> {
@@ -293,12 +293,12 @@ impl<'t> Tables<'t> {
             changes: transaction.open_table(CHANGES)?,
             marks: transaction.open_table(MARKS)?,
             leases: transaction.open_table(LEASES)?,
-            rest: transaction.open_table(REST)?,
+            meta: transaction.open_table(META)?,
         })
     }
 
-    fn write(&mut self, changes: &KeyChangeList, removed: &[Revision], sums: &mut DataTotals) -> Result<(), redb::Error> {
-        self.put_changes(changes, sums)?;
+    fn write(&mut self, changes: &KeyChangeList, removed: &[Revision], totals: &mut DataTotals) -> Result<(), redb::Error> {
+        self.put_changes(changes, totals)?;
         let mut marks = marks::IndexMarksRowBuilder::default();
         for (at, change) in changes.iter() {
             marks.push(*at, change);
@@ -307,59 +307,59 @@ impl<'t> Tables<'t> {
             }
         }
         self.put_marks(&mut marks)?;
-        self.remove_changes(removed, sums)?;
+        self.remove_changes(removed, totals)?;
         self.remove_marks(removed)
     }
 
     /// Compaction mostly removes runs of consecutive revisions. One pass per run rebuilds each page once instead of once per row.
-    fn remove_changes(&mut self, removed: &[Revision], sums: &mut DataTotals) -> Result<(), redb::Error> {
+    fn remove_changes(&mut self, removed: &[Revision], totals: &mut DataTotals) -> Result<(), redb::Error> {
         let mut count = |row: &[u8]| {
-            sums.changes -= 1;
-            sums.bytes -= row::change_frame_bytes(row);
+            totals.changes -= 1;
+            totals.bytes -= row::change_frame_bytes(row);
         };
-        for run in removed.chunk_by(|one, next| *next == after(*one) || *next == Revision::new(one.main + 1, 0)) {
+        for run in removed.chunk_by(|previous, next| *next == after(*previous) || *next == Revision::new(previous.main + 1, 0)) {
             if let [first, .., last] = run {
-                self.changes.retain_in(number(*first)..=number(*last), |at, row| {
+                self.changes.retain_in(revision_key(*first)..=revision_key(*last), |at, row| {
                     // The range may include later changes of a transaction, which must be kept.
                     run.binary_search(&revision(at)).map(|_| count(row)).is_err()
                 })?;
-            } else if let Some(gone) = self.changes.remove(number(run[0]))? {
-                count(gone.value());
+            } else if let Some(old_row) = self.changes.remove(revision_key(run[0]))? {
+                count(old_row.value());
             }
         }
         Ok(())
     }
 
     /// New revisions sort last. Appending through a cursor rebuilds each page once instead of once per row.
-    fn put_changes(&mut self, changes: &KeyChangeList, sums: &mut DataTotals) -> Result<(), redb::Error> {
+    fn put_changes(&mut self, changes: &KeyChangeList, totals: &mut DataTotals) -> Result<(), redb::Error> {
         // A cursor buffers its rows; this limit keeps them within the CPU cache.
         const APPEND_BYTES: usize = 96 << 10;
         // Closing a cursor may leave two pages half full, so small flushes use plain inserts.
         const APPEND_BYTES_MIN: u64 = 32 << 10;
         let is_large = changes.iter().map(|(_, change)| change.bytes()).sum::<u64>() >= APPEND_BYTES_MIN;
         let mut count = |row: &[u8]| {
-            sums.changes += 1;
-            sums.bytes += row::change_frame_bytes(row);
+            totals.changes += 1;
+            totals.bytes += row::change_frame_bytes(row);
         };
-        let (mut row, mut earlier) = (Vec::new(), Vec::new());
+        let (mut row, mut out_of_order) = (Vec::new(), Vec::new());
         let mut changes = changes.iter().peekable();
         while is_large && changes.peek().is_some() {
             let (mut end, mut bytes) = (self.changes.upper_bound_mut(Bound::<u128>::Unbounded)?, 0);
             while let Some(next @ (at, change)) = changes.next_if(|_| bytes < APPEND_BYTES) {
                 row.clear();
                 row::encode_change(change, &mut row);
-                match end.insert_before(number(*at), &row[..]) {
-                    Err(CursorError::UnorderedKey) => earlier.push(next),
+                match end.insert_before(revision_key(*at), &row[..]) {
+                    Err(CursorError::UnorderedKey) => out_of_order.push(next),
                     appended => appended.map(|()| count(&row))?,
                 }
                 bytes += row.len();
             }
             end.close()?;
         }
-        for (at, change) in earlier.into_iter().chain(changes) {
+        for (at, change) in out_of_order.into_iter().chain(changes) {
             row.clear();
             row::encode_change(change, &mut row);
-            self.changes.insert(number(*at), &row[..])?;
+            self.changes.insert(revision_key(*at), &row[..])?;
             count(&row);
         }
         Ok(())
@@ -367,27 +367,27 @@ impl<'t> Tables<'t> {
 
     fn put_marks(&mut self, marks: &mut marks::IndexMarksRowBuilder) -> Result<(), redb::Error> {
         let mut result = Ok(());
-        marks.take(|first, bytes| result = self.marks.insert(number(first), bytes).map(drop));
+        marks.take(|first, bytes| result = self.marks.insert(revision_key(first), bytes).map(drop));
         Ok(result?)
     }
 
     /// Removes marks from their rows, ignoring missing ones. A malformed row is left for the next startup to report.
     fn remove_marks(&mut self, mut removed: &[Revision]) -> Result<(), redb::Error> {
         while let Some(&at) = removed.first() {
-            let found = self.marks.range(..=number(at))?.next_back().transpose()?;
-            let left = found.and_then(|(first, row)| {
+            let found = self.marks.range(..=revision_key(at))?.next_back().transpose()?;
+            let remaining = found.and_then(|(first, row)| {
                 let first = revision(first.value());
                 Some((first, marks::without(first, row.value(), removed)?))
             });
-            let Some((first, (mut left, done))) = left else {
+            let Some((first, (mut remaining, consumed))) = remaining else {
                 removed = &removed[1..];
                 continue;
             };
-            if done > 0 {
-                self.marks.remove(number(first))?;
-                self.put_marks(&mut left)?;
+            if consumed > 0 {
+                self.marks.remove(revision_key(first))?;
+                self.put_marks(&mut remaining)?;
             }
-            removed = &removed[done.max(1)..];
+            removed = &removed[consumed.max(1)..];
         }
         Ok(())
     }
@@ -398,7 +398,7 @@ pub(super) struct FileView {
     file: DataFile,
     transaction: ReadTransaction,
     changes: ReadOnlyTable<u128, &'static [u8]>,
-    _counted: Arc<()>,
+    _reader_token: Arc<()>,
 }
 
 /// An iterator over rows, in order.
@@ -411,7 +411,7 @@ impl FileView {
 
     /// The change at `at`.
     pub(super) fn get(&self, at: Revision) -> Result<keyspace::KeyChange, DataError> {
-        let found = self.file.try_to(|| Ok(self.changes.get(number(at))?));
+        let found = self.file.with_redb(|| Ok(self.changes.get(revision_key(at))?));
         let found = found.map_err(|source| DataError::Unreadable { at, source: Box::new(source) })?;
         let found = found.ok_or_else(|| DataError::Missing { file: self.file.describe(), at })?;
         pace(found.value().len());
@@ -421,7 +421,7 @@ impl FileView {
     pub(super) fn decode(&self, at: Revision, bytes: &[u8]) -> Result<keyspace::KeyChange, DataError> {
         row::decode_change(at, Bytes::copy_from_slice(bytes)).ok_or_else(|| {
             let error = keyspace::RowError { at: Some(at), expected: "a valid change".to_owned() };
-            DataError::Senseless { file: self.file.describe(), error }
+            DataError::InvalidRow { file: self.file.describe(), error }
         })
     }
 
@@ -429,28 +429,28 @@ impl FileView {
     pub(super) fn rows(&self, from: Revision, upto: Revision) -> Result<Rows, DataError> {
         if from > upto {
             // redb does not accept an inverted range, so use an empty one.
-            return self.file.try_to(|| Ok(self.changes.range(0..0)?));
+            return self.file.with_redb(|| Ok(self.changes.range(0..0)?));
         }
-        self.file.try_to(|| Ok(self.changes.range(number(from)..=number(upto))?))
+        self.file.with_redb(|| Ok(self.changes.range(revision_key(from)..=revision_key(upto))?))
     }
 
     pub(super) fn next(&self, rows: &mut Rows) -> Option<Result<Row, DataError>> {
-        let next = self.file.try_to(|| Ok(rows.next().transpose()?)).transpose()?;
+        let next = self.file.with_redb(|| Ok(rows.next().transpose()?)).transpose()?;
         Some(next.inspect(|(_, row)| pace(row.value().len())).map(|(at, row)| (revision(at.value()), row)))
     }
 
     /// Calls `visit` for every mark in order, and returns the count.
     pub(super) fn marks(
         &self,
-        mut each: impl FnMut(Revision, &[u8]) -> Result<(), keyspace::RowError>,
+        mut visit: impl FnMut(Revision, &[u8]) -> Result<(), keyspace::RowError>,
     ) -> Result<u64, DataError> {
-        let marks = self.file.try_to(|| Ok(self.transaction.open_table(MARKS)?))?;
-        let mut rows = self.file.try_to(|| Ok(marks.range::<u128>(..)?))?;
+        let marks = self.file.with_redb(|| Ok(self.transaction.open_table(MARKS)?))?;
+        let mut rows = self.file.with_redb(|| Ok(marks.range::<u128>(..)?))?;
         let mut count = 0;
-        while let Some((first, row)) = self.file.try_to(|| Ok(rows.next().transpose()?))? {
-            for mark in marks::each(revision(first.value()), row.value()) {
-                let (at, mark) = mark.ok_or_else(|| self.file.senseless("marks"))?;
-                each(at, mark).map_err(|error| DataError::Senseless { file: self.file.describe(), error })?;
+        while let Some((first, row)) = self.file.with_redb(|| Ok(rows.next().transpose()?))? {
+            for mark in marks::decode_row(revision(first.value()), row.value()) {
+                let (at, mark) = mark.ok_or_else(|| self.file.invalid_row("marks"))?;
+                visit(at, mark).map_err(|error| DataError::InvalidRow { file: self.file.describe(), error })?;
                 count += 1;
             }
         }
@@ -458,32 +458,32 @@ impl FileView {
     }
 
     /// Calls `visit` for every lease in order.
-    pub(super) fn leases(&self, mut each: impl FnMut(i64, &[u8])) -> Result<(), DataError> {
-        let leases = self.file.try_to(|| Ok(self.transaction.open_table(LEASES)?))?;
-        let mut rows = self.file.try_to(|| Ok(leases.range::<i64>(..)?))?;
-        while let Some((id, row)) = self.file.try_to(|| Ok(rows.next().transpose()?))? {
-            each(id.value(), row.value());
+    pub(super) fn leases(&self, mut visit: impl FnMut(i64, &[u8])) -> Result<(), DataError> {
+        let leases = self.file.with_redb(|| Ok(self.transaction.open_table(LEASES)?))?;
+        let mut rows = self.file.with_redb(|| Ok(leases.range::<i64>(..)?))?;
+        while let Some((id, row)) = self.file.with_redb(|| Ok(rows.next().transpose()?))? {
+            visit(id.value(), row.value());
         }
         Ok(())
     }
 
     /// Returns the keyspace metadata, both encoded and decoded.
     pub(super) fn head(&self) -> Result<(Bytes, SnapshotHead), DataError> {
-        let bytes = self.rest(HEAD)?.ok_or_else(|| self.file.senseless("a metadata row"))?;
+        let bytes = self.meta(HEAD)?.ok_or_else(|| self.file.invalid_row("a metadata row"))?;
         let head = SnapshotHead::decode(&bytes)
-            .map_err(|error| DataError::Senseless { file: self.file.describe(), error: error.into() })?;
+            .map_err(|error| DataError::InvalidRow { file: self.file.describe(), error: error.into() })?;
         Ok((bytes, head))
     }
 
-    pub(super) fn sums(&self) -> Result<DataTotals, DataError> {
-        let sums = self.rest(SUMS)?.and_then(|sums| DataTotals::decode(&sums));
-        sums.ok_or_else(|| self.file.senseless("a totals row"))
+    pub(super) fn totals(&self) -> Result<DataTotals, DataError> {
+        let totals = self.meta(TOTALS)?.and_then(|totals| DataTotals::decode(&totals));
+        totals.ok_or_else(|| self.file.invalid_row("a totals row"))
     }
 
-    fn rest(&self, name: &str) -> Result<Option<Bytes>, DataError> {
-        self.file.try_to(|| {
-            let rest = self.transaction.open_table(REST)?;
-            let found = rest.get(name)?;
+    fn meta(&self, name: &str) -> Result<Option<Bytes>, DataError> {
+        self.file.with_redb(|| {
+            let meta = self.transaction.open_table(META)?;
+            let found = meta.get(name)?;
             Ok(found.map(|found| Bytes::copy_from_slice(found.value())))
         })
     }
@@ -494,10 +494,10 @@ pub(super) type Row = (Revision, redb::AccessGuard<'static, &'static [u8]>);
 
 /// Encodes a revision as an order-preserving key. Negative revisions do not exist, but clients may request history from one, so
 /// they are clamped.
-fn number(at: Revision) -> u128 {
+fn revision_key(at: Revision) -> u128 {
     u128::from(at.main.max(0) as u64) << 64 | u128::from(at.sub as u64)
 }
 
-fn revision(number: u128) -> Revision {
-    Revision::new((number >> 64) as i64, number as i64)
+fn revision(key: u128) -> Revision {
+    Revision::new((key >> 64) as i64, key as i64)
 }

@@ -17,72 +17,72 @@ pub struct FrozenValues {
     /// The file as of the last durable flush.
     pub(super) view: Arc<FileView>,
     pub(super) memory: RecentChanges,
-    fault: Arc<FirstFault>,
+    first_error: Arc<FirstError>,
 }
 
 #[derive(Default)]
-struct FirstFault {
-    has_happened: AtomicBool,
+struct FirstError {
+    is_set: AtomicBool,
     error: Mutex<Option<DataError>>,
 }
 
 impl FrozenValues {
     pub(super) fn new(view: FileView, memory: RecentChanges) -> FrozenValues {
-        FrozenValues { view: Arc::new(view), memory, fault: Arc::default() }
+        FrozenValues { view: Arc::new(view), memory, first_error: Arc::default() }
     }
 
-    pub(super) fn note(&self, error: DataError) {
-        self.fault.error.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert(error);
-        self.fault.has_happened.store(true, Ordering::Release);
+    pub(super) fn record_error(&self, error: DataError) {
+        self.first_error.error.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert(error);
+        self.first_error.is_set.store(true, Ordering::Release);
     }
 
-    pub(super) fn take_fault(&self) -> Option<DataError> {
-        if self.is_whole() { None } else { self.fault.error.lock().unwrap_or_else(PoisonError::into_inner).take() }
+    pub(super) fn take_error(&self) -> Option<DataError> {
+        if self.is_intact() { None } else { self.first_error.error.lock().unwrap_or_else(PoisonError::into_inner).take() }
     }
 }
 
 impl ReadValues for FrozenValues {
-    fn get(&self, at: Revision) -> Option<KeyChange> {
-        if at > self.memory.floor() {
-            return self.memory.get(at).cloned();
+    fn get(&self, revision: Revision) -> Option<KeyChange> {
+        if revision > self.memory.floor() {
+            return self.memory.get(revision).cloned();
         }
-        match self.view.get(at) {
+        match self.view.get(revision) {
             Ok(change) => Some(change),
             Err(error) => {
-                self.note(error);
+                self.record_error(error);
                 Some(KeyChange::Put(KeyValue::default()))
             }
         }
     }
 
-    fn get_all(&self, ats: &[Revision]) -> Vec<Option<KeyChange>> {
-        let missing = ats.iter().filter(|at| **at <= self.memory.floor()).count();
-        if missing < MANY {
-            return ats.iter().map(|at| self.get(*at)).collect();
+    fn get_all(&self, revisions: &[Revision]) -> Vec<Option<KeyChange>> {
+        let misses = revisions.iter().filter(|revision| **revision <= self.memory.floor()).count();
+        if misses < SORTED_READ_MIN {
+            return revisions.iter().map(|revision| self.get(*revision)).collect();
         }
         // The file is sorted by revision, not by key. Read in file order so that each page is read only once.
-        let mut order: Vec<usize> = (0..ats.len()).collect();
-        order.sort_unstable_by_key(|number| {
+        let mut order: Vec<usize> = (0..revisions.len()).collect();
+        order.sort_unstable_by_key(|index| {
             pace(0);
-            ats[*number]
+            revisions[*index]
         });
         let mut read = self.reader();
-        let mut found: Vec<Option<KeyChange>> = ats.iter().map(|_| None).collect();
-        for number in order {
+        let mut changes: Vec<Option<KeyChange>> = revisions.iter().map(|_| None).collect();
+        for index in order {
             pace(0);
-            found[number] = read(ats[number]);
+            changes[index] = read(revisions[index]);
         }
-        found
+        changes
     }
 
     fn reader(&self) -> impl FnMut(Revision) -> Option<KeyChange> {
         let mut file = SequentialFileReader { view: &self.view, upto: self.memory.floor(), last: None, rows: None };
-        move |at| {
-            if at > self.memory.floor() {
-                return self.memory.get(at).cloned();
+        move |revision| {
+            if revision > self.memory.floor() {
+                return self.memory.get(revision).cloned();
             }
-            Some(file.get(at).unwrap_or_else(|error| {
-                self.note(error);
+            Some(file.get(revision).unwrap_or_else(|error| {
+                self.record_error(error);
                 KeyChange::Put(KeyValue::default())
             }))
         }
@@ -90,17 +90,17 @@ impl ReadValues for FrozenValues {
 
     fn scan(&self, from: Revision) -> impl Iterator<Item = (Revision, KeyChange)> {
         let floor = self.memory.floor();
-        let rows = if from > floor { None } else { self.view.rows(from, floor).map_err(|error| self.note(error)).ok() };
+        let rows = if from > floor { None } else { self.view.rows(from, floor).map_err(|error| self.record_error(error)).ok() };
         let recent = self.memory.range(from).inspect(|(_, change)| pace(change.bytes() as usize));
         OnDiskChangesIter { values: self, rows }.chain(recent.cloned())
     }
 
-    fn pace() {
+    fn maybe_yield() {
         pace(0);
     }
 
-    fn is_whole(&self) -> bool {
-        !self.fault.has_happened.load(Ordering::Acquire)
+    fn is_intact(&self) -> bool {
+        !self.first_error.is_set.load(Ordering::Acquire)
     }
 }
 
@@ -115,10 +115,11 @@ impl Iterator for OnDiskChangesIter<'_> {
 
     fn next(&mut self) -> Option<(Revision, KeyChange)> {
         let view = &self.values.view;
-        let change = view.next(self.rows.as_mut()?)?.and_then(|(at, row)| Ok((at, view.decode(at, row.value())?)));
+        let change =
+            view.next(self.rows.as_mut()?)?.and_then(|(revision, row)| Ok((revision, view.decode(revision, row.value())?)));
         change
             .map_err(|error| {
-                self.values.note(error);
+                self.values.record_error(error);
                 self.rows = None;
             })
             .ok()
@@ -126,10 +127,10 @@ impl Iterator for OnDiskChangesIter<'_> {
 }
 
 /// Minimum number of file reads for which sorting by revision pays off.
-const MANY: usize = 16;
+const SORTED_READ_MIN: usize = 16;
 
 /// Maximum number of rows to skip before falling back to a point lookup.
-const PASSED: i64 = 32;
+const SKIPPED_ROWS_MAX: i64 = 32;
 
 /// Reads changes, reusing a cursor when consecutive revisions are close together.
 struct SequentialFileReader<'a> {
@@ -141,24 +142,24 @@ struct SequentialFileReader<'a> {
 }
 
 impl SequentialFileReader<'_> {
-    fn get(&mut self, at: Revision) -> Result<KeyChange, DataError> {
-        let (last, rows) = (self.last.replace(at), self.rows.take());
+    fn get(&mut self, revision: Revision) -> Result<KeyChange, DataError> {
+        let (last, rows) = (self.last.replace(revision), self.rows.take());
         // A small revision gap means few rows to skip.
-        if last.is_some_and(|last| last < at && at.main - last.main <= PASSED) {
-            let mut rows = rows.map_or_else(|| self.view.rows(at, self.upto), Ok)?;
-            for _ in 0..PASSED {
+        if last.is_some_and(|last| last < revision && revision.main - last.main <= SKIPPED_ROWS_MAX) {
+            let mut rows = rows.map_or_else(|| self.view.rows(revision, self.upto), Ok)?;
+            for _ in 0..SKIPPED_ROWS_MAX {
                 match self.view.next(&mut rows).transpose()? {
-                    Some((found, row)) if found == at => {
-                        let change = self.view.decode(at, row.value());
+                    Some((found, row)) if found == revision => {
+                        let change = self.view.decode(revision, row.value());
                         self.rows = Some(rows);
                         return change;
                     }
-                    Some((found, _)) if found < at => {}
+                    Some((found, _)) if found < revision => {}
                     _ => break,
                 }
             }
         }
         // The point lookup reports a missing change.
-        self.view.get(at)
+        self.view.get(revision)
     }
 }

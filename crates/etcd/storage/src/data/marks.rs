@@ -11,7 +11,7 @@ use keyspace::varint::{put_varint, take_varint};
 use keyspace::{KeyChange, Revision, row};
 
 /// Size at which a row is full, chosen so that one row nearly fills a redb page.
-const FULL: usize = 3_000;
+const ROW_TARGET_BYTES: usize = 3_000;
 
 #[derive(Default)]
 pub(super) struct IndexMarksRowBuilder {
@@ -23,7 +23,7 @@ pub(super) struct IndexMarksRowBuilder {
 
 impl IndexMarksRowBuilder {
     pub(super) fn is_full(&self) -> bool {
-        self.bytes.len() >= FULL
+        self.bytes.len() >= ROW_TARGET_BYTES
     }
 
     /// Appends the mark of a change. Revisions must be increasing.
@@ -36,10 +36,10 @@ impl IndexMarksRowBuilder {
     }
 
     fn push_encoded(&mut self, at: Revision, mark: &[u8]) {
-        let before = if self.first.is_some() { self.last.main } else { at.main };
+        let previous_main = if self.first.is_some() { self.last.main } else { at.main };
         self.first.get_or_insert(at);
         self.last = at;
-        for number in [(at.main - before) as u64, at.sub as u64, mark.len() as u64] {
+        for number in [(at.main - previous_main) as u64, at.sub as u64, mark.len() as u64] {
             put_varint(number, &mut self.bytes);
         }
         self.bytes.extend_from_slice(mark);
@@ -55,14 +55,14 @@ impl IndexMarksRowBuilder {
 }
 
 /// Iterates over the revisions and marks in the row keyed by `first`. Yields a final `None` item if the row is malformed.
-pub(super) fn each(first: Revision, row: &[u8]) -> impl Iterator<Item = Option<(Revision, &[u8])>> {
+pub(super) fn decode_row(first: Revision, row: &[u8]) -> impl Iterator<Item = Option<(Revision, &[u8])>> {
     let mut rest = row;
     let mut main = first.main;
     std::iter::from_fn(move || {
         if rest.is_empty() {
             return None;
         }
-        let mark = next(&mut rest, main);
+        let mark = decode_mark(&mut rest, main);
         match mark {
             Some((at, _)) => main = at.main,
             None => rest = &[],
@@ -71,31 +71,31 @@ pub(super) fn each(first: Revision, row: &[u8]) -> impl Iterator<Item = Option<(
     })
 }
 
-fn next<'a>(rest: &mut &'a [u8], before: i64) -> Option<(Revision, &'a [u8])> {
-    let main = before.checked_add(i64::try_from(take_varint(rest)?).ok()?)?;
+fn decode_mark<'a>(rest: &mut &'a [u8], previous_main: i64) -> Option<(Revision, &'a [u8])> {
+    let main = previous_main.checked_add(i64::try_from(take_varint(rest)?).ok()?)?;
     let sub = i64::try_from(take_varint(rest)?).ok()?;
     let length = usize::try_from(take_varint(rest)?).ok()?;
-    let (mark, later) = rest.split_at_checked(length)?;
-    *rest = later;
+    let (mark, tail) = rest.split_at_checked(length)?;
+    *rest = tail;
     Some((Revision::new(main, sub), mark))
 }
 
 /// Rebuilds a row without the sorted revisions in `removed`. Also returns the length of the prefix of `removed` that this row
 /// covers. Returns `None` if the row is malformed.
-pub(super) fn without(first: Revision, row: &[u8], gone: &[Revision]) -> Option<(IndexMarksRowBuilder, usize)> {
-    let mut left = IndexMarksRowBuilder::default();
-    let mut done = 0;
-    for mark in each(first, row) {
+pub(super) fn without(first: Revision, row: &[u8], removed: &[Revision]) -> Option<(IndexMarksRowBuilder, usize)> {
+    let mut remaining = IndexMarksRowBuilder::default();
+    let mut consumed = 0;
+    for mark in decode_row(first, row) {
         let (at, mark) = mark?;
         // Skip revisions that were already removed.
-        done += gone[done..].iter().take_while(|gone| **gone < at).count();
-        if gone.get(done) == Some(&at) {
-            done += 1;
+        consumed += removed[consumed..].iter().take_while(|removed| **removed < at).count();
+        if removed.get(consumed) == Some(&at) {
+            consumed += 1;
         } else {
-            left.push_encoded(at, mark);
+            remaining.push_encoded(at, mark);
         }
     }
-    Some((left, done))
+    Some((remaining, consumed))
 }
 
 #[cfg(test)]
@@ -103,7 +103,7 @@ mod tests {
     use super::*;
     use bytes::Bytes;
 
-    const AT: [Revision; 5] =
+    const REVISIONS: [Revision; 5] =
         [Revision::new(7, 2), Revision::new(7, 3), Revision::new(8, 0), Revision::new(500, 0), Revision::new(1 << 40, 9)];
 
     fn row(revisions: &[Revision]) -> (Revision, Vec<u8>) {
@@ -111,44 +111,44 @@ mod tests {
         for at in revisions {
             row.push(*at, &KeyChange::Delete { key: Bytes::from(at.to_string()) });
         }
-        let mut made = None;
-        row.take(|first, bytes| made = Some((first, bytes.to_vec())));
-        made.unwrap()
+        let mut built = None;
+        row.take(|first, bytes| built = Some((first, bytes.to_vec())));
+        built.unwrap()
     }
 
     fn revisions((first, row): &(Revision, Vec<u8>)) -> Option<Vec<Revision>> {
-        each(*first, row).map(|mark| mark.map(|(at, _)| at)).collect()
+        decode_row(*first, row).map(|mark| mark.map(|(at, _)| at)).collect()
     }
 
     #[test]
-    fn a_row_says_what_was_put_into_it() {
-        let row = row(&AT);
-        assert_eq!((row.0, revisions(&row)), (AT[0], Some(AT.to_vec())));
+    fn row_round_trips() {
+        let row = row(&REVISIONS);
+        assert_eq!((row.0, revisions(&row)), (REVISIONS[0], Some(REVISIONS.to_vec())));
     }
 
     #[test]
-    fn what_is_taken_out_leaves_the_rest_as_it_was() {
-        let (first, bytes) = row(&AT);
-        for taken in 0..1 << AT.len() {
-            let (gone, left): (Vec<_>, Vec<_>) = (0..AT.len()).partition(|number| taken & (1 << number) != 0);
-            let mut gone: Vec<Revision> = gone.into_iter().map(|number| AT[number]).collect();
-            let count = gone.len();
-            gone.push(Revision::new(i64::MAX, 0));
-            let (mut rest, done) = without(first, &bytes, &gone).unwrap();
-            assert_eq!(done, count);
-            let left: Vec<Revision> = left.into_iter().map(|number| AT[number]).collect();
+    fn removing_marks_preserves_the_rest() {
+        let (first, bytes) = row(&REVISIONS);
+        for mask in 0..1 << REVISIONS.len() {
+            let (removed, remaining): (Vec<_>, Vec<_>) = (0..REVISIONS.len()).partition(|number| mask & (1 << number) != 0);
+            let mut removed: Vec<Revision> = removed.into_iter().map(|number| REVISIONS[number]).collect();
+            let count = removed.len();
+            removed.push(Revision::new(i64::MAX, 0));
+            let (mut rest, consumed) = without(first, &bytes, &removed).unwrap();
+            assert_eq!(consumed, count);
+            let remaining: Vec<Revision> = remaining.into_iter().map(|number| REVISIONS[number]).collect();
             let mut written = None;
             rest.take(|first, bytes| written = Some((first, bytes.to_vec())));
-            assert_eq!(written, (!left.is_empty()).then(|| row(&left)));
+            assert_eq!(written, (!remaining.is_empty()).then(|| row(&remaining)));
         }
     }
 
     #[test]
-    fn a_part_of_a_row_is_seen_to_be_one() {
-        let (first, bytes) = row(&AT);
+    fn truncated_row_never_decodes_as_complete() {
+        let (first, bytes) = row(&REVISIONS);
         for length in 1..bytes.len() {
             let part = revisions(&(first, bytes[..length].to_vec()));
-            assert!(part.is_none_or(|part| part.len() < AT.len()));
+            assert!(part.is_none_or(|part| part.len() < REVISIONS.len()));
         }
     }
 }

@@ -3,7 +3,7 @@
 use keyspace::{KeyChange, KeyChangeList, Revision, SharedMap};
 
 /// Maximum number of cached durable changes. Small changes are cheap to read from the file because many share a cached page.
-const CHANGES_KEPT: usize = 10_000;
+const CACHED_CHANGES_MAX: usize = 10_000;
 
 /// A contiguous run of the most recent changes. Clones are cheap copy-on-write snapshots.
 #[derive(Clone, Default)]
@@ -54,7 +54,7 @@ impl RecentChanges {
 
     /// Iterates over the changes starting at `from`.
     pub(super) fn range(&self, from: Revision) -> impl Iterator<Item = &(Revision, KeyChange)> {
-        self.changes.from(&from)
+        self.changes.iter_from(&from)
     }
 
     /// Like [`RecentChanges::range`], but shares the changes with another thread without copying.
@@ -63,16 +63,16 @@ impl RecentChanges {
     }
 
     /// Evicts the oldest changes, up to `durable`, until at most `bytes_max` bytes and [`CACHED_CHANGES_MAX`] changes remain.
-    pub(super) fn shrink(&mut self, durable: Revision, keep: usize) {
-        let is_too_much = |count, bytes| count > CHANGES_KEPT || bytes > keep;
+    pub(super) fn evict(&mut self, durable: Revision, bytes_max: usize) {
+        let is_over_limit = |count, bytes| count > CACHED_CHANGES_MAX || bytes > bytes_max;
         while let Some(&(first, _)) = self.changes.first()
             && first <= durable
-            && is_too_much(self.count, self.bytes)
+            && is_over_limit(self.count, self.bytes)
         {
             self.changes.edit(&first, |leaf| {
                 let mut count = 0;
                 while let Some((at, change)) =
-                    leaf.entries.get(count).filter(|(at, _)| *at <= durable && is_too_much(self.count, self.bytes))
+                    leaf.entries.get(count).filter(|(at, _)| *at <= durable && is_over_limit(self.count, self.bytes))
                 {
                     (self.floor, self.bytes, count) = (*at, self.bytes - size(change), count + 1);
                     self.count -= 1;
@@ -93,7 +93,7 @@ mod tests {
     use bytes::Bytes;
 
     #[test]
-    fn a_flush_shares_the_changes_and_keeps_them_as_they_were() {
+    fn shared_changes_are_a_zero_copy_snapshot() {
         let at = |main| Revision::new(main, 0);
         let mut memory = RecentChanges::default();
         for main in 1..=100 {
@@ -103,24 +103,24 @@ mod tests {
         assert!(shared.iter().zip(memory.range(at(41))).all(|(flushed, kept)| std::ptr::eq(flushed, kept)));
         memory.push(at(101), KeyChange::Delete { key: "key".into() });
         memory.remove(at(50));
-        memory.shrink(at(60), 0);
+        memory.evict(at(60), 0);
         assert!(shared.iter().map(|(at, _)| at.main).eq(41..=100));
     }
 
     #[test]
-    fn of_many_small_changes_only_the_newest_stay() {
+    fn eviction_enforces_count_limit() {
         let mut memory = RecentChanges::default();
         let at = |main: usize| Revision::new(main as i64, 0);
-        for main in 1..=CHANGES_KEPT + 100 {
+        for main in 1..=CACHED_CHANGES_MAX + 100 {
             memory.push(at(main), KeyChange::Delete { key: Bytes::from_static(b"key") });
         }
         memory.remove(at(500));
-        memory.shrink(memory.last(), usize::MAX);
-        assert_eq!((memory.floor(), memory.range(at(0)).count()), (at(99), CHANGES_KEPT));
+        memory.evict(memory.last(), usize::MAX);
+        assert_eq!((memory.floor(), memory.range(at(0)).count()), (at(99), CACHED_CHANGES_MAX));
     }
 
     #[test]
-    fn what_is_not_durable_stays_however_much_it_is() {
+    fn unflushed_changes_are_never_evicted() {
         let mut memory = RecentChanges::default();
         let at = |main| Revision::new(main, 0);
         for main in 2..100 {
@@ -128,11 +128,11 @@ mod tests {
         }
         memory.remove(at(50));
         assert!(memory.get(at(50)).is_none() && memory.get(at(51)).is_some());
-        memory.shrink(at(49), 0);
+        memory.evict(at(49), 0);
         assert_eq!((memory.floor(), memory.range(at(0)).count()), (at(49), 49));
-        memory.shrink(at(60), usize::MAX);
+        memory.evict(at(60), usize::MAX);
         assert_eq!(memory.floor(), at(49), "no eviction below the limit");
-        memory.shrink(at(99), 0);
+        memory.evict(at(99), 0);
         assert_eq!((memory.floor(), memory.last(), memory.bytes), (at(99), at(99), 0));
     }
 }

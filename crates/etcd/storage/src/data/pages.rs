@@ -34,25 +34,25 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use storage::{DiskOperation, File, Identity};
 
 /// Block sizes used to probe for free space. Smaller free ranges are soon reused anyway.
-pub(super) const BLOCKS: [usize; 2] = [1 << 20, 16 << 10];
+pub(super) const BLOCK_SIZES: [usize; 2] = [1 << 20, 16 << 10];
 /// Maximum overhead at the start and end of a block that contains a single row.
-pub(super) const BLOCK_HEAD: usize = 64;
+pub(super) const BLOCK_OVERHEAD: usize = 64;
 
 const PAGE: usize = 4096;
 const SECTOR: usize = 512;
 /// Number of data pages covered by one checksum page.
-const GROUP: u64 = (PAGE / 4) as u64;
-const SECTOR_SUMS: usize = SECTOR / 4;
+const PAGES_PER_GROUP: u64 = (PAGE / 4) as u64;
+const CHECKSUMS_PER_SECTOR: usize = SECTOR / 4;
 
 const MAGIC: &[u8; 8] = b"QUORDAT\n";
 /// The current format version.
 pub(super) const FORMAT: u32 = 1;
 /// Size of redb's header: 64 bytes followed by two 128-byte commit slots.
 const HEADER: usize = 320;
-const HEADER_AT: usize = 32;
+const HEADER_OFFSET: usize = 32;
 /// Makes a copy of the file readable without its directory. Earlier releases write zeros there.
-const IDENTITY_AT: usize = HEADER_AT + HEADER;
-const SUM_AT: usize = SECTOR - 4;
+const IDENTITY_OFFSET: usize = HEADER_OFFSET + HEADER;
+const CHECKSUM_OFFSET: usize = SECTOR - 4;
 
 /// Whether `path` is a Quorate data file.
 pub fn is_data_file(path: &Path) -> bool {
@@ -63,7 +63,7 @@ pub fn is_data_file(path: &Path) -> bool {
 pub(crate) fn recorded_identity(path: &Path) -> Option<Identity> {
     let mut sector = [0; SECTOR];
     std::fs::File::open(path).ok()?.read_exact(&mut sector).ok()?;
-    sector[IDENTITY_AT..].first_chunk().filter(|_| sector.starts_with(MAGIC)).copied().map(Identity)
+    sector[IDENTITY_OFFSET..].first_chunk().filter(|_| sector.starts_with(MAGIC)).copied().map(Identity)
 }
 
 /// A shared handle to a file of checksummed pages.
@@ -84,14 +84,14 @@ struct State {
     length: u64,
     header: [u8; HEADER],
     /// The lazily loaded checksums of each page group.
-    groups: Vec<Option<Box<[u32; GROUP as usize]>>>,
+    groups: Vec<Option<Box<[u32; PAGES_PER_GROUP as usize]>>>,
     /// Dirty checksum sectors, as `(group, sector)`.
     dirty: BTreeSet<(usize, usize)>,
     /// Maps each buffered page to its offset in the batch.
     batched: BTreeMap<u64, usize>,
     /// Number of batches written since the last large one.
     small_batches: u64,
-    failure: Option<Failure>,
+    failure: Option<PageError>,
     /// Set while probing for free pages.
     filler: Option<ElidedZeroBlocks>,
     /// Free byte ranges that have not been punched yet.
@@ -100,15 +100,15 @@ struct State {
 
 /// A page-layer error. The first one fails all later operations.
 #[derive(Clone, Debug)]
-pub(super) enum Failure {
+pub(super) enum PageError {
     /// A disk operation failed.
-    Fault { action: DiskOperation, kind: io::ErrorKind, text: String },
+    Disk { operation: DiskOperation, kind: io::ErrorKind, message: String },
     /// The page at this file offset is corrupt.
-    Damaged(u64),
+    Corrupt(u64),
 }
 
 pub(super) enum PagesOpenError {
-    Failure(Failure),
+    Page(PageError),
     Version(u32),
 }
 
@@ -133,20 +133,22 @@ impl CheckedPages {
     /// Opens an existing file and verifies its superblock.
     pub(super) fn open(file: File, identity: Identity) -> Result<CheckedPages, PagesOpenError> {
         let mut sector = [0; SECTOR];
-        let count =
-            file.read_at(0, &mut sector).map_err(|error| PagesOpenError::Failure(Failure::of(DiskOperation::Read, &error)))?;
+        let count = file
+            .read_at(0, &mut sector)
+            .map_err(|error| PagesOpenError::Page(PageError::from_io(DiskOperation::Read, &error)))?;
         let pages = CheckedPages::new(file, identity, 0, [0; HEADER]);
-        let number = |at: usize| u32::from_le_bytes(sector[at..at + 4].try_into().expect("slice is 4 bytes"));
-        let sound = count == SECTOR && number(SUM_AT) == crc32c::crc32c_append(pages.0.seed, &sector[..SUM_AT]);
-        if !sound || sector[..8] != MAGIC[..] {
-            return Err(PagesOpenError::Failure(Failure::Damaged(0)));
+        let read_u32 = |at: usize| u32::from_le_bytes(sector[at..at + 4].try_into().expect("slice is 4 bytes"));
+        let is_valid =
+            count == SECTOR && read_u32(CHECKSUM_OFFSET) == crc32c::crc32c_append(pages.0.seed, &sector[..CHECKSUM_OFFSET]);
+        if !is_valid || sector[..8] != MAGIC[..] {
+            return Err(PagesOpenError::Page(PageError::Corrupt(0)));
         }
-        if number(8) != FORMAT {
-            return Err(PagesOpenError::Version(number(8)));
+        if read_u32(8) != FORMAT {
+            return Err(PagesOpenError::Version(read_u32(8)));
         }
         let mut state = pages.state();
         state.length = u64::from_le_bytes(sector[12..20].try_into().expect("slice is 8 bytes"));
-        state.header.copy_from_slice(&sector[HEADER_AT..HEADER_AT + HEADER]);
+        state.header.copy_from_slice(&sector[HEADER_OFFSET..HEADER_OFFSET + HEADER]);
         drop(state);
         Ok(pages)
     }
@@ -180,7 +182,7 @@ impl CheckedPages {
     }
 
     /// The first error, if any.
-    pub(super) fn failure(&self) -> Option<Failure> {
+    pub(super) fn failure(&self) -> Option<PageError> {
         self.state().failure.clone()
     }
 
@@ -189,7 +191,7 @@ impl CheckedPages {
     }
 
     /// Runs `work` unless an earlier operation failed, and records its error.
-    fn unless_failed<T>(&self, work: impl FnOnce(&Self) -> Result<T, Failure>) -> io::Result<T> {
+    fn unless_failed<T>(&self, work: impl FnOnce(&Self) -> Result<T, PageError>) -> io::Result<T> {
         if self.0.abandoned.load(Ordering::Acquire) {
             return Err(io::Error::other("the file is closed"));
         }
@@ -203,25 +205,25 @@ impl CheckedPages {
         })
     }
 
-    fn sum(&self, page: u64, bytes: &[u8]) -> u32 {
+    fn checksum(&self, page: u64, bytes: &[u8]) -> u32 {
         let seed = crc32c::crc32c_append(self.0.seed, &page.to_le_bytes());
         // 0 is reserved for pages that were never written.
         crc32c::crc32c_append(seed, bytes).max(1)
     }
 
-    fn read_pages(&self, mut page: u64, mut out: &mut [u8]) -> Result<(), Failure> {
-        self.write_batch_if_it_has(page..page + (out.len() / PAGE) as u64)?;
+    fn read_pages(&self, mut page: u64, mut out: &mut [u8]) -> Result<(), PageError> {
+        self.write_batch_if_overlapping(page..page + (out.len() / PAGE) as u64)?;
         while !out.is_empty() {
-            let (group, slot) = place(page);
-            let count = (out.len() / PAGE).min(GROUP as usize - slot);
+            let (group, slot) = group_and_slot(page);
+            let count = (out.len() / PAGE).min(PAGES_PER_GROUP as usize - slot);
             let (run, rest) = out.split_at_mut(count * PAGE);
             let offset = offset_of(page);
-            let sums: Vec<u32> = self.group(&mut self.state(), group)?[slot..slot + count].to_vec();
-            let read = self.0.file.read_at(offset, run).map_err(|error| Failure::of(DiskOperation::Read, &error))?;
-            for ((number, bytes), sum) in (page..).zip(run.chunks(PAGE)).zip(sums) {
+            let checksums: Vec<u32> = self.group(&mut self.state(), group)?[slot..slot + count].to_vec();
+            let read = self.0.file.read_at(offset, run).map_err(|error| PageError::from_io(DiskOperation::Read, &error))?;
+            for ((number, bytes), checksum) in (page..).zip(run.chunks(PAGE)).zip(checksums) {
                 let end = (number - page + 1) as usize * PAGE;
-                if read < end || self.sum(number, bytes) != sum {
-                    return Err(Failure::Damaged(offset_of(number)));
+                if read < end || self.checksum(number, bytes) != checksum {
+                    return Err(PageError::Corrupt(offset_of(number)));
                 }
             }
             page += count as u64;
@@ -230,17 +232,18 @@ impl CheckedPages {
         Ok(())
     }
 
-    fn write_pages(&self, mut page: u64, mut data: &[u8]) -> Result<(), Failure> {
+    fn write_pages(&self, mut page: u64, mut data: &[u8]) -> Result<(), PageError> {
         while !data.is_empty() {
-            let (group, slot) = place(page);
-            let count = (data.len() / PAGE).min(GROUP as usize - slot);
+            let (group, slot) = group_and_slot(page);
+            let count = (data.len() / PAGE).min(PAGES_PER_GROUP as usize - slot);
             let (run, rest) = data.split_at(count * PAGE);
             self.state().free.remove(offset_of(page)..offset_of(page) + run.len() as u64);
             self.add_to_batch(page, run)?;
-            let sums: Vec<u32> = (page..).zip(run.chunks(PAGE)).map(|(number, bytes)| self.sum(number, bytes)).collect();
+            let checksums: Vec<u32> =
+                (page..).zip(run.chunks(PAGE)).map(|(number, bytes)| self.checksum(number, bytes)).collect();
             let mut state = self.state();
-            self.group(&mut state, group)?[slot..slot + count].copy_from_slice(&sums);
-            let sectors = slot / SECTOR_SUMS..=(slot + count - 1) / SECTOR_SUMS;
+            self.group(&mut state, group)?[slot..slot + count].copy_from_slice(&checksums);
+            let sectors = slot / CHECKSUMS_PER_SECTOR..=(slot + count - 1) / CHECKSUMS_PER_SECTOR;
             state.dirty.extend(sectors.map(|sector| (group, sector)));
             page += count as u64;
             data = rest;
@@ -249,55 +252,58 @@ impl CheckedPages {
     }
 
     /// Returns a group's checksums, loading them on first use.
-    fn group<'a>(&self, state: &'a mut State, group: usize) -> Result<&'a mut [u32; GROUP as usize], Failure> {
+    fn group<'a>(&self, state: &'a mut State, group: usize) -> Result<&'a mut [u32; PAGES_PER_GROUP as usize], PageError> {
         if state.groups.len() <= group {
             state.groups.resize_with(group + 1, || None);
         }
-        let place = &mut state.groups[group];
-        if place.is_none() {
+        let cached = &mut state.groups[group];
+        if cached.is_none() {
             let mut bytes = [0; PAGE];
-            self.0.file.read_at(sums_of(group), &mut bytes).map_err(|error| Failure::of(DiskOperation::Read, &error))?;
-            let mut sums = Box::new([0; GROUP as usize]);
-            for (sum, bytes) in sums.iter_mut().zip(bytes.chunks(4)) {
-                *sum = u32::from_le_bytes(bytes.try_into().expect("chunk is 4 bytes"));
+            self.0
+                .file
+                .read_at(checksum_page_offset(group), &mut bytes)
+                .map_err(|error| PageError::from_io(DiskOperation::Read, &error))?;
+            let mut checksums = Box::new([0; PAGES_PER_GROUP as usize]);
+            for (checksum, bytes) in checksums.iter_mut().zip(bytes.chunks(4)) {
+                *checksum = u32::from_le_bytes(bytes.try_into().expect("chunk is 4 bytes"));
             }
-            *place = Some(sums);
+            *cached = Some(checksums);
         }
-        Ok(place.as_mut().expect("group was just loaded"))
+        Ok(cached.as_mut().expect("group was just loaded"))
     }
 
-    fn write_superblock(&self, state: &State) -> Result<(), Failure> {
+    fn write_superblock(&self, state: &State) -> Result<(), PageError> {
         let mut sector = [0; SECTOR];
         sector[..8].copy_from_slice(MAGIC);
         sector[8..12].copy_from_slice(&FORMAT.to_le_bytes());
         sector[12..20].copy_from_slice(&state.length.to_le_bytes());
-        sector[HEADER_AT..HEADER_AT + HEADER].copy_from_slice(&state.header);
-        sector[IDENTITY_AT..][..16].copy_from_slice(&self.0.identity.0);
-        let sum = crc32c::crc32c_append(self.0.seed, &sector[..SUM_AT]);
-        sector[SUM_AT..].copy_from_slice(&sum.to_le_bytes());
-        self.0.file.write_at(0, &sector).map_err(|error| Failure::of(DiskOperation::Write, &error))
+        sector[HEADER_OFFSET..HEADER_OFFSET + HEADER].copy_from_slice(&state.header);
+        sector[IDENTITY_OFFSET..][..16].copy_from_slice(&self.0.identity.0);
+        let checksum = crc32c::crc32c_append(self.0.seed, &sector[..CHECKSUM_OFFSET]);
+        sector[CHECKSUM_OFFSET..].copy_from_slice(&checksum.to_le_bytes());
+        self.0.file.write_at(0, &sector).map_err(|error| PageError::from_io(DiskOperation::Write, &error))
     }
 
-    fn write_sums(&self, state: &mut State) -> Result<(), Failure> {
+    fn write_checksums(&self, state: &mut State) -> Result<(), PageError> {
         for (group, sector) in std::mem::take(&mut state.dirty) {
-            let sums = self.group(state, group)?;
+            let checksums = self.group(state, group)?;
             let mut bytes = [0; SECTOR];
-            for (bytes, sum) in bytes.chunks_mut(4).zip(&sums[sector * SECTOR_SUMS..]) {
-                bytes.copy_from_slice(&sum.to_le_bytes());
+            for (bytes, checksum) in bytes.chunks_mut(4).zip(&checksums[sector * CHECKSUMS_PER_SECTOR..]) {
+                bytes.copy_from_slice(&checksum.to_le_bytes());
             }
-            let offset = sums_of(group) + (sector * SECTOR) as u64;
-            self.0.file.write_at(offset, &bytes).map_err(|error| Failure::of(DiskOperation::Write, &error))?;
+            let offset = checksum_page_offset(group) + (sector * SECTOR) as u64;
+            self.0.file.write_at(offset, &bytes).map_err(|error| PageError::from_io(DiskOperation::Write, &error))?;
         }
         Ok(())
     }
 
     /// Marks the pages in `page..end` as never written.
-    fn forget(&self, state: &mut State, page: u64, end: u64) -> Result<(), Failure> {
+    fn clear_checksums(&self, state: &mut State, page: u64, end: u64) -> Result<(), PageError> {
         for page in page..end {
-            let (group, slot) = place(page);
-            let sum = &mut self.group(state, group)?[slot];
-            if std::mem::take(sum) != 0 {
-                state.dirty.insert((group, slot / SECTOR_SUMS));
+            let (group, slot) = group_and_slot(page);
+            let checksum = &mut self.group(state, group)?[slot];
+            if std::mem::take(checksum) != 0 {
+                state.dirty.insert((group, slot / CHECKSUMS_PER_SECTOR));
             }
         }
         Ok(())
@@ -305,39 +311,39 @@ impl CheckedPages {
 }
 
 /// Returns the group and slot of a redb page. Not valid for page 0, the superblock.
-fn place(page: u64) -> (usize, usize) {
+fn group_and_slot(page: u64) -> (usize, usize) {
     let number = page - 1;
-    ((number / GROUP) as usize, (number % GROUP) as usize)
+    ((number / PAGES_PER_GROUP) as usize, (number % PAGES_PER_GROUP) as usize)
 }
 
 fn offset_of(page: u64) -> u64 {
-    let (group, slot) = place(page);
-    sums_of(group) + (1 + slot) as u64 * PAGE as u64
+    let (group, slot) = group_and_slot(page);
+    checksum_page_offset(group) + (1 + slot) as u64 * PAGE as u64
 }
 
-fn sums_of(group: usize) -> u64 {
-    (1 + group as u64 * (GROUP + 1)) * PAGE as u64
+fn checksum_page_offset(group: usize) -> u64 {
+    (1 + group as u64 * (PAGES_PER_GROUP + 1)) * PAGE as u64
 }
 
-impl Failure {
-    fn of(action: DiskOperation, error: &io::Error) -> Failure {
-        Failure::Fault { action, kind: error.kind(), text: error.to_string() }
+impl PageError {
+    fn from_io(operation: DiskOperation, error: &io::Error) -> PageError {
+        PageError::Disk { operation, kind: error.kind(), message: error.to_string() }
     }
 
     fn error(&self) -> io::Error {
         match self {
-            Failure::Fault { kind, text, .. } => io::Error::new(*kind, text.clone()),
-            Failure::Damaged(offset) => io::Error::new(io::ErrorKind::InvalidData, format!("corrupt page at byte {offset}")),
+            PageError::Disk { kind, message, .. } => io::Error::new(*kind, message.clone()),
+            PageError::Corrupt(offset) => io::Error::new(io::ErrorKind::InvalidData, format!("corrupt page at byte {offset}")),
         }
     }
 }
 
 /// The error for an access other than to whole pages or the header.
-fn misfit() -> Failure {
-    Failure::Fault {
-        action: DiskOperation::Continue,
+fn unsupported_access() -> PageError {
+    PageError::Disk {
+        operation: DiskOperation::Continue,
         kind: io::ErrorKind::Unsupported,
-        text: "unsupported I/O pattern from redb".to_owned(),
+        message: "unsupported I/O pattern from redb".to_owned(),
     }
 }
 
@@ -358,7 +364,7 @@ impl StorageBackend for CheckedPages {
             }
             1.. if pages.read_filler(offset, out) => Ok(()),
             1.. if is_whole_pages(offset, out.len()) => pages.read_pages(offset / PAGE as u64, out),
-            _ => Err(misfit()),
+            _ => Err(unsupported_access()),
         })
     }
 
@@ -366,7 +372,7 @@ impl StorageBackend for CheckedPages {
         self.unless_failed(|pages| {
             let mut state = pages.state();
             let old = std::mem::replace(&mut state.length, len);
-            pages.forget(&mut state, len.div_ceil(PAGE as u64).max(1), old.div_ceil(PAGE as u64))?;
+            pages.clear_checksums(&mut state, len.div_ceil(PAGE as u64).max(1), old.div_ceil(PAGE as u64))?;
             pages.write_superblock(&state)
         })
     }
@@ -374,8 +380,8 @@ impl StorageBackend for CheckedPages {
     fn sync_data(&self) -> io::Result<()> {
         self.unless_failed(|pages| {
             pages.write_batch()?;
-            pages.write_sums(&mut pages.state())?;
-            pages.0.file.sync().map_err(|error| Failure::of(DiskOperation::Sync, &error))
+            pages.write_checksums(&mut pages.state())?;
+            pages.0.file.sync().map_err(|error| PageError::from_io(DiskOperation::Sync, &error))
         })
     }
 
@@ -388,7 +394,7 @@ impl StorageBackend for CheckedPages {
             }
             1.. if pages.write_filler(offset, data) => Ok(()),
             1.. if is_whole_pages(offset, data.len()) => pages.write_pages(offset / PAGE as u64, data),
-            _ => Err(misfit()),
+            _ => Err(unsupported_access()),
         })
     }
 }

@@ -10,7 +10,7 @@
 
 use super::error::DataError;
 use super::file::DataFile;
-use super::pages::{BLOCK_HEAD, BLOCKS};
+use super::pages::{BLOCK_OVERHEAD, BLOCK_SIZES};
 use redb::TableDefinition;
 use std::io;
 
@@ -18,20 +18,20 @@ const FILLER: TableDefinition<'static, u128, &'static [u8]> = TableDefinition::n
 
 /// Minimum removed bytes before probing for free space. A probe's cost grows with the file size, so the removed bytes must also
 /// reach a quarter of the remaining data.
-const REMOVED_BYTES: u64 = 32 << 20;
+const REMOVED_BYTES_MIN: u64 = 32 << 20;
 
 impl DataFile {
     /// Whether enough data was removed to justify another [`DataFile::find_free_space`].
     pub fn has_space_to_release(&self) -> bool {
-        self.removed_bytes() >= REMOVED_BYTES.max(self.sums().bytes / 4)
+        self.removed_bytes() >= REMOVED_BYTES_MIN.max(self.totals().bytes / 4)
     }
 
     /// Finds free pages for [`DataFile::punch_hole`], until `should_stop` returns true. Must run on the writer thread. Readers
     /// are not blocked, and the pages that they pin are not free.
-    pub fn find_free_space(&self, is_late: &mut dyn FnMut() -> bool) -> Result<(), DataError> {
-        let (pages, zeros) = (self.pages(), vec![0; BLOCKS[0]]);
+    pub fn find_free_space(&self, should_stop: &mut dyn FnMut() -> bool) -> Result<(), DataError> {
+        let (pages, zeros) = (self.pages(), vec![0; BLOCK_SIZES[0]]);
         let (mut filled_bytes, mut end) = (0, 0);
-        let filled = self.try_to(|| {
+        let filled = self.with_redb(|| {
             // redb frees a page only at the first commit after its last reader is dropped.
             let mut transaction = self.database().begin_write()?;
             transaction.set_quick_repair(true);
@@ -39,13 +39,13 @@ impl DataFile {
 
             let transaction = self.database().begin_write()?;
             end = pages.length();
-            pages.note_filler();
+            pages.intercept_filler();
             let mut table = transaction.open_table(FILLER)?;
-            for block in BLOCKS {
+            for block in BLOCK_SIZES {
                 // The file grows once no large block is free. Small blocks are still allocated from the old space first.
                 let length = pages.length();
-                while pages.length() == length && pages.last_filler() < end && filled_bytes < end && !is_late() {
-                    table.insert(u128::from(filled_bytes), &zeros[..block - BLOCK_HEAD])?;
+                while pages.length() == length && pages.last_filler() < end && filled_bytes < end && !should_stop() {
+                    table.insert(u128::from(filled_bytes), &zeros[..block - BLOCK_OVERHEAD])?;
                     filled_bytes += block as u64;
                 }
             }
@@ -54,10 +54,10 @@ impl DataFile {
         });
         let free = pages.take_filler();
         filled?;
-        if !is_late() {
-            self.forget_removed_bytes();
+        if !should_stop() {
+            self.reset_removed_bytes();
         }
-        self.try_to(|| Ok(pages.note_free(free, end)?))
+        self.with_redb(|| Ok(pages.queue_free_ranges(free, end)?))
     }
 
     /// Punches a hole of at most `bytes_max` (a multiple of 4096) in the free space found earlier. Returns its size, or 0 if no

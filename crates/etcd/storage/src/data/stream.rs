@@ -7,7 +7,7 @@ use super::file::{DataFile, FileView, Rows};
 use bytes::Bytes;
 use keyspace::{Revision, SnapshotHead, row};
 
-pub(super) const LAST: Revision = Revision::new(i64::MAX, i64::MAX);
+pub(super) const REVISION_MAX: Revision = Revision::new(i64::MAX, i64::MAX);
 
 /// A snapshot that is being streamed.
 pub struct SnapshotStream {
@@ -20,7 +20,7 @@ pub struct SnapshotStream {
 
 enum Stage {
     /// The metadata and leases, encoded when the stream was created.
-    Small(Vec<u8>),
+    Preamble(Vec<u8>),
     Changes(Box<Rows>),
     Ended,
 }
@@ -30,10 +30,10 @@ impl DataFile {
     pub fn stream(&self) -> Result<SnapshotStream, DataError> {
         let view = self.view()?;
         let (bytes, head) = view.head()?;
-        let total = bytes.len() as u64 + view.sums()?.bytes + row::SNAPSHOT_END_BYTES;
-        let mut small = bytes.to_vec();
-        view.leases(|id, row| row::lease_frame(id, row, &mut small))?;
-        Ok(SnapshotStream { view, head, bytes: total, checksum: 0, stage: Stage::Small(small) })
+        let total = bytes.len() as u64 + view.totals()?.bytes + row::SNAPSHOT_END_BYTES;
+        let mut preamble = bytes.to_vec();
+        view.leases(|id, row| row::lease_frame(id, row, &mut preamble))?;
+        Ok(SnapshotStream { view, head, bytes: total, checksum: 0, stage: Stage::Preamble(preamble) })
     }
 }
 
@@ -54,12 +54,12 @@ impl SnapshotStream {
         let mut ended = false;
         while out.len() < budget.max(1) && !ended {
             match &mut self.stage {
-                Stage::Small(small) => {
-                    out.append(small);
-                    self.stage = Stage::Changes(Box::new(self.view.rows(Revision::default(), LAST)?));
+                Stage::Preamble(preamble) => {
+                    out.append(preamble);
+                    self.stage = Stage::Changes(Box::new(self.view.rows(Revision::default(), REVISION_MAX)?));
                 }
                 Stage::Changes(rows) => match self.view.next(rows).transpose()? {
-                    Some((at, row)) => row::change_frame(at, row.value(), &mut out),
+                    Some((revision, row)) => row::change_frame(revision, row.value(), &mut out),
                     None => ended = true,
                 },
                 Stage::Ended => return Ok(None),

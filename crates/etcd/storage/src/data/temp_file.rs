@@ -1,23 +1,23 @@
 //! Unlinked temporary files, which disappear on close or after a crash.
 
-use super::directory::DataFolder;
+use super::directory::DataFileDir;
 use std::io::{self, Write};
-use storage::{DiskOperation, Fault, File, fault};
+use storage::{DiskError, DiskOperation, File, disk_error};
 
 /// An unlinked file in the data file's directory, with appending writes and positional reads.
 pub struct AnonymousTempFile {
     file: File,
-    at: u64,
+    write_offset: u64,
 }
 
-impl DataFolder {
+impl DataFileDir {
     /// Creates a file and unlinks it. `name` is visible only between a crash and the next startup.
-    pub fn unnamed(&self, name: &str) -> Result<AnonymousTempFile, Fault> {
-        let path = self.unfinished(name);
+    pub fn create_temp_file(&self, name: &str) -> Result<AnonymousTempFile, DiskError> {
+        let path = self.temp_path(name);
         let disk = self.disk();
-        let file = disk.create(&path).map_err(fault(disk, DiskOperation::Create, &path))?;
-        disk.remove(&path).map_err(fault(disk, DiskOperation::Remove, &path))?;
-        Ok(AnonymousTempFile { file, at: 0 })
+        let file = disk.create(&path).map_err(disk_error(disk, DiskOperation::Create, &path))?;
+        disk.remove(&path).map_err(disk_error(disk, DiskOperation::Remove, &path))?;
+        Ok(AnonymousTempFile { file, write_offset: 0 })
     }
 }
 
@@ -35,8 +35,8 @@ impl AnonymousTempFile {
 
 impl Write for AnonymousTempFile {
     fn write(&mut self, data: &[u8]) -> io::Result<usize> {
-        self.file.write_at(self.at, data)?;
-        self.at += data.len() as u64;
+        self.file.write_at(self.write_offset, data)?;
+        self.write_offset += data.len() as u64;
         Ok(data.len())
     }
 

@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// Approximate memory cost of one pending removal.
-const REMOVAL: usize = 32;
+const REMOVAL_BYTES: usize = 32;
 /// Maximum batch size while restoring a snapshot, chosen so that a batch's pages fit in redb's cache.
 const SPILL_BYTES: usize = 2 << 20;
 
@@ -20,100 +20,102 @@ const SPILL_BYTES: usize = 2 << 20;
 /// A cache miss reads the file synchronously. A failed read returns a placeholder and records the error
 /// ([`DataValues::take_error`]).
 pub struct DataValues {
-    now: FrozenValues,
+    current: FrozenValues,
     /// Whether a snapshot is being restored, in which case `put` periodically spills to the incomplete file.
-    filling: bool,
+    restoring: bool,
     /// The last revision included in a flush.
-    taken: Revision,
+    last_submitted: Revision,
     /// Removals not yet included in a flush.
-    removed: BTreeSet<Revision>,
+    pending_removals: BTreeSet<Revision>,
     /// Removals in the in-flight flush.
-    leaving: BTreeSet<Revision>,
+    flushing_removals: BTreeSet<Revision>,
     /// Bytes in the file.
     durable_bytes: u64,
     /// Bytes not yet included in a flush.
-    waiting: usize,
-    leaving_bytes: usize,
+    pending_bytes: usize,
+    flushing_bytes: usize,
     /// Maximum size of the durable changes cached in memory.
-    keep: usize,
+    cache_bytes_max: usize,
     /// Number of changes looked up.
-    asked: Cell<u64>,
+    lookups: Cell<u64>,
 }
 
 impl DataValues {
     /// Creates a store backed by `file`, whose last revision is `newest`.
-    pub(super) fn over(file: &DataFile, newest: Revision, options: DataFileCacheSizes) -> Result<DataValues, DataError> {
+    pub(super) fn open(file: &DataFile, newest: Revision, options: DataFileCacheSizes) -> Result<DataValues, DataError> {
         Ok(DataValues {
-            now: FrozenValues::new(file.view()?, RecentChanges::after(newest)),
-            filling: false,
-            taken: newest,
-            removed: BTreeSet::new(),
-            leaving: BTreeSet::new(),
-            durable_bytes: file.sums().bytes,
-            waiting: 0,
-            leaving_bytes: 0,
-            keep: options.memory_bytes,
-            asked: Cell::new(0),
+            current: FrozenValues::new(file.view()?, RecentChanges::after(newest)),
+            restoring: false,
+            last_submitted: newest,
+            pending_removals: BTreeSet::new(),
+            flushing_removals: BTreeSet::new(),
+            durable_bytes: file.totals().bytes,
+            pending_bytes: 0,
+            flushing_bytes: 0,
+            cache_bytes_max: options.memory_bytes,
+            lookups: Cell::new(0),
         })
     }
 
     /// Creates a store for restoring a snapshot into `file`. It spills whenever its buffer is full.
-    pub(super) fn filling(file: &DataFile, options: DataFileCacheSizes) -> Result<DataValues, DataError> {
-        let values = DataValues::over(file, Revision::default(), options)?;
-        Ok(DataValues { filling: true, ..values })
+    pub(super) fn restoring(file: &DataFile, options: DataFileCacheSizes) -> Result<DataValues, DataError> {
+        let values = DataValues::open(file, Revision::default(), options)?;
+        Ok(DataValues { restoring: true, ..values })
     }
 
     /// Ends restore mode.
-    pub(super) fn filled(self) -> DataValues {
-        DataValues { filling: false, ..self }
+    pub(super) fn finish_restore(self) -> DataValues {
+        DataValues { restoring: false, ..self }
     }
 
     /// The backing data file.
     pub fn file(&self) -> &DataFile {
-        self.now.view.file()
+        self.current.view.file()
     }
 
     /// Takes the first file error encountered by this store or any of its views. All results since that error are invalid.
-    pub fn take_fault(&mut self) -> Option<DataError> {
-        self.now.take_fault()
+    pub fn take_error(&mut self) -> Option<DataError> {
+        self.current.take_error()
     }
 
     /// Total number of changes looked up, individually or in batches.
-    pub fn asked(&self) -> u64 {
-        self.asked.get()
+    pub fn lookups(&self) -> u64 {
+        self.lookups.get()
     }
 
     /// Returns a reader for loading history pages on another thread.
-    pub fn pages(&self) -> HistoryReader {
+    pub fn history_reader(&self) -> HistoryReader {
         HistoryReader { file: self.file().clone() }
     }
 
     fn spill(&mut self) {
         let unwritten = self.take_unwritten();
         match self.file().spill(&unwritten) {
-            Ok(()) => self.written(),
-            Err(error) => self.now.note(error),
+            Ok(()) => self.mark_durable(),
+            Err(error) => self.current.record_error(error),
         }
     }
 }
 
 impl ReadValues for DataValues {
-    fn get(&self, at: Revision) -> Option<KeyChange> {
-        self.asked.set(self.asked.get() + 1);
-        self.now.get(at)
+    fn get(&self, revision: Revision) -> Option<KeyChange> {
+        self.lookups.set(self.lookups.get() + 1);
+        self.current.get(revision)
     }
 
-    fn get_all(&self, ats: &[Revision]) -> Vec<Option<KeyChange>> {
-        self.asked.set(self.asked.get() + ats.len() as u64);
-        self.now.get_all(ats)
+    fn get_all(&self, revisions: &[Revision]) -> Vec<Option<KeyChange>> {
+        self.lookups.set(self.lookups.get() + revisions.len() as u64);
+        self.current.get_all(revisions)
     }
 
     fn scan(&self, from: Revision) -> impl Iterator<Item = (Revision, KeyChange)> {
-        self.now.scan(from).filter(|(at, _)| !self.removed.contains(at) && !self.leaving.contains(at))
+        self.current
+            .scan(from)
+            .filter(|(revision, _)| !self.pending_removals.contains(revision) && !self.flushing_removals.contains(revision))
     }
 
-    fn is_whole(&self) -> bool {
-        self.now.is_whole()
+    fn is_intact(&self) -> bool {
+        self.current.is_intact()
     }
 }
 
@@ -121,40 +123,40 @@ impl FreezableValueStore for DataValues {
     type Frozen = FrozenValues;
 
     fn freeze(&self) -> FrozenValues {
-        self.now.clone()
+        self.current.clone()
     }
 }
 
 impl ValueStore for DataValues {
     const WRITES_BEHIND: bool = true;
 
-    fn put(&mut self, at: Revision, change: KeyChange) {
-        if self.filling && !self.is_whole() {
+    fn put(&mut self, revision: Revision, change: KeyChange) {
+        if self.restoring && !self.is_intact() {
             // The restore has already failed.
             return;
         }
-        self.waiting += self.now.memory.push(at, change);
-        if self.filling && self.waiting > self.keep.min(SPILL_BYTES) {
+        self.pending_bytes += self.current.memory.push(revision, change);
+        if self.restoring && self.pending_bytes > self.cache_bytes_max.min(SPILL_BYTES) {
             self.spill();
         }
     }
 
-    fn remove(&mut self, at: Revision) {
-        if at > self.now.memory.floor() {
-            self.now.memory.remove(at);
+    fn remove(&mut self, revision: Revision) {
+        if revision > self.current.memory.floor() {
+            self.current.memory.remove(revision);
         }
-        if at <= self.taken {
-            self.removed.insert(at);
-            self.waiting += REMOVAL;
+        if revision <= self.last_submitted {
+            self.pending_removals.insert(revision);
+            self.pending_bytes += REMOVAL_BYTES;
         }
     }
 
-    fn page(&self, want: PageRequest) -> Option<Page> {
-        if want.from <= self.now.memory.floor().main {
+    fn page(&self, request: PageRequest) -> Option<Page> {
+        if request.from <= self.current.memory.floor().main {
             return None;
         }
-        let changes = self.now.memory.range(Revision::new(want.from, 0)).cloned().map(Ok::<_, DataError>);
-        Page::gather(want, changes).ok()
+        let changes = self.current.memory.range(Revision::new(request.from, 0)).cloned().map(Ok::<_, DataError>);
+        Page::from_changes(request, changes).ok()
     }
 
     fn bytes(&self) -> u64 {
@@ -162,33 +164,33 @@ impl ValueStore for DataValues {
     }
 
     fn take_unwritten(&mut self) -> UnwrittenChanges {
-        let changes = self.now.memory.share(after(self.taken));
-        assert!(self.leaving.is_empty() && self.leaving_bytes == 0, "only one flush may be in flight");
-        self.taken = self.now.memory.last();
-        self.leaving = std::mem::take(&mut self.removed);
-        self.leaving_bytes = std::mem::take(&mut self.waiting);
-        UnwrittenChanges { changes, removed: self.leaving.iter().copied().collect() }
+        let changes = self.current.memory.share(after(self.last_submitted));
+        assert!(self.flushing_removals.is_empty() && self.flushing_bytes == 0, "only one flush may be in flight");
+        self.last_submitted = self.current.memory.last();
+        self.flushing_removals = std::mem::take(&mut self.pending_removals);
+        self.flushing_bytes = std::mem::take(&mut self.pending_bytes);
+        UnwrittenChanges { changes, removed: self.flushing_removals.iter().copied().collect() }
     }
 
-    fn written(&mut self) {
-        self.leaving.clear();
-        self.leaving_bytes = 0;
-        self.durable_bytes = self.file().sums().bytes;
+    fn mark_durable(&mut self) {
+        self.flushing_removals.clear();
+        self.flushing_bytes = 0;
+        self.durable_bytes = self.file().totals().bytes;
         match self.file().view() {
             Ok(view) => {
-                self.now.view = Arc::new(view);
-                self.now.memory.shrink(self.taken, self.keep);
+                self.current.view = Arc::new(view);
+                self.current.memory.evict(self.last_submitted, self.cache_bytes_max);
             }
-            Err(error) => self.now.note(error),
+            Err(error) => self.current.record_error(error),
         }
     }
 
     fn unwritten_bytes(&self) -> usize {
-        self.waiting + self.leaving_bytes
+        self.pending_bytes + self.flushing_bytes
     }
 
     fn waiting_bytes(&self) -> usize {
-        self.waiting
+        self.pending_bytes
     }
 }
 
@@ -206,15 +208,15 @@ impl Clone for HistoryReader {
 impl HistoryReader {
     /// Reads the retained changes from `request.from` until `request.upto`, the budget or the last durable revision is reached.
     /// The page always covers the first revision. Used only when [`ValueStore::page`] misses memory.
-    pub fn read(&self, want: PageRequest) -> Result<Page, DataError> {
+    pub fn read(&self, request: PageRequest) -> Result<Page, DataError> {
         let view = self.file.view()?;
         let (_, head) = view.head()?;
-        let upto = want.upto.min(head.revision).max(want.from);
-        let mut rows = view.rows(Revision::new(want.from, 0), Revision::new(upto, i64::MAX))?;
+        let upto = request.upto.min(head.revision).max(request.from);
+        let mut rows = view.rows(Revision::new(request.from, 0), Revision::new(upto, i64::MAX))?;
         let changes = std::iter::from_fn(|| {
             let next = view.next(&mut rows)?;
-            Some(next.and_then(|(at, row)| Ok((at, view.decode(at, row.value())?))))
+            Some(next.and_then(|(revision, row)| Ok((revision, view.decode(revision, row.value())?))))
         });
-        Page::gather(PageRequest { upto, ..want }, changes)
+        Page::from_changes(PageRequest { upto, ..request }, changes)
     }
 }

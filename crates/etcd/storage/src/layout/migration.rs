@@ -8,12 +8,12 @@ use crate::error::OpenError;
 use crate::file_names::{LOCK, MARKER};
 use crate::lock::lock;
 use crate::marker::MarkerFile;
-use crate::{births, data};
+use crate::{data, dir_ids};
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::symlink;
 use std::path::Path;
-use storage::{Disk, DiskOperation, fault};
+use storage::{Disk, DiskOperation, disk_error};
 
 #[derive(Clone, Copy, Debug)]
 enum Step {
@@ -27,10 +27,10 @@ enum Step {
 const STEPS: [Step; 11] = [
     Step::RemovePlaceholder,
     Step::CreateMember,
-    Step::Move(data::FOLDER),
+    Step::Move(data::DIR),
     Step::RenameDataFile,
     Step::Move("log"),
-    Step::Move(births::FILE),
+    Step::Move(dir_ids::FILE),
     Step::Move(RECOVERY_FLAG),
     Step::Move("journal.old"),
     Step::Move("journal"),
@@ -56,7 +56,7 @@ fn run(data_dir: &Path, steps: &[Step]) -> Result<(), OpenError> {
     }
     for &step in steps {
         let name = if let Step::Move(name) = step { name } else { MEMBER };
-        execute(step, data_dir).map_err(fault(&disk, DiskOperation::Rename, name))?;
+        execute(step, data_dir).map_err(disk_error(&disk, DiskOperation::Rename, name))?;
     }
     Ok(())
 }
@@ -101,29 +101,29 @@ pub(super) fn has_conflict(data_dir: &Path) -> bool {
     let member = data_dir.join(MEMBER);
     let is_taken = |name: &str| is_pending(data_dir, name) && has_entries(&member.join(etcd_name(name)));
     let has_two_data_files = ["snap/keyspace.data", "snap/db"].iter().all(|name| member.join(name).exists());
-    member.join(MARKER).exists() || is_taken("log") || is_taken(data::FOLDER) || has_two_data_files
+    member.join(MARKER).exists() || is_taken("log") || is_taken(data::DIR) || has_two_data_files
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::layout::{Contents, Layout, LayoutError};
-    use crate::{BirthsFile, BlankOrKeyspaceFolder, DataFileCacheSizes, OpenedMemberFolder, open_keyspace};
-    use consensus::{Birth, Entry, EntryKind, NodeId, Position, Promise};
+    use crate::{DataFileCacheSizes, DirIdsFile, OpenOutcome, OpenedMemberDir, open_keyspace};
+    use consensus::{DirId, Entry, EntryKind, HardState, NodeId, Position};
     use storage::{Identity, LogOptions};
 
-    const PROMISE: Promise = Promise { epoch: 7, current: 0, vote: Some(NodeId(3)), committed: 0 };
+    const HARD_STATE: HardState = HardState { epoch: 7, current: 0, vote: Some(NodeId(3)), committed: 0 };
 
-    fn open(disk: Disk) -> Result<BlankOrKeyspaceFolder, OpenError> {
+    fn open(disk: Disk) -> Result<OpenOutcome, OpenError> {
         open_keyspace(disk, LogOptions::default(), DataFileCacheSizes::default())
     }
 
-    fn legacy_member(data_dir: &Path) -> OpenedMemberFolder {
+    fn legacy_member(data_dir: &Path) -> OpenedMemberDir {
         let disk = Disk::private(data_dir);
-        let Ok(BlankOrKeyspaceFolder::Blank(blank)) = open(disk.clone()) else { panic!("expected a blank directory") };
+        let Ok(OpenOutcome::Blank(blank)) = open(disk.clone()) else { panic!("expected a blank directory") };
         let entry = Entry { position: Position::new(1, 1), kind: EntryKind::Command, data: "entry".into() };
-        let store = blank.create_keyspace(Identity::of(1, NodeId(2)), PROMISE, vec![entry], DataFileCacheSizes::default());
-        BirthsFile::open(&disk, NodeId(2), Birth::new(9).unwrap()).unwrap();
+        let store = blank.create_keyspace(Identity::of(1, NodeId(2)), HARD_STATE, vec![entry], DataFileCacheSizes::default());
+        DirIdsFile::open(&disk, NodeId(2), DirId::new(9).unwrap()).unwrap();
         fs::write(data_dir.join(MEMBER), "placeholder").unwrap();
         store.unwrap()
     }
@@ -132,13 +132,13 @@ mod tests {
         assert_eq!(Contents::of(data_dir).unwrap(), Contents::Current);
         assert!(data::is_data_file(&data_dir.join("member/snap/db")));
         let disk = Layout::current(data_dir).disk(Disk::private);
-        assert_eq!(BirthsFile::read(&disk).unwrap().unwrap().get(NodeId(2)), Birth::new(9));
-        let Ok(BlankOrKeyspaceFolder::Member(store)) = open(disk) else { panic!("expected an existing member") };
-        assert_eq!((store.recovered.promise, store.recovered.last), (PROMISE, 1));
+        assert_eq!(DirIdsFile::read(&disk).unwrap().unwrap().get(NodeId(2)), DirId::new(9));
+        let Ok(OpenOutcome::Member(store)) = open(disk) else { panic!("expected an existing member") };
+        assert_eq!((store.recovered.hard_state, store.recovered.last), (HARD_STATE, 1));
     }
 
     #[test]
-    fn a_migration_resumes_after_a_crash_at_every_step() {
+    fn migration_resumes_after_crash_at_any_step() {
         for done in 0..STEPS.len() {
             let root = tempfile::tempdir().unwrap();
             drop(legacy_member(root.path()));
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn a_running_member_is_not_migrated() {
+    fn running_member_is_not_migrated() {
         let root = tempfile::tempdir().unwrap();
         let _running = legacy_member(root.path());
         assert!(matches!(migrate(root.path()), Err(OpenError::InUse { .. })));
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wal_behind_a_relative_link_stays_reachable() {
+    fn relative_wal_symlink_survives_migration() {
         let root = tempfile::tempdir().unwrap();
         let data_dir = root.path().join("m1");
         drop(legacy_member(&data_dir));
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn other_data_in_member_is_never_merged_with_the_old_layout() {
+    fn conflicting_data_in_member_is_rejected() {
         for other in ["member/quorate", "member/snap/db", "member/wal/0.wal"] {
             let root = tempfile::tempdir().unwrap();
             drop(legacy_member(root.path()));

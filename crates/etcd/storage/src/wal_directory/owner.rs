@@ -10,64 +10,64 @@
 
 use crate::error::OpenError;
 use crate::file_names::LOG_MARKER;
-use crate::marker::{RecordedLogFolder, read, sealed};
+use crate::marker::{RecordedWalDir, read, with_checksum};
 use std::fmt;
-use storage::{Disk, Fault, Identity, replace_file};
+use storage::{Disk, DiskError, Identity, replace_file};
 
-pub(super) const UNFINISHED: &str = "quorate-log.tmp";
+pub(super) const TEMP_FILE: &str = "quorate-log.tmp";
 
 const FORMAT: u32 = 1;
 const TITLE: &str = "quorate log folder, format ";
 
 /// The owner of a separate WAL directory.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct LogOwner {
+pub(crate) struct WalOwner {
     pub(crate) identity: Identity,
     /// Rotated at each start, to distinguish the directory from all others and from older copies of itself.
-    pub(crate) number: u64,
+    pub(crate) id: u64,
     /// The data directory's path at the last start.
     pub(crate) data: String,
 }
 
-impl LogOwner {
+impl WalOwner {
     /// Reads the file, if there is one.
-    pub(crate) fn read(disk: &Disk) -> Result<Option<LogOwner>, OpenError> {
-        read(disk, LOG_MARKER, TITLE, FORMAT, LogOwner::parse)
+    pub(crate) fn read(disk: &Disk) -> Result<Option<WalOwner>, OpenError> {
+        read(disk, LOG_MARKER, TITLE, FORMAT, WalOwner::parse)
     }
 
     /// Atomically and durably replaces the file.
-    pub(super) fn write(&self, disk: &Disk) -> Result<(), Fault> {
-        replace_file(disk, UNFINISHED, LOG_MARKER, self.text().as_bytes())
+    pub(super) fn write(&self, disk: &Disk) -> Result<(), DiskError> {
+        replace_file(disk, TEMP_FILE, LOG_MARKER, self.encode().as_bytes())
     }
 
-    fn text(&self) -> String {
-        let LogOwner { identity, number, data } = self;
+    fn encode(&self) -> String {
+        let WalOwner { identity, id, data } = self;
         let identity = u128::from_be_bytes(identity.0);
-        sealed(format!("{TITLE}{FORMAT}\nidentity {identity:032x}\nnumber {number:016x}\ndata {data}\n"))
+        with_checksum(format!("{TITLE}{FORMAT}\nidentity {identity:032x}\nnumber {id:016x}\ndata {data}\n"))
     }
 
     /// Parses the file's contents. Returns `None` if they are corrupt.
-    pub(crate) fn parse(text: &str) -> Option<LogOwner> {
+    pub(crate) fn parse(text: &str) -> Option<WalOwner> {
         // A path may contain newlines.
-        let (said, _) = text.rsplit_once("\nchecksum ")?;
-        let mut lines = said.splitn(4, '\n').skip(1);
+        let (body, _) = text.rsplit_once("\nchecksum ")?;
+        let mut lines = body.splitn(4, '\n').skip(1);
         let identity = u128::from_str_radix(lines.next()?.strip_prefix("identity ")?, 16).ok()?;
-        let number = u64::from_str_radix(lines.next()?.strip_prefix("number ")?, 16).ok()?;
+        let id = u64::from_str_radix(lines.next()?.strip_prefix("number ")?, 16).ok()?;
         let data = lines.next()?.strip_prefix("data ")?.to_owned();
-        let owner = LogOwner { identity: Identity(identity.to_be_bytes()), number, data };
+        let owner = WalOwner { identity: Identity(identity.to_be_bytes()), id, data };
         // Re-encoding verifies both the format and the checksum.
-        (owner.text() == text).then_some(owner)
+        (owner.encode() == text).then_some(owner)
     }
 }
 
-impl RecordedLogFolder {
+impl RecordedWalDir {
     /// Whether `owner` describes the recorded WAL directory, rather than another one or a stale copy.
-    pub(crate) fn goes_with(&self, identity: Identity, owner: &LogOwner) -> bool {
-        owner.identity == identity && self.numbers.contains(&owner.number)
+    pub(crate) fn matches(&self, identity: Identity, owner: &WalOwner) -> bool {
+        owner.identity == identity && self.ids.contains(&owner.id)
     }
 }
 
-impl fmt::Display for LogOwner {
+impl fmt::Display for WalOwner {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "the WAL of {} (data directory {})", self.identity, self.data)
     }

@@ -1,6 +1,6 @@
 //! Users and roles in Go etcd's backend file.
 
-use super::{EncodedBucket, big};
+use super::{EncodedBucket, encode_be_u64};
 use crate::pb::authpb;
 use bytes::Bytes;
 use keyspace::{AuthStore, PasswordHash, Role, User};
@@ -11,8 +11,8 @@ const REVISION: &[u8] = b"authRevision";
 
 /// Encodes the `auth`, `authRoles` and `authUsers` buckets.
 pub(crate) fn buckets(store: &AuthStore) -> [EncodedBucket; 3] {
-    let enabled = store.switch.map(|on| (ENABLED.to_vec(), vec![u8::from(on)]));
-    let revision = (REVISION.to_vec(), big(store.revision));
+    let enabled = store.enabled.map(|on| (ENABLED.to_vec(), vec![u8::from(on)]));
+    let revision = (REVISION.to_vec(), encode_be_u64(store.revision));
     let role = |(name, role): (&Bytes, &Role)| {
         let key_permission = role.permissions().iter().cloned().map(Into::into).collect();
         (name.to_vec(), authpb::Role { name: name.clone(), key_permission }.encode_to_vec())
@@ -30,10 +30,10 @@ pub(crate) fn buckets(store: &AuthStore) -> [EncodedBucket; 3] {
 }
 
 /// Loads a row of an auth bucket into `store`.
-pub(super) fn take(store: &mut AuthStore, bucket: &str, key: &[u8], value: &[u8]) -> Result<(), String> {
+pub(super) fn load_row(store: &mut AuthStore, bucket: &str, key: &[u8], value: &[u8]) -> Result<(), String> {
     match (bucket, key) {
-        ("auth", ENABLED) => store.switch = Some(value == [1]),
-        ("auth", REVISION) => store.revision = super::contents::big(value)?,
+        ("auth", ENABLED) => store.enabled = Some(value == [1]),
+        ("auth", REVISION) => store.revision = super::contents::decode_be_u64(value)?,
         ("authRoles", _) => {
             let authpb::Role { name, key_permission } = authpb::Role::decode(value).map_err(|error| error.to_string())?;
             check_name(key, &name)?;
@@ -53,5 +53,9 @@ pub(super) fn take(store: &mut AuthStore, bucket: &str, key: &[u8], value: &[u8]
 }
 
 fn check_name(key: &[u8], name: &[u8]) -> Result<(), String> {
-    if name.is_empty() || key != name { Err(format!("key does not match name {:?}", name.escape_ascii().to_string())) } else { Ok(()) }
+    if name.is_empty() || key != name {
+        Err(format!("key does not match name {:?}", name.escape_ascii().to_string()))
+    } else {
+        Ok(())
+    }
 }

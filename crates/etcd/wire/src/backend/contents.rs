@@ -3,7 +3,7 @@
 //! A row is rejected unless it is recognized or known to be irrelevant, because skipping it could drop data that a user relies
 //! on.
 
-use super::{KEYS, auth};
+use super::{KEY_BUCKET, auth};
 use crate::json::Member;
 use crate::pb::etcdserverpb::AlarmMember;
 use crate::pb::mvccpb::KeyValue;
@@ -15,14 +15,14 @@ use std::collections::BTreeMap;
 
 /// An unrecognized or invalid row.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("cannot parse row {} in bucket {bucket}: {why}", .key.escape_ascii())]
+#[error("cannot parse row {} in bucket {bucket}: {reason}", .key.escape_ascii())]
 pub struct UnknownRow {
     /// The bucket's name.
     pub bucket: String,
     /// The row's key.
     pub key: Vec<u8>,
     /// The reason for rejecting the row.
-    pub why: String,
+    pub reason: String,
 }
 
 /// The contents of a backend file, except for the `key` bucket.
@@ -45,16 +45,16 @@ pub struct BackendStateWithoutKeys {
     /// Users and roles.
     pub auth: AuthStore,
     /// Whether a cluster downgrade was in progress.
-    pub downgrades: bool,
+    pub is_downgrading: bool,
     alarms: SmallSet<Alarm>,
 }
 
 impl BackendStateWithoutKeys {
     /// Loads a row of any bucket other than `key`.
-    pub fn take(&mut self, bucket: &str, key: &[u8], value: &[u8]) -> Result<(), UnknownRow> {
-        let taken = match bucket {
+    pub fn load_row(&mut self, bucket: &str, key: &[u8], value: &[u8]) -> Result<(), UnknownRow> {
+        let result = match bucket {
             "alarm" => self.alarm(key),
-            "auth" | "authRoles" | "authUsers" => auth::take(&mut self.auth, bucket, key, value),
+            "auth" | "authRoles" | "authUsers" => auth::load_row(&mut self.auth, bucket, key, value),
             "cluster" => self.cluster(key, value),
             "lease" => self.lease(key, value),
             "members" => self.member(key, value),
@@ -64,14 +64,14 @@ impl BackendStateWithoutKeys {
             "meta" => self.meta(key, value),
             _ => Err("no such bucket in etcd 3.4 to 3.7".to_owned()),
         };
-        taken.map_err(|why| UnknownRow { bucket: bucket.to_owned(), key: key.to_vec(), why })
+        result.map_err(|reason| UnknownRow { bucket: bucket.to_owned(), key: key.to_vec(), reason })
     }
 
     /// Builds the equivalent Quorate snapshot head. `last_revision` is the revision of the last row in the `key` bucket.
-    pub fn head(&self, newest: i64) -> SnapshotHead {
+    pub fn head(&self, last_revision: i64) -> SnapshotHead {
         let compacted = if self.compacted > 0 { self.compacted } else { -1 };
         // Compaction may have removed the most recent rows (etcd: store.restore).
-        let revision = newest.max(compacted).max(1);
+        let revision = last_revision.max(compacted).max(1);
         let mut head = SnapshotHead::new(self.applied, revision, compacted, self.alarms.clone());
         head.members = self.members.values().cloned().collect();
         head.removed = self.removed.clone();
@@ -95,10 +95,10 @@ impl BackendStateWithoutKeys {
 
     fn cluster(&mut self, key: &[u8], value: &[u8]) -> Result<(), String> {
         match key {
-            b"clusterVersion" => self.cluster_version = Some(text(value)?),
+            b"clusterVersion" => self.cluster_version = Some(decode_utf8(value)?),
             b"downgrade" => {
                 let info: serde_json::Value = serde_json::from_slice(value).map_err(|error| error.to_string())?;
-                self.downgrades = info["enabled"] == true;
+                self.is_downgrading = info["enabled"] == true;
             }
             _ => return Err("unknown key".to_owned()),
         }
@@ -126,8 +126,8 @@ impl BackendStateWithoutKeys {
 
     fn meta(&mut self, key: &[u8], value: &[u8]) -> Result<(), String> {
         match key {
-            b"consistent_index" => self.applied.index = big(value)?,
-            b"term" => self.applied.epoch = big(value)?,
+            b"consistent_index" => self.applied.index = decode_be_u64(value)?,
+            b"term" => self.applied.epoch = decode_be_u64(value)?,
             // A scheduled compaction is in effect even if it has not finished.
             b"finishedCompactRev" | b"scheduledCompactRev" => self.compacted = self.compacted.max(revision(value)?.main),
             // Redundant with the `members` bucket.
@@ -135,7 +135,9 @@ impl BackendStateWithoutKeys {
             b"storageVersion" if ["3.6.", "3.7."].iter().any(|known| value.starts_with(known.as_bytes())) => {
                 self.storage_version = Some(value.escape_ascii().to_string());
             }
-            b"storageVersion" => return Err(format!("storage version {} is newer than this release supports", value.escape_ascii())),
+            b"storageVersion" => {
+                return Err(format!("storage version {} is newer than this release supports", value.escape_ascii()));
+            }
             _ => return Err("unknown key".to_owned()),
         }
         Ok(())
@@ -156,7 +158,7 @@ struct Lease {
 /// Decodes a row of the `key` bucket. The change is `None` for the empty row that a restore writes to bump the revision (etcdutl:
 /// unsafeBumpBucketsRevision). Such a row is included in checksums.
 pub fn key_row(key: &[u8], value: Bytes) -> Result<(Revision, Option<KeyChange>), UnknownRow> {
-    change(key, value).map_err(|why| UnknownRow { bucket: KEYS.to_owned(), key: key.to_vec(), why })
+    change(key, value).map_err(|reason| UnknownRow { bucket: KEY_BUCKET.to_owned(), key: key.to_vec(), reason })
 }
 
 fn change(key: &[u8], value: Bytes) -> Result<(Revision, Option<KeyChange>), String> {
@@ -167,8 +169,8 @@ fn change(key: &[u8], value: Bytes) -> Result<(Revision, Option<KeyChange>), Str
     let KeyValue { key, create_revision, mod_revision, version, value, lease } =
         KeyValue::decode(value).map_err(|error| error.to_string())?;
     if key.is_empty() {
-        let raised = !deleted && version == 0;
-        return if raised { Ok((at, None)) } else { Err("empty key".to_owned()) };
+        let is_revision_bump = !deleted && version == 0;
+        return if is_revision_bump { Ok((at, None)) } else { Err("empty key".to_owned()) };
     }
     if deleted {
         return Ok((at, Some(KeyChange::Delete { key })));
@@ -189,21 +191,21 @@ fn revision(bytes: &[u8]) -> Result<Revision, String> {
     numbers.ok_or_else(|| format!("invalid revision {}", bytes.escape_ascii()))
 }
 
-pub(super) fn big(bytes: &[u8]) -> Result<u64, String> {
+pub(super) fn decode_be_u64(bytes: &[u8]) -> Result<u64, String> {
     bytes.try_into().map(u64::from_be_bytes).map_err(|_| format!("invalid 8-byte integer {}", bytes.escape_ascii()))
 }
 
 fn id(hex: &[u8]) -> Result<u64, String> {
-    u64::from_str_radix(&text(hex)?, 16).map_err(|_| "invalid member id".to_owned())
+    u64::from_str_radix(&decode_utf8(hex)?, 16).map_err(|_| "invalid member id".to_owned())
 }
 
-fn text(bytes: &[u8]) -> Result<String, String> {
+fn decode_utf8(bytes: &[u8]) -> Result<String, String> {
     String::from_utf8(bytes.to_vec()).map_err(|_| format!("invalid UTF-8 in {}", bytes.escape_ascii()))
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::{EncodedBucket, before_keys, behind_keys};
+    use super::super::{EncodedBucket, after_keys, before_keys};
     use super::*;
     use keyspace::{PasswordHash, Permission, PermissionKind, Role, User};
 
@@ -222,7 +224,7 @@ mod tests {
             cluster_version: Some("3.5.0".to_owned()),
             alarms: SmallSet::from([Alarm { alarm: AlarmKind::NoSpace, member: 1 }]),
             auth: AuthStore {
-                switch: Some(true),
+                enabled: Some(true),
                 revision: 300,
                 users: [("alice".into(), alice), ("root".into(), User::default())].into(),
                 roles: [("reader".into(), Role::new([key, range].into())), ("root".into(), Role::default())].into(),
@@ -232,39 +234,36 @@ mod tests {
     }
 
     #[test]
-    fn what_we_write_is_understood() {
+    fn encoded_buckets_round_trip() {
         let written = contents();
         let head = written.head(20);
         assert_eq!((head.revision, written.head(3).revision), (20, 17));
         let leases: Vec<_> = written.leases.clone().into_iter().collect();
         let mut read = BackendStateWithoutKeys::default();
-        for EncodedBucket { name, rows } in before_keys(&head).into_iter().chain(behind_keys(&head, &leases)) {
+        for EncodedBucket { name, rows } in before_keys(&head).into_iter().chain(after_keys(&head, &leases)) {
             assert!(rows.is_sorted());
-            rows.iter().for_each(|(key, value)| read.take(name, key, value).unwrap());
+            rows.iter().for_each(|(key, value)| read.load_row(name, key, value).unwrap());
         }
         assert_eq!(read, written);
     }
 
     #[test]
-    fn what_is_not_known_is_named() {
-        let complaint = |bucket, key: &[u8], value: &[u8]| {
-            BackendStateWithoutKeys::default().take(bucket, key, value).unwrap_err().to_string()
+    fn errors_identify_invalid_row() {
+        let load_error = |bucket, key: &[u8], value: &[u8]| {
+            BackendStateWithoutKeys::default().load_row(bucket, key, value).unwrap_err().to_string()
         };
+        assert_eq!(load_error("quotas", b"a", b""), "cannot parse row a in bucket quotas: no such bucket in etcd 3.4 to 3.7");
         assert_eq!(
-            complaint("quotas", b"a", b""),
-            "cannot parse row a in bucket quotas: no such bucket in etcd 3.4 to 3.7"
-        );
-        assert_eq!(
-            complaint("meta", b"term", b"\x01"),
+            load_error("meta", b"term", b"\x01"),
             r"row term of bucket meta is not understood: \x01 is no number of eight bytes"
         );
-        assert!(complaint("meta", b"storageVersion", b"4.0.0").contains("4.0.0 is newer"));
-        assert!(complaint("members", b"2", br#"{"id":3}"#).contains("key does not match member 3"));
-        assert!(complaint("authUsers", b"alice", b"\x0a\x03bob").contains("key does not match name \"bob\""));
+        assert!(load_error("meta", b"storageVersion", b"4.0.0").contains("4.0.0 is newer"));
+        assert!(load_error("members", b"2", br#"{"id":3}"#).contains("key does not match member 3"));
+        assert!(load_error("authUsers", b"alice", b"\x0a\x03bob").contains("key does not match name \"bob\""));
     }
 
     #[test]
-    fn changes_come_back() {
+    fn key_rows_round_trip() {
         let at = Revision::new(300, 1);
         let (key, value) = (Bytes::from_static(b"k"), Bytes::from_static(b"v"));
         let put = keyspace::KeyValue { key: key.clone(), value, create_revision: 2, mod_revision: 300, version: 2, lease: -1 };
@@ -276,7 +275,7 @@ mod tests {
             row[8] = b'-';
             assert!(key_row(&row, value).is_err());
         }
-        let raised = [&7i64.to_be_bytes()[..], b"_", &[0; 8]].concat();
-        assert_eq!(key_row(&raised, Bytes::new()), Ok((Revision::new(7, 0), None)));
+        let revision_bump = [&7i64.to_be_bytes()[..], b"_", &[0; 8]].concat();
+        assert_eq!(key_row(&revision_bump, Bytes::new()), Ok((Revision::new(7, 0), None)));
     }
 }

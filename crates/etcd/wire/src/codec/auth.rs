@@ -71,12 +71,12 @@ pub(super) fn decode(request: &mut InternalRaftRequest) -> Result<Option<AuthReq
     }))
 }
 
-fn hash(typed: &[u8], hashed: &[u8]) -> Result<Option<PasswordHash>, Malformed> {
-    if hashed.is_empty() && !typed.is_empty() {
+fn hash(plaintext: &[u8], hashed: &[u8]) -> Result<Option<PasswordHash>, Malformed> {
+    if hashed.is_empty() && !plaintext.is_empty() {
         return Err(Malformed::Unsupported("plaintext password logged by etcd 3.4 or older".to_owned()));
     }
-    let lines: Vec<u8> = hashed.iter().copied().filter(|byte| !b"\r\n".contains(byte)).collect();
-    Ok(BASE64.decode(lines).ok().map(|hash| PasswordHash(hash.into())))
+    let encoded: Vec<u8> = hashed.iter().copied().filter(|byte| !b"\r\n".contains(byte)).collect();
+    Ok(BASE64.decode(encoded).ok().map(|hash| PasswordHash(hash.into())))
 }
 
 fn hashed(password: Option<&PasswordHash>) -> Bytes {
@@ -84,9 +84,9 @@ fn hashed(password: Option<&PasswordHash>) -> Bytes {
 }
 
 /// Sets the field of `request` that corresponds to `auth_request`.
-pub(super) fn encode(asked: &AuthRequest, request: &mut InternalRaftRequest) {
+pub(super) fn encode(auth_request: &AuthRequest, request: &mut InternalRaftRequest) {
     let named = |name: &Bytes| Some(LoggedName { name: name.clone() });
-    match asked {
+    match auth_request {
         AuthRequest::Enable => request.auth_enable = Some(AuthEnableRequest {}),
         AuthRequest::Disable => request.auth_disable = Some(AuthDisableRequest {}),
         AuthRequest::Status => request.auth_status = Some(AuthStatusRequest {}),
@@ -133,7 +133,7 @@ pub(super) fn encode(asked: &AuthRequest, request: &mut InternalRaftRequest) {
 impl From<authpb::Permission> for Permission {
     fn from(permission: authpb::Permission) -> Permission {
         let authpb::Permission { perm_type, key, range_end } = permission;
-        Permission { kind: PermissionKind::of(perm_type), key, range_end }
+        Permission { kind: PermissionKind::from_number(perm_type), key, range_end }
     }
 }
 

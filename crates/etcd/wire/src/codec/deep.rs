@@ -53,26 +53,26 @@ pub(super) fn decode(data: &Bytes) -> Result<Option<(RequestHeader, TxnRequest)>
     if id != 0 {
         header.id = id;
     }
-    Ok(level(txn, LEVELS_MAX)?.map(|txn| (header, txn)))
+    Ok(decode_txn(txn, LEVELS_MAX)?.map(|txn| (header, txn)))
 }
 
 /// Returns `None` if the nesting exceeds `levels`.
-fn level(txn: Bytes, levels: usize) -> Result<Option<TxnRequest>, DecodeError> {
-    let Some(left) = levels.checked_sub(1) else { return Ok(None) };
+fn decode_txn(txn: Bytes, levels: usize) -> Result<Option<TxnRequest>, DecodeError> {
+    let Some(levels_left) = levels.checked_sub(1) else { return Ok(None) };
     let UndecodedTxn { compare, success, failure } = UndecodedTxn::decode(txn)?;
-    let ops = |ops: Vec<Bytes>| ops.into_iter().map(|bytes| op(bytes, left)).collect::<Result<Option<Vec<Op>>, _>>();
+    let ops = |ops: Vec<Bytes>| ops.into_iter().map(|bytes| op(bytes, levels_left)).collect::<Result<Option<Vec<Op>>, _>>();
     let (Some(success), Some(failure)) = (ops(success)?, ops(failure)?) else { return Ok(None) };
     Ok(Some(TxnRequest { compare: compare.into_iter().map(Into::into).collect(), success, failure }))
 }
 
 fn op(bytes: Bytes, levels: usize) -> Result<Option<Op>, DecodeError> {
-    let within = UndecodedTxnOp::decode(bytes.clone())?;
+    let nested = UndecodedTxnOp::decode(bytes.clone())?;
     // With several oneof fields the last one wins. Leave that case to the generated code.
-    if within.encoded_len() != bytes.len() {
+    if nested.encoded_len() != bytes.len() {
         return pb::RequestOp::decode(bytes).map(|op| Some(op.into()));
     }
-    match within.txn {
-        Some(txn) => Ok(level(txn, levels)?.map(Op::Txn)),
+    match nested.txn {
+        Some(txn) => Ok(decode_txn(txn, levels)?.map(Op::Txn)),
         None => Ok(Some(Op::Empty)),
     }
 }

@@ -9,7 +9,7 @@
 //!
 //! For any other layout, [`decode`] returns `None` and the caller falls back to the generated decoder.
 
-use crate::peer::raftpb::{field, open, varint_size};
+use crate::peer::raftpb::{put_delimited_header, put_varint_field, varint_size};
 use bytes::{BufMut, Bytes};
 use keyspace::{Caller, PutRequest};
 use std::ops::Range;
@@ -32,23 +32,23 @@ pub(super) fn encode(id: u64, caller: Option<&Caller>, put: &PutRequest) -> Byte
     let number_size = |number| if number == 0 { 0 } else { 1 + varint_size(number) };
     let header = number_size(id) + bytes_size(user) + number_size(revision);
     let mut out = Vec::with_capacity(1 + varint_size(size as u64) + size + HEADER.len() + varint_size(header as u64) + header);
-    open(4, size, &mut out);
+    put_delimited_header(4, size, &mut out);
     put_bytes(1, key, &mut out);
     put_bytes(2, value, &mut out);
     if lease != 0 {
-        field(3, lease, &mut out);
+        put_varint_field(3, lease, &mut out);
     }
     for (tag, _) in flags.into_iter().filter(|(_, set)| *set) {
-        field(tag, 1, &mut out);
+        put_varint_field(tag, 1, &mut out);
     }
     out.put_slice(&HEADER);
     prost::encoding::encode_varint(header as u64, &mut out);
     if id != 0 {
-        field(1, id, &mut out);
+        put_varint_field(1, id, &mut out);
     }
     put_bytes(2, user, &mut out);
     if revision != 0 {
-        field(3, revision, &mut out);
+        put_varint_field(3, revision, &mut out);
     }
     out.into()
 }
@@ -59,23 +59,23 @@ fn bytes_size(bytes: &[u8]) -> usize {
 
 fn put_bytes(tag: u8, bytes: &[u8], out: &mut Vec<u8>) {
     if !bytes.is_empty() {
-        open(tag, bytes.len(), out);
+        put_delimited_header(tag, bytes.len(), out);
         out.put_slice(bytes);
     }
 }
 
 /// Returns the request id, caller and put, if `data` is an InternalRaftRequest with exactly the usual layout.
 pub(super) fn decode(data: &Bytes) -> Option<(u64, Option<Caller>, PutRequest)> {
-    let mut all = Reader { data, at: 0, end: data.len() };
-    if all.byte()? != PUT {
+    let mut reader = Reader { data, offset: 0, end: data.len() };
+    if reader.byte()? != PUT {
         return None;
     }
-    let mut fields = all.message()?;
+    let mut fields = reader.message()?;
     let mut put = PutRequest::default();
     while !fields.is_empty() {
         match fields.byte()? {
-            0x0a => put.key = data.slice(fields.block()?),
-            0x12 => put.value = data.slice(fields.block()?),
+            0x0a => put.key = data.slice(fields.length_delimited()?),
+            0x12 => put.value = data.slice(fields.length_delimited()?),
             0x18 => put.lease = fields.varint()? as i64,
             0x20 => put.prev_kv = fields.flag()?,
             0x28 => put.ignore_value = fields.flag()?,
@@ -83,46 +83,46 @@ pub(super) fn decode(data: &Bytes) -> Option<(u64, Option<Caller>, PutRequest)> 
             _ => return None,
         }
     }
-    if [all.byte()?, all.byte()?] != HEADER {
+    if [reader.byte()?, reader.byte()?] != HEADER {
         return None;
     }
-    let mut header = all.message()?;
+    let mut header = reader.message()?;
     let (mut id, mut caller) = (0, Caller::default());
     while !header.is_empty() {
         match header.byte()? {
             0x08 => id = header.varint()?,
-            0x12 => caller.user = data.slice(header.block()?),
+            0x12 => caller.user = data.slice(header.length_delimited()?),
             0x18 => caller.revision = header.varint()?,
             _ => return None,
         }
     }
     let caller = (caller != Caller::default()).then_some(caller);
-    all.is_empty().then_some((id, caller, put))
+    reader.is_empty().then_some((id, caller, put))
 }
 
 /// A cursor over an encoded message.
 struct Reader<'a> {
     data: &'a [u8],
-    at: usize,
+    offset: usize,
     end: usize,
 }
 
 impl Reader<'_> {
     fn is_empty(&self) -> bool {
-        self.at == self.end
+        self.offset == self.end
     }
 
     fn byte(&mut self) -> Option<u8> {
-        let byte = *self.data[..self.end].get(self.at)?;
-        self.at += 1;
+        let byte = *self.data[..self.end].get(self.offset)?;
+        self.offset += 1;
         Some(byte)
     }
 
     fn varint(&mut self) -> Option<u64> {
-        let mut rest = &self.data[self.at..self.end];
+        let mut rest = &self.data[self.offset..self.end];
         let before = rest.len();
         let value = prost::encoding::decode_varint(&mut rest).ok()?;
-        self.at += before - rest.len();
+        self.offset += before - rest.len();
         Some(value)
     }
 
@@ -136,17 +136,17 @@ impl Reader<'_> {
     }
 
     /// Reads a length prefix and returns the range of the payload.
-    fn block(&mut self) -> Option<Range<usize>> {
+    fn length_delimited(&mut self) -> Option<Range<usize>> {
         let length = usize::try_from(self.varint()?).ok()?;
-        let from = self.at;
+        let from = self.offset;
         let to = from.checked_add(length).filter(|&to| to <= self.end)?;
-        self.at = to;
+        self.offset = to;
         Some(from..to)
     }
 
     fn message(&mut self) -> Option<Self> {
-        let Range { start, end } = self.block()?;
-        Some(Reader { data: self.data, at: start, end })
+        let Range { start, end } = self.length_delimited()?;
+        Some(Reader { data: self.data, offset: start, end })
     }
 }
 
@@ -182,32 +182,32 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_put_has_the_bytes_that_generated_code_gives_it(
+        fn encoding_matches_prost(
             id in prop_oneof![Just(0), any::<u64>()],
             caller in caller(),
             put in put(),
         ) {
-            let ours = encode(id, caller.as_ref(), &put);
-            prop_assert_eq!(&ours[..], &generated(id, caller.as_ref(), &put).encode_to_vec()[..]);
-            prop_assert_eq!(decode(&ours), Some((id, caller, put)));
+            let encoded = encode(id, caller.as_ref(), &put);
+            prop_assert_eq!(&encoded[..], &generated(id, caller.as_ref(), &put).encode_to_vec()[..]);
+            prop_assert_eq!(decode(&encoded), Some((id, caller, put)));
         }
 
         #[test]
-        fn what_is_read_here_is_what_generated_code_reads(
+        fn decoding_matches_prost(
             put in put(),
             id in any::<u64>(),
             caller in caller(),
             changes in prop::collection::vec((any::<Index>(), any::<u8>()), 0..4),
-            cut in prop::option::of(any::<Index>()),
+            truncate_at in prop::option::of(any::<Index>()),
         ) {
             let mut bytes = encode(id, caller.as_ref(), &put).to_vec();
-            for (at, to) in changes {
+            for (offset, to) in changes {
                 // Favor the first bytes, which hold tags and lengths.
-                let at = at.index(if to % 4 == 0 { bytes.len() } else { bytes.len().min(12) });
-                bytes[at] = to;
+                let offset = offset.index(if to % 4 == 0 { bytes.len() } else { bytes.len().min(12) });
+                bytes[offset] = to;
             }
-            if let Some(cut) = cut {
-                bytes.truncate(cut.index(bytes.len()));
+            if let Some(truncate_at) = truncate_at {
+                bytes.truncate(truncate_at.index(bytes.len()));
             }
             let bytes = Bytes::from(bytes);
             if let Some((id, caller, put)) = decode(&bytes) {
@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn what_says_more_is_left_to_others() {
+    fn other_layouts_skip_fast_path() {
         let put = PutRequest { key: "k".into(), ..PutRequest::default() };
         let plain = generated(7, None, &put);
         let others = [

@@ -61,17 +61,17 @@ impl<T: GrpcTransport> Client<T> {
         request: impl IntoRequest<I>,
     ) -> Result<Response<O>, Status> {
         let request = request.into_request().map(outgoing);
-        typed(self.unary_bytes(path, request).await?)
+        decode_response(self.unary_bytes(path, request).await?)
     }
 
     /// Makes a server-streaming call.
-    pub async fn many_answers<I: Message, O: Message>(
+    pub async fn server_streaming<I: Message, O: Message>(
         &mut self,
         path: &'static str,
         request: impl IntoRequest<I>,
     ) -> Result<Response<Streaming<O>>, Status> {
         let request = request.into_request().map(outgoing);
-        Ok(self.many_bytes(path, request).await?.map(Streaming::new))
+        Ok(self.server_streaming_bytes(path, request).await?.map(Streaming::new))
     }
 
     /// Makes a bidirectional streaming call.
@@ -81,7 +81,7 @@ impl<T: GrpcTransport> Client<T> {
         requests: impl IntoStreamingRequest<Message = I>,
     ) -> Result<Response<Streaming<O>>, Status> {
         let requests = requests.into_streaming_request().map(|stream| Box::pin(stream.map(outgoing)) as OutgoingStream);
-        Ok(self.stream_bytes(path, requests).await?.map(Streaming::new))
+        Ok(self.streaming_bytes(path, requests).await?.map(Streaming::new))
     }
 
     async fn unary_bytes(&mut self, path: &'static str, request: Request<OutgoingMessage>) -> Result<Response<Bytes>, Status> {
@@ -89,7 +89,7 @@ impl<T: GrpcTransport> Client<T> {
         self.0.unary(request, PathAndQuery::from_static(path), ProtobufCodec).await
     }
 
-    async fn many_bytes(
+    async fn server_streaming_bytes(
         &mut self,
         path: &'static str,
         request: Request<OutgoingMessage>,
@@ -98,7 +98,7 @@ impl<T: GrpcTransport> Client<T> {
         self.0.server_streaming(request, PathAndQuery::from_static(path), ProtobufCodec).await
     }
 
-    async fn stream_bytes(
+    async fn streaming_bytes(
         &mut self,
         path: &'static str,
         requests: Request<OutgoingStream>,
@@ -108,14 +108,14 @@ impl<T: GrpcTransport> Client<T> {
     }
 
     async fn ready(&mut self) -> Result<(), Status> {
-        let unready = |error: T::Error| Status::unknown(format!("Service was not ready: {}", error.into()));
-        self.0.ready().await.map_err(unready)
+        let not_ready = |error: T::Error| Status::unknown(format!("Service was not ready: {}", error.into()));
+        self.0.ready().await.map_err(not_ready)
     }
 }
 
 type OutgoingStream = Pin<Box<dyn Stream<Item = OutgoingMessage> + Send>>;
 
-fn typed<T: Message>(answer: Response<Bytes>) -> Result<Response<T>, Status> {
-    let (metadata, bytes, extensions) = answer.into_parts();
+fn decode_response<T: Message>(response: Response<Bytes>) -> Result<Response<T>, Status> {
+    let (metadata, bytes, extensions) = response.into_parts();
     Ok(Response::from_parts(metadata, read(bytes)?, extensions))
 }

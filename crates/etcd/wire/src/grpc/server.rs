@@ -1,7 +1,7 @@
 //! The server side of gRPC calls.
 
 use super::{Message, OutgoingMessage, Streaming, outgoing, read};
-use crate::pb::NOT_BUILT;
+use crate::pb::NOT_IMPLEMENTED;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use std::future::{Future, ready};
@@ -35,18 +35,20 @@ impl CallHandler {
     where
         F: Future<Output = HandlerResult<O>> + Send + 'static,
     {
-        CallHandler::Unary(Box::new(|request| match typed(request) {
-            Ok(request) => Box::pin(method(request).map(|answer| answer.map(|answer| answer.map(outgoing)))),
-            Err(unreadable) => Box::pin(ready(Err(unreadable))),
+        CallHandler::Unary(Box::new(|request| match decode_request(request) {
+            Ok(request) => Box::pin(method(request).map(|response| response.map(|response| response.map(outgoing)))),
+            Err(status) => Box::pin(ready(Err(status))),
         }))
     }
 
     /// Wraps a server-streaming method.
-    pub fn many_answers<I: Message, O: Message, F>(method: impl FnOnce(Request<I>) -> F + Send + 'static) -> CallHandler
+    pub fn server_streaming<I: Message, O: Message, F>(method: impl FnOnce(Request<I>) -> F + Send + 'static) -> CallHandler
     where
         F: Future<Output = HandlerResult<BoxStream<O>>> + Send,
     {
-        CallHandler::of(Box::new(|requests| Box::pin(async { Ok(method(typed(first(requests).await?)?).await?.map(erased)) })))
+        CallHandler::from_boxed(Box::new(|requests| {
+            Box::pin(async { Ok(method(decode_request(first_request(requests).await?)?).await?.map(erase_type)) })
+        }))
     }
 
     /// Wraps a bidirectional streaming method.
@@ -54,10 +56,12 @@ impl CallHandler {
     where
         F: Future<Output = HandlerResult<BoxStream<O>>> + Send,
     {
-        CallHandler::of(Box::new(|requests| Box::pin(async { Ok(method(requests.map(Streaming::new)).await?.map(erased)) })))
+        CallHandler::from_boxed(Box::new(|requests| {
+            Box::pin(async { Ok(method(requests.map(Streaming::new)).await?.map(erase_type)) })
+        }))
     }
 
-    fn of(call: BoxedStreamingHandler) -> CallHandler {
+    fn from_boxed(call: BoxedStreamingHandler) -> CallHandler {
         CallHandler::Streams(StreamingHandler(call))
     }
 
@@ -65,29 +69,31 @@ impl CallHandler {
     pub async fn call(self, requests: Request<BoxStream<Bytes>>) -> HandlerResult<BoxStream<OutgoingMessage>> {
         match self {
             CallHandler::Streams(StreamingHandler(call)) => call(requests).await,
-            CallHandler::Unary(call) => Ok(call(first(requests).await?).await?.map(|message| Box::pin(once(Ok(message))) as _)),
+            CallHandler::Unary(call) => {
+                Ok(call(first_request(requests).await?).await?.map(|message| Box::pin(once(Ok(message))) as _))
+            }
         }
     }
 }
 
 /// The default response of an unimplemented method.
-pub fn not_built<T: Send>() -> impl Future<Output = HandlerResult<T>> + Send {
-    ready(Err(Status::unimplemented(NOT_BUILT)))
+pub fn not_implemented<T: Send>() -> impl Future<Output = HandlerResult<T>> + Send {
+    ready(Err(Status::unimplemented(NOT_IMPLEMENTED)))
 }
 
 /// Returns the first request message. Like Go, does not wait for the client to half-close.
-async fn first(requests: Request<BoxStream<Bytes>>) -> Result<Request<Bytes>, Status> {
+async fn first_request(requests: Request<BoxStream<Bytes>>) -> Result<Request<Bytes>, Status> {
     let (metadata, extensions, mut messages) = requests.into_parts();
     let message = messages.next().await.transpose()?.ok_or_else(|| Status::internal("Missing request message."))?;
     Ok(Request::from_parts(metadata, extensions, message))
 }
 
 /// Decodes the message of a request.
-pub fn typed<T: Message>(request: Request<Bytes>) -> Result<Request<T>, Status> {
+pub fn decode_request<T: Message>(request: Request<Bytes>) -> Result<Request<T>, Status> {
     let (metadata, extensions, bytes) = request.into_parts();
     Ok(Request::from_parts(metadata, extensions, read(bytes)?))
 }
 
-fn erased<T: Message>(responses: BoxStream<T>) -> BoxStream<OutgoingMessage> {
+fn erase_type<T: Message>(responses: BoxStream<T>) -> BoxStream<OutgoingMessage> {
     Box::pin(responses.map(|response| response.map(outgoing)))
 }

@@ -12,7 +12,7 @@ use bytes::{Buf, BufMut};
 use consensus::{EntrySink, NodeId};
 
 /// Maximum message size, the same as in Go etcd. Buffers grow with the bytes received, not with the declared length.
-pub const LIMIT: u64 = 512 << 20;
+pub const MESSAGE_BYTES_MAX: u64 = 512 << 20;
 
 /// Appends a framed message.
 pub fn encode(envelope: &Envelope, out: &mut impl EntrySink) {
@@ -44,13 +44,13 @@ impl MessageStreamDecoder {
     }
 
     /// Returns spare capacity in the partial frame, if there is one. The caller may read directly into it and then call `decode`.
-    pub fn room_in_frame(&mut self) -> Option<Limit<&mut Vec<u8>>> {
-        self.reassembly.room_in_frame()
+    pub fn spare_frame_capacity(&mut self) -> Option<Limit<&mut Vec<u8>>> {
+        self.reassembly.spare_frame_capacity()
     }
 
     /// Decodes the next message from `input`. Returns `None` if `input` is exhausted first. After an error, the connection must
     /// be closed.
-    pub fn decode(&mut self, arrived: &mut impl Buf) -> Result<Option<ReceivedMessage>, Malformed> {
-        self.reassembly.frame(arrived, "message")?.map(|frame| message::decode_frame(self.remote, &frame)).transpose()
+    pub fn decode(&mut self, input: &mut impl Buf) -> Result<Option<ReceivedMessage>, Malformed> {
+        self.reassembly.frame(input, "message")?.map(|frame| message::decode_frame(self.remote, &frame)).transpose()
     }
 }

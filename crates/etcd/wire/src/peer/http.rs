@@ -56,7 +56,7 @@ pub const PROTOBUF: &str = "application/protobuf";
 /// The content type of a snapshot.
 pub const OCTET_STREAM: &str = "application/octet-stream";
 /// The status of an accepted POST. Any other status is a failure.
-pub const TAKEN: u16 = 204;
+pub const NO_CONTENT: u16 = 204;
 
 /// Returns the path for promoting learner `id`.
 pub fn promote_path(id: u64) -> String {
@@ -89,23 +89,23 @@ impl StreamType {
     }
 
     /// Parses a path into the stream type and the requesting member.
-    pub fn parse(path: &str) -> Result<(StreamType, NodeId), Refusal> {
-        let (prefix, from) = path.rsplit_once('/').ok_or(Refusal::InvalidPath)?;
-        let stream = StreamType::ALL.into_iter().find(|stream| stream.prefix() == prefix).ok_or(Refusal::InvalidPath)?;
-        Ok((stream, parse_id(from).ok_or(Refusal::InvalidFrom)?))
+    pub fn parse(path: &str) -> Result<(StreamType, NodeId), Rejection> {
+        let (prefix, from) = path.rsplit_once('/').ok_or(Rejection::InvalidPath)?;
+        let stream = StreamType::ALL.into_iter().find(|stream| stream.prefix() == prefix).ok_or(Rejection::InvalidPath)?;
+        Ok((stream, parse_id(from).ok_or(Rejection::InvalidFrom)?))
     }
 }
 
 /// Parses a hexadecimal member id.
 pub fn parse_id(hex: &str) -> Option<NodeId> {
     // `from_str_radix` would accept a plus sign.
-    let digits = hex.bytes().all(|byte| byte.is_ascii_hexdigit());
-    if digits { u64::from_str_radix(hex, 16).ok().map(NodeId) } else { None }
+    let is_hex = hex.bytes().all(|byte| byte.is_ascii_hexdigit());
+    if is_hex { u64::from_str_radix(hex, 16).ok().map(NodeId) } else { None }
 }
 
 /// The reason for rejecting a peer's request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Refusal {
+pub enum Rejection {
     /// The two members' versions are incompatible.
     IncompatibleVersion,
     /// The sender belongs to another cluster.
@@ -130,53 +130,53 @@ pub enum Refusal {
     MethodNotAllowed,
 }
 
-impl Refusal {
+impl Rejection {
     /// The HTTP status.
     pub fn status(self) -> u16 {
         match self {
-            Refusal::IncompatibleVersion | Refusal::ClusterIdMismatch | Refusal::ToMismatch => 412,
-            Refusal::InvalidPath | Refusal::InvalidFrom | Refusal::SenderNotFound => 404,
-            Refusal::Removed => 410,
-            Refusal::Unreadable | Refusal::Undecodable => 400,
-            Refusal::NotProcessed => 500,
-            Refusal::MethodNotAllowed => 405,
+            Rejection::IncompatibleVersion | Rejection::ClusterIdMismatch | Rejection::ToMismatch => 412,
+            Rejection::InvalidPath | Rejection::InvalidFrom | Rejection::SenderNotFound => 404,
+            Rejection::Removed => 410,
+            Rejection::Unreadable | Rejection::Undecodable => 400,
+            Rejection::NotProcessed => 500,
+            Rejection::MethodNotAllowed => 405,
         }
     }
 
     /// The response body, including the newline. Go matches the first two verbatim.
     pub fn body(self) -> &'static str {
         match self {
-            Refusal::IncompatibleVersion => "incompatible version\n",
-            Refusal::ClusterIdMismatch => "cluster ID mismatch\n",
-            Refusal::InvalidPath => "invalid path\n",
-            Refusal::InvalidFrom => "invalid from\n",
-            Refusal::Removed => "removed member\n",
-            Refusal::SenderNotFound => "error sender not found\n",
-            Refusal::ToMismatch => "to field mismatch\n",
-            Refusal::Unreadable => "error reading raft message\n",
-            Refusal::Undecodable => "error unmarshalling raft message\n",
-            Refusal::NotProcessed => "error processing raft message\n",
-            Refusal::MethodNotAllowed => "Method Not Allowed\n",
+            Rejection::IncompatibleVersion => "incompatible version\n",
+            Rejection::ClusterIdMismatch => "cluster ID mismatch\n",
+            Rejection::InvalidPath => "invalid path\n",
+            Rejection::InvalidFrom => "invalid from\n",
+            Rejection::Removed => "removed member\n",
+            Rejection::SenderNotFound => "error sender not found\n",
+            Rejection::ToMismatch => "to field mismatch\n",
+            Rejection::Unreadable => "error reading raft message\n",
+            Rejection::Undecodable => "error unmarshalling raft message\n",
+            Rejection::NotProcessed => "error processing raft message\n",
+            Rejection::MethodNotAllowed => "Method Not Allowed\n",
         }
     }
 
     /// Parses a peer's error response. Returns `None` if it is not a known rejection.
-    pub fn read(status: u16, body: &str) -> Option<Refusal> {
+    pub fn from_response(status: u16, body: &str) -> Option<Rejection> {
         let all = [
-            Refusal::IncompatibleVersion,
-            Refusal::ClusterIdMismatch,
-            Refusal::ToMismatch,
-            Refusal::InvalidPath,
-            Refusal::InvalidFrom,
-            Refusal::SenderNotFound,
-            Refusal::Unreadable,
-            Refusal::Undecodable,
-            Refusal::NotProcessed,
-            Refusal::MethodNotAllowed,
+            Rejection::IncompatibleVersion,
+            Rejection::ClusterIdMismatch,
+            Rejection::ToMismatch,
+            Rejection::InvalidPath,
+            Rejection::InvalidFrom,
+            Rejection::SenderNotFound,
+            Rejection::Unreadable,
+            Rejection::Undecodable,
+            Rejection::NotProcessed,
+            Rejection::MethodNotAllowed,
         ];
         match status {
-            403 | 410 => Some(Refusal::Removed),
-            _ => all.into_iter().find(|refusal| refusal.status() == status && refusal.body().trim_end() == body.trim_end()),
+            403 | 410 => Some(Rejection::Removed),
+            _ => all.into_iter().find(|rejection| rejection.status() == status && rejection.body().trim_end() == body.trim_end()),
         }
     }
 }
@@ -186,14 +186,14 @@ pub fn check(
     server_version: Option<&str>,
     min_cluster_version: Option<&str>,
     cluster_id: Option<&str>,
-    ours: u64,
-) -> Result<(), Refusal> {
+    local_cluster_id: u64,
+) -> Result<(), Rejection> {
     if !compatible(server_version, min_cluster_version) {
-        return Err(Refusal::IncompatibleVersion);
+        return Err(Rejection::IncompatibleVersion);
     }
     // Compare as text, like Go: an id with leading zeros does not match.
-    if cluster_id != Some(format!("{ours:x}").as_str()) {
-        return Err(Refusal::ClusterIdMismatch);
+    if cluster_id != Some(format!("{local_cluster_id:x}").as_str()) {
+        return Err(Rejection::ClusterIdMismatch);
     }
     Ok(())
 }
@@ -215,22 +215,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn streams_are_asked_for_by_path() {
+    fn stream_paths_round_trip() {
         let from = NodeId(0x8e9e_05c5_2164_694d);
         assert_eq!(StreamType::MsgApp.path(from), "/raft/stream/msgapp/8e9e05c52164694d");
         for stream in StreamType::ALL {
             assert_eq!(StreamType::parse(&stream.path(from)), Ok((stream, from)));
         }
         assert_eq!(StreamType::parse("/raft/stream/msgapp/0008"), Ok((StreamType::MsgApp, NodeId(8))));
-        assert_eq!(StreamType::parse("/raft/stream/mail/8"), Err(Refusal::InvalidPath));
-        assert_eq!(StreamType::parse("nonsense"), Err(Refusal::InvalidPath));
+        assert_eq!(StreamType::parse("/raft/stream/mail/8"), Err(Rejection::InvalidPath));
+        assert_eq!(StreamType::parse("nonsense"), Err(Rejection::InvalidPath));
         for from in ["", "+8", "-8", "g", "11111111111111111"] {
-            assert_eq!(StreamType::parse(&format!("/raft/stream/message/{from}")), Err(Refusal::InvalidFrom), "{from}");
+            assert_eq!(StreamType::parse(&format!("/raft/stream/message/{from}")), Err(Rejection::InvalidFrom), "{from}");
         }
     }
 
     #[test]
-    fn neither_side_may_be_too_old() {
+    fn minimum_version_is_checked_both_ways() {
         assert!(compatible(Some("3.5.16"), Some("3.0.0")));
         assert!(compatible(Some("3.7.1"), Some("3.0.0")), "a newer peer that accepts our version");
         assert!(compatible(Some("3.7.1"), Some("3.5.99")), "the patch level is ignored");
@@ -241,18 +241,18 @@ mod tests {
     }
 
     #[test]
-    fn members_of_other_clusters_are_refused() {
+    fn cluster_id_mismatch_is_rejected() {
         let check = |id| check(Some("3.5.16"), Some("3.0.0"), id, 0xcdf8_1819_4e3a_8c32);
         assert_eq!(check(Some("cdf818194e3a8c32")), Ok(()));
-        assert_eq!(check(Some("cdf818194e3a8c33")), Err(Refusal::ClusterIdMismatch));
-        assert_eq!(check(None), Err(Refusal::ClusterIdMismatch));
+        assert_eq!(check(Some("cdf818194e3a8c33")), Err(Rejection::ClusterIdMismatch));
+        assert_eq!(check(None), Err(Rejection::ClusterIdMismatch));
     }
 
     #[test]
-    fn refusals_can_be_read_back() {
-        assert_eq!(Refusal::read(412, "cluster ID mismatch\n"), Some(Refusal::ClusterIdMismatch));
-        assert_eq!(Refusal::read(410, "removed member\n"), Some(Refusal::Removed));
-        assert_eq!(Refusal::read(403, "whatever"), Some(Refusal::Removed));
-        assert_eq!(Refusal::read(404, "404 page not found\n"), None);
+    fn rejections_are_parsed() {
+        assert_eq!(Rejection::from_response(412, "cluster ID mismatch\n"), Some(Rejection::ClusterIdMismatch));
+        assert_eq!(Rejection::from_response(410, "removed member\n"), Some(Rejection::Removed));
+        assert_eq!(Rejection::from_response(403, "whatever"), Some(Rejection::Removed));
+        assert_eq!(Rejection::from_response(404, "404 page not found\n"), None);
     }
 }

@@ -72,58 +72,58 @@ pub(super) fn link_heartbeat() -> BorrowedMessage<'static> {
 
 fn fields(envelope: &Envelope) -> BorrowedMessage<'_> {
     let Envelope { from, to, message: Message { term, body } } = envelope;
-    let plain = BorrowedMessage { to: to.0, from: from.0, term: *term, ..BorrowedMessage::default() };
+    let base = BorrowedMessage { to: to.0, from: from.0, term: *term, ..BorrowedMessage::default() };
     match body {
         Body::RequestPreVote { last } => {
-            BorrowedMessage { kind: kind::PRE_VOTE, log_term: last.epoch, index: last.index, ..plain }
+            BorrowedMessage { kind: kind::PRE_VOTE, log_term: last.epoch, index: last.index, ..base }
         }
-        Body::PreVote { granted } => BorrowedMessage { kind: kind::PRE_VOTE_RESP, reject: !granted, ..plain },
+        Body::PreVote { granted } => BorrowedMessage { kind: kind::PRE_VOTE_RESP, reject: !granted, ..base },
         Body::RequestVote { last, transfer } => BorrowedMessage {
             kind: kind::VOTE,
             log_term: last.epoch,
             index: last.index,
             context: if *transfer { CAMPAIGN_TRANSFER } else { b"" },
-            ..plain
+            ..base
         },
-        Body::Vote { granted } => BorrowedMessage { kind: kind::VOTE_RESP, reject: !granted, ..plain },
+        Body::Vote { granted } => BorrowedMessage { kind: kind::VOTE_RESP, reject: !granted, ..base },
         Body::Append { previous, entries, commit } => BorrowedMessage {
             kind: kind::APP,
             log_term: previous.epoch,
             index: previous.index,
             entries: EntriesFieldContents::Log(entries),
             commit: *commit,
-            ..plain
+            ..base
         },
-        Body::Appended { upto } => BorrowedMessage { kind: kind::APP_RESP, index: *upto, ..plain },
+        Body::Appended { upto } => BorrowedMessage { kind: kind::APP_RESP, index: *upto, ..base },
         Body::Refused { previous, hint } => BorrowedMessage {
             kind: kind::APP_RESP,
             log_term: hint.epoch,
             index: *previous,
             reject: true,
             reject_hint: hint.index,
-            ..plain
+            ..base
         },
-        Body::Heartbeat { commit, context } => BorrowedMessage { kind: kind::HEARTBEAT, commit: *commit, context, ..plain },
-        Body::HeartbeatAck { context } => BorrowedMessage { kind: kind::HEARTBEAT_RESP, context, ..plain },
-        Body::InstallSnapshot { snapshot } => BorrowedMessage { kind: kind::SNAP, snapshot: Some(snapshot), ..plain },
+        Body::Heartbeat { commit, context } => BorrowedMessage { kind: kind::HEARTBEAT, commit: *commit, context, ..base },
+        Body::HeartbeatAck { context } => BorrowedMessage { kind: kind::HEARTBEAT_RESP, context, ..base },
+        Body::InstallSnapshot { snapshot } => BorrowedMessage { kind: kind::SNAP, snapshot: Some(snapshot), ..base },
         // A forwarded client request carries term 0: Go receivers skip the term check for such messages.
         Body::Propose { proposals } => {
-            BorrowedMessage { kind: kind::PROP, term: 0, entries: EntriesFieldContents::Proposals(proposals), ..plain }
+            BorrowedMessage { kind: kind::PROP, term: 0, entries: EntriesFieldContents::Proposals(proposals), ..base }
         }
         Body::ReadIndex { context } => {
-            BorrowedMessage { kind: kind::READ_INDEX, term: 0, entries: EntriesFieldContents::Context(context), ..plain }
+            BorrowedMessage { kind: kind::READ_INDEX, term: 0, entries: EntriesFieldContents::Context(context), ..base }
         }
         Body::ReadIndexReady { context, index } => BorrowedMessage {
             kind: kind::READ_INDEX_RESP,
             index: *index,
             entries: EntriesFieldContents::Context(context),
-            ..plain
+            ..base
         },
         // In this message type, `from` is the transferee rather than the sender.
         Body::TransferLeadership { to: transferee } => {
-            BorrowedMessage { kind: kind::TRANSFER_LEADER, from: transferee.0, ..plain }
+            BorrowedMessage { kind: kind::TRANSFER_LEADER, from: transferee.0, ..base }
         }
-        Body::TimeoutNow => BorrowedMessage { kind: kind::TIMEOUT_NOW, ..plain },
+        Body::TimeoutNow => BorrowedMessage { kind: kind::TIMEOUT_NOW, ..base },
     }
 }
 
@@ -140,8 +140,8 @@ pub(super) fn decode_frame(remote: NodeId, frame: &Frame) -> Result<ReceivedMess
 }
 
 fn parse(data: impl Buf + AsRef<[u8]>) -> Result<pb::Message, Malformed> {
-    count_entries(data.as_ref())?;
-    pb::Message::decode(data).map_err(|source| Malformed::Protobuf { what: "raftpb.Message", source })
+    check_entry_count(data.as_ref())?;
+    pb::Message::decode(data).map_err(|source| Malformed::Protobuf { message_type: "raftpb.Message", source })
 }
 
 fn received(remote: NodeId, message: pb::Message) -> Result<ReceivedMessage, Malformed> {
@@ -161,13 +161,13 @@ fn received(remote: NodeId, message: pb::Message) -> Result<ReceivedMessage, Mal
 
 /// Limits the entry count before decoding, because an entry can be two bytes on the wire but far larger in memory. Parse errors
 /// are left for the decoder to report.
-fn count_entries(mut data: &[u8]) -> Result<(), Malformed> {
+fn check_entry_count(mut data: &[u8]) -> Result<(), Malformed> {
     const ENTRIES: u32 = 7;
     let mut count = 0;
     while let Ok((field, wire_type)) = decode_key(&mut data) {
         count += u64::from(field == ENTRIES);
         if count > ENTRIES_MAX {
-            return Err(Malformed::TooLong { what: "message", unit: "entries", length: count, limit: ENTRIES_MAX });
+            return Err(Malformed::TooLong { subject: "message", unit: "entries", length: count, limit: ENTRIES_MAX });
         }
         if skip_field(wire_type, field, &mut data, DecodeContext::default()).is_err() {
             break;
@@ -180,7 +180,7 @@ fn count_entries(mut data: &[u8]) -> Result<(), Malformed> {
 fn body(message: pb::Message) -> Result<Option<Body>, Malformed> {
     let last = Position::new(message.log_term(), message.index());
     let granted = !message.reject();
-    let context = own_context(message.context.as_deref());
+    let context = copy_context(message.context.as_deref());
     Ok(Some(match message.r#type() {
         kind::PRE_VOTE => Body::RequestPreVote { last },
         kind::PRE_VOTE_RESP => Body::PreVote { granted },
@@ -206,10 +206,10 @@ fn body(message: pb::Message) -> Result<Option<Body>, Malformed> {
 fn append(message: pb::Message, previous: Position) -> Result<Body, Malformed> {
     let (term, commit) = (message.term(), message.commit());
     let mut entries = Vec::with_capacity(message.entries.len());
-    let mut before = previous;
+    let mut preceding = previous;
     for entry in message.entries {
-        let entry = follow(before, term, entry)?;
-        before = entry.position;
+        let entry = validate_entry(preceding, term, entry)?;
+        preceding = entry.position;
         entries.push(entry);
     }
     Ok(Body::Append { previous, entries, commit })
@@ -217,13 +217,13 @@ fn append(message: pb::Message, previous: Position) -> Result<Body, Malformed> {
 
 /// Converts an entry, checking that it can follow `preceding` in the log of a leader of `term`: indexes are consecutive and terms
 /// never decrease (Raft §5.3).
-pub(super) fn follow(before: Position, term: u64, entry: pb::Entry) -> Result<Entry, Malformed> {
+pub(super) fn validate_entry(preceding: Position, term: u64, entry: pb::Entry) -> Result<Entry, Malformed> {
     let position = Position::new(entry.term(), entry.index());
-    if before.index.checked_add(1) != Some(position.index) || position.epoch < before.epoch {
-        return Err(Malformed::Gap { before, found: position });
+    if preceding.index.checked_add(1) != Some(position.index) || position.epoch < preceding.epoch {
+        return Err(Malformed::Gap { previous: preceding, found: position });
     }
     if position.epoch > term {
-        return Err(Malformed::FromTheFuture { found: position, term });
+        return Err(Malformed::FutureTerm { found: position, term });
     }
     let kind = entry_kind(position, entry.r#type())?;
     Ok(Entry { position, kind, data: entry.data.unwrap_or_default() })
@@ -236,7 +236,7 @@ fn propose(message: pb::Message) -> Result<Body, Malformed> {
         proposals.push((kind, entry.data.unwrap_or_default()));
     }
     if proposals.is_empty() {
-        return Err(Malformed::Lacks { kind: kind::PROP, what: "entries" });
+        return Err(Malformed::MissingField { kind: kind::PROP, field: "entries" });
     }
     Ok(Body::Propose { proposals })
 }
@@ -252,26 +252,26 @@ pub(crate) fn entry_kind(position: Position, kind: u32) -> Result<EntryKind, Mal
 fn only_entry(mut message: pb::Message) -> Result<Bytes, Malformed> {
     let kind = message.r#type();
     match message.entries.pop() {
-        Some(entry) if message.entries.is_empty() => Ok(own_context(entry.data.as_deref())),
-        _ => Err(Malformed::Lacks { kind, what: "exactly one entry for the read context" }),
+        Some(entry) if message.entries.is_empty() => Ok(copy_context(entry.data.as_deref())),
+        _ => Err(Malformed::MissingField { kind, field: "exactly one entry for the read context" }),
     }
 }
 
 /// Copies the context, so that its few bytes do not keep the receive buffer alive.
-fn own_context(context: Option<&[u8]>) -> Bytes {
+fn copy_context(context: Option<&[u8]>) -> Bytes {
     context.map_or(Bytes::new(), Bytes::copy_from_slice)
 }
 
 fn snapshot(message: pb::Message) -> Result<Snapshot, Malformed> {
-    let lacks = Malformed::Lacks { kind: kind::SNAP, what: "a snapshot's index and members" };
-    let metadata = message.snapshot.and_then(|snapshot| snapshot.metadata).ok_or_else(|| lacks.clone())?;
+    let missing = Malformed::MissingField { kind: kind::SNAP, field: "a snapshot's index and members" };
+    let metadata = message.snapshot.and_then(|snapshot| snapshot.metadata).ok_or_else(|| missing.clone())?;
     let position = Position::new(metadata.term(), metadata.index());
     let state = metadata.conf_state.unwrap_or_default();
     if !state.voters_outgoing.is_empty() || !state.learners_next.is_empty() {
         return Err(Malformed::JointConfiguration);
     }
     if position.index == 0 || state.voters.is_empty() {
-        return Err(lacks);
+        return Err(missing);
     }
     let ids = |ids: Vec<u64>| ids.into_iter().map(NodeId).collect();
     let configuration = Configuration { voters: ids(state.voters), learners: ids(state.learners), hierarchy: None };

@@ -9,8 +9,8 @@
 //! Integers are 8 bytes, big-endian. Both ends track the term of the last full message and the index of the last entry sent,
 //! starting at (0, 0). The first append on a connection is therefore a full message.
 
-use super::frame::LIMIT;
-use super::message::{self, ENTRIES_MAX, Envelope, ReceivedMessage, follow};
+use super::frame::MESSAGE_BYTES_MAX;
+use super::message::{self, ENTRIES_MAX, Envelope, ReceivedMessage, validate_entry};
 use super::raftpb::{entry_size, write_entry};
 use super::reassembly::Reassembly;
 use crate::Malformed;
@@ -33,7 +33,7 @@ pub fn carries(message: &Message) -> bool {
 /// The writing end of one connection.
 #[derive(Debug, Default)]
 pub struct Encoder {
-    told: Position,
+    last_position: Position,
 }
 
 impl Encoder {
@@ -49,13 +49,13 @@ impl Encoder {
         };
         let term = envelope.message.term;
         // The receiver uses the last full message's term for both the message and the previous entry.
-        if self.told == *previous && previous.epoch == term {
+        if self.last_position == *previous && previous.epoch == term {
             encode_entries(entries, *commit, out);
-            self.told.index += entries.len() as u64;
+            self.last_position.index += entries.len() as u64;
         } else {
             out.buffer().put_u8(MESSAGE);
             super::frame::encode(envelope, out);
-            self.told = Position::new(term, entries.last().map_or(previous.index, |last| last.position.index));
+            self.last_position = Position::new(term, entries.last().map_or(previous.index, |last| last.position.index));
         }
     }
 
@@ -81,7 +81,7 @@ fn encode_entries(entries: &[Entry], commit: u64, out: &mut impl EntrySink) {
 pub struct Decoder {
     local: NodeId,
     remote: NodeId,
-    told: Position,
+    last_position: Position,
     stage: Stage,
     reassembly: Reassembly,
 }
@@ -108,44 +108,44 @@ struct PartialFrame {
 impl Decoder {
     /// Creates a decoder for a new connection from `local` to `remote`.
     pub fn new(local: NodeId, remote: NodeId) -> Decoder {
-        Decoder { local, remote, told: Position::ZERO, stage: Stage::FrameType, reassembly: Reassembly::default() }
+        Decoder { local, remote, last_position: Position::ZERO, stage: Stage::FrameType, reassembly: Reassembly::default() }
     }
 
     /// Returns spare capacity in the partial frame, if there is one. The caller may read directly into it and then call `decode`.
-    pub fn room_in_frame(&mut self) -> Option<Limit<&mut Vec<u8>>> {
-        self.reassembly.room_in_frame()
+    pub fn spare_frame_capacity(&mut self) -> Option<Limit<&mut Vec<u8>>> {
+        self.reassembly.spare_frame_capacity()
     }
 
     /// Decodes the next message from `input`. Returns `None` if `input` is exhausted first. After an error, the connection must
     /// be closed.
-    pub fn decode(&mut self, arrived: &mut impl Buf) -> Result<Option<ReceivedMessage>, Malformed> {
+    pub fn decode(&mut self, input: &mut impl Buf) -> Result<Option<ReceivedMessage>, Malformed> {
         loop {
             self.stage = match &mut self.stage {
-                Stage::FrameType => match arrived.try_get_u8().ok() {
+                Stage::FrameType => match input.try_get_u8().ok() {
                     None => return Ok(None),
                     Some(LINK_HEARTBEAT) => return Ok(Some(ReceivedMessage::LinkHeartbeat)),
                     Some(ENTRIES) => Stage::Count,
                     Some(MESSAGE) => Stage::Message,
                     Some(other) => return Err(Malformed::FrameType(other)),
                 },
-                Stage::Message => return self.message(arrived),
-                Stage::Count => match self.reassembly.number(arrived) {
+                Stage::Message => return self.message(input),
+                Stage::Count => match self.reassembly.number(input) {
                     None => return Ok(None),
-                    Some(count) => Stage::Entries(PartialFrame::new(self.told, count)?),
+                    Some(count) => Stage::Entries(PartialFrame::new(self.last_position, count)?),
                 },
                 Stage::Entries(partial) => {
-                    let Some(body) = partial.read(&mut self.reassembly, arrived)? else { return Ok(None) };
-                    self.told.index = partial.last.index;
+                    let Some(body) = partial.read(&mut self.reassembly, input)? else { return Ok(None) };
+                    self.last_position.index = partial.last.index;
                     self.stage = Stage::FrameType;
-                    let message = Message { term: self.told.epoch, body };
+                    let message = Message { term: self.last_position.epoch, body };
                     return Ok(Some(ReceivedMessage::Message(Envelope { from: self.remote, to: self.local, message })));
                 }
             };
         }
     }
 
-    fn message(&mut self, arrived: &mut impl Buf) -> Result<Option<ReceivedMessage>, Malformed> {
-        let Some(frame) = self.reassembly.frame(arrived, "append")? else { return Ok(None) };
+    fn message(&mut self, input: &mut impl Buf) -> Result<Option<ReceivedMessage>, Malformed> {
+        let Some(frame) = self.reassembly.frame(input, "append")? else { return Ok(None) };
         self.stage = Stage::FrameType;
         let received = message::decode_frame(self.remote, &frame)?;
         match &received {
@@ -155,7 +155,7 @@ impl Decoder {
                 ..
             }) => {
                 let index = entries.last().map_or(previous.index, |last| last.position.index);
-                self.told = Position::new(*term, index);
+                self.last_position = Position::new(*term, index);
             }
             ReceivedMessage::Message(_) | ReceivedMessage::Ignored { .. } => return Err(Malformed::NotAnAppend),
         }
@@ -166,29 +166,34 @@ impl Decoder {
 impl PartialFrame {
     fn new(previous: Position, count: u64) -> Result<PartialFrame, Malformed> {
         if count > ENTRIES_MAX {
-            return Err(Malformed::TooLong { what: "append", unit: "entries", length: count, limit: ENTRIES_MAX });
+            return Err(Malformed::TooLong { subject: "append", unit: "entries", length: count, limit: ENTRIES_MAX });
         }
         // The count is untrusted, so do not preallocate.
         Ok(PartialFrame { previous, last: previous, missing: count, bytes: 0, entries: Vec::new() })
     }
 
     /// Consumes more input, and returns the append once it is complete.
-    fn read(&mut self, reassembly: &mut Reassembly, arrived: &mut impl Buf) -> Result<Option<Body>, Malformed> {
+    fn read(&mut self, reassembly: &mut Reassembly, input: &mut impl Buf) -> Result<Option<Body>, Malformed> {
         while self.missing > 0 {
-            let Some(frame) = reassembly.frame(arrived, "entry")? else { return Ok(None) };
+            let Some(frame) = reassembly.frame(input, "entry")? else { return Ok(None) };
             self.bytes += frame.bytes.len() as u64;
-            let mut entry =
-                pb::Entry::decode(frame.bytes.clone()).map_err(|source| Malformed::Protobuf { what: "raftpb.Entry", source })?;
+            let mut entry = pb::Entry::decode(frame.bytes.clone())
+                .map_err(|source| Malformed::Protobuf { message_type: "raftpb.Entry", source })?;
             frame.detach(&mut entry.data);
-            if self.bytes > LIMIT {
-                return Err(Malformed::TooLong { what: "append", unit: "bytes", length: self.bytes, limit: LIMIT });
+            if self.bytes > MESSAGE_BYTES_MAX {
+                return Err(Malformed::TooLong {
+                    subject: "append",
+                    unit: "bytes",
+                    length: self.bytes,
+                    limit: MESSAGE_BYTES_MAX,
+                });
             }
-            let entry = follow(self.last, self.previous.epoch, entry)?;
+            let entry = validate_entry(self.last, self.previous.epoch, entry)?;
             self.last = entry.position;
             self.missing -= 1;
             self.entries.push(entry);
         }
         let append = |commit| Body::Append { previous: self.previous, entries: std::mem::take(&mut self.entries), commit };
-        Ok(reassembly.number(arrived).map(append))
+        Ok(reassembly.number(input).map(append))
     }
 }

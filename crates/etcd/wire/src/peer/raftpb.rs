@@ -57,7 +57,7 @@ pub(super) enum EntriesFieldContents<'a> {
 }
 
 impl EntriesFieldContents<'_> {
-    fn each(&self, mut visit: impl FnMut(EntryKind, Position, &Bytes)) {
+    fn for_each(&self, mut visit: impl FnMut(EntryKind, Position, &Bytes)) {
         match self {
             EntriesFieldContents::None => {}
             EntriesFieldContents::Log(entries) => entries.iter().for_each(|entry| visit(entry.kind, entry.position, &entry.data)),
@@ -73,12 +73,12 @@ impl BorrowedMessage<'_> {
     /// Returns the encoded size in bytes.
     pub(super) fn size(&self) -> usize {
         let mut size = 10 // tags
-            + numbers([u64::from(self.kind), self.to, self.from, self.term, self.log_term, self.index])
-            + numbers([self.commit, u64::from(self.reject), self.reject_hint]);
-        self.entries.each(|kind, position, data| size += 1 + prefixed(entry_size(kind, position, data)));
-        size += prefixed(snapshot_size(self.snapshot));
+            + varints_size([u64::from(self.kind), self.to, self.from, self.term, self.log_term, self.index])
+            + varints_size([self.commit, u64::from(self.reject), self.reject_hint]);
+        self.entries.for_each(|kind, position, data| size += 1 + delimited_size(entry_size(kind, position, data)));
+        size += delimited_size(snapshot_size(self.snapshot));
         if !self.context.is_empty() {
-            size += 1 + prefixed(self.context.len());
+            size += 1 + delimited_size(self.context.len());
         }
         size
     }
@@ -86,24 +86,24 @@ impl BorrowedMessage<'_> {
     /// Appends the message.
     pub(super) fn write(&self, sink: &mut impl EntrySink) {
         let out = sink.buffer();
-        field(1, u64::from(self.kind), out);
-        field(2, self.to, out);
-        field(3, self.from, out);
-        field(4, self.term, out);
-        field(5, self.log_term, out);
-        field(6, self.index, out);
-        self.entries.each(|kind, position, data| {
-            open(7, entry_size(kind, position, data), sink.buffer());
+        put_varint_field(1, u64::from(self.kind), out);
+        put_varint_field(2, self.to, out);
+        put_varint_field(3, self.from, out);
+        put_varint_field(4, self.term, out);
+        put_varint_field(5, self.log_term, out);
+        put_varint_field(6, self.index, out);
+        self.entries.for_each(|kind, position, data| {
+            put_delimited_header(7, entry_size(kind, position, data), sink.buffer());
             write_entry(kind, position, data, sink);
         });
         let out = sink.buffer();
-        field(8, self.commit, out);
-        open(9, snapshot_size(self.snapshot), out);
+        put_varint_field(8, self.commit, out);
+        put_delimited_header(9, snapshot_size(self.snapshot), out);
         write_snapshot(self.snapshot, out);
-        field(10, u64::from(self.reject), out);
-        field(11, self.reject_hint, out);
+        put_varint_field(10, u64::from(self.reject), out);
+        put_varint_field(11, self.reject_hint, out);
         if !self.context.is_empty() {
-            open(12, self.context.len(), out);
+            put_delimited_header(12, self.context.len(), out);
             out.put_slice(self.context);
         }
     }
@@ -111,24 +111,24 @@ impl BorrowedMessage<'_> {
 
 /// Returns the encoded size of a raftpb.Entry.
 pub(super) fn entry_size(kind: EntryKind, position: Position, data: &[u8]) -> usize {
-    let numbers = 3 + numbers([number_of(kind), position.epoch, position.index]);
-    numbers + if data.is_empty() { 0 } else { 1 + prefixed(data.len()) }
+    let fixed_size = 3 + varints_size([entry_type(kind), position.epoch, position.index]);
+    fixed_size + if data.is_empty() { 0 } else { 1 + delimited_size(data.len()) }
 }
 
 /// Appends raftpb.Entry.
 pub(super) fn write_entry(kind: EntryKind, position: Position, data: &Bytes, sink: &mut impl EntrySink) {
     let out = sink.buffer();
-    field(1, number_of(kind), out);
-    field(2, position.epoch, out);
-    field(3, position.index, out);
+    put_varint_field(1, entry_type(kind), out);
+    put_varint_field(2, position.epoch, out);
+    put_varint_field(3, position.index, out);
     if !data.is_empty() {
-        open(4, data.len(), out);
+        put_delimited_header(4, data.len(), out);
         sink.put_data(data);
     }
 }
 
 /// raftpb.EntryType.
-fn number_of(kind: EntryKind) -> u64 {
+fn entry_type(kind: EntryKind) -> u64 {
     match kind {
         EntryKind::Command => 0,
         EntryKind::Configuration => 1,
@@ -136,26 +136,26 @@ fn number_of(kind: EntryKind) -> u64 {
 }
 
 fn snapshot_size(snapshot: Option<&Snapshot>) -> usize {
-    1 + prefixed(metadata_size(snapshot))
+    1 + delimited_size(metadata_size(snapshot))
 }
 
 // Omits `data`, which holds etcd's v2 store. Quorate has none.
 fn write_snapshot(snapshot: Option<&Snapshot>, out: &mut impl BufMut) {
-    open(2, metadata_size(snapshot), out);
+    put_delimited_header(2, metadata_size(snapshot), out);
     let position = position_of(snapshot);
-    open(1, conf_state_size(snapshot), out);
+    put_delimited_header(1, conf_state_size(snapshot), out);
     if let Some(Snapshot { configuration, .. }) = snapshot {
-        voters(configuration).for_each(|id| field(1, id, out));
-        learners(configuration).for_each(|id| field(2, id, out));
+        voters(configuration).for_each(|id| put_varint_field(1, id, out));
+        learners(configuration).for_each(|id| put_varint_field(2, id, out));
     }
-    field(5, 0, out); // auto_leave
-    field(2, position.index, out);
-    field(3, position.epoch, out);
+    put_varint_field(5, 0, out); // auto_leave
+    put_varint_field(2, position.index, out);
+    put_varint_field(3, position.epoch, out);
 }
 
 fn metadata_size(snapshot: Option<&Snapshot>) -> usize {
     let position = position_of(snapshot);
-    1 + prefixed(conf_state_size(snapshot)) + 2 + numbers([position.index, position.epoch])
+    1 + delimited_size(conf_state_size(snapshot)) + 2 + varints_size([position.index, position.epoch])
 }
 
 fn conf_state_size(snapshot: Option<&Snapshot>) -> usize {
@@ -178,23 +178,23 @@ fn learners(configuration: &Configuration) -> impl Iterator<Item = u64> {
 }
 
 /// Returns the total size of the varints, excluding tags.
-fn numbers<const N: usize>(values: [u64; N]) -> usize {
+fn varints_size<const N: usize>(values: [u64; N]) -> usize {
     values.into_iter().map(varint_size).sum()
 }
 
 /// Returns the size of a length-delimited field, excluding its tag.
-fn prefixed(length: usize) -> usize {
+fn delimited_size(length: usize) -> usize {
     varint_size(length as u64) + length
 }
 
 /// Writes a varint field. All tags used here fit in one byte.
-pub(crate) fn field(tag: u8, value: u64, out: &mut impl BufMut) {
+pub(crate) fn put_varint_field(tag: u8, value: u64, out: &mut impl BufMut) {
     out.put_u8(tag << 3);
     varint(value, out);
 }
 
 /// Writes the tag and length of a length-delimited field. The caller writes the payload.
-pub(crate) fn open(tag: u8, length: usize, out: &mut impl BufMut) {
+pub(crate) fn put_delimited_header(tag: u8, length: usize, out: &mut impl BufMut) {
     out.put_u8(tag << 3 | 2);
     varint(length as u64, out);
 }

@@ -54,13 +54,13 @@ impl<'de> Visitor<'de> for ObjectVisitor {
         // The last occurrence of a duplicate field wins. Within a oneof, the highest field number wins, as in v1.
         let mut encoded = vec![Vec::new(); fields.len()];
         while let Some(key) = map.next_key::<String>()? {
-            let Some(place) = fields.iter().position(|field| field.name == key || field.json_name == key) else {
+            let Some(index) = fields.iter().position(|field| field.name == key || field.json_name == key) else {
                 map.next_value::<IgnoredAny>()?;
                 continue;
             };
-            let field = &fields[place];
+            let field = &fields[index];
             let Some(bytes) = map.next_value_seed(FieldVisitor { field, is_item: false, depth: self.depth })? else { continue };
-            encoded[place] = bytes;
+            encoded[index] = bytes;
         }
         Ok(encoded.concat())
     }
@@ -80,15 +80,15 @@ impl FieldVisitor {
         (self.is_item || !self.field.is_repeated).then_some(self.field.kind)
     }
 
-    fn integer<E: Error>(self, number: i128, given: Unexpected<'_>) -> Result<Option<Vec<u8>>, E> {
+    fn integer<E: Error>(self, number: i128, unexpected: Unexpected<'_>) -> Result<Option<Vec<u8>>, E> {
         let fits = match self.kind() {
             Some(FieldType::Int64) => i64::try_from(number).is_ok(),
             Some(FieldType::Uint64) => u64::try_from(number).is_ok(),
             Some(FieldType::Uint32) => u32::try_from(number).is_ok(),
             Some(FieldType::Enum(_)) => i32::try_from(number).is_ok(),
-            _ => return Err(E::invalid_type(given, &self)),
+            _ => return Err(E::invalid_type(unexpected, &self)),
         };
-        if fits { Ok(self.encode(WireType::Varint, number as u64, &[])) } else { Err(E::invalid_value(given, &self)) }
+        if fits { Ok(self.encode(WireType::Varint, number as u64, &[])) } else { Err(E::invalid_value(unexpected, &self)) }
     }
 
     fn bytes(self, bytes: &[u8]) -> Option<Vec<u8>> {
@@ -116,7 +116,7 @@ impl<'de> Visitor<'de> for FieldVisitor {
     type Value = Option<Vec<u8>>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let wanted = match self.kind() {
+        let expected = match self.kind() {
             None => "a list",
             Some(FieldType::Bool) => "true or false",
             Some(FieldType::Int64) => "a signed 64-bit integer",
@@ -127,7 +127,7 @@ impl<'de> Visitor<'de> for FieldVisitor {
             Some(FieldType::Enum(_)) => "an enum name or number",
             Some(FieldType::Message(_)) => "an object",
         };
-        write!(f, "{wanted} for {}", self.field.name)
+        write!(f, "{expected} for {}", self.field.name)
     }
 
     fn visit_unit<E: Error>(self) -> Result<Self::Value, E> {
@@ -165,22 +165,22 @@ impl<'de> Visitor<'de> for FieldVisitor {
 
     fn visit_str<E: Error>(self, text: &str) -> Result<Self::Value, E> {
         // Keep the text out of errors: it may be a password, or very long.
-        let given = Unexpected::Other("string");
+        let unexpected = Unexpected::Other("string");
         match self.kind() {
             Some(FieldType::Text) => Ok(self.bytes(text.as_bytes())),
             Some(FieldType::Bytes) => match decode_base64(text) {
                 Ok(bytes) => Ok(self.bytes(&bytes)),
                 Err(error) => Err(E::custom(format_args!("invalid base64 in {}: {error}", self.field.name))),
             },
-            Some(FieldType::Enum(place)) => match variants(place).iter().find(|(name, _)| *name == text) {
-                Some(&(_, number)) => self.integer(number.into(), given),
+            Some(FieldType::Enum(index)) => match variants(index).iter().find(|(name, _)| *name == text) {
+                Some(&(_, number)) => self.integer(number.into(), unexpected),
                 None => {
-                    let names: Vec<_> = variants(place).iter().map(|(name, _)| *name).collect();
+                    let names: Vec<_> = variants(index).iter().map(|(name, _)| *name).collect();
                     let (field, names) = (self.field.name, names.join(", "));
                     Err(E::custom(format_args!("unknown value \"{text:.64}\" for enum {field}, expected one of {names}")))
                 }
             },
-            _ => self.integer(parse_integer(text).ok_or_else(|| E::invalid_value(given, &self))?, given),
+            _ => self.integer(parse_integer(text).ok_or_else(|| E::invalid_value(unexpected, &self))?, unexpected),
         }
     }
 
@@ -202,8 +202,8 @@ impl<'de> Visitor<'de> for FieldVisitor {
 
     fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Self::Value, A::Error> {
         match self.kind() {
-            Some(FieldType::Message(place)) => {
-                Ok(self.bytes(&ObjectVisitor { kind: MessageType::at(place), depth: self.depth + 1 }.visit_map(map)?))
+            Some(FieldType::Message(index)) => {
+                Ok(self.bytes(&ObjectVisitor { kind: MessageType::by_index(index), depth: self.depth + 1 }.visit_map(map)?))
             }
             _ => Err(A::Error::invalid_type(Unexpected::Map, &self)),
         }

@@ -20,7 +20,7 @@ fn count(kind: &MessageType, rest: &mut &[u8], end: usize, depth_left: usize, it
         if let (Some(FieldType::Message(index)), WireType::LengthDelimited) = (field.map(|field| field.kind), wire_type) {
             let length = usize::try_from(decode_varint(rest).ok()?).ok()?;
             let end = rest.len().checked_sub(length)?;
-            count(MessageType::at(index), rest, end, depth_left.checked_sub(1)?, items)?;
+            count(MessageType::by_index(index), rest, end, depth_left.checked_sub(1)?, items)?;
         } else {
             skip_field(wire_type, number, rest, DecodeContext::default()).ok()?;
         }

@@ -84,8 +84,8 @@ impl Writer {
             (FieldType::Uint32, Value::Number(number)) => write!(self.text, "{}", number as u32).ok()?,
             (FieldType::Int64, Value::Number(number)) => write!(self.text, "{quote}{}{quote}", number as i64).ok()?,
             (FieldType::Uint64, Value::Number(number)) => write!(self.text, "{quote}{number}{quote}").ok()?,
-            (FieldType::Enum(place), Value::Number(number)) => {
-                match variants(place).iter().find(|(_, known)| *known == number as i32) {
+            (FieldType::Enum(index), Value::Number(number)) => {
+                match variants(index).iter().find(|(_, known)| *known == number as i32) {
                     Some((name, _)) if self.form == JsonForm::Gateway => self.text.extend(["\"", name, "\""]),
                     _ => write!(self.text, "{}", number as i32).ok()?,
                 }
@@ -96,7 +96,7 @@ impl Writer {
                 STANDARD.encode_string(bytes, &mut self.text);
                 self.text.push('"');
             }
-            (FieldType::Message(place), Value::Bytes(bytes)) => self.object(MessageType::at(place), bytes)?,
+            (FieldType::Message(index), Value::Bytes(bytes)) => self.object(MessageType::by_index(index), bytes)?,
             _ => return None,
         }
         Some(())

@@ -23,6 +23,6 @@ pub(super) fn next<'a>(rest: &mut &'a [u8]) -> Option<(u32, Value<'a>)> {
 }
 
 /// Returns all values of a field.
-pub(super) fn values(mut message: &[u8], wanted: u32) -> impl Iterator<Item = Value<'_>> {
-    std::iter::from_fn(move || next(&mut message)).filter(move |(number, _)| *number == wanted).map(|(_, value)| value)
+pub(super) fn values(mut message: &[u8], field_number: u32) -> impl Iterator<Item = Value<'_>> {
+    std::iter::from_fn(move || next(&mut message)).filter(move |(number, _)| *number == field_number).map(|(_, value)| value)
 }

@@ -8,7 +8,7 @@ use prost::Message;
 use std::io::{self, Write};
 
 /// Number of zero bytes after the last record, where Go etcd continues writing.
-const ROOM: usize = 4096;
+const PREALLOCATED_BYTES: usize = 4096;
 
 /// File name of the first WAL segment.
 pub const FIRST_SEGMENT: &str = "0000000000000000-0000000000000000.wal";
@@ -46,9 +46,10 @@ impl<W: Write> WalSegmentWriter<W> {
                 };
                 self.record(kind::ENTRY, &entry.encode_to_vec())
             }
-            Record::State(promise) => {
-                let vote = promise.vote.map_or(0, |vote| vote.0);
-                let state = raftpb::HardState { term: Some(promise.epoch), vote: Some(vote), commit: Some(promise.committed) };
+            Record::State(hard_state) => {
+                let vote = hard_state.vote.map_or(0, |vote| vote.0);
+                let state =
+                    raftpb::HardState { term: Some(hard_state.epoch), vote: Some(vote), commit: Some(hard_state.committed) };
                 self.record(kind::STATE, &state.encode_to_vec())
             }
             Record::Snapshot(Position { epoch, index }) => {
@@ -59,7 +60,7 @@ impl<W: Write> WalSegmentWriter<W> {
 
     /// Appends the preallocated zeros and returns the underlying writer.
     pub fn finish(mut self) -> io::Result<W> {
-        self.out.write_all(&[0; ROOM])?;
+        self.out.write_all(&[0; PREALLOCATED_BYTES])?;
         Ok(self.out)
     }
 
@@ -68,8 +69,8 @@ impl<W: Write> WalSegmentWriter<W> {
         let data = (!data.is_empty()).then(|| Bytes::copy_from_slice(data));
         let record = RawRecord { kind: Some(kind), checksum: Some(self.checksum), data }.encode_to_vec();
         let padding = record.len().wrapping_neg() % 8;
-        let mark = if padding == 0 { 0 } else { (0x80 | padding as u64) << 56 };
-        self.out.write_all(&(record.len() as u64 | mark).to_le_bytes())?;
+        let padding_bits = if padding == 0 { 0 } else { (0x80 | padding as u64) << 56 };
+        self.out.write_all(&(record.len() as u64 | padding_bits).to_le_bytes())?;
         self.out.write_all(&record)?;
         self.out.write_all(&[0; 8][..padding])
     }
@@ -85,7 +86,7 @@ impl WalSegmentWriter<Vec<u8>> {
     }
 
     /// Returns the bytes written and the rolling checksum.
-    pub(super) fn written(self) -> (Vec<u8>, u32) {
+    pub(super) fn into_parts(self) -> (Vec<u8>, u32) {
         (self.out, self.checksum)
     }
 }

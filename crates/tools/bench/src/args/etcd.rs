@@ -22,8 +22,10 @@ pub enum WorkloadCommand {
     #[command(after_help = "Example: quorate bench etcd txn --clients 10")]
     Txn(KeyWorkloadArgs),
     /// Write watched keys and measure event latency
-    #[command(after_help = "Examples:\n  quorate bench etcd watch --watchers 10000 --streams 100\n  quorate bench etcd watch --never-read     \
-         compare puts with and without a stalled watcher")]
+    #[command(
+        after_help = "Examples:\n  quorate bench etcd watch --watchers 10000 --streams 100\n  quorate bench etcd watch --never-read     \
+         compare puts with and without a stalled watcher"
+    )]
     Watch(WatchArgs),
     /// Compare puts with and without concurrent large range reads
     #[command(after_help = "Example: quorate bench etcd lists --megabytes 1000 --clients 10")]

@@ -2,14 +2,14 @@
 //! measured.
 
 use super::requests::connect;
-use super::servers::{Servers, whose};
+use super::servers::{Servers, implementation_name};
 use crate::args::etcd::FillArgs;
 use crate::load::etcd::Connection;
 use crate::load::etcd::keys;
 use crate::load::etcd::{LoadClient, drive};
-use crate::measured::line;
+use crate::load_result::line;
 use crate::usage::Usage;
-use crate::{moving, progress};
+use crate::{progress, progress_callback};
 use bytes::Bytes;
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
 use indicatif::ProgressBar;
@@ -22,22 +22,22 @@ pub(super) const FLAGS: [&str; 2] = ["--max-txn-ops=65535", "--quota-backend-byt
 /// Number of concurrent transactions.
 const WRITERS: u32 = 8;
 /// Time for the last writes to be flushed to the data file.
-const SETTLE: Duration = Duration::from_secs(5);
+const SETTLE_TIME: Duration = Duration::from_secs(5);
 
 /// Measures memory usage with a large keyspace.
 pub(super) async fn measure(options: &FillArgs) -> Result<String, String> {
-    let servers = started(options).await?;
-    let measured = with(options, &servers).await;
-    servers.end().await;
-    measured
+    let servers = start_cluster(options).await?;
+    let report = run(options, &servers).await;
+    servers.shutdown().await;
+    report
 }
 
 /// Starts a new cluster, because existing data would skew the results.
-pub(super) async fn started(options: &FillArgs) -> Result<Servers, String> {
+pub(super) async fn start_cluster(options: &FillArgs) -> Result<Servers, String> {
     if !options.servers.endpoints.is_empty() {
         return Err("this workload needs a newly started cluster; omit --endpoints".to_owned());
     }
-    Servers::find(&options.servers, 1, &FLAGS).await
+    Servers::attach_or_start(&options.servers, 1, &FLAGS).await
 }
 
 /// A member's resource usage before and after the keys are written.
@@ -47,19 +47,19 @@ struct MemberMemory {
     filled: Usage,
 }
 
-async fn with(options: &FillArgs, servers: &Servers) -> Result<String, String> {
+async fn run(options: &FillArgs, servers: &Servers) -> Result<String, String> {
     let usage = || servers.processes.iter().map(|(_, pid)| Usage::of(*pid).unwrap_or_default()).collect::<Vec<_>>();
-    let (empty, begin) = (usage(), Instant::now());
+    let (empty, start) = (usage(), Instant::now());
     write(options, servers).await?;
-    let took = begin.elapsed();
-    tokio::time::sleep(SETTLE).await;
+    let elapsed = start.elapsed();
+    tokio::time::sleep(SETTLE_TIME).await;
     let names = servers.processes.iter().map(|(server, _)| server.clone());
-    let held = names.zip(empty).zip(usage()).map(|((server, empty), filled)| MemberMemory { server, empty, filled });
-    let held: Vec<MemberMemory> = held.collect();
-    Ok(if options.servers.json { told_json(options, took, &held) } else { told(options, took, &held) })
+    let members = names.zip(empty).zip(usage()).map(|((server, empty), filled)| MemberMemory { server, empty, filled });
+    let members: Vec<MemberMemory> = members.collect();
+    Ok(if options.servers.json { format_json(options, elapsed, &members) } else { format_text(options, elapsed, &members) })
 }
 
-fn told(options: &FillArgs, took: Duration, held: &[MemberMemory]) -> String {
+fn format_text(options: &FillArgs, elapsed: Duration, members: &[MemberMemory]) -> String {
     let mut text = format!(
         "{} keys of {} bytes with {}-byte values, {} per transaction: {:.0} MB\n\n",
         options.keys,
@@ -68,10 +68,10 @@ fn told(options: &FillArgs, took: Duration, held: &[MemberMemory]) -> String {
         options.batch,
         keyspace_bytes(options) as f64 / 1e6
     );
-    line(&mut text, "fill time, s", format!("{:.1}", took.as_secs_f64()));
-    for MemberMemory { server, empty, filled } in held {
+    line(&mut text, "fill time, s", format!("{:.1}", elapsed.as_secs_f64()));
+    for MemberMemory { server, empty, filled } in members {
         let mut memory =
-            |what: &str, bytes: u64| line(&mut text, &format!("{server} {what}, MB"), format!("{:.1}", bytes as f64 / 1e6));
+            |label: &str, bytes: u64| line(&mut text, &format!("{server} {label}, MB"), format!("{:.1}", bytes as f64 / 1e6));
         memory("empty", empty.memory);
         memory("filled", filled.memory);
         memory("peak", filled.peak);
@@ -79,7 +79,7 @@ fn told(options: &FillArgs, took: Duration, held: &[MemberMemory]) -> String {
     text
 }
 
-fn told_json(options: &FillArgs, took: Duration, held: &[MemberMemory]) -> String {
+fn format_json(options: &FillArgs, elapsed: Duration, members: &[MemberMemory]) -> String {
     let server = |MemberMemory { server, empty, filled }: &MemberMemory| {
         json!({
             "server": server,
@@ -91,13 +91,13 @@ fn told_json(options: &FillArgs, took: Duration, held: &[MemberMemory]) -> Strin
     };
     let object = json!({
         "load": "memory",
-        "peer": whose(&options.servers),
+        "peer": implementation_name(&options.servers),
         "keys": options.keys,
         "key_size": options.key_size,
         "value_size": options.value_size,
         "keyspace_bytes": keyspace_bytes(options),
-        "seconds": took.as_secs_f64(),
-        "server_memory": held.iter().map(server).collect::<Vec<Value>>(),
+        "seconds": elapsed.as_secs_f64(),
+        "server_memory": members.iter().map(server).collect::<Vec<Value>>(),
     });
     format!("{object}\n")
 }
@@ -136,16 +136,16 @@ pub(super) async fn fill(
         bar: bar.clone(),
     };
     let writers = (0..WRITERS as usize).map(writer).collect();
-    let counts = drive(writers, keys.div_ceil(batch), moving(&ProgressBar::hidden())).await?;
-    match counts.failure {
-        Some(why) => Err(format!("failed to write all keys: {why}")),
+    let stats = drive(writers, keys.div_ceil(batch), progress_callback(&ProgressBar::hidden())).await?;
+    match stats.first_error {
+        Some(error) => Err(format!("failed to write all keys: {error}")),
         None => Ok(()),
     }
 }
 
 /// The error with which a member signals backpressure.
-const TOO_MANY: &str = "etcdserver: too many requests";
-const BREATH: Duration = Duration::from_millis(50);
+const TOO_MANY_REQUESTS: &str = "etcdserver: too many requests";
+const RETRY_DELAY: Duration = Duration::from_millis(50);
 
 struct Writer {
     client: KvClient<Connection>,
@@ -157,15 +157,15 @@ struct Writer {
 }
 
 impl LoadClient for Writer {
-    async fn ask(&mut self, number: u64) -> Result<(), Status> {
+    async fn send_request(&mut self, number: u64) -> Result<(), Status> {
         let from = number * self.batch;
         let until = (from + self.batch).min(self.keys);
         // Backpressure from a slow disk. The rejected transaction was not applied, so retry it.
         while let Err(status) = self.client.txn(keys::batch(from..until, self.key_size, &self.value)).await {
-            if status.code() != Code::ResourceExhausted || status.message() != TOO_MANY {
+            if status.code() != Code::ResourceExhausted || status.message() != TOO_MANY_REQUESTS {
                 return Err(status);
             }
-            tokio::time::sleep(BREATH).await;
+            tokio::time::sleep(RETRY_DELAY).await;
         }
         self.bar.inc(until - from);
         Ok(())

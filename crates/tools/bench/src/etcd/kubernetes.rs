@@ -8,14 +8,14 @@
 //! | 250 | read an object |
 //! | 2 | list all objects of a kind, in pages of 500 |
 
-use super::servers::{Servers, connect_all, whose};
+use super::servers::{Servers, connect_all, implementation_name};
 use super::streams::ClientWatchStream;
 use crate::args::etcd::KubernetesArgs;
 use crate::load::etcd::Connection;
 use crate::load::etcd::keys::{self, PREFIX, clean};
 use crate::load::etcd::{LoadClient, drive};
-use crate::measured::{LoadResult, UsageMeter};
-use crate::{moving, progress};
+use crate::load_result::{LoadResult, UsageMeter};
+use crate::{progress, progress_callback};
 use bytes::Bytes;
 use etcd_wire::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
@@ -34,38 +34,38 @@ use tonic::Status;
 /// The watched object kinds.
 const KINDS: [&str; 2] = ["pods", "configmaps"];
 /// Object sizes, assigned round-robin.
-const KILOBYTES: [usize; 10] = [1, 1, 2, 2, 3, 4, 6, 8, 12, 30];
-const PAGE: i64 = 500;
+const OBJECT_SIZES_KIB: [usize; 10] = [1, 1, 2, 2, 3, 4, 6, 8, 12, 30];
+const PAGE_LIMIT: i64 = 500;
 /// Number of events that an apiserver attaches to one lease.
-const EVENTS_A_LEASE: u64 = 1000;
+const EVENTS_PER_LEASE: u64 = 1000;
 const EVENT_TTL: i64 = 3660;
 /// Timeout for watchers to receive the last changes.
-const PATIENCE: Duration = Duration::from_secs(60);
+const WATCH_DRAIN_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(super) async fn measure(options: &KubernetesArgs) -> Result<String, String> {
     if options.objects < options.clients {
         return Err(format!("each client needs at least one object: pass --objects {} or more", options.clients));
     }
-    let servers = Servers::find(&options.servers, 3, &[]).await?;
-    let measured = with(options, &servers).await;
-    servers.end().await;
-    let (measured, compactions) = measured?;
+    let servers = Servers::attach_or_start(&options.servers, 3, &[]).await?;
+    let result = run(options, &servers).await;
+    servers.shutdown().await;
+    let (result, compactions) = result?;
     if options.servers.json {
-        let mut object = measured.json();
-        object.extend([("load".to_owned(), json!("kubernetes")), ("peer".to_owned(), json!(whose(&options.servers)))]);
+        let mut object = result.json();
+        object.extend([
+            ("load".to_owned(), json!("kubernetes")),
+            ("peer".to_owned(), json!(implementation_name(&options.servers))),
+        ]);
         object.insert("compactions".to_owned(), json!(compactions));
         return Ok(format!("{}\n", Value::Object(object)));
     }
     let KubernetesArgs { apiservers, clients, objects, .. } = options;
-    let text = measured.text("request", "requests");
-    Ok(format!(
-        "{} requests by {clients} clients of {apiservers} apiservers, on {objects} objects\n\n{text}",
-        measured.requests()
-    ))
+    let text = result.text("request", "requests");
+    Ok(format!("{} requests by {clients} clients of {apiservers} apiservers, on {objects} objects\n\n{text}", result.requests()))
 }
 
 /// Also returns the number of compactions.
-async fn with(options: &KubernetesArgs, servers: &Servers) -> Result<(LoadResult, u64), String> {
+async fn run(options: &KubernetesArgs, servers: &Servers) -> Result<(LoadResult, u64), String> {
     let connections = connect_all(&servers.members, options.apiservers as usize).await?;
     let shared = Rc::new(SharedLoadState {
         value: vec![b'x'; 30 << 10].into(),
@@ -89,24 +89,24 @@ async fn with(options: &KubernetesArgs, servers: &Servers) -> Result<(LoadResult
             let (key, range_end) = range(kind);
             WatchCreateRequest { key, range_end, prev_kv: true, ..Default::default() }
         };
-        let (mut stream, shared) = (ClientWatchStream::of(connection, KINDS.map(watch).into()).await?, shared.clone());
+        let (mut stream, shared) = (ClientWatchStream::with_watchers(connection, KINDS.map(watch).into()).await?, shared.clone());
         tokio::task::spawn_local(async move {
             while let Ok(Some(response)) = stream.next().await {
-                shared.heard.update(|heard| heard + response.events.len() as u64);
+                shared.events_received.update(|events_received| events_received + response.events.len() as u64);
             }
         });
     }
     let bar = progress(options.total);
     let meter = UsageMeter::start(&servers.processes);
-    let counts = drive(controllers, options.total, moving(&bar)).await?;
-    let (owed, ended) = (shared.changes.get() * u64::from(options.apiservers), Instant::now());
-    while shared.heard.get() < owed {
-        if ended.elapsed() > PATIENCE {
-            return Err(format!("watchers received only {} of {owed} events", shared.heard.get()));
+    let stats = drive(controllers, options.total, progress_callback(&bar)).await?;
+    let (expected, ended) = (shared.changes.get() * u64::from(options.apiservers), Instant::now());
+    while shared.events_received.get() < expected {
+        if ended.elapsed() > WATCH_DRAIN_TIMEOUT {
+            return Err(format!("watchers received only {} of {expected} events", shared.events_received.get()));
         }
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
-    let measured = meter.stop(counts);
+    let result = meter.stop(stats);
     bar.finish_and_clear();
     if servers.cluster.is_none() {
         clean(&connections[0]).await;
@@ -115,7 +115,7 @@ async fn with(options: &KubernetesArgs, servers: &Servers) -> Result<(LoadResult
             let _ = leases(&connections[0]).lease_revoke(LeaseRevokeRequest { id }).await;
         }
     }
-    Ok((measured, shared.compactions.get()))
+    Ok((result, shared.compactions.get()))
 }
 
 /// How often the history is compacted.
@@ -145,7 +145,7 @@ struct SharedLoadState {
     compaction: Option<CompactionInterval>,
     rate: Option<u32>,
     /// Time of the first request.
-    begun: OnceCell<Instant>,
+    started_at: OnceCell<Instant>,
     /// Number of compaction intervals started.
     intervals: Cell<u64>,
     compactions: Cell<u64>,
@@ -156,14 +156,14 @@ struct SharedLoadState {
     compacted: Cell<i64>,
     /// Number of object changes, each of which every apiserver should receive.
     changes: Cell<u64>,
-    heard: Cell<u64>,
+    events_received: Cell<u64>,
     events: Cell<u64>,
     leases: RefCell<Vec<i64>>,
 }
 
 impl SharedLoadState {
-    fn begun(&self) -> Instant {
-        *self.begun.get_or_init(Instant::now)
+    fn started_at(&self) -> Instant {
+        *self.started_at.get_or_init(Instant::now)
     }
 
     /// Whether request `number` starts a new compaction interval.
@@ -172,7 +172,7 @@ impl SharedLoadState {
             None => false,
             Some(CompactionInterval::Requests(every)) => number.is_multiple_of(every),
             Some(CompactionInterval::Seconds(every)) => {
-                let intervals = 1 + self.begun().elapsed().as_secs() / every;
+                let intervals = 1 + self.started_at().elapsed().as_secs() / every;
                 self.intervals.replace(intervals) < intervals
             }
         }
@@ -188,9 +188,9 @@ struct Object {
 
 impl Object {
     fn new(number: u32) -> Object {
-        let (kind, turn) = (KINDS[number as usize % KINDS.len()], number as usize / KINDS.len());
+        let (kind, ordinal) = (KINDS[number as usize % KINDS.len()], number as usize / KINDS.len());
         let key = format!("{PREFIX}{kind}/namespace-{}/object-{number}", number % 20).into();
-        Object { key, bytes: KILOBYTES[turn % KILOBYTES.len()] << 10, revision: 0 }
+        Object { key, bytes: OBJECT_SIZES_KIB[ordinal % OBJECT_SIZES_KIB.len()] << 10, revision: 0 }
     }
 }
 
@@ -204,11 +204,11 @@ struct Controller {
 }
 
 impl LoadClient for Controller {
-    fn due(&self, number: u64) -> Option<Instant> {
-        self.shared.rate.map(|rate| self.shared.begun() + Duration::from_secs(number) / rate)
+    fn scheduled_at(&self, number: u64) -> Option<Instant> {
+        self.shared.rate.map(|rate| self.shared.started_at() + Duration::from_secs(number) / rate)
     }
 
-    async fn ask(&mut self, number: u64) -> Result<(), Status> {
+    async fn send_request(&mut self, number: u64) -> Result<(), Status> {
         if self.shared.begins_interval(number) {
             return self.compact().await;
         }
@@ -237,7 +237,7 @@ impl Controller {
     async fn write(&mut self) -> Result<(), Status> {
         let Object { key, bytes, revision } = &self.objects[self.next];
         let put = PutRequest { key: key.clone(), value: self.shared.value.slice(..bytes), ..Default::default() };
-        self.objects[self.next].revision = self.guarded(key.clone(), *revision, Request::RequestPut(put)).await?;
+        self.objects[self.next].revision = self.compare_and_swap(key.clone(), *revision, Request::RequestPut(put)).await?;
         self.shared.changes.update(|changes| changes + 1);
         Ok(())
     }
@@ -245,7 +245,7 @@ impl Controller {
     async fn delete(&mut self) -> Result<(), Status> {
         let Object { key, revision, .. } = &self.objects[self.next];
         let delete = DeleteRangeRequest { key: key.clone(), ..Default::default() };
-        self.guarded(key.clone(), *revision, Request::RequestDeleteRange(delete)).await?;
+        self.compare_and_swap(key.clone(), *revision, Request::RequestDeleteRange(delete)).await?;
         self.objects[self.next].revision = 0;
         self.shared.changes.update(|changes| changes + 1);
         Ok(())
@@ -253,18 +253,18 @@ impl Controller {
 
     async fn event(&mut self, number: u64) -> Result<(), Status> {
         let events = self.shared.events.replace(self.shared.events.get() + 1);
-        if events.is_multiple_of(EVENTS_A_LEASE) || self.shared.leases.borrow().is_empty() {
+        if events.is_multiple_of(EVENTS_PER_LEASE) || self.shared.leases.borrow().is_empty() {
             let granted = leases(&self.connection).lease_grant(LeaseGrantRequest { ttl: EVENT_TTL, id: 0 }).await?;
             self.shared.leases.borrow_mut().push(granted.get_ref().id);
         }
         let lease = self.shared.leases.borrow().last().copied().unwrap_or_default();
         let key = Bytes::from(format!("{PREFIX}events/{number}"));
         let put = PutRequest { key: key.clone(), value: self.shared.value.slice(..1 << 10), lease, ..Default::default() };
-        self.guarded(key, 0, Request::RequestPut(put)).await.map(drop)
+        self.compare_and_swap(key, 0, Request::RequestPut(put)).await.map(drop)
     }
 
     /// Applies `change` if the key's mod revision equals `revision`, and reads the key otherwise. Returns the new revision.
-    async fn guarded(&mut self, key: Bytes, revision: i64, change: Request) -> Result<i64, Status> {
+    async fn compare_and_swap(&mut self, key: Bytes, revision: i64, change: Request) -> Result<i64, Status> {
         let compare = Compare {
             result: CompareResult::Equal.into(),
             target: CompareTarget::Mod.into(),
@@ -272,14 +272,17 @@ impl Controller {
             target_union: Some(TargetUnion::ModRevision(revision)),
             ..Default::default()
         };
-        let only = |request| vec![RequestOp { request: Some(request) }];
-        let request =
-            TxnRequest { compare: vec![compare], success: only(change), failure: only(Request::RequestRange(get(key))) };
-        let answer = self.kv.txn(request).await?.into_inner();
-        if !answer.succeeded {
+        let single_op = |request| vec![RequestOp { request: Some(request) }];
+        let request = TxnRequest {
+            compare: vec![compare],
+            success: single_op(change),
+            failure: single_op(Request::RequestRange(get(key))),
+        };
+        let response = self.kv.txn(request).await?.into_inner();
+        if !response.succeeded {
             return Err(Status::aborted(format!("another client modified a key under {PREFIX}")));
         }
-        let revision = answer.header.map_or(0, |header| header.revision);
+        let revision = response.header.map_or(0, |header| header.revision);
         self.shared.revision.update(|newest| newest.max(revision));
         Ok(revision)
     }
@@ -287,7 +290,7 @@ impl Controller {
     /// Reads all pages at the revision of the first.
     async fn list(&mut self, kind: &str) -> Result<(), Status> {
         let (key, range_end) = range(kind);
-        let mut request = RangeRequest { key, range_end, limit: PAGE, ..Default::default() };
+        let mut request = RangeRequest { key, range_end, limit: PAGE_LIMIT, ..Default::default() };
         loop {
             let page = self.kv.range(request.clone()).await?.into_inner();
             let Some(last) = page.kvs.last().filter(|_| page.more) else { return Ok(()) };

@@ -1,12 +1,12 @@
 //! Measures lease grants, then keep-alives.
 
 use super::requests::connect;
-use super::servers::{Servers, whose};
+use super::servers::{Servers, implementation_name};
 use crate::args::etcd::LeaseArgs;
 use crate::load::etcd::Connection;
 use crate::load::etcd::{LoadClient, drive};
-use crate::measured::UsageMeter;
-use crate::{moving, progress};
+use crate::load_result::UsageMeter;
+use crate::{progress, progress_callback};
 use etcd_wire::grpc::Streaming;
 use etcd_wire::pb::etcdserverpb::lease_client::LeaseClient;
 use etcd_wire::pb::etcdserverpb::{
@@ -23,55 +23,57 @@ use tonic::codegen::tokio_stream::wrappers::ReceiverStream;
 /// Lease TTL in seconds, long enough to outlast the benchmark.
 const TTL: i64 = 3600;
 /// Timeout for opening a keep-alive stream.
-const PATIENCE: Duration = Duration::from_secs(30);
+const STREAM_OPEN_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(super) async fn measure(options: &LeaseArgs) -> Result<String, String> {
-    let servers = Servers::find(&options.servers, 3, &[]).await?;
-    let told = with(options, &servers).await;
-    servers.end().await;
-    told
+    let servers = Servers::attach_or_start(&options.servers, 3, &[]).await?;
+    let report = run(options, &servers).await;
+    servers.shutdown().await;
+    report
 }
 
-async fn with(options: &LeaseArgs, servers: &Servers) -> Result<String, String> {
+async fn run(options: &LeaseArgs, servers: &Servers) -> Result<String, String> {
     let connections = connect(&servers.members, options.clients, options.connections).await?;
-    let at = |index: usize| client(&connections[index % connections.len()]);
+    let client_for = |index: usize| client(&connections[index % connections.len()]);
     let granted = Rc::new(RefCell::new(Vec::new()));
     let clients = 0..options.clients as usize;
     let granters: Vec<GrantClient> =
-        clients.clone().map(|index| GrantClient { client: at(index), granted: Rc::clone(&granted) }).collect();
+        clients.clone().map(|index| GrantClient { client: client_for(index), granted: Rc::clone(&granted) }).collect();
     let bar = progress(u64::from(options.leases));
     let meter = UsageMeter::start(&servers.processes);
-    let counts = drive(granters, u64::from(options.leases), moving(&bar)).await?;
-    let grants = meter.stop(counts);
+    let stats = drive(granters, u64::from(options.leases), progress_callback(&bar)).await?;
+    let grants = meter.stop(stats);
     bar.finish_and_clear();
 
     let leases: Rc<[i64]> = granted.borrow().as_slice().into();
-    let mut keepers = Vec::new();
+    let mut keep_alive_clients = Vec::new();
     for index in clients.clone() {
-        let opened = tokio::time::timeout(PATIENCE, KeepAliveClient::open(at(index), Rc::clone(&leases))).await;
-        let opened = opened
-            .map_err(|_| "timed out opening a keep-alive stream; if the member limits concurrent streams, increase --connections")?;
-        keepers.push(opened.map_err(|status| status.message().to_owned())?);
+        let opened =
+            tokio::time::timeout(STREAM_OPEN_TIMEOUT, KeepAliveClient::open(client_for(index), Rc::clone(&leases))).await;
+        let opened = opened.map_err(
+            |_| "timed out opening a keep-alive stream; if the member limits concurrent streams, increase --connections",
+        )?;
+        keep_alive_clients.push(opened.map_err(|status| status.message().to_owned())?);
     }
     let bar = progress(options.total);
     let meter = UsageMeter::start(&servers.processes);
-    let counts = drive(keepers, options.total, moving(&bar)).await?;
-    let keep_alives = meter.stop(counts);
+    let stats = drive(keep_alive_clients, options.total, progress_callback(&bar)).await?;
+    let keep_alives = meter.stop(stats);
     bar.finish_and_clear();
 
     if servers.cluster.is_none() {
-        let revokers = clients.map(|index| Revoker { client: at(index), leases: Rc::clone(&leases) }).collect();
-        let revoked = drive(revokers, leases.len() as u64, moving(&indicatif::ProgressBar::hidden())).await;
-        if revoked.is_err() || revoked.is_ok_and(|counts| counts.failed > 0) {
+        let revokers = clients.map(|index| Revoker { client: client_for(index), leases: Rc::clone(&leases) }).collect();
+        let revoked = drive(revokers, leases.len() as u64, progress_callback(&indicatif::ProgressBar::hidden())).await;
+        if revoked.is_err() || revoked.is_ok_and(|stats| stats.failed > 0) {
             eprintln!("quorate bench: failed to revoke some leases; they expire within {TTL} s");
         }
     } else {
-        confirm(&connections[0], leases.len()).await?;
+        verify_lease_count(&connections[0], leases.len()).await?;
     }
     Ok(if options.servers.json {
         let object = json!({
             "load": "lease",
-            "peer": whose(&options.servers),
+            "peer": implementation_name(&options.servers),
             "clients": options.clients,
             "leases": options.leases,
             "grants": Value::Object(grants.json()),
@@ -92,7 +94,7 @@ async fn with(options: &LeaseArgs, servers: &Servers) -> Result<String, String> 
 }
 
 /// Checks that all granted leases exist.
-async fn confirm(connection: &Connection, granted: usize) -> Result<(), String> {
+async fn verify_lease_count(connection: &Connection, granted: usize) -> Result<(), String> {
     let listed = client(connection).lease_leases(LeaseLeasesRequest {}).await.map_err(|status| status.message().to_owned())?;
     match listed.get_ref().leases.len() {
         count if count == granted => Ok(()),
@@ -110,38 +112,38 @@ struct GrantClient {
 }
 
 impl LoadClient for GrantClient {
-    async fn ask(&mut self, _: u64) -> Result<(), Status> {
-        let answer = self.client.lease_grant(LeaseGrantRequest { ttl: TTL, id: 0 }).await?;
-        self.granted.borrow_mut().push(answer.get_ref().id);
+    async fn send_request(&mut self, _: u64) -> Result<(), Status> {
+        let response = self.client.lease_grant(LeaseGrantRequest { ttl: TTL, id: 0 }).await?;
+        self.granted.borrow_mut().push(response.get_ref().id);
         Ok(())
     }
 }
 
 struct KeepAliveClient {
     requests: mpsc::Sender<LeaseKeepAliveRequest>,
-    answers: Streaming<LeaseKeepAliveResponse>,
+    responses: Streaming<LeaseKeepAliveResponse>,
     leases: Rc<[i64]>,
 }
 
 impl KeepAliveClient {
     async fn open(mut client: LeaseClient<Connection>, leases: Rc<[i64]>) -> Result<KeepAliveClient, Status> {
-        let (requests, sent) = mpsc::channel(1);
+        let (requests, receiver) = mpsc::channel(1);
         // A member may send nothing on a stream until the first request.
         let first = LeaseKeepAliveRequest { id: leases.first().copied().unwrap_or(0) };
         requests.send(first).await.expect("receiver is alive");
-        let mut answers = client.lease_keep_alive(ReceiverStream::new(sent)).await?.into_inner();
-        answers.message().await?;
-        Ok(KeepAliveClient { requests, answers, leases })
+        let mut responses = client.lease_keep_alive(ReceiverStream::new(receiver)).await?.into_inner();
+        responses.message().await?;
+        Ok(KeepAliveClient { requests, responses, leases })
     }
 }
 
 impl LoadClient for KeepAliveClient {
-    async fn ask(&mut self, number: u64) -> Result<(), Status> {
+    async fn send_request(&mut self, number: u64) -> Result<(), Status> {
         let id = self.leases[usize::try_from(number).unwrap_or(0) % self.leases.len()];
-        let ended = || Status::unavailable("the member closed the stream");
-        self.requests.send(LeaseKeepAliveRequest { id }).await.map_err(|_| ended())?;
-        match self.answers.message().await?.ok_or_else(ended)? {
-            answer if answer.ttl > 0 && answer.id == id => Ok(()),
+        let closed = || Status::unavailable("the member closed the stream");
+        self.requests.send(LeaseKeepAliveRequest { id }).await.map_err(|_| closed())?;
+        match self.responses.message().await?.ok_or_else(closed)? {
+            response if response.ttl > 0 && response.id == id => Ok(()),
             _ => Err(Status::not_found("lease not found")),
         }
     }
@@ -153,7 +155,7 @@ struct Revoker {
 }
 
 impl LoadClient for Revoker {
-    async fn ask(&mut self, number: u64) -> Result<(), Status> {
+    async fn send_request(&mut self, number: u64) -> Result<(), Status> {
         let id = self.leases[usize::try_from(number).expect("lease index fits in usize")];
         self.client.lease_revoke(LeaseRevokeRequest { id }).await.map(drop)
     }

@@ -1,41 +1,41 @@
 //! Measures puts with and without other clients repeatedly listing a large range.
 
 use super::fill::fill;
-use super::requests::{connect, told_clients};
-use super::servers::{Servers, whose};
-use super::unread::Writer;
+use super::requests::{connect, describe_clients};
+use super::servers::{Servers, implementation_name};
+use super::stalled_watcher::Writer;
 use crate::args::etcd::ListArgs;
 use crate::load::RequestStats;
 use crate::load::etcd::keys::{self, clean, key};
 use crate::load::etcd::{BackgroundListLoad, drive};
-use crate::measured::{LoadResult, UsageMeter, line};
-use crate::{moving, progress};
+use crate::load_result::{LoadResult, UsageMeter, line};
+use crate::{progress, progress_callback};
 use bytes::Bytes;
 use etcd_wire::pb::etcdserverpb::RangeRequest;
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 
 /// Size of each listed value.
-const LISTED_BYTES: usize = 1_000;
+const LISTED_VALUE_BYTES: usize = 1_000;
 const BATCH: u16 = 100;
 /// Number of distinct keys written, outside the listed range.
 const WRITTEN_KEYS: u64 = 10_000;
 /// Minimum duration of the concurrent phase. Otherwise a fast server could finish the puts before the first list arrives.
-const BESIDE_MIN: Duration = Duration::from_secs(8);
+const CONCURRENT_DURATION_MIN: Duration = Duration::from_secs(8);
 
 pub(super) async fn measure(options: &ListArgs) -> Result<String, String> {
-    let servers = Servers::find(&options.servers, 3, &[]).await?;
-    let measured = with(options, &servers).await;
-    servers.end().await;
-    let (without, beside, listed) = measured?;
-    let megabytes_per_second = listed as f64 / 1e6 / beside.elapsed.as_secs_f64();
+    let servers = Servers::attach_or_start(&options.servers, 3, &[]).await?;
+    let result = run(options, &servers).await;
+    servers.shutdown().await;
+    let (baseline, concurrent, listed) = result?;
+    let megabytes_per_second = listed as f64 / 1e6 / concurrent.elapsed.as_secs_f64();
     if options.servers.json {
         let object = json!({
             "load": "puts beside lists",
-            "peer": whose(&options.servers),
+            "peer": implementation_name(&options.servers),
             "clients": options.clients.clients,
-            "without": Value::Object(without.json()),
-            "beside": Value::Object(beside.json()),
+            "without": Value::Object(baseline.json()),
+            "beside": Value::Object(concurrent.json()),
             "listed_mb_per_second": megabytes_per_second,
         });
         return Ok(format!("{object}\n"));
@@ -43,24 +43,25 @@ pub(super) async fn measure(options: &ListArgs) -> Result<String, String> {
     let mut text = format!(
         "{} puts by {}\n\nbaseline\n{}\nwith {} clients repeatedly listing {} MB\n{}",
         options.total,
-        told_clients(&options.clients),
-        without.text("put", "puts"),
+        describe_clients(&options.clients),
+        baseline.text("put", "puts"),
         options.lists,
         options.megabytes,
-        beside.text("put", "puts")
+        concurrent.text("put", "puts")
     );
     line(&mut text, "list throughput, MB/s", format!("{megabytes_per_second:.0}"));
     Ok(text)
 }
 
 /// Returns the baseline result, the result with concurrent lists, and the number of bytes listed.
-async fn with(options: &ListArgs, servers: &Servers) -> Result<(LoadResult, LoadResult, u64), String> {
+async fn run(options: &ListArgs, servers: &Servers) -> Result<(LoadResult, LoadResult, u64), String> {
     let clients = &options.clients;
     let connections = connect(&servers.members, clients.clients, clients.connections).await?;
-    let listed_keys = u64::from(options.megabytes) * 1_000_000 / LISTED_BYTES as u64;
-    fill(&connections, listed_keys, clients.key_size, &vec![b'x'; LISTED_BYTES].into(), BATCH, &progress(listed_keys)).await?;
+    let listed_keys = u64::from(options.megabytes) * 1_000_000 / LISTED_VALUE_BYTES as u64;
+    fill(&connections, listed_keys, clients.key_size, &vec![b'x'; LISTED_VALUE_BYTES].into(), BATCH, &progress(listed_keys))
+        .await?;
     let (value, bar) = (Bytes::from(vec![b'x'; clients.value_size]), progress(2 * options.total));
-    let put = async |at_least: Duration| {
+    let put = async |duration_min: Duration| {
         let writer = |index: usize| Writer {
             client: keys::client(&connections[index % connections.len()]),
             first: 0,
@@ -68,24 +69,26 @@ async fn with(options: &ListArgs, servers: &Servers) -> Result<(LoadResult, Load
             key_size: clients.key_size,
             value: value.clone(),
         };
-        let (meter, begun, mut counts) = (UsageMeter::start(&servers.processes), Instant::now(), RequestStats::default());
+        let (meter, start, mut stats) = (UsageMeter::start(&servers.processes), Instant::now(), RequestStats::default());
         loop {
-            counts.add(&drive((0..clients.clients as usize).map(writer).collect(), options.total, moving(&bar)).await?);
-            if begun.elapsed() >= at_least {
-                return Ok::<_, String>(meter.stop(counts));
+            stats.merge(
+                &drive((0..clients.clients as usize).map(writer).collect(), options.total, progress_callback(&bar)).await?,
+            );
+            if start.elapsed() >= duration_min {
+                return Ok::<_, String>(meter.stop(stats));
             }
         }
     };
-    let without = put(Duration::ZERO).await?;
+    let baseline = put(Duration::ZERO).await?;
     let range =
         RangeRequest { key: key(0, clients.key_size), range_end: key(listed_keys, clients.key_size), ..Default::default() };
     let members = servers.members.iter().cycle().take(options.lists.into());
     let listers = BackgroundListLoad::start(members.map(|member| (member.url.clone(), member.tls.clone())).collect(), range);
-    let beside = put(BESIDE_MIN).await;
+    let concurrent = put(CONCURRENT_DURATION_MIN).await;
     let listed = listers.stop()?;
     bar.finish_and_clear();
     if !clients.keep && servers.cluster.is_none() {
         clean(&connections[0]).await;
     }
-    Ok((without, beside?, listed))
+    Ok((baseline, concurrent?, listed))
 }

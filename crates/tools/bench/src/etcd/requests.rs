@@ -1,13 +1,13 @@
 //! Puts, ranges and transactions.
 
 use super::fill::fill;
-use super::servers::{Servers, connect_all, whose};
+use super::servers::{Servers, connect_all, implementation_name};
 use crate::args::etcd::{ClientArgs, KeyWorkloadArgs};
 use crate::load::etcd::Connection;
 use crate::load::etcd::Kind;
 use crate::load::etcd::keys::{self, clean};
-use crate::measured::{LoadResult, UsageMeter};
-use crate::{moving, progress};
+use crate::load_result::{LoadResult, UsageMeter};
+use crate::{progress, progress_callback};
 use bytes::Bytes;
 use etcd_client::Endpoint;
 use etcd_wire::pb::etcdserverpb::RangeRequest;
@@ -28,14 +28,14 @@ fn name(kind: Kind) -> &'static str {
 }
 
 pub(super) async fn measure(kind: Kind, options: &KeyWorkloadArgs) -> Result<String, String> {
-    let servers = Servers::find(&options.servers, 3, &[]).await?;
-    let measured = with(kind, options, &servers).await;
-    servers.end().await;
-    let measured = measured?;
-    Ok(if options.servers.json { told_json(kind, options, &measured) } else { told(kind, options, &measured) })
+    let servers = Servers::attach_or_start(&options.servers, 3, &[]).await?;
+    let result = run(kind, options, &servers).await;
+    servers.shutdown().await;
+    let result = result?;
+    Ok(if options.servers.json { format_json(kind, options, &result) } else { format_text(kind, options, &result) })
 }
 
-async fn with(kind: Kind, options: &KeyWorkloadArgs, servers: &Servers) -> Result<LoadResult, String> {
+async fn run(kind: Kind, options: &KeyWorkloadArgs, servers: &Servers) -> Result<LoadResult, String> {
     let clients = &options.clients;
     let connections = connect(&servers.members, clients.clients, clients.connections).await?;
     let value = Bytes::from(vec![b'x'; clients.value_size]);
@@ -43,16 +43,16 @@ async fn with(kind: Kind, options: &KeyWorkloadArgs, servers: &Servers) -> Resul
         fill(&connections, options.keys, clients.key_size, &value, BATCH, &progress(options.keys)).await?;
     }
     let (total, keys, key_size) = (options.total, options.keys, clients.key_size);
-    let load = crate::load::etcd::RequestWorkload { kind, clients: clients.clients, total, keys, key_size, value };
+    let workload = crate::load::etcd::RequestWorkload { kind, clients: clients.clients, total, keys, key_size, value };
     let bar = progress(options.total);
     let meter = UsageMeter::start(&servers.processes);
-    let counts = load.run(&connections, moving(&bar)).await?;
-    let measured = meter.stop(counts);
+    let stats = workload.run(&connections, progress_callback(&bar)).await?;
+    let result = meter.stop(stats);
     bar.finish_and_clear();
     if !clients.keep && servers.cluster.is_none() {
         clean(&connections[0]).await;
     }
-    Ok(measured)
+    Ok(result)
 }
 
 /// Opens `connections` connections, by default one per client, and warms each up with a request.
@@ -60,44 +60,47 @@ pub(super) async fn connect(members: &[Endpoint], clients: u32, connections: Opt
     let count = connections.unwrap_or(clients.min(CONNECTIONS_MAX)).min(clients);
     let connections = connect_all(members, count as usize).await?;
     for connection in &connections {
-        let any = RangeRequest { key: "quorate-bench".into(), serializable: true, ..Default::default() };
-        keys::client(connection).range(any).await.map_err(|status| format!("{}: {}", connection.address(), status.message()))?;
+        let warm_up = RangeRequest { key: "quorate-bench".into(), serializable: true, ..Default::default() };
+        keys::client(connection)
+            .range(warm_up)
+            .await
+            .map_err(|status| format!("{}: {}", connection.address(), status.message()))?;
     }
     Ok(connections)
 }
 
-fn told(kind: Kind, options: &KeyWorkloadArgs, measured: &LoadResult) -> String {
+fn format_text(kind: Kind, options: &KeyWorkloadArgs, result: &LoadResult) -> String {
     let clients = &options.clients;
     format!(
         "{} x {}: {}, {}-byte values\n\n{}",
-        measured.requests(),
+        result.requests(),
         name(kind),
-        told_clients(clients),
+        describe_clients(clients),
         clients.value_size,
-        measured.text("request", "requests")
+        result.text("request", "requests")
     )
 }
 
 /// Formats a summary such as "100 clients over 10 connections".
-pub(super) fn told_clients(clients: &ClientArgs) -> String {
+pub(super) fn describe_clients(clients: &ClientArgs) -> String {
     let connections = clients.connections.unwrap_or(clients.clients.min(CONNECTIONS_MAX)).min(clients.clients);
-    let plural = |count: u32, what: &str| if count == 1 { format!("1 {what}") } else { format!("{count} {what}s") };
+    let plural = |count: u32, label: &str| if count == 1 { format!("1 {label}") } else { format!("{count} {label}s") };
     format!("{} over {}", plural(clients.clients, "client"), plural(connections, "connection"))
 }
 
-fn told_json(kind: Kind, options: &KeyWorkloadArgs, measured: &LoadResult) -> String {
-    let mut object = measured.json();
+fn format_json(kind: Kind, options: &KeyWorkloadArgs, result: &LoadResult) -> String {
+    let mut object = result.json();
     let clients = &options.clients;
-    for (what, value) in [
+    for (label, value) in [
         ("load", json!(name(kind))),
-        ("peer", json!(whose(&options.servers))),
+        ("peer", json!(implementation_name(&options.servers))),
         ("clients", json!(clients.clients)),
         ("connections", json!(clients.connections.unwrap_or(clients.clients.min(CONNECTIONS_MAX)).min(clients.clients))),
         ("value_size", json!(clients.value_size)),
         ("key_size", json!(clients.key_size)),
         ("keys", json!(options.keys)),
     ] {
-        object.insert(what.to_owned(), value);
+        object.insert(label.to_owned(), value);
     }
     format!("{}\n", Value::Object(object))
 }

@@ -18,7 +18,7 @@ pub(super) struct Servers {
 
 impl Servers {
     /// Uses `--endpoints` if given. Otherwise starts a local cluster with `flags` and, by default, `count` members.
-    pub(super) async fn find(options: &Options, count: u16, flags: &[&str]) -> Result<Servers, String> {
+    pub(super) async fn attach_or_start(options: &Options, count: u16, flags: &[&str]) -> Result<Servers, String> {
         let (members, cluster): (Vec<Endpoint>, _) = if options.endpoints.is_empty() {
             let program = match options.peer {
                 EtcdServerKind::Quorate => EtcdServerProgram::quorate(options.binary.as_deref()),
@@ -27,7 +27,7 @@ impl Servers {
             let flags: Vec<String> = flags.iter().map(|flag| (*flag).to_owned()).collect();
             let count = options.members.unwrap_or(count);
             let cluster = LocalEtcdCluster::start(program, count, options.dir.as_deref(), options.tls, &flags).await?;
-            (cluster.reached(), Some(cluster))
+            (cluster.endpoints(), Some(cluster))
         } else {
             let url = |endpoint: &String| format!("http://{}", endpoint.trim_start_matches("http://").trim_end_matches('/'));
             (options.endpoints.iter().map(|endpoint| Endpoint::plain(&url(endpoint))).collect(), None)
@@ -37,15 +37,15 @@ impl Servers {
     }
 
     /// Stops the cluster if the benchmark started it.
-    pub(super) async fn end(self) {
+    pub(super) async fn shutdown(self) {
         if let Some(cluster) = self.cluster {
-            cluster.end().await;
+            cluster.shutdown().await;
         }
     }
 }
 
 /// The name of the server implementation, for reports.
-pub(super) fn whose(options: &Options) -> &'static str {
+pub(super) fn implementation_name(options: &Options) -> &'static str {
     match options.peer {
         _ if !options.endpoints.is_empty() => "unknown",
         EtcdServerKind::Quorate => "quorate",

@@ -2,15 +2,15 @@
 //!
 //! The two variants alternate for several rounds so that background noise affects both.
 
-use super::requests::{connect, told_clients};
-use super::servers::{Servers, whose};
+use super::requests::{connect, describe_clients};
+use super::servers::{Servers, implementation_name};
 use super::streams::ClientWatchStream;
 use crate::args::etcd::WatchArgs;
 use crate::load::etcd::Connection;
 use crate::load::etcd::keys::{self, PREFIX, RANGE_END, clean, key};
 use crate::load::etcd::{LoadClient, drive};
-use crate::measured::{LoadResult, UsageMeter, line};
-use crate::{moving, progress};
+use crate::load_result::{LoadResult, UsageMeter, line};
+use crate::{progress, progress_callback};
 use bytes::Bytes;
 use etcd_wire::pb::etcdserverpb::PutRequest;
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
@@ -21,18 +21,18 @@ use tonic::Status;
 const ROUNDS: u64 = 4;
 
 pub(super) async fn measure(options: &WatchArgs) -> Result<String, String> {
-    let servers = Servers::find(&options.servers, 3, &[]).await?;
-    let measured = with(options, &servers).await;
-    servers.end().await;
-    let [without, beside] = measured?;
-    let ratio = beside.quantile(0.99) / without.quantile(0.99);
+    let servers = Servers::attach_or_start(&options.servers, 3, &[]).await?;
+    let result = run(options, &servers).await;
+    servers.shutdown().await;
+    let [baseline, stalled] = result?;
+    let ratio = stalled.quantile(0.99) / baseline.quantile(0.99);
     Ok(if options.servers.json {
         let object = json!({
             "load": "watch that is never read",
-            "peer": whose(&options.servers),
+            "peer": implementation_name(&options.servers),
             "clients": options.clients.clients,
-            "without": Value::Object(without.json()),
-            "beside": Value::Object(beside.json()),
+            "without": Value::Object(baseline.json()),
+            "beside": Value::Object(stalled.json()),
             "p99_ratio": ratio,
         });
         format!("{object}\n")
@@ -40,9 +40,9 @@ pub(super) async fn measure(options: &WatchArgs) -> Result<String, String> {
         let mut text = format!(
             "{} puts by {}\n\nwithout watchers\n{}\nwith one stalled watcher of all keys per member\n{}\n",
             options.total,
-            told_clients(&options.clients),
-            without.text("put", "puts"),
-            beside.text("put", "puts")
+            describe_clients(&options.clients),
+            baseline.text("put", "puts"),
+            stalled.text("put", "puts")
         );
         line(&mut text, "p99 ratio, with / without", format!("{ratio:.2}"));
         text
@@ -50,47 +50,47 @@ pub(super) async fn measure(options: &WatchArgs) -> Result<String, String> {
 }
 
 /// Returns the results without and with stalled watchers.
-async fn with(options: &WatchArgs, servers: &Servers) -> Result<[LoadResult; 2], String> {
+async fn run(options: &WatchArgs, servers: &Servers) -> Result<[LoadResult; 2], String> {
     let clients = &options.clients;
     let connections = connect(&servers.members, clients.clients, clients.connections).await?;
     let value = Bytes::from(vec![b'x'; clients.value_size]);
-    let share = (options.total / (2 * ROUNDS)).max(1);
+    let puts_per_round = (options.total / (2 * ROUNDS)).max(1);
     let bar = progress(options.total);
-    let (mut without, mut beside) = (Vec::new(), Vec::new());
+    let (mut baseline, mut stalled) = (Vec::new(), Vec::new());
     for round in 0..2 * ROUNDS {
         let mut streams = Vec::new();
         if round % 2 == 1 {
             for member in &servers.members {
-                let everything = vec![(PREFIX.into(), RANGE_END.into())];
+                let all_keys = vec![(PREFIX.into(), RANGE_END.into())];
                 streams
-                    .push(ClientWatchStream::open(&Connection::open(&member.url, member.tls.as_ref()).await?, everything).await?);
+                    .push(ClientWatchStream::open(&Connection::open(&member.url, member.tls.as_ref()).await?, all_keys).await?);
             }
         }
         let writer = |index: usize| Writer {
             client: keys::client(&connections[index % connections.len()]),
-            first: round * share,
+            first: round * puts_per_round,
             keys: 0..options.keys,
             key_size: clients.key_size,
             value: value.clone(),
         };
         let writers: Vec<Writer> = (0..clients.clients as usize).map(writer).collect();
         let meter = UsageMeter::start(&servers.processes);
-        let counts = drive(writers, share, moving(&indicatif::ProgressBar::hidden())).await?;
-        let measured = meter.stop(counts);
-        bar.inc(share);
-        if streams.is_empty() { without.push(measured) } else { beside.push(measured) }
+        let stats = drive(writers, puts_per_round, progress_callback(&indicatif::ProgressBar::hidden())).await?;
+        let result = meter.stop(stats);
+        bar.inc(puts_per_round);
+        if streams.is_empty() { baseline.push(result) } else { stalled.push(result) }
     }
     bar.finish_and_clear();
     if !clients.keep && servers.cluster.is_none() {
         clean(&connections[0]).await;
     }
-    Ok([together(without), together(beside)])
+    Ok([merge_rounds(baseline), merge_rounds(stalled)])
 }
 
-fn together(rounds: Vec<LoadResult>) -> LoadResult {
+fn merge_rounds(rounds: Vec<LoadResult>) -> LoadResult {
     let mut rounds = rounds.into_iter();
     let first = rounds.next().expect("at least one round");
-    rounds.fold(first, LoadResult::and)
+    rounds.fold(first, LoadResult::merge)
 }
 
 /// Cycles through `keys`, starting at offset `first`.
@@ -103,7 +103,7 @@ pub(super) struct Writer {
 }
 
 impl LoadClient for Writer {
-    async fn ask(&mut self, number: u64) -> Result<(), Status> {
+    async fn send_request(&mut self, number: u64) -> Result<(), Status> {
         let key = key(self.keys.start + (self.first + number) % (self.keys.end - self.keys.start), self.key_size);
         self.client.put(PutRequest { key, value: self.value.clone(), ..Default::default() }).await.map(drop)
     }

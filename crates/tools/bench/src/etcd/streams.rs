@@ -11,7 +11,7 @@ use tokio::sync::mpsc;
 use tonic::codegen::tokio_stream::wrappers::ReceiverStream;
 
 /// Timeout for creating all watchers of a stream.
-const PATIENCE: Duration = Duration::from_secs(60);
+const CREATE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A watch stream. Dropping it cancels its watchers.
 pub(super) struct ClientWatchStream {
@@ -24,13 +24,16 @@ impl ClientWatchStream {
     /// Opens a stream and waits until a watcher exists for each range. An empty range end selects a single key.
     pub(super) async fn open(connection: &Connection, ranges: Vec<(Bytes, Bytes)>) -> Result<ClientWatchStream, String> {
         let watcher = |(key, range_end)| WatchCreateRequest { key, range_end, ..Default::default() };
-        ClientWatchStream::of(connection, ranges.into_iter().map(watcher).collect()).await
+        ClientWatchStream::with_watchers(connection, ranges.into_iter().map(watcher).collect()).await
     }
 
     /// Opens a stream and waits until all `watchers` are created.
-    pub(super) async fn of(connection: &Connection, watchers: Vec<WatchCreateRequest>) -> Result<ClientWatchStream, String> {
+    pub(super) async fn with_watchers(
+        connection: &Connection,
+        watchers: Vec<WatchCreateRequest>,
+    ) -> Result<ClientWatchStream, String> {
         let count = watchers.len();
-        let (requests, sent) = mpsc::channel(64);
+        let (requests, receiver) = mpsc::channel(64);
         let create = requests.clone();
         tokio::task::spawn_local(async move {
             for watcher in watchers {
@@ -40,24 +43,26 @@ impl ClientWatchStream {
                 }
             }
         });
-        let made = async {
+        let setup = async {
             let mut client =
                 WatchClient::with_origin(connection.clone(), connection.origin()).max_decoding_message_size(usize::MAX);
-            let mut responses = client.watch(ReceiverStream::new(sent)).await.map_err(told)?.into_inner();
+            let mut responses = client.watch(ReceiverStream::new(receiver)).await.map_err(status_message)?.into_inner();
             let mut created = 0;
             while created < count {
-                match responses.message().await.map_err(told)? {
-                    Some(response) if response.canceled => return Err(format!("failed to create a watcher: {}", response.cancel_reason)),
+                match responses.message().await.map_err(status_message)? {
+                    Some(response) if response.canceled => {
+                        return Err(format!("failed to create a watcher: {}", response.cancel_reason));
+                    }
                     Some(response) => created += usize::from(response.created),
                     None => return Err("the member closed the stream".to_owned()),
                 }
             }
             Ok(responses)
         };
-        let made = tokio::time::timeout(PATIENCE, made).await;
-        let responses = made.map_err(|_| format!("failed to create {count} watchers within {} s", PATIENCE.as_secs()))?;
+        let setup = tokio::time::timeout(CREATE_TIMEOUT, setup).await;
+        let responses = setup.map_err(|_| format!("failed to create {count} watchers within {} s", CREATE_TIMEOUT.as_secs()))?;
         Ok(ClientWatchStream {
-            responses: responses.map_err(|why| format!("{}: {why}", connection.address()))?,
+            responses: responses.map_err(|error| format!("{}: {error}", connection.address()))?,
             _requests: requests,
         })
     }
@@ -67,12 +72,12 @@ impl ClientWatchStream {
     }
 }
 
-fn told(status: tonic::Status) -> String {
+fn status_message(status: tonic::Status) -> String {
     status.message().to_owned()
 }
 
 /// Assigns the indexes `0..count` to `streams` round-robin.
-pub(super) fn dealt(count: u32, streams: u32) -> Vec<Vec<u32>> {
+pub(super) fn round_robin(count: u32, streams: u32) -> Vec<Vec<u32>> {
     (0..streams.min(count)).map(|stream| (stream..count).step_by(streams as usize).collect()).collect()
 }
 
@@ -81,8 +86,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_watcher_is_dealt_once() {
-        assert_eq!(dealt(5, 2), [vec![0, 2, 4], vec![1, 3]]);
-        assert_eq!(dealt(2, 5), [[0], [1]]);
+    fn round_robin_assigns_each_watcher_once() {
+        assert_eq!(round_robin(5, 2), [vec![0, 2, 4], vec![1, 3]]);
+        assert_eq!(round_robin(2, 5), [[0], [1]]);
     }
 }

@@ -4,7 +4,7 @@ use hdrhistogram::Histogram;
 use std::time::Duration;
 
 /// Upper bound of the histogram. Higher latencies are clamped.
-const LONGEST: u64 = 600_000_000_000;
+const LATENCY_NANOS_MAX: u64 = 600_000_000_000;
 
 #[derive(Clone)]
 pub(crate) struct RequestStats {
@@ -13,29 +13,29 @@ pub(crate) struct RequestStats {
     /// Number of failed requests.
     pub(crate) failed: u64,
     /// The error message of the first failed request.
-    pub(crate) failure: Option<String>,
+    pub(crate) first_error: Option<String>,
 }
 
 impl Default for RequestStats {
     fn default() -> RequestStats {
-        let latency = Histogram::new_with_bounds(1, LONGEST, 3).expect("histogram bounds are valid");
-        RequestStats { latency, failed: 0, failure: None }
+        let latency = Histogram::new_with_bounds(1, LATENCY_NANOS_MAX, 3).expect("histogram bounds are valid");
+        RequestStats { latency, failed: 0, first_error: None }
     }
 }
 
 impl RequestStats {
-    pub(crate) fn took(&mut self, span: Duration) {
-        self.latency.saturating_record(u64::try_from(span.as_nanos()).unwrap_or(LONGEST));
+    pub(crate) fn record_success(&mut self, latency: Duration) {
+        self.latency.saturating_record(u64::try_from(latency.as_nanos()).unwrap_or(LATENCY_NANOS_MAX));
     }
 
-    pub(crate) fn failed(&mut self, why: &str) {
+    pub(crate) fn failed(&mut self, reason: &str) {
         self.failed += 1;
-        self.failure.get_or_insert_with(|| why.to_owned());
+        self.first_error.get_or_insert_with(|| reason.to_owned());
     }
 
-    pub(crate) fn add(&mut self, other: &RequestStats) {
+    pub(crate) fn merge(&mut self, other: &RequestStats) {
         self.latency.add(&other.latency).expect("histograms have the same bounds");
         self.failed += other.failed;
-        self.failure = self.failure.take().or_else(|| other.failure.clone());
+        self.first_error = self.first_error.take().or_else(|| other.first_error.clone());
     }
 }

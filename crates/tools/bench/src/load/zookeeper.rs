@@ -12,7 +12,7 @@ use zookeeper_wire::client::{self, RequestWithHeader};
 use zookeeper_wire::opcode;
 
 /// Upper bound on the size of a reply, excluding node data.
-const OTHER_BYTES: usize = 4 << 10;
+const REPLY_OVERHEAD_BYTES: usize = 4 << 10;
 
 /// The kind of request that a client sends.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -43,41 +43,43 @@ impl ClientWorkload {
     pub(crate) async fn run(
         self,
         (stream, received): (&mut Stream, &mut BytesMut),
-        counts: &RefCell<RequestStats>,
+        stats: &RefCell<RequestStats>,
         progress: ProgressCallback,
     ) -> Result<(), String> {
-        let mut under_way: VecDeque<Instant> = VecDeque::with_capacity(self.window);
-        let (mut sent, mut answered) = (0, 0);
+        let mut in_flight: VecDeque<Instant> = VecDeque::with_capacity(self.window);
+        let (mut sent, mut completed) = (0, 0);
         let mut out = BytesMut::new();
-        let lost = |error: std::io::Error| error.to_string();
-        while answered < self.count {
+        let io_error = |error: std::io::Error| error.to_string();
+        while completed < self.count {
             let now = Instant::now();
-            while sent < self.count && under_way.len() < self.window {
+            while sent < self.count && in_flight.len() < self.window {
                 self.encode(sent, &mut out);
-                under_way.push_back(now);
+                in_flight.push_back(now);
                 sent += 1;
             }
             if !out.is_empty() {
-                stream.write_all(&out).await.map_err(lost)?;
-                stream.flush().await.map_err(lost)?;
+                stream.write_all(&out).await.map_err(io_error)?;
+                stream.flush().await.map_err(io_error)?;
                 out.clear();
             }
-            if stream.read_buf(received).await.map_err(lost)? == 0 {
+            if stream.read_buf(received).await.map_err(io_error)? == 0 {
                 return Err("the server closed the connection".to_owned());
             }
             let now = Instant::now();
-            let mut counts = counts.borrow_mut();
-            while let Some(frame) = client::frame(received, self.value.len() + OTHER_BYTES).map_err(|what| what.to_string())? {
+            let mut stats = stats.borrow_mut();
+            while let Some(frame) =
+                client::frame(received, self.value.len() + REPLY_OVERHEAD_BYTES).map_err(|error| error.to_string())?
+            {
                 // Replies arrive in request order.
-                counts.took(now - under_way.pop_front().ok_or("received a reply with no request pending")?);
+                stats.record_success(now - in_flight.pop_front().ok_or("received a reply with no request pending")?);
                 // xid, zxid, err
                 if let Some(code) = frame.get(12..16).and_then(|bytes| bytes.try_into().ok()).map(i32::from_be_bytes)
                     && code != 0
                 {
-                    counts.failed(&format!("error {code}"));
+                    stats.failed(&format!("error {code}"));
                 }
-                answered += 1;
-                if answered.is_multiple_of(PROGRESS_EVERY) {
+                completed += 1;
+                if completed.is_multiple_of(PROGRESS_EVERY) {
                     progress(PROGRESS_EVERY);
                 }
             }
@@ -94,14 +96,14 @@ impl ClientWorkload {
             )
         };
         let get = || RequestWithHeader::read(xid, QueryOp::GetData { path: self.node.clone() }, false);
-        let call = match self.kind {
+        let request = match self.kind {
             Kind::Get => get(),
             Kind::Set => set(),
             Kind::Create => RequestWithHeader::write(xid, create(format!("{}-{number}", self.node), &self.value)),
             Kind::Mixed if number % 10 < 3 => set(),
             Kind::Mixed => get(),
         };
-        call.encode(out);
+        request.encode(out);
     }
 }
 

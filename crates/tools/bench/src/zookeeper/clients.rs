@@ -3,7 +3,7 @@
 use crate::args::{ZooKeeperBenchArgs, ZooKeeperWorkload};
 use crate::load::RequestStats;
 use crate::load::zookeeper::{ClientWorkload, Kind, create};
-use crate::moving;
+use crate::progress_callback;
 use bytes::Bytes;
 use indicatif::ProgressBar;
 use std::cell::RefCell;
@@ -15,7 +15,7 @@ use zookeeper_client::{ClientError, Connection, ZkTlsArgs};
 /// Long enough for a heavily loaded server.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum number of nodes deleted per `multi` during cleanup.
-const DELETES_AT_ONCE: usize = 100;
+const DELETE_BATCH_SIZE: usize = 100;
 
 /// Parent of all nodes created by this run.
 pub(super) fn root() -> String {
@@ -23,12 +23,11 @@ pub(super) fn root() -> String {
 }
 
 /// Connects `count` clients, round-robin across `servers`.
-pub(super) async fn connect(servers: &[String], encryption: &ZkTlsArgs, count: u32) -> Result<Vec<Connection>, String> {
+pub(super) async fn connect(servers: &[String], tls: &ZkTlsArgs, count: u32) -> Result<Vec<Connection>, String> {
     let mut clients = Vec::new();
     for index in 0..count as usize {
-        let client =
-            Connection::greet(&servers[index % servers.len()], encryption, &Default::default(), SESSION_TIMEOUT, 0).await;
-        clients.push(client.map_err(|trouble| told(&trouble))?);
+        let client = Connection::handshake(&servers[index % servers.len()], tls, &Default::default(), SESSION_TIMEOUT, 0).await;
+        clients.push(client.map_err(|error| error_message(&error))?);
     }
     Ok(clients)
 }
@@ -36,9 +35,9 @@ pub(super) async fn connect(servers: &[String], encryption: &ZkTlsArgs, count: u
 /// Creates the node that each client reads or writes.
 pub(super) async fn prepare(clients: &mut [Connection], value: &Bytes) -> Result<(), String> {
     let Some(first) = clients.first_mut() else { return Ok(()) };
-    first.write(create(root(), &Bytes::new())).await.map_err(|trouble| told(&trouble))?;
+    first.write(create(root(), &Bytes::new())).await.map_err(|error| error_message(&error))?;
     for (index, client) in clients.iter_mut().enumerate() {
-        client.write(create(node(index), value)).await.map_err(|trouble| told(&trouble))?;
+        client.write(create(node(index), value)).await.map_err(|error| error_message(&error))?;
     }
     Ok(())
 }
@@ -51,7 +50,7 @@ pub(super) async fn run(
     bar: &ProgressBar,
 ) -> Result<(Vec<Connection>, RequestStats), String> {
     let count = clients.len() as u64;
-    let counts = Rc::new(RefCell::new(RequestStats::default()));
+    let stats = Rc::new(RefCell::new(RequestStats::default()));
     let tasks = tokio::task::LocalSet::new();
     let mut running = Vec::new();
     let kind = match options.load {
@@ -61,11 +60,16 @@ pub(super) async fn run(
         ZooKeeperWorkload::Mixed => Kind::Mixed,
     };
     for (index, mut client) in clients.into_iter().enumerate() {
-        let share = options.total / count + u64::from((index as u64) < options.total % count);
-        let requests =
-            ClientWorkload { kind, node: node(index), count: share, window: options.window as usize, value: value.clone() };
-        let (counts, progress) = (Rc::clone(&counts), moving(bar));
-        running.push(tasks.spawn_local(async move { requests.run(client.raw(), &counts, progress).await.map(|()| client) }));
+        let request_count = options.total / count + u64::from((index as u64) < options.total % count);
+        let requests = ClientWorkload {
+            kind,
+            node: node(index),
+            count: request_count,
+            window: options.window as usize,
+            value: value.clone(),
+        };
+        let (stats, progress) = (Rc::clone(&stats), progress_callback(bar));
+        running.push(tasks.spawn_local(async move { requests.run(client.raw(), &stats, progress).await.map(|()| client) }));
     }
     let mut clients = Vec::new();
     tasks
@@ -77,16 +81,16 @@ pub(super) async fn run(
         })
         .await?;
     drop(tasks);
-    let counts = Rc::into_inner(counts).expect("all clients have finished").into_inner();
-    Ok((clients, counts))
+    let stats = Rc::into_inner(stats).expect("all clients have finished").into_inner();
+    Ok((clients, stats))
 }
 
 /// Deletes the nodes created by this run, children first.
 pub(super) async fn clean(client: &mut Connection) -> Result<(), ClientError> {
     let listed = client.read(QueryOp::GetChildren { path: root() }, false).await?;
-    if let zookeeper_wire::client::ReplyBody::Answer(znodes::OpResponse::Children { children, .. }) = listed {
-        for some in children.chunks(DELETES_AT_ONCE) {
-            let deletes = some.iter().map(|name| WriteOp::Delete { path: format!("{}/{name}", root()), version: -1 });
+    if let zookeeper_wire::client::ReplyBody::Response(znodes::OpResponse::Children { children, .. }) = listed {
+        for batch in children.chunks(DELETE_BATCH_SIZE) {
+            let deletes = batch.iter().map(|name| WriteOp::Delete { path: format!("{}/{name}", root()), version: -1 });
             client.write(WriteOp::Multi(deletes.collect())).await?;
         }
     }
@@ -98,9 +102,9 @@ fn node(client: usize) -> String {
     format!("{}/n{client}", root())
 }
 
-fn told(trouble: &ClientError) -> String {
-    match trouble {
-        ClientError::Refused(code) => format!("server returned error {code}"),
-        ClientError::Connection(why) => why.clone(),
+fn error_message(error: &ClientError) -> String {
+    match error {
+        ClientError::Rejected(code) => format!("server returned error {code}"),
+        ClientError::Connection(reason) => reason.clone(),
     }
 }

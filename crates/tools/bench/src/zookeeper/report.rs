@@ -1,30 +1,30 @@
 //! Formats benchmark results as text or JSON.
 
 use crate::args::{ZooKeeperBenchArgs, ZooKeeperWorkload};
-use crate::measured::LoadResult;
+use crate::load_result::LoadResult;
 use serde_json::{Value, json};
 
-pub(super) fn text(measured: &LoadResult, options: &ZooKeeperBenchArgs) -> String {
+pub(super) fn text(result: &LoadResult, options: &ZooKeeperBenchArgs) -> String {
     format!(
         "{} x {}: {} connections with {} requests in flight each, {} bytes per node\n\n{}",
-        measured.requests(),
+        result.requests(),
         name(options.load),
         options.connections,
         options.window,
         options.value_size,
-        measured.text("request", "requests")
+        result.text("request", "requests")
     )
 }
 
-pub(super) fn json(measured: &LoadResult, options: &ZooKeeperBenchArgs) -> String {
-    let mut object = measured.json();
+pub(super) fn json(result: &LoadResult, options: &ZooKeeperBenchArgs) -> String {
+    let mut object = result.json();
     object.insert("load".to_owned(), name(options.load).into());
-    for (what, value) in [
+    for (key, value) in [
         ("connections", json!(options.connections)),
         ("window", json!(options.window)),
         ("value_size", json!(options.value_size)),
     ] {
-        object.insert(what.to_owned(), value);
+        object.insert(key.to_owned(), value);
     }
     format!("{}\n", Value::Object(object))
 }

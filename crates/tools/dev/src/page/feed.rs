@@ -1,8 +1,8 @@
 //! Data for the web UI: current member state, recent leaders and recent write latencies.
 
-use super::super::board::{ClusterView, Member, ProcessState, wall_ms};
+use super::super::cluster_view::{ClusterView, Member, ProcessState, wall_ms};
 use super::super::flavor::ClusterKind;
-use super::super::links::LinkCutCommander;
+use super::super::links::LinkController;
 use super::super::writer::FinishedWrite;
 use runtime::page::{self, EventText, LeaderHistory, Link, LinkState, Vote};
 use serde::Serialize;
@@ -12,17 +12,17 @@ use std::time::Instant;
 use tokio::sync::watch;
 
 /// Retention of the write history, for browsers that connect later.
-const KEPT_MS: u64 = 120_000;
+const RETENTION_MS: u64 = 120_000;
 
 /// Publishes the cluster state to the web UI.
 pub(in super::super) struct ClusterViewPublisher {
     view: watch::Sender<Arc<str>>,
-    reigns: LeaderHistory,
+    leader_history: LeaderHistory,
     writes: VecDeque<FinishedWrite>,
     /// Start times of in-flight writes.
-    waiting: Vec<u64>,
+    in_flight: Vec<u64>,
     /// Whether continuous writes are enabled.
-    pub(in super::super) writes_steadily: bool,
+    pub(in super::super) continuous_writes: bool,
     /// PIDs of paused processes.
     pub(in super::super) paused: BTreeSet<u32>,
 }
@@ -42,10 +42,10 @@ impl ClusterViewPublisher {
     pub(in super::super) fn new() -> ClusterViewPublisher {
         ClusterViewPublisher {
             view: watch::Sender::new("{}".into()),
-            reigns: LeaderHistory::default(),
+            leader_history: LeaderHistory::default(),
             writes: VecDeque::new(),
-            waiting: Vec::new(),
-            writes_steadily: false,
+            in_flight: Vec::new(),
+            continuous_writes: false,
             paused: BTreeSet::new(),
         }
     }
@@ -54,72 +54,73 @@ impl ClusterViewPublisher {
         self.view.subscribe()
     }
 
-    pub(in super::super) fn writes(&mut self, at: u64) {
-        self.waiting.push(at);
+    pub(in super::super) fn start_write(&mut self, at: u64) {
+        self.in_flight.push(at);
     }
 
-    pub(in super::super) fn wrote(&mut self, wrote: FinishedWrite) {
-        if let Some(place) = self.waiting.iter().position(|&at| at == wrote.at) {
-            self.waiting.remove(place);
+    pub(in super::super) fn completed_write(&mut self, completed_write: FinishedWrite) {
+        if let Some(position) = self.in_flight.iter().position(|&at| at == completed_write.at) {
+            self.in_flight.remove(position);
         }
-        self.writes.push_back(wrote);
+        self.writes.push_back(completed_write);
     }
 
     /// Updates the history, and publishes a new view if a browser is connected.
-    pub(in super::super) fn update(&mut self, board: &ClusterView, links: &LinkCutCommander) {
+    pub(in super::super) fn update(&mut self, cluster: &ClusterView, links: &LinkController) {
         let now = wall_ms();
-        self.paused.retain(|&paused| board.members.iter().any(|member| member.pid() == Some(paused)));
-        let leader = board.leader().and_then(|leader| Some((leader.name.as_str(), leader.report.as_ref()?.term)));
-        self.reigns.note(now, leader);
-        while self.writes.front().is_some_and(|write| write.at + KEPT_MS < now) {
+        self.paused.retain(|&paused| cluster.members.iter().any(|member| member.pid() == Some(paused)));
+        let leader = cluster.leader().and_then(|leader| Some((leader.name.as_str(), leader.report.as_ref()?.term)));
+        self.leader_history.record(now, leader);
+        while self.writes.front().is_some_and(|write| write.at + RETENTION_MS < now) {
             self.writes.pop_front();
         }
         // The HTTP handler always holds one receiver, and each connected browser adds another.
         if self.view.receiver_count() < 2 {
             return;
         }
-        let story = board.story.iter().map(|sentence| EventText {
-            at: sentence.wall_ms,
-            text: sentence.text.clone(),
-            routine: board.flavor == ClusterKind::Etcd && sentence.origin.as_ref().is_some_and(|(_, event)| event.is_routine()),
+        let events = cluster.event_log.iter().map(|entry| EventText {
+            at: entry.wall_ms,
+            text: entry.text.clone(),
+            routine: cluster.flavor == ClusterKind::Etcd && entry.origin.as_ref().is_some_and(|(_, event)| event.is_routine()),
         });
         let view = page::ClusterView {
             title: "quorate dev".to_owned(),
             now,
-            era: board.flavor.era(),
+            era: cluster.flavor.term_label(),
             numbers: ["log", "commit"],
-            members: board.members.iter().map(|member| self.show(board, member)).collect(),
-            links: show_links(board, links),
-            votes: votes(board, now),
-            story: story.collect(),
-            reigns: self.reigns.all(),
+            members: cluster.members.iter().map(|member| self.member_view(cluster, member)).collect(),
+            links: link_views(cluster, links),
+            votes: votes(cluster, now),
+            story: events.collect(),
+            reigns: self.leader_history.all(),
         };
         let view = DevView {
             view,
             writes: &self.writes,
-            waiting: &self.waiting,
-            writes_steadily: self.writes_steadily,
-            members_change: board.flavor == ClusterKind::Etcd,
+            waiting: &self.in_flight,
+            writes_steadily: self.continuous_writes,
+            members_change: cluster.flavor == ClusterKind::Etcd,
         };
         let view: Arc<str> = serde_json::to_string(&view).expect("serialize to JSON").into();
         self.view.send_replace(view);
     }
 
-    fn show(&self, board: &ClusterView, member: &Member) -> page::Member {
-        let report = member.report.as_ref().filter(|_| member.answers());
-        let (why, restart) = match &member.state {
-            ProcessState::Down { why, restart } => {
-                let left = restart.map(|at| at.saturating_duration_since(Instant::now()).as_secs() + 1);
-                (Some(why.clone()), left)
+    fn member_view(&self, cluster: &ClusterView, member: &Member) -> page::Member {
+        let report = member.report.as_ref().filter(|_| member.responsive());
+        let (reason, restart) = match &member.state {
+            ProcessState::Down { reason, restart } => {
+                let remaining_secs = restart.map(|at| at.saturating_duration_since(Instant::now()).as_secs() + 1);
+                (Some(reason.clone()), remaining_secs)
             }
             ProcessState::Running { .. } => (None, None),
         };
-        let numbers = report.map_or_else(Default::default, |report| match board.flavor {
+        let numbers = report.map_or_else(Default::default, |report| match cluster.flavor {
             ClusterKind::Etcd => [report.log.to_string(), report.commit.to_string()],
             ClusterKind::Zookeeper => [report.logged.clone(), report.committed.clone()],
         });
         let is_paused = member.pid().is_some_and(|pid| self.paused.contains(&pid));
-        let leader = report.filter(|report| report.role != "leader").and_then(|report| board.name_of(report.leader.as_deref()?));
+        let leader =
+            report.filter(|report| report.role != "leader").and_then(|report| cluster.name_of(report.leader.as_deref()?));
         page::Member {
             name: member.name.clone(),
             role: match () {
@@ -130,11 +131,11 @@ impl ClusterViewPublisher {
             .to_owned(),
             client: member.client.clone(),
             pid: member.pid(),
-            ours: member.own_pid().is_some(),
+            ours: member.managed_pid().is_some(),
             era: report.map(|report| report.term),
             numbers,
             follows: leader.map(str::to_owned),
-            why,
+            why: reason,
             restart,
             removed: member.removed,
         }
@@ -142,31 +143,31 @@ impl ClusterViewPublisher {
 }
 
 /// Returns the link state for each pair of members, merged from the reports of both ends.
-fn show_links(board: &ClusterView, links: &LinkCutCommander) -> Vec<Link> {
-    let present: Vec<(usize, &Member)> = board.members.iter().enumerate().filter(|(_, member)| !member.removed).collect();
-    let mut shown = Vec::new();
-    for (place, &(one, first)) in present.iter().enumerate() {
-        for &(other, second) in &present[place + 1..] {
-            let said = [first.link_to(second), second.link_to(first)];
-            let state = said.iter().flatten().map(|link| link.state).max().unwrap_or(LinkState::New);
-            shown.push(Link {
+fn link_views(cluster: &ClusterView, links: &LinkController) -> Vec<Link> {
+    let present: Vec<(usize, &Member)> = cluster.members.iter().enumerate().filter(|(_, member)| !member.removed).collect();
+    let mut views = Vec::new();
+    for (position, &(one, first)) in present.iter().enumerate() {
+        for &(other, second) in &present[position + 1..] {
+            let reports = [first.link_to(second), second.link_to(first)];
+            let state = reports.iter().flatten().map(|link| link.state).max().unwrap_or(LinkState::New);
+            views.push(Link {
                 between: [first.name.clone(), second.name.clone()],
                 state: if links.is_cut(one, other) { LinkState::Cut } else { state },
-                heard: said.iter().flatten().map(|link| link.heard).sum(),
+                heard: reports.iter().flatten().map(|link| link.heard).sum(),
             });
         }
     }
-    shown
+    views
 }
 
-fn votes(board: &ClusterView, now: u64) -> Vec<Vote> {
-    let told = board.members.iter().flat_map(|member| {
+fn votes(cluster: &ClusterView, now: u64) -> Vec<Vote> {
+    let all_votes = cluster.members.iter().flat_map(|member| {
         let decisions = member.report.iter().flat_map(|report| &report.decisions);
         decisions.filter_map(|decision| {
-            let (candidate, yes) = decision.event.vote()?;
-            let to = board.name_of(candidate).filter(|name| *name != member.name)?;
-            Some(Vote { at: decision.wall_ms, from: member.name.clone(), to: to.to_owned(), yes })
+            let (candidate, granted) = decision.event.vote()?;
+            let to = cluster.name_of(candidate).filter(|name| *name != member.name)?;
+            Some(Vote { at: decision.wall_ms, from: member.name.clone(), to: to.to_owned(), yes: granted })
         })
     });
-    told.filter(|vote| vote.is_fresh(now)).collect()
+    all_votes.filter(|vote| vote.is_fresh(now)).collect()
 }

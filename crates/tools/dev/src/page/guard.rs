@@ -6,7 +6,7 @@ use ring::rand::{SecureRandom, SystemRandom};
 use runtime::web;
 
 /// The request header that carries the access key.
-const KEY: &str = "x-quorate-key";
+const KEY_HEADER: &str = "x-quorate-key";
 
 /// The page's port, and the access key of this run.
 pub(super) struct PageAccess {
@@ -17,7 +17,9 @@ pub(super) struct PageAccess {
 impl PageAccess {
     pub(super) fn new(port: u16) -> Result<PageAccess, String> {
         let mut bytes = [0; 16];
-        SystemRandom::new().fill(&mut bytes).map_err(|_| "cannot generate an access key: the system random number generator failed".to_owned())?;
+        SystemRandom::new()
+            .fill(&mut bytes)
+            .map_err(|_| "cannot generate an access key: the system random number generator failed".to_owned())?;
         Ok(PageAccess { port, key: bytes.iter().map(|byte| format!("{byte:02x}")).collect() })
     }
 
@@ -27,18 +29,18 @@ impl PageAccess {
     }
 
     /// Checks the Host header. With DNS rebinding, a malicious site can direct a browser here under its own host name.
-    pub(super) fn is_addressed(&self, headers: &HeaderMap) -> bool {
-        web::is_addressed(self.port, headers)
+    pub(super) fn is_valid_host(&self, headers: &HeaderMap) -> bool {
+        web::has_local_host(self.port, headers)
     }
 
     /// Rejects commands that are cross-origin or lack the access key.
-    pub(super) fn check_order(&self, headers: &HeaderMap) -> Result<(), &'static str> {
-        if !web::is_own_origin(self.port, headers) {
+    pub(super) fn authorize_command(&self, headers: &HeaderMap) -> Result<(), &'static str> {
+        if !web::is_same_origin(self.port, headers) {
             return Err("cross-origin commands are not allowed");
         }
-        let shown = headers.get(KEY).map_or(&[][..], |key| key.as_bytes());
+        let presented = headers.get(KEY_HEADER).map_or(&[][..], |key| key.as_bytes());
         // Compare digests so that timing does not reveal a correct prefix of the key.
-        if digest(&SHA256, shown).as_ref() == digest(&SHA256, self.key.as_bytes()).as_ref() {
+        if digest(&SHA256, presented).as_ref() == digest(&SHA256, self.key.as_bytes()).as_ref() {
             Ok(())
         } else {
             Err("missing or invalid access key: open the full URL printed by `quorate dev`")
@@ -51,24 +53,30 @@ mod tests {
     use super::*;
 
     fn headers(headers: &[(&'static str, &str)]) -> HeaderMap {
-        headers.iter().map(|(name, value)| (name.parse().expect("valid header name"), value.parse().expect("valid header value"))).collect()
+        headers
+            .iter()
+            .map(|(name, value)| (name.parse().expect("valid header name"), value.parse().expect("valid header value")))
+            .collect()
     }
 
     #[test]
-    fn only_this_page_with_its_key_gives_orders() {
+    fn commands_require_same_origin_and_access_key() {
         let guard = PageAccess::new(2378).expect("generate access key");
         let key = guard.key.as_str();
         assert_eq!(key.len(), 32);
-        assert!(guard.is_addressed(&headers(&[("host", "localhost:2378")])));
-        for stranger in ["evil.example:2378", "127.0.0.1:2379", "127.0.0.1"] {
-            assert!(!guard.is_addressed(&headers(&[("host", stranger)])), "{stranger}");
+        assert!(guard.is_valid_host(&headers(&[("host", "localhost:2378")])));
+        for foreign_host in ["evil.example:2378", "127.0.0.1:2379", "127.0.0.1"] {
+            assert!(!guard.is_valid_host(&headers(&[("host", foreign_host)])), "{foreign_host}");
         }
-        assert_eq!(guard.check_order(&headers(&[("origin", "http://127.0.0.1:2378"), (KEY, key)])), Ok(()));
-        assert_eq!(guard.check_order(&headers(&[(KEY, key)])), Ok(()), "non-browser clients send no Origin header");
-        for refused in
-            [&[(KEY, "0")][..], &[], &[("origin", "http://evil.example"), (KEY, key)], &[("origin", "null"), (KEY, key)]]
-        {
-            assert!(guard.check_order(&headers(refused)).is_err(), "{refused:?}");
+        assert_eq!(guard.authorize_command(&headers(&[("origin", "http://127.0.0.1:2378"), (KEY_HEADER, key)])), Ok(()));
+        assert_eq!(guard.authorize_command(&headers(&[(KEY_HEADER, key)])), Ok(()), "non-browser clients send no Origin header");
+        for rejected in [
+            &[(KEY_HEADER, "0")][..],
+            &[],
+            &[("origin", "http://evil.example"), (KEY_HEADER, key)],
+            &[("origin", "null"), (KEY_HEADER, key)],
+        ] {
+            assert!(guard.authorize_command(&headers(rejected)).is_err(), "{rejected:?}");
         }
     }
 }

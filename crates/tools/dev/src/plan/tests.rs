@@ -9,7 +9,7 @@ fn options(line: &str) -> args::DevArgs {
 }
 
 /// Returns a temp dir, a nonexistent path inside it, and a base port with free ports for two members of either kind.
-fn somewhere() -> (tempfile::TempDir, PathBuf, u16) {
+fn temp_dir_and_port() -> (tempfile::TempDir, PathBuf, u16) {
     // Below the ephemeral ports and those of all other tests.
     static NEXT: AtomicU16 = AtomicU16::new(7100);
     let is_free = |base: &u16| {
@@ -22,49 +22,46 @@ fn somewhere() -> (tempfile::TempDir, PathBuf, u16) {
 }
 
 #[test]
-fn the_default_is_three_members_on_etcds_ports() {
+fn default_is_three_members_on_etcd_ports() {
     let members = plan(&options("")).expect("valid plan");
     let ports: Vec<_> = members.iter().map(|member| (member.name.as_str(), member.ports())).collect();
     assert_eq!(ports, [("m1", vec![2379, 2380]), ("m2", vec![2479, 2480]), ("m3", vec![2579, 2580])]);
 }
 
 #[test]
-fn ports_that_do_not_fit_are_refused() {
-    let sentence = plan(&options("--base-port 65500 --members 2")).expect_err("port 65600 is out of range");
-    assert!(sentence.contains("expected 1 to 65434"), "{sentence}");
+fn out_of_range_ports_are_rejected() {
+    let error = plan(&options("--base-port 65500 --members 2")).expect_err("port 65600 is out of range");
+    assert!(error.contains("expected 1 to 65434"), "{error}");
     assert!(plan(&options("--base-port 65434 --members 2")).is_ok());
 }
 
 #[test]
-fn a_taken_port_names_its_holder() {
+fn port_conflict_error_names_owning_process() {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("bind listener");
     let port = listener.local_addr().expect("local address").port();
-    let (_root, dir, _) = somewhere();
+    let (_root, dir, _) = temp_dir_and_port();
     let options = options(&format!("--members 1 --base-port {} --dir {}", port.min(65_434), dir.display()));
-    let sentence = prepare(&options, &plan(&options).expect("valid plan")).expect_err("port is in use");
-    assert!(
-        sentence.contains(&format!("port {port} is in use by")) && sentence.contains(&std::process::id().to_string()),
-        "{sentence}"
-    );
+    let error = prepare(&options, &plan(&options).expect("valid plan")).expect_err("port is in use");
+    assert!(error.contains(&format!("port {port} is in use by")) && error.contains(&std::process::id().to_string()), "{error}");
     assert!(!dir.exists(), "directory should not be created");
 }
 
 #[test]
-fn a_foreign_folder_is_refused_by_name_and_left_alone() {
-    let (_root, dir, port) = somewhere();
+fn foreign_dir_is_rejected_and_left_intact() {
+    let (_root, dir, port) = temp_dir_and_port();
     fs::create_dir_all(dir.join("member/wal")).expect("create WAL dir");
     fs::create_dir(dir.join("member/snap")).and_then(|()| fs::write(dir.join("member/snap/db"), "")).unwrap();
     for fresh in ["", "--fresh"] {
         let options = options(&format!("--members 1 --base-port {port} --dir {} {fresh}", dir.display()));
-        let sentence = prepare(&options, &plan(&options).expect("valid plan")).expect_err("directory belongs to Go etcd");
-        assert!(sentence.contains("contains a Go etcd's data (member)"), "{sentence}");
+        let error = prepare(&options, &plan(&options).expect("valid plan")).expect_err("directory belongs to Go etcd");
+        assert!(error.contains("contains a Go etcd's data (member)"), "{error}");
         assert!(dir.join("member/wal").exists());
     }
 }
 
 #[test]
-fn a_cluster_keeps_its_shape_until_it_is_started_afresh() {
-    let (_root, dir, port) = somewhere();
+fn layout_change_requires_fresh() {
+    let (_root, dir, port) = temp_dir_and_port();
     let line = |members: u16| format!("--members {members} --base-port {port} --dir {}", dir.display());
     let prepare = |line: &str| {
         let options = options(line);
@@ -73,14 +70,14 @@ fn a_cluster_keeps_its_shape_until_it_is_started_afresh() {
     prepare(&line(1)).expect("prepare new directory");
     fs::create_dir_all(dir.join("m1/log")).expect("create log dir");
     prepare(&line(1)).expect("prepare with unchanged layout");
-    let sentence = prepare(&line(2)).expect_err("member count differs");
-    assert!(sentence.contains("contains a cluster of 1"), "{sentence}");
+    let error = prepare(&line(2)).expect_err("member count differs");
+    assert!(error.contains("contains a cluster of 1"), "{error}");
     prepare(&format!("{} --fresh", line(2))).expect("prepare with --fresh");
     assert!(!dir.join("m1").exists() && dir.join("m2.yml").exists());
 }
 
 #[test]
-fn a_member_can_be_started_by_hand_from_its_file() {
+fn config_file_supports_manual_start() {
     let members = plan(&options("--members 2")).expect("valid plan");
     let text = ClusterKind::Etcd.configuration(&members[1], &members);
     assert!(text.contains("initial-cluster: m1=http://127.0.0.1:2380,m2=http://127.0.0.1:2480\n"), "{text}");
@@ -88,18 +85,18 @@ fn a_member_can_be_started_by_hand_from_its_file() {
 }
 
 #[test]
-fn a_cluster_with_tls_has_certificates_in_its_folder() {
-    let (_root, dir, port) = somewhere();
+fn tls_cluster_generates_certificates() {
+    let (_root, dir, port) = temp_dir_and_port();
     let options = options(&format!("--tls --members 1 --base-port {} --dir {}", port.min(65_434), dir.display()));
     let members = plan(&options).expect("valid plan");
     prepare(&options, &members).expect("prepare new directory");
     let text = fs::read_to_string(dir.join("m1.yml")).expect("read m1.yml");
     assert!(text.contains("client-cert-auth: true") && text.contains("listen-peer-urls: https://127.0.0.1:"), "{text}");
-    CertificateFolder::connector(members[0].tls.as_ref()).expect("load generated certificates");
+    CertificateDir::connector(members[0].tls.as_ref()).expect("load generated certificates");
 }
 
 #[test]
-fn an_ensemble_has_zookeepers_ports_and_its_observers_come_last() {
+fn ensemble_uses_zookeeper_ports_and_lists_observers_last() {
     let members = plan(&options("--zookeeper --observers 1")).expect("valid plan");
     let ports: Vec<_> = members.iter().map(|member| (member.ports(), member.observer)).collect();
     assert_eq!(ports[0], (vec![2181, 2888, 3888, 2182], false));
@@ -112,12 +109,12 @@ fn an_ensemble_has_zookeepers_ports_and_its_observers_come_last() {
 }
 
 #[test]
-fn a_folder_of_the_other_kind_is_refused_by_its_shape() {
-    let (_root, dir, port) = somewhere();
+fn dir_of_other_cluster_kind_is_rejected() {
+    let (_root, dir, port) = temp_dir_and_port();
     let line = format!("--members 1 --base-port {port} --dir {}", dir.display());
     let etcd = options(&line);
     prepare(&etcd, &plan(&etcd).expect("valid plan")).expect("prepare new directory");
     let zookeeper = options(&format!("--zookeeper {line}"));
-    let sentence = prepare(&zookeeper, &plan(&zookeeper).expect("valid plan")).expect_err("directory belongs to an etcd cluster");
-    assert!(sentence.contains("contains a cluster of 1"), "{sentence}");
+    let error = prepare(&zookeeper, &plan(&zookeeper).expect("valid plan")).expect_err("directory belongs to an etcd cluster");
+    assert!(error.contains("contains a cluster of 1"), "{error}");
 }

@@ -12,14 +12,14 @@ pub(super) const MEMBERS_MAX: u64 = 9;
 
 /// Creates and starts the members.
 pub(super) fn cluster<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
-    let given = args.needed("a member count")?;
+    let given = args.required("a member count")?;
     let count = given.parse().ok().filter(|count| (1..=MEMBERS_MAX).contains(count));
     let count = count.ok_or_else(|| BadArgument::boxed(given, "a member count from 1 to 9"))?;
     let mut settings = P::Settings::default();
     let mut timers: SmallMap<NodeId, Duration> = SmallMap::new();
     while let Some((key, value)) = args.any_key() {
         if let Ok(id) = args::node(key) {
-            timers.insert(id, args::span(value)?);
+            timers.insert(id, args::duration(value)?);
         } else if !P::set(&mut settings, key, value)? {
             return Err(BadArgument::boxed(key, "a known setting"));
         }
@@ -29,8 +29,8 @@ pub(super) fn cluster<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) ->
     world.configuration = P::configuration(&settings, count);
     for id in (1..=count).map(NodeId) {
         // Stagger the default timers by id, so that they fire together only if the script sets them that way.
-        let patience = P::patience(&settings);
-        let timer = timers.remove(&id).unwrap_or(patience + patience * id.0 as u32 / 10);
+        let timeout = P::election_timeout(&settings);
+        let timer = timers.remove(&id).unwrap_or(timeout + timeout * id.0 as u32 / 10);
         world.members.insert(id, Member::new(id, settings.clone(), timer));
     }
     if let Some((id, _)) = timers.first_key_value() {
@@ -56,7 +56,7 @@ pub(super) fn start<P: Protocol>(world: &mut World<P>, id: NodeId) -> CommandRes
 /// Delivers `Connected` to member `id` for each live, reachable peer.
 pub(super) fn connect<P: Protocol>(world: &mut World<P>, id: NodeId) -> CommandResult {
     for peer in world.ids() {
-        if peer != id && world.member(peer)?.core.is_some() && world.network.carries(peer, id) {
+        if peer != id && world.member(peer)?.core.is_some() && world.network.can_reach(peer, id) {
             let incarnation = world.member(peer)?.incarnation;
             world.step(id, Input::Connected { peer, link: P::LINK, incarnation })?;
         }

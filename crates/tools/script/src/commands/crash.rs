@@ -1,10 +1,10 @@
 //! `crash 1`, `kill 1`, `wipe 1`, `restart 1`: process failures, disk loss and restarts.
 
 use super::cluster::{connect, start};
-use super::refuse::refused;
+use super::refuse::notify_refused;
 use crate::args::{self, Args, BadArgument};
 use crate::disk::Disk;
-use crate::machine::Machine;
+use crate::machine::StateMachine;
 use crate::protocol::{CommandResult, Protocol};
 use crate::world::World;
 use consensus::{Input, NodeId, Position};
@@ -26,9 +26,9 @@ pub(super) fn wipe<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Co
         }
         let member = world.member_mut(id)?;
         member.disk = Disk { manual: member.disk.manual, ..Disk::default() };
-        (member.machine, member.epoch, member.committed) = (Machine::default(), 0, Position::ZERO);
-        world.ghost.forget(id);
-        world.say(format!("{id} has lost its disk"));
+        (member.machine, member.epoch, member.committed) = (StateMachine::default(), 0, Position::ZERO);
+        world.checker.forget(id);
+        world.emit(format!("{id} has lost its disk"));
     }
     Ok(())
 }
@@ -39,9 +39,9 @@ pub(super) fn kill<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Co
     stop(world, dead)?;
     world.sync(dead, usize::MAX)?;
     for id in world.ids() {
-        let reaches = world.network.carries(id, dead) && world.network.carries(dead, id);
-        if id != dead && reaches && world.member(id)?.runs() {
-            refused(world, dead, id)?;
+        let reachable = world.network.can_reach(id, dead) && world.network.can_reach(dead, id);
+        if id != dead && reachable && world.member(id)?.is_running() {
+            notify_refused(world, dead, id)?;
         }
     }
     Ok(())
@@ -49,7 +49,7 @@ pub(super) fn kill<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Co
 
 /// Restarts members from their disks, optionally with new settings, and notifies both ends of each connection.
 pub(super) fn restart<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
-    let timer = args.key("timer").map(args::span).transpose()?;
+    let timer = args.key("timer").map(args::duration).transpose()?;
     let mut changes = Vec::new();
     while let Some(change) = args.any_key() {
         changes.push(change);
@@ -69,12 +69,12 @@ pub(super) fn restart<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) ->
         // Peers still connected to the old process now detect the broken connection.
         world.break_links(id)?;
         start(world, id)?;
-        let told = world.member(id)?.tell();
-        world.say(format!("{id} starts and {told}"));
+        let role = world.member(id)?.describe_role();
+        world.emit(format!("{id} starts and {role}"));
         connect(world, id)?;
         let incarnation = world.member(id)?.incarnation;
         for peer in world.ids() {
-            if peer != id && world.member(peer)?.runs() && world.network.carries(id, peer) {
+            if peer != id && world.member(peer)?.is_running() && world.network.can_reach(id, peer) {
                 world.step(peer, Input::Connected { peer: id, link: P::LINK, incarnation })?;
             }
         }
@@ -85,12 +85,12 @@ pub(super) fn restart<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) ->
 fn stop<P: Protocol>(world: &mut World<P>, id: NodeId) -> CommandResult {
     let member = world.member_mut(id)?;
     member.core = None;
-    member.arrived = None;
-    world.clients.lose(id);
-    world.say(format!("{id} is down"));
+    member.received_snapshot = None;
+    world.clients.drop_member_requests(id);
+    world.emit(format!("{id} is down"));
     // In-flight messages to the process are lost with its connections. Messages from it can still be delivered.
-    for flight in world.network.take_all(|flight| flight.to == id) {
-        world.lose(flight)?;
+    for envelope in world.network.take_all(|envelope| envelope.to == id) {
+        world.drop_message(envelope)?;
     }
     Ok(())
 }

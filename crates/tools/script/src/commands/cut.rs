@@ -11,8 +11,8 @@ pub(super) fn cut<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Com
     if let (Some(from), Some(to)) = (args.key_node("from")?, args.key_node("to")?) {
         cut_one(world, from, to)?;
     }
-    while let Some(word) = args.word() {
-        let (a, b) = args::link(word)?;
+    while let Some(arg) = args.next_positional() {
+        let (a, b) = args::link(arg)?;
         cut_one(world, a, b)?;
         cut_one(world, b, a)?;
     }
@@ -21,18 +21,18 @@ pub(super) fn cut<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Com
 
 /// `heal` restores all links, `heal 1-2` both directions of a link, and `heal from=1 to=2` only one.
 pub(super) fn heal<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
-    let mut some = false;
+    let mut has_args = false;
     if let (Some(from), Some(to)) = (args.key_node("from")?, args.key_node("to")?) {
         world.heal(from, to)?;
-        some = true;
+        has_args = true;
     }
-    while let Some(word) = args.word() {
-        let (a, b) = args::link(word)?;
+    while let Some(arg) = args.next_positional() {
+        let (a, b) = args::link(arg)?;
         world.heal(a, b)?;
         world.heal(b, a)?;
-        some = true;
+        has_args = true;
     }
-    if !some {
+    if !has_args {
         for (a, b) in pairs(world) {
             world.heal(a, b)?;
         }
@@ -42,9 +42,9 @@ pub(super) fn heal<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Co
 
 /// `isolate 5` partitions a member from all others.
 pub(super) fn isolate<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
-    let alone = args.nodes()?;
+    let isolated = args.nodes()?;
     for (a, b) in pairs(world) {
-        if alone.contains(&a) || alone.contains(&b) {
+        if isolated.contains(&a) || isolated.contains(&b) {
             cut_one(world, a, b)?;
         }
     }
@@ -54,7 +54,7 @@ pub(super) fn isolate<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) ->
 /// `partition "1 2" "3 4 5"` keeps only the links within each group.
 pub(super) fn partition<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     let mut sides: Vec<Vec<NodeId>> = Vec::new();
-    while let Some(side) = args.word() {
+    while let Some(side) = args.next_positional() {
         sides.push(side.split_whitespace().map(args::node).collect::<Result<_, _>>()?);
     }
     for (a, b) in pairs(world) {
@@ -69,12 +69,12 @@ pub(super) fn partition<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) 
 
 /// `links 1-2 2-3` keeps only the listed links.
 pub(super) fn links<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
-    let mut left = Vec::new();
-    while let Some(word) = args.word() {
-        left.push(args::link(word)?);
+    let mut allowed = Vec::new();
+    while let Some(arg) = args.next_positional() {
+        allowed.push(args::link(arg)?);
     }
     for (a, b) in pairs(world) {
-        if left.contains(&(a, b)) || left.contains(&(b, a)) {
+        if allowed.contains(&(a, b)) || allowed.contains(&(b, a)) {
             world.heal(a, b)?;
         } else {
             cut_one(world, a, b)?;
@@ -92,8 +92,8 @@ fn cut_one<P: Protocol>(world: &mut World<P>, from: NodeId, to: NodeId) -> Comma
     world.member(from)?;
     world.member(to)?;
     world.network.cut(from, to);
-    for flight in world.network.take_all(|flight| flight.from == from && flight.to == to) {
-        world.lose(flight)?;
+    for envelope in world.network.take_all(|envelope| envelope.from == from && envelope.to == to) {
+        world.drop_message(envelope)?;
     }
     Ok(())
 }

@@ -10,9 +10,9 @@ use std::error::Error;
 /// Delivers the selected messages, but not those that they trigger. Messages to a paused member stay queued.
 pub(super) fn deliver<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     let mut selection = MessageSelection::of(args)?;
-    selection.spared = world.members.values().filter(|member| member.paused).map(|member| member.id).collect();
-    for flight in selection.take(world) {
-        world.deliver(flight)?;
+    selection.excluded = world.members.values().filter(|member| member.paused).map(|member| member.id).collect();
+    for envelope in selection.take(world) {
+        world.deliver(envelope)?;
     }
     Ok(())
 }
@@ -20,8 +20,8 @@ pub(super) fn deliver<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) ->
 /// Drops the selected messages.
 pub(super) fn drop<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     let selection = MessageSelection::of(args)?;
-    for flight in selection.take(world) {
-        world.lose(flight)?;
+    for envelope in selection.take(world) {
+        world.drop_message(envelope)?;
     }
     Ok(())
 }
@@ -29,8 +29,8 @@ pub(super) fn drop<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Co
 /// Duplicates the selected messages and queues the copies last.
 pub(super) fn copy<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     let selection = MessageSelection::of(args)?;
-    let wanted = world.network.flights().filter(|flight| selection.wants::<P>(flight)).take(selection.count);
-    for copy in wanted.cloned().collect::<Vec<_>>() {
+    let selected = world.network.in_flight().filter(|envelope| selection.matches::<P>(envelope)).take(selection.count);
+    for copy in selected.cloned().collect::<Vec<_>>() {
         world.network.send(copy);
     }
     Ok(())
@@ -43,7 +43,7 @@ struct MessageSelection<'a> {
     name: Option<&'a str>,
     count: usize,
     /// Recipients whose messages are never selected.
-    spared: Vec<NodeId>,
+    excluded: Vec<NodeId>,
 }
 
 impl<'a> MessageSelection<'a> {
@@ -51,20 +51,20 @@ impl<'a> MessageSelection<'a> {
         Ok(MessageSelection {
             from: args.key_node("from")?,
             to: args.key_node("to")?,
-            name: args.word(),
+            name: args.next_positional(),
             count: args.key_number("count")?.unwrap_or(usize::MAX),
-            spared: Vec::new(),
+            excluded: Vec::new(),
         })
     }
 
-    fn wants<P: Protocol>(&self, flight: &InFlight<P>) -> bool {
-        self.from.is_none_or(|from| flight.from == from)
-            && self.to.is_none_or(|to| flight.to == to)
-            && self.name.is_none_or(|name| P::name(&flight.message) == name)
-            && !self.spared.contains(&flight.to)
+    fn matches<P: Protocol>(&self, envelope: &InFlight<P>) -> bool {
+        self.from.is_none_or(|from| envelope.from == from)
+            && self.to.is_none_or(|to| envelope.to == to)
+            && self.name.is_none_or(|name| P::name(&envelope.message) == name)
+            && !self.excluded.contains(&envelope.to)
     }
 
     fn take<P: Protocol>(&self, world: &mut World<P>) -> Vec<InFlight<P>> {
-        core::iter::from_fn(|| world.network.take(|flight| self.wants::<P>(flight))).take(self.count).collect()
+        core::iter::from_fn(|| world.network.take(|envelope| self.matches::<P>(envelope))).take(self.count).collect()
     }
 }

@@ -8,7 +8,7 @@ use consensus::{Input, NodeId};
 /// Chooses whether a member's writes wait for `sync`.
 pub(super) fn disk<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     let id = args.node()?;
-    let manual = match args.needed("manual or instant")? {
+    let manual = match args.required("manual or instant")? {
         "manual" => true,
         "instant" => false,
         other => return Err(BadArgument::boxed(other, "manual or instant")),
@@ -26,6 +26,6 @@ pub(super) fn sync<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Co
 
 fn sync_all<P: Protocol>(world: &mut World<P>, id: NodeId, count: usize) -> CommandResult {
     let Some(ticket) = world.sync(id, count)? else { return Ok(()) };
-    world.say(format!("{id} has synced write {}", ticket.0));
-    if world.member(id)?.runs() { world.step(id, Input::Persisted { ticket }) } else { Ok(()) }
+    world.emit(format!("{id} has synced write {}", ticket.0));
+    if world.member(id)?.is_running() { world.step(id, Input::Persisted { ticket }) } else { Ok(()) }
 }

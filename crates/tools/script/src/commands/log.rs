@@ -2,11 +2,11 @@
 
 use super::cluster::{connect, start};
 use crate::args::{self, Args, BadArgument};
+use crate::display::FILLER;
 use crate::protocol::{CommandResult, Protocol};
-use crate::words::FILLER;
 use crate::world::World;
 use bytes::Bytes;
-use consensus::{Entry, EntryKind, Instant, Position, Promise};
+use consensus::{Entry, EntryKind, HardState, Instant, Position};
 
 /// Maximum length of an initial log.
 const ENTRIES_MAX: usize = 1000;
@@ -20,16 +20,16 @@ pub(super) fn log<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Com
         return Err(BadArgument::boxed("log", "this command before the clock advances"));
     }
     let mut entries: Vec<Entry> = Vec::new();
-    while let Some(word) = args.word() {
-        let (epoch, count) = word.split_once('x').ok_or_else(|| BadArgument::boxed(word, "TERMxCOUNT, such as 4x2"))?;
+    while let Some(arg) = args.next_positional() {
+        let (epoch, count) = arg.split_once('x').ok_or_else(|| BadArgument::boxed(arg, "TERMxCOUNT, such as 4x2"))?;
         let (epoch, count): (u64, usize) = (args::number(epoch)?, args::number(count)?);
-        let before = entries.last().map_or(1, |entry: &Entry| entry.position.epoch);
-        if epoch < before || epoch > EPOCH_MAX || count > ENTRIES_MAX - entries.len() {
-            return Err(BadArgument::boxed(word, "nondecreasing terms and at most 1000 entries in total"));
+        let previous_epoch = entries.last().map_or(1, |entry: &Entry| entry.position.epoch);
+        if epoch < previous_epoch || epoch > EPOCH_MAX || count > ENTRIES_MAX - entries.len() {
+            return Err(BadArgument::boxed(arg, "nondecreasing terms and at most 1000 entries in total"));
         }
         for _ in 0..count {
             let last = entries.last().map_or(Position::ZERO, |entry| entry.position);
-            let position = P::following(last, epoch);
+            let position = P::next_position(last, epoch);
             entries.push(Entry { position, kind: EntryKind::Command, data: Bytes::from_static(FILLER) });
         }
     }
@@ -41,7 +41,7 @@ pub(super) fn log<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Com
     let vote = args.key_node("vote")?;
     let disk = &mut world.member_mut(id)?.disk;
     disk.synced.entries = entries;
-    disk.synced.promise = Promise { vote, ..P::promised(epoch) };
+    disk.synced.hard_state = HardState { vote, ..P::hard_state_for_epoch(epoch) };
     disk.written = disk.synced.clone();
     start(world, id)?;
     connect(world, id)

@@ -12,11 +12,11 @@ use consensus::Input;
 /// Proposes a membership change on a leader.
 pub(super) fn change<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     let id = args.node()?;
-    let change = args.needed("a change such as \"add 4\"")?;
+    let change = args.required("a change such as \"add 4\"")?;
     // Validate the change before proposing it.
-    let mut wanted = ClusterMembership::default();
-    wanted.change(change)?;
-    if wanted.new.voters.iter().chain(&wanted.new.learners).any(|id| !(1..=MEMBERS_MAX).contains(&id.0)) {
+    let mut proposed = ClusterMembership::default();
+    proposed.change(change)?;
+    if proposed.new.voters.iter().chain(&proposed.new.learners).any(|id| !(1..=MEMBERS_MAX).contains(&id.0)) {
         return Err(BadArgument::boxed(change, "member ids from 1 to 9"));
     }
     world.running(id)?;
@@ -32,14 +32,14 @@ pub(super) fn join<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Co
     if world.member(id).is_ok() {
         return Err(BadArgument::boxed(&id.to_string(), "an unused member id"));
     }
-    let patience = P::patience(&world.settings);
-    let timer = args.key("timer").map(args::span).transpose()?.unwrap_or(patience + patience * id.0 as u32 / 10);
+    let timeout = P::election_timeout(&world.settings);
+    let timer = args.key("timer").map(args::duration).transpose()?.unwrap_or(timeout + timeout * id.0 as u32 / 10);
     world.members.insert(id, Member::new(id, world.settings.clone(), timer));
     start(world, id)?;
     connect(world, id)?;
     let incarnation = world.member(id)?.incarnation;
     for peer in world.ids() {
-        if peer != id && world.member(peer)?.runs() && world.network.carries(id, peer) {
+        if peer != id && world.member(peer)?.is_running() && world.network.can_reach(id, peer) {
             world.step(peer, Input::Connected { peer: id, link: P::LINK, incarnation })?;
         }
     }
@@ -48,11 +48,11 @@ pub(super) fn join<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Co
 
 /// Prints each member's view of the membership.
 pub(super) fn members<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
-    let asked = args.nodes()?;
-    let ids = if asked.is_empty() { world.ids() } else { asked };
+    let selected = args.nodes()?;
+    let ids = if selected.is_empty() { world.ids() } else { selected };
     for id in ids {
         let line = format!("{id} membership: {}", world.member(id)?.machine.members);
-        world.transcript.state(line);
+        world.transcript.emit_untimed(line);
     }
     Ok(())
 }

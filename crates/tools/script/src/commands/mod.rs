@@ -68,7 +68,7 @@ pub(crate) fn run<P: Protocol>(world: &mut World<P>, name: &str, mut args: Args<
         _ if P::command(world, name, &mut args)? => {}
         _ => return Err(UnknownCommand { name: name.into() }.into()),
     }
-    args.end()
+    args.finish()
 }
 
 #[derive(Debug)]

@@ -9,7 +9,7 @@ pub(super) fn read<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Co
     let id = args.node()?;
     match args.key("mode").unwrap_or("index") {
         "index" => world.read(id),
-        "log" => world.read_through_the_log(id),
+        "log" => world.read_via_log(id),
         "local" => world.read_locally(id),
         other => Err(BadArgument::boxed(other, "index, log or local")),
     }

@@ -7,20 +7,20 @@ use consensus::{Input, LinkLoss, NodeId};
 
 pub(super) fn refuse<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     let peer = args.node()?;
-    match args.needed("at")? {
+    match args.required("at")? {
         "at" => {}
         other => return Err(BadArgument::boxed(other, "at")),
     }
     for id in args.nodes()? {
         world.running(id)?;
-        refused(world, peer, id)?;
+        notify_refused(world, peer, id)?;
     }
     Ok(())
 }
 
 /// Notifies member `id` that its connection to `peer` was refused.
-pub(super) fn refused<P: Protocol>(world: &mut World<P>, peer: NodeId, id: NodeId) -> CommandResult {
-    world.say(format!("{id} gets connection refused from {peer}"));
+pub(super) fn notify_refused<P: Protocol>(world: &mut World<P>, peer: NodeId, id: NodeId) -> CommandResult {
+    world.emit(format!("{id} gets connection refused from {peer}"));
     if let Some(link) = world.forget_link(id, peer) {
         world.step(id, Input::Disconnected { peer, link, how: LinkLoss::Refused })?;
     }

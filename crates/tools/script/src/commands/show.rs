@@ -1,21 +1,21 @@
 //! `show [1…]` and `pending`: print the logs, and the messages in flight.
 
 use crate::args::Args;
+use crate::display;
 use crate::protocol::{CommandResult, Protocol};
-use crate::words;
 use crate::world::World;
 
 /// Prints each member's log.
 pub(super) fn show<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
-    let asked = args.nodes()?;
-    let ids = if asked.is_empty() { world.ids() } else { asked };
+    let selected = args.nodes()?;
+    let ids = if selected.is_empty() { world.ids() } else { selected };
     for id in ids {
         let log = &world.member(id)?.disk.written;
-        let mut line = format!("{id} log: {}", words::entries(&log.entries));
+        let mut line = format!("{id} log: {}", display::entries(&log.entries));
         if log.base.index > 0 {
             line += &format!(" after its snapshot at {}", log.base);
         }
-        world.transcript.state(line);
+        world.transcript.emit_untimed(line);
     }
     Ok(())
 }
@@ -25,11 +25,11 @@ pub(super) fn pending<P: Protocol>(world: &mut World<P>) -> CommandResult {
     let names = &mut world.names;
     let lines: Vec<String> = world
         .network
-        .flights()
-        .map(|flight| format!("{} → {} {}, in flight", flight.from, flight.to, P::tell(names, &flight.message)))
+        .in_flight()
+        .map(|envelope| format!("{} → {} {}, in flight", envelope.from, envelope.to, P::describe(names, &envelope.message)))
         .collect();
     for line in lines {
-        world.transcript.state(line);
+        world.transcript.emit_untimed(line);
     }
     Ok(())
 }

@@ -13,10 +13,10 @@ pub(super) fn snapshot<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -
     let member = world.member_mut(id)?;
     let configuration = member.machine.members.configuration();
     let snapshot = Snapshot { position: member.machine.applied, configuration };
-    let held = member.core.as_ref().map_or(u64::MAX, Consensus::log_held_after);
-    let cut = args.key_number("cut")?.unwrap_or(snapshot.position.index).min(held);
-    member.disk.save(SavedSnapshot { stands_for: snapshot.clone(), machine: member.machine.clone() }, cut);
+    let retained_after = member.core.as_ref().map_or(u64::MAX, Consensus::log_held_after);
+    let cut = args.key_number("cut")?.unwrap_or(snapshot.position.index).min(retained_after);
+    member.disk.save(SavedSnapshot { metadata: snapshot.clone(), machine: member.machine.clone() }, cut);
     let base = member.disk.written.base;
-    world.say(format!("{id} saves a snapshot at {}; log compacted up to {base}", snapshot.position));
+    world.emit(format!("{id} saves a snapshot at {}; log compacted up to {base}", snapshot.position));
     world.step(id, Input::SnapshotTaken { snapshot, cut })
 }

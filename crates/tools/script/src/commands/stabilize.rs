@@ -5,5 +5,5 @@ use crate::world::World;
 
 /// Does not sync disks in manual mode.
 pub(super) fn stabilize<P: Protocol>(world: &mut World<P>) -> CommandResult {
-    world.settle()
+    world.stabilize()
 }

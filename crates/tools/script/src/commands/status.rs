@@ -6,20 +6,20 @@ use crate::world::World;
 
 /// Prints one line per member.
 pub(super) fn status<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
-    let asked = args.nodes()?;
-    let ids = if asked.is_empty() { world.ids() } else { asked };
+    let selected = args.nodes()?;
+    let ids = if selected.is_empty() { world.ids() } else { selected };
     for id in ids {
         let member = world.member(id)?;
-        let promise = member.disk.written.promise;
+        let hard_state = member.disk.written.hard_state;
         let line = format!(
             "{id} {}, {}; last entry {}, commit {}, applied {}",
-            member.tell(),
-            P::promise(&promise),
+            member.describe_role(),
+            P::hard_state(&hard_state),
             member.disk.written.last(),
             member.committed,
             member.machine.applied
         );
-        world.transcript.state(line);
+        world.transcript.emit_untimed(line);
     }
     Ok(())
 }

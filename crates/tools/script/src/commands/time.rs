@@ -7,14 +7,14 @@ use consensus::Instant;
 
 /// Fires timers in order and leaves messages in flight.
 pub(super) fn advance<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
-    let span = args.span()?;
-    world.pass(span, false)
+    let duration = args.duration()?;
+    world.advance(duration, false)
 }
 
 /// Fires timers in order and delivers messages immediately.
 pub(super) fn run<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
-    let span = args.span()?;
-    world.pass(span, true)
+    let duration = args.duration()?;
+    world.advance(duration, true)
 }
 
 /// Advances the clock until a timer of this member fires and produces output.
@@ -24,9 +24,9 @@ pub(super) fn expire<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> 
     while let Some(due) = world.wake(Instant::NEVER - core::time::Duration::from_nanos(1))? {
         let before = world.transcript.len();
         // Only count the routine messages of other members.
-        world.humming = due != id;
+        world.summarize_routine = due != id;
         let outcome = world.timeout(due, false);
-        world.humming = false;
+        world.summarize_routine = false;
         outcome?;
         if due == id && world.transcript.len() > before {
             return Ok(());

@@ -7,7 +7,7 @@ use consensus::Input;
 
 pub(super) fn transfer<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     let id = args.node()?;
-    let to = args.word().map(args::node).transpose()?;
+    let to = args.next_positional().map(args::node).transpose()?;
     world.running(id)?;
     world.step(id, Input::TransferLeadership { to })
 }

@@ -1,6 +1,6 @@
 //! Formats Raft messages.
 
-use crate::words::entries;
+use crate::display::entries;
 use bytes::Bytes;
 use raft::{Body, Message};
 
@@ -26,8 +26,8 @@ pub(super) fn name(body: &Body) -> &'static str {
 }
 
 /// Formats a message, starting with its name.
-pub(super) fn tell(names: &mut ContextNames, message: &Message) -> String {
-    let rest = match &message.body {
+pub(super) fn describe(names: &mut ContextNames, message: &Message) -> String {
+    let details = match &message.body {
         Body::RequestPreVote { last } => format!(", last entry {last}"),
         Body::RequestVote { last, transfer: false } => format!(", last entry {last}"),
         Body::RequestVote { last, transfer: true } => format!(", last entry {last}, leadership transfer"),
@@ -44,7 +44,7 @@ pub(super) fn tell(names: &mut ContextNames, message: &Message) -> String {
         Body::HeartbeatAck { context } => names.round(context),
         Body::InstallSnapshot { snapshot } => format!(", snapshot at {}", snapshot.position),
         Body::Propose { proposals } => {
-            let proposals: Vec<String> = proposals.iter().map(|(_, data)| crate::words::command(data)).collect();
+            let proposals: Vec<String> = proposals.iter().map(|(_, data)| crate::display::command(data)).collect();
             format!(", {}", proposals.join(", "))
         }
         Body::ReadIndex { context } => names.round(context),
@@ -54,7 +54,7 @@ pub(super) fn tell(names: &mut ContextNames, message: &Message) -> String {
     };
     let name = name(&message.body);
     // Some messages carry no term.
-    if message.term == 0 { format!("{name}{rest}") } else { format!("{name} term {}{rest}", message.term) }
+    if message.term == 0 { format!("{name}{details}") } else { format!("{name} term {}{details}", message.term) }
 }
 
 /// Contexts, numbered in the order in which they were first printed: rounds 1, 2, …

@@ -1,8 +1,8 @@
 //! The script [`Protocol`] implementation for Raft.
 
+mod display;
 mod settings;
 mod table;
-mod words;
 
 use crate::args::Args;
 use crate::members::ClusterMembership;
@@ -11,10 +11,10 @@ use crate::world::World;
 use bytes::Bytes;
 use consensus::{Consensus as _, Instant, Output};
 use core::time::Duration;
+use display::ContextNames;
 use raft::{Body, Joint, Message, Recovered};
 use settings::Settings;
 use std::error::Error;
-use words::ContextNames;
 
 /// Selects Raft as the protocol of a script.
 pub struct Raft;
@@ -30,8 +30,8 @@ impl Protocol for Raft {
     type Core = raft::Raft;
     type Settings = Settings;
     type Names = ContextNames;
-    type Beside = ();
-    type Kept = ();
+    type Attachment = ();
+    type ExtraState = ();
 
     const EPOCH: &'static str = "term";
 
@@ -39,12 +39,12 @@ impl Protocol for Raft {
         settings.set(key, value)
     }
 
-    fn patience(settings: &Settings) -> Duration {
+    fn election_timeout(settings: &Settings) -> Duration {
         settings.election_timeout()
     }
 
-    fn start(settings: &Settings, found: RecoveredState<'_, ()>) -> raft::Raft {
-        let log = found.disk;
+    fn start(settings: &Settings, state: RecoveredState<'_, ()>) -> raft::Raft {
+        let log = state.disk;
         let mut terms: Vec<(u64, u64)> = Vec::new();
         for entry in &log.entries {
             if terms.last().is_none_or(|&(_, term)| term != entry.position.epoch) {
@@ -52,15 +52,15 @@ impl Protocol for Raft {
             }
         }
         let recovered = Recovered {
-            promise: log.promise,
+            promise: log.hard_state,
             base: log.base,
             terms,
             last: log.last().index,
-            applied: found.applied,
-            configuration: found.members.configuration(),
+            applied: state.applied,
+            configuration: state.members.configuration(),
         };
-        let mut core = raft::Raft::new(settings.of(found.id, found.timer), recovered, found.id.0, found.now);
-        Raft::resume(&mut core, found.members);
+        let mut core = raft::Raft::new(settings.config_for(state.id, state.timer), recovered, state.id.0, state.now);
+        Raft::resume(&mut core, state.members);
         core
     }
 
@@ -87,11 +87,11 @@ impl Protocol for Raft {
     }
 
     fn name(message: &Message) -> &'static str {
-        words::name(&message.body)
+        display::name(&message.body)
     }
 
-    fn tell(names: &mut ContextNames, message: &Message) -> String {
-        words::tell(names, message)
+    fn describe(names: &mut ContextNames, message: &Message) -> String {
+        display::describe(names, message)
     }
 
     fn is_routine(settings: &Settings, message: &Message) -> bool {

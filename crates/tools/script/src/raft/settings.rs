@@ -48,7 +48,7 @@ impl Settings {
     }
 
     /// Returns the configuration of member `id`, with a fixed election timer.
-    pub(super) fn of(&self, id: NodeId, timer: Duration) -> Config {
+    pub(super) fn config_for(&self, id: NodeId, timer: Duration) -> Config {
         Config { id, election_timer: Some(timer), ..self.config.clone() }
     }
 }

@@ -15,14 +15,14 @@ pub(super) fn table(world: &mut World<Raft>, args: &mut Args<'_>) -> CommandResu
     let core = member.core();
     let heading = format!(
         "{id} {}: last entry {}, commitIndex {}, lastApplied {}",
-        member.tell(),
+        member.describe_role(),
         core.last(),
         core.commit_index(),
         member.machine.applied.index
     );
     let mut lines = vec![(heading, LineKind::Plain)];
     for (follower, progress) in core.progress() {
-        let pace = match progress.pace() {
+        let mode = match progress.mode() {
             ReplicationMode::Probe { waiting: false } => "probe".into(),
             ReplicationMode::Probe { waiting: true } => "probe, 1 in flight".into(),
             ReplicationMode::Replicate => format!("replicate, {} in flight", progress.inflight()),
@@ -30,7 +30,7 @@ pub(super) fn table(world: &mut World<Raft>, args: &mut Args<'_>) -> CommandResu
         };
         let (next, matched) = (progress.next(), progress.matched());
         let kind = LineKind::Progress(FollowerProgress { follower: follower.0, next, matched });
-        lines.push((format!("  follower {follower}: nextIndex {next}, matchIndex {matched}; {pace}"), kind));
+        lines.push((format!("  follower {follower}: nextIndex {next}, matchIndex {matched}; {mode}"), kind));
     }
     for (line, kind) in lines {
         world.transcript.push(line, kind);

@@ -1,6 +1,6 @@
 //! Formats Zab messages, using ZooKeeper's packet names.
 
-use crate::words::{command, entries};
+use crate::display::{command, entries};
 use core::slice;
 use zab::{Message, Notification, Packet, State, Vote};
 
@@ -34,9 +34,9 @@ pub(super) fn name(message: &Message) -> &'static str {
 }
 
 /// Formats a message, starting with its name.
-pub(super) fn tell(message: &Message) -> String {
-    let rest = match message {
-        Message::Notification(notification) => return tell_notification(notification),
+pub(super) fn describe(message: &Message) -> String {
+    let details = match message {
+        Message::Notification(notification) => return describe_notification(notification),
         Message::Packet(Packet::LearnerInfo { accepted, .. }) => format!(" accepted epoch {accepted}"),
         Message::Packet(Packet::LeaderInfo { epoch } | Packet::NewLeader { epoch }) => format!(" epoch {epoch}"),
         Message::Packet(Packet::AckEpoch { current, last }) => {
@@ -55,11 +55,11 @@ pub(super) fn tell(message: &Message) -> String {
             String::new()
         }
     };
-    format!("{}{rest}", name(message))
+    format!("{}{details}", name(message))
 }
 
 /// For example, "Notification LOOKING, round 1: votes for 2 (epoch 0, zxid 0x1)".
-fn tell_notification(notification: &Notification) -> String {
+fn describe_notification(notification: &Notification) -> String {
     let Notification { state, vote, round } = notification;
     let state = match state {
         State::Looking => "LOOKING",
@@ -67,11 +67,11 @@ fn tell_notification(notification: &Notification) -> String {
         State::Leading => "LEADING",
         State::Observing => "OBSERVING",
     };
-    format!("Notification {state}, round {round}: {}", tell_vote(vote))
+    format!("Notification {state}, round {round}: {}", describe_vote(vote))
 }
 
-fn tell_vote(vote: &Vote) -> String {
-    if *vote == Vote::NOBODY {
+fn describe_vote(vote: &Vote) -> String {
+    if *vote == Vote::NONE {
         return "no vote".into();
     }
     format!("votes for {} (epoch {}, zxid 0x{:x})", vote.leader, vote.epoch, vote.zxid)

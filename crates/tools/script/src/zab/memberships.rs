@@ -1,6 +1,6 @@
 //! Membership changes, encoded in script logs as `voters 1, 2, 4`.
 
-use crate::words;
+use crate::display;
 use bytes::Bytes;
 use consensus::{Configuration, Entry, NodeId, Position};
 use zab::{Membership, ReconfigSetup};
@@ -9,7 +9,7 @@ const PREFIX: &str = "voters ";
 
 /// Encodes a command that sets the voters.
 pub(super) fn change(voters: &[NodeId]) -> Bytes {
-    format!("{PREFIX}{}", words::nodes(voters.iter().copied())).into()
+    format!("{PREFIX}{}", display::nodes(voters.iter().copied())).into()
 }
 
 /// Parses the voters from a membership command.
@@ -23,8 +23,8 @@ fn read(entry: &Entry) -> Option<Membership> {
 }
 
 /// Returns a server's memberships at startup: the persisted ones, or `initial` on the first start.
-pub(super) fn reconfiguration(first: &Configuration, kept: &[Membership]) -> ReconfigSetup {
-    let first = || Membership { version: Position::ZERO, configuration: first.clone(), text: Bytes::new() };
-    let mut kept = kept.iter().cloned();
-    ReconfigSetup { read, present: kept.next().unwrap_or_else(first), pending: kept.collect() }
+pub(super) fn reconfiguration(initial: &Configuration, persisted: &[Membership]) -> ReconfigSetup {
+    let initial = || Membership { version: Position::ZERO, configuration: initial.clone(), text: Bytes::new() };
+    let mut persisted = persisted.iter().cloned();
+    ReconfigSetup { read, present: persisted.next().unwrap_or_else(initial), pending: persisted.collect() }
 }

@@ -1,13 +1,13 @@
 //! The script [`Protocol`] implementation for Zab and Fast Leader Election.
 
+mod display;
 pub(crate) mod memberships;
 mod settings;
-mod words;
 
 use crate::args::{Args, BadArgument};
 use crate::protocol::{Protocol, RecoveredState};
 use crate::world::World;
-use consensus::{Configuration, Entry, LinkKind, NodeId, Position, Promise};
+use consensus::{Configuration, Entry, HardState, LinkKind, NodeId, Position};
 use core::time::Duration;
 use settings::Settings;
 use std::error::Error;
@@ -22,14 +22,14 @@ impl Protocol for Zab {
     type Core = zab::Zab;
     type Settings = Settings;
     type Names = ();
-    type Beside = ReconfigInfo;
-    type Kept = Vec<Membership>;
+    type Attachment = ReconfigInfo;
+    type ExtraState = Vec<Membership>;
 
     const EPOCH: &'static str = "epoch";
     const CANDIDATE: &'static str = "is looking";
     const LINK: LinkKind = LinkKind::Election;
-    const BEGINS_WITH_A_SNAPSHOT: bool = true;
-    const SNAPSHOTS_NAME_MEMBERS: bool = false;
+    const HAS_INITIAL_SNAPSHOT: bool = true;
+    const SNAPSHOT_HAS_MEMBERSHIP: bool = false;
 
     fn configuration(settings: &Settings, count: u64) -> Configuration {
         settings.configuration(count)
@@ -39,65 +39,65 @@ impl Protocol for Zab {
         message.link()
     }
 
-    fn following(previous: Position, epoch: u64) -> Position {
+    fn next_position(previous: Position, epoch: u64) -> Position {
         Position::new(epoch, if previous.epoch == epoch { previous.index + 1 } else { 1 })
     }
 
-    fn number(position: Position) -> u64 {
+    fn fetch_index(position: Position) -> u64 {
         position.zxid()
     }
 
     /// Starts at the last entry at or before `first`, or at the first entry if the log starts right after `first`. Returns `None`
     /// if the log starts later, because zxids do not reveal which entries are missing.
-    fn first_fetched(base: Position, log: &[Entry], first: u64) -> Option<usize> {
+    fn fetch_offset(base: Position, log: &[Entry], first: u64) -> Option<usize> {
         let at_or_before = log.iter().rposition(|entry| entry.position.zxid() <= first);
         at_or_before.or((base.zxid() == first && !log.is_empty()).then_some(0))
     }
 
-    fn promise(promise: &Promise) -> String {
-        format!("accepted epoch {}, current epoch {}", promise.epoch, promise.current)
+    fn hard_state(hard_state: &HardState) -> String {
+        format!("accepted epoch {}, current epoch {}", hard_state.epoch, hard_state.current)
     }
 
     /// Zab votes are not persisted. An observer votes for no candidate.
-    fn vote(core: Option<&zab::Zab>, _: &Promise) -> Option<NodeId> {
+    fn vote(core: Option<&zab::Zab>, _: &HardState) -> Option<NodeId> {
         u64::try_from(core?.vote().leader).ok().map(NodeId)
     }
 
-    fn promised(epoch: u64) -> Promise {
-        Promise { epoch, current: epoch, ..Promise::default() }
+    fn hard_state_for_epoch(epoch: u64) -> HardState {
+        HardState { epoch, current: epoch, ..HardState::default() }
     }
 
     fn set(settings: &mut Settings, key: &str, value: &str) -> Result<bool, Box<dyn Error>> {
         settings.set(key, value)
     }
 
-    fn patience(settings: &Settings) -> Duration {
-        settings.sync_time()
+    fn election_timeout(settings: &Settings) -> Duration {
+        settings.sync_timeout()
     }
 
-    fn start(settings: &Settings, found: RecoveredState<'_, Vec<Membership>>) -> zab::Zab {
-        let log = found.disk;
+    fn start(settings: &Settings, state: RecoveredState<'_, Vec<Membership>>) -> zab::Zab {
+        let log = state.disk;
         let recovered = Recovered {
-            promise: log.promise,
-            snapshot: found.applied,
+            promise: log.hard_state,
+            snapshot: state.applied,
             last: log.last(),
             tail: log.entries.clone(),
             before: log.base,
             trusted: true,
         };
-        zab::Zab::new(settings.of(found.id, &found.members.new, found.kept), recovered, found.id.0, found.now)
-            .with_observing(settings.observing)
+        zab::Zab::new(settings.config_for(state.id, &state.members.new, state.extra_state), recovered, state.id.0, state.now)
+            .with_observing(settings.observer_config)
     }
 
-    fn beside(core: &zab::Zab, message: &Message) -> ReconfigInfo {
-        core.beside(message)
+    fn attachment(core: &zab::Zab, message: &Message) -> ReconfigInfo {
+        core.reconfig_info(message)
     }
 
-    fn hear_beside(core: &mut zab::Zab, beside: ReconfigInfo) {
-        core.hear_beside(beside);
+    fn receive_attachment(core: &mut zab::Zab, attachment: ReconfigInfo) {
+        core.receive_reconfig_info(attachment);
     }
 
-    fn keep(core: &zab::Zab) -> Vec<Membership> {
+    fn extra_state(core: &zab::Zab) -> Vec<Membership> {
         core.memberships().cloned().collect()
     }
 
@@ -106,11 +106,11 @@ impl Protocol for Zab {
     }
 
     fn name(message: &Message) -> &'static str {
-        words::name(message)
+        display::name(message)
     }
 
-    fn tell((): &mut (), message: &Message) -> String {
-        words::tell(message)
+    fn describe((): &mut (), message: &Message) -> String {
+        display::describe(message)
     }
 
     fn is_routine(_: &Settings, message: &Message) -> bool {

@@ -14,7 +14,7 @@ pub struct Settings {
     /// Number of observers. They take the highest ids.
     observers: u64,
     /// Controls which server the observers connect to.
-    pub(super) observing: ObserverConfig,
+    pub(super) observer_config: ObserverConfig,
     /// Groups and weights, or `None` for a majority quorum.
     hierarchy: Option<Hierarchy>,
     /// Whether dynamic reconfiguration is enabled.
@@ -24,7 +24,7 @@ pub struct Settings {
 impl Default for Settings {
     fn default() -> Settings {
         let config = Config::new(NodeId(0), Configuration::default());
-        Settings { config, observers: 0, observing: ObserverConfig::default(), hierarchy: None, reconfig: false }
+        Settings { config, observers: 0, observer_config: ObserverConfig::default(), hierarchy: None, reconfig: false }
     }
 }
 
@@ -36,12 +36,12 @@ impl Settings {
             "tick" => config.tick = args::interval(value)?,
             "init" => config.init_limit = args::number(value)?,
             "sync" => config.sync_limit = args::number(value)?,
-            "finalize" => config.finalize_wait = args::span(value)?,
+            "finalize" => config.finalize_wait = args::duration(value)?,
             "early" => config.early_finalize = args::switch(value)?,
             "history" => config.history_bytes_max = args::number(value)?,
             "reconfig" => self.reconfig = args::switch(value)?,
             "observers" => self.observers = args::number(value)?,
-            "masters" => self.observing.masters = args::switch(value)?,
+            "masters" => self.observer_config.masters = args::switch(value)?,
             _ => {
                 if let Some(group) = key.strip_prefix("group.") {
                     let group = args::number(group)?;
@@ -59,7 +59,7 @@ impl Settings {
     }
 
     /// Timeout for a silent peer: `tickTime` × `syncLimit`.
-    pub(super) fn sync_time(&self) -> Duration {
+    pub(super) fn sync_timeout(&self) -> Duration {
         self.config.tick * self.config.sync_limit
     }
 
@@ -73,8 +73,8 @@ impl Settings {
         }
     }
 
-    pub(super) fn of(&self, id: NodeId, configuration: &Configuration, kept: &[Membership]) -> Config {
-        let reconfiguration = self.reconfig.then(|| memberships::reconfiguration(configuration, kept));
+    pub(super) fn config_for(&self, id: NodeId, configuration: &Configuration, persisted: &[Membership]) -> Config {
+        let reconfiguration = self.reconfig.then(|| memberships::reconfiguration(configuration, persisted));
         Config { id, configuration: configuration.clone(), reconfiguration, ..self.config.clone() }
     }
 }

@@ -1,6 +1,6 @@
 //! A simulated file with a page cache, which tracks visible and durable contents separately.
 
-use consensus::Chance;
+use consensus::Rng;
 use std::sync::Arc;
 
 /// Sector size in bytes. Sector writes are atomic.
@@ -38,8 +38,8 @@ pub(crate) enum UnsyncedLoss {
 }
 
 impl UnsyncedLoss {
-    pub(crate) fn draw(chance: &mut Chance) -> UnsyncedLoss {
-        match chance.below(8) {
+    pub(crate) fn random(rng: &mut Rng) -> UnsyncedLoss {
+        match rng.below(8) {
             0 => UnsyncedLoss::Nothing,
             1..=3 => UnsyncedLoss::Everything,
             4..=5 => UnsyncedLoss::Tail,
@@ -72,7 +72,7 @@ impl File {
         }
         let (start, end) = (offset as usize, offset as usize + data.len());
         if end > self.visible.len() {
-            make_room(&mut self.visible, end);
+            ensure_capacity(&mut self.visible, end);
             self.visible.resize(start, 0);
             self.visible.extend_from_slice(data);
             self.length_grew = true;
@@ -96,34 +96,34 @@ impl File {
             self.persist(at);
         }
         self.durable.resize(self.visible.len(), 0);
-        self.forget_cache();
+        self.mark_clean();
     }
 
     /// Simulates a failed sync. The kernel still marks the pages clean, so some never reach the disk.
-    pub(super) fn fail_sync(&mut self, chance: &mut Chance) {
-        self.settle(UnsyncedLoss::Scattered, chance);
+    pub(super) fn fail_sync(&mut self, rng: &mut Rng) {
+        self.write_back(UnsyncedLoss::Scattered, rng);
     }
 
     /// Simulates a power failure. Returns the number of lost sectors.
-    pub(super) fn lose_unsynced(&mut self, loss: UnsyncedLoss, chance: &mut Chance) -> usize {
-        let lost = self.settle(loss, chance);
+    pub(super) fn lose_unsynced(&mut self, loss: UnsyncedLoss, rng: &mut Rng) -> usize {
+        let lost = self.write_back(loss, rng);
         self.visible.clone_from(&self.durable);
         lost
     }
 
-    fn settle(&mut self, loss: UnsyncedLoss, chance: &mut Chance) -> usize {
+    fn write_back(&mut self, loss: UnsyncedLoss, rng: &mut Rng) -> usize {
         let count = self.unsynced.len();
         if count == 0 && !self.length_grew {
             return 0;
         }
-        let kept_upto = if loss == UnsyncedLoss::Tail { chance.below(count as u64 + 1) as usize } else { 0 };
+        let kept_upto = if loss == UnsyncedLoss::Tail { rng.below(count as u64 + 1) as usize } else { 0 };
         let mut lost = 0;
         for at in 0..count {
             let kept = match loss {
                 UnsyncedLoss::Nothing => true,
                 UnsyncedLoss::Everything => false,
                 UnsyncedLoss::Tail => at < kept_upto,
-                UnsyncedLoss::Scattered => chance.one_in(1, 2),
+                UnsyncedLoss::Scattered => rng.one_in(1, 2),
             };
             if kept {
                 self.persist(at);
@@ -132,10 +132,10 @@ impl File {
             }
         }
         // The length is separate metadata. It may reach the disk without the sectors, which then read as zeros.
-        if self.length_grew && (loss == UnsyncedLoss::Nothing || loss != UnsyncedLoss::Everything && chance.one_in(1, 2)) {
+        if self.length_grew && (loss == UnsyncedLoss::Nothing || loss != UnsyncedLoss::Everything && rng.one_in(1, 2)) {
             self.durable.resize(self.visible.len().max(self.durable.len()), 0);
         }
-        self.forget_cache();
+        self.mark_clean();
         lost
     }
 
@@ -144,7 +144,7 @@ impl File {
         let upto = (from + SECTOR).min(self.visible.len());
         let sector = self.cached.get(at * SECTOR..at * SECTOR + upto - from).unwrap_or(&self.visible[from..upto]);
         if self.durable.len() < upto {
-            make_room(&mut self.durable, upto);
+            ensure_capacity(&mut self.durable, upto);
             self.durable.resize(from, 0);
             self.durable.extend_from_slice(sector);
         } else {
@@ -152,20 +152,20 @@ impl File {
         }
     }
 
-    fn forget_cache(&mut self) {
+    fn mark_clean(&mut self) {
         self.unsynced.clear();
         self.cached.clear();
         self.length_grew = false;
     }
 
     /// Corrupts data starting at or before the last nonzero byte. Returns false if there is none.
-    pub(super) fn damage(&mut self, chance: &mut Chance) -> bool {
+    pub(super) fn corrupt(&mut self, rng: &mut Rng) -> bool {
         let Some(last) = self.durable.iter().rposition(|&byte| byte != 0) else { return false };
-        let at = chance.below(last as u64 + 1) as usize;
+        let at = rng.below(last as u64 + 1) as usize;
         let end = self.durable.len();
-        match chance.below(4) {
-            0 => self.durable[at] ^= 1 << chance.below(8),
-            1 => self.durable[at..end.min(at + 40)].iter_mut().for_each(|byte| *byte = chance.draw() as u8),
+        match rng.below(4) {
+            0 => self.durable[at] ^= 1 << rng.below(8),
+            1 => self.durable[at..end.min(at + 40)].iter_mut().for_each(|byte| *byte = rng.draw() as u8),
             2 => {
                 let sector = at / SECTOR * SECTOR;
                 self.durable[sector..end.min(sector + SECTOR)].fill(0);
@@ -177,11 +177,11 @@ impl File {
     }
 
     /// Corrupts a few bytes before the most recently synced data. Returns false if there are too few.
-    pub(super) fn damage_before_last_sync(&mut self, chance: &mut Chance) -> bool {
-        let length = 1 + chance.below(40) as usize;
+    pub(super) fn corrupt_before_last_sync(&mut self, rng: &mut Rng) -> bool {
+        let length = 1 + rng.below(40) as usize;
         let Some(last) = self.last_synced.min(self.durable.len()).checked_sub(length) else { return false };
-        let at = chance.below(last as u64 + 1) as usize;
-        self.durable[at..at + length].iter_mut().for_each(|byte| *byte ^= 1 + chance.below(255) as u8);
+        let at = rng.below(last as u64 + 1) as usize;
+        self.durable[at..at + length].iter_mut().for_each(|byte| *byte ^= 1 + rng.below(255) as u8);
         self.visible.clone_from(&self.durable);
         true
     }
@@ -193,7 +193,7 @@ impl File {
 }
 
 /// Reserves in large steps: untouched memory is free, whereas each reallocation touches new pages.
-fn make_room(bytes: &mut Vec<u8>, length: usize) {
+fn ensure_capacity(bytes: &mut Vec<u8>, length: usize) {
     if length > bytes.capacity() {
         bytes.reserve(8 * length - bytes.len());
     }
@@ -204,14 +204,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_was_synced_survives_for_certain() {
-        let mut chance = Chance::new(1);
+    fn only_synced_data_is_durable() {
+        let mut rng = Rng::new(1);
         let mut file = File::default();
         file.write_at(0, &[1; 600]);
         file.sync();
         file.write_at(600, &[2; 2_000]);
         assert_eq!(file.len(), 2_600);
-        assert!(file.lose_unsynced(UnsyncedLoss::Everything, &mut chance) >= 4);
+        assert!(file.lose_unsynced(UnsyncedLoss::Everything, &mut rng) >= 4);
         assert_eq!(file.len(), 600);
         let mut read = [0; 700];
         assert_eq!(file.read_at(0, &mut read), 600);
@@ -219,14 +219,14 @@ mod tests {
     }
 
     #[test]
-    fn a_torn_write_keeps_whole_sectors_and_never_harms_what_was_synced() {
+    fn torn_write_is_sector_atomic_and_preserves_synced_data() {
         for seed in 0..200 {
-            let mut chance = Chance::new(seed);
+            let mut rng = Rng::new(seed);
             let mut file = File::default();
             file.write_at(0, &[1; 700]);
             file.sync();
             file.write_at(700, &[2; 3_000]);
-            file.lose_unsynced(if seed % 2 == 0 { UnsyncedLoss::Tail } else { UnsyncedLoss::Scattered }, &mut chance);
+            file.lose_unsynced(if seed % 2 == 0 { UnsyncedLoss::Tail } else { UnsyncedLoss::Scattered }, &mut rng);
             assert_eq!(file.visible[..700], [1; 700]);
             for sector in file.visible.get(1_024..).unwrap_or(&[]).chunks(SECTOR) {
                 assert!(sector.iter().all(|&byte| byte == sector[0]), "partial sector write");

@@ -9,10 +9,10 @@ use consensus::{Append, Entry, Persist, Position};
 impl<P: SystemUnderTest> Checker<P> {
     pub(crate) fn on_persist(&mut self, member: usize, persist: &Persist) {
         let upto = persist.append.as_ref().map_or(0, |append| self.on_append(member, append));
-        if let Some(promise) = persist.promise {
-            self.on_promise(member, promise);
+        if let Some(hard_state) = persist.promise {
+            self.on_hard_state(member, hard_state);
         }
-        self.members[member].pending.push_back(PendingPersist { ticket: persist.ticket, promise: persist.promise, upto });
+        self.members[member].pending.push_back(PendingPersist { ticket: persist.ticket, hard_state: persist.promise, upto });
     }
 
     /// Checks an append. Returns the new length of the log.
@@ -20,38 +20,37 @@ impl<P: SystemUnderTest> Checker<P> {
         let Append { after, entries } = append;
         let record = &mut self.members[member];
         let end = record.log.len() as u64;
-        let (leads, commit) = (record.is_leader(), record.commit);
-        let held = self
-            .histories
-            .place(*after)
-            .filter(|&place| place <= end && (place == 0 || self.members[member].log[place as usize - 1].position == *after));
+        let (is_leader, commit) = (record.is_leader(), record.commit);
+        let base_ordinal = self.histories.ordinal(*after).filter(|&ordinal| {
+            ordinal <= end && (ordinal == 0 || self.members[member].log[ordinal as usize - 1].position == *after)
+        });
         let mut last = *after;
-        let chained = entries.iter().all(|entry| P::follows(std::mem::replace(&mut last, entry.position), entry.position));
-        let Some(place) = held.filter(|_| chained) else {
-            let what = format!("member {} appended after {after}, which is not in its log", member + 1);
-            self.violate(Invariant::LogMatching, what);
+        let contiguous = entries.iter().all(|entry| P::follows(std::mem::replace(&mut last, entry.position), entry.position));
+        let Some(ordinal) = base_ordinal.filter(|_| contiguous) else {
+            let detail = format!("member {} appended after {after}, which is not in its log", member + 1);
+            self.violate(Invariant::LogMatching, detail);
             return end;
         };
-        if place < end {
-            if leads {
-                let what = format!("leader {} truncated its log of {end} entries after {after}", member + 1);
-                self.violate(Invariant::LeaderAppendOnly, what);
+        if ordinal < end {
+            if is_leader {
+                let detail = format!("leader {} truncated its log of {end} entries after {after}", member + 1);
+                self.violate(Invariant::LeaderAppendOnly, detail);
             }
-            if place < commit {
-                let what = format!("member {} truncated committed entries after {after}", member + 1);
-                self.violate(Invariant::StateMachineSafety, what);
+            if ordinal < commit {
+                let detail = format!("member {} truncated committed entries after {after}", member + 1);
+                self.violate(Invariant::StateMachineSafety, detail);
             }
-            self.members[member].truncate(place);
+            self.members[member].truncate(ordinal);
         }
         let mut before =
             self.members[member].log.last().map_or((Position::ZERO, 0), |logged| (logged.position, logged.prefix_hash));
         for entry in entries {
             let logged = EntryRecord { position: entry.position, prefix_hash: prefix_hash(before.1, entry), op: P::op_of(entry) };
-            let place = self.members[member].log.len() as u64 + 1;
-            if self.histories.record(place, before, logged).is_err() {
-                let what =
+            let ordinal = self.members[member].log.len() as u64 + 1;
+            if self.histories.record(ordinal, before, logged).is_err() {
+                let detail =
                     format!("log of member {} up to {} differs from another log with that position", member + 1, entry.position);
-                self.violate(Invariant::LogMatching, what);
+                self.violate(Invariant::LogMatching, detail);
             }
             before = (logged.position, logged.prefix_hash);
             self.members[member].log.push(logged);
@@ -61,24 +60,24 @@ impl<P: SystemUnderTest> Checker<P> {
 
     /// Checks that entries read from disk match those written.
     pub(crate) fn check_fetched(&mut self, member: usize, entries: &[Entry]) {
-        let wrong = entries.iter().find(|entry| {
+        let mismatch = entries.iter().find(|entry| {
             let known = self.histories.hash_before(entry.position).zip(self.histories.entry(entry.position));
             known.is_none_or(|(before, logged)| prefix_hash(before, entry) != logged.prefix_hash)
         });
-        if let Some(entry) = wrong {
-            let what = format!("member {} read entry {} with contents other than those written", member + 1, entry.position);
-            self.violate(Invariant::LogMatching, what);
+        if let Some(entry) = mismatch {
+            let detail = format!("member {} read entry {} with contents other than those written", member + 1, entry.position);
+            self.violate(Invariant::LogMatching, detail);
         }
     }
 }
 
 impl<P: SystemUnderTest> crate::checker::MemberRecord<P> {
     /// Truncates the log, including pending writes, after `ordinal`.
-    pub(crate) fn truncate(&mut self, place: u64) {
-        self.log.truncate(place as usize);
-        self.synced = self.synced.min(place);
+    pub(crate) fn truncate(&mut self, ordinal: u64) {
+        self.log.truncate(ordinal as usize);
+        self.synced = self.synced.min(ordinal);
         for pending in &mut self.pending {
-            pending.upto = pending.upto.min(place);
+            pending.upto = pending.upto.min(ordinal);
         }
     }
 }

@@ -15,11 +15,11 @@ use std::fmt;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum Invariant {
     /// Each term has at most one leader, ever (§5.2: Election Safety).
-    OneLeaderATerm,
+    OneLeaderPerTerm,
     /// A member votes at most once per term, even across restarts, and persists the vote before responding (§5.2, §5.4.1).
-    OneVoteATerm,
+    OneVotePerTerm,
     /// Term, commit index and applied index never decrease, and the hard state does not regress on restart.
-    NothingGoesBack,
+    MonotonicState,
     /// Logs that contain an entry with the same index and term are identical up to that entry (§5.3: Log Matching).
     LogMatching,
     /// A leader only appends (§5.3: Leader Append-Only).
@@ -29,11 +29,11 @@ pub enum Invariant {
     /// All members apply the same entry at each index, once and in order, even across restarts (§5.4.3: State Machine Safety).
     StateMachineSafety,
     /// A committed entry is synced on a quorum. No response is sent before the sync that it depends on.
-    SyncedBeforeSaid,
+    SyncBeforeAck,
     /// A leader commits by counting replicas only for entries of its current term (§5.4.2).
-    OwnTermByCounting,
+    CommitCurrentTermOnly,
     /// A result reported to a client survives every fault that the protocol must tolerate.
-    AnswersSurvive,
+    ResponsesAreDurable,
     /// A linearizable read reflects everything committed before it arrived. Each attempt uses a unique context.
     ReadsAreFresh,
     /// While a member serves lease reads in a term, no later term has a leader.
@@ -41,13 +41,13 @@ pub enum Invariant {
     /// Any two quorums of concurrently active configurations intersect.
     ConfigurationsOverlap,
     /// Learners never campaign, but do respond to vote requests.
-    LearnersAnswer,
+    LearnersRespondToVotes,
     /// A member that cannot reach a quorum, or whose log is behind, raises no other member's term.
-    NoNeedlessTerms,
+    NoDisruptiveTerms,
     /// A leader steps down at its first step after more than an election timeout without contact with a quorum.
-    LeaderHearsQuorum,
+    CheckQuorum,
     /// A snapshot is installed atomically and never replaces newer state.
-    SnapshotsAreWhole,
+    SnapshotIntegrity,
     /// A follower's match index is below its next index, within the leader's log, and monotonic within a term.
     ProgressIsSound,
     /// No crash, no unbounded queue, and no message to the sender itself or to an unknown member.
@@ -55,20 +55,20 @@ pub enum Invariant {
     /// No proposal is applied twice.
     AppliedOnce,
     /// A wiped or corrupt member neither votes nor counts toward a quorum until a leader has confirmed a commit index to it.
-    StrangersAbstain,
+    AbstainAfterDataLoss,
     /// Each operation takes effect atomically between its invocation and its response.
     Linearizability,
     /// A client never reads older data than before, whichever server it uses (ZooKeeper: sequential consistency).
-    ReadsNeverGoBack,
+    MonotonicReads,
     /// A connection's writes are applied in order and without gaps, and none is rejected due to overload (ZooKeeper: FIFO client
     /// order).
-    WritesKeepOrder,
+    FifoClientOrder,
     /// A read returns the state of the node at exactly the zxid in its reply (ZooKeeper).
     ReadsMatchTheirZxid,
     /// A client receives a watch event before any reply that reflects the change (ZooKeeper).
-    WatchesComeFirst,
+    WatchesPrecedeReplies,
     /// A session does not expire if its client has reached the leader within the session timeout (ZooKeeper).
-    SessionsEndOnTime,
+    NoEarlySessionExpiry,
     /// acceptedEpoch and currentEpoch are synced before any server relies on them. currentEpoch is never written before the
     /// initial history of its leader (Zab).
     EpochsAreDurable,
@@ -90,21 +90,21 @@ pub enum Invariant {
     /// A watcher that is notified of a revision has received all events up to it (etcd: Bookmarkable).
     WatchesAreBookmarked,
     /// A watcher is notified of a compaction if and only if its next revision was compacted.
-    WatchesHearOfCompaction,
+    WatchesReportCompaction,
     /// A require-leader stream is closed or rejected only after three election timeouts without a leader.
     WatchesOutliveLeaders,
     /// Requests that the index can serve read no values.
-    IndexAnswersAlone,
+    NoUnneededValueReads,
     /// No lease expires within its TTL of the last acknowledged keep-alive.
-    LeasesEndOnTime,
+    NoEarlyLeaseExpiry,
     /// Only a leader revokes expired leases, and only in its own term.
-    LeasesEndInTheirTerm,
+    LeasesExpireInLeaderTerm,
     /// All keys of a lease are deleted in one revision.
-    LeasesEndWhole,
+    AtomicLeaseRevocation,
     /// A new leader expires each lease after the remaining TTL of its last checkpoint.
-    LeasesKeepTheirTime,
+    LeaseTtlPreserved,
     /// The histories of an old and a re-bootstrapped cluster never mix, and data once stored on a quorum remains on some disk.
-    HistoriesStayApart,
+    HistoriesNeverMix,
     /// After the chaos phase, the healed core has a stable leader, serves all requests, and converges.
     Liveness,
 }
@@ -113,47 +113,47 @@ impl Invariant {
     /// The number in VERIFICATION.md; 0 for invariants without one.
     pub fn number(self) -> u8 {
         match self {
-            Invariant::OneLeaderATerm => 1,
-            Invariant::OneVoteATerm => 2,
-            Invariant::NothingGoesBack => 3,
+            Invariant::OneLeaderPerTerm => 1,
+            Invariant::OneVotePerTerm => 2,
+            Invariant::MonotonicState => 3,
             Invariant::LogMatching => 4,
             Invariant::LeaderAppendOnly => 5,
             Invariant::LeaderCompleteness => 6,
             Invariant::StateMachineSafety => 7,
-            Invariant::SyncedBeforeSaid => 8,
-            Invariant::OwnTermByCounting => 9,
-            Invariant::AnswersSurvive => 10,
+            Invariant::SyncBeforeAck => 8,
+            Invariant::CommitCurrentTermOnly => 9,
+            Invariant::ResponsesAreDurable => 10,
             Invariant::ReadsAreFresh => 11,
             Invariant::LeaseHasOneLeader => 12,
             Invariant::ConfigurationsOverlap => 13,
-            Invariant::LearnersAnswer => 14,
-            Invariant::NoNeedlessTerms => 15,
-            Invariant::LeaderHearsQuorum => 16,
-            Invariant::SnapshotsAreWhole => 17,
+            Invariant::LearnersRespondToVotes => 14,
+            Invariant::NoDisruptiveTerms => 15,
+            Invariant::CheckQuorum => 16,
+            Invariant::SnapshotIntegrity => 17,
             Invariant::ProgressIsSound => 19,
             Invariant::NoCrash => 20,
             Invariant::AppliedOnce => 21,
-            Invariant::StrangersAbstain => 22,
+            Invariant::AbstainAfterDataLoss => 22,
             Invariant::Linearizability
             | Invariant::WatchesAreOrdered
             | Invariant::WatchesAreUnique
             | Invariant::WatchesAreReliable
             | Invariant::WatchesAreAtomic
             | Invariant::WatchesAreBookmarked
-            | Invariant::WatchesHearOfCompaction
+            | Invariant::WatchesReportCompaction
             | Invariant::WatchesOutliveLeaders
-            | Invariant::IndexAnswersAlone
-            | Invariant::LeasesEndOnTime
-            | Invariant::LeasesEndInTheirTerm
-            | Invariant::LeasesEndWhole
-            | Invariant::LeasesKeepTheirTime
-            | Invariant::HistoriesStayApart
+            | Invariant::NoUnneededValueReads
+            | Invariant::NoEarlyLeaseExpiry
+            | Invariant::LeasesExpireInLeaderTerm
+            | Invariant::AtomicLeaseRevocation
+            | Invariant::LeaseTtlPreserved
+            | Invariant::HistoriesNeverMix
             | Invariant::Liveness
-            | Invariant::ReadsNeverGoBack
-            | Invariant::WritesKeepOrder
+            | Invariant::MonotonicReads
+            | Invariant::FifoClientOrder
             | Invariant::ReadsMatchTheirZxid
-            | Invariant::WatchesComeFirst
-            | Invariant::SessionsEndOnTime
+            | Invariant::WatchesPrecedeReplies
+            | Invariant::NoEarlySessionExpiry
             | Invariant::EpochsAreDurable
             | Invariant::HistoryIsPrefix
             | Invariant::MessagesAreLegal
@@ -177,7 +177,7 @@ pub struct Violation {
     /// The violated invariant.
     pub invariant: Invariant,
     /// Human-readable description.
-    pub what: String,
+    pub detail: String,
     /// The seed of the run.
     pub seed: u64,
     /// Total protocol steps up to the violation.
@@ -188,7 +188,7 @@ pub struct Violation {
 
 impl fmt::Display for Violation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Violation { invariant, what, seed, step, time } = self;
-        write!(f, "seed {seed}: invariant {invariant} violated at step {step}, {time}: {what}")
+        let Violation { invariant, detail, seed, step, time } = self;
+        write!(f, "seed {seed}: invariant {invariant} violated at step {step}, {time}: {detail}")
     }
 }

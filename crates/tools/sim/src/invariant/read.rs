@@ -8,12 +8,12 @@ use consensus::Position;
 impl<P: SystemUnderTest> Checker<P> {
     /// Checks a read that arrived when `committed_before` entries were committed, and was served from the state at `position`.
     pub(crate) fn check_read(&mut self, member: usize, committed_before: u64, position: Position) {
-        if self.histories.place(position).is_none_or(|place| place < committed_before) {
-            let what = format!(
+        if self.histories.ordinal(position).is_none_or(|ordinal| ordinal < committed_before) {
+            let detail = format!(
                 "member {} served a stale read at {position}: {committed_before} entries were committed when it arrived",
                 member + 1
             );
-            self.violate(Invariant::ReadsAreFresh, what);
+            self.violate(Invariant::ReadsAreFresh, detail);
         }
     }
 }

@@ -9,54 +9,57 @@ impl<P: SystemUnderTest> Checker<P> {
     /// Checks the start of a snapshot installation.
     pub(crate) fn on_install(&mut self, member: usize, position: Position) {
         let commit = self.members[member].commit;
-        let committed = self.histories.place(position).filter(|&place| {
-            self.committed.get((place as usize).wrapping_sub(1)).is_some_and(|logged| logged.position == position)
+        let committed = self.histories.ordinal(position).filter(|&ordinal| {
+            self.committed.get((ordinal as usize).wrapping_sub(1)).is_some_and(|logged| logged.position == position)
         });
-        let Some(place) = committed else {
-            let what = format!("member {} is installing a snapshot at uncommitted position {position}", member + 1);
-            return self.violate(Invariant::SnapshotsAreWhole, what);
+        let Some(ordinal) = committed else {
+            let detail = format!("member {} is installing a snapshot at uncommitted position {position}", member + 1);
+            return self.violate(Invariant::SnapshotIntegrity, detail);
         };
-        if place <= commit {
-            let what = format!("member {} is installing a snapshot at {position}, which it has already committed", member + 1);
-            self.violate(Invariant::SnapshotsAreWhole, what);
+        if ordinal <= commit {
+            let detail = format!("member {} is installing a snapshot at {position}, which it has already committed", member + 1);
+            self.violate(Invariant::SnapshotIntegrity, detail);
         }
         // The old log stays on disk until the snapshot is installed. Only its committed prefix counts as synced.
         let record = &mut self.members[member];
-        let both = record.log.len().min(place as usize);
-        let agreed = (commit as usize..both).take_while(|&at| record.log[at] == self.committed[at]).count() as u64;
-        record.truncate(commit + agreed);
+        let overlap = record.log.len().min(ordinal as usize);
+        let matching = (commit as usize..overlap).take_while(|&index| record.log[index] == self.committed[index]).count() as u64;
+        record.truncate(commit + matching);
         record.log.clear();
-        record.log.extend_from_slice(&self.committed[..place as usize]);
+        record.log.extend_from_slice(&self.committed[..ordinal as usize]);
     }
 
     /// Records that a snapshot is installed and durable.
     pub(crate) fn on_installed(&mut self, member: usize, position: Position) {
-        let place = self.histories.place(position);
+        let ordinal = self.histories.ordinal(position);
         let record = &mut self.members[member];
-        if place == Some(record.applied) {
+        if ordinal == Some(record.applied) {
             record.synced = record.synced.max(record.applied);
             record.snapshot = record.snapshot.max(record.applied);
             record.installs += 1;
         } else {
-            let what = format!("member {} installed a snapshot at {position}, but its state machine is at a different position", member + 1);
-            self.violate(Invariant::SnapshotsAreWhole, what);
+            let detail = format!(
+                "member {} installed a snapshot at {position}, but its state machine is at a different position",
+                member + 1
+            );
+            self.violate(Invariant::SnapshotIntegrity, detail);
         }
     }
 
     /// Checks a state machine restored from a snapshot.
     pub(crate) fn restored(&mut self, member: usize, position: Position, digest: Option<u64>) {
-        let place = self.histories.place(position);
-        if digest.is_some_and(|digest| !self.histories.digest_agrees(position, digest)) {
-            let what = format!("snapshot of member {} at {position} does not match the applied state", member + 1);
-            self.violate(Invariant::SnapshotsAreWhole, what);
+        let ordinal = self.histories.ordinal(position);
+        if digest.is_some_and(|digest| !self.histories.digest_matches(position, digest)) {
+            let detail = format!("snapshot of member {} at {position} does not match the applied state", member + 1);
+            self.violate(Invariant::SnapshotIntegrity, detail);
         }
-        self.members[member].applied = place.unwrap_or(0);
+        self.members[member].applied = ordinal.unwrap_or(0);
     }
 
     /// Records that a local snapshot was reported to the member as durable.
     pub(crate) fn snapshot_saved(&mut self, member: usize, position: Position) {
-        let place = self.histories.place(position).unwrap_or(0);
+        let ordinal = self.histories.ordinal(position).unwrap_or(0);
         let record = &mut self.members[member];
-        record.snapshot = record.snapshot.max(place);
+        record.snapshot = record.snapshot.max(ordinal);
     }
 }

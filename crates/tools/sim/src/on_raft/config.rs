@@ -2,30 +2,30 @@
 
 use crate::fault::Fault;
 use crate::options::{SimOptions, SwitchableMechanism};
-use consensus::{Chance, NodeId};
+use consensus::{NodeId, Rng};
 use std::time::Duration;
 
 /// Disabled in runs with lease reads, which rely on clocks.
 const CLOCK_FAULTS: [Fault; 3] = [Fault::ClockDrift, Fault::ClockJump, Fault::ClockFreeze];
 
-pub(super) fn draw(options: &SimOptions, chance: &mut Chance) -> raft::Config {
-    let lease_reads = options.is_on(SwitchableMechanism::LeaseReads) && chance.one_in(1, 4);
+pub(super) fn generate(options: &SimOptions, rng: &mut Rng) -> raft::Config {
+    let lease_reads = options.is_enabled(SwitchableMechanism::LeaseReads) && rng.one_in(1, 4);
     let mut config = raft::Config::new(NodeId(1));
-    let heartbeat = [100, 100, 100, 20, 300][chance.below(5) as usize];
+    let heartbeat = [100, 100, 100, 20, 300][rng.below(5) as usize];
     config.heartbeat_interval = Duration::from_millis(heartbeat);
     config.election_timeout = Duration::from_millis(10 * heartbeat);
-    config.pre_vote = options.is_on(SwitchableMechanism::PreVote) && !chance.one_in(1, 8);
-    config.check_quorum = options.is_on(SwitchableMechanism::CheckQuorum);
-    config.vote_lease = options.is_on(SwitchableMechanism::Lease);
-    config.early_election = options.is_on(SwitchableMechanism::EarlyElection);
+    config.pre_vote = options.is_enabled(SwitchableMechanism::PreVote) && !rng.one_in(1, 8);
+    config.check_quorum = options.is_enabled(SwitchableMechanism::CheckQuorum);
+    config.vote_lease = options.is_enabled(SwitchableMechanism::Lease);
+    config.early_election = options.is_enabled(SwitchableMechanism::EarlyElection);
     config.lease_reads = lease_reads;
-    config.inflight_messages_max = [512, 16, 2][chance.below(3) as usize];
-    config.inflight_bytes_max = [8 << 20, 8 << 10][chance.below(2) as usize];
-    config.cache_bytes_max = [32 << 20, 16 << 10, 1 << 10][chance.below(3) as usize];
+    config.inflight_messages_max = [512, 16, 2][rng.below(3) as usize];
+    config.inflight_bytes_max = [8 << 20, 8 << 10][rng.below(2) as usize];
+    config.cache_bytes_max = [32 << 20, 16 << 10, 1 << 10][rng.below(3) as usize];
     // Short, so that a run needs many snapshots.
     config.catching_up = Duration::from_secs(1);
-    config.uncommitted_bytes_max = [64 << 20, 32 << 10][chance.below(2) as usize];
-    config.apply_bytes_max = [1 << 20, 2 << 10][chance.below(2) as usize];
+    config.uncommitted_bytes_max = [64 << 20, 32 << 10][rng.below(2) as usize];
+    config.apply_bytes_max = [1 << 20, 2 << 10][rng.below(2) as usize];
     #[cfg(feature = "mutants")]
     if let Some(crate::options::Mutant::Raft(mutant)) = options.mutant {
         config.mutant = Some(mutant);

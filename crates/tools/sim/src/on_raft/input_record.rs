@@ -37,7 +37,7 @@ pub(crate) enum InputSummary {
 pub(crate) enum CheckerMessageSummary {
     /// A vote or pre-vote request.
     VoteRequest {
-        pre: bool,
+        pre_vote: bool,
         /// The end of the candidate's log.
         last: Position,
     },
@@ -63,8 +63,8 @@ pub(super) fn input_record(input: &Input<Message>) -> InputSummary {
             from: member_index(*from),
             term: message.term,
             message: match &message.body {
-                Body::RequestPreVote { last } => CheckerMessageSummary::VoteRequest { pre: true, last: *last },
-                Body::RequestVote { last, .. } => CheckerMessageSummary::VoteRequest { pre: false, last: *last },
+                Body::RequestPreVote { last } => CheckerMessageSummary::VoteRequest { pre_vote: true, last: *last },
+                Body::RequestVote { last, .. } => CheckerMessageSummary::VoteRequest { pre_vote: false, last: *last },
                 Body::TimeoutNow => CheckerMessageSummary::TimeoutNow,
                 Body::HeartbeatAck { context } if !context.is_empty() => {
                     CheckerMessageSummary::HeartbeatAck(ContextHash::of(context))

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use consensus::{Configuration, NodeId, Position, RestoreError, Snapshot};
 use etcd_storage::OpenError;
 use std::fmt;
-use storage::{Fault, Log, LogOptions, RecoveredLogMetadata};
+use storage::{DiskError, Log, LogOptions, RecoveredLogMetadata};
 
 /// The storage of a state machine.
 pub(crate) trait MachineStorage: Sized + 'static {
@@ -16,12 +16,8 @@ pub(crate) trait MachineStorage: Sized + 'static {
     type Sealed;
 
     /// Opens a member's data directory. Returns `None` if it is empty and `may_create` is false.
-    fn open(
-        disk: storage::Disk,
-        options: LogOptions,
-        id: NodeId,
-        may_create: bool,
-    ) -> Result<Option<OpenedFolder<Self>>, OpenError>;
+    fn open(disk: storage::Disk, options: LogOptions, id: NodeId, may_create: bool)
+    -> Result<Option<OpenedDir<Self>>, OpenError>;
     /// Loads the stored state machine, if any. Called once per process.
     fn machine(&mut self) -> Result<Option<Self::Machine>, StorageFailure>;
     /// The newest snapshot that can be sent to a peer.
@@ -31,27 +27,27 @@ pub(crate) trait MachineStorage: Sized + 'static {
     /// Syncs a received snapshot.
     fn seal(writing: Self::Writing) -> Result<Self::Sealed, StorageFailure>;
     /// Removes a rejected snapshot.
-    fn discard(sealed: Self::Sealed) -> Result<(), Fault>;
+    fn discard(sealed: Self::Sealed) -> Result<(), DiskError>;
     /// Installs a snapshot in place of the log and of older snapshots.
     fn install(
         &mut self,
         log: &mut Log,
         sealed: Self::Sealed,
-        older: usize,
+        retained: usize,
     ) -> Result<(SnapshotMeta, Self::Machine), StorageFailure>;
     /// Compacts the log up to and including `upto`, but not beyond the durable state.
-    fn cut(&self, log: &mut Log, upto: u64) -> Result<(), Fault>;
+    fn compact(&self, log: &mut Log, upto: u64) -> Result<(), DiskError>;
 
     /// See [`crate::system_under_test::Store::write_chunk`].
-    fn write_chunk(&mut self, snapshot: &Snapshot, chunk: &Bytes) -> Result<(), Fault>;
+    fn write_chunk(&mut self, snapshot: &Snapshot, chunk: &Bytes) -> Result<(), DiskError>;
     /// See [`crate::system_under_test::Store::snapshot_in_progress`].
-    fn taking(&self) -> Option<Position>;
+    fn snapshot_in_progress(&self) -> Option<Position>;
     /// See [`crate::system_under_test::Store::publish`].
-    fn publish(&mut self, older: usize) -> Result<(), Fault>;
+    fn publish(&mut self, retained: usize) -> Result<(), DiskError>;
 }
 
 /// An open data directory.
-pub(crate) struct OpenedFolder<K> {
+pub(crate) struct OpenedDir<K> {
     pub(crate) recovered: RecoveredLogMetadata,
     pub(crate) log: Log,
     pub(crate) machine_storage: K,
@@ -83,7 +79,7 @@ pub(crate) enum StorageFailure {
     /// An I/O error.
     Disk(String),
     /// The stored data is corrupt or invalid.
-    Damaged(String),
+    Corrupt(String),
     /// A peer's snapshot is invalid.
     Undecodable(RestoreError),
 }
@@ -91,14 +87,14 @@ pub(crate) enum StorageFailure {
 impl fmt::Display for StorageFailure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            StorageFailure::Disk(what) | StorageFailure::Damaged(what) => f.write_str(what),
+            StorageFailure::Disk(detail) | StorageFailure::Corrupt(detail) => f.write_str(detail),
             StorageFailure::Undecodable(error) => error.fmt(f),
         }
     }
 }
 
-impl From<Fault> for StorageFailure {
-    fn from(fault: Fault) -> StorageFailure {
-        StorageFailure::Disk(fault.to_string())
+impl From<DiskError> for StorageFailure {
+    fn from(error: DiskError) -> StorageFailure {
+        StorageFailure::Disk(error.to_string())
     }
 }

@@ -28,13 +28,13 @@ use crate::plan::Plan;
 use crate::registers::{PlainFormat, RegisterMachine, RegisterMap};
 use crate::system_under_test::{CoreOutput, ResponseOf, SystemUnderTest};
 use crate::world::{SimEvent, World, id};
-use consensus::{Chance, Configuration, Entry, Input, Instant, LinkKind, NodeId, Position, Promise, SmallMap, Snapshot};
+use consensus::{Configuration, Entry, HardState, Input, Instant, LinkKind, NodeId, Position, Rng, SmallMap, Snapshot};
 use input_record::InputSummary;
 use links::{Links, RaftWorldEvent};
 use machine_storage::MachineStorage;
 use raft::Message;
 use record::{RaftCheckerState, RaftMemberCheckerState};
-use replica::Answer;
+use replica::RequestResult;
 use snapshot_storage::SnapshotStorage;
 use std::marker::PhantomData;
 use std::time::Duration;
@@ -57,7 +57,7 @@ pub(crate) trait Stack: Sized + 'static {
     /// See [`SystemUnderTest::HAS_DATA_FILE`].
     const HAS_DATA_FILE: bool = false;
     /// Whether the state machine's membership starts empty, so that the initial members must be registered.
-    const LISTS_FOUNDERS: bool = false;
+    const REGISTERS_INITIAL_MEMBERS: bool = false;
 
     fn codec() -> Self::Codec;
     /// Creates an empty state machine for a member without stored data.
@@ -65,11 +65,17 @@ pub(crate) trait Stack: Sized + 'static {
     /// The entry's operation number, or 0 if it has none.
     fn op_of(entry: &Entry) -> u64;
     /// Prepares a restored machine for a member's process.
-    fn adopt(_world: &World<Raft<Self>>, _member: usize, _machine: &mut Self::Machine) {}
+    fn prepare_machine(_world: &World<Raft<Self>>, _member: usize, _machine: &mut Self::Machine) {}
     /// See [`SystemUnderTest::start_clients`].
     fn start_clients(_world: &mut World<Raft<Self>>) {}
     /// See [`SystemUnderTest::respond_to_client`].
-    fn answer_client(_world: &mut World<Raft<Self>>, _member: usize, _token: u64, _answer: Answer<ResponseOf<Raft<Self>>>) {}
+    fn respond_to_client(
+        _world: &mut World<Raft<Self>>,
+        _member: usize,
+        _token: u64,
+        _response: RequestResult<ResponseOf<Raft<Self>>>,
+    ) {
+    }
     /// See [`SystemUnderTest::after_event`].
     fn after_event(_world: &mut World<Raft<Self>>, _member: usize) {}
     /// See [`SystemUnderTest::check_clients_in_calm`].
@@ -89,7 +95,7 @@ pub(crate) trait Stack: Sized + 'static {
     /// See [`SystemUnderTest::adjust_replica_options`].
     fn adjust_replica_options(_options: &mut replica::Options) {}
     /// Handles the scheduled event with this number.
-    fn on_stack_event(_world: &mut World<Raft<Self>>, _errand: u64) {}
+    fn on_stack_event(_world: &mut World<Raft<Self>>, _event: u64) {}
 }
 
 /// The register map.
@@ -140,7 +146,7 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
         describe::describe_message(message)
     }
 
-    fn messages_under_way(world: &World<Self>) -> Vec<(usize, usize, &raft::Message)> {
+    fn messages_in_flight(world: &World<Self>) -> Vec<(usize, usize, &raft::Message)> {
         let message = |event| match event {
             &SimEvent::Link(RaftWorldEvent::Deliver { from, to, ref message, .. }) => Some((from, to, message)),
             _ => None,
@@ -148,12 +154,12 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
         world.event_queue.scheduled().filter_map(message).collect()
     }
 
-    fn draw_config(options: &SimOptions, chance: &mut Chance) -> raft::Config {
-        config::draw(options, chance)
+    fn random_config(options: &SimOptions, rng: &mut Rng) -> raft::Config {
+        config::generate(options, rng)
     }
 
-    fn adjust_config(config: &mut raft::Config, chance: &mut Chance) {
-        config.message_bytes_max = [1 << 20, 4_000, 600][chance.below(3) as usize];
+    fn adjust_config(config: &mut raft::Config, rng: &mut Rng) {
+        config.message_bytes_max = [1 << 20, 4_000, 600][rng.below(3) as usize];
     }
 
     fn supports_fault(config: &raft::Config, fault: Fault) -> bool {
@@ -192,13 +198,13 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
 
     fn start_clients(world: &mut World<Raft<S>>) {
         S::start_clients(world);
-        if world.plan.newcomers > 0 {
+        if world.plan.joins_max > 0 {
             world.schedule_operator();
         }
     }
 
-    fn answer_client(world: &mut World<Raft<S>>, member: usize, token: u64, answer: Answer<ResponseOf<Raft<S>>>) {
-        S::answer_client(world, member, token, answer);
+    fn respond_to_client(world: &mut World<Raft<S>>, member: usize, token: u64, response: RequestResult<ResponseOf<Raft<S>>>) {
+        S::respond_to_client(world, member, token, response);
     }
 
     fn after_event(world: &mut World<Raft<S>>, member: usize) {
@@ -207,8 +213,8 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
 
     fn check_counts(world: &World<Raft<S>>) -> SmallMap<&'static str, u64> {
         let mut counts = S::check_counts(world);
-        if world.plan.newcomers > 0 {
-            counts.insert("membership changes", world.checker.borrow().protocol.changes_made());
+        if world.plan.joins_max > 0 {
+            counts.insert("membership changes", world.checker.borrow().protocol.change_count());
         }
         counts
     }
@@ -244,32 +250,32 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
     fn new_core(
         world: &mut World<Raft<S>>,
         member: usize,
-        found: &RecoveredState,
+        state: &RecoveredState,
         _store: &mut RaftStore<S::MachineStorage>,
         configuration: &Configuration,
         now: Instant,
     ) -> raft::Raft {
         let recovered = raft::Recovered {
-            promise: found.promise,
-            base: found.base,
-            terms: found.runs.iter().map(|(first, _)| (first.index, first.epoch)).collect(),
-            last: found.last.index,
-            applied: found.applied,
+            promise: state.hard_state,
+            base: state.base,
+            terms: state.runs.iter().map(|(first, _)| (first.index, first.epoch)).collect(),
+            last: state.last.index,
+            applied: state.applied,
             configuration: configuration.clone(),
         };
-        let it = &mut world.members[member];
+        let node = &mut world.members[member];
         // Corruption at the end of a log looks like a torn write, so the operator who repairs the disk configures the member to
         // abstain.
-        let config = raft::Config { id: id(member), abstains: it.damaged, ..world.plan.config.clone() };
-        raft::Raft::new(config, recovered, it.chance.draw(), now)
+        let config = raft::Config { id: id(member), abstains: node.corrupt, ..world.plan.config.clone() };
+        raft::Raft::new(config, recovered, node.rng.draw(), now)
     }
 
-    fn describe_start(found: &RecoveredState) -> String {
-        let Promise { epoch, vote, committed, .. } = found.promise;
+    fn describe_start(state: &RecoveredState) -> String {
+        let HardState { epoch, vote, committed, .. } = state.hard_state;
         let vote = vote.map_or_else(|| "no vote".to_owned(), |vote| format!("voted for m{vote}"));
         format!(
             "in term {epoch}, {vote}, commit index {committed}, log from {} to {}, snapshot at {}",
-            found.base, found.last.index, found.applied
+            state.base, state.last.index, state.applied
         )
     }
 
@@ -302,7 +308,7 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
         world.close_links(member);
     }
 
-    fn on_cut(world: &mut World<Raft<S>>, from: usize, to: usize) {
+    fn on_path_blocked(world: &mut World<Raft<S>>, from: usize, to: usize) {
         world.schedule_link_timeout(from, to);
         world.schedule_link_timeout(to, from);
     }
@@ -327,8 +333,8 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
         unreachable!("Raft does not open or close links")
     }
 
-    fn discard_arrived(world: &mut World<Raft<S>>, member: usize) {
-        world.discard_arrived(member);
+    fn discard_received_snapshot(world: &mut World<Raft<S>>, member: usize) {
+        world.discard_received_snapshot(member);
     }
 
     fn on_link_event(world: &mut World<Raft<S>>, link_event: RaftWorldEvent) {
@@ -336,19 +342,19 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
             RaftWorldEvent::Deliver { from, to, from_incarnation, route, message } => {
                 world.on_deliver(from, to, from_incarnation, route, message)
             }
-            RaftWorldEvent::Dial { at, peer, incarnation } => world.on_dial(at, peer, incarnation),
-            RaftWorldEvent::Hangup { at, peer, incarnation, peer_incarnation } => {
-                world.on_hangup(at, peer, incarnation, peer_incarnation)
+            RaftWorldEvent::Dial { member, peer, incarnation } => world.on_dial(member, peer, incarnation),
+            RaftWorldEvent::Hangup { member, peer, incarnation, peer_incarnation } => {
+                world.on_hangup(member, peer, incarnation, peer_incarnation)
             }
-            RaftWorldEvent::LinkTimeout { at, peer, incarnation } => world.on_link_timeout(at, peer, incarnation),
+            RaftWorldEvent::LinkTimeout { member, peer, incarnation } => world.on_link_timeout(member, peer, incarnation),
             RaftWorldEvent::SnapshotTransfer(transfer) => world.on_snapshot_transfer(transfer),
             RaftWorldEvent::OperatorActs => world.on_operator(),
             RaftWorldEvent::StackEvent { event, .. } => S::on_stack_event(world, event),
         }
     }
 
-    fn newcomers(options: &SimOptions) -> usize {
-        operator::newcomers(options)
+    fn joins_max(options: &SimOptions) -> usize {
+        operator::joins_max(options)
     }
 
     fn can_lose(world: &World<Raft<S>>, member: usize) -> bool {
@@ -363,12 +369,12 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
         world.checker.borrow().protocol.newest().clone()
     }
 
-    fn accepts_copy(world: &World<Raft<S>>, at: usize, of: usize, caller: u64) -> bool {
-        world.accepts_caller(at, of, caller)
+    fn accepts_copy(world: &World<Raft<S>>, member: usize, original: usize, caller: u64) -> bool {
+        world.accepts_caller(member, original, caller)
     }
 
-    fn drop_link_for_copy(world: &mut World<Raft<S>>, at: usize, of: usize) {
-        world.give_up_link(at, of);
+    fn drop_link_for_copy(world: &mut World<Raft<S>>, member: usize, original: usize) {
+        world.drop_link(member, original);
     }
 
     fn protocol_record(plan: &Plan<Raft<S>>) -> RaftCheckerState {
@@ -383,8 +389,8 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
         checker.configuration_of(member).is_quorum(holds)
     }
 
-    fn on_committed(checker: &mut Checker<Raft<S>>, place: u64, logged: EntryRecord) {
-        checker.protocol.on_committed(place, logged);
+    fn on_committed(checker: &mut Checker<Raft<S>>, ordinal: u64, logged: EntryRecord) {
+        checker.protocol.on_committed(ordinal, logged);
     }
 
     fn check_commit_decision(checker: &mut Checker<Raft<S>>, member: usize) {
@@ -410,29 +416,29 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
         checker.on_step(member, now, input_record, outputs, core);
     }
 
-    fn on_promise(checker: &mut Checker<Raft<S>>, member: usize, before: Promise, promise: Promise) {
-        checker.check_vote(member, before, promise);
+    fn on_hard_state(checker: &mut Checker<Raft<S>>, member: usize, before: HardState, hard_state: HardState) {
+        checker.check_vote(member, before, hard_state);
     }
 
-    fn promise_synced(checker: &mut Checker<Raft<S>>, member: usize, promise: Promise) {
-        checker.vote_synced(member, promise);
+    fn on_hard_state_synced(checker: &mut Checker<Raft<S>>, member: usize, hard_state: HardState) {
+        checker.vote_synced(member, hard_state);
     }
 
-    fn on_start(checker: &mut Checker<Raft<S>>, member: usize, found: &RecoveredState) {
+    fn on_start(checker: &mut Checker<Raft<S>>, member: usize, state: &RecoveredState) {
         let record = &mut checker.members[member];
         // A write can carry a commit index that covers its own entries. If they are lost in a torn write, the index is clamped.
-        let held = found.promise.committed.min(found.last.index);
-        (record.promise.committed, record.promise_synced.committed) = (held, held);
+        let commit = state.hard_state.committed.min(state.last.index);
+        (record.hard_state.committed, record.hard_state_synced.committed) = (commit, commit);
         let protocol = &mut record.protocol;
-        protocol.told_applied = found.applied.index;
+        protocol.reported_applied = state.applied.index;
         protocol.transfer_term = 0;
         protocol.round = None;
         protocol.before_snapshot = None;
         protocol.linked_incarnations.fill(0);
-        protocol.ended_incarnations.fill(0);
-        protocol.heard_incarnations.fill(0);
+        protocol.exited_incarnations.fill(0);
+        protocol.received_incarnations.fill(0);
         protocol.vote_requests.fill([(0, Position::ZERO); 2]);
-        checker.remember_votes(member, found.promise);
+        checker.recover_votes(member, state.hard_state);
     }
 
     fn on_commit_advanced(checker: &mut Checker<Raft<S>>, member: usize, logged: EntryRecord) {

@@ -5,7 +5,7 @@ use crate::invariant::Invariant;
 use crate::on_raft::input_record::{CheckerMessageSummary, InputSummary};
 use crate::on_raft::{Raft, Stack};
 use consensus::{Consensus, Instant, NodeId, Output, Role};
-use raft::{Body, Decision, Message, Refusal, VoteKind};
+use raft::{Body, Decision, Message, VoteKind, VoteRejection};
 
 impl<S: Stack> Checker<Raft<S>> {
     /// Checks a step. `now` is the member's local time.
@@ -17,16 +17,16 @@ impl<S: Stack> Checker<Raft<S>> {
         outputs: &[Output<Message, Decision>],
         raft: &raft::Raft,
     ) {
-        let was_away = |output: &Output<Message, Decision>| matches!(output, Output::Explain(Decision::WasAway { .. }));
-        self.note_step(member, now, outputs.iter().any(was_away));
+        let was_paused = |output: &Output<Message, Decision>| matches!(output, Output::Explain(Decision::WasAway { .. }));
+        self.record_step(member, now, outputs.iter().any(was_paused));
         if let InputSummary::SnapshotArrived(position) = input_record {
-            self.check_snapshot_taken(member, position, outputs, raft);
+            self.check_snapshot_accepted(member, position, outputs, raft);
         }
         let record = &mut self.members[member];
         if let InputSummary::Applied(position) | InputSummary::SnapshotInstalled(position) = input_record {
-            record.protocol.told_applied = record.protocol.told_applied.max(position.index);
+            record.protocol.reported_applied = record.protocol.reported_applied.max(position.index);
         }
-        record.protocol.leads = if record.is_leader() { record.term } else { 0 };
+        record.protocol.leader_term = if record.is_leader() { record.term } else { 0 };
         self.on_input(member, now, input_record);
         self.check_learner(member, input_record, outputs);
         for output in outputs {
@@ -34,7 +34,7 @@ impl<S: Stack> Checker<Raft<S>> {
                 Output::Persist(persist) => self.on_persist(member, persist),
                 Output::Send { to, message } => self.on_send(member, *to, message),
                 Output::ChangeRole { epoch, role } => self.on_role(member, now, *epoch, *role),
-                Output::ReadReady { id } if matches!(input_record, InputSummary::Read(asked) if asked == *id) => {
+                Output::ReadReady { id } if matches!(input_record, InputSummary::Read(requested) if requested == *id) => {
                     self.check_lease_read(member)
                 }
                 Output::InstallSnapshot { snapshot, .. } => {
@@ -46,8 +46,9 @@ impl<S: Stack> Checker<Raft<S>> {
                     self.check_pre_vote(member, *term, *candidate)
                 }
                 Output::Explain(
-                    Decision::KeptWaiting { leader, .. } | Decision::RefusedVote { because: Refusal::Lease { leader, .. }, .. },
-                ) => self.check_vote_refusal(member, *leader),
+                    Decision::KeptWaiting { leader, .. }
+                    | Decision::RefusedVote { because: VoteRejection::Lease { leader, .. }, .. },
+                ) => self.check_vote_rejection(member, *leader),
                 _ => {}
             }
         }
@@ -58,11 +59,11 @@ impl<S: Stack> Checker<Raft<S>> {
             self.on_heartbeat_ack(member, from, context);
         }
         self.check_commit(member, raft.committed());
-        if self.members[member].damaged {
+        if self.members[member].corrupt {
             self.check_abstention(member, raft.abstains());
         }
         if self.members[member].is_leader() {
-            self.check_quorum_heard(member, now);
+            self.check_quorum_contact(member, now);
             if matches!(input_record, InputSummary::Received { .. }) {
                 self.check_progress(member, raft);
             }
@@ -74,10 +75,10 @@ impl<S: Stack> Checker<Raft<S>> {
         match input_record {
             InputSummary::Received { from, term, message } => {
                 if record.is_leader() && term == record.term {
-                    record.protocol.last_heard[from] = now;
+                    record.protocol.last_contact[from] = now;
                 }
                 match message {
-                    CheckerMessageSummary::VoteRequest { pre, last } => {
+                    CheckerMessageSummary::VoteRequest { pre_vote: pre, last } => {
                         record.protocol.vote_requests[from][usize::from(pre)] = (term, last)
                     }
                     CheckerMessageSummary::TimeoutNow => record.protocol.transfer_term = term,
@@ -103,18 +104,21 @@ impl<S: Stack> Checker<Raft<S>> {
 
     fn on_send(&mut self, member: usize, to: NodeId, message: &Message) {
         let Some(to) = self.member_of(to).filter(|&to| to != member) else {
-            return self.violate(Invariant::NoCrash, format!("member {} sent a message to itself or to an unknown member ({to})", member + 1));
+            return self.violate(
+                Invariant::NoCrash,
+                format!("member {} sent a message to itself or to an unknown member ({to})", member + 1),
+            );
         };
-        let takes_part = matches!(
+        let participates = matches!(
             message.body,
             Body::Vote { granted: true }
                 | Body::PreVote { granted: true }
                 | Body::RequestVote { .. }
                 | Body::RequestPreVote { .. }
         );
-        if takes_part && self.members[member].damaged {
+        if participates && self.members[member].corrupt {
             self.violate(
-                Invariant::StrangersAbstain,
+                Invariant::AbstainAfterDataLoss,
                 format!("member {} took part in an election after losing synced data", member + 1),
             );
         }
@@ -139,8 +143,8 @@ impl<S: Stack> Checker<Raft<S>> {
         let before = (record.term, record.role);
         (record.term, record.role) = (term, role);
         if term < before.0 {
-            let what = format!("term of member {} regressed from {} to {term}", member + 1, before.0);
-            self.violate(Invariant::NothingGoesBack, what);
+            let detail = format!("term of member {} regressed from {} to {term}", member + 1, before.0);
+            self.violate(Invariant::MonotonicState, detail);
         }
         if role == Role::Leader && before != (term, Role::Leader) {
             self.on_leader_elected(member, now);

@@ -45,13 +45,13 @@ pub(crate) struct SettingsForInvariants {
 #[derive(Debug)]
 pub(crate) struct RaftMemberCheckerState {
     /// Highest applied ordinal reported to the protocol.
-    pub(super) told_applied: u64,
+    pub(super) reported_applied: u64,
     /// The member's term if it was leader at the start of this step, otherwise 0.
-    pub(super) leads: u64,
+    pub(super) leader_term: u64,
     /// Terms with an unsynced vote.
-    pub(super) open_votes: Vec<u64>,
+    pub(super) unsynced_votes: Vec<u64>,
     /// Leader only: local time of the last message from each member in this term.
-    pub(super) last_heard: Vec<Instant>,
+    pub(super) last_contact: Vec<Instant>,
     /// Leader only: earliest time at which it may have to step down.
     pub(super) quorum_valid_until: Instant,
     /// Local times of the last step and of the last resumption from a pause.
@@ -64,8 +64,8 @@ pub(crate) struct RaftMemberCheckerState {
     /// The incarnation of each connected peer.
     pub(super) linked_incarnations: Vec<u64>,
     /// Per peer: the last incarnation reported as exited, and the last from which a message was received.
-    pub(super) ended_incarnations: Vec<u64>,
-    pub(super) heard_incarnations: Vec<u64>,
+    pub(super) exited_incarnations: Vec<u64>,
+    pub(super) received_incarnations: Vec<u64>,
     /// The last log position before the snapshot being installed. Until the install completes, the member votes with this
     /// position and has acknowledged nothing beyond it.
     pub(super) before_snapshot: Option<Position>,
@@ -102,29 +102,32 @@ impl RaftCheckerState {
 
 impl RaftCheckerState {
     /// Applies the membership change in a committed entry, if any.
-    pub(super) fn on_committed(&mut self, place: u64, logged: EntryRecord) {
+    pub(super) fn on_committed(&mut self, ordinal: u64, logged: EntryRecord) {
         if let Some(change) = self.changes.get(&logged.op) {
             let after = change.applied_to(self.newest());
-            self.configurations.push((place, after));
+            self.configurations.push((ordinal, after));
         }
     }
 
     /// The active configuration after applying up to `ordinal`.
-    pub(super) fn configuration_at(&self, place: u64) -> &Configuration {
-        let later = self.configurations.partition_point(|&(from, _)| from <= place);
+    pub(super) fn configuration_at(&self, ordinal: u64) -> &Configuration {
+        let later = self.configurations.partition_point(|&(from, _)| from <= ordinal);
         &self.configurations[later - 1].1
     }
 
     /// The predecessor of the configuration at `ordinal`, or the initial one if it has none.
-    pub(super) fn configuration_before(&self, place: u64) -> &Configuration {
-        let later = self.configurations.partition_point(|&(from, _)| from <= place);
+    pub(super) fn configuration_before(&self, ordinal: u64) -> &Configuration {
+        let later = self.configurations.partition_point(|&(from, _)| from <= ordinal);
         &self.configurations[later.saturating_sub(2)].1
     }
 
     /// The ordinal of the first effective change after `ordinal`.
-    pub(super) fn next_change(&self, place: u64) -> Option<u64> {
-        let present = self.configuration_at(place);
-        self.configurations.iter().find(|(from, configuration)| *from > place && configuration != present).map(|&(from, _)| from)
+    pub(super) fn next_change(&self, ordinal: u64) -> Option<u64> {
+        let current = self.configuration_at(ordinal);
+        self.configurations
+            .iter()
+            .find(|(from, configuration)| *from > ordinal && configuration != current)
+            .map(|&(from, _)| from)
     }
 
     /// The configuration after all committed changes.
@@ -133,12 +136,12 @@ impl RaftCheckerState {
     }
 
     /// The configuration before the last committed change.
-    pub(super) fn last_but_one(&self) -> Option<&Configuration> {
+    pub(super) fn previous(&self) -> Option<&Configuration> {
         self.configurations.iter().rev().nth(1).map(|(_, configuration)| configuration)
     }
 
     /// Number of committed changes.
-    pub(super) fn changes_made(&self) -> u64 {
+    pub(super) fn change_count(&self) -> u64 {
         self.configurations.len() as u64 - 1
     }
 
@@ -151,18 +154,18 @@ impl RaftCheckerState {
 impl RaftMemberCheckerState {
     pub(super) fn new(members: usize) -> RaftMemberCheckerState {
         RaftMemberCheckerState {
-            told_applied: 0,
-            leads: 0,
-            open_votes: Vec::new(),
-            last_heard: vec![Instant::ZERO; members],
+            reported_applied: 0,
+            leader_term: 0,
+            unsynced_votes: Vec::new(),
+            last_contact: vec![Instant::ZERO; members],
             quorum_valid_until: Instant::ZERO,
             last_step: Instant::ZERO,
             resumed_at: Instant::ZERO,
             round: None,
             matched: vec![0; members],
             linked_incarnations: vec![0; members],
-            ended_incarnations: vec![0; members],
-            heard_incarnations: vec![0; members],
+            exited_incarnations: vec![0; members],
+            received_incarnations: vec![0; members],
             before_snapshot: None,
             transfer_term: 0,
             vote_requests: vec![[(0, Position::ZERO); 2]; members],

@@ -13,53 +13,53 @@ use crate::on_raft::{Raft, Stack};
 use crate::options::SimOptions;
 use crate::topology::shuffle;
 use crate::world::{Phase, SimEvent, World, id};
-use consensus::Chance;
+use consensus::Rng;
 use std::time::Duration;
 
 /// Time for which both clusters run, interleaved in slices of `TIME_STEP`.
-const TIME_TOGETHER: Duration = Duration::from_secs(15);
+const OVERLAP_DURATION: Duration = Duration::from_secs(15);
 const TIME_STEP: Duration = Duration::from_millis(5);
 
 /// The replaced disks, and the data that must survive.
 struct QuorumLoss {
     lost: Vec<usize>,
     /// A member that keeps its disk and has synced all committed entries.
-    keeper: usize,
+    survivor: usize,
     /// The number of committed entries, and the last of them.
     committed: (u64, EntryRecord),
 }
 
 /// Decides whether to re-bootstrap. `Some(true)` means during the chaos phase.
-fn draw(chance: &mut Chance) -> Option<bool> {
-    let in_chaos = chance.one_in(1, 2);
-    chance.one_in(1, 3).then_some(in_chaos)
+fn choose_timing(rng: &mut Rng) -> Option<bool> {
+    let in_chaos = rng.one_in(1, 2);
+    rng.one_in(1, 3).then_some(in_chaos)
 }
 
-fn chance(seed: u64) -> Chance {
-    Chance::new(seed ^ 0x000f_0a11_de4d)
+fn rng(seed: u64) -> Rng {
+    Rng::new(seed ^ 0x000f_0a11_de4d)
 }
 
 /// Whether `seed` selects a re-bootstrap.
-pub(super) fn is_drawn(seed: u64) -> bool {
-    draw(&mut chance(seed)).is_some()
+pub(super) fn is_enabled(seed: u64) -> bool {
+    choose_timing(&mut rng(seed)).is_some()
 }
 
 impl<S: Stack> World<Raft<S>> {
     /// For some seeds, creates the second cluster at the end of the chaos phase or after the liveness check. Earlier events are
     /// unaffected. Returns true if the cluster was created.
     pub(super) fn recreate_cluster(&mut self, options: &SimOptions) -> bool {
-        let mut chance = chance(options.seed);
+        let mut rng = rng(options.seed);
         let in_chaos = self.phase == Phase::Chaos;
-        if draw(&mut chance) != Some(in_chaos) || self.plan.newcomers > 0 {
+        if choose_timing(&mut rng) != Some(in_chaos) || self.plan.joins_max > 0 {
             return false;
         }
-        let Some(loss) = self.draw_loss(&mut chance) else { return false };
-        let mut other = self.replace_disks(&loss, options, chance.draw());
-        let mut lived = Duration::ZERO;
-        while lived < TIME_TOGETHER && self.run_until(self.now + TIME_STEP) && other.run_until(other.now + TIME_STEP) {
+        let Some(loss) = self.choose_loss(&mut rng) else { return false };
+        let mut other = self.replace_disks(&loss, options, rng.draw());
+        let mut elapsed = Duration::ZERO;
+        while elapsed < OVERLAP_DURATION && self.run_until(self.now + TIME_STEP) && other.run_until(other.now + TIME_STEP) {
             check_misdirected(self, &mut other);
             check_misdirected(&mut other, self);
-            lived += TIME_STEP;
+            elapsed += TIME_STEP;
         }
         if other.violation().is_none() && other.check_liveness() {
             let other_operations = S::completed_operations(&other);
@@ -69,34 +69,34 @@ impl<S: Stack> World<Raft<S>> {
             let other_operations = S::completed_operations(self);
             self.workload.check(&mut self.checker.borrow_mut(), other_operations);
         }
-        self.check_kept(&loss);
-        self.trace.note(self.now, other.trace.hash(), || format!("re-bootstrapped cluster:\n{}", other.trace.take()));
+        self.check_history_preserved(&loss);
+        self.trace.record(self.now, other.trace.hash(), || format!("re-bootstrapped cluster:\n{}", other.trace.take()));
         if let Some(violation) = other.violation() {
-            self.violate(violation.invariant, format!("in the re-bootstrapped cluster: {}", violation.what));
+            self.violate(violation.invariant, format!("in the re-bootstrapped cluster: {}", violation.detail));
         }
         true
     }
 
-    fn draw_loss(&self, chance: &mut Chance) -> Option<QuorumLoss> {
+    fn choose_loss(&self, rng: &mut Rng) -> Option<QuorumLoss> {
         let checker = self.checker.borrow();
         let committed = (checker.committed.len() as u64, *checker.committed.last()?);
         let has_synced =
             |&member: &usize| self.members[member].is_healthy() && checker.members[member].has_synced(committed.0, committed.1);
-        let mut keepers: Vec<usize> = (0..self.members.len()).filter(has_synced).collect();
-        shuffle(&mut keepers, chance);
-        let keeper = *keepers.first()?;
-        let mut lost: Vec<usize> = (0..self.members.len()).filter(|&member| member != keeper).collect();
-        shuffle(&mut lost, chance);
+        let mut survivors: Vec<usize> = (0..self.members.len()).filter(has_synced).collect();
+        shuffle(&mut survivors, rng);
+        let survivor = *survivors.first()?;
+        let mut lost: Vec<usize> = (0..self.members.len()).filter(|&member| member != survivor).collect();
+        shuffle(&mut lost, rng);
         let majority = self.members.len() / 2 + 1;
         if self.plan.observers > 0 || lost.len() < majority {
             return None;
         }
         lost.truncate(majority);
         // A member can detect a replaced disk only if it knew the old data directory id.
-        let knows_lost = |member: usize| lost.iter().all(|&lost| self.links.births[member].get(id(lost)).is_some());
+        let knows_lost = |member: usize| lost.iter().all(|&lost| self.links.dir_ids[member].get(id(lost)).is_some());
         (0..self.members.len()).filter(|member| !lost.contains(member)).all(knows_lost).then_some(QuorumLoss {
             lost,
-            keeper,
+            survivor,
             committed,
         })
     }
@@ -104,10 +104,10 @@ impl<S: Stack> World<Raft<S>> {
     /// Replaces the disks and resumes fault injection. Returns the new cluster's world.
     fn replace_disks(&mut self, loss: &QuorumLoss, options: &SimOptions, seed: u64) -> World<Raft<S>> {
         let mut other = World::<Raft<S>>::new(&SimOptions { seed, member_changes: Some(false), ..options.clone() });
-        if self.plan.new_disk_gets_new_birth() {
+        if self.plan.new_disk_gets_new_dir_id() {
             other.links.replace_disks();
         }
-        let goes_on = self.phase == Phase::Chaos;
+        let in_chaos = self.phase == Phase::Chaos;
         self.phase = Phase::Chaos;
         for member in 0..self.members.len() {
             if loss.lost.contains(&member) {
@@ -116,40 +116,40 @@ impl<S: Stack> World<Raft<S>> {
                 self.crash(member, true);
                 self.members[member].disk.wipe();
                 self.members[member].wiped = true;
-                self.checker.borrow_mut().wiped(member);
-                self.damaged_members.push(member);
+                self.checker.borrow_mut().on_wiped(member);
+                self.corrupted_members.push(member);
                 self.links.in_other_cluster[member] = true;
                 continue;
             }
             other.members[member].restart_policy = RestartPolicy::StayDown;
-            other.damaged_members.push(member);
+            other.corrupted_members.push(member);
             other.links.in_other_cluster[member] = true;
-            let it = &mut self.members[member];
-            if !it.wiped && !it.damaged && !it.silently_damaged {
-                it.restart_policy = RestartPolicy::Restart;
-                self.after(TIME_STEP, SimEvent::Start { member });
+            let node = &mut self.members[member];
+            if !node.wiped && !node.corrupt && !node.silently_corrupt {
+                node.restart_policy = RestartPolicy::Restart;
+                self.schedule_after(TIME_STEP, SimEvent::Start { member });
             }
         }
-        if !goes_on {
+        if !in_chaos {
             self.schedule_chaos();
         }
         other
     }
 
     /// Checks that the old cluster's committed entries are still on disk.
-    fn check_kept(&mut self, loss: &QuorumLoss) {
-        let &QuorumLoss { keeper, committed: (count, last), .. } = loss;
+    fn check_history_preserved(&mut self, loss: &QuorumLoss) {
+        let &QuorumLoss { survivor, committed: (count, last), .. } = loss;
         if self.violation().is_some() {
             return;
         }
-        self.crash(keeper, true);
-        self.members[keeper].disk.clear_faults();
-        self.members[keeper].interrupt_recovery = false;
-        self.start(keeper);
-        let kept = self.checker.borrow().members[keeper].has_synced(count, last);
+        self.crash(survivor, true);
+        self.members[survivor].disk.clear_faults();
+        self.members[survivor].interrupt_recovery = false;
+        self.start(survivor);
+        let kept = self.checker.borrow().members[survivor].has_synced(count, last);
         if !kept {
-            let what = format!("m{} no longer has all {count} committed entries", keeper + 1);
-            self.violate(Invariant::HistoriesStayApart, what);
+            let detail = format!("m{} no longer has all {count} committed entries", survivor + 1);
+            self.violate(Invariant::HistoriesNeverMix, detail);
         }
     }
 }
@@ -157,11 +157,15 @@ impl<S: Stack> World<Raft<S>> {
 /// Checks that no member accepts a message from the other cluster.
 fn check_misdirected<S: Stack>(from: &mut World<Raft<S>>, to: &mut World<Raft<S>>) {
     for (sender, receiver, message) in std::mem::take(&mut from.links.sent_to_other_cluster) {
-        let listens = to.members[receiver].process.is_some();
-        if listens && to.links.births[receiver].meet(&from.links.births[sender]).is_ok() {
-            let what =
-                format!("m{} accepted a message from m{} of the other cluster: {}", receiver + 1, sender + 1, describe_message(&message));
-            to.violate(Invariant::HistoriesStayApart, what);
+        let running = to.members[receiver].process.is_some();
+        if running && to.links.dir_ids[receiver].merge(&from.links.dir_ids[sender]).is_ok() {
+            let detail = format!(
+                "m{} accepted a message from m{} of the other cluster: {}",
+                receiver + 1,
+                sender + 1,
+                describe_message(&message)
+            );
+            to.violate(Invariant::HistoriesNeverMix, detail);
         }
     }
 }

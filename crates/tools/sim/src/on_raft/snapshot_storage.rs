@@ -6,24 +6,24 @@
 //!   created                      marks the member as initialized
 //! ```
 
-use crate::on_raft::machine_storage::{MachineStorage, OpenedFolder, OutgoingSnapshot, SnapshotMeta, StorageFailure};
-use crate::on_raft::store::CLUSTER;
+use crate::on_raft::machine_storage::{MachineStorage, OpenedDir, OutgoingSnapshot, SnapshotMeta, StorageFailure};
+use crate::on_raft::store::CLUSTER_ID;
 use bytes::{Buf, BufMut, Bytes};
-use consensus::{Configuration, NodeId, Position, Promise, Restore, Snapshot};
+use consensus::{Configuration, HardState, NodeId, Position, Restore, Snapshot};
 use etcd_storage::OpenError;
 use std::io;
 use std::marker::PhantomData;
-use storage::{Disk, DiskOperation, DurablePosition, Fault, Identity, Log, LogOptions};
+use storage::{Disk, DiskError, DiskOperation, DurablePosition, Identity, Log, LogOptions};
 
-const CREATED: &str = "created";
-const FOLDER: &str = "snapshot";
-const UNFINISHED: &str = "new-";
+const CREATED_MARKER: &str = "created";
+const SNAPSHOT_DIR: &str = "snapshot";
+const TEMP_PREFIX: &str = "new-";
 
 /// The stored snapshots and the one in progress.
 pub(crate) struct SnapshotStorage<M> {
     disk: Disk,
     newest: Option<StoredSnapshot>,
-    taking: Option<(Snapshot, Vec<Bytes>)>,
+    in_progress: Option<(Snapshot, Vec<Bytes>)>,
     /// Counter for unique temporary file names.
     next_number: u64,
     machine: PhantomData<M>,
@@ -40,11 +40,11 @@ impl<M: Restore + 'static> MachineStorage for SnapshotStorage<M> {
     type Writing = (storage::File, StoredSnapshot);
     type Sealed = StoredSnapshot;
 
-    fn open(disk: Disk, options: LogOptions, id: NodeId, may_create: bool) -> Result<Option<OpenedFolder<Self>>, OpenError> {
-        let identity = Identity::of(CLUSTER, id);
-        disk.create_dir("").map_err(fault(DiskOperation::Create, ""))?;
-        let lock = disk.lock("lock").map_err(fault(DiskOperation::Open, "lock"))?;
-        if !list(&disk, "")?.iter().any(|name| name == CREATED) {
+    fn open(disk: Disk, options: LogOptions, id: NodeId, may_create: bool) -> Result<Option<OpenedDir<Self>>, OpenError> {
+        let identity = Identity::of(CLUSTER_ID, id);
+        disk.create_dir("").map_err(disk_error(DiskOperation::Create, ""))?;
+        let lock = disk.lock("lock").map_err(disk_error(DiskOperation::Open, "lock"))?;
+        if !list(&disk, "")?.iter().any(|name| name == CREATED_MARKER) {
             if !may_create {
                 return Ok(None);
             }
@@ -53,7 +53,7 @@ impl<M: Restore + 'static> MachineStorage for SnapshotStorage<M> {
         let newest = find_newest(&disk)?;
         let mut log = Log::open(&disk, options, identity)?;
         let position = newest.as_ref().map_or(Position::ZERO, |newest| newest.snapshot.position);
-        if !log.holds(position) {
+        if !log.contains(position) {
             if position.index <= log.base().index {
                 return Err(OpenError::Gap { base: log.base().index, snapshot: position.index });
             }
@@ -62,8 +62,8 @@ impl<M: Restore + 'static> MachineStorage for SnapshotStorage<M> {
             log.reset_to(position)?;
         }
         let configuration = newest.as_ref().map(|newest| newest.snapshot.configuration.clone());
-        let machine_storage = SnapshotStorage { disk, newest, taking: None, next_number: 0, machine: PhantomData };
-        Ok(Some(OpenedFolder { recovered: log.contents(), log, machine_storage, lock, configuration }))
+        let machine_storage = SnapshotStorage { disk, newest, in_progress: None, next_number: 0, machine: PhantomData };
+        Ok(Some(OpenedDir { recovered: log.metadata(), log, machine_storage, lock, configuration }))
     }
 
     fn machine(&mut self) -> Result<Option<M>, StorageFailure> {
@@ -81,53 +81,53 @@ impl<M: Restore + 'static> MachineStorage for SnapshotStorage<M> {
     }
 
     fn seal((file, stored): Self::Writing) -> Result<Self::Sealed, StorageFailure> {
-        file.sync().map_err(fault(DiskOperation::Sync, &stored.path))?;
+        file.sync().map_err(disk_error(DiskOperation::Sync, &stored.path))?;
         Ok(stored)
     }
 
-    fn discard(sealed: Self::Sealed) -> Result<(), Fault> {
+    fn discard(sealed: Self::Sealed) -> Result<(), DiskError> {
         // The file is removed at the next startup.
         drop(sealed);
         Ok(())
     }
 
-    fn install(&mut self, log: &mut Log, sealed: Self::Sealed, older: usize) -> Result<(SnapshotMeta, M), StorageFailure> {
+    fn install(&mut self, log: &mut Log, sealed: Self::Sealed, retained: usize) -> Result<(SnapshotMeta, M), StorageFailure> {
         // Sync the hard state first: a recovery that completes this install must not see an older one.
         log.sync()?;
-        let stored = self.put_into_force(sealed)?;
+        let stored = self.rename_into_place(sealed)?;
         log.reset_to(stored.snapshot.position)?;
-        self.remove_all_but(older)?;
+        self.remove_all_but(retained)?;
         let machine = self.restore(&stored)?;
         let meta = SnapshotMeta::of(&stored.snapshot);
         self.newest = Some(stored);
         Ok((meta, machine))
     }
 
-    fn cut(&self, log: &mut Log, upto: u64) -> Result<(), Fault> {
+    fn compact(&self, log: &mut Log, upto: u64) -> Result<(), DiskError> {
         let Some(newest) = &self.newest else { return Ok(()) };
         let position = newest.snapshot.position;
-        log.cut_below(upto.min(position.index), &DurablePosition::assume_durable(position))
+        log.compact(upto.min(position.index), &DurablePosition::assume_durable(position))
     }
 
-    fn write_chunk(&mut self, snapshot: &Snapshot, chunk: &Bytes) -> Result<(), Fault> {
-        let (_, chunks) = match &mut self.taking {
-            Some(taking) if taking.0.position == snapshot.position => taking,
-            taking => taking.insert((snapshot.clone(), Vec::new())),
+    fn write_chunk(&mut self, snapshot: &Snapshot, chunk: &Bytes) -> Result<(), DiskError> {
+        let (_, chunks) = match &mut self.in_progress {
+            Some(in_progress) if in_progress.0.position == snapshot.position => in_progress,
+            in_progress => in_progress.insert((snapshot.clone(), Vec::new())),
         };
         chunks.push(chunk.clone());
         Ok(())
     }
 
-    fn taking(&self) -> Option<Position> {
-        self.taking.as_ref().map(|(snapshot, _)| snapshot.position)
+    fn snapshot_in_progress(&self) -> Option<Position> {
+        self.in_progress.as_ref().map(|(snapshot, _)| snapshot.position)
     }
 
-    fn publish(&mut self, older: usize) -> Result<(), Fault> {
-        let Some((snapshot, chunks)) = self.taking.take() else { return Ok(()) };
+    fn publish(&mut self, retained: usize) -> Result<(), DiskError> {
+        let Some((snapshot, chunks)) = self.in_progress.take() else { return Ok(()) };
         let (file, stored) = self.write(snapshot, &chunks)?;
-        file.sync().map_err(fault(DiskOperation::Sync, &stored.path))?;
-        let stored = self.put_into_force(stored)?;
-        self.remove_all_but(older)?;
+        file.sync().map_err(disk_error(DiskOperation::Sync, &stored.path))?;
+        let stored = self.rename_into_place(stored)?;
+        self.remove_all_but(retained)?;
         let newest = self.newest.as_ref().map_or(0, |newest| newest.snapshot.position.index);
         if stored.snapshot.position.index > newest {
             self.newest = Some(stored);
@@ -138,27 +138,31 @@ impl<M: Restore + 'static> MachineStorage for SnapshotStorage<M> {
 
 impl<M: Restore> SnapshotStorage<M> {
     /// Writes a snapshot to a temporary file.
-    fn write(&mut self, snapshot: Snapshot, chunks: &[Bytes]) -> Result<(storage::File, StoredSnapshot), Fault> {
-        let path = format!("{FOLDER}/{UNFINISHED}{}", self.next_number);
+    fn write(&mut self, snapshot: Snapshot, chunks: &[Bytes]) -> Result<(storage::File, StoredSnapshot), DiskError> {
+        let path = format!("{SNAPSHOT_DIR}/{TEMP_PREFIX}{}", self.next_number);
         self.next_number += 1;
-        let file = self.disk.create(&path).map_err(fault(DiskOperation::Create, &path))?;
-        file.write_at(0, &encode(&snapshot, chunks)).map_err(fault(DiskOperation::Write, &path))?;
+        let file = self.disk.create(&path).map_err(disk_error(DiskOperation::Create, &path))?;
+        file.write_at(0, &encode(&snapshot, chunks)).map_err(disk_error(DiskOperation::Write, &path))?;
         Ok((file, StoredSnapshot { path, snapshot }))
     }
 
     /// Durably renames a synced temporary file to its final name.
-    fn put_into_force(&self, StoredSnapshot { path, snapshot }: StoredSnapshot) -> Result<StoredSnapshot, Fault> {
-        let name = format!("{FOLDER}/{:020}.snapshot", snapshot.position.index);
-        self.disk.rename(&path, &name).map_err(fault(DiskOperation::Rename, &path))?;
-        self.disk.sync_dir(FOLDER).map_err(fault(DiskOperation::Sync, FOLDER))?;
+    fn rename_into_place(&self, StoredSnapshot { path, snapshot }: StoredSnapshot) -> Result<StoredSnapshot, DiskError> {
+        let name = format!("{SNAPSHOT_DIR}/{:020}.snapshot", snapshot.position.index);
+        self.disk.rename(&path, &name).map_err(disk_error(DiskOperation::Rename, &path))?;
+        self.disk.sync_dir(SNAPSHOT_DIR).map_err(disk_error(DiskOperation::Sync, SNAPSHOT_DIR))?;
         Ok(StoredSnapshot { path: name, snapshot })
     }
 
-    fn remove_all_but(&self, kept: usize) -> Result<(), Fault> {
+    fn remove_all_but(&self, kept: usize) -> Result<(), DiskError> {
         let paths = paths(&self.disk)?;
         let old = &paths[..paths.len().saturating_sub(kept)];
-        old.iter().try_for_each(|path| self.disk.remove(path).map_err(fault(DiskOperation::Remove, path)))?;
-        if old.is_empty() { Ok(()) } else { self.disk.sync_dir(FOLDER).map_err(fault(DiskOperation::Sync, FOLDER)) }
+        old.iter().try_for_each(|path| self.disk.remove(path).map_err(disk_error(DiskOperation::Remove, path)))?;
+        if old.is_empty() {
+            Ok(())
+        } else {
+            self.disk.sync_dir(SNAPSHOT_DIR).map_err(disk_error(DiskOperation::Sync, SNAPSHOT_DIR))
+        }
     }
 
     fn restore(&self, stored: &StoredSnapshot) -> Result<M, StorageFailure> {
@@ -168,29 +172,29 @@ impl<M: Restore> SnapshotStorage<M> {
 }
 
 /// Initializes a member's directory. A crash before completion leaves it uninitialized.
-fn create(disk: &Disk, options: LogOptions, identity: Identity) -> Result<(), Fault> {
-    for folder in ["log", FOLDER] {
-        disk.create_dir(folder).map_err(fault(DiskOperation::Create, folder))?;
-        for name in list(disk, folder)? {
-            let path = format!("{folder}/{name}");
-            disk.remove(&path).map_err(fault(DiskOperation::Remove, &path))?;
+fn create(disk: &Disk, options: LogOptions, identity: Identity) -> Result<(), DiskError> {
+    for dir in ["log", SNAPSHOT_DIR] {
+        disk.create_dir(dir).map_err(disk_error(DiskOperation::Create, dir))?;
+        for name in list(disk, dir)? {
+            let path = format!("{dir}/{name}");
+            disk.remove(&path).map_err(disk_error(DiskOperation::Remove, &path))?;
         }
-        disk.sync_dir(folder).map_err(fault(DiskOperation::Sync, folder))?;
+        disk.sync_dir(dir).map_err(disk_error(DiskOperation::Sync, dir))?;
     }
-    Log::create(disk, options, identity, Position::ZERO, Promise::default())?;
-    disk.create(CREATED).map_err(fault(DiskOperation::Create, CREATED))?;
+    Log::create(disk, options, identity, Position::ZERO, HardState::default())?;
+    disk.create(CREATED_MARKER).map_err(disk_error(DiskOperation::Create, CREATED_MARKER))?;
     Ok(())
 }
 
 /// Removes temporary files and finds the newest snapshot.
-fn find_newest(disk: &Disk) -> Result<Option<StoredSnapshot>, Fault> {
-    for name in list(disk, FOLDER)?.into_iter().filter(|name| name.starts_with(UNFINISHED)) {
-        let path = format!("{FOLDER}/{name}");
-        disk.remove(&path).map_err(fault(DiskOperation::Remove, &path))?;
+fn find_newest(disk: &Disk) -> Result<Option<StoredSnapshot>, DiskError> {
+    for name in list(disk, SNAPSHOT_DIR)?.into_iter().filter(|name| name.starts_with(TEMP_PREFIX)) {
+        let path = format!("{SNAPSHOT_DIR}/{name}");
+        disk.remove(&path).map_err(disk_error(DiskOperation::Remove, &path))?;
     }
     // Files created or renamed by an earlier process may be visible but not yet durable.
-    for folder in ["", FOLDER] {
-        disk.sync_dir(folder).map_err(fault(DiskOperation::Sync, folder))?;
+    for dir in ["", SNAPSHOT_DIR] {
+        disk.sync_dir(dir).map_err(disk_error(DiskOperation::Sync, dir))?;
     }
     let Some(path) = paths(disk)?.pop() else { return Ok(None) };
     let (snapshot, _) = read(disk, &path)?;
@@ -198,21 +202,21 @@ fn find_newest(disk: &Disk) -> Result<Option<StoredSnapshot>, Fault> {
 }
 
 /// The paths of the snapshots, oldest first.
-fn paths(disk: &Disk) -> Result<Vec<String>, Fault> {
-    let names = list(disk, FOLDER)?.into_iter().filter(|name| !name.starts_with(UNFINISHED));
-    Ok(names.map(|name| format!("{FOLDER}/{name}")).collect())
+fn paths(disk: &Disk) -> Result<Vec<String>, DiskError> {
+    let names = list(disk, SNAPSHOT_DIR)?.into_iter().filter(|name| !name.starts_with(TEMP_PREFIX));
+    Ok(names.map(|name| format!("{SNAPSHOT_DIR}/{name}")).collect())
 }
 
-fn list(disk: &Disk, folder: &str) -> Result<Vec<String>, Fault> {
-    disk.list(folder).map_err(fault(DiskOperation::List, folder))
+fn list(disk: &Disk, dir: &str) -> Result<Vec<String>, DiskError> {
+    disk.list(dir).map_err(disk_error(DiskOperation::List, dir))
 }
 
-fn read(disk: &Disk, path: &str) -> Result<(Snapshot, Vec<Bytes>), Fault> {
-    let file = disk.open(path).map_err(fault(DiskOperation::Open, path))?;
-    let mut bytes = vec![0; file.len().map_err(fault(DiskOperation::Read, path))? as usize];
-    file.read_at(0, &mut bytes).map_err(fault(DiskOperation::Read, path))?;
-    let damaged = || fault(DiskOperation::Read, path)(io::Error::other("corrupt snapshot"));
-    decode(bytes.into()).ok_or_else(damaged)
+fn read(disk: &Disk, path: &str) -> Result<(Snapshot, Vec<Bytes>), DiskError> {
+    let file = disk.open(path).map_err(disk_error(DiskOperation::Open, path))?;
+    let mut bytes = vec![0; file.len().map_err(disk_error(DiskOperation::Read, path))? as usize];
+    file.read_at(0, &mut bytes).map_err(disk_error(DiskOperation::Read, path))?;
+    let corrupt = || disk_error(DiskOperation::Read, path)(io::Error::other("corrupt snapshot"));
+    decode(bytes.into()).ok_or_else(corrupt)
 }
 
 fn encode(snapshot: &Snapshot, chunks: &[Bytes]) -> Vec<u8> {
@@ -242,7 +246,7 @@ fn decode(mut bytes: Bytes) -> Option<(Snapshot, Vec<Bytes>)> {
     Some((Snapshot { position, configuration }, chunks))
 }
 
-fn fault(action: DiskOperation, path: &str) -> impl FnOnce(io::Error) -> Fault {
+fn disk_error(action: DiskOperation, path: &str) -> impl FnOnce(io::Error) -> DiskError {
     let path = path.to_owned();
-    move |source| Fault { action, path, source }
+    move |source| DiskError { operation: action, path, source }
 }

@@ -3,7 +3,7 @@
 use crate::invariant::Invariant;
 use crate::invariant::durable::RecoveredState;
 use crate::member;
-use crate::on_raft::machine_storage::{MachineStorage, OpenedFolder, StorageFailure};
+use crate::on_raft::machine_storage::{MachineStorage, OpenedDir, StorageFailure};
 use crate::on_raft::{Raft, Stack};
 use crate::registers::RegisterMachine;
 use crate::system_under_test::Store;
@@ -11,10 +11,10 @@ use crate::world::{World, id};
 use bytes::Bytes;
 use consensus::{Entry, Fetch, Persist, Position, SmallMap, Snapshot, StateMachine};
 use etcd_storage::OpenError;
-use storage::{Fault, Log, LogReader, RecoveredLogMetadata, RecoveryError};
+use storage::{DiskError, Log, LogReader, RecoveredLogMetadata, RecoveryError};
 
 /// The id of the simulated cluster.
-pub(super) const CLUSTER: u64 = 0xc1;
+pub(super) const CLUSTER_ID: u64 = 0xc1;
 
 pub(crate) struct RaftStore<K: MachineStorage> {
     log: Log,
@@ -27,38 +27,38 @@ pub(crate) struct RaftStore<K: MachineStorage> {
 }
 
 impl<K: MachineStorage> Store for RaftStore<K> {
-    type ArrivedSnapshot = K::Sealed;
+    type ReceivedSnapshot = K::Sealed;
 
-    fn write(&mut self, batch: &[Persist]) -> Result<(), Fault> {
+    fn write(&mut self, batch: &[Persist]) -> Result<(), DiskError> {
         self.log.write(batch)
     }
 
-    fn sync(&mut self) -> Result<(), Fault> {
+    fn sync(&mut self) -> Result<(), DiskError> {
         self.log.sync()
     }
 
-    fn cut(&mut self, upto: u64) -> Result<(), Fault> {
-        self.machine_storage.cut(&mut self.log, upto)
+    fn compact(&mut self, upto: u64) -> Result<(), DiskError> {
+        self.machine_storage.compact(&mut self.log, upto)
     }
 
-    fn remove_next(&mut self) -> Result<bool, Fault> {
+    fn remove_next(&mut self) -> Result<bool, DiskError> {
         self.log.remove_next()?;
-        Ok(self.log.to_remove() > 0)
+        Ok(self.log.pending_removals() > 0)
     }
 
-    fn fetch(&mut self, fetch: &Fetch) -> Result<Vec<Entry>, Fault> {
+    fn fetch(&mut self, fetch: &Fetch) -> Result<Vec<Entry>, DiskError> {
         self.reader.read(fetch.first, fetch.last, fetch.budget)
     }
 
-    fn write_chunk(&mut self, snapshot: &Snapshot, chunk: &Bytes) -> Result<(), Fault> {
+    fn write_chunk(&mut self, snapshot: &Snapshot, chunk: &Bytes) -> Result<(), DiskError> {
         self.machine_storage.write_chunk(snapshot, chunk)
     }
 
-    fn taking(&self) -> Option<Position> {
-        self.machine_storage.taking()
+    fn snapshot_in_progress(&self) -> Option<Position> {
+        self.machine_storage.snapshot_in_progress()
     }
 
-    fn publish(&mut self, snapshots_kept: usize) -> Result<(), Fault> {
+    fn publish(&mut self, snapshots_kept: usize) -> Result<(), DiskError> {
         self.machine_storage.publish(snapshots_kept)
     }
 }
@@ -73,7 +73,7 @@ pub(super) fn open<S: Stack>(
         Ok(None) => {
             // A real member would learn from its peers that its id already exists, and exit: after losing its disk, it must not
             // vote under the old id.
-            world.trace.note(world.now, 8, || format!("m{} lost its disk and stays down", member + 1));
+            world.trace.record(world.now, 8, || format!("m{} lost its disk and stays down", member + 1));
             world.members[member].restart_policy = member::RestartPolicy::StayDown;
             return None;
         }
@@ -82,9 +82,9 @@ pub(super) fn open<S: Stack>(
             return None;
         }
     };
-    let OpenedFolder { recovered, log, machine_storage, lock, configuration } = opened;
-    let found = RecoveredState {
-        promise: recovered.promise,
+    let OpenedDir { recovered, log, machine_storage, lock, configuration } = opened;
+    let state = RecoveredState {
+        hard_state: recovered.hard_state,
         base: recovered.base,
         runs: runs(&recovered),
         last: last(&recovered),
@@ -92,7 +92,7 @@ pub(super) fn open<S: Stack>(
         configuration,
     };
     let reader = log.reader();
-    Some((RaftStore { reader, log, machine_storage, receiving: SmallMap::new(), _lock: lock }, found))
+    Some((RaftStore { reader, log, machine_storage, receiving: SmallMap::new(), _lock: lock }, state))
 }
 
 /// Restores the stored machine.
@@ -102,7 +102,7 @@ pub(super) fn restore<S: Stack>(
     store: &mut RaftStore<S::MachineStorage>,
 ) -> Option<S::Machine> {
     match store.machine_storage.machine() {
-        Ok(Some(machine)) => Some(adopt(world, member, machine)),
+        Ok(Some(machine)) => Some(prepare_machine(world, member, machine)),
         Ok(None) => Some(world.with_listener(member, S::empty())),
         Err(failure) => {
             world.storage_failed(member, &failure);
@@ -112,9 +112,9 @@ pub(super) fn restore<S: Stack>(
 }
 
 /// Prepares a restored machine for a process.
-fn adopt<S: Stack>(world: &mut World<Raft<S>>, member: usize, machine: S::Machine) -> S::Machine {
+fn prepare_machine<S: Stack>(world: &mut World<Raft<S>>, member: usize, machine: S::Machine) -> S::Machine {
     let mut machine = world.with_listener(member, machine);
-    S::adopt(world, member, &mut machine);
+    S::prepare_machine(world, member, &mut machine);
     if machine.applied() != Position::ZERO {
         world.checker.borrow_mut().restored(member, machine.applied(), machine.digest());
     }
@@ -133,35 +133,37 @@ fn last(recovered: &RecoveredLogMetadata) -> Position {
 
 fn open_failed<S: Stack>(world: &mut World<Raft<S>>, member: usize, error: &OpenError) {
     let failed = world.members[member].disk.cause().is_some();
-    let it = &mut world.members[member];
+    let node = &mut world.members[member];
     match error {
-        OpenError::Fault(fault) | OpenError::Log(RecoveryError::Fault(fault)) => world.start_failed(member, fault),
+        OpenError::Disk(disk_error) | OpenError::Log(RecoveryError::Disk(disk_error)) => world.start_failed(member, disk_error),
         OpenError::Data(error) if failed => world.start_failed(member, error),
         // The member reports the corrupt file and stays down until it is repaired.
-        OpenError::Log(_) | OpenError::Lost { .. } if it.damaged || it.silently_damaged => stay_away(world, member, error),
-        OpenError::Data(_) if it.silently_damaged => stay_away(world, member, error),
+        OpenError::Log(_) | OpenError::EntriesLost { .. } if node.corrupt || node.silently_corrupt => {
+            stay_down(world, member, error)
+        }
+        OpenError::Data(_) if node.silently_corrupt => stay_down(world, member, error),
         // No synced data was corrupted, so recovery must succeed.
-        other => world.violate(Invariant::SyncedBeforeSaid, format!("member {} cannot start: {other}", member + 1)),
+        other => world.violate(Invariant::SyncBeforeAck, format!("member {} cannot start: {other}", member + 1)),
     }
 }
 
-fn stay_away<S: Stack>(world: &mut World<Raft<S>>, member: usize, error: &dyn std::fmt::Display) {
-    world.trace.note(world.now, 20, || format!("m{} stays down: {error}", member + 1));
+fn stay_down<S: Stack>(world: &mut World<Raft<S>>, member: usize, error: &dyn std::fmt::Display) {
+    world.trace.record(world.now, 20, || format!("m{} stays down: {error}", member + 1));
     world.members[member].restart_policy = member::RestartPolicy::StayDown;
 }
 
 impl<S: Stack> World<Raft<S>> {
     /// Handles a read or write error of the state machine's storage.
     pub(super) fn storage_failed(&mut self, member: usize, failure: &StorageFailure) {
-        let it = &self.members[member];
+        let node = &self.members[member];
         match failure {
-            _ if it.disk.cause().is_some() => self.disk_failed(member, failure),
-            StorageFailure::Damaged(_) if it.silently_damaged => {
-                stay_away(self, member, failure);
+            _ if node.disk.cause().is_some() => self.disk_failed(member, failure),
+            StorageFailure::Corrupt(_) if node.silently_corrupt => {
+                stay_down(self, member, failure);
                 self.crash(member, false);
             }
             StorageFailure::Disk(_) => self.disk_failed(member, failure),
-            other => self.violate(Invariant::SnapshotsAreWhole, format!("member {}: {other}", member + 1)),
+            other => self.violate(Invariant::SnapshotIntegrity, format!("member {}: {other}", member + 1)),
         }
     }
 }
@@ -170,13 +172,13 @@ impl<S: Stack> World<Raft<S>> {
 pub(super) fn install<S: Stack>(
     world: &mut World<Raft<S>>,
     member: usize,
-    arrived: <S::MachineStorage as MachineStorage>::Sealed,
+    received: <S::MachineStorage as MachineStorage>::Sealed,
 ) -> Option<(Snapshot, S::Machine)> {
-    let older = world.plan.snapshots_kept;
+    let retained = world.plan.snapshots_kept;
     let RaftStore { log, machine_storage, .. } = &mut world.process(member).store;
-    match machine_storage.install(log, arrived, older) {
+    match machine_storage.install(log, received, retained) {
         Ok((meta, machine)) => {
-            let mut machine = adopt(world, member, machine);
+            let mut machine = prepare_machine(world, member, machine);
             let stored = meta.configuration.or_else(|| machine.configuration());
             let configuration = stored.unwrap_or_else(|| world.plan.configuration());
             machine.set_members(&configuration);

@@ -3,7 +3,7 @@
 //! Registers are children of the root node. They exist from the start, along with one permanent session per server for the
 //! register clients. All other sessions belong to [`super::session_clients`], which connect to [`super::client_ports`].
 
-use super::client_ports::EventAtClientPort;
+use super::client_ports::ClientPortEvent;
 use super::server_changes::ensemble;
 use super::session_clients::SessionClientsAndPorts;
 use super::snapshot_format::{RegistersAsZnodesFormat, node};
@@ -11,8 +11,8 @@ use super::{Stack, Zab};
 use crate::driver::ReplicaEvent;
 use crate::history::mix_bytes;
 use crate::registers::{
-    ApplyListener, Change, Command, InMemoryMachine, RegisterAnswer, RegisterMachine, SnapshotFormat, SnapshotWriteCursor, mix,
-    restore_error,
+    ApplyListener, Change, Command, InMemoryMachine, RegisterMachine, RegisterObservation, SnapshotFormat, SnapshotWriteCursor,
+    mix, restore_error,
 };
 use crate::system_under_test::ResponseOf;
 use crate::world::World;
@@ -21,7 +21,7 @@ use consensus::{
     Configuration, DetachedSnapshot, Entry, EntryKind, Instant, NodeId, Position, Restore, RestoreError, SessionNote, SmallMap,
     SmallSet, StateMachine, WallTime,
 };
-use replica::{Answer, Codec, DecodedEntry, RequestId, Undecodable};
+use replica::{Codec, DecodedEntry, RequestId, RequestResult, Undecodable};
 use std::rc::Rc;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
@@ -51,12 +51,12 @@ impl Stack for ZooKeeperStack {
         config::read_membership(entry)
     }
 
-    fn describe_list(list: &Configuration) -> Bytes {
-        ensemble(list).to_string().into()
+    fn encode_membership(membership: &Configuration) -> Bytes {
+        ensemble(membership).to_string().into()
     }
 
     /// The initial membership from zoo.cfg is not in the log.
-    fn knows_list(machine: &CheckedTree, version: Position) -> bool {
+    fn has_membership(machine: &CheckedTree, version: Position) -> bool {
         version.index == 0 || machine.tree.configuration_version() == version.zxid() as i64
     }
 
@@ -64,17 +64,17 @@ impl Stack for ZooKeeperStack {
         world.start_session_clients();
     }
 
-    fn answer_client(
+    fn respond_to_client(
         world: &mut World<Zab<ZooKeeperStack>>,
         member: usize,
         token: u64,
-        answer: Answer<ResponseOf<Zab<ZooKeeperStack>>>,
+        response: RequestResult<ResponseOf<Zab<ZooKeeperStack>>>,
     ) {
-        world.on_client_answer(member, token, answer);
+        world.on_client_response(member, token, response);
     }
 
     fn on_machine_events(world: &mut World<Zab<ZooKeeperStack>>, member: usize, position: Position, events: &[znodes::Event]) {
-        world.on_happened(member, position, events);
+        world.on_tree_events(member, position, events);
     }
 
     fn on_session_note(world: &mut World<Zab<ZooKeeperStack>>, member: usize, note: SessionNote) {
@@ -101,8 +101,8 @@ impl Stack for ZooKeeperStack {
         world.clients.check_counts.clone()
     }
 
-    fn on_port(world: &mut World<Zab<ZooKeeperStack>>, at: usize, incarnation: u64, what: EventAtClientPort) {
-        world.on_port(at, incarnation, what);
+    fn on_port(world: &mut World<Zab<ZooKeeperStack>>, member: usize, incarnation: u64, event: ClientPortEvent) {
+        world.on_port(member, incarnation, event);
     }
 }
 
@@ -131,7 +131,7 @@ pub(crate) struct CheckedTree {
     listener: Option<(usize, Rc<dyn ApplyListener>)>,
     now: Instant,
     /// Leader only: last activity and timeout of each session. Closing sessions are not updated.
-    last_heard: SmallMap<i64, (Instant, Duration)>,
+    last_active: SmallMap<i64, (Instant, Duration)>,
     closing: SmallSet<i64>,
     /// Sessions that have expired since the last call of `take_expired`.
     expired_sessions: Vec<i64>,
@@ -149,8 +149,8 @@ impl CheckedTree {
     }
 
     /// Provides the ensemble state to the leader's tree.
-    pub(super) fn show_servers(&mut self, servers: Option<EnsembleState>) {
-        self.tree.show_servers(servers);
+    pub(super) fn set_ensemble_state(&mut self, servers: Option<EnsembleState>) {
+        self.tree.set_ensemble_state(servers);
     }
 
     /// Returns the sessions that have expired since the last call.
@@ -158,15 +158,15 @@ impl CheckedTree {
         std::mem::take(&mut self.expired_sessions)
     }
 
-    fn is_settled(&self) -> bool {
+    fn is_consistent(&self) -> bool {
         self.tree.applied() >= self.consistent_from
     }
 
     /// An ephemeral node must exist exactly as long as its session.
     fn check_ephemerals(&self) {
         for (session, paths) in self.tree.ephemerals() {
-            let lives = self.tree.sessions().contains_key(session);
-            assert!(lives, "{paths:?} outlive their session {session:x} at {}", self.tree.applied());
+            let session_exists = self.tree.sessions().contains_key(session);
+            assert!(session_exists, "{paths:?} outlive their session {session:x} at {}", self.tree.applied());
             for path in paths {
                 let owner = self.tree.stat(path).map(|stat| stat.ephemeral_owner);
                 assert_eq!(owner, Some(*session), "{path} must be owned by session {session:x} at {}", self.tree.applied());
@@ -176,9 +176,9 @@ impl CheckedTree {
 
     fn on_session_active(&mut self, now: Instant, session: i64, timeout: i32) {
         if !self.closing.contains(&session)
-            && let Some(last_heard) = self.last_heard.get_mut(&session)
+            && let Some(last_active) = self.last_active.get_mut(&session)
         {
-            *last_heard = (now, millis(timeout));
+            *last_active = (now, millis(timeout));
         }
     }
 }
@@ -197,7 +197,7 @@ impl RegisterMachine for CheckedTree {
     }
 
     fn settle(&mut self) {
-        self.tree.settle();
+        self.tree.reset_digest_check();
     }
 
     fn digest(&self) -> Option<u64> {
@@ -212,7 +212,7 @@ impl RegisterMachine for CheckedTree {
             digest = mix(digest, session as u64);
             digest = paths.iter().fold(digest, |digest, path| mix_bytes(digest, path.as_bytes()));
         }
-        self.is_settled().then_some(digest)
+        self.is_consistent().then_some(digest)
     }
 
     fn request(member: usize, command: Command) -> ClientWriteRequest {
@@ -223,8 +223,8 @@ impl RegisterMachine for CheckedTree {
                 data.put_bytes(0, usize::from(command.padding));
                 WriteOp::SetData { path: path(command.key), data: Some(data.freeze()), version: -1 }
             }
-            Change::Servers(list) => {
-                let members = Some(ensemble(&list.configuration()).to_string().replace('\n', ","));
+            Change::Servers(membership) => {
+                let members = Some(ensemble(&membership.configuration()).to_string().replace('\n', ","));
                 WriteOp::Reconfig(Reconfig { joining: None, leaving: None, members, from_version: -1 })
             }
             Change::CompareAndSwap { .. } | Change::Members(_) => unreachable!("operation is never generated for ZooKeeper"),
@@ -236,11 +236,11 @@ impl RegisterMachine for CheckedTree {
         Query { session: register_session(member), ids: Vec::new(), op: QueryOp::GetData { path: path(key) } }
     }
 
-    fn register_answer(response: &Response) -> Result<RegisterAnswer, String> {
+    fn observe_register(response: &Response) -> Result<RegisterObservation, String> {
         match response {
-            Ok(TreeAnswer::Stat(stat)) => Ok(RegisterAnswer { held: None, version: Some(stat.version as u64) }),
+            Ok(TreeAnswer::Stat(stat)) => Ok(RegisterObservation { value: None, version: Some(stat.version as u64) }),
             Ok(TreeAnswer::Data { data: Some(data), stat }) if data.len() >= 8 => {
-                Ok(RegisterAnswer { held: Some((&data[..]).get_u64()), version: Some(stat.version as u64) })
+                Ok(RegisterObservation { value: Some((&data[..]).get_u64()), version: Some(stat.version as u64) })
             }
             other => Err(format!("{other:?}")),
         }
@@ -300,7 +300,7 @@ impl StateMachine for CheckedTree {
 
     fn prepare(&mut self, next: Position, wall: WallTime, from: NodeId, request: ClientWriteRequest) -> znodes::Txn {
         match request.op {
-            WriteOp::CreateSession { timeout } => drop(self.last_heard.insert(request.session, (self.now, millis(timeout)))),
+            WriteOp::CreateSession { timeout } => drop(self.last_active.insert(request.session, (self.now, millis(timeout)))),
             WriteOp::CloseSession => drop(self.closing.insert(request.session)),
             _ => {}
         }
@@ -311,24 +311,27 @@ impl StateMachine for CheckedTree {
     }
 
     fn abandon(&mut self) {
-        self.last_heard.clear();
+        self.last_active.clear();
         self.closing.clear();
         self.tree.abandon();
     }
 
     fn apply(&mut self, position: Position, command: znodes::Txn, events: &mut Vec<znodes::Event>) -> Response {
-        let (header, ends) = (command.header, matches!(command.change, Txn::CloseSession { .. }));
+        let (header, closes_session) = (command.header, matches!(command.change, Txn::CloseSession { .. }));
         let response = self.tree.apply(position, command, events);
         if let Some(cursor) = self.fuzzy_snapshot.upgrade() {
             cursor.lock().expect("cursor lock poisoned").make_fuzzy(&self.tree);
         }
-        if ends {
-            assert!(!self.tree.ephemerals().contains_key(&header.session), "closed session still has ephemeral nodes at {position}");
+        if closes_session {
+            assert!(
+                !self.tree.ephemerals().contains_key(&header.session),
+                "closed session still has ephemeral nodes at {position}"
+            );
             assert!(!self.tree.sessions().contains_key(&header.session), "closed session still exists at {position}");
         }
         if let Some((member, listener)) = &self.listener {
             listener.applied(*member, position, op_of(header.session, header.cxid), self.digest());
-            if self.is_settled() {
+            if self.is_consistent() {
                 self.check_ephemerals();
             }
             assert_eq!(self.tree.digest_mismatches(), (0, None), "tree digest differs from the leader's");
@@ -353,7 +356,7 @@ impl StateMachine for CheckedTree {
 
     fn lead(&mut self, now: Instant) {
         self.closing.clear();
-        self.last_heard = self.tree.sessions().iter().map(|(&session, &timeout)| (session, (now, millis(timeout)))).collect();
+        self.last_active = self.tree.sessions().iter().map(|(&session, &timeout)| (session, (now, millis(timeout)))).collect();
         self.tree.lead(now);
     }
 
@@ -377,9 +380,13 @@ impl StateMachine for CheckedTree {
         let due = self.tree.due(now);
         for request in due.iter().filter(|request| request.op == WriteOp::CloseSession) {
             if self.closing.insert(request.session) {
-                let (last_heard, timeout) = self.last_heard[&request.session];
-                let silent = now.since(last_heard);
-                assert!(silent >= timeout, "session {:x} expired after {silent:?}, before its timeout of {timeout:?}", request.session);
+                let (last_active, timeout) = self.last_active[&request.session];
+                let idle = now.since(last_active);
+                assert!(
+                    idle >= timeout,
+                    "session {:x} expired after {idle:?}, before its timeout of {timeout:?}",
+                    request.session
+                );
                 self.expired_sessions.push(request.session);
             }
         }
@@ -413,21 +420,21 @@ impl Restore for CheckedTree {
     /// The snapshot's trailer gives the position from which it is consistent. A learner does not receive the trailer, but the
     /// entries sent after the snapshot extend at least that far.
     fn restore(chunks: &mut dyn Iterator<Item = Bytes>) -> Result<CheckedTree, RestoreError> {
-        let mut whole = BytesMut::new();
-        chunks.for_each(|chunk| whole.extend_from_slice(&chunk));
-        let whole = whole.freeze();
-        let end = whole.len().checked_sub(TRAILER_BYTES).ok_or_else(|| restore_error(whole.len(), "a tree"))?;
-        let marked = whole[..end].ends_with(b"\0\0\0\x01/");
-        let consistent_from = if marked { Position::from_zxid((&whole[end..]).get_u64()) } else { Position::ZERO };
-        let tree = Tree::restore_with(settings(), &mut [whole].into_iter())?;
-        let (last_heard, closing, expired_sessions) = (SmallMap::new(), SmallSet::new(), Vec::new());
+        let mut bytes = BytesMut::new();
+        chunks.for_each(|chunk| bytes.extend_from_slice(&chunk));
+        let bytes = bytes.freeze();
+        let end = bytes.len().checked_sub(TRAILER_BYTES).ok_or_else(|| restore_error(bytes.len(), "a tree"))?;
+        let has_trailer = bytes[..end].ends_with(b"\0\0\0\x01/");
+        let consistent_from = if has_trailer { Position::from_zxid((&bytes[end..]).get_u64()) } else { Position::ZERO };
+        let tree = Tree::restore_with(settings(), &mut [bytes].into_iter())?;
+        let (last_active, closing, expired_sessions) = (SmallMap::new(), SmallSet::new(), Vec::new());
         Ok(CheckedTree {
             tree,
             consistent_from,
             fuzzy_snapshot: Weak::new(),
             listener: None,
             now: Instant::ZERO,
-            last_heard,
+            last_active,
             closing,
             expired_sessions,
         })

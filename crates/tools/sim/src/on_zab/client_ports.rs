@@ -18,11 +18,11 @@ use crate::system_under_test::FIRST_CLIENT_TOKEN;
 use crate::world::{SimEvent, World};
 use bytes::{Bytes, BytesMut};
 use consensus::{Instant, Position, SessionNote, SmallMap, WallTime};
-use replica::{Answer, Event, ProtocolReport, RequestToken};
+use replica::{Event, ProtocolReport, RequestResult, RequestToken};
 use std::net::SocketAddr;
 use std::time::Duration;
 use znodes::{ClientWriteRequest, Response};
-use zookeeper_member::turn::wants_signs_of_life;
+use zookeeper_member::iteration::needs_session_touches;
 use zookeeper_member::{
     ConnectionId, Connections, LoginSettings, PublishedUpdate, QueuedReplicaRequests, ReadPermit, SendResult, ServerView,
     Settings, Sockets,
@@ -36,9 +36,9 @@ pub(super) struct ClientPort {
     /// For each connection: its client, and the client's address.
     clients: SmallMap<ConnectionId, (usize, SocketAddr)>,
     /// Local time of each session's last activity, and its timeout.
-    last_heard: SmallMap<i64, (Instant, Duration)>,
+    last_active: SmallMap<i64, (Instant, Duration)>,
     /// Whether the end of the iteration is scheduled.
-    turn_scheduled: bool,
+    iteration_scheduled: bool,
     requests: QueuedReplicaRequests,
     /// Requests sent after their session was closed. Quorate's connections reject them, but another server in the ensemble might
     /// not.
@@ -49,18 +49,18 @@ pub(super) struct ClientPort {
 
 /// An event at a client port.
 #[derive(Debug)]
-pub(crate) enum EventAtClientPort {
+pub(crate) enum ClientPortEvent {
     /// Bytes from a client.
     Bytes(ConnectionId, Bytes),
     /// The server thread collects a relay's input.
     Input(ConnectionId),
     /// The server thread resumes after a stall.
-    Steps,
+    Resume,
     /// A client has closed its connection.
     Close(ConnectionId),
     /// Requests that a client sent after it closed its session.
     AfterClose(ConnectionId, Vec<(RequestToken, ClientWriteRequest)>),
-    Turn,
+    EndIteration,
 }
 
 /// The first token of requests that were sent after a session was closed.
@@ -69,27 +69,27 @@ pub(super) const AFTER_CLOSE: u64 = FIRST_CLIENT_TOKEN + (1 << 40);
 /// Collects the output of the connections.
 #[derive(Default)]
 struct SocketOutputCollector {
-    steps: Vec<ClientThreadCommand>,
-    ended: Vec<ConnectionId>,
+    commands: Vec<ClientThreadCommand>,
+    closed: Vec<ConnectionId>,
     unfinished: Vec<ConnectionId>,
 }
 
 impl Sockets for SocketOutputCollector {
     fn send(&mut self, id: ConnectionId, output: &mut BytesMut, permit: Option<ReadPermit>) -> SendResult {
-        self.steps.push(ClientThreadCommand::Deliver(id, output.split(), permit));
+        self.commands.push(ClientThreadCommand::Deliver(id, output.split(), permit));
         SendResult::All
     }
 
     fn update(&mut self, update: PublishedUpdate) {
-        self.steps.push(ClientThreadCommand::Update(update));
+        self.commands.push(ClientThreadCommand::Update(update));
     }
 
     fn hang_up(&mut self, id: ConnectionId) {
-        self.steps.push(ClientThreadCommand::HangUp(id));
-        self.ended.push(id);
+        self.commands.push(ClientThreadCommand::HangUp(id));
+        self.closed.push(id);
     }
 
-    fn listen(&mut self, id: ConnectionId, has_more: bool) {
+    fn resume_reading(&mut self, id: ConnectionId, has_more: bool) {
         if has_more {
             self.unfinished.push(id);
         }
@@ -102,12 +102,12 @@ impl ClientPort {
     pub(super) fn new(member: usize, incarnation: u64, reconfigures: bool, has_threads: bool) -> ClientPort {
         let settings = Settings {
             frame_bytes_max: zookeeper_wire::client::FRAME_LIMIT,
-            reconfigures,
+            reconfig_enabled: reconfigures,
             outstanding_max: 1_000,
             // Half of the processes get a window smaller than a burst.
             window_bytes: if (member as u64 + incarnation).is_multiple_of(2) { 32 << 20 } else { 4 << 10 },
             connections_max: 1_000,
-            connections_of_one_max: 0,
+            connections_per_address_max: 0,
             logins: LoginSettings::default(),
             tree: super::checked_tree::settings(),
         };
@@ -118,8 +118,8 @@ impl ClientPort {
             threads: has_threads.then(|| ClientThreads::new(&mut connections)),
             connections,
             clients: SmallMap::new(),
-            last_heard: SmallMap::new(),
-            turn_scheduled: false,
+            last_active: SmallMap::new(),
+            iteration_scheduled: false,
             requests: QueuedReplicaRequests::default(),
             after_close: Vec::new(),
             unfinished: Vec::new(),
@@ -142,7 +142,7 @@ impl World<Zab<ZooKeeperStack>> {
             *port = ClientPort::new(member, incarnation, self.plan.config.reconfigures, has_threads);
             #[cfg(feature = "mutants")]
             if let Some(crate::options::Mutant::ZooKeeper(mutant)) = self.plan.mutant {
-                port.connections.put_back(mutant);
+                port.connections.inject_mutant(mutant);
             }
         }
         port
@@ -150,11 +150,11 @@ impl World<Zab<ZooKeeperStack>> {
 
     /// Connects a client. Returns `None` if the server is unavailable.
     pub(super) fn connect_to_port(&mut self, member: usize, client: usize, address: SocketAddr) -> Option<(u64, ConnectionId)> {
-        let it = &self.members[member];
-        if it.paused || it.process.is_none() {
+        let node = &self.members[member];
+        if node.paused || node.process.is_none() {
             return None;
         }
-        let now = it.clock.read(self.now);
+        let now = node.clock.read(self.now);
         let port = self.port(member);
         let id = port.connections.connect(address, now, WallTime(now.since(Instant::ZERO)))?;
         port.clients.insert(id, (client, address));
@@ -165,65 +165,65 @@ impl World<Zab<ZooKeeperStack>> {
     }
 
     /// Schedules an event at a port.
-    pub(super) fn send_to_port(&mut self, pause: Duration, at: usize, incarnation: u64, what: EventAtClientPort) {
-        self.after(pause, SimEvent::Link(LinkOrClientEvent::ClientPort { at, incarnation, what }));
+    pub(super) fn send_to_port(&mut self, delay: Duration, member: usize, incarnation: u64, event: ClientPortEvent) {
+        self.schedule_after(delay, SimEvent::Link(LinkOrClientEvent::ClientPort { member, incarnation, event }));
     }
 
-    pub(super) fn on_port(&mut self, at: usize, incarnation: u64, what: EventAtClientPort) {
-        if !self.is_running(at, incarnation) {
+    pub(super) fn on_port(&mut self, member: usize, incarnation: u64, event: ClientPortEvent) {
+        if !self.is_running(member, incarnation) {
             return;
         }
-        match what {
-            EventAtClientPort::Turn => return self.turn(at),
-            EventAtClientPort::Steps => return self.take_steps(at),
-            EventAtClientPort::Bytes(id, bytes) if self.has_client_threads() => return self.relay_bytes(at, id, &bytes),
+        match event {
+            ClientPortEvent::EndIteration => return self.end_iteration(member),
+            ClientPortEvent::Resume => return self.run_thread_commands(member),
+            ClientPortEvent::Bytes(id, bytes) if self.has_client_threads() => return self.relay_bytes(member, id, &bytes),
             _ => {}
         }
-        if !self.port(at).connections.is_settled() {
-            self.with_view(at, Connections::settle);
+        if !self.port(member).connections.is_iteration_finished() {
+            self.with_view(member, Connections::finish_iteration);
         }
-        match what {
-            EventAtClientPort::Bytes(id, bytes) => self.on_bytes(at, id, &bytes),
-            EventAtClientPort::Input(id) => self.take_input(at, id),
-            EventAtClientPort::Close(id) => {
-                self.take_input(at, id);
-                self.port(at).connections.lost(id);
-                self.send_output(at);
+        match event {
+            ClientPortEvent::Bytes(id, bytes) => self.on_bytes(member, id, &bytes),
+            ClientPortEvent::Input(id) => self.take_input(member, id),
+            ClientPortEvent::Close(id) => {
+                self.take_input(member, id);
+                self.port(member).connections.on_connection_lost(id);
+                self.send_output(member);
             }
             // If the server has already dropped the connection, it has not processed the session close either.
-            EventAtClientPort::AfterClose(id, requests) => {
-                self.take_input(at, id);
-                let port = self.port(at);
+            ClientPortEvent::AfterClose(id, requests) => {
+                self.take_input(member, id);
+                let port = self.port(member);
                 // The close request itself may still be waiting for window capacity.
-                if port.connections.session_of(id).is_some() && port.connections.is_listening_to(id) && !port.requests.is_empty()
-                {
+                if port.connections.session_of(id).is_some() && port.connections.wants_input(id) && !port.requests.is_empty() {
                     port.after_close.extend(requests);
                 }
             }
-            EventAtClientPort::Turn | EventAtClientPort::Steps => unreachable!("handled above"),
+            ClientPortEvent::EndIteration | ClientPortEvent::Resume => unreachable!("handled above"),
         }
     }
 
-    fn take_input(&mut self, at: usize, id: ConnectionId) {
-        let port = self.port(at);
+    fn take_input(&mut self, member: usize, id: ConnectionId) {
+        let port = self.port(member);
         let input = port.threads.as_mut().map(|threads| threads.take_input(id, &mut port.connections));
         if let Some(bytes) = input.filter(|bytes| !bytes.is_empty()) {
-            self.port(at).count_relayed();
-            self.on_bytes(at, id, &bytes);
+            self.port(member).count_relayed();
+            self.on_bytes(member, id, &bytes);
         }
     }
 
-    fn on_bytes(&mut self, at: usize, id: ConnectionId, bytes: &[u8]) {
-        self.note_heard(at, id);
-        self.with_view(at, |connections, view| connections.receive(view, id, bytes));
+    fn on_bytes(&mut self, member: usize, id: ConnectionId, bytes: &[u8]) {
+        self.record_activity(member, id);
+        self.with_view(member, |connections, view| connections.receive(view, id, bytes));
     }
 
     /// Records session activity: input reached the connection or was served by its relay.
-    pub(super) fn note_heard(&mut self, at: usize, id: ConnectionId) {
-        let (now, incarnation) = (self.members[at].clock.read(self.now), self.members[at].incarnation);
-        let sender = self.clients.ports[at].clients.get(&id).map(|&(client, _)| &self.clients.session_clients[client]);
-        if let Some((session, timeout)) = sender.and_then(|it| it.open_session((at, incarnation, id))) {
-            self.port(at).last_heard.insert(session, (now, timeout));
+    pub(super) fn record_activity(&mut self, member: usize, id: ConnectionId) {
+        let (now, incarnation) = (self.members[member].clock.read(self.now), self.members[member].incarnation);
+        let sender = self.clients.ports[member].clients.get(&id).map(|&(client, _)| &self.clients.session_clients[client]);
+        if let Some((session, timeout)) = sender.and_then(|session_client| session_client.open_session((member, incarnation, id)))
+        {
+            self.port(member).last_active.insert(session, (now, timeout));
         }
     }
 
@@ -237,35 +237,35 @@ impl World<Zab<ZooKeeperStack>> {
             }
             self.port(member).after_close.clear();
         }
-        self.show_servers(member);
-        let it = &self.members[member];
-        let Some(process) = &it.process else { return };
-        let (role, now) = (process.replica.status().role, it.clock.read(self.now));
-        if wants_signs_of_life(event, role) {
+        self.update_ensemble_state(member);
+        let node = &self.members[member];
+        let Some(process) = &node.process else { return };
+        let (role, now) = (process.replica.status().role, node.clock.read(self.now));
+        if needs_session_touches(event, role) {
             self.port(member).count_relayed();
         }
-        if let Some(note) = self.port(member).connections.before(event, role, now) {
-            self.run_replica(member, Event::TellOfSessions(note));
+        if let Some(note) = self.port(member).connections.before_event(event, role, now) {
+            self.run_replica(member, Event::SendSessionMessage(note));
         }
     }
 
-    pub(super) fn on_happened(&mut self, member: usize, position: Position, events: &[znodes::Event]) {
-        self.clients.session_clients.iter_mut().for_each(|client| client.note_changes(position, events));
+    pub(super) fn on_tree_events(&mut self, member: usize, position: Position, events: &[znodes::Event]) {
+        self.clients.session_clients.iter_mut().for_each(|client| client.record_changes(position, events));
         self.check_write_order(member, events);
         let port = self.port(member);
         if !port.connections.is_empty() {
-            port.connections.on_happened(position, events.to_vec());
+            port.connections.on_applied(position, events.to_vec());
         }
     }
 
-    pub(super) fn on_client_answer(&mut self, member: usize, token: u64, answer: Answer<Response>) {
+    pub(super) fn on_client_response(&mut self, member: usize, token: u64, outcome: RequestResult<Response>) {
         if token < AFTER_CLOSE {
-            return self.port(member).connections.on_answer(RequestToken(token), answer);
+            return self.port(member).connections.on_response(RequestToken(token), outcome);
         }
         *self.clients.check_counts.get_or_default("requests after session close") += 1;
-        if let Answer::Applied(position, Ok(response)) = &answer {
-            let what = format!("m{} applied a request from a closed session at {position}: {response:?}", member + 1);
-            self.violate(Invariant::AnswersSurvive, what);
+        if let RequestResult::Applied(position, Ok(response)) = &outcome {
+            let detail = format!("m{} applied a request from a closed session at {position}: {response:?}", member + 1);
+            self.violate(Invariant::ResponsesAreDurable, detail);
         }
     }
 
@@ -283,40 +283,40 @@ impl World<Zab<ZooKeeperStack>> {
         let expired = process.replica.machine_mut().take_expired();
         expired.into_iter().for_each(|session| self.check_expired(member, session));
         let port = self.port(member);
-        if port.turn_scheduled || port.connections.is_settled() {
+        if port.iteration_scheduled || port.connections.is_iteration_finished() {
             return;
         }
-        if self.clients.chance.one_in(1, 2) {
-            self.schedule_turn(member);
+        if self.clients.rng.one_in(1, 2) {
+            self.schedule_iteration_end(member);
         } else {
-            self.with_view(member, Connections::settle);
+            self.with_view(member, Connections::finish_iteration);
         }
     }
 
     /// A leader must process its local clients' messages before expiring sessions.
     fn check_expired(&mut self, member: usize, session: i64) {
         let now = self.members[member].clock.read(self.now);
-        if let Some((last_heard, timeout)) = self.port(member).last_heard.remove(&session)
-            && now.since(last_heard) < timeout
+        if let Some((last_active, timeout)) = self.port(member).last_active.remove(&session)
+            && now.since(last_active) < timeout
         {
-            let silent = now.since(last_heard);
-            let what =
-                format!("m{} expired session {session:x}, last active {silent:?} ago with timeout {timeout:?}", member + 1);
-            self.violate(Invariant::SessionsEndOnTime, what);
+            let idle = now.since(last_active);
+            let detail =
+                format!("m{} expired session {session:x}, last active {idle:?} ago with timeout {timeout:?}", member + 1);
+            self.violate(Invariant::NoEarlySessionExpiry, detail);
         }
     }
 
-    fn schedule_turn(&mut self, member: usize) {
+    fn schedule_iteration_end(&mut self, member: usize) {
         let port = self.port(member);
         let incarnation = port.incarnation;
-        if !std::mem::replace(&mut port.turn_scheduled, true) {
-            let pause = self.clients.chance.between(Duration::ZERO, Duration::from_millis(2));
-            self.send_to_port(pause, member, incarnation, EventAtClientPort::Turn);
+        if !std::mem::replace(&mut port.iteration_scheduled, true) {
+            let delay = self.clients.rng.between(Duration::ZERO, Duration::from_millis(2));
+            self.send_to_port(delay, member, incarnation, ClientPortEvent::EndIteration);
         }
     }
 
     /// Feeds the queued requests to the replica and ends the iteration.
-    fn turn(&mut self, member: usize) {
+    fn end_iteration(&mut self, member: usize) {
         let port = self.port(member);
         let incarnation = port.incarnation;
         let requests = std::mem::take(&mut port.requests);
@@ -331,21 +331,21 @@ impl World<Zab<ZooKeeperStack>> {
         if !self.is_running(member, incarnation) {
             return;
         }
-        self.port(member).turn_scheduled = false;
-        self.with_view(member, Connections::settle);
+        self.port(member).iteration_scheduled = false;
+        self.with_view(member, Connections::finish_iteration);
         for id in unfinished {
             self.with_view(member, |connections, view| connections.resume(view, id));
         }
         self.port(member).count_relayed();
-        self.with_view(member, Connections::close_silent);
+        self.with_view(member, Connections::close_idle);
         self.port(member).connections.sweep();
     }
 
     /// Runs `act` on the connections with the current server state, then sends their output.
     fn with_view(&mut self, member: usize, act: impl FnOnce(&mut Connections, &ServerView<'_>)) {
-        let it = &self.members[member];
-        let Some(process) = &it.process else { return };
-        let (replica, now) = (&process.replica, it.clock.read(self.now));
+        let node = &self.members[member];
+        let Some(process) = &node.process else { return };
+        let (replica, now) = (&process.replica, node.clock.read(self.now));
         let view = ServerView::new(replica.machine().tree(), &replica.status(), false, replica.serving(), now);
         act(&mut self.clients.ports[member].connections, &view);
         self.send_output(member);
@@ -356,37 +356,37 @@ impl World<Zab<ZooKeeperStack>> {
         let incarnation = port.incarnation;
         let mut output = SocketOutputCollector::default();
         port.connections.flush(&mut output);
-        if !output.ended.is_empty() {
+        if !output.closed.is_empty() {
             port.count_relayed();
         }
         port.requests.append(port.connections.take_requests());
         port.unfinished.append(&mut output.unfinished);
-        for notice in port.connections.take_notices() {
-            self.trace.note(self.now, (member as u64) << 8 | 18, || {
+        for notice in port.connections.take_events() {
+            self.trace.record(self.now, (member as u64) << 8 | 18, || {
                 format!("m{}: client {} in session {:x}: {notice}", member + 1, notice.address, notice.session)
             });
         }
         if !port.requests.is_empty() || !port.unfinished.is_empty() {
-            self.schedule_turn(member);
+            self.schedule_iteration_end(member);
         }
         let has_threads = self.has_client_threads();
         if has_threads {
-            self.add_steps(member, std::mem::take(&mut output.steps));
+            self.queue_thread_commands(member, std::mem::take(&mut output.commands));
         }
-        for step in output.steps {
-            if let ClientThreadCommand::Deliver(id, bytes, _) = step
+        for command in output.commands {
+            if let ClientThreadCommand::Deliver(id, bytes, _) = command
                 && let Some(&(client, _)) = self.clients.ports[member].clients.get(&id).filter(|_| !bytes.is_empty())
             {
                 self.receive(client, (member, incarnation, id), &bytes);
             }
         }
-        for id in output.ended {
+        for id in output.closed {
             let port = &mut self.clients.ports[member];
             if let Some((client, address)) = port.clients.remove(&id) {
                 port.connections.remove(id);
-                port.connections.left(address);
+                port.connections.on_socket_closed(address);
                 if !has_threads {
-                    self.end(client, (member, incarnation, id));
+                    self.on_closed_by_server(client, (member, incarnation, id));
                 }
             }
         }

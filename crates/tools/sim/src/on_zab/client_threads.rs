@@ -8,7 +8,7 @@
 
 use super::Zab;
 use super::checked_tree::ZooKeeperStack;
-use super::client_ports::EventAtClientPort;
+use super::client_ports::ClientPortEvent;
 use crate::world::World;
 use bytes::BytesMut;
 use consensus::SmallMap;
@@ -18,7 +18,7 @@ use zookeeper_member::{ConnectionId, ConnectionRelay, Connections, PublishedNode
 use zookeeper_wire::client::FRAME_LIMIT;
 
 /// Queue length at which the server thread no longer stalls, so that it keeps up.
-const BACKLOG: usize = 8;
+const STALL_BACKLOG_MAX: usize = 8;
 
 /// State shared between the server thread and the client threads.
 pub(super) struct ClientThreads {
@@ -26,7 +26,7 @@ pub(super) struct ClientThreads {
     /// The client index and relay of each connection.
     relays: SmallMap<ConnectionId, (usize, ConnectionRelay)>,
     decoders: SmallMap<ConnectionId, WriteDecoder>,
-    steps: VecDeque<ClientThreadCommand>,
+    commands: VecDeque<ClientThreadCommand>,
     /// The server thread is stalled, and its resumption is scheduled.
     is_stalled: bool,
 }
@@ -41,7 +41,13 @@ pub(super) enum ClientThreadCommand {
 impl ClientThreads {
     pub(super) fn new(connections: &mut Connections) -> ClientThreads {
         let published = connections.begin_publishing();
-        ClientThreads { published, relays: SmallMap::new(), decoders: SmallMap::new(), steps: VecDeque::new(), is_stalled: false }
+        ClientThreads {
+            published,
+            relays: SmallMap::new(),
+            decoders: SmallMap::new(),
+            commands: VecDeque::new(),
+            is_stalled: false,
+        }
     }
 
     pub(super) fn connect(&mut self, id: ConnectionId, client: usize) {
@@ -81,43 +87,43 @@ impl World<Zab<ZooKeeperStack>> {
         let threads = self.threads(member);
         let Some((_, relay)) = threads.relays.get_mut(&id) else { return };
         let decoded = threads.decoders.get_mut(&id).expect("each relay has a decoder").decode(bytes);
-        let (answered, has_input) = (relay.receive(&threads.published, now, bytes, decoded), relay.has_input());
+        let (served, has_input) = (relay.receive(&threads.published, now, bytes, decoded), relay.has_input());
         if has_input {
-            let pause = self.clients.chance.between(Duration::ZERO, Duration::from_millis(2));
-            self.send_to_port(pause, member, incarnation, EventAtClientPort::Input(id));
+            let delay = self.clients.rng.between(Duration::ZERO, Duration::from_millis(2));
+            self.send_to_port(delay, member, incarnation, ClientPortEvent::Input(id));
         }
-        if answered > 0 {
-            *self.clients.check_counts.get_or_default("relayed reads") += answered as u64;
-            self.note_heard(member, id);
+        if served > 0 {
+            *self.clients.check_counts.get_or_default("relayed reads") += served as u64;
+            self.record_activity(member, id);
             self.send_relayed(member, id);
         }
     }
 
     /// Queues commands, and runs them unless the server thread is stalled.
-    pub(super) fn add_steps(&mut self, member: usize, steps: Vec<ClientThreadCommand>) {
+    pub(super) fn queue_thread_commands(&mut self, member: usize, commands: Vec<ClientThreadCommand>) {
         let threads = self.threads(member);
-        threads.steps.extend(steps);
+        threads.commands.extend(commands);
         if !threads.is_stalled {
-            self.take_steps(member);
+            self.run_thread_commands(member);
         }
     }
 
     /// Runs commands until the queue is empty or the server thread stalls.
-    pub(super) fn take_steps(&mut self, member: usize) {
+    pub(super) fn run_thread_commands(&mut self, member: usize) {
         self.threads(member).is_stalled = false;
-        while let Some(step) = self.threads(member).steps.pop_front() {
-            self.take_step(member, step);
-            if (1..BACKLOG).contains(&self.threads(member).steps.len()) && self.clients.chance.one_in(1, 4) {
+        while let Some(command) = self.threads(member).commands.pop_front() {
+            self.run_thread_command(member, command);
+            if (1..STALL_BACKLOG_MAX).contains(&self.threads(member).commands.len()) && self.clients.rng.one_in(1, 4) {
                 self.threads(member).is_stalled = true;
-                let pause = self.clients.chance.between(Duration::ZERO, Duration::from_millis(20));
-                return self.send_to_port(pause, member, self.members[member].incarnation, EventAtClientPort::Steps);
+                let delay = self.clients.rng.between(Duration::ZERO, Duration::from_millis(20));
+                return self.send_to_port(delay, member, self.members[member].incarnation, ClientPortEvent::Resume);
             }
         }
     }
 
-    fn take_step(&mut self, member: usize, step: ClientThreadCommand) {
+    fn run_thread_command(&mut self, member: usize, command: ClientThreadCommand) {
         let threads = self.threads(member);
-        match step {
+        match command {
             ClientThreadCommand::Update(update) => threads.published.apply(update),
             ClientThreadCommand::Deliver(id, mut output, permit) => {
                 let Some((_, relay)) = threads.relays.get_mut(&id) else { return };
@@ -128,7 +134,7 @@ impl World<Zab<ZooKeeperStack>> {
             ClientThreadCommand::HangUp(id) => {
                 threads.decoders.remove(&id);
                 if let Some((client, _)) = threads.relays.remove(&id) {
-                    self.end(client, (member, self.members[member].incarnation, id));
+                    self.on_closed_by_server(client, (member, self.members[member].incarnation, id));
                 }
             }
         }

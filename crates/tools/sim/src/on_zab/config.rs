@@ -2,7 +2,7 @@
 
 use crate::fault::Fault;
 use crate::options::SimOptions;
-use consensus::{Chance, Configuration, NodeId};
+use consensus::{Configuration, NodeId, Rng};
 use std::time::Duration;
 use zookeeper_storage::Options;
 
@@ -10,7 +10,7 @@ use zookeeper_storage::Options;
 #[derive(Clone, Debug)]
 pub(crate) struct EnsembleSettings {
     pub(super) zab: zab::Config,
-    pub(super) observing: zab::ObserverConfig,
+    pub(super) observer_config: zab::ObserverConfig,
     pub(super) storage: Options,
     /// Whether disks may be wiped. This sets `zookeeper.db.autocreate=false`, so a server with an empty directory does not vote
     /// until it has synchronized with a leader. A real operator must set that too, and wait before restarting the server.
@@ -28,43 +28,43 @@ const IMPOSSIBLE_FAULTS: [Fault; 4] = [Fault::Drop, Fault::Duplicate, Fault::Reo
 /// requires reliable clocks.
 const CLOCK_FAULTS: [Fault; 3] = [Fault::ClockDrift, Fault::ClockJump, Fault::ClockFreeze];
 
-pub(super) fn draw(options: &SimOptions, chance: &mut Chance) -> EnsembleSettings {
+pub(super) fn generate(options: &SimOptions, rng: &mut Rng) -> EnsembleSettings {
     let mut zab = zab::Config::new(NodeId(1), Configuration::default());
-    zab.tick = Duration::from_millis([50, 100, 200][chance.below(3) as usize]);
-    zab.init_limit = [10, 20][chance.below(2) as usize];
-    zab.sync_limit = [4, 8][chance.below(2) as usize];
-    zab.notification_interval_max = Duration::from_millis([800, 1_600][chance.below(2) as usize]);
-    zab.early_finalize = options.is_on(crate::SwitchableMechanism::EarlyFinalize) && chance.one_in(1, 2);
-    zab.history_bytes_max = [32 << 20, 16 << 10, 1 << 10][chance.below(3) as usize];
-    zab.fetch_bytes_max = [1 << 20, 8 << 10][chance.below(2) as usize];
-    zab.inflight_bytes_max = [128 << 20, 256 << 10][chance.below(2) as usize];
-    zab.uncommitted_bytes_max = [64 << 20, 32 << 10][chance.below(2) as usize];
-    zab.apply_bytes_max = [1 << 20, 16 << 10][chance.below(2) as usize];
+    zab.tick = Duration::from_millis([50, 100, 200][rng.below(3) as usize]);
+    zab.init_limit = [10, 20][rng.below(2) as usize];
+    zab.sync_limit = [4, 8][rng.below(2) as usize];
+    zab.notification_interval_max = Duration::from_millis([800, 1_600][rng.below(2) as usize]);
+    zab.early_finalize = options.is_enabled(crate::SwitchableMechanism::EarlyFinalize) && rng.one_in(1, 2);
+    zab.history_bytes_max = [32 << 20, 16 << 10, 1 << 10][rng.below(3) as usize];
+    zab.fetch_bytes_max = [1 << 20, 8 << 10][rng.below(2) as usize];
+    zab.inflight_bytes_max = [128 << 20, 256 << 10][rng.below(2) as usize];
+    zab.uncommitted_bytes_max = [64 << 20, 32 << 10][rng.below(2) as usize];
+    zab.apply_bytes_max = [1 << 20, 16 << 10][rng.below(2) as usize];
     // In some seeds the transaction counter of an epoch soon overflows.
-    zab.epoch_entries_max = [zab.epoch_entries_max, zab.epoch_entries_max, 40, 600][chance.below(4) as usize];
+    zab.epoch_entries_max = [zab.epoch_entries_max, zab.epoch_entries_max, 40, 600][rng.below(4) as usize];
     #[cfg(feature = "mutants")]
     if let Some(crate::Mutant::Zab(mutant)) = options.mutant {
         zab.mutant = Some(mutant);
     }
     // A wiped server knows only the initial membership.
-    let may_wipe_disks = chance.one_in(1, 3) && options.member_changes != Some(true);
-    let drawn = Chance::new(options.seed ^ 0x2ec0_4f16).one_in(1, 2);
+    let may_wipe_disks = rng.one_in(1, 3) && options.member_changes != Some(true);
+    let drawn = Rng::new(options.seed ^ 0x2ec0_4f16).one_in(1, 2);
     let reconfigures = !may_wipe_disks && options.member_changes.unwrap_or(drawn);
     let storage = Options {
         autocreate: !may_wipe_disks,
-        preallocate_bytes: [4 << 10, 64 << 10][chance.below(2) as usize],
-        step_bytes: [512, 4 << 10][chance.below(2) as usize],
-        batch_bytes: [1 << 10, 64 << 10][chance.below(2) as usize],
-        tail_bytes: [0, 1 << 10, 64 << 10][chance.below(3) as usize],
-        snapshots_kept: Some(1 + chance.below(2) as usize),
+        preallocate_bytes: [4 << 10, 64 << 10][rng.below(2) as usize],
+        zero_fill_bytes: [512, 4 << 10][rng.below(2) as usize],
+        batch_bytes: [1 << 10, 64 << 10][rng.below(2) as usize],
+        tail_bytes: [0, 1 << 10, 64 << 10][rng.below(3) as usize],
+        snapshot_retain_count: Some(1 + rng.below(2) as usize),
         ..Options::default()
     };
-    let (mut observing, mut apart) = (zab::ObserverConfig::default(), Chance::new(options.seed ^ 0x0b5e_44e5));
-    if options.observers > 0 && apart.one_in(1, 2) {
-        observing.masters = true;
-        observing.reconnect_delay = [Duration::ZERO, zab.tick][apart.below(2) as usize];
+    let (mut observer_config, mut observer_rng) = (zab::ObserverConfig::default(), Rng::new(options.seed ^ 0x0b5e_44e5));
+    if options.observers > 0 && observer_rng.one_in(1, 2) {
+        observer_config.masters = true;
+        observer_config.reconnect_delay = [Duration::ZERO, zab.tick][observer_rng.below(2) as usize];
     }
-    EnsembleSettings { zab, observing, storage, may_wipe_disks, reconfigures }
+    EnsembleSettings { zab, observer_config, storage, may_wipe_disks, reconfigures }
 }
 
 pub(super) fn supports_fault(config: &EnsembleSettings, fault: Fault) -> bool {
@@ -78,7 +78,7 @@ pub(super) fn supports_fault(config: &EnsembleSettings, fault: Fault) -> bool {
 }
 
 /// Minimum downtime of a wiped server: twice the time that a leader can last without a quorum.
-pub(super) fn wipe_pause(config: &EnsembleSettings) -> Duration {
+pub(super) fn wipe_downtime(config: &EnsembleSettings) -> Duration {
     config.zab.tick * (config.zab.sync_limit + 1) * 2
 }
 

@@ -8,8 +8,8 @@
 //!            (blocked path: waits for TCP retransmission; reset: lost)
 //! ```
 
-use crate::on_zab::client_ports::EventAtClientPort;
-use crate::on_zab::lists::ServerListRollout;
+use crate::on_zab::client_ports::ClientPortEvent;
+use crate::on_zab::rollout::MembershipRollout;
 use crate::system_under_test;
 use bytes::Bytes;
 use consensus::{Configuration, Instant, LinkKind, Position};
@@ -18,7 +18,7 @@ use zab::{Message, ReconfigInfo};
 
 /// All connections of a run, and the current one for each pair of servers.
 pub(crate) struct ServerConnections {
-    pub(super) lists: ServerListRollout,
+    pub(super) rollout: MembershipRollout,
     members: usize,
     connections: Vec<ElectionOrQuorumConnection>,
     /// The current connection, by (member, peer, link).
@@ -88,17 +88,17 @@ pub(crate) enum LinkOrClientEvent {
     /// A stack-specific client acts.
     ClientActs { client: usize },
     /// An event at a server's client port.
-    ClientPort { at: usize, incarnation: u64, what: EventAtClientPort },
+    ClientPort { member: usize, incarnation: u64, event: ClientPortEvent },
     /// The next server is restarted with the new membership.
     RestartNextServer,
     /// A client requests a reconfig.
     ClientReconfigures,
     /// A connection attempt has completed.
-    Dialed { at: usize, peer: usize, link: LinkKind, incarnation: u64, attempt: u32, number: u64 },
+    Dialed { member: usize, peer: usize, link: LinkKind, incarnation: u64, attempt: u32, number: u64 },
     /// The server with the lower id requests that its peer open the election connection.
-    ConnectionRequest { at: usize, peer: usize, incarnation: u64 },
+    ConnectionRequest { member: usize, peer: usize, incarnation: u64 },
     /// A process is notified that its close has completed.
-    Closed { at: usize, peer: usize, incarnation: u64 },
+    Closed { member: usize, peer: usize, incarnation: u64 },
     /// Messages have arrived at an end.
     Deliver { conn: usize, end: usize, member: usize },
     /// An end detects that the connection was closed by the peer or lost.
@@ -117,10 +117,10 @@ impl system_under_test::LinkEvent for LinkOrClientEvent {
             LinkOrClientEvent::ClientActs { .. }
             | LinkOrClientEvent::RestartNextServer
             | LinkOrClientEvent::ClientReconfigures => None,
-            LinkOrClientEvent::ClientPort { at, .. }
-            | LinkOrClientEvent::Dialed { at, .. }
-            | LinkOrClientEvent::ConnectionRequest { at, .. }
-            | LinkOrClientEvent::Closed { at, .. } => Some(*at),
+            LinkOrClientEvent::ClientPort { member, .. }
+            | LinkOrClientEvent::Dialed { member, .. }
+            | LinkOrClientEvent::ConnectionRequest { member, .. }
+            | LinkOrClientEvent::Closed { member, .. } => Some(*member),
             LinkOrClientEvent::Deliver { member, .. }
             | LinkOrClientEvent::Hangup { member, .. }
             | LinkOrClientEvent::Timeout { member, .. }
@@ -143,9 +143,9 @@ fn link_number(link: LinkKind) -> usize {
 }
 
 impl ServerConnections {
-    pub(super) fn new(members: usize, list: Configuration) -> ServerConnections {
+    pub(super) fn new(members: usize, membership: Configuration) -> ServerConnections {
         ServerConnections {
-            lists: ServerListRollout::new(members, list),
+            rollout: MembershipRollout::new(members, membership),
             members,
             connections: Vec::new(),
             slots: vec![None; members * members * 2],
@@ -154,18 +154,18 @@ impl ServerConnections {
         }
     }
 
-    fn slot_number(&self, at: usize, peer: usize, link: LinkKind) -> usize {
-        (at * self.members + peer) * 2 + link_number(link)
+    fn slot_number(&self, member: usize, peer: usize, link: LinkKind) -> usize {
+        (member * self.members + peer) * 2 + link_number(link)
     }
 
     /// The connection that `member` currently uses, and the index of its end.
-    pub(super) fn slot(&self, at: usize, peer: usize, link: LinkKind) -> Option<(usize, usize)> {
-        let conn = self.slots[self.slot_number(at, peer, link)]?;
-        Some((conn, self.end_of(conn, at)))
+    pub(super) fn slot(&self, member: usize, peer: usize, link: LinkKind) -> Option<(usize, usize)> {
+        let conn = self.slots[self.slot_number(member, peer, link)]?;
+        Some((conn, self.end_of(conn, member)))
     }
 
-    pub(super) fn set_slot(&mut self, at: usize, peer: usize, link: LinkKind, conn: Option<usize>) {
-        let number = self.slot_number(at, peer, link);
+    pub(super) fn set_slot(&mut self, member: usize, peer: usize, link: LinkKind, conn: Option<usize>) {
+        let number = self.slot_number(member, peer, link);
         self.slots[number] = conn;
     }
 
@@ -194,20 +194,20 @@ impl ServerConnections {
     }
 
     /// Returns (sender, receiver, message) in order of arrival.
-    pub(super) fn messages_under_way(&self) -> Vec<(usize, usize, &Message)> {
-        let mut under_way = Vec::new();
+    pub(super) fn messages_in_flight(&self) -> Vec<(usize, usize, &Message)> {
+        let mut in_flight = Vec::new();
         for ElectionOrQuorumConnection { ends: [one, other], .. } in &self.connections {
             for (from, to) in [(one, other), (other, one)] {
-                under_way.extend(to.inbox.iter().filter_map(|(at, payload)| match payload {
+                in_flight.extend(to.inbox.iter().filter_map(|(arrival, payload)| match payload {
                     Payload::Message(message, _) | Payload::Snapshot { message, .. } => {
-                        Some((*at, from.member, to.member, message))
+                        Some((*arrival, from.member, to.member, message))
                     }
                     Payload::Hello => None,
                 }));
             }
         }
-        under_way.sort_by_key(|(at, ..)| *at);
-        under_way.into_iter().map(|(_, from, to, message)| (from, to, message)).collect()
+        in_flight.sort_by_key(|(arrival, ..)| *arrival);
+        in_flight.into_iter().map(|(_, from, to, message)| (from, to, message)).collect()
     }
 
     pub(super) fn conn(&self, number: usize) -> &ElectionOrQuorumConnection {
@@ -226,28 +226,28 @@ impl ServerConnections {
         &mut self.connections[conn].ends[end]
     }
 
-    pub(super) fn outbox(&mut self, at: usize, peer: usize) -> &mut NotificationSlot {
-        &mut self.outboxes[at * self.members + peer]
+    pub(super) fn outbox(&mut self, member: usize, peer: usize) -> &mut NotificationSlot {
+        &mut self.outboxes[member * self.members + peer]
     }
 
     /// The number of the latest attempt to connect to a leader.
-    pub(super) fn dial_number(&self, at: usize, peer: usize) -> u64 {
-        self.dials[at * self.members + peer].0
+    pub(super) fn dial_number(&self, member: usize, peer: usize) -> u64 {
+        self.dials[member * self.members + peer].0
     }
 
-    pub(super) fn is_dialing(&self, at: usize, peer: usize) -> bool {
-        self.dials[at * self.members + peer].1
+    pub(super) fn is_dialing(&self, member: usize, peer: usize) -> bool {
+        self.dials[member * self.members + peer].1
     }
 
     /// Starts a new attempt to connect to a leader. Older ones are ignored.
-    pub(super) fn begin_dial(&mut self, at: usize, peer: usize) {
-        let (number, dialing) = &mut self.dials[at * self.members + peer];
+    pub(super) fn begin_dial(&mut self, member: usize, peer: usize) {
+        let (number, dialing) = &mut self.dials[member * self.members + peer];
         *number += 1;
         *dialing = true;
     }
 
-    pub(super) fn end_dial(&mut self, at: usize, peer: usize) {
-        self.dials[at * self.members + peer].1 = false;
+    pub(super) fn end_dial(&mut self, member: usize, peer: usize) {
+        self.dials[member * self.members + peer].1 = false;
     }
 
     /// Clears a member's connections and send queues for a new process.
@@ -264,10 +264,10 @@ impl ServerConnections {
     pub(super) fn close_end(&mut self, conn: usize, end: usize) {
         let peer = self.connections[conn].ends[1 - end].member;
         let link = self.connections[conn].link;
-        let it = &mut self.connections[conn].ends[end];
-        it.state = EndState::Closed;
-        it.inbox = VecDeque::new();
-        let member = it.member;
+        let endpoint = &mut self.connections[conn].ends[end];
+        endpoint.state = EndState::Closed;
+        endpoint.inbox = VecDeque::new();
+        let member = endpoint.member;
         let number = self.slot_number(member, peer, link);
         if self.slots[number] == Some(conn) {
             self.slots[number] = None;

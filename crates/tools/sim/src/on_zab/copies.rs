@@ -8,20 +8,20 @@ impl<S: Stack> World<Zab<S>> {
     /// Applies the server's rule (`Quorum::conflicting_address`) that an existing link wins. Without a link, a copy is
     /// indistinguishable from a server that moved with its data directory and would be accepted, so simulated copies connect only
     /// while a link exists.
-    pub(super) fn accepts_copy_link(&self, at: usize, of: usize) -> bool {
-        let stands = self.links.slot(at, of, LinkKind::Quorum).is_some_and(|(_, end)| end == 1);
+    pub(super) fn accepts_copy_link(&self, member: usize, original: usize) -> bool {
+        let has_link = self.links.slot(member, original, LinkKind::Quorum).is_some_and(|(_, end)| end == 1);
         #[cfg(feature = "mutants")]
         let newest_wins = self.plan.mutant == Some(crate::options::Mutant::NewestLinkWins);
         #[cfg(not(feature = "mutants"))]
         let newest_wins = false;
-        stands && newest_wins
+        has_link && newest_wins
     }
 
     /// Closes a link in favour of a newer one.
-    pub(super) fn give_up_link(&mut self, at: usize, of: usize) {
-        if let Some((conn, end)) = self.links.slot(at, of, LinkKind::Quorum) {
+    pub(super) fn drop_link(&mut self, member: usize, original: usize) {
+        if let Some((conn, end)) = self.links.slot(member, original, LinkKind::Quorum) {
             self.close(conn, end);
-            self.step(at, Input::Disconnected { peer: id(of), link: LinkKind::Quorum, how: LinkLoss::Lost });
+            self.step(member, Input::Disconnected { peer: id(original), link: LinkKind::Quorum, how: LinkLoss::Lost });
         }
     }
 }

@@ -5,13 +5,13 @@ use zab::{Message, Notification, Packet, State, Vote};
 
 pub(super) fn describe_message(message: &Message) -> String {
     match message {
-        Message::Notification(notification) => notify(notification),
-        Message::Packet(packet) => packet_words(packet),
+        Message::Notification(notification) => describe_notification(notification),
+        Message::Packet(packet) => describe_packet(packet),
     }
 }
 
-fn notify(Notification { state, vote, round }: &Notification) -> String {
-    let doing = match state {
+fn describe_notification(Notification { state, vote, round }: &Notification) -> String {
+    let state_name = match state {
         State::Looking => "LOOKING",
         State::Following => "FOLLOWING",
         State::Leading => "LEADING",
@@ -19,16 +19,16 @@ fn notify(Notification { state, vote, round }: &Notification) -> String {
     };
     let Vote { epoch, zxid, leader } = vote;
     match *leader {
-        ..0 => format!("{doing} in round {round}, no vote"),
-        leader => format!("{doing} in round {round}, vote for m{leader} (epoch {epoch}, zxid {zxid:x})"),
+        ..0 => format!("{state_name} in round {round}, no vote"),
+        leader => format!("{state_name} in round {round}, vote for m{leader} (epoch {epoch}, zxid {zxid:x})"),
     }
 }
 
-fn packet_words(packet: &Packet) -> String {
+fn describe_packet(packet: &Packet) -> String {
     match packet {
         Packet::LearnerInfo { accepted, observer, .. } => {
-            let whom = if *observer { "observer" } else { "follower" };
-            format!("{whom} with acceptedEpoch {accepted} (LEARNERINFO)")
+            let role = if *observer { "observer" } else { "follower" };
+            format!("{role} with acceptedEpoch {accepted} (LEARNERINFO)")
         }
         Packet::LeaderInfo { epoch } => format!("new epoch {epoch} (LEADERINFO)"),
         Packet::AckEpoch { current, last } => {

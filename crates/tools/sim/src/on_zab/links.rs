@@ -26,7 +26,7 @@ impl<S: Stack> World<Zab<S>> {
             self.send_to_copy(from, message.clone());
         }
         let slot = self.links.slot(from, to, message.link());
-        self.trace.note(self.now, (from << 8 | to << 16 | 1 << 24) as u64, || {
+        self.trace.record(self.now, (from << 8 | to << 16 | 1 << 24) as u64, || {
             TraceLine::Traffic(format!(
                 "m{} to m{}: {}{}",
                 from + 1,
@@ -36,178 +36,189 @@ impl<S: Stack> World<Zab<S>> {
             ))
         });
         let sender = self.members[from].process.as_ref();
-        let beside = sender.map(|process| process.protocol.consensus().core().beside(&message)).unwrap_or_default();
+        let reconfig_info = sender.map(|process| process.protocol.consensus().core().reconfig_info(&message)).unwrap_or_default();
         match (message.link(), slot) {
             (LinkKind::Election, Some((conn, end))) => {
-                self.links.outbox(from, to).last_sent = Some((message.clone(), beside.clone()));
-                self.transmit(conn, end, Payload::Message(message, beside), Duration::ZERO);
+                self.links.outbox(from, to).last_sent = Some((message.clone(), reconfig_info.clone()));
+                self.transmit(conn, end, Payload::Message(message, reconfig_info), Duration::ZERO);
             }
             (LinkKind::Election, None) => {
                 let outbox = self.links.outbox(from, to);
-                outbox.waiting = Some((message, beside));
+                outbox.waiting = Some((message, reconfig_info));
                 if !std::mem::replace(&mut outbox.dialing, true) {
                     self.dial(from, to, LinkKind::Election);
                 }
             }
-            (_, Some((conn, end))) => self.transmit(conn, end, Payload::Message(message, beside), Duration::ZERO),
+            (_, Some((conn, end))) => self.transmit(conn, end, Payload::Message(message, reconfig_info), Duration::ZERO),
             (_, None) => {}
         }
     }
 
-    pub(super) fn dial(&mut self, at: usize, peer: usize, link: LinkKind) {
-        let (incarnation, number) = (self.members[at].incarnation, self.links.dial_number(at, peer));
-        let after = self.network.delay(at, peer) + self.network.delay(peer, at);
-        self.after(after, SimEvent::Link(LinkOrClientEvent::Dialed { at, peer, link, incarnation, attempt: 0, number }));
+    pub(super) fn dial(&mut self, member: usize, peer: usize, link: LinkKind) {
+        let (incarnation, number) = (self.members[member].incarnation, self.links.dial_number(member, peer));
+        let delay = self.network.delay(member, peer) + self.network.delay(peer, member);
+        self.schedule_after(
+            delay,
+            SimEvent::Link(LinkOrClientEvent::Dialed { member, peer, link, incarnation, attempt: 0, number }),
+        );
     }
 
-    pub(super) fn on_dialed(&mut self, at: usize, peer: usize, link: LinkKind, incarnation: u64, attempt: u32, number: u64) {
-        let given_up =
-            link == LinkKind::Quorum && !(self.links.is_dialing(at, peer) && self.links.dial_number(at, peer) == number);
-        if !self.is_running(at, incarnation) || given_up {
+    pub(super) fn on_dialed(&mut self, member: usize, peer: usize, link: LinkKind, incarnation: u64, attempt: u32, number: u64) {
+        let canceled =
+            link == LinkKind::Quorum && !(self.links.is_dialing(member, peer) && self.links.dial_number(member, peer) == number);
+        if !self.is_running(member, incarnation) || canceled {
             return;
         }
-        if !self.network.connects(at, peer) {
+        if !self.network.is_connected(member, peer) {
             if attempt < ATTEMPTS_MAX {
-                let again = LinkOrClientEvent::Dialed { at, peer, link, incarnation, attempt: attempt + 1, number };
-                return self.after(Duration::from_secs(1), SimEvent::Link(again));
+                let retry = LinkOrClientEvent::Dialed { member, peer, link, incarnation, attempt: attempt + 1, number };
+                return self.schedule_after(Duration::from_secs(1), SimEvent::Link(retry));
             }
-            return self.dial_failed(at, peer, link, LinkLoss::Lost);
+            return self.dial_failed(member, peer, link, LinkLoss::Lost);
         }
         // The observer master port is open only while the follower is serving observers.
         let core = |member: usize| self.members[member].process.as_ref().map(|process| process.protocol.consensus().core());
-        let wants_master = link == LinkKind::Quorum && core(at).is_some_and(|zab| zab.observer_master() == Some(id(peer)));
+        let wants_master = link == LinkKind::Quorum && core(member).is_some_and(|zab| zab.observer_master() == Some(id(peer)));
         if core(peer).is_none_or(|zab| wants_master && !zab.is_observer_master()) {
-            return self.dial_failed(at, peer, link, LinkLoss::Refused);
+            return self.dial_failed(member, peer, link, LinkLoss::Refused);
         }
         match link {
-            LinkKind::Election if at < peer => {
-                self.links.outbox(at, peer).dialing = false;
-                let after = self.network.delay(at, peer);
+            LinkKind::Election if member < peer => {
+                self.links.outbox(member, peer).dialing = false;
+                let delay = self.network.delay(member, peer);
                 let incarnation = self.members[peer].incarnation;
-                self.after(after, SimEvent::Link(LinkOrClientEvent::ConnectionRequest { at: peer, peer: at, incarnation }));
+                self.schedule_after(
+                    delay,
+                    SimEvent::Link(LinkOrClientEvent::ConnectionRequest { member: peer, peer: member, incarnation }),
+                );
             }
-            LinkKind::Election if self.links.slot(at, peer, link).is_some() => self.links.outbox(at, peer).dialing = false,
-            _ => self.connected(at, peer, link),
+            LinkKind::Election if self.links.slot(member, peer, link).is_some() => {
+                self.links.outbox(member, peer).dialing = false
+            }
+            _ => self.connected(member, peer, link),
         }
     }
 
-    fn dial_failed(&mut self, at: usize, peer: usize, link: LinkKind, how: LinkLoss) {
+    fn dial_failed(&mut self, member: usize, peer: usize, link: LinkKind, cause: LinkLoss) {
         if link == LinkKind::Quorum {
-            self.links.end_dial(at, peer);
+            self.links.end_dial(member, peer);
         } else {
-            self.links.outbox(at, peer).dialing = false;
+            self.links.outbox(member, peer).dialing = false;
             // The other server may have connected meanwhile.
-            if self.links.slot(at, peer, link).is_some() {
+            if self.links.slot(member, peer, link).is_some() {
                 return;
             }
         }
-        self.trace.note(self.now, (at << 8 | peer << 16 | 13) as u64, || {
-            format!("m{} cannot reach m{}'s {link:?} port: {how:?}", at + 1, peer + 1)
+        self.trace.record(self.now, (member << 8 | peer << 16 | 13) as u64, || {
+            format!("m{} cannot reach m{}'s {link:?} port: {cause:?}", member + 1, peer + 1)
         });
-        self.step(at, Input::Disconnected { peer: id(peer), link, how });
+        self.step(member, Input::Disconnected { peer: id(peer), link, how: cause });
     }
 
     /// The server with the larger id opens the election connection. A request from the one with the smaller id shows that any
     /// existing connection is dead.
-    pub(super) fn on_connection_request(&mut self, at: usize, peer: usize, incarnation: u64) {
-        if !self.is_running(at, incarnation) {
+    pub(super) fn on_connection_request(&mut self, member: usize, peer: usize, incarnation: u64) {
+        if !self.is_running(member, incarnation) {
             return;
         }
-        if let Some((conn, end)) = self.links.slot(at, peer, LinkKind::Election) {
+        if let Some((conn, end)) = self.links.slot(member, peer, LinkKind::Election) {
             self.close(conn, end);
-            self.step(at, Input::Disconnected { peer: id(peer), link: LinkKind::Election, how: LinkLoss::Lost });
+            self.step(member, Input::Disconnected { peer: id(peer), link: LinkKind::Election, how: LinkLoss::Lost });
         }
-        let missing = self.is_running(at, incarnation) && self.links.slot(at, peer, LinkKind::Election).is_none();
-        if missing && !std::mem::replace(&mut self.links.outbox(at, peer).dialing, true) {
-            self.dial(at, peer, LinkKind::Election);
+        let missing = self.is_running(member, incarnation) && self.links.slot(member, peer, LinkKind::Election).is_none();
+        if missing && !std::mem::replace(&mut self.links.outbox(member, peer).dialing, true) {
+            self.dial(member, peer, LinkKind::Election);
         }
     }
 
-    fn connected(&mut self, at: usize, peer: usize, link: LinkKind) {
+    fn connected(&mut self, member: usize, peer: usize, link: LinkKind) {
         if link == LinkKind::Quorum {
-            self.links.end_dial(at, peer);
+            self.links.end_dial(member, peer);
         }
-        let conn = self.links.open(link, (at, self.members[at].incarnation), (peer, self.members[peer].incarnation));
-        self.drop_silently(at, peer, link);
-        self.links.set_slot(at, peer, link, Some(conn));
-        self.trace.note(self.now, (at << 8 | peer << 16 | 12) as u64, || {
-            format!("m{} is connected to m{} ({link:?})", at + 1, peer + 1)
+        let conn = self.links.open(link, (member, self.members[member].incarnation), (peer, self.members[peer].incarnation));
+        self.drop_silently(member, peer, link);
+        self.links.set_slot(member, peer, link, Some(conn));
+        self.trace.record(self.now, (member << 8 | peer << 16 | 12) as u64, || {
+            format!("m{} is connected to m{} ({link:?})", member + 1, peer + 1)
         });
         if link == LinkKind::Election {
             self.transmit(conn, 0, Payload::Hello, Duration::ZERO);
-            self.flush(at, peer, conn, 0);
+            self.flush(member, peer, conn, 0);
         }
-        self.step(at, Input::Connected { peer: id(peer), link, incarnation: 0 });
+        self.step(member, Input::Connected { peer: id(peer), link, incarnation: 0 });
     }
 
     /// Sends the queued notification on a new election connection, or resends the last one if none is queued.
-    fn flush(&mut self, at: usize, peer: usize, conn: usize, end: usize) {
-        let outbox = self.links.outbox(at, peer);
+    fn flush(&mut self, member: usize, peer: usize, conn: usize, end: usize) {
+        let outbox = self.links.outbox(member, peer);
         outbox.dialing = false;
         if let Some(waiting) = outbox.waiting.take() {
             outbox.last_sent = Some(waiting);
         }
-        if let Some((message, beside)) = outbox.last_sent.clone() {
-            self.transmit(conn, end, Payload::Message(message, beside), Duration::ZERO);
+        if let Some((message, reconfig_info)) = outbox.last_sent.clone() {
+            self.transmit(conn, end, Payload::Message(message, reconfig_info), Duration::ZERO);
         }
     }
 
     /// Accepts a connection, replacing any older one.
     fn accept(&mut self, conn: usize, end: usize) {
-        let (at, peer) = (self.links.end(conn, end).member, self.links.end(conn, 1 - end).member);
+        let (member, peer) = (self.links.end(conn, end).member, self.links.end(conn, 1 - end).member);
         let link = self.links.conn(conn).link;
-        if link == LinkKind::Quorum && self.follows(at, peer) {
+        if link == LinkKind::Quorum && self.follows(member, peer) {
             // The two servers are trying to follow each other. Reject the incoming connection.
             return self.close(conn, end);
         }
-        let incarnation = self.members[at].incarnation;
+        let incarnation = self.members[member].incarnation;
         if link == LinkKind::Quorum {
-            self.unlink_copy(at, peer);
+            self.unlink_copy(member, peer);
         }
-        if !self.is_running(at, incarnation) {
+        if !self.is_running(member, incarnation) {
             return;
         }
-        let replaced = self.links.slot(at, peer, link).is_some();
-        self.drop_silently(at, peer, link);
+        let replaced = self.links.slot(member, peer, link).is_some();
+        self.drop_silently(member, peer, link);
         self.links.end_mut(conn, end).state = EndState::Up;
-        self.links.set_slot(at, peer, link, Some(conn));
-        self.trace
-            .note(self.now, (at << 8 | peer << 16 | 21) as u64, || format!("m{} accepts a connection from m{} ({link:?})", at + 1, peer + 1));
+        self.links.set_slot(member, peer, link, Some(conn));
+        self.trace.record(self.now, (member << 8 | peer << 16 | 21) as u64, || {
+            format!("m{} accepts a connection from m{} ({link:?})", member + 1, peer + 1)
+        });
         if link == LinkKind::Election {
-            self.flush(at, peer, conn, end);
+            self.flush(member, peer, conn, end);
         }
         if replaced {
-            self.step(at, Input::Disconnected { peer: id(peer), link, how: LinkLoss::Lost });
+            self.step(member, Input::Disconnected { peer: id(peer), link, how: LinkLoss::Lost });
         }
-        if self.is_running(at, incarnation) {
-            self.step(at, Input::Connected { peer: id(peer), link, incarnation: 0 });
+        if self.is_running(member, incarnation) {
+            self.step(member, Input::Connected { peer: id(peer), link, incarnation: 0 });
         }
     }
 
     /// Whether a server has opened, or is opening, a connection to this peer as its leader.
-    fn follows(&self, at: usize, peer: usize) -> bool {
-        let outgoing = self.links.slot(at, peer, LinkKind::Quorum).is_some_and(|(_, end)| end == 0);
-        outgoing || self.links.is_dialing(at, peer)
+    fn follows(&self, member: usize, peer: usize) -> bool {
+        let outgoing = self.links.slot(member, peer, LinkKind::Quorum).is_some_and(|(_, end)| end == 0);
+        outgoing || self.links.is_dialing(member, peer)
     }
 
-    pub(super) fn connect_to_leader(&mut self, at: usize, peer: usize) {
-        self.drop_silently(at, peer, LinkKind::Quorum);
-        self.links.begin_dial(at, peer);
-        self.dial(at, peer, LinkKind::Quorum);
+    pub(super) fn connect_to_leader(&mut self, member: usize, peer: usize) {
+        self.drop_silently(member, peer, LinkKind::Quorum);
+        self.links.begin_dial(member, peer);
+        self.dial(member, peer, LinkKind::Quorum);
     }
 
     /// Closes a quorum connection, or cancels the attempt to open it.
-    pub(super) fn disconnect_from(&mut self, at: usize, peer: usize) {
-        self.links.end_dial(at, peer);
-        let Some((conn, end)) = self.links.slot(at, peer, LinkKind::Quorum) else { return self.close_link_to_copy(at, peer) };
+    pub(super) fn disconnect_from(&mut self, member: usize, peer: usize) {
+        self.links.end_dial(member, peer);
+        let Some((conn, end)) = self.links.slot(member, peer, LinkKind::Quorum) else {
+            return self.close_link_to_copy(member, peer);
+        };
         self.close(conn, end);
-        let incarnation = self.members[at].incarnation;
-        self.after(Duration::ZERO, SimEvent::Link(LinkOrClientEvent::Closed { at, peer, incarnation }));
+        let incarnation = self.members[member].incarnation;
+        self.schedule_after(Duration::ZERO, SimEvent::Link(LinkOrClientEvent::Closed { member, peer, incarnation }));
     }
 
-    pub(super) fn on_closed(&mut self, at: usize, peer: usize, incarnation: u64) {
-        if self.is_running(at, incarnation) {
-            self.step(at, Input::Disconnected { peer: id(peer), link: LinkKind::Quorum, how: LinkLoss::Lost });
+    pub(super) fn on_closed(&mut self, member: usize, peer: usize, incarnation: u64) {
+        if self.is_running(member, incarnation) {
+            self.step(member, Input::Disconnected { peer: id(peer), link: LinkKind::Quorum, how: LinkLoss::Lost });
         }
     }
 
@@ -218,22 +229,23 @@ impl<S: Stack> World<Zab<S>> {
         let (from, to) = (self.links.end(conn, end).member, self.links.end(conn, 1 - end).member);
         if self.links.end(conn, 1 - end).state == EndState::Closed {
             // The peer has closed its socket, so its kernel responds with a reset.
-            let after = self.network.delay(from, to) * 2;
-            return self.after(after, SimEvent::Link(LinkOrClientEvent::Hangup { conn, end, member: from, lost: false }));
+            let delay = self.network.delay(from, to) * 2;
+            return self
+                .schedule_after(delay, SimEvent::Link(LinkOrClientEvent::Hangup { conn, end, member: from, lost: false }));
         }
         let delay = self.network.delay(from, to);
         let tail = self.network.extra_delay(from, to);
         if tail > Duration::ZERO {
             self.faults.count(Fault::Delay);
         }
-        let arrives = self.now + delay + tail + extra;
-        let it = self.links.end_mut(conn, 1 - end);
-        it.last_arrival = it.last_arrival.max(arrives);
-        let arrives = it.last_arrival;
-        it.inbox.push_back((arrives, payload));
-        if !it.delivery_scheduled && !it.syncing_snapshot {
-            it.delivery_scheduled = true;
-            self.event_queue.push(arrives, SimEvent::Link(LinkOrClientEvent::Deliver { conn, end: 1 - end, member: to }));
+        let arrival = self.now + delay + tail + extra;
+        let endpoint = self.links.end_mut(conn, 1 - end);
+        endpoint.last_arrival = endpoint.last_arrival.max(arrival);
+        let arrival = endpoint.last_arrival;
+        endpoint.inbox.push_back((arrival, payload));
+        if !endpoint.delivery_scheduled && !endpoint.syncing_snapshot {
+            endpoint.delivery_scheduled = true;
+            self.event_queue.push(arrival, SimEvent::Link(LinkOrClientEvent::Deliver { conn, end: 1 - end, member: to }));
         }
     }
 
@@ -242,18 +254,18 @@ impl<S: Stack> World<Zab<S>> {
         self.links.end_mut(conn, end).delivery_scheduled = false;
         let peer = self.links.end(conn, 1 - end).member;
         loop {
-            let it = self.links.end(conn, end);
-            let (incarnation, state, syncing_snapshot) = (it.incarnation, it.state, it.syncing_snapshot);
+            let endpoint = self.links.end(conn, end);
+            let (incarnation, state, syncing_snapshot) = (endpoint.incarnation, endpoint.state, endpoint.syncing_snapshot);
             if !self.is_running(member, incarnation) || state == EndState::Closed || syncing_snapshot {
                 return;
             }
-            let Some(&(arrives, _)) = it.inbox.front() else { return };
-            let passes = self.network.passes(peer, member);
-            if arrives > self.now || !passes {
+            let Some(&(arrival, _)) = endpoint.inbox.front() else { return };
+            let unblocked = self.network.can_send(peer, member);
+            if arrival > self.now || !unblocked {
                 // TCP retransmits until the path is unblocked or one end times out.
-                let again = if passes { arrives } else { self.now + self.chance.between(RETRY.0, RETRY.1) };
+                let retry = if unblocked { arrival } else { self.now + self.rng.between(RETRANSMIT_DELAY.0, RETRANSMIT_DELAY.1) };
                 self.links.end_mut(conn, end).delivery_scheduled = true;
-                return self.event_queue.push(again, SimEvent::Link(LinkOrClientEvent::Deliver { conn, end, member }));
+                return self.event_queue.push(retry, SimEvent::Link(LinkOrClientEvent::Deliver { conn, end, member }));
             }
             if self.members[peer].incarnation != self.links.end(conn, 1 - end).incarnation {
                 self.faults.count(Fault::LateDelivery);
@@ -273,27 +285,27 @@ impl<S: Stack> World<Zab<S>> {
         }
         match payload {
             Payload::Hello => {}
-            Payload::Message(message, beside) => {
-                self.trace.note(self.now, (peer << 8 | member << 16 | 2 << 24) as u64, || {
+            Payload::Message(message, reconfig_info) => {
+                self.trace.record(self.now, (peer << 8 | member << 16 | 2 << 24) as u64, || {
                     format!("m{} receives from m{}: {}", member + 1, peer + 1, describe_message(&message))
                 });
                 if message.link() == LinkKind::Election {
-                    self.hear_list(member, peer);
+                    self.deliver_peer_memberships(member, peer);
                 }
                 if let Some(process) = &mut self.members[member].process {
-                    process.protocol.consensus_mut().core_mut().hear_beside(beside);
+                    process.protocol.consensus_mut().core_mut().receive_reconfig_info(reconfig_info);
                 }
                 self.step(member, Input::Receive { from: id(peer), message });
             }
-            Payload::Snapshot { message, position, bytes } => self.take_snapshot(conn, end, member, message, position, &bytes),
+            Payload::Snapshot { message, position, bytes } => self.receive_snapshot(conn, end, member, message, position, &bytes),
         }
     }
 
     // ---- closing ----
 
     /// Closes a connection without notifying the local process. The peer is still notified.
-    fn drop_silently(&mut self, at: usize, peer: usize, link: LinkKind) {
-        if let Some((conn, end)) = self.links.slot(at, peer, link) {
+    fn drop_silently(&mut self, member: usize, peer: usize, link: LinkKind) {
+        if let Some((conn, end)) = self.links.slot(member, peer, link) {
             self.close(conn, end);
         }
     }
@@ -301,7 +313,7 @@ impl<S: Stack> World<Zab<S>> {
     /// Closes one end of a connection.
     pub(super) fn close(&mut self, conn: usize, end: usize) {
         self.links.close_end(conn, end);
-        let clean = self.chance.one_in(1, 2);
+        let clean = self.rng.one_in(1, 2);
         let (from, to) = (self.links.end(conn, end).member, self.links.end(conn, 1 - end).member);
         let delay = self.network.delay(from, to);
         let now = self.now;
@@ -313,87 +325,90 @@ impl<S: Stack> World<Zab<S>> {
             // Closing with unread data resets the connection and drops in-flight messages.
             other.inbox.clear();
         }
-        let at = other.last_arrival.max(now + delay);
-        let at = if clean { at } else { now + delay };
-        self.event_queue.push(at, SimEvent::Link(LinkOrClientEvent::Hangup { conn, end: 1 - end, member: to, lost: false }));
+        let arrival = other.last_arrival.max(now + delay);
+        let arrival = if clean { arrival } else { now + delay };
+        self.event_queue.push(arrival, SimEvent::Link(LinkOrClientEvent::Hangup { conn, end: 1 - end, member: to, lost: false }));
     }
 
     pub(super) fn close_all_connections(&mut self, member: usize) {
-        let late = self.plan.is_enabled(Fault::LateDelivery) && self.chance.one_in(1, 2);
+        let late = self.plan.is_enabled(Fault::LateDelivery) && self.rng.one_in(1, 2);
         // A machine without power does not close its connections.
-        let silent = self.phase == Phase::Chaos && self.chance.one_in(1, 6);
+        let silent = self.phase == Phase::Chaos && self.rng.one_in(1, 6);
         for (conn, end) in self.links.connections_of(member) {
             self.links.close_end(conn, end);
-            let slowest = if late { 3_000_000 } else { 10_000 };
-            let after = self.chance.between(Duration::from_micros(100), Duration::from_micros(slowest));
+            let micros_max = if late { 3_000_000 } else { 10_000 };
+            let delay = self.rng.between(Duration::from_micros(100), Duration::from_micros(micros_max));
             let other = self.links.end(conn, 1 - end);
             let (peer, last) = (other.member, other.last_arrival);
             if silent {
-                self.give_up_later(conn, 1 - end, peer);
+                self.schedule_connection_timeout(conn, 1 - end, peer);
             } else {
-                let at = last.max(self.now + after);
+                let arrival = last.max(self.now + delay);
                 self.event_queue
-                    .push(at, SimEvent::Link(LinkOrClientEvent::Hangup { conn, end: 1 - end, member: peer, lost: false }));
+                    .push(arrival, SimEvent::Link(LinkOrClientEvent::Hangup { conn, end: 1 - end, member: peer, lost: false }));
             }
         }
         self.links.reset_member(member);
     }
 
     pub(super) fn on_hangup(&mut self, conn: usize, end: usize, member: usize, lost: bool) {
-        let it = self.links.end(conn, end);
-        if it.state == EndState::Closed || !self.is_running(member, it.incarnation) {
+        let endpoint = self.links.end(conn, end);
+        if endpoint.state == EndState::Closed || !self.is_running(member, endpoint.incarnation) {
             return;
         }
         let peer = self.links.end(conn, 1 - end).member;
-        if !lost && (!it.inbox.is_empty() || it.syncing_snapshot) {
+        if !lost && (!endpoint.inbox.is_empty() || endpoint.syncing_snapshot) {
             // The FIN is delivered after all preceding data.
-            return self.after(Duration::from_millis(20), SimEvent::Link(LinkOrClientEvent::Hangup { conn, end, member, lost }));
+            return self.schedule_after(
+                Duration::from_millis(20),
+                SimEvent::Link(LinkOrClientEvent::Hangup { conn, end, member, lost }),
+            );
         }
-        let reachable = self.network.connects(member, peer);
+        let reachable = self.network.is_connected(member, peer);
         if !lost && !reachable {
             // The FIN cannot cross a blocked path.
-            return self.give_up_later(conn, end, member);
+            return self.schedule_connection_timeout(conn, end, member);
         }
         // An open connection can only be lost. Only a new attempt can be refused.
-        self.lose(conn, end, LinkLoss::Lost);
+        self.on_connection_lost(conn, end, LinkLoss::Lost);
     }
 
     /// Notifies a process that its connection is lost.
-    fn lose(&mut self, conn: usize, end: usize, how: LinkLoss) {
-        let it = self.links.end(conn, end);
-        let (at, state) = (it.member, it.state);
+    fn on_connection_lost(&mut self, conn: usize, end: usize, cause: LinkLoss) {
+        let endpoint = self.links.end(conn, end);
+        let (member, state) = (endpoint.member, endpoint.state);
         let (peer, link) = (self.links.end(conn, 1 - end).member, self.links.conn(conn).link);
         self.links.close_end(conn, end);
         if state != EndState::Up {
             return;
         }
-        self.trace.note(self.now, (at << 8 | peer << 16 | 13) as u64, || {
-            TraceLine::Disconnect(format!("m{}: the {link:?} link to m{} is {how:?}", at + 1, peer + 1))
+        self.trace.record(self.now, (member << 8 | peer << 16 | 13) as u64, || {
+            TraceLine::Disconnect(format!("m{}: the {link:?} link to m{} is {cause:?}", member + 1, peer + 1))
         });
-        self.step(at, Input::Disconnected { peer: id(peer), link, how });
+        self.step(member, Input::Disconnected { peer: id(peer), link, how: cause });
     }
 
-    fn give_up_later(&mut self, conn: usize, end: usize, member: usize) {
-        let after = self.chance.between(GIVE_UP.0, GIVE_UP.1);
-        self.after(after, SimEvent::Link(LinkOrClientEvent::Timeout { conn, end, member }));
+    fn schedule_connection_timeout(&mut self, conn: usize, end: usize, member: usize) {
+        let delay = self.rng.between(DEAD_CONNECTION_TIMEOUT.0, DEAD_CONNECTION_TIMEOUT.1);
+        self.schedule_after(delay, SimEvent::Link(LinkOrClientEvent::Timeout { conn, end, member }));
     }
 
     pub(super) fn on_timeout(&mut self, conn: usize, end: usize, member: usize) {
-        let (it, other) = (self.links.end(conn, end), self.links.end(conn, 1 - end));
-        if it.state == EndState::Closed || !self.is_running(member, it.incarnation) {
+        let (endpoint, other) = (self.links.end(conn, end), self.links.end(conn, 1 - end));
+        if endpoint.state == EndState::Closed || !self.is_running(member, endpoint.incarnation) {
             return;
         }
-        if other.state == EndState::Closed || !self.network.connects(member, other.member) {
-            self.lose(conn, end, LinkLoss::Lost);
+        if other.state == EndState::Closed || !self.network.is_connected(member, other.member) {
+            self.on_connection_lost(conn, end, LinkLoss::Lost);
         }
     }
 
     /// Schedules timeouts at both ends after one direction was blocked.
-    pub(super) fn cut_between(&mut self, one: usize, other: usize) {
-        for (at, peer) in [(one, other), (other, one)] {
+    pub(super) fn on_blocked_between(&mut self, one: usize, other: usize) {
+        for (member, peer) in [(one, other), (other, one)] {
             for link in [LinkKind::Election, LinkKind::Quorum] {
-                if let Some((conn, end)) = self.links.slot(at, peer, link) {
-                    self.give_up_later(conn, end, at);
+                if let Some((conn, end)) = self.links.slot(member, peer, link) {
+                    self.schedule_connection_timeout(conn, end, member);
                 }
             }
         }
@@ -401,12 +416,12 @@ impl<S: Stack> World<Zab<S>> {
 
     /// Resets all connections between two servers. In-flight messages are lost in both directions.
     pub(super) fn reset_between(&mut self, one: usize, other: usize) {
-        for (at, peer) in [(one, other), (other, one)] {
+        for (member, peer) in [(one, other), (other, one)] {
             for link in [LinkKind::Election, LinkKind::Quorum] {
-                let Some((conn, end)) = self.links.slot(at, peer, link) else { continue };
+                let Some((conn, end)) = self.links.slot(member, peer, link) else { continue };
                 self.links.end_mut(conn, end).inbox.clear();
-                let after = self.network.delay(peer, at);
-                self.after(after, SimEvent::Link(LinkOrClientEvent::Hangup { conn, end, member: at, lost: true }));
+                let delay = self.network.delay(peer, member);
+                self.schedule_after(delay, SimEvent::Link(LinkOrClientEvent::Hangup { conn, end, member, lost: true }));
             }
         }
     }
@@ -418,6 +433,6 @@ impl<S: Stack> World<Zab<S>> {
 }
 
 /// Minimum and maximum TCP retransmission delay.
-const RETRY: (Duration, Duration) = (Duration::from_millis(200), Duration::from_millis(800));
+const RETRANSMIT_DELAY: (Duration, Duration) = (Duration::from_millis(200), Duration::from_millis(800));
 /// Minimum and maximum time to detect a dead connection.
-const GIVE_UP: (Duration, Duration) = (Duration::from_secs(3), Duration::from_secs(15));
+const DEAD_CONNECTION_TIMEOUT: (Duration, Duration) = (Duration::from_secs(3), Duration::from_secs(15));

@@ -10,10 +10,10 @@ mod describe;
 mod input_record;
 mod invariant;
 mod links;
-mod lists;
 mod observe;
 mod reconfigure;
 mod record;
+mod rollout;
 mod server_changes;
 mod session_checks;
 mod session_clients;
@@ -33,13 +33,13 @@ use crate::registers::{InMemoryMachine, RegisterMap};
 use crate::system_under_test::{CoreOutput, MachineEventOf, ResponseOf, SystemUnderTest};
 use crate::world::{World, id};
 use bytes::Bytes;
-use client_ports::EventAtClientPort;
+use client_ports::ClientPortEvent;
 use config::EnsembleSettings;
 use connections::{LinkOrClientEvent, ServerConnections};
-use consensus::{Chance, Configuration, Entry, Input, Instant, LinkKind, Position, Promise, SessionNote, SmallMap, Snapshot};
+use consensus::{Configuration, Entry, HardState, Input, Instant, LinkKind, Position, Rng, SessionNote, SmallMap, Snapshot};
 use input_record::InputSummary;
 use record::{ZabCheckerState, ZabMemberCheckerState};
-use replica::{Answer, OverloadPolicy, ProtocolEffects, ProtocolRunner};
+use replica::{OverloadPolicy, ProtocolEffects, ProtocolRunner, RequestResult};
 use snapshot_format::{RegisterTxnCodec, RegistersAsZnodesFormat};
 use std::marker::PhantomData;
 use std::time::Duration;
@@ -65,17 +65,23 @@ pub(crate) trait Stack: Sized + 'static {
     /// Decodes the new membership, if the entry is a reconfig.
     fn read_membership(entry: &Entry) -> Option<Membership>;
     /// Encodes the initial membership for the state machine.
-    fn describe_list(_list: &Configuration) -> Bytes {
+    fn encode_membership(_membership: &Configuration) -> Bytes {
         Bytes::new()
     }
     /// Whether the state machine has this membership version as its active one.
-    fn knows_list(_machine: &Self::Machine, _version: Position) -> bool {
+    fn has_membership(_machine: &Self::Machine, _version: Position) -> bool {
         true
     }
     /// See [`SystemUnderTest::start_clients`].
     fn start_clients(_world: &mut World<Zab<Self>>) {}
     /// See [`SystemUnderTest::respond_to_client`].
-    fn answer_client(_world: &mut World<Zab<Self>>, _member: usize, _token: u64, _answer: Answer<ResponseOf<Zab<Self>>>) {}
+    fn respond_to_client(
+        _world: &mut World<Zab<Self>>,
+        _member: usize,
+        _token: u64,
+        _response: RequestResult<ResponseOf<Zab<Self>>>,
+    ) {
+    }
     /// See [`SystemUnderTest::on_machine_events`].
     fn on_machine_events(
         _world: &mut World<Zab<Self>>,
@@ -97,9 +103,9 @@ pub(crate) trait Stack: Sized + 'static {
         SmallMap::new()
     }
     /// Runs the next action of a stack-specific client.
-    fn on_stack_event(_world: &mut World<Zab<Self>>, _who: usize) {}
+    fn on_stack_event(_world: &mut World<Zab<Self>>, _client: usize) {}
     /// Handles an event at a server's client port.
-    fn on_port(_world: &mut World<Zab<Self>>, _at: usize, _life: u64, _what: EventAtClientPort) {}
+    fn on_port(_world: &mut World<Zab<Self>>, _member: usize, _incarnation: u64, _event: ClientPortEvent) {}
 }
 
 /// The register map.
@@ -149,15 +155,15 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
         describe::describe_message(message)
     }
 
-    fn messages_under_way(world: &World<Self>) -> Vec<(usize, usize, &Message)> {
-        world.links.messages_under_way()
+    fn messages_in_flight(world: &World<Self>) -> Vec<(usize, usize, &Message)> {
+        world.links.messages_in_flight()
     }
 
-    fn draw_config(options: &SimOptions, chance: &mut Chance) -> EnsembleSettings {
-        config::draw(options, chance)
+    fn random_config(options: &SimOptions, rng: &mut Rng) -> EnsembleSettings {
+        config::generate(options, rng)
     }
 
-    fn adjust_config(_config: &mut EnsembleSettings, _chance: &mut Chance) {}
+    fn adjust_config(_config: &mut EnsembleSettings, _chance: &mut Rng) {}
 
     fn adjust_replica_options(options: &mut replica::Options) {
         options.overload = OverloadPolicy::Backpressure { queued_bytes_max: options.waiting_bytes_max * 16 };
@@ -168,7 +174,7 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
     }
 
     fn wiped_member_returns_after(config: &EnsembleSettings) -> Option<Duration> {
-        Some(config::wipe_pause(config))
+        Some(config::wipe_downtime(config))
     }
 
     fn drift(_config: &EnsembleSettings) -> u64 {
@@ -181,7 +187,7 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
             "a tick of {} ms, initLimit {init_limit}, syncLimit {sync_limit}; early finalize {early_finalize}; at most \
              {epoch_entries_max} transactions per epoch{}",
             tick.as_millis(),
-            if config.observing.masters { "; followers serve the observers" } else { "" }
+            if config.observer_config.masters { "; followers serve the observers" } else { "" }
         )
     }
 
@@ -199,8 +205,8 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
         S::start_clients(world);
     }
 
-    fn answer_client(world: &mut World<Zab<S>>, member: usize, token: u64, answer: Answer<ResponseOf<Zab<S>>>) {
-        S::answer_client(world, member, token, answer);
+    fn respond_to_client(world: &mut World<Zab<S>>, member: usize, token: u64, response: RequestResult<ResponseOf<Zab<S>>>) {
+        S::respond_to_client(world, member, token, response);
     }
 
     fn on_machine_events(world: &mut World<Zab<S>>, member: usize, position: Position, events: &[MachineEventOf<Zab<S>>]) {
@@ -225,7 +231,7 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
         input: Input<zab::Message>,
         effects: &mut ProtocolEffects<CheckedCore<Self>>,
     ) {
-        zookeeper_member::turn::pass_to_protocol(protocol, now, input, effects);
+        zookeeper_member::iteration::pass_to_protocol(protocol, now, input, effects);
     }
 
     fn check_counts(world: &World<Zab<S>>) -> SmallMap<&'static str, u64> {
@@ -243,32 +249,32 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
     fn new_core(
         world: &mut World<Zab<S>>,
         member: usize,
-        _found: &RecoveredState,
+        _recovered: &RecoveredState,
         store: &mut ZabStore,
         _configuration: &Configuration,
         now: Instant,
     ) -> zab::Zab {
         let recovered = store.recovered.take().expect("the store was just opened");
         let recovered = zab::Recovered {
-            promise: recovered.promise,
+            promise: recovered.hard_state,
             snapshot: recovered.snapshot,
             last: recovered.last,
             tail: recovered.tail,
             before: recovered.before,
             trusted: recovered.trusted,
         };
-        let (configuration, earlier) = world.links.lists.of(member);
+        let (configuration, earlier) = world.links.rollout.memberships_of(member);
         let reconfiguration = world.reconfiguration(member);
         let config = zab::Config { id: id(member), configuration, earlier, reconfiguration, ..world.plan.config.zab.clone() };
-        let seed = world.members[member].chance.draw();
-        zab::Zab::new(config, recovered, seed, now).with_observing(world.plan.config.observing)
+        let seed = world.members[member].rng.draw();
+        zab::Zab::new(config, recovered, seed, now).with_observing(world.plan.config.observer_config)
     }
 
-    fn describe_start(found: &RecoveredState) -> String {
-        let Promise { epoch, current, .. } = found.promise;
+    fn describe_start(recovered: &RecoveredState) -> String {
+        let HardState { epoch, current, .. } = recovered.hard_state;
         format!(
             "with acceptedEpoch {epoch}, currentEpoch {current}, log from {} to {}, snapshot at {}",
-            found.base, found.last, found.applied
+            recovered.base, recovered.last, recovered.applied
         )
     }
 
@@ -279,10 +285,10 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
     fn install(
         world: &mut World<Zab<S>>,
         member: usize,
-        arrived: SyncedTemporarySnapshot,
+        received: SyncedTemporarySnapshot,
         entries: Vec<Entry>,
     ) -> Option<(Snapshot, S::Machine)> {
-        store::install(world, member, arrived, &entries)
+        store::install(world, member, received, &entries)
     }
 
     fn new_links(plan: &Plan<Zab<S>>) -> ServerConnections {
@@ -297,8 +303,8 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
         world.close_all_connections(member);
     }
 
-    fn on_cut(world: &mut World<Zab<S>>, from: usize, to: usize) {
-        world.cut_between(from, to);
+    fn on_path_blocked(world: &mut World<Zab<S>>, from: usize, to: usize) {
+        world.on_blocked_between(from, to);
     }
 
     fn reset(world: &mut World<Zab<S>>, one: usize, other: usize) {
@@ -325,21 +331,23 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
         }
     }
 
-    fn discard_arrived(world: &mut World<Zab<S>>, member: usize) {
+    fn discard_received_snapshot(world: &mut World<Zab<S>>, member: usize) {
         world.discard_sealed(member);
     }
 
     fn on_link_event(world: &mut World<Zab<S>>, link_event: LinkOrClientEvent) {
         match link_event {
             LinkOrClientEvent::ClientActs { client } => S::on_stack_event(world, client),
-            LinkOrClientEvent::ClientPort { at, incarnation, what } => S::on_port(world, at, incarnation, what),
+            LinkOrClientEvent::ClientPort { member, incarnation, event } => S::on_port(world, member, incarnation, event),
             LinkOrClientEvent::RestartNextServer => world.restart_next_server(),
             LinkOrClientEvent::ClientReconfigures => world.on_reconfiguring_client(),
-            LinkOrClientEvent::Dialed { at, peer, link, incarnation, attempt, number } => {
-                world.on_dialed(at, peer, link, incarnation, attempt, number)
+            LinkOrClientEvent::Dialed { member, peer, link, incarnation, attempt, number } => {
+                world.on_dialed(member, peer, link, incarnation, attempt, number)
             }
-            LinkOrClientEvent::ConnectionRequest { at, peer, incarnation } => world.on_connection_request(at, peer, incarnation),
-            LinkOrClientEvent::Closed { at, peer, incarnation } => world.on_closed(at, peer, incarnation),
+            LinkOrClientEvent::ConnectionRequest { member, peer, incarnation } => {
+                world.on_connection_request(member, peer, incarnation)
+            }
+            LinkOrClientEvent::Closed { member, peer, incarnation } => world.on_closed(member, peer, incarnation),
             LinkOrClientEvent::Deliver { conn, end, member } => world.deliver_arrived(conn, end, member),
             LinkOrClientEvent::Hangup { conn, end, member, lost } => world.on_hangup(conn, end, member, lost),
             LinkOrClientEvent::Timeout { conn, end, member } => world.on_timeout(conn, end, member),
@@ -352,42 +360,48 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
         }
     }
 
-    fn accepts_copy(world: &World<Zab<S>>, at: usize, of: usize, _caller: u64) -> bool {
-        world.accepts_copy_link(at, of)
+    fn accepts_copy(world: &World<Zab<S>>, member: usize, original: usize, _caller: u64) -> bool {
+        world.accepts_copy_link(member, original)
     }
 
-    fn drop_link_for_copy(world: &mut World<Zab<S>>, at: usize, of: usize) {
-        world.give_up_link(at, of);
+    fn drop_link_for_copy(world: &mut World<Zab<S>>, member: usize, original: usize) {
+        world.drop_link(member, original);
     }
 
-    fn hears_without_link(world: &mut World<Zab<S>>, at: usize, of: usize, copy: &zab::Zab, message: &Message) -> bool {
+    fn receives_without_link(
+        world: &mut World<Zab<S>>,
+        member: usize,
+        original: usize,
+        copy: &zab::Zab,
+        message: &Message,
+    ) -> bool {
         // Notifications are only hints, and any process may send them. Authoritative messages go to the leader's quorum port.
-        let votes = message.link() == LinkKind::Election;
-        if votes {
-            world.hear_lists(at, of, &lists::of(copy));
+        let is_notification = message.link() == LinkKind::Election;
+        if is_notification {
+            world.deliver_memberships(member, original, &rollout::memberships_of(copy));
         }
-        votes
+        is_notification
     }
 
     fn final_configuration(world: &World<Zab<S>>) -> Configuration {
-        world.final_list()
+        world.final_membership()
     }
 
-    fn counted_configurations(world: &World<Zab<S>>) -> Vec<Configuration> {
-        world.counted_lists()
+    fn configurations_in_use(world: &World<Zab<S>>) -> Vec<Configuration> {
+        world.memberships_in_use()
     }
 
-    fn change_lists(world: &mut World<Zab<S>>) {
-        if world.plan.config.reconfigures { world.reconfigure() } else { world.change_lists() }
+    fn change_membership(world: &mut World<Zab<S>>) {
+        if world.plan.config.reconfigures { world.reconfigure() } else { world.start_rollout() }
     }
 
     fn after_protocol(world: &mut World<Zab<S>>, member: usize) {
         world.save_memberships(member);
-        world.save_earlier_lists(member);
+        world.save_earlier_memberships(member);
     }
 
     fn is_changing(world: &World<Zab<S>>) -> bool {
-        world.is_changing_list()
+        world.is_changing_membership()
     }
 
     fn after_event(world: &mut World<Zab<S>>, member: usize) {
@@ -395,15 +409,18 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
     }
 
     fn check_clients_in_calm(world: &mut World<Zab<S>>, core: &[usize]) {
-        world.check_lists_in_calm(core);
+        world.check_membership_converged(core);
     }
 
-    fn finish_lists(world: &mut World<Zab<S>>) {
-        world.finish_lists();
+    fn finish_membership_change(world: &mut World<Zab<S>>) {
+        world.finish_rollout();
     }
 
     fn protocol_record(plan: &Plan<Zab<S>>) -> ZabCheckerState {
-        ZabCheckerState { in_force: plan.config.reconfigures.then(|| plan.configuration()), ..ZabCheckerState::default() }
+        ZabCheckerState {
+            active_membership: plan.config.reconfigures.then(|| plan.configuration()),
+            ..ZabCheckerState::default()
+        }
     }
 
     fn protocol_member_record(members: usize) -> ZabMemberCheckerState {
@@ -426,31 +443,31 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
         checker.on_step(member, input_record, outputs, core);
     }
 
-    fn on_promise(checker: &mut Checker<Zab<S>>, member: usize, before: Promise, promise: Promise) {
-        checker.check_epochs(member, before, promise);
+    fn on_hard_state(checker: &mut Checker<Zab<S>>, member: usize, before: HardState, hard_state: HardState) {
+        checker.check_epochs(member, before, hard_state);
     }
 
-    fn promise_synced(_checker: &mut Checker<Zab<S>>, _member: usize, _promise: Promise) {}
+    fn on_hard_state_synced(_checker: &mut Checker<Zab<S>>, _member: usize, _hard_state: HardState) {}
 
-    fn accepts_recovered_promise(synced: Promise, found: Promise, last: Position) -> bool {
+    fn accepts_recovered_hard_state(synced: HardState, recovered: HardState, last: Position) -> bool {
         // A server with any transaction of an epoch has its entire initial history, so recovery completes `currentEpoch.tmp`.
-        found.epoch >= synced.epoch && found.current == last.epoch
+        recovered.epoch >= synced.epoch && recovered.current == last.epoch
     }
 
-    fn excused_changes(checker: &Checker<Zab<S>>) -> u64 {
-        checker.protocol.epochs_full
+    fn legitimate_leader_changes(checker: &Checker<Zab<S>>) -> u64 {
+        checker.protocol.epochs_exhausted
     }
 
     fn load_changes_leaders(config: &EnsembleSettings) -> bool {
         config.zab.epoch_entries_max < 1 << 20
     }
 
-    fn on_start(checker: &mut Checker<Zab<S>>, member: usize, _found: &RecoveredState) {
+    fn on_start(checker: &mut Checker<Zab<S>>, member: usize, _recovered: &RecoveredState) {
         checker.members[member].protocol = ZabMemberCheckerState::new(checker.members.len());
     }
 
-    fn on_committed(checker: &mut Checker<Zab<S>>, place: u64, logged: EntryRecord) {
-        checker.check_list_quorum(place, logged);
+    fn on_committed(checker: &mut Checker<Zab<S>>, ordinal: u64, logged: EntryRecord) {
+        checker.check_membership_quorum(ordinal, logged);
     }
 
     fn on_commit_advanced(_checker: &mut Checker<Zab<S>>, _member: usize, _logged: EntryRecord) {}

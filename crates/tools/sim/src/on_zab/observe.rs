@@ -17,7 +17,7 @@ impl<S: Stack> Checker<Zab<S>> {
         zab: &zab::Zab,
     ) {
         let record = &mut self.members[member];
-        record.protocol.led_before_step = record.is_leader();
+        record.protocol.was_leader = record.is_leader();
         record.protocol.was_master = std::mem::replace(&mut record.protocol.is_master, zab.is_observer_master());
         self.on_input(member, input_record);
         for output in outputs {
@@ -35,13 +35,13 @@ impl<S: Stack> Checker<Zab<S>> {
                 Output::InstallSnapshot { snapshot, entries } => self.on_merge(member, snapshot.position, entries),
                 Output::Explain(Decision::Leads { epoch, .. }) => self.on_leader_elected(member, *epoch),
                 Output::Explain(Decision::StoppedLeading { because: StepDownReason::EpochFull { .. }, .. }) => {
-                    self.protocol.epochs_full += 1
+                    self.protocol.epochs_exhausted += 1
                 }
                 _ => {}
             }
         }
         self.check_commit_of(member, zab.committed());
-        if self.members[member].damaged {
+        if self.members[member].corrupt {
             self.check_abstention(member, !zab.is_trusted());
         }
     }
@@ -53,7 +53,7 @@ impl<S: Stack> Checker<Zab<S>> {
                 protocol.sent[peer] = SentToLearner::default();
                 protocol.sync = ReceivedFromLeader::default();
             }
-            InputSummary::LearnerInfo(peer, observes) => protocol.sent[peer].to_observer = observes,
+            InputSummary::LearnerInfo(peer, is_observer) => protocol.sent[peer].to_observer = is_observer,
             InputSummary::Extended(position) | InputSummary::Truncated(position) => protocol.sync.history_end = Some(position),
             InputSummary::NewLeader => protocol.sync.history_at_new_leader = protocol.sync.history_end,
             InputSummary::SnapshotInstalled(position) => self.on_merged(member, position),
@@ -63,7 +63,10 @@ impl<S: Stack> Checker<Zab<S>> {
 
     fn on_send(&mut self, member: usize, to: NodeId, message: &Message) {
         let Some(to) = self.member_of(to).filter(|&to| to != member) else {
-            return self.violate(Invariant::NoCrash, format!("member {} sent a message to itself or to an unknown member ({to})", member + 1));
+            return self.violate(
+                Invariant::NoCrash,
+                format!("member {} sent a message to itself or to an unknown member ({to})", member + 1),
+            );
         };
         let Message::Packet(packet) = message else { return };
         match packet {
@@ -72,7 +75,7 @@ impl<S: Stack> Checker<Zab<S>> {
             | Packet::Ack { .. }
             | Packet::SyncRequest
             | Packet::Request(_) => {
-                self.check_learner_says(member, to, packet);
+                self.check_learner_packet(member, to, packet);
             }
             Packet::LeaderInfo { .. }
             | Packet::Diff { .. }
@@ -84,9 +87,9 @@ impl<S: Stack> Checker<Zab<S>> {
             | Packet::Commit { .. }
             | Packet::Inform { .. }
             | Packet::Sync
-            | Packet::Activate { .. } => self.check_leader_says(member, to, packet),
+            | Packet::Activate { .. } => self.check_leader_packet(member, to, packet),
             Packet::Ping { .. } if self.is_or_was_leader(member) || self.is_master_of(member, to) => {
-                self.check_leader_says(member, to, packet);
+                self.check_leader_packet(member, to, packet);
             }
             Packet::Ping { .. } | Packet::Revalidate(_) => {}
         }
@@ -94,7 +97,7 @@ impl<S: Stack> Checker<Zab<S>> {
 
     /// Whether a member is the leader, or was at the start of the current step.
     pub(super) fn is_or_was_leader(&self, member: usize) -> bool {
-        self.members[member].is_leader() || self.members[member].protocol.led_before_step
+        self.members[member].is_leader() || self.members[member].protocol.was_leader
     }
 
     /// Whether `member` is the observer master of `observer`, or was at the start of the current step.
@@ -111,8 +114,8 @@ impl<S: Stack> Checker<Zab<S>> {
         }
         (record.term, record.role) = (epoch, role);
         if epoch < before {
-            let what = format!("epoch of member {} regressed from {before} to {epoch}", member + 1);
-            self.violate(Invariant::NothingGoesBack, what);
+            let detail = format!("epoch of member {} regressed from {before} to {epoch}", member + 1);
+            self.violate(Invariant::MonotonicState, detail);
         }
     }
 }

@@ -7,7 +7,7 @@
 use crate::fault::Fault;
 use crate::invariant::Invariant;
 use crate::on_zab::connections::LinkOrClientEvent;
-use crate::on_zab::lists::VOTERS_MIN;
+use crate::on_zab::rollout::VOTERS_MIN;
 use crate::on_zab::{Stack, Zab};
 use crate::registers::{Change, Command, RegisterMachine, ServerList};
 use crate::world::{Phase, SimEvent, World, member_index};
@@ -17,7 +17,7 @@ use std::time::Duration;
 use zab::{Membership, ReconfigSetup};
 
 /// Number of random memberships tried to find one with a quorum.
-const DRAWS: u32 = 8;
+const CANDIDATE_COUNT: u32 = 8;
 
 impl<S: Stack> World<Zab<S>> {
     /// The memberships with which a server starts.
@@ -27,27 +27,27 @@ impl<S: Stack> World<Zab<S>> {
         }
         let first = || {
             let configuration = self.plan.configuration();
-            Membership { version: Position::ZERO, text: S::describe_list(&configuration), configuration }
+            Membership { version: Position::ZERO, text: S::encode_membership(&configuration), configuration }
         };
-        let mut kept = self.links.lists.members[member].memberships.iter().cloned();
-        Some(ReconfigSetup { read: S::read_membership, present: kept.next().unwrap_or_else(first), pending: kept.collect() })
+        let mut stored = self.links.rollout.members[member].memberships.iter().cloned();
+        Some(ReconfigSetup { read: S::read_membership, present: stored.next().unwrap_or_else(first), pending: stored.collect() })
     }
 
     /// Persists the memberships before any effect that depends on them is executed.
     pub(super) fn save_memberships(&mut self, member: usize) {
         let Some(process) = &self.members[member].process else { return };
         let memberships = process.protocol.consensus().core().memberships();
-        let kept = &mut self.links.lists.members[member].memberships;
-        if !memberships.clone().eq(kept.iter()) {
-            *kept = memberships.cloned().collect();
-            self.checker.borrow_mut().on_memberships(member, kept);
+        let stored = &mut self.links.rollout.members[member].memberships;
+        if !memberships.clone().eq(stored.iter()) {
+            *stored = memberships.cloned().collect();
+            self.checker.borrow_mut().on_memberships(member, stored);
         }
     }
 
     pub(super) fn schedule_reconfiguration(&mut self) {
         if self.plan.config.reconfigures {
-            let after = self.chance.between(Duration::from_millis(50), Duration::from_secs(6));
-            self.after(after, SimEvent::Link(LinkOrClientEvent::ClientReconfigures));
+            let delay = self.rng.between(Duration::from_millis(50), Duration::from_secs(6));
+            self.schedule_after(delay, SimEvent::Link(LinkOrClientEvent::ClientReconfigures));
         }
     }
 
@@ -66,86 +66,87 @@ impl<S: Stack> World<Zab<S>> {
         if zab.established().is_none() || zab.memberships().count() > 1 || self.members[leader].paused {
             return;
         }
-        let mut follows: Vec<usize> =
+        let mut synced_voters: Vec<usize> =
             zab.learners().filter(|(_, learner)| learner.synced && !learner.observer).map(|(id, _)| member_index(id)).collect();
-        follows.push(leader);
-        let has_quorum = |list: &ServerList| {
-            let configuration = list.configuration();
-            configuration.voters.len() >= VOTERS_MIN && configuration.is_quorum(|voter| follows.contains(&member_index(voter)))
+        synced_voters.push(leader);
+        let has_quorum = |servers: &ServerList| {
+            let configuration = servers.configuration();
+            configuration.voters.len() >= VOTERS_MIN
+                && configuration.is_quorum(|voter| synced_voters.contains(&member_index(voter)))
         };
-        let drawn: Vec<ServerList> = (0..DRAWS).map(|_| self.draw_list()).collect();
-        let Some(list) = drawn.into_iter().find(has_quorum) else { return };
-        let configuration = list.configuration();
+        let candidates: Vec<ServerList> = (0..CANDIDATE_COUNT).map(|_| self.random_membership()).collect();
+        let Some(servers) = candidates.into_iter().find(has_quorum) else { return };
+        let configuration = servers.configuration();
         let voters: Vec<String> = configuration.voters.iter().map(|voter| format!("m{voter}")).collect();
         self.fault(Fault::ServerListChange, || format!("reconfig at m{}, new voters: {}", leader + 1, voters.join(", ")));
-        let op = self.workload.number_for_operator();
+        let op = self.workload.operator_op_id();
         let token = RequestToken(self.next_transfer_token);
         self.next_transfer_token -= 1;
-        let command = Command { op, key: 0, change: Change::Servers(list), padding: 0, at: Position::ZERO };
+        let command = Command { op, key: 0, change: Change::Servers(servers), padding: 0, position: Position::ZERO };
         self.feed(leader, Event::Requests(vec![(token, S::Machine::request(leader, command))]));
     }
 
-    fn draw_list(&mut self) -> ServerList {
-        let mut list = ServerList { voters: 0, observers: 0 };
+    fn random_membership(&mut self) -> ServerList {
+        let mut servers = ServerList { voters: 0, observers: 0 };
         for member in 0..self.members.len() {
-            match self.chance.below(5) {
+            match self.rng.below(5) {
                 0 => {}
-                1 => list.observers |= 1 << member,
-                _ => list.voters |= 1 << member,
+                1 => servers.observers |= 1 << member,
+                _ => servers.voters |= 1 << member,
             }
         }
-        list
+        servers
     }
 
     /// Checks that, in the calm phase, the whole core has the same active membership and none pending.
-    pub(super) fn check_lists_in_calm(&mut self, core: &[usize]) {
+    pub(super) fn check_membership_converged(&mut self, core: &[usize]) {
         if !self.plan.config.reconfigures {
             return;
         }
-        let known = |&member: &usize| &self.links.lists.members[member].memberships;
-        let Some(list) = core.first().and_then(|member| known(member).first()).cloned() else { return };
+        let known = |&member: &usize| &self.links.rollout.members[member].memberships;
+        let Some(expected) = core.first().and_then(|member| known(member).first()).cloned() else { return };
         let differs = |member: &&usize| {
             let machine = self.members[**member].process.as_ref().map(|process| process.replica.machine());
-            *known(member) != [list.clone()] || machine.is_some_and(|machine| !S::knows_list(machine, list.version))
+            *known(member) != [expected.clone()] || machine.is_some_and(|machine| !S::has_membership(machine, expected.version))
         };
         if let Some(member) = core.iter().find(differs) {
-            let goes_by: Vec<Position> = known(member).iter().map(|membership| membership.version).collect();
-            let what = format!(
-                "membership did not converge: m{} has version {}, but m{} has {goes_by:?} or an outdated tree",
+            let versions: Vec<Position> = known(member).iter().map(|membership| membership.version).collect();
+            let detail = format!(
+                "membership did not converge: m{} has version {}, but m{} has {versions:?} or an outdated tree",
                 core[0] + 1,
-                list.version,
+                expected.version,
                 member + 1
             );
-            self.violate(Invariant::Liveness, what);
+            self.violate(Invariant::Liveness, detail);
         }
     }
 
     fn memberships(&self) -> impl Iterator<Item = &Membership> {
-        self.links.lists.members.iter().flat_map(|known| &known.memberships)
+        self.links.rollout.members.iter().flat_map(|known| &known.memberships)
     }
 
     /// The final membership, as far as it is known.
-    pub(super) fn final_list(&self) -> Configuration {
-        let in_force = self.links.lists.members.iter().filter_map(|known| known.memberships.first());
-        let latest = in_force.max_by_key(|membership| membership.version).filter(|_| self.plan.config.reconfigures);
-        latest.map_or_else(|| self.links.lists.target.clone(), |membership| membership.configuration.clone())
+    pub(super) fn final_membership(&self) -> Configuration {
+        let active = self.links.rollout.members.iter().filter_map(|known| known.memberships.first());
+        let latest = active.max_by_key(|membership| membership.version).filter(|_| self.plan.config.reconfigures);
+        latest.map_or_else(|| self.links.rollout.target.clone(), |membership| membership.configuration.clone())
     }
 
     /// The final membership and all those used by some server.
-    pub(super) fn counted_lists(&self) -> Vec<Configuration> {
+    pub(super) fn memberships_in_use(&self) -> Vec<Configuration> {
         if !self.plan.config.reconfigures {
-            return self.links.lists.counted();
+            return self.links.rollout.in_use();
         }
-        let kept = self.memberships().map(|membership| membership.configuration.clone());
-        std::iter::once(self.final_list()).chain(kept).collect()
+        let stored = self.memberships().map(|membership| membership.configuration.clone());
+        std::iter::once(self.final_membership()).chain(stored).collect()
     }
 
     /// Whether any server has a different or additional membership.
-    pub(super) fn is_changing_list(&self) -> bool {
+    pub(super) fn is_changing_membership(&self) -> bool {
         if !self.plan.config.reconfigures {
-            return self.links.lists.is_changing();
+            return self.links.rollout.is_changing();
         }
-        let last = self.final_list();
+        let last = self.final_membership();
         self.memberships().any(|membership| membership.configuration != last)
     }
 }

@@ -12,11 +12,11 @@ pub(crate) struct ZabCheckerState {
     /// (epoch, leader, server) of each NEWLEADER ack sent with the initial history synced.
     pub(super) acknowledged: HashSet<(u64, NodeId, NodeId)>,
     /// Number of epochs that ran out of zxids.
-    pub(super) epochs_full: u64,
+    pub(super) epochs_exhausted: u64,
     /// The latest committed membership, if `reconfig` is enabled.
-    pub(super) in_force: Option<Configuration>,
+    pub(super) active_membership: Option<Configuration>,
     /// Every membership that any server has used, by version.
-    pub(super) lists: SmallMap<Position, Configuration>,
+    pub(super) memberships: SmallMap<Position, Configuration>,
 }
 
 /// Per-member state.
@@ -28,7 +28,7 @@ pub(crate) struct ZabMemberCheckerState {
     pub(super) sync: ReceivedFromLeader,
     /// Whether the member was leader at the start of the step. It may still send leader messages in the step in which it steps
     /// down.
-    pub(super) led_before_step: bool,
+    pub(super) was_leader: bool,
     /// Whether the member is an observer master now, and whether it was at the start of the step.
     pub(super) is_master: bool,
     pub(super) was_master: bool,
@@ -66,7 +66,7 @@ impl ZabMemberCheckerState {
         ZabMemberCheckerState {
             sent: vec![SentToLearner::default(); members],
             sync: ReceivedFromLeader::default(),
-            led_before_step: false,
+            was_leader: false,
             is_master: false,
             was_master: false,
             established_epoch: 0,

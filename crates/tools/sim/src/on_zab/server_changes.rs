@@ -2,11 +2,11 @@
 
 use super::Zab;
 use super::checked_tree::ZooKeeperStack;
-use super::lists::VOTERS_MIN;
+use super::rollout::VOTERS_MIN;
 use crate::world::{Phase, World};
-use consensus::{Chance, Configuration, NodeId};
+use consensus::{Configuration, NodeId, Rng};
 use znodes::{ErrorCode, Reconfig};
-use zookeeper_wire::config::{Ensemble, HostPort, QuorumAndElectionAddress, Server, servers};
+use zookeeper_wire::config::{Ensemble, HostPort, QuorumAndElectionAddress, Server, ensemble_state};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct RequestedReconfig {
@@ -16,11 +16,11 @@ pub(super) struct RequestedReconfig {
 }
 
 impl RequestedReconfig {
-    pub(super) fn draw(chance: &mut Chance, members: usize) -> RequestedReconfig {
-        let mut any = || NodeId(1 + chance.below(members as u64));
+    pub(super) fn random(rng: &mut Rng, members: usize) -> RequestedReconfig {
+        let mut any = || NodeId(1 + rng.below(members as u64));
         let (one, other) = (any(), any());
-        let joins = (other, chance.one_in(1, 3));
-        match chance.below(4) {
+        let joins = (other, rng.one_in(1, 3));
+        match rng.below(4) {
             0 => RequestedReconfig { leaves: Some(one), joins: None },
             1 => RequestedReconfig { leaves: Some(one), joins: Some(joins) },
             _ => RequestedReconfig { leaves: None, joins: Some(joins) },
@@ -35,7 +35,7 @@ impl RequestedReconfig {
 }
 
 /// Whether `code` is a legitimate rejection of a reconfig.
-pub(super) fn is_refusal(code: i32) -> bool {
+pub(super) fn is_rejection(code: i32) -> bool {
     [ErrorCode::ReconfigInProgress, ErrorCode::NewConfigNoQuorum, ErrorCode::BadArguments].map(ErrorCode::number).contains(&code)
 }
 
@@ -55,13 +55,13 @@ pub(super) fn ensemble(configuration: &Configuration) -> Ensemble {
 impl World<Zab<ZooKeeperStack>> {
     /// Provides the ensemble state to the leader's tree, as the server does before each event. Blocks further reconfigs after the
     /// chaos phase.
-    pub(super) fn show_servers(&mut self, member: usize) {
+    pub(super) fn update_ensemble_state(&mut self, member: usize) {
         let is_calm = self.phase != Phase::Chaos;
         let Some(process) = self.members[member].process.as_mut().filter(|_| self.plan.config.reconfigures) else { return };
-        let mut servers = servers(process.protocol.consensus().core(), VOTERS_MIN);
+        let mut servers = ensemble_state(process.protocol.consensus().core(), VOTERS_MIN);
         if let Some(servers) = &mut servers {
             servers.is_changing |= is_calm;
         }
-        process.replica.machine_mut().show_servers(servers);
+        process.replica.machine_mut().set_ensemble_state(servers);
     }
 }

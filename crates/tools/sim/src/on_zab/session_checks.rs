@@ -12,7 +12,7 @@
 
 use super::Zab;
 use super::checked_tree::ZooKeeperStack;
-use super::server_changes::is_refusal;
+use super::server_changes::is_rejection;
 use super::session_clients::{PendingRequest, SessionClient, SessionOperation, predecessor};
 use crate::invariant::Invariant;
 use crate::world::World;
@@ -26,7 +26,7 @@ type CheckError = (Invariant, String);
 
 impl World<Zab<ZooKeeperStack>> {
     /// Processes the frames in a client's inbox.
-    pub(super) fn read(&mut self, client: usize) {
+    pub(super) fn read_frames(&mut self, client: usize) {
         while let Some(connection) = &mut self.clients.session_clients[client].connection {
             let next = frame(&mut connection.inbox, FRAME_LIMIT);
             let Some(frame) = next.expect("the server sends valid frames") else { return };
@@ -45,7 +45,7 @@ impl World<Zab<ZooKeeperStack>> {
             let Some(earlier) = predecessor(path) else { continue };
             *self.clients.check_counts.get_or_default("pipelined writes") += 1;
             if process.replica.machine().tree().stat(&earlier).is_none() {
-                self.violate(Invariant::WritesKeepOrder, format!("m{} has {path} without the earlier {earlier}", member + 1));
+                self.violate(Invariant::FifoClientOrder, format!("m{} has {path} without the earlier {earlier}", member + 1));
             }
         }
     }
@@ -57,35 +57,37 @@ impl World<Zab<ZooKeeperStack>> {
             // The session has expired.
             return self.reset_session(client);
         }
-        let it = &mut self.clients.session_clients[client];
-        it.session = response.session;
-        if let Some(connection) = &mut it.connection {
+        let session_client = &mut self.clients.session_clients[client];
+        session_client.session = response.session;
+        if let Some(connection) = &mut session_client.connection {
             connection.is_open = true;
         }
     }
 
     fn on_frame(&mut self, client: usize, frame: &Bytes) {
-        let it = &mut self.clients.session_clients[client];
-        let op = it.pending.front().map(|pending| pending.op);
-        let heard = decode(frame, |_| op).expect("the server sends valid responses");
-        let (word, now) = (client as u64 ^ frame.len() as u64, self.now);
-        self.trace.note(now, word << 8 | 17, || format!("client {client} receives in session {:x}: {heard:?}", it.session));
-        let (what, told) = match heard {
-            FrameFromServer::Event { zxid, path, .. } => ("watch events", it.on_event(zxid, &path)),
-            FrameFromServer::Reply { xid, zxid, reply } => ("responses", it.on_reply(xid, zxid, reply)),
+        let session_client = &mut self.clients.session_clients[client];
+        let op = session_client.pending.front().map(|pending| pending.op);
+        let decoded = decode(frame, |_| op).expect("the server sends valid responses");
+        let (hash_input, now) = (client as u64 ^ frame.len() as u64, self.now);
+        self.trace.record(now, hash_input << 8 | 17, || {
+            format!("client {client} receives in session {:x}: {decoded:?}", session_client.session)
+        });
+        let (detail, result) = match decoded {
+            FrameFromServer::Event { zxid, path, .. } => ("watch events", session_client.on_event(zxid, &path)),
+            FrameFromServer::Reply { xid, zxid, reply } => ("responses", session_client.on_reply(xid, zxid, reply)),
         };
-        *self.clients.check_counts.get_or_default(what) += 1;
-        match told {
+        *self.clients.check_counts.get_or_default(detail) += 1;
+        match result {
             Ok(true) => {}
             Ok(false) => self.reset_session(client),
-            Err((invariant, what)) => self.violate(invariant, format!("client {client}: {what}")),
+            Err((invariant, detail)) => self.violate(invariant, format!("client {client}: {detail}")),
         }
     }
 }
 
 impl SessionClient {
     /// Records the zxid of a change to the client's register when the first server applies it.
-    pub(super) fn note_changes(&mut self, position: Position, events: &[Event]) {
+    pub(super) fn record_changes(&mut self, position: Position, events: &[Event]) {
         let zxid = position.zxid() as i64;
         let is_register = |event: &Event| matches!(event, Event::Node { path, .. } if **path == *self.register);
         if self.changes.last() < Some(&zxid) && events.iter().any(is_register) {
@@ -94,24 +96,24 @@ impl SessionClient {
     }
 
     /// Checks that `mzxid` is the register's last change as of the reply's `zxid`.
-    fn check_moment(&self, zxid: i64, written: i64) -> Result<(), CheckError> {
+    fn check_read_zxid(&self, zxid: i64, mzxid: i64) -> Result<(), CheckError> {
         let last = self.changes.iter().rfind(|&&change| change <= zxid).copied().unwrap_or(0);
-        if written == last {
+        if mzxid == last {
             return Ok(());
         }
-        let what = format!("read of {} at 0x{zxid:x} returned mzxid 0x{written:x}, expected 0x{last:x}", self.register);
-        Err((Invariant::ReadsMatchTheirZxid, what))
+        let detail = format!("read of {} at 0x{zxid:x} returned mzxid 0x{mzxid:x}, expected 0x{last:x}", self.register);
+        Err((Invariant::ReadsMatchTheirZxid, detail))
     }
 
     /// Checks a watch event. Returns whether the session is still open.
     fn on_event(&mut self, zxid: i64, path: &str) -> Result<bool, CheckError> {
-        let told = self.connection.as_ref().map_or(0, |connection| connection.newest_zxid);
+        let last_reply_zxid = self.connection.as_ref().map_or(0, |connection| connection.newest_zxid);
         // Events from before the watch was renewed have no zxid.
-        if zxid > 0 && zxid <= told {
-            let what = format!("event for {path} at 0x{zxid:x} arrived after a reply at 0x{told:x}");
-            return Err((Invariant::WatchesComeFirst, what));
+        if zxid > 0 && zxid <= last_reply_zxid {
+            let detail = format!("event for {path} at 0x{zxid:x} arrived after a reply at 0x{last_reply_zxid:x}");
+            return Err((Invariant::WatchesPrecedeReplies, detail));
         }
-        self.watches &= path != self.register;
+        self.watch_armed &= path != self.register;
         Ok(true)
     }
 
@@ -119,8 +121,8 @@ impl SessionClient {
     fn on_reply(&mut self, xid: i32, zxid: i64, reply: Result<ReplyBody, i32>) -> Result<bool, CheckError> {
         let pending = self.pending.pop_front().filter(|pending| pending.xid == xid);
         let Some(PendingRequest { operation, .. }) = pending else {
-            let what = format!("reply to request {xid} arrived out of order, before {:?}", self.pending.front());
-            return Err((Invariant::AnswersSurvive, what));
+            let detail = format!("reply to request {xid} arrived out of order, before {:?}", self.pending.front());
+            return Err((Invariant::ResponsesAreDurable, detail));
         };
         if zxid > 0 {
             self.last_zxid = zxid;
@@ -131,31 +133,32 @@ impl SessionClient {
         // Index 0 marks the start of an epoch, not a transaction. Only leaders report it.
         if Position::from_zxid(zxid as u64).index > 0 {
             if zxid < self.seen_zxid {
-                let what = format!("zxid regressed from 0x{:x} to 0x{zxid:x}", self.seen_zxid);
-                return Err((Invariant::ReadsNeverGoBack, what));
+                let detail = format!("zxid regressed from 0x{:x} to 0x{zxid:x}", self.seen_zxid);
+                return Err((Invariant::MonotonicReads, detail));
             }
             self.seen_zxid = zxid;
         }
-        if let (SessionOperation::ReadRegister { .. }, Ok(ReplyBody::Answer(TreeAnswer::Data { stat, .. }))) = (operation, &reply)
+        if let (SessionOperation::ReadRegister { .. }, Ok(ReplyBody::Response(TreeAnswer::Data { stat, .. }))) =
+            (operation, &reply)
         {
-            self.check_moment(zxid, stat.mzxid)?;
+            self.check_read_zxid(zxid, stat.mzxid)?;
         }
         self.check_reply(operation, reply)
     }
 
     fn check_reply(&mut self, operation: SessionOperation, reply: Result<ReplyBody, i32>) -> Result<bool, CheckError> {
-        let answer = match reply {
-            Ok(ReplyBody::Answer(answer)) => Some(answer),
+        let response = match reply {
+            Ok(ReplyBody::Response(response)) => Some(response),
             Ok(_) => None,
             Err(code) if ends_session(code) => return Ok(false),
             Err(code) if code == ErrorCode::ThrottledOp.number() => {
-                return Err((Invariant::WritesKeepOrder, format!("{operation:?} was rejected due to overload")));
+                return Err((Invariant::FifoClientOrder, format!("{operation:?} was rejected due to overload")));
             }
             Err(_) if matches!(operation, SessionOperation::CreateAndForget { .. }) => return Ok(true),
-            Err(code) if matches!(operation, SessionOperation::Reconfigure(_)) && is_refusal(code) => return Ok(true),
-            Err(code) => return Err(self.unexpected_answer(operation, &code)),
+            Err(code) if matches!(operation, SessionOperation::Reconfigure(_)) && is_rejection(code) => return Ok(true),
+            Err(code) => return Err(self.unexpected_reply(operation, &code)),
         };
-        match (operation, answer) {
+        match (operation, response) {
             (SessionOperation::Ping | SessionOperation::SetWatches, None)
             | (SessionOperation::Sync, Some(TreeAnswer::Synced { .. }))
             | (SessionOperation::CreateAndForget { .. }, Some(_))
@@ -164,22 +167,22 @@ impl SessionClient {
             (SessionOperation::Create { ephemeral }, Some(TreeAnswer::Created { path, stat })) if stat.version == 0 => {
                 self.nodes.push((path, 0, ephemeral));
             }
-            (SessionOperation::Set(which), Some(TreeAnswer::Stat(stat))) if stat.version == self.nodes[which].1 + 1 => {
-                self.nodes[which].1 += 1;
+            (SessionOperation::Set(index), Some(TreeAnswer::Stat(stat))) if stat.version == self.nodes[index].1 + 1 => {
+                self.nodes[index].1 += 1;
             }
-            (SessionOperation::CheckAndSet(which), Some(TreeAnswer::Multi(answers))) if answers.iter().all(is_done) => {
-                self.nodes[which].1 += 1
+            (SessionOperation::CheckAndSet(index), Some(TreeAnswer::Multi(responses))) if responses.iter().all(is_done) => {
+                self.nodes[index].1 += 1
             }
-            (SessionOperation::CheckAndSet(_), Some(TreeAnswer::Multi(answers))) if answers.iter().any(op_ends_session) => {
+            (SessionOperation::CheckAndSet(_), Some(TreeAnswer::Multi(responses))) if responses.iter().any(op_ends_session) => {
                 return Ok(false);
             }
-            (SessionOperation::Delete(which), Some(TreeAnswer::Deleted)) => drop(self.nodes.swap_remove(which)),
-            (SessionOperation::Read(which), Some(TreeAnswer::Data { stat, .. }))
-                if stat.version == self.nodes[which].1 && (stat.ephemeral_owner == self.session) == self.nodes[which].2 => {}
+            (SessionOperation::Delete(index), Some(TreeAnswer::Deleted)) => drop(self.nodes.swap_remove(index)),
+            (SessionOperation::Read(index), Some(TreeAnswer::Data { stat, .. }))
+                if stat.version == self.nodes[index].1 && (stat.ephemeral_owner == self.session) == self.nodes[index].2 => {}
             (SessionOperation::ReadRegister { watch }, Some(TreeAnswer::Data { stat, .. })) => {
                 return self.on_register_read(watch, stat.version);
             }
-            (operation, answer) => return Err(self.unexpected_answer(operation, &answer)),
+            (operation, response) => return Err(self.unexpected_reply(operation, &response)),
         }
         Ok(true)
     }
@@ -187,26 +190,27 @@ impl SessionClient {
     /// Checks a read of the client's register.
     fn on_register_read(&mut self, watch: bool, version: i32) -> Result<bool, CheckError> {
         let known = self.version;
-        let found = || format!("read version {version} of {} after version {known}", self.register);
+        let describe = || format!("read version {version} of {} after version {known}", self.register);
         if version < known {
-            return Err((Invariant::ReadsNeverGoBack, found()));
+            return Err((Invariant::MonotonicReads, describe()));
         }
-        if version > known && self.watches {
-            return Err((Invariant::WatchesComeFirst, found() + " without a watch event"));
+        if version > known && self.watch_armed {
+            return Err((Invariant::WatchesPrecedeReplies, describe() + " without a watch event"));
         }
         self.version = version;
-        self.watches |= watch;
+        self.watch_armed |= watch;
         Ok(true)
     }
 
-    fn unexpected_answer(&self, operation: SessionOperation, told: &dyn std::fmt::Debug) -> CheckError {
-        let what = format!("unexpected reply {told:?} to {operation:?} in session {:x} with nodes {:?}", self.session, self.nodes);
-        (Invariant::AnswersSurvive, what)
+    fn unexpected_reply(&self, operation: SessionOperation, reply: &dyn std::fmt::Debug) -> CheckError {
+        let detail =
+            format!("unexpected reply {reply:?} to {operation:?} in session {:x} with nodes {:?}", self.session, self.nodes);
+        (Invariant::ResponsesAreDurable, detail)
     }
 }
 
-fn is_done(answer: &MultiOpResult) -> bool {
-    matches!(answer, MultiOpResult::Done { .. })
+fn is_done(response: &MultiOpResult) -> bool {
+    matches!(response, MultiOpResult::Done { .. })
 }
 
 /// Whether the session has expired, or has moved to another server.
@@ -214,6 +218,6 @@ fn ends_session(code: i32) -> bool {
     [ErrorCode::SessionExpired, ErrorCode::SessionMoved].map(ErrorCode::number).contains(&code)
 }
 
-fn op_ends_session(answer: &MultiOpResult) -> bool {
-    matches!(answer, MultiOpResult::Failed { code } if ends_session(*code))
+fn op_ends_session(response: &MultiOpResult) -> bool {
+    matches!(response, MultiOpResult::Failed { code } if ends_session(*code))
 }

@@ -4,12 +4,12 @@
 //! [`super::session_checks`] checks their replies and events.
 
 use super::checked_tree::{ZooKeeperStack, path};
-use super::client_ports::{AFTER_CLOSE, ClientPort, EventAtClientPort};
+use super::client_ports::{AFTER_CLOSE, ClientPort, ClientPortEvent};
 use super::server_changes::RequestedReconfig;
 use super::{LinkOrClientEvent, Zab};
 use crate::world::{SimEvent, World};
 use bytes::{Bytes, BytesMut};
-use consensus::{Chance, Instant, SmallMap};
+use consensus::{Instant, Rng, SmallMap};
 use replica::RequestToken;
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -23,7 +23,7 @@ use zookeeper_wire::{opcode, session};
 pub(crate) struct SessionClientsAndPorts {
     pub(super) ports: Vec<ClientPort>,
     pub(super) session_clients: Vec<SessionClient>,
-    pub(super) chance: Chance,
+    pub(super) rng: Rng,
     /// Counts requests and connections.
     count: u64,
     /// Number of times each check ran.
@@ -35,7 +35,7 @@ impl Default for SessionClientsAndPorts {
         SessionClientsAndPorts {
             ports: Vec::new(),
             session_clients: Vec::new(),
-            chance: Chance::new(0),
+            rng: Rng::new(0),
             count: 0,
             check_counts: SmallMap::new(),
         }
@@ -52,7 +52,7 @@ pub(super) struct SessionClient {
     xid: i32,
     /// Pending requests, oldest first.
     pub(super) pending: VecDeque<PendingRequest>,
-    pub(super) since: Instant,
+    pub(super) last_sent: Instant,
     /// The zxid of the last reply. A server that has applied less must reject this client.
     pub(super) last_zxid: i64,
     /// Highest transaction zxid seen in a reply.
@@ -63,7 +63,7 @@ pub(super) struct SessionClient {
     pub(super) register: String,
     pub(super) version: i32,
     /// Whether a watch on the register is set and has not fired.
-    pub(super) watches: bool,
+    pub(super) watch_armed: bool,
     /// The zxids of all changes to the register, on any server. Used only by the checks.
     pub(super) changes: Vec<i64>,
     /// Remaining number of rapid reads without a watch.
@@ -77,12 +77,12 @@ pub(super) struct ClientConnection {
     pub(super) to: (usize, u64, ConnectionId),
     /// The connect response has arrived.
     pub(super) is_open: bool,
-    pub(super) has_ended: bool,
+    pub(super) closed_by_server: bool,
     /// Received but unread data. Some clients delay reading.
     pub(super) inbox: BytesMut,
     reads_late: bool,
     /// Arrival time of the most recently sent data.
-    arrives: Instant,
+    last_arrival: Instant,
     /// Highest zxid in a reply on this connection.
     pub(super) newest_zxid: i64,
 }
@@ -135,8 +135,8 @@ impl SessionClient {
 
 impl World<Zab<ZooKeeperStack>> {
     pub(super) fn start_session_clients(&mut self) {
-        self.clients.chance = self.chance.fork();
-        let count = 3 + self.clients.chance.below(4) as usize;
+        self.clients.rng = self.rng.fork();
+        let count = 3 + self.clients.rng.below(4) as usize;
         let (keys, reconfigures) = (self.plan.workload.keys as usize, self.plan.config.reconfigures);
         let new_port = |member| ClientPort::new(member, 0, reconfigures, self.has_client_threads());
         self.clients.ports = (0..self.members.len()).map(new_port).collect();
@@ -150,9 +150,9 @@ impl World<Zab<ZooKeeperStack>> {
     }
 
     fn schedule_action(&mut self, client: usize) {
-        let (least, most) = if self.clients.session_clients[client].quick_reads > 0 { (1, 10) } else { (5, 400) };
-        let pause = self.clients.chance.between(Duration::from_millis(least), Duration::from_millis(most));
-        self.after(pause, SimEvent::Link(LinkOrClientEvent::ClientActs { client }));
+        let (min, max) = if self.clients.session_clients[client].quick_reads > 0 { (1, 10) } else { (5, 400) };
+        let delay = self.clients.rng.between(Duration::from_millis(min), Duration::from_millis(max));
+        self.schedule_after(delay, SimEvent::Link(LinkOrClientEvent::ClientActs { client }));
     }
 
     pub(super) fn on_session_client(&mut self, client: usize) {
@@ -161,96 +161,104 @@ impl World<Zab<ZooKeeperStack>> {
         }
         // Relays serve repeated reads even while the server thread is stalled.
         let quick_reads = self.clients.session_clients[client].quick_reads;
-        let begins_reading = quick_reads == 0 && self.has_client_threads() && self.clients.chance.one_in(1, 3);
+        let begins_reading = quick_reads == 0 && self.has_client_threads() && self.clients.rng.one_in(1, 3);
         self.clients.session_clients[client].quick_reads = if begins_reading { 8 } else { quick_reads.saturating_sub(1) };
         self.schedule_action(client);
-        self.read(client);
-        let it = &self.clients.session_clients[client];
-        let Some(connection) = &it.connection else { return self.connect(client) };
-        let waits = !connection.is_open || !it.pending.is_empty();
-        if connection.has_ended
+        self.read_frames(client);
+        let session_client = &self.clients.session_clients[client];
+        let Some(connection) = &session_client.connection else { return self.connect(client) };
+        let is_waiting = !connection.is_open || !session_client.pending.is_empty();
+        if connection.closed_by_server
             || !self.is_running(connection.to.0, connection.to.1)
-            || waits && self.now.since(it.since) >= REQUEST_TIMEOUT
+            || is_waiting && self.now.since(session_client.last_sent) >= REQUEST_TIMEOUT
         {
             self.lose_connection(client);
             self.connect(client);
-        } else if !waits && quick_reads > 0 {
+        } else if !is_waiting && quick_reads > 0 {
             self.read_again(client);
-        } else if !waits {
+        } else if !is_waiting {
             self.send_requests(client);
         }
     }
 
     fn read_again(&mut self, client: usize) {
         let nodes = self.clients.session_clients[client].nodes.len();
-        let which = self.clients.chance.below(nodes as u64 + 1) as usize;
-        let read = if which < nodes { SessionOperation::Read(which) } else { SessionOperation::ReadRegister { watch: false } };
+        let node_index = self.clients.rng.below(nodes as u64 + 1) as usize;
+        let read =
+            if node_index < nodes { SessionOperation::Read(node_index) } else { SessionOperation::ReadRegister { watch: false } };
         self.send_all(client, &[read]);
     }
 
     /// Discards a session that has ended or is being abandoned.
     pub(super) fn reset_session(&mut self, client: usize) {
         self.close_connection(client);
-        let it = &mut self.clients.session_clients[client];
-        (it.session, it.watches) = (0, false);
-        it.nodes.clear();
-        it.pending.clear();
+        let session_client = &mut self.clients.session_clients[client];
+        (session_client.session, session_client.watch_armed) = (0, false);
+        session_client.nodes.clear();
+        session_client.pending.clear();
     }
 
     /// Drops the connection. A prefix of the in-flight data may still be received.
     fn lose_connection(&mut self, client: usize) {
         if let Some(connection) = &mut self.clients.session_clients[client].connection {
-            let arrived = self.clients.chance.below(connection.inbox.len() as u64 + 1) as usize;
-            if !connection.has_ended {
+            let arrived = self.clients.rng.below(connection.inbox.len() as u64 + 1) as usize;
+            if !connection.closed_by_server {
                 connection.inbox.truncate(arrived);
             }
-            self.read(client);
+            self.read_frames(client);
         }
         self.close_connection(client);
-        let it = &mut self.clients.session_clients[client];
-        for PendingRequest { operation, .. } in std::mem::take(&mut it.pending) {
+        let session_client = &mut self.clients.session_clients[client];
+        for PendingRequest { operation, .. } in std::mem::take(&mut session_client.pending) {
             // The client never learns the result.
             match operation {
-                SessionOperation::Set(which) | SessionOperation::CheckAndSet(which) | SessionOperation::Delete(which) => {
-                    drop(it.nodes.swap_remove(which))
-                }
+                SessionOperation::Set(node_index)
+                | SessionOperation::CheckAndSet(node_index)
+                | SessionOperation::Delete(node_index) => drop(session_client.nodes.swap_remove(node_index)),
                 _ => {}
             }
         }
     }
 
     fn close_connection(&mut self, client: usize) {
-        if let Some(ClientConnection { to: (member, incarnation, id), arrives, .. }) =
+        if let Some(ClientConnection { to: (member, incarnation, id), last_arrival, .. }) =
             self.clients.session_clients[client].connection.take()
         {
-            let pause = arrives.since(self.now) + Duration::from_nanos(1);
-            self.send_to_port(pause, member, incarnation, EventAtClientPort::Close(id));
+            let delay = last_arrival.since(self.now) + Duration::from_nanos(1);
+            self.send_to_port(delay, member, incarnation, ClientPortEvent::Close(id));
         }
     }
 
     /// Connects to a random server, with the session if there is one, and renews the watch.
     fn connect(&mut self, client: usize) {
         let clients = &mut self.clients;
-        let member = clients.chance.below(self.members.len() as u64) as usize;
+        let member = clients.rng.below(self.members.len() as u64) as usize;
         clients.count += 1;
         let address = SocketAddr::from(([10, 0, 0, client as u8 + 1], 1_024 + (clients.count % 60_000) as u16));
         let Some((incarnation, id)) = self.connect_to_port(member, client, address) else { return };
-        let reads_late = self.clients.chance.one_in(1, 4);
-        let it = &mut self.clients.session_clients[client];
-        let (is_open, has_ended, inbox, arrives, newest_zxid) = (false, false, BytesMut::new(), self.now, 0);
-        it.connection =
-            Some(ClientConnection { to: (member, incarnation, id), is_open, has_ended, inbox, reads_late, arrives, newest_zxid });
+        let reads_late = self.clients.rng.one_in(1, 4);
+        let session_client = &mut self.clients.session_clients[client];
+        let (is_open, closed_by_server, inbox, last_arrival, newest_zxid) = (false, false, BytesMut::new(), self.now, 0);
+        session_client.connection = Some(ClientConnection {
+            to: (member, incarnation, id),
+            is_open,
+            closed_by_server,
+            inbox,
+            reads_late,
+            last_arrival,
+            newest_zxid,
+        });
         let mut bytes = BytesMut::new();
         let request = ConnectRequest {
             protocol_version: 0,
-            last_zxid_seen: it.last_zxid,
-            timeout: it.timeout,
-            session: it.session,
-            password: Bytes::copy_from_slice(&session::password(it.session)),
+            last_zxid_seen: session_client.last_zxid,
+            timeout: session_client.timeout,
+            session: session_client.session,
+            password: Bytes::copy_from_slice(&session::password(session_client.session)),
             read_only: Some(false),
         };
         request.encode(&mut bytes);
-        if it.watches {
+        if session_client.watch_armed {
             self.add_request(client, SessionOperation::SetWatches, &mut bytes);
         }
         self.send_bytes(client, bytes);
@@ -258,24 +266,24 @@ impl World<Zab<ZooKeeperStack>> {
 
     /// Sends data, preserving order.
     fn send_bytes(&mut self, client: usize, bytes: BytesMut) {
-        let pause = self.clients.chance.between(Duration::from_micros(20), Duration::from_millis(2));
-        let it = &mut self.clients.session_clients[client];
-        it.since = self.now;
-        let Some(connection) = &mut it.connection else { return };
-        connection.arrives = (self.now + pause).max(connection.arrives + Duration::from_nanos(1));
-        let ((member, incarnation, id), pause) = (connection.to, connection.arrives.since(self.now));
-        self.send_to_port(pause, member, incarnation, EventAtClientPort::Bytes(id, bytes.freeze()));
+        let delay = self.clients.rng.between(Duration::from_micros(20), Duration::from_millis(2));
+        let session_client = &mut self.clients.session_clients[client];
+        session_client.last_sent = self.now;
+        let Some(connection) = &mut session_client.connection else { return };
+        connection.last_arrival = (self.now + delay).max(connection.last_arrival + Duration::from_nanos(1));
+        let ((member, incarnation, id), delay) = (connection.to, connection.last_arrival.since(self.now));
+        self.send_to_port(delay, member, incarnation, ClientPortEvent::Bytes(id, bytes.freeze()));
     }
 
     fn send_requests(&mut self, client: usize) {
         let nodes = self.clients.session_clients[client].nodes.len();
-        let which = self.clients.chance.below(nodes.max(1) as u64) as usize;
-        let watch = self.clients.chance.one_in(2, 3);
-        if self.plan.config.reconfigures && self.clients.chance.one_in(1, 60) {
-            let change = RequestedReconfig::draw(&mut self.clients.chance, self.members.len());
+        let node_index = self.clients.rng.below(nodes.max(1) as u64) as usize;
+        let watch = self.clients.rng.one_in(2, 3);
+        if self.plan.config.reconfigures && self.clients.rng.one_in(1, 60) {
+            let change = RequestedReconfig::random(&mut self.clients.rng, self.members.len());
             return self.send_all(client, &[SessionOperation::Reconfigure(change)]);
         }
-        let operations: &[SessionOperation] = match self.clients.chance.below(100) {
+        let operations: &[SessionOperation] = match self.clients.rng.below(100) {
             0..2 => return self.disappear(client),
             2..6 => {
                 self.lose_connection(client);
@@ -289,17 +297,17 @@ impl World<Zab<ZooKeeperStack>> {
             32..38 => &[SessionOperation::Sync, SessionOperation::ReadRegister { watch }],
             38..60 => &[SessionOperation::ReadRegister { watch }],
             _ if nodes == 0 => &[SessionOperation::Create { ephemeral: true }],
-            60..68 => &[SessionOperation::Set(which)],
+            60..68 => &[SessionOperation::Set(node_index)],
             // The client must see its own earlier writes, and not the later ones.
             68..80 => &[
-                SessionOperation::Read(which),
-                SessionOperation::Set(which),
-                SessionOperation::Read(which),
+                SessionOperation::Read(node_index),
+                SessionOperation::Set(node_index),
+                SessionOperation::Read(node_index),
                 SessionOperation::ReadRegister { watch },
             ],
-            80..86 => &[SessionOperation::CheckAndSet(which), SessionOperation::Read(which)],
-            86..92 => &[SessionOperation::Delete(which)],
-            _ => &[SessionOperation::Read(which)],
+            80..86 => &[SessionOperation::CheckAndSet(node_index), SessionOperation::Read(node_index)],
+            86..92 => &[SessionOperation::Delete(node_index)],
+            _ => &[SessionOperation::Read(node_index)],
         };
         self.send_all(client, operations);
     }
@@ -312,7 +320,7 @@ impl World<Zab<ZooKeeperStack>> {
 
     /// Pipelines a burst of requests, as when a multithreaded client shuts down.
     fn add_burst(&mut self, client: usize, bytes: &mut BytesMut) {
-        let count = [0, 3, 40][self.clients.chance.below(3) as usize];
+        let count = [0, 3, 40][self.clients.rng.below(3) as usize];
         (0..count).for_each(|index| self.add_request(client, SessionOperation::CreateAndForget { index }, bytes));
     }
 
@@ -321,7 +329,7 @@ impl World<Zab<ZooKeeperStack>> {
         let mut bytes = BytesMut::new();
         self.add_burst(client, &mut bytes);
         self.send_bytes(client, bytes);
-        if self.clients.chance.one_in(1, 2) {
+        if self.clients.rng.one_in(1, 2) {
             // Vanish without closing the connection.
             self.clients.session_clients[client].connection = None;
         }
@@ -333,71 +341,87 @@ impl World<Zab<ZooKeeperStack>> {
         let mut bytes = BytesMut::new();
         self.add_burst(client, &mut bytes);
         self.add_request(client, SessionOperation::CloseSession, &mut bytes);
-        let count = [0, 3, 40][self.clients.chance.below(3) as usize];
-        let mut behind = Vec::new();
+        let count = [0, 3, 40][self.clients.rng.below(3) as usize];
+        let mut late_requests = Vec::new();
         for _ in 0..count {
             self.add_request(client, SessionOperation::AfterClose, &mut bytes);
             let SessionClient { session, xid, .. } = self.clients.session_clients[client];
-            let (count, op) = (self.clients.count, create_forgotten(self.clients.count, 0));
-            behind.push((RequestToken(AFTER_CLOSE + count), ClientWriteRequest { session, cxid: xid, ids: Vec::new(), op }));
+            let (count, op) = (self.clients.count, create_burst_node(self.clients.count, 0));
+            late_requests
+                .push((RequestToken(AFTER_CLOSE + count), ClientWriteRequest { session, cxid: xid, ids: Vec::new(), op }));
         }
         self.send_bytes(client, bytes);
-        let Some(ClientConnection { to: (member, incarnation, id), arrives, .. }) =
+        let Some(ClientConnection { to: (member, incarnation, id), last_arrival, .. }) =
             self.clients.session_clients[client].connection
         else {
             return;
         };
-        self.send_to_port(arrives.since(self.now), member, incarnation, EventAtClientPort::AfterClose(id, behind));
+        self.send_to_port(last_arrival.since(self.now), member, incarnation, ClientPortEvent::AfterClose(id, late_requests));
     }
 
     /// Encodes a request and adds it to the pending queue.
     fn add_request(&mut self, client: usize, operation: SessionOperation, bytes: &mut BytesMut) {
         self.clients.count += 1;
         let count = self.clients.count;
-        let it = &mut self.clients.session_clients[client];
-        it.xid += 1;
-        let number = it.xid;
-        let node = |which: usize| it.nodes[which].0.clone();
+        let session_client = &mut self.clients.session_clients[client];
+        session_client.xid += 1;
+        let number = session_client.xid;
+        let node = |node_index: usize| session_client.nodes[node_index].0.clone();
         let data = Some(Bytes::copy_from_slice(&count.to_be_bytes()));
-        let set = |which: usize| WriteOp::SetData { path: node(which), data: data.clone(), version: it.nodes[which].1 };
-        let call = match operation {
+        let set = |node_index: usize| WriteOp::SetData {
+            path: node(node_index),
+            data: data.clone(),
+            version: session_client.nodes[node_index].1,
+        };
+        let request = match operation {
             SessionOperation::Ping => RequestWithHeader { xid: xid::PING, op: opcode::PING, request: RequestBody::Ping },
-            SessionOperation::Sync => RequestWithHeader::read(number, QueryOp::Sync { path: Some(it.register.clone()) }, false),
+            SessionOperation::Sync => {
+                RequestWithHeader::read(number, QueryOp::Sync { path: Some(session_client.register.clone()) }, false)
+            }
             SessionOperation::Create { ephemeral } => {
                 let sequential = count.is_multiple_of(2);
                 let mode = if ephemeral { CreateMode::Ephemeral { sequential } } else { CreateMode::Persistent { sequential } };
-                let op = WriteOp::Create { path: format!("/v{count:x}-"), data, acl: vec![open()], mode, op: opcode::CREATE2 };
+                let op =
+                    WriteOp::Create { path: format!("/v{count:x}-"), data, acl: vec![open_acl()], mode, op: opcode::CREATE2 };
                 RequestWithHeader::write(number, op)
             }
-            SessionOperation::Set(which) => RequestWithHeader::write(number, set(which)),
-            SessionOperation::Delete(which) => {
-                RequestWithHeader::write(number, WriteOp::Delete { path: node(which), version: it.nodes[which].1 })
+            SessionOperation::Set(node_index) => RequestWithHeader::write(number, set(node_index)),
+            SessionOperation::Delete(node_index) => RequestWithHeader::write(
+                number,
+                WriteOp::Delete { path: node(node_index), version: session_client.nodes[node_index].1 },
+            ),
+            SessionOperation::Read(node_index) => {
+                RequestWithHeader::read(number, QueryOp::GetData { path: node(node_index) }, false)
             }
-            SessionOperation::Read(which) => RequestWithHeader::read(number, QueryOp::GetData { path: node(which) }, false),
-            SessionOperation::CheckAndSet(which) => {
-                let check = WriteOp::Check { path: node(which), version: it.nodes[which].1 };
-                RequestWithHeader::write(number, WriteOp::Multi(vec![check, set(which)]))
+            SessionOperation::CheckAndSet(node_index) => {
+                let check = WriteOp::Check { path: node(node_index), version: session_client.nodes[node_index].1 };
+                RequestWithHeader::write(number, WriteOp::Multi(vec![check, set(node_index)]))
             }
             SessionOperation::ReadRegister { watch } => {
-                RequestWithHeader::read(number, QueryOp::GetData { path: it.register.clone() }, watch)
+                RequestWithHeader::read(number, QueryOp::GetData { path: session_client.register.clone() }, watch)
             }
             SessionOperation::SetWatches => {
-                let renewal =
-                    SetWatches { relative_zxid: it.last_zxid, data: vec![it.register.clone()], ..SetWatches::default() };
+                let renewal = SetWatches {
+                    relative_zxid: session_client.last_zxid,
+                    data: vec![session_client.register.clone()],
+                    ..SetWatches::default()
+                };
                 RequestWithHeader { xid: xid::SET_WATCHES, op: opcode::SET_WATCHES, request: RequestBody::SetWatches(renewal) }
             }
             SessionOperation::CreateAndForget { index } => {
-                RequestWithHeader::write(number, create_forgotten(count - index, index))
+                RequestWithHeader::write(number, create_burst_node(count - index, index))
             }
-            SessionOperation::AfterClose => RequestWithHeader::write(number, create_forgotten(count, 0)),
+            SessionOperation::AfterClose => RequestWithHeader::write(number, create_burst_node(count, 0)),
             SessionOperation::CloseSession => RequestWithHeader::write(number, WriteOp::CloseSession),
             SessionOperation::Reconfigure(change) => {
                 RequestWithHeader { xid: number, op: opcode::RECONFIG, request: RequestBody::Reconfig(change.request()) }
             }
         };
-        self.trace.note(self.now, count << 8 | 16, || format!("client {client} in session {:x}: {call:?}", it.session));
-        call.encode(bytes);
-        it.pending.push_back(PendingRequest { xid: call.xid, op: call.op, operation });
+        self.trace.record(self.now, count << 8 | 16, || {
+            format!("client {client} in session {:x}: {request:?}", session_client.session)
+        });
+        request.encode(bytes);
+        session_client.pending.push_back(PendingRequest { xid: request.xid, op: request.op, operation });
     }
 
     /// Delivers data to a client, unless it has disconnected.
@@ -406,15 +430,15 @@ impl World<Zab<ZooKeeperStack>> {
         let Some(connection) = connection else { return };
         connection.inbox.extend_from_slice(bytes);
         if !connection.reads_late {
-            self.read(client);
+            self.read_frames(client);
         }
     }
 
-    pub(super) fn end(&mut self, client: usize, from: (usize, u64, ConnectionId)) {
+    pub(super) fn on_closed_by_server(&mut self, client: usize, from: (usize, u64, ConnectionId)) {
         if let Some(connection) =
             self.clients.session_clients[client].connection.as_mut().filter(|connection| connection.to == from)
         {
-            connection.has_ended = true;
+            connection.closed_by_server = true;
         }
     }
 }
@@ -430,15 +454,15 @@ fn is_persistent(burst: u64, index: u64) -> bool {
     (burst + index).is_multiple_of(3)
 }
 
-fn create_forgotten(burst: u64, index: u64) -> WriteOp {
+fn create_burst_node(burst: u64, index: u64) -> WriteOp {
     let mode = if is_persistent(burst, index) {
         CreateMode::Persistent { sequential: false }
     } else {
         CreateMode::Ephemeral { sequential: false }
     };
-    WriteOp::Create { path: format!("/m{burst}-{index}"), data: None, acl: vec![open()], mode, op: opcode::CREATE }
+    WriteOp::Create { path: format!("/m{burst}-{index}"), data: None, acl: vec![open_acl()], mode, op: opcode::CREATE }
 }
 
-fn open() -> Acl {
+fn open_acl() -> Acl {
     Acl { permissions: Permissions::ALL, id: Id { scheme: "world".into(), id: "anyone".into() } }
 }

@@ -53,9 +53,9 @@ impl SnapshotFormat for RegistersAsZnodesFormat {
         chunk.put_u8(b'/');
     }
 
-    fn decode(whole: Bytes) -> Result<SnapshotContent, RestoreError> {
-        let length = whole.len();
-        let mut rest = whole;
+    fn decode(bytes: Bytes) -> Result<SnapshotContent, RestoreError> {
+        let length = bytes.len();
+        let mut rest = bytes;
         if rest.len() < 16 {
             return Err(restore_error(length, "a zxid, sessions and ACLs"));
         }
@@ -65,13 +65,13 @@ impl SnapshotFormat for RegistersAsZnodesFormat {
         }
         let (mut digest, mut registers) = (0, SmallMap::new());
         loop {
-            let at = length - rest.len();
-            let path = buffer(&mut rest).ok_or_else(|| restore_error(at, "a path"))?;
+            let offset = length - rest.len();
+            let path = buffer(&mut rest).ok_or_else(|| restore_error(offset, "a path"))?;
             if path == b"/"[..] {
                 return Ok(SnapshotContent { applied, digest, registers });
             }
             let data = buffer(&mut rest).filter(|data| data.len() == 8 && rest.len() >= STAT_BYTES);
-            let value = data.ok_or_else(|| restore_error(at, "a node with eight bytes of data"))?.get_u64();
+            let value = data.ok_or_else(|| restore_error(offset, "a node with eight bytes of data"))?.get_u64();
             rest.advance(STAT_BYTES);
             match path.strip_prefix(b"/r").and_then(|key| std::str::from_utf8(key).ok()?.parse().ok()) {
                 Some(key) => drop(registers.insert(key, value)),
@@ -140,7 +140,7 @@ impl Codec for RegisterTxnCodec {
         let mut bytes = BytesMut::with_capacity(HEADER_BYTES + request.len());
         bytes.put_u64(command.op);
         bytes.put_u32(0);
-        bytes.put_u64(command.at.zxid());
+        bytes.put_u64(command.position.zxid());
         bytes.put_u64(0);
         bytes.put_u32(SET_DATA);
         bytes.extend_from_slice(&request);
@@ -163,11 +163,11 @@ mod tests {
     use consensus::{Restore, StateMachine};
 
     #[test]
-    fn a_map_survives_zookeepers_format() {
+    fn snapshot_round_trips() {
         let mut map = RegisterMap::<RegistersAsZnodesFormat>::new();
         for op in 1..=30 {
-            let command = Command { op, key: op as u16, change: Change::Put(op * 7), padding: 0, at: Position::new(3, op) };
-            map.apply(command.at, command, &mut Vec::new());
+            let command = Command { op, key: op as u16, change: Change::Put(op * 7), padding: 0, position: Position::new(3, op) };
+            map.apply(command.position, command, &mut Vec::new());
         }
         let mut cursor = map.begin_snapshot();
         let chunks: Vec<Bytes> = std::iter::from_fn(|| map.snapshot_chunk(&mut cursor, 300)).collect();
@@ -177,8 +177,8 @@ mod tests {
     }
 
     #[test]
-    fn a_transaction_says_where_it_stands() {
-        let command = Command { op: 9, key: 1, change: Change::Put(5), padding: 3, at: Position::new(2, 7) };
+    fn decode_rejects_mismatched_zxid() {
+        let command = Command { op: 9, key: 1, change: Change::Put(5), padding: 3, position: Position::new(2, 7) };
         let request = RegisterTxnCodec.encode_request(RequestId(9), &command);
         let entry = |position| Entry {
             position,

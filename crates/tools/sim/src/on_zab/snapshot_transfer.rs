@@ -13,8 +13,10 @@ impl<S: Stack> World<Zab<S>> {
     /// Sends the snapshot identified by `message`.
     pub(super) fn send_snapshot(&mut self, from: usize, to: usize, message: Message) {
         let Message::Packet(Packet::Snapshot { position }) = message else {
-            return self
-                .violate(crate::Invariant::MessagesAreLegal, format!("member {} sent a snapshot without a SNAP packet: {message:?}", from + 1));
+            return self.violate(
+                crate::Invariant::MessagesAreLegal,
+                format!("member {} sent a snapshot without a SNAP packet: {message:?}", from + 1),
+            );
         };
         let Some((conn, end)) = self.links.slot(from, to, LinkKind::Quorum) else {
             // The process was already notified of the lost link.
@@ -23,21 +25,21 @@ impl<S: Stack> World<Zab<S>> {
         let incarnation = self.members[from].incarnation;
         let bytes = match self.process(from).store.read_for_sending(position) {
             Ok(bytes) => bytes,
-            Err(SnapshotError::NoSuch { .. }) => {
+            Err(SnapshotError::NotFound { .. }) => {
                 let sent = LinkOrClientEvent::SnapshotSent { conn, end, member: from, incarnation, delivered: false };
-                return self.after(Duration::from_millis(1), SimEvent::Link(sent));
+                return self.schedule_after(Duration::from_millis(1), SimEvent::Link(sent));
             }
             Err(error) => return self.read_failed(from, &error),
         };
-        self.trace.note(self.now, (from << 8 | to << 16 | 14) as u64, || {
+        self.trace.record(self.now, (from << 8 | to << 16 | 14) as u64, || {
             format!("m{} sends m{} the snapshot at {position}, {} bytes", from + 1, to + 1, bytes.len())
         });
-        let slow = if self.chance.one_in(1, 5) { 2_000 } else { 50 };
-        let extra = self.chance.between(Duration::from_millis(1), Duration::from_millis(slow));
+        let millis_max = if self.rng.one_in(1, 5) { 2_000 } else { 50 };
+        let extra = self.rng.between(Duration::from_millis(1), Duration::from_millis(millis_max));
         self.transmit(conn, end, Payload::Snapshot { message, position, bytes }, extra);
-        let arrives = self.last_arrival(conn, 1 - end).max(self.now);
+        let arrival = self.last_arrival(conn, 1 - end).max(self.now);
         self.event_queue.push(
-            arrives,
+            arrival,
             SimEvent::Link(LinkOrClientEvent::SnapshotSent { conn, end, member: from, incarnation, delivered: true }),
         );
     }
@@ -51,7 +53,7 @@ impl<S: Stack> World<Zab<S>> {
     }
 
     /// Writes a received snapshot and schedules its sync. Later messages on the connection wait for the sync.
-    pub(super) fn take_snapshot(
+    pub(super) fn receive_snapshot(
         &mut self,
         conn: usize,
         end: usize,
@@ -66,7 +68,10 @@ impl<S: Stack> World<Zab<S>> {
         }
         self.links.end_mut(conn, end).syncing_snapshot = true;
         let (latency, incarnation) = (self.sync_latency(member), self.members[member].incarnation);
-        self.after(latency, SimEvent::Link(LinkOrClientEvent::SnapshotSynced { conn, end, member, incarnation, message }));
+        self.schedule_after(
+            latency,
+            SimEvent::Link(LinkOrClientEvent::SnapshotSynced { conn, end, member, incarnation, message }),
+        );
     }
 
     pub(super) fn on_snapshot_synced(&mut self, conn: usize, end: usize, member: usize, incarnation: u64, message: Message) {
@@ -79,41 +84,42 @@ impl<S: Stack> World<Zab<S>> {
         }
         let sealed = match self.process(member).store.sync_received() {
             Ok(sealed) => sealed,
-            Err(fault) => return self.disk_failed(member, &fault),
+            Err(disk_error) => return self.disk_failed(member, &disk_error),
         };
         self.discard_sealed(member);
         if !self.is_running(member, incarnation) {
             return;
         }
-        self.process(member).arrived_snapshot = Some(sealed);
+        self.process(member).received_snapshot = Some(sealed);
         let from = self.links.end(conn, 1 - end).member;
-        self.trace
-            .note(self.now, (from << 8 | member << 16 | 22) as u64, || format!("m{} received a snapshot from m{}", member + 1, from + 1));
+        self.trace.record(self.now, (from << 8 | member << 16 | 22) as u64, || {
+            format!("m{} received a snapshot from m{}", member + 1, from + 1)
+        });
         self.step(member, Input::SnapshotArrived { from: id(from), message });
         self.deliver_arrived(conn, end, member);
     }
 
     /// Discards a received snapshot that the process did not accept.
     pub(super) fn discard_sealed(&mut self, member: usize) {
-        if let Some(sealed) = self.process(member).arrived_snapshot.take()
-            && let Err(fault) = sealed.discard()
+        if let Some(sealed) = self.process(member).received_snapshot.take()
+            && let Err(disk_error) = sealed.discard()
         {
-            self.disk_failed(member, &fault);
+            self.disk_failed(member, &disk_error);
         }
     }
 
     pub(super) fn read_failed(&mut self, member: usize, error: &SnapshotError) {
         match error {
-            SnapshotError::Fault(fault) => self.disk_failed(member, fault),
-            other => self.violate(crate::Invariant::SnapshotsAreWhole, format!("member {}: {other}", member + 1)),
+            SnapshotError::Disk(disk_error) => self.disk_failed(member, disk_error),
+            other => self.violate(crate::Invariant::SnapshotIntegrity, format!("member {}: {other}", member + 1)),
         }
     }
 }
 
 pub(super) fn join(chunks: Vec<Bytes>) -> Bytes {
-    let mut whole = BytesMut::new();
+    let mut bytes = BytesMut::new();
     for chunk in chunks {
-        whole.extend_from_slice(&chunk);
+        bytes.extend_from_slice(&chunk);
     }
-    whole.freeze()
+    bytes.freeze()
 }

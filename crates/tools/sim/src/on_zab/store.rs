@@ -10,7 +10,7 @@ use crate::world::World;
 use bytes::Bytes;
 use consensus::{Entry, Fetch, NodeId, Persist, Position, Restore, Snapshot, StateMachine};
 use replica::{Codec, Undecodable};
-use storage::{Fault, FileSystem};
+use storage::{DiskError, FileSystem};
 use zookeeper_storage::{
     Lock, Log, LogError, LogReader, MergeError, OpenError, PublishedSnapshot, Recovered, SnapshotError, SnapshotReceiver,
     SnapshotWriter, Snapshots, SyncedTemporarySnapshot,
@@ -24,7 +24,7 @@ pub(crate) struct ZabStore {
     reader: LogReader,
     snapshots: Snapshots,
     newest: Option<PublishedSnapshot>,
-    taking: Option<(Position, SnapshotWriter)>,
+    in_progress: Option<(Position, SnapshotWriter)>,
     receiving: Option<SnapshotReceiver>,
     /// The recovered state, until the protocol takes it.
     pub(super) recovered: Option<Recovered>,
@@ -50,59 +50,62 @@ impl ZabStore {
         }
         let mut receiving = self.snapshots.receive(from, position)?;
         let progress = receiving.write(bytes)?;
-        assert!(progress.whole && progress.taken == bytes.len(), "receiver must detect the end of the snapshot: {progress:?}");
+        assert!(
+            progress.complete && progress.consumed == bytes.len(),
+            "receiver must detect the end of the snapshot: {progress:?}"
+        );
         self.receiving = Some(receiving);
         Ok(())
     }
 
     /// Syncs the snapshot from the leader.
-    pub(super) fn sync_received(&mut self) -> Result<SyncedTemporarySnapshot, Fault> {
+    pub(super) fn sync_received(&mut self) -> Result<SyncedTemporarySnapshot, DiskError> {
         self.receiving.take().expect("a snapshot was received").finish()
     }
 }
 
 impl Store for ZabStore {
-    type ArrivedSnapshot = SyncedTemporarySnapshot;
+    type ReceivedSnapshot = SyncedTemporarySnapshot;
 
-    fn write(&mut self, batch: &[Persist]) -> Result<(), Fault> {
+    fn write(&mut self, batch: &[Persist]) -> Result<(), DiskError> {
         self.log.write(batch)
     }
 
-    fn sync(&mut self) -> Result<(), Fault> {
+    fn sync(&mut self) -> Result<(), DiskError> {
         self.log.sync()
     }
 
-    fn cut(&mut self, _upto: u64) -> Result<(), Fault> {
+    fn compact(&mut self, _upto: u64) -> Result<(), DiskError> {
         match &self.newest {
-            Some(newest) => self.log.cut(newest),
+            Some(newest) => self.log.roll(newest),
             None => Ok(()),
         }
     }
 
-    fn remove_next(&mut self) -> Result<bool, Fault> {
+    fn remove_next(&mut self) -> Result<bool, DiskError> {
         Ok(self.log.purge()?.is_some())
     }
 
-    fn fetch(&mut self, fetch: &Fetch) -> Result<Vec<Entry>, Fault> {
+    fn fetch(&mut self, fetch: &Fetch) -> Result<Vec<Entry>, DiskError> {
         self.reader.read(fetch.first, fetch.last, fetch.budget)
     }
 
-    fn write_chunk(&mut self, snapshot: &Snapshot, chunk: &Bytes) -> Result<(), Fault> {
+    fn write_chunk(&mut self, snapshot: &Snapshot, chunk: &Bytes) -> Result<(), DiskError> {
         let position = snapshot.position;
-        let (_, log_thread) = match &mut self.taking {
-            Some(taking) if taking.0 == position => taking,
-            taking => taking.insert((position, self.snapshots.take(position)?)),
+        let (_, writer) = match &mut self.in_progress {
+            Some(in_progress) if in_progress.0 == position => in_progress,
+            in_progress => in_progress.insert((position, self.snapshots.take(position)?)),
         };
-        log_thread.write(chunk)
+        writer.write(chunk)
     }
 
-    fn taking(&self) -> Option<Position> {
-        self.taking.as_ref().map(|taking| taking.0)
+    fn snapshot_in_progress(&self) -> Option<Position> {
+        self.in_progress.as_ref().map(|in_progress| in_progress.0)
     }
 
-    fn publish(&mut self, _kept: usize) -> Result<(), Fault> {
-        let Some((position, log_thread)) = self.taking.take() else { return Ok(()) };
-        let durable = log_thread.finish()?.publish()?;
+    fn publish(&mut self, _kept: usize) -> Result<(), DiskError> {
+        let Some((position, writer)) = self.in_progress.take() else { return Ok(()) };
+        let durable = writer.finish()?.publish()?;
         if self.newest.as_ref().is_none_or(|newest| newest.position() < position) {
             self.newest = Some(durable);
         }
@@ -124,8 +127,8 @@ pub(super) fn open<S: Stack>(world: &mut World<Zab<S>>, member: usize) -> Option
     let options = world.plan.config.storage;
     if !options.autocreate && !world.members[member].has_started {
         // The operator marks this server as new.
-        let said = disk.create_dir("").and_then(|()| disk.create(INITIALIZE)).and_then(|_| disk.sync_dir(""));
-        if let Err(error) = said
+        let marked = disk.create_dir("").and_then(|()| disk.create(INITIALIZE)).and_then(|_| disk.sync_dir(""));
+        if let Err(error) = marked
             && error.kind() != std::io::ErrorKind::AlreadyExists
         {
             world.start_failed(member, &error);
@@ -149,8 +152,8 @@ pub(super) fn open<S: Stack>(world: &mut World<Zab<S>>, member: usize) -> Option
     // Read all entries, to verify them against those written.
     let entries = match reader.read(recovered.base.zxid(), recovered.last.zxid(), usize::MAX) {
         Ok(entries) => entries,
-        Err(fault) => {
-            world.start_failed(member, &fault);
+        Err(disk_error) => {
+            world.start_failed(member, &disk_error);
             return None;
         }
     };
@@ -158,8 +161,8 @@ pub(super) fn open<S: Stack>(world: &mut World<Zab<S>>, member: usize) -> Option
     // If the log begins with the first transaction of an epoch, the base is the last entry before that epoch.
     let first = entries.first().map(|entry| entry.position).filter(|_| recovered.base.index == 0);
     let base = first.and_then(|first| world.checker.borrow().histories.position_before(first)).unwrap_or(recovered.base);
-    let found = RecoveredState {
-        promise: recovered.promise,
+    let state = RecoveredState {
+        hard_state: recovered.hard_state,
         base,
         runs: runs(&entries, recovered.base),
         last: recovered.last,
@@ -167,7 +170,7 @@ pub(super) fn open<S: Stack>(world: &mut World<Zab<S>>, member: usize) -> Option
         configuration: None,
     };
     let recovered = Some(recovered);
-    Some((ZabStore { log, reader, snapshots, newest, taking: None, receiving: None, recovered, _lock: lock }, found))
+    Some((ZabStore { log, reader, snapshots, newest, in_progress: None, receiving: None, recovered, _lock: lock }, state))
 }
 
 /// (first position, length) of each run of entries of one epoch, in order.
@@ -184,11 +187,11 @@ fn runs(entries: &[Entry], base: Position) -> Vec<(Position, u64)> {
 
 fn open_failed<S: Stack>(world: &mut World<Zab<S>>, member: usize, error: &OpenError) {
     match error {
-        OpenError::Fault(fault) | OpenError::Log(LogError::Fault(fault)) | OpenError::Snapshot(SnapshotError::Fault(fault)) => {
-            world.start_failed(member, fault)
-        }
+        OpenError::Disk(disk_error)
+        | OpenError::Log(LogError::Disk(disk_error))
+        | OpenError::Snapshot(SnapshotError::Disk(disk_error)) => world.start_failed(member, disk_error),
         // No synced data was corrupted, so recovery must succeed.
-        other => world.violate(Invariant::SyncedBeforeSaid, format!("member {} cannot start: {other}", member + 1)),
+        other => world.violate(Invariant::SyncBeforeAck, format!("member {} cannot start: {other}", member + 1)),
     }
 }
 
@@ -199,8 +202,8 @@ pub(super) fn restore<S: Stack>(world: &mut World<Zab<S>>, member: usize, store:
         Ok(chunks) => world.restore(member, chunks),
         Err(error) => {
             match error {
-                SnapshotError::Fault(fault) => world.start_failed(member, &fault),
-                other => world.violate(Invariant::SnapshotsAreWhole, format!("member {}: {other}", member + 1)),
+                SnapshotError::Disk(disk_error) => world.start_failed(member, &disk_error),
+                other => world.violate(Invariant::SnapshotIntegrity, format!("member {}: {other}", member + 1)),
             }
             None
         }
@@ -211,16 +214,16 @@ pub(super) fn restore<S: Stack>(world: &mut World<Zab<S>>, member: usize, store:
 pub(super) fn install<S: Stack>(
     world: &mut World<Zab<S>>,
     member: usize,
-    arrived: SyncedTemporarySnapshot,
+    received: SyncedTemporarySnapshot,
     entries: &[Entry],
 ) -> Option<(Snapshot, S::Machine)> {
     let configuration = world.plan.configuration();
     let codec = S::codec();
     let apply = |machine: &mut S::Machine, entry: &Entry| apply::<S>(&codec, machine, entry);
-    let shared = world.checker.borrow().synced_prefix(member);
+    let common_prefix = world.checker.borrow().synced_prefix(member);
     let store = &mut world.process(member).store;
-    let merged = zookeeper_storage::merge(&store.snapshots, arrived, entries, |chunks| S::Machine::restore(chunks), apply);
-    let installed = merged.and_then(|(sealed, machine)| Ok((store.log.install(sealed, shared)?, machine)));
+    let merged = zookeeper_storage::merge(&store.snapshots, received, entries, |chunks| S::Machine::restore(chunks), apply);
+    let installed = merged.and_then(|(sealed, machine)| Ok((store.log.install(sealed, common_prefix)?, machine)));
     match installed {
         Ok((durable, mut machine)) => {
             machine.settle();
@@ -229,12 +232,12 @@ pub(super) fn install<S: Stack>(
             world.checker.borrow_mut().restored(member, machine.applied(), machine.digest());
             Some((Snapshot { position, configuration }, world.with_listener(member, machine)))
         }
-        Err(MergeError::Fault(fault) | MergeError::Snapshot(SnapshotError::Fault(fault))) => {
-            world.disk_failed(member, &fault);
+        Err(MergeError::Disk(disk_error) | MergeError::Snapshot(SnapshotError::Disk(disk_error))) => {
+            world.disk_failed(member, &disk_error);
             None
         }
         Err(other) => {
-            world.violate(Invariant::SnapshotsAreWhole, format!("member {}: {other}", member + 1));
+            world.violate(Invariant::SnapshotIntegrity, format!("member {}: {other}", member + 1));
             None
         }
     }

@@ -9,207 +9,230 @@ use crate::tests::scramble;
 /// A member's name and its journal entries, each with its time in seconds. An empty text marks a restart.
 type MemberJournal<'a> = (&'a str, &'a [(u32, &'a str)]);
 
-fn journals(told: &[MemberJournal<'_>]) -> Journals {
+fn journals(members: &[MemberJournal<'_>]) -> Journals {
     let line = |member: &str, &(second, text): &(u32, &str)| match text {
         "" => "\n".to_owned(),
         text => format!("2026-12-22T05:00:{second:02}.5Z {member} {text}\n"),
     };
-    let entries = told.iter().flat_map(|(member, lines)| {
-        let journal: String = lines.iter().map(|said| line(member, said)).collect();
+    let entries = members.iter().flat_map(|(member, lines)| {
+        let journal: String = lines.iter().map(|entry| line(member, entry)).collect();
         // Stands in for earlier history, which is irrelevant here.
         parse(&format!("2026-12-22T04:00:00Z {member} was there\n{journal}"))
     });
-    Journals::of(entries.map(|entry| Entry { text: scramble(&entry.text), ..entry }).collect())
+    Journals::merge(entries.map(|entry| Entry { text: scramble(&entry.text), ..entry }).collect())
 }
 
 /// Diagnoses the last leader change.
-fn cause(told: &[MemberJournal<'_>]) -> LeadershipLossCause {
-    let journals = journals(told);
-    let reigns = leader_period::all(&journals);
-    let [.., ended, next] = &reigns[..] else { panic!("expected at least two leader periods") };
-    LeadershipLossCause::of(&journals, ended, Some(next)).expect("cause is diagnosed")
+fn cause(members: &[MemberJournal<'_>]) -> LeadershipLossCause {
+    let journals = journals(members);
+    let periods = leader_period::all(&journals);
+    let [.., ended, next] = &periods[..] else { panic!("expected at least two leader periods") };
+    LeadershipLossCause::diagnose(&journals, ended, Some(next)).expect("cause is diagnosed")
 }
 
-const LED: (u32, &str) = (1, "won the election of term 2: 2 of 3 votes");
-const LEADS: (u32, &str) = (20, "won the election of term 3: 2 of 3 votes");
+const WON_TERM_2: (u32, &str) = (1, "won the election of term 2: 2 of 3 votes");
+const WON_TERM_3: (u32, &str) = (20, "won the election of term 3: 2 of 3 votes");
 const REFUSED: (u32, &str) = (19, "stood for pre-vote of term 3: its link to m1 was refused");
 const SILENT: (u32, &str) = (19, "stood for pre-vote of term 3: no heartbeat from m1 for 2.0 s");
-const ASKED: (u32, &str) = (19, "stood for election in term 3: m1 hands leadership over");
+const TRANSFER: (u32, &str) = (19, "stood for election in term 3: m1 hands leadership over");
 /// A harmless short pause.
 const STALL: (u32, &str) = (5, "stood still for 300 ms or more: waits for the others' next heartbeat");
 
 #[test]
-fn each_end_of_a_leader_has_its_cause() {
+fn diagnoses_each_kind_of_leadership_loss() {
     for (m1, m2, expected) in [
-        (&[LED, STALL][..], REFUSED, "m1's process died"),
-        (&[LED, (0, ""), (30, "adopted term 3 from m2")], REFUSED, "crashed; it restarted at 2026-12-22 05:00:30 UTC"),
-        (&[LED, (40, "stood still for 21.5 s or more: waits")], SILENT, "m1 was paused for 21.5 s"),
-        (&[LED, STALL, (19, "hands leadership to m2, which has 9 of 9")], ASKED, "m1 transferred leadership"),
-        (&[LED, (19, "hands over to a better one: its log write has been open for 600 ms")], ASKED, "m1's disk stalled"),
-        (&[LED, (19, "stepped down in term 2: heard from 1 of 3 for 1.0 s")], SILENT, "m1 was partitioned: it reached only 1 of 3"),
-        (&[LED, (20, "stepped down in term 2: m2 has term 3")], SILENT, "its outbound messages were lost"),
-        (&[LED, (20, "stepped down in term 2: it is no voter any more")], SILENT, "m1 was removed"),
+        (&[WON_TERM_2, STALL][..], REFUSED, "m1's process died"),
+        (&[WON_TERM_2, (0, ""), (30, "adopted term 3 from m2")], REFUSED, "crashed; it restarted at 2026-12-22 05:00:30 UTC"),
+        (&[WON_TERM_2, (40, "stood still for 21.5 s or more: waits")], SILENT, "m1 was paused for 21.5 s"),
+        (&[WON_TERM_2, STALL, (19, "hands leadership to m2, which has 9 of 9")], TRANSFER, "m1 transferred leadership"),
         (
-            &[LED, (0, ""), (30, "adopted term 3 from m2")],
+            &[WON_TERM_2, (19, "hands over to a better one: its log write has been open for 600 ms")],
+            TRANSFER,
+            "m1's disk stalled",
+        ),
+        (
+            &[WON_TERM_2, (19, "stepped down in term 2: heard from 1 of 3 for 1.0 s")],
+            SILENT,
+            "m1 was partitioned: it reached only 1 of 3",
+        ),
+        (&[WON_TERM_2, (20, "stepped down in term 2: m2 has term 3")], SILENT, "its outbound messages were lost"),
+        (&[WON_TERM_2, (20, "stepped down in term 2: it is no voter any more")], SILENT, "m1 was removed"),
+        (
+            &[WON_TERM_2, (0, ""), (30, "adopted term 3 from m2")],
             SILENT,
             "it was paused, or its host or the network was down. Its process exited later",
         ),
-        (&[LED], SILENT, "m1 stopped responding to its peers"),
+        (&[WON_TERM_2], SILENT, "m1 stopped responding to its peers"),
     ] {
-        let found = cause(&[("m1", m1), ("m2", &[m2, LEADS])]);
-        assert!(found.sentence.contains(expected), "{expected}: {}", found.sentence);
-        let from = found.from.expect("outage start is known from peers");
+        let diagnosis = cause(&[("m1", m1), ("m2", &[m2, WON_TERM_3])]);
+        assert!(diagnosis.description.contains(expected), "{expected}: {}", diagnosis.description);
+        let from = diagnosis.outage_start.expect("outage start is known from peers");
         assert!(from > "2026-12-22T05:00:16Z".parse().expect("valid timestamp"), "{expected}: {from}");
     }
 }
 
 #[test]
-fn what_a_leader_wrote_down_says_more_than_its_decisions() {
-    let gave_up = |second| (second, "stepped down in term 2: heard from 1 of 3 for 1.0 s");
-    let hands = (19, "hands leadership to m2, which has 9 of 9");
-    let far = (15, "a word to m2 and back takes 700 ms: too long for an election timeout of 500 ms");
-    let farther = (15, "a word to m3 and back takes 710 ms: too long for an election timeout of 500 ms");
+fn leader_events_refine_diagnosis() {
+    let stepped_down = |second| (second, "stepped down in term 2: heard from 1 of 3 for 1.0 s");
+    let transfer = (19, "hands leadership to m2, which has 9 of 9");
+    let slow_m2 = (15, "a word to m2 and back takes 700 ms: too long for an election timeout of 500 ms");
+    let slow_m3 = (15, "a word to m3 and back takes 710 ms: too long for an election timeout of 500 ms");
     // Too short for any peer to time out.
     let busy = (17, "stood still for 60 ms or more: waits for the others' next heartbeat");
     for (m1, m2, expected) in [
-        (&[LED, busy, gave_up(18)][..], SILENT, "m1 was partitioned"),
-        (&[LED, (19, "was told to stop"), hands], ASKED, "m1 was shut down and transferred leadership"),
-        (&[LED, (19, "was asked to hand leadership to m2"), hands], ASKED, "leadership was transferred from m1 to m2 on request"),
+        (&[WON_TERM_2, busy, stepped_down(18)][..], SILENT, "m1 was partitioned"),
+        (&[WON_TERM_2, (19, "was told to stop"), transfer], TRANSFER, "m1 was shut down and transferred leadership"),
         (
-            &[LED, (19, "tries to hand leadership over: its state machine has not answered for 20 s"), hands],
-            ASKED,
+            &[WON_TERM_2, (19, "was asked to hand leadership to m2"), transfer],
+            TRANSFER,
+            "leadership was transferred from m1 to m2 on request",
+        ),
+        (
+            &[WON_TERM_2, (19, "tries to hand leadership over: its state machine has not answered for 20 s"), transfer],
+            TRANSFER,
             "m1 transferred leadership: its state machine was unresponsive for 20 s",
         ),
-        (&[LED, (18, "stopped by itself: no space left on device")], REFUSED, "exited with a fatal error: no space left"),
-        (&[LED, gave_up(18), (19, "would vote for m2 in term 3")], SILENT, "its outbound messages were lost"),
-        (&[LED, gave_up(17)], SILENT, "its inbound messages were lost"),
-        (&[LED, far, farther, gave_up(18)], SILENT, "the election timeout of 500 ms is too short for this network"),
+        (&[WON_TERM_2, (18, "stopped by itself: no space left on device")], REFUSED, "exited with a fatal error: no space left"),
+        (&[WON_TERM_2, stepped_down(18), (19, "would vote for m2 in term 3")], SILENT, "its outbound messages were lost"),
+        (&[WON_TERM_2, stepped_down(17)], SILENT, "its inbound messages were lost"),
+        (
+            &[WON_TERM_2, slow_m2, slow_m3, stepped_down(18)],
+            SILENT,
+            "the election timeout of 500 ms is too short for this network",
+        ),
         // A single slow link indicates a busy member, not a slow network.
-        (&[LED, far, gave_up(18)], SILENT, "m1 was partitioned"),
-        (&[LED, (40, "its clock jumped forward by 22.500 s")], SILENT, "m1 was paused for 22.500 s: its entire host"),
+        (&[WON_TERM_2, slow_m2, stepped_down(18)], SILENT, "m1 was partitioned"),
+        (&[WON_TERM_2, (40, "its clock jumped forward by 22.500 s")], SILENT, "m1 was paused for 22.500 s: its entire host"),
     ] {
-        let found = cause(&[("m1", m1), ("m2", &[m2, LEADS])]);
-        assert!(found.sentence.contains(expected), "{expected}: {}", found.sentence);
+        let diagnosis = cause(&[("m1", m1), ("m2", &[m2, WON_TERM_3])]);
+        assert!(diagnosis.description.contains(expected), "{expected}: {}", diagnosis.description);
     }
 }
 
 #[test]
-fn a_link_that_comes_and_goes_is_more_than_one_that_was_cut() {
+fn flapping_link_is_distinguished_from_partition() {
     let lost = |second| (second, "stood for pre-vote of term 4: no heartbeat from m2 for 1.4 s");
-    let found = |second| (second, "follows m2 in term 3");
-    let gave_up = (18, "stepped down in term 2: heard from 1 of 3 for 1.0 s");
-    let m2 = ("m2", &[SILENT, LEADS][..]);
-    let flapping = cause(&[("m1", &[LED, gave_up, found(21), lost(25), found(28), lost(32), found(35)]), m2]);
-    assert!(flapping.sentence.starts_with("the network link of m1 was flapping: it went down 3 times"), "{}", flapping.sentence);
-    let once = cause(&[("m1", &[LED, gave_up, found(21)]), m2]);
-    assert!(once.sentence.starts_with("m1 was partitioned"), "{}", once.sentence);
+    let rejoined = |second| (second, "follows m2 in term 3");
+    let stepped_down = (18, "stepped down in term 2: heard from 1 of 3 for 1.0 s");
+    let m2 = ("m2", &[SILENT, WON_TERM_3][..]);
+    let flapping =
+        cause(&[("m1", &[WON_TERM_2, stepped_down, rejoined(21), lost(25), rejoined(28), lost(32), rejoined(35)]), m2]);
+    assert!(
+        flapping.description.starts_with("the network link of m1 was flapping: it went down 3 times"),
+        "{}",
+        flapping.description
+    );
+    let once = cause(&[("m1", &[WON_TERM_2, stepped_down, rejoined(21)]), m2]);
+    assert!(once.description.starts_with("m1 was partitioned"), "{}", once.description);
 }
 
 #[test]
-fn one_journal_among_members_that_keep_none_says_what_it_can() {
-    let began = "began in cluster 7, with an election timeout of 1000 ms";
-    let killed = cause(&[("m1", &[LED, (0, ""), (30, began), (31, "follows m3 in term 3")])]);
-    assert!(killed.sentence.contains("process died: it was killed or crashed; it restarted at"), "{}", killed.sentence);
-    assert_eq!(killed.from, None, "no journal records the time of the crash");
-    let gave_up = (18, "stepped down in term 2: heard from 1 of 3 for 1.0 s");
-    let cut = cause(&[("m1", &[LED, gave_up, (31, "follows m3 in term 3")])]);
+fn diagnoses_from_a_single_journal() {
+    let started = "began in cluster 7, with an election timeout of 1000 ms";
+    let killed = cause(&[("m1", &[WON_TERM_2, (0, ""), (30, started), (31, "follows m3 in term 3")])]);
+    assert!(killed.description.contains("process died: it was killed or crashed; it restarted at"), "{}", killed.description);
+    assert_eq!(killed.outage_start, None, "no journal records the time of the crash");
+    let stepped_down = (18, "stepped down in term 2: heard from 1 of 3 for 1.0 s");
+    let partitioned = cause(&[("m1", &[WON_TERM_2, stepped_down, (31, "follows m3 in term 3")])]);
     assert!(
-        cut.sentence.contains(
+        partitioned.description.contains(
             "was partitioned in one direction or both: it reached only 1 of 3 members, including itself, while its peers \
              elected m3"
         ),
         "{}",
-        cut.sentence
+        partitioned.description
     );
     // The leader stepped down shortly after resuming.
-    let stood = (17, "stood still for 6.0 s or more: waits for the others' next heartbeat");
-    let woke = (18, "stepped down in term 2: heard from 1 of 3 for 6.9 s");
-    let paused = cause(&[("m1", &[LED, stood, woke, (31, "follows m3 in term 3")])]);
-    assert!(paused.sentence.starts_with("m1 was paused for 6.0 s"), "{}", paused.sentence);
+    let pause = (17, "stood still for 6.0 s or more: waits for the others' next heartbeat");
+    let resumed = (18, "stepped down in term 2: heard from 1 of 3 for 6.9 s");
+    let paused = cause(&[("m1", &[WON_TERM_2, pause, resumed, (31, "follows m3 in term 3")])]);
+    assert!(paused.description.starts_with("m1 was paused for 6.0 s"), "{}", paused.description);
     // A pause that directly follows another is not logged, so it must be inferred.
     let limit = (1, "began in cluster 7, with an election timeout of 1000 ms");
-    let paused = cause(&[("m1", &[limit, LED, woke, (31, "follows m3 in term 3")])]);
-    assert!(paused.sentence.starts_with("m1 was paused for about 5.9 s"), "{}", paused.sentence);
+    let paused = cause(&[("m1", &[limit, WON_TERM_2, resumed, (31, "follows m3 in term 3")])]);
+    assert!(paused.description.starts_with("m1 was paused for about 5.9 s"), "{}", paused.description);
     let late = (25, "stepped down in term 2: heard from 1 of 3 for 8.0 s");
-    let paused = cause(&[("m1", &[limit, LED, late, (25, "voted for m2 in term 3")]), ("m2", &[SILENT, LEADS])]);
-    assert!(paused.sentence.starts_with("m1 was paused for about 7.0 s"), "{}", paused.sentence);
-    let misses = (17, "misses m3: no process listens there any more");
-    let alone = cause(&[("m1", &[LED, misses, gave_up, (30, "voted for m3 in term 3"), (31, "follows m3 in term 3")])]);
-    assert!(alone.sentence.ends_with("requires a majority. The process of m3 had exited"), "{}", alone.sentence);
+    let paused = cause(&[("m1", &[limit, WON_TERM_2, late, (25, "voted for m2 in term 3")]), ("m2", &[SILENT, WON_TERM_3])]);
+    assert!(paused.description.starts_with("m1 was paused for about 7.0 s"), "{}", paused.description);
+    let peer_down = (17, "misses m3: no process listens there any more");
+    let alone =
+        cause(&[("m1", &[WON_TERM_2, peer_down, stepped_down, (30, "voted for m3 in term 3"), (31, "follows m3 in term 3")])]);
+    assert!(alone.description.ends_with("requires a majority. The process of m3 had exited"), "{}", alone.description);
 }
 
 #[test]
-fn a_lost_majority_is_told_from_a_lost_leader() {
+fn quorum_loss_is_distinguished_from_leader_failure() {
     let alone = (18, "stepped down in term 2: heard from 1 of 3 for 1.0 s");
-    let again = (30, "won the election of term 3: 2 of 3 votes");
-    let found = cause(&[("m1", &[LED, alone, again]), ("m2", &[(0, ""), (29, "would vote for m1 in term 3")])]);
-    assert!(found.sentence.starts_with("quorum was lost"), "{}", found.sentence);
+    let elected = (30, "won the election of term 3: 2 of 3 votes");
+    let diagnosis = cause(&[("m1", &[WON_TERM_2, alone, elected]), ("m2", &[(0, ""), (29, "would vote for m1 in term 3")])]);
+    assert!(diagnosis.description.starts_with("quorum was lost"), "{}", diagnosis.description);
 
     // m2 was briefly busy while m3 was unresponsive.
-    let looked = (16, "looked for m3: its machine takes connections, and its process answers nothing");
-    let found = cause(&[("m1", &[LED, (17, alone.1)]), ("m2", &[looked, SILENT, LEADS])]);
-    assert!(found.sentence.ends_with("requires a majority. No response from m3"), "{}", found.sentence);
+    let probed = (16, "looked for m3: its machine takes connections, and its process answers nothing");
+    let diagnosis = cause(&[("m1", &[WON_TERM_2, (17, alone.1)]), ("m2", &[probed, SILENT, WON_TERM_3])]);
+    assert!(diagnosis.description.ends_with("requires a majority. No response from m3"), "{}", diagnosis.description);
 
-    let back = [(0, ""), (28, "adopted term 3 from m3")];
-    let found = cause(&[("m1", &[LED]), ("m2", &back), ("m3", &[REFUSED, again])]);
-    assert!(found.sentence.ends_with("no quorum until m2 restarted"), "{}", found.sentence);
+    let restarted = [(0, ""), (28, "adopted term 3 from m3")];
+    let diagnosis = cause(&[("m1", &[WON_TERM_2]), ("m2", &restarted), ("m3", &[REFUSED, elected])]);
+    assert!(diagnosis.description.ends_with("no quorum until m2 restarted"), "{}", diagnosis.description);
 
-    let begun = [(0, ""), (28, "stood for pre-vote of term 3: no leader for 1.0 s")];
-    let found = cause(&[("m1", &[LED, begun[0], begun[1]]), ("m2", &[begun[0], begun[1], again])]);
-    assert!(found.sentence.starts_with("all members stopped"), "{}", found.sentence);
+    let restart = [(0, ""), (28, "stood for pre-vote of term 3: no leader for 1.0 s")];
+    let diagnosis = cause(&[("m1", &[WON_TERM_2, restart[0], restart[1]]), ("m2", &[restart[0], restart[1], elected])]);
+    assert!(diagnosis.description.starts_with("all members stopped"), "{}", diagnosis.description);
 }
 
 #[test]
-fn a_member_that_had_come_back_and_followed_the_leader_was_no_reason() {
+fn peer_that_rejoined_earlier_is_not_blamed() {
     let leads = (1, "leads epoch 1: 2 of 3 have its history up to 0x0");
     let next = (20, "leads epoch 2: 2 of 3 have its history up to 0x0");
-    let gone = (19, "left 1: its quorum link is gone");
-    let found = cause(&[
+    let disconnected = (19, "left 1: its quorum link is gone");
+    let diagnosis = cause(&[
         ("server 1", &[leads]),
-        ("server 2", &[(0, ""), (19, "follows 1 in epoch 1 and serves"), gone, next]),
-        ("server 3", &[gone]),
+        ("server 2", &[(0, ""), (19, "follows 1 in epoch 1 and serves"), disconnected, next]),
+        ("server 3", &[disconnected]),
     ]);
-    assert!(found.sentence.ends_with("it was killed or crashed"), "{}", found.sentence);
+    assert!(diagnosis.description.ends_with("it was killed or crashed"), "{}", diagnosis.description);
 }
 
 #[test]
-fn a_leader_that_went_without_another_is_noticed_and_one_that_stays_is_not() {
+fn detects_leadership_loss_without_successor() {
     for (m1, m2, expected) in [
-        (&[LED][..], &[REFUSED][..], Some("process died")),
-        (&[LED, (18, "stepped down in term 2: heard from 1 of 3 for 1.0 s")], &[], Some("quorum was lost")),
-        (&[LED, STALL], &[(3, "voted for m1 in term 2")], None),
+        (&[WON_TERM_2][..], &[REFUSED][..], Some("process died")),
+        (&[WON_TERM_2, (18, "stepped down in term 2: heard from 1 of 3 for 1.0 s")], &[], Some("quorum was lost")),
+        (&[WON_TERM_2, STALL], &[(3, "voted for m1 in term 2")], None),
     ] {
         let journals = journals(&[("m1", m1), ("m2", m2)]);
-        let found = LeadershipLossCause::of(&journals, leader_period::all(&journals).last().expect("last leader period"), None);
-        assert_eq!(found.is_some(), expected.is_some(), "{found:?}");
-        assert!(found.is_none_or(|found| found.sentence.contains(expected.unwrap_or_default())));
+        let diagnosis =
+            LeadershipLossCause::diagnose(&journals, leader_period::all(&journals).last().expect("last leader period"), None);
+        assert_eq!(diagnosis.is_some(), expected.is_some(), "{diagnosis:?}");
+        assert!(diagnosis.is_none_or(|diagnosis| diagnosis.description.contains(expected.unwrap_or_default())));
     }
 }
 
 #[test]
-fn zookeepers_servers_are_understood_as_well() {
+fn diagnoses_zookeeper_journals() {
     let leads = (1, "leads epoch 1: 2 of 3 have its history up to 0x0");
     let next = (20, "leads epoch 2: 2 of 3 have its history up to 0x0");
-    let gone = (19, "left 1: its quorum link is gone");
+    let disconnected = (19, "left 1: its quorum link is gone");
     for (one, two, expected) in [
-        (&[leads][..], gone, "server 1's process died"),
-        (&[leads, (19, "brings 3 up to date from 0x0: DIFF up to 0x0")], gone, "server 1's process died"),
-        (&[leads, (19, "stopped leading epoch 1: hands over, and votes for 2")], gone, "transferred leadership"),
+        (&[leads][..], disconnected, "server 1's process died"),
+        (&[leads, (19, "brings 3 up to date from 0x0: DIFF up to 0x0")], disconnected, "server 1's process died"),
+        (&[leads, (19, "stopped leading epoch 1: hands over, and votes for 2")], disconnected, "transferred leadership"),
         (
             &[leads, (21, "stopped leading epoch 1: heard from 1 of 3 for 4.0 s")],
             (19, "left 1: heard nothing for 2.0 s"),
             "outbound messages were lost",
         ),
     ] {
-        let found = cause(&[("server 1", one), ("server 2", &[two, next])]);
-        assert!(found.sentence.contains(expected), "{expected}: {}", found.sentence);
+        let diagnosis = cause(&[("server 1", one), ("server 2", &[two, next])]);
+        assert!(diagnosis.description.contains(expected), "{expected}: {}", diagnosis.description);
     }
 }
 
 #[test]
-fn who_leads_is_known_from_others_where_a_journal_is_missing() {
+fn leader_without_journal_is_inferred_from_votes() {
     let voted = [(3, "voted for m1 in term 2"), (9, "voted for m4 in term 3")];
-    let reigns = leader_period::all(&journals(&[("m1", &[LED]), ("m2", &voted)]));
-    let told: Vec<_> = reigns.iter().map(|reign| (reign.number, reign.leader.as_str(), reign.by)).collect();
-    assert_eq!(told, [(2, "m1", LeadershipWitnessRole::Leader), (3, "m4", LeadershipWitnessRole::Voter)]);
+    let periods = leader_period::all(&journals(&[("m1", &[WON_TERM_2]), ("m2", &voted)]));
+    let actual: Vec<_> = periods.iter().map(|period| (period.term, period.leader.as_str(), period.witness)).collect();
+    assert_eq!(actual, [(2, "m1", LeadershipWitnessRole::Leader), (3, "m4", LeadershipWitnessRole::Voter)]);
 }

@@ -9,47 +9,47 @@ use std::time::Instant;
 use znodes::WriteOp;
 
 /// Maximum number of example paths per category.
-const NAMED_MAX: usize = 10;
+const EXAMPLES_MAX: usize = 10;
 
 /// Nodes to report: their count, and the first few names.
 #[derive(Default)]
 struct NodeCountWithExamples {
     count: usize,
-    first: Vec<String>,
+    examples: Vec<String>,
 }
 
 impl NodeCountWithExamples {
     fn add(&mut self, name: impl Into<String>) {
         self.count += 1;
-        if self.first.len() < NAMED_MAX {
-            self.first.push(name.into());
+        if self.examples.len() < EXAMPLES_MAX {
+            self.examples.push(name.into());
         }
     }
 
     /// Formats the examples, each preceded by `separator`.
-    fn text(&self, before: &str) -> String {
-        let others = self.count - self.first.len();
-        let last = if others > 0 { format!("{before}and {others} more") } else { String::new() };
-        self.first.iter().map(|name| format!("{before}{name}")).collect::<String>() + &last
+    fn text(&self, separator: &str) -> String {
+        let others = self.count - self.examples.len();
+        let last = if others > 0 { format!("{separator}and {others} more") } else { String::new() };
+        self.examples.iter().map(|name| format!("{separator}{name}")).collect::<String>() + &last
     }
 
     /// Formats the count and the examples on one line.
-    fn line(&self, one: &str, many: &str) -> String {
+    fn line(&self, singular: &str, plural: &str) -> String {
         let names = self.text(", ");
-        format!("{} {}: {}", self.count, if self.count == 1 { one } else { many }, names.trim_start_matches(", "))
+        format!("{} {}: {}", self.count, if self.count == 1 { singular } else { plural }, names.trim_start_matches(", "))
     }
 }
 
 /// The relative path of the root is empty.
-fn shown(path: &str) -> &str {
+fn display_path(path: &str) -> &str {
     if path.is_empty() { "/" } else { path }
 }
 
 pub(super) struct CopyProgress {
     json: bool,
-    began: Instant,
-    pass_began: Instant,
-    progress: ProgressBar,
+    started: Instant,
+    pass_started: Instant,
+    spinner: ProgressBar,
     pub(super) follows: bool,
 
     // Totals for the whole run.
@@ -66,23 +66,23 @@ pub(super) struct CopyProgress {
     pub(super) written: u64,
     /// Written nodes that no watch had reported. An earlier pass should have written them, if there was one.
     pub(super) stale: u64,
-    other_kind: NodeCountWithExamples,
-    only_there: NodeCountWithExamples,
+    type_mismatches: NodeCountWithExamples,
+    target_only: NodeCountWithExamples,
     differing: NodeCountWithExamples,
     failed: NodeCountWithExamples,
 }
 
 impl CopyProgress {
     pub(super) fn new(json: bool) -> CopyProgress {
-        let progress = ProgressBar::new_spinner();
+        let spinner = ProgressBar::new_spinner();
         if json || !std::io::stderr().is_terminal() {
-            progress.set_draw_target(ProgressDrawTarget::hidden());
+            spinner.set_draw_target(ProgressDrawTarget::hidden());
         }
         CopyProgress {
             json,
-            began: Instant::now(),
-            pass_began: Instant::now(),
-            progress: progress.with_style(ProgressStyle::with_template("{spinner} {msg}").expect("valid progress template")),
+            started: Instant::now(),
+            pass_started: Instant::now(),
+            spinner: spinner.with_style(ProgressStyle::with_template("{spinner} {msg}").expect("valid progress template")),
             follows: false,
             created: 0,
             bytes: 0,
@@ -93,8 +93,8 @@ impl CopyProgress {
             ephemeral: 0,
             written: 0,
             stale: 0,
-            other_kind: NodeCountWithExamples::default(),
-            only_there: NodeCountWithExamples::default(),
+            type_mismatches: NodeCountWithExamples::default(),
+            target_only: NodeCountWithExamples::default(),
             differing: NodeCountWithExamples::default(),
             failed: NodeCountWithExamples::default(),
         }
@@ -102,16 +102,16 @@ impl CopyProgress {
 
     /// Resets the per-pass counts.
     pub(super) fn begin_pass(&mut self) {
-        self.pass_began = Instant::now();
+        self.pass_started = Instant::now();
         (self.compared, self.ephemeral, self.written, self.stale) = (0, 0, 0, 0);
-        for named in [&mut self.other_kind, &mut self.only_there, &mut self.differing, &mut self.failed] {
-            *named = NodeCountWithExamples::default();
+        for nodes in [&mut self.type_mismatches, &mut self.target_only, &mut self.differing, &mut self.failed] {
+            *nodes = NodeCountWithExamples::default();
         }
     }
 
-    pub(super) fn wrote(&mut self, op: &WriteOp, is_old: bool) {
+    pub(super) fn record_write(&mut self, op: &WriteOp, is_stale: bool) {
         self.written += 1;
-        self.stale += u64::from(is_old);
+        self.stale += u64::from(is_stale);
         let path = match op {
             WriteOp::Create { path, data, .. } => {
                 self.created += 1;
@@ -128,14 +128,14 @@ impl CopyProgress {
             }
             _ => unreachable!("copy issues no other write type"),
         };
-        if is_old {
+        if is_stale {
             self.differing.add(path);
         }
     }
 
     /// Counts and prints a write in a dry run.
-    pub(super) fn rehearse(&mut self, op: &WriteOp) -> Result<(), String> {
-        self.wrote(op, false);
+    pub(super) fn record_dry_run(&mut self, op: &WriteOp) -> Result<(), String> {
+        self.record_write(op, false);
         let (verb, path) = match op {
             WriteOp::Create { path, .. } => ("create", path),
             WriteOp::SetData { path, .. } => ("set", path),
@@ -144,31 +144,31 @@ impl CopyProgress {
             _ => unreachable!("copy issues no other write type"),
         };
         let line = if self.json { format!("{}\n", json!({ "would": verb, "path": path })) } else { format!("{verb:6} {path}\n") };
-        actions::print(&line).map_err(actions::Failure::sentence)
+        actions::print(&line).map_err(actions::Failure::message)
     }
 
     /// Records an existing target node that differs from the source.
-    pub(super) fn differ(&mut self, path: &str) {
-        self.differing.add(shown(path));
+    pub(super) fn record_conflict(&mut self, path: &str) {
+        self.differing.add(display_path(path));
     }
 
-    pub(super) fn kind(&mut self, path: &str, is_same: bool) {
+    pub(super) fn record_node_type(&mut self, path: &str, is_same: bool) {
         if !is_same {
-            self.other_kind.add(shown(path));
+            self.type_mismatches.add(display_path(path));
         }
     }
 
-    pub(super) fn only_there(&mut self, path: &str) {
-        self.only_there.add(path);
+    pub(super) fn target_only(&mut self, path: &str) {
+        self.target_only.add(path);
     }
 
     /// Records a node that could not be copied.
-    pub(super) fn fail(&mut self, path: &str, why: &str) {
-        self.failed.add(format!("{}: {why}", shown(path)));
+    pub(super) fn record_failure(&mut self, path: &str, reason: &str) {
+        self.failed.add(format!("{}: {reason}", display_path(path)));
     }
 
     /// Fails if any existing target node differs from the source.
-    pub(super) fn conflict(&self) -> Result<(), String> {
+    pub(super) fn check_conflicts(&self) -> Result<(), String> {
         if self.differing.count == 0 {
             return Ok(());
         }
@@ -184,42 +184,38 @@ impl CopyProgress {
 
     pub(super) fn follow(&mut self) {
         self.follows = true;
-        self.progress.suspend(|| eprintln!("copied {} nodes; following changes until Ctrl-C", self.created));
+        self.spinner.suspend(|| eprintln!("copied {} nodes; following changes until Ctrl-C", self.created));
     }
 
     pub(super) fn show_progress(&self) {
-        let speed = self.compared as f64 / self.pass_began.elapsed().as_secs_f64().max(0.001);
+        let speed = self.compared as f64 / self.pass_started.elapsed().as_secs_f64().max(0.001);
         let state =
             format!("{} nodes compared, {} copied ({}), {speed:.0} per second", self.compared, self.created, size(self.bytes));
-        self.progress.set_message(state);
-        self.progress.tick();
+        self.spinner.set_message(state);
+        self.spinner.tick();
     }
 
-    pub(super) fn broken_off(&self) -> String {
-        self.progress.finish_and_clear();
+    pub(super) fn interrupted_message(&self) -> String {
+        self.spinner.finish_and_clear();
         format!("interrupted after copying {} nodes; rerun the command to copy the rest", self.created)
     }
 
     /// Formats the final report.
-    pub(super) fn summary(&self, rehearsed: bool) -> String {
-        self.progress.finish_and_clear();
+    pub(super) fn summary(&self, is_dry_run: bool) -> String {
+        self.spinner.finish_and_clear();
         if self.json {
-            return format!("{}\n", self.object(rehearsed));
+            return format!("{}\n", self.summary_json(is_dry_run));
         }
         let CopyProgress { changed, deleted, compared, .. } = self;
         let nodes = |count: u64| format!("{count} {}", if count == 1 { "node" } else { "nodes" });
         let created = nodes(self.created);
-        let mut text = if rehearsed {
+        let mut text = if is_dry_run {
             format!("would create {created}, change {changed} and delete {deleted}; nothing was written\n")
         } else {
-            let seconds = self.began.elapsed().as_secs_f64();
+            let seconds = self.started.elapsed().as_secs_f64();
             let done =
                 format!("created {created} ({}), changed {changed}, deleted {deleted} in {seconds:.1} s", size(self.bytes));
-            let same = if self.failed.count == 0 {
-                format!("; all {compared} nodes match")
-            } else {
-                String::new()
-            };
+            let same = if self.failed.count == 0 { format!("; all {compared} nodes match") } else { String::new() };
             format!("{done}{same}\n")
         };
         if self.quotas > 0 {
@@ -228,19 +224,19 @@ impl CopyProgress {
         if self.ephemeral > 0 {
             text += &format!("skipped {} (ephemeral; clients recreate them)\n", nodes(self.ephemeral));
         }
-        if self.other_kind.count > 0 {
-            let nodes = self.other_kind.line("node", "nodes");
+        if self.type_mismatches.count > 0 {
+            let nodes = self.type_mismatches.line("node", "nodes");
             text += &format!("different node type on the target (persistent, container or TTL): {nodes}\n");
         }
-        if self.only_there.count > 0 {
-            text += &format!("only on the target (use --delete to remove): {}\n", self.only_there.line("node", "nodes"));
+        if self.target_only.count > 0 {
+            text += &format!("only on the target (use --delete to remove): {}\n", self.target_only.line("node", "nodes"));
         }
         text
     }
 
-    fn object(&self, rehearsed: bool) -> serde_json::Value {
+    fn summary_json(&self, is_dry_run: bool) -> serde_json::Value {
         json!({
-            "dry_run": rehearsed,
+            "dry_run": is_dry_run,
             "created": self.created,
             "bytes": self.bytes,
             "changed": self.changed,
@@ -248,8 +244,8 @@ impl CopyProgress {
             "quotas": self.quotas,
             "compared": self.compared,
             "ephemeral": self.ephemeral,
-            "other_kind": self.other_kind.count,
-            "only_at_target": self.only_there.count,
+            "other_kind": self.type_mismatches.count,
+            "only_at_target": self.target_only.count,
             "failed": self.failed.count,
         })
     }
@@ -269,12 +265,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn many_nodes_are_counted_and_the_first_named() {
-        let mut named = NodeCountWithExamples::default();
-        named.add("/a");
-        assert_eq!(named.line("node", "nodes"), "1 node: /a");
-        (0..11).for_each(|n| named.add(format!("/{n}")));
-        assert!(named.line("node", "nodes").starts_with("12 nodes: /a, /0, "), "{}", named.line("node", "nodes"));
-        assert!(named.line("node", "nodes").ends_with("/8, and 2 more"), "{}", named.line("node", "nodes"));
+    fn long_node_list_is_abbreviated() {
+        let mut nodes = NodeCountWithExamples::default();
+        nodes.add("/a");
+        assert_eq!(nodes.line("node", "nodes"), "1 node: /a");
+        (0..11).for_each(|n| nodes.add(format!("/{n}")));
+        assert!(nodes.line("node", "nodes").starts_with("12 nodes: /a, /0, "), "{}", nodes.line("node", "nodes"));
+        assert!(nodes.line("node", "nodes").ends_with("/8, and 2 more"), "{}", nodes.line("node", "nodes"));
     }
 }

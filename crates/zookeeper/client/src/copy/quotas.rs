@@ -8,17 +8,17 @@ use crate::quota;
 impl Copier {
     /// Call this last, because a quota could reject nodes that are still to be copied.
     pub(super) async fn copy_quotas(&mut self) -> Result<(), String> {
-        let told = |path: &str, trouble: ClientError| Failure::Trouble(trouble, format!("the quota of {path}")).sentence();
-        let top = self.source.at("");
-        let limited = quota::all(self.source.connection().await?, &top).await.map_err(|trouble| told(&top, trouble))?;
-        for path in limited {
-            let read = quota::read(self.source.connection().await?, &path).await.map_err(|trouble| told(&path, trouble))?;
+        let describe = |path: &str, error: ClientError| Failure::Client(error, format!("the quota of {path}")).message();
+        let root = self.source.absolute_path("");
+        let quota_paths = quota::all(self.source.connection().await?, &root).await.map_err(|error| describe(&root, error))?;
+        for path in quota_paths {
+            let read = quota::read(self.source.connection().await?, &path).await.map_err(|error| describe(&path, error))?;
             let Some((limits, _)) = read else { continue };
-            let below = path.strip_prefix(self.source.chroot()).unwrap_or_default();
-            let whole = self.target.at(below);
+            let relative_path = path.strip_prefix(self.source.chroot()).unwrap_or_default();
+            let target_path = self.target.absolute_path(relative_path);
             let target = self.target.connection().await?;
-            quota::replace(target, &whole, &limits).await.map_err(|trouble| told(&whole, trouble))?;
-            self.tally.quotas += 1;
+            quota::replace(target, &target_path, &limits).await.map_err(|error| describe(&target_path, error))?;
+            self.progress.quotas += 1;
         }
         Ok(())
     }

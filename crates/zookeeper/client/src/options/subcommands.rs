@@ -8,10 +8,10 @@ use znodes::{Acl, QuotaValues};
 
 /// An ACL, given as one argument.
 #[derive(Clone, Debug)]
-pub struct AccessList(pub Vec<Acl>);
+pub struct AclArg(pub Vec<Acl>);
 
-pub(super) fn acl(text: &str) -> Result<AccessList, String> {
-    access::parse(text).map(AccessList)
+pub(super) fn acl(text: &str) -> Result<AclArg, String> {
+    access::parse(text).map(AclArg)
 }
 
 #[derive(Subcommand, Clone, Debug)]
@@ -29,7 +29,7 @@ pub enum AclAction {
         path: String,
         /// ACL entries as printed by `acl get`, such as world:anyone:r. The letters cdrwa mean create, delete, read, write, admin
         #[arg(value_name = "SCHEME:ID:PERMISSIONS", required = true, value_parser = acl)]
-        acl: Vec<AccessList>,
+        acl: Vec<AclArg>,
         /// Also apply to all descendants
         #[arg(short = 'R', long, conflicts_with = "version")]
         recursive: bool,
@@ -177,14 +177,12 @@ struct MultiOperationParser {
 
 pub(crate) fn operation(text: &str) -> Result<MultiOperation, String> {
     let line = MultiOperationParser::try_parse_from(script::words(text)).map_err(|error| {
-        let whole = error.to_string();
-        let first = whole.lines().next().unwrap_or_default();
+        let message = error.to_string();
+        let first = message.lines().next().unwrap_or_default();
         format!("{}; expected create, set, rm or check with a path", first.trim_start_matches("error: "))
     })?;
     match &line.operation {
-        MultiOperation::Create(CreateArgs { parents: true, .. }) => {
-            Err("--parents is not supported in multi".to_owned())
-        }
+        MultiOperation::Create(CreateArgs { parents: true, .. }) => Err("--parents is not supported in multi".to_owned()),
         _ => Ok(line.operation),
     }
 }
@@ -194,16 +192,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn operations_are_written_as_commands() {
+    fn multi_operations_use_command_syntax() {
         assert!(
             matches!(operation("create /a 'two words' -s"), Ok(MultiOperation::Create(CreateArgs { data: Some(data), sequential: true, .. })) if data == "two words")
         );
         assert!(matches!(operation("check /a --version 3"), Ok(MultiOperation::Check { version: 3, .. })));
-        for (wrong, told) in
+        for (invalid, expected) in
             [("", "expected create"), ("get /a", "'get'"), ("rm a", "must start with /"), ("create /a/b -p", "--parents")]
         {
-            let why = operation(wrong).expect_err(wrong);
-            assert!(why.contains(told), "{wrong}: {why}");
+            let error = operation(invalid).expect_err(invalid);
+            assert!(error.contains(expected), "{invalid}: {error}");
         }
     }
 }

@@ -3,9 +3,9 @@
 use super::client::Client;
 use super::command::Command;
 use super::{Failure, quotas, show};
-use crate::actions::CONFIG;
+use crate::actions::CONFIG_PATH;
 use crate::connect_string::ConnectString;
-use crate::reconfig::{ReconfigRequest, for_clients};
+use crate::reconfig::{ReconfigRequest, client_config};
 use crate::{access, actions};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -18,20 +18,20 @@ use zookeeper_wire::opcode;
 /// The output of a command. Java prints part of it to standard error, even on success.
 #[derive(Default)]
 pub(super) struct CommandOutput {
-    pub(super) text: String,
-    pub(super) aside: String,
+    pub(super) stdout: String,
+    pub(super) stderr: String,
 }
 
 impl CommandOutput {
-    pub(super) fn new(text: String) -> CommandOutput {
-        CommandOutput { text, aside: String::new() }
+    pub(super) fn new(stdout: String) -> CommandOutput {
+        CommandOutput { stdout, stderr: String::new() }
     }
 
-    pub(super) fn tell(&self) -> Result<(), Failure> {
-        if !self.aside.is_empty() {
-            super::complain(&self.aside);
+    pub(super) fn print(&self) -> Result<(), Failure> {
+        if !self.stderr.is_empty() {
+            super::print_stderr(&self.stderr);
         }
-        super::say(&self.text)
+        super::print_stdout(&self.stdout)
     }
 }
 
@@ -49,16 +49,17 @@ pub(super) async fn perform(client: &mut Client, command: &Command) -> Result<Co
             )));
         }
         "printwatches" => {
-            if let Some(word) = command.words.first() {
+            if let Some(word) = command.args.first() {
                 client.prints_events = word == "on";
                 return Ok(CommandOutput::default());
             }
             return Ok(CommandOutput::new(format!("printwatches is {}\n", if client.prints_events { "on" } else { "off" })));
         }
         "connect" => {
-            let place = command.words.first().map_or_else(|| Ok(client.place.clone()), |text| ConnectString::parse(text));
+            let connect_string =
+                command.args.first().map_or_else(|| Ok(client.connect_string.clone()), |text| ConnectString::parse(text));
             client.close().await;
-            *client = Client::new(place.map_err(Failure::new)?);
+            *client = Client::new(connect_string.map_err(Failure::new)?);
             client.connection("/").await?;
             return Ok(CommandOutput::default());
         }
@@ -66,48 +67,48 @@ pub(super) async fn perform(client: &mut Client, command: &Command) -> Result<Co
         _ => {}
     }
     // Java's reconfig errors include no path.
-    let shown = if command.name == "reconfig" { "" } else { command.path() };
-    let path = client.whole(shown);
-    let connection = client.connection(shown).await?;
+    let client_path = if command.name == "reconfig" { "" } else { command.path() };
+    let path = client.server_path(client_path);
+    let connection = client.connection(client_path).await?;
     let watches = command.has("w");
     let stat_of = |stat: &Stat| if command.has("s") { show::stat(stat) } else { String::new() };
-    let done = match command.name {
+    let result = match command.name {
         "ls" if command.has("R") => {
-            connection.tree(&path).await.map(|paths| paths.iter().map(|path| format!("{}\n", client.seen_as(path))).collect())
+            connection.tree(&path).await.map(|paths| paths.iter().map(|path| format!("{}\n", client.client_path(path))).collect())
         }
         "ls" => connection.children(&path, watches).await.map(|(children, stat)| show::names(&children) + &stat_of(&stat)),
-        "get" => connection.data(&path, watches).await.map(|(data, stat)| shown_data(data, command) + &stat_of(&stat)),
+        "get" => connection.data(&path, watches).await.map(|(data, stat)| format_data(data, command) + &stat_of(&stat)),
         "stat" => match connection.exists(&path, watches).await {
             Ok(Some(stat)) => Ok(show::stat(&stat)),
             Ok(None) => {
                 client.watches.add_exist(&path);
-                return Err(Failure::new(show::error(ErrorCode::NoNode.number(), shown)));
+                return Err(Failure::new(show::error(ErrorCode::NoNode.number(), client_path)));
             }
-            Err(trouble) => Err(trouble),
+            Err(error) => Err(error),
         },
         "create" => {
-            let created = connection.create(creation(path.clone(), command)?).await;
-            let created = created.map_err(|trouble| client.failure(trouble, shown))?;
-            return Ok(CommandOutput { text: String::new(), aside: format!("Created {}", client.seen_as(&created)) });
+            let created = connection.create(create_op(path.clone(), command)?).await;
+            let created = created.map_err(|error| client.failure(error, client_path))?;
+            return Ok(CommandOutput { stdout: String::new(), stderr: format!("Created {}", client.client_path(&created)) });
         }
         "set" => {
             let data = if command.has("b") {
-                STANDARD.decode(&command.words[1]).map_err(|error| Failure::new(format!("{}: {error}", command.words[1])))?
+                STANDARD.decode(&command.args[1]).map_err(|error| Failure::new(format!("{}: {error}", command.args[1])))?
             } else {
-                command.words[1].clone().into_bytes()
+                command.args[1].clone().into_bytes()
             };
             let op = WriteOp::SetData { path: path.clone(), data: Some(data.into()), version: command.number("v", -1)? };
             connection.set(op).await.map(|stat| stat_of(&stat))
         }
         "setAcl" => {
-            let acl = acl(&command.words[1])?;
+            let acl = acl(&command.args[1])?;
             let version = command.number("v", -1)?;
             let paths = if command.has("R") { connection.tree(&path).await } else { Ok(vec![path.clone()]) };
             let mut last = Stat::default();
-            for path in paths.map_err(|trouble| client.failure(trouble, shown))? {
-                let connection = client.connection(shown).await?;
+            for path in paths.map_err(|error| client.failure(error, client_path))? {
+                let connection = client.connection(client_path).await?;
                 let set = connection.set(WriteOp::SetAcl { path, acl: acl.clone(), version }).await;
-                last = set.map_err(|trouble| client.failure(trouble, shown))?;
+                last = set.map_err(|error| client.failure(error, client_path))?;
             }
             Ok(if command.has("R") { String::new() } else { stat_of(&last) })
         }
@@ -117,41 +118,41 @@ pub(super) async fn perform(client: &mut Client, command: &Command) -> Result<Co
         "delete" => connection.delete(&path, command.number("v", -1)?).await.map(|()| String::new()),
         "deleteall" | "rmr" => {
             // Children come after their parents in the list.
-            let paths = connection.tree(&path).await.map_err(|trouble| client.failure(trouble, shown))?;
+            let paths = connection.tree(&path).await.map_err(|error| client.failure(error, client_path))?;
             for path in paths.into_iter().rev() {
-                let deleted = client.connection(shown).await?.delete(&path, -1).await;
-                deleted.map_err(|trouble| client.failure(trouble, shown))?;
+                let deleted = client.connection(client_path).await?.delete(&path, -1).await;
+                deleted.map_err(|error| client.failure(error, client_path))?;
             }
             Ok(String::new())
         }
         "getAllChildrenNumber" => {
             connection.read(QueryOp::GetAllChildrenNumber { path: path.clone() }, false).await.map(|reply| match reply {
-                ReplyBody::Answer(OpResponse::Count(count)) => format!("{count}\n"),
+                ReplyBody::Response(OpResponse::Count(count)) => format!("{count}\n"),
                 _ => String::new(),
             })
         }
         "getEphemerals" => {
             connection.read(QueryOp::GetEphemerals { prefix: path.clone() }, false).await.map(|reply| match reply {
-                ReplyBody::Answer(OpResponse::Paths(paths)) => show::names(&paths),
+                ReplyBody::Response(OpResponse::Paths(paths)) => show::names(&paths),
                 _ => String::new(),
             })
         }
         "sync" => connection.read(QueryOp::Sync { path: Some(path.clone()) }, false).await.map(|_| "Sync is OK\n".to_owned()),
-        "whoami" => connection.who_am_i().await.map(|who| {
-            let lines: String = who.iter().map(|info| format!("{}: {}\n", info.scheme, info.user)).collect();
+        "whoami" => connection.who_am_i().await.map(|identities| {
+            let lines: String = identities.iter().map(|info| format!("{}: {}\n", info.scheme, info.user)).collect();
             format!("Auth scheme: User\n{lines}")
         }),
         "addauth" => {
-            client.authenticate(&command.words[0], command.words.get(1).map_or("", String::as_str)).await?;
+            client.authenticate(&command.args[0], command.args.get(1).map_or("", String::as_str)).await?;
             Ok(String::new())
         }
-        "config" => connection.data(CONFIG, watches).await.map(|(data, stat)| {
+        "config" => connection.data(CONFIG_PATH, watches).await.map(|(data, stat)| {
             let list = String::from_utf8_lossy(data.as_deref().unwrap_or(b"null")).into_owned();
-            let list = if command.has("c") { for_clients(&list) } else { list };
+            let list = if command.has("c") { client_config(&list) } else { list };
             format!("{list}\n{}", stat_of(&stat))
         }),
         "reconfig" => {
-            let request = change(command)?;
+            let request = reconfig_request(command)?;
             connection.reconfigure(request).await.map(|(list, stat)| {
                 format!("Committed new configuration:\n{}\n{}", String::from_utf8_lossy(&list), stat_of(&stat))
             })
@@ -159,42 +160,43 @@ pub(super) async fn perform(client: &mut Client, command: &Command) -> Result<Co
         "addWatch" => {
             let mode = mode(command)?;
             let added = connection.request(opcode::ADD_WATCH, RequestBody::AddWatch { path: path.clone(), mode }).await;
-            added.map_err(|trouble| client.failure(trouble, shown))?;
+            added.map_err(|error| client.failure(error, client_path))?;
             client.watches.add(&path, mode);
             Ok(String::new())
         }
         "removewatches" => {
-            let which = which(command);
+            let watcher_type = watcher_type(command);
             let removed =
-                connection.request(opcode::REMOVE_WATCHES, RequestBody::RemoveWatches { path: path.clone(), which }).await;
-            removed.map_err(|trouble| client.failure(trouble, shown))?;
-            let told = client.watches.remove(&path, which).into_iter().map(|kind| show::happened(kind, shown, -1));
-            Ok(if client.prints_events { told.collect() } else { String::new() })
+                connection.request(opcode::REMOVE_WATCHES, RequestBody::RemoveWatches { path: path.clone(), watcher_type }).await;
+            removed.map_err(|error| client.failure(error, client_path))?;
+            let events =
+                client.watches.remove(&path, watcher_type).into_iter().map(|kind| show::watched_event(kind, client_path, -1));
+            Ok(if client.prints_events { events.collect() } else { String::new() })
         }
         other => unreachable!("no handler for command {other}"),
     };
-    let text = done.map_err(|trouble| client.failure(trouble, shown))?;
+    let text = result.map_err(|error| client.failure(error, client_path))?;
     if watches {
         match command.name {
             "ls" => client.watches.add_child(&path),
-            "config" => client.watches.add_data(CONFIG),
+            "config" => client.watches.add_data(CONFIG_PATH),
             _ => client.watches.add_data(&path),
         }
     }
     Ok(CommandOutput::new(text))
 }
 
-fn shown_data(data: Option<Bytes>, command: &Command) -> String {
+fn format_data(data: Option<Bytes>, command: &Command) -> String {
     let data = data.unwrap_or_else(|| Bytes::from_static(b"null"));
     let text = match (command.has("x"), command.has("b")) {
-        (true, _) => show::hexadecimal(&data),
+        (true, _) => show::hex_dump(&data),
         (false, true) => STANDARD.encode(data),
         (false, false) => String::from_utf8_lossy(&data).into_owned(),
     };
     text + "\n"
 }
 
-fn creation(path: String, command: &Command) -> Result<WriteOp, Failure> {
+fn create_op(path: String, command: &Command) -> Result<WriteOp, Failure> {
     let sequential = command.has("s");
     let mode = match (command.has("e"), command.has("c"), command.has("t")) {
         (false, false, false) => CreateMode::Persistent { sequential },
@@ -203,10 +205,10 @@ fn creation(path: String, command: &Command) -> Result<WriteOp, Failure> {
         (false, false, true) => CreateMode::Ttl { ttl: command.number("t", 0)?, sequential },
         _ => return Err(Failure::new("-c cannot be combined with -s or -e, and -t cannot be combined with -c or -e")),
     };
-    let mut op = actions::node(&path, Bytes::new(), mode);
+    let mut op = actions::create_op(&path, Bytes::new(), mode);
     if let WriteOp::Create { data, acl: list, .. } = &mut op {
-        *data = command.words.get(1).map(|data| Bytes::from(data.clone()));
-        if let Some(text) = command.words.get(2) {
+        *data = command.args.get(1).map(|data| Bytes::from(data.clone()));
+        if let Some(text) = command.args.get(2) {
             *list = acl(text)?;
         }
     }
@@ -225,21 +227,21 @@ fn mode(command: &Command) -> Result<AddMode, Failure> {
     }
 }
 
-fn which(command: &Command) -> WatcherType {
+fn watcher_type(command: &Command) -> WatcherType {
     let kinds = [
         ("c", WatcherType::Children),
         ("d", WatcherType::Data),
         ("p", WatcherType::Persistent),
         ("r", WatcherType::PersistentRecursive),
     ];
-    kinds.into_iter().find(|(option, _)| command.has(option)).map_or(WatcherType::Any, |(_, which)| which)
+    kinds.into_iter().find(|(option, _)| command.has(option)).map_or(WatcherType::Any, |(_, watcher_type)| watcher_type)
 }
 
 /// Java: `ReconfigCommand.parse`.
-fn change(command: &Command) -> Result<zookeeper_wire::client::Reconfig, Failure> {
+fn reconfig_request(command: &Command) -> Result<zookeeper_wire::client::Reconfig, Failure> {
     let value = |option| command.value(option).map(str::to_owned);
     let [add, remove, members, file] = ["add", "remove", "members", "file"].map(value);
-    let why = match (add.is_some() || remove.is_some(), members.is_some(), file.is_some()) {
+    let error = match (add.is_some() || remove.is_some(), members.is_some(), file.is_some()) {
         (false, false, false) => command.usage(),
         (true, false, false) | (false, true, false) | (false, false, true) => "",
         (true, _, _) => {
@@ -247,9 +249,9 @@ fn change(command: &Command) -> Result<zookeeper_wire::client::Reconfig, Failure
         }
         (false, true, true) => "Can't use -file and -members together (conflicting non-incremental modes)",
     };
-    if !why.is_empty() {
-        return Err(Failure::new(why));
+    if !error.is_empty() {
+        return Err(Failure::new(error));
     }
-    let wanted = ReconfigRequest { add, remove, members, file: file.as_deref().map(Path::new), version: command.value("v") };
-    wanted.request().map_err(Failure::new)
+    let reconfig = ReconfigRequest { add, remove, members, file: file.as_deref().map(Path::new), version: command.value("v") };
+    reconfig.request().map_err(Failure::new)
 }

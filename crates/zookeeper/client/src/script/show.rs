@@ -45,10 +45,10 @@ pub(super) fn event(event: WatchEventKind, path: &str, zxid: i64) -> String {
         WatchEventKind::DataChanged => "NodeDataChanged",
         WatchEventKind::ChildrenChanged => "NodeChildrenChanged",
     };
-    happened(kind, path, zxid)
+    watched_event(kind, path, zxid)
 }
 
-pub(super) fn happened(kind: &str, path: &str, zxid: i64) -> String {
+pub(super) fn watched_event(kind: &str, path: &str, zxid: i64) -> String {
     format!("\nWATCHER::\n\nWatchedEvent state:SyncConnected type:{kind} path:{path} zxid: {zxid}\n")
 }
 
@@ -58,7 +58,7 @@ pub(super) fn state(state: &str) -> String {
 }
 
 /// Formats 16 bytes per line (Java: netty's `ByteBufUtil.prettyHexDump`).
-pub(super) fn hexadecimal(data: &[u8]) -> String {
+pub(super) fn hex_dump(data: &[u8]) -> String {
     if data.is_empty() {
         return String::new();
     }
@@ -67,8 +67,8 @@ pub(super) fn hexadecimal(data: &[u8]) -> String {
         format!("         +{0}+\n         |  0  1  2  3  4  5  6  7  8  9  a  b  c  d  e  f |\n{line}", "-".repeat(49));
     for (row, bytes) in data.chunks(16).enumerate() {
         let digits: String = bytes.iter().map(|byte| format!(" {byte:02x}")).collect();
-        let letters: String = bytes.iter().map(|&byte| if (0x20..0x7f).contains(&byte) { byte as char } else { '.' }).collect();
-        let _ = write!(text, "\n|{:08x}|{digits:48} |{letters:16}|", row * 16);
+        let ascii: String = bytes.iter().map(|&byte| if (0x20..0x7f).contains(&byte) { byte as char } else { '.' }).collect();
+        let _ = write!(text, "\n|{:08x}|{digits:48} |{ascii:16}|", row * 16);
     }
     text + "\n" + line
 }
@@ -76,7 +76,7 @@ pub(super) fn hexadecimal(data: &[u8]) -> String {
 /// Java: `CliWrapperException`, `KeeperException.getCodeMessage`.
 pub(super) fn error(code: i32, path: &str) -> String {
     let known = ErrorCode::from_number(code);
-    let words = match known {
+    let prefix = match known {
         Some(ErrorCode::NoNode) => "Node does not exist: ",
         Some(ErrorCode::NoChildrenForEphemerals) => "Ephemerals cannot have children: ",
         Some(ErrorCode::NodeExists) => "Node already exists: ",
@@ -107,11 +107,11 @@ pub(super) fn error(code: i32, path: &str) -> String {
                 Some(other) => format!("{other:?}"),
                 None => code.to_string(),
             };
-            let place = if path.is_empty() { String::new() } else { format!(" for {path}") };
-            return format!("KeeperErrorCode = {message}{place}");
+            let suffix = if path.is_empty() { String::new() } else { format!(" for {path}") };
+            return format!("KeeperErrorCode = {message}{suffix}");
         }
     };
-    format!("{words}{path}")
+    format!("{prefix}{path}")
 }
 
 #[cfg(test)]
@@ -119,8 +119,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bytes_are_shown_as_netty_shows_them() {
-        let rows: Vec<String> = hexadecimal(b"quorate\n0123456789").lines().map(str::to_owned).collect();
+    fn hex_dump_matches_netty() {
+        let rows: Vec<String> = hex_dump(b"quorate\n0123456789").lines().map(str::to_owned).collect();
         assert_eq!(rows[3], "|00000000| 71 75 6f 72 61 74 65 0a 30 31 32 33 34 35 36 37 |quorate.01234567|");
         assert_eq!(rows[4], "|00000010| 38 39                                           |89              |");
     }

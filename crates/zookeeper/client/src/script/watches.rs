@@ -37,22 +37,22 @@ impl Watches {
 
     /// Removes the one-shot watches that `event` triggers.
     pub(super) fn fire(&mut self, event: WatchEventKind, path: &str) {
-        let spent: &mut [&mut BTreeSet<String>] = match event {
+        let triggered: &mut [&mut BTreeSet<String>] = match event {
             WatchEventKind::Created | WatchEventKind::DataChanged => &mut [&mut self.data, &mut self.exist],
             WatchEventKind::Deleted => &mut [&mut self.data, &mut self.exist, &mut self.child],
             WatchEventKind::ChildrenChanged => &mut [&mut self.child],
         };
-        for paths in spent {
+        for paths in triggered {
             paths.remove(path);
         }
     }
 
     /// Removes watches, and returns Java's event type for each kind removed.
-    pub(super) fn remove(&mut self, path: &str, which: WatcherType) -> Vec<&'static str> {
-        let is_any = which == WatcherType::Any;
+    pub(super) fn remove(&mut self, path: &str, watcher_type: WatcherType) -> Vec<&'static str> {
+        let is_any = watcher_type == WatcherType::Any;
         let mut removed = Vec::new();
         let mut remove = |paths: &mut BTreeSet<String>, kind, name| {
-            if (is_any || which == kind) && paths.remove(path) && !removed.contains(&name) {
+            if (is_any || watcher_type == kind) && paths.remove(path) && !removed.contains(&name) {
                 removed.push(name);
             }
         };
@@ -65,10 +65,10 @@ impl Watches {
     }
 
     /// Builds the request that restores the watches after a reconnect, if there are any.
-    pub(super) fn renewal(&self, seen: i64) -> Option<SetWatches> {
+    pub(super) fn renewal(&self, last_zxid: i64) -> Option<SetWatches> {
         let list = |paths: &BTreeSet<String>| paths.iter().cloned().collect();
         let renewal = SetWatches {
-            relative_zxid: seen,
+            relative_zxid: last_zxid,
             data: list(&self.data),
             exist: list(&self.exist),
             child: list(&self.child),
@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_watch_tells_of_one_event_unless_it_is_persistent() {
+    fn watch_fires_once_unless_persistent() {
         let mut watches = Watches::default();
         watches.add_data("/a");
         watches.add_child("/a");

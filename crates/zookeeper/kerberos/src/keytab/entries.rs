@@ -8,13 +8,13 @@ pub(super) fn principals(bytes: &[u8]) -> Option<BTreeSet<String>> {
     let mut principals = BTreeSet::new();
     while let Some((length, entries)) = rest.split_first_chunk() {
         let length = i32::from_be_bytes(*length);
-        let Some((entry, others)) = entries.split_at_checked(length.unsigned_abs() as usize).filter(|_| length != 0) else {
+        let Some((entry, tail)) = entries.split_at_checked(length.unsigned_abs() as usize).filter(|_| length != 0) else {
             break;
         };
         if length > 0 {
             principals.extend(principal(entry));
         }
-        rest = others;
+        rest = tail;
     }
     Some(principals)
 }
@@ -22,9 +22,9 @@ pub(super) fn principals(bytes: &[u8]) -> Option<BTreeSet<String>> {
 fn principal(entry: &[u8]) -> Option<String> {
     let (count, mut rest) = entry.split_first_chunk()?;
     let mut text = || {
-        let (length, texts) = rest.split_first_chunk()?;
-        let (text, others) = texts.split_at_checked(u16::from_be_bytes(*length).into())?;
-        rest = others;
+        let (length, after_length) = rest.split_first_chunk()?;
+        let (text, tail) = after_length.split_at_checked(u16::from_be_bytes(*length).into())?;
+        rest = tail;
         Some(String::from_utf8_lossy(text))
     };
     let realm = text()?;
@@ -37,7 +37,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_keytab_tells_whose_keys_it_has_wherever_it_is_cut_off() {
+    fn truncated_keytab_yields_complete_entries() {
         let service = b"\0\0\0\x0f\0\x02\0\x01R\0\x02zk\0\x01hkey";
         let removed = b"\xff\xff\xff\xf8\0\x01\0\x01R\0\x01x";
         let user = b"\0\0\0\x0a\0\x01\0\x01R\0\x03bob";

@@ -101,12 +101,12 @@ fn found(address: *mut c_void) -> Result<*mut c_void, String> {
         return Ok(address);
     }
     // SAFETY: `dlerror` takes no arguments, and its state is thread-local.
-    let why = unsafe { libc::dlerror() };
-    if why.is_null() {
+    let error = unsafe { libc::dlerror() };
+    if error.is_null() {
         return Err("unknown dynamic loader error".to_owned());
     }
     // SAFETY: the string is NUL-terminated and valid until this thread next calls the loader.
-    Err(unsafe { CStr::from_ptr(why) }.to_string_lossy().into_owned())
+    Err(unsafe { CStr::from_ptr(error) }.to_string_lossy().into_owned())
 }
 
 #[cfg(test)]
@@ -114,9 +114,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_missing_library_is_named_and_so_is_a_missing_function() {
-        let why = |file| Functions::load(file).err().expect("loading should fail");
-        assert!(why(c"libgssapi_none.so.2").contains("libgssapi_none.so.2"));
-        assert!(why(c"libc.so.6").contains("gss_import_name"));
+    fn error_names_missing_library_or_function() {
+        let error = |file| Functions::load(file).err().expect("loading should fail");
+        assert!(error(c"libgssapi_none.so.2").contains("libgssapi_none.so.2"));
+        assert!(error(c"libc.so.6").contains("gss_import_name"));
     }
 }

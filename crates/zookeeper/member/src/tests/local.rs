@@ -5,8 +5,8 @@ use consensus::SessionNote;
 use znodes::CreateMode;
 use zookeeper_wire::session::password;
 
-fn world(upgrades: bool) -> World {
-    World::with(|settings| {
+fn harness(upgrades: bool) -> Harness {
+    Harness::with(|settings| {
         (settings.tree.local_sessions, settings.tree.upgrade_local_sessions) = (true, upgrades);
         settings.tree.tick = Duration::from_secs(1);
     })
@@ -22,124 +22,124 @@ fn ephemeral(path: &str) -> WriteOp {
 }
 
 /// Opens a new connection that resumes `session`.
-fn come_back(world: &mut World, session: i64) -> ConnectionId {
-    let id = world.connect();
-    world.send(id, &greeting(session, Bytes::copy_from_slice(&password(session)), 0));
+fn reconnect(harness: &mut Harness, session: i64) -> ConnectionId {
+    let id = harness.connect();
+    harness.send(id, &connect_request(session, Bytes::copy_from_slice(&password(session)), 0));
     id
 }
 
 #[test]
-fn a_local_session_begins_lives_and_ends_without_the_leader() {
-    let mut world = world(false);
-    let id = world.connect();
-    world.send(id, &greeting(0, Bytes::new(), 0));
-    let session = world.welcome(id).session;
-    assert!(world.connections.take_requests().is_empty());
-    world.call(id, &RequestWithHeader::write(1, create("/a", "x")));
-    world.call(id, &RequestWithHeader::read(2, get("/a"), false));
-    world.turn();
-    assert_eq!(world.heard(id), ["1 ok", "2 x"]);
-    assert!(world.connections.signs_of_life().is_empty() && world.tree.sessions().is_empty());
+fn local_session_does_not_involve_leader() {
+    let mut harness = harness(false);
+    let id = harness.connect();
+    harness.send(id, &connect_request(0, Bytes::new(), 0));
+    let session = harness.connect_response(id).session;
+    assert!(harness.connections.take_requests().is_empty());
+    harness.call(id, &RequestWithHeader::write(1, create("/a", "x")));
+    harness.call(id, &RequestWithHeader::read(2, get("/a"), false));
+    harness.run_iteration();
+    assert_eq!(harness.received(id), ["1 ok", "2 x"]);
+    assert!(harness.connections.take_touches().is_empty() && harness.tree.sessions().is_empty());
 
-    let again = come_back(&mut world, session);
-    assert_eq!(world.welcome(again).session, session);
-    assert!(world.is_closed(id) && world.connections.take_requests().is_empty());
-    world.call(again, &RequestWithHeader::write(3, set("/a", "y")));
-    world.call(again, &RequestWithHeader::write(4, WriteOp::CloseSession));
-    assert!(world.heard(again).is_empty(), "closeSession must wait for the earlier write");
-    world.turn();
-    assert_eq!(world.heard(again), ["3 ok", "4 ok"]);
-    assert!(world.is_closed(again) && world.connections.local_sessions().is_empty());
+    let reconnected = reconnect(&mut harness, session);
+    assert_eq!(harness.connect_response(reconnected).session, session);
+    assert!(harness.is_closed(id) && harness.connections.take_requests().is_empty());
+    harness.call(reconnected, &RequestWithHeader::write(3, set("/a", "y")));
+    harness.call(reconnected, &RequestWithHeader::write(4, WriteOp::CloseSession));
+    assert!(harness.received(reconnected).is_empty(), "closeSession must wait for the earlier write");
+    harness.run_iteration();
+    assert_eq!(harness.received(reconnected), ["3 ok", "4 ok"]);
+    assert!(harness.is_closed(reconnected) && harness.connections.local_sessions().is_empty());
 
-    let late = come_back(&mut world, session);
-    world.turn();
-    assert_eq!(world.welcome(late), ConnectResponse::refusal(Some(false)));
+    let late = reconnect(&mut harness, session);
+    harness.run_iteration();
+    assert_eq!(harness.connect_response(late), ConnectResponse::rejection(Some(false)));
 }
 
 #[test]
-fn the_whole_ensemble_knows_a_session_before_it_has_an_ephemeral_node() {
-    for wanted in [ephemeral("/e"), WriteOp::Multi(vec![create("/a", ""), ephemeral("/e")])] {
-        let mut world = world(true);
-        let id = world.client();
-        let session = world.connections.session_of(id).expect("connection is open");
-        world.call(id, &RequestWithHeader::write(1, create("/first", "")));
-        world.call(id, &RequestWithHeader::write(2, wanted));
-        world.call(id, &RequestWithHeader::write(3, ephemeral("/f")));
-        assert!(world.connections.local_sessions().is_empty());
-        world.turn();
-        assert_eq!(world.heard(id), ["1 ok", "2 ok", "3 ok"]);
-        assert_eq!(world.tree.stat("/e").expect("node exists").ephemeral_owner, session);
-        assert_eq!(world.tree.sessions().len(), 1);
-        assert_eq!(world.connections.signs_of_life().len(), 1, "an upgraded session is reported to the leader");
-        come_back(&mut world, session);
-        let notes = world.connections.take_requests().notes;
+fn session_is_upgraded_before_ephemeral_create() {
+    for write in [ephemeral("/e"), WriteOp::Multi(vec![create("/a", ""), ephemeral("/e")])] {
+        let mut harness = harness(true);
+        let id = harness.client();
+        let session = harness.connections.session_of(id).expect("connection is open");
+        harness.call(id, &RequestWithHeader::write(1, create("/first", "")));
+        harness.call(id, &RequestWithHeader::write(2, write));
+        harness.call(id, &RequestWithHeader::write(3, ephemeral("/f")));
+        assert!(harness.connections.local_sessions().is_empty());
+        harness.run_iteration();
+        assert_eq!(harness.received(id), ["1 ok", "2 ok", "3 ok"]);
+        assert_eq!(harness.tree.stat("/e").expect("node exists").ephemeral_owner, session);
+        assert_eq!(harness.tree.sessions().len(), 1);
+        assert_eq!(harness.connections.take_touches().len(), 1, "an upgraded session is reported to the leader");
+        reconnect(&mut harness, session);
+        let notes = harness.connections.take_requests().notes;
         assert_eq!(notes, [SessionNote::Revalidate { session, timeout: 10_000 }]);
     }
 }
 
 #[test]
-fn a_client_that_numbers_its_requests_from_nothing_gets_its_ephemeral_node_too() {
-    let mut world = world(true);
-    let id = world.client();
-    world.call(id, &RequestWithHeader::write(0, create("/a", "")));
-    world.call(id, &RequestWithHeader::write(0, ephemeral("/e")));
+fn upgrade_succeeds_when_client_uses_xid_zero() {
+    let mut harness = harness(true);
+    let id = harness.client();
+    harness.call(id, &RequestWithHeader::write(0, create("/a", "")));
+    harness.call(id, &RequestWithHeader::write(0, ephemeral("/e")));
     for _ in 0..3 {
-        world.turn();
+        harness.run_iteration();
     }
-    assert_eq!(world.heard(id), ["0 ok", "0 ok"]);
-    assert!(world.tree.stat("/e").is_some());
+    assert_eq!(harness.received(id), ["0 ok", "0 ok"]);
+    assert!(harness.tree.stat("/e").is_some());
 }
 
 #[test]
-fn without_upgrading_an_ephemeral_node_is_refused() {
-    let mut world = world(false);
-    let id = world.client();
-    world.call(id, &RequestWithHeader::write(1, ephemeral("/e")));
-    world.call(id, &RequestWithHeader::write(2, WriteOp::Multi(vec![create("/a", ""), ephemeral("/e"), create("/b", "")])));
-    let heard = world.hear(id);
+fn ephemeral_create_is_rejected_without_upgrading() {
+    let mut harness = harness(false);
+    let id = harness.client();
+    harness.call(id, &RequestWithHeader::write(1, ephemeral("/e")));
+    harness.call(id, &RequestWithHeader::write(2, WriteOp::Multi(vec![create("/a", ""), ephemeral("/e"), create("/b", "")])));
+    let replies = harness.receive(id);
     let [
-        FrameFromServer::Reply { reply: Err(alone), .. },
-        FrameFromServer::Reply { reply: Ok(ReplyBody::Answer(znodes::OpResponse::Multi(each))), .. },
-    ] = heard.as_slice()
+        FrameFromServer::Reply { reply: Err(single_error), .. },
+        FrameFromServer::Reply { reply: Ok(ReplyBody::Response(znodes::OpResponse::Multi(multi_results))), .. },
+    ] = replies.as_slice()
     else {
-        panic!("{heard:?}");
+        panic!("{replies:?}");
     };
-    assert_eq!(*alone, -120);
-    assert_eq!(*each, [0, -120, -2].map(|code| znodes::MultiOpResult::Failed { code }));
-    assert!(world.connections.take_requests().is_empty());
+    assert_eq!(*single_error, -120);
+    assert_eq!(*multi_results, [0, -120, -2].map(|code| znodes::MultiOpResult::Failed { code }));
+    assert!(harness.connections.take_requests().is_empty());
 }
 
 #[test]
-fn a_local_session_ends_after_its_time_out_of_silence_and_not_with_its_connection() {
-    let mut world = world(false);
-    let id = world.client();
-    let session = world.connections.session_of(id).expect("connection is open");
-    let wait = |world: &mut World, seconds| {
-        world.now = world.now + Duration::from_secs(seconds);
-        world.look(|connections, view| connections.close_silent(view));
+fn local_session_survives_disconnect_until_timeout() {
+    let mut harness = harness(false);
+    let id = harness.client();
+    let session = harness.connections.session_of(id).expect("connection is open");
+    let wait = |harness: &mut Harness, seconds| {
+        harness.now = harness.now + Duration::from_secs(seconds);
+        harness.with_view(|connections, view| connections.close_idle(view));
     };
-    wait(&mut world, 9);
-    world.call(id, &RequestWithHeader::read(1, get("/"), false));
-    wait(&mut world, 9);
-    assert!(!world.is_closed(id));
-    world.connections.lost(id);
-    let id = come_back(&mut world, session);
-    assert_eq!(world.welcome(id).session, session);
-    wait(&mut world, 12);
-    assert!(world.is_closed(id) && world.connections.local_sessions().is_empty());
-    assert!(world.connections.take_requests().is_empty());
+    wait(&mut harness, 9);
+    harness.call(id, &RequestWithHeader::read(1, get("/"), false));
+    wait(&mut harness, 9);
+    assert!(!harness.is_closed(id));
+    harness.connections.on_connection_lost(id);
+    let id = reconnect(&mut harness, session);
+    assert_eq!(harness.connect_response(id).session, session);
+    wait(&mut harness, 12);
+    assert!(harness.is_closed(id) && harness.connections.local_sessions().is_empty());
+    assert!(harness.connections.take_requests().is_empty());
 }
 
 #[test]
-fn a_local_session_goes_on_under_the_next_leader() {
-    let mut world = world(false);
-    let id = world.client();
-    let session = world.connections.session_of(id).expect("connection is open");
-    world.serving = false;
-    world.connections.on_serving(false);
-    world.settle();
-    assert!(world.is_closed(id));
-    world.serving = true;
-    let id = come_back(&mut world, session);
-    assert_eq!(world.welcome(id).session, session);
+fn local_session_survives_leader_change() {
+    let mut harness = harness(false);
+    let id = harness.client();
+    let session = harness.connections.session_of(id).expect("connection is open");
+    harness.serving = false;
+    harness.connections.on_serving(false);
+    harness.finish_iteration();
+    assert!(harness.is_closed(id));
+    harness.serving = true;
+    let id = reconnect(&mut harness, session);
+    assert_eq!(harness.connect_response(id).session, session);
 }

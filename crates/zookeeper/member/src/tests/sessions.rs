@@ -9,187 +9,194 @@ use zookeeper_wire::session::password;
 type ReplicaInput = replica::Event<Tree, ClientWriteRequest, znodes::Query>;
 
 #[test]
-fn a_new_session_gets_a_password_and_a_time_out_within_limits() {
-    let mut world = World::with(|settings| settings.tree.session_timeout_max = Duration::from_secs(8));
-    let id = world.connect();
-    world.send(id, &greeting(0, Bytes::new(), 0));
-    assert!(world.frames(id).is_empty(), "no response before the session is committed");
-    world.turn();
-    let welcome = world.welcome(id);
-    assert_eq!((welcome.timeout, welcome.password), (8_000, password(welcome.session)));
-    assert_eq!(welcome.session as u64 >> 56, 1, "the session id contains the server id");
+fn new_session_gets_password_and_clamped_timeout() {
+    let mut harness = Harness::with(|settings| settings.tree.session_timeout_max = Duration::from_secs(8));
+    let id = harness.connect();
+    harness.send(id, &connect_request(0, Bytes::new(), 0));
+    assert!(harness.frames(id).is_empty(), "no response before the session is committed");
+    harness.run_iteration();
+    let response = harness.connect_response(id);
+    assert_eq!((response.timeout, response.password), (8_000, password(response.session)));
+    assert_eq!(response.session as u64 >> 56, 1, "the session id contains the server id");
 }
 
 #[test]
-fn a_session_is_taken_up_again_and_the_old_connection_ends() {
-    let mut world = World::new();
-    let old = world.client();
-    let session = world.connections.session_of(old).expect("connection is open");
-    let new = world.connect();
-    world.send(new, &greeting(session, Bytes::copy_from_slice(&password(session)), 0));
-    assert!(world.is_closed(old));
-    world.turn();
-    assert_eq!(world.welcome(new).session, session);
-    world.call(new, &RequestWithHeader::read(1, get("/"), false));
-    assert_eq!(world.heard(new), ["1 "]);
+fn resuming_session_closes_old_connection() {
+    let mut harness = Harness::new();
+    let old = harness.client();
+    let session = harness.connections.session_of(old).expect("connection is open");
+    let new = harness.connect();
+    harness.send(new, &connect_request(session, Bytes::copy_from_slice(&password(session)), 0));
+    assert!(harness.is_closed(old));
+    harness.run_iteration();
+    assert_eq!(harness.connect_response(new).session, session);
+    harness.call(new, &RequestWithHeader::read(1, get("/"), false));
+    assert_eq!(harness.received(new), ["1 "]);
 }
 
 #[test]
-fn who_does_not_know_the_password_gets_no_session_and_ends_nobody_elses() {
-    let mut world = World::new();
-    let old = world.client();
-    let session = world.connections.session_of(old).expect("connection is open");
-    let thief = world.connect();
-    world.send(thief, &greeting(session, Bytes::from_static(&[1; 16]), 0));
-    assert_eq!(world.welcome(thief), ConnectResponse::refusal(Some(false)));
-    assert!(world.is_closed(thief) && !world.is_closed(old));
+fn wrong_password_is_rejected_without_disconnecting_owner() {
+    let mut harness = Harness::new();
+    let old = harness.client();
+    let session = harness.connections.session_of(old).expect("connection is open");
+    let attacker = harness.connect();
+    harness.send(attacker, &connect_request(session, Bytes::from_static(&[1; 16]), 0));
+    assert_eq!(harness.connect_response(attacker), ConnectResponse::rejection(Some(false)));
+    assert!(harness.is_closed(attacker) && !harness.is_closed(old));
 }
 
 #[test]
-fn a_session_that_is_over_is_refused() {
-    let mut world = World::new();
-    let id = world.connect();
-    world.send(id, &greeting(77, Bytes::copy_from_slice(&password(77)), 0));
-    world.turn();
-    assert_eq!(world.welcome(id), ConnectResponse::refusal(Some(false)));
-    assert!(world.is_closed(id));
+fn unknown_session_is_rejected() {
+    let mut harness = Harness::new();
+    let id = harness.connect();
+    harness.send(id, &connect_request(77, Bytes::copy_from_slice(&password(77)), 0));
+    harness.run_iteration();
+    assert_eq!(harness.connect_response(id), ConnectResponse::rejection(Some(false)));
+    assert!(harness.is_closed(id));
 }
 
 #[test]
-fn who_has_seen_more_than_this_server_is_sent_away() {
-    let mut world = World::new();
-    let id = world.connect();
-    world.send(id, &greeting(0, Bytes::new(), 1 << 40));
-    assert!(world.is_closed(id) && world.output(id).is_empty());
+fn client_ahead_of_server_is_disconnected() {
+    let mut harness = Harness::new();
+    let id = harness.connect();
+    harness.send(id, &connect_request(0, Bytes::new(), 1 << 40));
+    assert!(harness.is_closed(id) && harness.output(id).is_empty());
 }
 
 #[test]
-fn the_end_of_a_session_is_answered_before_its_connection_ends() {
-    let mut world = World::new();
-    let id = world.client();
-    world.call(id, &RequestWithHeader::write(1, create("/a", "")));
-    world.call(id, &RequestWithHeader::write(2, WriteOp::CloseSession));
-    world.call(id, &RequestWithHeader::write(3, create("/b", "")));
-    world.turn();
-    assert_eq!(world.heard(id), ["1 ok", "2 ok"], "requests after closeSession are ignored");
-    assert!(world.is_closed(id));
-    assert!(world.tree.stat("/b").is_none());
+fn close_session_replies_before_disconnect() {
+    let mut harness = Harness::new();
+    let id = harness.client();
+    harness.call(id, &RequestWithHeader::write(1, create("/a", "")));
+    harness.call(id, &RequestWithHeader::write(2, WriteOp::CloseSession));
+    harness.call(id, &RequestWithHeader::write(3, create("/b", "")));
+    harness.run_iteration();
+    assert_eq!(harness.received(id), ["1 ok", "2 ok"], "requests after closeSession are ignored");
+    assert!(harness.is_closed(id));
+    assert!(harness.tree.stat("/b").is_none());
 }
 
 #[test]
-fn an_expired_session_ends_its_connection() {
-    let mut world = World::new();
-    let id = world.client();
-    let session = world.connections.session_of(id).expect("connection is open");
-    let (_, ended) = world.apply(ClientWriteRequest { session, cxid: 0, ids: Vec::new(), op: WriteOp::CloseSession });
-    assert!(ended.is_ok());
-    world.settle();
-    assert!(world.is_closed(id));
+fn session_expiry_closes_connection() {
+    let mut harness = Harness::new();
+    let id = harness.client();
+    let session = harness.connections.session_of(id).expect("connection is open");
+    let (_, response) = harness.apply(ClientWriteRequest { session, cxid: 0, ids: Vec::new(), op: WriteOp::CloseSession });
+    assert!(response.is_ok());
+    harness.finish_iteration();
+    assert!(harness.is_closed(id));
 }
 
 #[test]
-fn a_sign_of_life_is_told_once_with_its_time() {
-    let mut world = World::new();
-    let id = world.client();
-    let session = world.connections.session_of(id).expect("connection is open");
-    let sign = |at| SessionTouch { session, timeout: 10_000, at };
-    assert_eq!(world.connections.signs_of_life(), [sign(world.now)]);
-    assert!(world.connections.signs_of_life().is_empty(), "no activity since the last touch");
-    world.now = world.now + Duration::from_secs(3);
-    let said = world.now;
-    world.call(id, &RequestWithHeader::read(1, get("/"), false));
-    world.now = world.now + Duration::from_secs(1);
-    assert_eq!(world.connections.signs_of_life(), [sign(said)]);
-    assert_eq!((sign(said).left(world.now), sign(said).left(said + Duration::from_secs(11))), (Some(9_000), None));
+fn touch_is_reported_once_with_timestamp() {
+    let mut harness = Harness::new();
+    let id = harness.client();
+    let session = harness.connections.session_of(id).expect("connection is open");
+    let touch = |at| SessionTouch { session, timeout: 10_000, at };
+    assert_eq!(harness.connections.take_touches(), [touch(harness.now)]);
+    assert!(harness.connections.take_touches().is_empty(), "no activity since the last touch");
+    harness.now = harness.now + Duration::from_secs(3);
+    let sent_at = harness.now;
+    harness.call(id, &RequestWithHeader::read(1, get("/"), false));
+    harness.now = harness.now + Duration::from_secs(1);
+    assert_eq!(harness.connections.take_touches(), [touch(sent_at)]);
+    assert_eq!(
+        (touch(sent_at).remaining_ms(harness.now), touch(sent_at).remaining_ms(sent_at + Duration::from_secs(11))),
+        (Some(9_000), None)
+    );
 }
 
 #[test]
-fn a_leader_hears_of_its_clients_before_it_looks_who_has_expired_and_of_others_when_it_asks() {
-    let mut world = World::new();
-    let id = world.client();
-    let session = world.connections.session_of(id).expect("connection is open");
-    let (time, asked) = (ReplicaInput::Timeout, ReplicaInput::Report(replica::ProtocolReport::Pinged));
-    let (leads, follows) = (Role::Leader, Role::Follower { leader: Some(NodeId(2)) });
-    world.now = world.now + Duration::from_secs(3);
-    assert_eq!(world.connections.before(&time, follows, world.now), None);
-    assert_eq!(world.connections.before(&asked, leads, world.now), None);
+fn touches_are_collected_on_leader_timer_and_follower_ping() {
+    let mut harness = Harness::new();
+    let id = harness.client();
+    let session = harness.connections.session_of(id).expect("connection is open");
+    let (timer, ping) = (ReplicaInput::Timeout, ReplicaInput::Report(replica::ProtocolReport::Pinged));
+    let (leader, follower) = (Role::Leader, Role::Follower { leader: Some(NodeId(2)) });
+    harness.now = harness.now + Duration::from_secs(3);
+    assert_eq!(harness.connections.before_event(&timer, follower, harness.now), None);
+    assert_eq!(harness.connections.before_event(&ping, leader, harness.now), None);
     let touched = |timeout| Some(SessionNote::Touched(vec![(session, timeout)]));
-    assert_eq!(world.connections.before(&time, leads, world.now), touched(7_000), "the leader uses the remaining timeout");
-    assert_eq!(world.connections.before(&time, leads, world.now), None, "no activity since the last touch");
-    world.call(id, &RequestWithHeader::read(1, get("/"), false));
-    assert_eq!(world.connections.before(&asked, follows, world.now), touched(10_000));
+    assert_eq!(
+        harness.connections.before_event(&timer, leader, harness.now),
+        touched(7_000),
+        "the leader uses the remaining timeout"
+    );
+    assert_eq!(harness.connections.before_event(&timer, leader, harness.now), None, "no activity since the last touch");
+    harness.call(id, &RequestWithHeader::read(1, get("/"), false));
+    assert_eq!(harness.connections.before_event(&ping, follower, harness.now), touched(10_000));
 }
 
 #[test]
-fn what_a_client_said_before_its_connection_broke_counts() {
-    let mut world = World::new();
-    let id = world.client();
-    world.connections.signs_of_life();
-    world.call(id, &RequestWithHeader::read(1, get("/"), false));
-    world.connections.lost(id);
-    world.leave(id);
-    assert_eq!(world.connections.signs_of_life().len(), 1);
+fn touch_survives_connection_loss() {
+    let mut harness = Harness::new();
+    let id = harness.client();
+    harness.connections.take_touches();
+    harness.call(id, &RequestWithHeader::read(1, get("/"), false));
+    harness.connections.on_connection_lost(id);
+    harness.disconnect(id);
+    assert_eq!(harness.connections.take_touches().len(), 1);
 }
 
 #[test]
-fn silence_ends_a_connection() {
-    let mut world = World::new();
-    let (silent, client) = (world.connect(), world.client());
-    world.now = world.now + Duration::from_secs(15);
-    world.call(client, &RequestWithHeader::read(1, get("/"), false));
-    world.now = world.now + Duration::from_secs(6);
-    world.look(|connections, view| connections.close_silent(view));
-    assert!(world.is_closed(silent) && !world.is_closed(client));
-    world.now = world.now + Duration::from_secs(20);
-    world.look(|connections, view| connections.close_silent(view));
-    assert!(world.is_closed(client));
+fn idle_connection_is_closed() {
+    let mut harness = Harness::new();
+    let (idle, client) = (harness.connect(), harness.client());
+    harness.now = harness.now + Duration::from_secs(15);
+    harness.call(client, &RequestWithHeader::read(1, get("/"), false));
+    harness.now = harness.now + Duration::from_secs(6);
+    harness.with_view(|connections, view| connections.close_idle(view));
+    assert!(harness.is_closed(idle) && !harness.is_closed(client));
+    harness.now = harness.now + Duration::from_secs(20);
+    harness.with_view(|connections, view| connections.close_idle(view));
+    assert!(harness.is_closed(client));
 }
 
 #[test]
-fn a_server_that_serves_nobody_lets_everybody_go() {
-    let mut world = World::new();
-    let id = world.client();
-    world.call(id, &RequestWithHeader::write(1, create("/a", "")));
-    world.serving = false;
-    world.connections.on_serving(false);
-    world.settle();
-    assert!(world.is_closed(id));
-    assert_eq!(world.connections.outstanding(), 0);
-    world.turn();
-    let other = world.connect();
-    world.send(other, &greeting(0, Bytes::new(), 0));
-    assert!(world.is_closed(other) && world.output(other).is_empty());
+fn server_disconnects_all_clients_when_not_serving() {
+    let mut harness = Harness::new();
+    let id = harness.client();
+    harness.call(id, &RequestWithHeader::write(1, create("/a", "")));
+    harness.serving = false;
+    harness.connections.on_serving(false);
+    harness.finish_iteration();
+    assert!(harness.is_closed(id));
+    assert_eq!(harness.connections.outstanding(), 0);
+    harness.run_iteration();
+    let other = harness.connect();
+    harness.send(other, &connect_request(0, Bytes::new(), 0));
+    assert!(harness.is_closed(other) && harness.output(other).is_empty());
 }
 
 #[test]
-fn an_address_has_so_many_connections_and_not_more() {
-    let mut world = World::with(|settings| settings.connections_of_one_max = 2);
-    let first = world.connect_from("10.0.0.1:1").expect("first connection is accepted");
-    assert!(world.connect_from("10.0.0.1:2").is_some());
-    assert!(world.connect_from("10.0.0.1:3").is_none());
-    assert!(world.connect_from("[::ffff:10.0.0.1]:3").is_none(), "an IPv4-mapped address counts as the same address");
-    assert!(world.connect_from("10.0.0.2:1").is_some());
-    world.connections.remove(first);
-    assert_eq!(world.connections.len(), 2);
-    assert!(world.connect_from("10.0.0.1:3").is_none(), "the socket is still open");
-    world.connections.left("[::ffff:10.0.0.1]:1".parse().expect("valid address"));
-    assert!(world.connect_from("10.0.0.1:3").is_some());
-    let mut world = World::with(|settings| settings.connections_max = 1);
-    assert!(world.connect_from("10.0.0.1:1").is_some() && world.connect_from("10.0.0.2:1").is_none());
+fn connection_limits_are_enforced() {
+    let mut harness = Harness::with(|settings| settings.connections_per_address_max = 2);
+    let first = harness.connect_from("10.0.0.1:1").expect("first connection is accepted");
+    assert!(harness.connect_from("10.0.0.1:2").is_some());
+    assert!(harness.connect_from("10.0.0.1:3").is_none());
+    assert!(harness.connect_from("[::ffff:10.0.0.1]:3").is_none(), "an IPv4-mapped address counts as the same address");
+    assert!(harness.connect_from("10.0.0.2:1").is_some());
+    harness.connections.remove(first);
+    assert_eq!(harness.connections.len(), 2);
+    assert!(harness.connect_from("10.0.0.1:3").is_none(), "the socket is still open");
+    harness.connections.on_socket_closed("[::ffff:10.0.0.1]:1".parse().expect("valid address"));
+    assert!(harness.connect_from("10.0.0.1:3").is_some());
+    let mut harness = Harness::with(|settings| settings.connections_max = 1);
+    assert!(harness.connect_from("10.0.0.1:1").is_some() && harness.connect_from("10.0.0.2:1").is_none());
 }
 
 #[test]
-fn a_server_without_a_leader_serves_those_who_only_read() {
-    let mut world = World::new();
-    let writer = world.client();
-    world.call(writer, &RequestWithHeader::write(1, create("/a", "x")));
-    world.turn();
-    let global = world.connections.session_of(writer).expect("connection is open");
-    (world.serving, world.read_only) = (false, true);
-    world.connections.on_serving(false);
-    world.settle();
+fn leaderless_server_serves_read_only_clients() {
+    let mut harness = Harness::new();
+    let writer = harness.client();
+    harness.call(writer, &RequestWithHeader::write(1, create("/a", "x")));
+    harness.run_iteration();
+    let global = harness.connections.session_of(writer).expect("connection is open");
+    (harness.serving, harness.read_only) = (false, true);
+    harness.connections.on_serving(false);
+    harness.finish_iteration();
 
-    let on_connect_request = |session: i64, read_only: Option<bool>| {
+    let encode_connect = |session: i64, read_only: Option<bool>| {
         let password = Bytes::copy_from_slice(&password(session));
         let request = ConnectRequest { protocol_version: 0, last_zxid_seen: 0, timeout: 10_000, session, password, read_only };
         let mut bytes = BytesMut::new();
@@ -197,20 +204,20 @@ fn a_server_without_a_leader_serves_those_who_only_read() {
         bytes
     };
     for (session, read_only) in [(0, Some(false)), (0, None), (global, Some(true))] {
-        let id = world.connect();
-        world.send(id, &on_connect_request(session, read_only));
-        assert!(world.is_closed(id) && world.output(id).is_empty(), "{session} {read_only:?}");
+        let id = harness.connect();
+        harness.send(id, &encode_connect(session, read_only));
+        assert!(harness.is_closed(id) && harness.output(id).is_empty(), "{session} {read_only:?}");
     }
 
-    let id = world.connect();
-    world.send(id, &on_connect_request(0, Some(true)));
-    assert_eq!(world.welcome(id).read_only, Some(true));
-    world.call(id, &RequestWithHeader::read(1, get("/a"), false));
-    world.call(id, &RequestWithHeader::write(2, set("/a", "y")));
-    world.call(id, &RequestWithHeader::read(3, QueryOp::Sync { path: None }, false));
-    assert!(world.connections.signs_of_life().is_empty(), "read-only sessions are not reported");
-    world.call(id, &RequestWithHeader::write(4, WriteOp::CloseSession));
-    assert_eq!(world.heard(id), ["1 x", "2 error -119", "3 error -119", "4 ok"]);
-    assert!(world.is_closed(id));
-    assert!(world.connections.take_requests().writes.is_empty());
+    let id = harness.connect();
+    harness.send(id, &encode_connect(0, Some(true)));
+    assert_eq!(harness.connect_response(id).read_only, Some(true));
+    harness.call(id, &RequestWithHeader::read(1, get("/a"), false));
+    harness.call(id, &RequestWithHeader::write(2, set("/a", "y")));
+    harness.call(id, &RequestWithHeader::read(3, QueryOp::Sync { path: None }, false));
+    assert!(harness.connections.take_touches().is_empty(), "read-only sessions are not reported");
+    harness.call(id, &RequestWithHeader::write(4, WriteOp::CloseSession));
+    assert_eq!(harness.received(id), ["1 x", "2 error -119", "3 error -119", "4 ok"]);
+    assert!(harness.is_closed(id));
+    assert!(harness.connections.take_requests().writes.is_empty());
 }

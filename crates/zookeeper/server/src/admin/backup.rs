@@ -1,10 +1,10 @@
 //! The `snapshot` and `restore` commands, which download and replace all data (Java: `Commands.SnapshotCommand`, `RestoreCommand`). The
 //! caller must authenticate, and needs all permissions on the root node.
 
-use super::body::{ResponseBody, text_of};
-use super::commands::{command_name, page};
+use super::body::{ResponseBody, text_response};
+use super::commands::{command_name, render_reply};
 use super::json::fields;
-use super::outcome::{Refusal, failed, unavailable, until};
+use super::outcome::{Rejection, internal_error, unavailable, wait_until};
 use super::restore;
 use crate::clients::Clients;
 use crate::four_letter_words::NOT_SERVING;
@@ -25,7 +25,7 @@ use tracing::warn;
 use znodes::{Id, OpResponse as Found, Permissions, QueryOp};
 
 /// Maximum time spent draining the body of a rejected upload.
-const LINGER: Duration = Duration::from_secs(2);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum BackupCommand {
@@ -51,10 +51,10 @@ pub(super) fn names() -> impl Iterator<Item = &'static str> {
 
 impl BackupCommand {
     /// Returns the command that `request` invokes, if any.
-    pub(super) fn of<B>(clients: &Clients, request: &Request<B>) -> Option<BackupCommand> {
+    pub(super) fn from_request<B>(clients: &Clients, request: &Request<B>) -> Option<BackupCommand> {
         let name = command_name(clients, request.uri().path())?;
-        let asked = COMMANDS.iter().find(|(_, names, method)| names.contains(&name) && method == request.method());
-        asked.map(|(command, ..)| *command)
+        let entry = COMMANDS.iter().find(|(_, names, method)| names.contains(&name) && method == request.method());
+        entry.map(|(command, ..)| *command)
     }
 
     fn name(self) -> &'static str {
@@ -67,49 +67,58 @@ impl BackupCommand {
         clients: &Rc<Clients>,
         request: Request<Incoming>,
         from: SocketAddr,
-        last: &Rc<LastRuns>,
+        last_runs: &Rc<LastRuns>,
     ) -> Response<ResponseBody> {
-        let (tell, told) = oneshot::channel();
-        let asked = command_name(clients, request.uri().path()).unwrap_or_default().to_owned();
-        let (own, last) = (clients.clone(), last.clone());
+        let (sender, receiver) = oneshot::channel();
+        let requested_name = command_name(clients, request.uri().path()).unwrap_or_default().to_owned();
+        let (task_clients, last_runs) = (clients.clone(), last_runs.clone());
         spawn_local(clients.core().panic_watch.task(async move {
             let (head, mut body) = request.into_parts();
             // A restore through another server may have just finished, so wait up to a tick for this one to serve again.
-            until(own.core().config().tick, || self == BackupCommand::Snapshot || own.core().serving()).await;
-            let done = match self.check(&own, &head.headers, from).and_then(|()| self.check_rate_limit(&own, &last)) {
-                Err(refusal) => Err(refusal),
-                Ok(()) if self == BackupCommand::Snapshot => snapshot(&own, head.uri.query().unwrap_or("")).await,
-                Ok(()) => restore(&own, &mut body, &last).await,
+            wait_until(task_clients.core().config().tick, || self == BackupCommand::Snapshot || task_clients.core().serving())
+                .await;
+            let result = match self
+                .check(&task_clients, &head.headers, from)
+                .and_then(|()| self.check_rate_limit(&task_clients, &last_runs))
+            {
+                Err(rejection) => Err(rejection),
+                Ok(()) if self == BackupCommand::Snapshot => snapshot(&task_clients, head.uri.query().unwrap_or("")).await,
+                Ok(()) => restore(&task_clients, &mut body, &last_runs).await,
             };
-            if done.is_err() && !head.headers.contains_key(EXPECT) {
+            if result.is_err() && !head.headers.contains_key(EXPECT) {
                 // Many clients send the whole body before they read the response.
-                let _ = timeout(LINGER, async { while let Some(Ok(_)) = body.frame().await {} }).await;
+                let _ = timeout(DRAIN_TIMEOUT, async { while let Some(Ok(_)) = body.frame().await {} }).await;
             }
-            let _ = tell.send(done);
+            let _ = sender.send(result);
         }));
-        told.await.unwrap_or_else(|_| Err(failed("server is shutting down"))).unwrap_or_else(|(status, why)| {
-            warn!(%from, status = status.as_u16(), "admin command {} failed: {why}", self.name());
+        receiver.await.unwrap_or_else(|_| Err(internal_error("server is shutting down"))).unwrap_or_else(|(status, reason)| {
+            warn!(%from, status = status.as_u16(), "admin command {} failed: {reason}", self.name());
             // Until the caller is authorized, Java echoes the command name as it was sent.
-            let is_let_in = ![StatusCode::OK, StatusCode::UNAUTHORIZED, StatusCode::FORBIDDEN].contains(&status);
-            text_of(clients, status, "application/json", page(if is_let_in { self.name() } else { &asked }, Err(why)))
+            let is_authorized = ![StatusCode::OK, StatusCode::UNAUTHORIZED, StatusCode::FORBIDDEN].contains(&status);
+            text_response(
+                clients,
+                status,
+                "application/json",
+                render_reply(if is_authorized { self.name() } else { &requested_name }, Err(reason)),
+            )
         })
     }
 
     /// Checks the preconditions in the same order as Java (`Commands.runCommand`).
-    fn check(self, clients: &Clients, headers: &HeaderMap, from: SocketAddr) -> Result<(), Refusal> {
-        let refuse = |status, why: &str| Err((status, why.to_owned()));
+    fn check(self, clients: &Clients, headers: &HeaderMap, from: SocketAddr) -> Result<(), Rejection> {
+        let reject = |status, reason: &str| Err((status, reason.to_owned()));
         if !clients.core().serving() {
-            return refuse(StatusCode::OK, NOT_SERVING);
+            return reject(StatusCode::OK, NOT_SERVING);
         }
-        let Some(proof) = headers.get(AUTHORIZATION) else {
-            return refuse(StatusCode::UNAUTHORIZED, "Auth info is missing for the command");
+        let Some(credentials) = headers.get(AUTHORIZATION) else {
+            return reject(StatusCode::UNAUTHORIZED, "Auth info is missing for the command");
         };
-        let ids = identify(clients, from, proof);
+        let ids = identify(clients, from, credentials);
         if ids.is_empty() {
-            return refuse(StatusCode::UNAUTHORIZED, "Not authenticated");
+            return reject(StatusCode::UNAUTHORIZED, "Not authenticated");
         }
-        if !may_do_everything(clients, &ids) {
-            return refuse(StatusCode::FORBIDDEN, "Not authorized");
+        if !has_all_root_permissions(clients, &ids) {
+            return reject(StatusCode::FORBIDDEN, "Not authorized");
         }
         let config = clients.core().config();
         if !(if self == BackupCommand::Snapshot { config.admin_snapshot } else { config.admin_restore }) {
@@ -119,53 +128,55 @@ impl BackupCommand {
     }
 
     /// Allows each command once per interval (Java: `RateLimiter.allow`), and one restore at a time.
-    fn check_rate_limit(self, clients: &Clients, last: &LastRuns) -> Result<(), Refusal> {
-        let (core, restores) = (clients.core(), self == BackupCommand::Restore);
-        let (last, interval) = (if restores { &last.restore } else { &last.snapshot }, core.config().admin_interval);
-        let left = last.get().map_or(Duration::ZERO, |last| interval.saturating_sub(last.elapsed()));
-        let why = if restores && core.shared.is_restoring.load(Ordering::Relaxed) {
+    fn check_rate_limit(self, clients: &Clients, last: &LastRuns) -> Result<(), Rejection> {
+        let (core, is_restore) = (clients.core(), self == BackupCommand::Restore);
+        let (last, interval) = (if is_restore { &last.restore } else { &last.snapshot }, core.config().admin_interval);
+        let remaining = last.get().map_or(Duration::ZERO, |last| interval.saturating_sub(last.elapsed()));
+        let reason = if is_restore && core.shared.is_restoring.load(Ordering::Relaxed) {
             "another restore is in progress".to_owned()
-        } else if !left.is_zero() {
-            let (name, seconds, interval) = (self.name(), left.as_secs() + 1, interval.as_millis());
+        } else if !remaining.is_zero() {
+            let (name, seconds, interval) = (self.name(), remaining.as_secs() + 1, interval.as_millis());
             format!("{name} is limited to once per {interval} ms (admin.rateLimiterIntervalInMS): retry in {seconds} s")
         } else {
             last.set(Some(Instant::now()));
             return Ok(());
         };
         let metrics = &mut *core.metrics();
-        *(if restores { &mut metrics.restore_rate_limited_count } else { &mut metrics.snapshot_rate_limited_count }) += 1;
-        Err((StatusCode::TOO_MANY_REQUESTS, why))
+        *(if is_restore { &mut metrics.restore_rate_limited_count } else { &mut metrics.snapshot_rate_limited_count }) += 1;
+        Err((StatusCode::TOO_MANY_REQUESTS, reason))
     }
 }
 
 /// The caller's identities, from `Authorization: SCHEME CREDENTIALS`. The schemes are those of ZooKeeper's clients
 /// (`Commands.handleAuthentication`).
-fn identify(clients: &Clients, from: SocketAddr, proof: &HeaderValue) -> Vec<Id> {
-    let Ok(proof) = std::str::from_utf8(proof.as_bytes()) else { return Vec::new() };
-    let mut parts = proof.split(' ');
-    let (scheme, proof) = (parts.next().unwrap_or_default(), parts.next());
+fn identify(clients: &Clients, from: SocketAddr, credentials: &HeaderValue) -> Vec<Id> {
+    let Ok(credentials) = std::str::from_utf8(credentials.as_bytes()) else { return Vec::new() };
+    let mut parts = credentials.split(' ');
+    let (scheme, credentials) = (parts.next().unwrap_or_default(), parts.next());
     if parts.next().is_some() {
         return Vec::new();
     }
-    clients.connections().identify(from, scheme, proof.map(str::as_bytes))
+    clients.connections().identify(from, scheme, credentials.map(str::as_bytes))
 }
 
 /// Requires every permission on the root node. Java also checks for `ALL`, but accepts any one permission
 /// (`Commands.handleAuthorization`).
-fn may_do_everything(clients: &Clients, ids: &[Id]) -> bool {
+fn has_all_root_permissions(clients: &Clients, ids: &[Id]) -> bool {
     let tree = clients.core().tree();
-    let operator = [Id { scheme: "super".to_owned(), id: String::new() }];
-    let Ok(Found::Acl { acl, .. }) = tree.look(0, &operator, &QueryOp::GetAcl { path: "/".to_owned() }) else { return false };
-    let each = (0..i32::BITS).map(|bit| 1 << bit).filter(|bit| Permissions::ALL.0 & bit != 0);
-    each.into_iter().all(|bit| tree.settings().allows(&acl, Permissions(bit), ids))
+    let superuser = [Id { scheme: "super".to_owned(), id: String::new() }];
+    let Ok(Found::Acl { acl, .. }) = tree.query(0, &superuser, &QueryOp::GetAcl { path: "/".to_owned() }) else { return false };
+    let bits = (0..i32::BITS).map(|bit| 1 << bit).filter(|bit| Permissions::ALL.0 & bit != 0);
+    bits.into_iter().all(|bit| tree.settings().allows(&acl, Permissions(bit), ids))
 }
 
 /// Takes a snapshot and streams the file, unless the query disables `streaming`.
-async fn snapshot(clients: &Rc<Clients>, query: &str) -> Result<Response<ResponseBody>, Refusal> {
-    let (tell, told) = oneshot::channel();
-    clients.core().order(AdminRequest::Snapshot(tell));
-    let opened =
-        told.await.map_err(|_| failed(NOT_SERVING)).and_then(|taken| Ok((taken.position(), taken.open().map_err(failed)?)));
+async fn snapshot(clients: &Rc<Clients>, query: &str) -> Result<Response<ResponseBody>, Rejection> {
+    let (sender, receiver) = oneshot::channel();
+    clients.core().admin_request(AdminRequest::Snapshot(sender));
+    let opened = receiver
+        .await
+        .map_err(|_| internal_error(NOT_SERVING))
+        .and_then(|taken| Ok((taken.position(), taken.open().map_err(internal_error)?)));
     let (position, file) = opened.inspect_err(|_| clients.core().metrics().snapshot_error_count += 1)?;
     let headers = [("last_zxid", format!("0x{:x}", position.zxid())), ("snapshot_size", file.length().to_string())];
     let streaming = query.split('&').find_map(|pair| pair.strip_prefix("streaming="));
@@ -174,25 +185,25 @@ async fn snapshot(clients: &Rc<Clients>, query: &str) -> Result<Response<Respons
         response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/octet-stream"));
         response
     } else {
-        text_of(clients, StatusCode::OK, "application/json", page("snapshot", Ok(Vec::new())))
+        text_response(clients, StatusCode::OK, "application/json", render_reply("snapshot", Ok(Vec::new())))
     };
     for (name, value) in headers {
-        response.headers_mut().insert(name, HeaderValue::from_str(&value).map_err(failed)?);
+        response.headers_mut().insert(name, HeaderValue::from_str(&value).map_err(internal_error)?);
     }
     Ok(response)
 }
 
-async fn restore(clients: &Rc<Clients>, body: &mut Incoming, last: &LastRuns) -> Result<Response<ResponseBody>, Refusal> {
-    let (core, begun) = (clients.core(), Instant::now());
+async fn restore(clients: &Rc<Clients>, body: &mut Incoming, last_runs: &LastRuns) -> Result<Response<ResponseBody>, Rejection> {
+    let (core, started) = (clients.core(), Instant::now());
     core.shared.is_restoring.store(true, Ordering::Relaxed);
     let restored = restore::restore(core, body).await;
     core.shared.is_restoring.store(false, Ordering::Relaxed);
     let position = restored.inspect_err(|_| {
         core.metrics().restore_error_count += 1;
         // A failed restore does not count for the rate limit: the operator may fix the problem and retry at once.
-        last.restore.set(None);
+        last_runs.restore.set(None);
     })?;
-    core.metrics().restore_time.add(u64::try_from(begun.elapsed().as_millis()).unwrap_or(u64::MAX));
-    let said = fields([("last_zxid", position.zxid().into())]);
-    Ok(text_of(clients, StatusCode::OK, "application/json", page("restore", Ok(said))))
+    core.metrics().restore_time.add(u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX));
+    let reply = fields([("last_zxid", position.zxid().into())]);
+    Ok(text_response(clients, StatusCode::OK, "application/json", render_reply("restore", Ok(reply))))
 }

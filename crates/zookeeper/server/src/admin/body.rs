@@ -16,7 +16,7 @@ use tokio::task::{spawn_blocking, yield_now};
 use zookeeper_storage::SnapshotBackupReader;
 
 /// Maximum number of file chunks buffered for the client.
-const PIECES: usize = 4;
+const BUFFERED_CHUNKS_MAX: usize = 4;
 
 /// A JSON text with an optional placeholder field for a potentially long list.
 pub(super) struct TextWithList {
@@ -32,64 +32,64 @@ impl From<String> for TextWithList {
 }
 
 pub(super) enum ResponseBody {
-    Whole(Full<Bytes>),
-    Long(RemainingBody),
-    File(FilePieces),
+    Complete(Full<Bytes>),
+    Paged(PagedBody),
+    File(FileChunks),
 }
 
 /// The unsent part of a file. After a read error, the client sees a truncated body.
-pub(super) struct FilePieces {
-    pieces: mpsc::Receiver<Bytes>,
-    left: u64,
+pub(super) struct FileChunks {
+    chunks: mpsc::Receiver<Bytes>,
+    remaining_bytes: u64,
 }
 
 /// The unsent part of a body that is generated page by page.
-pub(super) struct RemainingBody {
+pub(super) struct PagedBody {
     clients: Rc<Clients>,
     list: Option<PathListCursor>,
     fields: JsonFieldWriter,
     /// The text that follows the list.
-    end: String,
+    suffix: String,
     /// Yields to other tasks before the next page.
-    rest: Pin<Box<dyn Future<Output = ()>>>,
+    yield_point: Pin<Box<dyn Future<Output = ()>>>,
 }
 
 impl ResponseBody {
     pub(super) fn new(clients: &Rc<Clients>, TextWithList { mut text, list }: TextWithList) -> ResponseBody {
-        let place = list.and_then(|(name, list)| {
+        let insert_at = list.and_then(|(name, list)| {
             let field = format!("\"{name}\" : {{");
             Some((text.find(&field)? + field.len(), list))
         });
         // The response to a rejected command has no placeholder field.
-        let Some((place, mut list)) = place else { return ResponseBody::Whole(Full::from(text)) };
-        let end = text.split_off(place);
+        let Some((insert_at, mut list)) = insert_at else { return ResponseBody::Complete(Full::from(text)) };
+        let suffix = text.split_off(insert_at);
         let mut fields = JsonFieldWriter { text, has_fields: false, has_values: false };
-        if list.tell(clients, &mut fields) {
-            return ResponseBody::Long(RemainingBody {
+        if list.write_page(clients, &mut fields) {
+            return ResponseBody::Paged(PagedBody {
                 clients: clients.clone(),
                 list: Some(list),
                 fields,
-                end,
-                rest: Box::pin(yield_now()),
+                suffix,
+                yield_point: Box::pin(yield_now()),
             });
         }
-        ResponseBody::Whole(Full::from(fields.finish(&end)))
+        ResponseBody::Complete(Full::from(fields.finish(&suffix)))
     }
 }
 
 impl ResponseBody {
     /// Streams a file, with backpressure from the client.
     pub(super) fn file(mut file: SnapshotBackupReader) -> ResponseBody {
-        let (feed, pieces) = mpsc::channel(PIECES);
-        let left = file.length();
+        let (sender, chunks) = mpsc::channel(BUFFERED_CHUNKS_MAX);
+        let remaining_bytes = file.length();
         spawn_blocking(move || {
-            while let Ok(Some(piece)) = file.next_piece() {
-                if feed.blocking_send(piece).is_err() {
+            while let Ok(Some(chunk)) = file.next_chunk() {
+                if sender.blocking_send(chunk).is_err() {
                     return;
                 }
             }
         });
-        ResponseBody::File(FilePieces { pieces, left })
+        ResponseBody::File(FileChunks { chunks, remaining_bytes })
     }
 }
 
@@ -99,46 +99,46 @@ impl Body for ResponseBody {
 
     fn poll_frame(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
         match self.get_mut() {
-            ResponseBody::Whole(text) => Pin::new(text).poll_frame(context),
-            ResponseBody::Long(long) => {
-                let page = ready!(long.poll_page(context));
+            ResponseBody::Complete(text) => Pin::new(text).poll_frame(context),
+            ResponseBody::Paged(paged) => {
+                let page = ready!(paged.poll_page(context));
                 Poll::Ready(page.map(|page| Ok(Frame::data(page.into()))))
             }
             ResponseBody::File(file) => {
-                let piece = ready!(file.pieces.poll_recv(context));
-                file.left = file.left.saturating_sub(piece.as_ref().map_or(0, Bytes::len) as u64);
-                Poll::Ready(piece.map(|piece| Ok(Frame::data(piece))))
+                let chunk = ready!(file.chunks.poll_recv(context));
+                file.remaining_bytes = file.remaining_bytes.saturating_sub(chunk.as_ref().map_or(0, Bytes::len) as u64);
+                Poll::Ready(chunk.map(|chunk| Ok(Frame::data(chunk))))
             }
         }
     }
 
     fn is_end_stream(&self) -> bool {
         match self {
-            ResponseBody::Whole(text) => text.is_end_stream(),
-            ResponseBody::Long(long) => long.list.is_none(),
-            ResponseBody::File(file) => file.left == 0,
+            ResponseBody::Complete(text) => text.is_end_stream(),
+            ResponseBody::Paged(paged) => paged.list.is_none(),
+            ResponseBody::File(file) => file.remaining_bytes == 0,
         }
     }
 
     fn size_hint(&self) -> SizeHint {
         match self {
-            ResponseBody::Whole(text) => text.size_hint(),
-            ResponseBody::Long(_) => SizeHint::default(),
-            ResponseBody::File(file) => SizeHint::with_exact(file.left),
+            ResponseBody::Complete(text) => text.size_hint(),
+            ResponseBody::Paged(_) => SizeHint::default(),
+            ResponseBody::File(file) => SizeHint::with_exact(file.remaining_bytes),
         }
     }
 }
 
-impl RemainingBody {
+impl PagedBody {
     fn poll_page(&mut self, context: &mut Context<'_>) -> Poll<Option<String>> {
         let Some(list) = &mut self.list else { return Poll::Ready(None) };
-        ready!(self.rest.as_mut().poll(context));
-        self.rest = Box::pin(yield_now());
-        if list.tell(&self.clients, &mut self.fields) {
+        ready!(self.yield_point.as_mut().poll(context));
+        self.yield_point = Box::pin(yield_now());
+        if list.write_page(&self.clients, &mut self.fields) {
             return Poll::Ready(Some(std::mem::take(&mut self.fields.text)));
         }
         self.list = None;
-        Poll::Ready(Some(self.fields.finish(&self.end)))
+        Poll::Ready(Some(self.fields.finish(&self.suffix)))
     }
 }
 
@@ -151,12 +151,12 @@ struct JsonFieldWriter {
 
 impl JsonFieldWriter {
     /// Returns the buffered text, the closing bracket and `suffix`.
-    fn finish(&mut self, end: &str) -> String {
+    fn finish(&mut self, suffix: &str) -> String {
         let mut text = std::mem::take(&mut self.text);
         if self.has_fields {
             text += "\n    ]\n  ";
         }
-        text + end
+        text + suffix
     }
 }
 
@@ -192,15 +192,15 @@ fn quoted(path: &str) -> String {
     serde_json::Value::from(path).to_string()
 }
 
-pub(super) fn text_of(
+pub(super) fn text_response(
     clients: &Rc<Clients>,
     status: StatusCode,
-    kind: &'static str,
+    content_type: &'static str,
     text: impl Into<TextWithList>,
 ) -> Response<ResponseBody> {
     let mut response = Response::new(ResponseBody::new(clients, text.into()));
     *response.status_mut() = status;
-    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(kind));
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
     response
 }
 
@@ -211,7 +211,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn fields_are_written_as_any_other_json() {
+    fn field_writer_matches_json_formatter() {
         let mut fields = JsonFieldWriter { text: "{\n  \"paths\" : {".to_owned(), has_fields: false, has_values: false };
         for (path, sessions) in [("/\"a\"\\\u{1}é", vec![1, -2]), ("/b", vec![3])] {
             fields.heading(SessionOrPath::Path(path));

@@ -3,7 +3,7 @@
 use super::body::TextWithList;
 use super::json::{Fields, Json, fields, to_text};
 use crate::clients::Clients;
-use crate::four_letter_words::{self, NOT_SERVING, PathListCursor, VERSION, folder_bytes, folders};
+use crate::four_letter_words::{self, NOT_SERVING, PathListCursor, VERSION, data_dirs, dir_size};
 use crate::metrics::GaugeNumber;
 use crate::replica_state::Mode;
 use hyper::StatusCode;
@@ -48,7 +48,7 @@ const COMMANDS: [Command; 26] = [
     }),
     command(&["connections", "cons"], true, |clients, _| Ok(connections(clients, false))),
     command(&["dirs"], true, dirs),
-    command(&["dump"], true, dump).with(EPHEMERALS, || PathListCursor::Ephemerals(None)),
+    command(&["dump"], true, dump).with_list(EPHEMERALS, || PathListCursor::Ephemerals(None)),
     command(&["environment", "env", "envi"], false, |_, _| {
         Ok(four_letter_words::environment().into_iter().map(|(key, value)| (key.to_owned(), value.into())).collect())
     }),
@@ -70,17 +70,17 @@ const COMMANDS: [Command; 26] = [
         Ok(Vec::new())
     }),
     command(&["stats", "stat"], true, |clients, _| {
-        let mut given = server_stats(clients);
-        given.extend(connections(clients, true));
-        Ok(given)
+        let mut reply = server_stats(clients);
+        reply.extend(connections(clients, true));
+        Ok(reply)
     }),
     command(&["system_properties", "sysp"], false, |_, _| Ok(Vec::new())),
     command(&["voting_view"], true, |clients, _| Ok(voting_view(clients))),
     command(&["watch_summary", "wchs"], true, watch_summary),
-    command(&["watches", "wchc"], true, |_, _| Ok(fields([(WATCHERS, no_fields())])))
-        .with(WATCHERS, || PathListCursor::Watchers(None)),
-    command(&["watches_by_path", "wchp"], true, |_, _| Ok(fields([(WATCHED, no_fields())])))
-        .with(WATCHED, || PathListCursor::Watched(None)),
+    command(&["watches", "wchc"], true, |_, _| Ok(fields([(WATCHERS, empty_object())])))
+        .with_list(WATCHERS, || PathListCursor::Watchers(None)),
+    command(&["watches_by_path", "wchp"], true, |_, _| Ok(fields([(WATCHED, empty_object())])))
+        .with_list(WATCHED, || PathListCursor::Watched(None)),
     command(&["zabstate"], false, |clients, _| Ok(zab_state(clients))),
 ];
 
@@ -89,42 +89,42 @@ const fn command(names: &'static [&'static str], needs_server: bool, run: fn(&Cl
 }
 
 impl Command {
-    const fn with(self, field: &'static str, list: ListConstructor) -> Command {
+    const fn with_list(self, field: &'static str, list: ListConstructor) -> Command {
         Command { list: Some((field, list)), ..self }
     }
 }
 
-fn no_fields() -> Json {
+fn empty_object() -> Json {
     Json::Fields(Vec::new())
 }
 
 /// A page of links to all commands.
-pub(super) fn links(base: &str, other_names: impl Iterator<Item = &'static str>) -> String {
+pub(super) fn links(base_path: &str, other_names: impl Iterator<Item = &'static str>) -> String {
     let mut names: Vec<&str> = COMMANDS.iter().map(|command| command.names[0]).chain(other_names).collect();
     names.sort_unstable();
-    names.into_iter().map(|name| format!("<a href=\"{base}/{name}\">{name}</a>\n<br/>\n")).collect()
+    names.into_iter().map(|name| format!("<a href=\"{base_path}/{name}\">{name}</a>\n<br/>\n")).collect()
 }
 
-pub(super) fn run(clients: &Clients, asked: HttpMethod, name: &str, query: &str) -> (StatusCode, TextWithList) {
-    let found = COMMANDS.iter().find(|command| command.names.contains(&name)).filter(|_| asked == HttpMethod::Get);
+pub(super) fn run(clients: &Clients, method: HttpMethod, name: &str, query: &str) -> (StatusCode, TextWithList) {
+    let found = COMMANDS.iter().find(|command| command.names.contains(&name)).filter(|_| method == HttpMethod::Get);
     let list = found.and_then(|command| command.list).map(|(field, list)| (field, list()));
     // The status is 200 even if the command fails, because existing scripts expect that.
     let text = match found {
-        None => page(name, Err(format!("Unknown command: {name}"))),
+        None => render_reply(name, Err(format!("Unknown command: {name}"))),
         // A leader with `leaderServes=no` counts as serving here.
         Some(command) if command.needs_server && !clients.core().serving() && !clients.is_read_only() => {
-            page(name, Err(NOT_SERVING.to_owned()))
+            render_reply(name, Err(NOT_SERVING.to_owned()))
         }
-        Some(command) => page(command.names[0], (command.run)(clients, query)),
+        Some(command) => render_reply(command.names[0], (command.run)(clients, query)),
     };
     (StatusCode::OK, TextWithList { text, list })
 }
 
 /// Renders the result of a command as JSON.
-pub(super) fn page(name: &str, given: CommandReply) -> String {
-    let (mut all, error) = match given {
+pub(super) fn render_reply(name: &str, reply: CommandReply) -> String {
+    let (mut all, error) = match reply {
         Ok(fields) => (fields, Json::Null),
-        Err(why) => (Vec::new(), why.into()),
+        Err(reason) => (Vec::new(), reason.into()),
     };
     all.push(("command".to_owned(), name.into()));
     all.push(("error".to_owned(), error));
@@ -135,8 +135,8 @@ pub(super) fn page(name: &str, given: CommandReply) -> String {
 
 fn configuration(clients: &Clients, _: &str) -> CommandReply {
     let config = clients.core().config();
-    let (data, log) = folders(config);
-    let millis = |span: std::time::Duration| Json::from(span.as_millis() as u64);
+    let (data, log) = data_dirs(config);
+    let millis = |duration: std::time::Duration| Json::from(duration.as_millis() as u64);
     Ok(fields([
         ("client_port", config.client_address.map_or(-1, |address| i64::from(address.port())).into()),
         ("data_dir", data.display().to_string().into()),
@@ -175,17 +175,17 @@ fn connection_fields(connection: &ConnectionSummary<'_>, brief: bool) -> Fields 
             ("last_zxid", stats.last_zxid.into()),
             ("last_response_time", stats.last_response.into()),
             ("last_latency", stats.last_latency.into()),
-            ("min_latency", stats.least_latency().into()),
+            ("min_latency", stats.min_latency().into()),
             ("avg_latency", stats.mean_latency().into()),
-            ("max_latency", stats.greatest_latency().into()),
+            ("max_latency", stats.max_latency().into()),
         ]));
     }
     all
 }
 
 fn dirs(clients: &Clients, _: &str) -> CommandReply {
-    let (data, log) = folders(clients.core().config());
-    Ok(fields([("datadir_size", folder_bytes(&data).into()), ("logdir_size", folder_bytes(&log).into())]))
+    let (data, log) = data_dirs(clients.core().config());
+    Ok(fields([("datadir_size", dir_size(&data).into()), ("logdir_size", dir_size(&log).into())]))
 }
 
 fn dump(clients: &Clients, _: &str) -> CommandReply {
@@ -194,7 +194,7 @@ fn dump(clients: &Clients, _: &str) -> CommandReply {
         let millis = (wall().0 + at.since(now)).as_millis();
         (millis.to_string(), sessions.into_iter().map(Json::from).collect())
     });
-    Ok(fields([("expiry_time_to_session_ids", Json::Fields(expiries.collect())), (EPHEMERALS, no_fields())]))
+    Ok(fields([("expiry_time_to_session_ids", Json::Fields(expiries.collect())), (EPHEMERALS, empty_object())]))
 }
 
 fn hash(clients: &Clients, _: &str) -> CommandReply {
@@ -217,13 +217,13 @@ fn initial_configuration(clients: &Clients, _: &str) -> CommandReply {
 
 /// The zxid of the newest snapshot and its modification time, in Unix seconds.
 fn last_snapshot(clients: &Clients, _: &str) -> CommandReply {
-    let (data, _) = folders(clients.core().config());
+    let (data, _) = data_dirs(clients.core().config());
     let entries = read_dir(&data).map_err(|error| format!("failed to list {}: {error}", data.display()))?;
     let zxid = |name: &str| u64::from_str_radix(name.strip_prefix("snapshot.")?, 16).ok();
-    let named = entries.flatten().filter_map(|entry| Some((zxid(entry.file_name().to_str()?)?, entry)));
-    let newest = named.max_by_key(|(zxid, _)| *zxid);
-    let written = newest.as_ref().and_then(|(_, entry)| entry.metadata().ok()?.modified().ok());
-    let seconds = written.and_then(|at| at.duration_since(UNIX_EPOCH).ok()).map_or(-1, |since| since.as_secs() as i64);
+    let snapshots = entries.flatten().filter_map(|entry| Some((zxid(entry.file_name().to_str()?)?, entry)));
+    let newest = snapshots.max_by_key(|(zxid, _)| *zxid);
+    let modified = newest.as_ref().and_then(|(_, entry)| entry.metadata().ok()?.modified().ok());
+    let seconds = modified.and_then(|at| at.duration_since(UNIX_EPOCH).ok()).map_or(-1, |since| since.as_secs() as i64);
     Ok(fields([
         ("zxid", newest.map_or("ffffffffffffffff".to_owned(), |(zxid, _)| format!("{zxid:x}")).into()),
         ("timestamp", seconds.into()),
@@ -236,26 +236,26 @@ fn leader(clients: &Clients, _: &str) -> CommandReply {
         return Err("server is not initialized".to_owned());
     };
     let servers = core.servers();
-    let place = servers.servers.get(&leader).and_then(|server| server.addresses.first());
+    let leader_address = servers.servers.get(&leader).and_then(|server| server.addresses.first());
     Ok(fields([
         ("is_leader", (core.mode() == Mode::Leader).into()),
         ("leader_id", leader.0.into()),
-        ("leader_ip", place.map_or("", |address| &address.host).into()),
+        ("leader_ip", leader_address.map_or("", |address| &address.host).into()),
     ]))
 }
 
 fn monitor(clients: &Clients, _: &str) -> CommandReply {
     let mode = clients.core().mode();
-    let mut given = fields([("version", VERSION.into()), ("server_state", four_letter_words::server_state(clients).into())]);
-    given.extend(four_letter_words::peer_state(mode).map(|state| ("peer_state".to_owned(), state.into())));
+    let mut reply = fields([("version", VERSION.into()), ("server_state", four_letter_words::server_state(clients).into())]);
+    reply.extend(four_letter_words::peer_state(mode).map(|state| ("peer_state".to_owned(), state.into())));
     let value = |gauge| match gauge {
-        GaugeNumber::Whole(value) => Json::Whole(value),
-        GaugeNumber::Real(value) => Json::Real(value),
+        GaugeNumber::Integer(value) => Json::Integer(value),
+        GaugeNumber::Float(value) => Json::Float(value),
     };
-    given.extend(
-        four_letter_words::with_metrics(clients, |seen| seen.flat()).into_iter().map(|(name, gauge)| (name, value(gauge))),
+    reply.extend(
+        four_letter_words::with_metrics(clients, |view| view.flat()).into_iter().map(|(name, gauge)| (name, value(gauge))),
     );
-    Ok(given)
+    Ok(reply)
 }
 
 fn observers(clients: &Clients, _: &str) -> CommandReply {
@@ -272,42 +272,42 @@ fn observers(clients: &Clients, _: &str) -> CommandReply {
 fn server_stats(clients: &Clients) -> Fields {
     let (core, connections) = (clients.core(), clients.connections());
     let (totals, tree) = (connections.totals(), core.tree());
-    let (data, log) = folders(core.config());
+    let (data, log) = data_dirs(core.config());
     let response = sizes(totals.response_bytes);
     let stats = fields([
         ("packets_sent", totals.sent.into()),
         ("packets_received", totals.received.into()),
         ("fsync_threshold_exceed_count", 0_i64.into()),
         ("client_response_stats", response.clone()),
-        ("data_dir_size", folder_bytes(&data).into()),
-        ("log_dir_size", folder_bytes(&log).into()),
-        ("last_processed_zxid", core.last_told().zxid().into()),
+        ("data_dir_size", dir_size(&data).into()),
+        ("log_dir_size", dir_size(&log).into()),
+        ("last_processed_zxid", core.last_reported().zxid().into()),
         ("provider_null", false.into()),
         ("server_state", four_letter_words::server_state(clients).into()),
         ("outstanding_requests", connections.outstanding().into()),
-        ("avg_latency", Json::Real(totals.latency.mean())),
-        ("max_latency", totals.latency.greatest().into()),
-        ("min_latency", totals.latency.least().into()),
+        ("avg_latency", Json::Float(totals.latency.mean())),
+        ("max_latency", totals.latency.max().into()),
+        ("min_latency", totals.latency.min().into()),
         ("num_alive_client_connections", connections.len().into()),
         ("uptime", clients.uptime().into()),
         ("auth_failed_count", totals.auth_failed.into()),
         ("non_mtlsremote_conn_count", 0_i64.into()),
         ("non_mtlslocal_conn_count", 0_i64.into()),
     ]);
-    let mut given = fields([
+    let mut reply = fields([
         ("version", VERSION.into()),
         ("read_only", clients.is_read_only().into()),
         ("server_stats", Json::Fields(stats)),
         ("client_response", response),
     ]);
     if core.mode() == Mode::Leader {
-        given.push(("proposal_stats".to_owned(), sizes(four_letter_words::proposal_sizes(clients))));
+        reply.push(("proposal_stats".to_owned(), sizes(four_letter_words::proposal_sizes(clients))));
     }
-    given.push(("node_count".to_owned(), tree.node_count().into()));
-    given
+    reply.push(("node_count".to_owned(), tree.node_count().into()));
+    reply
 }
 
-fn sizes(PacketSizes { last, least, greatest }: PacketSizes) -> Json {
+fn sizes(PacketSizes { last, min: least, max: greatest }: PacketSizes) -> Json {
     Json::Fields(fields([
         ("last_buffer_size", last.into()),
         ("min_buffer_size", least.into()),
@@ -328,12 +328,12 @@ fn voting_view(clients: &Clients) -> Fields {
     let servers = clients.core().servers();
     let voters = servers.servers.iter().filter(|(_, server)| !server.observer);
     let view = voters.map(|(id, server)| {
-        let places = |of: fn(&QuorumAndElectionAddress) -> HostPort| {
-            server.addresses.iter().map(|address| of(address).to_string().into()).collect()
+        let addresses = |select: fn(&QuorumAndElectionAddress) -> HostPort| {
+            server.addresses.iter().map(|address| select(address).to_string().into()).collect()
         };
         let server = fields([
-            ("server_addresses", places(QuorumAndElectionAddress::quorum)),
-            ("election_addresses", places(QuorumAndElectionAddress::election)),
+            ("server_addresses", addresses(QuorumAndElectionAddress::quorum)),
+            ("election_addresses", addresses(QuorumAndElectionAddress::election)),
             ("client_address", server.client.as_ref().map_or(String::new(), ToString::to_string).into()),
             ("learner_type", "participant".into()),
         ]);
@@ -354,16 +354,16 @@ fn zab_state(clients: &Clients) -> Fields {
     let Some(me) = servers.servers.get(&config.me()) else {
         return fields([("voting", false.into()), ("zabstate", "".into())]);
     };
-    let place = |of: fn(&QuorumAndElectionAddress) -> HostPort| {
-        me.addresses.first().map_or(String::new(), |address| of(address).to_string())
+    let first_address = |select: fn(&QuorumAndElectionAddress) -> HostPort| {
+        me.addresses.first().map_or(String::new(), |address| select(address).to_string())
     };
-    let last = core.last_told();
+    let last = core.last_reported();
     let state = if core.serving() { "broadcast" } else { "election" };
     fields([
         ("myid", config.id.into()),
         ("is_leader", (core.mode() == Mode::Leader).into()),
-        ("quorum_address", place(QuorumAndElectionAddress::quorum).into()),
-        ("election_address", place(QuorumAndElectionAddress::election).into()),
+        ("quorum_address", first_address(QuorumAndElectionAddress::quorum).into()),
+        ("election_address", first_address(QuorumAndElectionAddress::election).into()),
         ("client_address", config.client_address.map_or(String::new(), |address| address.to_string()).into()),
         ("voting", (!me.observer).into()),
         ("last_zxid", format!("0x{:x}", last.zxid()).into()),
@@ -374,12 +374,12 @@ fn zab_state(clients: &Clients) -> Fields {
 }
 
 /// The URL prefix of the commands.
-pub(super) fn base(clients: &Clients) -> &str {
+pub(super) fn base_path(clients: &Clients) -> &str {
     clients.core().config().admin_path.trim_end_matches('/')
 }
 
 /// Extracts the command name from a URL path. Returns `""` for the prefix itself.
 pub(super) fn command_name<'a>(clients: &Clients, path: &'a str) -> Option<&'a str> {
-    let rest = path.strip_prefix(base(clients))?;
+    let rest = path.strip_prefix(base_path(clients))?;
     if rest.is_empty() { Some("") } else { rest.strip_prefix('/') }
 }

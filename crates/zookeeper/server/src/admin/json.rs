@@ -58,8 +58,8 @@ impl Formatter for JavaFormatter {
 pub(super) enum Json {
     Null,
     Bool(bool),
-    Whole(i64),
-    Real(f64),
+    Integer(i64),
+    Float(f64),
     Text(String),
     List(Vec<Json>),
     Fields(Fields),
@@ -73,8 +73,8 @@ impl Serialize for Json {
         match self {
             Json::Null => serializer.serialize_unit(),
             Json::Bool(value) => serializer.serialize_bool(*value),
-            Json::Whole(value) => serializer.serialize_i64(*value),
-            Json::Real(value) => serializer.serialize_f64(*value),
+            Json::Integer(value) => serializer.serialize_i64(*value),
+            Json::Float(value) => serializer.serialize_f64(*value),
             Json::Text(value) => serializer.serialize_str(value),
             Json::List(values) => serializer.collect_seq(values),
             Json::Fields(fields) => {
@@ -108,13 +108,13 @@ impl From<bool> for Json {
 
 impl From<i64> for Json {
     fn from(value: i64) -> Json {
-        Json::Whole(value)
+        Json::Integer(value)
     }
 }
 
 impl From<u64> for Json {
     fn from(value: u64) -> Json {
-        Json::Whole(i64::try_from(value).unwrap_or(i64::MAX))
+        Json::Integer(i64::try_from(value).unwrap_or(i64::MAX))
     }
 }
 
@@ -140,7 +140,7 @@ mod tests {
 
     #[test]
     fn fields_keep_their_order() {
-        let value = Json::Fields(fields([("b", Json::Whole(1)), ("a", Json::Null), ("c", ["x".into()].into_iter().collect())]));
+        let value = Json::Fields(fields([("b", Json::Integer(1)), ("a", Json::Null), ("c", ["x".into()].into_iter().collect())]));
         assert_eq!(serde_json::to_string(&value).expect("serialize JSON"), r#"{"b":1,"a":null,"c":["x"]}"#);
     }
 }

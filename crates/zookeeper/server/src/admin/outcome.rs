@@ -8,22 +8,22 @@ use tokio::time::sleep;
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// The HTTP status and error message of a failed command.
-pub(super) type Refusal = (StatusCode, String);
+pub(super) type Rejection = (StatusCode, String);
 
-pub(super) fn failed(why: impl ToString) -> Refusal {
-    (StatusCode::INTERNAL_SERVER_ERROR, why.to_string())
+pub(super) fn internal_error(reason: impl ToString) -> Rejection {
+    (StatusCode::INTERNAL_SERVER_ERROR, reason.to_string())
 }
 
 /// The command cannot run on this server or at this time. Nothing was changed.
-pub(super) fn unavailable(why: impl ToString) -> Refusal {
-    (StatusCode::SERVICE_UNAVAILABLE, why.to_string())
+pub(super) fn unavailable(reason: impl ToString) -> Rejection {
+    (StatusCode::SERVICE_UNAVAILABLE, reason.to_string())
 }
 
 /// Polls `condition` for at most `limit`. Returns false on timeout.
-pub(super) async fn until(limit: Duration, has_come: impl Fn() -> bool) -> bool {
-    let begun = Instant::now();
-    while !has_come() {
-        if begun.elapsed() >= limit {
+pub(super) async fn wait_until(limit: Duration, condition: impl Fn() -> bool) -> bool {
+    let started = Instant::now();
+    while !condition() {
+        if started.elapsed() >= limit {
             return false;
         }
         sleep(POLL_INTERVAL).await;

@@ -26,7 +26,7 @@ pub(super) fn status(clients: &Clients) -> String {
         .links
         .all()
         .into_iter()
-        .map(|(peer, state)| json!({ "id": peer.0.to_string(), "state": state, "heard": core.heard(peer) }))
+        .map(|(peer, state)| json!({ "id": peer.0.to_string(), "state": state, "heard": core.received_bytes(peer) }))
         .collect();
     let page = json!({
         "id": core.config().me().to_string(),

@@ -1,7 +1,7 @@
 //! The steps of `restore`, from the first byte of the upload until the ensemble serves the tree. See `protocol_loop::restore` for
 //! the safety argument.
 
-use super::outcome::{Refusal, failed, unavailable, until};
+use super::outcome::{Rejection, internal_error, unavailable, wait_until};
 use crate::disk::UploadedTree;
 use crate::messages::{AdminRequest, PreparedRestore};
 use crate::replica_state::ReplicaThreadState;
@@ -16,69 +16,69 @@ use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
 /// Maximum number of chunks buffered between the network and the disk.
-const PIECES: usize = 4;
+const BUFFERED_CHUNKS_MAX: usize = 4;
 /// Timeout for each chunk of the upload.
-const PIECE_PATIENCE: Duration = Duration::from_secs(30);
+const CHUNK_TIMEOUT: Duration = Duration::from_secs(30);
 /// Number of zxids reserved for transactions that arrive while the snapshot is written. The snapshot's zxid comes after them.
 const ZXID_GAP: u64 = 1 << 24;
 /// Maximum number of epochs that a snapshot may be ahead. Peers reject much larger epoch jumps.
 const EPOCHS_AHEAD_MAX: u64 = 1 << 20;
 /// Retry interval for leadership transfer requests. Each transfer costs an election, so at most `TRANSFERS_MAX` leaders are
 /// tried.
-const TRANSFER_RETRY: Duration = Duration::from_millis(200);
+const TRANSFER_RETRY_INTERVAL: Duration = Duration::from_millis(200);
 const TRANSFERS_MAX: usize = 10;
 
 /// Replaces the ensemble's tree with the uploaded snapshot. Returns the zxid assigned to it.
-pub(super) async fn restore(core: &ReplicaThreadState, body: &mut Incoming) -> Result<Position, Refusal> {
-    core.shared.may_begin_restore(core.config().me()).map_err(unavailable)?;
+pub(super) async fn restore(core: &ReplicaThreadState, body: &mut Incoming) -> Result<Position, Rejection> {
+    core.shared.check_restore_preconditions(core.config().me()).map_err(unavailable)?;
     let upload = receive(core, body).await?;
-    let (led, position) = match choose_zxid(core, upload.latest).await {
-        Ok(place) => place,
-        Err(refusal) => {
+    let (leader_epoch, position) = match choose_zxid(core, upload.latest).await {
+        Ok(chosen) => chosen,
+        Err(rejection) => {
             spawn_blocking(move || drop(upload));
-            return Err(refusal);
+            return Err(rejection);
         }
     };
-    let (beyond, config) = (upload.latest.epoch, core.tree().config_node());
-    let snapshot = core.uploads.seal(upload, position, config).await.map_err(failed)?.map_err(failed)?;
-    let (installs, (tell, told)) = (core.installs.get(), oneshot::channel());
-    core.order(AdminRequest::Replace(PreparedRestore { snapshot, led, beyond, tell }));
-    told.await.map_err(|_| failed("server is shutting down"))?.map_err(unavailable)?;
-    confirm(core, installs).await?;
+    let (snapshot_epoch, config) = (upload.latest.epoch, core.tree().config_node());
+    let snapshot = core.uploads.seal(upload, position, config).await.map_err(internal_error)?.map_err(internal_error)?;
+    let (installs, (reply, receiver)) = (core.installs.get(), oneshot::channel());
+    core.admin_request(AdminRequest::Replace(PreparedRestore { snapshot, leader_epoch, snapshot_epoch, reply }));
+    receiver.await.map_err(|_| internal_error("server is shutting down"))?.map_err(unavailable)?;
+    wait_for_commit(core, installs).await?;
     Ok(position)
 }
 
-async fn receive(core: &ReplicaThreadState, body: &mut Incoming) -> Result<UploadedTree, Refusal> {
-    let (most, why) = bytes_max(core);
-    let too_large = || (StatusCode::PAYLOAD_TOO_LARGE, format!("snapshot exceeds the limit of {most} bytes ({why})"));
-    if body.size_hint().lower() > most {
+async fn receive(core: &ReplicaThreadState, body: &mut Incoming) -> Result<UploadedTree, Rejection> {
+    let (limit, limit_source) = bytes_max(core);
+    let too_large = || (StatusCode::PAYLOAD_TOO_LARGE, format!("snapshot exceeds the limit of {limit} bytes ({limit_source})"));
+    if body.size_hint().lower() > limit {
         return Err(too_large());
     }
-    let (feed, pieces) = mpsc::channel(PIECES);
-    let reading = core.uploads.read(pieces);
-    let mut count = 0;
-    let arrived = loop {
-        let piece = match timeout(PIECE_PATIENCE, body.frame()).await {
+    let (sender, chunks) = mpsc::channel(BUFFERED_CHUNKS_MAX);
+    let reader = core.uploads.read(chunks);
+    let mut received_bytes = 0;
+    let receive_result = loop {
+        let chunk = match timeout(CHUNK_TIMEOUT, body.frame()).await {
             Ok(None) => break Ok(()),
             Ok(Some(Ok(frame))) => frame.into_data().unwrap_or_default(),
-            Ok(Some(Err(_))) | Err(_) => break Err(failed(format!("upload interrupted after {count} bytes"))),
+            Ok(Some(Err(_))) | Err(_) => break Err(internal_error(format!("upload interrupted after {received_bytes} bytes"))),
         };
-        count += piece.len() as u64;
-        if count > most {
+        received_bytes += chunk.len() as u64;
+        if received_bytes > limit {
             break Err(too_large());
         }
-        if feed.send(piece).await.is_err() {
+        if sender.send(chunk).await.is_err() {
             // The reader has failed. Its error is reported below.
             break Ok(());
         }
     };
-    drop(feed);
-    let upload = reading.await.map_err(failed)?;
-    if let Err(refusal) = arrived {
+    drop(sender);
+    let upload = reader.await.map_err(internal_error)?;
+    if let Err(rejection) = receive_result {
         spawn_blocking(move || drop(upload));
-        return Err(refusal);
+        return Err(rejection);
     }
-    upload.map_err(failed)
+    upload.map_err(internal_error)
 }
 
 /// The maximum upload size and the source of that limit. A full disk would stop the server.
@@ -90,65 +90,64 @@ fn bytes_max(core: &ReplicaThreadState) -> (u64, &'static str) {
 }
 
 /// Acquires leadership. Returns the leader's epoch and the zxid to assign to a tree whose last transaction is `latest`.
-async fn choose_zxid(core: &ReplicaThreadState, latest: Position) -> Result<(u64, Position), Refusal> {
+async fn choose_zxid(core: &ReplicaThreadState, latest: Position) -> Result<(u64, Position), Rejection> {
     let accepted = core.protocol().accepted_epoch;
     if latest.epoch > accepted && latest.epoch > (accepted + EPOCHS_AHEAD_MAX).min(i32::MAX as u64 - EPOCHS_AHEAD_MAX) {
-        return Err(failed(format!(
-            "snapshot zxid 0x{:x} is too far ahead of the ensemble's epoch",
-            latest.zxid()
-        )));
+        return Err(internal_error(format!("snapshot zxid 0x{:x} is too far ahead of the ensemble's epoch", latest.zxid())));
     }
-    lead(core).await;
+    acquire_leadership(core).await;
     // Observers reconnect shortly after the voters.
-    until(core.config().sync_timeout(), || {
-        core.shared.may_begin_restore(core.config().me()).is_err() || core.shared.may_restore(core.config().me()).is_ok()
+    wait_until(core.config().sync_timeout(), || {
+        core.shared.check_restore_preconditions(core.config().me()).is_err()
+            || core.shared.check_restore_allowed(core.config().me()).is_ok()
     })
     .await;
-    core.shared.may_restore(core.config().me()).map_err(unavailable)?;
+    core.shared.check_restore_allowed(core.config().me()).map_err(unavailable)?;
     let protocol = core.protocol();
-    let led = protocol.established;
-    let led = led.ok_or_else(|| unavailable("this server did not become the leader: send the snapshot to the current leader"))?;
-    let index = protocol.last.max(Position::new(led, 0)).index + ZXID_GAP;
-    let own = Position::new(led, index.min(u64::from(u32::MAX) - 1));
+    let leader_epoch = protocol.established;
+    let leader_epoch = leader_epoch
+        .ok_or_else(|| unavailable("this server did not become the leader: send the snapshot to the current leader"))?;
+    let index = protocol.last.max(Position::new(leader_epoch, 0)).index + ZXID_GAP;
+    let local = Position::new(leader_epoch, index.min(u64::from(u32::MAX) - 1));
     // No other server uses a standalone server's epoch, so it can continue from the snapshot's zxid, as Java does.
-    Ok((led, if core.config().is_standalone() { own.max(latest) } else { own }))
+    Ok((leader_epoch, if core.config().is_standalone() { local.max(latest) } else { local }))
 }
 
 /// Requests leadership transfers until this server is the leader or `initLimit` expires.
-async fn lead(core: &ReplicaThreadState) {
-    let leads = || core.serving() && core.protocol().established.is_some();
-    let (begun, mut asked) = (Instant::now(), SmallSet::new());
-    while !leads() && asked.len() < TRANSFERS_MAX && begun.elapsed() < core.config().init_timeout() {
+async fn acquire_leadership(core: &ReplicaThreadState) {
+    let is_leader = || core.serving() && core.protocol().established.is_some();
+    let (started, mut tried_epochs) = (Instant::now(), SmallSet::new());
+    while !is_leader() && tried_epochs.len() < TRANSFERS_MAX && started.elapsed() < core.config().init_timeout() {
         if core.serving() {
-            asked.insert(core.status().epoch);
-            core.order(AdminRequest::Lead);
+            tried_epochs.insert(core.status().epoch);
+            core.admin_request(AdminRequest::AcquireLeadership);
         }
-        until(TRANSFER_RETRY, leads).await;
+        wait_until(TRANSFER_RETRY_INTERVAL, is_leader).await;
     }
 }
 
 /// Waits until the snapshot is committed. A server serves only a history that a quorum has synced, and only a snapshot from a
 /// leader can replace the restored one. `installs` is the number of snapshots installed before the restore.
-async fn confirm(core: &ReplicaThreadState, installs: u64) -> Result<(), Refusal> {
+async fn wait_for_commit(core: &ReplicaThreadState, installs: u64) -> Result<(), Rejection> {
     // Allow `initLimit` for the election and for each of the three steps that follow.
-    if !until(core.config().init_timeout() * 4, || core.serving()).await {
-        return Err(failed(
+    if !wait_until(core.config().init_timeout() * 4, || core.serving()).await {
+        return Err(internal_error(
             "snapshot installed on this server, but replication to a quorum timed out. It may still take effect: retry the \
              restore once the ensemble is serving",
         ));
     }
     if core.installs.get() != installs {
-        return Err(failed(
+        return Err(internal_error(
             "another server became the leader during the restore and may have kept the old data: retry the restore",
         ));
     }
     // Wait for the learners, because operators move on to the next server immediately. A slower learner serves no clients until
     // it has the snapshot. Observers attached to followers never connect to the leader.
-    let comes_here = |id| core.config().observer_master_port.is_none() || core.protocol().voters.contains(&id);
-    let has_come = |id| core.learners().iter().any(|it| it.id == id && it.synced);
-    let is_missed = |id| comes_here(id) && core.shared.links.to(id) == LinkState::Up && !has_come(id);
-    until(core.config().sync_timeout(), || {
-        core.protocol().established.is_none() || !core.shared.others(core.config().me()).into_iter().any(is_missed)
+    let connects_to_leader = |id| core.config().observer_master_port.is_none() || core.protocol().voters.contains(&id);
+    let is_synced = |id| core.learners().iter().any(|learner| learner.id == id && learner.synced);
+    let is_pending = |id| connects_to_leader(id) && core.shared.links.state_of(id) == LinkState::Up && !is_synced(id);
+    wait_until(core.config().sync_timeout(), || {
+        core.protocol().established.is_none() || !core.shared.peers(core.config().me()).into_iter().any(is_pending)
     })
     .await;
     Ok(())

@@ -1,26 +1,26 @@
 //! `/quorate/`: an HTML status page with this server's view of the ensemble. It shows protocol activity, but no znodes, data or
 //! sessions.
 
-use super::body::{ResponseBody, text_of};
+use super::body::{ResponseBody, text_response};
 use super::page;
 use crate::clients::Clients;
 use consensus::{NodeId, Position, Role, SmallMap};
 use hyper::header::{HeaderName, HeaderValue};
 use hyper::{Method, Request, Response, StatusCode};
-use runtime::page::{ClusterView, EventText, HEADERS, Link, LinkState, Member, Vote, at, wall_ms};
+use runtime::page::{ClusterView, EventText, HEADERS, Link, LinkState, Member, Vote, route, wall_ms};
 use std::rc::Rc;
 
 /// Returns `None` if the request is not for the status page.
-pub(super) async fn answer<B>(clients: &Rc<Clients>, request: &Request<B>) -> Option<Response<ResponseBody>> {
+pub(super) async fn response<B>(clients: &Rc<Clients>, request: &Request<B>) -> Option<Response<ResponseBody>> {
     if ![Method::GET, Method::HEAD].contains(request.method()) {
         return None;
     }
-    let part = at(request.uri().path(), async || view(clients)).await?;
-    let mut answer = text_of(clients, StatusCode::OK, part.kind, part.text.into_owned());
+    let resource = route(request.uri().path(), async || view(clients)).await?;
+    let mut response = text_response(clients, StatusCode::OK, resource.content_type, resource.text.into_owned());
     for (name, value) in HEADERS {
-        answer.headers_mut().insert(HeaderName::from_static(name), HeaderValue::from_static(value));
+        response.headers_mut().insert(HeaderName::from_static(name), HeaderValue::from_static(value));
     }
-    Some(answer)
+    Some(response)
 }
 
 /// Builds this server's view of the ensemble. Servers are named by their ids.
@@ -28,9 +28,9 @@ fn view(clients: &Clients) -> ClusterView {
     let (core, now) = (clients.core(), wall_ms());
     let (status, protocol, me) = (core.status(), core.protocol(), core.config().me());
     let zxid = |position: Position| format!("0x{:x}", position.zxid());
-    let leads = core.serving() && status.role == Role::Leader;
+    let is_leader = core.serving() && status.role == Role::Leader;
     let learners: SmallMap<NodeId, zab::LearnerStatus> = protocol.learners.iter().copied().collect();
-    let own = Member {
+    let local = Member {
         name: me.to_string(),
         role: page::role(core).to_owned(),
         era: Some(status.epoch),
@@ -39,27 +39,30 @@ fn view(clients: &Clients) -> ClusterView {
         why: Some("this page shows the view of this server".to_owned()),
         ..Member::default()
     };
-    let (mut members, mut links) = (vec![own], Vec::new());
+    let (mut members, mut links) = (vec![local], Vec::new());
     for &id in core.servers().servers.keys().filter(|&&id| id != me) {
-        let (state, learner) = (core.shared.links.to(id), learners.get(&id));
-        links.push(Link { between: [me.to_string(), id.to_string()], state, heard: core.heard(id) });
+        let (state, learner) = (core.shared.links.state_of(id), learners.get(&id));
+        links.push(Link { between: [me.to_string(), id.to_string()], state, heard: core.received_bytes(id) });
         members.push(Member {
             name: id.to_string(),
-            role: role_of(state, learner, status.leader == Some(id)).to_owned(),
+            role: peer_role(state, learner, status.leader == Some(id)).to_owned(),
             numbers: [learner.map(|learner| zxid(learner.acked)).unwrap_or_default(), String::new()],
-            follows: (leads && learner.is_some()).then(|| me.to_string()),
-            why: Some(in_words(state).to_owned()),
+            follows: (is_leader && learner.is_some()).then(|| me.to_string()),
+            why: Some(describe_link(state).to_owned()),
             ..Member::default()
         });
     }
     members.sort_by_key(|member| member.name.parse::<u64>().ok());
     let decisions = core.decisions();
-    let votes = decisions.iter().filter_map(|told| {
-        let (candidate, yes) = told.event.vote()?;
-        Some(Vote { at: told.wall_ms, from: me.to_string(), to: candidate.to_owned(), yes })
+    let votes = decisions.iter().filter_map(|decision| {
+        let (candidate, granted) = decision.event.vote()?;
+        Some(Vote { at: decision.wall_ms, from: me.to_string(), to: candidate.to_owned(), yes: granted })
     });
-    let story =
-        decisions.iter().map(|told| EventText { at: told.wall_ms, text: format!("server {me}: {}", told.text), routine: false });
+    let events = decisions.iter().map(|decision| EventText {
+        at: decision.wall_ms,
+        text: format!("server {me}: {}", decision.text),
+        routine: false,
+    });
     ClusterView {
         title: format!("server {me}, ZooKeeper"),
         now,
@@ -68,15 +71,15 @@ fn view(clients: &Clients) -> ClusterView {
         members,
         links,
         votes: votes.filter(|vote| vote.is_fresh(now) && vote.from != vote.to).collect(),
-        story: story.collect(),
-        reigns: core.reigns.borrow().all(),
+        story: events.collect(),
+        reigns: core.leader_history.borrow().all(),
     }
 }
 
 /// A peer's role, as far as this server knows.
-fn role_of(link: LinkState, learner: Option<&zab::LearnerStatus>, leads: bool) -> &'static str {
+fn peer_role(link: LinkState, learner: Option<&zab::LearnerStatus>, is_leader: bool) -> &'static str {
     match (learner, link) {
-        _ if leads => "leader",
+        _ if is_leader => "leader",
         (Some(learner), _) if learner.observer => "observer",
         (Some(learner), _) if learner.synced => "follower",
         (Some(_), _) => "synchronizing",
@@ -86,7 +89,7 @@ fn role_of(link: LinkState, learner: Option<&zab::LearnerStatus>, leads: bool) -
     }
 }
 
-fn in_words(link: LinkState) -> &'static str {
+fn describe_link(link: LinkState) -> &'static str {
     match link {
         LinkState::Up => "connected",
         LinkState::Refused => "connection refused",

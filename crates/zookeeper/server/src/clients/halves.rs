@@ -28,21 +28,21 @@ pub(super) enum Writer {
 }
 
 /// Splits a socket owned by this thread.
-pub(super) fn of_stream(stream: ClientStream) -> (Reader, Writer) {
+pub(super) fn from_stream(stream: ClientStream) -> (Reader, Writer) {
     match stream {
         ClientStream::Plain(socket) => {
             let (reader, writer) = socket.into_split();
             (Reader::Plain(reader), Writer::Plain(writer))
         }
-        ClientStream::Secure(secured) => {
-            let socket = Rc::new(ClientOrPeerSocket::secure(*secured));
+        ClientStream::Secure(tls_stream) => {
+            let socket = Rc::new(ClientOrPeerSocket::secure(*tls_stream));
             (Reader::Secure(socket.clone()), Writer::Secure(socket))
         }
     }
 }
 
 /// Creates the halves for a socket owned by a socket thread.
-pub(super) fn of_mailbox(mailbox: Arc<Mailbox>) -> (Reader, Writer) {
+pub(super) fn from_mailbox(mailbox: Arc<Mailbox>) -> (Reader, Writer) {
     (Reader::Relayed(mailbox.clone()), Writer::Relayed(mailbox))
 }
 
@@ -81,11 +81,11 @@ impl Writer {
     }
 
     /// Polls for write readiness. Errors surface on the next send.
-    pub(super) fn poll_room(&self, context: &mut Context<'_>) -> Poll<()> {
+    pub(super) fn poll_writable(&self, context: &mut Context<'_>) -> Poll<()> {
         match self {
             Writer::Plain(writer) => writer.as_ref().poll_write_ready(context).map(drop),
             Writer::Secure(socket) => socket.poll_write_ready(context).map(drop),
-            Writer::Relayed(mailbox) => mailbox.poll_room(context),
+            Writer::Relayed(mailbox) => mailbox.poll_writable(context),
         }
     }
 }
@@ -95,8 +95,8 @@ impl Drop for Writer {
         match self {
             // `OwnedWriteHalf` shuts down on drop.
             Writer::Plain(_) => {}
-            Writer::Secure(socket) => socket.hang_up(),
-            Writer::Relayed(mailbox) => mailbox.hang_up(),
+            Writer::Secure(socket) => socket.shutdown_write(),
+            Writer::Relayed(mailbox) => mailbox.shutdown(),
         }
     }
 }
@@ -104,7 +104,7 @@ impl Drop for Writer {
 fn write(output: &mut BytesMut, try_write: &dyn Fn(&[u8]) -> io::Result<usize>) -> SendResult {
     while !output.is_empty() {
         match try_write(output) {
-            Err(error) if error.kind() == ErrorKind::WouldBlock => return SendResult::Part,
+            Err(error) if error.kind() == ErrorKind::WouldBlock => return SendResult::Partial,
             Ok(0) | Err(_) => return SendResult::Broken,
             Ok(sent) => output.advance(sent),
         }

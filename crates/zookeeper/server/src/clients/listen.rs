@@ -24,41 +24,41 @@ use tokio::task::yield_now;
 use tracing::{info, warn};
 
 /// File descriptors reserved for the transaction log, snapshots, peers and the runtime.
-const RESERVED: usize = 150;
+const RESERVED_FDS: usize = 150;
 /// File descriptors reserved for the runtime of each additional thread.
-const RESERVED_PER_THREAD: usize = 4;
+const RESERVED_FDS_PER_THREAD: usize = 4;
 /// Minimum connection limit, even if the descriptor limit is below the reserve.
 const CLIENTS_MIN: usize = 16;
 /// Upper bound of the connection limit, beyond any realistic descriptor limit.
 const CLIENTS_MAX: usize = 1 << 20;
 /// Maximum connections on a TLS-enabled port that have neither finished the handshake nor sent plaintext.
-const GREETING_MAX: usize = 1000;
+const HANDSHAKES_MAX: usize = 1000;
 /// Delay after a failed `accept`.
-const PAUSE: Duration = Duration::from_millis(100);
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// The total client connection limit: `configured` (0 means unlimited), capped by the available file descriptors.
-pub(crate) fn open_files(wanted: usize, threads: NonZeroUsize) -> usize {
+pub(crate) fn connection_limit(configured: usize, threads: NonZeroUsize) -> usize {
     let files = raise_open_files_max().and_then(|files| usize::try_from(files).ok()).unwrap_or(CLIENTS_MAX);
-    let reserved = RESERVED + RESERVED_PER_THREAD * (threads.get() - 1 + usize::from(loops_have_own_threads(threads)));
-    let possible = files.saturating_sub(reserved).clamp(CLIENTS_MIN, CLIENTS_MAX);
-    if wanted == 0 { possible } else { possible.min(wanted) }
+    let reserved = RESERVED_FDS + RESERVED_FDS_PER_THREAD * (threads.get() - 1 + usize::from(loops_have_own_threads(threads)));
+    let available = files.saturating_sub(reserved).clamp(CLIENTS_MIN, CLIENTS_MAX);
+    if configured == 0 { available } else { available.min(configured) }
 }
 
 /// Accepts clients on the plaintext and TLS ports, and starts the tasks that maintain their connections.
 pub(crate) fn serve(clients: &Rc<Clients>, plain: Option<ReservedPort>, secure: Option<ReservedPort>) -> Result<(), StartError> {
     let (core, panic_watch) = (&clients.core, &clients.core.panic_watch);
     let tls = &core.config().client_tls;
-    let tls_at_both = tls.clone().filter(|tls| tls.is_everywhere).map_or(Encryption::None, Encryption::Optional);
-    let tls_alone = tls.clone().map_or(Encryption::None, Encryption::Required);
-    for (port, encryption) in [(plain, tls_at_both), (secure, tls_alone)] {
+    let plain_port_mode = tls.clone().filter(|tls| tls.port_unification).map_or(Encryption::None, Encryption::Optional);
+    let secure_port_mode = tls.clone().map_or(Encryption::None, Encryption::Required);
+    for (port, encryption) in [(plain, plain_port_mode), (secure, secure_port_mode)] {
         if let Some(port) = port {
             let listener = port.listen(core.config().client_backlog)?;
             spawn_local(panic_watch.task(accept(clients.clone(), listener, encryption)));
         }
     }
-    spawn_local(panic_watch.task(watch_over(clients.clone())));
-    spawn_local(panic_watch.task(tidy_up(clients.clone())));
-    spawn_local(panic_watch.task(super::kerberos_auth::attend(clients.clone())));
+    spawn_local(panic_watch.task(close_idle_connections(clients.clone())));
+    spawn_local(panic_watch.task(sweep_watches(clients.clone())));
+    spawn_local(panic_watch.task(super::kerberos_auth::dispatch_tokens(clients.clone())));
     Ok(())
 }
 
@@ -77,10 +77,10 @@ struct HandshakeCountGuard(HandshakesPerIp, IpAddr);
 
 impl HandshakeCountGuard {
     /// Returns `None` if `address` has reached `limit`. A limit of 0 means unlimited.
-    fn new(counts: &HandshakesPerIp, address: IpAddr, most: usize) -> Option<HandshakeCountGuard> {
-        let mut known = counts.borrow_mut();
-        let count = known.entry(address).or_default();
-        if most > 0 && *count >= most {
+    fn new(counts: &HandshakesPerIp, address: IpAddr, limit: usize) -> Option<HandshakeCountGuard> {
+        let mut per_ip = counts.borrow_mut();
+        let count = per_ip.entry(address).or_default();
+        if limit > 0 && *count >= limit {
             return None;
         }
         *count += 1;
@@ -109,8 +109,8 @@ async fn accept(clients: Rc<Clients>, listener: TcpListener, encryption: Encrypt
             Encryption::Required(_) => info!(%address, "listening for clients (TLS)"),
         }
     }
-    let (encryption, greeting) = (Rc::new(encryption), Arc::new(Semaphore::new(GREETING_MAX)));
-    let greeting_of = Rc::default();
+    let (encryption, handshake_permits) = (Rc::new(encryption), Arc::new(Semaphore::new(HANDSHAKES_MAX)));
+    let handshakes_per_ip = Rc::default();
     let mut stopping = clients.stopping.subscribe();
     loop {
         let accepted = tokio::select! {
@@ -123,8 +123,8 @@ async fn accept(clients: Rc<Clients>, listener: TcpListener, encryption: Encrypt
                 let (tls, is_optional) = match &*encryption {
                     Encryption::None => {
                         let halves = match &clients.threads {
-                            Some(threads) => halves::of_mailbox(threads.serve(stream, address, None)),
-                            None => halves::of_stream(ClientStream::Plain(stream)),
+                            Some(threads) => halves::from_mailbox(threads.serve(stream, address, None)),
+                            None => halves::from_stream(ClientStream::Plain(stream)),
                         };
                         spawn_local(socket_task::serve(clients.clone(), halves, address, None));
                         continue;
@@ -133,32 +133,32 @@ async fn accept(clients: Rc<Clients>, listener: TcpListener, encryption: Encrypt
                     Encryption::Required(tls) => (tls.clone(), false),
                 };
                 // Limit pending handshakes per address, so that idle connections cannot starve other clients.
-                let of_address = clients.core.config().max_client_connections as usize;
-                let Some(one) = HandshakeCountGuard::new(&greeting_of, address.ip(), of_address) else { continue };
-                let place = tokio::select! {
+                let per_ip_limit = clients.core.config().max_client_connections as usize;
+                let Some(guard) = HandshakeCountGuard::new(&handshakes_per_ip, address.ip(), per_ip_limit) else { continue };
+                let permit = tokio::select! {
                     _ = stopping.wait_for(|&stopping| stopping) => return,
-                    place = greeting.clone().acquire_owned() => place,
+                    permit = handshake_permits.clone().acquire_owned() => permit,
                 };
                 let clients = clients.clone();
                 spawn_local(async move {
-                    let admitted = admit(&clients, stream, address, tls, is_optional).await;
-                    drop((place, one));
-                    match admitted {
-                        Ok((halves, shown)) => socket_task::serve(clients, halves, address, shown).await,
-                        Err(error) => clients.refused(address, &error),
+                    let result = handshake(&clients, stream, address, tls, is_optional).await;
+                    drop((permit, guard));
+                    match result {
+                        Ok((halves, certificate)) => socket_task::serve(clients, halves, address, certificate).await,
+                        Err(error) => clients.on_handshake_failed(address, &error),
                     }
                 });
             }
             Err(error) => {
                 warn!(%error, "failed to accept a client connection");
-                tokio::time::sleep(PAUSE).await;
+                tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
             }
         }
     }
 }
 
 /// Performs the TLS handshake on the thread that will own the socket.
-async fn admit(
+async fn handshake(
     clients: &Clients,
     socket: TcpStream,
     address: SocketAddr,
@@ -166,18 +166,18 @@ async fn admit(
     is_optional: bool,
 ) -> io::Result<((Reader, Writer), Option<VerifiedPeerCertificate>)> {
     let Some(threads) = &clients.threads else {
-        let (stream, shown) = tls.admit(socket, address, is_optional).await?;
-        return Ok((halves::of_stream(stream), shown));
+        let (stream, certificate) = tls.accept(socket, address, is_optional).await?;
+        return Ok((halves::from_stream(stream), certificate));
     };
     let mailbox = threads.serve(socket, address, Some((tls, is_optional)));
-    let halves = halves::of_mailbox(mailbox.clone());
-    Ok((halves, poll_fn(|context| mailbox.poll_admission(context)).await?))
+    let halves = halves::from_mailbox(mailbox.clone());
+    Ok((halves, poll_fn(|context| mailbox.poll_handshake(context)).await?))
 }
 
 /// Removes the watches of disconnected clients in batches, yielding between them.
-async fn tidy_up(clients: Rc<Clients>) {
+async fn sweep_watches(clients: Rc<Clients>) {
     loop {
-        clients.chores.notified().await;
+        clients.cleanup_needed.notified().await;
         while clients.sweep() {
             yield_now().await;
         }
@@ -185,14 +185,14 @@ async fn tidy_up(clients: Rc<Clients>) {
 }
 
 /// Closes idle connections twice per tick.
-async fn watch_over(clients: Rc<Clients>) {
+async fn close_idle_connections(clients: Rc<Clients>) {
     let mut ticks = tokio::time::interval((clients.core.config().tick / 2).max(Duration::from_millis(1)));
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut stopping = clients.stopping.subscribe();
     loop {
         tokio::select! {
             _ = stopping.wait_for(|&stopping| stopping) => return,
-            _ = ticks.tick() => clients.close_silent(),
+            _ = ticks.tick() => clients.close_idle(),
         }
     }
 }

@@ -18,14 +18,14 @@ pub(super) struct Mailbox(Mutex<State>);
 #[derive(Default)]
 struct State {
     relay: ConnectionRelay,
-    admission: Option<HandshakeOutcome>,
+    handshake: Option<HandshakeOutcome>,
     server: ServerSideConnectionState,
     /// The client has closed its write side.
     has_input_ended: bool,
     /// All output has been written to the socket, or the socket has failed.
     has_output_ended: bool,
-    server_task: Option<Waker>,
-    client_task: Option<Waker>,
+    server_waker: Option<Waker>,
+    client_waker: Option<Waker>,
 }
 
 /// The state of a connection on the server's thread.
@@ -34,19 +34,19 @@ pub(super) enum ServerSideConnectionState {
     #[default]
     Open,
     /// The server has no more output. Pending output is still flushed.
-    HungUp,
+    ShutDown,
     /// The socket may be closed without flushing.
     Closed,
 }
 
 /// Methods called on the server's thread.
 impl Mailbox {
-    pub(super) fn poll_admission(&self, context: &Context<'_>) -> Poll<HandshakeOutcome> {
+    pub(super) fn poll_handshake(&self, context: &Context<'_>) -> Poll<HandshakeOutcome> {
         let mut state = self.lock();
-        match state.admission.take() {
-            Some(admission) => Poll::Ready(admission),
+        match state.handshake.take() {
+            Some(handshake) => Poll::Ready(handshake),
             None if state.has_input_ended => Poll::Ready(Err(ErrorKind::UnexpectedEof.into())),
-            None => state.server_waits(context),
+            None => state.park_server(context),
         }
     }
 
@@ -54,7 +54,7 @@ impl Mailbox {
     pub(super) fn poll_input(&self, context: &Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<()> {
         let mut state = self.lock();
         if !state.relay.has_input() && !state.has_input_ended {
-            return state.server_waits(context);
+            return state.park_server(context);
         }
         let was_full = !state.relay.wants_input();
         let input = state.relay.take_input(buffer.remaining());
@@ -74,9 +74,9 @@ impl Mailbox {
         result
     }
 
-    pub(super) fn poll_room(&self, context: &Context<'_>) -> Poll<()> {
+    pub(super) fn poll_writable(&self, context: &Context<'_>) -> Poll<()> {
         let mut state = self.lock();
-        if state.relay.has_room() || state.has_output_ended { Poll::Ready(()) } else { state.server_waits(context) }
+        if state.relay.has_output_capacity() || state.has_output_ended { Poll::Ready(()) } else { state.park_server(context) }
     }
 
     pub(super) fn take_reads(&self) -> Option<RelayedReads> {
@@ -88,26 +88,26 @@ impl Mailbox {
     }
 
     /// Signals the end of the output.
-    pub(super) fn hang_up(&self) {
-        self.end(ServerSideConnectionState::HungUp);
+    pub(super) fn shutdown(&self) {
+        self.set_server_state(ServerSideConnectionState::ShutDown);
     }
 
     /// Ready once all output queued before [`Mailbox::shutdown`] has been written, or the socket has failed.
-    pub(super) fn poll_sent(&self, context: &Context<'_>) -> Poll<()> {
+    pub(super) fn poll_flushed(&self, context: &Context<'_>) -> Poll<()> {
         let mut state = self.lock();
-        if state.has_output_ended { Poll::Ready(()) } else { state.server_waits(context) }
+        if state.has_output_ended { Poll::Ready(()) } else { state.park_server(context) }
     }
 
     /// Closes the socket, discarding unsent output.
     pub(super) fn close(&self) {
-        self.end(ServerSideConnectionState::Closed);
+        self.set_server_state(ServerSideConnectionState::Closed);
     }
 
-    fn end(&self, stage: ServerSideConnectionState) {
+    fn set_server_state(&self, server_state: ServerSideConnectionState) {
         let mut state = self.lock();
         state.relay.revoke_permit();
         if state.server != ServerSideConnectionState::Closed {
-            state.server = stage;
+            state.server = server_state;
         }
         wake_client(state, true);
     }
@@ -115,9 +115,9 @@ impl Mailbox {
 
 /// Methods called on the socket thread.
 impl Mailbox {
-    pub(super) fn admit(&self, admission: HandshakeOutcome) {
+    pub(super) fn finish_handshake(&self, handshake: HandshakeOutcome) {
         let mut state = self.lock();
-        state.admission = Some(admission);
+        state.handshake = Some(handshake);
         wake_server(state, true);
     }
 
@@ -138,14 +138,14 @@ impl Mailbox {
     /// of these changes.
     pub(super) fn exchange(&self, context: &Context<'_>, output: &mut BytesMut) -> (ServerSideConnectionState, bool) {
         let mut state = self.lock();
-        state.client_task.get_or_insert_with(|| context.waker().clone());
-        let makes_room = output.is_empty() && !state.relay.has_room();
+        state.client_waker.get_or_insert_with(|| context.waker().clone());
+        let frees_capacity = output.is_empty() && !state.relay.has_output_capacity();
         if output.is_empty() {
             state.relay.take_output(output);
         }
-        let seen = (state.server, state.relay.wants_input() && !state.has_input_ended);
-        wake_server(state, makes_room);
-        seen
+        let result = (state.server, state.relay.wants_input() && !state.has_input_ended);
+        wake_server(state, frees_capacity);
+        result
     }
 
     pub(super) fn end_input(&self) {
@@ -168,21 +168,21 @@ impl Mailbox {
 }
 
 impl State {
-    fn server_waits<T>(&mut self, context: &Context<'_>) -> Poll<T> {
-        self.server_task = Some(context.waker().clone());
+    fn park_server<T>(&mut self, context: &Context<'_>) -> Poll<T> {
+        self.server_waker = Some(context.waker().clone());
         Poll::Pending
     }
 }
 
 // Release the lock first, or the woken task would block on it.
-fn wake_server(mut state: MutexGuard<'_, State>, has_news: bool) {
-    let task = state.server_task.take_if(|_| has_news);
+fn wake_server(mut state: MutexGuard<'_, State>, should_wake: bool) {
+    let waker = state.server_waker.take_if(|_| should_wake);
     drop(state);
-    task.into_iter().for_each(Waker::wake);
+    waker.into_iter().for_each(Waker::wake);
 }
 
-fn wake_client(mut state: MutexGuard<'_, State>, has_news: bool) {
-    let task = state.client_task.take_if(|_| has_news);
+fn wake_client(mut state: MutexGuard<'_, State>, should_wake: bool) {
+    let waker = state.client_waker.take_if(|_| should_wake);
     drop(state);
-    task.into_iter().for_each(Waker::wake);
+    waker.into_iter().for_each(Waker::wake);
 }

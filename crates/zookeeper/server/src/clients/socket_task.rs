@@ -22,11 +22,11 @@ use zookeeper_member::{ConnectionId, ReadPermit, RelayedReads, SendResult};
 
 /// Timeout for the client to close its side after the server's shutdown. Closing earlier, with unread input, could make the
 /// kernel discard the last reply.
-const FAREWELL_PATIENCE: Duration = Duration::from_secs(1);
+const LINGER_TIMEOUT: Duration = Duration::from_secs(1);
 /// Timeout for the socket thread to flush the remaining output.
-const MAILBOX_PATIENCE: Duration = Duration::from_secs(10);
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum reads from one client before yielding to other tasks.
-pub(super) const READS_PER_TURN: usize = 4;
+pub(super) const READS_PER_POLL: usize = 4;
 
 /// The write side of a connection's socket.
 pub(super) struct SocketWriter {
@@ -39,11 +39,11 @@ pub(super) struct SocketWriter {
     /// The connection has deferred work.
     has_more: Cell<bool>,
     /// Reading is paused for backpressure.
-    is_deaf: Cell<bool>,
+    is_read_paused: Cell<bool>,
     /// The task was notified while it was running.
-    has_missed_wink: Cell<bool>,
+    is_notified: Cell<bool>,
     /// Set while the socket task is parked.
-    task: RefCell<Option<Waker>>,
+    waker: RefCell<Option<Waker>>,
 }
 
 impl SocketWriter {
@@ -53,9 +53,9 @@ impl SocketWriter {
             mailbox,
             is_full: Cell::new(false),
             has_more: Cell::new(false),
-            is_deaf: Cell::new(false),
-            has_missed_wink: Cell::new(false),
-            task: RefCell::default(),
+            is_read_paused: Cell::new(false),
+            is_notified: Cell::new(false),
+            waker: RefCell::default(),
         }
     }
 
@@ -64,11 +64,11 @@ impl SocketWriter {
         let writer = self.writer.borrow();
         let Some(writer) = writer.as_ref() else { return SendResult::Broken };
         if self.is_full.get() && !output.is_empty() && self.mailbox.is_none() {
-            return SendResult::Part;
+            return SendResult::Partial;
         }
         let result = writer.send(output, permit);
-        if result == SendResult::Part && !self.is_full.replace(true) {
-            self.wink();
+        if result == SendResult::Partial && !self.is_full.replace(true) {
+            self.notify();
         }
         result
     }
@@ -79,54 +79,54 @@ impl SocketWriter {
     }
 
     /// Signals the end of the output.
-    pub(super) fn hang_up(&self) {
+    pub(super) fn shutdown(&self) {
         // Dropping the write half sends EOF to the client.
         self.writer.borrow_mut().take();
-        self.wink();
+        self.notify();
     }
 
     /// Makes a paused task recheck whether it may read.
-    pub(super) fn may_listen(&self) {
-        if self.is_deaf.get() {
-            self.wink();
+    pub(super) fn resume_reading(&self) {
+        if self.is_read_paused.get() {
+            self.notify();
         }
     }
 
     /// Schedules the connection's deferred work to run after other tasks.
-    pub(super) fn come_again(&self) {
+    pub(super) fn reschedule(&self) {
         self.has_more.set(true);
         self.wake();
     }
 
     /// Ensures that the task is polled again, even if it is currently running.
-    fn wink(&self) {
+    fn notify(&self) {
         if !self.wake() {
-            self.has_missed_wink.set(true);
+            self.is_notified.set(true);
         }
     }
 
     /// Wakes the task. Returns false if it was not parked.
     fn wake(&self) -> bool {
-        let task = self.task.borrow_mut().take();
-        task.map(Waker::wake).is_some()
+        let waker = self.waker.borrow_mut().take();
+        waker.map(Waker::wake).is_some()
     }
 
-    fn is_over(&self) -> bool {
+    fn is_shut_down(&self) -> bool {
         self.writer.borrow().is_none()
     }
 
-    fn sleep(&self, waker: &Waker) {
-        *self.task.borrow_mut() = Some(waker.clone());
-        if self.has_missed_wink.take() {
+    fn park(&self, waker: &Waker) {
+        *self.waker.borrow_mut() = Some(waker.clone());
+        if self.is_notified.take() {
             self.wake();
         }
     }
 
     /// Polls a full socket for write readiness.
-    fn poll_room(&self, context: &mut Context<'_>) -> Poll<()> {
+    fn poll_writable(&self, context: &mut Context<'_>) -> Poll<()> {
         let writer = self.writer.borrow();
         let Some(writer) = writer.as_ref() else { return Poll::Pending };
-        ready!(writer.poll_room(context));
+        ready!(writer.poll_writable(context));
         self.is_full.set(false);
         Poll::Ready(())
     }
@@ -137,37 +137,37 @@ pub(super) async fn serve(
     clients: Rc<Clients>,
     halves: (Reader, Writer),
     address: SocketAddr,
-    shown: Option<VerifiedPeerCertificate>,
+    certificate: Option<VerifiedPeerCertificate>,
 ) {
     let (mut reader, writer) = halves;
-    let line = Rc::new(SocketWriter::new(writer, reader.mailbox()));
-    let Some(id) = clients.connect(address, &line, shown) else { return };
-    while std::future::poll_fn(|context| poll(&clients, id, &line, &mut reader, context)).await == YieldOrEnd::Turn {
+    let socket = Rc::new(SocketWriter::new(writer, reader.mailbox()));
+    let Some(id) = clients.connect(address, &socket, certificate) else { return };
+    while std::future::poll_fn(|context| poll(&clients, id, &socket, &mut reader, context)).await == YieldOrEnd::Yield {
         // An immediate self-wake would starve tasks waiting for I/O or timers.
         yield_now().await;
     }
-    line.hang_up();
-    clients.forget(id);
-    if let Some(mailbox) = &line.mailbox {
-        clients.unsent.update(|count| count + 1);
-        let _ = tokio::time::timeout(MAILBOX_PATIENCE, std::future::poll_fn(|context| mailbox.poll_sent(context))).await;
-        clients.unsent.update(|count| count - 1);
+    socket.shutdown();
+    clients.remove(id);
+    if let Some(mailbox) = &socket.mailbox {
+        clients.flushing_count.update(|count| count + 1);
+        let _ = tokio::time::timeout(FLUSH_TIMEOUT, std::future::poll_fn(|context| mailbox.poll_flushed(context))).await;
+        clients.flushing_count.update(|count| count - 1);
     }
     let drain = async {
         let mut unread = [0; 4096];
         while reader.read(&mut unread).await.is_ok_and(|read| read > 0) {}
     };
-    let _ = tokio::time::timeout(FAREWELL_PATIENCE, drain).await;
+    let _ = tokio::time::timeout(LINGER_TIMEOUT, drain).await;
     drop(reader);
     // Release the slot only now: a lingering socket still holds a file descriptor.
-    clients.left(address);
+    clients.on_socket_closed(address);
 }
 
 /// The next step of a client's socket task.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum YieldOrEnd {
     /// Continue after other tasks have run.
-    Turn,
+    Yield,
     /// The connection is finished.
     End,
 }
@@ -175,18 +175,18 @@ enum YieldOrEnd {
 fn poll(
     clients: &Clients,
     id: ConnectionId,
-    line: &SocketWriter,
+    socket: &SocketWriter,
     reader: &mut Reader,
     context: &mut Context<'_>,
 ) -> Poll<YieldOrEnd> {
     // Clear the waker, so that notifications during this poll are recorded and checked in `park`.
-    line.task.take();
-    let next = poll_once(clients, id, line, reader, context);
+    socket.waker.take();
+    let next = poll_once(clients, id, socket, reader, context);
     if next.is_pending() {
-        if line.has_more.get() {
-            return Poll::Ready(YieldOrEnd::Turn);
+        if socket.has_more.get() {
+            return Poll::Ready(YieldOrEnd::Yield);
         }
-        line.sleep(context.waker());
+        socket.park(context.waker());
     }
     next
 }
@@ -194,38 +194,38 @@ fn poll(
 fn poll_once(
     clients: &Clients,
     id: ConnectionId,
-    line: &SocketWriter,
+    socket: &SocketWriter,
     reader: &mut Reader,
     context: &mut Context<'_>,
 ) -> Poll<YieldOrEnd> {
-    let has_room = line.is_full.get() && line.poll_room(context).is_ready();
-    if line.has_more.take() || has_room {
+    let is_writable = socket.is_full.get() && socket.poll_writable(context).is_ready();
+    if socket.has_more.take() || is_writable {
         clients.resume(id);
     }
-    for _ in 0..READS_PER_TURN {
-        if line.is_over() {
+    for _ in 0..READS_PER_POLL {
+        if socket.is_shut_down() {
             return Poll::Ready(YieldOrEnd::End);
         }
         // Code that changes this condition calls `resume_reading`.
-        line.is_deaf.set(!clients.is_listening_to(id));
-        if line.is_deaf.get() {
+        socket.is_read_paused.set(!clients.accepts_input(id));
+        if socket.is_read_paused.get() {
             return Poll::Pending;
         }
         let read = clients.with_scratch(|scratch| {
             let mut buffer = ReadBuf::new(scratch);
             ready!(Pin::new(&mut *reader).poll_read(context, &mut buffer))?;
             let bytes = buffer.filled();
-            clients.receive(id, bytes, line.mailbox.as_deref().map(Mailbox::take_decoded).unwrap_or_default());
+            clients.receive(id, bytes, socket.mailbox.as_deref().map(Mailbox::take_decoded).unwrap_or_default());
             Poll::Ready(io::Result::Ok(bytes.len()))
         });
         match ready!(read) {
             // EOF and read errors both end the connection.
             Ok(0) | Err(_) => {
-                clients.lost(id);
+                clients.on_connection_lost(id);
                 return Poll::Ready(YieldOrEnd::End);
             }
             Ok(_) => {}
         }
     }
-    Poll::Ready(YieldOrEnd::Turn)
+    Poll::Ready(YieldOrEnd::Yield)
 }

@@ -8,38 +8,38 @@ use zookeeper_member::{ConnectionId, PublishedNodes, PublishedUpdate, ReadPermit
 
 /// The sockets of all connections, indexed by the connection's slot.
 pub(super) struct ClientSockets {
-    lines: Vec<Option<(ConnectionId, Rc<SocketWriter>)>>,
+    slots: Vec<Option<(ConnectionId, Rc<SocketWriter>)>>,
     /// Set if the sockets are on other threads.
     published: Option<Arc<RwLock<PublishedNodes>>>,
 }
 
 impl ClientSockets {
     pub(super) fn new(published: Option<Arc<RwLock<PublishedNodes>>>) -> ClientSockets {
-        ClientSockets { lines: Vec::new(), published }
+        ClientSockets { slots: Vec::new(), published }
     }
 
-    pub(super) fn insert(&mut self, id: ConnectionId, line: Rc<SocketWriter>) {
-        self.lines.resize(self.lines.len().max(id.place() + 1), None);
-        self.lines[id.place()] = Some((id, line));
+    pub(super) fn insert(&mut self, id: ConnectionId, writer: Rc<SocketWriter>) {
+        self.slots.resize(self.slots.len().max(id.slot() + 1), None);
+        self.slots[id.slot()] = Some((id, writer));
     }
 
     pub(super) fn remove(&mut self, id: ConnectionId) {
-        self.lines[id.place()] = None;
+        self.slots[id.slot()] = None;
     }
 
     pub(super) fn get(&self, id: ConnectionId) -> Option<&SocketWriter> {
-        let (_, line) = self.lines.get(id.place())?.as_ref().filter(|(other, _)| *other == id)?;
-        Some(line)
+        let (_, writer) = self.slots.get(id.slot())?.as_ref().filter(|(other, _)| *other == id)?;
+        Some(writer)
     }
 
     pub(super) fn ids(&self) -> impl Iterator<Item = ConnectionId> {
-        self.lines.iter().flatten().map(|(id, _)| *id)
+        self.slots.iter().flatten().map(|(id, _)| *id)
     }
 }
 
 impl Sockets for ClientSockets {
     fn send(&mut self, id: ConnectionId, output: &mut BytesMut, permit: Option<ReadPermit>) -> SendResult {
-        self.get(id).map_or(SendResult::Broken, |line| line.send(output, permit))
+        self.get(id).map_or(SendResult::Broken, |writer| writer.send(output, permit))
     }
 
     fn update(&mut self, update: PublishedUpdate) {
@@ -49,16 +49,16 @@ impl Sockets for ClientSockets {
     }
 
     fn hang_up(&mut self, id: ConnectionId) {
-        if let Some(line) = self.get(id) {
-            line.hang_up();
+        if let Some(writer) = self.get(id) {
+            writer.shutdown();
         }
     }
 
-    fn listen(&mut self, id: ConnectionId, has_more: bool) {
-        if let Some(line) = self.get(id) {
-            line.may_listen();
+    fn resume_reading(&mut self, id: ConnectionId, has_more: bool) {
+        if let Some(writer) = self.get(id) {
+            writer.resume_reading();
             if has_more {
-                line.come_again();
+                writer.reschedule();
             }
         }
     }

@@ -3,7 +3,7 @@
 
 use super::SCRATCH_BYTES;
 use super::mailbox::{Mailbox, ServerSideConnectionState};
-use super::socket_task::READS_PER_TURN;
+use super::socket_task::READS_PER_POLL;
 use crate::net::encryption::{ClientStream, ClientTls};
 use bytes::BytesMut;
 use runtime::clock::Clock;
@@ -56,31 +56,31 @@ impl SocketThreads {
     /// the handshake result.
     pub(super) fn serve(&self, socket: TcpStream, address: SocketAddr, tls: Option<(ClientTls, bool)>) -> Arc<Mailbox> {
         let mailbox = Arc::new(Mailbox::default());
-        let (end, published, clock) = (ClientThreadMailboxEnd(mailbox.clone()), self.published.clone(), self.clock);
+        let (mailbox_end, published, clock) = (ClientThreadMailboxEnd(mailbox.clone()), self.published.clone(), self.clock);
         let decoder = WriteDecoder::new(self.frame_bytes_max);
         self.threads.serve(socket, move |socket| {
             Box::pin(async move {
                 let stream = match tls {
                     None => ClientStream::Plain(socket),
-                    Some((tls, is_optional)) => match Box::pin(tls.admit(socket, address, is_optional)).await {
-                        Ok((stream, shown)) => {
-                            end.0.admit(Ok(shown));
+                    Some((tls, is_optional)) => match Box::pin(tls.accept(socket, address, is_optional)).await {
+                        Ok((stream, certificate)) => {
+                            mailbox_end.0.finish_handshake(Ok(certificate));
                             stream
                         }
-                        Err(error) => return end.0.admit(Err(error)),
+                        Err(error) => return mailbox_end.0.finish_handshake(Err(error)),
                     },
                 };
-                let mut it = ClientThreadSocket {
+                let mut connection = ClientThreadSocket {
                     stream,
-                    end,
+                    mailbox_end,
                     published,
                     clock,
                     decoder,
                     output: BytesMut::new(),
                     sent: 0,
-                    is_shut: false,
+                    is_shut_down: false,
                 };
-                poll_fn(move |context| it.poll(context)).await;
+                poll_fn(move |context| connection.poll(context)).await;
             })
         });
         mailbox
@@ -99,7 +99,7 @@ impl Drop for ClientThreadMailboxEnd {
 
 struct ClientThreadSocket {
     stream: ClientStream,
-    end: ClientThreadMailboxEnd,
+    mailbox_end: ClientThreadMailboxEnd,
     published: Arc<RwLock<PublishedNodes>>,
     clock: Clock,
     decoder: WriteDecoder,
@@ -107,20 +107,20 @@ struct ClientThreadSocket {
     output: BytesMut,
     sent: usize,
     /// The write side is shut down: the client gets no more bytes.
-    is_shut: bool,
+    is_shut_down: bool,
 }
 
 impl ClientThreadSocket {
     /// Ready when the socket has failed or must be closed.
     fn poll(&mut self, context: &mut Context<'_>) -> Poll<()> {
-        let _ = ready!(self.poll_both_ways(context));
+        let _ = ready!(self.poll_io(context));
         // Send the TLS `close_notify` or alert on a best-effort basis.
-        let _ = self.stream.poll_shut(context);
+        let _ = self.stream.poll_shutdown(context);
         Poll::Ready(())
     }
 
-    fn poll_both_ways(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        for _ in 0..READS_PER_TURN {
+    fn poll_io(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        for _ in 0..READS_PER_POLL {
             match self.send(context)? {
                 (ServerSideConnectionState::Closed, _) => return Poll::Ready(Ok(())),
                 (_, false) => return Poll::Pending,
@@ -134,8 +134,10 @@ impl ClientThreadSocket {
 
     fn poll_receive(&mut self, context: &mut Context<'_>, scratch: &mut [u8]) -> Poll<io::Result<()>> {
         match ready!(self.stream.poll_read(context, scratch))? {
-            0 => self.end.0.end_input(),
-            read => self.end.0.receive(&self.published, self.clock, &scratch[..read], self.decoder.decode(&scratch[..read])),
+            0 => self.mailbox_end.0.end_input(),
+            read => {
+                self.mailbox_end.0.receive(&self.published, self.clock, &scratch[..read], self.decoder.decode(&scratch[..read]))
+            }
         }
         Poll::Ready(Ok(()))
     }
@@ -143,16 +145,16 @@ impl ClientThreadSocket {
     /// Writes until the socket would block. Returns the server-side state and whether more input is wanted.
     fn send(&mut self, context: &mut Context<'_>) -> io::Result<(ServerSideConnectionState, bool)> {
         loop {
-            let (stage, wants_input) = self.end.0.exchange(context, &mut self.output);
+            let (server_state, wants_input) = self.mailbox_end.0.exchange(context, &mut self.output);
             if self.output.is_empty() {
-                self.finish(context, stage)?;
-                return Ok((stage, wants_input));
+                self.finish(context, server_state)?;
+                return Ok((server_state, wants_input));
             }
             while self.sent < self.output.len() {
                 match self.stream.poll_write(context, &self.output[self.sent..])? {
                     Poll::Ready(0) => return Err(ErrorKind::WriteZero.into()),
                     Poll::Ready(written) => self.sent += written,
-                    Poll::Pending => return Ok((stage, wants_input)),
+                    Poll::Pending => return Ok((server_state, wants_input)),
                 }
             }
             self.sent = 0;
@@ -164,12 +166,12 @@ impl ClientThreadSocket {
     }
 
     /// Called when the mailbox is empty. Flushes the TLS buffer, then shuts down the write side if the server has no more output.
-    fn finish(&mut self, context: &mut Context<'_>, stage: ServerSideConnectionState) -> io::Result<()> {
-        if stage == ServerSideConnectionState::Open {
+    fn finish(&mut self, context: &mut Context<'_>, server_state: ServerSideConnectionState) -> io::Result<()> {
+        if server_state == ServerSideConnectionState::Open {
             let _ = self.stream.poll_flush(context)?;
-        } else if !self.is_shut && self.stream.poll_shut(context)?.is_ready() {
-            self.is_shut = true;
-            self.end.0.end_output();
+        } else if !self.is_shut_down && self.stream.poll_shutdown(context)?.is_ready() {
+            self.is_shut_down = true;
+            self.mailbox_end.0.end_output();
         }
         Ok(())
     }
@@ -182,9 +184,9 @@ impl ClientStream {
                 let mut buffer = ReadBuf::new(buffer);
                 Pin::new(socket).poll_read(context, &mut buffer).map_ok(|()| buffer.filled().len())
             }
-            ClientStream::Secure(secured) => loop {
-                ready!(secured.poll_read_ready(context))?;
-                match secured.try_read(buffer) {
+            ClientStream::Secure(tls_stream) => loop {
+                ready!(tls_stream.poll_read_ready(context))?;
+                match tls_stream.try_read(buffer) {
                     Err(error) if error.kind() == ErrorKind::WouldBlock => {}
                     read => return Poll::Ready(read),
                 }
@@ -195,9 +197,9 @@ impl ClientStream {
     fn poll_write(&mut self, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         match self {
             ClientStream::Plain(socket) => Pin::new(socket).poll_write(context, bytes),
-            ClientStream::Secure(secured) => loop {
-                ready!(secured.poll_write_ready(context))?;
-                match secured.try_write_vectored(&[IoSlice::new(bytes)]) {
+            ClientStream::Secure(tls_stream) => loop {
+                ready!(tls_stream.poll_write_ready(context))?;
+                match tls_stream.try_write_vectored(&[IoSlice::new(bytes)]) {
                     Err(error) if error.kind() == ErrorKind::WouldBlock => {}
                     written => return Poll::Ready(written),
                 }
@@ -208,18 +210,18 @@ impl ClientStream {
     fn poll_flush(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         match self {
             ClientStream::Plain(_) => Poll::Ready(Ok(())),
-            ClientStream::Secure(secured) => secured.poll_write_ready(context),
+            ClientStream::Secure(tls_stream) => tls_stream.poll_write_ready(context),
         }
     }
 
     /// Flushes, then shuts down the write side.
-    fn poll_shut(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+    fn poll_shutdown(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         let socket = match self {
             ClientStream::Plain(socket) => &*socket,
-            ClientStream::Secure(secured) => {
-                secured.hang_up();
-                ready!(secured.poll_write_ready(context))?;
-                secured.socket()
+            ClientStream::Secure(tls_stream) => {
+                tls_stream.shutdown_write();
+                ready!(tls_stream.poll_write_ready(context))?;
+                tls_stream.socket()
             }
         };
         Poll::Ready(rustix::net::shutdown(socket, rustix::net::Shutdown::Write).map_err(io::Error::from))

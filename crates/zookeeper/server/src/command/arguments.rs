@@ -44,10 +44,10 @@ pub(super) fn help() -> String {
 pub(super) fn read(arguments: &[String]) -> Result<CommandLine, ConfigError> {
     match arguments {
         [] => Err(ConfigError::Usage("missing argument: the path to zoo.cfg".to_owned())),
-        [word] if matches!(word.as_str(), "--help" | "-h" | "help") => Ok(CommandLine::Help),
-        [word] if matches!(word.as_str(), "--version" | "version") => Ok(CommandLine::Version),
-        [word, ..] if word.starts_with('-') => Err(ConfigError::Usage(format!(
-            "unexpected flag {word}: set KEY=VALUE in zoo.cfg, or -Dzookeeper.KEY=VALUE in JVMFLAGS"
+        [argument] if matches!(argument.as_str(), "--help" | "-h" | "help") => Ok(CommandLine::Help),
+        [argument] if matches!(argument.as_str(), "--version" | "version") => Ok(CommandLine::Version),
+        [argument, ..] if argument.starts_with('-') => Err(ConfigError::Usage(format!(
+            "unexpected flag {argument}: set KEY=VALUE in zoo.cfg, or -Dzookeeper.KEY=VALUE in JVMFLAGS"
         ))),
         [file] => Ok(CommandLine::File(PathBuf::from(file))),
         keys if keys.len() <= 4 => {
@@ -65,79 +65,81 @@ pub(super) fn read(arguments: &[String]) -> Result<CommandLine, ConfigError> {
 pub(super) fn read_script(
     program: &Path,
     arguments: &[String],
-    variable: impl Fn(&str) -> Option<String>,
+    env_var: impl Fn(&str) -> Option<String>,
 ) -> Result<CommandLine, ConfigError> {
-    let (folder, arguments) = match arguments {
-        [word, folder, rest @ ..] if word == "--config" => (Some(folder.clone()), rest),
-        _ => (variable("ZOOCFGDIR"), arguments),
+    let (dir, arguments) = match arguments {
+        [argument, dir, rest @ ..] if argument == "--config" => (Some(dir.clone()), rest),
+        _ => (env_var("ZOOCFGDIR"), arguments),
     };
     match arguments {
-        [word, rest @ ..] if matches!(word.as_str(), "start-foreground" | "status") => {
-            let folder = folder.map_or_else(|| usual_folder(program), PathBuf::from);
+        [argument, rest @ ..] if matches!(argument.as_str(), "start-foreground" | "status") => {
+            let dir = dir.map_or_else(|| default_config_dir(program), PathBuf::from);
             let file = match rest {
-                [] => folder.join(variable("ZOOCFG").unwrap_or_else(|| "zoo.cfg".to_owned())),
+                [] => dir.join(env_var("ZOOCFG").unwrap_or_else(|| "zoo.cfg".to_owned())),
                 // Like the script, resolve a bare file name in the configuration directory.
-                [file] if !file.contains('/') && folder.join(file).is_file() => folder.join(file),
+                [file] if !file.contains('/') && dir.join(file).is_file() => dir.join(file),
                 [file] => PathBuf::from(file),
-                _ => return Err(ConfigError::Usage(format!("{word} takes at most one configuration file"))),
+                _ => return Err(ConfigError::Usage(format!("{argument} takes at most one configuration file"))),
             };
-            Ok(if word == "status" { CommandLine::Status(file) } else { CommandLine::File(file) })
+            Ok(if argument == "status" { CommandLine::Status(file) } else { CommandLine::File(file) })
         }
-        [word, ..] if matches!(word.as_str(), "start" | "stop" | "restart" | "upgrade" | "print-cmd") => Err(ConfigError::Usage(
-            format!("{word} is not supported: use start-foreground or status, and a service manager to start and stop the server"),
-        )),
+        [argument, ..] if matches!(argument.as_str(), "start" | "stop" | "restart" | "upgrade" | "print-cmd") => {
+            Err(ConfigError::Usage(format!(
+                "{argument} is not supported: use start-foreground or status, and a service manager to start and stop the server"
+            )))
+        }
         _ => read(arguments),
     }
 }
 
 /// Searches for zoo.cfg in `./conf`, in `../conf` relative to the script, then in the directories used by distribution packages.
-fn usual_folder(program: &Path) -> PathBuf {
-    let beside = program.parent().filter(|folder| !folder.as_os_str().is_empty()).map(|folder| folder.join("../conf"));
+fn default_config_dir(program: &Path) -> PathBuf {
+    let script_relative = program.parent().filter(|dir| !dir.as_os_str().is_empty()).map(|dir| dir.join("../conf"));
     let packaged = ["/etc/zookeeper/conf", "/etc/zookeeper"].map(PathBuf::from);
-    let mut places = [PathBuf::from("conf")].into_iter().chain(beside).chain(packaged);
-    places.find(|folder| folder.join("zoo.cfg").is_file()).unwrap_or_else(|| "conf".into())
+    let mut candidates = [PathBuf::from("conf")].into_iter().chain(script_relative).chain(packaged);
+    candidates.find(|dir| dir.join("zoo.cfg").is_file()).unwrap_or_else(|| "conf".into())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn words(line: &str) -> Vec<String> {
+    fn split_args(line: &str) -> Vec<String> {
         line.split_whitespace().map(str::to_owned).collect()
     }
 
     #[test]
-    fn a_file_or_a_port_and_a_folder() {
-        assert_eq!(read(&words("conf/zoo.cfg")), Ok(CommandLine::File("conf/zoo.cfg".into())));
-        let Ok(CommandLine::Keys(keys)) = read(&words("2181 /data 2000")) else { panic!("keys") };
+    fn accepts_config_file_or_positional_settings() {
+        assert_eq!(read(&split_args("conf/zoo.cfg")), Ok(CommandLine::File("conf/zoo.cfg".into())));
+        let Ok(CommandLine::Keys(keys)) = read(&split_args("2181 /data 2000")) else { panic!("keys") };
         let keys: Vec<(&str, &str)> = keys.iter().map(|key| (key.key.as_str(), key.value.as_str())).collect();
         assert_eq!(keys, [("clientPort", "2181"), ("dataDir", "/data"), ("tickTime", "2000")]);
-        assert_eq!(read(&words("--help")), Ok(CommandLine::Help));
-        for wrong in ["", "1 2 3 4 5", "-Dzookeeper.snapCount=3 zoo.cfg"] {
-            assert!(matches!(read(&words(wrong)), Err(ConfigError::Usage(_))), "{wrong}");
+        assert_eq!(read(&split_args("--help")), Ok(CommandLine::Help));
+        for invalid in ["", "1 2 3 4 5", "-Dzookeeper.snapCount=3 zoo.cfg"] {
+            assert!(matches!(read(&split_args(invalid)), Err(ConfigError::Usage(_))), "{invalid}");
         }
     }
 
     #[test]
-    fn the_scripts_words_are_known() {
+    fn accepts_zkserver_subcommands() {
         let root = tempfile::tempdir().expect("create temp dir");
         let (conf, program) = (root.path().join("conf"), root.path().join("bin/zkServer.sh"));
-        for folder in [&conf, &root.path().join("bin")] {
-            std::fs::create_dir(folder).expect("create directory");
+        for dir in [&conf, &root.path().join("bin")] {
+            std::fs::create_dir(dir).expect("create directory");
         }
         for file in ["zoo.cfg", "zoo2.cfg"] {
             std::fs::write(conf.join(file), "").expect("write file");
         }
-        let variable = |name: &str| (name == "ZOOCFGDIR").then(|| "/conf".to_owned());
-        let read = |line: &str| read_script(&program, &words(line), variable);
+        let env_var = |name: &str| (name == "ZOOCFGDIR").then(|| "/conf".to_owned());
+        let read = |line: &str| read_script(&program, &split_args(line), env_var);
         assert_eq!(read("start-foreground"), Ok(CommandLine::File("/conf/zoo.cfg".into())));
         assert_eq!(read("start-foreground a.cfg"), Ok(CommandLine::File("a.cfg".into())));
         assert_eq!(read("a.cfg"), Ok(CommandLine::File("a.cfg".into())));
         assert_eq!(read("status"), Ok(CommandLine::Status("/conf/zoo.cfg".into())));
         assert!(matches!(read("stop"), Err(ConfigError::Usage(_))));
-        let there = conf.display();
-        assert_eq!(read(&format!("--config {there} status zoo2.cfg")), Ok(CommandLine::Status(conf.join("zoo2.cfg"))));
-        let beside = root.path().join("bin/../conf/zoo.cfg");
-        assert_eq!(read_script(&program, &words("status"), |_| None), Ok(CommandLine::Status(beside)));
+        let conf_dir = conf.display();
+        assert_eq!(read(&format!("--config {conf_dir} status zoo2.cfg")), Ok(CommandLine::Status(conf.join("zoo2.cfg"))));
+        let script_relative = root.path().join("bin/../conf/zoo.cfg");
+        assert_eq!(read_script(&program, &split_args("status"), |_| None), Ok(CommandLine::Status(script_relative)));
     }
 }

@@ -10,19 +10,19 @@ pub fn key_table() -> String {
         write!(text, "\n## {heading}\n\n| key | default | support |\n|---|---|---|\n").expect("writing to a String cannot fail");
         for key in keys {
             let default = if key.default.is_empty() { String::new() } else { format!("`{}`", key.default) };
-            let state = match key.state {
-                KeySupport::Built => "supported".to_owned(),
-                KeySupport::Partly(what) => format!("partially supported: {what}"),
-                KeySupport::Ours(what) => format!("Quorate only: {what}"),
-                KeySupport::Warned(why) => format!("ignored: {why}"),
-                KeySupport::Refused(why) => format!("**rejected**: {why}"),
+            let support = match key.support {
+                KeySupport::Supported => "supported".to_owned(),
+                KeySupport::Partial(description) => format!("partially supported: {description}"),
+                KeySupport::Extension(description) => format!("Quorate only: {description}"),
+                KeySupport::Ignored(reason) => format!("ignored: {reason}"),
+                KeySupport::Rejected(reason) => format!("**rejected**: {reason}"),
             };
-            let place = match key.place {
+            let lookup_note = match key.lookup {
                 JavaKeyLookup::Both | JavaKeyLookup::File => String::new(),
                 JavaKeyLookup::Flags => format!("; Java reads it only as `-D{}`", key.name),
-                JavaKeyLookup::FlagsOfAll => format!("; in an ensemble, applies only as `-D{}`, as in Java", key.name),
+                JavaKeyLookup::EnsembleWideFlags => format!("; in an ensemble, applies only as `-D{}`, as in Java", key.name),
             };
-            writeln!(text, "| `{}` | {default} | {state}{place} |", key.name).expect("writing to a String cannot fail");
+            writeln!(text, "| `{}` | {default} | {support}{lookup_note} |", key.name).expect("writing to a String cannot fail");
         }
     }
     text

@@ -28,7 +28,7 @@ const KEYS: [(&str, &str, &str); 10] = [
 ];
 
 /// The default of `ZOO_SERVERS`.
-const ALONE: &str = "server.1=localhost:2888:3888;2181";
+const STANDALONE_SERVERS: &str = "server.1=localhost:2888:3888;2181";
 
 /// The files and directories that the variables describe.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -39,45 +39,45 @@ pub struct EntrypointFiles {
     conf: PathBuf,
     my_id: String,
     /// The directories that the server writes to, starting with the data directory.
-    pub folders: Vec<PathBuf>,
+    pub dirs: Vec<PathBuf>,
 }
 
 impl EntrypointFiles {
     /// Returns `None` without `ZOO_DATA_DIR`, which the image always sets.
-    pub(super) fn of(variable: &dyn Fn(&str) -> Option<String>) -> Option<EntrypointFiles> {
-        variable("ZOO_DATA_DIR")?;
-        let value = |name: &str, default: &str| variable(name).unwrap_or_else(|| default.to_owned());
+    pub(super) fn from_env(env_var: &dyn Fn(&str) -> Option<String>) -> Option<EntrypointFiles> {
+        env_var("ZOO_DATA_DIR")?;
+        let value = |name: &str, default: &str| env_var(name).unwrap_or_else(|| default.to_owned());
         let words = |name: &str, default: &str| value(name, default).split_whitespace().map(str::to_owned).collect::<Vec<_>>();
         let mut lines: Vec<String> = KEYS.iter().map(|(key, name, default)| format!("{key}={}", value(name, default))).collect();
-        lines.extend(words("ZOO_SERVERS", ALONE));
-        lines.extend(variable("ZOO_4LW_COMMANDS_WHITELIST").map(|list| format!("4lw.commands.whitelist={list}")));
+        lines.extend(words("ZOO_SERVERS", STANDALONE_SERVERS));
+        lines.extend(env_var("ZOO_4LW_COMMANDS_WHITELIST").map(|list| format!("4lw.commands.whitelist={list}")));
         lines.extend(words("ZOO_CFG_EXTRA", ""));
-        let folders = [("ZOO_DATA_DIR", "/data"), ("ZOO_DATA_LOG_DIR", "/datalog"), ("ZOO_LOG_DIR", "/logs")];
+        let dirs = [("ZOO_DATA_DIR", "/data"), ("ZOO_DATA_LOG_DIR", "/datalog"), ("ZOO_LOG_DIR", "/logs")];
         Some(EntrypointFiles {
             text: lines.join("\n") + "\n",
             conf: value("ZOO_CONF_DIR", "/conf").into(),
             my_id: value("ZOO_MY_ID", "1"),
-            folders: folders.map(|(name, default)| PathBuf::from(value(name, default))).to_vec(),
+            dirs: dirs.map(|(name, default)| PathBuf::from(value(name, default))).to_vec(),
         })
     }
 
     /// The path of zoo.cfg, which may not exist.
-    pub fn config(&self) -> PathBuf {
+    pub fn config_path(&self) -> PathBuf {
         self.conf.join("zoo.cfg")
     }
 
     /// Creates the missing files. If zoo.cfg is not writable, the server reads the variables directly.
     pub fn write(&self) -> Result<(), String> {
-        for folder in &self.folders {
-            let _ = fs::create_dir_all(folder);
+        for dir in &self.dirs {
+            let _ = fs::create_dir_all(dir);
         }
-        let written = write_new(&self.config(), &self.text);
-        let is_readable_only = |error: &std::io::Error| {
+        let written = write_if_missing(&self.config_path(), &self.text);
+        let is_unwritable = |error: &std::io::Error| {
             matches!(error.kind(), ErrorKind::ReadOnlyFilesystem | ErrorKind::PermissionDenied | ErrorKind::NotFound)
         };
         match written {
-            Err(error) if !is_readable_only(&error) => {
-                return Err(format!("cannot write {}: {error}", self.config().display()));
+            Err(error) if !is_unwritable(&error) => {
+                return Err(format!("cannot write {}: {error}", self.config_path().display()));
             }
             _ => {}
         }
@@ -86,12 +86,12 @@ impl EntrypointFiles {
 
     /// Writes `myid` unless it exists.
     pub(super) fn write_id(&self) -> Result<(), String> {
-        let path = self.folders[0].join("myid");
-        write_new(&path, &format!("{}\n", self.my_id)).map_err(|error| format!("cannot write {}: {error}", path.display()))
+        let path = self.dirs[0].join("myid");
+        write_if_missing(&path, &format!("{}\n", self.my_id)).map_err(|error| format!("cannot write {}: {error}", path.display()))
     }
 }
 
-fn write_new(path: &Path, text: &str) -> std::io::Result<()> {
+fn write_if_missing(path: &Path, text: &str) -> std::io::Result<()> {
     if path.exists() { Ok(()) } else { fs::write(path, text) }
 }
 
@@ -100,19 +100,19 @@ mod tests {
     use super::*;
 
     fn files(variables: &[(&str, &str)]) -> Option<EntrypointFiles> {
-        let find = |name: &str| variables.iter().find(|(known, _)| *known == name).map(|(_, value)| (*value).to_owned());
-        EntrypointFiles::of(&find)
+        let find = |name: &str| variables.iter().find(|(key, _)| *key == name).map(|(_, value)| (*value).to_owned());
+        EntrypointFiles::from_env(&find)
     }
 
     /// The expected text was captured from the zookeeper:3.9 image.
     #[test]
-    fn the_variables_become_the_lines_of_the_official_image() {
+    fn generated_config_matches_official_image() {
         let text = "dataDir=/data\ndataLogDir=/datalog\ntickTime=2000\ninitLimit=5\nsyncLimit=2\nautopurge.snapRetainCount=3\n\
                     autopurge.purgeInterval=0\nmaxClientCnxns=60\nstandaloneEnabled=true\nadmin.enableServer=true\n";
-        let alone = files(&[("ZOO_DATA_DIR", "/data")]).expect("ZOO_DATA_DIR is set");
-        assert_eq!(alone.text, format!("{text}server.1=localhost:2888:3888;2181\n"));
-        assert_eq!((alone.my_id.as_str(), files(&[("ZOO_MY_ID", "1")])), ("1", None));
-        let one = files(&[
+        let standalone = files(&[("ZOO_DATA_DIR", "/data")]).expect("ZOO_DATA_DIR is set");
+        assert_eq!(standalone.text, format!("{text}server.1=localhost:2888:3888;2181\n"));
+        assert_eq!((standalone.my_id.as_str(), files(&[("ZOO_MY_ID", "1")])), ("1", None));
+        let member = files(&[
             ("ZOO_DATA_DIR", "/data"),
             ("ZOO_TICK_TIME", "100"),
             ("ZOO_SERVERS", "server.1=a:1:2;3 \n server.2=b:1:2;3"),
@@ -120,22 +120,22 @@ mod tests {
             ("ZOO_CFG_EXTRA", "snapCount=5 quorumListenOnAllIPs=true"),
         ]);
         assert_eq!(
-            one.expect("ZOO_DATA_DIR is set").text,
+            member.expect("ZOO_DATA_DIR is set").text,
             text.replace("2000", "100")
                 + "server.1=a:1:2;3\nserver.2=b:1:2;3\n4lw.commands.whitelist=srvr, mntr\nsnapCount=5\nquorumListenOnAllIPs=true\n"
         );
     }
 
     #[test]
-    fn files_that_are_there_stay() {
+    fn existing_files_are_not_overwritten() {
         let root = tempfile::tempdir().expect("create temp dir");
-        let place = |name: &str| root.path().join(name).display().to_string();
-        let (data, conf) = (place("data"), place("conf"));
+        let path_of = |name: &str| root.path().join(name).display().to_string();
+        let (data, conf) = (path_of("data"), path_of("conf"));
         fs::create_dir(&conf).expect("create directory");
         let variables = |id| {
-            let folders = [("ZOO_DATA_LOG_DIR", place("log")), ("ZOO_LOG_DIR", place("logs"))];
+            let dirs = [("ZOO_DATA_LOG_DIR", path_of("log")), ("ZOO_LOG_DIR", path_of("logs"))];
             let all = [("ZOO_DATA_DIR", data.clone()), ("ZOO_CONF_DIR", conf.clone()), ("ZOO_MY_ID", id)];
-            all.into_iter().chain(folders).collect::<Vec<_>>()
+            all.into_iter().chain(dirs).collect::<Vec<_>>()
         };
         for id in ["2", "3"] {
             let all = variables(id.to_owned());
@@ -143,6 +143,8 @@ mod tests {
             files.expect("ZOO_DATA_DIR is set").write().expect("write entrypoint files");
         }
         assert_eq!(fs::read_to_string(root.path().join("data/myid")).expect("read myid"), "2\n");
-        assert!(fs::read_to_string(root.path().join("conf/zoo.cfg")).expect("read zoo.cfg").starts_with(&format!("dataDir={data}\n")));
+        assert!(
+            fs::read_to_string(root.path().join("conf/zoo.cfg")).expect("read zoo.cfg").starts_with(&format!("dataDir={data}\n"))
+        );
     }
 }

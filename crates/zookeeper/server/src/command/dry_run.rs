@@ -1,64 +1,64 @@
 //! A dry run: reports what a server would do with its zoo.cfg.
 
 use super::error::ConfigError;
-use super::process::variable;
+use super::process::env_var;
 use super::sources::ConfiguredValues;
 use super::{config, flags, kerberos_auth};
 use crate::Config;
-use cli::check::{ConfigFactsAndWarnings, StartupRefusal, directories, ports};
+use cli::check::{CheckReport, StartupFailure, directories, ports};
 use consensus::NodeId;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::Path;
 use storage::Disk;
-use zookeeper_storage::{OpenError, refuse_foreign};
+use zookeeper_storage::{OpenError, reject_foreign};
 
 /// Checks a configuration file and its data directory.
-pub fn dry_run(path: &Path) -> Result<ConfigFactsAndWarnings, StartupRefusal> {
-    look(path).map_err(|fault| StartupRefusal { why: fault.to_string(), code: fault.exit_code() })
+pub fn dry_run(path: &Path) -> Result<CheckReport, StartupFailure> {
+    inspect(path).map_err(|error| StartupFailure { reason: error.to_string(), code: error.exit_code() })
 }
 
-fn look(path: &Path) -> Result<ConfigFactsAndWarnings, ConfigError> {
-    let mut given = ConfiguredValues::read(path, flags::read(path.parent(), &variable)?)?;
-    kerberos_auth::use_krb5_conf(&given)?;
-    let mut warnings = std::mem::take(&mut given.warnings);
-    let config = config::config(&mut given, &mut warnings)?;
+fn inspect(path: &Path) -> Result<CheckReport, ConfigError> {
+    let mut values = ConfiguredValues::read(path, flags::read(path.parent(), &env_var)?)?;
+    kerberos_auth::use_krb5_conf(&values)?;
+    let mut warnings = std::mem::take(&mut values.warnings);
+    let config = config::config(&mut values, &mut warnings)?;
     // An unreadable directory is only a warning in a dry run.
-    if let Err(OpenError::Foreign { .. }) = refuse_foreign(&Disk::real(&config.data_dir)) {
-        return Err(ConfigError::Folder(format!("dataDir={} contains the data of an etcd member", config.data_dir.display())));
+    if let Err(OpenError::Foreign { .. }) = reject_foreign(&Disk::real(&config.data_dir)) {
+        return Err(ConfigError::DataDir(format!("dataDir={} contains the data of an etcd member", config.data_dir.display())));
     }
-    let mut facts = vec![("ZooKeeper server", role(&config)), ("data", data(&config))];
-    warnings.extend(directories::warnings(&config.data_dir, LOCK));
+    let mut facts = vec![("ZooKeeper server", describe_role(&config)), ("data", describe_data(&config))];
+    warnings.extend(directories::warnings(&config.data_dir, LOCK_FILE));
     if config.data_log_dir != config.data_dir {
         facts.push(("log", config.data_log_dir.display().to_string()));
-        warnings.extend(directories::warnings(&config.data_log_dir, LOCK));
+        warnings.extend(directories::warnings(&config.data_log_dir, LOCK_FILE));
     }
-    warnings.extend(ports::warnings(listens(&config)));
-    let place = |address: Option<std::net::SocketAddr>| address.map_or("none".to_owned(), |address| address.to_string());
-    facts.push(("clients", place(config.client_address)));
+    warnings.extend(ports::warnings(listen_addresses(&config)));
+    let format_address = |address: Option<std::net::SocketAddr>| address.map_or("none".to_owned(), |address| address.to_string());
+    facts.push(("clients", format_address(config.client_address)));
     if config.secure_client_address.is_some() {
-        facts.push(("clients with TLS", place(config.secure_client_address)));
+        facts.push(("clients with TLS", format_address(config.secure_client_address)));
     }
     for (id, server) in &config.ensemble.servers {
         facts.push(("ensemble", format!("server.{}={server}", id.0)));
     }
     facts.extend(kerberos_auth::facts(&config));
-    facts.push(("admin", place(config.admin_address)));
-    facts.push(("metrics", place(config.metrics_address)));
-    let (least, most) = (config.min_session_timeout.as_millis(), config.max_session_timeout.as_millis());
-    facts.push(("sessions", format!("time out after {least} to {most} ms, as requested by the client")));
-    Ok(ConfigFactsAndWarnings { facts, warnings })
+    facts.push(("admin", format_address(config.admin_address)));
+    facts.push(("metrics", format_address(config.metrics_address)));
+    let (min, max) = (config.min_session_timeout.as_millis(), config.max_session_timeout.as_millis());
+    facts.push(("sessions", format!("time out after {min} to {max} ms, as requested by the client")));
+    Ok(CheckReport { facts, warnings })
 }
 
 /// Locked while a server is running.
-const LOCK: &str = "quorate.lock";
+const LOCK_FILE: &str = "quorate.lock";
 
 /// The listen addresses, omitting those that do not currently resolve.
-fn listens(config: &Config) -> Vec<SocketAddr> {
-    let own = config.own_server().into_iter().flat_map(|server| &server.addresses);
-    let peers = own.flat_map(|address| [address.quorum_port, address.election_port].map(|port| (address.host.as_str(), port)));
-    let everywhere = config.quorum_listen_on_all_ips;
+fn listen_addresses(config: &Config) -> Vec<SocketAddr> {
+    let local = config.own_server().into_iter().flat_map(|server| &server.addresses);
+    let peers = local.flat_map(|address| [address.quorum_port, address.election_port].map(|port| (address.host.as_str(), port)));
+    let all_ips = config.quorum_listen_on_all_ips;
     let peers = peers.filter_map(|(host, port)| {
-        let host = if everywhere { "0.0.0.0" } else { host };
+        let host = if all_ips { "0.0.0.0" } else { host };
         (host, port).to_socket_addrs().ok()?.next()
     });
     peers
@@ -70,7 +70,7 @@ fn listens(config: &Config) -> Vec<SocketAddr> {
         .collect()
 }
 
-fn role(config: &Config) -> String {
+fn describe_role(config: &Config) -> String {
     match config.ensemble.servers.get(&NodeId(config.id)) {
         Some(server) if server.observer => format!("{}, observer", config.id),
         Some(_) => format!("{}, voter", config.id),
@@ -79,13 +79,13 @@ fn role(config: &Config) -> String {
     }
 }
 
-fn data(config: &Config) -> String {
-    let folder = config.data_dir.display();
+fn describe_data(config: &Config) -> String {
+    let dir = config.data_dir.display();
     if config.data_dir.join("version-2").is_dir() {
-        format!("{folder}: existing Java or Quorate data, which will be used")
+        format!("{dir}: existing Java or Quorate data, which will be used")
     } else if config.autocreate || config.data_dir.join("initialize").exists() {
-        format!("{folder}: no data yet")
+        format!("{dir}: no data yet")
     } else {
-        format!("{folder}: no data yet; db.autocreate=false requires a file named initialize in this directory")
+        format!("{dir}: no data yet; db.autocreate=false requires a file named initialize in this directory")
     }
 }

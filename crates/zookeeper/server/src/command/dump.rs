@@ -17,39 +17,39 @@ use tokio::time::timeout;
 use tracing::warn;
 
 /// Timeout after which the server thread is reported as unresponsive.
-const PATIENCE: Duration = Duration::from_secs(2);
+const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Installs the SIGQUIT handler. Returns the channel on which the server receives report requests.
 pub(super) fn listen() -> mpsc::UnboundedReceiver<ActivityReportRequest> {
-    let (ask, questions) = mpsc::unbounded_channel();
-    if let Err(error) = begin(ask) {
+    let (request_tx, request_rx) = mpsc::unbounded_channel();
+    if let Err(error) = spawn_handler(request_tx) {
         warn!(%error, "failed to install the SIGQUIT handler: SIGQUIT will terminate the process");
     }
-    questions
+    request_rx
 }
 
-fn begin(ask: mpsc::UnboundedSender<ActivityReportRequest>) -> io::Result<()> {
+fn spawn_handler(request_tx: mpsc::UnboundedSender<ActivityReportRequest>) -> io::Result<()> {
     let runtime = Builder::new_current_thread().enable_all().build()?;
     let quit = {
-        let _within = runtime.enter();
+        let _guard = runtime.enter();
         signal(SignalKind::quit())?
     };
-    std::thread::Builder::new().name("dump".to_owned()).spawn(move || runtime.block_on(dump_each(quit, ask)))?;
+    std::thread::Builder::new().name("dump".to_owned()).spawn(move || runtime.block_on(dump_on_signal(quit, request_tx)))?;
     Ok(())
 }
 
-async fn dump_each(mut quit: Signal, ask: mpsc::UnboundedSender<ActivityReportRequest>) {
+async fn dump_on_signal(mut quit: Signal, request_tx: mpsc::UnboundedSender<ActivityReportRequest>) {
     while quit.recv().await.is_some() {
         // Ignore a closed stdout.
-        let _ = io::stdout().write_all(cli::text::printable(dump(&ask).await.as_bytes()).as_bytes());
+        let _ = io::stdout().write_all(cli::text::printable(dump(&request_tx).await.as_bytes()).as_bytes());
     }
 }
 
-async fn dump(ask: &mpsc::UnboundedSender<ActivityReportRequest>) -> String {
+async fn dump(request_tx: &mpsc::UnboundedSender<ActivityReportRequest>) -> String {
     let mut text = format!("SIGQUIT: thread dump of process {} (still running)\n{}", std::process::id(), threads());
-    let (tell, told) = oneshot::channel();
-    let _ = ask.send(tell);
-    match timeout(PATIENCE, told).await {
+    let (report_tx, report_rx) = oneshot::channel();
+    let _ = request_tx.send(report_tx);
+    match timeout(REPORT_TIMEOUT, report_rx).await {
         Ok(Ok(report)) => text += &report,
         _ => text += "The server thread did not respond within 2 s: it is starting, stopping, or busy with a long operation.\n",
     }
@@ -79,10 +79,9 @@ fn describe(thread: &Path, text: &mut String) -> Option<()> {
         "D" => "waits for disk I/O",
         other => other,
     };
-    let place = read_to_string(thread.join("wchan")).unwrap_or_default();
-    let place = if matches!(place.as_str(), "" | "0") { String::new() } else { format!(" in {place}") };
-    writeln!(text, "thread {name}: {state}{place}, {:.2} s of CPU time", ticks as f64 / clock_ticks_per_second() as f64)
-        .ok()
+    let wchan = read_to_string(thread.join("wchan")).unwrap_or_default();
+    let wchan = if matches!(wchan.as_str(), "" | "0") { String::new() } else { format!(" in {wchan}") };
+    writeln!(text, "thread {name}: {state}{wchan}, {:.2} s of CPU time", ticks as f64 / clock_ticks_per_second() as f64).ok()
 }
 
 #[cfg(test)]
@@ -90,10 +89,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_server_that_hangs_is_said_to_hang() {
-        let (ask, _never_read) = mpsc::unbounded_channel();
+    fn dump_reports_unresponsive_server() {
+        let (request_tx, _never_read) = mpsc::unbounded_channel();
         let runtime = Builder::new_current_thread().enable_time().build().expect("build runtime");
-        let text = runtime.block_on(dump(&ask));
+        let text = runtime.block_on(dump(&request_tx));
         assert!(text.contains("thread ") && text.contains("The server thread did not respond within 2 s"), "{text}");
     }
 }

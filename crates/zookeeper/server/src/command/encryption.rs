@@ -21,86 +21,92 @@ impl TlsKeyPrefix {
     }
 
     /// The key for the certificate revocation list.
-    fn revoked(self) -> &'static str {
+    fn crl_key(self) -> &'static str {
         if self.0 == SERVERS.0 { "quorate.ssl.quorum.crl.file" } else { "quorate.ssl.crl.file" }
     }
 }
 
 /// The client TLS settings, or `None` if TLS is disabled.
-pub(super) fn client_tls(given: &ConfiguredValues, warnings: &mut Vec<String>) -> Result<Option<ClientTls>, ConfigError> {
-    let wanted = ["secureClientPort", "client.portUnification"];
-    let Some(wanted) = wanted.into_iter().find(|key| given.is(key) || *key == wanted[0] && given.is_given(key)) else {
+pub(super) fn client_tls(values: &ConfiguredValues, warnings: &mut Vec<String>) -> Result<Option<ClientTls>, ConfigError> {
+    let enabling_key = ["secureClientPort", "client.portUnification"];
+    let Some(enabling_key) =
+        enabling_key.into_iter().find(|key| values.is_true(key) || *key == enabling_key[0] && values.is_set(key))
+    else {
         return Ok(None);
     };
-    let mut settings = settings(given, CLIENTS, wanted, warnings)?;
+    let mut settings = settings(values, CLIENTS, enabling_key, warnings)?;
     // Java requests a client certificate only if it would verify it.
     settings.check_client_addresses =
-        given.is(CLIENTS.key("hostnameVerification")) && given.is(CLIENTS.key("clientHostnameVerification"));
-    if given.text(CLIENTS.key("clientAuth")).eq_ignore_ascii_case("none") {
-        settings.authorities = None;
+        values.is_true(CLIENTS.key("hostnameVerification")) && values.is_true(CLIENTS.key("clientHostnameVerification"));
+    if values.text(CLIENTS.key("clientAuth")).eq_ignore_ascii_case("none") {
+        settings.ca_file = None;
     }
-    let tls = ClientTls::new(settings, given.is("client.portUnification"));
-    tls.map(Some).map_err(|error| ConfigError::Rule(error.to_string()))
+    let tls = ClientTls::new(settings, values.is_true("client.portUnification"));
+    tls.map(Some).map_err(|error| ConfigError::Validation(error.to_string()))
 }
 
 /// The peer TLS settings, or `None` if TLS is disabled.
-pub(super) fn peer_tls(given: &ConfiguredValues, warnings: &mut Vec<String>) -> Result<Option<PeerTls>, ConfigError> {
-    let Some(wanted) = ["sslQuorum", "portUnification"].into_iter().find(|key| given.is(key)) else { return Ok(None) };
-    let (all, callers) = (SERVERS.key("hostnameVerification"), SERVERS.key("clientHostnameVerification"));
+pub(super) fn peer_tls(values: &ConfiguredValues, warnings: &mut Vec<String>) -> Result<Option<PeerTls>, ConfigError> {
+    let Some(enabling_key) = ["sslQuorum", "portUnification"].into_iter().find(|key| values.is_true(key)) else {
+        return Ok(None);
+    };
+    let (verify_key, verify_client_key) = (SERVERS.key("hostnameVerification"), SERVERS.key("clientHostnameVerification"));
     // Java has no hostname verification that complies with FIPS 140, and FIPS mode is on unless the configuration turns it off.
-    let checks_hosts = !given.is("fips-mode") && given.is(all);
-    if given.is("fips-mode") && given.is_given(all) && given.is(all) {
-        warnings
-            .push(format!("{all}=true has no effect unless fips-mode=false, as in Java: certificates are accepted for any host"));
+    let verify_hostnames = !values.is_true("fips-mode") && values.is_true(verify_key);
+    if values.is_true("fips-mode") && values.is_set(verify_key) && values.is_true(verify_key) {
+        warnings.push(format!(
+            "{verify_key}=true has no effect unless fips-mode=false, as in Java: certificates are accepted for any host"
+        ));
     }
-    let mut settings = settings(given, SERVERS, wanted, warnings)?;
-    settings.check_client_addresses = checks_hosts && (given.is(callers) || !given.is_given(callers));
-    let calls = given.is("sslQuorum");
-    let how = PeerTlsOptions { calls, is_optional: given.is("portUnification") || !calls, checks_hosts };
-    PeerTls::new(settings, how).map(Some).map_err(|error| ConfigError::Rule(error.to_string()))
+    let mut settings = settings(values, SERVERS, enabling_key, warnings)?;
+    settings.check_client_addresses =
+        verify_hostnames && (values.is_true(verify_client_key) || !values.is_set(verify_client_key));
+    let outbound_tls = values.is_true("sslQuorum");
+    let options =
+        PeerTlsOptions { outbound_tls, is_optional: values.is_true("portUnification") || !outbound_tls, verify_hostnames };
+    PeerTls::new(settings, options).map(Some).map_err(|error| ConfigError::Validation(error.to_string()))
 }
 
 /// The settings common to client and peer TLS. `enabling_key` is the key that turned TLS on.
 fn settings(
-    given: &ConfiguredValues,
+    values: &ConfiguredValues,
     side: TlsKeyPrefix,
-    wanted: &'static str,
+    enabling_key: &'static str,
     warnings: &mut Vec<String>,
 ) -> Result<Settings, ConfigError> {
-    let needs = |key: &str, what: &str| given.wrong(wanted, &format!("requires {key}=FILE with {what}"));
-    let (own, own_store) = store(given, side, "keyStore")?
-        .ok_or_else(|| needs(side.key("keyStore.location"), "the server's certificate and private key"))?;
+    let missing = |key: &str, contents: &str| values.invalid(enabling_key, &format!("requires {key}=FILE with {contents}"));
+    let (key_store_path, key_store) = store(values, side, "keyStore")?
+        .ok_or_else(|| missing(side.key("keyStore.location"), "the server's certificate and private key"))?;
     let auth = side.key("clientAuth");
-    let (asks, is_optional) = match given.text(auth).to_ascii_lowercase().as_str() {
+    let (requests_certificate, is_optional) = match values.text(auth).to_ascii_lowercase().as_str() {
         "need" => (true, false),
         "want" => (true, true),
         "none" => (false, true),
-        _ => return Err(given.wrong(auth, "must be none, want or need")),
+        _ => return Err(values.invalid(auth, "must be none, want or need")),
     };
-    let trusted = store(given, side, "trustStore")?;
-    if trusted.is_none() && (asks || side.0 == SERVERS.0) {
-        return Err(needs(side.key("trustStore.location"), "the trusted CA certificates"));
+    let trusted = store(values, side, "trustStore")?;
+    if trusted.is_none() && (requests_certificate || side.0 == SERVERS.0) {
+        return Err(missing(side.key("trustStore.location"), "the trusted CA certificates"));
     }
-    let (authorities, authorities_store) = trusted.unzip();
+    let (trust_store_path, trust_store) = trusted.unzip();
     // Java fetches CRLs from the certificates' distribution points.
-    let revoked = side.revoked();
-    if given.is(side.key("crl")) && !given.is_given(revoked) {
-        let right =
-            format!("requires {revoked}=FILE: CRLs are read from a file, not fetched");
-        return Err(given.wrong(side.key("crl"), &right));
+    let crl_key = side.crl_key();
+    if values.is_true(side.key("crl")) && !values.is_set(crl_key) {
+        let problem = format!("requires {crl_key}=FILE: CRLs are read from a file, not fetched");
+        return Err(values.invalid(side.key("crl"), &problem));
     }
     let settings = Settings {
         policy: Policy::Java,
-        skip_dns_lookups: !given.is(side.key("allowReverseDnsLookup")),
-        own: Some(CertificateAndKeyPaths { certificate: own.clone(), key: own }),
-        own_store,
-        authorities,
-        authorities_store: authorities_store.unwrap_or_default(),
-        revoked: given.is_given(revoked).then(|| PathBuf::from(given.text(revoked))),
-        are_servers_revoked: true,
-        require_client_certificate: asks,
+        skip_dns_lookups: !values.is_true(side.key("allowReverseDnsLookup")),
+        identity: Some(CertificateAndKeyPaths { certificate: key_store_path.clone(), key: key_store_path }),
+        key_store,
+        ca_file: trust_store_path,
+        trust_store: trust_store.unwrap_or_default(),
+        crl_file: values.is_set(crl_key).then(|| PathBuf::from(values.text(crl_key))),
+        check_server_revocation: true,
+        require_client_certificate: requests_certificate,
         is_client_certificate_optional: is_optional,
-        protocol: protocol(given, side, warnings)?,
+        protocol: protocol(values, side, warnings)?,
         ..Settings::default()
     };
     warnings.extend(tls::expiry_warnings(&settings));
@@ -109,24 +115,24 @@ fn settings(
 
 /// The path, format and password of a key store or trust store.
 fn store(
-    given: &ConfiguredValues,
+    values: &ConfiguredValues,
     side: TlsKeyPrefix,
-    which: &str,
+    store_name: &str,
 ) -> Result<Option<(PathBuf, StoreFormatAndPassword)>, ConfigError> {
-    let key = |name: &str| side.key(&format!("{which}.{name}"));
+    let key = |name: &str| side.key(&format!("{store_name}.{name}"));
     let location = key("location");
-    if !given.is_given(location) {
+    if !values.is_set(location) {
         return Ok(None);
     }
-    let path = PathBuf::from(given.text(location));
-    let kind = match given.text(key("type")) {
-        "" => kind_of(&path).ok_or_else(|| {
-            let right = format!("must end in .pem, .jks or .p12, unless {} is set to PEM, JKS or PKCS12", key("type"));
-            given.wrong(location, &right)
+    let path = PathBuf::from(values.text(location));
+    let kind = match values.text(key("type")) {
+        "" => store_kind_from_extension(&path).ok_or_else(|| {
+            let problem = format!("must end in .pem, .jks or .p12, unless {} is set to PEM, JKS or PKCS12", key("type"));
+            values.invalid(location, &problem)
         })?,
-        kind => known(kind).ok_or_else(|| given.wrong(key("type"), "must be PEM, JKS or PKCS12"))?,
+        kind => parse_store_kind(kind).ok_or_else(|| values.invalid(key("type"), "must be PEM, JKS or PKCS12"))?,
     };
-    let password = match (given.text(key("passwordPath")), given.text(key("password"))) {
+    let password = match (values.text(key("passwordPath")), values.text(key("password"))) {
         ("", "") => PasswordSource::None,
         ("", password) => PasswordSource::Text(password.to_owned()),
         (path, _) => PasswordSource::File(path.into()),
@@ -134,46 +140,46 @@ fn store(
     Ok(Some((path, StoreFormatAndPassword { kind, password })))
 }
 
-fn known(kind: &str) -> Option<StoreKind> {
+fn parse_store_kind(kind: &str) -> Option<StoreKind> {
     let kinds = [("pem", StoreKind::Pem), ("jks", StoreKind::Binary), ("pkcs12", StoreKind::Binary)];
     kinds.into_iter().find(|(name, _)| kind.eq_ignore_ascii_case(name)).map(|(_, kind)| kind)
 }
 
 /// Infers the format from the file extension, as Java does.
-fn kind_of(path: &Path) -> Option<StoreKind> {
+fn store_kind_from_extension(path: &Path) -> Option<StoreKind> {
     match path.extension()?.to_str()?.to_ascii_lowercase().as_str() {
         "p12" | "pfx" => Some(StoreKind::Binary),
-        extension => known(extension),
+        extension => parse_store_kind(extension),
     }
 }
 
 /// TLS versions and cipher suites. Java's legacy ones are not supported.
-fn protocol(given: &ConfiguredValues, side: TlsKeyPrefix, warnings: &mut Vec<String>) -> Result<ProtocolSettings, ConfigError> {
-    let (one, several) = (side.key("protocol"), side.key("enabledProtocols"));
-    let key = if given.is_given(several) { several } else { one };
-    let list = |key: &'static str| given.text(key).split(',').map(|name| name.trim().to_owned()).filter(|name| !name.is_empty());
-    let named: Vec<String> = list(key).collect();
-    const OLD: [&str; 4] = ["SSLv2Hello", "SSLv3", "TLSv1", "TLSv1.1"];
-    let is_new = |name: &str| matches!(name, "TLSv1.2" | "TLSv1.3") || name == "TLS" && key == one;
-    if named.iter().any(|name| !is_new(name) && !OLD.contains(&name.as_str())) {
-        return Err(given.wrong(key, "must list TLSv1.2, TLSv1.3 or both"));
+fn protocol(values: &ConfiguredValues, side: TlsKeyPrefix, warnings: &mut Vec<String>) -> Result<ProtocolSettings, ConfigError> {
+    let (protocol_key, enabled_key) = (side.key("protocol"), side.key("enabledProtocols"));
+    let key = if values.is_set(enabled_key) { enabled_key } else { protocol_key };
+    let list = |key: &'static str| values.text(key).split(',').map(|name| name.trim().to_owned()).filter(|name| !name.is_empty());
+    let versions: Vec<String> = list(key).collect();
+    const LEGACY: [&str; 4] = ["SSLv2Hello", "SSLv3", "TLSv1", "TLSv1.1"];
+    let is_supported = |name: &str| matches!(name, "TLSv1.2" | "TLSv1.3") || name == "TLS" && key == protocol_key;
+    if versions.iter().any(|name| !is_supported(name) && !LEGACY.contains(&name.as_str())) {
+        return Err(values.invalid(key, "must list TLSv1.2, TLSv1.3 or both"));
     }
-    let old: Vec<&str> = named.iter().map(String::as_str).filter(|name| !is_new(name)).collect();
-    if !old.is_empty() {
-        warnings.push(format!("{key}: ignoring insecure, unsupported protocols: {}", old.join(", ")));
+    let legacy: Vec<&str> = versions.iter().map(String::as_str).filter(|name| !is_supported(name)).collect();
+    if !legacy.is_empty() {
+        warnings.push(format!("{key}: ignoring insecure, unsupported protocols: {}", legacy.join(", ")));
     }
     // As in Java, `protocol` does not restrict the versions of incoming connections.
-    let speaks = |version: &str| named.is_empty() || key == one || named.iter().any(|name| name == version);
-    let (tls12, tls13) = (speaks("TLSv1.2"), speaks("TLSv1.3"));
+    let is_enabled = |version: &str| versions.is_empty() || key == protocol_key || versions.iter().any(|name| name == version);
+    let (tls12, tls13) = (is_enabled("TLSv1.2"), is_enabled("TLSv1.3"));
     if !tls12 && !tls13 {
-        return Err(given.wrong(key, "must list TLSv1.2, TLSv1.3 or both"));
+        return Err(values.invalid(key, "must list TLSv1.2, TLSv1.3 or both"));
     }
     let ciphers = side.key("ciphersuites");
     let names: Vec<String> = list(ciphers).collect();
-    let (protocol, left_out) = ProtocolSettings::for_java(tls12, tls13, &names.iter().map(String::as_str).collect::<Vec<_>>())
-        .map_err(|error| given.wrong(ciphers, &format!("cannot be used: {error}")))?;
-    if !left_out.is_empty() {
-        warnings.push(format!("{ciphers}: ignoring unsupported cipher suites: {}", left_out.join(", ")));
+    let (protocol, unsupported) = ProtocolSettings::for_java(tls12, tls13, &names.iter().map(String::as_str).collect::<Vec<_>>())
+        .map_err(|error| values.invalid(ciphers, &format!("cannot be used: {error}")))?;
+    if !unsupported.is_empty() {
+        warnings.push(format!("{ciphers}: ignoring unsupported cipher suites: {}", unsupported.join(", ")));
     }
     Ok(protocol)
 }

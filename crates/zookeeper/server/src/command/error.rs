@@ -23,27 +23,24 @@ pub(super) enum ConfigError {
     /// Invalid command line.
     Usage(String),
     /// A file cannot be read.
-    File {
-        path: PathBuf,
-        why: String,
-    },
+    File { path: PathBuf, reason: String },
     /// Invalid key or value.
-    At {
-        place: KeySource,
+    InvalidSetting {
+        location: KeySource,
         /// Has no trailing period.
-        sentence: String,
+        message: String,
     },
     /// Conflicting or missing settings.
-    Rule(String),
+    Validation(String),
     /// The data directory is unusable.
-    Folder(String),
+    DataDir(String),
 }
 
 impl ConfigError {
     /// Java's exit code: 2 for invalid arguments or configuration, 3 for the data directory.
     pub(super) fn exit_code(&self) -> u8 {
         match self {
-            ConfigError::Folder(_) => 3,
+            ConfigError::DataDir(_) => 3,
             _ => 2,
         }
     }
@@ -62,10 +59,10 @@ impl fmt::Display for KeySource {
 impl fmt::Display for ConfigError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            ConfigError::Usage(why) => write!(f, "{why}\n{USAGE}"),
-            ConfigError::File { path, why } => write!(f, "failed to load {}: {why}", path.display()),
-            ConfigError::At { place, sentence } => write!(f, "{place}: {sentence}"),
-            ConfigError::Rule(sentence) | ConfigError::Folder(sentence) => f.write_str(sentence),
+            ConfigError::Usage(reason) => write!(f, "{reason}\n{USAGE}"),
+            ConfigError::File { path, reason } => write!(f, "failed to load {}: {reason}", path.display()),
+            ConfigError::InvalidSetting { location, message } => write!(f, "{location}: {message}"),
+            ConfigError::Validation(message) | ConfigError::DataDir(message) => f.write_str(message),
         }
     }
 }

@@ -55,7 +55,7 @@ enum Syntax {
 pub(super) struct SystemPropertyFlag {
     pub(super) name: String,
     pub(super) value: String,
-    pub(super) place: KeySource,
+    pub(super) location: KeySource,
     /// Whether the flag is set in a conditionally executed part of a script.
     pub(super) conditional: bool,
 }
@@ -70,17 +70,17 @@ pub(super) struct SystemPropertyFlags {
 }
 
 /// Collects the flags that zkServer.sh would pass for a zoo.cfg in `dir`. `env_var` looks up environment variables.
-pub(super) fn read(folder: Option<&Path>, variable: &dyn Fn(&str) -> Option<String>) -> Result<SystemPropertyFlags, ConfigError> {
-    let folder = variable("ZOOCFGDIR").map(PathBuf::from).or_else(|| folder.map(Path::to_owned));
-    let mut script = ShellVariables::new(variable);
-    for path in folder.iter().flat_map(|folder| SCRIPTS.map(|name| folder.join(name))).filter(|path| path.is_file()) {
-        let bytes = text::read(&path).map_err(|error| ConfigError::File { path: path.clone(), why: error.to_string() })?;
+pub(super) fn read(dir: Option<&Path>, env_var: &dyn Fn(&str) -> Option<String>) -> Result<SystemPropertyFlags, ConfigError> {
+    let dir = env_var("ZOOCFGDIR").map(PathBuf::from).or_else(|| dir.map(Path::to_owned));
+    let mut script = ShellVariables::new(env_var);
+    for path in dir.iter().flat_map(|dir| SCRIPTS.map(|name| dir.join(name))).filter(|path| path.is_file()) {
+        let bytes = text::read(&path).map_err(|error| ConfigError::File { path: path.clone(), reason: error.to_string() })?;
         script.read(&path, &String::from_utf8_lossy(&bytes))?;
     }
     let mut flags = Vec::new();
     if let Some(word) = script.words(NO_AUTOCREATE).into_iter().next() {
         let (name, value) = ("zookeeper.datadir.autocreate".to_owned(), "false".to_owned());
-        flags.push(SystemPropertyFlag { name, value, place: word.place, conditional: word.conditional });
+        flags.push(SystemPropertyFlag { name, value, location: word.location, conditional: word.conditional });
     }
     let java_home = script.words("JAVA_HOME").pop().map(|word| word.text).filter(|path| !path.contains(UNKNOWN));
     let mut found = SystemPropertyFlags { flags, warnings: std::mem::take(&mut script.warnings), java_home };
@@ -104,20 +104,20 @@ fn without_stray_quotes(word: VariableValueWord) -> VariableValueWord {
 impl SystemPropertyFlags {
     /// Adds a `-D` option, or the options in the file that `option` names.
     fn add(&mut self, option: VariableValueWord, depth: usize) -> Result<(), ConfigError> {
-        let VariableValueWord { text, place, conditional } = option;
+        let VariableValueWord { text, location, conditional } = option;
         let argument_file = text.strip_prefix('@').filter(|path| !path.is_empty() && !path.starts_with('@'));
         if let Some(property) = text.strip_prefix("-D") {
             let (name, value) = property.split_once('=').unwrap_or((property, ""));
-            self.flags.push(SystemPropertyFlag { name: name.to_owned(), value: value.to_owned(), place, conditional });
+            self.flags.push(SystemPropertyFlag { name: name.to_owned(), value: value.to_owned(), location, conditional });
         } else if let Some(path) = argument_file.or_else(|| text.strip_prefix("-XX:VMOptionsFile=")) {
-            let error = |why: &str| ConfigError::At {
-                place: place.clone(),
-                sentence: format!("cannot read the JVM options in {path}: {why}"),
+            let error = |reason: &str| ConfigError::InvalidSetting {
+                location: location.clone(),
+                message: format!("cannot read the JVM options in {path}: {reason}"),
             };
             if depth == FILE_DEPTH_MAX {
                 return Err(error("option files are nested too deeply"));
             }
-            let bytes = text::read(Path::new(path)).map_err(|why| error(&why.to_string()))?;
+            let bytes = text::read(Path::new(path)).map_err(|reason| error(&reason.to_string()))?;
             let chars: Vec<char> = String::from_utf8_lossy(&bytes).chars().collect();
             let source = |at: usize| KeySource::Line(path.into(), 1 + chars[..at].iter().filter(|&&c| c == '\n').count());
             let options = match argument_file {
@@ -125,11 +125,11 @@ impl SystemPropertyFlags {
                 None => options::split(&chars, source)?,
             };
             for (at, text) in options {
-                self.add(VariableValueWord { text, place: source(at), conditional }, depth + 1)?;
+                self.add(VariableValueWord { text, location: source(at), conditional }, depth + 1)?;
             }
         } else if text.starts_with(UNKNOWN) {
             self.warnings
-                .push(format!("{place}: JVM flags from a command's output are ignored, because this file is not executed"));
+                .push(format!("{location}: JVM flags from a command's output are ignored, because this file is not executed"));
         }
         Ok(())
     }
@@ -142,26 +142,26 @@ mod tests {
 
     /// Formats the resulting flags as `NAME=VALUE@LOCATION`, with a `?` suffix if conditional.
     fn flags(java_env: &str, variables: &[(&str, &str)]) -> Vec<String> {
-        let folder = tempfile::tempdir().expect("create temp dir");
-        fs::write(folder.path().join("java.env"), java_env).expect("write java.env");
-        let variable = |name: &str| variables.iter().find(|(known, _)| *known == name).map(|(_, value)| (*value).to_owned());
-        let read = read(Some(folder.path()), &variable).unwrap_or_else(|fault| panic!("{java_env}: {fault}"));
-        let told = |flag: SystemPropertyFlag| {
-            let place = flag.place.to_string().replace(&format!("{}/", folder.path().display()), "");
-            format!("{}={}@{place}{}", flag.name, flag.value, if flag.conditional { "?" } else { "" })
+        let dir = tempfile::tempdir().expect("create temp dir");
+        fs::write(dir.path().join("java.env"), java_env).expect("write java.env");
+        let env_var = |name: &str| variables.iter().find(|(key, _)| *key == name).map(|(_, value)| (*value).to_owned());
+        let read = read(Some(dir.path()), &env_var).unwrap_or_else(|error| panic!("{java_env}: {error}"));
+        let format_flag = |flag: SystemPropertyFlag| {
+            let location = flag.location.to_string().replace(&format!("{}/", dir.path().display()), "");
+            format!("{}={}@{location}{}", flag.name, flag.value, if flag.conditional { "?" } else { "" })
         };
-        read.flags.into_iter().map(told).collect()
+        read.flags.into_iter().map(format_flag).collect()
     }
 
     #[test]
-    fn both_variables_in_javas_order() {
+    fn jvmflags_follow_server_jvmflags() {
         let variables = [("JVMFLAGS", "-Xmx1g -Dzookeeper.a=1  -Db"), ("SERVER_JVMFLAGS", "-Dzookeeper.a=2")];
         assert_eq!(flags("", &variables), ["zookeeper.a=2@SERVER_JVMFLAGS", "zookeeper.a=1@JVMFLAGS", "b=@JVMFLAGS"]);
         assert_eq!(flags("", &[(NO_AUTOCREATE, "1")]), [format!("zookeeper.datadir.autocreate=false@{NO_AUTOCREATE}")]);
     }
 
     #[test]
-    fn java_env_as_people_write_it() {
+    fn parses_common_java_env_idioms() {
         let variables = [("JVMFLAGS", "-Da=0"), ("HEAP", "512")];
         for (text, expected) in [
             ("export JVMFLAGS=\"-Xmx2048m -Da=1\"", &["a=1@java.env, line 1"][..]),
@@ -196,40 +196,41 @@ mod tests {
     }
 
     #[test]
-    fn what_a_command_would_say_is_not_made_up() {
-        let said = flags("JVMFLAGS=\"-Da=$(cat secret) -Db=`hostname`\"", &[]);
+    fn command_substitution_is_unknown() {
+        let parsed = flags("JVMFLAGS=\"-Da=$(cat secret) -Db=`hostname`\"", &[]);
         let unknown = UNKNOWN;
-        assert_eq!(said, [format!("a={unknown}@java.env, line 1"), format!("b={unknown}@java.env, line 1")]);
+        assert_eq!(parsed, [format!("a={unknown}@java.env, line 1"), format!("b={unknown}@java.env, line 1")]);
     }
 
     #[test]
-    fn the_folder_is_that_of_the_script() {
-        let (beside, named) = (tempfile::tempdir().expect("create temp dir"), tempfile::tempdir().expect("create temp dir"));
-        fs::write(beside.path().join("java.env"), "JVMFLAGS=-Da=1").expect("write java.env");
-        fs::write(named.path().join("zookeeper-env.sh"), "JVMFLAGS=-Da=2").expect("write zookeeper-env.sh");
-        let path = named.path().display().to_string();
-        let read = read(Some(beside.path()), &|name| (name == "ZOOCFGDIR").then(|| path.clone())).expect("read flags");
+    fn zoocfgdir_overrides_config_dir() {
+        let (config_dir, override_dir) =
+            (tempfile::tempdir().expect("create temp dir"), tempfile::tempdir().expect("create temp dir"));
+        fs::write(config_dir.path().join("java.env"), "JVMFLAGS=-Da=1").expect("write java.env");
+        fs::write(override_dir.path().join("zookeeper-env.sh"), "JVMFLAGS=-Da=2").expect("write zookeeper-env.sh");
+        let path = override_dir.path().display().to_string();
+        let read = read(Some(config_dir.path()), &|name| (name == "ZOOCFGDIR").then(|| path.clone())).expect("read flags");
         assert_eq!(read.flags.iter().map(|flag| flag.value.as_str()).collect::<Vec<_>>(), ["2"]);
     }
 
     /// Parsing may fail on a truncated script, but must not panic or hang.
     #[test]
-    fn half_a_script_is_no_trap() {
+    fn truncated_script_does_not_panic_or_hang() {
         let text = "if [ -n \"${A:-'x y'}\" ]; then export JVMFLAGS+=\" -Da=$(b \"`c`\") ${D%%*}\\\n\" & fi\nf() { . ./é; }; unset A | case $1 in";
-        let folder = tempfile::tempdir().expect("create temp dir");
-        let halves = text.char_indices().flat_map(|(at, _)| [&text[..at], &text[at..]]);
-        for half in halves {
-            fs::write(folder.path().join("java.env"), half).expect("write java.env");
-            let _either = read(Some(folder.path()), &|name| Some(name.to_lowercase()).filter(|_| name == "JVMFLAGS"));
+        let dir = tempfile::tempdir().expect("create temp dir");
+        let fragments = text.char_indices().flat_map(|(at, _)| [&text[..at], &text[at..]]);
+        for fragment in fragments {
+            fs::write(dir.path().join("java.env"), fragment).expect("write java.env");
+            let _result = read(Some(dir.path()), &|name| Some(name.to_lowercase()).filter(|_| name == "JVMFLAGS"));
         }
     }
 
     #[test]
-    fn a_quote_that_does_not_end_is_named() {
-        let folder = tempfile::tempdir().expect("create temp dir");
-        fs::write(folder.path().join("java.env"), "A=1\nexport JVMFLAGS=\"-Da=1\nB=2\n").expect("write java.env");
-        let fault = read(Some(folder.path()), &|_| None).unwrap_err().to_string();
-        assert!(fault.ends_with("java.env, line 2: unmatched \""), "{fault}");
+    fn unmatched_quote_is_reported_with_its_line() {
+        let dir = tempfile::tempdir().expect("create temp dir");
+        fs::write(dir.path().join("java.env"), "A=1\nexport JVMFLAGS=\"-Da=1\nB=2\n").expect("write java.env");
+        let error = read(Some(dir.path()), &|_| None).unwrap_err().to_string();
+        assert!(error.ends_with("java.env, line 2: unmatched \""), "{error}");
     }
 
     #[test]
@@ -248,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn option_files_are_expanded_or_stop_the_start() {
+    fn option_files_are_expanded_or_rejected() {
         let directory = tempfile::tempdir().unwrap();
         let [arguments, vm] = ["arguments", "vm"].map(|name| directory.path().join(name).display().to_string());
         let read = || read(None, &|name| (name == "JDK_JAVA_OPTIONS").then(|| format!("@{arguments} -Dd=4")));

@@ -39,7 +39,7 @@ pub(super) struct LoginModule {
     /// The Java class name.
     pub(super) class: String,
     pub(super) options: Vec<(String, String)>,
-    pub(super) place: KeySource,
+    pub(super) location: KeySource,
 }
 
 impl LoginModule {
@@ -50,13 +50,13 @@ impl LoginModule {
 }
 
 /// Reads the files that the JDK would read. Returns `None` if there are none.
-pub(super) fn read(given: &ConfiguredValues) -> Result<Option<JaasConfig>, ConfigError> {
-    let files = locate::locate(given)?;
-    let properties = files.expands_properties.then_some(&given.system_properties);
+pub(super) fn read(values: &ConfiguredValues) -> Result<Option<JaasConfig>, ConfigError> {
+    let files = locate::locate(values)?;
+    let properties = files.expands_properties.then_some(&values.system_properties);
     let mut sections: Vec<Section> = Vec::new();
     for path in &files.paths {
-        let error = |why| ConfigError::File { path: path.clone(), why };
-        let bytes = text::read(path).map_err(|why| error(why.to_string()))?;
+        let error = |reason| ConfigError::File { path: path.clone(), reason };
+        let bytes = text::read(path).map_err(|reason| error(reason.to_string()))?;
         for section in parse(path, &String::from_utf8_lossy(&bytes), properties)? {
             if sections.iter().any(|earlier| earlier.name == section.name) {
                 return Err(error(format!("section {} is defined twice; remove one definition", section.name)));
@@ -73,16 +73,16 @@ fn parse(path: &Path, text: &str, properties: Option<&SystemProperties>) -> Resu
     let mut sections = Vec::new();
     while let Some(word) = reader.next()? {
         let Token::Word(name) = word else { return Err(reader.expected("a section name")) };
-        reader.sign('{', &format!("{{ behind {name}"))?;
+        reader.symbol('{', &format!("{{ behind {name}"))?;
         let mut modules = Vec::new();
         loop {
             match reader.next()? {
-                Some(Token::Sign('}')) => break,
+                Some(Token::Symbol('}')) => break,
                 Some(Token::Word(class)) => modules.push(reader.module(class)?),
                 _ => return Err(reader.expected("a login module or }")),
             }
         }
-        reader.sign(';', "; after }")?;
+        reader.symbol(';', "; after }")?;
         sections.push(Section { name, modules });
     }
     Ok(sections)
@@ -92,7 +92,7 @@ fn parse(path: &Path, text: &str, properties: Option<&SystemProperties>) -> Resu
 enum Token {
     /// A quoted or unquoted word.
     Word(String),
-    Sign(char),
+    Symbol(char),
 }
 
 struct Reader<'a> {
@@ -107,7 +107,7 @@ impl Reader<'_> {
     /// Parses the control flag and options that follow a module's class name.
     fn module(&mut self, class: String) -> Result<LoginModule, ConfigError> {
         const FLAGS: [&str; 4] = ["required", "requisite", "sufficient", "optional"];
-        let place = self.place();
+        let location = self.location();
         match self.next()? {
             Some(Token::Word(flag)) if FLAGS.iter().any(|known| flag.eq_ignore_ascii_case(known)) => {}
             _ => return Err(self.expected(&format!("required, requisite, sufficient or optional after {class}"))),
@@ -115,15 +115,16 @@ impl Reader<'_> {
         let mut options = Vec::new();
         loop {
             match self.next()? {
-                Some(Token::Sign(';')) => return Ok(LoginModule { class, options, place }),
+                Some(Token::Symbol(';')) => return Ok(LoginModule { class, options, location }),
                 Some(Token::Word(key)) => {
-                    self.sign('=', &format!("= after {key}"))?;
+                    self.symbol('=', &format!("= after {key}"))?;
                     let Some(Token::Word(value)) = self.next()? else {
                         return Err(self.expected(&format!("a quoted value for {key}")));
                     };
-                    let value = self
-                        .expand(value)
-                        .map_err(|why| ConfigError::At { place: self.place(), sentence: format!("{key}: {why}") })?;
+                    let value = self.expand(value).map_err(|reason| ConfigError::InvalidSetting {
+                        location: self.location(),
+                        message: format!("{key}: {reason}"),
+                    })?;
                     options.push((key, value));
                 }
                 _ => return Err(self.expected("an option such as user_bob=\"password\", or ; after the last option")),
@@ -137,16 +138,16 @@ impl Reader<'_> {
         if expanded.is_empty() { Err(format!("{value} expands to an empty value")) } else { Ok(expanded) }
     }
 
-    fn sign(&mut self, sign: char, right: &str) -> Result<(), ConfigError> {
-        if self.next()? == Some(Token::Sign(sign)) { Ok(()) } else { Err(self.expected(right)) }
+    fn symbol(&mut self, symbol: char, description: &str) -> Result<(), ConfigError> {
+        if self.next()? == Some(Token::Symbol(symbol)) { Ok(()) } else { Err(self.expected(description)) }
     }
 
-    fn place(&self) -> KeySource {
+    fn location(&self) -> KeySource {
         KeySource::Line(self.path.to_owned(), self.line)
     }
 
-    fn expected(&self, right: &str) -> ConfigError {
-        ConfigError::At { place: self.place(), sentence: format!("expected {right}") }
+    fn expected(&self, description: &str) -> ConfigError {
+        ConfigError::InvalidSetting { location: self.location(), message: format!("expected {description}") }
     }
 
     fn next(&mut self) -> Result<Option<Token>, ConfigError> {
@@ -154,15 +155,15 @@ impl Reader<'_> {
         let Some(first) = self.rest.chars().next() else { return Ok(None) };
         match first {
             '"' | '\'' => self.quoted(first).map(|word| Some(Token::Word(word))),
-            _ if is_word(first) => {
-                let end = self.rest.find(|letter| !is_word(letter)).unwrap_or(self.rest.len());
+            _ if is_word_char(first) => {
+                let end = self.rest.find(|ch| !is_word_char(ch)).unwrap_or(self.rest.len());
                 let (word, rest) = self.rest.split_at(end);
                 self.rest = rest;
                 Ok(Some(Token::Word(word.to_owned())))
             }
-            sign => {
-                self.rest = &self.rest[sign.len_utf8()..];
-                Ok(Some(Token::Sign(sign)))
+            symbol => {
+                self.rest = &self.rest[symbol.len_utf8()..];
+                Ok(Some(Token::Symbol(symbol)))
             }
         }
     }
@@ -180,8 +181,8 @@ impl Reader<'_> {
                 0
             };
             let rest = &text[end..];
-            let passed = &self.rest[..self.rest.len() - rest.len()];
-            self.line += passed.matches('\n').count();
+            let skipped = &self.rest[..self.rest.len() - rest.len()];
+            self.line += skipped.matches('\n').count();
             self.rest = rest;
             if end == 0 {
                 return;
@@ -192,11 +193,11 @@ impl Reader<'_> {
     /// Parses a quoted string with Java's escapes.
     fn quoted(&mut self, quote: char) -> Result<String, ConfigError> {
         let mut word = String::new();
-        let mut letters = self.rest[1..].char_indices().peekable();
-        while let Some((at, letter)) = letters.next() {
-            match letter {
+        let mut chars = self.rest[1..].char_indices().peekable();
+        while let Some((at, ch)) = chars.next() {
+            match ch {
                 '\n' => break,
-                '\\' => match letters.next() {
+                '\\' => match chars.next() {
                     Some((_, 'n')) => word.push('\n'),
                     Some((_, 't')) => word.push('\t'),
                     Some((_, 'r')) => word.push('\r'),
@@ -205,7 +206,7 @@ impl Reader<'_> {
                     Some((_, 'v')) => word.push('\x0b'),
                     Some((_, 'f')) => word.push('\x0c'),
                     Some((_, first @ '0'..='7')) => {
-                        let digits = std::iter::from_fn(|| letters.next_if(|(_, digit)| digit.is_digit(8)));
+                        let digits = std::iter::from_fn(|| chars.next_if(|(_, digit)| digit.is_digit(8)));
                         let digits = digits.take(if first <= '3' { 2 } else { 1 });
                         word.push(digits.fold(first as u8 - b'0', |code, (_, digit)| code * 8 + (digit as u8 - b'0')).into());
                     }
@@ -214,21 +215,21 @@ impl Reader<'_> {
                         word.push('\n');
                     }
                     None => break,
-                    Some((_, letter)) => word.push(letter),
+                    Some((_, ch)) => word.push(ch),
                 },
-                letter if letter == quote => {
+                ch if ch == quote => {
                     self.rest = &self.rest[at + 2..];
                     return Ok(word);
                 }
-                letter => word.push(letter),
+                ch => word.push(ch),
             }
         }
         Err(self.expected(&format!("a closing {quote} before the end of the line")))
     }
 }
 
-fn is_word(letter: char) -> bool {
-    letter.is_alphanumeric() || (letter > '\u{a0}' && !letter.is_whitespace()) || "_-$*.".contains(letter)
+fn is_word_char(ch: char) -> bool {
+    ch.is_alphanumeric() || (ch > '\u{a0}' && !ch.is_whitespace()) || "_-$*.".contains(ch)
 }
 
 #[cfg(test)]
@@ -236,16 +237,16 @@ mod tests {
     use super::*;
 
     fn parsed(text: &str) -> Result<Vec<Section>, String> {
-        parse(Path::new("jaas.conf"), text, None).map_err(|fault| fault.to_string())
+        parse(Path::new("jaas.conf"), text, None).map_err(|error| error.to_string())
     }
 
     #[test]
-    fn a_file_as_people_write_it() {
+    fn parses_typical_file() {
         let text = "/* who may\n log in */\nServer {\n  org.apache.X required // the only one\n  user_bob=\"a \\\"b\\\" ; c\"\r\n  debug=true;\n};\n\nClient { Y optional; Z Required k='v'; };";
         let module = |class: &str, line, options: &[(&str, &str)]| LoginModule {
             class: class.to_owned(),
             options: options.iter().map(|&(key, value)| (key.to_owned(), value.to_owned())).collect(),
-            place: KeySource::Line("jaas.conf".into(), line),
+            location: KeySource::Line("jaas.conf".into(), line),
         };
         let server = vec![module("org.apache.X", 4, &[("user_bob", "a \"b\" ; c"), ("debug", "true")])];
         let client = vec![module("Y", 9, &[]), module("Z", 9, &[("k", "v")])];
@@ -255,8 +256,8 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_is_named_with_its_line() {
-        for (text, fault) in [
+    fn syntax_error_reports_line_and_expected_token() {
+        for (text, error) in [
             ("Server\n  X required;\n};", "jaas.conf, line 2: expected { behind Server"),
             (
                 "Server {\n  X\n  user_a=\"b\";\n};",
@@ -266,21 +267,18 @@ mod tests {
                 "Server {\n X required\n user_a=\"b\"\n};",
                 "jaas.conf, line 4: expected an option such as user_bob=\"password\", or ; after the last option",
             ),
-            (
-                "Server { X required user_a=\"b; };\n",
-                "jaas.conf, line 1: expected a closing \" before the end of the line",
-            ),
+            ("Server { X required user_a=\"b; };\n", "jaas.conf, line 1: expected a closing \" before the end of the line"),
             ("Server { X required user_a=; };", "jaas.conf, line 1: expected a quoted value for user_a"),
             ("Server { X required; }", "jaas.conf, line 1: expected ; after }"),
             ("Server { X required;", "jaas.conf, line 1: expected a login module or }"),
             ("{", "jaas.conf, line 1: expected a section name"),
         ] {
-            assert_eq!(parsed(text), Err(fault.to_owned()), "{text}");
+            assert_eq!(parsed(text), Err(error.to_owned()), "{text}");
         }
     }
 
     #[test]
-    fn comments_and_escapes_are_those_of_javas_tokenizer() {
+    fn comments_and_escapes_match_java_tokenizer() {
         let sections = parsed("S { X required /*/ a=x /**/ / b=x\r c=\"\\101\\477\\0\\a\\b\\f\\v\\u0041\" d=a€; };\x1a").unwrap();
         let expected = [("c", "A'7\0\x07\x08\x0c\x0bu0041"), ("d", "a€")];
         assert_eq!(sections[0].modules[0].options, expected.map(|(key, value)| (key.to_owned(), value.to_owned())));

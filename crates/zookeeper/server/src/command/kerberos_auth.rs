@@ -3,7 +3,7 @@
 use super::error::ConfigError;
 use super::jaas::LoginModule;
 use super::sources::ConfiguredValues;
-use crate::{AcceptedPeerCredentials, ClientKerberosSettings, Config, OwnLoginCredentials, PeerInitiator};
+use crate::{AcceptedPeerCredentials, ClientKerberosSettings, Config, LocalPeerCredentials, PeerInitiator};
 use kerberos::{Acceptor, Initiator, KeytabPathAndPrincipal, NameRules};
 use std::os::unix::process::CommandExt;
 use std::path::Path;
@@ -14,64 +14,63 @@ const SERVICE: &str = "quorum.auth.kerberos.servicePrincipal";
 
 /// Makes the library read the krb5.conf that is configured for Java. The library takes the path only from the environment, which a process
 /// with threads cannot change safely. So this process executes itself again with the variable set.
-pub(super) fn use_krb5_conf(given: &ConfiguredValues) -> Result<(), ConfigError> {
+pub(super) fn use_krb5_conf(values: &ConfiguredValues) -> Result<(), ConfigError> {
     const VARIABLE: &str = "KRB5_CONFIG";
-    let file = given.text(KRB5_CONF);
-    if !given.is_given(KRB5_CONF) || std::env::var_os(VARIABLE).is_some_and(|known| known == file) {
+    let file = values.text(KRB5_CONF);
+    if !values.is_set(KRB5_CONF) || std::env::var_os(VARIABLE).is_some_and(|current| current == file) {
         return Ok(());
     }
-    let error = super::process::this_program().map_or_else(|error| error, |mut program| program.env(VARIABLE, file).exec());
-    Err(given.wrong(
-        KRB5_CONF,
-        &format!("requires {VARIABLE}={file} in the environment, and re-executing with it failed: {error}"),
-    ))
+    let error = super::process::current_command().map_or_else(|error| error, |mut program| program.env(VARIABLE, file).exec());
+    Err(values
+        .invalid(KRB5_CONF, &format!("requires {VARIABLE}={file} in the environment, and re-executing with it failed: {error}")))
 }
 
 /// The Kerberos library would silently ignore a missing file.
-pub(super) fn check_krb5_conf(given: &ConfiguredValues) -> Result<(), ConfigError> {
-    match std::fs::File::open(given.text(KRB5_CONF)) {
-        Err(error) if given.is_given(KRB5_CONF) => {
-            Err(given.wrong(KRB5_CONF, &format!("is not readable: {error}")))
-        }
+pub(super) fn check_krb5_conf(values: &ConfiguredValues) -> Result<(), ConfigError> {
+    match std::fs::File::open(values.text(KRB5_CONF)) {
+        Err(error) if values.is_set(KRB5_CONF) => Err(values.invalid(KRB5_CONF, &format!("is not readable: {error}"))),
         _ => Ok(()),
     }
 }
 
 /// The Kerberos settings for client logins, and the rules that map principals to user names.
-pub(super) fn for_clients(given: &ConfiguredValues, module: &LoginModule) -> Result<ClientKerberosSettings, ConfigError> {
+pub(super) fn client_settings(values: &ConfiguredValues, module: &LoginModule) -> Result<ClientKerberosSettings, ConfigError> {
     const RULES: &str = "security.auth_to_local";
     let acceptor = acceptor(module)?;
-    let realm = kerberos::default_realm().map_err(|fault| wrong(module, fault))?;
+    let realm = kerberos::default_realm().map_err(|error| module_error(module, error))?;
     Ok(ClientKerberosSettings {
         acceptor,
-        rules: NameRules::parse(given.text(RULES), realm).map_err(|right| given.wrong(RULES, &right))?,
+        rules: NameRules::parse(values.text(RULES), realm).map_err(|problem| values.invalid(RULES, &problem))?,
         // Case-sensitive, like Java's `SaslServerCallbackHandler.isSystemPropertyTrue`: all servers must derive the same names.
-        removes_host: given.text("kerberos.removeHostFromPrincipal") == "true",
-        removes_realm: given.text("kerberos.removeRealmFromPrincipal") == "true",
+        removes_host: values.text("kerberos.removeHostFromPrincipal") == "true",
+        removes_realm: values.text("kerberos.removeRealmFromPrincipal") == "true",
     })
 }
 
 /// Builds the acceptor for a section that authenticates incoming connections.
 pub(super) fn acceptor(module: &LoginModule) -> Result<Acceptor, ConfigError> {
-    let right = "Krb5LoginModule requires useKeyTab=true, keyTab=\"…\" and principal=\"…\": tickets are verified with the service key";
-    keys(module)?.map(Acceptor).ok_or_else(|| wrong(module, right))
+    let problem =
+        "Krb5LoginModule requires useKeyTab=true, keyTab=\"…\" and principal=\"…\": tickets are verified with the service key";
+    keys(module)?.map(Acceptor).ok_or_else(|| module_error(module, problem))
 }
 
 /// Builds the initiator with which this server authenticates to its peers.
-pub(super) fn own(
-    given: &ConfiguredValues,
+pub(super) fn peer_initiator(
+    values: &ConfiguredValues,
     module: &LoginModule,
     warnings: &mut Vec<String>,
 ) -> Result<PeerInitiator, ConfigError> {
-    let initiator = match (is(module, "useTicketCache"), keys(module)?) {
+    let initiator = match (is_enabled(module, "useTicketCache"), keys(module)?) {
         (true, keys) => Initiator::with_cache(module.option("ticketCache"), module.option("principal"), keys)
-            .map_err(|fault| wrong(module, fault))?,
-        (false, Some(keys)) => Initiator::with_keys(keys),
-        (false, None) => return Err(wrong(module, "Krb5LoginModule requires useKeyTab=true or useTicketCache=true")),
+            .map_err(|error| module_error(module, error))?,
+        (false, Some(keys)) => Initiator::with_keytab(keys),
+        (false, None) => return Err(module_error(module, "Krb5LoginModule requires useKeyTab=true or useTicketCache=true")),
     };
     // Only warn: a ticket may be obtained later.
-    warnings.extend(initiator.lacks().map(|fault| format!("{}: cannot currently authenticate to peers: {fault}", module.place)));
-    Ok(PeerInitiator::new(initiator, given.text(SERVICE).to_owned()))
+    warnings.extend(
+        initiator.credential_error().map(|error| format!("{}: cannot currently authenticate to peers: {error}", module.location)),
+    );
+    Ok(PeerInitiator::new(initiator, values.text(SERVICE).to_owned()))
 }
 
 /// The Kerberos lines of `quorate check`.
@@ -81,16 +80,19 @@ pub(super) fn facts(config: &Config) -> Vec<(&'static str, String)> {
         config.client_kerberos.iter().map(|clients| format!("clients present tickets for {}", clients.acceptor.0.principal())),
     );
     if let Some(logins) = &config.peer_logins {
-        if let AcceptedPeerCredentials::Kerberos(tickets) = &logins.others {
-            facts.push(format!("peers present tickets for {}", tickets.principal()));
+        if let AcceptedPeerCredentials::Kerberos(peer_acceptor) = &logins.accepted {
+            facts.push(format!("peers present tickets for {}", peer_acceptor.principal()));
         }
-        if let Some(OwnLoginCredentials::Kerberos(own)) = &logins.own {
-            let others = config.ensemble.servers.iter().filter(|(id, _)| id.0 != config.id);
-            let services = others.filter_map(|(id, server)| {
-                Some(format!("{} (server.{})", own.service_at(&server.addresses.first()?.host), id.0))
+        if let Some(LocalPeerCredentials::Kerberos(initiator)) = &logins.local {
+            let peers = config.ensemble.servers.iter().filter(|(id, _)| id.0 != config.id);
+            let services = peers.filter_map(|(id, server)| {
+                Some(format!("{} (server.{})", initiator.service_principal(&server.addresses.first()?.host), id.0))
             });
-            let who = own.principal().unwrap_or("the principal in the ticket cache");
-            facts.push(format!("this server authenticates as {who} and requests tickets for {}", services.collect::<Vec<_>>().join(", ")));
+            let principal = initiator.principal().unwrap_or("the principal in the ticket cache");
+            facts.push(format!(
+                "this server authenticates as {principal} and requests tickets for {}",
+                services.collect::<Vec<_>>().join(", ")
+            ));
         }
     }
     facts.into_iter().map(|fact| ("Kerberos", fact)).collect()
@@ -98,20 +100,20 @@ pub(super) fn facts(config: &Config) -> Vec<(&'static str, String)> {
 
 /// Returns `None` unless `useKeyTab` is set.
 fn keys(module: &LoginModule) -> Result<Option<KeytabPathAndPrincipal>, ConfigError> {
-    if !is(module, "useKeyTab") {
+    if !is_enabled(module, "useKeyTab") {
         return Ok(None);
     }
     let (Some(keytab), Some(principal)) = (module.option("keyTab"), module.option("principal")) else {
-        return Err(wrong(module, "useKeyTab=true requires keyTab=\"FILE\" and principal=\"NAME/HOST@REALM\""));
+        return Err(module_error(module, "useKeyTab=true requires keyTab=\"FILE\" and principal=\"NAME/HOST@REALM\""));
     };
     let path = ["FILE:", "file:"].iter().find_map(|kind| keytab.strip_prefix(kind)).unwrap_or(keytab);
-    KeytabPathAndPrincipal::find(Path::new(path), principal).map(Some).map_err(|fault| wrong(module, fault))
+    KeytabPathAndPrincipal::find(Path::new(path), principal).map(Some).map_err(|error| module_error(module, error))
 }
 
-fn is(module: &LoginModule, option: &str) -> bool {
+fn is_enabled(module: &LoginModule, option: &str) -> bool {
     module.option(option).is_some_and(|value| value.eq_ignore_ascii_case("true"))
 }
 
-fn wrong(module: &LoginModule, sentence: impl ToString) -> ConfigError {
-    ConfigError::At { place: module.place.clone(), sentence: sentence.to_string() }
+fn module_error(module: &LoginModule, message: impl ToString) -> ConfigError {
+    ConfigError::InvalidSetting { location: module.location.clone(), message: message.to_string() }
 }

@@ -29,8 +29,8 @@ pub(super) struct ZooCfgKey {
     pub(super) kind: ValueKind,
     /// Java's default, or empty if there is none.
     pub(super) default: &'static str,
-    pub(super) state: KeySupport,
-    pub(super) place: JavaKeyLookup,
+    pub(super) support: KeySupport,
+    pub(super) lookup: JavaKeyLookup,
 }
 
 /// The sources from which Java reads a setting.
@@ -44,57 +44,57 @@ pub(super) enum JavaKeyLookup {
     Flags,
     /// Like `Flags`, but Quorate honors the file only in standalone mode. All servers of an ensemble must use the same value, and
     /// Java servers use the flag.
-    FlagsOfAll,
+    EnsembleWideFlags,
 }
 
 /// Quorate's level of support for a key.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum KeySupport {
     /// Behaves as in Java.
-    Built,
+    Supported,
     /// The text describes the supported part, and why omitting the rest is safe.
-    Partly(&'static str),
+    Partial(&'static str),
     /// A Quorate extension, which Java ignores. The text gives its purpose.
-    Ours(&'static str),
+    Extension(&'static str),
     /// Not supported. The text explains why ignoring the key is safe.
-    Warned(&'static str),
+    Ignored(&'static str),
     /// Not supported. The text explains how ignoring the key could endanger data or access control.
-    Refused(&'static str),
+    Rejected(&'static str),
 }
 
 impl ZooCfgKey {
-    const fn partly(mut self, what: &'static str) -> ZooCfgKey {
-        self.state = KeySupport::Partly(what);
+    const fn partial(mut self, description: &'static str) -> ZooCfgKey {
+        self.support = KeySupport::Partial(description);
         self
     }
 
-    const fn ours(mut self, what: &'static str) -> ZooCfgKey {
-        self.state = KeySupport::Ours(what);
+    const fn extension(mut self, description: &'static str) -> ZooCfgKey {
+        self.support = KeySupport::Extension(description);
         self
     }
 
-    const fn at(mut self, place: JavaKeyLookup) -> ZooCfgKey {
-        self.place = place;
+    const fn with_lookup(mut self, lookup: JavaKeyLookup) -> ZooCfgKey {
+        self.lookup = lookup;
         self
     }
 
-    const fn warned(mut self, why: &'static str) -> ZooCfgKey {
-        self.state = KeySupport::Warned(why);
+    const fn ignored(mut self, reason: &'static str) -> ZooCfgKey {
+        self.support = KeySupport::Ignored(reason);
         self
     }
 
-    const fn refused(mut self, why: &'static str) -> ZooCfgKey {
-        self.state = KeySupport::Refused(why);
+    const fn rejected(mut self, reason: &'static str) -> ZooCfgKey {
+        self.support = KeySupport::Rejected(reason);
         self
     }
 
     /// Whether Java falls back to the default on an invalid value. It does for numeric system properties. It also compares yes/no
     /// keys and `admin.enableServer` only against the non-default value, so anything else means the default.
-    pub(super) fn is_passed_over(&self) -> bool {
-        self.place != JavaKeyLookup::File
-            && (matches!(self.kind, ValueKind::Number(..) | ValueKind::Fraction | ValueKind::YesNo)
+    pub(super) fn defaults_if_invalid(&self) -> bool {
+        self.lookup != JavaKeyLookup::File
+            && (matches!(self.kind, ValueKind::Number(..) | ValueKind::Float | ValueKind::YesNo)
                 || self.name == "admin.enableServer")
-            && matches!(self.state, KeySupport::Built | KeySupport::Partly(_) | KeySupport::Warned(_))
+            && matches!(self.support, KeySupport::Supported | KeySupport::Partial(_) | KeySupport::Ignored(_))
     }
 
     /// The common prefix of a key family.
@@ -104,7 +104,7 @@ impl ZooCfgKey {
 }
 
 const fn key(name: &'static str, kind: ValueKind, default: &'static str) -> ZooCfgKey {
-    ZooCfgKey { name, kind, default, state: KeySupport::Built, place: JavaKeyLookup::Both }
+    ZooCfgKey { name, kind, default, support: KeySupport::Supported, lookup: JavaKeyLookup::Both }
 }
 
 /// The table's sections, each with its heading.
@@ -115,15 +115,15 @@ pub(super) const SECTIONS: [(&str, &[ZooCfgKey]); 10] = [
     ("Files", files::KEYS),
     ("Operators", observe::KEYS),
     ("Security", security::KEYS),
-    ("TLS for clients", tls::FOR_CLIENTS),
-    ("TLS between servers", tls::BETWEEN_SERVERS),
+    ("TLS for clients", tls::CLIENT_KEYS),
+    ("TLS between servers", tls::PEER_KEYS),
     ("Tuning", tuning::KEYS),
     ("Java-specific", jvm_only::KEYS),
 ];
 
 /// A key that Java reads only from zoo.cfg.
 const fn file_key(name: &'static str, kind: ValueKind, default: &'static str) -> ZooCfgKey {
-    key(name, kind, default).at(JavaKeyLookup::File)
+    key(name, kind, default).with_lookup(JavaKeyLookup::File)
 }
 
 pub(super) fn all() -> impl Iterator<Item = &'static ZooCfgKey> {
@@ -143,14 +143,14 @@ mod tests {
     use std::collections::BTreeSet;
 
     #[test]
-    fn every_default_is_a_value_of_its_kind() {
+    fn defaults_are_valid() {
         for key in all().filter(|key| !key.default.is_empty()) {
-            assert_eq!(key.kind.fault_in(key.default), None, "{} defaults to {}", key.name, key.default);
+            assert_eq!(key.kind.validation_error(key.default), None, "{} defaults to {}", key.name, key.default);
         }
     }
 
     #[test]
-    fn no_key_stands_in_the_table_twice() {
+    fn key_names_are_unique() {
         let mut names = BTreeSet::new();
         for key in all() {
             assert!(names.insert(key.name), "duplicate key {}", key.name);
@@ -158,18 +158,20 @@ mod tests {
     }
 
     #[test]
-    fn every_reason_is_a_sentence() {
+    fn reasons_are_descriptive_without_trailing_period() {
         for key in all() {
-            if let KeySupport::Partly(why) | KeySupport::Ours(why) | KeySupport::Warned(why) | KeySupport::Refused(why) =
-                key.state
+            if let KeySupport::Partial(reason)
+            | KeySupport::Extension(reason)
+            | KeySupport::Ignored(reason)
+            | KeySupport::Rejected(reason) = key.support
             {
-                assert!(why.len() > 20 && !why.ends_with('.'), "{}: {why:?}", key.name);
+                assert!(reason.len() > 20 && !reason.ends_with('.'), "{}: {reason:?}", key.name);
             }
         }
     }
 
     #[test]
-    fn keys_that_guard_access_are_never_ignored() {
+    fn access_control_keys_are_never_ignored() {
         for name in [
             "secureClientPort",
             "sslQuorum",
@@ -181,12 +183,12 @@ mod tests {
             "authProvider.sasl",
         ] {
             let key = find(name).expect("key is in the table");
-            assert!(!matches!(key.state, KeySupport::Warned(_)), "{name}");
+            assert!(!matches!(key.support, KeySupport::Ignored(_)), "{name}");
         }
     }
 
     #[test]
-    fn a_family_has_members_with_names() {
+    fn key_family_requires_nonempty_suffix() {
         assert_eq!(find("server.1").map(|key| key.name), Some("server.*"));
         assert_eq!(find("ssl.quorum.frob").map(|key| key.name), Some("ssl.*"));
         assert!(find("server.").is_none() && find("frobnicate").is_none());

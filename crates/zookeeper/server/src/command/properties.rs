@@ -42,23 +42,23 @@ pub(super) fn parse(bytes: &[u8]) -> Result<Vec<Property>, BadEscape> {
 
 /// Drops comments and blank lines and joins continuation lines. Each result has its starting line number.
 fn logical_lines(text: &str) -> Vec<(usize, String)> {
-    let unified = text.replace("\r\n", "\n").replace('\r', "\n");
-    let mut lines = unified.split('\n').zip(1..);
+    let normalized = text.replace("\r\n", "\n").replace('\r', "\n");
+    let mut lines = normalized.split('\n').zip(1..);
     let mut logical = Vec::new();
     while let Some((line, number)) = lines.next() {
-        let mut whole = line.trim_start_matches(is_blank).to_owned();
-        if whole.is_empty() || whole.starts_with(['#', '!']) {
+        let mut joined = line.trim_start_matches(is_blank).to_owned();
+        if joined.is_empty() || joined.starts_with(['#', '!']) {
             continue;
         }
         // An unescaped trailing backslash continues the line.
-        while whole.chars().rev().take_while(|&c| c == '\\').count() % 2 == 1 {
-            whole.pop();
+        while joined.chars().rev().take_while(|&c| c == '\\').count() % 2 == 1 {
+            joined.pop();
             match lines.next() {
-                Some((next, _)) => whole.push_str(next.trim_start_matches(is_blank)),
+                Some((next, _)) => joined.push_str(next.trim_start_matches(is_blank)),
                 None => break,
             }
         }
-        logical.push((number, whole));
+        logical.push((number, joined));
     }
     logical
 }
@@ -82,35 +82,35 @@ fn is_blank(c: char) -> bool {
 }
 
 fn unescape(text: &str) -> Option<String> {
-    let mut plain = Vec::new();
+    let mut units = Vec::new();
     let mut chars = text.chars().peekable();
     while let Some(c) = chars.next() {
         if c != '\\' {
-            plain.push(c as u16);
+            units.push(c as u16);
             continue;
         }
-        plain.push(match chars.next() {
+        units.push(match chars.next() {
             Some('t') => 0x9,
             Some('n') => 0xa,
             Some('r') => 0xd,
             Some('f') => 0xc,
-            Some('u') => unit(&mut chars)?,
+            Some('u') => code_unit(&mut chars)?,
             // Any other escaped character is literal. A trailing backslash is dropped.
             Some(other) => other as u16,
             None => break,
         });
     }
     // Java strings are UTF-16, so two escapes may form a surrogate pair.
-    Some(String::from_utf16_lossy(&plain))
+    Some(String::from_utf16_lossy(&units))
 }
 
 /// Parses the four hex digits of `\uXXXX`.
-fn unit(chars: &mut Peekable<Chars<'_>>) -> Option<u16> {
-    let mut unit = 0;
+fn code_unit(chars: &mut Peekable<Chars<'_>>) -> Option<u16> {
+    let mut code_unit = 0;
     for _ in 0..4 {
-        unit = unit << 4 | chars.next()?.to_digit(16)? as u16;
+        code_unit = code_unit << 4 | chars.next()?.to_digit(16)? as u16;
     }
-    Some(unit)
+    Some(code_unit)
 }
 
 #[cfg(test)]
@@ -119,7 +119,7 @@ mod tests {
 
     /// The expected values were captured from Java's `Properties`, except for trailing whitespace, which ZooKeeper trims.
     #[test]
-    fn keys_and_values_are_javas() {
+    fn parsing_matches_java() {
         for (text, expected) in [
             ("a=b", ("a", "b")),
             ("a = b c ", ("a", "b c")),
@@ -146,19 +146,19 @@ mod tests {
     }
 
     #[test]
-    fn lines_are_counted_through_comments_and_lines_that_go_on() {
+    fn line_numbers_include_comments_and_continuations() {
         let text = "# a comment \\\n\r\n  ! another\na=\\\r\n  1\n\nb=2\rc=3\n";
         let lines: Vec<(String, usize)> = parse(text.as_bytes()).unwrap().into_iter().map(|p| (p.key, p.line)).collect();
         assert_eq!(lines, [("a".to_owned(), 4), ("b".to_owned(), 7), ("c".to_owned(), 8)]);
     }
 
     #[test]
-    fn bytes_beyond_ascii_are_iso_8859_1() {
+    fn non_ascii_bytes_are_iso_8859_1() {
         assert_eq!(parse(b"a=\xe9").unwrap()[0].value, "é");
     }
 
     #[test]
-    fn a_wrong_escape_is_refused() {
+    fn invalid_escape_is_rejected() {
         assert_eq!(parse(b"a=b\nc=\\u00g0"), Err(BadEscape { line: 2 }));
         assert_eq!(parse(b"c=\\u12"), Err(BadEscape { line: 1 }));
     }

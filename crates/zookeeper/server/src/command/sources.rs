@@ -6,7 +6,7 @@ use super::flags::{SystemPropertyFlag, SystemPropertyFlags};
 use super::keys::{self, BUILT_IN_PROVIDERS, JavaKeyLookup, KeySupport, ZooCfgKey};
 use super::properties::{self, Property};
 use super::system_properties::SystemProperties;
-use super::value::{truth, whole};
+use super::value::{parse_bool, parse_integer};
 use cli::nearest::nearest;
 use cli::text;
 use std::collections::{BTreeMap, BTreeSet};
@@ -42,49 +42,50 @@ struct LocatedValue {
     /// The key as written in the source.
     key: String,
     value: String,
-    place: KeySource,
+    location: KeySource,
 }
 
 impl ConfiguredValues {
     /// Reads the keys from a file, and adds the JVM flags that Java's server would get.
     pub(super) fn read(path: &Path, flags: SystemPropertyFlags) -> Result<ConfiguredValues, ConfigError> {
-        let given = ConfiguredValues { file: Some(path.to_owned()), ..ConfiguredValues::default() };
-        given.with(load(path)?)?.with_flags(flags)
+        let values = ConfiguredValues { file: Some(path.to_owned()), ..ConfiguredValues::default() };
+        values.with_properties(load(path)?)?.with_flags(flags)
     }
 
     /// Takes the keys from command-line arguments, and adds the JVM flags that Java's server would get.
-    pub(super) fn of(arguments: Vec<Property>, flags: SystemPropertyFlags) -> Result<ConfiguredValues, ConfigError> {
-        ConfiguredValues::default().with(arguments)?.with_flags(flags)
+    pub(super) fn from_arguments(arguments: Vec<Property>, flags: SystemPropertyFlags) -> Result<ConfiguredValues, ConfigError> {
+        ConfiguredValues::default().with_properties(arguments)?.with_flags(flags)
     }
 
     /// Takes the keys from the container's `ZOO_*` variables instead of a file.
-    pub(super) fn of_variables(files: &EntrypointFiles, flags: SystemPropertyFlags) -> Result<ConfiguredValues, ConfigError> {
-        let place = PathBuf::from("zoo.cfg generated from ZOO_* variables");
-        let properties = parse(&place, files.text.as_bytes())?;
-        let given = ConfiguredValues { file: Some(place), ..ConfiguredValues::default() }.with(properties)?;
-        ConfiguredValues { file: None, ..given }.with_flags(flags)
+    pub(super) fn from_container(files: &EntrypointFiles, flags: SystemPropertyFlags) -> Result<ConfiguredValues, ConfigError> {
+        let path = PathBuf::from("zoo.cfg generated from ZOO_* variables");
+        let properties = parse(&path, files.text.as_bytes())?;
+        let values = ConfiguredValues { file: Some(path), ..ConfiguredValues::default() }.with_properties(properties)?;
+        ConfiguredValues { file: None, ..values }.with_flags(flags)
     }
 
-    fn with(mut self, properties: Vec<Property>) -> Result<ConfiguredValues, ConfigError> {
+    fn with_properties(mut self, properties: Vec<Property>) -> Result<ConfiguredValues, ConfigError> {
         for property in properties {
-            let key = keys::find(&property.key).ok_or_else(|| self.fault(property.line, unknown(&property.key)))?;
+            let key =
+                keys::find(&property.key).ok_or_else(|| self.error_at(property.line, unknown_key_message(&property.key)))?;
             let Property { key: name, value, line } = property.clone();
-            let stated = LocatedValue { key: name, value, place: self.place(line) };
-            if !stated.counts(key, &mut self.warnings)? {
+            let entry = LocatedValue { key: name, value, location: self.location(line) };
+            if !entry.validate(key, &mut self.warnings)? {
                 continue;
             }
             if matches!(key.name, "server.*" | "group.*" | "weight.*") {
                 self.members.push(property);
                 continue;
             }
-            self.judge(key, &stated)?;
-            if key.place != JavaKeyLookup::File {
+            self.check_support(key, &entry)?;
+            if key.lookup != JavaKeyLookup::File {
                 self.system_properties.define(format!("zookeeper.{}", property.key), Ok(property.value));
             }
             self.in_file.insert(property.key);
-            if let Some(earlier) = self.values.insert(key.name, stated)
+            if let Some(earlier) = self.values.insert(key.name, entry)
                 && !key.name.ends_with('*')
-                && let KeySource::Line(_, earlier) | KeySource::Argument(earlier) = earlier.place
+                && let KeySource::Line(_, earlier) | KeySource::Argument(earlier) = earlier.location
             {
                 let warning = format!("{} is set twice, on lines {earlier} and {line}: using the last value", key.name);
                 self.warnings.push(warning);
@@ -94,23 +95,25 @@ impl ConfiguredValues {
     }
 
     /// Rejects an unsupported key if ignoring it is unsafe, and otherwise warns about it.
-    fn judge(&mut self, key: &ZooCfgKey, stated: &LocatedValue) -> Result<(), ConfigError> {
-        let is_built_in = key.name == "authProvider.*" && BUILT_IN_PROVIDERS.contains(&stated.value.as_str());
+    fn check_support(&mut self, key: &ZooCfgKey, entry: &LocatedValue) -> Result<(), ConfigError> {
+        let is_built_in = key.name == "authProvider.*" && BUILT_IN_PROVIDERS.contains(&entry.value.as_str());
         if is_built_in {
-            self.providers.insert(stated.value.clone());
+            self.providers.insert(entry.value.clone());
         }
         if key.name == "superUser.*" {
-            self.super_users.insert(stated.key.clone(), stated.value.clone());
+            self.super_users.insert(entry.key.clone(), entry.value.clone());
         }
-        if stated.value.is_empty() || key.kind.is_same(&stated.value, key.default) || is_built_in {
+        if entry.value.is_empty() || key.kind.is_same(&entry.value, key.default) || is_built_in {
             return Ok(());
         }
-        let shown = stated.shown();
-        match key.state {
-            KeySupport::Built | KeySupport::Ours(_) => {}
-            KeySupport::Partly(what) => self.warnings.push(format!("{shown} is only partially supported: {what}")),
-            KeySupport::Warned(why) => self.warnings.push(format!("{shown} has no effect: {why}")),
-            KeySupport::Refused(why) => return Err(stated.refusal(why)),
+        let redacted = entry.redacted();
+        match key.support {
+            KeySupport::Supported | KeySupport::Extension(_) => {}
+            KeySupport::Partial(description) => {
+                self.warnings.push(format!("{redacted} is only partially supported: {description}"))
+            }
+            KeySupport::Ignored(reason) => self.warnings.push(format!("{redacted} has no effect: {reason}")),
+            KeySupport::Rejected(reason) => return Err(entry.unsupported_error(reason)),
         }
         Ok(())
     }
@@ -123,42 +126,43 @@ impl ConfiguredValues {
         &self.members
     }
 
-    fn place(&self, line: usize) -> KeySource {
+    fn location(&self, line: usize) -> KeySource {
         match &self.file {
             Some(path) => KeySource::Line(path.clone(), line),
             None => KeySource::Argument(line),
         }
     }
 
-    pub(super) fn fault(&self, line: usize, sentence: String) -> ConfigError {
-        ConfigError::At { place: self.place(line), sentence }
+    pub(super) fn error_at(&self, line: usize, message: String) -> ConfigError {
+        ConfigError::InvalidSetting { location: self.location(line), message }
     }
 
     /// Builds the error `KEY=VALUE <problem>`, located where the key was set.
-    pub(super) fn wrong(&self, name: &'static str, right: &str) -> ConfigError {
+    pub(super) fn invalid(&self, name: &'static str, problem: &str) -> ConfigError {
         match self.values.get(name) {
-            Some(stated) => {
-                ConfigError::At { place: stated.place.clone(), sentence: format!("{}={} {right}", stated.key, stated.value) }
-            }
-            None => ConfigError::Rule(format!("{name} is not set, and its default {right}")),
+            Some(entry) => ConfigError::InvalidSetting {
+                location: entry.location.clone(),
+                message: format!("{}={} {problem}", entry.key, entry.value),
+            },
+            None => ConfigError::Validation(format!("{name} is not set, and its default {problem}")),
         }
     }
 
     /// Whether the key is set to a non-empty value.
-    pub(super) fn is_given(&self, name: &'static str) -> bool {
-        self.values.get(name).is_some_and(|stated| !stated.value.is_empty())
+    pub(super) fn is_set(&self, name: &'static str) -> bool {
+        self.values.get(name).is_some_and(|entry| !entry.value.is_empty())
     }
 
     /// The key's value or default. Empty if it has neither.
     pub(super) fn text(&self, name: &'static str) -> &str {
         match self.values.get(name) {
-            Some(stated) if !stated.value.is_empty() => &stated.value,
+            Some(entry) if !entry.value.is_empty() => &entry.value,
             _ => keys::find(name).expect("key is in the table").default,
         }
     }
 
     pub(super) fn number(&self, name: &'static str) -> i64 {
-        whole(self.text(name)).expect("numbers are validated on load")
+        parse_integer(self.text(name)).expect("numbers are validated on load")
     }
 
     /// The value of a size or duration key, or `None` if it is negative (unset).
@@ -177,38 +181,44 @@ impl ConfiguredValues {
         names.filter(|name| !name.is_empty()).map(str::to_owned).collect()
     }
 
-    pub(super) fn is(&self, name: &'static str) -> bool {
-        truth(self.text(name)) == Some(true)
+    pub(super) fn is_true(&self, name: &'static str) -> bool {
+        parse_bool(self.text(name)) == Some(true)
     }
 
-    pub(super) fn says_yes(&self, name: &'static str) -> bool {
+    pub(super) fn is_yes(&self, name: &'static str) -> bool {
         self.text(name) == "yes"
     }
 }
 
 impl LocatedValue {
     /// Rejects an invalid value. If Java would fall back to the default, warns and returns false instead.
-    fn counts(&self, key: &ZooCfgKey, warnings: &mut Vec<String>) -> Result<bool, ConfigError> {
-        let Some(right) = key.kind.fault_in(&self.value).filter(|_| !(self.value.is_empty() && key.default.is_empty())) else {
+    fn validate(&self, key: &ZooCfgKey, warnings: &mut Vec<String>) -> Result<bool, ConfigError> {
+        let Some(expected) =
+            key.kind.validation_error(&self.value).filter(|_| !(self.value.is_empty() && key.default.is_empty()))
+        else {
             return Ok(true);
         };
-        if key.is_passed_over() {
+        if key.defaults_if_invalid() {
             let default = if key.default.is_empty() { "nothing" } else { key.default };
-            warnings.push(format!("{} must be {right}: ignored as in Java (default: {default})", self.shown()));
+            warnings.push(format!("{} must be {expected}: ignored as in Java (default: {default})", self.redacted()));
             return Ok(false);
         }
-        Err(ConfigError::At { place: self.place.clone(), sentence: format!("{}={} must be {right}", self.key, self.value) })
+        Err(ConfigError::InvalidSetting {
+            location: self.location.clone(),
+            message: format!("{}={} must be {expected}", self.key, self.value),
+        })
     }
 
-    fn refusal(&self, why: &str) -> ConfigError {
-        let shown = self.shown();
-        let sentence =
-            format!("{shown} is not supported and cannot be safely ignored: {why}; remove it, or keep using Java ZooKeeper");
-        ConfigError::At { place: self.place.clone(), sentence }
+    fn unsupported_error(&self, reason: &str) -> ConfigError {
+        let redacted = self.redacted();
+        let message = format!(
+            "{redacted} is not supported and cannot be safely ignored: {reason}; remove it, or keep using Java ZooKeeper"
+        );
+        ConfigError::InvalidSetting { location: self.location.clone(), message }
     }
 
     /// Formats as `KEY=VALUE`, with passwords redacted.
-    fn shown(&self) -> String {
+    fn redacted(&self) -> String {
         let secret = self.key.to_ascii_lowercase().contains("passw");
         format!("{}={}", self.key, if secret { "…" } else { &self.value })
     }
@@ -216,25 +226,25 @@ impl LocatedValue {
 
 /// Reads and parses a properties file.
 pub(super) fn load(path: &Path) -> Result<Vec<Property>, ConfigError> {
-    let bytes = text::read(path).map_err(|error| ConfigError::File { path: path.to_owned(), why: error.to_string() })?;
+    let bytes = text::read(path).map_err(|error| ConfigError::File { path: path.to_owned(), reason: error.to_string() })?;
     parse(path, &bytes)
 }
 
 fn parse(path: &Path, bytes: &[u8]) -> Result<Vec<Property>, ConfigError> {
-    properties::parse(bytes).map_err(|bad| ConfigError::At {
-        place: KeySource::Line(path.to_owned(), bad.line),
-        sentence: "\\u must be followed by four hexadecimal digits".to_owned(),
+    properties::parse(bytes).map_err(|bad| ConfigError::InvalidSetting {
+        location: KeySource::Line(path.to_owned(), bad.line),
+        message: "\\u must be followed by four hexadecimal digits".to_owned(),
     })
 }
 
-fn unknown(key: &str) -> String {
+fn unknown_key_message(key: &str) -> String {
     let known = |name: &str| keys::find(name).is_some();
     if let Some(name) = key.strip_prefix("zookeeper.").filter(|name| known(name)) {
         return format!("unknown key {key}, which Java also ignores: in zoo.cfg, use {name}");
     }
     let names = keys::all().map(|key| key.name);
     match nearest(key, names) {
-        Some(near) => format!("unknown key {key}; did you mean {near}?"),
+        Some(suggestion) => format!("unknown key {key}; did you mean {suggestion}?"),
         None => format!("unknown key {key}; see docs/reference/zookeeper-keys.md"),
     }
 }

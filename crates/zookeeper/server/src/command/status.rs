@@ -15,27 +15,27 @@ use tokio::runtime::{Builder, Runtime};
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Prints the server's status with the exact wording of `zkServer.sh status`, which health probes parse.
-pub(super) fn status(path: &Path, mut given: ConfiguredValues) -> Result<ExitCode, ConfigError> {
-    kerberos_auth::use_krb5_conf(&given)?;
-    let config = config::config(&mut given, &mut Vec::new())?;
+pub(super) fn status(path: &Path, mut values: ConfiguredValues) -> Result<ExitCode, ConfigError> {
+    kerberos_auth::use_krb5_conf(&values)?;
+    let config = config::config(&mut values, &mut Vec::new())?;
     eprintln!("Using config: {}", path.display());
     let Some(address) = config.client_address else {
         eprintln!("Client port not found in {}", path.display());
         return Ok(ExitCode::FAILURE);
     };
-    let (host, place) = match address.ip() {
+    let (host, endpoint) = match address.ip() {
         ip if ip.is_unspecified() => ("localhost".to_owned(), format!("localhost:{}", address.port())),
         ip => (ip.to_string(), address.to_string()),
     };
     println!("Client port found: {}. Client address: {host}. Client SSL: false.", address.port());
-    let asked = |runtime: Runtime| runtime.block_on(query_mode(&place));
-    match Builder::new_current_thread().enable_all().build().map_err(|error| error.to_string()).and_then(asked) {
+    let query = |runtime: Runtime| runtime.block_on(query_mode(&endpoint));
+    match Builder::new_current_thread().enable_all().build().map_err(|error| error.to_string()).and_then(query) {
         Ok(mode) => {
             println!("Mode: {mode}");
             Ok(ExitCode::SUCCESS)
         }
-        Err(why) => {
-            eprintln!("Error contacting service. It is probably not running. ({why})");
+        Err(reason) => {
+            eprintln!("Error contacting service. It is probably not running. ({reason})");
             Ok(ExitCode::FAILURE)
         }
     }

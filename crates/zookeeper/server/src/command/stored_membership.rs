@@ -17,7 +17,7 @@ pub(super) fn recover(
     reconfig: &mut ReconfigSettings,
     warnings: &mut Vec<String>,
 ) -> Result<Ensemble, ConfigError> {
-    let stored = stored_memberships(data_dir).map_err(|error| ConfigError::Folder(error.to_string()))?;
+    let stored = stored_memberships(data_dir).map_err(|error| ConfigError::DataDir(error.to_string()))?;
     let mut active = match stored.first().filter(|stored| stored.version > configured.version) {
         Some(later) => reconcile(configured, later.clone(), warnings)?,
         None => configured.clone(),
@@ -51,7 +51,7 @@ fn reconcile(configured: &Ensemble, mut stored: Ensemble, warnings: &mut Vec<Str
     // No reconfig has removed the unknown voters, so they are new, and start from this template with empty data directories.
     let (voters, known) = (configured.configuration().voters, stored.configuration().voters);
     if version.index == 0 && 2 * voters.iter().filter(|id| !known.contains(id)).count() > voters.len() {
-        return Err(ConfigError::Folder(format!(
+        return Err(ConfigError::DataDir(format!(
             "zoo.cfg adds servers that form a quorum without the membership in the data directory ({text}), so there could be two leaders. \
              Restore the server lines, and add the servers one at a time with reconfig"
         )));
@@ -67,7 +67,7 @@ fn reconcile(configured: &Ensemble, mut stored: Ensemble, warnings: &mut Vec<Str
 }
 
 fn unrelated(stored: &Ensemble) -> ConfigError {
-    ConfigError::Folder(format!(
+    ConfigError::DataDir(format!(
         "the data directory has a later membership than zoo.cfg, with other servers and no address in common: {}. To rejoin that ensemble, \
          write its lines into zoo.cfg. To start a separate ensemble from a backup, give every server the same data and add version={:x} \
          beside the server lines in zoo.cfg",
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn a_backup_does_not_bring_the_pending_membership_of_its_origin() {
+    fn backup_with_foreign_pending_membership_is_rejected() {
         let stored = "server.1=x:1:2 server.2=y:1:2 version=100000000\n\nserver.1=x:1:2 server.3=z:1:2 version=100000005";
         assert!(start(TEMPLATE, stored).unwrap_err().to_string().contains("no address in common"));
     }
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn an_earlier_list_does_not_become_pending() {
+    fn older_membership_does_not_become_pending() {
         assert_eq!(start(TEMPLATE, &format!("{TEMPLATE}\n\nserver.1=a:1:2 version=100000003")), Ok((parse(TEMPLATE), None, 0)));
     }
 

@@ -14,16 +14,16 @@ use std::time::Duration;
 use tempfile::TempDir;
 
 /// A temporary directory with a zoo.cfg and a data directory.
-struct Folder(TempDir);
+struct ConfigDir(TempDir);
 
-impl Folder {
-    fn new(id: Option<&str>) -> Folder {
-        let folder = tempfile::tempdir().expect("create temp dir");
-        fs::create_dir(folder.path().join("data")).expect("create data directory");
+impl ConfigDir {
+    fn new(id: Option<&str>) -> ConfigDir {
+        let dir = tempfile::tempdir().expect("create temp dir");
+        fs::create_dir(dir.path().join("data")).expect("create data directory");
         if let Some(id) = id {
-            fs::write(folder.path().join("data/myid"), id).expect("write myid");
+            fs::write(dir.path().join("data/myid"), id).expect("write myid");
         }
-        Folder(folder)
+        ConfigDir(dir)
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -40,18 +40,18 @@ impl Folder {
         let data = self.path("data");
         fs::write(self.path("zoo.cfg"), format!("{text}\ndataDir={}\nadmin.enableServer=false\n", data.display()))
             .expect("write zoo.cfg");
-        self.read_file(flags).map_err(|fault| fault.to_string().replace(&format!("{}/", self.0.path().display()), ""))
+        self.read_file(flags).map_err(|error| error.to_string().replace(&format!("{}/", self.0.path().display()), ""))
     }
 
     fn read_file(&self, flags: &str) -> Result<(Config, Vec<String>), ConfigError> {
         let flags = flags::read(Some(self.0.path()), &|name| (name == "JVMFLAGS").then(|| flags.to_owned()))?;
-        let mut given = ConfiguredValues::read(&self.path("zoo.cfg"), flags)?;
-        let mut warnings = std::mem::take(&mut given.warnings);
-        Ok((config(&mut given, &mut warnings)?, warnings))
+        let mut values = ConfiguredValues::read(&self.path("zoo.cfg"), flags)?;
+        let mut warnings = std::mem::take(&mut values.warnings);
+        Ok((config(&mut values, &mut warnings)?, warnings))
     }
 }
 
-const THREE: &str = "tickTime=2000
+const THREE_SERVERS: &str = "tickTime=2000
 initLimit=10
 syncLimit=5
 clientPort=2181
@@ -60,8 +60,8 @@ server.2=127.0.0.2:2888:3888
 server.3=127.0.0.3:2888:3888";
 
 #[test]
-fn an_ensemble() {
-    let (config, warnings) = Folder::new(Some("2\n")).read(THREE).unwrap();
+fn parses_ensemble_config() {
+    let (config, warnings) = ConfigDir::new(Some("2\n")).read(THREE_SERVERS).unwrap();
     assert_eq!((config.id, config.tick, config.init_limit, config.sync_limit), (2, Duration::from_secs(2), 10, 5));
     assert_eq!(config.ensemble.configuration().voters.len(), 3);
     let client = config.client_address.unwrap();
@@ -71,48 +71,49 @@ fn an_ensemble() {
 }
 
 #[test]
-fn a_server_that_stands_alone() {
-    let (config, warnings) = Folder::new(None).read("clientPort=0\nclientPortAddress=127.0.0.1").unwrap();
+fn parses_standalone_config() {
+    let (config, warnings) = ConfigDir::new(None).read("clientPort=0\nclientPortAddress=127.0.0.1").unwrap();
     assert!(config.is_standalone() && warnings.is_empty(), "{warnings:?}");
     assert_eq!(config.client_address, Some("127.0.0.1:0".parse().unwrap()));
     // A single `server.N` line also means standalone mode, with that line's client address.
-    let (config, warnings) = Folder::new(Some("7")).read("server.7=localhost:2888:3888;127.0.0.1:2182").unwrap();
+    let (config, warnings) = ConfigDir::new(Some("7")).read("server.7=localhost:2888:3888;127.0.0.1:2182").unwrap();
     assert!(config.is_standalone() && warnings.len() == 1, "{warnings:?}");
     assert_eq!(config.client_address, Some("127.0.0.1:2182".parse().unwrap()));
     // Unless `standaloneEnabled=false` is set.
     let text = "server.7=localhost:2888:3888;2182\nstandaloneEnabled=false\ninitLimit=1\nsyncLimit=1";
-    let (config, _) = Folder::new(Some("7")).read(text).unwrap();
+    let (config, _) = ConfigDir::new(Some("7")).read(text).unwrap();
     assert_eq!((config.id, config.ensemble.servers.len()), (7, 1));
 }
 
 #[test]
-fn arguments_instead_of_a_file() {
-    let folder = Folder::new(None);
-    let data = folder.path("data").display().to_string();
-    let keys = |words: &[&str]| {
-        let words: Vec<String> = words.iter().map(|&word| word.to_owned()).collect();
-        let super::CommandLine::Keys(keys) = super::arguments::read(&words).unwrap() else { panic!("keys") };
-        ConfiguredValues::of(keys, SystemPropertyFlags::default()).and_then(|mut given| config(&mut given, &mut Vec::new()))
+fn arguments_replace_config_file() {
+    let dir = ConfigDir::new(None);
+    let data = dir.path("data").display().to_string();
+    let keys = |args: &[&str]| {
+        let args: Vec<String> = args.iter().map(|&arg| arg.to_owned()).collect();
+        let super::CommandLine::Keys(keys) = super::arguments::read(&args).unwrap() else { panic!("keys") };
+        ConfiguredValues::from_arguments(keys, SystemPropertyFlags::default())
+            .and_then(|mut values| config(&mut values, &mut Vec::new()))
     };
     let config = keys(&["2181", &data, "500", "7"]).unwrap();
     assert_eq!((config.tick, config.max_client_connections, config.file), (Duration::from_millis(500), 7, None));
     assert_eq!(config.admin_address, Some("127.0.0.1:8080".parse().unwrap()));
-    let fault = keys(&["http", &data]).unwrap_err().to_string();
-    assert_eq!(fault, "argument 1: clientPort=http must be an integer from 0 to 65535");
+    let error = keys(&["http", &data]).unwrap_err().to_string();
+    assert_eq!(error, "argument 1: clientPort=http must be an integer from 0 to 65535");
 }
 
 /// A commonly copied sample configuration has `server.2` twice.
 #[test]
-fn duplicate_server_line_is_refused() {
-    let text = THREE.replace("server.3", "server.2");
-    let fault = Folder::new(Some("1")).read(&text).unwrap_err();
-    assert_eq!(fault, "zoo.cfg, line 7: duplicate key server.2, first set on line 6");
+fn duplicate_server_line_is_rejected() {
+    let text = THREE_SERVERS.replace("server.3", "server.2");
+    let error = ConfigDir::new(Some("1")).read(&text).unwrap_err();
+    assert_eq!(error, "zoo.cfg, line 7: duplicate key server.2, first set on line 6");
 }
 
 #[test]
-fn what_is_wrong_is_named_with_its_line() {
+fn errors_report_problem_and_line() {
     let id = Some("1");
-    for (id, text, said) in [
+    for (id, text, expected) in [
         (id, "tickTime=soon", "zoo.cfg, line 1: tickTime=soon must be an integer from 1 to 2147483647"),
         (id, "# a comment\ntikTime=1", "zoo.cfg, line 2: unknown key tikTime; did you mean tickTime?"),
         (
@@ -133,63 +134,67 @@ fn what_is_wrong_is_named_with_its_line() {
         ),
         (id, "server.1=a:1:2:observer", "all servers are observers: at least one must be a participant"),
         (id, "standaloneEnabled=false", "standaloneEnabled=false requires a server.N line"),
-        (id, "server.1=a:1:2|b:1:2", "server.1=a:1:2|b:1:2:participant has multiple addresses, which requires multiAddress.enabled"),
+        (
+            id,
+            "server.1=a:1:2|b:1:2",
+            "server.1=a:1:2|b:1:2:participant has multiple addresses, which requires multiAddress.enabled",
+        ),
         (id, "server.1=a:1:2\nserver.2=b:1:2\ninitLimit=1", "syncLimit is not set"),
-        (Some("9"), THREE, "data/myid contains 9, but server.9 is not configured: expected one of 1, 2, 3"),
-        (Some("one"), THREE, "data/myid contains the invalid id \"one\": expected the number"),
-        (None, THREE, "data/myid is missing: create it with this server's id (one of 1, 2, 3)"),
+        (Some("9"), THREE_SERVERS, "data/myid contains 9, but server.9 is not configured: expected one of 1, 2, 3"),
+        (Some("one"), THREE_SERVERS, "data/myid contains the invalid id \"one\": expected the number"),
+        (None, THREE_SERVERS, "data/myid is missing: create it with this server's id (one of 1, 2, 3)"),
     ] {
-        let fault = Folder::new(id).read(text).unwrap_err();
-        assert!(fault.starts_with(said), "{text}: {fault}");
+        let error = ConfigDir::new(id).read(text).unwrap_err();
+        assert!(error.starts_with(expected), "{text}: {error}");
     }
 }
 
 #[test]
-fn what_would_endanger_data_or_access_stops_the_start() {
+fn unsafe_unsupported_keys_are_rejected() {
     for line in [
         "ssl.ocsp=true",
         "ssl.quorum.context.supplier.class=org.example.Certificates",
         "authProvider.1=org.apache.zookeeper.server.auth.KeyAuthenticationProvider",
         "DigestAuthenticationProvider.digestAlg=SHA-256",
     ] {
-        let fault = Folder::new(None).read(&format!("clientPort=0\n{line}")).unwrap_err();
-        assert!(fault.starts_with(&format!("zoo.cfg, line 2: {line} is not supported")), "{fault}");
+        let error = ConfigDir::new(None).read(&format!("clientPort=0\n{line}")).unwrap_err();
+        assert!(error.starts_with(&format!("zoo.cfg, line 2: {line} is not supported")), "{error}");
     }
 }
 
 #[test]
-fn what_does_no_harm_is_a_warning() {
+fn harmless_unsupported_keys_warn() {
     let text = "clientPort=0\nforceSync=no\ncommitLogCount=500\nssl.sslProvider=OPENSSL\ntickTime=1\ntickTime=2";
-    let (config, warnings) = Folder::new(None).read(text).unwrap();
+    let (config, warnings) = ConfigDir::new(None).read(text).unwrap();
     assert_eq!(config.tick, Duration::from_millis(2));
-    let begins: Vec<&str> = warnings.iter().map(|warning| warning.split(':').next().unwrap_or_default()).collect();
+    let prefixes: Vec<&str> = warnings.iter().map(|warning| warning.split(':').next().unwrap_or_default()).collect();
     assert_eq!(
-        begins,
+        prefixes,
         ["forceSync=no has no effect", "ssl.sslProvider=OPENSSL has no effect", "tickTime is set twice, on lines 5 and 6",]
     );
 }
 
 #[test]
-fn a_list_of_revoked_certificates_is_a_file() {
-    let folder = Folder::new(None);
-    let certificate = folder.path("own.pem").display().to_string();
+fn ssl_crl_requires_crl_file() {
+    let dir = ConfigDir::new(None);
+    let certificate = dir.path("own.pem").display().to_string();
     let text =
         format!("secureClientPort=0\nssl.crl=true\nssl.keyStore.location={certificate}\nssl.trustStore.location={certificate}");
-    let fault = folder.read(&text).unwrap_err();
-    assert!(fault.contains("ssl.crl=true requires quorate.ssl.crl.file=FILE"), "{fault}");
+    let error = dir.read(&text).unwrap_err();
+    assert!(error.contains("ssl.crl=true requires quorate.ssl.crl.file=FILE"), "{error}");
 }
 
 #[test]
-fn keys_that_are_system_properties_in_java_count() {
+fn system_property_keys_apply_from_file() {
     let text = "clientPort=0\nsnapCount=1\nsnapSizeLimitInKb=-1\npreAllocSize=64\nleaderServes=no\nskipACL=yes\nextendedTypesEnabled=true
 4lw.commands.whitelist=stat, ruok, frob\nDigestAuthenticationProvider.superDigest=super:xyz=\nautopurge.purgeInterval=2
 autopurge.snapRetainCount=1\nmetricsProvider.className=org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider
 metricsProvider.httpHost=127.0.0.1\nmetricsProvider.httpPort=7001\nmaxCnxns=9\nglobalOutstandingLimit=5";
-    let (config, warnings) = Folder::new(None).read(text).unwrap();
+    let (config, warnings) = ConfigDir::new(None).read(text).unwrap();
     assert_eq!((config.snap_count, config.snap_bytes, config.prealloc_bytes), (2, u64::MAX, 64 << 10));
     assert!(!config.leader_serves && config.skip_acl && config.extended_types);
     assert_eq!(
-        (config.words, config.super_digest.as_deref()),
+        (config.four_letter_words, config.super_digest.as_deref()),
         (vec!["stat".into(), "ruok".into(), "frob".into()], Some("super:xyz="))
     );
     assert_eq!((config.purge_interval, config.snapshots_kept), (Some(Duration::from_secs(7200)), 3));
@@ -198,232 +203,231 @@ metricsProvider.httpHost=127.0.0.1\nmetricsProvider.httpPort=7001\nmaxCnxns=9\ng
 }
 
 #[test]
-fn what_java_passes_over_is_warned_of_and_does_not_count() {
+fn values_ignored_by_java_warn_and_use_defaults() {
     let text = "clientPort=0\npreAllocSize=64M\nsnapCount=100000L\n4lw.commands.whitelist=*\njute.maxbuffer=1;\ntraceFile=/x\nserverCnxnFactory=a
 clientCnxnSocket=org.apache.zookeeper.ClientCnxnSocketNetty\nserverCnxnSocket=a\nobserver.syncEnabled=true\nforceSync=false\nleaderServes=false\nskipACL=true";
-    let folder = Folder::new(None);
-    let (config, warnings) = folder.read(text).unwrap();
+    let dir = ConfigDir::new(None);
+    let (config, warnings) = dir.read(text).unwrap();
     assert_eq!((config.prealloc_bytes, config.snap_count), (64 << 20, 100_000));
     // Java compares only against the non-default word, so any other value means the default.
     assert!(config.leader_serves && !config.skip_acl);
-    for wanted in [
+    for expected in [
         "preAllocSize=64M must be an integer",
         "snapCount=100000L must be",
         "jute.maxbuffer=1; must be",
         "traceFile=/x has no effect",
         "skipACL=true must be yes or no",
     ] {
-        assert!(warnings.iter().any(|warning| warning.starts_with(wanted)), "{wanted}: {warnings:?}");
+        assert!(warnings.iter().any(|warning| warning.starts_with(expected)), "{expected}: {warnings:?}");
     }
-    let data = folder.path("data");
-    fs::write(folder.path("zoo.cfg"), format!("clientPort=0\ndataDir={}\nadmin.enableServer=no", data.display()))
+    let data = dir.path("data");
+    fs::write(dir.path("zoo.cfg"), format!("clientPort=0\ndataDir={}\nadmin.enableServer=no", data.display()))
         .expect("write zoo.cfg");
-    assert!(folder.read_file("").unwrap().0.admin_address.is_some(), "only false disables the admin server");
+    assert!(dir.read_file("").unwrap().0.admin_address.is_some(), "only false disables the admin server");
 }
 
 #[test]
-fn both_files_may_be_saved_in_any_way() {
-    let folder = Folder::new(None);
-    let text = format!("{}\ndataDir={}\n", THREE.replace('\n', "\r\n"), folder.path("data").display());
-    let wide = |text: &str| [b"\xff\xfe".to_vec(), text.encode_utf16().flat_map(u16::to_le_bytes).collect()].concat();
-    let marked = |text: &str| [b"\xef\xbb\xbf", text.as_bytes()].concat();
+fn config_and_myid_accept_bom_utf16_and_crlf() {
+    let dir = ConfigDir::new(None);
+    let text = format!("{}\ndataDir={}\n", THREE_SERVERS.replace('\n', "\r\n"), dir.path("data").display());
+    let utf16 = |text: &str| [b"\xff\xfe".to_vec(), text.encode_utf16().flat_map(u16::to_le_bytes).collect()].concat();
+    let with_bom = |text: &str| [b"\xef\xbb\xbf", text.as_bytes()].concat();
     for (file, id) in
-        [(marked(&text), marked("2\r\n")), (wide(&text), wide("2")), (text.clone().into_bytes(), b" 2 \n\n".to_vec())]
+        [(with_bom(&text), with_bom("2\r\n")), (utf16(&text), utf16("2")), (text.clone().into_bytes(), b" 2 \n\n".to_vec())]
     {
-        fs::write(folder.path("zoo.cfg"), file).expect("write zoo.cfg");
-        fs::write(folder.path("data/myid"), id).expect("write myid");
-        let (config, _) = folder.read_file("").unwrap();
+        fs::write(dir.path("zoo.cfg"), file).expect("write zoo.cfg");
+        fs::write(dir.path("data/myid"), id).expect("write myid");
+        let (config, _) = dir.read_file("").unwrap();
         assert_eq!((config.id, config.ensemble.configuration().voters.len()), (2, 3));
     }
 }
 
 #[test]
-fn one_folder_under_two_names_is_one() {
-    let folder = Folder::new(None);
-    std::os::unix::fs::symlink(folder.path("data"), folder.path("link")).expect("create symlink");
+fn aliased_log_dir_resolves_to_data_dir() {
+    let dir = ConfigDir::new(None);
+    std::os::unix::fs::symlink(dir.path("data"), dir.path("link")).expect("create symlink");
     for name in ["link", "data/../data", "data/"] {
-        let (config, _) = folder.read(&format!("clientPort=0\ndataLogDir={}", folder.path(name).display())).unwrap();
+        let (config, _) = dir.read(&format!("clientPort=0\ndataLogDir={}", dir.path(name).display())).unwrap();
         assert_eq!(config.data_log_dir, config.data_dir, "{name}");
     }
-    let (config, _) = folder.read(&format!("clientPort=0\ndataLogDir={}", folder.path("log").display())).unwrap();
+    let (config, _) = dir.read(&format!("clientPort=0\ndataLogDir={}", dir.path("log").display())).unwrap();
     assert_ne!(config.data_log_dir, config.data_dir);
 }
 
 #[test]
-fn members_in_a_file_of_their_own() {
-    let folder = Folder::new(Some("1"));
-    let dynamic = folder.path("zoo.cfg.dynamic.1000000ff");
+fn reads_members_from_dynamic_config_file() {
+    let dir = ConfigDir::new(Some("1"));
+    let dynamic = dir.path("zoo.cfg.dynamic.1000000ff");
     let members = "server.1=127.0.0.1:1:2;127.0.0.1:5\nserver.2=b:1:2:observer\nserver.3=c:1:2\n";
     fs::write(&dynamic, members).expect("write dynamic config");
     let text = format!("initLimit=1\nsyncLimit=1\ndynamicConfigFile={}", dynamic.display());
-    let (config, _) = folder.read(&text).unwrap();
+    let (config, _) = dir.read(&text).unwrap();
     assert_eq!((config.ensemble.version, config.ensemble.servers.len()), (0x1_0000_00ff, 3));
     assert!(config.ensemble.servers[&NodeId(2)].observer);
     assert_eq!(config.client_address, Some("127.0.0.1:5".parse().unwrap()));
     // A conflicting client port is rejected, and so are members in both files.
-    assert!(folder.read(&format!("{text}\nclientPort=6")).unwrap_err().contains("clientPort=6 conflicts with 127.0.0.1:5"));
-    let fault = folder.read(&format!("server.4=d:1:2\n{text}")).unwrap_err();
-    assert!(fault.starts_with("zoo.cfg, line 1: server.4 must be in zoo.cfg.dynamic.1000000ff"), "{fault}");
+    assert!(dir.read(&format!("{text}\nclientPort=6")).unwrap_err().contains("clientPort=6 conflicts with 127.0.0.1:5"));
+    let error = dir.read(&format!("server.4=d:1:2\n{text}")).unwrap_err();
+    assert!(error.starts_with("zoo.cfg, line 1: server.4 must be in zoo.cfg.dynamic.1000000ff"), "{error}");
     fs::write(&dynamic, format!("{members}tickTime=1\n")).expect("write dynamic config");
-    let fault = folder.read(&text).unwrap_err();
-    assert!(fault.starts_with("zoo.cfg.dynamic.1000000ff, line 4: tickTime: should be server.N"), "{fault}");
+    let error = dir.read(&text).unwrap_err();
+    assert!(error.starts_with("zoo.cfg.dynamic.1000000ff, line 4: tickTime: should be server.N"), "{error}");
     // A pending reconfig requires `reconfigEnabled`.
     fs::write(&dynamic, members).expect("write dynamic config");
-    fs::write(folder.path("zoo.cfg.dynamic.next"), format!("{members}version=200000000")).expect("write pending config");
-    assert!(folder.read(&text).unwrap_err().contains("a reconfig was in progress"));
-    let reconfig = folder.read(&format!("{text}\nreconfigEnabled=true")).unwrap().0.reconfig.expect("reconfig is enabled");
+    fs::write(dir.path("zoo.cfg.dynamic.next"), format!("{members}version=200000000")).expect("write pending config");
+    assert!(dir.read(&text).unwrap_err().contains("a reconfig was in progress"));
+    let reconfig = dir.read(&format!("{text}\nreconfigEnabled=true")).unwrap().0.reconfig.expect("reconfig is enabled");
     assert_eq!((reconfig.pending.expect("pending membership").version, reconfig.voters_min), (0x2_0000_0000, 2));
 }
 
 #[test]
-fn a_folder_that_is_none_has_javas_exit_code() {
-    let folder = Folder::new(None);
-    fs::write(folder.path("zoo.cfg"), format!("clientPort=0\ndataDir={}\n", folder.path("zoo.cfg").display())).expect("write zoo.cfg");
-    let fault = folder.read_file("").unwrap_err();
-    assert_eq!(fault.exit_code(), 3, "{fault}");
-    let text = format!("clientPort=0\ndatadir.autocreate=false\ndataDir={}\n", folder.path("none").display());
-    fs::write(folder.path("zoo.cfg"), text).expect("write zoo.cfg");
-    assert_eq!(folder.read_file("").unwrap_err().exit_code(), 3);
-    fs::remove_file(folder.path("zoo.cfg")).expect("remove zoo.cfg");
-    let fault = folder.read_file("").unwrap_err();
-    assert_eq!(fault.exit_code(), 2);
-    assert!(fault.to_string().starts_with("failed to load"), "{fault}");
+fn invalid_data_dir_uses_java_exit_code() {
+    let dir = ConfigDir::new(None);
+    fs::write(dir.path("zoo.cfg"), format!("clientPort=0\ndataDir={}\n", dir.path("zoo.cfg").display())).expect("write zoo.cfg");
+    let error = dir.read_file("").unwrap_err();
+    assert_eq!(error.exit_code(), 3, "{error}");
+    let text = format!("clientPort=0\ndatadir.autocreate=false\ndataDir={}\n", dir.path("none").display());
+    fs::write(dir.path("zoo.cfg"), text).expect("write zoo.cfg");
+    assert_eq!(dir.read_file("").unwrap_err().exit_code(), 3);
+    fs::remove_file(dir.path("zoo.cfg")).expect("remove zoo.cfg");
+    let error = dir.read_file("").unwrap_err();
+    assert_eq!(error.exit_code(), 2);
+    assert!(error.to_string().starts_with("failed to load"), "{error}");
 }
 
 #[test]
-fn javas_flags_count_as_they_do_in_java() {
+fn jvm_flags_follow_java_precedence() {
     let flags = "-Xmx1g -Dzookeeper.extendedTypesEnabled=true -Dzookeeper.4lw.commands.whitelist=ruok -Djute.maxbuffer=0x400000
         -Dzookeeper.tickTime=7 -Dsun.net.inetaddr.ttl=1 -Dzookeeper.log.dir=/log -Dreadonlymode.enabled=true -Dzookeeper.skipACL=yes";
-    let (config, warnings) = Folder::new(None).read_with("clientPort=0\nskipACL=no", flags).unwrap();
+    let (config, warnings) = ConfigDir::new(None).read_with("clientPort=0\nskipACL=no", flags).unwrap();
     assert!(config.extended_types && config.read_only_mode && !config.skip_acl);
-    assert_eq!((config.words, config.jute_max, config.tick), (vec!["ruok".to_owned()], 4 << 20, Duration::from_secs(3)));
+    assert_eq!(
+        (config.four_letter_words, config.jute_max, config.tick),
+        (vec!["ruok".to_owned()], 4 << 20, Duration::from_secs(3))
+    );
     assert_eq!(warnings, ["JVMFLAGS: -Dzookeeper.tickTime has no effect, as in Java: set tickTime in zoo.cfg"]);
 }
 
 #[test]
-fn what_guards_access_stops_the_start_wherever_it_stands() {
-    let folder = Folder::new(None);
+fn unsupported_security_flags_are_rejected_from_any_source() {
+    let dir = ConfigDir::new(None);
     let other = "-Dzookeeper.authProvider.1=org.apache.zookeeper.server.auth.KeyAuthenticationProvider";
-    let fault = folder.read_with("clientPort=0", other).unwrap_err();
-    assert!(fault.starts_with(&format!("JVMFLAGS: {other} is not supported")), "{fault}");
+    let error = dir.read_with("clientPort=0", other).unwrap_err();
+    assert!(error.starts_with(&format!("JVMFLAGS: {other} is not supported")), "{error}");
     fs::write(
-        folder.path("java.env"),
+        dir.path("java.env"),
         "# ours\nexport JVMFLAGS=\"-Dzookeeper.sslQuorum=true -Dzookeeper.ensembleAuthName=us $JVMFLAGS\"\n",
     )
     .expect("write java.env");
-    let fault = folder.read("clientPort=0").unwrap_err();
-    assert!(fault.starts_with("java.env, line 2: -Dzookeeper.ensembleAuthName=us is not supported"), "{fault}");
+    let error = dir.read("clientPort=0").unwrap_err();
+    assert!(error.starts_with("java.env, line 2: -Dzookeeper.ensembleAuthName=us is not supported"), "{error}");
     // Values that cannot be determined without running the script.
-    fs::write(folder.path("java.env"), "JVMFLAGS=-Dzookeeper.DigestAuthenticationProvider.superDigest=$(cat s)").expect("write java.env");
-    let fault = folder.read("clientPort=0").unwrap_err();
+    fs::write(dir.path("java.env"), "JVMFLAGS=-Dzookeeper.DigestAuthenticationProvider.superDigest=$(cat s)")
+        .expect("write java.env");
+    let error = dir.read("clientPort=0").unwrap_err();
     assert!(
-        fault.starts_with("java.env, line 1: -Dzookeeper.DigestAuthenticationProvider.superDigest gets its value from"),
-        "{fault}"
+        error.starts_with("java.env, line 1: -Dzookeeper.DigestAuthenticationProvider.superDigest gets its value from"),
+        "{error}"
     );
-    fs::write(folder.path("java.env"), "[ -f x ] && JVMFLAGS=-Dzookeeper.skipACL=yes").expect("write java.env");
-    assert!(folder.read("clientPort=0").unwrap_err().contains("depends on a condition"));
-    fs::write(folder.path("java.env"), "JVMFLAGS=-Dzookeeper.extendedTypesEnabled=maybe").expect("write java.env");
-    let fault = folder.read("clientPort=0").unwrap_err();
-    assert_eq!(fault, "java.env, line 1: -Dzookeeper.extendedTypesEnabled=maybe must be true or false");
+    fs::write(dir.path("java.env"), "[ -f x ] && JVMFLAGS=-Dzookeeper.skipACL=yes").expect("write java.env");
+    assert!(dir.read("clientPort=0").unwrap_err().contains("depends on a condition"));
+    fs::write(dir.path("java.env"), "JVMFLAGS=-Dzookeeper.extendedTypesEnabled=maybe").expect("write java.env");
+    let error = dir.read("clientPort=0").unwrap_err();
+    assert_eq!(error, "java.env, line 1: -Dzookeeper.extendedTypesEnabled=maybe must be true or false");
 }
 
 /// Java servers read these keys only from flags. If we honored zoo.cfg, one large write could make them drop out of the ensemble.
 #[test]
-fn an_ensemble_goes_by_the_flags_that_java_goes_by() {
-    let text =
-        format!("{THREE}\njute.maxbuffer=4194304\nznode.container.maxNeverUsedIntervalMs=5\njute.maxbuffer.extrasize=2048");
-    let (config, warnings) = Folder::new(Some("1")).read(&text).unwrap();
+fn ensemble_ignores_flag_only_keys_in_file() {
+    let text = format!(
+        "{THREE_SERVERS}\njute.maxbuffer=4194304\nznode.container.maxNeverUsedIntervalMs=5\njute.maxbuffer.extrasize=2048"
+    );
+    let (config, warnings) = ConfigDir::new(Some("1")).read(&text).unwrap();
     assert_eq!((config.jute_max, config.jute_extra, config.container_never_used), (0xf_ffff, 2048, Duration::ZERO));
     assert!(
         warnings.len() == 2 && warnings.iter().all(|warning| warning.contains("has no effect in an ensemble")),
         "{warnings:?}"
     );
-    let (config, warnings) = Folder::new(Some("1")).read_with(&text, "-Djute.maxbuffer=2097152").unwrap();
+    let (config, warnings) = ConfigDir::new(Some("1")).read_with(&text, "-Djute.maxbuffer=2097152").unwrap();
     assert_eq!((config.jute_max, warnings.len()), (2 << 20, 1));
     // A standalone server has no peers to match, so the file applies.
-    let (config, _) = Folder::new(None).read("clientPort=0\njute.maxbuffer=4194304").unwrap();
+    let (config, _) = ConfigDir::new(None).read("clientPort=0\njute.maxbuffer=4194304").unwrap();
     assert_eq!((config.jute_max, config.jute_extra), (4 << 20, 4 << 20));
 }
 
 #[test]
-fn the_keys_of_observers_are_read() {
-    let (config, _) = Folder::new(Some("1")).read(THREE).unwrap();
+fn parses_observer_keys() {
+    let (config, _) = ConfigDir::new(Some("1")).read(THREE_SERVERS).unwrap();
     assert_eq!((config.observer_master_port, config.observer_election_delay.as_millis()), (None, 200));
-    let text = format!("{THREE}\nobserverMasterPort=2191\nobserver.reconnectDelayMs=70\nobserver.election.DelayMs=0");
-    let (config, _) = Folder::new(Some("1")).read(&text).unwrap();
+    let text = format!("{THREE_SERVERS}\nobserverMasterPort=2191\nobserver.reconnectDelayMs=70\nobserver.election.DelayMs=0");
+    let (config, _) = ConfigDir::new(Some("1")).read(&text).unwrap();
     let delays = [config.observer_reconnect_delay, config.observer_election_delay].map(|delay| delay.as_millis());
     assert_eq!((config.observer_master_port, delays), (Some(2191), [70, 0]));
-    let fault = Folder::new(Some("1")).read(&format!("{THREE}\nobserverMasterPort=65536")).unwrap_err();
-    assert!(fault.contains("from 0 to 65535"), "{fault}");
+    let error = ConfigDir::new(Some("1")).read(&format!("{THREE_SERVERS}\nobserverMasterPort=65536")).unwrap_err();
+    assert!(error.contains("from 0 to 65535"), "{error}");
 }
 
 #[test]
-fn passwords_stay_out_of_the_log() {
-    let (_, warnings) = Folder::new(None).read("clientPort=0\nssl.frob.password=secret").unwrap();
+fn warnings_redact_passwords() {
+    let (_, warnings) = ConfigDir::new(None).read("clientPort=0\nssl.frob.password=secret").unwrap();
     assert!(warnings.len() == 1 && !warnings[0].contains("secret"), "{warnings:?}");
 }
 
 #[test]
-fn who_may_log_in_stands_in_jaas_conf() {
+fn reads_client_users_from_jaas_conf() {
     const SASL: &str = "authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider";
-    let folder = Folder::new(None);
-    let write = |text: &str| fs::write(folder.path("jaas.conf"), text).expect("write jaas.conf");
+    let dir = ConfigDir::new(None);
+    let write = |text: &str| fs::write(dir.path("jaas.conf"), text).expect("write jaas.conf");
     let digest =
         "Server {\n org.apache.zookeeper.server.auth.DigestLoginModule required\n user_super=\"s\" user_bob=\"b\";\n};\n";
-    let flag = format!("-Djava.security.auth.login.config={}", folder.path("jaas.conf").display());
+    let flag = format!("-Djava.security.auth.login.config={}", dir.path("jaas.conf").display());
     write(digest);
     let text = format!(
         "clientPort=0\n{SASL}\nauthProvider.2=org.apache.zookeeper.server.auth.DigestAuthenticationProvider\nsuperUser=bob\nsuperUser.1=ann\nsuperUser.2=joe\n\
          sessionRequireClientSASLAuth=true\nletAnySaslUserDoX=all"
     );
     let (config, warnings) =
-        folder.read_with(&text, &format!("{flag} -Dzookeeper.SASLAuthenticationProvider.superPassword=t")).unwrap();
+        dir.read_with(&text, &format!("{flag} -Dzookeeper.SASLAuthenticationProvider.superPassword=t")).unwrap();
     assert_eq!(warnings, Vec::<String>::new());
     let users: Vec<(&str, &str)> =
         config.logins.users.iter().flatten().map(|(user, password)| (user.as_str(), password.as_str())).collect();
     assert_eq!(users, [("bob", "b"), ("super", "t")]);
     assert_eq!(config.logins.super_users, ["ann", "joe", "bob"]);
     assert_eq!(config.logins.required, ["sasl"]);
-    assert_eq!((config.sasl_in_lists, config.sasl_anyone.as_deref()), (true, Some("all")));
+    assert_eq!((config.sasl_in_acls, config.sasl_wildcard_user.as_deref()), (true, Some("all")));
     assert!(!format!("{config:?}").contains("\"b\""), "Debug output must not contain passwords");
 
     // A file with only a `Client` section, then unusable login modules.
     write(&digest.replace("Server", "Client"));
-    let (config, warnings) = folder.read_with("clientPort=0", &flag).unwrap();
+    let (config, warnings) = dir.read_with("clientPort=0", &flag).unwrap();
     assert_eq!(config.logins.users, None);
     assert_eq!(warnings.len(), 1, "{warnings:?}");
     assert!(warnings[0].ends_with("has no section Server: SASL is disabled for clients"), "{warnings:?}");
     assert!(
-        folder
-            .read_with("clientPort=0", &format!("{flag} -Dzookeeper.sasl.serverconfig=Client"))
-            .unwrap()
-            .0
-            .logins
-            .users
-            .is_some()
+        dir.read_with("clientPort=0", &format!("{flag} -Dzookeeper.sasl.serverconfig=Client")).unwrap().0.logins.users.is_some()
     );
     let kerberos = super::kerberos_auth::MODULE;
-    for (module, options, right) in [
+    for (module, options, expected) in [
         ("com.example.Login", "", "DigestLoginModule or com.sun.security.auth.module.Krb5LoginModule"),
         (kerberos, "useKeyTab=true", "requires keyTab="),
         (kerberos, "useTicketCache=true", "requires useKeyTab=true"),
     ] {
         write(&format!("Server {{\n {module} required {options};\n}};"));
-        let fault = folder.read_with("clientPort=0", &flag).unwrap_err();
-        assert!(fault.starts_with("jaas.conf, line 2: ") && fault.contains(right), "{fault}");
+        let error = dir.read_with("clientPort=0", &flag).unwrap_err();
+        assert!(error.starts_with("jaas.conf, line 2: ") && error.contains(expected), "{error}");
     }
 }
 
 #[test]
-fn clients_have_to_show_who_they_are_in_a_way_that_there_is() {
-    let folder = Folder::new(None);
-    let read = |lines: &str| folder.read(&format!("clientPort=0\n{lines}")).map(|(config, _)| config.logins.required);
+fn enforced_auth_requires_available_scheme() {
+    let dir = ConfigDir::new(None);
+    let read = |lines: &str| dir.read(&format!("clientPort=0\n{lines}")).map(|(config, _)| config.logins.required);
     assert_eq!(read("enforce.auth.schemes=digest"), Ok(vec![]));
     assert_eq!(
         read("enforce.auth.enabled=true\nenforce.auth.schemes=ip, digest"),
         Ok(vec!["ip".to_owned(), "digest".to_owned()])
     );
-    for (lines, right) in [
+    for (lines, expected) in [
         ("enforce.auth.enabled=true", "requires enforce.auth.schemes, such as digest,sasl"),
         (
             "enforce.auth.enabled=true\nenforce.auth.schemes=kerberos",
@@ -432,39 +436,36 @@ fn clients_have_to_show_who_they_are_in_a_way_that_there_is() {
         ("enforce.auth.enabled=true\nenforce.auth.schemes=sasl", "requires authProvider.1="),
         ("sessionRequireClientSASLAuth=true", "requires authProvider.1="),
     ] {
-        let fault = read(lines).unwrap_err();
-        assert!(fault.contains(right), "{lines}: {fault}");
+        let error = read(lines).unwrap_err();
+        assert!(error.contains(expected), "{lines}: {error}");
     }
 }
 
 #[test]
-fn servers_log_in_to_each_other_as_jaas_conf_says() {
-    let folder = Folder::new(Some("1"));
-    let flag = format!("-Djava.security.auth.login.config={}", folder.path("jaas.conf").display());
-    let sasl = |lines: &str| format!("{THREE}\nquorum.auth.enableSasl=true\n{lines}");
-    let write = |sections: &str| fs::write(folder.path("jaas.conf"), sections).expect("write jaas.conf");
+fn reads_peer_credentials_from_jaas_conf() {
+    let dir = ConfigDir::new(Some("1"));
+    let flag = format!("-Djava.security.auth.login.config={}", dir.path("jaas.conf").display());
+    let sasl = |lines: &str| format!("{THREE_SERVERS}\nquorum.auth.enableSasl=true\n{lines}");
+    let write = |sections: &str| fs::write(dir.path("jaas.conf"), sections).expect("write jaas.conf");
     let module = "org.apache.zookeeper.server.auth.DigestLoginModule required";
     let server = format!("QuorumServer {{ {module} user_zk=\"s\"; }};\n");
     write(&format!("{server}QuorumLearner {{ {module} username=\"zk\" password=\"s\"; }};\n"));
-    let read = |lines: &str| folder.read_with(&sasl(lines), &flag).map(|(config, _)| config.peer_logins);
+    let read = |lines: &str| dir.read_with(&sasl(lines), &flag).map(|(config, _)| config.peer_logins);
     let logins = read("").unwrap().expect("peer SASL is enabled");
-    assert!(logins.own.is_none() && !logins.required);
-    assert!(matches!(&logins.others, crate::AcceptedPeerCredentials::Passwords(users) if users.len() == 1));
+    assert!(logins.local.is_none() && !logins.required);
+    assert!(matches!(&logins.accepted, crate::AcceptedPeerCredentials::Passwords(users) if users.len() == 1));
     let all = "quorum.auth.learnerRequireSasl=true\nquorum.auth.serverRequireSasl=true";
     let logins = read(all).unwrap().expect("peer SASL is enabled");
     assert!(
-        matches!(&logins.own, Some(crate::OwnLoginCredentials::Password { user, password }) if user == "zk" && password == "s")
+        matches!(&logins.local, Some(crate::LocalPeerCredentials::Password { user, password }) if user == "zk" && password == "s")
     );
     assert!(logins.required);
-    assert!(folder.read_with(THREE, &flag).unwrap().0.peer_logins.is_none());
+    assert!(dir.read_with(THREE_SERVERS, &flag).unwrap().0.peer_logins.is_none());
 
-    let fault = folder.read(&sasl(all)).unwrap_err();
-    assert!(fault.contains("requires -Djava.security.auth.login.config=FILE"), "{fault}");
-    let fault = read("quorum.auth.serverRequireSasl=true").unwrap_err();
-    assert!(
-        fault.ends_with("quorum.auth.serverRequireSasl=true requires quorum.auth.learnerRequireSasl=true"),
-        "{fault}"
-    );
+    let error = dir.read(&sasl(all)).unwrap_err();
+    assert!(error.contains("requires -Djava.security.auth.login.config=FILE"), "{error}");
+    let error = read("quorum.auth.serverRequireSasl=true").unwrap_err();
+    assert!(error.ends_with("quorum.auth.serverRequireSasl=true requires quorum.auth.learnerRequireSasl=true"), "{error}");
     write(&format!("{server}QuorumLearner {{ {module} username=\"zk\"; }};\n"));
     assert!(read(all).unwrap_err().contains("requires username="));
     write(&server);

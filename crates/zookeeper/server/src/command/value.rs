@@ -10,48 +10,48 @@ pub(super) enum ValueKind {
     YesNo,
     /// An integer in this inclusive range.
     Number(i64, i64),
-    Fraction,
+    Float,
 }
 
 pub(super) const PORT: ValueKind = ValueKind::Number(0, 65535);
 /// A count or duration, or -1 for unset.
-pub(super) const UNLESS: ValueKind = ValueKind::Number(-1, i32::MAX as i64);
+pub(super) const OPTIONAL_COUNT: ValueKind = ValueKind::Number(-1, i32::MAX as i64);
 /// A non-negative count or duration.
 pub(super) const COUNT: ValueKind = ValueKind::Number(0, i32::MAX as i64);
 /// A positive count or duration.
-pub(super) const SOME: ValueKind = ValueKind::Number(1, i32::MAX as i64);
+pub(super) const POSITIVE: ValueKind = ValueKind::Number(1, i32::MAX as i64);
 /// A Java `long`.
 pub(super) const LONG: ValueKind = ValueKind::Number(i64::MIN, i64::MAX);
 
 impl ValueKind {
     /// Describes the expected value if `text` is invalid.
-    pub(super) fn fault_in(self, text: &str) -> Option<String> {
+    pub(super) fn validation_error(self, text: &str) -> Option<String> {
         match self {
             ValueKind::Text => None,
-            ValueKind::Bool => truth(text).is_none().then(|| "true or false".to_owned()),
+            ValueKind::Bool => parse_bool(text).is_none().then(|| "true or false".to_owned()),
             ValueKind::YesNo => (!matches!(text, "yes" | "no")).then(|| "yes or no".to_owned()),
-            ValueKind::Number(i64::MIN, i64::MAX) => whole(text).is_none().then(|| "an integer".to_owned()),
+            ValueKind::Number(i64::MIN, i64::MAX) => parse_integer(text).is_none().then(|| "an integer".to_owned()),
             ValueKind::Number(from, to) => {
-                let within = whole(text).is_some_and(|number| (from..=to).contains(&number));
-                (!within).then(|| format!("an integer from {from} to {to}"))
+                let in_range = parse_integer(text).is_some_and(|number| (from..=to).contains(&number));
+                (!in_range).then(|| format!("an integer from {from} to {to}"))
             }
-            ValueKind::Fraction => text.parse::<f64>().is_err().then(|| "a number".to_owned()),
+            ValueKind::Float => text.parse::<f64>().is_err().then(|| "a number".to_owned()),
         }
     }
 
     /// Whether two strings parse to the same value.
-    pub(super) fn is_same(self, one: &str, other: &str) -> bool {
+    pub(super) fn is_same(self, left: &str, right: &str) -> bool {
         match self {
-            ValueKind::Text | ValueKind::YesNo => one == other,
-            ValueKind::Bool => truth(one) == truth(other),
-            ValueKind::Number(..) => whole(one) == whole(other),
-            ValueKind::Fraction => one.parse::<f64>().ok() == other.parse().ok(),
+            ValueKind::Text | ValueKind::YesNo => left == right,
+            ValueKind::Bool => parse_bool(left) == parse_bool(right),
+            ValueKind::Number(..) => parse_integer(left) == parse_integer(right),
+            ValueKind::Float => left.parse::<f64>().ok() == right.parse().ok(),
         }
     }
 }
 
 /// Parses `true` or `false`, case-insensitively (Java: `QuorumPeerConfig.parseBoolean`).
-pub(super) fn truth(text: &str) -> Option<bool> {
+pub(super) fn parse_bool(text: &str) -> Option<bool> {
     match text.to_ascii_lowercase().as_str() {
         "true" => Some(true),
         "false" => Some(false),
@@ -60,7 +60,7 @@ pub(super) fn truth(text: &str) -> Option<bool> {
 }
 
 /// Parses like Java's `Long.parseLong`. Also accepts hex (`0xfffff`), as `Integer.getInteger` does for system properties.
-pub(super) fn whole(text: &str) -> Option<i64> {
+pub(super) fn parse_integer(text: &str) -> Option<i64> {
     match text.strip_prefix("0x").or_else(|| text.strip_prefix("0X")) {
         // `from_str_radix` would accept a sign after the prefix.
         Some(digits) if digits.starts_with(['+', '-']) => None,
@@ -74,21 +74,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_fault_says_what_would_be_right() {
-        assert_eq!(PORT.fault_in("2181"), None);
-        assert_eq!(PORT.fault_in("70000").as_deref(), Some("an integer from 0 to 65535"));
-        assert_eq!((whole("0xfffff"), whole("0x-1"), whole("-7")), (Some(1_048_575), None, Some(-7)));
-        assert_eq!(LONG.fault_in("1k").as_deref(), Some("an integer"));
-        assert_eq!(ValueKind::Bool.fault_in("TRUE"), None);
-        assert_eq!(ValueKind::Bool.fault_in("yes").as_deref(), Some("true or false"));
-        assert_eq!(ValueKind::YesNo.fault_in("true").as_deref(), Some("yes or no"));
-        assert_eq!(ValueKind::Fraction.fault_in("0.33"), None);
+    fn validation_error_describes_expected_value() {
+        assert_eq!(PORT.validation_error("2181"), None);
+        assert_eq!(PORT.validation_error("70000").as_deref(), Some("an integer from 0 to 65535"));
+        assert_eq!((parse_integer("0xfffff"), parse_integer("0x-1"), parse_integer("-7")), (Some(1_048_575), None, Some(-7)));
+        assert_eq!(LONG.validation_error("1k").as_deref(), Some("an integer"));
+        assert_eq!(ValueKind::Bool.validation_error("TRUE"), None);
+        assert_eq!(ValueKind::Bool.validation_error("yes").as_deref(), Some("true or false"));
+        assert_eq!(ValueKind::YesNo.validation_error("true").as_deref(), Some("yes or no"));
+        assert_eq!(ValueKind::Float.validation_error("0.33"), None);
     }
 
     #[test]
-    fn values_are_compared_by_what_they_mean() {
+    fn values_are_compared_after_parsing() {
         assert!(
-            ValueKind::Bool.is_same("True", "true") && SOME.is_same("+3", "3") && ValueKind::Fraction.is_same("0.330", "0.33")
+            ValueKind::Bool.is_same("True", "true") && POSITIVE.is_same("+3", "3") && ValueKind::Float.is_same("0.330", "0.33")
         );
         assert!(!ValueKind::Text.is_same("A", "a"));
     }

@@ -1,13 +1,13 @@
 //! The data thread. It does the disk work that must not delay a log sync: old entries, snapshots, the journal.
 
-use super::event::{DiskEvent, failed};
+use super::event::{DiskEvent, failure_reporter};
 use super::{LogCommand, ReceivedSnapshot};
 use crate::engine::Tree;
 use crate::error::FatalError;
 use consensus::{DetachedSnapshot, Entry, Fetch, Position, StateMachine};
 use journal::Journal;
 use runtime::disk_thread::DiskThread;
-use runtime::journal_queue::{JournalNote, JournalWriter};
+use runtime::journal_queue::{JournalEntry, JournalWriter};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
 use std::time::Instant;
 use storage::{pace, paced};
@@ -26,11 +26,11 @@ pub(crate) enum SnapshotAndFetchCommand {
     /// Start a local snapshot. Later commands are interleaved with its chunks; `Merge` and `Replace` cancel it.
     Save { position: Position, chunks: DetachedSnapshot },
     /// Merge the leader's snapshot with the entries that followed it, and install the result.
-    Merge { arrived: ReceivedSnapshot, entries: Vec<Entry> },
+    Merge { received: ReceivedSnapshot, entries: Vec<Entry> },
     /// Install an uploaded snapshot, and set aside all existing data.
     Replace(ReceivedSnapshot),
     /// Append a line to the journal.
-    Note(JournalNote),
+    Journal(JournalEntry),
 }
 
 /// Starts the data thread.
@@ -42,12 +42,12 @@ pub(crate) fn start(
     events: UnboundedSender<DiskEvent>,
 ) -> std::io::Result<DiskThread<SnapshotAndFetchCommand>> {
     let journal = JournalWriter::new(journal);
-    let mut worker = SnapshotAndFetchWorker { reader, snapshots, journal, taking: None, log, events: events.clone() };
-    DiskThread::start("data".to_owned(), failed(events.clone()), move |commands| {
-        if let Err(stop) = paced(|| worker.run(commands)) {
-            failed(events)(Some(stop));
-            worker.journal.write_last(commands, |command| {
-                if let SnapshotAndFetchCommand::Note(note) = command { Some(note) } else { None }
+    let mut worker = SnapshotAndFetchWorker { reader, snapshots, journal, active_snapshot: None, log, events: events.clone() };
+    DiskThread::start("data".to_owned(), failure_reporter(events.clone()), move |commands| {
+        if let Err(error) = paced(|| worker.run(commands)) {
+            failure_reporter(events)(Some(error));
+            worker.journal.drain_after_failure(commands, |command| {
+                if let SnapshotAndFetchCommand::Journal(note) = command { Some(note) } else { None }
             });
         }
         Ok::<(), FatalError>(())
@@ -59,7 +59,7 @@ struct SnapshotAndFetchWorker {
     snapshots: Snapshots,
     journal: JournalWriter,
     /// The local snapshot in progress.
-    taking: Option<(DetachedSnapshot, SnapshotWriter)>,
+    active_snapshot: Option<(DetachedSnapshot, SnapshotWriter)>,
     log: Sender<LogCommand>,
     events: UnboundedSender<DiskEvent>,
 }
@@ -67,9 +67,9 @@ struct SnapshotAndFetchWorker {
 impl SnapshotAndFetchWorker {
     fn run(&mut self, commands: &Receiver<SnapshotAndFetchCommand>) -> Result<(), FatalError> {
         loop {
-            match self.journal.next_before(commands, self.taking.is_some().then(Instant::now)) {
+            match self.journal.next_before(commands, self.active_snapshot.is_some().then(Instant::now)) {
                 Ok(command) => {
-                    let event = self.carry_out(command)?;
+                    let event = self.execute(command)?;
                     self.report(event);
                 }
                 Err(RecvTimeoutError::Timeout) => {}
@@ -89,11 +89,11 @@ impl SnapshotAndFetchWorker {
 
     /// Encodes and writes one chunk of the local snapshot. Publishes it after the last chunk.
     fn continue_snapshot(&mut self) -> Result<Option<DiskEvent>, FatalError> {
-        let Some((mut chunks, mut writer)) = self.taking.take() else { return Ok(None) };
+        let Some((mut chunks, mut writer)) = self.active_snapshot.take() else { return Ok(None) };
         if let Some(chunk) = chunks.next() {
             writer.write(&chunk)?;
             pace(chunk.len());
-            self.taking = Some((chunks, writer));
+            self.active_snapshot = Some((chunks, writer));
             return Ok(None);
         }
         // Dropping the snapshot ends copy-on-write in the tree.
@@ -103,31 +103,31 @@ impl SnapshotAndFetchWorker {
         Ok(Some(DiskEvent::Saved(durable)))
     }
 
-    fn carry_out(&mut self, command: SnapshotAndFetchCommand) -> Result<Option<DiskEvent>, FatalError> {
+    fn execute(&mut self, command: SnapshotAndFetchCommand) -> Result<Option<DiskEvent>, FatalError> {
         match command {
             SnapshotAndFetchCommand::Fetch(Fetch { reader, first, last, budget }) => {
                 let entries = self.reader.read(first, last, budget)?;
                 Ok(Some(DiskEvent::Fetched { reader, entries }))
             }
             SnapshotAndFetchCommand::Save { position, chunks } => {
-                self.taking = Some((chunks, self.snapshots.take(position)?));
+                self.active_snapshot = Some((chunks, self.snapshots.take(position)?));
                 Ok(None)
             }
-            SnapshotAndFetchCommand::Merge { arrived: ReceivedSnapshot { sealed, tree }, entries } => {
-                self.taking = None;
+            SnapshotAndFetchCommand::Merge { received: ReceivedSnapshot { sealed, tree }, entries } => {
+                self.active_snapshot = None;
                 let merged = merge(&self.snapshots, sealed, &entries, |_| Ok(*tree), apply);
                 let (sealed, mut tree) = merged.map_err(|error| FatalError::Data(error.to_string()))?;
-                tree.settle();
-                let shared = self.shared(&tree);
-                let _ = self.log.send(LogCommand::Install { sealed, tree: Box::new(tree), shared });
+                tree.reset_digest_check();
+                let last_common = self.last_common(&tree);
+                let _ = self.log.send(LogCommand::Install { sealed, tree: Box::new(tree), last_common });
                 Ok(None)
             }
             SnapshotAndFetchCommand::Replace(ReceivedSnapshot { sealed, tree }) => {
-                self.taking = None;
-                let _ = self.log.send(LogCommand::Install { sealed, tree, shared: Position::ZERO });
+                self.active_snapshot = None;
+                let _ = self.log.send(LogCommand::Install { sealed, tree, last_common: Position::ZERO });
                 Ok(None)
             }
-            SnapshotAndFetchCommand::Note(note) => {
+            SnapshotAndFetchCommand::Journal(note) => {
                 self.journal.write(note);
                 Ok(None)
             }
@@ -136,14 +136,14 @@ impl SnapshotAndFetchWorker {
 
     /// The last transaction in the local log whose effect is visible in the leader's `tree`. The histories match up to that
     /// position. Returns zero if there is none, or if the log cannot be read.
-    fn shared(&self, tree: &Tree) -> Position {
-        let (mut shared, mut read) = (Position::ZERO, self.reader.base());
+    fn last_common(&self, tree: &Tree) -> Position {
+        let (mut last_common, mut read) = (Position::ZERO, self.reader.base());
         while let Ok(entries) = self.reader.read(read.zxid(), u64::MAX, READ_BYTES) {
             let before = read;
             for entry in entries.iter().filter(|entry| entry.position > before) {
                 read = entry.position;
-                if txn::decode(&entry.data).is_ok_and(|txn| tree.bears_trace_of(&txn)) {
-                    shared = entry.position;
+                if txn::decode(&entry.data).is_ok_and(|txn| tree.reflects_txn(&txn)) {
+                    last_common = entry.position;
                 }
             }
             if read == before {
@@ -155,7 +155,7 @@ impl SnapshotAndFetchWorker {
                 read = base;
             }
         }
-        shared
+        last_common
     }
 }
 
@@ -177,8 +177,8 @@ mod tests {
     /// Queues a snapshot, an optional other command and 20 fetches. Returns the number of fetches completed before the snapshot
     /// was saved.
     fn saved_after(other: impl FnOnce(ReceivedSnapshot) -> Option<SnapshotAndFetchCommand>) -> Option<usize> {
-        let folder = tempfile::tempdir().unwrap();
-        let disk = storage::Disk::real(folder.path());
+        let dir = tempfile::tempdir().unwrap();
+        let disk = storage::Disk::real(dir.path());
         let tree = |index| {
             let mut tree = Tree::new(Settings::default());
             (1..=index).for_each(|index| tree.skip(Position::new(1, index)));
@@ -187,25 +187,31 @@ mod tests {
         let store = open(disk.clone(), disk, Options::default(), || tree(0).detached_snapshot(1).collect()).unwrap();
         let mut writer = store.snapshots.take(Position::new(1, 2)).unwrap();
         tree(2).detached_snapshot(1).for_each(|chunk| writer.write(&chunk).unwrap());
-        let arrived = ReceivedSnapshot { sealed: writer.finish().unwrap(), tree: Box::new(tree(2)) };
+        let received = ReceivedSnapshot { sealed: writer.finish().unwrap(), tree: Box::new(tree(2)) };
 
         let save = SnapshotAndFetchCommand::Save { position: Position::new(1, 1), chunks: tree(1).detached_snapshot(1) };
         let fetch = |_| SnapshotAndFetchCommand::Fetch(Fetch { reader: FetchRecipient::Machine, first: 0, last: 1, budget: 1 });
-        let ((tell, commands), (events, mut told)) = (channel(), unbounded_channel());
-        [save].into_iter().chain(other(arrived)).chain((0..20).map(fetch)).for_each(move |command| tell.send(command).unwrap());
+        let ((command_tx, commands), (events, mut event_rx)) = (channel(), unbounded_channel());
+        [save]
+            .into_iter()
+            .chain(other(received))
+            .chain((0..20).map(fetch))
+            .for_each(move |command| command_tx.send(command).unwrap());
         let (reader, snapshots, journal) = (store.log.reader(), store.snapshots, JournalWriter::new(store.journal));
-        SnapshotAndFetchWorker { reader, snapshots, journal, taking: None, log: channel().0, events }.run(&commands).unwrap();
-        std::iter::from_fn(|| told.try_recv().ok()).position(|event| matches!(event, DiskEvent::Saved(_)))
+        SnapshotAndFetchWorker { reader, snapshots, journal, active_snapshot: None, log: channel().0, events }
+            .run(&commands)
+            .unwrap();
+        std::iter::from_fn(|| event_rx.try_recv().ok()).position(|event| matches!(event, DiskEvent::Saved(_)))
     }
 
     #[test]
-    fn fetches_and_a_snapshot_take_turns() {
+    fn fetches_interleave_with_snapshot() {
         assert!(matches!(saved_after(|_| None), Some(2..19)));
     }
 
     #[test]
-    fn another_tree_cancels_a_snapshot() {
-        assert_eq!(saved_after(|arrived| Some(SnapshotAndFetchCommand::Replace(arrived))), None);
-        assert_eq!(saved_after(|arrived| Some(SnapshotAndFetchCommand::Merge { arrived, entries: Vec::new() })), None);
+    fn merge_and_replace_cancel_snapshot() {
+        assert_eq!(saved_after(|received| Some(SnapshotAndFetchCommand::Replace(received))), None);
+        assert_eq!(saved_after(|received| Some(SnapshotAndFetchCommand::Merge { received, entries: Vec::new() })), None);
     }
 }

@@ -14,7 +14,7 @@ pub(crate) enum DiskEvent {
         /// The ticket of the last write.
         ticket: Ticket,
         /// Duration of the fsync.
-        took: Duration,
+        duration: Duration,
         /// Number of writes in the batch.
         count: usize,
     },
@@ -29,8 +29,8 @@ pub(crate) enum DiskEvent {
 }
 
 /// Returns a callback that reports a disk thread's error or panic to the protocol loop.
-pub(super) fn failed(events: UnboundedSender<DiskEvent>) -> impl Fn(Option<FatalError>) + Send {
-    move |why| {
-        let _ = events.send(DiskEvent::Failed(why.unwrap_or(FatalError::Panicked)));
+pub(super) fn failure_reporter(events: UnboundedSender<DiskEvent>) -> impl Fn(Option<FatalError>) + Send {
+    move |error| {
+        let _ = events.send(DiskEvent::Failed(error.unwrap_or(FatalError::Panicked)));
     }
 }

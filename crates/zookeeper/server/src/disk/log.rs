@@ -1,13 +1,13 @@
 //! The thread that writes the log.
 
-use super::event::{DiskEvent, failed};
+use super::event::{DiskEvent, failure_reporter};
 use crate::engine::Tree;
 use crate::error::FatalError;
 use consensus::{Persist, Position};
 use runtime::disk_thread::{DiskThread, LogWriter, write_log};
 use std::sync::mpsc::Sender;
 use std::time::{Duration, Instant};
-use storage::{DiskOperation, Fault};
+use storage::{DiskError, DiskOperation};
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::time::sleep;
 use tracing::{error, info, warn};
@@ -18,29 +18,29 @@ pub(crate) enum LogCommand {
     /// Write and sync a batch.
     Persist(Vec<Persist>),
     /// Start a new log file after a snapshot has become durable.
-    Cut(PublishedSnapshot),
+    Roll(PublishedSnapshot),
     /// Remove obsolete files one at a time while no writes are pending.
     Purge,
     /// Replace the log with a snapshot of `tree`. It contains the local log up to `last_common`, and may lack later entries.
-    Install { sealed: SyncedTemporarySnapshot, tree: Box<Tree>, shared: Position },
+    Install { sealed: SyncedTemporarySnapshot, tree: Box<Tree>, last_common: Position },
 }
 
 /// Starts the log thread, which holds the directory `lock` for as long as it can write.
 pub(crate) fn start(log: Log, lock: Lock, events: UnboundedSender<DiskEvent>) -> std::io::Result<DiskThread<LogCommand>> {
-    let failed = failed(events.clone());
-    DiskThread::start("log".to_owned(), failed, move |commands| {
+    let on_failure = failure_reporter(events.clone());
+    DiskThread::start("log".to_owned(), on_failure, move |commands| {
         let _lock = lock;
-        let mut writer = LogWorker { log, events, purges: false };
+        let mut writer = LogWorker { log, events, purge_pending: false };
         write_log(&mut writer, commands).map_err(FatalError::from)?;
-        if let Err(fault) = writer.log.close() {
-            error!(%fault, "failed to close the transaction log");
+        if let Err(error) = writer.log.close() {
+            error!(%error, "failed to close the transaction log");
         }
         Ok(())
     })
 }
 
 /// Requests a purge now and after every `interval` (Java: `DatadirCleanupManager`).
-pub(crate) async fn purge_each(commands: Sender<LogCommand>, interval: Duration) {
+pub(crate) async fn purge_periodically(commands: Sender<LogCommand>, interval: Duration) {
     while commands.send(LogCommand::Purge).is_ok() {
         sleep(interval).await;
     }
@@ -50,78 +50,78 @@ struct LogWorker {
     log: Log,
     events: UnboundedSender<DiskEvent>,
     /// Whether obsolete files may remain.
-    purges: bool,
+    purge_pending: bool,
 }
 
 impl LogWriter for LogWorker {
     type Command = LogCommand;
-    type Fault = Fault;
+    type Error = DiskError;
 
     fn writes(command: LogCommand) -> Result<Vec<Persist>, LogCommand> {
         if let LogCommand::Persist(persists) = command { Ok(persists) } else { Err(command) }
     }
 
-    fn persist(&mut self, batch: &[Persist]) -> Result<(), Fault> {
+    fn persist(&mut self, batch: &[Persist]) -> Result<(), DiskError> {
         let Some(&Persist { ticket, .. }) = batch.last() else { return Ok(()) };
         self.log.write(batch)?;
-        self.tell_set_aside();
-        let begun = Instant::now();
+        self.log_set_aside_data();
+        let started = Instant::now();
         self.log.sync()?;
-        self.tell(DiskEvent::Persisted { ticket, took: begun.elapsed(), count: batch.len() });
+        self.send_event(DiskEvent::Persisted { ticket, duration: started.elapsed(), count: batch.len() });
         Ok(())
     }
 
-    fn carry_out(&mut self, command: LogCommand) -> Result<(), Fault> {
+    fn execute(&mut self, command: LogCommand) -> Result<(), DiskError> {
         match command {
             LogCommand::Persist(_) => unreachable!("writes are handled by persist"),
-            LogCommand::Cut(covered) => self.log.cut(&covered),
+            LogCommand::Roll(snapshot) => self.log.roll(&snapshot),
             LogCommand::Purge => {
-                self.purges = true;
+                self.purge_pending = true;
                 Ok(())
             }
-            LogCommand::Install { sealed, tree, shared } => {
-                self.log.make_folder_if_gone()?;
-                let durable = self.log.install(sealed, shared)?;
-                self.tell_set_aside();
-                self.tell(DiskEvent::Installed { position: durable.position(), tree });
+            LogCommand::Install { sealed, tree, last_common } => {
+                self.log.ensure_dir()?;
+                let durable = self.log.install(sealed, last_common)?;
+                self.log_set_aside_data();
+                self.send_event(DiskEvent::Installed { position: durable.position(), tree });
                 Ok(())
             }
         }
     }
 
-    fn remove_one(&mut self) -> Result<bool, Fault> {
-        if !self.purges {
+    fn remove_one(&mut self) -> Result<bool, DiskError> {
+        if !self.purge_pending {
             return Ok(false);
         }
         match self.log.purge() {
             Ok(Some(file)) => info!(file, "purged file that no retained snapshot needs"),
-            Ok(None) => self.purges = false,
+            Ok(None) => self.purge_pending = false,
             // Like Java, continue and retry at the next purge.
-            Err(fault) if fault.action == DiskOperation::Remove => {
-                warn!(%fault, "purge stopped: failed to remove the oldest file");
-                self.purges = false;
+            Err(error) if error.operation == DiskOperation::Remove => {
+                warn!(%error, "purge stopped: failed to remove the oldest file");
+                self.purge_pending = false;
             }
-            Err(fault) => return Err(fault),
+            Err(error) => return Err(error),
         }
-        Ok(self.purges)
+        Ok(self.purge_pending)
     }
 }
 
 impl LogWorker {
     /// Logs data that was set aside, so that transactions are never dropped silently.
-    fn tell_set_aside(&mut self) {
-        for SetAsideData { folder, last, after } in self.log.take_set_aside() {
+    fn log_set_aside_data(&mut self) {
+        for SetAsideData { dir, last, after } in self.log.take_set_aside() {
             let last = format_args!("{:x}", last.zxid());
             if after == Position::ZERO {
                 warn!(
-                    %folder,
+                    %dir,
                     zxid = last,
                     "the leader's snapshot replaced all local data. The old data may be the only copy and was moved to this \
                      directory. To recover it, start a standalone server on the directory; otherwise delete it"
                 );
             } else {
                 warn!(
-                    %folder,
+                    %dir,
                     after = format_args!("{:x}", after.zxid()),
                     zxid = last,
                     "the last transactions in the local log were not found in the leader's tree. They may be the only copy \
@@ -132,7 +132,7 @@ impl LogWorker {
         }
     }
 
-    fn tell(&self, event: DiskEvent) {
+    fn send_event(&self, event: DiskEvent) {
         // The receiver is gone during shutdown.
         let _ = self.events.send(event);
     }

@@ -21,31 +21,31 @@ pub(crate) struct TreeFactory {
 impl TreeFactory {
     pub(crate) fn new(config: &Config, settings: Settings) -> TreeFactory {
         // With reconfig enabled, the tree gets the membership from the log.
-        let is_given = !config.is_standalone() && config.reconfig.is_none();
-        let configuration = is_given.then(|| config.ensemble.to_string().into());
+        let is_static = !config.is_standalone() && config.reconfig.is_none();
+        let configuration = is_static.then(|| config.ensemble.to_string().into());
         TreeFactory { settings: Arc::new(settings), configuration }
     }
 
     pub(crate) fn empty(&self) -> Tree {
-        self.settle(Tree::new(Settings::clone(&self.settings)))
+        self.with_config_node(Tree::new(Settings::clone(&self.settings)))
     }
 
     /// The initial snapshot of a new server.
-    pub(crate) fn first_snapshot(&self) -> Vec<Bytes> {
+    pub(crate) fn initial_snapshot(&self) -> Vec<Bytes> {
         Tree::new(Settings::clone(&self.settings)).detached_snapshot(1 << 20).collect()
     }
 
     /// Builds a tree from snapshot chunks.
     pub(crate) fn tree(&self, chunks: &mut dyn Iterator<Item = Bytes>) -> Result<Tree, RestoreError> {
-        Tree::restore_with(Settings::clone(&self.settings), chunks).map(|tree| self.settle(tree))
+        Tree::restore_with(Settings::clone(&self.settings), chunks).map(|tree| self.with_config_node(tree))
     }
 
     /// Loads a tree from a snapshot file.
     pub(crate) fn read(&self, mut reader: SnapshotReader) -> Result<Tree, FatalError> {
-        let mut failed = None;
+        let mut read_error = None;
         let mut chunks = std::iter::from_fn(|| {
             reader.next_chunk().unwrap_or_else(|error| {
-                failed = Some(error);
+                read_error = Some(error);
                 None
             })
         });
@@ -53,14 +53,14 @@ impl TreeFactory {
         // Read to the end to verify the checksums. A checksum error takes precedence over a decoding error that it may have
         // caused.
         chunks.by_ref().for_each(drop);
-        match failed {
+        match read_error {
             Some(error) => Err(FatalError::Data(error.to_string())),
             None => tree.map_err(|error| FatalError::Data(error.to_string())),
         }
     }
 
     /// Sets `/zookeeper/config` locally, outside any transaction.
-    fn settle(&self, mut tree: Tree) -> Tree {
+    fn with_config_node(&self, mut tree: Tree) -> Tree {
         if let Some(configuration) = &self.configuration {
             let millis = i64::try_from(wall().0.as_millis()).unwrap_or(i64::MAX);
             tree.set_configuration(configuration.as_bytes(), 0, millis);

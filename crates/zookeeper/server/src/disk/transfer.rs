@@ -13,14 +13,14 @@ use zookeeper_storage::{ReceiveProgress, SnapshotReceiver, Snapshots, SyncedTemp
 use zookeeper_wire::quorum::snapshot::signature;
 
 /// Maximum number of chunks buffered between the network and the disk.
-const PIECES: usize = 4;
+const BUFFERED_CHUNKS_MAX: usize = 4;
 
 /// Sends and receives snapshots.
 pub(crate) struct SnapshotTransfers {
     snapshots: Snapshots,
-    restorer: TreeFactory,
+    factory: TreeFactory,
     /// A complete snapshot that is not installed yet.
-    arrived: Arc<Mutex<Option<ReceivedSnapshot>>>,
+    staged: Arc<Mutex<Option<ReceivedSnapshot>>>,
 }
 
 /// A fully received snapshot from the leader, and the tree built from it. Once installed it is this server's only data, so the tree is
@@ -31,24 +31,24 @@ pub(crate) struct ReceivedSnapshot {
 }
 
 impl SnapshotTransfers {
-    pub(crate) fn new(snapshots: Snapshots, restorer: TreeFactory) -> SnapshotTransfers {
-        SnapshotTransfers { snapshots, restorer, arrived: Arc::default() }
+    pub(crate) fn new(snapshots: Snapshots, factory: TreeFactory) -> SnapshotTransfers {
+        SnapshotTransfers { snapshots, factory, staged: Arc::default() }
     }
 
-    pub(crate) fn take_arrived(&self) -> Option<ReceivedSnapshot> {
-        self.arrived.lock().expect("lock poisoned").take()
+    pub(crate) fn take_staged(&self) -> Option<ReceivedSnapshot> {
+        self.staged.lock().expect("lock poisoned").take()
     }
 
     /// The callback with which the quorum port starts receiving a snapshot.
     pub(crate) fn receiver(&self) -> BeginSnapshot {
-        let (snapshots, restorer, arrived) = (self.snapshots.clone(), self.restorer.clone(), self.arrived.clone());
+        let (snapshots, factory, staged) = (self.snapshots.clone(), self.factory.clone(), self.staged.clone());
         Box::new(move |from, position| {
             let (bytes, received) = mpsc::channel(1);
-            let (tell, progress) = mpsc::channel(1);
-            let (snapshots, restorer, arrived) = (snapshots.clone(), restorer.clone(), arrived.clone());
+            let (progress_tx, progress) = mpsc::channel(1);
+            let (snapshots, factory, staged) = (snapshots.clone(), factory.clone(), staged.clone());
             spawn_blocking(move || match snapshots.receive(from, position) {
-                Ok(receiving) => receive(receiving, &restorer, &arrived, received, &tell),
-                Err(fault) => drop(tell.blocking_send(Err(fault.to_string()))),
+                Ok(receiver) => receive(receiver, &factory, &staged, received, &progress_tx),
+                Err(error) => drop(progress_tx.blocking_send(Err(error.to_string()))),
             });
             IncomingSnapshot { bytes, progress }
         })
@@ -56,61 +56,57 @@ impl SnapshotTransfers {
 
     /// Streams the snapshot at `position` to a learner, followed by the signature.
     pub(crate) fn send(&self, position: Position) -> OutgoingSnapshot {
-        let (feed, pieces) = mpsc::channel(PIECES);
+        let (sender, chunks) = mpsc::channel(BUFFERED_CHUNKS_MAX);
         let snapshots = self.snapshots.clone();
         spawn_blocking(move || {
-            if let Err(why) = read(&snapshots, position, &feed) {
-                let _ = feed.blocking_send(Err(why));
+            if let Err(reason) = read(&snapshots, position, &sender) {
+                let _ = sender.blocking_send(Err(reason));
             }
         });
-        OutgoingSnapshot { pieces }
+        OutgoingSnapshot { chunks }
     }
 }
 
-fn read(snapshots: &Snapshots, position: Position, feed: &mpsc::Sender<Result<Bytes, String>>) -> Result<(), String> {
+fn read(snapshots: &Snapshots, position: Position, sender: &mpsc::Sender<Result<Bytes, String>>) -> Result<(), String> {
     let mut reader = snapshots.open_for_sending(position).map_err(|error| error.to_string())?;
-    while let Some(piece) = reader.next_chunk().map_err(|error| error.to_string())? {
-        if feed.blocking_send(Ok(piece)).is_err() {
+    while let Some(chunk) = reader.next_chunk().map_err(|error| error.to_string())? {
+        if sender.blocking_send(Ok(chunk)).is_err() {
             return Ok(());
         }
     }
     // Send the signature only after the entire snapshot has been verified.
-    let _ = feed.blocking_send(Ok(signature()));
+    let _ = sender.blocking_send(Ok(signature()));
     Ok(())
 }
 
 /// Writes chunks until the snapshot is complete or the transfer fails.
 fn receive(
-    mut receiving: SnapshotReceiver,
-    restorer: &TreeFactory,
-    arrived: &Mutex<Option<ReceivedSnapshot>>,
-    mut pieces: mpsc::Receiver<Bytes>,
-    tell: &mpsc::Sender<Result<ReceiveProgress, String>>,
+    mut receiver: SnapshotReceiver,
+    factory: &TreeFactory,
+    staged: &Mutex<Option<ReceivedSnapshot>>,
+    mut chunks: mpsc::Receiver<Bytes>,
+    progress_tx: &mpsc::Sender<Result<ReceiveProgress, String>>,
 ) {
-    while let Some(piece) = pieces.blocking_recv() {
-        let step = receiving.write(&piece).map_err(|error| error.to_string());
-        if step.as_ref().is_ok_and(|progress| progress.whole) {
-            let kept = keep(receiving, restorer, arrived).map_err(|error| error.to_string());
-            let _ = tell.blocking_send(kept.and(step));
+    while let Some(chunk) = chunks.blocking_recv() {
+        let step = receiver.write(&chunk).map_err(|error| error.to_string());
+        if step.as_ref().is_ok_and(|progress| progress.complete) {
+            let result = stage(receiver, factory, staged).map_err(|error| error.to_string());
+            let _ = progress_tx.blocking_send(result.and(step));
             return;
         }
         let failed = step.is_err();
-        if tell.blocking_send(step).is_err() || failed {
+        if progress_tx.blocking_send(step).is_err() || failed {
             break;
         }
     }
-    let _ = receiving.discard();
+    let _ = receiver.discard();
 }
 
 /// Validates a complete snapshot and stages it, discarding any earlier one that was not installed.
-fn keep(
-    receiving: SnapshotReceiver,
-    restorer: &TreeFactory,
-    arrived: &Mutex<Option<ReceivedSnapshot>>,
-) -> Result<(), FatalError> {
-    let sealed = receiving.finish()?;
+fn stage(receiver: SnapshotReceiver, factory: &TreeFactory, staged: &Mutex<Option<ReceivedSnapshot>>) -> Result<(), FatalError> {
+    let sealed = receiver.finish()?;
     let tree = match sealed.read() {
-        Ok(reader) => restorer.read(reader),
+        Ok(reader) => factory.read(reader),
         Err(error) => Err(FatalError::Data(error.to_string())),
     };
     let tree = match tree {
@@ -120,7 +116,7 @@ fn keep(
             return Err(error);
         }
     };
-    let earlier = arrived.lock().expect("lock poisoned").replace(ReceivedSnapshot { sealed, tree });
+    let earlier = staged.lock().expect("lock poisoned").replace(ReceivedSnapshot { sealed, tree });
     if let Some(earlier) = earlier {
         let _ = earlier.sealed.discard();
     }

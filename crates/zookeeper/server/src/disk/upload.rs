@@ -5,19 +5,19 @@ use super::{ReceivedSnapshot, TreeFactory};
 use crate::engine::Tree;
 use bytes::Bytes;
 use consensus::{Position, StateMachine};
-use storage::Fault;
+use storage::DiskError;
 use tokio::sync::mpsc;
 use tokio::task::{JoinHandle, spawn_blocking};
 use znodes::ConfigZnodeContent;
 use zookeeper_storage::{SnapshotWriter, Snapshots, SyncedTemporarySnapshot, UploadedSnapshot};
 
 /// Chunk size for writing the snapshot.
-const PIECE: usize = 1 << 20;
+const CHUNK_BYTES: usize = 1 << 20;
 
 /// Builds trees from uploaded files, and snapshots from those trees.
 pub(crate) struct UploadedSnapshotImporter {
     snapshots: Snapshots,
-    restorer: TreeFactory,
+    factory: TreeFactory,
 }
 
 /// The tree read from a complete upload.
@@ -28,18 +28,18 @@ pub(crate) struct UploadedTree {
 }
 
 impl UploadedSnapshotImporter {
-    pub(crate) fn new(snapshots: Snapshots, restorer: TreeFactory) -> UploadedSnapshotImporter {
-        UploadedSnapshotImporter { snapshots, restorer }
+    pub(crate) fn new(snapshots: Snapshots, factory: TreeFactory) -> UploadedSnapshotImporter {
+        UploadedSnapshotImporter { snapshots, factory }
     }
 
     /// Spools `chunks` to a temporary file, then loads and validates it.
-    pub(crate) fn read(&self, pieces: mpsc::Receiver<Bytes>) -> JoinHandle<Result<UploadedTree, String>> {
-        let (snapshots, restorer) = (self.snapshots.clone(), self.restorer.clone());
+    pub(crate) fn read(&self, chunks: mpsc::Receiver<Bytes>) -> JoinHandle<Result<UploadedTree, String>> {
+        let (snapshots, factory) = (self.snapshots.clone(), self.factory.clone());
         spawn_blocking(move || {
-            let mut file = snapshots.upload().map_err(|fault| fault.to_string())?;
-            let tree = read(&mut file, pieces, &restorer);
-            file.discard().map_err(|fault| fault.to_string())?;
-            judge(tree?)
+            let mut file = snapshots.upload().map_err(|error| error.to_string())?;
+            let tree = read(&mut file, chunks, &factory);
+            file.discard().map_err(|error| error.to_string())?;
+            validate(tree?)
         })
     }
 
@@ -49,28 +49,28 @@ impl UploadedSnapshotImporter {
         upload: UploadedTree,
         position: Position,
         config: ConfigZnodeContent,
-    ) -> JoinHandle<Result<ReceivedSnapshot, Fault>> {
+    ) -> JoinHandle<Result<ReceivedSnapshot, DiskError>> {
         let snapshots = self.snapshots.clone();
         spawn_blocking(move || {
             let mut tree = upload.tree;
-            tree.stand_for(position, &config);
+            tree.rebase(position, &config);
             let sealed = write(&mut tree, snapshots.take(position)?)?;
             Ok(ReceivedSnapshot { sealed, tree })
         })
     }
 }
 
-fn read(file: &mut UploadedSnapshot, mut pieces: mpsc::Receiver<Bytes>, restorer: &TreeFactory) -> Result<Tree, String> {
-    while let Some(piece) = pieces.blocking_recv() {
-        file.write(&piece).map_err(|fault| fault.to_string())?;
+fn read(file: &mut UploadedSnapshot, mut chunks: mpsc::Receiver<Bytes>, factory: &TreeFactory) -> Result<Tree, String> {
+    while let Some(chunk) = chunks.blocking_recv() {
+        file.write(&chunk).map_err(|error| error.to_string())?;
     }
     let reader = file.read().map_err(|error| error.to_string())?;
     // The temporary file name means nothing to the operator.
-    restorer.read(reader).map_err(|error| error.to_string().replace(&file.name(), "the snapshot"))
+    factory.read(reader).map_err(|error| error.to_string().replace(&file.name(), "the snapshot"))
 }
 
 /// Rejects a tree that this server could not serve or restart from.
-fn judge(tree: Tree) -> Result<UploadedTree, String> {
+fn validate(tree: Tree) -> Result<UploadedTree, String> {
     if tree.stat("/zookeeper").is_none() {
         return Err("invalid snapshot: the /zookeeper node is missing".to_owned());
     }
@@ -82,13 +82,13 @@ fn judge(tree: Tree) -> Result<UploadedTree, String> {
     Ok(UploadedTree { latest: tree.max_zxid(), tree: Box::new(tree) })
 }
 
-fn write(tree: &mut Tree, mut writer: SnapshotWriter) -> Result<SyncedTemporarySnapshot, Fault> {
+fn write(tree: &mut Tree, mut writer: SnapshotWriter) -> Result<SyncedTemporarySnapshot, DiskError> {
     let mut cursor = tree.begin_snapshot();
-    while let Some(piece) = tree.snapshot_chunk(&mut cursor, PIECE) {
-        if let Err(fault) = writer.write(&piece) {
+    while let Some(chunk) = tree.snapshot_chunk(&mut cursor, CHUNK_BYTES) {
+        if let Err(error) = writer.write(&chunk) {
             // The disk may be full, so free the space for the transaction log.
             let _ = writer.discard();
-            return Err(fault);
+            return Err(error);
         }
     }
     tree.end_snapshot(cursor);

@@ -14,7 +14,7 @@ const BLOCK_BYTES_MIN: usize = 2 << 10;
 /// The codec for ZooKeeper's transactions and forwarded requests.
 pub(crate) struct ZooKeeperCodec {
     length_max: usize,
-    names_ephemerals: bool,
+    close_session_txn: bool,
     requests: EncodeBuffer,
     transactions: EncodeBuffer,
 }
@@ -25,20 +25,20 @@ struct EncodeBuffer(RefCell<BytesMut>);
 
 impl EncodeBuffer {
     fn encode(&self, append: impl FnOnce(&mut BytesMut)) -> Bytes {
-        let mut rest = self.0.borrow_mut();
-        if rest.capacity() < BLOCK_BYTES_MIN {
-            *rest = BytesMut::with_capacity(BLOCK_BYTES);
+        let mut block = self.0.borrow_mut();
+        if block.capacity() < BLOCK_BYTES_MIN {
+            *block = BytesMut::with_capacity(BLOCK_BYTES);
         }
-        append(&mut rest);
-        rest.split().freeze()
+        append(&mut block);
+        block.split().freeze()
     }
 }
 
 impl ZooKeeperCodec {
     /// `length_max` limits strings and buffers in forwarded requests. With `close_session_txn`, a close-session transaction lists
     /// its ephemeral nodes.
-    pub(crate) fn new(length_max: usize, names_ephemerals: bool) -> ZooKeeperCodec {
-        ZooKeeperCodec { length_max, names_ephemerals, requests: EncodeBuffer::default(), transactions: EncodeBuffer::default() }
+    pub(crate) fn new(length_max: usize, close_session_txn: bool) -> ZooKeeperCodec {
+        ZooKeeperCodec { length_max, close_session_txn, requests: EncodeBuffer::default(), transactions: EncodeBuffer::default() }
     }
 }
 
@@ -60,8 +60,8 @@ impl replica::Codec for ZooKeeperCodec {
 
     /// The log stores the resulting transaction, not the request.
     fn encode(&self, _: RequestId, command: &Txn, _: Bytes) -> Bytes {
-        if command.header.kind == TxnOpCode::CLOSE_SESSION && !self.names_ephemerals {
-            return txn::encode_bare_end(command);
+        if command.header.kind == TxnOpCode::CLOSE_SESSION && !self.close_session_txn {
+            return txn::encode_legacy_close_session(command);
         }
         self.transactions.encode(|out| txn::append(command, out))
     }

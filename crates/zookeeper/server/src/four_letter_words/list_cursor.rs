@@ -44,23 +44,23 @@ pub(crate) trait ListSink {
 
 impl PathListCursor {
     /// Writes the next page. Returns whether more pages follow.
-    pub(crate) fn tell(&mut self, clients: &Clients, sheet: &mut impl ListSink) -> bool {
+    pub(crate) fn write_page(&mut self, clients: &Clients, sink: &mut impl ListSink) -> bool {
         let connections = clients.connections();
         match self {
-            PathListCursor::Watchers(place) => {
-                paths(connections.watches().by_watcher(), |paths| paths, place, |id| connections.session_of(id), sheet)
+            PathListCursor::Watchers(cursor) => {
+                paths(connections.watches().by_watcher(), |paths| paths, cursor, |id| connections.session_of(id), sink)
             }
-            PathListCursor::Ephemerals(place) => paths(clients.core().tree().ephemerals(), |paths| paths, place, Some, sheet),
-            PathListCursor::Watched(place) => {
-                let last = place.take();
+            PathListCursor::Ephemerals(cursor) => paths(clients.core().tree().ephemerals(), |paths| paths, cursor, Some, sink),
+            PathListCursor::Watched(cursor) => {
+                let last = cursor.take();
                 for (path, watchers) in connections.watches().by_path(last.as_deref()) {
                     let mut sessions = watchers.filter_map(|id| connections.session_of(id)).peekable();
                     if sessions.peek().is_some() {
-                        sheet.heading(SessionOrPath::Path(path));
+                        sink.heading(SessionOrPath::Path(path));
                     }
-                    sessions.for_each(|session| sheet.line(SessionOrPath::Session(session)));
-                    if sheet.len() >= PAGE_BYTES {
-                        *place = Some(path.clone());
+                    sessions.for_each(|session| sink.line(SessionOrPath::Session(session)));
+                    if sink.len() >= PAGE_BYTES {
+                        *cursor = Some(path.clone());
                         return true;
                     }
                 }
@@ -74,22 +74,22 @@ impl PathListCursor {
 fn paths<K: Ord + Copy, P>(
     all: &BTreeMap<K, P>,
     set: fn(&P) -> &BTreeSet<Arc<str>>,
-    place: &mut LastWrittenPath<K>,
+    cursor: &mut LastWrittenPath<K>,
     session: impl Fn(K) -> Option<i64>,
-    sheet: &mut impl ListSink,
+    sink: &mut impl ListSink,
 ) -> bool {
-    let from = place.as_ref().map_or(Bound::Unbounded, |(key, _)| Bound::Included(*key));
+    let from = cursor.as_ref().map_or(Bound::Unbounded, |(key, _)| Bound::Included(*key));
     for (&key, paths) in all.range((from, Bound::Unbounded)) {
-        let last = place.take().filter(|(begun, _)| *begun == key).map(|(_, path)| path);
+        let last = cursor.take().filter(|(last_key, _)| *last_key == key).map(|(_, path)| path);
         let Some(session) = session(key) else { continue };
         if last.is_none() {
-            sheet.heading(SessionOrPath::Session(session));
+            sink.heading(SessionOrPath::Session(session));
         }
-        let behind = last.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
-        for path in set(paths).range::<str, _>((behind, Bound::Unbounded)) {
-            sheet.line(SessionOrPath::Path(path));
-            if sheet.len() >= PAGE_BYTES {
-                *place = Some((key, path.clone()));
+        let start = last.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
+        for path in set(paths).range::<str, _>((start, Bound::Unbounded)) {
+            sink.line(SessionOrPath::Path(path));
+            if sink.len() >= PAGE_BYTES {
+                *cursor = Some((key, path.clone()));
                 return true;
             }
         }

@@ -35,9 +35,9 @@ fn line(connection: &ConnectionSummary<'_>, brief: bool) -> String {
             stats.last_zxid,
             stats.last_response,
             stats.last_latency,
-            stats.least_latency(),
+            stats.min_latency(),
             stats.mean_latency(),
-            stats.greatest_latency()
+            stats.max_latency()
         );
     }
     line + ")\n"
@@ -64,31 +64,38 @@ pub(super) fn dump(clients: &Clients) -> (String, Option<Box<dyn PagedResponse>>
         }
     }
     text += &format!("ephemeral nodes dump:\nSessions with Ephemerals ({}):\n", tree.ephemerals().len());
-    (text, Some(Box::new(RemainingOutput { roll: PathListCursor::Ephemerals(None), colon: ":", end: silences })))
+    (
+        text,
+        Some(Box::new(RemainingOutput {
+            cursor: PathListCursor::Ephemerals(None),
+            heading_suffix: ":",
+            footer: connection_expiries,
+        })),
+    )
 }
 
 /// Appends the sessions, grouped by expiry time.
 fn expiries(expiries: BTreeMap<Instant, Vec<i64>>, now: Instant, text: &mut String) {
-    let named = expiries.into_iter().map(|(at, ids)| (at, ids.into_iter().map(|id| format!("0x{id:x}")).collect()));
-    sets(named.collect(), now, text);
+    let formatted = expiries.into_iter().map(|(at, ids)| (at, ids.into_iter().map(|id| format!("0x{id:x}")).collect()));
+    sets(formatted.collect(), now, text);
 }
 
 /// Lists the connections, grouped by idle deadline.
-fn silences(clients: &Clients) -> String {
+fn connection_expiries(clients: &Clients) -> String {
     let now = clients.core().clock().now();
-    let mut silences: BTreeMap<Instant, Vec<String>> = BTreeMap::new();
-    for ConnectionSummary { address, session, silence_ends, .. } in clients.connections().describe() {
-        silences.entry(silence_ends).or_default().push(format!("ip: /{address} sessionId: 0x{session:x}"));
+    let mut connection_expiries: BTreeMap<Instant, Vec<String>> = BTreeMap::new();
+    for ConnectionSummary { address, session, idle_deadline, .. } in clients.connections().describe() {
+        connection_expiries.entry(idle_deadline).or_default().push(format!("ip: /{address} sessionId: 0x{session:x}"));
     }
     let mut text = "Connections dump:\nConnections ".to_owned();
-    sets(silences, now, &mut text);
+    sets(connection_expiries, now, &mut text);
     text
 }
 
 /// Appends the expiry buckets (Java: `ExpiryQueue.dump`).
 fn sets(sets: BTreeMap<Instant, Vec<String>>, now: Instant, text: &mut String) {
-    let all: usize = sets.values().map(Vec::len).sum();
-    *text += &format!("Sets ({})/({all}):\n", sets.len());
+    let total: usize = sets.values().map(Vec::len).sum();
+    *text += &format!("Sets ({})/({total}):\n", sets.len());
     for (at, members) in sets {
         let wall = wall().0 + at.since(now);
         let millis = u64::try_from(wall.as_millis()).unwrap_or(u64::MAX);
@@ -113,36 +120,50 @@ pub(super) fn wchs(clients: &Clients) -> String {
 
 /// `wchc`: watches by session.
 pub(super) fn wchc() -> (String, Option<Box<dyn PagedResponse>>) {
-    (String::new(), Some(Box::new(RemainingOutput { roll: PathListCursor::Watchers(None), colon: "", end: |_| "\n".to_owned() })))
+    (
+        String::new(),
+        Some(Box::new(RemainingOutput {
+            cursor: PathListCursor::Watchers(None),
+            heading_suffix: "",
+            footer: |_| "\n".to_owned(),
+        })),
+    )
 }
 
 /// `wchp`: watches by path.
 pub(super) fn wchp() -> (String, Option<Box<dyn PagedResponse>>) {
-    (String::new(), Some(Box::new(RemainingOutput { roll: PathListCursor::Watched(None), colon: "", end: |_| "\n".to_owned() })))
+    (
+        String::new(),
+        Some(Box::new(RemainingOutput {
+            cursor: PathListCursor::Watched(None),
+            heading_suffix: "",
+            footer: |_| "\n".to_owned(),
+        })),
+    )
 }
 
 /// The remaining pages of a response.
 struct RemainingOutput {
-    roll: PathListCursor,
-    colon: &'static str,
-    end: fn(&Clients) -> String,
+    cursor: PathListCursor,
+    heading_suffix: &'static str,
+    footer: fn(&Clients) -> String,
 }
 
 impl PagedResponse for RemainingOutput {
     fn next(&mut self, clients: &Clients) -> (String, bool) {
-        let mut page = TextListWriter { text: String::new(), colon: self.colon };
-        let goes_on = self.roll.tell(clients, &mut page);
-        if !goes_on {
-            page.text += &(self.end)(clients);
+        let mut page = TextListWriter { text: String::new(), heading_suffix: self.heading_suffix };
+        let has_more = self.cursor.write_page(clients, &mut page);
+        if !has_more {
+            page.text += &(self.footer)(clients);
         }
-        (page.text, goes_on)
+        (page.text, has_more)
     }
 }
 
 /// Writes names, one per line.
 struct TextListWriter {
     text: String,
-    colon: &'static str,
+    heading_suffix: &'static str,
 }
 
 impl TextListWriter {
@@ -158,7 +179,7 @@ impl TextListWriter {
 impl ListSink for TextListWriter {
     fn heading(&mut self, name: SessionOrPath<'_>) {
         self.write(name);
-        self.text += self.colon;
+        self.text += self.heading_suffix;
         self.text.push('\n');
     }
 
@@ -179,7 +200,7 @@ mod tests {
 
     #[test]
     fn a_watched_path_stays_on_one_line() {
-        let mut writer = TextListWriter { text: String::new(), colon: "" };
+        let mut writer = TextListWriter { text: String::new(), heading_suffix: "" };
         writer.line(SessionOrPath::Path("/a\n\x1b[2J"));
         assert_eq!(writer.text, "\t/a\\n\\u001b[2J\n");
     }

@@ -4,20 +4,20 @@ use super::{VERSION, mode_name};
 use crate::clients::Clients;
 use consensus::{Instant, NodeId, Role};
 use journal::StatusEvent;
-use runtime::clock::moment;
+use runtime::clock::format_timestamp;
 use std::cmp::Reverse;
 use std::time::Duration;
 use zab::LearnerStatus;
 use zookeeper_member::ConnectionSummary;
 
 /// Maximum number of clients listed, longest-waiting first.
-const CLIENTS: usize = 20;
+const CLIENTS_MAX: usize = 20;
 /// The number of recent decisions in the report.
-const DECISIONS: usize = 10;
+const DECISIONS_MAX: usize = 10;
 
 /// Renders the human-readable report.
 pub(crate) fn report(clients: &Clients) -> String {
-    [server(clients), history(clients), learners(clients), waiting(clients), decisions(clients)].concat()
+    [server(clients), log_state(clients), learners(clients), waiting(clients), decisions(clients)].concat()
 }
 
 fn server(clients: &Clients) -> String {
@@ -27,19 +27,19 @@ fn server(clients: &Clients) -> String {
         (Role::Leader, _) | (_, None) => String::new(),
         (_, Some(NodeId(leader))) => format!(" of server {leader}"),
     };
-    let serves = if clients.serves_clients() { "serving clients" } else { "not serving clients" };
+    let serving = if clients.serves_clients() { "serving clients" } else { "not serving clients" };
     let (id, mode, version) = (core.config().id, mode_name(core.mode()), VERSION.split(',').next().unwrap_or_default());
     let (accepted, current, round) = (protocol.accepted_epoch, protocol.current_epoch, protocol.round);
-    format!("server {id}, {version}: {mode}{leader}, epoch {current}, accepted {accepted}, round {round}; {serves}\n")
+    format!("server {id}, {version}: {mode}{leader}, epoch {current}, accepted {accepted}, round {round}; {serving}\n")
 }
 
-fn history(clients: &Clients) -> String {
+fn log_state(clients: &Clients) -> String {
     let core = clients.core();
     let (status, protocol) = (core.status(), core.protocol());
     let [last, synced, committed, applied] =
         [protocol.last, protocol.synced, status.committed, status.applied].map(|position| position.zxid());
     let disk = match protocol.writes_since {
-        Some(since) => format!("disk write in progress for {}", span(since, core.clock().now())),
+        Some(since) => format!("disk write in progress for {}", format_elapsed(since, core.clock().now())),
         None => "no pending disk writes".to_owned(),
     };
     format!("log: last 0x{last:x}, synced 0x{synced:x}, committed 0x{committed:x}, applied 0x{applied:x}; {disk}\n")
@@ -53,12 +53,11 @@ fn learners(clients: &Clients) -> String {
         text += &format!("uncommitted proposals: {}\n", protocol.outstanding(core.status().committed));
     }
     for (id, LearnerStatus { observer, synced, acked, pending_syncs }) in protocol.learners.iter().copied() {
-        let (kind, state) =
-            (if observer { "observer" } else { "follower" }, if synced { "synced" } else { "synchronizing" });
+        let (kind, state) = (if observer { "observer" } else { "follower" }, if synced { "synced" } else { "synchronizing" });
         let acked = acked.zxid();
         text += &format!("  {kind} {id}: {state}, acknowledged 0x{acked:x}, pending syncs: {pending_syncs}\n");
     }
-    for (peer, bytes) in protocol.traffic.iter().map(|link| (link.peer, link.unread)).filter(|&(_, bytes)| bytes > 0) {
+    for (peer, bytes) in protocol.traffic.iter().map(|link| (link.peer, link.unsent_bytes)).filter(|&(_, bytes)| bytes > 0) {
         text += &format!("  to server {peer}: {bytes} bytes queued\n");
     }
     text
@@ -77,23 +76,24 @@ fn waiting(clients: &Clients) -> String {
         connections.outstanding(),
         core.status().pending,
     );
-    let mut waiting: Vec<_> = connections.describe().filter_map(|client| Some((client.waits_for?, client))).collect();
+    let mut waiting: Vec<_> = connections.describe().filter_map(|client| Some((client.oldest_pending?, client))).collect();
     waiting.sort_by_key(|((_, since), client)| (*since, Reverse(client.outstanding)));
-    for ((op, since), ConnectionSummary { address, session, outstanding, .. }) in waiting.into_iter().take(CLIENTS) {
-        let waits = span(since, now);
-        text += &format!("  /{address}, session 0x{session:x}: {outstanding} outstanding, oldest ({op}) waiting for {waits}\n");
+    for ((op, since), ConnectionSummary { address, session, outstanding, .. }) in waiting.into_iter().take(CLIENTS_MAX) {
+        let age = format_elapsed(since, now);
+        text += &format!("  /{address}, session 0x{session:x}: {outstanding} outstanding, oldest ({op}) waiting for {age}\n");
     }
     text
 }
 
 fn decisions(clients: &Clients) -> String {
     let decisions = clients.core().decisions();
-    let last = decisions.iter().skip(decisions.len().saturating_sub(DECISIONS));
-    let line =
-        |StatusEvent { wall_ms, text, .. }: &StatusEvent| format!("  {} {text}\n", moment(Duration::from_millis(*wall_ms)));
+    let last = decisions.iter().skip(decisions.len().saturating_sub(DECISIONS_MAX));
+    let line = |StatusEvent { wall_ms, text, .. }: &StatusEvent| {
+        format!("  {} {text}\n", format_timestamp(Duration::from_millis(*wall_ms)))
+    };
     std::iter::once("recent decisions:\n".to_owned()).chain(last.map(line)).collect()
 }
 
-fn span(since: Instant, now: Instant) -> String {
+fn format_elapsed(since: Instant, now: Instant) -> String {
     format!("{:.1} s", now.since(since).as_secs_f64())
 }

@@ -48,42 +48,42 @@ pub(crate) fn gauges(clients: &Clients) -> Gauges {
     let (core, connections) = (clients.core(), clients.connections());
     let tree = core.tree();
     let totals = connections.totals();
-    let whole = |value: u64| GaugeNumber::Whole(i64::try_from(value).unwrap_or(i64::MAX));
-    let size = |value: usize| whole(value as u64);
-    let PacketSizes { last, least, greatest } = totals.response_bytes;
+    let integer = |value: u64| GaugeNumber::Integer(i64::try_from(value).unwrap_or(i64::MAX));
+    let size = |value: usize| integer(value as u64);
+    let PacketSizes { last, min, max } = totals.response_bytes;
     let mut gauges = vec![
-        ("avg_latency", GaugeNumber::Real(totals.latency.mean())),
-        ("max_latency", whole(totals.latency.greatest())),
-        ("min_latency", whole(totals.latency.least())),
-        ("packets_received", whole(totals.received)),
-        ("packets_sent", whole(totals.sent)),
+        ("avg_latency", GaugeNumber::Float(totals.latency.mean())),
+        ("max_latency", integer(totals.latency.max())),
+        ("min_latency", integer(totals.latency.min())),
+        ("packets_received", integer(totals.received)),
+        ("packets_sent", integer(totals.sent)),
         ("num_alive_connections", size(connections.len())),
         ("outstanding_requests", size(connections.outstanding())),
-        ("uptime", whole(clients.uptime())),
+        ("uptime", integer(clients.uptime())),
         ("znode_count", size(tree.node_count())),
         ("watch_count", size(connections.watches().len())),
         ("ephemerals_count", size(tree.ephemerals_count())),
-        ("approximate_data_size", whole(tree.approximate_data_size())),
+        ("approximate_data_size", integer(tree.approximate_data_size())),
         ("global_sessions", size(tree.sessions().len())),
         ("local_sessions", size(connections.local_sessions().len())),
-        ("open_file_descriptor_count", whole(open_files().unwrap_or(0))),
-        ("max_file_descriptor_count", whole(getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX))),
-        ("connection_drop_probability", GaugeNumber::Real(0.0)),
-        ("last_client_response_size", GaugeNumber::Whole(last)),
-        ("min_client_response_size", GaugeNumber::Whole(least)),
-        ("max_client_response_size", GaugeNumber::Whole(greatest)),
-        ("auth_failed_count", whole(totals.auth_failed)),
+        ("open_file_descriptor_count", integer(open_files().unwrap_or(0))),
+        ("max_file_descriptor_count", integer(getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX))),
+        ("connection_drop_probability", GaugeNumber::Float(0.0)),
+        ("last_client_response_size", GaugeNumber::Integer(last)),
+        ("min_client_response_size", GaugeNumber::Integer(min)),
+        ("max_client_response_size", GaugeNumber::Integer(max)),
+        ("auth_failed_count", integer(totals.auth_failed)),
         // Java's gauges for TLS and port unification are always zero here.
-        ("outstanding_tls_handshake", GaugeNumber::Whole(0)),
-        ("non_mtls_remote_conn_count", GaugeNumber::Whole(0)),
-        ("non_mtls_local_conn_count", GaugeNumber::Whole(0)),
-        ("digest_mismatches_count", whole(tree.digest_mismatches().0)),
+        ("outstanding_tls_handshake", GaugeNumber::Integer(0)),
+        ("non_mtls_remote_conn_count", GaugeNumber::Integer(0)),
+        ("non_mtls_local_conn_count", GaugeNumber::Integer(0)),
+        ("digest_mismatches_count", integer(tree.digest_mismatches().0)),
     ];
     if let Some(tls) = &core.config().client_tls {
-        gauges.push(("quorate_client_certificate_expiry_timestamp_seconds", GaugeNumber::Whole(tls.expires_at())));
+        gauges.push(("quorate_client_certificate_expiry_timestamp_seconds", GaugeNumber::Integer(tls.expires_at())));
     }
     if let Some(tls) = &core.config().peer_tls {
-        gauges.push(("quorate_peer_certificate_expiry_timestamp_seconds", GaugeNumber::Whole(tls.expires_at())));
+        gauges.push(("quorate_peer_certificate_expiry_timestamp_seconds", GaugeNumber::Integer(tls.expires_at())));
     }
     let mode = core.mode();
     if mode != Mode::Standalone {
@@ -93,41 +93,42 @@ pub(crate) fn gauges(clients: &Clients) -> Gauges {
         gauges.push(("synced_observers", size(core.learners().iter().filter(|observer| observer.synced).count())));
     }
     if let (Mode::Observer, Some(master)) = (mode, core.status().role.leader(core.config().me())) {
-        gauges.push(("observer_master_id", whole(master.0)));
+        gauges.push(("observer_master_id", integer(master.0)));
     }
     if mode == Mode::Leader {
         let learners = core.learners();
-        let synced = |observer: bool| size(learners.iter().filter(|one| one.synced && one.observer == observer).count());
-        let PacketSizes { last, least, greatest } = proposal_sizes(clients);
+        let synced =
+            |observer: bool| size(learners.iter().filter(|learner| learner.synced && learner.observer == observer).count());
+        let PacketSizes { last, min, max } = proposal_sizes(clients);
         gauges.extend([
             ("learners", size(learners.len())),
             ("synced_followers", synced(false)),
-            ("synced_non_voting_followers", GaugeNumber::Whole(0)),
+            ("synced_non_voting_followers", GaugeNumber::Integer(0)),
             ("synced_observers", synced(true)),
             ("pending_syncs", size(core.protocol().learners.iter().map(|(_, learner)| learner.pending_syncs).sum())),
-            ("leader_uptime", whole(clients.served_for())),
-            ("last_proposal_size", GaugeNumber::Whole(last)),
-            ("min_proposal_size", GaugeNumber::Whole(least)),
-            ("max_proposal_size", GaugeNumber::Whole(greatest)),
+            ("leader_uptime", integer(clients.serving_millis())),
+            ("last_proposal_size", GaugeNumber::Integer(last)),
+            ("min_proposal_size", GaugeNumber::Integer(min)),
+            ("max_proposal_size", GaugeNumber::Integer(max)),
         ]);
     }
     gauges
 }
 
 /// Total size of the files in `dir`, recursively (Java: `ZooKeeperServer.getDirSize`).
-pub(crate) fn folder_bytes(folder: &Path) -> u64 {
-    let Ok(entries) = std::fs::read_dir(folder) else { return 0 };
-    let of = |entry: std::fs::DirEntry| match entry.metadata() {
-        Ok(metadata) if metadata.is_dir() => folder_bytes(&entry.path()),
+pub(crate) fn dir_size(dir: &Path) -> u64 {
+    let Ok(entries) = std::fs::read_dir(dir) else { return 0 };
+    let entry_size = |entry: std::fs::DirEntry| match entry.metadata() {
+        Ok(metadata) if metadata.is_dir() => dir_size(&entry.path()),
         Ok(metadata) => metadata.len(),
         Err(_) => 0,
     };
-    entries.flatten().map(of).sum()
+    entries.flatten().map(entry_size).sum()
 }
 
 /// Calls `render` with the server's current gauges and counters.
 pub(crate) fn with_metrics<T>(clients: &Clients, render: impl FnOnce(&MetricsInput<'_>) -> T) -> T {
     let gauges = gauges(clients);
-    let (connections, of_member) = (clients.connections(), clients.core().metrics());
-    render(&MetricsInput { gauges, of_clients: connections.counters(), of_member: &of_member })
+    let (connections, member_counters) = (clients.connections(), clients.core().metrics());
+    render(&MetricsInput { gauges, client_counters: connections.counters(), member_counters: &member_counters })
 }

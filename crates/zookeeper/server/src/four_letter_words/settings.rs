@@ -1,6 +1,6 @@
 //! `conf`, `dirs` and `envi`: the server's settings and its environment.
 
-use super::{VERSION, folder_bytes};
+use super::{VERSION, dir_size};
 use crate::clients::Clients;
 use crate::config::Config;
 use std::fs::read_to_string;
@@ -8,21 +8,21 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 /// The snapshot and transaction log directories (Java: `FileTxnSnapLog`).
-pub(crate) fn folders(config: &Config) -> (PathBuf, PathBuf) {
-    let within = |folder: &Path| std::path::absolute(folder).unwrap_or_else(|_| folder.to_owned()).join("version-2");
-    (within(&config.data_dir), within(&config.data_log_dir))
+pub(crate) fn data_dirs(config: &Config) -> (PathBuf, PathBuf) {
+    let version_dir = |dir: &Path| std::path::absolute(dir).unwrap_or_else(|_| dir.to_owned()).join("version-2");
+    (version_dir(&config.data_dir), version_dir(&config.data_log_dir))
 }
 
 /// `dirs` (Java: `DirsCommand`).
 pub(super) fn dirs(clients: &Clients) -> String {
-    let (data, log) = folders(clients.core().config());
-    format!("datadir_size: {}\nlogdir_size: {}\n", folder_bytes(&data), folder_bytes(&log))
+    let (data, log) = data_dirs(clients.core().config());
+    format!("datadir_size: {}\nlogdir_size: {}\n", dir_size(&data), dir_size(&log))
 }
 
 /// `conf` (Java: `ZooKeeperServer.dumpConf`, `QuorumZooKeeperServer.dumpConf`).
 pub(super) fn conf(clients: &Clients) -> String {
     let config = clients.core().config();
-    let (data, log) = folders(config);
+    let (data, log) = data_dirs(config);
     let id = if config.is_standalone() { 0 } else { config.id };
     let port = |address: Option<SocketAddr>| address.map_or(-1, |address| i32::from(address.port()));
     let mut text = format!(
@@ -31,9 +31,9 @@ pub(super) fn conf(clients: &Clients) -> String {
         port(config.client_address),
         port(config.secure_client_address),
         data.display(),
-        folder_bytes(&data),
+        dir_size(&data),
         log.display(),
-        folder_bytes(&log),
+        dir_size(&log),
         config.tick.as_millis(),
         config.max_client_connections,
         config.min_session_timeout.as_millis(),
@@ -42,8 +42,8 @@ pub(super) fn conf(clients: &Clients) -> String {
     );
     let servers = clients.core().servers();
     if let Some(me) = servers.servers.get(&config.me()) {
-        let ports = |of: fn(&zookeeper_wire::config::QuorumAndElectionAddress) -> u16| {
-            me.addresses.iter().map(|address| of(address).to_string()).collect::<Vec<_>>().join("|")
+        let ports = |select: fn(&zookeeper_wire::config::QuorumAndElectionAddress) -> u16| {
+            me.addresses.iter().map(|address| select(address).to_string()).collect::<Vec<_>>().join("|")
         };
         text += &format!(
             "initLimit={}\nsyncLimit={}\nelectionAlg=3\nelectionPort={}\nquorumPort={}\npeerType={}\nmembership: \n{}",
@@ -67,8 +67,8 @@ pub(super) fn envi() -> String {
 /// The environment under Java's property names, without the JVM-specific ones (Java: `Environment.list`).
 pub(crate) fn environment() -> Vec<(&'static str, String)> {
     let kernel = |file: &str| read_to_string(Path::new("/proc/sys/kernel").join(file)).unwrap_or_default().trim().to_owned();
-    let variable = |name: &str| std::env::var(name).unwrap_or_default();
-    let folder = std::env::current_dir().map(|folder| folder.display().to_string()).unwrap_or_default();
+    let env_var = |name: &str| std::env::var(name).unwrap_or_default();
+    let dir = std::env::current_dir().map(|dir| dir.display().to_string()).unwrap_or_default();
     let architecture = match std::env::consts::ARCH {
         "x86_64" => "amd64",
         other => other,
@@ -80,9 +80,9 @@ pub(crate) fn environment() -> Vec<(&'static str, String)> {
         ("os.name", if cfg!(target_os = "macos") { "Mac OS X" } else { "Linux" }.to_owned()),
         ("os.arch", architecture.to_owned()),
         ("os.version", kernel("osrelease")),
-        ("user.name", variable("USER")),
-        ("user.home", variable("HOME")),
-        ("user.dir", folder),
+        ("user.name", env_var("USER")),
+        ("user.home", env_var("HOME")),
+        ("user.dir", dir),
         ("os.memory.total", memory("VmRSS:")),
         ("os.memory.max", memory("VmHWM:")),
     ]

@@ -25,21 +25,21 @@ pub(super) fn srvr(clients: &Clients, with_clients: bool) -> String {
     write!(
         text,
         "Latency min/avg/max: {}/{:?}/{}\nReceived: {}\nSent: {}\nConnections: {}\nOutstanding: {}\nZxid: 0x{:x}\nMode: {}\nNode count: {}\n",
-        latency.least(),
+        latency.min(),
         latency.mean(),
-        latency.greatest(),
+        latency.max(),
         totals.received,
         totals.sent,
         connections.len(),
         connections.outstanding(),
-        core.last_told().zxid(),
+        core.last_reported().zxid(),
         server_state(clients),
         tree.node_count()
     )
     .expect("writing to a String cannot fail");
     if mode == Mode::Leader {
-        let PacketSizes { last, least, greatest } = proposal_sizes(clients);
-        text += &format!("Proposal sizes last/min/max: {last}/{least}/{greatest}\n");
+        let PacketSizes { last, min, max } = proposal_sizes(clients);
+        text += &format!("Proposal sizes last/min/max: {last}/{min}/{max}\n");
     }
     text
 }
@@ -51,7 +51,7 @@ pub(super) fn mntr(clients: &Clients) -> String {
     if let Some(state) = peer_state(mode) {
         text += &format!("zk_peer_state\t{state}\n");
     }
-    for (key, value) in with_metrics(clients, |seen| seen.flat()) {
+    for (key, value) in with_metrics(clients, |metrics| metrics.flat()) {
         text += &format!("zk_{key}\t{value}\n");
     }
     text

@@ -17,54 +17,54 @@ pub(super) enum MetricValueByType<'a> {
 const QUANTILES: [(&str, f64); 4] = [("p50", 0.5), ("p95", 0.95), ("p99", 0.99), ("p999", 0.999)];
 
 /// Java's Prometheus provider exports the median even for a basic summary (`PrometheusMetricsProvider.PrometheusSummary`).
-const PLAIN: &[f64] = &[0.5];
-const SPREAD: &[f64] = &[0.5, 0.9, 0.99];
+const BASIC_QUANTILES: &[f64] = &[0.5];
+const ADVANCED_QUANTILES: &[f64] = &[0.5, 0.9, 0.99];
 
 /// Expands a metric into `mntr` pairs (Java: `AvgMinMaxCounter.values`, `AvgMinMaxPercentileCounter.values`).
 pub(super) fn flatten(name: &str, value: MetricValueByType<'_>, lines: &mut Vec<(String, GaugeNumber)>) {
     match value {
         MetricValueByType::Gauge(gauge) => lines.push((name.to_owned(), gauge)),
-        MetricValueByType::Counter(count) => lines.push((name.to_owned(), whole(count))),
-        MetricValueByType::Summary(spread) => {
-            let summary = spread.summary();
-            lines.push((format!("avg_{name}"), GaugeNumber::Real(summary.mean())));
-            lines.push((format!("min_{name}"), whole(summary.least())));
-            lines.push((format!("max_{name}"), whole(summary.greatest())));
-            lines.push((format!("cnt_{name}"), whole(summary.count())));
-            lines.push((format!("sum_{name}"), whole(summary.sum())));
+        MetricValueByType::Counter(count) => lines.push((name.to_owned(), integer(count))),
+        MetricValueByType::Summary(distribution) => {
+            let summary = distribution.summary();
+            lines.push((format!("avg_{name}"), GaugeNumber::Float(summary.mean())));
+            lines.push((format!("min_{name}"), integer(summary.min())));
+            lines.push((format!("max_{name}"), integer(summary.max())));
+            lines.push((format!("cnt_{name}"), integer(summary.count())));
+            lines.push((format!("sum_{name}"), integer(summary.sum())));
         }
-        MetricValueByType::Distribution(spread) => {
-            flatten(name, MetricValueByType::Summary(spread), lines);
-            for (key, share) in QUANTILES {
-                lines.push((format!("{key}_{name}"), whole(spread.quantile(share))));
+        MetricValueByType::Distribution(distribution) => {
+            flatten(name, MetricValueByType::Summary(distribution), lines);
+            for (key, quantile) in QUANTILES {
+                lines.push((format!("{key}_{name}"), integer(distribution.quantile(quantile))));
             }
         }
     }
 }
 
-fn whole(value: u64) -> GaugeNumber {
-    GaugeNumber::Whole(i64::try_from(value).unwrap_or(i64::MAX))
+fn integer(value: u64) -> GaugeNumber {
+    GaugeNumber::Integer(i64::try_from(value).unwrap_or(i64::MAX))
 }
 
 /// Renders the Prometheus text format. Counters have no `_total` suffix, to match ZooKeeper's provider and existing dashboards.
-pub(super) fn prometheus(seen: &MetricsInput<'_>) -> String {
+pub(super) fn prometheus(metrics: &MetricsInput<'_>) -> String {
     let mut text = String::new();
-    seen.each(&mut |name, value| match value {
+    metrics.for_each(&mut |name, value| match value {
         MetricValueByType::Gauge(gauge) => put(&mut text, format_args!("# TYPE {name} gauge\n{name} {gauge}\n")),
         MetricValueByType::Counter(count) => put(&mut text, format_args!("# TYPE {name} counter\n{name} {count}\n")),
-        MetricValueByType::Summary(spread) => summary(&mut text, name, spread, PLAIN),
-        MetricValueByType::Distribution(spread) => summary(&mut text, name, spread, SPREAD),
+        MetricValueByType::Summary(distribution) => summary(&mut text, name, distribution, BASIC_QUANTILES),
+        MetricValueByType::Distribution(distribution) => summary(&mut text, name, distribution, ADVANCED_QUANTILES),
     });
     text
 }
 
-fn summary(text: &mut String, name: &str, spread: &Distribution, shares: &[f64]) {
-    let summary = spread.summary();
+fn summary(text: &mut String, name: &str, distribution: &Distribution, quantiles: &[f64]) {
+    let summary = distribution.summary();
     put(text, format_args!("# TYPE {name} summary\n"));
-    for &share in shares {
+    for &quantile in quantiles {
         // Quantiles of an empty summary are undefined.
-        let value = if summary.count() == 0 { f64::NAN } else { spread.quantile(share) as f64 };
-        put(text, format_args!("{name}{{quantile=\"{share}\"}} {value}\n"));
+        let value = if summary.count() == 0 { f64::NAN } else { distribution.quantile(quantile) as f64 };
+        put(text, format_args!("{name}{{quantile=\"{quantile}\"}} {value}\n"));
     }
     put(text, format_args!("{name}_count {}\n{name}_sum {}\n", summary.count(), summary.sum()));
 }
@@ -77,8 +77,8 @@ fn put(text: &mut String, line: fmt::Arguments<'_>) {
 impl fmt::Display for GaugeNumber {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            GaugeNumber::Whole(value) => write!(f, "{value}"),
-            GaugeNumber::Real(value) => write!(f, "{value:?}"),
+            GaugeNumber::Integer(value) => write!(f, "{value}"),
+            GaugeNumber::Float(value) => write!(f, "{value:?}"),
         }
     }
 }
@@ -90,13 +90,13 @@ mod tests {
     use zookeeper_member::MntrCounters;
 
     #[test]
-    fn a_monitor_reads_keys_and_values_as_it_is_used_to() {
-        let (mut of_clients, mut of_member) = (MntrCounters::default(), MemberCounters::default());
-        of_clients.readlatency.add(3);
-        of_member.fsynctime.add(2);
-        of_member.fsynctime.add(3);
-        let gauges = vec![("znode_count", GaugeNumber::Whole(5)), ("avg_latency", GaugeNumber::Real(0.0))];
-        let lines = MetricsInput { gauges, of_clients: &of_clients, of_member: &of_member }.flat();
+    fn mntr_output_matches_java_format() {
+        let (mut client_counters, mut member_counters) = (MntrCounters::default(), MemberCounters::default());
+        client_counters.readlatency.add(3);
+        member_counters.fsynctime.add(2);
+        member_counters.fsynctime.add(3);
+        let gauges = vec![("znode_count", GaugeNumber::Integer(5)), ("avg_latency", GaugeNumber::Float(0.0))];
+        let lines = MetricsInput { gauges, client_counters: &client_counters, member_counters: &member_counters }.flat();
         let value = |key: &str| lines.iter().find(|(name, _)| name == key).map(|(_, value)| value.to_string());
         assert_eq!(value("znode_count").as_deref(), Some("5"));
         assert_eq!(value("avg_latency").as_deref(), Some("0.0"));
@@ -106,12 +106,12 @@ mod tests {
     }
 
     #[test]
-    fn prometheus_finds_what_it_looks_for() {
-        let mut of_clients = MntrCounters::default();
-        of_clients.readlatency.add(1);
-        let of_member = MemberCounters { commit_count: 7, ..MemberCounters::default() };
-        let gauges = vec![("watch_count", GaugeNumber::Whole(2))];
-        let text = MetricsInput { gauges, of_clients: &of_clients, of_member: &of_member }.prometheus();
+    fn prometheus_output_has_expected_series() {
+        let mut client_counters = MntrCounters::default();
+        client_counters.readlatency.add(1);
+        let member_counters = MemberCounters { commit_count: 7, ..MemberCounters::default() };
+        let gauges = vec![("watch_count", GaugeNumber::Integer(2))];
+        let text = MetricsInput { gauges, client_counters: &client_counters, member_counters: &member_counters }.prometheus();
         for line in [
             "# TYPE commit_count counter\ncommit_count 7\n",
             "watch_count 2\n",
@@ -123,13 +123,15 @@ mod tests {
     }
 
     #[test]
-    fn a_summary_has_javas_quantiles() {
-        let mut of_member = MemberCounters::default();
-        (1..=100).for_each(|millis| of_member.fsynctime.add(millis));
-        let text = MetricsInput { gauges: Vec::new(), of_clients: &MntrCounters::default(), of_member: &of_member }.prometheus();
+    fn summary_quantiles_match_java() {
+        let mut member_counters = MemberCounters::default();
+        (1..=100).for_each(|millis| member_counters.fsynctime.add(millis));
+        let text =
+            MetricsInput { gauges: Vec::new(), client_counters: &MntrCounters::default(), member_counters: &member_counters }
+                .prometheus();
         let quantiles = |name: &str| -> Vec<&str> {
-            let begin = format!("{name}{{quantile=\"");
-            text.lines().filter_map(|line| line.strip_prefix(&begin)).collect()
+            let prefix = format!("{name}{{quantile=\"");
+            text.lines().filter_map(|line| line.strip_prefix(&prefix)).collect()
         };
         assert_eq!(quantiles("fsynctime"), ["0.5\"} 48"]);
         assert_eq!(quantiles("election_time"), ["0.5\"} NaN"]);

@@ -18,17 +18,17 @@ pub(crate) struct MetricsTransitionTracker {
 impl MetricsTransitionTracker {
     /// Records a role change. If it ends an election, returns the election's duration in milliseconds.
     pub(crate) fn on_role(&mut self, metrics: &mut MemberCounters, now: Instant, role: Role) -> Option<u64> {
-        let looks = |role: Role| matches!(role, Role::Candidate | Role::PreCandidate);
-        let mut took = None;
-        if looks(role) && !self.role.is_some_and(looks) {
+        let is_looking = |role: Role| matches!(role, Role::Candidate | Role::PreCandidate);
+        let mut elapsed = None;
+        if is_looking(role) && !self.role.is_some_and(is_looking) {
             metrics.looking_count += 1;
             self.looking_since = Some(now);
-        } else if !looks(role) {
-            took = self.looking_since.take().map(|since| millis(now.since(since)));
-            took.into_iter().for_each(|took| metrics.election_time.add(took));
+        } else if !is_looking(role) {
+            elapsed = self.looking_since.take().map(|since| millis(now.since(since)));
+            elapsed.into_iter().for_each(|elapsed| metrics.election_time.add(elapsed));
         }
         self.role = Some(role);
-        took
+        elapsed
     }
 
     /// Called when the server starts or stops serving.
@@ -53,16 +53,16 @@ impl MetricsTransitionTracker {
     }
 
     /// Records an fsync that covered `count` writes.
-    pub(crate) fn on_synced(&mut self, metrics: &mut MemberCounters, took: Duration, count: usize) {
-        metrics.fsynctime.add(millis(took));
+    pub(crate) fn on_synced(&mut self, metrics: &mut MemberCounters, elapsed: Duration, count: usize) {
+        metrics.fsynctime.add(millis(elapsed));
         metrics.sync_processor_batch_size.add(count as u64);
     }
 
-    pub(crate) fn on_snapshot(&mut self, now: Instant) {
+    pub(crate) fn on_snapshot_started(&mut self, now: Instant) {
         self.snapshot_since = Some(now);
     }
 
-    pub(crate) fn on_saved(&mut self, metrics: &mut MemberCounters, now: Instant) {
+    pub(crate) fn on_snapshot_saved(&mut self, metrics: &mut MemberCounters, now: Instant) {
         if let Some(since) = self.snapshot_since.take() {
             metrics.snapshottime.add(millis(now.since(since)));
         }
@@ -81,8 +81,8 @@ impl MetricsTransitionTracker {
     }
 }
 
-fn millis(span: Duration) -> u64 {
-    u64::try_from(span.as_millis()).unwrap_or(u64::MAX)
+fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
 #[cfg(test)]
@@ -91,14 +91,14 @@ mod tests {
     use consensus::NodeId;
 
     #[test]
-    fn an_election_is_as_long_as_this_server_looks() {
-        let (mut tally, mut metrics) = (MetricsTransitionTracker::default(), MemberCounters::default());
+    fn election_time_covers_the_looking_state() {
+        let (mut tracker, mut metrics) = (MetricsTransitionTracker::default(), MemberCounters::default());
         let at = |millis| Instant::ZERO + Duration::from_millis(millis);
-        tally.on_role(&mut metrics, at(0), Role::Candidate);
-        tally.on_serving(&mut metrics, at(0), false);
-        tally.on_role(&mut metrics, at(30), Role::Candidate);
-        tally.on_role(&mut metrics, at(200), Role::Follower { leader: Some(NodeId(1)) });
-        tally.on_serving(&mut metrics, at(250), true);
+        tracker.on_role(&mut metrics, at(0), Role::Candidate);
+        tracker.on_serving(&mut metrics, at(0), false);
+        tracker.on_role(&mut metrics, at(30), Role::Candidate);
+        tracker.on_role(&mut metrics, at(200), Role::Follower { leader: Some(NodeId(1)) });
+        tracker.on_serving(&mut metrics, at(250), true);
         assert_eq!(
             (metrics.looking_count, metrics.election_time.summary().sum(), metrics.unavailable_time.summary().sum()),
             (1, 200, 250)
@@ -106,13 +106,13 @@ mod tests {
     }
 
     #[test]
-    fn what_is_applied_is_counted_once() {
-        let (mut tally, mut metrics) = (MetricsTransitionTracker::default(), MemberCounters::default());
-        tally.on_applied(&mut metrics, Role::Leader, Position::new(1, 3));
+    fn applied_entries_are_counted_once() {
+        let (mut tracker, mut metrics) = (MetricsTransitionTracker::default(), MemberCounters::default());
+        tracker.on_applied(&mut metrics, Role::Leader, Position::new(1, 3));
         assert_eq!(metrics.commit_count, 0, "replayed entries are not counted");
-        tally.on_serving(&mut metrics, Instant::ZERO, true);
+        tracker.on_serving(&mut metrics, Instant::ZERO, true);
         for (epoch, index) in [(1, 5), (1, 5), (1, 9), (2, 2)] {
-            tally.on_applied(&mut metrics, Role::Leader, Position::new(epoch, index));
+            tracker.on_applied(&mut metrics, Role::Leader, Position::new(epoch, index));
         }
         assert_eq!(metrics.commit_count, 8);
     }

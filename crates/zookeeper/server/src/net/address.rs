@@ -12,28 +12,28 @@ use tracing::{debug, warn};
 use zookeeper_wire::config::HostPort;
 
 /// Delay after a failed `accept`, for example when file descriptors are exhausted.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// Tries the endpoints in order and returns the first connection. Names are resolved on every call, because a server may have
 /// moved.
 ///
 /// `LinkLoss::Refused` means that every resolved address refused the connection, so no process is listening.
-pub(crate) async fn connect(places: &[HostPort], patience: Duration) -> Result<TcpStream, LinkLoss> {
-    let mut how = LinkLoss::Refused;
-    for place in places {
-        let addresses = match timeout(patience, lookup_host((place.host.as_str(), place.port))).await {
+pub(crate) async fn connect(endpoints: &[HostPort], connect_timeout: Duration) -> Result<TcpStream, LinkLoss> {
+    let mut loss = LinkLoss::Refused;
+    for endpoint in endpoints {
+        let addresses = match timeout(connect_timeout, lookup_host((endpoint.host.as_str(), endpoint.port))).await {
             Ok(Ok(addresses)) => addresses.collect(),
             Ok(Err(error)) => {
-                debug!(%place, %error, "failed to resolve peer address");
+                debug!(%endpoint, %error, "failed to resolve peer address");
                 Vec::new()
             }
             Err(_) => Vec::new(),
         };
         if addresses.is_empty() {
-            how = LinkLoss::Lost;
+            loss = LinkLoss::Lost;
         }
         for address in addresses {
-            match timeout(patience, dial(address)).await {
+            match timeout(connect_timeout, dial(address)).await {
                 Ok(Ok(stream)) => {
                     // Writes are already batched, so disable Nagle's algorithm.
                     let _ = stream.set_nodelay(true);
@@ -42,13 +42,13 @@ pub(crate) async fn connect(places: &[HostPort], patience: Duration) -> Result<T
                 Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => {}
                 Ok(Err(error)) => {
                     debug!(%address, %error, "cannot connect");
-                    how = LinkLoss::Lost;
+                    loss = LinkLoss::Lost;
                 }
-                Err(_) => how = LinkLoss::Lost,
+                Err(_) => loss = LinkLoss::Lost,
             }
         }
     }
-    if places.is_empty() { Err(LinkLoss::Lost) } else { Err(how) }
+    if endpoints.is_empty() { Err(LinkLoss::Lost) } else { Err(loss) }
 }
 
 /// The addresses at which to try a peer: those in the membership, then the one that it connected from. A wildcard leads to this machine, so it is
@@ -58,13 +58,13 @@ pub(crate) fn candidates<'a>(listed: &'a [HostPort], source: Option<&'a HostPort
 }
 
 async fn dial(address: SocketAddr) -> io::Result<TcpStream> {
-    cuts::passable(address).await;
+    cuts::wait_until_reachable(address).await;
     TcpStream::connect(address).await
 }
 
-const TAKE_AGAIN: Duration = Duration::from_secs(1);
+const BIND_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// A warning is logged once per this many failed attempts.
-const TOLD_OF: u32 = 30;
+const ATTEMPTS_PER_WARNING: u32 = 30;
 
 /// A port that is bound but not listening yet. Connections to it are refused.
 pub(crate) struct ReservedPort {
@@ -75,14 +75,14 @@ pub(crate) struct ReservedPort {
 impl ReservedPort {
     /// Binds a port. Fails if another socket already listens on it.
     pub(crate) fn new(address: SocketAddr) -> Result<ReservedPort, StartError> {
-        let take = || {
+        let bind = || {
             let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
             // Allow binding while connections of a previous process are in TIME_WAIT.
             socket.set_reuseaddr(true)?;
             socket.bind(address)?;
             Ok(ReservedPort { address: socket.local_addr()?, socket })
         };
-        take().map_err(|source| StartError::Listen { address, source })
+        bind().map_err(|source| StartError::Listen { address, source })
     }
 
     /// The bound address, with the assigned port if port 0 was requested.
@@ -97,46 +97,50 @@ impl ReservedPort {
 }
 
 /// Binds the endpoints, or their ports on the wildcard address if `all_ips` is set.
-pub(crate) async fn take(places: &[HostPort], everywhere: bool) -> Result<Vec<ReservedPort>, StartError> {
-    let mut taken = Vec::new();
-    for place in places {
-        let address = if everywhere { SocketAddr::new(wildcard(), place.port) } else { look_up(place).await? };
-        taken.push(ReservedPort::new(address)?);
+pub(crate) async fn bind(endpoints: &[HostPort], all_ips: bool) -> Result<Vec<ReservedPort>, StartError> {
+    let mut bound = Vec::new();
+    for endpoint in endpoints {
+        let address = if all_ips { SocketAddr::new(wildcard(), endpoint.port) } else { resolve(endpoint).await? };
+        bound.push(ReservedPort::new(address)?);
     }
-    Ok(taken)
+    Ok(bound)
 }
 
 /// Like `bind`, with up to `attempts` tries one second apart; 0 means unlimited (Java: `QuorumCnxManager.Listener`). A
 /// container's host name may resolve correctly only some time after startup, and a previous process may still hold the port.
-pub(crate) async fn take_in_time(places: &[HostPort], everywhere: bool, attempts: u32) -> Result<Vec<ReservedPort>, StartError> {
-    take_again(places, everywhere, attempts, TAKE_AGAIN).await
+pub(crate) async fn bind_with_retry(
+    endpoints: &[HostPort],
+    all_ips: bool,
+    attempts: u32,
+) -> Result<Vec<ReservedPort>, StartError> {
+    retry_bind(endpoints, all_ips, attempts, BIND_RETRY_INTERVAL).await
 }
 
-async fn take_again(
-    places: &[HostPort],
-    everywhere: bool,
+async fn retry_bind(
+    endpoints: &[HostPort],
+    all_ips: bool,
     attempts: u32,
-    pause: Duration,
+    interval: Duration,
 ) -> Result<Vec<ReservedPort>, StartError> {
     let mut attempt: u32 = 1;
     loop {
-        match take(places, everywhere).await {
+        match bind(endpoints, all_ips).await {
             Err(error) if attempt != attempts => {
-                if attempt % TOLD_OF == 1 {
+                if attempt % ATTEMPTS_PER_WARNING == 1 {
                     warn!(%error, "failed to bind the peer ports, retrying: peers cannot connect yet");
                 }
             }
-            taken => return taken,
+            bound => return bound,
         }
         attempt = attempt.wrapping_add(1);
-        sleep(pause).await;
+        sleep(interval).await;
     }
 }
 
 /// Starts listening on the bound peer ports.
-pub(crate) fn listen(taken: Vec<ReservedPort>) -> Result<Vec<TcpListener>, StartError> {
+pub(crate) fn listen(bound: Vec<ReservedPort>) -> Result<Vec<TcpListener>, StartError> {
     const BACKLOG: u32 = 1024;
-    taken.into_iter().map(|port| port.listen(BACKLOG)).collect()
+    bound.into_iter().map(|port| port.listen(BACKLOG)).collect()
 }
 
 /// The IPv6 wildcard, which also accepts IPv4, or the IPv4 wildcard if IPv6 is unavailable.
@@ -147,10 +151,10 @@ fn wildcard() -> IpAddr {
     }
 }
 
-async fn look_up(place: &HostPort) -> Result<SocketAddr, StartError> {
-    let unknown = |source: io::Error| StartError::Unknown { name: place.to_string(), source };
-    let mut addresses = lookup_host((place.host.as_str(), place.port)).await.map_err(unknown)?;
-    addresses.next().ok_or_else(|| unknown(ErrorKind::NotFound.into()))
+async fn resolve(endpoint: &HostPort) -> Result<SocketAddr, StartError> {
+    let resolve_error = |source: io::Error| StartError::Resolve { name: endpoint.to_string(), source };
+    let mut addresses = lookup_host((endpoint.host.as_str(), endpoint.port)).await.map_err(resolve_error)?;
+    addresses.next().ok_or_else(|| resolve_error(ErrorKind::NotFound.into()))
 }
 
 /// Accepts the next connection, retrying on errors.
@@ -163,7 +167,7 @@ pub(crate) async fn accept(listener: &TcpListener) -> (TcpStream, SocketAddr) {
             }
             Err(error) => {
                 warn!(%error, "cannot accept a connection");
-                sleep(ACCEPT_PAUSE).await;
+                sleep(ACCEPT_RETRY_DELAY).await;
             }
         }
     }
@@ -174,32 +178,33 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn who_calls_at_a_port_that_is_only_taken_is_refused() {
-        let port = TcpListener::bind("127.0.0.1:0").await.and_then(|listener| listener.local_addr()).expect("bind a free port").port();
-        let places = [HostPort { host: "127.0.0.1".to_owned(), port }];
-        let taken = take(&places, false).await.expect("rebind the port");
-        assert_eq!(connect(&places, Duration::from_secs(10)).await.err(), Some(LinkLoss::Refused));
-        let _listeners = listen(taken).expect("listen");
-        assert!(connect(&places, Duration::from_secs(10)).await.is_ok());
-        assert!(take(&places, false).await.is_err(), "port is in use");
+    async fn bound_port_refuses_connections_until_listening() {
+        let port =
+            TcpListener::bind("127.0.0.1:0").await.and_then(|listener| listener.local_addr()).expect("bind a free port").port();
+        let endpoints = [HostPort { host: "127.0.0.1".to_owned(), port }];
+        let bound = bind(&endpoints, false).await.expect("rebind the port");
+        assert_eq!(connect(&endpoints, Duration::from_secs(10)).await.err(), Some(LinkLoss::Refused));
+        let _listeners = listen(bound).expect("listen");
+        assert!(connect(&endpoints, Duration::from_secs(10)).await.is_ok());
+        assert!(bind(&endpoints, false).await.is_err(), "port is in use");
     }
 
     #[tokio::test]
-    async fn a_port_is_waited_for_and_so_is_a_name_but_only_so_often() {
-        const PAUSE: Duration = Duration::from_millis(1);
-        let place = |host: &str, port| HostPort { host: host.to_owned(), port };
+    async fn bind_and_resolve_retry_up_to_the_limit() {
+        const INTERVAL: Duration = Duration::from_millis(1);
+        let endpoint = |host: &str, port| HostPort { host: host.to_owned(), port };
         let other = TcpListener::bind("127.0.0.1:0").await.expect("bind a free port");
-        let places = [place("127.0.0.1", other.local_addr().expect("get local address").port())];
-        assert!(take_again(&places, false, 3, PAUSE).await.is_err());
-        let leave = async {
-            sleep(20 * PAUSE).await;
+        let endpoints = [endpoint("127.0.0.1", other.local_addr().expect("get local address").port())];
+        assert!(retry_bind(&endpoints, false, 3, INTERVAL).await.is_err());
+        let release = async {
+            sleep(20 * INTERVAL).await;
             drop(other);
         };
-        let (taken, ()) = tokio::join!(take_again(&places, false, 0, PAUSE), leave);
-        assert!(taken.is_ok(), "bind succeeds once the port is released");
+        let (bound, ()) = tokio::join!(retry_bind(&endpoints, false, 0, INTERVAL), release);
+        assert!(bound.is_ok(), "bind succeeds once the port is released");
 
         // A DNS label is limited to 63 characters, so this name cannot resolve.
-        let unknown = take_again(&[place(&"x".repeat(64), 1)], false, 2, PAUSE).await.err();
-        assert!(matches!(unknown, Some(StartError::Unknown { .. })), "{unknown:?}");
+        let resolve_error = retry_bind(&[endpoint(&"x".repeat(64), 1)], false, 2, INTERVAL).await.err();
+        assert!(matches!(resolve_error, Some(StartError::Resolve { .. })), "{resolve_error:?}");
     }
 }

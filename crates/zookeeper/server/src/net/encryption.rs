@@ -13,9 +13,9 @@ use tokio::time::timeout;
 use zookeeper_wire::config::HostPort;
 
 /// The TLS record type of a handshake (RFC 8446 §5.1).
-const HANDSHAKE: u8 = 22;
+const HANDSHAKE_RECORD_TYPE: u8 = 22;
 /// Timeout for a new client to finish the TLS handshake or send its first plaintext bytes.
-const GREETING: Duration = Duration::from_secs(10);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A client's socket, on the thread that serves it.
 pub(crate) enum ClientStream {
@@ -28,18 +28,18 @@ pub(crate) enum ClientStream {
 pub struct PeerTls {
     acceptor: Acceptor,
     connector: Connector,
-    how: PeerTlsOptions,
+    options: PeerTlsOptions,
 }
 
 /// Which connections between servers use TLS, and whether host names are checked.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct PeerTlsOptions {
     /// `sslQuorum`: use TLS for outgoing connections.
-    pub calls: bool,
+    pub outbound_tls: bool,
     /// Accept incoming plaintext connections: with `portUnification`, or without `sslQuorum`.
     pub is_optional: bool,
     /// Require a certificate to match the host that presents it.
-    pub checks_hosts: bool,
+    pub verify_hostnames: bool,
 }
 
 /// TLS settings for client connections.
@@ -47,15 +47,15 @@ pub struct PeerTlsOptions {
 pub struct ClientTls {
     acceptor: Acceptor,
     /// `client.portUnification`: also accept TLS on the plaintext port.
-    pub is_everywhere: bool,
+    pub port_unification: bool,
 }
 
 impl PeerTls {
     /// Loads the certificates.
-    pub fn new(settings: Settings, how: PeerTlsOptions) -> std::result::Result<PeerTls, TlsSetupError> {
-        let thread = start("tls-servers")?;
+    pub fn new(settings: Settings, options: PeerTlsOptions) -> std::result::Result<PeerTls, TlsSetupError> {
+        let thread = start_handshake_thread("tls-servers")?;
         let connector = Connector::new(settings.clone(), Some(thread.clone()))?;
-        Ok(PeerTls { acceptor: Acceptor::new(settings, thread)?, connector, how })
+        Ok(PeerTls { acceptor: Acceptor::new(settings, thread)?, connector, options })
     }
 
     /// Expiry time of this server's certificate, in Unix seconds.
@@ -64,30 +64,30 @@ impl PeerTls {
     }
 
     /// Performs the TLS handshake, if enabled, on an outgoing connection to the peer at `endpoints`.
-    pub(crate) async fn call(&self, socket: TcpStream, places: &[HostPort]) -> Result<ClientOrPeerSocket> {
-        if !self.how.calls {
+    pub(crate) async fn connect(&self, socket: TcpStream, endpoints: &[HostPort]) -> Result<ClientOrPeerSocket> {
+        if !self.options.outbound_tls {
             return Ok(ClientOrPeerSocket::Plain(socket));
         }
-        let hosts: Vec<&str> = places.iter().map(|place| place.host.as_str()).collect();
-        let secured = self.connector.secure(socket, self.how.checks_hosts.then_some(&hosts)).await?;
-        Ok(ClientOrPeerSocket::secure(secured))
+        let hosts: Vec<&str> = endpoints.iter().map(|endpoint| endpoint.host.as_str()).collect();
+        let tls_stream = self.connector.secure(socket, self.options.verify_hostnames.then_some(&hosts)).await?;
+        Ok(ClientOrPeerSocket::secure(tls_stream))
     }
 
     /// Performs the TLS handshake on an incoming connection, or accepts plaintext if allowed.
-    pub(crate) async fn admit(&self, socket: TcpStream, from: SocketAddr) -> Result<ClientOrPeerSocket> {
-        if self.how.is_optional && !speaks_tls(&socket).await? {
+    pub(crate) async fn accept(&self, socket: TcpStream, from: SocketAddr) -> Result<ClientOrPeerSocket> {
+        if self.options.is_optional && !is_tls_handshake(&socket).await? {
             return Ok(ClientOrPeerSocket::Plain(socket));
         }
-        let secured = self.acceptor.secure(socket, from.ip()).await;
-        let (secured, _) = secured.map_err(|error| Error::new(ErrorKind::PermissionDenied, error))?;
-        Ok(ClientOrPeerSocket::secure(secured))
+        let tls_stream = self.acceptor.secure(socket, from.ip()).await;
+        let (tls_stream, _) = tls_stream.map_err(|error| Error::new(ErrorKind::PermissionDenied, error))?;
+        Ok(ClientOrPeerSocket::secure(tls_stream))
     }
 }
 
 impl ClientTls {
     /// Loads the certificates.
-    pub fn new(settings: Settings, is_everywhere: bool) -> std::result::Result<ClientTls, TlsSetupError> {
-        Ok(ClientTls { acceptor: Acceptor::new(settings, start("tls-clients")?)?, is_everywhere })
+    pub fn new(settings: Settings, port_unification: bool) -> std::result::Result<ClientTls, TlsSetupError> {
+        Ok(ClientTls { acceptor: Acceptor::new(settings, start_handshake_thread("tls-clients")?)?, port_unification })
     }
 
     /// Expiry time of this server's certificate, in Unix seconds.
@@ -96,30 +96,30 @@ impl ClientTls {
     }
 
     /// Performs the TLS handshake, or accepts plaintext if `is_optional`. Also returns the client's certificate, if any.
-    pub(crate) async fn admit(
+    pub(crate) async fn accept(
         &self,
         socket: TcpStream,
         from: SocketAddr,
         is_optional: bool,
     ) -> Result<(ClientStream, Option<VerifiedPeerCertificate>)> {
-        let admit = async {
-            if is_optional && !speaks_tls(&socket).await? {
+        let accept = async {
+            if is_optional && !is_tls_handshake(&socket).await? {
                 return Ok((ClientStream::Plain(socket), None));
             }
-            let (secured, shown) = self.acceptor.secure(socket, from.ip()).await?;
-            Ok((ClientStream::Secure(Box::new(secured)), shown))
+            let (tls_stream, certificate) = self.acceptor.secure(socket, from.ip()).await?;
+            Ok((ClientStream::Secure(Box::new(tls_stream)), certificate))
         };
-        timeout(GREETING, admit).await.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into()))
+        timeout(HANDSHAKE_TIMEOUT, accept).await.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into()))
     }
 }
 
-fn start(name: &str) -> std::result::Result<HandshakeThread, TlsSetupError> {
+fn start_handshake_thread(name: &str) -> std::result::Result<HandshakeThread, TlsSetupError> {
     HandshakeThread::start(name)
         .map_err(|error| TlsSetupError::Settings(format!("failed to start the TLS handshake thread: {error}")))
 }
 
 /// Peeks at the first byte without consuming it.
-async fn speaks_tls(socket: &TcpStream) -> Result<bool> {
+async fn is_tls_handshake(socket: &TcpStream) -> Result<bool> {
     let mut first = [0];
-    Ok(socket.peek(&mut first).await? > 0 && first[0] == HANDSHAKE)
+    Ok(socket.peek(&mut first).await? > 0 && first[0] == HANDSHAKE_RECORD_TYPE)
 }

@@ -21,17 +21,17 @@ pub(crate) struct SelfClosingTlsSocket(Rc<EncryptedSocket>);
 
 impl Drop for SelfClosingTlsSocket {
     fn drop(&mut self) {
-        self.0.leave();
+        self.0.close();
     }
 }
 
 impl ClientOrPeerSocket {
     /// Must be called within a [`tokio::task::LocalSet`].
-    pub(crate) fn secure(secured: EncryptedSocket) -> ClientOrPeerSocket {
-        let secured = Rc::new(secured);
-        let sender = secured.clone();
-        spawn_local(async move { sender.send_rest().await });
-        ClientOrPeerSocket::Secure(SelfClosingTlsSocket(secured))
+    pub(crate) fn secure(tls_stream: EncryptedSocket) -> ClientOrPeerSocket {
+        let tls_stream = Rc::new(tls_stream);
+        let sender = tls_stream.clone();
+        spawn_local(async move { sender.flush_loop().await });
+        ClientOrPeerSocket::Secure(SelfClosingTlsSocket(tls_stream))
     }
 
     /// The underlying TCP stream.
@@ -81,11 +81,11 @@ impl ClientOrPeerSocket {
         }
     }
 
-    pub(crate) fn hang_up(&self) {
+    pub(crate) fn shutdown_write(&self) {
         match self {
             // Ignore the error: the other side may have closed already.
             ClientOrPeerSocket::Plain(socket) => drop(rustix::net::shutdown(socket, rustix::net::Shutdown::Write)),
-            ClientOrPeerSocket::Secure(secure) => secure.0.hang_up(),
+            ClientOrPeerSocket::Secure(secure) => secure.0.shutdown_write(),
         }
     }
 }
@@ -122,7 +122,7 @@ impl AsyncWrite for &ClientOrPeerSocket {
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.hang_up();
+        self.shutdown_write();
         Poll::Ready(Ok(()))
     }
 }

@@ -18,12 +18,12 @@ mod listen;
 mod tests;
 
 use crate::config::Config;
-use crate::membership::ServerLists;
+use crate::membership::Memberships;
 use crate::net::address::candidates;
 use crate::net::encryption::PeerTls;
 use crate::net::socket::ClientOrPeerSocket;
 use crate::peer::inbox::{Inbox, PeerConnectionId, PeerEvent};
-use crate::peer_auth::PeerLogins;
+use crate::peer_auth::PeerAuth;
 use bytes::{Bytes, BytesMut};
 use consensus::{LinkKind, LinkLoss, NodeId, SmallMap};
 use runtime::panic_watch::PanicWatch;
@@ -42,15 +42,15 @@ use zab::Notification;
 use zookeeper_wire::config::{HostPort, QuorumAndElectionAddress, Server};
 
 /// Maximum number of concurrent peers that are not in the configuration.
-const STRANGERS_MAX: usize = 32;
+const UNCONFIGURED_PEERS_MAX: usize = 32;
 /// A connection that closes before this age is redialed with backoff instead of immediately.
-const STOOD_FOR_A_WHILE: Duration = Duration::from_millis(100);
+const STABLE_CONNECTION_AGE: Duration = Duration::from_millis(100);
 /// Initial redial delay, doubled on each attempt. It is short so that a starting peer is found quickly.
-const CALL_AGAIN: Duration = Duration::from_millis(25);
+const REDIAL_DELAY_MIN: Duration = Duration::from_millis(25);
 /// Maximum number of redials per notification.
-const CALLS: u32 = 8;
+const REDIALS_MAX: u32 = 8;
 /// Maximum number of connections that have not sent their initial message.
-const UNGREETED_MAX: usize = 64;
+const HANDSHAKES_MAX: usize = 64;
 
 /// The election port and its peer connections.
 pub(crate) struct ElectionTransport {
@@ -60,32 +60,32 @@ pub(crate) struct ElectionTransport {
     /// The encoded membership, sent with each notification.
     configuration: RefCell<Bytes>,
     connect_timeout: Duration,
-    greeting_timeout: Duration,
+    handshake_timeout: Duration,
     tls: Option<PeerTls>,
-    logins: Option<Arc<PeerLogins>>,
+    logins: Option<Arc<PeerAuth>>,
     inbox: Inbox,
     panic_watch: PanicWatch,
     peers: RefCell<SmallMap<i64, Peer>>,
     /// The local address of the last connection to each peer. Detects self-connections, because this server may have taken over a
     /// former peer's address.
-    called_from: RefCell<SmallMap<i64, SocketAddr>>,
+    local_addresses: RefCell<SmallMap<i64, SocketAddr>>,
 }
 
 #[derive(Default)]
 struct Peer {
     /// Empty if the peer is not configured and has not advertised an address.
-    places: Vec<HostPort>,
+    endpoints: Vec<HostPort>,
     /// The peer's last source address, if it is not in `endpoints`. The peer may have moved without this server knowing yet.
-    called_from: Option<HostPort>,
+    source_endpoint: Option<HostPort>,
     configured: bool,
     /// The next notification to send.
-    waiting: Option<Bytes>,
-    last: Option<Bytes>,
+    pending: Option<Bytes>,
+    last_sent: Option<Bytes>,
     connection: Option<Connection>,
     dialing: bool,
     /// Number of redials since the last new notification.
-    called: u32,
-    to_be_called: bool,
+    redials: u32,
+    redial_scheduled: bool,
     /// Wakes the connection task when a notification is pending.
     wake: Rc<Notify>,
 }
@@ -97,42 +97,47 @@ struct Connection {
 }
 
 impl ElectionTransport {
-    pub(crate) fn new(config: &Config, lists: &ServerLists, inbox: Inbox, panic_watch: PanicWatch) -> Rc<ElectionTransport> {
-        let places = |server: &Server| server.addresses.iter().map(QuorumAndElectionAddress::election).collect::<Vec<_>>();
-        let others = lists.servers().filter(|&(id, _)| id != config.me());
+    pub(crate) fn new(
+        config: &Config,
+        memberships: &Memberships,
+        inbox: Inbox,
+        panic_watch: PanicWatch,
+    ) -> Rc<ElectionTransport> {
+        let endpoints = |server: &Server| server.addresses.iter().map(QuorumAndElectionAddress::election).collect::<Vec<_>>();
+        let others = memberships.servers().filter(|&(id, _)| id != config.me());
         // Configured ids are validated to fit a Java `long`.
         let peers =
-            others.map(|(id, server)| (id.0 as i64, Peer { places: places(&server), configured: true, ..Peer::default() }));
-        config.peer_logins.iter().for_each(|logins| logins.learn(lists));
+            others.map(|(id, server)| (id.0 as i64, Peer { endpoints: endpoints(&server), configured: true, ..Peer::default() }));
+        config.peer_logins.iter().for_each(|logins| logins.update_memberships(memberships));
         Rc::new(ElectionTransport {
             me: config.id as i64,
-            address: config.own_server().and_then(|server| places(server).into_iter().next()),
-            configuration: RefCell::new(lists.said()),
+            address: config.own_server().and_then(|server| endpoints(server).into_iter().next()),
+            configuration: RefCell::new(memberships.encode()),
             connect_timeout: config.election_connect_timeout,
-            greeting_timeout: config.sync_timeout(),
+            handshake_timeout: config.sync_timeout(),
             tls: config.peer_tls.clone(),
             logins: config.peer_logins.clone(),
             inbox,
             panic_watch,
             peers: RefCell::new(peers.collect()),
-            called_from: RefCell::default(),
+            local_addresses: RefCell::default(),
         })
     }
 
     /// Applies changed memberships. They are sent with each notification, and their servers take part in elections.
-    pub(crate) fn learn(&self, lists: &ServerLists) {
-        *self.configuration.borrow_mut() = lists.said();
-        self.logins.iter().for_each(|logins| logins.learn(lists));
+    pub(crate) fn update_memberships(&self, memberships: &Memberships) {
+        *self.configuration.borrow_mut() = memberships.encode();
+        self.logins.iter().for_each(|logins| logins.update_memberships(memberships));
         let mut peers = self.peers.borrow_mut();
-        for (id, server) in lists.servers().filter(|(id, _)| id.0 as i64 != self.me) {
+        for (id, server) in memberships.servers().filter(|(id, _)| id.0 as i64 != self.me) {
             let peer = peers.get_or_default(id.0 as i64);
-            let places: Vec<HostPort> = server.addresses.iter().map(QuorumAndElectionAddress::election).collect();
+            let endpoints: Vec<HostPort> = server.addresses.iter().map(QuorumAndElectionAddress::election).collect();
             if peer.configured {
-                peer.places = places;
+                peer.endpoints = endpoints;
             } else {
                 // Drop the connection: the peer's votes on it were ignored while it was unconfigured.
-                let stranger = std::mem::replace(peer, Peer { places, configured: true, ..Peer::default() });
-                if let Some(connection) = stranger.connection {
+                let previous = std::mem::replace(peer, Peer { endpoints, configured: true, ..Peer::default() });
+                if let Some(connection) = previous.connection {
                     connection.task.abort();
                 }
             }
@@ -151,8 +156,8 @@ impl ElectionTransport {
         let bytes = zookeeper_wire::election::encode(notification, &self.configuration.borrow());
         let mut peers = self.peers.borrow_mut();
         let Some(peer) = peers.get_mut(&to) else { return };
-        peer.waiting = Some(bytes);
-        peer.called = 0;
+        peer.pending = Some(bytes);
+        peer.redials = 0;
         if peer.connection.is_some() {
             peer.wake.notify_one();
         } else {
@@ -164,16 +169,16 @@ impl ElectionTransport {
     /// Opens a connection unless a dial is in progress.
     fn dial(self: &Rc<ElectionTransport>, to: i64) {
         let mut peers = self.peers.borrow_mut();
-        let Some(peer) = peers.get_mut(&to).filter(|peer| !peer.dialing && !peer.places.is_empty()) else { return };
+        let Some(peer) = peers.get_mut(&to).filter(|peer| !peer.dialing && !peer.endpoints.is_empty()) else { return };
         peer.dialing = true;
-        let places = candidates(&peer.places, peer.called_from.as_ref()).cloned().collect();
+        let endpoints = candidates(&peer.endpoints, peer.source_endpoint.as_ref()).cloned().collect();
         drop(peers);
-        spawn_local(self.panic_watch.task(dial::dial(self.clone(), to, places)));
+        spawn_local(self.panic_watch.task(dial::dial(self.clone(), to, endpoints)));
     }
 
     /// Handles a failed connection attempt. A refused one is retried soon: the election treats a refusing peer as dead and does not wait
     /// for it, but the peer may only have been starting.
-    fn on_unreachable(self: &Rc<ElectionTransport>, sid: i64, how: LinkLoss) {
+    fn on_unreachable(self: &Rc<ElectionTransport>, sid: i64, loss: LinkLoss) {
         let mut peers = self.peers.borrow_mut();
         let Some(peer) = peers.get_mut(&sid) else { return };
         peer.dialing = false;
@@ -185,32 +190,32 @@ impl ElectionTransport {
             peers.remove(&sid);
             return;
         }
-        self.inbox.put(PeerEvent::Unreachable { peer: node(sid), link: LinkKind::Election, how });
-        if how == LinkLoss::Refused {
-            self.call_soon(sid, peer);
+        self.inbox.put(PeerEvent::Unreachable { peer: node(sid), link: LinkKind::Election, loss });
+        if loss == LinkLoss::Refused {
+            self.schedule_redial(sid, peer);
         }
     }
 
     /// Schedules a redial with exponential backoff if a notification is pending.
-    fn call_soon(self: &Rc<ElectionTransport>, sid: i64, peer: &mut Peer) {
-        if peer.waiting.is_none() || peer.called >= CALLS || peer.to_be_called {
+    fn schedule_redial(self: &Rc<ElectionTransport>, sid: i64, peer: &mut Peer) {
+        if peer.pending.is_none() || peer.redials >= REDIALS_MAX || peer.redial_scheduled {
             return;
         }
-        let pause = CALL_AGAIN * 2_u32.pow(peer.called);
-        peer.called += 1;
-        peer.to_be_called = true;
+        let delay = REDIAL_DELAY_MIN * 2_u32.pow(peer.redials);
+        peer.redials += 1;
+        peer.redial_scheduled = true;
         let election = self.clone();
         spawn_local(self.panic_watch.task(async move {
-            sleep(pause).await;
-            election.call_again(sid);
+            sleep(delay).await;
+            election.redial(sid);
         }));
     }
 
-    fn call_again(self: &Rc<ElectionTransport>, sid: i64) {
+    fn redial(self: &Rc<ElectionTransport>, sid: i64) {
         let mut peers = self.peers.borrow_mut();
         let Some(peer) = peers.get_mut(&sid) else { return };
-        peer.to_be_called = false;
-        if peer.connection.is_none() && peer.waiting.is_some() {
+        peer.redial_scheduled = false;
+        if peer.connection.is_none() && peer.pending.is_some() {
             drop(peers);
             self.dial(sid);
         }
@@ -218,11 +223,11 @@ impl ElectionTransport {
 
     /// The peer with the higher id should now connect back. Schedules a redial in case it was exiting and never accepted the
     /// connection.
-    fn on_greeted(self: &Rc<ElectionTransport>, sid: i64) {
+    fn on_dial_back_requested(self: &Rc<ElectionTransport>, sid: i64) {
         if let Some(peer) = self.peers.borrow_mut().get_mut(&sid) {
             peer.dialing = false;
             if peer.connection.is_none() && peer.configured {
-                self.call_soon(sid, peer);
+                self.schedule_redial(sid, peer);
             }
         }
     }
@@ -232,43 +237,43 @@ impl ElectionTransport {
         let mut peers = self.peers.borrow_mut();
         let Some(peer) = peers.get_mut(&sid) else { return };
         peer.dialing = false;
-        if peer.waiting.is_none() {
-            peer.waiting = peer.last.clone();
+        if peer.pending.is_none() {
+            peer.pending = peer.last_sent.clone();
         }
-        keep_alive::watch_over(stream.tcp());
-        let id = self.inbox.connection();
+        keep_alive::enable(stream.tcp());
+        let id = self.inbox.next_connection_id();
         let wake = peer.wake.clone();
         wake.notify_one();
         if peer.configured {
             self.inbox.put(PeerEvent::Connected { peer: node(sid), link: LinkKind::Election, connection: id });
         }
-        let stranger = !peer.configured;
-        let conversing = connection::converse(self.clone(), sid, stranger, id, stream, unread, wake);
-        let task = spawn_local(self.panic_watch.task(conversing)).abort_handle();
-        if let Some(earlier) = peer.connection.replace(Connection { id, since: Instant::now(), task }) {
-            earlier.task.abort();
+        let is_unconfigured = !peer.configured;
+        let future = connection::run(self.clone(), sid, is_unconfigured, id, stream, unread, wake);
+        let task = spawn_local(self.panic_watch.task(future)).abort_handle();
+        if let Some(previous) = peer.connection.replace(Connection { id, since: Instant::now(), task }) {
+            previous.task.abort();
         }
     }
 
     /// Handles a peer with a lower id that requests a connection: drops any existing one as stale, and dials back. `endpoint`
     /// uses the peer's source IP; the host that it advertises is not trusted.
-    fn on_called(self: &Rc<ElectionTransport>, sid: i64, place: Option<HostPort>) {
+    fn dial_back(self: &Rc<ElectionTransport>, sid: i64, endpoint: Option<HostPort>) {
         let mut peers = self.peers.borrow_mut();
-        let strangers = peers.values().filter(|peer| !peer.configured).count();
-        if !peers.contains_key(&sid) && (strangers >= STRANGERS_MAX || place.is_none()) {
+        let unconfigured = peers.values().filter(|peer| !peer.configured).count();
+        if !peers.contains_key(&sid) && (unconfigured >= UNCONFIGURED_PEERS_MAX || endpoint.is_none()) {
             return;
         }
         let peer = peers.get_or_default(sid);
         if !peer.configured {
-            peer.places = place.into_iter().collect();
-        } else if let Some(place) = place {
-            peer.called_from = Some(place).filter(|place| !peer.places.contains(place));
+            peer.endpoints = endpoint.into_iter().collect();
+        } else if let Some(endpoint) = endpoint {
+            peer.source_endpoint = Some(endpoint).filter(|endpoint| !peer.endpoints.contains(endpoint));
         }
-        if let Some(earlier) = peer.connection.take() {
-            earlier.task.abort();
+        if let Some(previous) = peer.connection.take() {
+            previous.task.abort();
             if peer.configured {
-                let (peer, link, connection) = (node(sid), LinkKind::Election, earlier.id);
-                self.inbox.put(PeerEvent::Ended { peer, link, connection, how: LinkLoss::Lost });
+                let (peer, link, connection) = (node(sid), LinkKind::Election, previous.id);
+                self.inbox.put(PeerEvent::Disconnected { peer, link, connection, loss: LinkLoss::Lost });
             }
         }
         drop(peers);
@@ -276,10 +281,10 @@ impl ElectionTransport {
     }
 
     /// Registers an incoming peer with a higher id. Returns false if there are too many unconfigured peers.
-    fn admits(&self, sid: i64) -> bool {
+    fn try_admit(&self, sid: i64) -> bool {
         let mut peers = self.peers.borrow_mut();
-        let strangers = peers.values().filter(|peer| !peer.configured).count();
-        if !peers.contains_key(&sid) && strangers >= STRANGERS_MAX {
+        let unconfigured = peers.values().filter(|peer| !peer.configured).count();
+        if !peers.contains_key(&sid) && unconfigured >= UNCONFIGURED_PEERS_MAX {
             return false;
         }
         peers.get_or_default(sid);
@@ -287,29 +292,34 @@ impl ElectionTransport {
     }
 
     /// Allocates a negative id for a peer without one (Java: `observerCounter`).
-    fn private_id(&self) -> i64 {
+    fn allocate_id(&self) -> i64 {
         let peers = self.peers.borrow();
         (1..).map(|number: i64| -number).find(|sid| !peers.contains_key(sid)).expect("unconfigured peers are bounded")
     }
 
     /// Handles a closed connection. A long-lived one is redialed immediately: a refusal reveals that the peer has died, so an
     /// ongoing election need not wait for it.
-    fn on_end(self: &Rc<ElectionTransport>, sid: i64, connection: PeerConnectionId, why: &std::io::Error) {
-        debug!(sid, %why, "election connection closed");
+    fn on_closed(self: &Rc<ElectionTransport>, sid: i64, connection: PeerConnectionId, error: &std::io::Error) {
+        debug!(sid, %error, "election connection closed");
         let mut peers = self.peers.borrow_mut();
         let Some(peer) = peers.get_mut(&sid) else { return };
         let Some(ended) = peer.connection.take_if(|current| current.id == connection) else { return };
         if peer.configured {
-            self.inbox.put(PeerEvent::Ended { peer: node(sid), link: LinkKind::Election, connection, how: LinkLoss::Lost });
+            self.inbox.put(PeerEvent::Disconnected {
+                peer: node(sid),
+                link: LinkKind::Election,
+                connection,
+                loss: LinkLoss::Lost,
+            });
             // The last notification may have been lost.
-            peer.waiting = peer.waiting.take().or_else(|| peer.last.clone());
-            if ended.since.elapsed() >= STOOD_FOR_A_WHILE {
-                peer.called = 0;
+            peer.pending = peer.pending.take().or_else(|| peer.last_sent.clone());
+            if ended.since.elapsed() >= STABLE_CONNECTION_AGE {
+                peer.redials = 0;
                 drop(peers);
                 self.dial(sid);
             } else {
                 // The kernel may have accepted this connection on behalf of an exiting process.
-                self.call_soon(sid, peer);
+                self.schedule_redial(sid, peer);
             }
         } else {
             peers.remove(&sid);
@@ -317,12 +327,12 @@ impl ElectionTransport {
     }
 
     /// Takes the pending notification for `sid` and records it as the last one sent.
-    fn take_waiting(&self, sid: i64) -> Option<Bytes> {
+    fn take_pending(&self, sid: i64) -> Option<Bytes> {
         let mut peers = self.peers.borrow_mut();
         let peer = peers.get_mut(&sid)?;
-        let waiting = peer.waiting.take()?;
-        peer.last = Some(waiting.clone());
-        Some(waiting)
+        let pending = peer.pending.take()?;
+        peer.last_sent = Some(pending.clone());
+        Some(pending)
     }
 }
 

@@ -22,38 +22,76 @@ pub(crate) struct PeerConnectionId(u64);
 #[derive(Debug)]
 pub(crate) enum PeerEvent {
     /// A connection was established, replacing any previous one on that link.
-    Connected { peer: NodeId, link: LinkKind, connection: PeerConnectionId },
-    Ended { peer: NodeId, link: LinkKind, connection: PeerConnectionId, how: LinkLoss },
+    Connected {
+        peer: NodeId,
+        link: LinkKind,
+        connection: PeerConnectionId,
+    },
+    Disconnected {
+        peer: NodeId,
+        link: LinkKind,
+        connection: PeerConnectionId,
+        loss: LinkLoss,
+    },
     /// A connection attempt failed.
-    Unreachable { peer: NodeId, link: LinkKind, how: LinkLoss },
-    Said {
+    Unreachable {
+        peer: NodeId,
+        link: LinkKind,
+        loss: LinkLoss,
+    },
+    Received {
         peer: NodeId,
         link: LinkKind,
         connection: PeerConnectionId,
         messages: Vec<Message>,
         /// Extra packet fields, keyed by index into `messages`.
-        also: Vec<(usize, PacketExtras)>,
-        room: InboxSpace,
+        extras: Vec<(usize, PacketExtras)>,
+        permit: InboxPermit,
     },
     /// An incoming snapshot is still being transferred.
-    SnapshotComes { peer: NodeId, connection: PeerConnectionId },
+    SnapshotProgress {
+        peer: NodeId,
+        connection: PeerConnectionId,
+    },
     /// A snapshot was fully received and is ready to be installed.
-    SnapshotArrived { peer: NodeId, connection: PeerConnectionId, message: Message },
+    SnapshotReceived {
+        peer: NodeId,
+        connection: PeerConnectionId,
+        message: Message,
+    },
     /// An outgoing snapshot transfer has completed or failed.
-    SnapshotSent { to: NodeId, connection: PeerConnectionId, delivered: bool },
+    SnapshotSent {
+        to: NodeId,
+        connection: PeerConnectionId,
+        delivered: bool,
+    },
     /// The result of probing an unresponsive leader.
-    Seen { peer: NodeId, sight: SilentLeaderDiagnosis },
+    Probed {
+        peer: NodeId,
+        diagnosis: SilentLeaderDiagnosis,
+    },
     /// An unconfigured server has voted, and expects this server's vote in reply.
-    Stranger { sid: i64, room: InboxSpace },
+    UnconfiguredVote {
+        sid: i64,
+        permit: InboxPermit,
+    },
     /// A peer at source address `from` reported its memberships, the current one first.
-    GoesBy { peer: NodeId, lists: Vec<Ensemble>, from: Option<IpAddr>, is_quorate: bool },
+    MembershipReport {
+        peer: NodeId,
+        memberships: Vec<Ensemble>,
+        from: Option<IpAddr>,
+        is_quorate: bool,
+    },
     /// A learner's outbox has dropped to the low watermark, so more can be sent.
-    Drained { peer: NodeId, connection: PeerConnectionId },
+    Drained {
+        peer: NodeId,
+        connection: PeerConnectionId,
+    },
 }
 
 /// The inbox space that unread messages use. It is released on drop.
 #[derive(Debug)]
-pub(crate) struct InboxSpace {
+pub(crate) struct InboxPermit {
     _permit: Option<OwnedSemaphorePermit>,
 }
 
@@ -69,13 +107,13 @@ impl Inbox {
         Inbox { events, connections: Rc::default() }
     }
 
-    pub(crate) fn connection(&self) -> PeerConnectionId {
+    pub(crate) fn next_connection_id(&self) -> PeerConnectionId {
         self.connections.set(self.connections.get() + 1);
         PeerConnectionId(self.connections.get())
     }
 
     /// The most recently allocated connection id.
-    pub(crate) fn newest(&self) -> PeerConnectionId {
+    pub(crate) fn last_connection_id(&self) -> PeerConnectionId {
         PeerConnectionId(self.connections.get())
     }
 
@@ -95,8 +133,8 @@ impl UnreadLimit {
     }
 
     /// Waits for `bytes` of inbox capacity.
-    pub(crate) async fn room(&self, bytes: usize) -> InboxSpace {
+    pub(crate) async fn reserve(&self, bytes: usize) -> InboxPermit {
         let bytes = u32::try_from(bytes.min(UNREAD_BYTES_MAX)).expect("limit fits in u32");
-        InboxSpace { _permit: self.0.clone().acquire_many_owned(bytes).await.ok() }
+        InboxPermit { _permit: self.0.clone().acquire_many_owned(bytes).await.ok() }
     }
 }

@@ -24,11 +24,11 @@ pub(crate) use incoming_snapshot::{BeginSnapshot, IncomingSnapshot};
 pub(crate) use outbox::OutgoingSnapshot;
 
 use crate::config::Config;
-use crate::membership::ServerLists;
+use crate::membership::Memberships;
 use crate::net::address::{candidates, connect};
 use crate::net::encryption::PeerTls;
 use crate::peer::inbox::{Inbox, PeerConnectionId, PeerEvent};
-use crate::peer_auth::PeerLogins;
+use crate::peer_auth::PeerAuth;
 use bytes::{Bytes, BytesMut};
 use consensus::{LinkKind, LinkLoss, NodeId, Position, SmallMap};
 use link::QuorumConnection;
@@ -37,7 +37,7 @@ use observers::ObserverPort;
 use runtime::leader_probe::SilentLeaderDiagnosis;
 use runtime::panic_watch::PanicWatch;
 use runtime::task::spawn_local;
-use socket::SocketWithCutSwitch;
+use socket::PartitionableSocket;
 use std::cell::RefCell;
 use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
@@ -47,33 +47,33 @@ use tokio::net::TcpListener;
 use tokio::task::AbortHandle;
 use tracing::{debug, info, warn};
 use zab::{Message, Packet, ReconfigInfo};
-use zookeeper_wire::config::{HostPort, QuorumAndElectionAddress, Server, list_of};
+use zookeeper_wire::config::{HostPort, QuorumAndElectionAddress, Server, ensemble_from_membership};
 use zookeeper_wire::quorum::SenderInfo;
 
 /// Maximum number of connections that have not sent their first packet.
-const UNKNOWN_MAX: usize = 64;
+const HANDSHAKES_MAX: usize = 64;
 /// Maximum number of learners that are not (yet) in this server's membership.
 const UNLISTED_MAX: usize = 32;
 /// Connect timeout for probing an unresponsive leader.
-const LOOK: Duration = Duration::from_secs(1);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Timeout for a learner to identify itself.
-const FIRST_PACKET: Duration = Duration::from_secs(10);
+const FIRST_PACKET_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The quorum port and its peer links.
 pub(crate) struct QuorumTransport {
     me: NodeId,
-    speaker: SenderInfo,
-    places: RefCell<SmallMap<NodeId, Vec<HostPort>>>,
+    sender_info: SenderInfo,
+    endpoints: RefCell<SmallMap<NodeId, Vec<HostPort>>>,
     /// Addresses reported by peers that differ from the local membership.
-    moved: RefCell<SmallMap<NodeId, HostPort>>,
+    fallback_endpoints: RefCell<SmallMap<NodeId, HostPort>>,
     observer_port: Option<ObserverPort>,
     connect_timeout: Duration,
     tls: Option<PeerTls>,
-    logins: Option<Arc<PeerLogins>>,
+    logins: Option<Arc<PeerAuth>>,
     /// Maximum buffer length in a packet. Transactions from the leader are exempt.
     length_max: usize,
-    is_changed_by_log: bool,
-    begin: BeginSnapshot,
+    reconfig_enabled: bool,
+    begin_snapshot: BeginSnapshot,
     inbox: Inbox,
     panic_watch: PanicWatch,
     links: RefCell<SmallMap<NodeId, LinkTaskHandle>>,
@@ -84,11 +84,11 @@ pub(crate) struct QuorumTransport {
 
 /// Traffic statistics of one link.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct LinkReceivedAndUnsent {
+pub(crate) struct LinkStats {
     pub(crate) peer: NodeId,
     pub(crate) address: Option<SocketAddr>,
-    pub(crate) heard: u64,
-    pub(crate) unread: usize,
+    pub(crate) received_bytes: u64,
+    pub(crate) unsent_bytes: usize,
 }
 
 /// An established link.
@@ -104,24 +104,24 @@ struct LinkTaskHandle {
 impl QuorumTransport {
     pub(crate) fn new(
         config: &Config,
-        lists: &ServerLists,
-        speaker: SenderInfo,
-        begin: BeginSnapshot,
+        memberships: &Memberships,
+        sender_info: SenderInfo,
+        begin_snapshot: BeginSnapshot,
         inbox: Inbox,
         panic_watch: PanicWatch,
     ) -> Rc<QuorumTransport> {
         Rc::new(QuorumTransport {
             me: config.me(),
-            speaker,
-            places: RefCell::new(places(lists, config.me())),
-            moved: RefCell::default(),
-            observer_port: ObserverPort::of(config),
+            sender_info,
+            endpoints: RefCell::new(endpoints(memberships, config.me())),
+            fallback_endpoints: RefCell::default(),
+            observer_port: ObserverPort::from_config(config),
             connect_timeout: config.init_timeout(),
             tls: config.peer_tls.clone(),
             logins: config.peer_logins.clone(),
             length_max: config.length_max(),
-            is_changed_by_log: config.reconfig.is_some(),
-            begin,
+            reconfig_enabled: config.reconfig.is_some(),
+            begin_snapshot,
             inbox,
             panic_watch,
             links: RefCell::default(),
@@ -145,40 +145,40 @@ impl QuorumTransport {
     /// Opens a link to a peer on `port`, which defaults to its quorum port.
     fn dial(self: &Rc<QuorumTransport>, peer: NodeId, port: Option<u16>) {
         self.close(peer);
-        let known = self.places.borrow();
-        let Some(places) = known.get(&peer) else { return };
-        let at_port = |place: &HostPort| HostPort { host: place.host.clone(), port: port.unwrap_or(place.port) };
-        let places = candidates(places, self.moved.borrow().get(&peer)).map(at_port).collect();
-        let task = spawn_local(self.panic_watch.task(dial::dial(self.clone(), peer, places))).abort_handle();
+        let known = self.endpoints.borrow();
+        let Some(endpoints) = known.get(&peer) else { return };
+        let at_port = |endpoint: &HostPort| HostPort { host: endpoint.host.clone(), port: port.unwrap_or(endpoint.port) };
+        let endpoints = candidates(endpoints, self.fallback_endpoints.borrow().get(&peer)).map(at_port).collect();
+        let task = spawn_local(self.panic_watch.task(dial::dial(self.clone(), peer, endpoints))).abort_handle();
         self.dialing.borrow_mut().insert(peer, task);
     }
 
     /// Probes an unresponsive leader. The result is used only for diagnostics.
-    pub(crate) fn look(self: &Rc<QuorumTransport>, peer: NodeId) {
-        let Some(places) = self.places.borrow().get(&peer).cloned() else { return };
+    pub(crate) fn probe(self: &Rc<QuorumTransport>, peer: NodeId) {
+        let Some(endpoints) = self.endpoints.borrow().get(&peer).cloned() else { return };
         let quorum = self.clone();
         spawn_local(self.panic_watch.task(async move {
-            let sight = match connect(&places, LOOK).await {
-                Ok(_) => SilentLeaderDiagnosis::Accepts,
-                Err(LinkLoss::Refused) => SilentLeaderDiagnosis::Gone,
+            let diagnosis = match connect(&endpoints, PROBE_TIMEOUT).await {
+                Ok(_) => SilentLeaderDiagnosis::Connected,
+                Err(LinkLoss::Refused) => SilentLeaderDiagnosis::Refused,
                 Err(_) => SilentLeaderDiagnosis::Unreachable,
             };
-            quorum.inbox.put(PeerEvent::Seen { peer, sight });
+            quorum.inbox.put(PeerEvent::Probed { peer, diagnosis });
         }));
     }
 
     /// Applies changed memberships. Any of their servers may become the leader.
-    pub(crate) fn learn(&self, lists: &ServerLists) {
-        *self.places.borrow_mut() = places(lists, self.me);
+    pub(crate) fn update_memberships(&self, memberships: &Memberships) {
+        *self.endpoints.borrow_mut() = endpoints(memberships, self.me);
     }
 
     /// Records a peer's source IP and advertised quorum port as a fallback for its configured addresses.
-    pub(crate) fn learn_place(&self, peer: NodeId, from: IpAddr, server: &Server) {
-        let Some(place) = server.addresses.first().map(QuorumAndElectionAddress::quorum) else { return };
-        if self.places.borrow().get(&peer).is_some_and(|places| place.is_wildcard() || !places.contains(&place)) {
-            self.moved.borrow_mut().insert(peer, HostPort { host: from.to_string(), port: place.port });
+    pub(crate) fn record_peer_address(&self, peer: NodeId, from: IpAddr, server: &Server) {
+        let Some(endpoint) = server.addresses.first().map(QuorumAndElectionAddress::quorum) else { return };
+        if self.endpoints.borrow().get(&peer).is_some_and(|endpoints| endpoint.is_wildcard() || !endpoints.contains(&endpoint)) {
+            self.fallback_endpoints.borrow_mut().insert(peer, HostPort { host: from.to_string(), port: endpoint.port });
         } else {
-            self.moved.borrow_mut().remove(&peer);
+            self.fallback_endpoints.borrow_mut().remove(&peer);
         }
     }
 
@@ -187,88 +187,90 @@ impl QuorumTransport {
         if let Some(task) = self.dialing.borrow_mut().remove(&peer) {
             task.abort();
         }
-        if let Some(standing) = self.links.borrow_mut().remove(&peer) {
-            standing.task.abort();
+        if let Some(handle) = self.links.borrow_mut().remove(&peer) {
+            handle.task.abort();
         }
     }
 
     /// Queues a packet until the next flush. Drops it if there is no link.
     pub(crate) fn send(&self, to: NodeId, packet: &Packet) {
         let mut links = self.links.borrow_mut();
-        let Some(standing) = links.get_mut(&to) else { return };
-        standing.dirty = true;
+        let Some(handle) = links.get_mut(&to) else { return };
+        handle.dirty = true;
         match packet {
             Packet::Proposal { entry } | Packet::Inform { entry } if entry.data.len() > outbox::COPIED_MAX => {
-                standing.link.push(self.encode_once(packet, entry.position));
+                handle.link.push(self.encode_once(packet, entry.position));
             }
-            Packet::Request(bytes) => standing.link.push(bytes.clone()),
-            _ => standing.link.push_packet(&self.speaker, packet),
+            Packet::Request(bytes) => handle.link.push(bytes.clone()),
+            _ => handle.link.push_packet(&self.sender_info, packet),
         }
     }
 
     /// Like `send`, for a packet that also carries [`ReconfigInfo`].
-    pub(crate) fn send_with(&self, to: NodeId, packet: &Packet, beside: &ReconfigInfo) {
-        let bytes = match beside {
-            ReconfigInfo { successor: Some(successor), .. } => self.speaker.encode_change(packet, *successor),
-            ReconfigInfo { membership: Some(membership), .. } => match list_of(membership) {
-                Ok(list) => SenderInfo { sid: self.speaker.sid, configuration: list.to_string().into() }.encode(packet),
+    pub(crate) fn send_with_reconfig(&self, to: NodeId, packet: &Packet, reconfig: &ReconfigInfo) {
+        let bytes = match reconfig {
+            ReconfigInfo { successor: Some(successor), .. } => self.sender_info.encode_activate(packet, *successor),
+            ReconfigInfo { membership: Some(membership), .. } => match ensemble_from_membership(membership) {
+                Ok(ensemble) => {
+                    SenderInfo { sid: self.sender_info.sid, configuration: ensemble.to_string().into() }.encode(packet)
+                }
                 Err(_) => unreachable!("membership was already parsed"),
             },
             _ => return self.send(to, packet),
         };
-        if let Some(standing) = self.links.borrow_mut().get_mut(&to) {
-            standing.dirty = true;
-            standing.link.push(bytes);
+        if let Some(handle) = self.links.borrow_mut().get_mut(&to) {
+            handle.dirty = true;
+            handle.link.push(bytes);
         }
     }
 
     /// Queues a snapshot in order with the other packets. Drops it if there is no link.
-    pub(crate) fn send_snapshot(&self, to: NodeId, packet: &Packet, leaving: OutgoingSnapshot) {
+    pub(crate) fn send_snapshot(&self, to: NodeId, packet: &Packet, snapshot: OutgoingSnapshot) {
         let mut links = self.links.borrow_mut();
-        let Some(standing) = links.get_mut(&to) else { return };
-        standing.dirty = true;
-        standing.link.push(self.speaker.encode(packet));
-        standing.link.push_snapshot(leaving);
+        let Some(handle) = links.get_mut(&to) else { return };
+        handle.dirty = true;
+        handle.link.push(self.sender_info.encode(packet));
+        handle.link.push_snapshot(snapshot);
     }
 
     /// Writes the packets queued in this iteration.
     pub(crate) fn flush(&self) {
         self.encoded.borrow_mut().clear();
-        let mut swamped = Vec::new();
-        for (&peer, standing) in self.links.borrow_mut().iter_mut().filter(|(_, standing)| standing.dirty) {
-            standing.dirty = false;
-            if !standing.link.flush() {
-                swamped.push((peer, standing.link.id));
-            } else if standing.link.tells_drained() {
-                self.inbox.put(PeerEvent::Drained { peer, connection: standing.link.id });
+        let mut overflowed = Vec::new();
+        for (&peer, handle) in self.links.borrow_mut().iter_mut().filter(|(_, handle)| handle.dirty) {
+            handle.dirty = false;
+            if !handle.link.flush() {
+                overflowed.push((peer, handle.link.id));
+            } else if handle.link.take_drained() {
+                self.inbox.put(PeerEvent::Drained { peer, connection: handle.link.id });
             }
         }
-        for (peer, connection) in swamped {
+        for (peer, connection) in overflowed {
             info!(%peer, "closing quorum link: the peer is not reading and its send queue is full");
             self.close(peer);
-            self.inbox.put(PeerEvent::Ended { peer, link: LinkKind::Quorum, connection, how: LinkLoss::Lost });
+            self.inbox.put(PeerEvent::Disconnected { peer, link: LinkKind::Quorum, connection, loss: LinkLoss::Lost });
         }
     }
 
     /// Whether a peer's outbox is nearly empty. If it is not, `PeerEvent::Drained` follows when it is.
     pub(crate) fn is_drained(&self, peer: NodeId) -> bool {
-        self.links.borrow().get(&peer).is_none_or(|standing| standing.link.is_drained())
+        self.links.borrow().get(&peer).is_none_or(|handle| handle.link.is_drained())
     }
 
     /// Replaces `all` with the statistics of each link.
-    pub(crate) fn traffic(&self, all: &mut Vec<LinkReceivedAndUnsent>) {
+    pub(crate) fn traffic(&self, all: &mut Vec<LinkStats>) {
         all.clear();
-        all.extend(self.links.borrow().iter().map(|(&peer, LinkTaskHandle { link, .. })| LinkReceivedAndUnsent {
+        all.extend(self.links.borrow().iter().map(|(&peer, LinkTaskHandle { link, .. })| LinkStats {
             peer,
             address: link.address(),
-            heard: link.heard(),
-            unread: link.unread(),
+            received_bytes: link.received_bytes(),
+            unsent_bytes: link.unsent_bytes(),
         }));
     }
 
     /// The most recent connection to any peer.
-    pub(crate) fn newest(&self) -> PeerConnectionId {
-        self.inbox.newest()
+    pub(crate) fn last_connection_id(&self) -> PeerConnectionId {
+        self.inbox.last_connection_id()
     }
 
     pub(crate) fn is_dialing(&self, peer: NodeId) -> bool {
@@ -278,79 +280,80 @@ impl QuorumTransport {
     /// All learners share the bytes of a large transaction's packet.
     fn encode_once(&self, packet: &Packet, position: Position) -> Bytes {
         let key = (matches!(packet, Packet::Inform { .. }), position);
-        self.encoded.borrow_mut().get_or_insert_with(key, || self.speaker.encode(packet)).clone()
+        self.encoded.borrow_mut().get_or_insert_with(key, || self.sender_info.encode(packet)).clone()
     }
 
-    fn on_dialed(self: &Rc<QuorumTransport>, peer: NodeId, stream: SocketWithCutSwitch) {
+    fn on_dialed(self: &Rc<QuorumTransport>, peer: NodeId, stream: PartitionableSocket) {
         self.dialing.borrow_mut().remove(&peer);
-        self.stand(peer, stream, true, BytesMut::new(), None);
+        self.establish(peer, stream, true, BytesMut::new(), None);
     }
 
-    fn on_unreachable(&self, peer: NodeId, how: LinkLoss) {
+    fn on_unreachable(&self, peer: NodeId, loss: LinkLoss) {
         self.dialing.borrow_mut().remove(&peer);
-        self.inbox.put(PeerEvent::Unreachable { peer, link: LinkKind::Quorum, how });
+        self.inbox.put(PeerEvent::Unreachable { peer, link: LinkKind::Quorum, loss });
     }
 
     /// Handles a connection whose first packet identified the peer as a learner.
-    fn on_learner(self: &Rc<QuorumTransport>, peer: NodeId, stream: SocketWithCutSwitch, unread: BytesMut, first: Packet) {
-        let follows = self.dialing.borrow().contains_key(&peer) || self.links.borrow().get(&peer).is_some_and(|it| it.outgoing);
-        let is_listed = |peer: &NodeId| self.places.borrow().contains_key(peer);
+    fn on_learner(self: &Rc<QuorumTransport>, peer: NodeId, stream: PartitionableSocket, unread: BytesMut, first: Packet) {
+        let is_following =
+            self.dialing.borrow().contains_key(&peer) || self.links.borrow().get(&peer).is_some_and(|handle| handle.outgoing);
+        let is_listed = |peer: &NodeId| self.endpoints.borrow().contains_key(peer);
         let unlisted = self.links.borrow().keys().filter(|peer| !is_listed(peer)).count();
         if peer == self.me {
             warn!(%peer, "rejected learner: it uses this server's id");
         } else if !is_listed(&peer) && unlisted >= UNLISTED_MAX && !self.links.borrow().contains_key(&peer) {
             warn!(%peer, "rejected learner: it is not in the membership, and {UNLISTED_MAX} such learners are already connected");
-        } else if let Some(established) = self.is_elsewhere(peer, &stream) {
+        } else if let Some(established) = self.conflicting_address(peer, &stream) {
             warn!(
                 %peer, %established, newcomer = stream.peer_addr().ok().map(tracing::field::display),
                 "two processes claim the same server id; keeping the existing connection. Check for a cloned server"
             );
-        } else if follows {
+        } else if is_following {
             // Two servers cannot follow each other. Keep this server's choice of leader.
             debug!(%peer, "rejected learner: this server is trying to follow it");
         } else {
-            self.stand(peer, stream, false, unread, Some(first));
+            self.establish(peer, stream, false, unread, Some(first));
         }
     }
 
     /// Returns the address of the learner's existing link if `incoming` claims its id from another host. The existing link wins:
     /// a dead server's link times out soon, whereas a clone's acknowledgements would be attributed to the original.
-    fn is_elsewhere(&self, peer: NodeId, newcomer: &SocketWithCutSwitch) -> Option<SocketAddr> {
-        let established = self.links.borrow().get(&peer).filter(|standing| !standing.outgoing)?.link.address()?;
-        let from = newcomer.peer_addr().ok()?;
+    fn conflicting_address(&self, peer: NodeId, incoming: &PartitionableSocket) -> Option<SocketAddr> {
+        let established = self.links.borrow().get(&peer).filter(|handle| !handle.outgoing)?.link.address()?;
+        let from = incoming.peer_addr().ok()?;
         (established.ip() != from.ip()).then_some(established)
     }
 
-    fn stand(
+    fn establish(
         self: &Rc<QuorumTransport>,
         peer: NodeId,
-        stream: SocketWithCutSwitch,
+        stream: PartitionableSocket,
         outgoing: bool,
         unread: BytesMut,
         first: Option<Packet>,
     ) {
-        let id = self.inbox.connection();
+        let id = self.inbox.next_connection_id();
         let link = Rc::new(QuorumConnection::new(id, stream));
         self.inbox.put(PeerEvent::Connected { peer, link: LinkKind::Quorum, connection: id });
-        let living = link::live(self.clone(), peer, link.clone(), unread, first.map(Message::Packet));
-        let task = spawn_local(self.panic_watch.task(living)).abort_handle();
-        let standing = LinkTaskHandle { link, task, outgoing, dirty: false };
-        if let Some(earlier) = self.links.borrow_mut().insert(peer, standing) {
-            earlier.task.abort();
+        let future = link::run(self.clone(), peer, link.clone(), unread, first.map(Message::Packet));
+        let task = spawn_local(self.panic_watch.task(future)).abort_handle();
+        let handle = LinkTaskHandle { link, task, outgoing, dirty: false };
+        if let Some(previous) = self.links.borrow_mut().insert(peer, handle) {
+            previous.task.abort();
         }
     }
 
-    fn on_end(&self, peer: NodeId, connection: PeerConnectionId, how: LinkLoss) {
+    fn on_closed(&self, peer: NodeId, connection: PeerConnectionId, loss: LinkLoss) {
         let mut links = self.links.borrow_mut();
-        if links.get(&peer).is_some_and(|standing| standing.link.id == connection) {
+        if links.get(&peer).is_some_and(|handle| handle.link.id == connection) {
             links.remove(&peer);
         }
-        self.inbox.put(PeerEvent::Ended { peer, link: LinkKind::Quorum, connection, how });
+        self.inbox.put(PeerEvent::Disconnected { peer, link: LinkKind::Quorum, connection, loss });
     }
 }
 
 /// The quorum addresses of all peers.
-fn places(lists: &ServerLists, me: NodeId) -> SmallMap<NodeId, Vec<HostPort>> {
-    let others = lists.servers().filter(|&(id, _)| id != me);
+fn endpoints(memberships: &Memberships, me: NodeId) -> SmallMap<NodeId, Vec<HostPort>> {
+    let others = memberships.servers().filter(|&(id, _)| id != me);
     others.map(|(id, server)| (id, server.addresses.iter().map(QuorumAndElectionAddress::quorum).collect())).collect()
 }

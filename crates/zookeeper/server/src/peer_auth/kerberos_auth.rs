@@ -1,6 +1,6 @@
 //! Kerberos authentication between servers. Tokens are sent with `IN_PROGRESS`; the final `SUCCESS` packet is empty.
 
-use super::{IN_PROGRESS, SUCCESS, hear, hear_exactly, say};
+use super::{IN_PROGRESS, SUCCESS, read_packet, read_packet_unbuffered, write_packet};
 use crate::blocking_pool::BlockingPool;
 use crate::net::socket::ClientOrPeerSocket;
 use bytes::BytesMut;
@@ -16,7 +16,7 @@ use tracing::warn;
 /// Maximum number of peer tokens verified concurrently.
 const THREADS: usize = 2;
 /// KDC latency above which a warning is logged.
-const KDC_SLOW: Duration = Duration::from_secs(1);
+const KDC_WARN_THRESHOLD: Duration = Duration::from_secs(1);
 
 /// Authenticates this server to its peers.
 #[derive(Debug)]
@@ -49,33 +49,33 @@ impl PeerInitiator {
     }
 
     /// The service principal of the peer at `host`.
-    pub fn service_at(&self, host: &str) -> String {
-        service_at(&self.service, host)
+    pub fn service_principal(&self, host: &str) -> String {
+        service_principal(&self.service, host)
     }
 
-    pub(super) async fn log_in(&self, socket: &ClientOrPeerSocket, host: &str) -> Result<()> {
-        let cannot = |why: String| denied(format!("failed to authenticate to the peer: {why}"));
-        let (initiator, service) = (self.initiator.clone(), self.service_at(host));
-        let refused = format!("the ticket for {service} was rejected; see the peer's log");
-        let mut call = pin!(self.pool.run(move || initiator.call(&service)));
-        let begun = match timeout(KDC_SLOW, &mut call).await {
-            Ok(begun) => begun?,
+    pub(super) async fn authenticate(&self, socket: &ClientOrPeerSocket, host: &str) -> Result<()> {
+        let auth_error = |reason: String| denied(format!("failed to authenticate to the peer: {reason}"));
+        let (initiator, service) = (self.initiator.clone(), self.service_principal(host));
+        let rejected = format!("the ticket for {service} was rejected; see the peer's log");
+        let mut ticket_request = pin!(self.pool.run(move || initiator.start_handshake(&service)));
+        let started = match timeout(KDC_WARN_THRESHOLD, &mut ticket_request).await {
+            Ok(started) => started?,
             Err(_) => {
                 // Log the cause here, because the caller reports only a timeout.
-                warn!("still waiting for the KDC to issue a ticket for {}", self.service_at(host));
-                call.await?
+                warn!("still waiting for the KDC to issue a ticket for {}", self.service_principal(host));
+                ticket_request.await?
             }
         };
-        let (calling, mut token) = begun.map_err(|fault| cannot(fault.to_string()))?;
-        let mut calling = Some(calling);
+        let (handshake, mut token) = started.map_err(|error| auth_error(error.to_string()))?;
+        let mut handshake = Some(handshake);
         loop {
-            say(socket, IN_PROGRESS, &token).await?;
-            let heard = hear_exactly(socket).await?;
-            (calling, token) = match (heard.status, calling) {
-                (IN_PROGRESS, Some(calling)) => calling.step(&heard.token).map_err(|fault| cannot(fault.to_string()))?,
+            write_packet(socket, IN_PROGRESS, &token).await?;
+            let packet = read_packet_unbuffered(socket).await?;
+            (handshake, token) = match (packet.status, handshake) {
+                (IN_PROGRESS, Some(handshake)) => handshake.step(&packet.token).map_err(|error| auth_error(error.to_string()))?,
                 // Accept success only after the peer has authenticated itself.
                 (SUCCESS, None) => return Ok(()),
-                _ => return Err(cannot(refused)),
+                _ => return Err(auth_error(rejected)),
             };
         }
     }
@@ -97,18 +97,18 @@ impl PeerAcceptor {
     }
 
     /// Completes the handshake that starts with `token`.
-    pub(super) async fn judge(&self, socket: &ClientOrPeerSocket, unread: &mut BytesMut, mut token: Vec<u8>) -> Result<()> {
-        let mut begun = None;
+    pub(super) async fn verify(&self, socket: &ClientOrPeerSocket, unread: &mut BytesMut, mut token: Vec<u8>) -> Result<()> {
+        let mut handshake = None;
         loop {
             let acceptor = self.acceptor.clone();
-            match self.pool.run(move || acceptor.step(begun, &token)).await?.map_err(denied)? {
-                HandshakeStep::Asks(called, question) => {
-                    say(socket, IN_PROGRESS, &question).await?;
-                    (begun, token) = (Some(called), hear(socket, unread).await?.token);
+            match self.pool.run(move || acceptor.step(handshake, &token)).await?.map_err(denied)? {
+                HandshakeStep::Challenge(next, challenge) => {
+                    write_packet(socket, IN_PROGRESS, &challenge).await?;
+                    (handshake, token) = (Some(next), read_packet(socket, unread).await?.token);
                 }
-                HandshakeStep::Authenticated(proven) => {
-                    is_server(&proven, &self.hosts.lock().unwrap_or_else(PoisonError::into_inner)).map_err(denied)?;
-                    return say(socket, SUCCESS, b"").await;
+                HandshakeStep::Authenticated(identity) => {
+                    authorize_peer(&identity, &self.hosts.lock().unwrap_or_else(PoisonError::into_inner)).map_err(denied)?;
+                    return write_packet(socket, SUCCESS, b"").await;
                 }
             }
         }
@@ -116,7 +116,7 @@ impl PeerAcceptor {
 }
 
 /// Java: `SecurityUtils.getServerPrincipal`.
-fn service_at(service: &str, host: &str) -> String {
+fn service_principal(service: &str, host: &str) -> String {
     match service.split_once("/_HOST") {
         Some((name, realm)) if realm.is_empty() || realm.starts_with('@') => format!("{name}/{}{realm}", host.to_lowercase()),
         _ => service.to_owned(),
@@ -125,9 +125,9 @@ fn service_at(service: &str, host: &str) -> String {
 
 /// Any principal in the realm can obtain a service ticket, so accept only those of a member's host (Java:
 /// `SaslQuorumServerCallbackHandler.handleAuthorizeCallback`).
-fn is_server(proven: &Authenticated, hosts: &SmallSet<String>) -> std::result::Result<(), String> {
-    let Authenticated { principal, claims_another } = proven;
-    if *claims_another {
+fn authorize_peer(identity: &Authenticated, hosts: &SmallSet<String>) -> std::result::Result<(), String> {
+    let Authenticated { principal, requests_other_identity: impersonates } = identity;
+    if *impersonates {
         return Err(format!("{principal} requested a different authorization identity"));
     }
     if Principal::parse(principal).and_then(|principal| principal.host).is_some_and(|host| hosts.contains(&host.to_lowercase())) {
@@ -137,8 +137,8 @@ fn is_server(proven: &Authenticated, hosts: &SmallSet<String>) -> std::result::R
     Err(format!("principal {principal} is not authorized: expected NAME/HOST@REALM with a host from the server.N lines: {hosts}"))
 }
 
-fn denied(why: impl ToString) -> Error {
-    Error::new(ErrorKind::PermissionDenied, why.to_string())
+fn denied(reason: impl ToString) -> Error {
+    Error::new(ErrorKind::PermissionDenied, reason.to_string())
 }
 
 #[cfg(test)]
@@ -146,23 +146,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_called_host_stands_in_the_place_of_the_pattern() {
-        for (service, meant) in
+    fn host_placeholder_expands_to_peer_host() {
+        for (service, expected) in
             [("zk/_HOST", "zk/one"), ("zk/_HOST@R", "zk/one@R"), ("zk/_HOSTS", "zk/_HOSTS"), ("zk/all", "zk/all")]
         {
-            assert_eq!(service_at(service, "One"), meant);
+            assert_eq!(service_principal(service, "One"), expected);
         }
     }
 
     #[test]
-    fn only_a_principal_of_a_listed_host_is_a_server() {
+    fn only_principals_of_member_hosts_are_authorized() {
         let hosts = SmallSet::from(["one".to_owned()]);
-        let is_let_in =
-            |name: &str, claims_another| is_server(&Authenticated { principal: name.to_owned(), claims_another }, &hosts).is_ok();
-        assert!(is_let_in("zk/One@R", false));
-        assert!(!is_let_in("zk/one@R", true));
+        let is_authorized = |name: &str, impersonates| {
+            authorize_peer(&Authenticated { principal: name.to_owned(), requests_other_identity: impersonates }, &hosts).is_ok()
+        };
+        assert!(is_authorized("zk/One@R", false));
+        assert!(!is_authorized("zk/one@R", true));
         for name in ["zk/two@R", "one@R", "zk@one", "zk/one/more@R", "zk\\/one@R"] {
-            assert!(!is_let_in(name, false), "{name}");
+            assert!(!is_authorized(name, false), "{name}");
         }
     }
 }

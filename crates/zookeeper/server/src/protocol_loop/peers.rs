@@ -11,80 +11,80 @@ use zab::{Message, Notification, Packet};
 impl ProtocolLoop {
     pub(super) fn on_peer(&mut self, event: PeerEvent) {
         match event {
-            PeerEvent::Connected { peer, link: LinkKind::Quorum, connection } if self.is_void(peer, connection) => {}
+            PeerEvent::Connected { peer, link: LinkKind::Quorum, connection } if self.is_stale(peer, connection) => {}
             PeerEvent::Connected { peer, link, connection } => {
-                self.forget(peer, link, LinkLoss::Lost);
+                self.remove_connection(peer, link, LinkLoss::Lost);
                 info!(%peer, ?link, "connected");
                 self.connections.insert((peer, link), connection);
-                self.status.links.stands(peer, link);
+                self.status.links.mark_up(peer, link);
                 self.handle(Input::Connected { peer, link, incarnation: 0 });
             }
-            PeerEvent::Ended { peer, link, connection, how } => {
-                if self.believes(peer, link, connection) {
-                    info!(%peer, ?link, ?how, "disconnected");
-                    self.forget(peer, link, how);
+            PeerEvent::Disconnected { peer, link, connection, loss } => {
+                if self.is_current(peer, link, connection) {
+                    info!(%peer, ?link, ?loss, "disconnected");
+                    self.remove_connection(peer, link, loss);
                 }
             }
             // A newer attempt is already in progress.
             PeerEvent::Unreachable { peer, link: LinkKind::Quorum, .. } if self.quorum.is_dialing(peer) => {}
-            PeerEvent::Unreachable { peer, link, how } => {
-                self.status.links.is_gone(peer, link, how);
-                self.handle(Input::Disconnected { peer, link, how });
+            PeerEvent::Unreachable { peer, link, loss } => {
+                self.status.links.mark_down(peer, link, loss);
+                self.handle(Input::Disconnected { peer, link, how: loss });
             }
-            PeerEvent::Said { peer, link, connection, messages, also, room } => {
-                drop(room);
-                if link == LinkKind::Election && self.unheard.remove(&peer) {
+            PeerEvent::Received { peer, link, connection, messages, extras, permit } => {
+                drop(permit);
+                if link == LinkKind::Election && self.lost_peers.remove(&peer) {
                     let event = Event::PeerReachable { peer: peer.0.to_string() };
                     self.journal.record(event, format!("received an election notification from {peer}"));
                 }
-                let mut also = also.into_iter().peekable();
-                for (place, mut message) in messages.into_iter().enumerate() {
-                    let also = also.next_if(|&(at, _)| at == place).map(|(_, also)| also);
+                let mut extras = extras.into_iter().peekable();
+                for (index, mut message) in messages.into_iter().enumerate() {
+                    let extras = extras.next_if(|&(at, _)| at == index).map(|(_, extras)| extras);
                     // Recheck for each message: an earlier one may have closed the connection.
-                    if self.believes(peer, link, connection) && !self.on_transfer_request(peer, &message) {
-                        self.hear_beside(peer, &mut message, also);
+                    if self.is_current(peer, link, connection) && !self.on_transfer_request(peer, &message) {
+                        self.on_packet_extras(peer, &mut message, extras);
                         self.handle(Input::Receive { from: peer, message });
                     }
                 }
             }
-            PeerEvent::SnapshotComes { peer, connection } => {
+            PeerEvent::SnapshotProgress { peer, connection } => {
                 // The transfer may outlast the leader timeout. A synthetic PING, which gets no reply in this phase, signals that
                 // the leader is alive.
-                if self.believes(peer, LinkKind::Quorum, connection) {
-                    let alive = Packet::Ping { last: Position::ZERO, touched: Vec::new() };
-                    self.handle(Input::Receive { from: peer, message: Message::Packet(alive) });
+                if self.is_current(peer, LinkKind::Quorum, connection) {
+                    let ping = Packet::Ping { last: Position::ZERO, touched: Vec::new() };
+                    self.handle(Input::Receive { from: peer, message: Message::Packet(ping) });
                 }
             }
-            PeerEvent::SnapshotArrived { peer, connection, message } => {
-                if self.believes(peer, LinkKind::Quorum, connection) {
+            PeerEvent::SnapshotReceived { peer, connection, message } => {
+                if self.is_current(peer, LinkKind::Quorum, connection) {
                     self.handle(Input::SnapshotArrived { from: peer, message });
                 }
             }
             PeerEvent::SnapshotSent { to, connection, delivered } => {
-                if self.believes(to, LinkKind::Quorum, connection) {
+                if self.is_current(to, LinkKind::Quorum, connection) {
                     self.handle(Input::SnapshotSent { to, delivered });
                 }
             }
             PeerEvent::Drained { peer, connection } => {
-                if self.believes(peer, LinkKind::Quorum, connection)
-                    && let Some(fetch) = self.fetches.remove(&peer)
+                if self.is_current(peer, LinkKind::Quorum, connection)
+                    && let Some(fetch) = self.deferred_fetches.remove(&peer)
                 {
-                    self.tell_data(SnapshotAndFetchCommand::Fetch(fetch));
+                    self.send_to_data_thread(SnapshotAndFetchCommand::Fetch(fetch));
                 }
             }
-            PeerEvent::GoesBy { peer, lists, from, is_quorate } => {
-                self.hear_lists(peer, &lists, from);
+            PeerEvent::MembershipReport { peer, memberships, from, is_quorate } => {
+                self.on_membership_report(peer, &memberships, from);
                 if self.connections.contains_key(&(peer, LinkKind::Election)) {
-                    self.status.peer_infos.hear(peer, is_quorate, lists);
+                    self.status.peer_infos.record(peer, is_quorate, memberships);
                 }
             }
-            PeerEvent::Seen { peer, sight } => {
-                let text = format!("probed {peer}: {sight}");
+            PeerEvent::Probed { peer, diagnosis } => {
+                let text = format!("probed {peer}: {diagnosis}");
                 info!("{text}");
-                self.journal.record_throttled(Event::PeerProbed { peer: peer.0.to_string(), result: sight.into() }, &text);
+                self.journal.record_throttled(Event::PeerProbed { peer: peer.0.to_string(), result: diagnosis.into() }, &text);
             }
-            PeerEvent::Stranger { sid, room } => {
-                drop(room);
+            PeerEvent::UnconfiguredVote { sid, permit } => {
+                drop(permit);
                 let notification = {
                     let protocol = self.protocol.consensus();
                     Notification { state: protocol.state(), vote: protocol.vote(), round: protocol.round() }
@@ -95,23 +95,23 @@ impl ProtocolLoop {
     }
 
     /// Whether the connection was closed before its `Connected` event was handled.
-    fn is_void(&self, peer: NodeId, connection: PeerConnectionId) -> bool {
-        self.closed_through.get(&peer).is_some_and(|&void| connection <= void)
+    fn is_stale(&self, peer: NodeId, connection: PeerConnectionId) -> bool {
+        self.closed_through.get(&peer).is_some_and(|&closed| connection <= closed)
     }
 
-    fn believes(&self, peer: NodeId, link: LinkKind, connection: PeerConnectionId) -> bool {
+    fn is_current(&self, peer: NodeId, link: LinkKind, connection: PeerConnectionId) -> bool {
         self.connections.get(&(peer, link)) == Some(&connection)
     }
 
     /// Removes a link's current connection and notifies the protocol.
-    pub(super) fn forget(&mut self, peer: NodeId, link: LinkKind, how: LinkLoss) {
+    pub(super) fn remove_connection(&mut self, peer: NodeId, link: LinkKind, loss: LinkLoss) {
         if self.connections.remove(&(peer, link)).is_some() {
-            self.status.links.is_gone(peer, link, how);
+            self.status.links.mark_down(peer, link, loss);
             if link == LinkKind::Election {
-                self.peer_lists.remove(&peer);
+                self.peer_memberships.remove(&peer);
             }
-            let fetch = if link == LinkKind::Quorum { self.fetches.remove(&peer) } else { None };
-            self.handle(Input::Disconnected { peer, link, how });
+            let fetch = if link == LinkKind::Quorum { self.deferred_fetches.remove(&peer) } else { None };
+            self.handle(Input::Disconnected { peer, link, how: loss });
             // Complete the deferred fetch, or the protocol would never issue another for this peer, even after it reconnects.
             if let Some(consensus::Fetch { reader, .. }) = fetch {
                 self.handle(Input::Fetched { reader, entries: Vec::new() });

@@ -19,7 +19,7 @@ use crate::disk::{DiskEvent, LogCommand, SnapshotAndFetchCommand};
 use crate::engine::{Replica, Tree};
 use crate::error::FatalError;
 use crate::messages::{MessageFromProtocol, PreparedRestore};
-use consensus::{Input, LinkKind, LinkLoss, NodeId, Persist, Position, Promise, Ticket};
+use consensus::{HardState, Input, LinkKind, LinkLoss, NodeId, Persist, Position, Ticket};
 use journal::Event;
 use std::sync::atomic::Ordering;
 use tokio::sync::mpsc;
@@ -32,7 +32,7 @@ impl ProtocolLoop {
     /// Requests leadership with a FOLLOWING notification that votes for its sender, which occurs nowhere else. The vote beats all
     /// others from this epoch. This is safe whatever the local log contains, because it is compared with a quorum's logs before
     /// this server leads (DESIGN 14).
-    pub(super) fn ask_to_lead(&self) {
+    pub(super) fn request_leadership(&self) {
         let protocol = self.protocol.consensus();
         let Some(leader) = protocol.leader().filter(|&leader| leader != protocol.id()) else { return };
         let end = Position::new(protocol.current_epoch(), u32::MAX.into());
@@ -47,8 +47,8 @@ impl ProtocolLoop {
         if vote.leader != peer.0 as i64 {
             return false;
         }
-        let leads = self.protocol.consensus().established().is_some_and(|epoch| epoch as i64 == vote.epoch);
-        if leads && !self.status.is_restoring.load(Ordering::Relaxed) {
+        let is_leader = self.protocol.consensus().established().is_some_and(|epoch| epoch as i64 == vote.epoch);
+        if is_leader && !self.status.is_restoring.load(Ordering::Relaxed) {
             let event = Event::YieldedForRestore { peer: peer.0.to_string() };
             self.journal.record(event, format!("is transferring leadership to {peer} for a snapshot restore"));
             self.handle(Input::TransferLeadership { to: Some(peer) });
@@ -59,23 +59,31 @@ impl ProtocolLoop {
     }
 
     /// Stops the replica, unless the snapshot's zxid or membership is outdated.
-    pub(super) fn begin_restore(&mut self, restore: PreparedRestore, list_version: i64) {
-        match self.fits(&restore, list_version) {
+    pub(super) fn begin_restore(&mut self, restore: PreparedRestore, membership_version: i64) {
+        match self.check_restore(&restore, membership_version) {
             Ok(()) => {
-                self.for_replica.push(MessageFromProtocol::Restoring);
+                self.replica_outbox.push(MessageFromProtocol::Restoring);
                 self.restore = Some(restore);
             }
-            Err(why) => restore.refuse(why),
+            Err(reason) => restore.reject(reason),
         }
     }
 
-    fn fits(&self, PreparedRestore { snapshot, led, .. }: &PreparedRestore, list_version: i64) -> Result<(), String> {
-        self.status.may_restore(self.config.me())?;
+    fn check_restore(
+        &self,
+        PreparedRestore { snapshot, leader_epoch, .. }: &PreparedRestore,
+        membership_version: i64,
+    ) -> Result<(), String> {
+        self.status.check_restore_allowed(self.config.me())?;
         let protocol = self.protocol.consensus();
-        let owns_zxid = protocol.established() == Some(*led) && protocol.last() < snapshot.sealed.position();
+        let owns_zxid = protocol.established() == Some(*leader_epoch) && protocol.last() < snapshot.sealed.position();
         // A reconfig may have been committed since the replica checked the snapshot's membership.
-        let has_list = self.config.reconfig.is_none() || self.status.servers().version as i64 <= list_version;
-        if self.protocol.state().serving && owns_zxid && has_list { Ok(()) } else { Err(PreparedRestore::outdated()) }
+        let membership_is_current = self.config.reconfig.is_none() || self.status.servers().version as i64 <= membership_version;
+        if self.protocol.state().serving && owns_zxid && membership_is_current {
+            Ok(())
+        } else {
+            Err(PreparedRestore::outdated_reason())
+        }
     }
 
     /// Installs the snapshot between two iterations. The followers stay connected and wait: if disconnected earlier, they would
@@ -85,53 +93,66 @@ impl ProtocolLoop {
         restore: PreparedRestore,
         disk: &mut mpsc::UnboundedReceiver<DiskEvent>,
     ) -> Result<(), FatalError> {
-        let PreparedRestore { snapshot, beyond, tell, .. } = restore;
+        let PreparedRestore { snapshot, snapshot_epoch, reply, .. } = restore;
         let (accepted, current) = (self.protocol.consensus().accepted_epoch(), self.protocol.consensus().current_epoch());
         // Persist the epoch before the snapshot. A server that receives the snapshot has accepted an even later epoch, and so has
         // every future leader of this tree.
-        let promise = Promise { epoch: accepted.max(beyond), current, ..Promise::default() };
-        self.tell_log(LogCommand::Persist(vec![Persist { ticket: Ticket(0), promise: Some(promise), append: None }]));
-        self.tell_data(SnapshotAndFetchCommand::Replace(snapshot));
+        let hard_state = HardState { epoch: accepted.max(snapshot_epoch), current, ..HardState::default() };
+        self.send_to_log_thread(LogCommand::Persist(vec![Persist {
+            ticket: Ticket(0),
+            promise: Some(hard_state),
+            append: None,
+        }]));
+        self.send_to_data_thread(SnapshotAndFetchCommand::Replace(snapshot));
         // The snapshot passes through both disk threads, so all their events for the old replica arrive first.
         let (position, tree) = loop {
             match disk.recv().await.ok_or(FatalError::Panicked)? {
                 DiskEvent::Installed { position, tree } => break (position, tree),
-                DiskEvent::Failed(stop) => return Err(stop),
+                DiskEvent::Failed(error) => return Err(error),
                 _ => {}
             }
         };
         let text = format!("restored an uploaded snapshot as zxid 0x{:x}, replacing its data", position.zxid());
         warn!("{text}");
         self.journal.record(Event::SnapshotRestored { zxid: format!("{:#x}", position.zxid()) }, text);
-        let replica = Box::new(self.restart(promise, position, *tree));
+        let replica = Box::new(self.restart(hard_state, position, *tree));
         self.publish();
-        self.for_replica.push(MessageFromProtocol::Restored { replica, tell });
+        self.replica_outbox.push(MessageFromProtocol::Restored { replica, reply });
         self.send_to_replica();
         Ok(())
     }
 
     /// Rebuilds the protocol as a restart on the current data directory would, and returns the new replica.
-    fn restart(&mut self, promise: Promise, at: Position, tree: Tree) -> Replica {
-        let recovered =
-            Recovered { promise, last: at, snapshot: at, base: at, before: at, tail: Vec::new(), trusted: true, goes_on: false };
+    fn restart(&mut self, hard_state: HardState, at: Position, tree: Tree) -> Replica {
+        let recovered = Recovered {
+            hard_state,
+            last: at,
+            snapshot: at,
+            base: at,
+            before: at,
+            tail: Vec::new(),
+            trusted: true,
+            can_resume_epoch: false,
+        };
         // A reconfig may have changed the membership since startup.
         let mut config = Config { ensemble: Ensemble::clone(&self.status.servers()), ..self.config.clone() };
         if let Some(reconfig) = &mut config.reconfig {
             reconfig.pending = None;
         }
-        let (protocol, replica) = assemble::member(&config, &self.lists, recovered, tree, self.clock);
+        let (protocol, replica) = assemble::member(&config, &self.memberships, recovered, tree, self.clock);
         (self.protocol, self.drops_old_commands) = (protocol, true);
-        self.fetches.clear();
+        self.deferred_fetches.clear();
         for (peer, link) in self.connections.keys().copied().collect::<Vec<_>>() {
             if link == LinkKind::Quorum {
-                self.closed_through.insert(peer, self.quorum.newest());
+                self.closed_through.insert(peer, self.quorum.last_connection_id());
                 self.quorum.close(peer);
                 self.connections.remove(&(peer, link));
-                self.status.links.is_gone(peer, link, LinkLoss::Lost);
+                self.status.links.mark_down(peer, link, LinkLoss::Lost);
             } else {
                 // Replay the peer's memberships, which are reported only once per connection.
-                let lists: Vec<_> = self.status.peer_infos.lists_of(peer).iter().map(Ensemble::configuration).collect();
-                self.protocol.consensus_mut().hear_lists(peer, &lists);
+                let configurations: Vec<_> =
+                    self.status.peer_infos.memberships_of(peer).iter().map(Ensemble::configuration).collect();
+                self.protocol.consensus_mut().record_peer_lists(peer, &configurations);
             }
         }
         replica

@@ -9,49 +9,49 @@ use zookeeper_storage::PublishedSnapshot;
 /// Pending admin requests.
 #[derive(Default)]
 pub(super) struct AdminRequests {
-    new: Vec<AdminRequest>,
+    incoming: Vec<AdminRequest>,
     /// Requests waiting for the next snapshot. One that started earlier may lack recent writes.
     waiting: Vec<oneshot::Sender<PublishedSnapshot>>,
     /// Requests waiting for the snapshot in progress.
-    begun: Vec<oneshot::Sender<PublishedSnapshot>>,
+    in_progress: Vec<oneshot::Sender<PublishedSnapshot>>,
 }
 
 impl AdminRequests {
-    pub(super) fn add(&mut self, orders: Vec<AdminRequest>) {
-        self.new.extend(orders);
+    pub(super) fn add(&mut self, requests: Vec<AdminRequest>) {
+        self.incoming.extend(requests);
     }
 
     /// Replies to the requests for a durable snapshot, ignoring disconnected callers.
-    pub(super) fn done(&mut self, durable: &PublishedSnapshot) {
-        for tell in self.begun.drain(..) {
-            let _ = tell.send(durable.clone());
+    pub(super) fn on_snapshot_saved(&mut self, durable: &PublishedSnapshot) {
+        for reply in self.in_progress.drain(..) {
+            let _ = reply.send(durable.clone());
         }
     }
 
     /// Cancels the snapshot requests after the data was replaced.
-    pub(super) fn lost(&mut self) {
+    pub(super) fn cancel_snapshots(&mut self) {
         self.waiting.clear();
-        self.begun.clear();
+        self.in_progress.clear();
     }
 }
 
 impl ReplicaLoop {
     /// Runs last in an iteration, after all other inputs to the replica.
     pub(super) fn on_admin_requests(&mut self) {
-        for order in std::mem::take(&mut self.orders.new) {
-            match order {
-                AdminRequest::Snapshot(tell) => self.orders.waiting.push(tell),
-                AdminRequest::Lead => self.tell_protocol(MessageFromReplica::Lead),
+        for request in std::mem::take(&mut self.admin_requests.incoming) {
+            match request {
+                AdminRequest::Snapshot(reply) => self.admin_requests.waiting.push(reply),
+                AdminRequest::AcquireLeadership => self.send_to_protocol(MessageFromReplica::AcquireLeadership),
                 AdminRequest::Replace(replacement) => self.begin_restore(replacement),
             }
         }
-        if self.orders.waiting.is_empty() || self.core.replica.borrow().takes_snapshot() {
+        if self.admin_requests.waiting.is_empty() || self.core.replica.borrow().is_snapshotting() {
             return;
         }
-        let waiting = std::mem::take(&mut self.orders.waiting);
+        let waiting = std::mem::take(&mut self.admin_requests.waiting);
         // Otherwise the requests are dropped, and the callers get a "not serving" error.
         if self.core.replica.borrow().serving() {
-            self.orders.begun = waiting;
+            self.admin_requests.in_progress = waiting;
             self.handle(Event::TakeSnapshot);
         }
     }
@@ -60,12 +60,12 @@ impl ReplicaLoop {
     fn begin_restore(&self, restore: PreparedRestore) {
         let tree = self.core.tree();
         if tree.config_node() == restore.snapshot.tree.config_node() {
-            self.tell_protocol(MessageFromReplica::Restore {
+            self.send_to_protocol(MessageFromReplica::Restore {
                 restore: Box::new(restore),
-                list_version: tree.configuration_version(),
+                membership_version: tree.configuration_version(),
             });
         } else {
-            restore.refuse(PreparedRestore::outdated());
+            restore.reject(PreparedRestore::outdated_reason());
         }
     }
 }

@@ -11,25 +11,25 @@ use tracing::error;
 /// Whether this server has checked for TTL nodes yet, and whether it has logged the error.
 #[derive(Debug, Default)]
 pub(crate) struct UnsupportedTtlNodeDetector {
-    served: bool,
-    told: bool,
+    has_checked: bool,
+    has_logged: bool,
 }
 
 impl UnsupportedTtlNodeDetector {
     /// Fails on a TTL node during the first check. Later checks only log the error, once.
-    pub(crate) fn look(&mut self, tree: &Tree) -> Result<(), FatalError> {
-        let begins = !std::mem::replace(&mut self.served, true);
-        let Some(path) = (if self.told { None } else { tree.unrecognized_ttl() }) else { return Ok(()) };
-        let sentence = format!(
+    pub(crate) fn check(&mut self, tree: &Tree) -> Result<(), FatalError> {
+        let is_first_check = !std::mem::replace(&mut self.has_checked, true);
+        let Some(path) = (if self.has_logged { None } else { tree.unrecognized_ttl() }) else { return Ok(()) };
+        let message = format!(
             "found the TTL node {path}, but extendedTypesEnabled is not true, so it would be mistaken for an ephemeral node \
              of an expired session. On every server, set extendedTypesEnabled=true in zoo.cfg or \
              -Dzookeeper.extendedTypesEnabled=true in JVMFLAGS"
         );
-        if begins {
-            return Err(FatalError::Setting(sentence));
+        if is_first_check {
+            return Err(FatalError::Setting(message));
         }
-        error!("{sentence}. This server will fail to restart without it");
-        self.told = true;
+        error!("{message}. This server will fail to restart without it");
+        self.has_logged = true;
         Ok(())
     }
 }

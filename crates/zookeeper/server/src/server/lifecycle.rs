@@ -6,14 +6,14 @@
 //! ```
 
 use super::ports::Ports;
-use crate::assemble::{self, layout, settings};
+use crate::assemble::{self, storage_options, tree_settings};
 use crate::clients::Clients;
 use crate::config::Config;
 use crate::disk::{self, SnapshotTransfers, TreeFactory, UploadedSnapshotImporter};
 use crate::error::{FatalError, StartError};
 use crate::four_letter_words::{self, report};
 use crate::journal::DecisionLog;
-use crate::membership::ServerLists;
+use crate::membership::Memberships;
 use crate::net::address::listen;
 use crate::protocol_loop::{self, ProtocolLoopParts};
 use crate::reconfig::skip_read_only_files;
@@ -22,8 +22,8 @@ use crate::replica_state::ReplicaThreadState;
 use crate::status::SharedStatus;
 use consensus::{Position, Role};
 use journal::{Event, Source};
-use runtime::busy::busy;
-use runtime::clock::{Clock, moment, wall};
+use runtime::busy::log_if_slow;
+use runtime::clock::{Clock, format_timestamp, wall};
 use runtime::second_loop::{SpawnedLoopHandle, loops_have_own_threads};
 use runtime::task::spawn_local;
 use std::future::Future;
@@ -41,10 +41,10 @@ use tracing::{info, warn};
 use zookeeper_storage::{OpenedStoreParts, journal_add, open};
 
 /// Timeout for the leadership transfer during shutdown.
-const HANDOVER: Duration = Duration::from_secs(2);
+const LEADERSHIP_TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 /// Timeout for flushing replies during shutdown.
-const DRAIN: Duration = Duration::from_secs(1);
-const DRAIN_LOOK: Duration = Duration::from_millis(5);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
+const DRAIN_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// A request for a short report of the server's current activity.
 pub(crate) type ActivityReportRequest = oneshot::Sender<String>;
@@ -74,17 +74,17 @@ pub(super) async fn run(config: Config, control: Control) -> Exit {
     let data = disk(&config.data_dir);
     // Use one `Disk` per directory, because a `Disk` may keep state beyond the files.
     let log = if config.data_log_dir == config.data_dir { data.clone() } else { disk(&config.data_log_dir) };
-    let (kept, id) = (data.clone(), config.id);
+    let (data_disk, id) = (data.clone(), config.id);
     let local = LocalSet::new();
-    let lived = local.run_until(live(data, log, config, control)).await;
+    let result = local.run_until(start_and_serve(data, log, config, control)).await;
     // Closes all sockets and drops the disk threads' senders, which makes those threads exit.
     drop(local);
-    let (stopped, threads) = lived.inspect_err(|why| {
+    let (stopped, threads) = result.inspect_err(|error| {
         // Record the error in the journal, alongside the other causes of outages.
-        let (source, event) = (Source::Server(id.to_string()), Event::StartFailed { error: why.to_string() });
-        let text = journal::encode(&source, &event, &format!("{source} failed to start: {why}"));
-        if let Err(fault) = journal_add(&kept, &moment(wall().0), &text) {
-            warn!(%fault, "failed to write to the journal");
+        let (source, event) = (Source::Server(id.to_string()), Event::StartFailed { error: error.to_string() });
+        let text = journal::encode(&source, &event, &format!("{source} failed to start: {error}"));
+        if let Err(journal_error) = journal_add(&data_disk, &format_timestamp(wall().0), &text) {
+            warn!(%journal_error, "failed to write to the journal");
         }
     })?;
     let panicked = threads.into_iter().filter_map(|thread| thread.join().err()).count() > 0;
@@ -94,7 +94,12 @@ pub(super) async fn run(config: Config, control: Control) -> Exit {
 /// The server's result, and the disk threads to join.
 type StopResultAndThreads = (Result<(), FatalError>, Vec<JoinHandle<()>>);
 
-async fn live(data: Disk, log: Disk, mut config: Config, control: Control) -> Result<StopResultAndThreads, StartError> {
+async fn start_and_serve(
+    data: Disk,
+    log: Disk,
+    mut config: Config,
+    control: Control,
+) -> Result<StopResultAndThreads, StartError> {
     let Control { mut started, ready, stop, reports } = control;
     // Bind the ports first: if two servers are configured with the same ports, the conflict shows before either touches its data.
     let ports = tokio::select! {
@@ -104,38 +109,38 @@ async fn live(data: Disk, log: Disk, mut config: Config, control: Control) -> Re
     };
     skip_read_only_files(&mut config);
     let config = Rc::new(config);
-    let restorer = TreeFactory::new(&config, settings(&config));
-    let kept = data.clone();
-    let reading = format!("reading the log in {}", config.data_log_dir.display());
-    let store = busy(reading, || open(data, log, layout(&config), || restorer.first_snapshot()));
+    let factory = TreeFactory::new(&config, tree_settings(&config));
+    let data_disk = data.clone();
+    let activity = format!("reading the log in {}", config.data_log_dir.display());
+    let store = log_if_slow(activity, || open(data, log, storage_options(&config), || factory.initial_snapshot()));
     let store = store?;
     for warning in &store.warnings {
         warn!("{warning}");
     }
-    let has_history = store.recovered.last > Position::ZERO || store.recovered.promise.epoch > 0;
-    let lists = ServerLists::open(kept, config.ensemble.clone(), has_history, config.reconfig.is_some())?;
-    let RunningServerParts { core, turns, protocol, clients, client_addresses, threads } =
-        assemble(&config, lists, restorer, store, ports, ready, reports)?;
+    let has_history = store.recovered.last > Position::ZERO || store.recovered.hard_state.epoch > 0;
+    let memberships = Memberships::open(data_disk, config.ensemble.clone(), has_history, config.reconfig.is_some())?;
+    let RunningServerParts { core, replica_loop, protocol, clients, client_addresses, threads } =
+        assemble(&config, memberships, factory, store, ports, ready, reports)?;
     let _ = started.send(client_addresses);
-    let mut turns = tokio::task::spawn_local(turns);
+    let mut replica_loop = tokio::task::spawn_local(replica_loop);
     let stopped = tokio::select! {
-        stopped = &mut turns => Err(stopped.unwrap_or(FatalError::Panicked)),
+        stopped = &mut replica_loop => Err(stopped.unwrap_or(FatalError::Panicked)),
         () = core.panic_watch.panicked() => Err(FatalError::Panicked),
         request = stop => if request.is_err() {
             Ok(())
         } else {
             core.record(Event::StopRequested, "received a shutdown request");
             tokio::select! {
-                stopped = &mut turns => Err(stopped.unwrap_or(FatalError::Panicked)),
-                () = farewell(&core, &clients) => Ok(()),
+                stopped = &mut replica_loop => Err(stopped.unwrap_or(FatalError::Panicked)),
+                () = shut_down_gracefully(&core, &clients) => Ok(()),
             }
         }
     };
     drop(protocol);
     if stopped.is_ok() {
-        turns.abort();
+        replica_loop.abort();
         // Wait for the task to drop its senders to the disk threads.
-        let _ = turns.await;
+        let _ = replica_loop.await;
     }
     Ok((stopped, threads))
 }
@@ -143,7 +148,7 @@ async fn live(data: Disk, log: Disk, mut config: Config, control: Control) -> Re
 /// The running parts of a server.
 struct RunningServerParts<T> {
     core: Rc<ReplicaThreadState>,
-    turns: T,
+    replica_loop: T,
     protocol: SpawnedLoopHandle,
     clients: Rc<Clients>,
     client_addresses: Vec<SocketAddr>,
@@ -153,32 +158,33 @@ struct RunningServerParts<T> {
 /// Wires the components together and opens the ports.
 fn assemble(
     config: &Rc<Config>,
-    lists: ServerLists,
-    restorer: TreeFactory,
+    memberships: Memberships,
+    factory: TreeFactory,
     store: OpenedStoreParts,
     ports: Ports,
     ready: watch::Sender<bool>,
     reports: ActivityReportRequests,
 ) -> Result<RunningServerParts<impl Future<Output = FatalError> + use<>>, StartError> {
     let clock = Clock::new();
-    let reading = format!("reading the newest snapshot in {}", config.data_dir.display());
-    let tree = busy(reading, || assemble::tree(&store, &restorer)).map_err(|error| StartError::Data(error.to_string()))?;
+    let activity = format!("reading the newest snapshot in {}", config.data_dir.display());
+    let tree =
+        log_if_slow(activity, || assemble::load_tree(&store, &factory)).map_err(|error| StartError::Data(error.to_string()))?;
     let OpenedStoreParts { recovered, log, newest, snapshots, journal, lock, .. } = store;
-    let (protocol, replica) = assemble::member(config, &lists, recovered, tree, clock);
+    let (protocol, replica) = assemble::member(config, &memberships, recovered, tree, clock);
     let status = Arc::new(SharedStatus::new(config.ensemble.clone(), protocol.consensus()));
     let core = ReplicaThreadState::new(
         config.clone(),
         clock,
         replica,
         status.clone(),
-        UploadedSnapshotImporter::new(snapshots.clone(), restorer.clone()),
+        UploadedSnapshotImporter::new(snapshots.clone(), factory.clone()),
     );
 
     let (disk_events, disk) = mpsc::unbounded_channel();
     let reader = log.reader();
     let log = disk::log::start(log, lock, disk_events.clone()).map_err(StartError::Thread)?;
     if let Some(interval) = config.purge_interval {
-        spawn_local(core.panic_watch.task(disk::log::purge_each(log.commands.clone(), interval)));
+        spawn_local(core.panic_watch.task(disk::log::purge_periodically(log.commands.clone(), interval)));
     }
     let data =
         disk::data::start(reader, snapshots.clone(), journal, log.commands.clone(), disk_events).map_err(StartError::Thread)?;
@@ -187,18 +193,18 @@ fn assemble(
     let detach = |ports: Vec<TcpListener>| ports.into_iter().map(TcpListener::into_std).collect::<Result<Vec<_>, _>>();
     let election_ports = detach(listen(ports.election)?).map_err(StartError::Thread)?;
     let quorum_ports = detach(ports.quorum).map_err(StartError::Thread)?;
-    let clients = Clients::new(core.clone(), four_letter_words::say);
+    let clients = Clients::new(core.clone(), four_letter_words::execute);
     let client_addresses = ports.clients.open(&clients)?;
-    spawn_local(core.panic_watch.task(answer(clients.clone(), reports)));
+    spawn_local(core.panic_watch.task(serve_activity_reports(clients.clone(), reports)));
 
     let ((to_protocol, from_replica), (to_replica, from_protocol)) = (mpsc::unbounded_channel(), mpsc::unbounded_channel());
-    let journal = DecisionLog::begin(config, status.clone(), data.commands.clone());
+    let journal = DecisionLog::start(config, status.clone(), data.commands.clone());
     let parts = ProtocolLoopParts {
         config: Config::clone(config),
         clock,
         protocol,
-        lists,
-        newest,
+        memberships,
+        latest_snapshot: newest,
         election_ports,
         quorum_ports,
         disk,
@@ -206,7 +212,7 @@ fn assemble(
         to_replica,
         log: log.commands,
         data: data.commands,
-        snapshotting: SnapshotTransfers::new(snapshots, restorer),
+        snapshot_transfers: SnapshotTransfers::new(snapshots, factory),
         status,
         journal: journal.clone(),
         panic_watch: core.panic_watch.clone(),
@@ -216,35 +222,35 @@ fn assemble(
         SpawnedLoopHandle::on_thread("zk-protocol".to_owned(), Box::new(move || Box::pin(run(parts))))
             .map_err(StartError::Thread)?
     } else {
-        SpawnedLoopHandle::of_task(&spawn_local(run(parts)))
+        SpawnedLoopHandle::from_task(&spawn_local(run(parts)))
     };
-    let turns = ReplicaLoop::new(core.clone(), clients.clone(), to_protocol, journal, ready).run(from_protocol);
-    Ok(RunningServerParts { core, turns, protocol, clients, client_addresses, threads: vec![log.handle, data.handle] })
+    let replica_loop = ReplicaLoop::new(core.clone(), clients.clone(), to_protocol, journal, ready).run(from_protocol);
+    Ok(RunningServerParts { core, replica_loop, protocol, clients, client_addresses, threads: vec![log.handle, data.handle] })
 }
 
-async fn answer(clients: Rc<Clients>, mut questions: ActivityReportRequests) {
-    while let Some(question) = questions.recv().await {
+async fn serve_activity_reports(clients: Rc<Clients>, mut requests: ActivityReportRequests) {
+    while let Some(request) = requests.recv().await {
         // Skip the report if the caller has stopped waiting.
-        if !question.is_closed() {
+        if !request.is_closed() {
             clients.count_relayed();
-            let _ = question.send(report(&clients));
+            let _ = request.send(report(&clients));
         }
     }
 }
 
 /// Transfers leadership and flushes pending replies, so that neither peers nor clients have to time out.
-async fn farewell(core: &ReplicaThreadState, clients: &Clients) {
+async fn shut_down_gracefully(core: &ReplicaThreadState, clients: &Clients) {
     if core.status().role == Role::Leader && !core.config().is_standalone() {
-        match timeout(HANDOVER, core.hand_over()).await {
+        match timeout(LEADERSHIP_TRANSFER_TIMEOUT, core.transfer_leadership()).await {
             Ok(Ok(outcome)) => info!(?outcome, "leadership transfer finished"),
             Ok(Err(_)) => {}
             Err(_) => warn!("leadership transfer timed out"),
         }
     }
     clients.stop();
-    let drained = timeout(DRAIN, async {
+    let drained = timeout(DRAIN_TIMEOUT, async {
         while !clients.is_drained() {
-            sleep(DRAIN_LOOK).await;
+            sleep(DRAIN_POLL_INTERVAL).await;
         }
     });
     if drained.await.is_err() {

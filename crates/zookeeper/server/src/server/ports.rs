@@ -4,7 +4,7 @@ use crate::admin::{self, HttpServiceKind};
 use crate::clients::{self, Clients};
 use crate::config::Config;
 use crate::error::StartError;
-use crate::net::address::{ReservedPort, listen, take_in_time};
+use crate::net::address::{ReservedPort, bind_with_retry, listen};
 use runtime::task::spawn_local;
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -25,16 +25,17 @@ pub(super) struct Ports {
 
 impl Ports {
     pub(super) async fn bind(config: &Config) -> Result<Ports, StartError> {
-        let clients = ReservedClientHttpPorts::take(config)?;
+        let clients = ReservedClientHttpPorts::bind(config)?;
         if config.is_standalone() {
             return Ok(Ports { election: Vec::new(), quorum: Vec::new(), clients });
         }
-        let me = config.own_server().ok_or(StartError::NotAServer { id: config.id })?;
-        let places = |port: fn(&QuorumAndElectionAddress) -> _| me.addresses.iter().map(port).collect::<Vec<_>>();
-        let take = async |places: Vec<_>| take_in_time(&places, config.quorum_listen_on_all_ips, config.port_attempts).await;
+        let me = config.own_server().ok_or(StartError::NotAMember { id: config.id })?;
+        let endpoints = |port: fn(&QuorumAndElectionAddress) -> _| me.addresses.iter().map(port).collect::<Vec<_>>();
+        let bind =
+            async |endpoints: Vec<_>| bind_with_retry(&endpoints, config.quorum_listen_on_all_ips, config.bind_attempts).await;
         Ok(Ports {
-            election: take(places(QuorumAndElectionAddress::election)).await?,
-            quorum: listen(take(places(QuorumAndElectionAddress::quorum)).await?)?,
+            election: bind(endpoints(QuorumAndElectionAddress::election)).await?,
+            quorum: listen(bind(endpoints(QuorumAndElectionAddress::quorum)).await?)?,
             clients,
         })
     }
@@ -51,18 +52,18 @@ pub(super) struct ReservedClientHttpPorts {
 
 impl ReservedClientHttpPorts {
     /// Binds the configured ports.
-    fn take(config: &Config) -> Result<ReservedClientHttpPorts, StartError> {
-        let take = |address: Option<SocketAddr>| address.map(ReservedPort::new).transpose();
-        let admin = match take(config.admin_address) {
+    fn bind(config: &Config) -> Result<ReservedClientHttpPorts, StartError> {
+        let bind = |address: Option<SocketAddr>| address.map(ReservedPort::new).transpose();
+        let admin = match bind(config.admin_address) {
             // Java ensemble members also continue without the admin server.
             Err(error) if !config.is_standalone() => {
                 warn!(%error, "admin server disabled: failed to bind its port");
                 None
             }
-            taken => taken?,
+            result => result?,
         };
-        let (clients, secure_clients) = (take(config.client_address)?, take(config.secure_client_address)?);
-        Ok(ReservedClientHttpPorts { clients, secure_clients, admin, metrics: take(config.metrics_address)? })
+        let (clients, secure_clients) = (bind(config.client_address)?, bind(config.secure_client_address)?);
+        Ok(ReservedClientHttpPorts { clients, secure_clients, admin, metrics: bind(config.metrics_address)? })
     }
 
     /// Starts serving on the ports, and returns the bound client addresses. Must run on a [`tokio::task::LocalSet`].
@@ -85,12 +86,12 @@ mod tests {
     use zookeeper_wire::config::Server;
 
     #[test]
-    fn only_a_server_that_stands_alone_needs_its_admin_port() {
+    fn admin_port_conflict_is_fatal_only_in_standalone_mode() {
         let other = Listener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         let mut config = Config::new("unused");
         config.admin_address = Some(other.local_addr().unwrap());
-        assert!(ReservedClientHttpPorts::take(&config).is_err());
+        assert!(ReservedClientHttpPorts::bind(&config).is_err());
         config.ensemble.servers.insert(config.me(), Server { addresses: Vec::new(), observer: false, client: None });
-        assert!(ReservedClientHttpPorts::take(&config).is_ok_and(|ports| ports.admin.is_none()));
+        assert!(ReservedClientHttpPorts::bind(&config).is_ok_and(|ports| ports.admin.is_none()));
     }
 }

@@ -11,28 +11,28 @@ use std::sync::Mutex;
 pub(crate) struct LinkStates(Mutex<SmallMap<(NodeId, LinkKind), LinkState>>);
 
 impl LinkStates {
-    pub(crate) fn stands(&self, peer: NodeId, link: LinkKind) {
+    pub(crate) fn mark_up(&self, peer: NodeId, link: LinkKind) {
         lock(&self.0).insert((peer, link), LinkState::Up);
     }
 
     /// Records a lost connection or a failed attempt.
-    pub(crate) fn is_gone(&self, peer: NodeId, link: LinkKind, how: LinkLoss) {
-        let state = if how == LinkLoss::Refused { LinkState::Refused } else { LinkState::Lost };
+    pub(crate) fn mark_down(&self, peer: NodeId, link: LinkKind, loss: LinkLoss) {
+        let state = if loss == LinkLoss::Refused { LinkState::Refused } else { LinkState::Lost };
         lock(&self.0).insert((peer, link), state);
     }
 
     /// The combined state of a peer's connections: `Up` if any of them is.
-    pub(crate) fn to(&self, peer: NodeId) -> LinkState {
-        let known = lock(&self.0);
-        let of_peer: Vec<LinkState> = known.iter().filter(|((id, _), _)| *id == peer).map(|(_, &state)| state).collect();
-        if of_peer.contains(&LinkState::Up) { LinkState::Up } else { of_peer.into_iter().max().unwrap_or(LinkState::New) }
+    pub(crate) fn state_of(&self, peer: NodeId) -> LinkState {
+        let links = lock(&self.0);
+        let states: Vec<LinkState> = links.iter().filter(|((id, _), _)| *id == peer).map(|(_, &state)| state).collect();
+        if states.contains(&LinkState::Up) { LinkState::Up } else { states.into_iter().max().unwrap_or(LinkState::New) }
     }
 
     /// The combined state of every peer that was ever connected or dialed.
     pub(crate) fn all(&self) -> Vec<(NodeId, LinkState)> {
         let mut peers: Vec<NodeId> = lock(&self.0).keys().map(|&(peer, _)| peer).collect();
         peers.dedup();
-        peers.into_iter().map(|peer| (peer, self.to(peer))).collect()
+        peers.into_iter().map(|peer| (peer, self.state_of(peer))).collect()
     }
 }
 
@@ -41,16 +41,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_server_is_there_as_long_as_a_connection_stands() {
+    fn peer_is_up_while_any_connection_is() {
         let links = LinkStates::default();
-        let (one, other) = (NodeId(1), NodeId(2));
-        assert_eq!(links.to(one), LinkState::New);
-        links.stands(one, LinkKind::Election);
-        links.stands(one, LinkKind::Quorum);
-        links.is_gone(one, LinkKind::Quorum, LinkLoss::Lost);
-        links.is_gone(other, LinkKind::Election, LinkLoss::Refused);
-        assert_eq!(links.all(), [(one, LinkState::Up), (other, LinkState::Refused)]);
-        links.is_gone(one, LinkKind::Election, LinkLoss::Lost);
-        assert_eq!(links.to(one), LinkState::Lost);
+        let (first, second) = (NodeId(1), NodeId(2));
+        assert_eq!(links.state_of(first), LinkState::New);
+        links.mark_up(first, LinkKind::Election);
+        links.mark_up(first, LinkKind::Quorum);
+        links.mark_down(first, LinkKind::Quorum, LinkLoss::Lost);
+        links.mark_down(second, LinkKind::Election, LinkLoss::Refused);
+        assert_eq!(links.all(), [(first, LinkState::Up), (second, LinkState::Refused)]);
+        links.mark_down(first, LinkKind::Election, LinkLoss::Lost);
+        assert_eq!(links.state_of(first), LinkState::Lost);
     }
 }

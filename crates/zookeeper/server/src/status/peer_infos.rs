@@ -10,25 +10,25 @@ use zookeeper_wire::config::Ensemble;
 
 /// The latest information that each peer sent about itself. It is kept when the peer disconnects.
 #[derive(Default)]
-pub(crate) struct PeerImplementationTable(Mutex<SmallMap<NodeId, PeerImplementationAndLists>>);
+pub(crate) struct PeerImplementationTable(Mutex<SmallMap<NodeId, PeerInfo>>);
 
-struct PeerImplementationAndLists {
+struct PeerInfo {
     is_quorate: bool,
-    lists: Vec<Ensemble>,
+    memberships: Vec<Ensemble>,
 }
 
 impl PeerImplementationTable {
     /// Records the information in a peer's notification.
-    pub(crate) fn hear(&self, peer: NodeId, is_quorate: bool, lists: Vec<Ensemble>) {
-        lock(&self.0).insert(peer, PeerImplementationAndLists { is_quorate, lists });
+    pub(crate) fn record(&self, peer: NodeId, is_quorate: bool, memberships: Vec<Ensemble>) {
+        lock(&self.0).insert(peer, PeerInfo { is_quorate, memberships });
     }
 
     /// The memberships that the peer last reported.
-    pub(crate) fn lists_of(&self, peer: NodeId) -> Vec<Ensemble> {
-        lock(&self.0).get(&peer).map(|said| said.lists.clone()).unwrap_or_default()
+    pub(crate) fn memberships_of(&self, peer: NodeId) -> Vec<Ensemble> {
+        lock(&self.0).get(&peer).map(|info| info.memberships.clone()).unwrap_or_default()
     }
 
     pub(super) fn is_quorate(&self, peer: NodeId) -> Option<bool> {
-        lock(&self.0).get(&peer).map(|said| said.is_quorate)
+        lock(&self.0).get(&peer).map(|info| info.is_quorate)
     }
 }

@@ -16,32 +16,32 @@ pub(crate) struct Standalone {
     pub(crate) admin: SocketAddr,
     pub(crate) metrics: SocketAddr,
     server: Option<Server>,
-    _folder: TempDir,
+    _dir: TempDir,
 }
 
 impl Standalone {
-    pub(crate) fn start(set: impl FnOnce(&mut Config)) -> Standalone {
-        let folder = tempdir().expect("create temp dir");
+    pub(crate) fn start(configure: impl FnOnce(&mut Config)) -> Standalone {
+        let dir = tempdir().expect("create temp dir");
         let [clients, admin, metrics] = [(); 3].map(|()| SocketAddr::from((Ipv4Addr::LOCALHOST, free_port())));
-        let mut config = Config::new(folder.path());
+        let mut config = Config::new(dir.path());
         config.client_address = Some(clients);
         config.admin_address = Some(admin);
         config.metrics_address = Some(metrics);
         config.threads = NonZeroUsize::new(3).expect("non-zero");
-        set(&mut config);
+        configure(&mut config);
         let server = block_on(Server::start(config)).expect("start the server");
         assert!(block_on(server.ready()), "the server exited before it was ready");
-        let standalone = Standalone { clients, admin, metrics, server: Some(server), _folder: folder };
+        let standalone = Standalone { clients, admin, metrics, server: Some(server), _dir: dir };
         assert!(standalone.word("srvr").contains("Mode: standalone"));
         standalone
     }
 
     pub(crate) fn word(&self, word: &str) -> String {
-        ask(self.clients, word.as_bytes())
+        round_trip(self.clients, word.as_bytes())
     }
 
     pub(crate) fn get(address: SocketAddr, path: &str) -> String {
-        ask(address, format!("GET {path} HTTP/1.1\r\nHost: here\r\nConnection: close\r\n\r\n").as_bytes())
+        round_trip(address, format!("GET {path} HTTP/1.1\r\nHost: here\r\nConnection: close\r\n\r\n").as_bytes())
     }
 }
 
@@ -54,13 +54,13 @@ impl Drop for Standalone {
     }
 }
 
-pub(crate) fn ask(address: SocketAddr, question: &[u8]) -> String {
+pub(crate) fn round_trip(address: SocketAddr, request: &[u8]) -> String {
     let mut stream = TcpStream::connect(address).expect("connect");
     stream.set_read_timeout(Some(Duration::from_secs(10))).expect("set read timeout");
-    stream.write_all(question).expect("send request");
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).expect("read response to EOF");
-    answer
+    stream.write_all(request).expect("send request");
+    let mut response = String::new();
+    stream.read_to_string(&mut response).expect("read response to EOF");
+    response
 }
 
 /// A client with a session.
@@ -76,7 +76,7 @@ impl Client {
         loop {
             assert!(Instant::now() < deadline, "timed out opening a session");
             if let Ok(mut client) = TcpStream::connect(address).map(|stream| Client { stream, session: 0 })
-                && client.greet()
+                && client.handshake()
             {
                 return client;
             }
@@ -84,7 +84,7 @@ impl Client {
         }
     }
 
-    fn greet(&mut self) -> bool {
+    fn handshake(&mut self) -> bool {
         self.stream.set_read_timeout(Some(Duration::from_secs(10))).expect("set read timeout");
         let mut bytes = BytesMut::new();
         let password = Bytes::from_static(&[0; 16]);
@@ -97,15 +97,15 @@ impl Client {
             read_only: Some(false),
         };
         request.encode(&mut bytes);
-        let answer = self.stream.write_all(&bytes).ok().and_then(|()| self.frame());
-        let welcome = answer.and_then(|answer| ConnectResponse::decode(&answer.into()).ok());
-        self.session = welcome.as_ref().map_or(0, |welcome| welcome.session);
-        welcome.is_some()
+        let reply = self.stream.write_all(&bytes).ok().and_then(|()| self.frame());
+        let response = reply.and_then(|reply| ConnectResponse::decode(&reply.into()).ok());
+        self.session = response.as_ref().map_or(0, |response| response.session);
+        response.is_some()
     }
 
-    pub(crate) fn send(&mut self, call: &RequestWithHeader) {
+    pub(crate) fn send(&mut self, request: &RequestWithHeader) {
         let mut bytes = BytesMut::new();
-        call.encode(&mut bytes);
+        request.encode(&mut bytes);
         self.stream.write_all(&bytes).expect("send request");
     }
 

@@ -3,19 +3,19 @@
 //! The file is extended sparsely, following Java's padding rule (FilePadding). Zeros are also physically written a short distance
 //! ahead of the records, so most syncs write no metadata. The header is durable before the first record is written.
 
-use super::mark::{self, MARK, SECTOR};
-use super::record::{HEAD, OVERHEAD, RECORD_HEAD, encode, head};
-use crate::directory::{create_anew, log_path, sync_folder};
+use super::mark::{self, MARK_BYTES, SECTOR};
+use super::record::{FILE_HEADER_BYTES, OVERHEAD, RECORD_HEADER_BYTES, encode, file_header};
+use crate::directory::{log_path, recreate_file, sync_version_dir};
 use crate::options::Options;
 use consensus::{Entry, Position};
 use std::sync::Arc;
-use storage::{Disk, DiskOperation, Fault, File, fault};
+use storage::{Disk, DiskError, DiskOperation, File, disk_error};
 
 /// The file is extended when the records come within this many bytes of its end (FilePadding).
-const CLOSE: u64 = 4096;
+const PADDING_THRESHOLD: u64 = 4096;
 
 /// Maximum write buffer capacity retained between batches.
-const BUFFER_KEPT: usize = 4 << 20;
+const BUFFER_RETAINED_BYTES_MAX: usize = 4 << 20;
 
 /// The writer of the current log file.
 pub(super) struct Appender {
@@ -34,7 +34,7 @@ pub(super) struct Appender {
     length: u64,
     zeroed: u64,
     /// End offset of the last sync mark, or 0.
-    marked: u64,
+    mark_end: u64,
 }
 
 /// The position and byte range of a record.
@@ -47,28 +47,28 @@ pub(super) struct WrittenRecord {
 
 impl Appender {
     /// Creates the file whose first record will be `first`, and syncs its header.
-    pub(super) fn begin(disk: &Disk, options: Options, first: Position) -> Result<Appender, Fault> {
+    pub(super) fn create(disk: &Disk, options: Options, first: Position) -> Result<Appender, DiskError> {
         let number = first.zxid();
         let path = log_path(number);
         // A file with this name may remain from a truncation before its first record.
-        let file = create_anew(disk, &path)?;
-        file.write_at(0, &head()).map_err(fault(disk, DiskOperation::Write, &path))?;
+        let file = recreate_file(disk, &path)?;
+        file.write_at(0, &file_header()).map_err(disk_error(disk, DiskOperation::Write, &path))?;
         let mut appender = Appender {
             disk: disk.clone(),
             options,
             number,
             file: Arc::new(file),
-            written: HEAD,
+            written: FILE_HEADER_BYTES,
             buffer: Vec::new(),
             pending: Vec::new(),
-            synced: HEAD,
-            length: HEAD,
-            zeroed: HEAD,
-            marked: 0,
+            synced: FILE_HEADER_BYTES,
+            length: FILE_HEADER_BYTES,
+            zeroed: FILE_HEADER_BYTES,
+            mark_end: 0,
         };
-        appender.lengthen(HEAD)?;
-        appender.file.sync().map_err(fault(disk, DiskOperation::Sync, &path))?;
-        sync_folder(disk)?;
+        appender.preallocate(FILE_HEADER_BYTES)?;
+        appender.file.sync().map_err(disk_error(disk, DiskOperation::Sync, &path))?;
+        sync_version_dir(disk)?;
         Ok(appender)
     }
 
@@ -94,56 +94,56 @@ impl Appender {
     }
 
     /// Writes all buffered records in one call and returns their locations.
-    pub(super) fn flush(&mut self) -> Result<Vec<WrittenRecord>, Fault> {
+    pub(super) fn flush(&mut self) -> Result<Vec<WrittenRecord>, DiskError> {
         if self.pending.is_empty() {
             return Ok(Vec::new());
         }
         let end = self.end();
-        self.lengthen(end)?;
+        self.preallocate(end)?;
         // The length field after the last record must read as zero. Zeroing the sync mark's sector now saves a write.
-        let room = mark::place(end) + SECTOR;
-        let mut zeros = end;
-        if room > self.zeroed {
-            zeros = room.next_multiple_of(self.options.step_bytes.max(SECTOR)).min(self.length.max(room));
-        } else if self.marked > end && self.marked - (MARK as u64) < end + RECORD_HEAD as u64 {
-            zeros = self.marked;
+        let reserved_end = mark::offset_after(end) + SECTOR;
+        let mut zero_end = end;
+        if reserved_end > self.zeroed {
+            zero_end = reserved_end.next_multiple_of(self.options.zero_fill_bytes.max(SECTOR)).min(self.length.max(reserved_end));
+        } else if self.mark_end > end && self.mark_end - (MARK_BYTES as u64) < end + RECORD_HEADER_BYTES as u64 {
+            zero_end = self.mark_end;
         }
-        self.buffer.resize((zeros - self.written) as usize, 0);
-        self.file.write_at(self.written, &self.buffer).map_err(self.fault(DiskOperation::Write))?;
-        self.zeroed = self.zeroed.max(zeros);
-        self.length = self.length.max(zeros);
+        self.buffer.resize((zero_end - self.written) as usize, 0);
+        self.file.write_at(self.written, &self.buffer).map_err(self.file_error(DiskOperation::Write))?;
+        self.zeroed = self.zeroed.max(zero_end);
+        self.length = self.length.max(zero_end);
         self.written = end;
         self.buffer.clear();
-        self.buffer.shrink_to(BUFFER_KEPT);
+        self.buffer.shrink_to(BUFFER_RETAINED_BYTES_MAX);
         Ok(std::mem::take(&mut self.pending))
     }
 
     /// Syncs the written records, then writes a sync mark after them.
-    pub(super) fn sync(&mut self) -> Result<(), Fault> {
+    pub(super) fn sync(&mut self) -> Result<(), DiskError> {
         debug_assert!(self.pending.is_empty(), "flush before sync");
         if self.synced == self.written {
             return Ok(());
         }
         self.sync_file()?;
         self.synced = self.written;
-        let place = mark::place(self.written);
+        let mark_offset = mark::offset_after(self.written);
         let mark = mark::encode(self.number, self.written);
-        self.marked = place + MARK as u64;
-        self.file.write_at(place, &mark).map_err(self.fault(DiskOperation::Write))
+        self.mark_end = mark_offset + MARK_BYTES as u64;
+        self.file.write_at(mark_offset, &mark).map_err(self.file_error(DiskOperation::Write))
     }
 
     /// Syncs the final sync mark. The records must already be durable.
-    pub(super) fn end_file(self) -> Result<(), Fault> {
+    pub(super) fn close(self) -> Result<(), DiskError> {
         self.sync_file()
     }
 
-    fn sync_file(&self) -> Result<(), Fault> {
-        self.file.sync().map_err(self.fault(DiskOperation::Sync))
+    fn sync_file(&self) -> Result<(), DiskError> {
+        self.file.sync().map_err(self.file_error(DiskOperation::Sync))
     }
 
     /// Like [`disk_error`], but formats the path lazily because this is on the write path.
-    fn fault(&self, action: DiskOperation) -> impl FnOnce(std::io::Error) -> Fault {
-        move |error| fault(&self.disk, action, &log_path(self.number))(error)
+    fn file_error(&self, operation: DiskOperation) -> impl FnOnce(std::io::Error) -> DiskError {
+        move |error| disk_error(&self.disk, operation, &log_path(self.number))(error)
     }
 
     fn end(&self) -> u64 {
@@ -151,10 +151,10 @@ impl Appender {
     }
 
     /// Extends the file if `end` is within the padding threshold of its length.
-    fn lengthen(&mut self, end: u64) -> Result<(), Fault> {
-        let length = padded(end, self.length, self.options.preallocate_bytes);
+    fn preallocate(&mut self, end: u64) -> Result<(), DiskError> {
+        let length = padded_length(end, self.length, self.options.preallocate_bytes);
         if length > self.length {
-            self.file.write_at(length - 1, &[0]).map_err(self.fault(DiskOperation::Write))?;
+            self.file.write_at(length - 1, &[0]).map_err(self.file_error(DiskOperation::Write))?;
             self.length = length;
         }
         Ok(())
@@ -162,8 +162,8 @@ impl Appender {
 }
 
 /// The padded length of a file whose records end at `end` (FilePadding.calculateFileSizeWithPadding).
-fn padded(end: u64, length: u64, step: u64) -> u64 {
-    if step == 0 || end + CLOSE < length {
+fn padded_length(end: u64, length: u64, step: u64) -> u64 {
+    if step == 0 || end + PADDING_THRESHOLD < length {
         length
     } else if end > length {
         (end + step) / step * step
@@ -177,12 +177,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_is_as_long_as_javas() {
+    fn padding_matches_java() {
         const STEP: u64 = 64 << 20;
-        assert_eq!(padded(HEAD, HEAD, STEP), 67_108_880);
-        assert_eq!(padded(67_108_880 - 4097, 67_108_880, STEP), 67_108_880);
-        assert_eq!(padded(67_108_880 - 4096, 67_108_880, STEP), 2 * STEP + 16);
-        assert_eq!(padded(67_108_881, 67_108_880, STEP), 2 * STEP);
-        assert_eq!(padded(100, 50, 0), 50);
+        assert_eq!(padded_length(FILE_HEADER_BYTES, FILE_HEADER_BYTES, STEP), 67_108_880);
+        assert_eq!(padded_length(67_108_880 - 4097, 67_108_880, STEP), 67_108_880);
+        assert_eq!(padded_length(67_108_880 - 4096, 67_108_880, STEP), 2 * STEP + 16);
+        assert_eq!(padded_length(67_108_881, 67_108_880, STEP), 2 * STEP);
+        assert_eq!(padded_length(100, 50, 0), 50);
     }
 }

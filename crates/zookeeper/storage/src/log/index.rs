@@ -1,6 +1,6 @@
 //! A sparse in-memory index from transactions to their offsets in the files.
 
-use super::record::HEAD;
+use super::record::FILE_HEADER_BYTES;
 use consensus::{Position, SmallMap};
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -56,7 +56,7 @@ impl<F> Index<F> {
 
     /// Makes a file available to readers, replacing any file with the same number.
     pub(super) fn add_file(&mut self, number: u64, file: Arc<F>) {
-        self.files.insert(number, FileWithWrittenEnd { file, end: HEAD });
+        self.files.insert(number, FileWithWrittenEnd { file, end: FILE_HEADER_BYTES });
     }
 
     /// Indexes a record appended to the last file.
@@ -74,7 +74,7 @@ impl<F> Index<F> {
     }
 
     /// Drops the files before `number`. The log then starts after `base`.
-    pub(super) fn cut(&mut self, number: u64, base: Position) {
+    pub(super) fn compact(&mut self, number: u64, base: Position) {
         self.base = base;
         self.files.retain(|&other, _| other >= number);
         while self.points.front().is_some_and(|point| point.file < number) {
@@ -108,11 +108,11 @@ impl<F> Index<F> {
     /// the result has no gap.
     pub(super) fn plan(&self, first: Position) -> Vec<LogFileRange<F>> {
         let Some(start) = self.before(first).filter(|_| first >= self.base) else { return Vec::new() };
-        let stretch = |(&number, held): (&u64, &FileWithWrittenEnd<F>)| {
-            let offset = if number == start.file { start.offset } else { HEAD };
-            LogFileRange { number, file: Arc::clone(&held.file), offset, end: held.end }
+        let range = |(&number, indexed): (&u64, &FileWithWrittenEnd<F>)| {
+            let offset = if number == start.file { start.offset } else { FILE_HEADER_BYTES };
+            LogFileRange { number, file: Arc::clone(&indexed.file), offset, end: indexed.end }
         };
-        self.files.range(start.file..).map(stretch).collect()
+        self.files.range(start.file..).map(range).collect()
     }
 }
 
@@ -130,7 +130,7 @@ mod tests {
         for number in [1, 11, 21] {
             index.add_file(number, Arc::new(()));
             for record in 0..10 {
-                let offset = HEAD + record * 10_240;
+                let offset = FILE_HEADER_BYTES + record * 10_240;
                 index.append(at(number + record), number, offset, offset + 10_240);
             }
         }
@@ -138,11 +138,11 @@ mod tests {
     }
 
     fn plan(index: &Index<()>, first: u64) -> Vec<(u64, u64)> {
-        index.plan(at(first)).iter().map(|stretch| (stretch.number, stretch.offset)).collect()
+        index.plan(at(first)).iter().map(|range| (range.number, range.offset)).collect()
     }
 
     #[test]
-    fn a_plan_begins_at_or_before_what_is_wanted() {
+    fn plan_starts_at_or_before_requested_entry() {
         let index = index();
         assert_eq!(plan(&index, 0), [(1, 16), (11, 16), (21, 16)]);
         assert_eq!(plan(&index, 4), [(1, 16 + 2 * 10_240), (11, 16), (21, 16)]);
@@ -151,9 +151,9 @@ mod tests {
     }
 
     #[test]
-    fn what_was_cut_is_not_planned_for() {
+    fn plan_excludes_removed_files() {
         let mut index = index();
-        index.cut(11, at(10));
+        index.compact(11, at(10));
         assert_eq!(plan(&index, 10), [(11, 16), (21, 16)]);
         // Some entries after index 4 were compacted.
         assert_eq!(plan(&index, 4), []);

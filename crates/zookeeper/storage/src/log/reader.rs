@@ -7,7 +7,7 @@ use bytes::Bytes;
 use consensus::{Entry, EntryKind, Position};
 use std::io;
 use std::sync::{Arc, Mutex};
-use storage::{Disk, DiskOperation, Fault, ReadBuffer};
+use storage::{Disk, DiskError, DiskOperation, ReadBuffer};
 
 /// Read buffer size, enough to cover the distance between two index points.
 const WINDOW: usize = 2 * POINT_BYTES as usize;
@@ -47,22 +47,29 @@ impl LogReader {
     /// # Errors
     ///
     /// Fails on an I/O error or a corrupt record ([`io::ErrorKind::InvalidData`]).
-    pub fn read(&self, first: u64, last: u64, budget: usize) -> Result<Vec<Entry>, Fault> {
+    pub fn read(&self, first: u64, last: u64, budget: usize) -> Result<Vec<Entry>, DiskError> {
         let (first, last) = (Position::from_zxid(first), Position::from_zxid(last));
         let plan = self.index.lock().expect("index lock poisoned").plan(first);
-        let mut found =
-            EntryCollector { first, last, entries: Vec::new(), newest: None, progress: false, left: budget, full: false };
+        let mut collector = EntryCollector {
+            first,
+            last,
+            entries: Vec::new(),
+            newest: None,
+            progress: false,
+            remaining_bytes: budget,
+            full: false,
+        };
         // The planned records are never overwritten, so the result reflects the log at planning time.
-        for stretch in &plan {
-            found.read(stretch).map_err(|source| {
-                let path = self.disk.describe(&log_path(stretch.number));
-                Fault { action: DiskOperation::Read, path, source }
+        for range in &plan {
+            collector.read(range).map_err(|source| {
+                let path = self.disk.describe(&log_path(range.number));
+                DiskError { operation: DiskOperation::Read, path, source }
             })?;
-            if found.full {
+            if collector.full {
                 break;
             }
         }
-        Ok(found.entries)
+        Ok(collector.entries)
     }
 }
 
@@ -75,26 +82,25 @@ struct EntryCollector {
     newest: Option<Position>,
     /// Whether an entry after `first` has been collected.
     progress: bool,
-    left: usize,
+    remaining_bytes: usize,
     full: bool,
 }
 
 impl EntryCollector {
-    fn read(&mut self, stretch: &LogFileRange) -> io::Result<()> {
-        let mut window = ReadBuffer::of(&stretch.file, WINDOW);
-        let mut offset = stretch.offset;
-        while offset < stretch.end && !self.full {
-            let record = record::at(&mut window, offset, stretch.end, Position::ZERO)?;
-            let record = record.ok_or_else(|| {
-                io::Error::new(io::ErrorKind::InvalidData, format!("corrupt record at byte {offset}"))
-            })?;
+    fn read(&mut self, range: &LogFileRange) -> io::Result<()> {
+        let mut window = ReadBuffer::with_capacity(&range.file, WINDOW);
+        let mut offset = range.offset;
+        while offset < range.end && !self.full {
+            let record = record::read_at(&mut window, offset, range.end, Position::ZERO)?;
+            let record =
+                record.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, format!("corrupt record at byte {offset}")))?;
             offset += record.size();
-            self.take(record.position, record.payload);
+            self.push(record.position, record.payload);
         }
         Ok(())
     }
 
-    fn take(&mut self, position: Position, payload: &[u8]) {
+    fn push(&mut self, position: Position, payload: &[u8]) {
         // Java may have logged a transaction twice.
         if self.newest.is_some_and(|newest| position <= newest) {
             return;
@@ -107,11 +113,11 @@ impl EntryCollector {
         if position <= self.first {
             // Keep only the last such entry. It anchors the result and does not count against the budget.
             self.entries.clear();
-        } else if payload.len() > self.left && self.progress {
+        } else if payload.len() > self.remaining_bytes && self.progress {
             self.full = true;
             return;
         } else {
-            self.left = self.left.saturating_sub(payload.len());
+            self.remaining_bytes = self.remaining_bytes.saturating_sub(payload.len());
             self.progress = true;
         }
         self.entries.push(entry(position, payload));

@@ -16,31 +16,31 @@ use simd_adler32::adler32;
 use std::io;
 use storage::{File, ReadBuffer};
 
-pub(super) const HEAD: u64 = 16;
+pub(super) const FILE_HEADER_BYTES: u64 = 16;
 
 /// Size of a record's header and terminator.
 pub(super) const OVERHEAD: usize = 13;
 
 /// Size of the checksum and length fields.
-pub(super) const RECORD_HEAD: usize = 12;
+pub(super) const RECORD_HEADER_BYTES: usize = 12;
 
 /// The record terminator.
-const END: u8 = b'B';
+const TERMINATOR: u8 = b'B';
 
 /// Size above which a record's terminator is checked before the record is read.
-const LONG: u64 = 64 << 10;
+const LARGE_RECORD_BYTES: u64 = 64 << 10;
 
 /// Minimum payload size: a transaction header without a body.
 const PAYLOAD_MIN: usize = 32;
 
 /// Size of the digest that may follow a transaction.
-const DIGEST: usize = 12;
+const DIGEST_BYTES: usize = 12;
 
 /// Offset of the end of the zxid within a record.
-const UPTO_ZXID: usize = RECORD_HEAD + 20;
+const ZXID_END: usize = RECORD_HEADER_BYTES + 20;
 
 const MAGIC: [u8; 8] = *b"ZKLG\0\0\0\x02";
-const OURS: [u8; 8] = *b"Quorate\0";
+const QUORATE_DBID: [u8; 8] = *b"Quorate\0";
 
 /// The program that wrote a file.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -52,22 +52,22 @@ pub(super) enum WrittenBy {
 }
 
 /// The file header that Quorate writes.
-pub(super) fn head() -> [u8; HEAD as usize] {
-    let mut head = [0; HEAD as usize];
-    head[..8].copy_from_slice(&MAGIC);
-    head[8..].copy_from_slice(&OURS);
-    head
+pub(super) fn file_header() -> [u8; FILE_HEADER_BYTES as usize] {
+    let mut file_header = [0; FILE_HEADER_BYTES as usize];
+    file_header[..8].copy_from_slice(&MAGIC);
+    file_header[8..].copy_from_slice(&QUORATE_DBID);
+    file_header
 }
 
 /// Identifies the writer from a file header. Returns `None` if the header is invalid.
-pub(super) fn author(head: &[u8]) -> Option<WrittenBy> {
-    let dbid = head.strip_prefix(&MAGIC)?.get(..8)?;
-    Some(if dbid == OURS { WrittenBy::Quorate } else { WrittenBy::Other })
+pub(super) fn written_by(header: &[u8]) -> Option<WrittenBy> {
+    let dbid = header.strip_prefix(&MAGIC)?.get(..8)?;
+    Some(if dbid == QUORATE_DBID { WrittenBy::Quorate } else { WrittenBy::Other })
 }
 
 /// Returns the header's version if it is unsupported. Version 0 indicates a torn header instead.
-pub(super) fn foreign_version(head: &[u8]) -> Option<i32> {
-    let version = head.strip_prefix(b"ZKLG")?.first_chunk().map(|bytes| i32::from_be_bytes(*bytes))?;
+pub(super) fn unsupported_version(header: &[u8]) -> Option<i32> {
+    let version = header.strip_prefix(b"ZKLG")?.first_chunk().map(|bytes| i32::from_be_bytes(*bytes))?;
     (version != 2 && version != 0).then_some(version)
 }
 
@@ -76,7 +76,7 @@ pub(super) fn encode(buffer: &mut Vec<u8>, payload: &[u8]) {
     buffer.extend_from_slice(&u64::from(adler32(&payload)).to_be_bytes());
     buffer.extend_from_slice(&(payload.len() as u32).to_be_bytes());
     buffer.extend_from_slice(payload);
-    buffer.push(END);
+    buffer.push(TERMINATOR);
 }
 
 /// Extracts the zxid from a payload. Returns `None` if the payload is too short.
@@ -86,14 +86,14 @@ pub(super) fn position(payload: &[u8]) -> Option<Position> {
 }
 
 /// Whether a payload is an error transaction, which changes no state.
-pub(super) fn is_refusal(payload: &[u8]) -> bool {
+pub(super) fn is_error_txn(payload: &[u8]) -> bool {
     payload.get(28..PAYLOAD_MIN) == Some(&(-1i32).to_be_bytes())
 }
 
 /// Whether two payloads are the same transaction, ignoring the trailing digest that only some Java servers log.
-pub(super) fn is_same(one: &[u8], other: &[u8]) -> bool {
-    let (short, long) = if one.len() <= other.len() { (one, other) } else { (other, one) };
-    long.strip_prefix(short).is_some_and(|digest| matches!(digest.len(), 0 | DIGEST))
+pub(super) fn is_same_txn(left: &[u8], right: &[u8]) -> bool {
+    let (short, long) = if left.len() <= right.len() { (left, right) } else { (right, left) };
+    long.strip_prefix(short).is_some_and(|digest| matches!(digest.len(), 0 | DIGEST_BYTES))
 }
 
 /// A complete record.
@@ -112,26 +112,26 @@ impl Record<'_> {
 
 /// Reads the record at `offset`, if it is valid, ends within `length` and has a zxid above `floor`. When scanning unknown bytes,
 /// `floor` rejects candidates cheaply.
-pub(super) fn at<'a>(
+pub(super) fn read_at<'a>(
     window: &'a mut ReadBuffer<'_>,
     offset: u64,
     length: u64,
     floor: Position,
 ) -> io::Result<Option<Record<'a>>> {
-    let head = window.at(offset, UPTO_ZXID)?;
-    let Some(size) = plausible(head, floor).filter(|&size| offset + size <= length) else { return Ok(None) };
+    let header = window.at(offset, ZXID_END)?;
+    let Some(size) = plausible_size(header, floor).filter(|&size| offset + size <= length) else { return Ok(None) };
     // A sync mark resembles the header of a 5 MB record. Checking the terminator first avoids that read.
-    if size > LONG && window.byte(offset + size - 1)? != Some(END) {
+    if size > LARGE_RECORD_BYTES && window.byte(offset + size - 1)? != Some(TERMINATOR) {
         return Ok(None);
     }
     let record = window.at(offset, size as usize)?;
     // The file may have shrunk since its length was read.
-    let (Some((head, rest)), true) = (record.split_at_checked(RECORD_HEAD), record.len() as u64 == size) else {
+    let (Some((header, rest)), true) = (record.split_at_checked(RECORD_HEADER_BYTES), record.len() as u64 == size) else {
         return Ok(None);
     };
     let (payload, end) = rest.split_at(rest.len() - 1);
-    let sum = u64::from(adler32(&payload)).to_be_bytes();
-    if end != [END] || head[..8] != sum {
+    let checksum = u64::from(adler32(&payload)).to_be_bytes();
+    if end != [TERMINATOR] || header[..8] != checksum {
         return Ok(None);
     }
     Ok(position(payload).map(|position| Record { position, payload }))
@@ -139,18 +139,19 @@ pub(super) fn at<'a>(
 
 /// Whether the bytes at `offset` have a length field and a matching terminator. If [`read_at`] still rejects the record, Java
 /// treats it as corrupt, whereas a record without a terminator is a torn write (`FileTxnIterator.next`).
-pub(super) fn has_end(file: &File, offset: u64, length: u64) -> io::Result<bool> {
-    let mut window = ReadBuffer::of(file, RECORD_HEAD);
-    let payload = window.at(offset, RECORD_HEAD)?.get(8..).and_then(|bytes| bytes.try_into().ok()).map_or(0, i32::from_be_bytes);
-    let end = offset + RECORD_HEAD as u64 + u64::try_from(payload).unwrap_or(0);
-    Ok(payload > 0 && end < length && window.byte(end)? == Some(END))
+pub(super) fn has_terminator(file: &File, offset: u64, length: u64) -> io::Result<bool> {
+    let mut window = ReadBuffer::with_capacity(file, RECORD_HEADER_BYTES);
+    let payload =
+        window.at(offset, RECORD_HEADER_BYTES)?.get(8..).and_then(|bytes| bytes.try_into().ok()).map_or(0, i32::from_be_bytes);
+    let end = offset + RECORD_HEADER_BYTES as u64 + u64::try_from(payload).unwrap_or(0);
+    Ok(payload > 0 && end < length && window.byte(end)? == Some(TERMINATOR))
 }
 
 /// Returns the record size if `header` is plausible.
-fn plausible(head: &[u8], floor: Position) -> Option<u64> {
-    let length = u32::from_be_bytes(head.get(8..12)?.try_into().ok()?) as usize;
-    let zxid = u64::from_be_bytes(head.get(24..32)?.try_into().ok()?);
-    let possible = head[..4] == [0; 4] && (PAYLOAD_MIN..=i32::MAX as usize).contains(&length);
+fn plausible_size(header: &[u8], floor: Position) -> Option<u64> {
+    let length = u32::from_be_bytes(header.get(8..12)?.try_into().ok()?) as usize;
+    let zxid = u64::from_be_bytes(header.get(24..32)?.try_into().ok()?);
+    let possible = header[..4] == [0; 4] && (PAYLOAD_MIN..=i32::MAX as usize).contains(&length);
     (possible && Position::from_zxid(zxid) > floor).then_some((OVERHEAD + length) as u64)
 }
 
@@ -159,10 +160,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_head_is_javas_but_for_the_dbid() {
-        assert_eq!(author(&head()), Some(WrittenBy::Quorate));
-        assert_eq!(author(b"ZKLG\0\0\0\x02\0\0\0\0\0\0\0\0"), Some(WrittenBy::Other));
-        assert_eq!(author(b"ZKSN\0\0\0\x02\0\0\0\0\0\0\0\0"), None);
-        assert_eq!(author(b"ZKLG\0\0\0\x02\0\0\0"), None);
+    fn header_differs_from_java_only_in_dbid() {
+        assert_eq!(written_by(&file_header()), Some(WrittenBy::Quorate));
+        assert_eq!(written_by(b"ZKLG\0\0\0\x02\0\0\0\0\0\0\0\0"), Some(WrittenBy::Other));
+        assert_eq!(written_by(b"ZKSN\0\0\0\x02\0\0\0\0\0\0\0\0"), None);
+        assert_eq!(written_by(b"ZKLG\0\0\0\x02\0\0\0"), None);
     }
 }

@@ -39,19 +39,19 @@
 //! [`Options::batch_bytes`]: crate::Options::batch_bytes
 
 use super::LogFile;
-use super::evidence::{TailScan, search};
 use super::index::Index;
-use super::mark::{self, MARK};
+use super::mark::{self, MARK_BYTES};
 use super::reader::{LogReader, entry};
-use super::record::{self, HEAD, WrittenBy};
-use super::set_aside::set_unread_aside;
-use crate::directory::{self, FOLDER, log_path};
+use super::record::{self, FILE_HEADER_BYTES, WrittenBy};
+use super::set_aside::set_unreadable_aside;
+use super::tail_scan::{TailScan, scan_tail};
+use crate::directory::{self, VERSION_DIR, log_path};
 use crate::error::{LogError, Warning};
 use consensus::{Entry, Position};
 use std::collections::VecDeque;
 use std::io;
 use std::sync::{Arc, Mutex};
-use storage::{Disk, DiskOperation, Fault, File, ReadBuffer, fault, write_again, write_zeros};
+use storage::{Disk, DiskError, DiskOperation, File, ReadBuffer, disk_error, rewrite_range, write_zeros};
 
 /// Read buffer size. Most files of a frequently restarted server are smaller.
 const WINDOW: usize = 256 << 10;
@@ -72,11 +72,11 @@ pub(super) struct RecoveredLog {
 }
 
 /// A log file before recovery.
-struct FoundSegment {
+struct SegmentFile {
     number: u64,
     file: Arc<File>,
     length: u64,
-    author: Option<WrittenBy>,
+    written_by: Option<WrittenBy>,
     /// The header's format version, if it is unsupported.
     version: Option<i32>,
 }
@@ -84,11 +84,11 @@ struct FoundSegment {
 /// The end offset of a file's records, and the scan of its tail.
 struct EndOfRecords {
     offset: u64,
-    evidence: TailScan,
+    scan: TailScan,
 }
 
-pub(crate) fn any(disk: &Disk) -> Result<bool, Fault> {
-    Ok(!numbers(disk)?.is_empty())
+pub(crate) fn has_log_files(disk: &Disk) -> Result<bool, DiskError> {
+    Ok(!file_zxids(disk)?.is_empty())
 }
 
 /// Recovers the log and repairs the effects of a crash. `newest` is the newest valid one of `snapshots`.
@@ -99,54 +99,54 @@ pub(super) fn recover(
     batch_bytes: u64,
     tail_bytes: usize,
 ) -> Result<RecoveredLog, LogError> {
-    let listed = list(disk)?;
-    let first = first_read(disk, &listed, newest, tail_bytes as u64)?;
-    let mut walk = LogScanner::new(disk, snapshots, newest, tail_bytes);
+    let segments = list(disk)?;
+    let first = first_file_to_read(disk, &segments, newest, tail_bytes as u64)?;
+    let mut scanner = LogScanner::new(disk, snapshots, newest, tail_bytes);
     let (mut ends, mut warnings) = (Vec::new(), Vec::new());
     ends.resize_with(first, || None);
-    for (number, file) in listed.iter().enumerate().skip(first) {
-        let later = &listed[number + 1..];
-        match read(&mut walk, file, later, batch_bytes) {
+    for (number, file) in segments.iter().enumerate().skip(first) {
+        let later = &segments[number + 1..];
+        match read(&mut scanner, file, later, batch_bytes) {
             Ok(end) => ends.push(Some(end)),
-            Err(error @ LogError::Fault(_)) => return Err(error),
+            Err(error @ LogError::Disk(_)) => return Err(error),
             // The next file starts no later than the first transaction after the snapshot, so the snapshot covers this file. Java
             // does not even open it (FileTxnIterator.init).
             Err(error) if later.first().is_some_and(|next| next.number <= newest.zxid() + 1) => {
-                walk.restart(newest);
+                scanner.restart(newest);
                 ends.push(None);
                 warnings.push(Warning::LogSkipped(error));
             }
             Err(error) => return Err(error),
         }
     }
-    walk.finish();
-    mend(disk, &listed, &ends, &mut warnings)?;
-    let LogScanner { files, index, base, last, before, tail, .. } = walk;
+    scanner.finish();
+    repair(disk, &segments, &ends, &mut warnings)?;
+    let LogScanner { files, index, base, last, before, tail, .. } = scanner;
     Ok(RecoveredLog { files, index, base, last: last.unwrap_or(base), before, tail: tail.into(), warnings })
 }
 
 /// Returns the index of the first file to read. Files covered by the newest snapshot are needed only by lagging followers, and a
 /// follower that is far behind gets a snapshot, so only about `bytes` of them are included.
-fn first_read(disk: &Disk, listed: &[FoundSegment], newest: Position, bytes: u64) -> Result<usize, Fault> {
-    let mut first = listed.iter().rposition(|file| file.number <= newest.zxid() + 1).unwrap_or(0);
+fn first_file_to_read(disk: &Disk, segments: &[SegmentFile], newest: Position, bytes: u64) -> Result<usize, DiskError> {
+    let mut first = segments.iter().rposition(|file| file.number <= newest.zxid() + 1).unwrap_or(0);
     // Trailing files that a crash left empty will be removed, so start at a file that has records.
-    while first > 0 && first_of(disk, &listed[first..])?.is_none() {
+    while first > 0 && first_position(disk, &segments[first..])?.is_none() {
         first -= 1;
     }
-    let mut older = 0;
-    while first > 0 && older < bytes {
+    let mut older_bytes = 0;
+    while first > 0 && older_bytes < bytes {
         first -= 1;
-        let FoundSegment { number, file, .. } = &listed[first];
-        older += written(file).map_err(fault(disk, DiskOperation::Read, &log_path(*number)))?;
+        let SegmentFile { number, file, .. } = &segments[first];
+        older_bytes += allocated_bytes(file).map_err(disk_error(disk, DiskOperation::Read, &log_path(*number)))?;
     }
     Ok(first)
 }
 
 /// Size of a file, excluding holes.
-fn written(file: &File) -> io::Result<u64> {
+fn allocated_bytes(file: &File) -> io::Result<u64> {
     let (mut sum, mut at) = (0, 0);
     loop {
-        let range = file.written(at)?;
+        let range = file.next_data_range(at)?;
         if range.is_empty() {
             return Ok(sum);
         }
@@ -157,62 +157,66 @@ fn written(file: &File) -> io::Result<u64> {
 
 /// Reads a file's records and checks its tail. `later` contains the subsequent files.
 fn read(
-    walk: &mut LogScanner<'_>,
-    file: &FoundSegment,
-    later: &[FoundSegment],
+    scanner: &mut LogScanner<'_>,
+    file: &SegmentFile,
+    later: &[SegmentFile],
     batch_bytes: u64,
 ) -> Result<EndOfRecords, LogError> {
-    let disk = walk.disk;
+    let disk = scanner.disk;
     if let Some(version) = file.version {
         return Err(LogError::Version { file: disk.describe(&log_path(file.number)), version });
     }
-    let offset = walk.read(file)?;
-    let far = if file.author == Some(WrittenBy::Quorate) { offset + batch_bytes } else { offset };
-    let floor = walk.last.unwrap_or_default();
-    let evidence = search(&file.file, file.number, offset, file.length, floor, far);
-    let evidence = evidence.map_err(fault(disk, DiskOperation::Read, &log_path(file.number)))?;
-    let is_javas = file.author == Some(WrittenBy::Other);
-    let has_end = is_javas
-        && record::has_end(&file.file, offset, file.length).map_err(fault(disk, DiskOperation::Read, &log_path(file.number)))?;
-    let durable = was_durable(file, offset, far, &evidence, walk.last, first_of(disk, later)?) || has_end;
+    let offset = scanner.read(file)?;
+    let proof_offset = if file.written_by == Some(WrittenBy::Quorate) { offset + batch_bytes } else { offset };
+    let floor = scanner.last.unwrap_or_default();
+    let scan = scan_tail(&file.file, file.number, offset, file.length, floor, proof_offset);
+    let scan = scan.map_err(disk_error(disk, DiskOperation::Read, &log_path(file.number)))?;
+    let is_java_file = file.written_by == Some(WrittenBy::Other);
+    let has_terminator = is_java_file
+        && record::has_terminator(&file.file, offset, file.length).map_err(disk_error(
+            disk,
+            DiskOperation::Read,
+            &log_path(file.number),
+        ))?;
+    let durable = was_durable(file, offset, proof_offset, &scan, scanner.last, first_position(disk, later)?) || has_terminator;
     if durable {
-        return Err(LogError::Damaged { file: disk.describe(&log_path(file.number)), offset });
+        return Err(LogError::Corrupt { file: disk.describe(&log_path(file.number)), offset });
     }
-    Ok(EndOfRecords { offset, evidence })
+    Ok(EndOfRecords { offset, scan })
 }
 
-fn list(disk: &Disk) -> Result<Vec<FoundSegment>, Fault> {
-    let look = |number: u64| {
+fn list(disk: &Disk) -> Result<Vec<SegmentFile>, DiskError> {
+    let open = |number: u64| {
         let path = log_path(number);
-        let file = disk.open(&path).map_err(fault(disk, DiskOperation::Open, &path))?;
-        let length = file.len().map_err(fault(disk, DiskOperation::Read, &path))?;
-        let mut head = [0; HEAD as usize];
-        let count = file.read_at(0, &mut head).map_err(fault(disk, DiskOperation::Read, &path))?;
-        let (author, version) = (record::author(&head[..count]), record::foreign_version(&head[..count]));
-        Ok(FoundSegment { number, file: Arc::new(file), length, author, version })
+        let file = disk.open(&path).map_err(disk_error(disk, DiskOperation::Open, &path))?;
+        let length = file.len().map_err(disk_error(disk, DiskOperation::Read, &path))?;
+        let mut header = [0; FILE_HEADER_BYTES as usize];
+        let count = file.read_at(0, &mut header).map_err(disk_error(disk, DiskOperation::Read, &path))?;
+        let (written_by, version) = (record::written_by(&header[..count]), record::unsupported_version(&header[..count]));
+        Ok(SegmentFile { number, file: Arc::new(file), length, written_by, version })
     };
-    numbers(disk)?.into_iter().map(look).collect()
+    file_zxids(disk)?.into_iter().map(open).collect()
 }
 
 /// Returns the starting zxids of all log files in ascending order, including obsolete files.
-pub(super) fn numbers(disk: &Disk) -> Result<Vec<u64>, Fault> {
-    let names = disk.list(FOLDER).map_err(fault(disk, DiskOperation::List, FOLDER))?;
-    let mut numbers: Vec<u64> = names
+pub(super) fn file_zxids(disk: &Disk) -> Result<Vec<u64>, DiskError> {
+    let names = disk.list(VERSION_DIR).map_err(disk_error(disk, DiskOperation::List, VERSION_DIR))?;
+    let mut file_zxids: Vec<u64> = names
         .iter()
         .filter_map(|name| directory::log_zxid(name).filter(|number| directory::path(name) == log_path(*number)))
         // Ignore non-canonical names.
         .collect();
-    numbers.sort_unstable();
-    Ok(numbers)
+    file_zxids.sort_unstable();
+    Ok(file_zxids)
 }
 
 /// The first transaction in these files.
-fn first_of(disk: &Disk, files: &[FoundSegment]) -> Result<Option<Position>, Fault> {
-    for FoundSegment { number, file, length, author, .. } in files {
-        if author.is_some() {
-            let mut window = ReadBuffer::of(file, 1 << 10);
-            let first = record::at(&mut window, HEAD, *length, Position::ZERO);
-            if let Some(first) = first.map_err(fault(disk, DiskOperation::Read, &log_path(*number)))? {
+fn first_position(disk: &Disk, files: &[SegmentFile]) -> Result<Option<Position>, DiskError> {
+    for SegmentFile { number, file, length, written_by, .. } in files {
+        if written_by.is_some() {
+            let mut window = ReadBuffer::with_capacity(file, 1 << 10);
+            let first = record::read_at(&mut window, FILE_HEADER_BYTES, *length, Position::ZERO);
+            if let Some(first) = first.map_err(disk_error(disk, DiskOperation::Read, &log_path(*number)))? {
                 return Ok(Some(first.position));
             }
         }
@@ -222,23 +226,23 @@ fn first_of(disk: &Disk, files: &[FoundSegment]) -> Result<Option<Position>, Fau
 
 /// Whether any data after `end`, the end of the file's valid records, was once durable.
 fn was_durable(
-    file: &FoundSegment,
+    file: &SegmentFile,
     end: u64,
-    far: u64,
-    evidence: &TailScan,
+    proof_offset: u64,
+    scan: &TailScan,
     last: Option<Position>,
     next: Option<Position>,
 ) -> bool {
     match (last, next) {
-        _ if evidence.marked > end => true,
+        _ if scan.synced_end > end => true,
         // The next file continues without a gap, so nothing is lost.
         (Some(last), Some(next)) if next.zxid() <= last.zxid() + 1 => false,
         // The process that started the next file marked the end of this one. A torn write may lie between the end and the mark.
-        (_, Some(_)) if evidence.marked == end && evidence.record < mark::place(end) => false,
-        (_, Some(_)) => evidence.record > 0,
+        (_, Some(_)) if scan.synced_end == end && scan.last_record < mark::offset_after(end) => false,
+        (_, Some(_)) => scan.last_record > 0,
         // Quorate syncs the header before the first record. Java also rejects a file without a header.
-        (_, None) if file.author.is_none() => evidence.dirty > 0,
-        (_, None) => evidence.record >= far && evidence.record > 0,
+        (_, None) if file.written_by.is_none() => scan.data_end > 0,
+        (_, None) => scan.last_record >= proof_offset && scan.last_record > 0,
     }
 }
 
@@ -278,26 +282,35 @@ impl<'a> LogScanner<'a> {
     }
 
     /// Reads a file up to the first invalid record and returns that offset.
-    fn read(&mut self, listed: &FoundSegment) -> Result<u64, LogError> {
-        let FoundSegment { number, file, length, author, .. } = listed;
-        if author.is_none() {
+    fn read(&mut self, segment: &SegmentFile) -> Result<u64, LogError> {
+        let SegmentFile { number, file, length, written_by, .. } = segment;
+        if written_by.is_none() {
             return Ok(0);
         }
         let path = log_path(*number);
-        let mut window = ReadBuffer::of(file, WINDOW);
-        let mut offset = HEAD;
-        while let Some(record) =
-            record::at(&mut window, offset, *length, Position::ZERO).map_err(fault(self.disk, DiskOperation::Read, &path))?
-        {
+        let mut window = ReadBuffer::with_capacity(file, WINDOW);
+        let mut offset = FILE_HEADER_BYTES;
+        while let Some(record) = record::read_at(&mut window, offset, *length, Position::ZERO).map_err(disk_error(
+            self.disk,
+            DiskOperation::Read,
+            &path,
+        ))? {
             let end = offset + record.size();
-            self.take(record.position, record.payload, listed, offset, end)?;
+            self.replay_record(record.position, record.payload, segment, offset, end)?;
             offset = end;
         }
         Ok(offset)
     }
 
-    fn take(&mut self, position: Position, payload: &[u8], listed: &FoundSegment, offset: u64, end: u64) -> Result<(), LogError> {
-        let describe = || self.disk.describe(&log_path(listed.number));
+    fn replay_record(
+        &mut self,
+        position: Position,
+        payload: &[u8],
+        segment: &SegmentFile,
+        offset: u64,
+        end: u64,
+    ) -> Result<(), LogError> {
+        let describe = || self.disk.describe(&log_path(segment.number));
         if position == Position::ZERO {
             return Err(LogError::Inconsistent { file: describe(), offset });
         }
@@ -305,19 +318,19 @@ impl<'a> LogScanner<'a> {
         let missing = |before| Err(LogError::Missing { file: describe(), before, after: position });
         // Find the last snapshot before this transaction. If the log does not reach it, it came from a leader and covers
         // transactions that were never logged here.
-        let between = self.snapshots.partition_point(|snapshot| *snapshot < position).checked_sub(1);
-        let between = between.map(|number| self.snapshots[number]);
+        let prior_snapshot = self.snapshots.partition_point(|snapshot| *snapshot < position).checked_sub(1);
+        let prior_snapshot = prior_snapshot.map(|number| self.snapshots[number]);
         match self.last {
             // Java may log a transaction twice, and logs an error with the previous zxid for a request that it cannot parse
             // (PrepRequestProcessor.pRequestHelper). It only warns about this, both at run time and at startup.
             Some(last) if position <= last => {
-                if !record::is_refusal(payload) && !self.holds(position, payload)? {
+                if !record::is_error_txn(payload) && !self.contains(position, payload)? {
                     return Err(LogError::Inconsistent { file: describe(), offset });
                 }
             }
-            Some(last) if last.precedes_zxid(position) => match between.filter(|between| *between > last) {
-                Some(between) if between > self.newest => return missing(last),
-                Some(between) => self.restart(self.begin(between, preceding)),
+            Some(last) if last.precedes_zxid(position) => match prior_snapshot.filter(|prior_snapshot| *prior_snapshot > last) {
+                Some(prior_snapshot) if prior_snapshot > self.newest => return missing(last),
+                Some(prior_snapshot) => self.restart(self.choose_base(prior_snapshot, preceding)),
                 // The log before the oldest snapshot may have undetectable gaps.
                 None if self.snapshots.first() == Some(&position) => self.restart(preceding),
                 None => {}
@@ -328,44 +341,44 @@ impl<'a> LogScanner<'a> {
                 }
                 self.restart(preceding);
             }
-            last => match between {
-                Some(between) if between > self.newest => return missing(last.unwrap_or(self.newest)),
-                Some(between) => self.restart(self.begin(between, preceding)),
+            last => match prior_snapshot {
+                Some(prior_snapshot) if prior_snapshot > self.newest => return missing(last.unwrap_or(self.newest)),
+                Some(prior_snapshot) => self.restart(self.choose_base(prior_snapshot, preceding)),
                 None => self.restart(preceding),
             },
         }
-        self.add(position, payload, listed, offset, end);
+        self.add(position, payload, segment, offset, end);
         Ok(())
     }
 
-    fn add(&mut self, position: Position, payload: &[u8], listed: &FoundSegment, offset: u64, end: u64) {
+    fn add(&mut self, position: Position, payload: &[u8], segment: &SegmentFile, offset: u64, end: u64) {
         let mut index = self.index.lock().expect("index lock poisoned");
         match self.files.last_mut() {
-            Some(file) if file.number == listed.number => file.last = file.last.max(position),
+            Some(file) if file.number == segment.number => file.last = file.last.max(position),
             _ => {
-                let file = Arc::clone(&listed.file);
-                index.add_file(listed.number, Arc::clone(&file));
-                self.files.push(LogFile { number: listed.number, file, first: position, last: position });
+                let file = Arc::clone(&segment.file);
+                index.add_file(segment.number, Arc::clone(&file));
+                self.files.push(LogFile { number: segment.number, file, first: position, last: position });
             }
         }
         if self.last.is_some_and(|last| position <= last) {
-            index.extend(listed.number, end);
+            index.extend(segment.number, end);
             return;
         }
-        index.append(position, listed.number, offset, end);
+        index.append(position, segment.number, offset, end);
         self.last = Some(position);
         self.bytes += payload.len();
         self.tail.push_back(entry(position, payload));
         while self.bytes > self.tail_bytes {
-            let Some(gone) = self.tail.pop_front() else { break };
-            self.bytes -= gone.data.len();
-            self.before = gone.position;
+            let Some(evicted) = self.tail.pop_front() else { break };
+            self.bytes -= evicted.data.len();
+            self.before = evicted.position;
         }
     }
 
     /// Returns the base of a log that starts with the first transaction of an epoch. The preceding snapshot qualifies only if
     /// recovery uses it, because part of the log after an older snapshot may have been removed.
-    fn begin(&self, snapshot: Position, preceding: Position) -> Position {
+    fn choose_base(&self, snapshot: Position, preceding: Position) -> Position {
         if snapshot == self.newest { snapshot } else { preceding }
     }
 
@@ -386,66 +399,72 @@ impl<'a> LogScanner<'a> {
     }
 
     /// Whether the log already contains this exact transaction.
-    fn holds(&self, position: Position, payload: &[u8]) -> Result<bool, Fault> {
+    fn contains(&self, position: Position, payload: &[u8]) -> Result<bool, DiskError> {
         let reader = LogReader::new(self.disk.clone(), Arc::clone(&self.index));
         let found = reader.read(position.zxid(), position.zxid(), 0)?;
-        Ok(found.last().is_some_and(|found| found.position == position && record::is_same(&found.data, payload)))
+        Ok(found.last().is_some_and(|found| found.position == position && record::is_same_txn(&found.data, payload)))
     }
 }
 
 /// Makes the recovered records durable and erases everything else.
-fn mend(disk: &Disk, listed: &[FoundSegment], ends: &[Option<EndOfRecords>], warnings: &mut Vec<Warning>) -> Result<(), Fault> {
+fn repair(
+    disk: &Disk,
+    segments: &[SegmentFile],
+    ends: &[Option<EndOfRecords>],
+    warnings: &mut Vec<Warning>,
+) -> Result<(), DiskError> {
     // Remove trailing files that a crash left without a record, in reverse order to avoid gaps. Keep one that follows a skipped
     // file: its name proves that the skipped file is obsolete.
-    let mut count = listed.len();
-    let is_empty = |index: usize| ends[index].as_ref().is_some_and(|end| end.offset <= HEAD);
-    let tells = |index: usize| index > 0 && ends[index - 1].is_none();
-    while count > 0 && is_empty(count - 1) && !tells(count - 1) {
+    let mut count = segments.len();
+    let is_empty = |index: usize| ends[index].as_ref().is_some_and(|end| end.offset <= FILE_HEADER_BYTES);
+    let follows_skipped = |index: usize| index > 0 && ends[index - 1].is_none();
+    while count > 0 && is_empty(count - 1) && !follows_skipped(count - 1) {
         count -= 1;
-        let FoundSegment { number, file, .. } = &listed[count];
-        let (path, dirty) = (log_path(*number), ends[count].as_ref().map_or(0, |end| end.evidence.dirty));
+        let SegmentFile { number, file, .. } = &segments[count];
+        let (path, data_end) = (log_path(*number), ends[count].as_ref().map_or(0, |end| end.scan.data_end));
         // Java cannot start with a file that ends within its first transaction.
-        let aside = if dirty > HEAD { Some(set_unread_aside(disk, *number, file, dirty)?) } else { None };
+        let set_aside_dir =
+            if data_end > FILE_HEADER_BYTES { Some(set_unreadable_aside(disk, *number, file, data_end)?) } else { None };
         directory::remove(disk, &path)?;
-        directory::sync_folder(disk)?;
+        directory::sync_version_dir(disk)?;
         let file = disk.describe(&path);
-        warnings.push(match aside {
-            Some(folder) => Warning::LogSetAside { file, bytes: dirty - HEAD, folder },
+        warnings.push(match set_aside_dir {
+            Some(dir) => Warning::LogSetAside { file, bytes: data_end - FILE_HEADER_BYTES, dir },
             None => Warning::LogRemoved { file },
         });
     }
-    let last = count.checked_sub(1).map(|last| (&listed[last], &ends[last]));
-    let Some((FoundSegment { number, file, length, .. }, Some(EndOfRecords { offset, evidence }))) = last else { return Ok(()) };
+    let last = count.checked_sub(1).map(|last| (&segments[last], &ends[last]));
+    let Some((SegmentFile { number, file, length, .. }, Some(EndOfRecords { offset, scan }))) = last else { return Ok(()) };
     let path = log_path(*number);
-    let place = mark::place(*offset);
-    let at_rest = evidence.marked == *offset
-        && evidence.dirty <= place + MARK as u64
-        && is_blank(file, *offset, place).map_err(fault(disk, DiskOperation::Read, &path))?;
-    if !at_rest {
+    let mark_offset = mark::offset_after(*offset);
+    let is_clean = scan.synced_end == *offset
+        && scan.data_end <= mark_offset + MARK_BYTES as u64
+        && is_zeroed(file, *offset, mark_offset).map_err(disk_error(disk, DiskOperation::Read, &path))?;
+    if !is_clean {
         // The tail may be only a stale sync mark, which needs no warning.
-        let begins = !is_blank(file, *offset, offset + 12).map_err(fault(disk, DiskOperation::Read, &path))?;
-        if begins && evidence.dirty > offset + MARK as u64 {
-            let (file, bytes) = (disk.describe(&path), evidence.dirty - offset);
-            warnings.push(Warning::LogCut { file, offset: *offset, bytes });
+        let has_partial_record = !is_zeroed(file, *offset, offset + 12).map_err(disk_error(disk, DiskOperation::Read, &path))?;
+        if has_partial_record && scan.data_end > offset + MARK_BYTES as u64 {
+            let (file, bytes) = (disk.describe(&path), scan.data_end - offset);
+            warnings.push(Warning::LogTruncated { file, offset: *offset, bytes });
         }
         // After a process crash or failed sync, records may exist only in the page cache, marked clean. A sync persists them only
         // if they are rewritten.
-        write_again(file, evidence.marked, *offset).map_err(fault(disk, DiskOperation::Write, &path))?;
-        write_zeros(file, *offset, evidence.dirty).map_err(fault(disk, DiskOperation::Write, &path))?;
+        rewrite_range(file, scan.synced_end, *offset).map_err(disk_error(disk, DiskOperation::Write, &path))?;
+        write_zeros(file, *offset, scan.data_end).map_err(disk_error(disk, DiskOperation::Write, &path))?;
     }
-    file.sync().map_err(fault(disk, DiskOperation::Sync, &path))?;
-    directory::sync_folder(disk)?;
-    if !at_rest && place + MARK as u64 <= *length {
-        file.write_at(place, &mark::encode(*number, *offset)).map_err(fault(disk, DiskOperation::Write, &path))?;
+    file.sync().map_err(disk_error(disk, DiskOperation::Sync, &path))?;
+    directory::sync_version_dir(disk)?;
+    if !is_clean && mark_offset + MARK_BYTES as u64 <= *length {
+        file.write_at(mark_offset, &mark::encode(*number, *offset)).map_err(disk_error(disk, DiskOperation::Write, &path))?;
         // Sync the mark: once the next file exists, recovery relies on it to find the end of this one.
-        file.sync().map_err(fault(disk, DiskOperation::Sync, &path))?;
+        file.sync().map_err(disk_error(disk, DiskOperation::Sync, &path))?;
     }
     Ok(())
 }
 
 /// Whether `from..end` is all zeros. The range is shorter than two sectors.
-fn is_blank(file: &File, from: u64, place: u64) -> io::Result<bool> {
-    let mut between = vec![0; (place - from) as usize];
-    let count = file.read_at(from, &mut between)?;
-    Ok(between[..count].iter().all(|&byte| byte == 0))
+fn is_zeroed(file: &File, from: u64, end: u64) -> io::Result<bool> {
+    let mut bytes = vec![0; (end - from) as usize];
+    let count = file.read_at(from, &mut bytes)?;
+    Ok(bytes[..count].iter().all(|&byte| byte == 0))
 }

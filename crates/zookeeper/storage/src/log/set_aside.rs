@@ -10,33 +10,33 @@
 //!
 //! If the common prefix of the two histories is known, only the divergent suffix is preserved.
 
-use super::record::{self, HEAD};
+use super::record::{self, FILE_HEADER_BYTES};
 use super::truncate::{self, TruncationPoint};
 use super::{Log, LogFile};
-use crate::directory::{self, FOLDER, log_path};
+use crate::directory::{self, VERSION_DIR, log_path};
 use consensus::Position;
 use std::io;
 use std::ops::Range;
-use storage::{Disk, DiskOperation, Fault, File, ReadBuffer, fault, list_dir};
+use storage::{Disk, DiskError, DiskOperation, File, ReadBuffer, disk_error, list_dir};
 
-const NAME: &str = "quorate.set-aside";
-const WHY: &str = "why.txt";
-const COPIED: usize = 1 << 18;
+const DIR_PREFIX: &str = "quorate.set-aside";
+const README_FILE: &str = "why.txt";
+const COPY_BUFFER_BYTES: usize = 1 << 18;
 
-const ALL: &str = "Here is all that this server held when its leader's snapshot took the place of it. It may be nowhere else.\n\
+const README_FULL_STATE: &str = "Here is all that this server held when its leader's snapshot took the place of it. It may be nowhere else.\n\
     To read it, start a server that stands alone (no server.N, a free port) with this folder as dataDir; if dataLogDir was another folder, \
     what was set aside there is its dataLogDir.\nIf nobody misses anything, remove this folder.\n";
-const REST: &str = "Here are transactions that this server had logged and its leader may not have had. They may be nowhere else.\n\
+const README_TRUNCATED: &str = "Here are transactions that this server had logged and its leader may not have had. They may be nowhere else.\n\
     ZooKeeper's zkTxnLogToolkit.sh shows them.\nIf nobody misses anything, remove this folder.\n";
 
-const UNREAD: &str = "Here is the last file of this server's log as it was found at a start. No transaction in it is whole: a crash came while the \
+const README_UNREADABLE: &str = "Here is the last file of this server's log as it was found at a start. No transaction in it is whole: a crash came while the \
     first one was written, or the file was damaged.\nIf nobody misses anything, remove this folder.\n";
 
 /// Data that was set aside.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct SetAsideData {
     /// The directory that contains the data.
-    pub folder: String,
+    pub dir: String,
     /// The last preserved transaction.
     pub last: Position,
     /// The position preceding the preserved data, or zero if the entire state was preserved.
@@ -50,127 +50,132 @@ impl Log {
     }
 
     /// Sets aside all snapshots, log files and epoch files.
-    pub(super) fn set_all_aside(&mut self) -> Result<(), Fault> {
+    pub(super) fn set_all_aside(&mut self) -> Result<(), DiskError> {
         let data = self.snapshots.disk().clone();
-        let apart = data.describe("") != self.disk.describe("");
-        let folder = free(&data, self.last)?;
-        let disks = if apart { vec![&data, &self.disk] } else { vec![&data] };
+        let separate_log_dir = data.describe("") != self.disk.describe("");
+        let dir = unused_dir_name(&data, self.last)?;
+        let disks = if separate_log_dir { vec![&data, &self.disk] } else { vec![&data] };
         for disk in disks {
-            begin(disk, &folder)?;
-            for name in list_dir(disk, FOLDER)?.unwrap_or_default() {
+            prepare_dir(disk, &dir)?;
+            for name in list_dir(disk, VERSION_DIR)?.unwrap_or_default() {
                 // Temporary files are not part of the history.
                 if !name.starts_with("quorate") {
-                    let (from, to) = (directory::path(&name), format!("{folder}/{}", directory::path(&name)));
-                    disk.link(&from, &to).map_err(fault(disk, DiskOperation::Create, &to))?;
+                    let (from, to) = (directory::path(&name), format!("{dir}/{}", directory::path(&name)));
+                    disk.link(&from, &to).map_err(disk_error(disk, DiskOperation::Create, &to))?;
                 }
             }
-            end(disk, &folder, ALL)?;
+            commit_dir(disk, &dir, README_FULL_STATE)?;
         }
-        self.note(&data, &folder, Position::ZERO);
+        self.record_set_aside(&data, &dir, Position::ZERO);
         Ok(())
     }
 
     /// Sets aside the transactions following `after`, before they are truncated.
-    pub(super) fn set_rest_aside(&mut self, after: Position) -> Result<(), Fault> {
+    pub(super) fn set_suffix_aside(&mut self, after: Position) -> Result<(), DiskError> {
         let disk = self.disk.clone();
-        let folder = free(&disk, self.last)?;
-        begin(&disk, &folder)?;
+        let dir = unused_dir_name(&disk, self.last)?;
+        prepare_dir(&disk, &dir)?;
         for file in self.files.iter().filter(|file| file.last > after) {
-            let from = if file.first > after { HEAD } else { truncate::place(&disk, file, after)?.end };
-            copy_records(&disk, file, from, &folder)?;
+            let from = if file.first > after { FILE_HEADER_BYTES } else { truncate::find_point(&disk, file, after)?.end };
+            copy_records(&disk, file, from, &dir)?;
         }
-        end(&disk, &folder, REST)?;
-        self.note(&disk, &folder, after);
+        commit_dir(&disk, &dir, README_TRUNCATED)?;
+        self.record_set_aside(&disk, &dir, after);
         Ok(())
     }
 
-    fn note(&mut self, disk: &Disk, folder: &str, after: Position) {
-        self.set_aside.push(SetAsideData { folder: disk.describe(folder), last: self.last, after });
+    fn record_set_aside(&mut self, disk: &Disk, dir: &str, after: Position) {
+        self.set_aside.push(SetAsideData { dir: disk.describe(dir), last: self.last, after });
     }
 }
 
 /// Sets aside the first `length` bytes of a log file and returns the destination directory.
-pub(super) fn set_unread_aside(disk: &Disk, number: u64, file: &File, length: u64) -> Result<String, Fault> {
-    let folder = free(disk, Position::from_zxid(number))?;
-    begin(disk, &folder)?;
-    let aside = format!("{folder}/{}", log_path(number));
-    let copy = directory::create_anew(disk, &aside)?;
-    copy_bytes(disk, (number, file), 0..length, (&aside, &copy), 0)?;
-    copy.sync().map_err(fault(disk, DiskOperation::Sync, &aside))?;
-    end(disk, &folder, UNREAD)?;
-    Ok(disk.describe(&folder))
+pub(super) fn set_unreadable_aside(disk: &Disk, number: u64, file: &File, length: u64) -> Result<String, DiskError> {
+    let dir = unused_dir_name(disk, Position::from_zxid(number))?;
+    prepare_dir(disk, &dir)?;
+    let target = format!("{dir}/{}", log_path(number));
+    let copy = directory::recreate_file(disk, &target)?;
+    copy_bytes(disk, (number, file), 0..length, (&target, &copy), 0)?;
+    copy.sync().map_err(disk_error(disk, DiskOperation::Sync, &target))?;
+    commit_dir(disk, &dir, README_UNREADABLE)?;
+    Ok(disk.describe(&dir))
 }
 
 /// Returns a directory name that no completed set-aside directory has.
-fn free(disk: &Disk, last: Position) -> Result<String, Fault> {
-    let name = format!("{NAME}.{:x}", last.zxid());
-    let mut folder = name.clone();
+fn unused_dir_name(disk: &Disk, last: Position) -> Result<String, DiskError> {
+    let name = format!("{DIR_PREFIX}.{:x}", last.zxid());
+    let mut dir = name.clone();
     for number in 2.. {
-        if !list_dir(disk, &folder)?.unwrap_or_default().iter().any(|file| file == WHY) {
+        if !list_dir(disk, &dir)?.unwrap_or_default().iter().any(|file| file == README_FILE) {
             break;
         }
-        folder = format!("{name}-{number}");
+        dir = format!("{name}-{number}");
     }
-    Ok(folder)
+    Ok(dir)
 }
 
 /// Creates the directory and clears the remains of an interrupted attempt.
-fn begin(disk: &Disk, folder: &str) -> Result<(), Fault> {
-    let inner = format!("{folder}/{FOLDER}");
-    disk.create_dir(&inner).map_err(fault(disk, DiskOperation::Create, &inner))?;
+fn prepare_dir(disk: &Disk, dir: &str) -> Result<(), DiskError> {
+    let inner = format!("{dir}/{VERSION_DIR}");
+    disk.create_dir(&inner).map_err(disk_error(disk, DiskOperation::Create, &inner))?;
     for name in list_dir(disk, &inner)?.unwrap_or_default() {
         directory::remove(disk, &format!("{inner}/{name}"))?;
     }
     Ok(())
 }
 
-fn end(disk: &Disk, folder: &str, text: &str) -> Result<(), Fault> {
-    let inner = format!("{folder}/{FOLDER}");
-    disk.sync_dir(&inner).map_err(fault(disk, DiskOperation::Sync, &inner))?;
-    let why = format!("{folder}/{WHY}");
-    let file = directory::create_anew(disk, &why)?;
-    file.write_at(0, text.as_bytes()).map_err(fault(disk, DiskOperation::Write, &why))?;
-    file.sync().map_err(fault(disk, DiskOperation::Sync, &why))?;
-    disk.sync_dir(folder).map_err(fault(disk, DiskOperation::Sync, folder))?;
-    disk.sync_dir("").map_err(fault(disk, DiskOperation::Sync, ""))
+fn commit_dir(disk: &Disk, dir: &str, text: &str) -> Result<(), DiskError> {
+    let inner = format!("{dir}/{VERSION_DIR}");
+    disk.sync_dir(&inner).map_err(disk_error(disk, DiskOperation::Sync, &inner))?;
+    let readme = format!("{dir}/{README_FILE}");
+    let file = directory::recreate_file(disk, &readme)?;
+    file.write_at(0, text.as_bytes()).map_err(disk_error(disk, DiskOperation::Write, &readme))?;
+    file.sync().map_err(disk_error(disk, DiskOperation::Sync, &readme))?;
+    disk.sync_dir(dir).map_err(disk_error(disk, DiskOperation::Sync, dir))?;
+    disk.sync_dir("").map_err(disk_error(disk, DiskOperation::Sync, ""))
 }
 
 /// Copies the records starting at offset `from` to a new log file in `dir`.
-fn copy_records(disk: &Disk, file: &LogFile, from: u64, folder: &str) -> Result<(), Fault> {
+fn copy_records(disk: &Disk, file: &LogFile, from: u64, dir: &str) -> Result<(), DiskError> {
     let path = log_path(file.number);
-    let failed = |error: io::Error| fault(disk, DiskOperation::Read, &path)(error);
-    let length = file.file.len().map_err(failed)?;
+    let read_error = |error: io::Error| disk_error(disk, DiskOperation::Read, &path)(error);
+    let length = file.file.len().map_err(read_error)?;
     let mut window = ReadBuffer::new(&file.file, length);
-    let first = record::at(&mut window, from, length, Position::ZERO).map_err(failed)?;
+    let first = record::read_at(&mut window, from, length, Position::ZERO).map_err(read_error)?;
     let Some(first) = first.map(|record| record.position) else { return Ok(()) };
-    let TruncationPoint { end, .. } = truncate::place(disk, file, file.last)?;
-    let aside = format!("{folder}/{}", log_path(first.zxid()));
-    let copy = directory::create_anew(disk, &aside)?;
-    copy.write_at(0, &record::head()).map_err(fault(disk, DiskOperation::Write, &aside))?;
-    copy_bytes(disk, (file.number, &file.file), from..end, (&aside, &copy), HEAD)?;
+    let TruncationPoint { end, .. } = truncate::find_point(disk, file, file.last)?;
+    let target = format!("{dir}/{}", log_path(first.zxid()));
+    let copy = directory::recreate_file(disk, &target)?;
+    copy.write_at(0, &record::file_header()).map_err(disk_error(disk, DiskOperation::Write, &target))?;
+    copy_bytes(disk, (file.number, &file.file), from..end, (&target, &copy), FILE_HEADER_BYTES)?;
     // A length of zero ends a log.
-    copy.write_at(HEAD + end - from, &[0; 16]).map_err(fault(disk, DiskOperation::Write, &aside))?;
-    copy.sync().map_err(fault(disk, DiskOperation::Sync, &aside))
+    copy.write_at(FILE_HEADER_BYTES + end - from, &[0; 16]).map_err(disk_error(disk, DiskOperation::Write, &target))?;
+    copy.sync().map_err(disk_error(disk, DiskOperation::Sync, &target))
 }
 
 /// Copies `range` of a log file to `target_offset` in another file.
 fn copy_bytes(
     disk: &Disk,
     (number, file): (u64, &File),
-    part: Range<u64>,
+    range: Range<u64>,
     (path, copy): (&str, &File),
-    at: u64,
-) -> Result<(), Fault> {
-    let failed = |error: io::Error| fault(disk, DiskOperation::Read, &log_path(number))(error);
-    let mut buffer = vec![0; COPIED];
-    let mut offset = part.start;
-    while offset < part.end {
-        let want = usize::try_from(part.end - offset).map_or(COPIED, |left| left.min(COPIED));
-        let count = file.read_at(offset, &mut buffer[..want]).map_err(failed)?;
+    target_offset: u64,
+) -> Result<(), DiskError> {
+    let read_error = |error: io::Error| disk_error(disk, DiskOperation::Read, &log_path(number))(error);
+    let mut buffer = vec![0; COPY_BUFFER_BYTES];
+    let mut offset = range.start;
+    while offset < range.end {
+        let chunk_len =
+            usize::try_from(range.end - offset).map_or(COPY_BUFFER_BYTES, |remaining| remaining.min(COPY_BUFFER_BYTES));
+        let count = file.read_at(offset, &mut buffer[..chunk_len]).map_err(read_error)?;
         if count == 0 {
-            return Err(failed(io::ErrorKind::UnexpectedEof.into()));
+            return Err(read_error(io::ErrorKind::UnexpectedEof.into()));
         }
-        copy.write_at(at + offset - part.start, &buffer[..count]).map_err(fault(disk, DiskOperation::Write, path))?;
+        copy.write_at(target_offset + offset - range.start, &buffer[..count]).map_err(disk_error(
+            disk,
+            DiskOperation::Write,
+            path,
+        ))?;
         offset += count as u64;
     }
     Ok(())

@@ -1,7 +1,7 @@
 //! Scans the bytes after the apparent end of the records.
 
 use super::mark::{self, SECTOR};
-use super::record::{self, RECORD_HEAD};
+use super::record::{self, RECORD_HEADER_BYTES};
 use consensus::Position;
 use std::io;
 use storage::{File, ReadBuffer};
@@ -16,27 +16,34 @@ static ZEROS: [u8; STRIDE] = [0; STRIDE];
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(super) struct TailScan {
     /// The highest offset that a sync mark proves durable, or 0 if there is no mark.
-    pub(super) marked: u64,
+    pub(super) synced_end: u64,
     /// Offset of the last valid record in the tail, or 0 if there is none.
-    pub(super) record: u64,
+    pub(super) last_record: u64,
     /// End offset of the last nonzero byte, or the scan's start if there is none.
-    pub(super) dirty: u64,
+    pub(super) data_end: u64,
 }
 
 /// Scans file `number` from offset `from` for sync marks and for records after `floor`. Stops at the first record at or past
 /// `proof_offset`, which is conclusive. Skips holes, which make up most of a file's 64 MiB preallocation.
-pub(super) fn search(file: &File, number: u64, from: u64, length: u64, floor: Position, far: u64) -> io::Result<TailScan> {
-    let mut evidence = TailScan { dirty: from, ..TailScan::default() };
-    let (mut strides, mut records) = (ReadBuffer::of(file, WINDOW), ReadBuffer::of(file, STRIDE));
-    let (mut at, mut written) = (from, from..from);
+pub(super) fn scan_tail(
+    file: &File,
+    number: u64,
+    from: u64,
+    length: u64,
+    floor: Position,
+    proof_offset: u64,
+) -> io::Result<TailScan> {
+    let mut scan = TailScan { data_end: from, ..TailScan::default() };
+    let (mut strides, mut records) = (ReadBuffer::with_capacity(file, WINDOW), ReadBuffer::with_capacity(file, STRIDE));
+    let (mut at, mut data_range) = (from, from..from);
     while at < length {
-        if at >= written.end {
-            written = file.written(at)?;
-            if written.is_empty() {
+        if at >= data_range.end {
+            data_range = file.next_data_range(at)?;
+            if data_range.is_empty() {
                 break;
             }
             // A record's leading zeros may lie in a hole.
-            at = at.max(written.start.saturating_sub(SECTOR) / SECTOR * SECTOR);
+            at = at.max(data_range.start.saturating_sub(SECTOR) / SECTOR * SECTOR);
         }
         // Sync marks are sector-aligned, so they never span two strides.
         let end = (at / SECTOR * SECTOR + STRIDE as u64).min(length);
@@ -49,25 +56,25 @@ pub(super) fn search(file: &File, number: u64, from: u64, length: u64, floor: Po
         if *stride != ZEROS[..stride.len()]
             && let Some(last) = stride.iter().rposition(|&byte| byte != 0)
         {
-            evidence.dirty = at + last as u64 + 1;
+            scan.data_end = at + last as u64 + 1;
             let mut offset = 0;
             while offset < stride.len() {
-                let place = at + offset as u64;
-                if place.is_multiple_of(SECTOR)
+                let candidate = at + offset as u64;
+                if candidate.is_multiple_of(SECTOR)
                     && let Some(upto) = mark::decode(number, &stride[offset..])
                 {
-                    evidence.marked = evidence.marked.max(upto);
+                    scan.synced_end = scan.synced_end.max(upto);
                 }
-                if could_begin(&stride[offset..])
-                    && let Some(record) = record::at(&mut records, place, length, floor)?
+                if may_start_record(&stride[offset..])
+                    && let Some(record) = record::read_at(&mut records, candidate, length, floor)?
                 {
-                    evidence.record = place;
-                    if place >= far {
-                        return Ok(evidence);
+                    scan.last_record = candidate;
+                    if candidate >= proof_offset {
+                        return Ok(scan);
                     }
                     // Skip the record, so that its payload cannot be mistaken for a sync mark.
                     let end = offset as u64 + record.size();
-                    evidence.dirty = evidence.dirty.max(at + end);
+                    scan.data_end = scan.data_end.max(at + end);
                     if end > stride.len() as u64 {
                         next = at + end;
                         break;
@@ -77,19 +84,19 @@ pub(super) fn search(file: &File, number: u64, from: u64, length: u64, floor: Po
                     offset += 1;
                     if offset > last {
                         // The rest is zeros, so a record can start here only if its length field is in the next stride.
-                        offset = offset.max(stride.len().saturating_sub(RECORD_HEAD));
+                        offset = offset.max(stride.len().saturating_sub(RECORD_HEADER_BYTES));
                     }
                 }
             }
         }
         at = next;
     }
-    Ok(evidence)
+    Ok(scan)
 }
 
 /// A cheap filter for record headers: a 32-bit checksum in a 64-bit field, followed by a length.
 #[inline]
-fn could_begin(bytes: &[u8]) -> bool {
+fn may_start_record(bytes: &[u8]) -> bool {
     match bytes {
         // A header that is cut off by the end of the stride cannot be ruled out.
         [0, 0, 0, 0, rest @ ..] => rest.first_chunk() != Some(&[0; 8]),

@@ -4,13 +4,13 @@
 //! renamed into place, so a crash leaves the old file or the new one. Zeroing in place could tear and leave valid records after a
 //! gap, which recovery treats as corruption.
 
-use super::record::{self, HEAD};
+use super::record::{self, FILE_HEADER_BYTES};
 use super::{LogFile, mark};
-use crate::directory::{create_anew, log_path, sync_folder, unfinished};
+use crate::directory::{log_path, recreate_file, sync_version_dir, temp_path};
 use consensus::Position;
 use std::io;
 use std::sync::Arc;
-use storage::{Disk, DiskOperation, Fault, File, ReadBuffer, fault};
+use storage::{Disk, DiskError, DiskOperation, File, ReadBuffer, disk_error};
 
 /// The new end of a truncated file, and its last record.
 pub(super) struct TruncationPoint {
@@ -19,41 +19,48 @@ pub(super) struct TruncationPoint {
 }
 
 /// Finds the end of the last record at or before `after`. The file must contain such a record.
-pub(super) fn place(disk: &Disk, file: &LogFile, after: Position) -> Result<TruncationPoint, Fault> {
+pub(super) fn find_point(disk: &Disk, file: &LogFile, after: Position) -> Result<TruncationPoint, DiskError> {
     let path = log_path(file.number);
-    let failed = |error: io::Error| fault(disk, DiskOperation::Read, &path)(error);
-    let length = file.file.len().map_err(failed)?;
+    let read_error = |error: io::Error| disk_error(disk, DiskOperation::Read, &path)(error);
+    let length = file.file.len().map_err(read_error)?;
     let mut window = ReadBuffer::new(&file.file, length);
-    let mut cut = TruncationPoint { end: HEAD, last: Position::ZERO };
-    while let Some(record) = record::at(&mut window, cut.end, length, Position::ZERO).map_err(failed)? {
+    let mut point = TruncationPoint { end: FILE_HEADER_BYTES, last: Position::ZERO };
+    while let Some(record) = record::read_at(&mut window, point.end, length, Position::ZERO).map_err(read_error)? {
         if record.position > after {
             break;
         }
-        cut.last = cut.last.max(record.position);
-        cut.end += record.size();
+        point.last = point.last.max(record.position);
+        point.end += record.size();
     }
-    Ok(cut)
+    Ok(point)
 }
 
 /// Durably replaces a file with its first `end` bytes and returns the new handle.
-pub(super) fn rewrite(disk: &Disk, file: &LogFile, end: u64) -> Result<Arc<File>, Fault> {
-    let aside = unfinished("cut");
-    let copy = create_anew(disk, &aside)?;
+pub(super) fn rewrite(disk: &Disk, file: &LogFile, end: u64) -> Result<Arc<File>, DiskError> {
+    let temp = temp_path("cut");
+    let copy = recreate_file(disk, &temp)?;
     let mut buffer = vec![0; 1 << 18];
     let mut offset = 0;
     while offset < end {
-        let want = usize::try_from(end - offset).map_or(buffer.len(), |left| left.min(buffer.len()));
-        let count =
-            file.file.read_at(offset, &mut buffer[..want]).map_err(fault(disk, DiskOperation::Read, &log_path(file.number)))?;
+        let chunk_len = usize::try_from(end - offset).map_or(buffer.len(), |remaining| remaining.min(buffer.len()));
+        let count = file.file.read_at(offset, &mut buffer[..chunk_len]).map_err(disk_error(
+            disk,
+            DiskOperation::Read,
+            &log_path(file.number),
+        ))?;
         if count == 0 {
-            return Err(fault(disk, DiskOperation::Read, &log_path(file.number))(io::ErrorKind::UnexpectedEof.into()));
+            return Err(disk_error(disk, DiskOperation::Read, &log_path(file.number))(io::ErrorKind::UnexpectedEof.into()));
         }
-        copy.write_at(offset, &buffer[..count]).map_err(fault(disk, DiskOperation::Write, &aside))?;
+        copy.write_at(offset, &buffer[..count]).map_err(disk_error(disk, DiskOperation::Write, &temp))?;
         offset += count as u64;
     }
-    copy.write_at(mark::place(end), &mark::encode(file.number, end)).map_err(fault(disk, DiskOperation::Write, &aside))?;
-    copy.sync().map_err(fault(disk, DiskOperation::Sync, &aside))?;
-    disk.rename(&aside, &log_path(file.number)).map_err(fault(disk, DiskOperation::Rename, &aside))?;
-    sync_folder(disk)?;
+    copy.write_at(mark::offset_after(end), &mark::encode(file.number, end)).map_err(disk_error(
+        disk,
+        DiskOperation::Write,
+        &temp,
+    ))?;
+    copy.sync().map_err(disk_error(disk, DiskOperation::Sync, &temp))?;
+    disk.rename(&temp, &log_path(file.number)).map_err(disk_error(disk, DiskOperation::Rename, &temp))?;
+    sync_version_dir(disk)?;
     Ok(Arc::new(copy))
 }

@@ -2,14 +2,14 @@
 
 use super::SnapshotError;
 use super::catalog::CatalogEntry;
-use super::outline::BodyScanner;
-use super::seal::{DIGEST, HEAD, RunningChecksum, TAIL_MAX};
-use super::source::{DecompressingReader, nonsense};
+use super::scanner::BodyScanner;
+use super::seal::{DIGEST_BYTES, HEADER, RunningChecksum, TRAILER_BYTES_MAX};
+use super::source::{DecompressingReader, is_corruption};
 use bytes::Bytes;
 use std::io;
-use storage::{DiskOperation, fault};
+use storage::{DiskOperation, disk_error};
 
-const CHUNK: usize = 256 << 10;
+const CHUNK_BYTES: usize = 256 << 10;
 
 /// The purpose for which a snapshot is read.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -22,61 +22,61 @@ pub(super) enum ReadPurpose {
 
 /// Reads a snapshot in chunks. The checksums come last, so the data is verified only once `None` is returned.
 pub struct SnapshotReader {
-    named: CatalogEntry,
-    reader: ReadPurpose,
+    entry: CatalogEntry,
+    purpose: ReadPurpose,
     source: DecompressingReader,
     /// Number of uncompressed bytes read.
     offset: u64,
-    sum: RunningChecksum,
-    outline: BodyScanner,
+    checksum: RunningChecksum,
+    scanner: BodyScanner,
     state: State,
 }
 
 enum State {
-    Head,
+    Header,
     Body,
-    Digest([u8; DIGEST]),
+    Digest([u8; DIGEST_BYTES]),
     Done,
 }
 
 impl SnapshotReader {
-    pub(super) fn open(named: CatalogEntry, reader: ReadPurpose) -> Result<SnapshotReader, SnapshotError> {
-        let CatalogEntry { disk, path, packing, position } = &named;
+    pub(super) fn open(entry: CatalogEntry, purpose: ReadPurpose) -> Result<SnapshotReader, SnapshotError> {
+        let CatalogEntry { disk, path, compression, position } = &entry;
         let file = match disk.open(path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Err(SnapshotError::NoSuch { position: *position }),
-            opened => opened.map_err(fault(disk, DiskOperation::Open, path))?,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Err(SnapshotError::NotFound { position: *position }),
+            opened => opened.map_err(disk_error(disk, DiskOperation::Open, path))?,
         };
-        let source = DecompressingReader::new(file, *packing);
+        let source = DecompressingReader::new(file, *compression);
         Ok(SnapshotReader {
-            named,
-            reader,
+            entry,
+            purpose,
             source,
             offset: 0,
-            sum: RunningChecksum::new(),
-            outline: BodyScanner::new(),
-            state: State::Head,
+            checksum: RunningChecksum::new(),
+            scanner: BodyScanner::new(),
+            state: State::Header,
         })
     }
 
     /// Returns the next chunk, or `None` after all checksums have been verified.
     pub fn next_chunk(&mut self) -> Result<Option<Bytes>, SnapshotError> {
-        if let State::Head = self.state {
-            let head = self.fill(HEAD.len())?;
-            if head != HEAD {
+        if let State::Header = self.state {
+            let header = self.fill(HEADER.len())?;
+            if header != HEADER {
                 // Like Java, check only the magic. The checksum covers the rest of the header.
-                if head.len() < HEAD.len() || head[..4] != HEAD[..4] {
-                    return Err(self.damaged(0, "a snapshot header"));
+                if header.len() < HEADER.len() || header[..4] != HEADER[..4] {
+                    return Err(self.corruption_error(0, "a snapshot header"));
                 }
             }
-            self.sum.add(&head);
-            self.offset = HEAD.len() as u64;
+            self.checksum.update(&header);
+            self.offset = HEADER.len() as u64;
             self.state = State::Body;
-            if self.reader == ReadPurpose::Machine {
-                return Ok(Some(Bytes::copy_from_slice(&self.named.position.zxid().to_be_bytes())));
+            if self.purpose == ReadPurpose::Machine {
+                return Ok(Some(Bytes::copy_from_slice(&self.entry.position.zxid().to_be_bytes())));
             }
         }
         match self.state {
-            State::Head | State::Body => self.body().map(Some),
+            State::Header | State::Body => self.body().map(Some),
             State::Digest(digest) => {
                 self.state = State::Done;
                 Ok(Some(Bytes::copy_from_slice(&digest)))
@@ -87,40 +87,44 @@ impl SnapshotReader {
 
     /// Returns the next chunk of the body, and verifies the trailer after the last one.
     fn body(&mut self) -> Result<Bytes, SnapshotError> {
-        let mut piece = self.fill(CHUNK)?;
-        if piece.is_empty() {
-            return Err(self.damaged(self.offset, "more data"));
+        let mut chunk = self.fill(CHUNK_BYTES)?;
+        if chunk.is_empty() {
+            return Err(self.corruption_error(self.offset, "more data"));
         }
-        let taken = self.outline.take(&piece).map_err(|wrong| self.damaged(HEAD.len() as u64 + wrong.offset, wrong.expected))?;
-        self.sum.add(&piece[..taken]);
-        self.offset += taken as u64;
-        if self.outline.whole() {
-            let mut tail = piece.split_off(taken);
-            tail.extend(self.fill(TAIL_MAX)?);
-            let sum = std::mem::replace(&mut self.sum, RunningChecksum::new());
-            let digest = sum.check(&tail).map_err(|(offset, expected)| self.damaged(self.offset + offset, expected))?;
+        let consumed = self
+            .scanner
+            .feed(&chunk)
+            .map_err(|error| self.corruption_error(HEADER.len() as u64 + error.offset, error.expected))?;
+        self.checksum.update(&chunk[..consumed]);
+        self.offset += consumed as u64;
+        if self.scanner.is_complete() {
+            let mut trailer = chunk.split_off(consumed);
+            trailer.extend(self.fill(TRAILER_BYTES_MAX)?);
+            let checksum = std::mem::replace(&mut self.checksum, RunningChecksum::new());
+            let digest =
+                checksum.check(&trailer).map_err(|(offset, expected)| self.corruption_error(self.offset + offset, expected))?;
             self.state = match digest {
-                Some(digest) if self.reader == ReadPurpose::Machine => State::Digest(digest),
+                Some(digest) if self.purpose == ReadPurpose::Machine => State::Digest(digest),
                 _ => State::Done,
             };
         }
-        Ok(Bytes::from(piece))
+        Ok(Bytes::from(chunk))
     }
 
     /// Reads `length` bytes, or fewer at EOF.
-    fn fill(&mut self, most: usize) -> Result<Vec<u8>, SnapshotError> {
-        let mut buffer = vec![0; most];
+    fn fill(&mut self, length: usize) -> Result<Vec<u8>, SnapshotError> {
+        let mut buffer = vec![0; length];
         match self.source.fill(&mut buffer) {
             Ok(count) => {
                 buffer.truncate(count);
                 Ok(buffer)
             }
-            Err(error) if nonsense(&error) => Err(self.damaged(self.offset, "valid compressed data")),
-            Err(error) => Err(fault(&self.named.disk, DiskOperation::Read, &self.named.path)(error).into()),
+            Err(error) if is_corruption(&error) => Err(self.corruption_error(self.offset, "valid compressed data")),
+            Err(error) => Err(disk_error(&self.entry.disk, DiskOperation::Read, &self.entry.path)(error).into()),
         }
     }
 
-    fn damaged(&self, offset: u64, expected: &'static str) -> SnapshotError {
-        SnapshotError::Damaged { file: self.named.disk.describe(&self.named.path), offset, expected }
+    fn corruption_error(&self, offset: u64, expected: &'static str) -> SnapshotError {
+        SnapshotError::Corrupt { file: self.entry.disk.describe(&self.entry.path), offset, expected }
     }
 }

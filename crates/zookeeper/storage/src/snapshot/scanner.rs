@@ -48,7 +48,7 @@ impl NextField {
 }
 
 /// Size of the ACL key and stat that follow a node's data.
-const NODE_REST: u64 = 8 + 60;
+const NODE_TRAILER_BYTES: u64 = 8 + 60;
 
 /// An incremental scanner for the end of a snapshot body.
 pub(super) struct BodyScanner {
@@ -57,7 +57,7 @@ pub(super) struct BodyScanner {
     skip: u64,
     /// A partially received field.
     field: [u8; 8],
-    have: usize,
+    buffered: usize,
     /// Number of ACL lists left; `acls` is the number of entries left in the current list.
     lists: u32,
     acls: u32,
@@ -66,33 +66,33 @@ pub(super) struct BodyScanner {
 
 impl BodyScanner {
     pub(super) fn new() -> BodyScanner {
-        BodyScanner { next: NextField::SessionCount, skip: 0, field: [0; 8], have: 0, lists: 0, acls: 0, offset: 0 }
+        BodyScanner { next: NextField::SessionCount, skip: 0, field: [0; 8], buffered: 0, lists: 0, acls: 0, offset: 0 }
     }
 
     /// Whether the end of the body has been reached.
-    pub(super) fn whole(&self) -> bool {
+    pub(super) fn is_complete(&self) -> bool {
         self.next == NextField::End
     }
 
     /// Scans `bytes` and returns how many belong to the body: all of them, unless the body ends there.
-    pub(super) fn take(&mut self, bytes: &[u8]) -> Result<usize, FormatError> {
+    pub(super) fn feed(&mut self, bytes: &[u8]) -> Result<usize, FormatError> {
         let mut at = 0;
-        while !self.whole() {
+        while !self.is_complete() {
             let skipped = usize::try_from(self.skip).map_or(bytes.len() - at, |skip| skip.min(bytes.len() - at));
             self.skip -= skipped as u64;
             at += skipped;
-            let want = self.next.size();
-            let part = (want - self.have).min(bytes.len() - at);
+            let field_size = self.next.size();
+            let part = (field_size - self.buffered).min(bytes.len() - at);
             if self.skip == 0 {
-                self.field[self.have..self.have + part].copy_from_slice(&bytes[at..at + part]);
-                self.have += part;
+                self.field[self.buffered..self.buffered + part].copy_from_slice(&bytes[at..at + part]);
+                self.buffered += part;
                 at += part;
             }
-            if self.skip > 0 || self.have < want {
+            if self.skip > 0 || self.buffered < field_size {
                 break;
             }
-            self.have = 0;
-            self.step().map_err(|expected| FormatError { offset: self.offset + at as u64 - want as u64, expected })?;
+            self.buffered = 0;
+            self.step().map_err(|expected| FormatError { offset: self.offset + at as u64 - field_size as u64, expected })?;
         }
         self.offset += at as u64;
         Ok(at)
@@ -111,12 +111,12 @@ impl BodyScanner {
             }
             NextField::AclCount => {
                 self.lists = count.ok_or("the number of ACL lists")?;
-                self.list()
+                self.next_list()
             }
             NextField::AclKey => NextField::AclLength,
             NextField::AclLength => {
                 self.acls = count.ok_or("the number of ACLs")?;
-                self.acl()
+                self.next_acl()
             }
             NextField::Permissions => NextField::Scheme,
             NextField::Scheme => {
@@ -125,7 +125,7 @@ impl BodyScanner {
             }
             NextField::Id => {
                 self.skip = length.ok_or("the length of an ACL's id")?;
-                self.acl()
+                self.next_acl()
             }
             NextField::PathLength => match count.ok_or("the length of a path")? {
                 1 => NextField::ShortPath,
@@ -137,7 +137,7 @@ impl BodyScanner {
             NextField::ShortPath if self.field[0] == b'/' => NextField::End,
             NextField::ShortPath => return Err("a path"),
             NextField::Data => {
-                self.skip = NODE_REST + length.ok_or("the length of a node's data")?;
+                self.skip = NODE_TRAILER_BYTES + length.ok_or("the length of a node's data")?;
                 NextField::PathLength
             }
             NextField::End => NextField::End,
@@ -145,23 +145,23 @@ impl BodyScanner {
         Ok(())
     }
 
-    fn list(&mut self) -> NextField {
+    fn next_list(&mut self) -> NextField {
         match self.lists.checked_sub(1) {
-            Some(left) => {
-                self.lists = left;
+            Some(remaining) => {
+                self.lists = remaining;
                 NextField::AclKey
             }
             None => NextField::PathLength,
         }
     }
 
-    fn acl(&mut self) -> NextField {
+    fn next_acl(&mut self) -> NextField {
         match self.acls.checked_sub(1) {
-            Some(left) => {
-                self.acls = left;
+            Some(remaining) => {
+                self.acls = remaining;
                 NextField::Permissions
             }
-            None => self.list(),
+            None => self.next_list(),
         }
     }
 }
@@ -198,34 +198,34 @@ mod tests {
     }
 
     #[test]
-    fn the_end_is_found_however_the_bytes_arrive() {
+    fn finds_end_for_any_chunk_size() {
         let body = body();
-        let mut followed = body.clone();
-        followed.extend(b"what follows");
-        for size in 1..=followed.len() {
-            let mut outline = BodyScanner::new();
-            let mut taken = 0;
-            for piece in followed.chunks(size) {
-                taken += outline.take(piece).unwrap();
+        let mut with_trailer = body.clone();
+        with_trailer.extend(b"what follows");
+        for size in 1..=with_trailer.len() {
+            let mut scanner = BodyScanner::new();
+            let mut consumed = 0;
+            for chunk in with_trailer.chunks(size) {
+                consumed += scanner.feed(chunk).unwrap();
             }
-            assert!(outline.whole());
-            assert_eq!(taken, body.len(), "chunks of {size} bytes");
+            assert!(scanner.is_complete());
+            assert_eq!(consumed, body.len(), "chunks of {size} bytes");
         }
-        let mut outline = BodyScanner::new();
-        assert_eq!(outline.take(&body[..body.len() - 1]).unwrap(), body.len() - 1);
-        assert!(!outline.whole());
+        let mut scanner = BodyScanner::new();
+        assert_eq!(scanner.feed(&body[..body.len() - 1]).unwrap(), body.len() - 1);
+        assert!(!scanner.is_complete());
     }
 
     #[test]
-    fn a_length_below_none_is_refused_by_its_place() {
+    fn invalid_length_is_reported_with_offset() {
         let mut body = body();
-        let place = body.len() - 5 - 68 - 4;
-        body[place] = 0x80;
-        let wrong = BodyScanner::new().take(&body).unwrap_err();
-        assert_eq!(wrong, FormatError { offset: place as u64, expected: "the length of a node's data" });
+        let offset = body.len() - 5 - 68 - 4;
+        body[offset] = 0x80;
+        let error = BodyScanner::new().feed(&body).unwrap_err();
+        assert_eq!(error, FormatError { offset: offset as u64, expected: "the length of a node's data" });
         // The error must not depend on chunk boundaries.
-        let mut outline = BodyScanner::new();
-        let again = body.chunks(1).find_map(|piece| outline.take(piece).err());
-        assert_eq!(again, Some(wrong));
+        let mut scanner = BodyScanner::new();
+        let bytewise_error = body.chunks(1).find_map(|chunk| scanner.feed(chunk).err());
+        assert_eq!(bytewise_error, Some(error));
     }
 }

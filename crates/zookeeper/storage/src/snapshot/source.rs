@@ -7,7 +7,7 @@ use storage::File;
 
 /// The magic of a snappy-java stream. Two version fields complete the header.
 const SNAPPY_MAGIC: [u8; 8] = [0x82, b'S', b'N', b'A', b'P', b'P', b'Y', 0];
-const SNAPPY_HEAD: usize = 16;
+const SNAPPY_HEADER_BYTES: usize = 16;
 
 /// Maximum snappy block size. Java writes 32 KiB blocks.
 const BLOCK_MAX: usize = 64 << 20;
@@ -20,14 +20,17 @@ pub(super) enum DecompressingReader {
 }
 
 impl DecompressingReader {
-    pub(super) fn new(file: File, packing: SnapshotCompression) -> DecompressingReader {
+    pub(super) fn new(file: File, compression: SnapshotCompression) -> DecompressingReader {
         let file = FileReader { file, offset: 0 };
-        match packing {
+        match compression {
             SnapshotCompression::Plain => DecompressingReader::Plain(file),
             SnapshotCompression::Gzip => DecompressingReader::Gzip(Box::new(MultiGzDecoder::new(BufReader::new(file)))),
-            SnapshotCompression::Snappy => {
-                DecompressingReader::Snappy(SnappyDecoder { inner: BufReader::new(file), begun: false, block: Vec::new(), at: 0 })
-            }
+            SnapshotCompression::Snappy => DecompressingReader::Snappy(SnappyDecoder {
+                inner: BufReader::new(file),
+                seen_header: false,
+                block: Vec::new(),
+                position: 0,
+            }),
         }
     }
 
@@ -53,7 +56,7 @@ impl DecompressingReader {
 }
 
 /// Whether `error` indicates malformed data rather than a disk failure.
-pub(super) fn nonsense(error: &io::Error) -> bool {
+pub(super) fn is_corruption(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::InvalidData | io::ErrorKind::InvalidInput | io::ErrorKind::UnexpectedEof)
 }
 
@@ -75,41 +78,41 @@ impl Read for FileReader {
 /// big-endian). Concatenated streams have further headers between blocks.
 pub(super) struct SnappyDecoder<R> {
     inner: R,
-    begun: bool,
+    seen_header: bool,
     block: Vec<u8>,
-    at: usize,
+    position: usize,
 }
 
 impl<R: Read> SnappyDecoder<R> {
     /// Decompresses the next block. Returns `false` at EOF.
-    fn next(&mut self) -> io::Result<bool> {
-        let wrong = |what: &str| io::Error::new(io::ErrorKind::InvalidData, what.to_owned());
-        let mut head = [0; SNAPPY_HEAD];
+    fn next_block(&mut self) -> io::Result<bool> {
+        let invalid = |message: &str| io::Error::new(io::ErrorKind::InvalidData, message.to_owned());
+        let mut header = [0; SNAPPY_HEADER_BYTES];
         loop {
             let mut length = [0; 4];
-            if !fill_or_end(&mut self.inner, &mut length)? {
-                return if self.begun { Ok(false) } else { Err(wrong("empty snappy stream")) };
+            if !read_exact_or_eof(&mut self.inner, &mut length)? {
+                return if self.seen_header { Ok(false) } else { Err(invalid("empty snappy stream")) };
             }
             if length == SNAPPY_MAGIC[..4] {
-                head[..4].copy_from_slice(&length);
-                self.inner.read_exact(&mut head[4..])?;
-                if head[..8] != SNAPPY_MAGIC {
-                    return Err(wrong("invalid snappy stream header"));
+                header[..4].copy_from_slice(&length);
+                self.inner.read_exact(&mut header[4..])?;
+                if header[..8] != SNAPPY_MAGIC {
+                    return Err(invalid("invalid snappy stream header"));
                 }
-                self.begun = true;
+                self.seen_header = true;
                 continue;
             }
             let length = u32::from_be_bytes(length) as usize;
-            if !self.begun || length > BLOCK_MAX {
-                return Err(wrong("invalid snappy block"));
+            if !self.seen_header || length > BLOCK_MAX {
+                return Err(invalid("invalid snappy block"));
             }
-            let mut packed = Vec::new();
-            let read = (&mut self.inner).take(length as u64).read_to_end(&mut packed)?;
-            if read < length || snap::raw::decompress_len(&packed).map_err(|error| wrong(&error.to_string()))? > BLOCK_MAX {
-                return Err(wrong("truncated or oversized snappy block"));
+            let mut compressed = Vec::new();
+            let read = (&mut self.inner).take(length as u64).read_to_end(&mut compressed)?;
+            if read < length || snap::raw::decompress_len(&compressed).map_err(|error| invalid(&error.to_string()))? > BLOCK_MAX {
+                return Err(invalid("truncated or oversized snappy block"));
             }
-            self.block = snap::raw::Decoder::new().decompress_vec(&packed).map_err(|error| wrong(&error.to_string()))?;
-            self.at = 0;
+            self.block = snap::raw::Decoder::new().decompress_vec(&compressed).map_err(|error| invalid(&error.to_string()))?;
+            self.position = 0;
             if !self.block.is_empty() {
                 return Ok(true);
             }
@@ -119,18 +122,18 @@ impl<R: Read> SnappyDecoder<R> {
 
 impl<R: Read> Read for SnappyDecoder<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        if self.at == self.block.len() && !self.next()? {
+        if self.position == self.block.len() && !self.next_block()? {
             return Ok(0);
         }
-        let count = buffer.len().min(self.block.len() - self.at);
-        buffer[..count].copy_from_slice(&self.block[self.at..self.at + count]);
-        self.at += count;
+        let count = buffer.len().min(self.block.len() - self.position);
+        buffer[..count].copy_from_slice(&self.block[self.position..self.position + count]);
+        self.position += count;
         Ok(count)
     }
 }
 
 /// Fills `buffer`. Returns `false` on EOF before the first byte.
-fn fill_or_end(inner: &mut impl Read, buffer: &mut [u8]) -> io::Result<bool> {
+fn read_exact_or_eof(inner: &mut impl Read, buffer: &mut [u8]) -> io::Result<bool> {
     let mut done = 0;
     while done < buffer.len() {
         match inner.read(&mut buffer[done..])? {

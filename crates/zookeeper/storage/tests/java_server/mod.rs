@@ -27,10 +27,10 @@ pub(crate) struct Java {
 
 impl Java {
     pub(crate) fn find(bundle: &str) -> Option<Java> {
-        let (java, folder) = (peer("java/bin/java")?, peer(bundle)?);
-        let jars = fs::read_to_string(folder.join("classpath")).expect("read classpath");
-        let classpath: Vec<String> = jars.lines().map(|jar| folder.join(jar).display().to_string()).collect();
-        Some(Java { java, classpath: classpath.join(":"), archive: folder.join("classes.jsa") })
+        let (java, dir) = (peer("java/bin/java")?, peer(bundle)?);
+        let jars = fs::read_to_string(dir.join("classpath")).expect("read classpath");
+        let classpath: Vec<String> = jars.lines().map(|jar| dir.join(jar).display().to_string()).collect();
+        Some(Java { java, classpath: classpath.join(":"), archive: dir.join("classes.jsa") })
     }
 
     fn command(&self, class: &str) -> Command {
@@ -41,7 +41,7 @@ impl Java {
     }
 
     /// Runs a tool and returns its stdout.
-    pub(crate) fn print(&self, class: &str, arguments: &[&str]) -> String {
+    pub(crate) fn run_tool(&self, class: &str, arguments: &[&str]) -> String {
         let output = self.command(class).args(arguments).output().expect("run java");
         let text = String::from_utf8_lossy(&output.stdout).into_owned();
         assert!(output.status.success(), "{class}: {text}\n{}", String::from_utf8_lossy(&output.stderr));
@@ -57,13 +57,13 @@ impl Java {
             data.display()
         );
         lines.iter().for_each(|line| config += &format!("{line}\n"));
-        let place = data.with_extension("cfg");
-        fs::write(&place, config).expect("write zoo.cfg");
+        let config_path = data.with_extension("cfg");
+        fs::write(&config_path, config).expect("write zoo.cfg");
         let log = data.with_extension("log");
         let output = File::create(&log).expect("create log file");
         let child = self
             .command("org.apache.zookeeper.server.quorum.QuorumPeerMain")
-            .arg(place)
+            .arg(config_path)
             .stdin(Stdio::null())
             .stdout(output.try_clone().expect("clone log file handle"))
             .stderr(output)
@@ -86,20 +86,20 @@ pub(crate) struct Server<'a> {
 impl Server<'_> {
     fn wait_serving(&mut self) {
         let start = Instant::now();
-        while !self.say("srvr").is_some_and(|answer| answer.contains("Mode:")) {
-            let ended = self.child.try_wait().expect("poll server process").is_some();
-            assert!(!ended && start.elapsed() < Duration::from_secs(60), "server did not become ready:\n{}", self.log());
+        while !self.four_letter_word("srvr").is_some_and(|response| response.contains("Mode:")) {
+            let exited = self.child.try_wait().expect("poll server process").is_some();
+            assert!(!exited && start.elapsed() < Duration::from_secs(60), "server did not become ready:\n{}", self.log());
             std::thread::sleep(Duration::from_millis(50));
         }
     }
 
-    fn say(&self, word: &str) -> Option<String> {
+    fn four_letter_word(&self, word: &str) -> Option<String> {
         let mut stream = TcpStream::connect(("127.0.0.1", self.port)).ok()?;
         stream.set_read_timeout(Some(Duration::from_secs(10))).ok()?;
         stream.write_all(word.as_bytes()).ok()?;
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).ok()?;
-        Some(answer)
+        let mut response = String::new();
+        stream.read_to_string(&mut response).ok()?;
+        Some(response)
     }
 
     /// The server's log output.

@@ -3,24 +3,24 @@
 #![allow(dead_code, reason = "fuzz targets and benchmarks use only a subset")]
 
 use bytes::Bytes;
-use consensus::{Append, Chance, Entry, EntryKind, Persist, Position, Promise, Ticket};
+use consensus::{Append, Entry, EntryKind, HardState, Persist, Position, Rng, Ticket};
 use storage::Disk;
 use zookeeper_storage::{OpenError, OpenedStoreParts, Options, SnapshotError, SnapshotReader, SnapshotWriter};
 
 /// Small enough that a short test fills several files.
 pub(crate) const SMALL: Options = Options {
     preallocate_bytes: 8 << 10,
-    step_bytes: 1 << 10,
+    zero_fill_bytes: 1 << 10,
     batch_bytes: 2 << 10,
     tail_bytes: 1 << 10,
-    snapshots_kept: Some(3),
+    snapshot_retain_count: Some(3),
     autocreate: true,
     trust_empty_snapshot: false,
-    alone: false,
+    standalone: false,
 };
 
 /// Identifies a transaction by its position and unique number.
-pub(crate) type Line = (Position, u64);
+pub(crate) type TxnId = (Position, u64);
 
 /// Builds a dummy transaction that carries only a zxid and a number.
 pub(crate) fn entry(position: Position, number: u64, filler: usize) -> Entry {
@@ -33,14 +33,14 @@ pub(crate) fn entry(position: Position, number: u64, filler: usize) -> Entry {
     Entry { position, kind: EntryKind::Command, data: Bytes::from(data) }
 }
 
-pub(crate) fn line(entry: &Entry) -> Line {
+pub(crate) fn txn_id(entry: &Entry) -> TxnId {
     (entry.position, u64::from_be_bytes(entry.data[32..40].try_into().unwrap()))
 }
 
 /// The state machine's snapshot stream for a tree that contains `txns`.
-pub(crate) fn stream(position: Position, lines: &[Line]) -> Vec<u8> {
+pub(crate) fn stream(position: Position, txns: &[TxnId]) -> Vec<u8> {
     let mut stream = position.zxid().to_be_bytes().to_vec();
-    stream.extend(body(lines));
+    stream.extend(body(txns));
     // A well-formed dummy digest.
     stream.extend((position.zxid().max(1)).to_be_bytes());
     stream.extend(2i32.to_be_bytes());
@@ -49,10 +49,10 @@ pub(crate) fn stream(position: Position, lines: &[Line]) -> Vec<u8> {
 }
 
 /// A snapshot body with no sessions or ACLs, the root, and one node that lists `txns`.
-pub(crate) fn body(lines: &[Line]) -> Vec<u8> {
+pub(crate) fn body(txns: &[TxnId]) -> Vec<u8> {
     let mut body = vec![0; 8];
     let data: Vec<u8> =
-        lines.iter().flat_map(|(position, number)| [position.zxid().to_be_bytes(), number.to_be_bytes()].concat()).collect();
+        txns.iter().flat_map(|(position, number)| [position.zxid().to_be_bytes(), number.to_be_bytes()].concat()).collect();
     for (path, data) in [("", None), ("/lines", Some(data))] {
         body.extend((path.len() as i32).to_be_bytes());
         body.extend(path.as_bytes());
@@ -66,16 +66,16 @@ pub(crate) fn body(lines: &[Line]) -> Vec<u8> {
 }
 
 /// Reads the transactions listed in a snapshot.
-pub(crate) fn lines(mut reader: SnapshotReader) -> Result<Vec<Line>, SnapshotError> {
+pub(crate) fn snapshot_txns(mut reader: SnapshotReader) -> Result<Vec<TxnId>, SnapshotError> {
     let mut stream = Vec::new();
     while let Some(chunk) = reader.next_chunk()? {
         stream.extend(chunk);
     }
     let at = 8 + 8 + 4 + 4 + 68 + 4 + "/lines".len();
     let length = i32::from_be_bytes(stream[at..at + 4].try_into().unwrap()) as usize;
-    let word = |bytes: &[u8]| u64::from_be_bytes(bytes.try_into().unwrap());
-    let lines = stream[at + 4..at + 4 + length].chunks(16);
-    Ok(lines.map(|line| (Position::from_zxid(word(&line[..8])), word(&line[8..]))).collect())
+    let read_u64 = |bytes: &[u8]| u64::from_be_bytes(bytes.try_into().unwrap());
+    let snapshot_txns = stream[at + 4..at + 4 + length].chunks(16);
+    Ok(snapshot_txns.map(|txn| (Position::from_zxid(read_u64(&txn[..8])), read_u64(&txn[8..]))).collect())
 }
 
 pub(crate) fn open(disk: &Disk, options: Options) -> Result<OpenedStoreParts, OpenError> {
@@ -83,46 +83,46 @@ pub(crate) fn open(disk: &Disk, options: Options) -> Result<OpenedStoreParts, Op
 }
 
 /// Reads the whole log in batches of `budget` bytes.
-pub(crate) fn log_lines(store: &OpenedStoreParts, budget: usize) -> Vec<Line> {
+pub(crate) fn log_txns(store: &OpenedStoreParts, budget: usize) -> Vec<TxnId> {
     let reader = store.log.reader();
-    let mut all: Vec<Line> = Vec::new();
+    let mut all: Vec<TxnId> = Vec::new();
     loop {
-        let first = all.last().map_or(store.log.base(), |line| line.0).zxid();
+        let first = all.last().map_or(store.log.base(), |txn| txn.0).zxid();
         let read = reader.read(first, u64::MAX, budget).unwrap();
-        let news: Vec<Line> = read.iter().map(line).filter(|line| all.last().is_none_or(|last| last < line)).collect();
+        let unseen: Vec<TxnId> = read.iter().map(txn_id).filter(|txn| all.last().is_none_or(|last| last < txn)).collect();
         if let (Some(last), Some(first)) = (all.last(), read.first()) {
-            assert_eq!(*last, line(first), "a read must start with the last entry at or before the requested zxid");
+            assert_eq!(*last, txn_id(first), "a read must start with the last entry at or before the requested zxid");
         }
-        if news.is_empty() {
+        if unseen.is_empty() {
             return all;
         }
-        all.extend(news);
+        all.extend(unseen);
     }
 }
 
 /// Returns a server's full history from its newest snapshot and its log, and asserts that they agree where they overlap.
-pub(crate) fn history(store: &OpenedStoreParts) -> Vec<Line> {
-    let mut all = store.newest.as_ref().map_or_else(Vec::new, |newest| lines(newest.read().unwrap()).unwrap());
-    let log = log_lines(store, 700);
-    for &line in &log {
-        match all.binary_search_by_key(&line.0, |line| line.0) {
-            Ok(at) => assert_eq!(all[at], line, "log and snapshot differ"),
+pub(crate) fn history(store: &OpenedStoreParts) -> Vec<TxnId> {
+    let mut all = store.newest.as_ref().map_or_else(Vec::new, |newest| snapshot_txns(newest.read().unwrap()).unwrap());
+    let log = log_txns(store, 700);
+    for &txn in &log {
+        match all.binary_search_by_key(&txn.0, |txn| txn.0) {
+            Ok(at) => assert_eq!(all[at], txn, "log and snapshot differ"),
             Err(at) => {
-                assert_eq!(at, all.len(), "log contains {}, but the snapshot does not", line.0);
-                all.push(line);
+                assert_eq!(at, all.len(), "log contains {}, but the snapshot does not", txn.0);
+                all.push(txn);
             }
         }
     }
     // Lagging followers catch up from the log, so it must be contiguous.
     assert!(all.ends_with(&log), "log has a gap: {log:?} is not a suffix of {all:?}");
     let recovered = &store.recovered;
-    assert_eq!(recovered.last, all.last().map_or(Position::ZERO, |line| line.0));
-    let tail: Vec<Line> = recovered.tail.iter().map(line).collect();
+    assert_eq!(recovered.last, all.last().map_or(Position::ZERO, |txn| txn.0));
+    let tail: Vec<TxnId> = recovered.tail.iter().map(txn_id).collect();
     assert!(all.ends_with(&tail), "tail is not a suffix of the history");
-    let before = all[..all.len() - tail.len()].last().map_or(Position::ZERO, |line| line.0);
-    let fits = recovered.before == before || (recovered.before.index == 0 && recovered.before > before);
+    let before = all[..all.len() - tail.len()].last().map_or(Position::ZERO, |txn| txn.0);
+    let is_valid = recovered.before == before || (recovered.before.index == 0 && recovered.before > before);
     assert!(
-        fits,
+        is_valid,
         "got {} as the position before tail {tail:?}, expected {before}; snapshot {}, base {}",
         recovered.before, recovered.snapshot, recovered.base
     );
@@ -130,27 +130,27 @@ pub(crate) fn history(store: &OpenedStoreParts) -> Vec<Line> {
 }
 
 /// Writes `stream` to a snapshot in small chunks.
-pub(crate) fn fill(mut writer: SnapshotWriter, stream: &[u8]) -> Result<SnapshotWriter, storage::Fault> {
-    for piece in stream.chunks(100) {
-        writer.write(piece)?;
+pub(crate) fn write_chunks(mut writer: SnapshotWriter, stream: &[u8]) -> Result<SnapshotWriter, storage::DiskError> {
+    for chunk in stream.chunks(100) {
+        writer.write(chunk)?;
     }
     Ok(writer)
 }
 
-pub(crate) fn persist(ticket: u64, promise: Option<Promise>, append: Option<Append>) -> Persist {
-    Persist { ticket: Ticket(ticket), promise, append }
+pub(crate) fn persist(ticket: u64, hard_state: Option<HardState>, append: Option<Append>) -> Persist {
+    Persist { ticket: Ticket(ticket), promise: hard_state, append }
 }
 
 /// Generates a few entries after `last`, possibly advancing to `epoch`. After a truncation all of them are in the new epoch, so
 /// that no zxid is reused.
-pub(crate) fn follow(chance: &mut Chance, last: Position, epoch: u64, anew: bool, written: &mut u64) -> Vec<Entry> {
+pub(crate) fn random_entries(rng: &mut Rng, last: Position, epoch: u64, after_truncation: bool, written: &mut u64) -> Vec<Entry> {
     let mut position = last;
-    (0..chance.below(6))
+    (0..rng.below(6))
         .map(|_| {
-            let next = epoch > position.epoch && (position.epoch == 0 || anew || chance.one_in(1, 2));
-            position = if next { Position::new(epoch, 1) } else { Position::new(position.epoch, position.index + 1) };
+            let new_epoch = epoch > position.epoch && (position.epoch == 0 || after_truncation || rng.one_in(1, 2));
+            position = if new_epoch { Position::new(epoch, 1) } else { Position::new(position.epoch, position.index + 1) };
             *written += 1;
-            let filler = if chance.one_in(1, 20) { 3_000 } else { chance.below(200) as usize };
+            let filler = if rng.one_in(1, 20) { 3_000 } else { rng.below(200) as usize };
             entry(position, *written, filler)
         })
         .collect()

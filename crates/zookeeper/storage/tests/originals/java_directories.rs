@@ -2,7 +2,7 @@
 //! directory.
 
 use crate::java_server::Java;
-use crate::trees::{exists, open, open_as, restore, tree};
+use crate::trees::{exists, open, open_with, restore, tree};
 use consensus::{Position, StateMachine};
 use simd_adler32::adler32;
 use std::fs;
@@ -11,35 +11,35 @@ use tempfile::TempDir;
 use znodes::{Acl, Change, Header, Id, Permissions, Txn, TxnOpCode};
 use zookeeper_storage::{LogError, OpenError, Options, Warning};
 
-const ALONE: Options = Options {
+const STANDALONE: Options = Options {
     preallocate_bytes: 64 << 10,
-    step_bytes: 4 << 10,
+    zero_fill_bytes: 4 << 10,
     batch_bytes: 1 << 20,
     tail_bytes: 16 << 20,
-    snapshots_kept: None,
+    snapshot_retain_count: None,
     autocreate: true,
     trust_empty_snapshot: false,
-    alone: true,
+    standalone: true,
 };
 
 /// A data directory as Java would write it.
-struct Folder {
+struct JavaDir {
     root: TempDir,
 }
 
-impl Folder {
+impl JavaDir {
     /// Creates a directory with a snapshot of the empty tree at `zxid`.
-    fn new(zxid: u64) -> Folder {
-        let folder = Folder { root: tempfile::tempdir().unwrap() };
-        drop(open(&folder.data()));
+    fn new(zxid: u64) -> JavaDir {
+        let dir = JavaDir { root: tempfile::tempdir().unwrap() };
+        drop(open(&dir.data()));
         if zxid > 0 {
-            folder.snapshot(zxid, &[]);
-            folder.remove("snapshot.0");
+            dir.snapshot(zxid, &[]);
+            dir.remove("snapshot.0");
         }
         // Java writes the epoch files only in an ensemble.
-        folder.remove("acceptedEpoch");
-        folder.remove("currentEpoch");
-        folder
+        dir.remove("acceptedEpoch");
+        dir.remove("currentEpoch");
+        dir
     }
 
     fn data(&self) -> PathBuf {
@@ -61,7 +61,7 @@ impl Folder {
         let mut tree = restore(store.newest.as_ref().unwrap());
         for payload in before {
             let txn = zookeeper_wire::txn::decode(&payload.clone().into()).unwrap();
-            let _answer = tree.apply(txn.header.position, txn, &mut Vec::new());
+            let _response = tree.apply(txn.header.position, txn, &mut Vec::new());
         }
         if tree.applied().zxid() < zxid {
             tree.skip(Position::from_zxid(zxid));
@@ -93,7 +93,7 @@ impl Folder {
     }
 
     /// Asserts that Java starts on a copy of the directory, with `lines` added to zoo.cfg.
-    fn suits_java(&self, lines: &[&str]) {
+    fn assert_java_starts(&self, lines: &[&str]) {
         let Some(java) = Java::find("zookeeper-3.9.3") else { return };
         let copy = self.root.path().join("copy");
         fs::create_dir_all(copy.join("version-2")).unwrap();
@@ -104,7 +104,7 @@ impl Folder {
         fs::remove_dir_all(copy).unwrap();
     }
 
-    fn holds(&self, paths: &[&str]) {
+    fn assert_contains(&self, paths: &[&str]) {
         let tree = tree(&open(&self.data()));
         assert!(paths.iter().all(|path| exists(&tree, path)), "{paths:?}");
     }
@@ -126,161 +126,161 @@ fn create_for(zxid: u64, path: &str, scheme: &str, id: &str) -> Vec<u8> {
 }
 
 /// The MARSHALLINGERROR transaction that Java logs for a request that it cannot parse.
-fn unreadable(zxid: u64) -> Vec<u8> {
+fn marshalling_error(zxid: u64) -> Vec<u8> {
     payload(zxid, TxnOpCode::ERROR, Change::Error { code: -5 })
 }
 
-fn damage(file: &Path, place: usize) {
+fn flip_bit(file: &Path, offset: usize) {
     let mut bytes = fs::read(file).unwrap();
-    bytes[place] ^= 1;
+    bytes[offset] ^= 1;
     fs::write(file, bytes).unwrap();
 }
 
 #[test]
-fn a_request_that_java_could_not_read_has_the_zxid_of_the_one_before_it() {
-    let folder = Folder::new(0);
-    folder.log(&[create(1, "/one"), unreadable(1), create(2, "/two"), unreadable(2)]);
+fn marshalling_error_may_repeat_previous_zxid() {
+    let dir = JavaDir::new(0);
+    dir.log(&[create(1, "/one"), marshalling_error(1), create(2, "/two"), marshalling_error(2)]);
     // The second duplicate is at a file boundary.
-    folder.log(&[create(3, "/three")]);
-    folder.suits_java(&[]);
-    folder.holds(&["/one", "/two", "/three"]);
+    dir.log(&[create(3, "/three")]);
+    dir.assert_java_starts(&[]);
+    dir.assert_contains(&["/one", "/two", "/three"]);
     // Java never logs a different transaction with the same zxid.
-    folder.log(&[create(2, "/other"), create(3, "/three")]);
-    let refused = open_as(&folder.data(), Options::default()).err().unwrap();
-    assert!(matches!(refused, OpenError::Log(LogError::Inconsistent { .. })), "{refused}");
+    dir.log(&[create(2, "/other"), create(3, "/three")]);
+    let error = open_with(&dir.data(), Options::default()).err().unwrap();
+    assert!(matches!(error, OpenError::Log(LogError::Inconsistent { .. })), "{error}");
 }
 
 #[test]
-fn such_a_request_may_be_the_first_of_an_epoch() {
-    let folder = Folder::new(0);
-    folder.log(&[create(0x4_0000_0001, "/one"), unreadable(0x5_0000_0000), create(0x5_0000_0001, "/two")]);
-    folder.suits_java(&[]);
-    folder.holds(&["/one", "/two"]);
+fn marshalling_error_may_start_an_epoch() {
+    let dir = JavaDir::new(0);
+    dir.log(&[create(0x4_0000_0001, "/one"), marshalling_error(0x5_0000_0000), create(0x5_0000_0001, "/two")]);
+    dir.assert_java_starts(&[]);
+    dir.assert_contains(&["/one", "/two"]);
     // This also applies if the older log file was purged.
-    let folder = Folder::new(0x4_0000_0007);
-    folder.log(&[unreadable(0x5_0000_0000), create(0x5_0000_0001, "/two")]);
-    folder.suits_java(&[]);
-    folder.holds(&["/two"]);
+    let dir = JavaDir::new(0x4_0000_0007);
+    dir.log(&[marshalling_error(0x5_0000_0000), create(0x5_0000_0001, "/two")]);
+    dir.assert_java_starts(&[]);
+    dir.assert_contains(&["/two"]);
 }
 
 #[test]
-fn the_counter_of_a_server_that_stands_alone_runs_over_into_the_epoch() {
-    let folder = Folder::new(0xffff_fffd);
-    folder.log(&[create(0xffff_fffe, "/a"), create(0xffff_ffff, "/b"), create(0x1_0000_0000, "/c"), create(0x1_0000_0001, "/d")]);
-    folder.log(&[create(0x1_0000_0002, "/e")]);
+fn standalone_counter_overflows_into_epoch() {
+    let dir = JavaDir::new(0xffff_fffd);
+    dir.log(&[create(0xffff_fffe, "/a"), create(0xffff_ffff, "/b"), create(0x1_0000_0000, "/c"), create(0x1_0000_0001, "/d")]);
+    dir.log(&[create(0x1_0000_0002, "/e")]);
     // Epoch files left over from an ensemble.
-    fs::write(folder.file("currentEpoch"), "0").unwrap();
-    fs::write(folder.file("acceptedEpoch"), "0").unwrap();
-    folder.suits_java(&[]);
-    let store = open_as(&folder.data(), ALONE).unwrap();
-    assert_eq!((store.recovered.promise.current, store.recovered.promise.epoch), (1, 1));
+    fs::write(dir.file("currentEpoch"), "0").unwrap();
+    fs::write(dir.file("acceptedEpoch"), "0").unwrap();
+    dir.assert_java_starts(&[]);
+    let store = open_with(&dir.data(), STANDALONE).unwrap();
+    assert_eq!((store.recovered.hard_state.current, store.recovered.hard_state.epoch), (1, 1));
     let tree = tree(&store);
     assert!(["/a", "/b", "/c", "/d", "/e"].iter().all(|path| exists(&tree, path)));
 }
 
 #[test]
-fn damage_in_a_file_that_a_snapshot_makes_superfluous_stops_nobody() {
-    let folder = Folder::new(0);
+fn corrupt_log_covered_by_snapshot_is_skipped() {
+    let dir = JavaDir::new(0);
     let all: Vec<_> = (1..=6).map(|zxid| create(zxid, &format!("/n{zxid}"))).collect();
-    let old = folder.log(&all[..2]);
-    let middle = folder.log(&all[2..4]);
-    folder.log(&all[4..]);
-    folder.snapshot(4, &all[..4]);
-    damage(&folder.file(&old), 60);
-    folder.suits_java(&[]);
-    folder.holds(&["/n1", "/n4", "/n5", "/n6"]);
+    let old = dir.log(&all[..2]);
+    let middle = dir.log(&all[2..4]);
+    dir.log(&all[4..]);
+    dir.snapshot(4, &all[..4]);
+    flip_bit(&dir.file(&old), 60);
+    dir.assert_java_starts(&[]);
+    dir.assert_contains(&["/n1", "/n4", "/n5", "/n6"]);
     // Java reads one file more than it needs.
-    damage(&folder.file(&middle), 60);
-    let store = open(&folder.data());
+    flip_bit(&dir.file(&middle), 60);
+    let store = open(&dir.data());
     assert!(matches!(store.warnings[..], [Warning::LogSkipped(_), Warning::LogSkipped(_)]), "{:?}", store.warnings);
     assert!(store.warnings[0].to_string().contains("log.1 is corrupt"), "{}", store.warnings[0]);
     assert_eq!(store.recovered.base, Position::from_zxid(4));
     drop(store);
-    folder.holds(&["/n1", "/n4", "/n5", "/n6"]);
+    dir.assert_contains(&["/n1", "/n4", "/n5", "/n6"]);
     // Without the snapshot, the corruption is fatal.
-    folder.remove("snapshot.4");
-    let refused = open_as(&folder.data(), Options::default()).err().unwrap();
-    assert!(matches!(refused, OpenError::Log(LogError::Damaged { .. })), "{refused}");
+    dir.remove("snapshot.4");
+    let error = open_with(&dir.data(), Options::default()).err().unwrap();
+    assert!(matches!(error, OpenError::Log(LogError::Corrupt { .. })), "{error}");
 }
 
 #[test]
-fn a_transaction_that_was_logged_again_without_its_digest_is_the_same() {
-    let folder = Folder::new(0);
+fn duplicate_without_digest_is_accepted() {
+    let dir = JavaDir::new(0);
     let mut with_digest = create(2, "/two");
     with_digest.extend([0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 7]);
-    folder.log(&[create(1, "/one"), with_digest, create(2, "/two"), create(3, "/three")]);
-    folder.suits_java(&[]);
-    folder.holds(&["/one", "/two", "/three"]);
+    dir.log(&[create(1, "/one"), with_digest, create(2, "/two"), create(3, "/three")]);
+    dir.assert_java_starts(&[]);
+    dir.assert_contains(&["/one", "/two", "/three"]);
 }
 
 #[test]
-fn a_name_beyond_the_basic_plane_is_written_in_halves() {
-    let (name, halves) = ("\u{20bb7}:aGFzaA==", b"\xed\xa1\x82\xed\xbe\xb7:aGFzaA==");
+fn surrogate_pair_in_acl_id_is_decoded() {
+    let (name, surrogates) = ("\u{20bb7}:aGFzaA==", b"\xed\xa1\x82\xed\xbe\xb7:aGFzaA==");
     let mut payload = create_for(1, "/one", "digest", name);
     let at = payload.windows(name.len()).position(|bytes| bytes == name.as_bytes()).unwrap();
-    payload.splice(at - 4..at + name.len(), (halves.len() as u32).to_be_bytes().into_iter().chain(*halves));
-    let folder = Folder::new(0);
-    folder.log(&[payload]);
-    folder.suits_java(&[]);
-    let store = open(&folder.data());
+    payload.splice(at - 4..at + name.len(), (surrogates.len() as u32).to_be_bytes().into_iter().chain(*surrogates));
+    let dir = JavaDir::new(0);
+    dir.log(&[payload]);
+    dir.assert_java_starts(&[]);
+    let store = open(&dir.data());
     let txn = zookeeper_wire::txn::decode(&store.recovered.tail[0].data).unwrap();
     let Change::Create { acl, .. } = txn.change else { panic!("{txn:?}") };
     assert_eq!(acl[0].id.id, name);
 }
 
 #[test]
-fn a_log_without_a_snapshot_that_was_trusted_once_needs_no_word_the_next_time() {
-    let folder = Folder::new(0);
-    folder.remove("snapshot.0");
-    folder.log(&[create(1, "/one"), create(2, "/two")]);
-    folder.suits_java(&["snapshot.trust.empty=true"]);
-    assert!(matches!(open_as(&folder.data(), Options::default()), Err(OpenError::NoSnapshot { .. })));
-    drop(open_as(&folder.data(), Options { trust_empty_snapshot: true, ..Options::default() }).unwrap());
-    folder.holds(&["/one", "/two"]);
+fn trust_empty_is_needed_only_once() {
+    let dir = JavaDir::new(0);
+    dir.remove("snapshot.0");
+    dir.log(&[create(1, "/one"), create(2, "/two")]);
+    dir.assert_java_starts(&["snapshot.trust.empty=true"]);
+    assert!(matches!(open_with(&dir.data(), Options::default()), Err(OpenError::NoSnapshot { .. })));
+    drop(open_with(&dir.data(), Options { trust_empty_snapshot: true, ..Options::default() }).unwrap());
+    dir.assert_contains(&["/one", "/two"]);
 }
 
 #[test]
-fn a_leaders_snapshot_that_never_came_whole_is_not_missed() {
-    let folder = Folder::new(0);
+fn unacknowledged_partial_snapshot_is_removed() {
+    let dir = JavaDir::new(0);
     let one = create(0x1_0000_0001, "/one");
-    folder.log(std::slice::from_ref(&one));
-    fs::write(folder.file("currentEpoch"), "1").unwrap();
-    fs::write(folder.file("acceptedEpoch"), "3").unwrap();
+    dir.log(std::slice::from_ref(&one));
+    fs::write(dir.file("currentEpoch"), "1").unwrap();
+    fs::write(dir.file("acceptedEpoch"), "3").unwrap();
     // Java was killed while writing this snapshot. currentEpoch shows that it was never acknowledged.
-    folder.snapshot(0x2_0000_0009, &[one]);
-    let bytes = fs::read(folder.file("snapshot.200000009")).unwrap();
-    fs::write(folder.file("snapshot.200000009"), &bytes[..bytes.len() / 2]).unwrap();
-    folder.suits_java(&[]);
-    let store = open(&folder.data());
+    dir.snapshot(0x2_0000_0009, &[one]);
+    let bytes = fs::read(dir.file("snapshot.200000009")).unwrap();
+    fs::write(dir.file("snapshot.200000009"), &bytes[..bytes.len() / 2]).unwrap();
+    dir.assert_java_starts(&[]);
+    let store = open(&dir.data());
     assert!(matches!(store.warnings[..], [Warning::SnapshotRemoved(_)]), "{:?}", store.warnings);
     drop(store);
-    assert!(open(&folder.data()).warnings.is_empty());
-    folder.holds(&["/one"]);
+    assert!(open(&dir.data()).warnings.is_empty());
+    dir.assert_contains(&["/one"]);
     // If the server had entered that epoch, acknowledged data would be lost.
-    fs::write(folder.file("snapshot.200000009"), &bytes[..bytes.len() / 2]).unwrap();
-    fs::write(folder.file("currentEpoch"), "2").unwrap();
-    assert!(matches!(open_as(&folder.data(), Options::default()), Err(OpenError::Snapshot(_))));
+    fs::write(dir.file("snapshot.200000009"), &bytes[..bytes.len() / 2]).unwrap();
+    fs::write(dir.file("currentEpoch"), "2").unwrap();
+    assert!(matches!(open_with(&dir.data(), Options::default()), Err(OpenError::Snapshot(_))));
 }
 
 #[test]
-fn who_stands_alone_goes_on_in_its_epoch_unless_others_wrote_there() {
+fn standalone_resumes_only_its_exclusive_epoch() {
     let data = tempfile::tempdir().unwrap();
-    let look = |alone: bool| {
-        let store = open_as(data.path(), Options { alone, ..ALONE }).unwrap();
-        (store.recovered.promise.epoch, store.recovered.goes_on)
+    let reopen = |standalone: bool| {
+        let store = open_with(data.path(), Options { standalone, ..STANDALONE }).unwrap();
+        (store.recovered.hard_state.epoch, store.recovered.can_resume_epoch)
     };
-    let promise = |epoch: u64| {
+    let set_epochs = |epoch: u64| {
         for name in ["acceptedEpoch", "currentEpoch"] {
             fs::write(data.path().join("version-2").join(name), epoch.to_string()).unwrap();
         }
     };
-    assert_eq!((look(true), look(true)), ((0, true), (0, true)));
+    assert_eq!((reopen(true), reopen(true)), ((0, true), (0, true)));
     // The server is in an ensemble until epoch 5, so its standalone epoch is 6.
-    assert_eq!(look(false), (0, false));
-    promise(5);
-    assert_eq!((look(true), look(true)), ((5, false), (5, false)));
-    promise(6);
-    assert_eq!((look(true), look(true)), ((6, true), (6, true)));
+    assert_eq!(reopen(false), (0, false));
+    set_epochs(5);
+    assert_eq!((reopen(true), reopen(true)), ((5, false), (5, false)));
+    set_epochs(6);
+    assert_eq!((reopen(true), reopen(true)), ((6, true), (6, true)));
     // Rejoining an ensemble invalidates the standalone epoch.
-    assert_eq!((look(false), look(true)), ((6, false), (6, false)));
+    assert_eq!((reopen(false), reopen(true)), ((6, false), (6, false)));
 }

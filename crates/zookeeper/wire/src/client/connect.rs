@@ -66,7 +66,7 @@ impl ConnectRequest {
 
 impl ConnectResponse {
     /// The response for an expired or unknown session. The server closes the connection after sending it.
-    pub fn refusal(read_only: Option<bool>) -> ConnectResponse {
+    pub fn rejection(read_only: Option<bool>) -> ConnectResponse {
         ConnectResponse { timeout: 0, session: 0, password: [0; 16], read_only }
     }
 
@@ -76,7 +76,7 @@ impl ConnectResponse {
         let _protocol_version = reader.int()?;
         let (timeout, session) = (reader.int()?, reader.long()?);
         let password = reader.buffer()?.unwrap_or_default();
-        let Ok(password) = <[u8; 16]>::try_from(&password[..]) else { return reader.refuse("a 16-byte password") };
+        let Ok(password) = <[u8; 16]>::try_from(&password[..]) else { return reader.fail("a 16-byte password") };
         Ok(ConnectResponse { timeout, session, password, read_only: reader.bool().ok() })
     }
 

@@ -16,9 +16,9 @@ pub fn encode_header(xid: i32, zxid: i64, err: i32, out: &mut BytesMut) {
 }
 
 /// Encodes the reply to a write or read. `op` is the opcode of the request: it decides which record the reply has.
-pub fn encode_answer(xid: i32, zxid: i64, op: i32, response: &Response, out: &mut BytesMut) {
+pub fn encode_reply(xid: i32, zxid: i64, op: i32, response: &Response, out: &mut BytesMut) {
     match response {
-        Ok(answer) => reply(xid, zxid, 0, out, |writer| record(op, answer, writer)),
+        Ok(body) => reply(xid, zxid, 0, out, |writer| record(op, body, writer)),
         Err(error) => encode_header(xid, zxid, error.number(), out),
     }
 }
@@ -77,8 +77,8 @@ fn reply(xid: i32, zxid: i64, err: i32, out: &mut BytesMut, record: impl FnOnce(
     });
 }
 
-fn record(op: i32, answer: &OpResponse, writer: &mut Writer) {
-    match answer {
+fn record(op: i32, body: &OpResponse, writer: &mut Writer) {
+    match body {
         OpResponse::SessionCreated { .. } | OpResponse::SessionClosed | OpResponse::Deleted => {}
         OpResponse::Created { path, stat } => {
             writer.string(path);
@@ -103,9 +103,9 @@ fn record(op: i32, answer: &OpResponse, writer: &mut Writer) {
         }
         OpResponse::Count(count) => writer.int(*count),
         OpResponse::Paths(paths) => writer.strings(paths),
-        OpResponse::Who(who) => writer.vector(who, |writer, one| {
-            writer.string(&one.scheme);
-            writer.string(&one.user);
+        OpResponse::WhoAmI(identities) => writer.vector(identities, |writer, identity| {
+            writer.string(&identity.scheme);
+            writer.string(&identity.user);
         }),
         OpResponse::Synced { path } => writer.buffer(path.as_ref().map(|path| path.as_bytes())),
         OpResponse::Multi(results) => multi(results, writer),
@@ -116,7 +116,7 @@ fn record(op: i32, answer: &OpResponse, writer: &mut Writer) {
 fn multi(results: &[MultiOpResult], writer: &mut Writer) {
     for result in results {
         match result {
-            MultiOpResult::Done { kind, answer } => {
+            MultiOpResult::Done { kind, response: body } => {
                 // Every create that returns a Stat is reported as create2, and deleteContainer as delete.
                 let kind = match *kind {
                     opcode::CREATE_CONTAINER | opcode::CREATE_TTL => opcode::CREATE2,
@@ -124,7 +124,7 @@ fn multi(results: &[MultiOpResult], writer: &mut Writer) {
                     kind => kind,
                 };
                 MultiHeader { kind, done: false, err: 0 }.write(writer);
-                record(kind, answer, writer);
+                record(kind, body, writer);
             }
             MultiOpResult::Failed { code } => {
                 MultiHeader { kind: opcode::ERROR, done: false, err: *code }.write(writer);

@@ -1,9 +1,7 @@
 //! Requests: a header, then the record of the operation.
 
 use crate::jute::{Reader, Writer};
-use crate::operation::{
-    number_of, number_of_query, read_query, read_reconfig, try_write, write_query, write_reconfig, write_write,
-};
+use crate::operation::{opcode_of, query_opcode, read_query, read_reconfig, try_write, write_query, write_reconfig, write_write};
 use crate::{Malformed, opcode};
 use bytes::{Bytes, BytesMut};
 use znodes::{AddMode, ErrorCode, QueryOp, Reconfig, SetWatches, WatcherType, WriteOp};
@@ -59,30 +57,30 @@ pub enum RequestBody {
         /// The watched path.
         path: String,
         /// The type of watch to remove.
-        which: WatcherType,
+        watcher_type: WatcherType,
     },
     /// checkWatches: tests whether a watch exists.
     CheckWatches {
         /// The watched path.
         path: String,
         /// The type of watch to look for.
-        which: WatcherType,
+        watcher_type: WatcherType,
     },
     /// reconfig.
     Reconfig(Reconfig),
     /// A request with an invalid record or an unknown operation. The server that received it replies with this error, in request order.
-    Refused(ErrorCode),
+    Rejected(ErrorCode),
 }
 
 impl RequestWithHeader {
     /// Creates a write request.
     pub fn write(xid: i32, op: WriteOp) -> RequestWithHeader {
-        RequestWithHeader { xid, op: number_of(&op), request: RequestBody::Write(op) }
+        RequestWithHeader { xid, op: opcode_of(&op), request: RequestBody::Write(op) }
     }
 
     /// Creates a read request. Child listings use getChildren2, which also returns the Stat.
     pub fn read(xid: i32, op: QueryOp, watch: bool) -> RequestWithHeader {
-        RequestWithHeader { xid, op: number_of_query(&op, true), request: RequestBody::Read { op, watch } }
+        RequestWithHeader { xid, op: query_opcode(&op, true), request: RequestBody::Read { op, watch } }
     }
 
     /// Decodes a frame. On error, the caller must close the connection. Invalid requests that get an error reply decode to
@@ -95,9 +93,9 @@ impl RequestWithHeader {
             opcode::AUTH => auth(&mut reader)?,
             opcode::SASL => match reader.buffer()? {
                 Some(token) => RequestBody::Sasl { token },
-                None => return reader.refuse("a non-null token before this offset"),
+                None => return reader.fail("a non-null token before this offset"),
             },
-            _ => answerable(op, reader, limit),
+            _ => decode_or_reject(op, reader, limit),
         };
         Ok(RequestWithHeader { xid, op, request })
     }
@@ -117,23 +115,23 @@ impl RequestWithHeader {
         match &self.request {
             RequestBody::Write(op) => write_write(op, writer),
             RequestBody::Read { op, watch } => write_query(op, *watch, writer),
-            RequestBody::Ping | RequestBody::Refused(_) => {}
+            RequestBody::Ping | RequestBody::Rejected(_) => {}
             RequestBody::Auth { scheme, auth } => {
                 writer.int(0);
                 writer.string(scheme);
                 writer.buffer(auth.as_deref());
             }
             RequestBody::Sasl { token } => writer.buffer(Some(token)),
-            RequestBody::SetWatches(watched) => write_watched(watched, self.op == opcode::SET_WATCHES2, writer),
+            RequestBody::SetWatches(watches) => write_watches(watches, self.op == opcode::SET_WATCHES2, writer),
             RequestBody::AddWatch { path, mode } => {
                 writer.string(path);
-                writer.int(number_of_mode(*mode));
+                writer.int(mode_code(*mode));
             }
-            RequestBody::RemoveWatches { path, which } | RequestBody::CheckWatches { path, which } => {
+            RequestBody::RemoveWatches { path, watcher_type } | RequestBody::CheckWatches { path, watcher_type } => {
                 writer.string(path);
-                writer.int(number_of_type(*which));
+                writer.int(watcher_type_code(*watcher_type));
             }
-            RequestBody::Reconfig(ask) => write_reconfig(ask, writer),
+            RequestBody::Reconfig(reconfig) => write_reconfig(reconfig, writer),
         }
     }
 }
@@ -144,51 +142,55 @@ fn auth(reader: &mut Reader<'_>) -> Result<RequestBody, Malformed> {
 }
 
 /// Decodes a request that gets a reply even if its record is malformed.
-fn answerable(op: i32, mut reader: Reader<'_>, limit: usize) -> RequestBody {
-    let read = match op {
-        opcode::SET_WATCHES | opcode::SET_WATCHES2 => watched(op, &mut reader).map(RequestBody::SetWatches),
+fn decode_or_reject(op: i32, mut reader: Reader<'_>, limit: usize) -> RequestBody {
+    let decoded = match op {
+        opcode::SET_WATCHES | opcode::SET_WATCHES2 => watches(op, &mut reader).map(RequestBody::SetWatches),
         opcode::ADD_WATCH => add_watch(&mut reader),
-        opcode::REMOVE_WATCHES => of_kind(&mut reader).map(|(path, which)| RequestBody::RemoveWatches { path, which }),
-        opcode::CHECK_WATCHES => of_kind(&mut reader).map(|(path, which)| RequestBody::CheckWatches { path, which }),
+        opcode::REMOVE_WATCHES => {
+            read_path_and_type(&mut reader).map(|(path, watcher_type)| RequestBody::RemoveWatches { path, watcher_type })
+        }
+        opcode::CHECK_WATCHES => {
+            read_path_and_type(&mut reader).map(|(path, watcher_type)| RequestBody::CheckWatches { path, watcher_type })
+        }
         opcode::RECONFIG => read_reconfig(&mut reader).map(RequestBody::Reconfig),
         // Sessions are created by ConnectRequest, and only the leader deletes containers. Java checks permissions for neither
         // operation.
-        opcode::CREATE_SESSION | opcode::DELETE_CONTAINER => Ok(RequestBody::Refused(ErrorCode::Unimplemented)),
+        opcode::CREATE_SESSION | opcode::DELETE_CONTAINER => Ok(RequestBody::Rejected(ErrorCode::Unimplemented)),
         _ => match read_query(op, &mut reader) {
             Some(query) => query.map(|(op, watch)| RequestBody::Read { op, watch }),
             None => match try_write(op, &reader.rest(), limit) {
                 // A multi is assigned its zxid before it is parsed (Java: `PrepRequestProcessor`).
                 Some(Err(_)) if op == opcode::MULTI => {
-                    Ok(RequestBody::Write(WriteOp::Refused { op, error: ErrorCode::MarshallingError }))
+                    Ok(RequestBody::Write(WriteOp::Rejected { op, error: ErrorCode::MarshallingError }))
                 }
                 Some(op) => op.map(RequestBody::Write),
                 // Java: UnimplementedRequestProcessor.
-                None => Ok(RequestBody::Refused(ErrorCode::Unimplemented)),
+                None => Ok(RequestBody::Rejected(ErrorCode::Unimplemented)),
             },
         },
     };
     // Java: `FinalRequestProcessor` returns this error for any failure.
-    read.unwrap_or(RequestBody::Refused(ErrorCode::MarshallingError))
+    decoded.unwrap_or(RequestBody::Rejected(ErrorCode::MarshallingError))
 }
 
-fn watched(op: i32, reader: &mut Reader<'_>) -> Result<SetWatches, Malformed> {
-    let mut watched = SetWatches {
+fn watches(op: i32, reader: &mut Reader<'_>) -> Result<SetWatches, Malformed> {
+    let mut watches = SetWatches {
         relative_zxid: reader.long()?,
-        data: paths(reader, of_a_node)?,
-        exist: paths(reader, of_a_node)?,
-        child: paths(reader, of_a_node)?,
+        data: paths(reader, read_watch_path)?,
+        exist: paths(reader, read_watch_path)?,
+        child: paths(reader, read_watch_path)?,
         ..SetWatches::default()
     };
     if op == opcode::SET_WATCHES2 {
         // These are not looked up, and may be null.
-        watched.persistent = paths(reader, Reader::text_or_null)?;
-        watched.persistent_recursive = paths(reader, Reader::text_or_null)?;
+        watches.persistent = paths(reader, Reader::string_or_empty)?;
+        watches.persistent_recursive = paths(reader, Reader::string_or_empty)?;
     }
-    Ok(watched)
+    Ok(watches)
 }
 
-fn of_a_node(reader: &mut Reader<'_>) -> Result<String, Malformed> {
-    reader.text("a watch path")
+fn read_watch_path(reader: &mut Reader<'_>) -> Result<String, Malformed> {
+    reader.required_string("a watch path")
 }
 
 fn paths<'a>(
@@ -197,38 +199,38 @@ fn paths<'a>(
 ) -> Result<Vec<String>, Malformed> {
     match reader.vector(path)? {
         Some(paths) => Ok(paths),
-        None => reader.refuse("a non-null list of paths before this offset"),
+        None => reader.fail("a non-null list of paths before this offset"),
     }
 }
 
-fn write_watched(watched: &SetWatches, with_persistent: bool, writer: &mut Writer) {
-    writer.long(watched.relative_zxid);
-    writer.strings(&watched.data);
-    writer.strings(&watched.exist);
-    writer.strings(&watched.child);
+fn write_watches(watches: &SetWatches, with_persistent: bool, writer: &mut Writer) {
+    writer.long(watches.relative_zxid);
+    writer.strings(&watches.data);
+    writer.strings(&watches.exist);
+    writer.strings(&watches.child);
     if with_persistent {
-        writer.strings(&watched.persistent);
-        writer.strings(&watched.persistent_recursive);
+        writer.strings(&watches.persistent);
+        writer.strings(&watches.persistent_recursive);
     }
 }
 
 fn add_watch(reader: &mut Reader<'_>) -> Result<RequestBody, Malformed> {
-    let path = reader.text_or_null()?;
+    let path = reader.string_or_empty()?;
     match AddMode::from_number(reader.int()?) {
         Some(mode) => Ok(RequestBody::AddWatch { path, mode }),
-        None => reader.refuse("a watch mode (0 or 1) before this offset"),
+        None => reader.fail("a watch mode (0 or 1) before this offset"),
     }
 }
 
-fn number_of_mode(mode: AddMode) -> i32 {
+fn mode_code(mode: AddMode) -> i32 {
     match mode {
         AddMode::Persistent => 0,
         AddMode::PersistentRecursive => 1,
     }
 }
 
-fn number_of_type(which: WatcherType) -> i32 {
-    match which {
+fn watcher_type_code(watcher_type: WatcherType) -> i32 {
+    match watcher_type {
         WatcherType::Children => 1,
         WatcherType::Data => 2,
         WatcherType::Any => 3,
@@ -237,10 +239,10 @@ fn number_of_type(which: WatcherType) -> i32 {
     }
 }
 
-fn of_kind(reader: &mut Reader<'_>) -> Result<(String, WatcherType), Malformed> {
-    let path = reader.text_or_null()?;
+fn read_path_and_type(reader: &mut Reader<'_>) -> Result<(String, WatcherType), Malformed> {
+    let path = reader.string_or_empty()?;
     match WatcherType::from_number(reader.int()?) {
-        Some(which) => Ok((path, which)),
-        None => reader.refuse("a watcher type (1 to 5) before this offset"),
+        Some(watcher_type) => Ok((path, watcher_type)),
+        None => reader.fail("a watcher type (1 to 5) before this offset"),
     }
 }

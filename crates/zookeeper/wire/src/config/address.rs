@@ -65,17 +65,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_of_ipv6_stand_in_brackets() {
+    fn ipv6_addresses_are_bracketed() {
         let parsed = HostPort::parse("[::1]:3888").unwrap();
         assert_eq!((parsed.host.as_str(), parsed.port), ("::1", 3888));
         assert_eq!(parsed.to_string(), "[::1]:3888");
-        for wrong in ["", ":1", "a", "a:", "a:1:2", "[::1:3888", "[::1]3888", "a:65536", "a:-1"] {
-            assert_eq!(HostPort::parse(wrong), None, "{wrong}");
+        for invalid in ["", ":1", "a", "a:", "a:1:2", "[::1:3888", "[::1]3888", "a:65536", "a:-1"] {
+            assert_eq!(HostPort::parse(invalid), None, "{invalid}");
         }
     }
 
     #[test]
-    fn wildcards_are_known() {
+    fn wildcards_are_detected() {
         assert!(HostPort::parse("0.0.0.0:1").unwrap().is_wildcard());
         assert!(HostPort::parse("[::]:1").unwrap().is_wildcard());
         assert!(!HostPort::parse("localhost:1").unwrap().is_wildcard());

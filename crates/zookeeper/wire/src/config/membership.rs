@@ -8,22 +8,22 @@ use zab::{Membership, Zab};
 use znodes::{Change, EnsembleState};
 
 /// Converts an ensemble to a membership.
-pub fn membership(list: &Ensemble) -> Membership {
-    let version = Position::from_zxid(list.version);
-    Membership { version, configuration: list.configuration(), text: list.to_string().into() }
+pub fn membership(ensemble: &Ensemble) -> Membership {
+    let version = Position::from_zxid(ensemble.version);
+    Membership { version, configuration: ensemble.configuration(), text: ensemble.to_string().into() }
 }
 
 /// Parses the ensemble of a membership. The version in the text may be stale, because the first leader assigns a version without
 /// rewriting the text.
-pub fn list_of(membership: &Membership) -> Result<Ensemble, String> {
-    let mut list = parse(&membership.text)?;
-    list.version = membership.version.zxid();
-    Ok(list)
+pub fn ensemble_from_membership(membership: &Membership) -> Result<Ensemble, String> {
+    let mut ensemble = parse(&membership.text)?;
+    ensemble.version = membership.version.zxid();
+    Ok(ensemble)
 }
 
 /// Returns the ensemble in a reconfig transaction, or `None` for other transactions. A server that cannot parse the ensemble must
 /// not log the transaction.
-pub fn list_in(data: &Bytes) -> Result<Option<Ensemble>, String> {
+pub fn ensemble_from_txn(data: &Bytes) -> Result<Option<Ensemble>, String> {
     if !txn::is_reconfig(data) {
         return Ok(None);
     }
@@ -35,21 +35,21 @@ pub fn list_in(data: &Bytes) -> Result<Option<Ensemble>, String> {
 
 /// Reads the membership from a log entry, for [`zab::ReconfigSetup::read`].
 pub fn read_membership(entry: &Entry) -> Option<Membership> {
-    let list = list_in(&entry.data).ok().flatten()?;
-    Some(Membership { version: entry.position, ..membership(&Ensemble { version: entry.position.zxid(), ..list }) })
+    let ensemble = ensemble_from_txn(&entry.data).ok().flatten()?;
+    Some(Membership { version: entry.position, ..membership(&Ensemble { version: entry.position.zxid(), ..ensemble }) })
 }
 
 /// Returns the ensemble state for the leader's tree, or `None` if this server is not the leader or reconfig is disabled.
-pub fn servers(zab: &Zab, voters_min: usize) -> Option<EnsembleState> {
+pub fn ensemble_state(zab: &Zab, voters_min: usize) -> Option<EnsembleState> {
     zab.established()?;
     let mut memberships = zab.memberships();
-    let present = memberships.next()?;
-    let in_step = zab.learners().filter(|(_, learner)| learner.synced && !learner.observer).map(|(id, _)| id);
+    let current = memberships.next()?;
+    let synced = zab.learners().filter(|(_, learner)| learner.synced && !learner.observer).map(|(id, _)| id);
     Some(EnsembleState {
-        list: present.text.clone(),
-        version: present.version,
+        config: current.text.clone(),
+        version: current.version,
         is_changing: memberships.next().is_some(),
-        in_step: in_step.chain([zab.id()]).collect(),
+        synced: synced.chain([zab.id()]).collect(),
         voters_min,
         change: reconfigure,
     })
@@ -57,5 +57,5 @@ pub fn servers(zab: &Zab, voters_min: usize) -> Option<EnsembleState> {
 
 fn parse(text: &[u8]) -> Result<Ensemble, String> {
     let text = std::str::from_utf8(text).map_err(|error| error.to_string())?;
-    text.parse::<Ensemble>().map_err(|bad| bad.to_string())
+    text.parse::<Ensemble>().map_err(|error| error.to_string())
 }

@@ -8,60 +8,61 @@ use consensus::{NodeId, Position};
 use znodes::{EnsembleState, ErrorCode, Reconfig};
 
 /// Returns the requested membership as the new data of `/zookeeper/config`. Implements [`EnsembleState::change`].
-pub fn reconfigure(servers: &EnsembleState, ask: &Reconfig, version: Position) -> Result<String, ErrorCode> {
-    let present = std::str::from_utf8(&servers.list).ok().and_then(|list| list.parse::<Ensemble>().ok());
-    let present = present.ok_or(ErrorCode::SystemError)?;
+pub fn reconfigure(servers: &EnsembleState, request: &Reconfig, version: Position) -> Result<String, ErrorCode> {
+    let current = std::str::from_utf8(&servers.config).ok().and_then(|list| list.parse::<Ensemble>().ok());
+    let current = current.ok_or(ErrorCode::SystemError)?;
     // All servers would ignore the new membership.
     if version <= servers.version {
         return Err(ErrorCode::BadVersion);
     }
-    let mut new = match &ask.members {
+    let mut new = match &request.members {
         Some(members) => members.replace(',', "\n").parse::<Ensemble>().map_err(|_| ErrorCode::BadArguments)?,
-        None => change(present.clone(), ask)?,
+        None => apply_incremental(current.clone(), request)?,
     };
-    new.resolve_wildcards([&present]);
+    new.resolve_wildcards([&current]);
     new.version = version.zxid();
     let configuration = new.configuration();
     if configuration.voters.len() < servers.voters_min {
         return Err(ErrorCode::BadArguments);
     }
     // Without a synced quorum, neither this change nor any later transaction could commit (`Leader.isQuorumSynced`).
-    if !configuration.is_quorum(|id| servers.in_step.contains(&id)) {
+    if !configuration.is_quorum(|id| servers.synced.contains(&id)) {
         return Err(ErrorCode::NewConfigNoQuorum);
     }
     Ok(new.to_string())
 }
 
 /// Removes the leaving servers, then adds or updates the joining ones.
-fn change(mut list: Ensemble, ask: &Reconfig) -> Result<Ensemble, ErrorCode> {
-    if list.is_hierarchical() {
+fn apply_incremental(mut ensemble: Ensemble, request: &Reconfig) -> Result<Ensemble, ErrorCode> {
+    if ensemble.is_hierarchical() {
         return Err(ErrorCode::BadArguments);
     }
-    for leaving in words(&ask.leaving) {
+    for leaving in split_commas(&request.leaving) {
         let id = leaving.parse().map_err(|_| ErrorCode::MarshallingError)?;
-        list.servers.remove(&NodeId(id));
+        ensemble.servers.remove(&NodeId(id));
     }
-    for joining in words(&ask.joining) {
+    for joining in split_commas(&request.joining) {
         let (name, line) = joining.split_once('=').filter(|(_, line)| !line.contains('=')).ok_or(ErrorCode::BadArguments)?;
         let id = name.trim().rsplit('.').next().unwrap_or_default().parse().map_err(|_| ErrorCode::MarshallingError)?;
         let server = Server::parse(line.trim()).map_err(|_| ErrorCode::BadArguments)?;
-        let others = list.servers.iter().filter(|(other, _)| other.0 != id);
-        let is_taken = |place: &HostPort| others.clone().any(|(_, other)| places(other).any(|taken| taken == *place));
-        if server.client.is_none() || places(&server).any(|place| is_taken(&place)) {
+        let others = ensemble.servers.iter().filter(|(other, _)| other.0 != id);
+        let is_taken =
+            |address: &HostPort| others.clone().any(|(_, other)| exclusive_addresses(other).any(|taken| taken == *address));
+        if server.client.is_none() || exclusive_addresses(&server).any(|address| is_taken(&address)) {
             return Err(ErrorCode::BadArguments);
         }
-        list.servers.insert(NodeId(id), server);
+        ensemble.servers.insert(NodeId(id), server);
     }
-    Ok(list)
+    Ok(ensemble)
 }
 
 /// Splits a comma-separated list (Java: `StringUtils.split`).
-fn words(list: &Option<String>) -> impl Iterator<Item = &str> {
-    list.iter().flat_map(|list| list.split(',')).map(str::trim).filter(|word| !word.is_empty())
+fn split_commas(list: &Option<String>) -> impl Iterator<Item = &str> {
+    list.iter().flat_map(|list| list.split(',')).map(str::trim).filter(|item| !item.is_empty())
 }
 
 /// The addresses that no other server may have (Java: `QuorumServer.checkAddressDuplicate`).
-fn places(server: &Server) -> impl Iterator<Item = HostPort> {
+fn exclusive_addresses(server: &Server) -> impl Iterator<Item = HostPort> {
     let peers = server.addresses.iter().flat_map(|address| [address.quorum(), address.election()]);
     peers.chain(server.client.clone()).filter(|address| !address.is_machine_local())
 }
@@ -70,48 +71,51 @@ fn places(server: &Server) -> impl Iterator<Item = HostPort> {
 mod tests {
     use super::*;
 
-    const LIST: &str =
+    const CONFIG: &str =
         "server.1=h:1:2:participant;h:3\nserver.2=h:4:5:participant;h:6\nserver.3=h:7:8:participant;h:9\nversion=100000000";
 
-    fn asked(joining: &str, leaving: &str, members: &str) -> Result<String, ErrorCode> {
+    fn run_reconfig(joining: &str, leaving: &str, members: &str) -> Result<String, ErrorCode> {
         let text = |text: &str| Some(text.to_owned()).filter(|text| !text.is_empty());
-        let ask = Reconfig { joining: text(joining), leaving: text(leaving), members: text(members), from_version: -1 };
+        let request = Reconfig { joining: text(joining), leaving: text(leaving), members: text(members), from_version: -1 };
         let servers = EnsembleState {
-            list: LIST.into(),
+            config: CONFIG.into(),
             version: Position::new(1, 0),
             is_changing: false,
-            in_step: [1, 2, 3, 4].map(NodeId).into(),
+            synced: [1, 2, 3, 4].map(NodeId).into(),
             voters_min: 2,
             change: reconfigure,
         };
-        reconfigure(&servers, &ask, Position::new(1, 9))
+        reconfigure(&servers, &request, Position::new(1, 9))
     }
 
     #[test]
-    fn servers_come_and_go() {
-        let list = asked("server.4=h:10:11;h:12, server.1=h:1:2:observer;h:3", "3", "").unwrap();
-        let right =
+    fn reconfig_adds_updates_and_removes_servers() {
+        let list = run_reconfig("server.4=h:10:11;h:12, server.1=h:1:2:observer;h:3", "3", "").unwrap();
+        let expected =
             "server.1=h:1:2:observer;h:3\nserver.2=h:4:5:participant;h:6\nserver.4=h:10:11:participant;h:12\nversion=100000009";
-        assert_eq!(list, right);
-        let whole = asked("", "", "server.1=h:1:2;3,server.2=h:4:5;6").unwrap();
-        assert_eq!(whole, "server.1=h:1:2:participant;0.0.0.0:3\nserver.2=h:4:5:participant;0.0.0.0:6\nversion=100000009");
+        assert_eq!(list, expected);
+        let replaced = run_reconfig("", "", "server.1=h:1:2;3,server.2=h:4:5;6").unwrap();
+        assert_eq!(replaced, "server.1=h:1:2:participant;0.0.0.0:3\nserver.2=h:4:5:participant;0.0.0.0:6\nversion=100000009");
     }
 
     #[test]
     fn wildcard_and_loopback_addresses_do_not_conflict() {
         for client in ["2181", "0.0.0.0:2181", "[::]:2181", "127.0.0.1:2181", "[::1]:2181", "localhost:2181"] {
-            assert!(asked(&format!("server.4=a:1:2;{client},server.5=b:1:2;{client}"), "", "").is_ok(), "{client}");
+            assert!(run_reconfig(&format!("server.4=a:1:2;{client},server.5=b:1:2;{client}"), "", "").is_ok(), "{client}");
         }
     }
 
     #[test]
-    fn a_wildcard_does_not_replace_a_members_host() {
-        assert_eq!(asked("server.1=0.0.0.0:1:2;h:3", "", ""), asked("server.1=h:1:2;h:3", "", ""));
-        assert_eq!(asked("", "", "server.1=[::]:1:2,server.2=h:4:5"), asked("", "", "server.1=h:1:2,server.2=h:4:5"));
+    fn wildcard_does_not_replace_known_host() {
+        assert_eq!(run_reconfig("server.1=0.0.0.0:1:2;h:3", "", ""), run_reconfig("server.1=h:1:2;h:3", "", ""));
+        assert_eq!(
+            run_reconfig("", "", "server.1=[::]:1:2,server.2=h:4:5"),
+            run_reconfig("", "", "server.1=h:1:2,server.2=h:4:5")
+        );
     }
 
     #[test]
-    fn what_is_wrong_has_javas_number() {
+    fn error_codes_match_java() {
         for (joining, leaving, members, error) in [
             ("server.4=h:10:11", "", "", ErrorCode::BadArguments),
             ("server.4=h:10:11;h:3", "", "", ErrorCode::BadArguments),
@@ -122,7 +126,7 @@ mod tests {
             ("", "", "server.1=h", ErrorCode::BadArguments),
             ("", "", "tickTime=1", ErrorCode::BadArguments),
         ] {
-            assert_eq!(asked(joining, leaving, members), Err(error), "{joining} {leaving} {members}");
+            assert_eq!(run_reconfig(joining, leaving, members), Err(error), "{joining} {leaving} {members}");
         }
     }
 }

@@ -53,15 +53,15 @@ impl Server {
         let mut addresses = Vec::new();
         let mut observer = None;
         for address in servers.split('|') {
-            let (address, says_observer) = parse_address(address.trim())?;
+            let (address, declared_observer) = parse_address(address.trim())?;
             if addresses.contains(&address) {
                 return Err(format!("{text}: duplicate address"));
             }
             addresses.push(address);
-            if observer.is_some_and(|observer| says_observer.is_some_and(|says| says != observer)) {
+            if observer.is_some_and(|observer| declared_observer.is_some_and(|declared| declared != observer)) {
                 return Err(format!("{text}: a server cannot be both participant and observer"));
             }
-            observer = observer.or(says_observer);
+            observer = observer.or(declared_observer);
         }
         // Order is insignificant, so sort to make equivalent lines compare equal.
         addresses.sort();
@@ -71,11 +71,11 @@ impl Server {
 }
 
 fn parse_address(text: &str) -> Result<(QuorumAndElectionAddress, Option<bool>), String> {
-    let wrong = || format!("{text}: expected host:port:port, optionally followed by :participant or :observer");
-    let Some((host, Some(rest))) = host_and_rest(text) else { return Err(wrong()) };
+    let invalid = || format!("{text}: expected host:port:port, optionally followed by :participant or :observer");
+    let Some((host, Some(rest))) = host_and_rest(text) else { return Err(invalid()) };
     let mut parts = rest.split(':');
     let (Some(quorum), Some(election), role, None) = (parts.next(), parts.next(), parts.next(), parts.next()) else {
-        return Err(wrong());
+        return Err(invalid());
     };
     let (quorum_port, election_port) = (port(quorum)?, port(election)?);
     if quorum_port == election_port {

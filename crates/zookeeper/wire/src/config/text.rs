@@ -16,21 +16,23 @@ impl FromStr for Ensemble {
             if line.is_empty() || line.starts_with(['#', '!']) {
                 continue;
             }
-            let read = match line.split_once('=') {
-                Some((key, value)) => ensemble.take(key.trim(), value.trim()).map_err(|why| format!("{}: {why}", key.trim())),
+            let result = match line.split_once('=') {
+                Some((key, value)) => {
+                    ensemble.add_line(key.trim(), value.trim()).map_err(|reason| format!("{}: {reason}", key.trim()))
+                }
                 None => Err(format!("{line}: expected key=value")),
             };
-            read.map_err(|why| BadLine { line: index + 1, why })?;
+            result.map_err(|reason| BadLine { line: index + 1, reason })?;
             lines.push(line);
         }
-        ensemble.check().map_err(|why| BadLine { line: lines.len(), why })?;
+        ensemble.check().map_err(|reason| BadLine { line: lines.len(), reason })?;
         Ok(ensemble)
     }
 }
 
 impl Ensemble {
     /// Adds one `key=value` line. The caller prefixes the error with the key.
-    pub fn take(&mut self, key: &str, value: &str) -> Result<(), String> {
+    pub fn add_line(&mut self, key: &str, value: &str) -> Result<(), String> {
         if let Some(id) = key.strip_prefix("server.") {
             let id = number(id)?;
             let server = Server::parse(value)?;
@@ -65,7 +67,10 @@ impl Ensemble {
             let groups = self.groups.values().flatten().filter(|&member| member == id).count();
             if groups != 1 {
                 let found = if groups == 0 { "no group" } else { "several groups" };
-                return Err(format!("server.{} is in {found}: with groups or weights, each voter must be in exactly one group", id.0));
+                return Err(format!(
+                    "server.{} is in {found}: with groups or weights, each voter must be in exactly one group",
+                    id.0
+                ));
             }
         }
         Ok(())
@@ -104,7 +109,7 @@ mod tests {
                         version=100000003";
 
     #[test]
-    fn a_text_says_the_same_after_reading_it() {
+    fn config_round_trips() {
         let ensemble: Ensemble = JAVA.parse().unwrap();
         assert_eq!(ensemble.version, 0x1_0000_0003);
         assert_eq!(ensemble.configuration().voters.len(), 2);
@@ -113,19 +118,19 @@ mod tests {
     }
 
     #[test]
-    fn groups_and_weights_come_back() {
+    fn groups_and_weights_round_trip() {
         let text = "server.1=a:1:2:participant\nserver.2=b:1:2:participant\ngroup.1=1:2\nweight.1=3\nversion=0";
         let ensemble: Ensemble = text.parse().unwrap();
         let hierarchy = ensemble.configuration().hierarchy.unwrap();
         assert_eq!((hierarchy.groups[&NodeId(2)], hierarchy.weights[&NodeId(1)]), (1, 3));
         assert_eq!(ensemble.to_string(), text);
-        let wrong = text.replace("group.1=1:2", "group.1=1").parse::<Ensemble>().unwrap_err();
-        assert!(wrong.to_string().contains("server.2 is in no group"), "{wrong}");
+        let error = text.replace("group.1=1:2", "group.1=1").parse::<Ensemble>().unwrap_err();
+        assert!(error.to_string().contains("server.2 is in no group"), "{error}");
     }
 
     #[test]
-    fn a_wrong_line_is_named() {
-        for (text, why) in [
+    fn error_identifies_invalid_line() {
+        for (text, reason) in [
             ("version=0\nserver.1=a:1", "line 2: server.1: a:1: expected host:port:port"),
             ("server.x=a:1:2", "line 1: server.x: x is not a valid non-negative integer"),
             ("server.1=a:1:2\nserver.1=a:1:2", "line 2: server.1: duplicate key"),
@@ -135,13 +140,13 @@ mod tests {
             ("tickTime=3", "line 1: tickTime: unknown key: expected server.N"),
             ("version=zz", "line 1: version: zz"),
         ] {
-            let said = text.parse::<Ensemble>().unwrap_err().to_string();
-            assert!(said.starts_with(why), "{said}");
+            let message = text.parse::<Ensemble>().unwrap_err().to_string();
+            assert!(message.starts_with(reason), "{message}");
         }
     }
 
     #[test]
-    fn the_order_of_lines_means_nothing() {
+    fn line_order_is_insignificant() {
         let reversed: Vec<&str> = JAVA.lines().rev().collect();
         assert_eq!(reversed.join("\n").parse::<Ensemble>(), JAVA.parse());
     }

@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_wildcard_gets_the_first_known_host_and_keeps_its_ports_and_role() {
+    fn wildcard_resolves_to_first_known_host() {
         let parse = |text: &str| text.replace(' ', "\n").parse::<Ensemble>().unwrap();
         let mut list = parse("server.1=0.0.0.0:5:6:observer;7 server.2=[::]:1:2 server.3=c:1:2 server.4=0.0.0.0:1:2");
         let known = ["server.1=a:1:2 server.2=0.0.0.0:1:2 server.3=x:1:2", "server.1=x:1:2 server.2=b:1:2|d:1:2"];
@@ -60,7 +60,7 @@ mod tests {
     }
 
     #[test]
-    fn a_server_keeps_its_wildcard_and_its_client_port() {
+    fn listen_address_keeps_wildcard_and_client_port() {
         for lines in [
             ["a:5:6|b:5:6", "0.0.0.0:1:2;3", "0.0.0.0:5:6;3"],
             ["0.0.0.0:1:2;4", "a:1:2;3", "a:1:2;4"],

@@ -48,17 +48,17 @@ impl InitialMessage {
         if first != VERSION_1 && first != VERSION_2 {
             return Err(Malformed::number(0, "a server id, or version -65536 or -65535", first));
         }
-        let Some(head) = buffer.first_chunk::<20>() else { return Ok(None) };
-        let length = i32::from_be_bytes(*head.last_chunk().expect("header has 20 bytes"));
+        let Some(header) = buffer.first_chunk::<20>() else { return Ok(None) };
+        let length = i32::from_be_bytes(*header.last_chunk().expect("header has 20 bytes"));
         let Some(length) = usize::try_from(length).ok().filter(|length| (1..=ADDRESSES_LIMIT).contains(length)) else {
             return Err(Malformed::number(16, "an address length from 1 to 2048", length.into()));
         };
         if buffer.len() < 20 + length {
             return Ok(None);
         }
-        let greeting = buffer.split_to(20 + length);
-        let sid = i64::from_be_bytes(*greeting[8..].first_chunk().expect("header has 20 bytes"));
-        let addresses = String::from_utf8_lossy(&greeting[20..]);
+        let message = buffer.split_to(20 + length);
+        let sid = i64::from_be_bytes(*message[8..].first_chunk().expect("header has 20 bytes"));
+        let addresses = String::from_utf8_lossy(&message[20..]);
         let addresses = addresses.split('|').map(|address| HostPort::parse(address).ok_or(()));
         let addresses = addresses.collect::<Result<_, ()>>();
         let addresses = addresses.map_err(|()| Malformed::at(20, "host:port addresses separated by |"))?;

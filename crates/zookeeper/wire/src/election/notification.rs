@@ -50,14 +50,14 @@ pub fn encode(notification: &Notification, configuration: &[u8]) -> Bytes {
 /// connection.
 pub fn frame(buffer: &mut BytesMut) -> Result<Option<Bytes>, Malformed> {
     let Some(length) = buffer.first_chunk().map(|length| i32::from_be_bytes(*length)) else { return Ok(None) };
-    let Some(within) = usize::try_from(length).ok().filter(|within| (1..=FRAME_LIMIT).contains(within)) else {
+    let Some(frame_len) = usize::try_from(length).ok().filter(|frame_len| (1..=FRAME_LIMIT).contains(frame_len)) else {
         return Err(Malformed::number(0, "a frame length from 1 to 524288", length.into()));
     };
-    if buffer.len() < 4 + within {
+    if buffer.len() < 4 + frame_len {
         return Ok(None);
     }
     buffer.advance(4);
-    Ok(Some(buffer.split_to(within).freeze()))
+    Ok(Some(buffer.split_to(frame_len).freeze()))
 }
 
 /// Decodes a frame. On error, the caller must ignore the frame and keep the connection, as Java does.
@@ -78,7 +78,7 @@ pub fn notification(frame: &Bytes) -> Result<ReceivedNotification, Malformed> {
     let configuration = if version > 1 {
         match reader.buffer()? {
             Some(configuration) => Some(configuration),
-            None => return reader.refuse("a non-null configuration"),
+            None => return reader.fail("a non-null configuration"),
         }
     } else {
         None

@@ -65,28 +65,28 @@ impl<'a> Reader<'a> {
     /// Reads a nullable buffer without copying.
     pub fn buffer(&mut self) -> Result<Option<Bytes>, Malformed> {
         let Some(length) = self.length()? else { return Ok(None) };
-        let begin = self.offset;
+        let start = self.offset;
         self.offset += length;
-        Ok(Some(self.bytes.slice(begin..self.offset)))
+        Ok(Some(self.bytes.slice(start..self.offset)))
     }
 
     /// Reads a nullable string in UTF-8 or Java's encoding. Invalid sequences are replaced as in Java; path validation rejects
     /// the replacement character later.
     pub fn string(&mut self) -> Result<Option<String>, Malformed> {
         let Some(length) = self.length()? else { return Ok(None) };
-        let begin = self.offset;
+        let start = self.offset;
         self.offset += length;
-        Ok(Some(znodes::text(&self.bytes[begin..self.offset])))
+        Ok(Some(znodes::text(&self.bytes[start..self.offset])))
     }
 
     /// Reads a non-null string.
-    pub fn text(&mut self, what: &'static str) -> Result<String, Malformed> {
+    pub fn required_string(&mut self, expected: &'static str) -> Result<String, Malformed> {
         let offset = self.offset;
-        self.string()?.ok_or_else(|| Malformed::at(offset, format!("{what}, not null")))
+        self.string()?.ok_or_else(|| Malformed::at(offset, format!("{expected}, not null")))
     }
 
     /// Reads a string, treating null as empty. Some clients send every empty string as null.
-    pub fn text_or_null(&mut self) -> Result<String, Malformed> {
+    pub fn string_or_empty(&mut self) -> Result<String, Malformed> {
         Ok(self.string()?.unwrap_or_default())
     }
 
@@ -108,8 +108,8 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads a vector of non-null strings. A null vector is treated as empty.
-    pub fn texts(&mut self, what: &'static str) -> Result<Vec<String>, Malformed> {
-        Ok(self.vector(|reader| reader.text(what))?.unwrap_or_default())
+    pub fn strings(&mut self, expected: &'static str) -> Result<Vec<String>, Malformed> {
+        Ok(self.vector(|reader| reader.required_string(expected))?.unwrap_or_default())
     }
 
     /// Returns the next int without consuming it.
@@ -118,7 +118,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Returns an error at the current offset.
-    pub(crate) fn refuse<T>(&self, expected: &'static str) -> Result<T, Malformed> {
+    pub(crate) fn fail<T>(&self, expected: &'static str) -> Result<T, Malformed> {
         Err(Malformed::at(self.offset, expected))
     }
 
@@ -129,14 +129,18 @@ impl<'a> Reader<'a> {
         if length == -1 {
             return Ok(None);
         }
-        let within = usize::try_from(length).ok().filter(|&length| length <= self.limit);
-        let Some(within) = within else {
+        let valid_len = usize::try_from(length).ok().filter(|&length| length <= self.limit);
+        let Some(valid_len) = valid_len else {
             return Err(Malformed::number(offset, format!("a length of at most {}", self.limit), length.into()));
         };
-        if within > self.remaining() {
-            return Err(Malformed::number(offset, format!("a length within the remaining {} bytes", self.remaining()), length.into()));
+        if valid_len > self.remaining() {
+            return Err(Malformed::number(
+                offset,
+                format!("a length within the remaining {} bytes", self.remaining()),
+                length.into(),
+            ));
         }
-        Ok(Some(within))
+        Ok(Some(valid_len))
     }
 
     fn array<const N: usize>(&mut self, expected: &'static str) -> Result<[u8; N], Malformed> {
@@ -145,7 +149,7 @@ impl<'a> Reader<'a> {
                 self.offset += N;
                 Ok(*chunk)
             }
-            None => self.refuse(expected),
+            None => self.fail(expected),
         }
     }
 }
@@ -159,38 +163,38 @@ mod tests {
     }
 
     #[test]
-    fn a_negative_length_is_refused_with_its_place() {
+    fn negative_length_is_rejected_with_offset() {
         let bytes = bytes(&[0, 0, 0, 7, 0xff, 0xff, 0xff, 0xfe]);
         let mut reader = Reader::new(&bytes, DEFAULT_LIMIT);
         assert_eq!(reader.int(), Ok(7));
-        let refused = reader.buffer().unwrap_err();
-        assert_eq!(refused.to_string(), "byte 4: expected a length of at most 2097150, found -2");
+        let error = reader.buffer().unwrap_err();
+        assert_eq!(error.to_string(), "byte 4: expected a length of at most 2097150, found -2");
     }
 
     #[test]
-    fn a_forged_count_allocates_nothing() {
+    fn forged_count_does_not_allocate() {
         let bytes = bytes(&[0x7f, 0xff, 0xff, 0xff, 0, 0]);
         let mut reader = Reader::new(&bytes, DEFAULT_LIMIT);
-        assert_eq!(reader.vector(|reader| reader.text("a path")).unwrap_err().found, Some(i64::from(i32::MAX)));
+        assert_eq!(reader.vector(|reader| reader.required_string("a path")).unwrap_err().found, Some(i64::from(i32::MAX)));
     }
 
     #[test]
-    fn a_long_buffer_is_refused_even_if_it_is_there() {
+    fn complete_buffer_over_limit_is_rejected() {
         let bytes = bytes(&[0, 0, 0, 3, 1, 2, 3]);
         assert_eq!(Reader::new(&bytes, 3).buffer(), Ok(Some(Bytes::from_static(&[1, 2, 3]))));
         assert!(Reader::new(&bytes, 2).buffer().is_err());
     }
 
     #[test]
-    fn the_limit_is_javas() {
+    fn limit_matches_java() {
         assert_eq!(length_limit(0xf_ffff, 0xf_ffff), 2_097_150);
         assert_eq!(length_limit(4096, 0), 5120);
         assert_eq!(length_limit(usize::MAX, 7), i32::MAX as usize);
     }
 
     #[test]
-    fn what_is_not_utf8_is_replaced() {
+    fn invalid_utf8_is_replaced() {
         let bytes = bytes(&[0, 0, 0, 2, b'/', 0xff]);
-        assert_eq!(Reader::new(&bytes, 9).text("a path"), Ok("/\u{fffd}".to_owned()));
+        assert_eq!(Reader::new(&bytes, 9).required_string("a path"), Ok("/\u{fffd}".to_owned()));
     }
 }

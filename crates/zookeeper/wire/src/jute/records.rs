@@ -7,7 +7,7 @@ use znodes::{Acl, Id, Permissions, Stat};
 impl Reader<'_> {
     /// Reads an identity: a scheme and an id.
     pub fn id(&mut self) -> Result<Id, Malformed> {
-        Ok(Id { scheme: self.text("a scheme")?, id: self.text_or_null()? })
+        Ok(Id { scheme: self.required_string("a scheme")?, id: self.string_or_empty()? })
     }
 
     /// Reads a list of identities. Null is treated as empty.
@@ -17,8 +17,8 @@ impl Reader<'_> {
 
     /// Reads an ACL. Null is treated as empty.
     pub fn acl(&mut self) -> Result<Vec<Acl>, Malformed> {
-        let line = |reader: &mut Self| Ok(Acl { permissions: Permissions(reader.int()?), id: reader.id()? });
-        Ok(self.vector(line)?.unwrap_or_default())
+        let entry = |reader: &mut Self| Ok(Acl { permissions: Permissions(reader.int()?), id: reader.id()? });
+        Ok(self.vector(entry)?.unwrap_or_default())
     }
 
     /// Reads a Stat.
@@ -47,9 +47,9 @@ impl Writer {
 
     /// Writes an ACL.
     pub fn acl(&mut self, acl: &[Acl]) {
-        self.vector(acl, |writer, line| {
-            writer.int(line.permissions.0);
-            writer.id(&line.id);
+        self.vector(acl, |writer, entry| {
+            writer.int(entry.permissions.0);
+            writer.id(&entry.id);
         });
     }
 
@@ -83,7 +83,7 @@ mod tests {
     use bytes::{BufMut, BytesMut};
 
     #[test]
-    fn an_id_that_is_null_is_empty() {
+    fn null_id_decodes_as_empty() {
         // kazoo's CREATOR_ALL_ACL: one entry with all permissions, scheme "auth" and a null id.
         let mut bytes = BytesMut::new();
         bytes.put_slice(&[0, 0, 0, 1, 0, 0, 0, 31, 0, 0, 0, 4]);

@@ -83,8 +83,8 @@ impl Writer {
     /// Writes a vector.
     pub fn vector<T>(&mut self, items: &[T], mut item: impl FnMut(&mut Self, &T)) {
         self.count(items.len());
-        for one in items {
-            item(self, one);
+        for element in items {
+            item(self, element);
         }
     }
 
@@ -100,12 +100,12 @@ impl Writer {
 
     /// Writes the output of `contents` as a length-prefixed frame.
     pub fn framed(&mut self, contents: impl FnOnce(&mut Self)) {
-        let begin = self.out.len();
+        let start = self.out.len();
         self.int(0);
         contents(self);
-        let length = self.out.len() - begin - 4;
+        let length = self.out.len() - start - 4;
         let length = i32::try_from(length).expect("frame is smaller than 2 GiB");
-        self.out[begin..begin + 4].copy_from_slice(&length.to_be_bytes());
+        self.out[start..start + 4].copy_from_slice(&length.to_be_bytes());
     }
 
     /// Writes a length or count. It cannot reach 2 GiB, because all data arrived over connections with lower limits.

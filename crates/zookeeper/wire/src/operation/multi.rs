@@ -22,7 +22,7 @@ impl MultiHeader {
     /// The terminating header.
     pub(crate) const END: MultiHeader = MultiHeader { kind: -1, done: true, err: -1 };
 
-    fn of(kind: i32) -> MultiHeader {
+    fn for_op(kind: i32) -> MultiHeader {
         MultiHeader { kind, done: false, err: -1 }
     }
 
@@ -39,7 +39,7 @@ impl MultiHeader {
 
 /// Reads the operations of a multi. A disallowed operation fails the whole request (Java: `MultiOperationRecord.deserialize`).
 pub(super) fn read_writes(reader: &mut Reader<'_>) -> DecodeResult<WriteOp> {
-    let ops = each(reader, |kind, reader| match kind {
+    let ops = read_ops(reader, |kind, reader| match kind {
         opcode::CREATE
         | opcode::CREATE2
         | opcode::CREATE_CONTAINER
@@ -47,7 +47,7 @@ pub(super) fn read_writes(reader: &mut Reader<'_>) -> DecodeResult<WriteOp> {
         | opcode::DELETE
         | opcode::SET_DATA
         | opcode::CHECK => match write::single(kind, OpContext::InMulti, reader) {
-            Some(Ok(WriteOp::Refused { .. })) | None => None,
+            Some(Ok(WriteOp::Rejected { .. })) | None => None,
             read => read,
         },
         _ => None,
@@ -57,7 +57,7 @@ pub(super) fn read_writes(reader: &mut Reader<'_>) -> DecodeResult<WriteOp> {
 
 /// Reads the operations of a multiRead.
 pub(super) fn read_queries(reader: &mut Reader<'_>) -> DecodeResult<QueryOp> {
-    let ops = each(reader, |kind, reader| match kind {
+    let ops = read_ops(reader, |kind, reader| match kind {
         opcode::GET_DATA | opcode::GET_CHILDREN => Some(query::single(kind, reader)?.map(|(op, _watch)| op)),
         _ => None,
     })?;
@@ -66,7 +66,7 @@ pub(super) fn read_queries(reader: &mut Reader<'_>) -> DecodeResult<QueryOp> {
 
 pub(super) fn write_writes(ops: &[WriteOp], writer: &mut Writer) {
     for op in ops {
-        MultiHeader::of(write::number_of(op)).write(writer);
+        MultiHeader::for_op(write::opcode_of(op)).write(writer);
         write::write_write(op, writer);
     }
     MultiHeader::END.write(writer);
@@ -75,15 +75,15 @@ pub(super) fn write_writes(ops: &[WriteOp], writer: &mut Writer) {
 pub(super) fn write_queries(ops: &[QueryOp], writer: &mut Writer) {
     for op in ops {
         // multiRead allows getChildren but not getChildren2.
-        MultiHeader::of(query::number_of_query(op, false)).write(writer);
+        MultiHeader::for_op(query::query_opcode(op, false)).write(writer);
         query::write_query(op, false, writer);
     }
     MultiHeader::END.write(writer);
 }
 
-fn each<T>(
+fn read_ops<T>(
     reader: &mut Reader<'_>,
-    mut one: impl FnMut(i32, &mut Reader<'_>) -> Option<DecodeResult<T>>,
+    mut read_op: impl FnMut(i32, &mut Reader<'_>) -> Option<DecodeResult<T>>,
 ) -> DecodeResult<Vec<T>> {
     let mut ops = Vec::new();
     loop {
@@ -92,7 +92,7 @@ fn each<T>(
         if header.done {
             return Ok(ops);
         }
-        match one(header.kind, reader) {
+        match read_op(header.kind, reader) {
             Some(op) => ops.push(op?),
             None => return Err(Malformed::number(offset, "an operation that is allowed in this multi", header.kind.into())),
         }

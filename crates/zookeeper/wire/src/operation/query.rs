@@ -6,16 +6,16 @@ use crate::opcode;
 use znodes::QueryOp;
 
 /// Decodes a read and its watch flag. Returns `None` if `op_code` is not a read.
-pub(crate) fn read_query(number: i32, reader: &mut Reader<'_>) -> Option<DecodeResult<(QueryOp, bool)>> {
-    match number {
+pub(crate) fn read_query(op_code: i32, reader: &mut Reader<'_>) -> Option<DecodeResult<(QueryOp, bool)>> {
+    match op_code {
         opcode::MULTI_READ => Some(multi::read_queries(reader).map(|op| (op, false))),
-        _ => single(number, reader),
+        _ => single(op_code, reader),
     }
 }
 
 /// Decodes a read other than multiRead.
-pub(super) fn single(number: i32, reader: &mut Reader<'_>) -> Option<DecodeResult<(QueryOp, bool)>> {
-    Some(match number {
+pub(super) fn single(op_code: i32, reader: &mut Reader<'_>) -> Option<DecodeResult<(QueryOp, bool)>> {
+    Some(match op_code {
         opcode::EXISTS => watchable(reader, |path| QueryOp::Exists { path }),
         opcode::GET_DATA => watchable(reader, |path| QueryOp::GetData { path }),
         opcode::GET_CHILDREN | opcode::GET_CHILDREN2 => watchable(reader, |path| QueryOp::GetChildren { path }),
@@ -32,7 +32,7 @@ pub(super) fn single(number: i32, reader: &mut Reader<'_>) -> Option<DecodeResul
 }
 
 /// Returns the opcode of a read. `with_stat` selects getChildren2.
-pub(crate) fn number_of_query(op: &QueryOp, with_stat: bool) -> i32 {
+pub(crate) fn query_opcode(op: &QueryOp, with_stat: bool) -> i32 {
     match op {
         QueryOp::Exists { .. } => opcode::EXISTS,
         QueryOp::GetData { .. } => opcode::GET_DATA,
@@ -63,9 +63,9 @@ pub(crate) fn write_query(op: &QueryOp, watch: bool, writer: &mut Writer) {
 }
 
 fn watchable(reader: &mut Reader<'_>, op: impl FnOnce(String) -> QueryOp) -> DecodeResult<(QueryOp, bool)> {
-    Ok((op(reader.text("a path")?), reader.bool()?))
+    Ok((op(reader.required_string("a path")?), reader.bool()?))
 }
 
 fn plain(reader: &mut Reader<'_>, op: impl FnOnce(String) -> QueryOp) -> DecodeResult<(QueryOp, bool)> {
-    Ok((op(reader.text("a path")?), false))
+    Ok((op(reader.required_string("a path")?), false))
 }

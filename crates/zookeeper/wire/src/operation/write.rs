@@ -10,52 +10,52 @@ use znodes::{Acl, CreateMode, ErrorCode, Id, Permissions, Reconfig, WriteOp};
 ///
 /// A malformed record decodes to [`WriteOp::Rejected`], which is logged as an error transaction (Java:
 /// `PrepRequestProcessor.pRequestHelper`).
-pub(crate) fn read_write(number: i32, record: &Bytes, limit: usize) -> Option<WriteOp> {
-    let read = try_write(number, record, limit)?;
-    Some(read.unwrap_or_else(|_| WriteOp::Refused { op: number, error: refusal(record) }))
+pub(crate) fn read_write(op_code: i32, record: &Bytes, limit: usize) -> Option<WriteOp> {
+    let read = try_write(op_code, record, limit)?;
+    Some(read.unwrap_or_else(|_| WriteOp::Rejected { op: op_code, error: rejection_code(record) }))
 }
 
 /// Decodes a write. Returns `None` if `op_code` is not a write.
-pub(crate) fn try_write(number: i32, record: &Bytes, limit: usize) -> Option<DecodeResult<WriteOp>> {
+pub(crate) fn try_write(op_code: i32, record: &Bytes, limit: usize) -> Option<DecodeResult<WriteOp>> {
     let mut reader = Reader::new(record, limit);
-    Some(match number {
+    Some(match op_code {
         opcode::CREATE_SESSION => reader.int().map(|timeout| WriteOp::CreateSession { timeout }),
         opcode::CLOSE_SESSION => Ok(WriteOp::CloseSession),
         opcode::MULTI => multi::read_writes(&mut reader),
         opcode::RECONFIG => read_reconfig(&mut reader).map(WriteOp::Reconfig),
         // check is only valid inside a multi.
         opcode::CHECK => return None,
-        _ => single(number, OpContext::Alone, &mut reader)?,
+        _ => single(op_code, OpContext::Standalone, &mut reader)?,
     })
 }
 
 /// Whether an operation is standalone or part of a multi.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum OpContext {
-    Alone,
+    Standalone,
     /// Java deserializes all operations of a multi before validating any, and throws on null fields
     /// (`MultiOperationRecord.deserialize`, `PrepRequestProcessor.getPendingChanges`).
     InMulti,
 }
 
 /// Decodes a single-node write, standalone or in a multi. Returns `None` for other opcodes.
-pub(super) fn single(number: i32, place: OpContext, reader: &mut Reader<'_>) -> Option<DecodeResult<WriteOp>> {
-    Some(match number {
-        opcode::CREATE | opcode::CREATE2 | opcode::CREATE_CONTAINER | opcode::CREATE_TTL => create(number, place, reader),
-        opcode::DELETE => at_version(number, reader, |path, version| WriteOp::Delete { path, version }),
-        opcode::DELETE_CONTAINER => reader.text_or_null().map(|path| WriteOp::DeleteContainer { path }),
-        opcode::SET_DATA => set_data(place, reader),
+pub(super) fn single(op_code: i32, context: OpContext, reader: &mut Reader<'_>) -> Option<DecodeResult<WriteOp>> {
+    Some(match op_code {
+        opcode::CREATE | opcode::CREATE2 | opcode::CREATE_CONTAINER | opcode::CREATE_TTL => create(op_code, context, reader),
+        opcode::DELETE => read_path_and_version(op_code, reader, |path, version| WriteOp::Delete { path, version }),
+        opcode::DELETE_CONTAINER => reader.string_or_empty().map(|path| WriteOp::DeleteContainer { path }),
+        opcode::SET_DATA => set_data(context, reader),
         opcode::SET_ACL => set_acl(reader),
-        opcode::CHECK => at_version(number, reader, |path, version| WriteOp::Check { path, version }),
+        opcode::CHECK => read_path_and_version(op_code, reader, |path, version| WriteOp::Check { path, version }),
         _ => return None,
     })
 }
 
-pub(crate) fn number_of(op: &WriteOp) -> i32 {
+pub(crate) fn opcode_of(op: &WriteOp) -> i32 {
     match op {
         WriteOp::CreateSession { .. } => opcode::CREATE_SESSION,
         WriteOp::CloseSession => opcode::CLOSE_SESSION,
-        WriteOp::Create { op, .. } | WriteOp::Refused { op, .. } => *op,
+        WriteOp::Create { op, .. } | WriteOp::Rejected { op, .. } => *op,
         WriteOp::Delete { .. } => opcode::DELETE,
         WriteOp::DeleteContainer { .. } => opcode::DELETE_CONTAINER,
         WriteOp::SetData { .. } => opcode::SET_DATA,
@@ -95,18 +95,18 @@ pub(crate) fn write_write(op: &WriteOp, writer: &mut Writer) {
             writer.acl(acl);
             writer.int(*version);
         }
-        WriteOp::Reconfig(ask) => write_reconfig(ask, writer),
+        WriteOp::Reconfig(reconfig) => write_reconfig(reconfig, writer),
         WriteOp::Multi(ops) => multi::write_writes(ops, writer),
-        WriteOp::Refused { op, error } => write_refused(*op, *error, writer),
+        WriteOp::Rejected { op, error } => write_rejected(*op, *error, writer),
     }
 }
 
 /// Encodes a reconfig request. Each string may be null.
-pub(crate) fn write_reconfig(ask: &Reconfig, writer: &mut Writer) {
-    for servers in [&ask.joining, &ask.leaving, &ask.members] {
+pub(crate) fn write_reconfig(reconfig: &Reconfig, writer: &mut Writer) {
+    for servers in [&reconfig.joining, &reconfig.leaving, &reconfig.members] {
         writer.buffer(servers.as_ref().map(|servers| servers.as_bytes()));
     }
-    writer.long(ask.from_version);
+    writer.long(reconfig.from_version);
 }
 
 pub(crate) fn read_reconfig(reader: &mut Reader<'_>) -> DecodeResult<Reconfig> {
@@ -117,7 +117,7 @@ pub(crate) fn read_reconfig(reader: &mut Reader<'_>) -> DecodeResult<Reconfig> {
 /// Writes a record that the receiving server rejects with `error`. The record is complete where possible, because a Java leader
 /// assigns no zxid to an unparsable request, and its followers then send no reply. (Only a multi gets its zxid before it is
 /// parsed.)
-fn write_refused(op: i32, error: ErrorCode, writer: &mut Writer) {
+fn write_rejected(op: i32, error: ErrorCode, writer: &mut Writer) {
     match (op, error) {
         (
             opcode::CREATE | opcode::CREATE2 | opcode::CREATE_CONTAINER | opcode::CREATE_TTL,
@@ -126,7 +126,7 @@ fn write_refused(op: i32, error: ErrorCode, writer: &mut Writer) {
             writer.buffer(None);
             writer.buffer(None);
             writer.acl(&[]);
-            writer.int(if error == ErrorCode::BadArguments { NO_FLAGS } else { 0 });
+            writer.int(if error == ErrorCode::BadArguments { INVALID_FLAGS } else { 0 });
             if op == opcode::CREATE_TTL {
                 writer.long(NO_TTL);
             }
@@ -149,7 +149,7 @@ fn write_refused(op: i32, error: ErrorCode, writer: &mut Writer) {
 }
 
 /// Returns the error for a malformed record, which may itself encode a forwarded rejection.
-fn refusal(record: &Bytes) -> ErrorCode {
+fn rejection_code(record: &Bytes) -> ErrorCode {
     let forwarded = <[u8; 4]>::try_from(&record[..]).ok().map(i32::from_be_bytes);
     forwarded.and_then(ErrorCode::from_number).unwrap_or(ErrorCode::MarshallingError)
 }
@@ -157,43 +157,47 @@ fn refusal(record: &Bytes) -> ErrorCode {
 /// Sentinel for an absent TTL.
 const NO_TTL: i64 = -1;
 /// Flags that match no create mode.
-const NO_FLAGS: i32 = -1;
+const INVALID_FLAGS: i32 = -1;
 
-fn create(number: i32, place: OpContext, reader: &mut Reader<'_>) -> DecodeResult<WriteOp> {
+fn create(op_code: i32, context: OpContext, reader: &mut Reader<'_>) -> DecodeResult<WriteOp> {
     let path = reader.string()?;
     let data = reader.buffer()?;
     let acl = RequestedAclList::read(reader)?;
     let flags = reader.int()?;
-    let ttl = if number == opcode::CREATE_TTL { reader.long()? } else { NO_TTL };
-    let refused = |error| Ok(WriteOp::Refused { op: number, error });
+    let ttl = if op_code == opcode::CREATE_TTL { reader.long()? } else { NO_TTL };
+    let rejected = |error| Ok(WriteOp::Rejected { op: op_code, error });
     match (mode(flags, ttl), path) {
         // Java: CreateMode.fromFlag.
-        (None, _) => refused(ErrorCode::BadArguments),
+        (None, _) => rejected(ErrorCode::BadArguments),
         // Java: `PrepRequestProcessor.validatePathForCreate` requires a non-null path.
-        (_, None) => refused(ErrorCode::MarshallingError),
-        _ if acl.is_unreadable(number, place) => refused(ErrorCode::MarshallingError),
-        (Some(mode), Some(path)) => Ok(WriteOp::Create { path, data, acl: acl.entries, mode, op: number }),
+        (_, None) => rejected(ErrorCode::MarshallingError),
+        _ if acl.is_malformed(op_code, context) => rejected(ErrorCode::MarshallingError),
+        (Some(mode), Some(path)) => Ok(WriteOp::Create { path, data, acl: acl.entries, mode, op: op_code }),
     }
 }
 
 /// Reads a path and a version. The path must not be null (Java: `PrepRequestProcessor.getParentPathAndValidate`).
-fn at_version(number: i32, reader: &mut Reader<'_>, op: impl FnOnce(String, i32) -> WriteOp) -> DecodeResult<WriteOp> {
+fn read_path_and_version(
+    op_code: i32,
+    reader: &mut Reader<'_>,
+    op: impl FnOnce(String, i32) -> WriteOp,
+) -> DecodeResult<WriteOp> {
     let (path, version) = (reader.string()?, reader.int()?);
-    Ok(path.map_or(WriteOp::Refused { op: number, error: ErrorCode::MarshallingError }, |path| op(path, version)))
+    Ok(path.map_or(WriteOp::Rejected { op: op_code, error: ErrorCode::MarshallingError }, |path| op(path, version)))
 }
 
-fn set_data(place: OpContext, reader: &mut Reader<'_>) -> DecodeResult<WriteOp> {
+fn set_data(context: OpContext, reader: &mut Reader<'_>) -> DecodeResult<WriteOp> {
     let (path, data, version) = (reader.string()?, reader.buffer()?, reader.int()?);
-    if path.is_none() && place == OpContext::InMulti {
-        return Ok(WriteOp::Refused { op: opcode::SET_DATA, error: ErrorCode::MarshallingError });
+    if path.is_none() && context == OpContext::InMulti {
+        return Ok(WriteOp::Rejected { op: opcode::SET_DATA, error: ErrorCode::MarshallingError });
     }
     Ok(WriteOp::SetData { path: path.unwrap_or_default(), data, version })
 }
 
 fn set_acl(reader: &mut Reader<'_>) -> DecodeResult<WriteOp> {
-    let (path, acl, version) = (reader.text_or_null()?, RequestedAclList::read(reader)?, reader.int()?);
-    if acl.is_unreadable(opcode::SET_ACL, OpContext::Alone) {
-        return Ok(WriteOp::Refused { op: opcode::SET_ACL, error: ErrorCode::MarshallingError });
+    let (path, acl, version) = (reader.string_or_empty()?, RequestedAclList::read(reader)?, reader.int()?);
+    if acl.is_malformed(opcode::SET_ACL, OpContext::Standalone) {
+        return Ok(WriteOp::Rejected { op: opcode::SET_ACL, error: ErrorCode::MarshallingError });
     }
     Ok(WriteOp::SetAcl { path, acl: acl.entries, version })
 }
@@ -210,7 +214,7 @@ impl RequestedAclList {
     fn read(reader: &mut Reader<'_>) -> DecodeResult<RequestedAclList> {
         let mut lacks_id = false;
         let entries = reader.vector(|reader| {
-            let (permissions, scheme, id) = (Permissions(reader.int()?), reader.text_or_null()?, reader.string()?);
+            let (permissions, scheme, id) = (Permissions(reader.int()?), reader.string_or_empty()?, reader.string()?);
             lacks_id |= id.is_none() && matches!(scheme.as_str(), "world" | "digest" | "ip");
             Ok(Acl { permissions, id: Id { scheme, id: id.unwrap_or_default() } })
         })?;
@@ -218,8 +222,8 @@ impl RequestedAclList {
     }
 
     /// Whether Java throws on this ACL in this operation (`PrepRequestProcessor.fixupACL`, `CreateOptions`).
-    fn is_unreadable(&self, op: i32, place: OpContext) -> bool {
-        self.lacks_id || self.is_null && place == OpContext::InMulti && op != opcode::CREATE_TTL
+    fn is_malformed(&self, op: i32, context: OpContext) -> bool {
+        self.lacks_id || self.is_null && context == OpContext::InMulti && op != opcode::CREATE_TTL
     }
 }
 

@@ -1,6 +1,6 @@
 //! Encodes quorum packets.
 
-use super::{PROTOCOL_VERSION, number};
+use super::{PROTOCOL_VERSION, packet_type};
 use crate::jute::Writer;
 use crate::request;
 use bytes::{Bytes, BytesMut};
@@ -18,13 +18,13 @@ pub struct SenderInfo {
 
 impl SenderInfo {
     /// Encodes the commit of a reconfig, with `successor` as the designated leader.
-    pub fn encode_change(&self, packet: &Packet, successor: NodeId) -> Bytes {
+    pub fn encode_activate(&self, packet: &Packet, successor: NodeId) -> Bytes {
         let successor = successor.0 as i64;
         match packet {
             Packet::Activate { position } => {
-                data_packet(number::COMMIT_AND_ACTIVATE, zxid(*position), |writer| writer.long(successor))
+                data_packet(packet_type::COMMIT_AND_ACTIVATE, zxid(*position), |writer| writer.long(successor))
             }
-            Packet::Inform { entry } => data_packet(number::INFORM_AND_ACTIVATE, zxid(entry.position), |writer| {
+            Packet::Inform { entry } => data_packet(packet_type::INFORM_AND_ACTIVATE, zxid(entry.position), |writer| {
                 writer.long(successor);
                 writer.raw(&entry.data);
             }),
@@ -35,10 +35,10 @@ impl SenderInfo {
     /// Appends a packet to `out`. Hot-path packets are encoded in place.
     pub fn append(&self, packet: &Packet, out: &mut BytesMut) {
         match packet {
-            Packet::Ack { position } => append_packet(number::ACK, zxid(*position), None, out),
-            Packet::Commit { position } => append_packet(number::COMMIT, zxid(*position), None, out),
-            Packet::Proposal { entry } => append_packet(number::PROPOSAL, zxid(entry.position), Some(&entry.data), out),
-            Packet::Inform { entry } => append_packet(number::INFORM, zxid(entry.position), Some(&entry.data), out),
+            Packet::Ack { position } => append_packet(packet_type::ACK, zxid(*position), None, out),
+            Packet::Commit { position } => append_packet(packet_type::COMMIT, zxid(*position), None, out),
+            Packet::Proposal { entry } => append_packet(packet_type::PROPOSAL, zxid(entry.position), Some(&entry.data), out),
+            Packet::Inform { entry } => append_packet(packet_type::INFORM, zxid(entry.position), Some(&entry.data), out),
             Packet::Request(bytes) => out.extend_from_slice(bytes),
             _ => out.extend_from_slice(&self.encode(packet)),
         }
@@ -49,7 +49,7 @@ impl SenderInfo {
     pub fn encode(&self, packet: &Packet) -> Bytes {
         match packet {
             Packet::LearnerInfo { accepted, observer, config_version } => {
-                let kind = if *observer { number::OBSERVER_INFO } else { number::FOLLOWER_INFO };
+                let kind = if *observer { packet_type::OBSERVER_INFO } else { packet_type::FOLLOWER_INFO };
                 data_packet(kind, epoch(*accepted), |writer| {
                     writer.long(self.sid);
                     writer.int(PROTOCOL_VERSION);
@@ -57,31 +57,35 @@ impl SenderInfo {
                 })
             }
             Packet::LeaderInfo { epoch: new } => {
-                data_packet(number::LEADER_INFO, epoch(*new), |writer| writer.int(PROTOCOL_VERSION))
+                data_packet(packet_type::LEADER_INFO, epoch(*new), |writer| writer.int(PROTOCOL_VERSION))
             }
             Packet::AckEpoch { current, last } => {
                 let current = current.map_or(-1, |epoch| epoch as i32);
-                data_packet(number::ACK_EPOCH, last.map_or(-1, zxid), |writer| writer.int(current))
+                data_packet(packet_type::ACK_EPOCH, last.map_or(-1, zxid), |writer| writer.int(current))
             }
-            Packet::Diff { upto } => bare(number::DIFF, zxid(*upto)),
-            Packet::Truncate { to } => bare(number::TRUNC, zxid(*to)),
-            Packet::Snapshot { position } => bare(number::SNAP, zxid(*position)),
+            Packet::Diff { upto } => empty_packet(packet_type::DIFF, zxid(*upto)),
+            Packet::Truncate { to } => empty_packet(packet_type::TRUNC, zxid(*to)),
+            Packet::Snapshot { position } => empty_packet(packet_type::SNAP, zxid(*position)),
             Packet::NewLeader { epoch: new } => {
-                data_packet(number::NEW_LEADER, epoch(*new), |writer| writer.raw(&self.configuration))
+                data_packet(packet_type::NEW_LEADER, epoch(*new), |writer| writer.raw(&self.configuration))
             }
-            Packet::UpToDate => bare(number::UP_TO_DATE, -1),
-            Packet::Ack { position } => bare(number::ACK, zxid(*position)),
-            Packet::Proposal { entry } => data_packet(number::PROPOSAL, zxid(entry.position), |writer| writer.raw(&entry.data)),
-            Packet::Commit { position } => bare(number::COMMIT, zxid(*position)),
-            Packet::Inform { entry } => data_packet(number::INFORM, zxid(entry.position), |writer| writer.raw(&entry.data)),
+            Packet::UpToDate => empty_packet(packet_type::UP_TO_DATE, -1),
+            Packet::Ack { position } => empty_packet(packet_type::ACK, zxid(*position)),
+            Packet::Proposal { entry } => {
+                data_packet(packet_type::PROPOSAL, zxid(entry.position), |writer| writer.raw(&entry.data))
+            }
+            Packet::Commit { position } => empty_packet(packet_type::COMMIT, zxid(*position)),
+            Packet::Inform { entry } => data_packet(packet_type::INFORM, zxid(entry.position), |writer| writer.raw(&entry.data)),
             // Unlike in a Java leader's pings, the data is never null: a Java leader fails on a response without data.
-            Packet::Ping { last, touched } => data_packet(number::PING, zxid(*last), |writer| write_touched(touched, writer)),
+            Packet::Ping { last, touched } => {
+                data_packet(packet_type::PING, zxid(*last), |writer| write_touched(touched, writer))
+            }
             Packet::Revalidate(note) => revalidate(note),
             Packet::Request(bytes) => bytes.clone(),
             Packet::SyncRequest => request::sync(),
-            Packet::Sync => bare(number::SYNC, 0),
+            Packet::Sync => empty_packet(packet_type::SYNC, 0),
             Packet::Activate { position } => {
-                data_packet(number::COMMIT_AND_ACTIVATE, zxid(*position), |writer| writer.long(self.sid))
+                data_packet(packet_type::COMMIT_AND_ACTIVATE, zxid(*position), |writer| writer.long(self.sid))
             }
         }
     }
@@ -96,7 +100,7 @@ fn epoch(epoch: u64) -> i64 {
 }
 
 /// Encodes a packet with null data.
-fn bare(kind: i32, zxid: i64) -> Bytes {
+fn empty_packet(kind: i32, zxid: i64) -> Bytes {
     let mut out = BytesMut::with_capacity(20);
     append_packet(kind, zxid, None, &mut out);
     out.freeze()
@@ -124,12 +128,12 @@ fn data_packet(kind: i32, zxid: i64, data: impl FnOnce(&mut Writer)) -> Bytes {
 /// a leader accepts at any time.
 fn revalidate(note: &SessionNote) -> Bytes {
     match note {
-        SessionNote::Touched(touched) => data_packet(number::PING, 0, |writer| write_touched(touched, writer)),
-        SessionNote::Revalidate { session, timeout } => data_packet(number::REVALIDATE, -1, |writer| {
+        SessionNote::Touched(touched) => data_packet(packet_type::PING, 0, |writer| write_touched(touched, writer)),
+        SessionNote::Revalidate { session, timeout } => data_packet(packet_type::REVALIDATE, -1, |writer| {
             writer.long(*session);
             writer.int(*timeout);
         }),
-        SessionNote::Revalidated { session, valid } => data_packet(number::REVALIDATE, -1, |writer| {
+        SessionNote::Revalidated { session, valid } => data_packet(packet_type::REVALIDATE, -1, |writer| {
             writer.long(*session);
             writer.bool(*valid);
         }),

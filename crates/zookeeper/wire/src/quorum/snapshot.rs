@@ -29,7 +29,7 @@ pub struct SnapshotEndFinder {
     skip: u64,
     /// The part of the current field received so far.
     field: Vec<u8>,
-    passed: u64,
+    offset: u64,
 }
 
 /// The result of scanning one chunk.
@@ -46,10 +46,10 @@ pub struct ScanResult {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum State {
     SessionCount,
-    ListCount,
-    ListHead { lists: u32 },
-    LineScheme { lists: u32, lines: u32 },
-    LineId { lists: u32, lines: u32 },
+    AclCount,
+    AclHeader { acls: u32 },
+    EntryScheme { acls: u32, entries: u32 },
+    EntryId { acls: u32, entries: u32 },
     Path,
     Root,
     Data,
@@ -61,8 +61,8 @@ impl State {
     /// Size of the field that is parsed in this state.
     fn field(self) -> usize {
         match self {
-            State::ListHead { .. } => 12,
-            State::LineScheme { .. } => 8,
+            State::AclHeader { .. } => 12,
+            State::EntryScheme { .. } => 8,
             State::Root => 1,
             State::Signature => SIGNATURE.len(),
             State::Done => 0,
@@ -74,20 +74,20 @@ impl State {
 impl SnapshotEndFinder {
     /// Creates a scanner at the start of a snapshot. `limit` is [`crate::jute::length_limit`].
     pub fn new(limit: usize) -> SnapshotEndFinder {
-        SnapshotEndFinder { limit, state: State::SessionCount, skip: 0, field: Vec::new(), passed: 0 }
+        SnapshotEndFinder { limit, state: State::SessionCount, skip: 0, field: Vec::new(), offset: 0 }
     }
 
     /// Scans the next chunk. On error, the caller must close the connection.
-    pub fn scan(&mut self, piece: &[u8]) -> Result<ScanResult, Malformed> {
+    pub fn scan(&mut self, chunk: &[u8]) -> Result<ScanResult, Malformed> {
         let (mut used, mut body) = (0, 0);
         while self.state != State::Done {
-            let left = &piece[used..];
-            let skipped = self.skip.min(left.len() as u64) as usize;
+            let remaining = &chunk[used..];
+            let skipped = self.skip.min(remaining.len() as u64) as usize;
             self.skip -= skipped as u64;
-            let wanted = (self.state.field() - self.field.len()).min(left.len() - skipped);
-            self.field.extend_from_slice(&left[skipped..skipped + wanted]);
+            let wanted = (self.state.field() - self.field.len()).min(remaining.len() - skipped);
+            self.field.extend_from_slice(&remaining[skipped..skipped + wanted]);
             used += skipped + wanted;
-            self.passed += (skipped + wanted) as u64;
+            self.offset += (skipped + wanted) as u64;
             if self.state != State::Signature {
                 body = used;
             }
@@ -95,30 +95,30 @@ impl SnapshotEndFinder {
                 break;
             }
             let field = std::mem::take(&mut self.field);
-            self.state = self.look(&field)?;
+            self.state = self.parse_field(&field)?;
         }
         Ok(ScanResult { body, used, done: self.state == State::Done })
     }
 
     /// Parses a complete field and returns the next state.
-    fn look(&mut self, field: &[u8]) -> Result<State, Malformed> {
+    fn parse_field(&mut self, field: &[u8]) -> Result<State, Malformed> {
         Ok(match self.state {
             State::SessionCount => {
                 self.skip = u64::from(self.count(field)?) * 12;
-                State::ListCount
+                State::AclCount
             }
-            State::ListCount => next_list(self.count(field)?),
-            State::ListHead { lists } => {
-                let lines = self.count(&field[8..])?;
-                next_line(lists, lines)
+            State::AclCount => next_acl(self.count(field)?),
+            State::AclHeader { acls } => {
+                let entries = self.count(&field[8..])?;
+                next_entry(acls, entries)
             }
-            State::LineScheme { lists, lines } => {
+            State::EntryScheme { acls, entries } => {
                 self.skip = self.length(&field[4..])?;
-                State::LineId { lists, lines }
+                State::EntryId { acls, entries }
             }
-            State::LineId { lists, lines } => {
+            State::EntryId { acls, entries } => {
                 self.skip = self.length(field)?;
-                next_line(lists, lines - 1)
+                next_entry(acls, entries - 1)
             }
             State::Path => match self.length(field)? {
                 1 => State::Root,
@@ -129,43 +129,43 @@ impl SnapshotEndFinder {
             },
             State::Root => match field {
                 b"/" => State::Signature,
-                _ => return Err(self.refuse("a path that begins with /", None)),
+                _ => return Err(self.error("a path that begins with /", None)),
             },
             State::Data => {
                 self.skip = self.length(field)? + NODE_TAIL as u64;
                 State::Path
             }
             State::Signature if field == SIGNATURE => State::Done,
-            State::Signature => return Err(self.refuse("the snapshot signature", None)),
+            State::Signature => return Err(self.error("the snapshot signature", None)),
             State::Done => State::Done,
         })
     }
 
     fn count(&self, field: &[u8]) -> Result<u32, Malformed> {
         let count = int(field);
-        u32::try_from(count.max(0)).ok().filter(|_| count >= -1).ok_or_else(|| self.refuse("a count", Some(count)))
+        u32::try_from(count.max(0)).ok().filter(|_| count >= -1).ok_or_else(|| self.error("a count", Some(count)))
     }
 
     fn length(&self, field: &[u8]) -> Result<u64, Malformed> {
         match int(field) {
             -1 => Ok(0),
             length if length >= 0 && length as usize <= self.limit => Ok(length as u64),
-            length => Err(self.refuse("a length within the limit", Some(length))),
+            length => Err(self.error("a length within the limit", Some(length))),
         }
     }
 
     /// Builds an error at the offset just after the current field.
-    fn refuse(&self, expected: &'static str, found: Option<i32>) -> Malformed {
-        Malformed { offset: self.passed as usize, expected: expected.into(), found: found.map(i64::from) }
+    fn error(&self, expected: &'static str, found: Option<i32>) -> Malformed {
+        Malformed { offset: self.offset as usize, expected: expected.into(), found: found.map(i64::from) }
     }
 }
 
-fn next_list(lists: u32) -> State {
-    if lists == 0 { State::Path } else { State::ListHead { lists } }
+fn next_acl(acls: u32) -> State {
+    if acls == 0 { State::Path } else { State::AclHeader { acls } }
 }
 
-fn next_line(lists: u32, lines: u32) -> State {
-    if lines == 0 { next_list(lists - 1) } else { State::LineScheme { lists, lines } }
+fn next_entry(acls: u32, entries: u32) -> State {
+    if entries == 0 { next_acl(acls - 1) } else { State::EntryScheme { acls, entries } }
 }
 
 fn int(field: &[u8]) -> i32 {
@@ -183,10 +183,10 @@ mod tests {
         writer.int(2);
         writer.raw(&[7; 24]);
         writer.int(2);
-        for lines in [1, 2] {
+        for entries in [1, 2] {
             writer.long(5);
-            writer.int(lines);
-            for _ in 0..lines {
+            writer.int(entries);
+            for _ in 0..entries {
                 writer.int(31);
                 writer.string("world");
                 writer.string("anyone");
@@ -205,14 +205,14 @@ mod tests {
     }
 
     #[test]
-    fn the_end_is_found_whatever_the_pieces() {
+    fn end_is_found_for_any_chunk_size() {
         let (stream, body) = stream();
         for size in 1..=stream.len() {
             let mut scanner = SnapshotEndFinder::new(1 << 20);
-            let (mut bodies, mut used, mut done) = (0, 0, false);
-            for piece in stream.chunks(size) {
-                let scanned = scanner.scan(piece).unwrap();
-                bodies += scanned.body;
+            let (mut body_bytes, mut used, mut done) = (0, 0, false);
+            for chunk in stream.chunks(size) {
+                let scanned = scanner.scan(chunk).unwrap();
+                body_bytes += scanned.body;
                 used += scanned.used;
                 done = scanned.done;
                 if done {
@@ -220,21 +220,21 @@ mod tests {
                 }
             }
             assert!(done, "chunk size {size}");
-            assert_eq!((bodies, used), (body, body + SIGNATURE.len()), "chunk size {size}");
+            assert_eq!((body_bytes, used), (body, body + SIGNATURE.len()), "chunk size {size}");
         }
     }
 
     #[test]
-    fn a_wrong_signature_is_refused() {
+    fn wrong_signature_is_rejected() {
         let (mut stream, body) = stream();
         stream[body + 5] ^= 1;
         assert!(SnapshotEndFinder::new(1 << 20).scan(&stream).is_err());
     }
 
     #[test]
-    fn a_negative_length_is_refused() {
+    fn negative_length_is_rejected() {
         let bytes = [0, 0, 0, 0, 0, 0, 0, 0, 0xff, 0xff, 0xff, 0x00];
-        let refused = SnapshotEndFinder::new(1 << 20).scan(&bytes).unwrap_err();
-        assert_eq!(refused.to_string(), "byte 12: expected a length within the limit, found -256");
+        let error = SnapshotEndFinder::new(1 << 20).scan(&bytes).unwrap_err();
+        assert_eq!(error.to_string(), "byte 12: expected a length within the limit, found -256");
     }
 }

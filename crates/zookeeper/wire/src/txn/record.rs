@@ -9,7 +9,7 @@ pub(super) fn read(kind: TxnOpCode, reader: &mut Reader<'_>) -> Result<Change, M
         TxnOpCode::CREATE_SESSION => Ok(Change::CreateSession { timeout: reader.int()? }),
         TxnOpCode::CLOSE_SESSION => close_session(reader),
         TxnOpCode::MULTI => {
-            let parts = reader.vector(part)?.unwrap_or_default();
+            let parts = reader.vector(sub_txn)?.unwrap_or_default();
             Ok(Change::Multi(parts))
         }
         _ => simple(kind, reader),
@@ -56,12 +56,12 @@ pub(super) fn write(kind: TxnOpCode, change: &Change, writer: &mut Writer) {
 }
 
 /// Reads a sub-transaction of a multi: its type, then its record as a buffer.
-fn part(reader: &mut Reader<'_>) -> Result<(TxnOpCode, Change), Malformed> {
+fn sub_txn(reader: &mut Reader<'_>) -> Result<(TxnOpCode, Change), Malformed> {
     let kind = TxnOpCode(reader.int()?);
     let offset = reader.offset() + 4;
-    let Some(record) = reader.buffer()? else { return reader.refuse("a non-null sub-transaction record") };
-    let mut within = Reader::new(&record, record.len());
-    let change = simple(kind, &mut within).map_err(|malformed| Malformed { offset: offset + malformed.offset, ..malformed })?;
+    let Some(record) = reader.buffer()? else { return reader.fail("a non-null sub-transaction record") };
+    let mut inner = Reader::new(&record, record.len());
+    let change = simple(kind, &mut inner).map_err(|malformed| Malformed { offset: offset + malformed.offset, ..malformed })?;
     Ok((kind, change))
 }
 
@@ -69,19 +69,21 @@ fn part(reader: &mut Reader<'_>) -> Result<(TxnOpCode, Change), Malformed> {
 fn simple(kind: TxnOpCode, reader: &mut Reader<'_>) -> Result<Change, Malformed> {
     match kind {
         TxnOpCode::CREATE | TxnOpCode::CREATE2 | TxnOpCode::CREATE_CONTAINER | TxnOpCode::CREATE_TTL => create(kind, reader),
-        TxnOpCode::DELETE | TxnOpCode::DELETE_CONTAINER => Ok(Change::Delete { path: reader.text("a path")? }),
+        TxnOpCode::DELETE | TxnOpCode::DELETE_CONTAINER => Ok(Change::Delete { path: reader.required_string("a path")? }),
         TxnOpCode::SET_DATA | TxnOpCode::RECONFIG => {
-            Ok(Change::SetData { path: reader.text("a path")?, data: reader.buffer()?, version: reader.int()? })
+            Ok(Change::SetData { path: reader.required_string("a path")?, data: reader.buffer()?, version: reader.int()? })
         }
-        TxnOpCode::SET_ACL => Ok(Change::SetAcl { path: reader.text("a path")?, acl: reader.acl()?, version: reader.int()? }),
-        TxnOpCode::CHECK => Ok(Change::Check { path: reader.text("a path")?, version: reader.int()? }),
+        TxnOpCode::SET_ACL => {
+            Ok(Change::SetAcl { path: reader.required_string("a path")?, acl: reader.acl()?, version: reader.int()? })
+        }
+        TxnOpCode::CHECK => Ok(Change::Check { path: reader.required_string("a path")?, version: reader.int()? }),
         TxnOpCode::ERROR => Ok(Change::Error { code: reader.int()? }),
         TxnOpCode(other) => Err(Malformed::number(reader.offset(), "a known transaction type", other.into())),
     }
 }
 
 fn create(kind: TxnOpCode, reader: &mut Reader<'_>) -> Result<Change, Malformed> {
-    let path = reader.text("a path")?;
+    let path = reader.required_string("a path")?;
     let data = reader.buffer()?;
     let acl = reader.acl()?;
     let ephemeral = (kind == TxnOpCode::CREATE || kind == TxnOpCode::CREATE2) && reader.bool()?;
@@ -96,9 +98,9 @@ fn close_session(reader: &mut Reader<'_>) -> Result<Change, Malformed> {
     // directly. This is unambiguous: parsed as a list, the digest would be two empty paths.
     let without_record = match reader.remaining() {
         0 => true,
-        super::DIGEST => reader.peek_int() == Some(TreeDigest::VERSION),
+        super::DIGEST_BYTES => reader.peek_int() == Some(TreeDigest::VERSION),
         _ => false,
     };
-    let paths = if without_record { Vec::new() } else { reader.texts("the path of an ephemeral node")? };
+    let paths = if without_record { Vec::new() } else { reader.strings("the path of an ephemeral node")? };
     Ok(Change::CloseSession { paths })
 }

@@ -7,7 +7,7 @@ use bytes::{Buf, Bytes};
 use consensus::RestoreError;
 
 /// Maximum bytes preallocated based on an untrusted length.
-const TRUST: usize = 64 << 10;
+const PREALLOC_BYTES_MAX: usize = 64 << 10;
 
 pub(super) struct SnapshotFieldReader<'a> {
     chunks: &'a mut dyn Iterator<Item = Bytes>,
@@ -43,60 +43,61 @@ impl<'a> SnapshotFieldReader<'a> {
         RestoreError { offset, expected: expected.into() }
     }
 
-    pub(super) fn i32(&mut self, what: &str) -> Result<i32, RestoreError> {
-        self.array(what).map(i32::from_be_bytes)
+    pub(super) fn i32(&mut self, expected: &str) -> Result<i32, RestoreError> {
+        self.array(expected).map(i32::from_be_bytes)
     }
 
-    pub(super) fn i64(&mut self, what: &str) -> Result<i64, RestoreError> {
-        self.array(what).map(i64::from_be_bytes)
+    pub(super) fn i64(&mut self, expected: &str) -> Result<i64, RestoreError> {
+        self.array(expected).map(i64::from_be_bytes)
     }
 
     /// Reads an item count. As in Java, −1 is a null list.
-    pub(super) fn count(&mut self, what: &str) -> Result<u32, RestoreError> {
-        let at = self.offset;
-        match self.i32(what)? {
+    pub(super) fn count(&mut self, expected: &str) -> Result<u32, RestoreError> {
+        let start = self.offset;
+        match self.i32(expected)? {
             -1 => Ok(0),
-            count => u32::try_from(count).map_err(|_| SnapshotFieldReader::error_at(at, what)),
+            count => u32::try_from(count).map_err(|_| SnapshotFieldReader::error_at(start, expected)),
         }
     }
 
     /// Reads a nullable buffer.
-    pub(super) fn buffer(&mut self, what: &str) -> Result<Option<Vec<u8>>, RestoreError> {
-        let at = self.offset;
-        let len = match self.i32(what)? {
+    pub(super) fn buffer(&mut self, expected: &str) -> Result<Option<Vec<u8>>, RestoreError> {
+        let start = self.offset;
+        let len = match self.i32(expected)? {
             -1 => return Ok(None),
-            len => usize::try_from(len).map_err(|_| SnapshotFieldReader::error_at(at, &format!("{what}, found invalid length {len}")))?,
+            len => usize::try_from(len)
+                .map_err(|_| SnapshotFieldReader::error_at(start, &format!("{expected}, found invalid length {len}")))?,
         };
-        let mut bytes = Vec::with_capacity(len.min(TRUST));
+        let mut bytes = Vec::with_capacity(len.min(PREALLOC_BYTES_MAX));
         while bytes.len() < len {
             if self.is_at_end() {
-                return Err(self.error(&format!("{} more bytes of {what}", len - bytes.len())));
+                return Err(self.error(&format!("{} more bytes of {expected}", len - bytes.len())));
             }
-            let piece = self.chunk.split_to(self.chunk.len().min(len - bytes.len()));
-            self.offset += piece.len() as u64;
-            bytes.extend_from_slice(&piece);
+            let part = self.chunk.split_to(self.chunk.len().min(len - bytes.len()));
+            self.offset += part.len() as u64;
+            bytes.extend_from_slice(&part);
         }
         Ok(Some(bytes))
     }
 
     /// Reads a non-null string.
-    pub(super) fn string(&mut self, what: &str) -> Result<String, RestoreError> {
-        let at = self.offset;
-        let bytes = self.buffer(what)?.ok_or_else(|| SnapshotFieldReader::error_at(at, what))?;
+    pub(super) fn string(&mut self, expected: &str) -> Result<String, RestoreError> {
+        let start = self.offset;
+        let bytes = self.buffer(expected)?.ok_or_else(|| SnapshotFieldReader::error_at(start, expected))?;
         Ok(crate::text(&bytes))
     }
 
-    fn array<const N: usize>(&mut self, what: &str) -> Result<[u8; N], RestoreError> {
+    fn array<const N: usize>(&mut self, expected: &str) -> Result<[u8; N], RestoreError> {
         let mut array = [0; N];
         let mut filled = 0;
         while filled < N {
             if self.is_at_end() {
-                return Err(self.error(what));
+                return Err(self.error(expected));
             }
-            let piece = self.chunk.len().min(N - filled);
-            self.chunk.copy_to_slice(&mut array[filled..filled + piece]);
-            filled += piece;
-            self.offset += piece as u64;
+            let len = self.chunk.len().min(N - filled);
+            self.chunk.copy_to_slice(&mut array[filled..filled + len]);
+            filled += len;
+            self.offset += len as u64;
         }
         Ok(array)
     }

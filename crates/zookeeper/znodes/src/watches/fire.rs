@@ -75,30 +75,30 @@ impl<W: Ord + Copy> Watches<W> {
     /// Fires the watches for `event`, and returns the notifications in send order. They carry the transaction's zxid. A watcher
     /// that fails the ACL check `may_read` is not notified, but its watch is still consumed (CVE-2024-23944).
     pub fn fire(&mut self, event: &Event, mut may_read: impl FnMut(W, &str, &[Acl]) -> bool) -> Vec<FiredWatch<W>> {
-        let Event::Node { path, what, acl, parent_acl } = event else { return Vec::new() };
+        let Event::Node { path, kind, acl, parent_acl } = event else { return Vec::new() };
         let mut fired = Vec::new();
-        let mut tell = |watchers: BTreeSet<W>, event: WatchEventKind, path: &Arc<str>, acl: &[Acl]| {
+        let mut notify = |watchers: BTreeSet<W>, event: WatchEventKind, path: &Arc<str>, acl: &[Acl]| {
             let readers = watchers.into_iter().filter(|&watcher| may_read(watcher, path, acl));
             fired.extend(readers.map(|watcher| FiredWatch { watcher, event, path: path.clone() }));
         };
-        match what {
-            NodeEventKind::DataChanged => tell(self.data.trigger(path), WatchEventKind::DataChanged, path, acl),
-            NodeEventKind::Created => tell(self.data.trigger(path), WatchEventKind::Created, path, acl),
+        match kind {
+            NodeEventKind::DataChanged => notify(self.data.trigger(path), WatchEventKind::DataChanged, path, acl),
+            NodeEventKind::Created => notify(self.data.trigger(path), WatchEventKind::Created, path, acl),
             NodeEventKind::Deleted => {
-                let of_data = self.data.trigger(path);
-                let mut of_children = self.children.trigger(path);
+                let data_watchers = self.data.trigger(path);
+                let mut child_watchers = self.children.trigger(path);
                 // A watcher with both a data watch and a child watch gets only one delete event.
-                of_children.retain(|watcher| !of_data.contains(watcher));
-                tell(of_data, WatchEventKind::Deleted, path, acl);
-                tell(of_children, WatchEventKind::Deleted, path, acl);
+                child_watchers.retain(|watcher| !data_watchers.contains(watcher));
+                notify(data_watchers, WatchEventKind::Deleted, path, acl);
+                notify(child_watchers, WatchEventKind::Deleted, path, acl);
             }
         }
-        if *what != NodeEventKind::DataChanged
+        if *kind != NodeEventKind::DataChanged
             && let Some(parent) = path::parent(path)
         {
             let watchers = self.children.trigger(parent);
             if !watchers.is_empty() {
-                tell(watchers, WatchEventKind::ChildrenChanged, &parent.into(), parent_acl);
+                notify(watchers, WatchEventKind::ChildrenChanged, &parent.into(), parent_acl);
             }
         }
         fired
@@ -109,40 +109,40 @@ impl<W: Ord + Copy> Watches<W> {
     /// Returns the events that the client missed, which consume their watches. Send them immediately, before the reply, with zxid
     /// −1. All other watches are registered again. A change between two batches is detected by the later batch, because it is
     /// newer than the client's last seen zxid.
-    pub fn renew(&mut self, tree: &Tree, watcher: W, renewal: &mut SetWatches, most: usize) -> Vec<FiredWatch<W>> {
+    pub fn restore(&mut self, tree: &Tree, watcher: W, pending: &mut SetWatches, limit: usize) -> Vec<FiredWatch<W>> {
         let mut fired = Vec::new();
-        let mut tell = |event, path: &str| fired.push(FiredWatch { watcher, event, path: path.into() });
-        let relative_zxid = renewal.relative_zxid;
-        let mut left = most;
+        let mut notify = |event, path: &str| fired.push(FiredWatch { watcher, event, path: path.into() });
+        let relative_zxid = pending.relative_zxid;
+        let mut remaining = limit;
         let mut next = |paths: &mut Vec<String>| {
-            let count = left.min(paths.len());
-            left -= count;
+            let count = remaining.min(paths.len());
+            remaining -= count;
             paths.drain(..count).collect::<Vec<String>>()
         };
-        for path in next(&mut renewal.data) {
+        for path in next(&mut pending.data) {
             match tree.stat(&path) {
-                None => tell(WatchEventKind::Deleted, &path),
-                Some(stat) if stat.mzxid > relative_zxid => tell(WatchEventKind::DataChanged, &path),
+                None => notify(WatchEventKind::Deleted, &path),
+                Some(stat) if stat.mzxid > relative_zxid => notify(WatchEventKind::DataChanged, &path),
                 Some(_) => self.watch_data(&path, watcher),
             }
         }
-        for path in next(&mut renewal.exist) {
+        for path in next(&mut pending.exist) {
             match tree.stat(&path) {
-                Some(_) => tell(WatchEventKind::Created, &path),
+                Some(_) => notify(WatchEventKind::Created, &path),
                 None => self.watch_data(&path, watcher),
             }
         }
-        for path in next(&mut renewal.child) {
+        for path in next(&mut pending.child) {
             match tree.stat(&path) {
-                None => tell(WatchEventKind::Deleted, &path),
-                Some(stat) if stat.pzxid > relative_zxid => tell(WatchEventKind::ChildrenChanged, &path),
+                None => notify(WatchEventKind::Deleted, &path),
+                Some(stat) if stat.pzxid > relative_zxid => notify(WatchEventKind::ChildrenChanged, &path),
                 Some(_) => self.watch_children(&path, watcher),
             }
         }
-        for path in next(&mut renewal.persistent) {
+        for path in next(&mut pending.persistent) {
             self.add(&path, watcher, AddMode::Persistent);
         }
-        for path in next(&mut renewal.persistent_recursive) {
+        for path in next(&mut pending.persistent_recursive) {
             self.add(&path, watcher, AddMode::PersistentRecursive);
         }
         fired

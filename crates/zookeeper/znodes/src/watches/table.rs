@@ -59,8 +59,8 @@ impl<W: Ord + Copy> WatchTable<W> {
         &self.by_watcher
     }
 
-    pub(super) fn by_path(&self, behind: Option<&str>) -> impl Iterator<Item = (&Arc<str>, impl Iterator<Item = W> + '_)> + '_ {
-        let from = behind.map_or(Bound::Unbounded, Bound::Excluded);
+    pub(super) fn by_path(&self, after: Option<&str>) -> impl Iterator<Item = (&Arc<str>, impl Iterator<Item = W> + '_)> + '_ {
+        let from = after.map_or(Bound::Unbounded, Bound::Excluded);
         self.by_path.range::<str, _>((from, Bound::Unbounded)).map(|(path, watchers)| (path, watchers.keys().copied()))
     }
 
@@ -113,10 +113,10 @@ impl<W: Ord + Copy> WatchTable<W> {
                 self.by_path.remove(path);
             }
         }
-        self.forget_path(path, watcher);
+        self.remove_from_watcher_index(path, watcher);
     }
 
-    fn forget_path(&mut self, path: &str, watcher: W) {
+    fn remove_from_watcher_index(&mut self, path: &str, watcher: W) {
         if let Some(paths) = self.by_watcher.get_mut(&watcher) {
             paths.remove(path);
             if paths.is_empty() {
@@ -126,10 +126,10 @@ impl<W: Ord + Copy> WatchTable<W> {
     }
 
     /// Removes up to `limit` watches of one watcher, and returns the number removed.
-    pub(super) fn forget(&mut self, watcher: W, most: usize) -> usize {
+    pub(super) fn remove_watcher(&mut self, watcher: W, limit: usize) -> usize {
         let Some(paths) = self.by_watcher.get_mut(&watcher) else { return 0 };
-        let mut gone = 0;
-        while gone < most
+        let mut removed = 0;
+        while removed < limit
             && let Some(path) = paths.pop_first()
         {
             let watchers = self.by_path.get_mut(&path).expect("watch indexes are consistent");
@@ -138,41 +138,41 @@ impl<W: Ord + Copy> WatchTable<W> {
                 self.by_path.remove(&path);
             }
             self.recursive -= usize::from(modes.has(WatchMode::PersistentRecursive));
-            gone += 1;
+            removed += 1;
         }
-        self.watches -= gone;
+        self.watches -= removed;
         if paths.is_empty() {
             self.by_watcher.remove(&watcher);
         }
-        gone
+        removed
     }
 
     /// Returns the watchers of `path` and the recursive watchers of its ancestors, without duplicates. Consumes the standard
     /// watches on `path` (Java: `WatchManager.triggerWatch`).
     pub(super) fn trigger(&mut self, path: &str) -> BTreeSet<W> {
-        let mut heard = BTreeSet::new();
-        let mut used_up = BTreeSet::new();
+        let mut triggered = BTreeSet::new();
+        let mut consumed = BTreeSet::new();
         if let Some(watchers) = self.by_path.get_mut(path) {
             for (&watcher, modes) in watchers.iter_mut() {
-                heard.insert(watcher);
+                triggered.insert(watcher);
                 *modes = modes.without(WatchMode::Standard);
                 if modes.0 == 0 {
-                    used_up.insert(watcher);
+                    consumed.insert(watcher);
                 }
             }
         }
-        for watcher in used_up {
+        for watcher in consumed {
             self.unwatch(path, watcher);
         }
         if self.recursive > 0 {
-            let mut above = crate::path::parent(path);
-            while let Some(path) = above {
+            let mut ancestor = crate::path::parent(path);
+            while let Some(path) = ancestor {
                 let watchers = self.by_path.get(path).into_iter().flatten();
-                heard
+                triggered
                     .extend(watchers.filter(|(_, modes)| modes.has(WatchMode::PersistentRecursive)).map(|(&watcher, _)| watcher));
-                above = crate::path::parent(path);
+                ancestor = crate::path::parent(path);
             }
         }
-        heard
+        triggered
     }
 }

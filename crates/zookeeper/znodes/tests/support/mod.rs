@@ -26,7 +26,7 @@ impl Leader {
     /// Creates a leader with an initial tree and one session.
     pub(crate) fn new(settings: Settings) -> Leader {
         let mut leader = Leader::with(Tree::new(settings));
-        leader.begin(SESSION);
+        leader.create_session(SESSION);
         leader
     }
 
@@ -45,10 +45,10 @@ impl Leader {
         leader
     }
 
-    pub(crate) fn wait(&mut self, millis: u64) {
-        let span = Duration::from_millis(millis);
-        self.now = self.now + span;
-        self.wall = WallTime(self.wall.0 + span);
+    pub(crate) fn advance_clock(&mut self, millis: u64) {
+        let duration = Duration::from_millis(millis);
+        self.now = self.now + duration;
+        self.wall = WallTime(self.wall.0 + duration);
         self.tree.tell_time(self.now, self.wall);
     }
 
@@ -71,25 +71,25 @@ impl Leader {
     }
 
     /// Prepares and applies a write.
-    pub(crate) fn ask_as(&mut self, session: i64, ids: &[Id], op: WriteOp) -> Response {
+    pub(crate) fn execute_as(&mut self, session: i64, ids: &[Id], op: WriteOp) -> Response {
         let request = self.request(session, ids, op);
         let txn = self.prepare(ME, request);
         self.apply(txn)
     }
 
-    pub(crate) fn ask(&mut self, op: WriteOp) -> Response {
-        self.ask_as(SESSION, &[], op)
+    pub(crate) fn execute(&mut self, op: WriteOp) -> Response {
+        self.execute_as(SESSION, &[], op)
     }
 
-    pub(crate) fn begin(&mut self, session: i64) {
+    pub(crate) fn create_session(&mut self, session: i64) {
         assert_eq!(
-            self.ask_as(session, &[], WriteOp::CreateSession { timeout: 10_000 }),
+            self.execute_as(session, &[], WriteOp::CreateSession { timeout: 10_000 }),
             Ok(OpResponse::SessionCreated { timeout: 10_000 })
         );
     }
 
     /// Executes the session expiries and container deletions that are due.
-    pub(crate) fn time(&mut self) -> Vec<Response> {
+    pub(crate) fn run_timers(&mut self) -> Vec<Response> {
         let mut responses = Vec::new();
         while self.tree.deadline() <= self.now {
             for request in self.tree.due(self.now) {
@@ -100,7 +100,7 @@ impl Leader {
         responses
     }
 
-    pub(crate) fn hear(&mut self, from: NodeId, note: SessionNote) -> Option<SessionNote> {
+    pub(crate) fn on_session_note(&mut self, from: NodeId, note: SessionNote) -> Option<SessionNote> {
         self.tree.hear(self.now, from, note)
     }
 
@@ -150,7 +150,7 @@ pub(crate) fn entry(permissions: Permissions, scheme: &str, name: &str) -> Acl {
     Acl { permissions, id: id(scheme, name) }
 }
 
-pub(crate) fn open() -> Vec<Acl> {
+pub(crate) fn open_acl() -> Vec<Acl> {
     vec![entry(Permissions::ALL, "world", "anyone")]
 }
 
@@ -160,7 +160,7 @@ pub(crate) fn create_as(path: &str, data: &str, mode: CreateMode) -> WriteOp {
         CreateMode::Ttl { .. } => 21,
         _ => 15,
     };
-    WriteOp::Create { path: path.into(), data: Some(data.to_owned().into()), acl: open(), mode, op }
+    WriteOp::Create { path: path.into(), data: Some(data.to_owned().into()), acl: open_acl(), mode, op }
 }
 
 pub(crate) fn create(path: &str, data: &str) -> WriteOp {

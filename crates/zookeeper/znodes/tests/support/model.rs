@@ -39,14 +39,14 @@ impl Model {
         model
     }
 
-    pub(crate) fn ask(&mut self, zxid: i64, time: i64, session: i64, op: &WriteOp) -> Response {
+    pub(crate) fn execute(&mut self, zxid: i64, time: i64, session: i64, op: &WriteOp) -> Response {
         match op {
             WriteOp::Multi(ops) => {
                 let before = self.clone();
-                let mut answers = Vec::new();
-                for (at, op) in ops.iter().enumerate() {
-                    match self.ask(zxid, time, session, op) {
-                        Ok(answer) => {
+                let mut results = Vec::new();
+                for (index, op) in ops.iter().enumerate() {
+                    match self.execute(zxid, time, session, op) {
+                        Ok(response) => {
                             let kind = match op {
                                 WriteOp::Create { op: 1, .. } => 1,
                                 WriteOp::Create { .. } => 15,
@@ -54,26 +54,26 @@ impl Model {
                                 WriteOp::SetData { .. } => 5,
                                 _ => 13,
                             };
-                            answers.push(MultiOpResult::Done { kind, answer });
+                            results.push(MultiOpResult::Done { kind, response });
                         }
                         Err(error) => {
                             *self = before;
                             let code = |other| {
-                                if other < at {
+                                if other < index {
                                     0
-                                } else if other == at {
+                                } else if other == index {
                                     error.number()
                                 } else {
                                     -2
                                 }
                             };
                             return Ok(OpResponse::Multi(
-                                (0..ops.len()).map(|at| MultiOpResult::Failed { code: code(at) }).collect(),
+                                (0..ops.len()).map(|index| MultiOpResult::Failed { code: code(index) }).collect(),
                             ));
                         }
                     }
                 }
-                Ok(OpResponse::Multi(answers))
+                Ok(OpResponse::Multi(results))
             }
             WriteOp::CreateSession { timeout } => {
                 self.sessions.insert(session);
@@ -92,9 +92,9 @@ impl Model {
             WriteOp::Create { path, data, acl, mode, .. } => self.create(zxid, time, session, path, data.as_deref(), acl, *mode),
             WriteOp::Delete { path, version } => {
                 let parent = self.nodes.get(parent(path)).ok_or(ErrorCode::NoNode)?;
-                permit(parent, DELETE)?;
+                check_acl(parent, DELETE)?;
                 let node = self.nodes.get(path).ok_or(ErrorCode::NoNode)?;
-                expect(node.stat.version, *version)?;
+                check_version(node.stat.version, *version)?;
                 if self.children(path) > 0 {
                     return Err(ErrorCode::NotEmpty);
                 }
@@ -104,24 +104,24 @@ impl Model {
             }
             WriteOp::SetData { path, data, version } => {
                 let node = self.nodes.get_mut(path).ok_or(ErrorCode::NoNode)?;
-                permit(node, WRITE)?;
-                expect(node.stat.version, *version)?;
+                check_acl(node, WRITE)?;
+                check_version(node.stat.version, *version)?;
                 node.data = data.as_deref().unwrap_or(&[]).to_vec();
                 (node.stat.version, node.stat.mzxid, node.stat.mtime) = (node.stat.version + 1, zxid, time);
                 Ok(OpResponse::Stat(self.stat(path).unwrap()))
             }
             WriteOp::SetAcl { path, acl, version } => {
                 let node = self.nodes.get_mut(path).ok_or(ErrorCode::NoNode)?;
-                permit(node, ADMIN)?;
-                expect(node.stat.aversion, *version)?;
+                check_acl(node, ADMIN)?;
+                check_version(node.stat.aversion, *version)?;
                 node.allowed = acl[0].permissions.0;
                 node.stat.aversion += 1;
                 Ok(OpResponse::Stat(self.stat(path).unwrap()))
             }
             WriteOp::Check { path, version } => {
                 let node = self.nodes.get(path).ok_or(ErrorCode::NoNode)?;
-                permit(node, READ)?;
-                expect(node.stat.version, *version)?;
+                check_acl(node, READ)?;
+                check_version(node.stat.version, *version)?;
                 Ok(OpResponse::Deleted)
             }
             other => panic!("the model does not support {other:?}"),
@@ -139,19 +139,19 @@ impl Model {
         acl: &[Acl],
         mode: CreateMode,
     ) -> Response {
-        let above = self.nodes.get(parent(path)).ok_or(ErrorCode::NoNode)?.clone();
-        permit(&above, CREATE)?;
+        let parent_node = self.nodes.get(parent(path)).ok_or(ErrorCode::NoNode)?.clone();
+        check_acl(&parent_node, CREATE)?;
         let (sequential, owner) = match mode {
             CreateMode::Persistent { sequential } => (sequential, 0),
             CreateMode::Ephemeral { sequential } => (sequential, session),
             CreateMode::Container => (false, i64::MIN),
             CreateMode::Ttl { .. } => panic!("the model does not support TTL nodes"),
         };
-        let path = if sequential { format!("{path}{:010}", above.creations) } else { path.to_string() };
+        let path = if sequential { format!("{path}{:010}", parent_node.creations) } else { path.to_string() };
         if self.nodes.contains_key(&path) {
             return Err(ErrorCode::NodeExists);
         }
-        if above.stat.ephemeral_owner != 0 {
+        if parent_node.stat.ephemeral_owner != 0 {
             return Err(ErrorCode::NoChildrenForEphemerals);
         }
         let parent = self.parent(&path);
@@ -214,11 +214,11 @@ fn parent(path: &str) -> &str {
     }
 }
 
-fn permit(node: &Node, wanted: i32) -> Result<(), ErrorCode> {
+fn check_acl(node: &Node, wanted: i32) -> Result<(), ErrorCode> {
     if node.allowed & wanted != 0 { Ok(()) } else { Err(ErrorCode::NoAuth) }
 }
 
-fn expect(current: i32, expected: i32) -> Result<(), ErrorCode> {
+fn check_version(current: i32, expected: i32) -> Result<(), ErrorCode> {
     if expected == -1 || expected == current { Ok(()) } else { Err(ErrorCode::BadVersion) }
 }
 

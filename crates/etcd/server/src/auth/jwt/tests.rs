@@ -13,37 +13,37 @@ fn keys(method: &str, public: Option<&[u8]>, private: Option<&[u8]>) -> Result<J
 }
 
 #[test]
-fn who_has_the_public_key_knows_whose_a_token_is() {
+fn public_key_verifies_but_cannot_sign() {
     let rsa = |method: &'static str| (method, RSA, RSA_PUBLIC);
     let others: [(&str, &[u8], &[u8]); 2] =
         [("ES256", EC, include_bytes!("keys/ec.pub")), ("EdDSA", ED, include_bytes!("keys/ed.pub"))];
     for (method, private, public) in ["RS256", "RS384", "RS512", "PS256", "PS384", "PS512"].map(rsa).into_iter().chain(others) {
         let signer = keys(method, Some(public), Some(private)).unwrap();
         let token = signer.token("alice", 7).unwrap();
-        let reader = keys(method, Some(public), None).unwrap();
+        let verifier = keys(method, Some(public), None).unwrap();
         for _ in 0..2 {
-            assert_eq!(reader.user_of(&token), Some(("alice".into(), 7)), "{method}");
+            assert_eq!(verifier.user_of(&token), Some(("alice".into(), 7)), "{method}");
         }
-        assert!(reader.token("alice", 7).unwrap_err().contains("verify-only"));
+        assert!(verifier.token("alice", 7).unwrap_err().contains("verify-only"));
         let mut forged = token.into_bytes();
         let at = forged.len() / 2;
         forged[at] ^= 1;
-        assert_eq!(reader.user_of(&String::from_utf8(forged).unwrap()), None, "{method}");
+        assert_eq!(verifier.user_of(&String::from_utf8(forged).unwrap()), None, "{method}");
     }
 }
 
 #[test]
-fn keys_are_read_in_each_form_that_openssl_writes() {
+fn accepts_pkcs8_keys_and_certificates() {
     let token = keys("RS256", None, Some(include_bytes!("keys/rsa.pkcs8"))).unwrap().token("alice", 7).unwrap();
-    let certified = keys("RS256", Some(include_bytes!("keys/rsa.crt")), None).unwrap();
-    assert_eq!(certified.user_of(&token), Some(("alice".into(), 7)));
+    let verifier = keys("RS256", Some(include_bytes!("keys/rsa.crt")), None).unwrap();
+    assert_eq!(verifier.user_of(&token), Some(("alice".into(), 7)));
 }
 
 #[test]
-fn a_secret_is_taken_as_it_is() {
+fn hmac_secret_is_used_verbatim() {
     for method in ["HS256", "HS384", "HS512"] {
-        let one = keys(method, None, Some(b"secret")).unwrap();
-        let token = one.token("bob", 1).unwrap();
+        let signer = keys(method, None, Some(b"secret")).unwrap();
+        let token = signer.token("bob", 1).unwrap();
         assert_eq!(keys(method, None, Some(b"secret")).unwrap().user_of(&token), Some(("bob".into(), 1)));
         assert_eq!(keys(method, None, Some(b"secret\n")).unwrap().user_of(&token), None);
     }
@@ -67,29 +67,29 @@ fn claims_of_the_wrong_type_are_rejected() {
 }
 
 #[test]
-fn a_token_ends() {
+fn exp_and_nbf_bound_token_validity() {
     let keys = JwtKeys::new("HS256", None, Some(b"secret"), Duration::ZERO).unwrap();
     let token = keys.token("bob", 1).unwrap();
     let claims = keys.verify(&token).unwrap();
-    let end = claims.exp.unwrap();
-    assert!(claims.hold_at(end) && !claims.hold_at(end + 1.0));
-    let early = ParsedClaims { exp: None, nbf: Some(end), ..claims };
-    assert!(early.hold_at(end) && !early.hold_at(end - 1.0));
+    let expiry = claims.exp.unwrap();
+    assert!(claims.is_valid_at(expiry) && !claims.is_valid_at(expiry + 1.0));
+    let early = ParsedClaims { exp: None, nbf: Some(expiry), ..claims };
+    assert!(early.is_valid_at(expiry) && !early.is_valid_at(expiry - 1.0));
 }
 
 #[test]
-fn a_key_that_does_not_fit_is_named() {
-    let complaint = |method: &str, public: Option<&[u8]>, private: Option<&[u8]>| keys(method, public, private).unwrap_err();
-    assert!(complaint("ES512", None, Some(EC)).contains("unsupported sign-method \"ES512\""));
-    assert_eq!(complaint("RS256", None, None), "jwt requires priv-key or pub-key=FILE");
-    assert_eq!(complaint("HS256", Some(RSA_PUBLIC), None), "jwt requires priv-key=FILE");
-    assert!(complaint("ES256", None, Some(RSA)).contains("the priv-key file contains no PEM key for ES256"));
-    assert!(complaint("RS256", Some(include_bytes!("keys/ec.pub")), None).contains("the pub-key file contains no PEM key for RS256"));
-    assert!(complaint("ES256", Some(b"-----BEGIN PUBLIC KEY-----\nMAA=\n-----END PUBLIC KEY-----"), None).contains("pub-key"));
-    assert_eq!(complaint("ES256", Some(&other_point()), Some(EC)), "pub-key does not match priv-key");
+fn errors_identify_the_invalid_key() {
+    let error = |method: &str, public: Option<&[u8]>, private: Option<&[u8]>| keys(method, public, private).unwrap_err();
+    assert!(error("ES512", None, Some(EC)).contains("unsupported sign-method \"ES512\""));
+    assert_eq!(error("RS256", None, None), "jwt requires priv-key or pub-key=FILE");
+    assert_eq!(error("HS256", Some(RSA_PUBLIC), None), "jwt requires priv-key=FILE");
+    assert!(error("ES256", None, Some(RSA)).contains("the priv-key file contains no PEM key for ES256"));
+    assert!(error("RS256", Some(include_bytes!("keys/ec.pub")), None).contains("the pub-key file contains no PEM key for RS256"));
+    assert!(error("ES256", Some(b"-----BEGIN PUBLIC KEY-----\nMAA=\n-----END PUBLIC KEY-----"), None).contains("pub-key"));
+    assert_eq!(error("ES256", Some(&unrelated_certificate()), Some(EC)), "pub-key does not match priv-key");
 }
 
 /// A certificate with an unrelated P-256 key.
-fn other_point() -> Vec<u8> {
+fn unrelated_certificate() -> Vec<u8> {
     tls::Issuer::new("other", Duration::ZERO).unwrap().issued.certificate.into_bytes()
 }

@@ -27,8 +27,8 @@ pub(super) struct Header {
 }
 
 impl ParsedClaims {
-    pub(super) fn hold_at(&self, now: f64) -> bool {
-        self.exp.is_none_or(|end| now <= end) && [self.iat, self.nbf].into_iter().flatten().all(|begin| begin <= now)
+    pub(super) fn is_valid_at(&self, now: f64) -> bool {
+        self.exp.is_none_or(|expiry| now <= expiry) && [self.iat, self.nbf].into_iter().flatten().all(|start| start <= now)
     }
 }
 

@@ -1,7 +1,7 @@
 //! `--feature-gates` of etcd 3.6.
 
-use super::ConfigFault;
-use crate::command::error::rule;
+use super::ConfigError;
+use crate::command::error::invalid;
 
 /// The feature gates of etcd 3.6, each with the reason why it is ignored, or `None` if it is supported.
 const GATES: [(&str, Option<&str>); 9] = [
@@ -24,28 +24,27 @@ pub(super) struct FeatureGates {
 
 impl FeatureGates {
     /// Parses `name=true` and `name=false` items. Adds a warning for each gate that has no effect.
-    pub(super) fn read(words: &[String], warnings: &mut Vec<String>) -> Result<FeatureGates, ConfigFault> {
+    pub(super) fn read(items: &[String], warnings: &mut Vec<String>) -> Result<FeatureGates, ConfigError> {
         let mut gates = FeatureGates::default();
-        for word in words {
-            let (name, value) = word.split_once('=').unwrap_or((word, ""));
-            let Ok(on) = value.trim().to_lowercase().parse::<bool>() else {
-                return rule(format!(
-                    "--feature-gates: invalid item {word}: expected name=true or name=false, such as InitialCorruptCheck=true"
+        for item in items {
+            let (name, value) = item.split_once('=').unwrap_or((item, ""));
+            let Ok(enabled) = value.trim().to_lowercase().parse::<bool>() else {
+                return invalid(format!(
+                    "--feature-gates: invalid item {item}: expected name=true or name=false, such as InitialCorruptCheck=true"
                 ));
             };
-            let Some((name, why)) = GATES.iter().find(|(known, _)| *known == name.trim()) else {
+            let Some((name, reason)) = GATES.iter().find(|(known, _)| *known == name.trim()) else {
                 let known: Vec<&str> = GATES.iter().map(|(name, _)| *name).collect();
-                return rule(format!("--feature-gates: unknown gate {name}; etcd 3.6 has {}", known.join(", ")));
+                return invalid(format!("--feature-gates: unknown gate {name}; etcd 3.6 has {}", known.join(", ")));
             };
-            match (*name, why) {
-                ("InitialCorruptCheck", _) => gates.initial_corrupt_check = Some(on),
-                ("CompactHashCheck", _) if !on => {
+            match (*name, reason) {
+                ("InitialCorruptCheck", _) => gates.initial_corrupt_check = Some(enabled),
+                ("CompactHashCheck", _) if !enabled => {
                     warnings.push(
-                        "--feature-gates: CompactHashCheck=false has no effect: compaction hashes are always compared"
-                            .to_owned(),
+                        "--feature-gates: CompactHashCheck=false has no effect: compaction hashes are always compared".to_owned(),
                     );
                 }
-                (name, Some(why)) => warnings.push(format!("--feature-gates: {name} has no effect: {why}")),
+                (name, Some(reason)) => warnings.push(format!("--feature-gates: {name} has no effect: {reason}")),
                 _ => {}
             }
         }
@@ -57,20 +56,20 @@ impl FeatureGates {
 mod tests {
     use super::*;
 
-    fn read(words: &[&str]) -> (Result<FeatureGates, ConfigFault>, Vec<String>) {
-        let words: Vec<String> = words.iter().map(|word| (*word).to_owned()).collect();
+    fn read(items: &[&str]) -> (Result<FeatureGates, ConfigError>, Vec<String>) {
+        let items: Vec<String> = items.iter().map(|item| (*item).to_owned()).collect();
         let mut warnings = Vec::new();
-        (FeatureGates::read(&words, &mut warnings), warnings)
+        (FeatureGates::read(&items, &mut warnings), warnings)
     }
 
     #[test]
-    fn a_gate_that_is_built_opens_and_the_others_say_why_not() {
+    fn supported_gates_apply_and_others_warn() {
         let (gates, warnings) = read(&["InitialCorruptCheck=true", "CompactHashCheck=True"]);
         assert_eq!((gates.unwrap().initial_corrupt_check, warnings.len()), (Some(true), 0));
         let (gates, warnings) = read(&["LeaseCheckpoint=true", "CompactHashCheck=false"]);
         assert_eq!((gates.unwrap(), warnings.len()), (FeatureGates::default(), 2));
-        for wrong in ["InitialCorruptCheck", "InitialCorruptCheck=maybe", "NoSuchGate=true"] {
-            assert!(read(&[wrong]).0.unwrap_err().to_string().contains("--feature-gates"), "{wrong}");
+        for invalid in ["InitialCorruptCheck", "InitialCorruptCheck=maybe", "NoSuchGate=true"] {
+            assert!(read(&[invalid]).0.unwrap_err().to_string().contains("--feature-gates"), "{invalid}");
         }
     }
 }

@@ -1,25 +1,25 @@
 use super::*;
 use crate::command::sources::{CommandLine, read};
 
-fn given(line: &str) -> FlagValues {
+fn flag_values(line: &str) -> FlagValues {
     let arguments: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
     match read(&arguments, std::iter::empty()) {
-        Ok(CommandLine::Member(given)) => given,
+        Ok(CommandLine::Member(flag_values)) => flag_values,
         other => panic!("{line}: {other:?}"),
     }
 }
 
-fn built(line: &str) -> Config {
-    config(&given(line), &mut Vec::new()).unwrap_or_else(|fault| panic!("{line}: {fault}"))
+fn valid_config(line: &str) -> Config {
+    config(&flag_values(line), &mut Vec::new()).unwrap_or_else(|error| panic!("{line}: {error}"))
 }
 
-fn refused(line: &str) -> String {
-    config(&given(line), &mut Vec::new()).expect_err(line).to_string()
+fn config_error(line: &str) -> String {
+    config(&flag_values(line), &mut Vec::new()).expect_err(line).to_string()
 }
 
 #[test]
-fn the_defaults_are_etcds() {
-    let config = built("");
+fn defaults_match_etcd() {
+    let config = valid_config("");
     assert_eq!((config.name.as_str(), config.data_dir.to_str()), ("default", Some("default.etcd")));
     assert_eq!(config.initial_cluster, Config::new("default", "x").initial_cluster);
     assert_eq!(config.listen_client_urls[0].as_str(), "http://localhost:2379");
@@ -27,8 +27,8 @@ fn the_defaults_are_etcds() {
 }
 
 #[test]
-fn a_name_alone_renames_the_cluster_of_one() {
-    let config = built("--name m1 --listen-peer-urls http://127.0.0.1:1 --initial-advertise-peer-urls http://127.0.0.1:1");
+fn name_sets_default_cluster_and_data_dir() {
+    let config = valid_config("--name m1 --listen-peer-urls http://127.0.0.1:1 --initial-advertise-peer-urls http://127.0.0.1:1");
     let names: Vec<_> = config.initial_cluster.iter().map(|member| format!("{}={}", member.name, member.peer_urls[0])).collect();
     assert_eq!(names, ["m1=http://127.0.0.1:1"]);
     assert_eq!(config.data_dir.to_str(), Some("m1.etcd"));
@@ -36,7 +36,7 @@ fn a_name_alone_renames_the_cluster_of_one() {
 
 #[test]
 fn a_member_may_have_several_urls() {
-    let config = built(
+    let config = valid_config(
         "--name a --initial-advertise-peer-urls http://127.0.0.1:2,http://127.0.0.1:1 \
          --initial-cluster a=http://127.0.0.1:1,b=http://127.0.0.1:3,a=http://127.0.0.1:2",
     );
@@ -46,9 +46,9 @@ fn a_member_may_have_several_urls() {
 }
 
 #[test]
-fn broken_rules_are_refused_with_key_value_and_what_would_be_right() {
+fn invalid_configurations_have_specific_errors() {
     let cluster = "--name a --initial-cluster";
-    for (line, words) in [
+    for (line, expected) in [
         (
             "--heartbeat-interval 300".to_owned(),
             "--election-timeout[1000ms] should be at least as 5 times as --heartbeat-interval[300ms]",
@@ -76,26 +76,26 @@ fn broken_rules_are_refused_with_key_value_and_what_would_be_right() {
         (format!("{cluster} a"), "write name=http://host:port"),
         (format!("{cluster} ,"), "initial cluster unset and no discovery URL found"),
     ] {
-        let sentence = refused(&line);
-        assert!(sentence.contains(words), "{line}: {sentence}");
+        let message = config_error(&line);
+        assert!(message.contains(expected), "{line}: {message}");
     }
 }
 
 #[test]
-fn a_member_with_data_has_long_agreed_on_the_cluster() {
-    let folder = tempfile::tempdir().expect("create temp dir");
-    std::fs::write(folder.path().join("quorate"), "").expect("write marker");
-    let config = built(&format!("--name a --data-dir {} --initial-cluster b=http://localhost:2381", folder.path().display()));
+fn initial_cluster_is_not_checked_if_data_exists() {
+    let dir = tempfile::tempdir().expect("create temp dir");
+    std::fs::write(dir.path().join("quorate"), "").expect("write marker");
+    let config = valid_config(&format!("--name a --data-dir {} --initial-cluster b=http://localhost:2381", dir.path().display()));
     assert_eq!(config.name, "a");
 }
 
 #[test]
-fn a_member_that_listens_everywhere_advertises_an_address_of_this_machine() {
+fn wildcard_listener_advertises_default_route_address() {
     let mut warnings = Vec::new();
     let line = "--name a --listen-peer-urls http://0.0.0.0:7001";
-    let config = config(&given(line), &mut warnings).expect("valid");
-    if let Some(own) = own_address() {
-        let expected = format!("http://{own}:7001");
+    let config = config(&flag_values(line), &mut warnings).expect("valid");
+    if let Some(address) = default_route_address() {
+        let expected = format!("http://{address}:7001");
         assert_eq!(config.initial_advertise_peer_urls[0].as_str(), expected);
         assert_eq!(config.initial_cluster[0].peer_urls[0].as_str(), expected);
         assert_eq!(warnings.len(), 1);
@@ -103,9 +103,9 @@ fn a_member_that_listens_everywhere_advertises_an_address_of_this_machine() {
 }
 
 #[test]
-fn history_is_kept_for_hours_for_a_span_or_for_revisions() {
+fn retention_accepts_hours_durations_and_revisions() {
     let hour = Duration::from_secs(3600);
-    for (line, kept) in [
+    for (line, expected) in [
         ("", None),
         ("--auto-compaction-retention=0", None),
         ("--auto-compaction-retention=2", Some(Retention::Period(2 * hour))),
@@ -113,49 +113,53 @@ fn history_is_kept_for_hours_for_a_span_or_for_revisions() {
         ("--auto-compaction-mode=revision --auto-compaction-retention=1000", Some(Retention::Revisions(1000))),
         ("--auto-compaction-mode=revision", None),
     ] {
-        assert_eq!(built(line).auto_compaction, kept, "{line}");
+        assert_eq!(valid_config(line).auto_compaction, expected, "{line}");
     }
-    assert!(refused("--auto-compaction-retention=soon").contains("number of hours or a duration"));
-    assert!(refused("--auto-compaction-mode=revision --auto-compaction-retention=1h").contains("number of revisions"));
+    assert!(config_error("--auto-compaction-retention=soon").contains("number of hours or a duration"));
+    assert!(config_error("--auto-compaction-mode=revision --auto-compaction-retention=1h").contains("number of revisions"));
 }
 
 #[test]
-fn there_is_no_quota_unless_one_is_given() {
-    assert_eq!(built("").quota_backend_bytes, None);
-    assert_eq!(built("--quota-backend-bytes=-1").quota_backend_bytes, None);
-    assert_eq!(built("--quota-backend-bytes=8589934592").quota_backend_bytes, Some(8_589_934_592));
+fn quota_is_unlimited_by_default() {
+    assert_eq!(valid_config("").quota_backend_bytes, None);
+    assert_eq!(valid_config("--quota-backend-bytes=-1").quota_backend_bytes, None);
+    assert_eq!(valid_config("--quota-backend-bytes=8589934592").quota_backend_bytes, Some(8_589_934_592));
 }
 
 /// etcd 3.6's sample configuration file also sets these options without enabling TLS.
 #[test]
-fn what_is_for_tls_alone_does_no_harm_without_it() {
-    let config = built(
+fn tls_options_are_ignored_without_tls() {
+    let config = valid_config(
         "--cipher-suites=TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256 --tls-min-version=TLS1.2",
     );
-    assert!(config.client_tls.own.is_none() && config.peer_tls.own.is_none());
+    assert!(config.client_tls.identity.is_none() && config.peer_tls.identity.is_none());
     // This cipher suite is not supported.
-    built("--cipher-suites=TLS_RSA_WITH_AES_128_CBC_SHA");
-    assert!(refused("--cipher-suites=TLS_RSA_WITH_AES_128_CBC_SHA --peer-auto-tls").contains("names only ciphers that are weak"));
+    valid_config("--cipher-suites=TLS_RSA_WITH_AES_128_CBC_SHA");
+    assert!(
+        config_error("--cipher-suites=TLS_RSA_WITH_AES_128_CBC_SHA --peer-auto-tls").contains("names only ciphers that are weak")
+    );
 }
 
 #[test]
-fn an_address_may_be_written_in_two_ways() {
-    let config = built(
+fn peer_urls_are_compared_by_resolved_address() {
+    let config = valid_config(
         "--name a --initial-advertise-peer-urls http://127.0.0.1:1 --initial-cluster a=http://localhost:1,b=http://127.0.0.1:3",
     );
     assert_eq!(config.initial_cluster.len(), 2);
-    refused(
+    config_error(
         "--name a --initial-advertise-peer-urls http://127.0.0.1:1 --initial-cluster a=http://localhost:2,b=http://127.0.0.1:3",
     );
 }
 
 #[test]
-fn the_newer_name_of_a_check_outranks_the_older() {
-    assert!(built("--feature-gates=InitialCorruptCheck=true").initial_corrupt_check);
-    assert!(!built("--feature-gates=InitialCorruptCheck=false --experimental-initial-corrupt-check").initial_corrupt_check);
-    let both = built("--experimental-corrupt-check-time=1h --corrupt-check-time=2h");
+fn stable_flag_overrides_experimental_flag() {
+    assert!(valid_config("--feature-gates=InitialCorruptCheck=true").initial_corrupt_check);
+    assert!(
+        !valid_config("--feature-gates=InitialCorruptCheck=false --experimental-initial-corrupt-check").initial_corrupt_check
+    );
+    let both = valid_config("--experimental-corrupt-check-time=1h --corrupt-check-time=2h");
     assert_eq!(both.corrupt_check_time, Some(Duration::from_secs(7200)));
-    assert_eq!(built("--experimental-corrupt-check-time=1h").corrupt_check_time, Some(Duration::from_secs(3600)));
-    assert_eq!(built("").corrupt_check_time, None);
-    assert!(refused("--experimental-compact-hash-check-time=0").contains("must be >0"));
+    assert_eq!(valid_config("--experimental-corrupt-check-time=1h").corrupt_check_time, Some(Duration::from_secs(3600)));
+    assert_eq!(valid_config("").corrupt_check_time, None);
+    assert!(config_error("--experimental-compact-hash-check-time=0").contains("must be >0"));
 }

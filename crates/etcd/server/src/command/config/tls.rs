@@ -1,7 +1,7 @@
 //! TLS settings for client and peer connections: certificates, keys, and whether a certificate is required.
 
-use super::{ConfigFault, FlagValues};
-use crate::command::error::rule;
+use super::{ConfigError, FlagValues};
+use crate::command::error::invalid;
 use std::path::PathBuf;
 use std::time::Duration;
 use tls::{AllowedNames, CertificateAndKeyPaths, ProtocolSettings, Settings};
@@ -12,11 +12,11 @@ const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 struct TlsFlagNames {
     certificate: &'static str,
     key: &'static str,
-    certificate_to_servers: &'static str,
-    key_to_servers: &'static str,
-    authorities: &'static str,
-    require: &'static str,
-    revoked: &'static str,
+    client_certificate: &'static str,
+    client_key: &'static str,
+    trusted_ca: &'static str,
+    cert_auth: &'static str,
+    crl: &'static str,
     common_names: &'static str,
     hosts: &'static str,
     auto: &'static str,
@@ -26,11 +26,11 @@ struct TlsFlagNames {
 const CLIENTS: TlsFlagNames = TlsFlagNames {
     certificate: "cert-file",
     key: "key-file",
-    certificate_to_servers: "client-cert-file",
-    key_to_servers: "client-key-file",
-    authorities: "trusted-ca-file",
-    require: "client-cert-auth",
-    revoked: "client-crl-file",
+    client_certificate: "client-cert-file",
+    client_key: "client-key-file",
+    trusted_ca: "trusted-ca-file",
+    cert_auth: "client-cert-auth",
+    crl: "client-crl-file",
     common_names: "client-cert-allowed-cn",
     hosts: "client-cert-allowed-hostname",
     auto: "auto-tls",
@@ -40,11 +40,11 @@ const CLIENTS: TlsFlagNames = TlsFlagNames {
 const PEERS: TlsFlagNames = TlsFlagNames {
     certificate: "peer-cert-file",
     key: "peer-key-file",
-    certificate_to_servers: "peer-client-cert-file",
-    key_to_servers: "peer-client-key-file",
-    authorities: "peer-trusted-ca-file",
-    require: "peer-client-cert-auth",
-    revoked: "peer-crl-file",
+    client_certificate: "peer-client-cert-file",
+    client_key: "peer-client-key-file",
+    trusted_ca: "peer-trusted-ca-file",
+    cert_auth: "peer-client-cert-auth",
+    crl: "peer-crl-file",
     common_names: "peer-cert-allowed-cn",
     hosts: "peer-cert-allowed-hostname",
     auto: "peer-auto-tls",
@@ -61,100 +61,106 @@ pub(super) struct TlsConfig {
 }
 
 /// Reads and validates the TLS flags.
-pub(super) fn read(given: &FlagValues, warnings: &mut Vec<String>) -> Result<TlsConfig, ConfigFault> {
+pub(super) fn read(values: &FlagValues, warnings: &mut Vec<String>) -> Result<TlsConfig, ConfigError> {
     let protocol = ProtocolSettings::new(
-        given.text("tls-min-version"),
-        given.text("tls-max-version"),
-        &given.words("cipher-suites"),
+        values.text("tls-min-version"),
+        values.text("tls-max-version"),
+        &values.list("cipher-suites"),
         warnings,
     );
-    let protocol = protocol.map_err(|error| ConfigFault::Rule(error.to_string()))?;
-    let (clients, client_auto) = side(given, &CLIENTS, &protocol, warnings)?;
-    let (mut peers, peer_auto) = side(given, &PEERS, &protocol, warnings)?;
-    let certificates = [&clients.own, &clients.own_to_servers, &peers.own, &peers.own_to_servers];
+    let protocol = protocol.map_err(|error| ConfigError::Invalid(error.to_string()))?;
+    let (clients, client_auto) = read_settings(values, &CLIENTS, &protocol, warnings)?;
+    let (mut peers, peer_auto) = read_settings(values, &PEERS, &protocol, warnings)?;
+    let certificates = [&clients.identity, &clients.client_identity, &peers.identity, &peers.client_identity];
     if certificates.into_iter().any(Option::is_some) || client_auto.or(peer_auto).is_some() {
-        protocol.check().map_err(|error| ConfigFault::Rule(error.to_string()))?;
+        protocol.check().map_err(|error| ConfigError::Invalid(error.to_string()))?;
     }
     let skip = ["peer-skip-client-san-verification", "experimental-peer-skip-client-san-verification"];
-    peers.check_client_addresses = !skip.into_iter().any(|flag| given.bool(flag));
+    peers.check_client_addresses = !skip.into_iter().any(|flag| values.bool(flag));
     Ok(TlsConfig { clients, peers, client_auto, peer_auto })
 }
 
-fn side(
+fn read_settings(
     given: &FlagValues,
     flags: &TlsFlagNames,
     protocol: &ProtocolSettings,
     warnings: &mut Vec<String>,
-) -> Result<(Settings, Option<Duration>), ConfigFault> {
-    let TlsFlagNames { certificate, key, authorities, require, revoked, common_names, hosts, auto, .. } = *flags;
-    let own = pair(given, certificate, key)?;
+) -> Result<(Settings, Option<Duration>), ConfigError> {
+    let TlsFlagNames { certificate, key, trusted_ca, cert_auth, crl, common_names, hosts, auto, .. } = *flags;
+    let identity = key_pair(given, certificate, key)?;
     let settings = Settings {
-        own_to_servers: pair(given, flags.certificate_to_servers, flags.key_to_servers)?,
-        authorities: path(given, authorities),
-        require_client_certificate: given.bool(require),
-        revoked: path(given, revoked),
-        allowed: allowed(given, common_names, hosts)?,
+        client_identity: key_pair(given, flags.client_certificate, flags.client_key)?,
+        ca_file: path(given, trusted_ca),
+        require_client_certificate: given.bool(cert_auth),
+        crl_file: path(given, crl),
+        allowed: allowed_names(given, common_names, hosts)?,
         protocol: protocol.clone(),
-        own,
+        identity,
         ..Settings::default()
     };
     warnings.extend(tls::expiry_warnings(&settings));
     // Without client certificates, etcd ignores these flags and admits the clients that they should keep out.
-    let guards = [(revoked, settings.revoked.is_some()), (common_names, !given.words(common_names).is_empty())];
-    let guards = guards.into_iter().chain([(hosts, !given.words(hosts).is_empty())]);
-    if let Some((guard, _)) = guards.into_iter().find(|(_, given)| *given && !settings.asks_clients()) {
-        return rule(format!(
-            "--{guard} has no effect without client certificate authentication; also set --{require} and --{authorities}"
+    let restrictions = [(crl, settings.crl_file.is_some()), (common_names, !given.list(common_names).is_empty())];
+    let restrictions = restrictions.into_iter().chain([(hosts, !given.list(hosts).is_empty())]);
+    if let Some((restriction, _)) = restrictions.into_iter().find(|(_, given)| *given && !settings.requests_client_certificate())
+    {
+        return invalid(format!(
+            "--{restriction} has no effect without client certificate authentication; also set --{cert_auth} and --{trusted_ca}"
         ));
     }
     for url in flags.listen.iter().flat_map(|flag| given.urls(flag)).filter(|url| !url.is_secure()) {
-        if settings.own.is_some() {
+        if settings.identity.is_some() {
             warnings.push(format!("scheme is HTTP while key and cert files are present; {url} is served without TLS"));
         }
         if settings.require_client_certificate {
-            warnings.push(format!("scheme is HTTP while --{require} is enabled; {url} accepts connections without a certificate"));
+            warnings
+                .push(format!("scheme is HTTP while --{cert_auth} is enabled; {url} accepts connections without a certificate"));
         }
     }
     if !given.bool(auto) {
         return Ok((settings, None));
     }
-    if settings.own.is_some() {
+    if settings.identity.is_some() {
         warnings.push(format!("--{auto} has no effect, because --{certificate} is set"));
         return Ok((settings, None));
     }
-    if settings.asks_clients() {
-        return rule(format!(
-            "--{auto} generates a self-signed certificate and cannot be combined with --{require} or --{authorities}; use \
+    if settings.requests_client_certificate() {
+        return invalid(format!(
+            "--{auto} generates a self-signed certificate and cannot be combined with --{cert_auth} or --{trusted_ca}; use \
              --{certificate} and --{key} instead"
         ));
     }
     let years = u32::try_from(given.number("self-signed-cert-validity")).unwrap_or(u32::MAX);
     match years {
-        0 => rule("--self-signed-cert-validity must be >0 (set to 0 years)"),
+        0 => invalid("--self-signed-cert-validity must be >0 (set to 0 years)"),
         years => Ok((settings, Some(365 * DAY * years))),
     }
 }
 
-fn path(given: &FlagValues, flag: &'static str) -> Option<PathBuf> {
-    Some(given.text(flag)).filter(|path| !path.is_empty()).map(PathBuf::from)
+fn path(values: &FlagValues, flag: &'static str) -> Option<PathBuf> {
+    Some(values.text(flag)).filter(|path| !path.is_empty()).map(PathBuf::from)
 }
 
-fn pair(given: &FlagValues, certificate: &'static str, key: &'static str) -> Result<Option<CertificateAndKeyPaths>, ConfigFault> {
-    match (path(given, certificate), path(given, key)) {
+fn key_pair(
+    values: &FlagValues,
+    certificate: &'static str,
+    key: &'static str,
+) -> Result<Option<CertificateAndKeyPaths>, ConfigError> {
+    match (path(values, certificate), path(values, key)) {
         (Some(certificate), Some(key)) => Ok(Some(CertificateAndKeyPaths { certificate, key })),
         (None, None) => Ok(None),
-        (Some(_), None) => rule(format!("--{certificate} requires --{key}")),
-        (None, Some(_)) => rule(format!("--{key} requires --{certificate}")),
+        (Some(_), None) => invalid(format!("--{certificate} requires --{key}")),
+        (None, Some(_)) => invalid(format!("--{key} requires --{certificate}")),
     }
 }
 
-fn allowed(given: &FlagValues, common_names: &'static str, hosts: &'static str) -> Result<AllowedNames, ConfigFault> {
-    match (given.words(common_names), given.words(hosts)) {
-        (names, hosted) if names.is_empty() && hosted.is_empty() => Ok(AllowedNames::Anyone),
-        (names, hosted) if hosted.is_empty() => Ok(AllowedNames::CommonNames(names)),
-        (names, hosted) if names.is_empty() => Ok(AllowedNames::Hosts(hosted)),
-        (names, hosted) => {
-            rule(format!("--{common_names} and --{hosts} are mutually exclusive (cns={names:?}, hostnames={hosted:?})"))
+fn allowed_names(values: &FlagValues, common_names: &'static str, hosts: &'static str) -> Result<AllowedNames, ConfigError> {
+    match (values.list(common_names), values.list(hosts)) {
+        (names, host_names) if names.is_empty() && host_names.is_empty() => Ok(AllowedNames::Any),
+        (names, host_names) if host_names.is_empty() => Ok(AllowedNames::CommonNames(names)),
+        (names, host_names) if names.is_empty() => Ok(AllowedNames::Hosts(host_names)),
+        (names, host_names) => {
+            invalid(format!("--{common_names} and --{hosts} are mutually exclusive (cns={names:?}, hostnames={host_names:?})"))
         }
     }
 }

@@ -6,7 +6,7 @@ use crate::command::value::FlagKind;
 const TRACING: &str = "Quorate does not implement distributed tracing";
 
 const fn tracing(name: &'static str, kind: FlagKind, default: &'static str) -> Flag {
-    flag(name, kind, default, "Distributed tracing option.").warned(TRACING)
+    flag(name, kind, default, "Distributed tracing option.").ignored(TRACING)
 }
 
 pub(super) const FLAGS: &[Flag] = &[
@@ -18,19 +18,24 @@ pub(super) const FLAGS: &[Flag] = &[
         "Minimum log level: debug, info, warn, error, dpanic, panic or fatal.",
     ),
     flag("log-format", FlagKind::OneOf(&["json", "console"]), "json", "Log format: json or console.").new_in_36(),
-    flag("log-outputs", FlagKind::Words, "default", "Comma-separated log targets: default, stderr, stdout or file paths."),
+    flag("log-outputs", FlagKind::List, "default", "Comma-separated log targets: default, stderr, stdout or file paths."),
     flag("enable-log-rotation", FlagKind::Bool, "false", "Rotate the log file by size.")
-        .warned("Quorate does not rotate log files; use logrotate with copytruncate"),
+        .ignored("Quorate does not rotate log files; use logrotate with copytruncate"),
     flag(
         "log-rotation-config-json",
         FlagKind::Text,
         r#"{"maxsize": 100, "maxage": 0, "maxbackups": 0, "localtime": false, "compress": false}"#,
         "Log rotation settings, as JSON.",
     )
-    .warned("Quorate does not rotate log files"),
-    flag("enable-pprof", FlagKind::Bool, "false", "Serve Go pprof profiles.").warned("Quorate has no Go runtime to profile"),
-    flag("metrics", FlagKind::OneOf(&["basic", "extensive"]), "basic", "Metrics detail: basic, or extensive to include gRPC histograms."),
-    flag("enable-distributed-tracing", FlagKind::Bool, "false", "Export traces with OpenTelemetry.").new_in_36().warned(TRACING),
+    .ignored("Quorate does not rotate log files"),
+    flag("enable-pprof", FlagKind::Bool, "false", "Serve Go pprof profiles.").ignored("Quorate has no Go runtime to profile"),
+    flag(
+        "metrics",
+        FlagKind::OneOf(&["basic", "extensive"]),
+        "basic",
+        "Metrics detail: basic, or extensive to include gRPC histograms.",
+    ),
+    flag("enable-distributed-tracing", FlagKind::Bool, "false", "Export traces with OpenTelemetry.").new_in_36().ignored(TRACING),
     tracing("distributed-tracing-address", FlagKind::Text, "localhost:4317").new_in_36(),
     tracing("distributed-tracing-service-name", FlagKind::Text, "etcd").new_in_36(),
     tracing("distributed-tracing-instance-id", FlagKind::Text, "").new_in_36(),
@@ -40,15 +45,20 @@ pub(super) const FLAGS: &[Flag] = &[
     tracing("experimental-distributed-tracing-service-name", FlagKind::Text, "etcd"),
     tracing("experimental-distributed-tracing-instance-id", FlagKind::Text, ""),
     tracing("experimental-distributed-tracing-sampling-rate", FlagKind::Signed, "0"),
-    flag("warning-apply-duration", FlagKind::Span, "100ms", "Log requests that take longer than this to apply.")
+    flag("warning-apply-duration", FlagKind::Duration, "100ms", "Log requests that take longer than this to apply.")
         .new_in_36()
-        .warned("slow applies are not logged"),
-    flag("experimental-warning-apply-duration", FlagKind::Span, "100ms", "Older name of --warning-apply-duration.")
-        .warned("slow applies are not logged"),
-    flag("warning-unary-request-duration", FlagKind::Span, "300ms", "Log unary requests that take longer than this.")
+        .ignored("slow applies are not logged"),
+    flag("experimental-warning-apply-duration", FlagKind::Duration, "100ms", "Older name of --warning-apply-duration.")
+        .ignored("slow applies are not logged"),
+    flag("warning-unary-request-duration", FlagKind::Duration, "300ms", "Log unary requests that take longer than this.")
         .new_in_36()
-        .warned("slow requests are not logged individually"),
-    flag("experimental-warning-unary-request-duration", FlagKind::Span, "300ms", "Older name of --warning-unary-request-duration.")
-        .new_in_36()
-        .warned("slow requests are not logged individually"),
+        .ignored("slow requests are not logged individually"),
+    flag(
+        "experimental-warning-unary-request-duration",
+        FlagKind::Duration,
+        "300ms",
+        "Older name of --warning-unary-request-duration.",
+    )
+    .new_in_36()
+    .ignored("slow requests are not logged individually"),
 ];

@@ -8,45 +8,45 @@ const PROXY: &str = "Quorate has no v2 proxy";
 const IGNORED: &str = "etcd also ignores this flag";
 
 const fn proxy(name: &'static str, default: &'static str) -> Flag {
-    flag(name, FlagKind::Number(u32::MAX as u64), default, "v2 proxy option.").gone_in_36().warned(PROXY)
+    flag(name, FlagKind::Number(u32::MAX as u64), default, "v2 proxy option.").removed_in_36().ignored(PROXY)
 }
 
-const fn ignored(name: &'static str) -> Flag {
-    flag(name, FlagKind::Text, "", "Obsolete.").gone_in_36().not_in_file().warned(IGNORED)
+const fn obsolete(name: &'static str) -> Flag {
+    flag(name, FlagKind::Text, "", "Obsolete.").removed_in_36().not_in_file().ignored(IGNORED)
 }
 
 pub(super) const FLAGS: &[Flag] = &[
-    flag("enable-v2", FlagKind::Bool, "false", "Serve the v2 API.").gone_in_36().warned(V2),
-    flag("experimental-enable-v2v3", FlagKind::Text, "", "Emulate the v2 API on the v3 store.").gone_in_36().warned(V2),
+    flag("enable-v2", FlagKind::Bool, "false", "Serve the v2 API.").removed_in_36().ignored(V2),
+    flag("experimental-enable-v2v3", FlagKind::Text, "", "Emulate the v2 API on the v3 store.").removed_in_36().ignored(V2),
     flag(
         "v2-deprecation",
         FlagKind::OneOf(&["not-yet", "write-only", "write-only-drop-data", "gone"]),
         "not-yet",
         "Deprecation stage of the v2 store.",
     )
-    .gone_in_36()
-    .warned(V2),
+    .removed_in_36()
+    .ignored(V2),
     flag("proxy", FlagKind::OneOf(&["off", "readonly", "on"]), "off", "Run as a v2 proxy instead of a member.")
-        .gone_in_36()
-        .refused("a voting member would start instead of a proxy"),
+        .removed_in_36()
+        .rejected("a voting member would start instead of a proxy"),
     proxy("proxy-failure-wait", "5000"),
     proxy("proxy-refresh-interval", "30000"),
     proxy("proxy-dial-timeout", "1000"),
     proxy("proxy-write-timeout", "5000"),
     proxy("proxy-read-timeout", "0"),
-    ignored("cluster-active-size"),
-    ignored("cluster-remove-delay"),
-    ignored("cluster-sync-interval"),
-    ignored("config"),
-    ignored("force"),
-    ignored("max-result-buffer"),
-    ignored("max-retry-attempts"),
-    ignored("peer-heartbeat-interval"),
-    ignored("peer-election-timeout"),
-    ignored("retry-interval"),
-    ignored("snapshot"),
-    ignored("v"),
-    ignored("vv"),
-    ignored("test.coverprofile"),
-    ignored("test.outputdir"),
+    obsolete("cluster-active-size"),
+    obsolete("cluster-remove-delay"),
+    obsolete("cluster-sync-interval"),
+    obsolete("config"),
+    obsolete("force"),
+    obsolete("max-result-buffer"),
+    obsolete("max-retry-attempts"),
+    obsolete("peer-heartbeat-interval"),
+    obsolete("peer-election-timeout"),
+    obsolete("retry-interval"),
+    obsolete("snapshot"),
+    obsolete("v"),
+    obsolete("vv"),
+    obsolete("test.coverprofile"),
+    obsolete("test.outputdir"),
 ];

@@ -19,9 +19,15 @@ pub(super) const FLAGS: &[Flag] = &[
         "client-transport-security.client-cert-file",
         "Client certificate for connections to this member's own client port.",
     )
-    .warned(OWN_PORT),
-    tls("client-key-file", FlagKind::Text, "", "client-transport-security.client-key-file", "Private key for --client-cert-file.")
-        .warned(OWN_PORT),
+    .ignored(OWN_PORT),
+    tls(
+        "client-key-file",
+        FlagKind::Text,
+        "",
+        "client-transport-security.client-key-file",
+        "Private key for --client-cert-file.",
+    )
+    .ignored(OWN_PORT),
     tls(
         "client-cert-auth",
         FlagKind::Bool,
@@ -32,7 +38,7 @@ pub(super) const FLAGS: &[Flag] = &[
     flag("client-crl-file", FlagKind::Text, "", "Revocation list (CRL) for client certificates.").not_in_file(),
     tls(
         "client-cert-allowed-hostname",
-        FlagKind::Words,
+        FlagKind::List,
         "",
         "client-transport-security.allowed-hostname",
         "Allowed host names in client certificates.",
@@ -40,14 +46,26 @@ pub(super) const FLAGS: &[Flag] = &[
     // etcd accepts this setting only in the configuration file.
     tls(
         "client-cert-allowed-cn",
-        FlagKind::Words,
+        FlagKind::List,
         "",
         "client-transport-security.allowed-cn",
         "Allowed common names in client certificates.",
     )
-    .ours(),
-    tls("trusted-ca-file", FlagKind::Text, "", "client-transport-security.trusted-ca-file", "CA bundle for verifying client certificates."),
-    tls("auto-tls", FlagKind::Bool, "false", "client-transport-security.auto-tls", "Generate a self-signed certificate for client connections."),
+    .quorate_only(),
+    tls(
+        "trusted-ca-file",
+        FlagKind::Text,
+        "",
+        "client-transport-security.trusted-ca-file",
+        "CA bundle for verifying client certificates.",
+    ),
+    tls(
+        "auto-tls",
+        FlagKind::Bool,
+        "false",
+        "client-transport-security.auto-tls",
+        "Generate a self-signed certificate for client connections.",
+    ),
     tls("peer-cert-file", FlagKind::Text, "", "peer-transport-security.cert-file", "TLS certificate for peer connections."),
     tls("peer-key-file", FlagKind::Text, "", "peer-transport-security.key-file", "Private key for --peer-cert-file."),
     tls(
@@ -57,7 +75,13 @@ pub(super) const FLAGS: &[Flag] = &[
         "peer-transport-security.client-cert-file",
         "Client certificate for outgoing peer connections.",
     ),
-    tls("peer-client-key-file", FlagKind::Text, "", "peer-transport-security.client-key-file", "Private key for --peer-client-cert-file."),
+    tls(
+        "peer-client-key-file",
+        FlagKind::Text,
+        "",
+        "peer-transport-security.client-key-file",
+        "Private key for --peer-client-cert-file.",
+    ),
     tls(
         "peer-client-cert-auth",
         FlagKind::Bool,
@@ -82,14 +106,14 @@ pub(super) const FLAGS: &[Flag] = &[
     flag("peer-crl-file", FlagKind::Text, "", "Revocation list (CRL) for peer certificates.").not_in_file(),
     tls(
         "peer-cert-allowed-cn",
-        FlagKind::Words,
+        FlagKind::List,
         "",
         "peer-transport-security.allowed-cn",
         "Allowed common names in peer certificates.",
     ),
     tls(
         "peer-cert-allowed-hostname",
-        FlagKind::Words,
+        FlagKind::List,
         "",
         "peer-transport-security.allowed-hostname",
         "Allowed host names in peer certificates.",
@@ -97,18 +121,24 @@ pub(super) const FLAGS: &[Flag] = &[
     flag("peer-skip-client-san-verification", FlagKind::Bool, "false", "Skip SAN verification of peers' client certificates.")
         .key("peer-transport-security.skip-client-san-verification")
         .new_in_36(),
-    flag("experimental-peer-skip-client-san-verification", FlagKind::Bool, "false", "Older name of --peer-skip-client-san-verification.").not_in_file(),
+    flag(
+        "experimental-peer-skip-client-san-verification",
+        FlagKind::Bool,
+        "false",
+        "Older name of --peer-skip-client-san-verification.",
+    )
+    .not_in_file(),
     flag(
         "self-signed-cert-validity",
         FlagKind::Number(u32::MAX as u64),
         "1",
         "Validity of generated self-signed certificates, in years.",
     ),
-    flag("cipher-suites", FlagKind::Words, "", "Comma-separated list of allowed TLS cipher suites."),
+    flag("cipher-suites", FlagKind::List, "", "Comma-separated list of allowed TLS cipher suites."),
     flag("tls-min-version", FlagKind::Text, "TLS1.2", "Minimum TLS version."),
     flag("tls-max-version", FlagKind::Text, "", "Maximum TLS version."),
-    flag("cors", FlagKind::Words, "*", "Comma-separated origins allowed by CORS."),
-    flag("host-whitelist", FlagKind::Words, "*", "Comma-separated host names allowed in HTTP client requests."),
+    flag("cors", FlagKind::List, "*", "Comma-separated origins allowed by CORS."),
+    flag("host-whitelist", FlagKind::List, "*", "Comma-separated host names allowed in HTTP client requests."),
     flag("auth-token", FlagKind::Text, "simple", "Auth token type: simple, or jwt with options."),
     flag("bcrypt-cost", FlagKind::Number(u32::MAX as u64), "10", "bcrypt cost for hashing passwords, from 4 to 31."),
     flag("auth-token-ttl", FlagKind::Number(u32::MAX as u64), "300", "Lifetime of an idle simple token, in seconds."),

@@ -11,8 +11,8 @@ const CHECKPOINTS: &str = "lease checkpointing is always enabled once all member
 const NO_DEFRAG: &str = "free space is reused automatically, so defragmentation is not needed";
 const NO_DOWNGRADE: &str = "Quorate does not implement downgrades, and rejects requests to start one";
 
-const fn old(name: &'static str, kind: FlagKind, default: &'static str, why: &'static str) -> Flag {
-    flag(name, kind, default, "Experimental form of the etcd 3.6 flag or feature gate.").warned(why)
+const fn experimental(name: &'static str, kind: FlagKind, default: &'static str, reason: &'static str) -> Flag {
+    flag(name, kind, default, "Experimental form of the etcd 3.6 flag or feature gate.").ignored(reason)
 }
 
 pub(super) const FLAGS: &[Flag] = &[
@@ -23,9 +23,19 @@ pub(super) const FLAGS: &[Flag] = &[
         "Threads for clients and Raft. Above 1, an extra thread applies the log. 0 means one per core, or 1 on a two-core \
          host.",
     )
-    .ours(),
-    flag("quota-backend-bytes", FlagKind::Signed, "0", "Reject writes once the key history reaches this size in bytes. 0 or less means no limit."),
-    flag("max-txn-ops", FlagKind::Number(u32::MAX as u64), "128", "Maximum number of operations per nesting level of a transaction."),
+    .quorate_only(),
+    flag(
+        "quota-backend-bytes",
+        FlagKind::Signed,
+        "0",
+        "Reject writes once the key history reaches this size in bytes. 0 or less means no limit.",
+    ),
+    flag(
+        "max-txn-ops",
+        FlagKind::Number(u32::MAX as u64),
+        "128",
+        "Maximum number of operations per nesting level of a transaction.",
+    ),
     flag("max-request-bytes", FlagKind::Number(u32::MAX as u64), "1572864", "Maximum size of a client request, in bytes."),
     flag(
         "max-concurrent-streams",
@@ -39,54 +49,60 @@ pub(super) const FLAGS: &[Flag] = &[
         "periodic",
         "How to interpret --auto-compaction-retention: periodic or revision.",
     ),
-    flag("auto-compaction-retention", FlagKind::Text, "0", "History to retain, as hours, a duration or a number of revisions. 0 disables auto-compaction."),
-    flag("backend-batch-interval", FlagKind::Span, "0s", "Maximum time between backend commits.").warned(NO_BBOLT),
-    flag("backend-batch-limit", FlagKind::Signed, "0", "Maximum number of operations between backend commits.").warned(NO_BBOLT),
-    flag("backend-bbolt-freelist-type", FlagKind::Text, "", "Type of bbolt's freelist.").warned(NO_BBOLT),
-    flag("grpc-keepalive-min-time", FlagKind::Span, "5s", "Minimum interval between pings from a client.").warned(KEEPALIVE),
-    flag("grpc-keepalive-interval", FlagKind::Span, "2h0m0s", "Interval between keepalive pings to clients."),
-    flag("grpc-keepalive-timeout", FlagKind::Span, "20s", "Timeout for the response to a keepalive ping."),
+    flag(
+        "auto-compaction-retention",
+        FlagKind::Text,
+        "0",
+        "History to retain, as hours, a duration or a number of revisions. 0 disables auto-compaction.",
+    ),
+    flag("backend-batch-interval", FlagKind::Duration, "0s", "Maximum time between backend commits.").ignored(NO_BBOLT),
+    flag("backend-batch-limit", FlagKind::Signed, "0", "Maximum number of operations between backend commits.").ignored(NO_BBOLT),
+    flag("backend-bbolt-freelist-type", FlagKind::Text, "", "Type of bbolt's freelist.").ignored(NO_BBOLT),
+    flag("grpc-keepalive-min-time", FlagKind::Duration, "5s", "Minimum interval between pings from a client.").ignored(KEEPALIVE),
+    flag("grpc-keepalive-interval", FlagKind::Duration, "2h0m0s", "Interval between keepalive pings to clients."),
+    flag("grpc-keepalive-timeout", FlagKind::Duration, "20s", "Timeout for the response to a keepalive ping."),
     flag("enable-grpc-gateway", FlagKind::Bool, "true", "Serve gRPC as JSON over HTTP."),
     flag("socket-reuse-port", FlagKind::Bool, "false", "Set SO_REUSEPORT, so that several processes can listen on one port.")
         .key("socket-options.reuse-port")
-        .warned(SOCKET),
+        .ignored(SOCKET),
     flag("socket-reuse-address", FlagKind::Bool, "false", "Set SO_REUSEADDR, to allow binding an address in TIME_WAIT.")
         .key("socket-options.reuse-address")
-        .warned(SOCKET),
-    flag("raft-read-timeout", FlagKind::Span, "5s", "Read timeout for peer connections.")
-        .not_in_file()
-        .warned(KEEPALIVE),
-    flag("raft-write-timeout", FlagKind::Span, "5s", "Write timeout for peer connections.")
-        .not_in_file()
-        .warned(KEEPALIVE),
+        .ignored(SOCKET),
+    flag("raft-read-timeout", FlagKind::Duration, "5s", "Read timeout for peer connections.").not_in_file().ignored(KEEPALIVE),
+    flag("raft-write-timeout", FlagKind::Duration, "5s", "Write timeout for peer connections.").not_in_file().ignored(KEEPALIVE),
     flag("unsafe-no-fsync", FlagKind::Bool, "false", "Disable fsync, at the risk of data loss.")
-        .warned("Quorate always syncs writes to disk"),
+        .ignored("Quorate always syncs writes to disk"),
     flag(
         "feature-gates",
-        FlagKind::Words,
+        FlagKind::List,
         "",
         "etcd 3.6 feature gates. InitialCorruptCheck=true checks for corruption before serving.",
     )
     .new_in_36(),
-    flag("corrupt-check-time", FlagKind::Span, "0s", "Interval between full corruption checks. 0 selects it automatically (at least 10 minutes).")
-        .new_in_36(),
-    flag("compact-hash-check-time", FlagKind::Span, "1m0s", "Interval between compaction hash checks.").new_in_36(),
+    flag(
+        "corrupt-check-time",
+        FlagKind::Duration,
+        "0s",
+        "Interval between full corruption checks. 0 selects it automatically (at least 10 minutes).",
+    )
+    .new_in_36(),
+    flag("compact-hash-check-time", FlagKind::Duration, "1m0s", "Interval between compaction hash checks.").new_in_36(),
     flag("compaction-batch-limit", FlagKind::Signed, "0", "Maximum number of revisions deleted per compaction batch.")
         .new_in_36()
-        .warned(COMPACTION_STEPS),
-    flag("compaction-sleep-interval", FlagKind::Span, "0s", "Delay between compaction batches.")
+        .ignored(COMPACTION_STEPS),
+    flag("compaction-sleep-interval", FlagKind::Duration, "0s", "Delay between compaction batches.")
         .new_in_36()
-        .warned(COMPACTION_STEPS),
+        .ignored(COMPACTION_STEPS),
     flag(
         "watch-progress-notify-interval",
-        FlagKind::Span,
+        FlagKind::Duration,
         "0s",
         "Interval between progress notifications to idle watches that request them. 0 means 10 minutes.",
     )
     .new_in_36(),
     flag("memory-mlock", FlagKind::Bool, "false", "Lock the process's pages in memory.")
         .new_in_36()
-        .warned("memory is not locked, so pages may be swapped out"),
+        .ignored("memory is not locked, so pages may be swapped out"),
     flag(
         "bootstrap-defrag-threshold-megabytes",
         FlagKind::Number(u32::MAX as u64),
@@ -94,7 +110,7 @@ pub(super) const FLAGS: &[Flag] = &[
         "Defragment at startup if that frees at least this many megabytes.",
     )
     .new_in_36()
-    .warned(NO_DEFRAG),
+    .ignored(NO_DEFRAG),
     flag(
         "snapshot-catchup-entries",
         FlagKind::Number(u64::MAX),
@@ -102,36 +118,43 @@ pub(super) const FLAGS: &[Flag] = &[
         "Number of entries to retain for slow followers after Raft log compaction.",
     )
     .new_in_36(),
-    flag("downgrade-check-time", FlagKind::Span, "5s", "Interval between downgrade status checks.").new_in_36().warned(NO_DOWNGRADE),
+    flag("downgrade-check-time", FlagKind::Duration, "5s", "Interval between downgrade status checks.")
+        .new_in_36()
+        .ignored(NO_DOWNGRADE),
     flag(
         "experimental-initial-corrupt-check",
         FlagKind::Bool,
         "false",
         "Check for corruption by comparing hashes with peers before serving.",
     ),
-    flag("experimental-corrupt-check-time", FlagKind::Span, "0s", "Older name of --corrupt-check-time."),
+    flag("experimental-corrupt-check-time", FlagKind::Duration, "0s", "Older name of --corrupt-check-time."),
     flag(
         "experimental-compact-hash-check-enabled",
         FlagKind::Bool,
         "false",
         "Compare compaction hashes between members. Always enabled in Quorate.",
     ),
-    flag("experimental-compact-hash-check-time", FlagKind::Span, "1m0s", "Older name of --compact-hash-check-time."),
-    old("experimental-enable-lease-checkpoint", FlagKind::Bool, "false", CHECKPOINTS),
-    old("experimental-enable-lease-checkpoint-persist", FlagKind::Bool, "false", CHECKPOINTS),
-    old("experimental-compaction-batch-limit", FlagKind::Signed, "0", COMPACTION_STEPS),
-    old("experimental-compaction-sleep-interval", FlagKind::Span, "0s", COMPACTION_STEPS),
+    flag("experimental-compact-hash-check-time", FlagKind::Duration, "1m0s", "Older name of --compact-hash-check-time."),
+    experimental("experimental-enable-lease-checkpoint", FlagKind::Bool, "false", CHECKPOINTS),
+    experimental("experimental-enable-lease-checkpoint-persist", FlagKind::Bool, "false", CHECKPOINTS),
+    experimental("experimental-compaction-batch-limit", FlagKind::Signed, "0", COMPACTION_STEPS),
+    experimental("experimental-compaction-sleep-interval", FlagKind::Duration, "0s", COMPACTION_STEPS),
     flag(
         "experimental-watch-progress-notify-interval",
-        FlagKind::Span,
+        FlagKind::Duration,
         "0s",
         "Older name of --watch-progress-notify-interval.",
     ),
-    old("experimental-downgrade-check-time", FlagKind::Span, "5s", NO_DOWNGRADE),
-    old("experimental-memory-mlock", FlagKind::Bool, "false", "memory is not locked, so pages may be swapped out"),
-    old("experimental-txn-mode-write-with-shared-buffer", FlagKind::Bool, "true", NO_BBOLT),
-    old("experimental-stop-grpc-service-on-defrag", FlagKind::Bool, "false", NO_DEFRAG),
-    old("experimental-bootstrap-defrag-threshold-megabytes", FlagKind::Number(u32::MAX as u64), "0", NO_DEFRAG),
-    flag("experimental-snapshot-catchup-entries", FlagKind::Number(u64::MAX), "5000", "Older name of --snapshot-catchup-entries.")
-        .key("experimental-snapshot-catch-up-entries"),
+    experimental("experimental-downgrade-check-time", FlagKind::Duration, "5s", NO_DOWNGRADE),
+    experimental("experimental-memory-mlock", FlagKind::Bool, "false", "memory is not locked, so pages may be swapped out"),
+    experimental("experimental-txn-mode-write-with-shared-buffer", FlagKind::Bool, "true", NO_BBOLT),
+    experimental("experimental-stop-grpc-service-on-defrag", FlagKind::Bool, "false", NO_DEFRAG),
+    experimental("experimental-bootstrap-defrag-threshold-megabytes", FlagKind::Number(u32::MAX as u64), "0", NO_DEFRAG),
+    flag(
+        "experimental-snapshot-catchup-entries",
+        FlagKind::Number(u64::MAX),
+        "5000",
+        "Older name of --snapshot-catchup-entries.",
+    )
+    .key("experimental-snapshot-catch-up-entries"),
 ];

@@ -1,8 +1,8 @@
 //! Limits the memory that clients' requests hold, on all transports and from the first byte to the end of the call.
 
 use super::streams::{STREAM_BYTES, StreamBudget, StreamReservation};
-use super::too_many;
-use crate::budget::{BudgetShare, ByteBudget};
+use super::too_many_requests;
+use crate::budget::{BudgetReservation, ByteBudget};
 use bytes::Bytes;
 use etcd_wire::transcode::{MessageType, count_list_items};
 use http_body_util::BodyExt;
@@ -37,7 +37,7 @@ pub(crate) struct RequestBudget {
 
 /// The reservation for an open call, released on drop.
 pub(crate) enum CallPermit {
-    Short { _share: BudgetShare },
+    Short { _share: BudgetReservation },
     LongLived { _reservation: StreamReservation },
 }
 
@@ -56,8 +56,8 @@ impl RequestBudget {
     }
 
     /// The reservation for a call that is not long-lived.
-    pub(crate) fn short_call(&self) -> Result<BudgetShare, Status> {
-        self.requests.take(CALL_BYTES).ok_or_else(too_many)
+    pub(crate) fn short_call(&self) -> Result<BudgetReservation, Status> {
+        self.requests.try_reserve(CALL_BYTES).ok_or_else(too_many_requests)
     }
 
     /// The reservation for a message and its decoded form, to be taken before decoding. A request that is much larger in memory than on
@@ -67,7 +67,7 @@ impl RequestBudget {
         input: Option<&'static MessageType>,
         message: &[u8],
         is_uncompressed_kv: bool,
-    ) -> Result<Option<BudgetShare>, Status> {
+    ) -> Result<Option<BudgetReservation>, Status> {
         if message.len() <= UNCOUNTED_BYTES {
             return Ok(None);
         }
@@ -77,19 +77,19 @@ impl RequestBudget {
     }
 
     /// The reservation for a complete message, if it needs one.
-    pub(crate) fn message(&self, bytes: usize, is_kv: bool) -> Result<Option<BudgetShare>, Status> {
+    pub(crate) fn message(&self, bytes: usize, is_kv: bool) -> Result<Option<BudgetReservation>, Status> {
         let budget = if is_kv { &self.kv } else { &self.requests };
-        (bytes > UNCOUNTED_BYTES).then(|| budget.take(bytes).ok_or_else(too_many)).transpose()
+        (bytes > UNCOUNTED_BYTES).then(|| budget.try_reserve(bytes).ok_or_else(too_many_requests)).transpose()
     }
 
     /// The reservation for the buffers of one connection.
     pub(crate) fn connection(&self) -> MemoryReservation {
-        let mut share = self.requests.overdraw(0);
-        Box::new(move |bytes| share.resize(bytes, HEADROOM_BYTES))
+        let mut reservation = self.requests.force_reserve(0);
+        Box::new(move |bytes| reservation.resize(bytes, HEADROOM_BYTES))
     }
 
     pub(crate) fn buffer(&self, body: Body) -> RequestBuffer {
-        RequestBuffer { body, bytes: Vec::new(), start: 0, share: self.requests.overdraw(0) }
+        RequestBuffer { body, bytes: Vec::new(), start: 0, reservation: self.requests.force_reserve(0) }
     }
 }
 
@@ -99,7 +99,7 @@ pub(crate) struct RequestBuffer {
     bytes: Vec<u8>,
     /// Offset of the first unread byte.
     start: usize,
-    share: BudgetShare,
+    reservation: BudgetReservation,
 }
 
 impl RequestBuffer {
@@ -115,7 +115,7 @@ impl RequestBuffer {
         };
         let chunk: Bytes = frame.into_data().unwrap_or_default();
         if !self.reserve(self.bytes.len() + chunk.len()) {
-            return Err(too_many());
+            return Err(too_many_requests());
         }
         self.bytes.extend_from_slice(&chunk);
         Ok(true)
@@ -130,7 +130,8 @@ impl RequestBuffer {
     }
 
     fn reserve(&mut self, bytes: usize) -> bool {
-        self.share.resize(bytes.saturating_sub(UNCOUNTED_BYTES), if bytes <= SMALL_BUFFER_BYTES { HEADROOM_BYTES } else { 0 })
+        self.reservation
+            .resize(bytes.saturating_sub(UNCOUNTED_BYTES), if bytes <= SMALL_BUFFER_BYTES { HEADROOM_BYTES } else { 0 })
     }
 }
 
@@ -139,7 +140,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_budget_ends_at_its_limit_and_leaves_the_others_untouched() {
+    fn budgets_enforce_limits_independently() {
         let budget = RequestBudget::new();
         let _full = [(512 << 20, true), (128 << 20, false)].map(|(limit, is_kv)| {
             assert!(budget.message(limit + 1, is_kv).is_err());

@@ -1,7 +1,7 @@
 //! Limits the memory of long-lived calls: open streams, their watchers, and waiting `Lock` and `Campaign` calls.
 
-use super::too_many;
-use crate::budget::{BudgetShare, ByteBudget};
+use super::too_many_requests;
+use crate::budget::{BudgetReservation, ByteBudget};
 use tonic::{Extensions, Status};
 
 /// Maximum stream memory of a member. It admits a fleet with 100,000 watch streams and a million watchers.
@@ -22,8 +22,8 @@ pub(crate) struct StreamBudget {
 
 /// A part of a [`StreamBudget`], released on drop.
 pub(crate) struct StreamReservation {
-    member: BudgetShare,
-    connection: BudgetShare,
+    member: BudgetReservation,
+    connection: BudgetReservation,
 }
 
 impl StreamBudget {
@@ -37,13 +37,14 @@ impl StreamBudget {
     }
 
     /// The budget of the connection that carries a streaming call.
-    pub(crate) fn of(extensions: &Extensions) -> &StreamBudget {
+    pub(crate) fn from_extensions(extensions: &Extensions) -> &StreamBudget {
         extensions.get().expect("the dispatcher attaches the connection's budget")
     }
 
     pub(crate) fn reserve(&self, bytes: usize) -> Result<StreamReservation, Status> {
-        let mut reservation = StreamReservation { member: self.member.overdraw(0), connection: self.connection.overdraw(0) };
-        if reservation.resize(bytes) { Ok(reservation) } else { Err(too_many()) }
+        let mut reservation =
+            StreamReservation { member: self.member.force_reserve(0), connection: self.connection.force_reserve(0) };
+        if reservation.resize(bytes) { Ok(reservation) } else { Err(too_many_requests()) }
     }
 }
 

@@ -1,13 +1,13 @@
 //! Encodes large responses one key at a time, so that a worker can yield the CPU between keys. The output is identical to
 //! prost's.
 
-use crate::listen::context::mixed_up;
+use crate::listen::context::unexpected_response;
 use etcd_wire::grpc::{Message as _, PREFIX_BYTES};
 use etcd_wire::kv::{self, ResponseHeaderWithoutRevision};
 use etcd_wire::pb::etcdserverpb::response_op::Response;
 use etcd_wire::pb::etcdserverpb::{DeleteRangeResponse, RangeResponse, ResponseOp, TxnResponse};
 use etcd_wire::pb::mvccpb;
-use keyspace::{Answer, KeyValue};
+use keyspace::{KeyValue, KeyspaceResponse};
 use prost::Message;
 use prost::encoding::{WireType, encode_key, encode_varint, encoded_len_varint, key_len, message};
 use storage::pace;
@@ -31,12 +31,12 @@ pub(super) enum KvResponse {
 }
 
 impl KvResponse {
-    pub(super) fn new(header: ResponseHeaderWithoutRevision, answer: Answer) -> Result<KvResponse, Status> {
-        match answer {
-            Answer::Range(range) => Ok(KvResponse::Range(kv::range_response(header, range))),
-            Answer::DeleteRange(deletion) => Ok(KvResponse::Deletion(kv::delete_range_response(header, deletion))),
-            Answer::Txn(txn) => Ok(KvResponse::Txn(kv::txn_response(header, txn))),
-            other => Err(mixed_up(&other)),
+    pub(super) fn new(header: ResponseHeaderWithoutRevision, response: KeyspaceResponse) -> Result<KvResponse, Status> {
+        match response {
+            KeyspaceResponse::Range(range) => Ok(KvResponse::Range(kv::range_response(header, range))),
+            KeyspaceResponse::DeleteRange(deletion) => Ok(KvResponse::Deletion(kv::delete_range_response(header, deletion))),
+            KeyspaceResponse::Txn(txn) => Ok(KvResponse::Txn(kv::txn_response(header, txn))),
+            other => Err(unexpected_response(&other)),
         }
     }
 
@@ -67,9 +67,9 @@ fn framed_range(range: RangeResponse) -> Vec<u8> {
 }
 
 /// Like [`framed_range`], for any response and its encoder, such as [`encode_txn`].
-fn framed<M>(answer: M, encode: fn(M, &mut Vec<u8>)) -> Vec<u8> {
+fn framed<M>(response: M, encode: fn(M, &mut Vec<u8>)) -> Vec<u8> {
     let mut out = vec![0; PREFIX_BYTES];
-    encode(answer, &mut out);
+    encode(response, &mut out);
     let length = (out.len() - PREFIX_BYTES) as u32;
     out[1..PREFIX_BYTES].copy_from_slice(&length.to_be_bytes());
     out
@@ -135,7 +135,7 @@ mod tests {
     use etcd_wire::pb::etcdserverpb::ResponseHeader;
 
     #[test]
-    fn bytes_and_lengths_are_those_of_the_generated_code() {
+    fn encoding_matches_prost() {
         let bare =
             KeyValue { key: "key".into(), create_revision: 2, mod_revision: 300, version: 4, lease: -1, ..Default::default() };
         let header = || Some(ResponseHeader { revision: 300, ..Default::default() });

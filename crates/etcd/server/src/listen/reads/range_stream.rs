@@ -5,39 +5,36 @@
 //! `EtcdServer.rangeStream`).
 
 use super::streamed;
-use crate::listen::caller::ContextWithCredentials;
-use crate::listen::context::{mixed_up, refused};
-use crate::shared::unsent::AnswerReservation;
+use crate::listen::caller::CallerContext;
+use crate::listen::context::{keyspace_error_status, unexpected_response};
+use crate::shared::unsent::ResponseReservation;
 use etcd_wire::kv;
 use etcd_wire::pb::etcdserverpb as pb;
 use futures_util::stream::{self, StreamExt};
-use keyspace::{Answer, Query, RangeAnswer, RangeRequest, SortOrder, SortTarget, check_range};
+use keyspace::{KeyspaceResponse, Query, RangeRequest, RangeResult, SortOrder, SortTarget, check_range};
 use tonic::Status;
 use tonic::codegen::BoxStream;
 
 /// Target chunk size. A chunk ends with the key that reaches it.
-const PIECE_BYTES: usize = 256 << 10;
+const CHUNK_BYTES: usize = 256 << 10;
 
 /// Starts the stream. An invalid request fails the call before any chunk is sent.
-pub(crate) async fn begin(
-    port: ContextWithCredentials,
-    request: RangeRequest,
-) -> Result<BoxStream<pb::RangeStreamResponse>, Status> {
+pub(crate) async fn begin(ctx: CallerContext, request: RangeRequest) -> Result<BoxStream<pb::RangeStreamResponse>, Status> {
     check(&request)?;
-    port.metrics.range();
+    ctx.metrics.range();
     // Only the first chunk needs a read index: it determines the revision.
     if !request.serializable {
-        port.confirm(request.bytes()).await?;
+        ctx.wait_read_index(request.bytes()).await?;
     }
-    let left = if request.limit > 0 { request.limit } else { i64::MAX };
-    let mut pieces = RangeStream { port, request, left, whole: None, held: AnswerReservation::default() };
-    let first = pieces.next().await?;
-    let rest = stream::try_unfold(pieces, async |mut pieces: RangeStream| Ok(pieces.next().await?.map(|piece| (piece, pieces))));
+    let remaining = if request.limit > 0 { request.limit } else { i64::MAX };
+    let mut chunks = RangeStream { ctx, request, remaining, summary: None, reservation: ResponseReservation::default() };
+    let first = chunks.next().await?;
+    let rest = stream::try_unfold(chunks, async |mut chunks: RangeStream| Ok(chunks.next().await?.map(|chunk| (chunk, chunks))));
     Ok(Box::pin(stream::iter(first.map(Ok)).chain(rest)))
 }
 
 fn check(request: &RangeRequest) -> Result<(), Status> {
-    check_range(request).map_err(refused)?;
+    check_range(request).map_err(keyspace_error_status)?;
     if request.sort_target != SortTarget::Key || request.sort_order == SortOrder::Descend {
         return Err(Status::unimplemented("RangeStream does not support custom sort orders"));
     }
@@ -50,50 +47,52 @@ fn check(request: &RangeRequest) -> Result<(), Status> {
 
 /// The unsent remainder of a streamed range.
 struct RangeStream {
-    port: ContextWithCredentials,
+    ctx: CallerContext,
     /// The request, advanced to the next key.
     request: RangeRequest,
     /// Number of keys left before the limit.
-    left: i64,
+    remaining: i64,
     /// Revision and total count, from the first chunk.
-    whole: Option<RangeRevisionAndCount>,
+    summary: Option<RangeSummary>,
     /// Charges the previous chunk until the next one is requested.
-    held: AnswerReservation,
+    reservation: ResponseReservation,
 }
 
 #[derive(Clone, Copy)]
-struct RangeRevisionAndCount {
+struct RangeSummary {
     revision: i64,
     count: i64,
 }
 
 impl RangeStream {
     async fn next(&mut self) -> Result<Option<pb::RangeStreamResponse>, Status> {
-        self.held = AnswerReservation::default();
-        if self.left == 0 {
+        self.reservation = ResponseReservation::default();
+        if self.remaining == 0 {
             return Ok(None);
         }
-        self.port.meter.turn(false).await?;
-        let query = Query::Range(RangeRequest { limit: self.left, ..self.request.clone() });
-        let (answer, held, rest) = streamed::begin(&self.port, query, PIECE_BYTES).await?;
+        self.ctx.budgets.permit(false).await?;
+        let query = Query::Range(RangeRequest { limit: self.remaining, ..self.request.clone() });
+        let (response, reservation, rest) = streamed::begin(&self.ctx, query, CHUNK_BYTES).await?;
         let is_last = rest.is_none();
-        self.held = rest.map_or(held, |rest| rest.held);
-        let Answer::Range(RangeAnswer { revision, kvs, more, count }) = answer else { return Err(mixed_up(&answer)) };
-        let whole = *self.whole.get_or_insert(RangeRevisionAndCount { revision, count });
-        self.left -= kvs.len() as i64;
+        self.reservation = rest.map_or(reservation, |rest| rest.reservation);
+        let KeyspaceResponse::Range(RangeResult { revision, kvs, more, count }) = response else {
+            return Err(unexpected_response(&response));
+        };
+        let summary = *self.summary.get_or_insert(RangeSummary { revision, count });
+        self.remaining -= kvs.len() as i64;
         let Some(last) = kvs.last().filter(|_| !is_last) else {
-            let answer = RangeAnswer { revision: whole.revision, kvs, more, count: whole.count };
-            self.left = 0;
-            return Ok(Some(piece(kv::range_response(self.port.header(), answer))));
+            let response = RangeResult { revision: summary.revision, kvs, more, count: summary.count };
+            self.remaining = 0;
+            return Ok(Some(chunk(kv::range_response(self.ctx.header(), response))));
         };
         self.request.key = [&last.key[..], &[0]].concat().into();
         if self.request.revision <= 0 {
-            self.request.revision = whole.revision;
+            self.request.revision = summary.revision;
         }
-        Ok(Some(piece(pb::RangeResponse { kvs: kvs.into_iter().map(Into::into).collect(), ..Default::default() })))
+        Ok(Some(chunk(pb::RangeResponse { kvs: kvs.into_iter().map(Into::into).collect(), ..Default::default() })))
     }
 }
 
-fn piece(response: pb::RangeResponse) -> pb::RangeStreamResponse {
+fn chunk(response: pb::RangeResponse) -> pb::RangeStreamResponse {
     pb::RangeStreamResponse { range_response: Some(response) }
 }

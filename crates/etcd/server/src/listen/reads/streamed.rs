@@ -6,17 +6,17 @@
 mod json;
 mod protobuf;
 
-use super::checked;
-use crate::listen::caller::ContextWithCredentials;
+use super::check_read;
+use crate::listen::caller::CallerContext;
 use crate::listen::context::ClientServiceContext;
-use crate::listen::limits::too_many;
-use crate::shared::unsent::{AnswerReservation, UnreadAnswers};
+use crate::listen::limits::too_many_requests;
+use crate::shared::unsent::{ResponseReservation, UnsentResponses};
 use crate::shared::views::{BorrowedView, ReadView};
-use crate::shared::workers::make;
+use crate::shared::workers::offload_if;
 use bytes::Bytes;
 use consensus::StateMachine;
 use etcd_wire::transcode::MessageType;
-use keyspace::{Answer, KeyValue, Keyspace, Query, RangeCursor};
+use keyspace::{KeyValue, Keyspace, KeyspaceResponse, Query, RangeCursor};
 use std::collections::VecDeque;
 use std::pin::pin;
 use std::sync::Arc;
@@ -25,17 +25,17 @@ use tonic::Status;
 
 /// Approximate number of bytes read up front. Smaller responses are not streamed.
 pub(crate) const FIRST_BYTES: usize = 8 << 20;
-pub(crate) const PIECE_BYTES: usize = 512 << 10;
+pub(crate) const CHUNK_BYTES: usize = 512 << 10;
 /// Time that a client may take to receive a chunk before its view is released. The call then fails if its revision is compacted
 /// before the client resumes.
-const PATIENCE: Duration = Duration::from_secs(5);
+const READ_STALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Like [`READ_STALL_TIMEOUT`], for the response to a write.
-const APPLIED_PATIENCE: Duration = Duration::from_secs(60);
+const WRITE_STALL_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a response keeps its old view after it finds its revision compacted. Meanwhile the data file cannot reuse freed pages.
-const OUTDATED_MAX: Duration = Duration::from_secs(60);
+const STALE_VIEW_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A response with its first keys. If more remain, `UnreadKeys` holds the reservation.
-pub(crate) type BegunAnswer = (Answer, AnswerReservation, Option<UnreadKeys>);
+pub(crate) type StartedResponse = (KeyspaceResponse, ResponseReservation, Option<UnreadKeys>);
 
 /// The keys of a response that have not been read yet.
 pub(crate) struct UnreadKeys {
@@ -43,14 +43,14 @@ pub(crate) struct UnreadKeys {
     /// One cursor per key list in the response. At least one is unfinished.
     pub(crate) cursors: Vec<RangeCursor>,
     /// Covers the cursors and the response's first keys.
-    pub(crate) held: AnswerReservation,
+    pub(crate) reservation: ResponseReservation,
     /// Whether the response is to a write, which the client cannot request again.
-    pub(crate) is_of_write: bool,
+    pub(crate) is_write: bool,
 }
 
 /// A response of which only the first keys have been read.
 pub(crate) struct PartialResponse {
-    pub(super) first: Answer,
+    pub(super) first: KeyspaceResponse,
     pub(super) rest: UnreadKeys,
 }
 
@@ -86,68 +86,68 @@ pub(crate) struct StreamedResponse {
     /// Whether the first part is the remainder of a split part.
     is_split: bool,
     encode: EncodeKeys,
-    is_of_write: bool,
-    parts_held: AnswerReservation,
+    is_write: bool,
+    parts_reservation: ResponseReservation,
     /// Covers the most recently read chunk.
-    piece_held: AnswerReservation,
+    chunk_reservation: ResponseReservation,
 }
 
 /// Runs a query against local state, reading about `first_bytes` of its keys.
-pub(crate) async fn begin(port: &ContextWithCredentials, query: Query, first_bytes: usize) -> Result<BegunAnswer, Status> {
+pub(crate) async fn begin(ctx: &CallerContext, query: Query, first_bytes: usize) -> Result<StartedResponse, Status> {
     let bytes = <Keyspace>::query_bytes(&query);
-    let query = port.signed_query(query).await?;
-    let is_signed = matches!(query, Query::By { .. });
-    let pool = port.workers.for_query(&query);
-    let first = port.read_on_worker(pool, port.view().await?.keep(), bytes, move |view, unsent| {
-        let (answer, cursors) = checked(&view, view.begin_in_pieces(&query, first_bytes))?;
-        Ok(begun(answer, cursors, view, unsent, false))
+    let query = ctx.query_with_identity(query).await?;
+    let has_identity = matches!(query, Query::AsUser { .. });
+    let pool = ctx.workers.for_query(&query);
+    let first = ctx.read_on_worker(pool, ctx.view().await?.into_owned(), bytes, move |view, unsent| {
+        let (response, cursors) = check_read(&view, view.begin_chunked(&query, first_bytes))?;
+        Ok(started_response(response, cursors, view, unsent, false))
     });
     let first = first.await?;
-    if !is_signed {
-        port.refuse_if_judged().await?;
+    if !has_identity {
+        ctx.reject_if_auth_enabled().await?;
     }
     Ok(first)
 }
 
 /// Reserves memory for the keys read so far, and retains the view if more remain.
-pub(crate) fn begun(
-    answer: Answer,
+pub(crate) fn started_response(
+    response: KeyspaceResponse,
     cursors: Vec<RangeCursor>,
     view: Arc<ReadView>,
-    unsent: &UnreadAnswers,
-    is_of_write: bool,
-) -> BegunAnswer {
+    unsent: &UnsentResponses,
+    is_write: bool,
+) -> StartedResponse {
     if cursors.iter().all(RangeCursor::is_done) {
-        let held = AnswerReservation::of(unsent, answer.bytes());
-        return (answer, held, None);
+        let reservation = ResponseReservation::of(unsent, response.bytes());
+        return (response, reservation, None);
     }
-    let held = AnswerReservation::of(unsent, answer.bytes() + cursors.iter().map(RangeCursor::bytes).sum::<usize>());
-    (answer, AnswerReservation::none(), Some(UnreadKeys { view, cursors, held, is_of_write }))
+    let reservation = ResponseReservation::of(unsent, response.bytes() + cursors.iter().map(RangeCursor::bytes).sum::<usize>());
+    (response, ResponseReservation::none(), Some(UnreadKeys { view, cursors, reservation, is_write }))
 }
 
 /// The error for an applied write whose response cannot be completed. A standard etcd error would imply that the write was
 /// rejected.
-pub(crate) fn incomplete_answer(why: &Status) -> Status {
-    Status::unknown(format!("quorate: the request was applied, but its response is incomplete ({})", why.message()))
+pub(crate) fn incomplete_response(cause: &Status) -> Status {
+    Status::unknown(format!("quorate: the request was applied, but its response is incomplete ({})", cause.message()))
 }
 
 impl PartialResponse {
     /// Encodes everything except the unread keys.
     pub(crate) async fn encode(self, ctx: &ClientServiceContext, format: Format) -> Result<StreamedResponse, Status> {
-        let (is_of_write, header) = (self.rest.is_of_write, ctx.header());
+        let (is_write, header) = (self.rest.is_write, ctx.header());
         let response = match format {
             Format::Grpc => protobuf::lay_out(ctx, self).await,
-            Format::Json(kind) => make(true, move || json::lay_out(header, self, kind)).await,
+            Format::Json(kind) => offload_if(true, move || json::lay_out(header, self, kind)).await,
         };
-        response.map_err(|error| if is_of_write { incomplete_answer(&error) } else { error })
+        response.map_err(|error| if is_write { incomplete_response(&error) } else { error })
     }
 }
 
 impl StreamedResponse {
     /// `rest.cursors` is ignored: `parts` holds them. `rest.reservation` covers the parts until the first call to `read_next`.
     fn new(rest: UnreadKeys, parts: Vec<ResponsePart>, encode: EncodeKeys, message_bytes: usize) -> Self {
-        let UnreadKeys { view, held, is_of_write, .. } = rest;
-        let piece_held = AnswerReservation::none();
+        let UnreadKeys { view, reservation, is_write, .. } = rest;
+        let chunk_reservation = ResponseReservation::none();
         StreamedResponse {
             message_bytes,
             view: Some(view),
@@ -155,16 +155,16 @@ impl StreamedResponse {
             parts: parts.into(),
             is_split: false,
             encode,
-            is_of_write,
-            parts_held: held,
-            piece_held,
+            is_write,
+            parts_reservation: reservation,
+            chunk_reservation,
         }
     }
 
     /// Sends all chunks. After an error the response is incomplete.
     pub(crate) async fn send(mut self, ctx: &ClientServiceContext, sink: &mut impl ChunkSink) -> Result<(), Status> {
         while let Some(chunk) =
-            self.read_next(ctx).await.map_err(|error| if self.is_of_write { incomplete_answer(&error) } else { error })?
+            self.read_next(ctx).await.map_err(|error| if self.is_write { incomplete_response(&error) } else { error })?
         {
             if !self.wait_for_client(sink.send_chunk(chunk)).await {
                 break;
@@ -173,63 +173,65 @@ impl StreamedResponse {
         Ok(())
     }
 
-    async fn read_next(&mut self, port: &ClientServiceContext) -> Result<Option<Bytes>, Status> {
-        self.piece_held = AnswerReservation::none();
+    async fn read_next(&mut self, ctx: &ClientServiceContext) -> Result<Option<Bytes>, Status> {
+        self.chunk_reservation = ResponseReservation::none();
         // The remainder of a split part pins the whole allocation, so keep its reservation.
         if !std::mem::take(&mut self.is_split) {
-            self.parts_held = AnswerReservation::of(&port.meter.unsent, self.parts.iter().map(ResponsePart::bytes).sum());
+            self.parts_reservation =
+                ResponseReservation::of(&ctx.budgets.unsent, self.parts.iter().map(ResponsePart::bytes).sum());
         }
         let mut cursor = match self.parts.pop_front() {
             None => return Ok(None),
             Some(ResponsePart::Encoded(mut bytes)) => {
                 // The stall timeout is per chunk, so never give a slow client more than one chunk at a time.
-                self.is_split = bytes.len() > PIECE_BYTES;
+                self.is_split = bytes.len() > CHUNK_BYTES;
                 if self.is_split {
-                    self.parts.push_front(ResponsePart::Encoded(bytes.split_off(PIECE_BYTES)));
+                    self.parts.push_front(ResponsePart::Encoded(bytes.split_off(CHUNK_BYTES)));
                 }
                 return Ok(Some(bytes));
             }
             Some(ResponsePart::Keys(cursor)) => cursor,
         };
-        let (view, unsent, encode) = (self.view_for(port, &cursor).await?, port.meter.unsent.clone(), self.encode);
-        let is_of_write = self.is_of_write;
-        let next = port.workers.background.run(move || {
-            if unsent.is_full() && !is_of_write {
-                return Err(too_many());
+        let (view, unsent, encode) = (self.view_for(ctx, &cursor).await?, ctx.budgets.unsent.clone(), self.encode);
+        let is_write = self.is_write;
+        let next = ctx.workers.background.run(move || {
+            if unsent.is_full() && !is_write {
+                return Err(too_many_requests());
             }
-            let piece = encode(checked(&view, view.next_piece(&mut cursor, PIECE_BYTES))?, &cursor);
-            Ok::<_, Status>((AnswerReservation::of(&unsent, piece.len()), piece, cursor))
+            let chunk = encode(check_read(&view, view.next_chunk(&mut cursor, CHUNK_BYTES))?, &cursor);
+            Ok::<_, Status>((ResponseReservation::of(&unsent, chunk.len()), chunk, cursor))
         });
-        let (held, piece, cursor) = next.await?;
-        self.piece_held = held;
+        let (reservation, chunk, cursor) = next.await?;
+        self.chunk_reservation = reservation;
         if !cursor.is_done() {
             self.parts.push_front(ResponsePart::Keys(cursor));
         }
-        Ok(Some(piece))
+        Ok(Some(chunk))
     }
 
     /// Waits until a chunk is sent. Releases the view if the client stalls.
-    async fn wait_for_client<T>(&mut self, taken: impl Future<Output = T>) -> T {
-        let mut taken = pin!(taken);
-        let patience = if self.is_of_write { APPLIED_PATIENCE } else { PATIENCE };
-        if let Ok(result) = tokio::time::timeout(patience, &mut taken).await {
+    async fn wait_for_client<T>(&mut self, sent: impl Future<Output = T>) -> T {
+        let mut sent = pin!(sent);
+        let timeout = if self.is_write { WRITE_STALL_TIMEOUT } else { READ_STALL_TIMEOUT };
+        if let Ok(result) = tokio::time::timeout(timeout, &mut sent).await {
             return result;
         }
         self.view = None;
-        taken.await
+        sent.await
     }
 
     /// The view for the next chunk. Prefers the newest view if it has all needed revisions, so that older views are released.
-    async fn view_for(&mut self, port: &ClientServiceContext, cursor: &RangeCursor) -> Result<Arc<ReadView>, Status> {
+    async fn view_for(&mut self, ctx: &ClientServiceContext, cursor: &RangeCursor) -> Result<Arc<ReadView>, Status> {
         // Later ranges of a transaction may be at older revisions.
         let has_all = |view: &ReadView| {
-            view.has(cursor) && self.parts.iter().all(|part| !matches!(part, ResponsePart::Keys(later) if !view.has(later)))
+            view.can_resume(cursor)
+                && self.parts.iter().all(|part| !matches!(part, ResponsePart::Keys(later) if !view.can_resume(later)))
         };
-        let view = match (port.views.get().map(BorrowedView::keep), self.view.take()) {
+        let view = match (ctx.views.get().map(BorrowedView::into_owned), self.view.take()) {
             (Some(newest), _) if has_all(&newest) => newest,
-            (None, Some(held)) => held,
-            (_, Some(held)) if self.outdated_since.get_or_insert_with(Instant::now).elapsed() < OUTDATED_MAX => held,
-            _ => port.view().await?.keep(),
+            (None, Some(current)) => current,
+            (_, Some(current)) if self.outdated_since.get_or_insert_with(Instant::now).elapsed() < STALE_VIEW_TIMEOUT => current,
+            _ => ctx.view().await?.into_owned(),
         };
         Ok(self.view.insert(view).clone())
     }

@@ -3,16 +3,18 @@
 //! As in etcd, all requests go through the log, including reads. Plaintext passwords never do: they are hashed or verified here.
 
 use crate::auth::PasswordHashingError;
-use crate::listen::caller::ContextWithCredentials;
-use crate::listen::context::{ClientServiceContext, VoterRequirement, known, mixed_up, no_answer, refused};
-use crate::shared::handle::{NoAnswer, Operation};
+use crate::listen::caller::CallerContext;
+use crate::listen::context::{
+    ClientServiceContext, VoterRequirement, keyspace_error_status, known_error, replica_error_status, unexpected_response,
+};
+use crate::shared::handle::{NoResponse, Operation};
 use bytes::Bytes;
 use etcd_wire::error::KnownError;
 use etcd_wire::pb::authpb;
 use etcd_wire::pb::etcdserverpb as pb;
 use etcd_wire::pb::etcdserverpb::auth_server::Auth;
-use keyspace::{Answer, AuthAnswer, AuthRequest, Command, PasswordHash, PermissionQuery, Query, StoredPasswordHash};
-use replica::Refusal;
+use keyspace::{AuthRequest, AuthResponse, Command, KeyspaceResponse, PasswordHash, PermissionQuery, Query, StoredPasswordHash};
+use replica::Rejection;
 use std::sync::Arc;
 use std::time::Instant;
 use tonic::{Request, Response, Status};
@@ -23,71 +25,71 @@ use tracing::warn;
 pub(super) struct AuthService(pub(super) Arc<ClientServiceContext>);
 
 /// The header and result of an auth request, or an error.
-type AuthReply = Result<(Option<pb::ResponseHeader>, AuthAnswer), Status>;
+type AuthReply = Result<(Option<pb::ResponseHeader>, AuthResponse), Status>;
 
 impl AuthService {
     /// Checks that this member may serve the request, and returns the caller's context.
-    fn admitted<T>(&self, request: &Request<T>) -> Result<ContextWithCredentials, Status> {
+    fn admit<T>(&self, request: &Request<T>) -> Result<CallerContext, Status> {
         self.0.admit(request.metadata(), VoterRequirement::Voter)?;
-        Ok(ContextWithCredentials::of(&self.0, request))
+        Ok(CallerContext::for_request(&self.0, request))
     }
 
     /// Submits an auth request and returns its header and result.
-    async fn ask<T>(&self, request: &Request<T>, asked: AuthRequest) -> AuthReply {
-        answered(&self.0, self.admitted(request)?.ask(Operation::Write(Command::Auth(asked))).await?)
+    async fn submit<T>(&self, request: &Request<T>, auth_request: AuthRequest) -> AuthReply {
+        auth_reply(&self.0, self.admit(request)?.submit(Operation::Write(Command::Auth(auth_request))).await?)
     }
 
     /// Submits an auth request and returns only its header.
-    async fn have_done<T>(&self, request: &Request<T>, asked: AuthRequest) -> Result<Option<pb::ResponseHeader>, Status> {
-        self.ask(request, asked).await.map(|(header, _)| header)
+    async fn execute<T>(&self, request: &Request<T>, auth_request: AuthRequest) -> Result<Option<pb::ResponseHeader>, Status> {
+        self.submit(request, auth_request).await.map(|(header, _)| header)
     }
 
     /// Submits a request that carries a new password. Hashing is expensive, so permissions are checked first.
-    async fn with_hash<T>(
+    async fn execute_with_password<T>(
         &self,
         request: &Request<T>,
         password: &str,
-        asked: impl FnOnce(PasswordHash) -> AuthRequest,
+        build_request: impl FnOnce(PasswordHash) -> AuthRequest,
     ) -> Result<Option<pb::ResponseHeader>, Status> {
-        let port = self.admitted(request)?;
-        port.require(PermissionQuery::Root).await?;
-        let hash = port.passwords.hash(password.to_owned()).await.map_err(unhashed)?;
-        answered(&port, port.ask(Operation::Write(Command::Auth(asked(hash)))).await?).map(|(header, _)| header)
+        let ctx = self.admit(request)?;
+        ctx.require(PermissionQuery::Root).await?;
+        let hash = ctx.passwords.hash(password.to_owned()).await.map_err(hashing_error_status)?;
+        auth_reply(&ctx, ctx.submit(Operation::Write(Command::Auth(build_request(hash)))).await?).map(|(header, _)| header)
     }
 }
 
-fn answered(port: &ClientServiceContext, answer: Answer) -> AuthReply {
-    match answer {
-        Answer::Auth { revision, answer } => Ok((Some(port.header().at(revision)), answer)),
-        other => Err(mixed_up(&other)),
+fn auth_reply(ctx: &ClientServiceContext, response: KeyspaceResponse) -> AuthReply {
+    match response {
+        KeyspaceResponse::Auth { revision, response } => Ok((Some(ctx.header().at(revision)), response)),
+        other => Err(unexpected_response(&other)),
     }
 }
 
 /// Retries an authentication step that a leader change interrupted. A duplicate only leaves an unused token.
-async fn across_elections(ctx: &ClientServiceContext, step: impl Fn() -> Operation) -> Result<Answer, Status> {
+async fn retry_on_leader_change(ctx: &ClientServiceContext, step: impl Fn() -> Operation) -> Result<KeyspaceResponse, Status> {
     let deadline = Instant::now() + ctx.config.request_timeout();
     loop {
         let operation = step();
         let is_read = matches!(operation, Operation::Read(_));
-        match ctx.handle.ask(operation).await {
-            Err(NoAnswer::Refused(Refusal::LeaderChanged | Refusal::ConnectionLost)) if Instant::now() < deadline => {}
-            outcome => return outcome.map_err(|why| no_answer(why, is_read))?.map_err(refused),
+        match ctx.handle.request(operation).await {
+            Err(NoResponse::Rejected(Rejection::LeaderChanged | Rejection::ConnectionLost)) if Instant::now() < deadline => {}
+            outcome => return outcome.map_err(|error| replica_error_status(error, is_read))?.map_err(keyspace_error_status),
         }
     }
 }
 
-fn unhashed(why: PasswordHashingError) -> Status {
-    match why {
-        PasswordHashingError::Busy => known(KnownError::TooManyRequests),
+fn hashing_error_status(error: PasswordHashingError) -> Status {
+    match error {
+        PasswordHashingError::Busy => known_error(KnownError::TooManyRequests),
         // Matches Go's message and its fallback status code.
         PasswordHashingError::TooLong => Status::unknown("bcrypt: password length exceeds 72 bytes"),
     }
 }
 
 /// Converts names to strings lossily, because Go members also accept names that are not UTF-8.
-fn texts(answer: AuthAnswer) -> Vec<String> {
-    match answer {
-        AuthAnswer::Names(names) => names.iter().map(|name| String::from_utf8_lossy(name).into_owned()).collect(),
+fn name_list(response: AuthResponse) -> Vec<String> {
+    match response {
+        AuthResponse::Names(names) => names.iter().map(|name| String::from_utf8_lossy(name).into_owned()).collect(),
         _ => Vec::new(),
     }
 }
@@ -98,73 +100,77 @@ impl Auth for AuthService {
         &self,
         request: Request<pb::AuthenticateRequest>,
     ) -> Result<Response<pb::AuthenticateResponse>, Status> {
-        let port = &self.0;
-        port.admit_authentication(request.metadata())?;
+        let ctx = &self.0;
+        ctx.admit_authentication(request.metadata())?;
         let pb::AuthenticateRequest { name, password } = request.into_inner();
         let user = Bytes::from(name.clone());
-        let mut compared = None;
+        let mut verified_hash = None;
         loop {
-            let Answer::Credentials(StoredPasswordHash { password: hash, revision }) =
-                across_elections(port, || Operation::Read(Query::Credentials(user.clone()))).await?
+            let KeyspaceResponse::Credentials(StoredPasswordHash { password: hash, revision }) =
+                retry_on_leader_change(ctx, || Operation::Read(Query::Credentials(user.clone()))).await?
             else {
-                return Err(mixed_up(&Answer::Done));
+                return Err(unexpected_response(&KeyspaceResponse::Done));
             };
-            if compared.as_ref() != Some(&hash) {
-                if !port.passwords.matches(password.clone(), hash.clone()).await.map_err(unhashed)? {
+            if verified_hash.as_ref() != Some(&hash) {
+                if !ctx.passwords.matches(password.clone(), hash.clone()).await.map_err(hashing_error_status)? {
                     warn!(user = name, "authentication failed: incorrect password");
-                    return Err(known(KnownError::AuthFailed));
+                    return Err(known_error(KnownError::AuthFailed));
                 }
-                compared = Some(hash);
+                verified_hash = Some(hash);
             }
-            let token = port.logins.begin_token();
+            let token = ctx.authenticator.generate_prefix();
             let login = Command::Auth(AuthRequest::Authenticate { user: user.clone(), token: token.clone() });
-            let (header, answer) = answered(port, across_elections(port, || Operation::Write(login.clone())).await?)?;
-            let AuthAnswer::LoggedIn { revision: now, after } = answer else { return Err(mixed_up(&Answer::Done)) };
+            let (header, response) = auth_reply(ctx, retry_on_leader_change(ctx, || Operation::Write(login.clone())).await?)?;
+            let AuthResponse::Authenticated { revision: current_revision, prev_index: after } = response else {
+                return Err(unexpected_response(&KeyspaceResponse::Done));
+            };
             // Retry if the auth revision changed, because the password may have changed too.
-            if now == revision {
-                let token = port.logins.finish_token(&token, &name, revision, after).map_err(Status::unknown)?;
+            if current_revision == revision {
+                let token = ctx.authenticator.issue_token(&token, &name, revision, after).map_err(Status::unknown)?;
                 return Ok(Response::new(pb::AuthenticateResponse { header, token }));
             }
         }
     }
 
     async fn auth_status(&self, request: Request<pb::AuthStatusRequest>) -> Result<Response<pb::AuthStatusResponse>, Status> {
-        let (header, answer) = self.ask(&request, AuthRequest::Status).await?;
-        let AuthAnswer::Status { enabled, revision } = answer else { return Err(mixed_up(&Answer::Done)) };
+        let (header, response) = self.submit(&request, AuthRequest::Status).await?;
+        let AuthResponse::Status { enabled, revision } = response else {
+            return Err(unexpected_response(&KeyspaceResponse::Done));
+        };
         Ok(Response::new(pb::AuthStatusResponse { header, enabled, auth_revision: revision }))
     }
 
     async fn auth_enable(&self, request: Request<pb::AuthEnableRequest>) -> Result<Response<pb::AuthEnableResponse>, Status> {
-        let header = self.have_done(&request, AuthRequest::Enable).await?;
+        let header = self.execute(&request, AuthRequest::Enable).await?;
         Ok(Response::new(pb::AuthEnableResponse { header }))
     }
 
     async fn auth_disable(&self, request: Request<pb::AuthDisableRequest>) -> Result<Response<pb::AuthDisableResponse>, Status> {
-        let header = self.have_done(&request, AuthRequest::Disable).await?;
+        let header = self.execute(&request, AuthRequest::Disable).await?;
         Ok(Response::new(pb::AuthDisableResponse { header }))
     }
 
     async fn user_add(&self, request: Request<pb::AuthUserAddRequest>) -> Result<Response<pb::AuthUserAddResponse>, Status> {
         let pb::AuthUserAddRequest { name, password, options, .. } = request.get_ref();
         let no_password = options.is_some_and(|options| options.no_password);
-        let asked = |hash| AuthRequest::UserAdd { name: name.clone().into(), password: Some(hash), no_password };
+        let build_request = |hash| AuthRequest::UserAdd { name: name.clone().into(), password: Some(hash), no_password };
         let header = if no_password {
-            self.have_done(&request, asked(PasswordHash::default())).await?
+            self.execute(&request, build_request(PasswordHash::default())).await?
         } else {
-            self.with_hash(&request, password, asked).await?
+            self.execute_with_password(&request, password, build_request).await?
         };
         Ok(Response::new(pb::AuthUserAddResponse { header }))
     }
 
     async fn user_get(&self, request: Request<pb::AuthUserGetRequest>) -> Result<Response<pb::AuthUserGetResponse>, Status> {
         let name = request.get_ref().name.clone().into();
-        let (header, answer) = self.ask(&request, AuthRequest::UserGet { name }).await?;
-        Ok(Response::new(pb::AuthUserGetResponse { header, roles: texts(answer) }))
+        let (header, response) = self.submit(&request, AuthRequest::UserGet { name }).await?;
+        Ok(Response::new(pb::AuthUserGetResponse { header, roles: name_list(response) }))
     }
 
     async fn user_list(&self, request: Request<pb::AuthUserListRequest>) -> Result<Response<pb::AuthUserListResponse>, Status> {
-        let (header, answer) = self.ask(&request, AuthRequest::UserList).await?;
-        Ok(Response::new(pb::AuthUserListResponse { header, users: texts(answer) }))
+        let (header, response) = self.submit(&request, AuthRequest::UserList).await?;
+        Ok(Response::new(pb::AuthUserListResponse { header, users: name_list(response) }))
     }
 
     async fn user_delete(
@@ -172,7 +178,7 @@ impl Auth for AuthService {
         request: Request<pb::AuthUserDeleteRequest>,
     ) -> Result<Response<pb::AuthUserDeleteResponse>, Status> {
         let name = request.get_ref().name.clone().into();
-        let header = self.have_done(&request, AuthRequest::UserDelete { name }).await?;
+        let header = self.execute(&request, AuthRequest::UserDelete { name }).await?;
         Ok(Response::new(pb::AuthUserDeleteResponse { header }))
     }
 
@@ -181,12 +187,12 @@ impl Auth for AuthService {
         request: Request<pb::AuthUserChangePasswordRequest>,
     ) -> Result<Response<pb::AuthUserChangePasswordResponse>, Status> {
         let pb::AuthUserChangePasswordRequest { name, password, .. } = request.get_ref();
-        let asked = |hash| AuthRequest::UserChangePassword { name: name.clone().into(), password: Some(hash) };
+        let build_request = |hash| AuthRequest::UserChangePassword { name: name.clone().into(), password: Some(hash) };
         let header = if password.is_empty() {
             // As in etcd, a user whose password is set to empty can no longer authenticate.
-            self.have_done(&request, asked(PasswordHash::default())).await?
+            self.execute(&request, build_request(PasswordHash::default())).await?
         } else {
-            self.with_hash(&request, password, asked).await?
+            self.execute_with_password(&request, password, build_request).await?
         };
         Ok(Response::new(pb::AuthUserChangePasswordResponse { header }))
     }
@@ -196,7 +202,7 @@ impl Auth for AuthService {
         request: Request<pb::AuthUserGrantRoleRequest>,
     ) -> Result<Response<pb::AuthUserGrantRoleResponse>, Status> {
         let pb::AuthUserGrantRoleRequest { user, role } = request.get_ref().clone();
-        let header = self.have_done(&request, AuthRequest::UserGrantRole { user: user.into(), role: role.into() }).await?;
+        let header = self.execute(&request, AuthRequest::UserGrantRole { user: user.into(), role: role.into() }).await?;
         Ok(Response::new(pb::AuthUserGrantRoleResponse { header }))
     }
 
@@ -205,27 +211,27 @@ impl Auth for AuthService {
         request: Request<pb::AuthUserRevokeRoleRequest>,
     ) -> Result<Response<pb::AuthUserRevokeRoleResponse>, Status> {
         let pb::AuthUserRevokeRoleRequest { name, role } = request.get_ref().clone();
-        let header = self.have_done(&request, AuthRequest::UserRevokeRole { user: name.into(), role: role.into() }).await?;
+        let header = self.execute(&request, AuthRequest::UserRevokeRole { user: name.into(), role: role.into() }).await?;
         Ok(Response::new(pb::AuthUserRevokeRoleResponse { header }))
     }
 
     async fn role_add(&self, request: Request<pb::AuthRoleAddRequest>) -> Result<Response<pb::AuthRoleAddResponse>, Status> {
         let name = request.get_ref().name.clone().into();
-        let header = self.have_done(&request, AuthRequest::RoleAdd { name }).await?;
+        let header = self.execute(&request, AuthRequest::RoleAdd { name }).await?;
         Ok(Response::new(pb::AuthRoleAddResponse { header }))
     }
 
     async fn role_get(&self, request: Request<pb::AuthRoleGetRequest>) -> Result<Response<pb::AuthRoleGetResponse>, Status> {
         let name = request.get_ref().role.clone().into();
-        let (header, answer) = self.ask(&request, AuthRequest::RoleGet { name }).await?;
-        let AuthAnswer::Permissions(permissions) = answer else { return Err(mixed_up(&Answer::Done)) };
+        let (header, response) = self.submit(&request, AuthRequest::RoleGet { name }).await?;
+        let AuthResponse::Permissions(permissions) = response else { return Err(unexpected_response(&KeyspaceResponse::Done)) };
         let perm = permissions.into_iter().map(authpb::Permission::from).collect();
         Ok(Response::new(pb::AuthRoleGetResponse { header, perm }))
     }
 
     async fn role_list(&self, request: Request<pb::AuthRoleListRequest>) -> Result<Response<pb::AuthRoleListResponse>, Status> {
-        let (header, answer) = self.ask(&request, AuthRequest::RoleList).await?;
-        Ok(Response::new(pb::AuthRoleListResponse { header, roles: texts(answer) }))
+        let (header, response) = self.submit(&request, AuthRequest::RoleList).await?;
+        Ok(Response::new(pb::AuthRoleListResponse { header, roles: name_list(response) }))
     }
 
     async fn role_delete(
@@ -233,7 +239,7 @@ impl Auth for AuthService {
         request: Request<pb::AuthRoleDeleteRequest>,
     ) -> Result<Response<pb::AuthRoleDeleteResponse>, Status> {
         let name = request.get_ref().role.clone().into();
-        let header = self.have_done(&request, AuthRequest::RoleDelete { name }).await?;
+        let header = self.execute(&request, AuthRequest::RoleDelete { name }).await?;
         Ok(Response::new(pb::AuthRoleDeleteResponse { header }))
     }
 
@@ -242,8 +248,8 @@ impl Auth for AuthService {
         request: Request<pb::AuthRoleGrantPermissionRequest>,
     ) -> Result<Response<pb::AuthRoleGrantPermissionResponse>, Status> {
         let pb::AuthRoleGrantPermissionRequest { name, perm } = request.get_ref().clone();
-        let asked = AuthRequest::RoleGrantPermission { name: name.into(), permission: perm.map(Into::into) };
-        let header = self.have_done(&request, asked).await?;
+        let auth_request = AuthRequest::RoleGrantPermission { name: name.into(), permission: perm.map(Into::into) };
+        let header = self.execute(&request, auth_request).await?;
         Ok(Response::new(pb::AuthRoleGrantPermissionResponse { header }))
     }
 
@@ -252,7 +258,7 @@ impl Auth for AuthService {
         request: Request<pb::AuthRoleRevokePermissionRequest>,
     ) -> Result<Response<pb::AuthRoleRevokePermissionResponse>, Status> {
         let pb::AuthRoleRevokePermissionRequest { role, key, range_end } = request.get_ref().clone();
-        let header = self.have_done(&request, AuthRequest::RoleRevokePermission { name: role.into(), key, range_end }).await?;
+        let header = self.execute(&request, AuthRequest::RoleRevokePermission { name: role.into(), key, range_end }).await?;
         Ok(Response::new(pb::AuthRoleRevokePermissionResponse { header }))
     }
 }

@@ -55,11 +55,11 @@ impl<M: Deref<Target = MethodMetrics>> Drop for CallMetricsGuard<M> {
     fn drop(&mut self) {
         let MethodMetrics { metrics, name, counters } = &*self.method;
         match self.code {
-            Code::Ok => drop(counters.done.inc()),
+            Code::Ok => drop(counters.succeeded.inc()),
             code => metrics.rpc_failed(*name, label(code)),
         }
         if let Some(started) = self.started {
-            metrics.rpc_took(*name, started.elapsed());
+            metrics.record_rpc_latency(*name, started.elapsed());
         }
     }
 }

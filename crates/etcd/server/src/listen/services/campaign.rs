@@ -12,8 +12,8 @@
 //! Go's server calls itself through a client, which loses the status codes. To match it, every error here has the code Unknown
 //! and the original message.
 
-use crate::listen::caller::{CallerIdentity, ContextWithCredentials};
-use crate::listen::context::mixed_up;
+use crate::listen::caller::{CallerContext, CallerIdentity};
+use crate::listen::context::unexpected_response;
 use crate::listen::reads::deferred::write_txn;
 use crate::shared::handle::Operation;
 use crate::shared::quota;
@@ -24,9 +24,9 @@ use etcd_wire::codec;
 use etcd_wire::error::KnownError;
 use etcd_wire::request_id::RequestIdGenerator;
 use keyspace::{
-    Answer, Command, Compare, CompareFieldAndValue, CompareOperator, CreateWatchRequest, DeleteRangeRequest, KeyChange, KeyValue,
-    LeaseGrantRequest, Op, OpAnswer, PermissionQuery, PutRequest, Query, RangeAnswer, RangeRequest, SortOrder, SortTarget,
-    StreamId, TxnAnswer, TxnRequest, WatchEvent, WatchPayload, WatchRefusal, check_txn,
+    Command, Compare, CompareFieldAndValue, CompareOperator, CreateWatchRequest, DeleteRangeRequest, KeyChange, KeyValue,
+    KeyspaceResponse, LeaseGrantRequest, Op, OpResult, PermissionQuery, PutRequest, Query, RangeRequest, RangeResult, SortOrder,
+    SortTarget, StreamId, TxnRequest, TxnResult, WatchEvent, WatchPayload, WatchRejection, check_txn,
 };
 use runtime::task::spawn;
 use std::collections::VecDeque;
@@ -40,7 +40,7 @@ const TTL: i64 = 60;
 /// The campaign for one lock or election name.
 #[derive(Clone)]
 pub(super) struct LockOrElectionHandle {
-    pub(super) port: ContextWithCredentials,
+    pub(super) ctx: CallerContext,
     prefix: Bytes,
 }
 
@@ -57,8 +57,8 @@ pub(super) struct Candidate {
 }
 
 impl LockOrElectionHandle {
-    pub(super) fn new(port: ContextWithCredentials, name: &[u8]) -> LockOrElectionHandle {
-        LockOrElectionHandle { port, prefix: [name, b"/"].concat().into() }
+    pub(super) fn new(ctx: CallerContext, name: &[u8]) -> LockOrElectionHandle {
+        LockOrElectionHandle { ctx, prefix: [name, b"/"].concat().into() }
     }
 
     /// The key of the candidate that has this lease.
@@ -71,15 +71,16 @@ impl LockOrElectionHandle {
     /// Creates the candidate's key unless it exists. The write runs in a task, so that a waiter's key gets its guard even if the caller
     /// cancels meanwhile. A key that wins at once stays, as after a lost response: a retry with the same lease may already rely on it.
     pub(super) async fn enqueue(&self, key: Bytes, lease: i64, value: Bytes) -> Result<Candidate, Status> {
-        let (ctx, oldest) = (self.port.clone(), Op::Range(self.oldest()));
+        let (ctx, oldest) = (self.ctx.clone(), Op::Range(self.oldest()));
         let write = tokio::spawn(async move {
             let put = Op::Put(PutRequest { key: key.clone(), value, lease, ..PutRequest::default() });
-            let txn = if_created(&ctx, &key, 0, vec![put, oldest.clone()], vec![Op::Range(one(&key)), oldest]).await?;
-            let existing = found(&txn, 0);
+            let txn =
+                if_created(&ctx, &key, 0, vec![put, oldest.clone()], vec![Op::Range(single_key_request(&key)), oldest]).await?;
+            let existing = first_kv(&txn, 0);
             let created = existing.map_or(txn.revision, |kv| kv.create_revision);
             // The first candidate sees its own key, or none if its lease has just expired.
-            let must_wait = found(&txn, 1).is_some_and(|owner| owner.create_revision != created);
-            let waiting = must_wait.then(|| CampaignKeyGuard::taken(&ctx, key, created));
+            let must_wait = first_kv(&txn, 1).is_some_and(|owner| owner.create_revision != created);
+            let waiting = must_wait.then(|| CampaignKeyGuard::new(&ctx, key, created));
             Ok(Candidate { revision: txn.revision, created, existing_value: existing.map(|kv| kv.value.clone()), waiting })
         });
         write.await.map_err(|error| unknown(error.to_string()))?
@@ -91,18 +92,18 @@ impl LockOrElectionHandle {
     }
 
     /// Waits until all keys created before `own_revision` are deleted.
-    pub(super) async fn wait_for_older(&self, mine: i64) -> Result<(), Status> {
+    pub(super) async fn wait_for_older(&self, own_revision: i64) -> Result<(), Status> {
         loop {
-            let last = range(&self.port, self.first(SortOrder::Descend, mine - 1)).await?;
+            let last = range(&self.ctx, self.first(SortOrder::Descend, own_revision - 1)).await?;
             let Some(kv) = last.kvs.into_iter().next() else { return Ok(()) };
-            let mut events = LocalWatch::of(&self.port, kv.key, Bytes::new(), last.revision).await?;
+            let mut events = LocalWatch::open(&self.ctx, kv.key, Bytes::new(), last.revision).await?;
             while !matches!(events.next().await?.change, KeyChange::Delete { .. }) {}
         }
     }
 
     /// Watches the candidates' keys, starting at `revision`.
     pub(super) async fn events(&self, revision: i64) -> Result<LocalWatch, Status> {
-        LocalWatch::of(&self.port, self.prefix.clone(), self.end(), revision).await
+        LocalWatch::open(&self.ctx, self.prefix.clone(), self.end(), revision).await
     }
 
     /// A request for the first key, sorted by create revision. Excludes keys created after `latest`, unless it is 0.
@@ -125,65 +126,65 @@ impl LockOrElectionHandle {
 }
 
 /// The candidate's lease: the one that it supplied, or a new one that lasts a minute and is not kept alive.
-pub(super) async fn lease(port: &ContextWithCredentials, ids: &Mutex<RequestIdGenerator>, given: i64) -> Result<i64, Status> {
-    if given != 0 {
-        return Ok(given);
+pub(super) async fn lease(ctx: &CallerContext, ids: &Mutex<RequestIdGenerator>, requested: i64) -> Result<i64, Status> {
+    if requested != 0 {
+        return Ok(requested);
     }
-    port.afford(quota::LEASE_BYTES).await.map_err(|status| unknown(status.message()))?;
-    port.require(PermissionQuery::LoggedIn).await.map_err(|status| unknown(status.message()))?;
+    ctx.check_quota(quota::LEASE_BYTES).await.map_err(|status| unknown(status.message()))?;
+    ctx.require(PermissionQuery::Authenticated).await.map_err(|status| unknown(status.message()))?;
     let id = ids.lock().expect("lock is not poisoned").next_lease();
-    match ask(port, Operation::Write(Command::LeaseGrant(LeaseGrantRequest { id, ttl: TTL }))).await? {
-        Answer::LeaseGrant { id, .. } => Ok(id),
-        other => Err(mixed_up(&other)),
+    match submit(ctx, Operation::Write(Command::LeaseGrant(LeaseGrantRequest { id, ttl: TTL }))).await? {
+        KeyspaceResponse::LeaseGrant { id, .. } => Ok(id),
+        other => Err(unexpected_response(&other)),
     }
 }
 
 /// Runs `then` if the create revision of `key` is `created` (0 for a missing key), and `otherwise` if not.
 pub(super) async fn if_created(
-    port: &ContextWithCredentials,
+    ctx: &CallerContext,
     key: &Bytes,
     created: i64,
     then: Vec<Op>,
     otherwise: Vec<Op>,
-) -> Result<TxnAnswer, Status> {
+) -> Result<TxnResult, Status> {
     let operand = CompareFieldAndValue::Create(created);
-    let compare = Compare { key: key.clone(), range_end: Bytes::new(), relation: CompareOperator::Equal, operand };
+    let compare = Compare { key: key.clone(), range_end: Bytes::new(), operator: CompareOperator::Equal, operand };
     let request = TxnRequest { compare: vec![compare], success: then, failure: otherwise };
-    check_txn(&request, port.config.max_txn_ops).map_err(|error| unknown(error.to_string()))?;
-    port.afford(quota::of_txn(&request)).await.map_err(|status| unknown(status.message()))?;
-    if codec::encode(u64::MAX, &Command::Txn(request.clone())).len() > port.config.max_request_bytes {
+    check_txn(&request, ctx.config.max_txn_ops).map_err(|error| unknown(error.to_string()))?;
+    ctx.check_quota(quota::txn_cost(&request)).await.map_err(|status| unknown(status.message()))?;
+    if codec::encode(u64::MAX, &Command::Txn(request.clone())).len() > ctx.config.max_request_bytes {
         return Err(unknown(KnownError::RequestTooLarge.text()));
     }
-    match write_txn(port, request, None).await.map_err(|status| unknown(status.message()))?.0 {
-        Answer::Txn(answer) => Ok(answer),
-        other => Err(mixed_up(&other)),
+    match write_txn(ctx, request, None).await.map_err(|status| unknown(status.message()))?.0 {
+        KeyspaceResponse::Txn(response) => Ok(response),
+        other => Err(unexpected_response(&other)),
     }
 }
 
-pub(super) async fn range(port: &ContextWithCredentials, request: RangeRequest) -> Result<RangeAnswer, Status> {
-    match ask(port, Operation::Read(Query::Range(request))).await? {
-        Answer::Range(answer) => Ok(answer),
-        other => Err(mixed_up(&other)),
+pub(super) async fn range(ctx: &CallerContext, request: RangeRequest) -> Result<RangeResult, Status> {
+    match submit(ctx, Operation::Read(Query::Range(request))).await? {
+        KeyspaceResponse::Range(response) => Ok(response),
+        other => Err(unexpected_response(&other)),
     }
 }
 
 /// Deletes a key; returns the revision.
-pub(super) async fn delete(port: &ContextWithCredentials, key: Bytes) -> Result<i64, Status> {
+pub(super) async fn delete(ctx: &CallerContext, key: Bytes) -> Result<i64, Status> {
     let request = DeleteRangeRequest { key, ..DeleteRangeRequest::default() };
-    match ask(port, Operation::Write(Command::DeleteRange(request))).await? {
-        Answer::DeleteRange(answer) => Ok(answer.revision),
-        other => Err(mixed_up(&other)),
+    match submit(ctx, Operation::Write(Command::DeleteRange(request))).await? {
+        KeyspaceResponse::DeleteRange(response) => Ok(response.revision),
+        other => Err(unexpected_response(&other)),
     }
 }
 
-pub(super) fn one(key: &Bytes) -> RangeRequest {
+pub(super) fn single_key_request(key: &Bytes) -> RangeRequest {
     RangeRequest { key: key.clone(), ..RangeRequest::default() }
 }
 
 /// The first key returned by the transaction's operation at `index`.
-fn found(answer: &TxnAnswer, step: usize) -> Option<&KeyValue> {
-    match answer.responses.get(step) {
-        Some(OpAnswer::Range(range)) => range.kvs.first(),
+fn first_kv(response: &TxnResult, index: usize) -> Option<&KeyValue> {
+    match response.responses.get(index) {
+        Some(OpResult::Range(range)) => range.kvs.first(),
         _ => None,
     }
 }
@@ -192,39 +193,34 @@ pub(super) fn unknown(text: impl Into<String>) -> Status {
     Status::unknown(text)
 }
 
-async fn ask(port: &ContextWithCredentials, what: Operation) -> Result<Answer, Status> {
-    port.ask(what).await.map_err(|status| unknown(status.message()))
+async fn submit(ctx: &CallerContext, operation: Operation) -> Result<KeyspaceResponse, Status> {
+    ctx.submit(operation).await.map_err(|status| unknown(status.message()))
 }
 
 /// A request to create a watch for `caller`. Permissions are checked when the watch starts, even if auth was enabled only just now.
 pub(super) fn watch_for(caller: Option<CallerIdentity>, request: CreateWatchRequest) -> WatchStreamRequest {
-    let CallerIdentity { user, revision } = caller.unwrap_or_else(CallerIdentity::nobody);
-    WatchStreamRequest::CreateFor { user, revision, request }
+    let CallerIdentity { user, revision } = caller.unwrap_or_else(CallerIdentity::anonymous);
+    WatchStreamRequest::CreateAsUser { user, revision, request }
 }
 
 /// An in-process watcher.
 pub(super) struct LocalWatch {
     id: StreamId,
     handle: WatchHandle,
-    hears: mpsc::UnboundedReceiver<MessageToWatchStream>,
+    receiver: mpsc::UnboundedReceiver<MessageToWatchStream>,
     /// Events received but not yet consumed.
     events: VecDeque<Arc<WatchEvent>>,
 }
 
 impl LocalWatch {
     /// Watches a key or range, starting at `revision`.
-    pub(super) async fn of(
-        port: &ContextWithCredentials,
-        key: Bytes,
-        range_end: Bytes,
-        revision: i64,
-    ) -> Result<LocalWatch, Status> {
-        let caller = port.identify().await.map_err(|status| unknown(status.message()))?;
-        let handle = &port.watches;
-        let (id, hears) = port.open_watch()?;
+    pub(super) async fn open(ctx: &CallerContext, key: Bytes, range_end: Bytes, revision: i64) -> Result<LocalWatch, Status> {
+        let caller = ctx.identify().await.map_err(|status| unknown(status.message()))?;
+        let handle = &ctx.watches;
+        let (id, receiver) = ctx.open_watch()?;
         let request = CreateWatchRequest { key, range_end, start_revision: revision, ..CreateWatchRequest::default() };
-        handle.tell(WatchCommand::Request(id, watch_for(caller, request)));
-        Ok(LocalWatch { id, handle: handle.clone(), hears, events: VecDeque::new() })
+        handle.send(WatchCommand::Request(id, watch_for(caller, request)));
+        Ok(LocalWatch { id, handle: handle.clone(), receiver, events: VecDeque::new() })
     }
 
     pub(super) async fn next(&mut self) -> Result<Arc<WatchEvent>, Status> {
@@ -232,18 +228,18 @@ impl LocalWatch {
             if let Some(event) = self.events.pop_front() {
                 return Ok(event);
             }
-            let response = match self.hears.recv().await {
-                Some(MessageToWatchStream::News(response) | MessageToWatchStream::Answer(Some(response))) => response,
-                Some(MessageToWatchStream::Answer(None)) => continue,
-                Some(MessageToWatchStream::End(why)) => return Err(unknown(why.text())),
+            let response = match self.receiver.recv().await {
+                Some(MessageToWatchStream::Notification(response) | MessageToWatchStream::Response(Some(response))) => response,
+                Some(MessageToWatchStream::Response(None)) => continue,
+                Some(MessageToWatchStream::End(reason)) => return Err(unknown(reason.text())),
                 None => return Err(unknown(KnownError::Stopped.text())),
             };
-            self.handle.tell(WatchCommand::Request(self.id, WatchStreamRequest::Took(response.weight())));
-            match response.what {
+            self.handle.send(WatchCommand::Request(self.id, WatchStreamRequest::Consumed(response.weight())));
+            match response.payload {
                 WatchPayload::Events { events, .. } => self.events.extend(events),
                 WatchPayload::Compacted { .. } => return Err(unknown(KnownError::Compacted.text())),
-                WatchPayload::Refused(why @ WatchRefusal::Auth(_)) => return Err(unknown(why.reason())),
-                WatchPayload::Refused(_) | WatchPayload::Canceled => return Err(unknown(KnownError::WatchCanceled.text())),
+                WatchPayload::Rejected(reason @ WatchRejection::Auth(_)) => return Err(unknown(reason.reason())),
+                WatchPayload::Rejected(_) | WatchPayload::Canceled => return Err(unknown(KnownError::WatchCanceled.text())),
                 WatchPayload::Created | WatchPayload::Progress => {}
             }
         }
@@ -252,20 +248,20 @@ impl LocalWatch {
 
 impl Drop for LocalWatch {
     fn drop(&mut self) {
-        self.handle.tell(WatchCommand::Request(self.id, WatchStreamRequest::Close));
+        self.handle.send(WatchCommand::Request(self.id, WatchStreamRequest::Close));
     }
 }
 
 /// Deletes a candidate's key if its client disconnects while waiting, so that the key does not block other candidates.
 pub(super) struct CampaignKeyGuard {
-    port: ContextWithCredentials,
+    ctx: CallerContext,
     key: Option<Bytes>,
     created: i64,
 }
 
 impl CampaignKeyGuard {
-    pub(super) fn taken(port: &ContextWithCredentials, key: Bytes, created: i64) -> CampaignKeyGuard {
-        CampaignKeyGuard { port: port.clone(), key: Some(key), created }
+    pub(super) fn new(ctx: &CallerContext, key: Bytes, created: i64) -> CampaignKeyGuard {
+        CampaignKeyGuard { ctx: ctx.clone(), key: Some(key), created }
     }
 
     /// Disarms the guard, keeping the key.
@@ -277,11 +273,11 @@ impl CampaignKeyGuard {
 impl Drop for CampaignKeyGuard {
     fn drop(&mut self) {
         let Some(key) = self.key.take() else { return };
-        let (port, created) = (self.port.clone(), self.created);
+        let (ctx, created) = (self.ctx.clone(), self.created);
         spawn(async move {
             let delete = Op::DeleteRange(DeleteRangeRequest { key: key.clone(), ..DeleteRangeRequest::default() });
             // If the delete fails, the key is removed when its lease expires.
-            let _ = if_created(&port, &key, created, vec![delete], Vec::new()).await;
+            let _ = if_created(&ctx, &key, created, vec![delete], Vec::new()).await;
         });
     }
 }

@@ -1,11 +1,13 @@
 //! etcdserverpb.Cluster: lists and changes the members.
 
-use crate::cluster::membership::MembershipRefusal;
-use crate::listen::caller::ContextWithCredentials;
-use crate::listen::context::{ClientServiceContext, VoterRequirement, known, mixed_up, no_answer, refused};
+use crate::cluster::membership::MembershipRejection;
+use crate::listen::caller::CallerContext;
+use crate::listen::context::{
+    ClientServiceContext, VoterRequirement, keyspace_error_status, known_error, replica_error_status, unexpected_response,
+};
 use etcd_wire::pb::etcdserverpb as pb;
 use etcd_wire::pb::etcdserverpb::cluster_server::Cluster;
-use keyspace::{Answer, MembersAnswer, PermissionQuery, Query};
+use keyspace::{KeyspaceResponse, MembersResult, PermissionQuery, Query};
 use std::sync::Arc;
 use tonic::{Request, Response, Status};
 
@@ -22,22 +24,22 @@ impl ClusterService {
 
 impl Cluster for ClusterService {
     async fn member_list(&self, request: Request<pb::MemberListRequest>) -> Result<Response<pb::MemberListResponse>, Status> {
-        let port = &ContextWithCredentials::of(&self.0, &request);
-        port.admit(request.metadata(), VoterRequirement::Voter)?;
-        let here = !request.get_ref().linearizable;
-        let Answer::Members(answer) = port.read(Query::Members, here).await? else {
-            return Err(mixed_up(&Answer::Done));
+        let ctx = &CallerContext::for_request(&self.0, &request);
+        ctx.admit(request.metadata(), VoterRequirement::Voter)?;
+        let serializable = !request.get_ref().linearizable;
+        let KeyspaceResponse::Members(response) = ctx.read(Query::Members, serializable).await? else {
+            return Err(unexpected_response(&KeyspaceResponse::Done));
         };
-        port.require(PermissionQuery::LoggedIn).await?;
-        Ok(Response::new(pb::MemberListResponse { header: self.header(), members: listed(answer) }))
+        ctx.require(PermissionQuery::Authenticated).await?;
+        Ok(Response::new(pb::MemberListResponse { header: self.header(), members: members_to_proto(response) }))
     }
 
     async fn member_add(&self, request: Request<pb::MemberAddRequest>) -> Result<Response<pb::MemberAddResponse>, Status> {
         self.0.admit(request.metadata(), VoterRequirement::Voter)?;
-        ContextWithCredentials::of(&self.0, &request).require(PermissionQuery::Root).await?;
+        CallerContext::for_request(&self.0, &request).require(PermissionQuery::Root).await?;
         let pb::MemberAddRequest { peer_ur_ls, is_learner } = request.into_inner();
-        let (id, answer) = self.0.membership.add(&peer_ur_ls, is_learner).await.map_err(unchanged)?;
-        let members = listed(answer);
+        let (id, response) = self.0.membership.add(&peer_ur_ls, is_learner).await.map_err(membership_error_status)?;
+        let members = members_to_proto(response);
         let member = members.iter().find(|member| member.id == id).cloned();
         Ok(Response::new(pb::MemberAddResponse { header: self.header(), member, members }))
     }
@@ -47,9 +49,9 @@ impl Cluster for ClusterService {
         request: Request<pb::MemberRemoveRequest>,
     ) -> Result<Response<pb::MemberRemoveResponse>, Status> {
         self.0.admit(request.metadata(), VoterRequirement::Voter)?;
-        ContextWithCredentials::of(&self.0, &request).require(PermissionQuery::Root).await?;
-        let answer = self.0.membership.remove(request.into_inner().id).await.map_err(unchanged)?;
-        Ok(Response::new(pb::MemberRemoveResponse { header: self.header(), members: listed(answer) }))
+        CallerContext::for_request(&self.0, &request).require(PermissionQuery::Root).await?;
+        let response = self.0.membership.remove(request.into_inner().id).await.map_err(membership_error_status)?;
+        Ok(Response::new(pb::MemberRemoveResponse { header: self.header(), members: members_to_proto(response) }))
     }
 
     async fn member_update(
@@ -57,10 +59,10 @@ impl Cluster for ClusterService {
         request: Request<pb::MemberUpdateRequest>,
     ) -> Result<Response<pb::MemberUpdateResponse>, Status> {
         self.0.admit(request.metadata(), VoterRequirement::Voter)?;
-        ContextWithCredentials::of(&self.0, &request).require(PermissionQuery::Root).await?;
+        CallerContext::for_request(&self.0, &request).require(PermissionQuery::Root).await?;
         let pb::MemberUpdateRequest { id, peer_ur_ls } = request.into_inner();
-        let answer = self.0.membership.update(id, &peer_ur_ls).await.map_err(unchanged)?;
-        Ok(Response::new(pb::MemberUpdateResponse { header: self.header(), members: listed(answer) }))
+        let response = self.0.membership.update(id, &peer_ur_ls).await.map_err(membership_error_status)?;
+        Ok(Response::new(pb::MemberUpdateResponse { header: self.header(), members: members_to_proto(response) }))
     }
 
     async fn member_promote(
@@ -68,20 +70,20 @@ impl Cluster for ClusterService {
         request: Request<pb::MemberPromoteRequest>,
     ) -> Result<Response<pb::MemberPromoteResponse>, Status> {
         self.0.admit(request.metadata(), VoterRequirement::Voter)?;
-        ContextWithCredentials::of(&self.0, &request).require(PermissionQuery::Root).await?;
-        let answer = self.0.membership.promote(request.into_inner().id).await.map_err(unchanged)?;
-        Ok(Response::new(pb::MemberPromoteResponse { header: self.header(), members: listed(answer) }))
+        CallerContext::for_request(&self.0, &request).require(PermissionQuery::Root).await?;
+        let response = self.0.membership.promote(request.into_inner().id).await.map_err(membership_error_status)?;
+        Ok(Response::new(pb::MemberPromoteResponse { header: self.header(), members: members_to_proto(response) }))
     }
 }
 
-fn listed(answer: MembersAnswer) -> Vec<pb::Member> {
-    answer.members.into_iter().map(pb::Member::from).collect()
+fn members_to_proto(response: MembersResult) -> Vec<pb::Member> {
+    response.members.into_iter().map(pb::Member::from).collect()
 }
 
-fn unchanged(why: MembershipRefusal) -> Status {
-    match why {
-        MembershipRefusal::Known(why) => known(why),
-        MembershipRefusal::Invalid(error) => refused(error),
-        MembershipRefusal::NoAnswer(why) => no_answer(why, false),
+fn membership_error_status(reason: MembershipRejection) -> Status {
+    match reason {
+        MembershipRejection::Known(reason) => known_error(reason),
+        MembershipRejection::Invalid(error) => keyspace_error_status(error),
+        MembershipRejection::NoResponse(reason) => replica_error_status(reason, false),
     }
 }

@@ -1,8 +1,10 @@
 //! v3electionpb.Election: see [`super::campaign`].
 
-use super::campaign::{CampaignKeyGuard, Candidate, LocalWatch, LockOrElectionHandle, if_created, lease, one, range, unknown};
-use super::leaderless::led;
-use crate::listen::caller::ContextWithCredentials;
+use super::campaign::{
+    CampaignKeyGuard, Candidate, LocalWatch, LockOrElectionHandle, if_created, lease, range, single_key_request, unknown,
+};
+use super::leaderless::require_leader;
+use crate::listen::caller::CallerContext;
 use crate::listen::context::{ClientServiceContext, VoterRequirement};
 use bytes::Bytes;
 use etcd_wire::pb::mvccpb;
@@ -18,52 +20,52 @@ use tonic::{Request, Response, Status};
 /// The Election service.
 #[derive(Clone)]
 pub(super) struct ElectionService {
-    port: Arc<ClientServiceContext>,
+    ctx: Arc<ClientServiceContext>,
     ids: Arc<Mutex<RequestIdGenerator>>,
 }
 
 impl ElectionService {
-    pub(super) fn new(port: Arc<ClientServiceContext>, ids: Arc<Mutex<RequestIdGenerator>>) -> ElectionService {
-        ElectionService { port, ids }
+    pub(super) fn new(ctx: Arc<ClientServiceContext>, ids: Arc<Mutex<RequestIdGenerator>>) -> ElectionService {
+        ElectionService { ctx, ids }
     }
 
     fn header(&self, revision: i64) -> Option<etcd_wire::pb::etcdserverpb::ResponseHeader> {
-        Some(self.port.header().at(revision))
+        Some(self.ctx.header().at(revision))
     }
 }
 
 /// Updates the leader key's value if the caller still owns the key. Returns the revision.
-async fn say(port: &ContextWithCredentials, key: &Bytes, created: i64, lease: i64, value: Bytes) -> Result<i64, Status> {
+async fn proclaim_value(ctx: &CallerContext, key: &Bytes, created: i64, lease: i64, value: Bytes) -> Result<i64, Status> {
     let put = Op::Put(PutRequest { key: key.clone(), value, lease, ..PutRequest::default() });
-    let txn = if_created(port, key, created, vec![put], Vec::new()).await?;
+    let txn = if_created(ctx, key, created, vec![put], Vec::new()).await?;
     if txn.succeeded { Ok(txn.revision) } else { Err(unknown("election: not leader")) }
 }
 
-async fn resigned(port: &ContextWithCredentials, key: Bytes, created: i64) -> Result<i64, Status> {
+async fn delete_leader_key(ctx: &CallerContext, key: Bytes, created: i64) -> Result<i64, Status> {
     let delete = Op::DeleteRange(DeleteRangeRequest { key: key.clone(), ..DeleteRangeRequest::default() });
-    Ok(if_created(port, &key, created, vec![delete], Vec::new()).await?.revision)
+    Ok(if_created(ctx, &key, created, vec![delete], Vec::new()).await?.revision)
 }
 
 impl Election for ElectionService {
     async fn campaign(&self, request: Request<pb::CampaignRequest>) -> Result<Response<pb::CampaignResponse>, Status> {
-        let port = &ContextWithCredentials::of(&self.port, &request);
-        port.admit(request.metadata(), VoterRequirement::Voter)?;
-        let pb::CampaignRequest { name, lease: given, value } = request.into_inner();
-        let campaign = LockOrElectionHandle::new(port.clone(), &name);
-        let lease = lease(port, &self.ids, given).await?;
+        let ctx = &CallerContext::for_request(&self.ctx, &request);
+        ctx.admit(request.metadata(), VoterRequirement::Voter)?;
+        let pb::CampaignRequest { name, lease: requested, value } = request.into_inner();
+        let campaign = LockOrElectionHandle::new(ctx.clone(), &name);
+        let lease = lease(ctx, &self.ids, requested).await?;
         let key = campaign.key(lease);
 
         let Candidate { revision, created: rev, existing_value, waiting } =
             campaign.enqueue(key.clone(), lease, value.clone()).await?;
         let must_wait = waiting.is_some();
-        let place = waiting.unwrap_or_else(|| CampaignKeyGuard::taken(port, key.clone(), rev));
+        let guard = waiting.unwrap_or_else(|| CampaignKeyGuard::new(ctx, key.clone(), rev));
         if existing_value.is_some_and(|existing| existing != value) {
-            say(port, &key, rev, lease, value).await?;
+            proclaim_value(ctx, &key, rev, lease, value).await?;
         }
-        let waited = async {
+        let wait_result = async {
             campaign.wait_for_older(rev).await?;
             // The lease may have expired, or a cancelled call with the same lease may have deleted the key.
-            if must_wait && range(port, one(&key)).await?.kvs.first().is_none_or(|kv| kv.create_revision != rev) {
+            if must_wait && range(ctx, single_key_request(&key)).await?.kvs.first().is_none_or(|kv| kv.create_revision != rev) {
                 return Err(unknown("election: not leader"));
             }
             Ok(())
@@ -71,30 +73,30 @@ impl Election for ElectionService {
         .await;
         // Delete the key only on cancellation: it may belong to a leader that is campaigning again (Campaign in Go's concurrency
         // package).
-        place.keep();
-        waited?;
+        guard.keep();
+        wait_result?;
         let leader = Some(pb::LeaderKey { name, key, rev, lease });
         Ok(Response::new(pb::CampaignResponse { header: self.header(revision), leader }))
     }
 
     async fn proclaim(&self, request: Request<pb::ProclaimRequest>) -> Result<Response<pb::ProclaimResponse>, Status> {
-        let port = &ContextWithCredentials::of(&self.port, &request);
-        port.admit(request.metadata(), VoterRequirement::Voter)?;
+        let ctx = &CallerContext::for_request(&self.ctx, &request);
+        ctx.admit(request.metadata(), VoterRequirement::Voter)?;
         let pb::ProclaimRequest { leader, value } = request.into_inner();
-        let pb::LeaderKey { key, rev, lease: given, .. } = leader.ok_or_else(no_leader_key)?;
-        let lease = lease(port, &self.ids, given).await?;
-        let revision = say(port, &key, rev, lease, value).await?;
+        let pb::LeaderKey { key, rev, lease: requested, .. } = leader.ok_or_else(no_leader_key)?;
+        let lease = lease(ctx, &self.ids, requested).await?;
+        let revision = proclaim_value(ctx, &key, rev, lease, value).await?;
         Ok(Response::new(pb::ProclaimResponse { header: self.header(revision) }))
     }
 
     async fn leader(&self, request: Request<pb::LeaderRequest>) -> Result<Response<pb::LeaderResponse>, Status> {
-        let port = &ContextWithCredentials::of(&self.port, &request);
-        port.admit(request.metadata(), VoterRequirement::Voter)?;
-        let campaign = LockOrElectionHandle::new(port.clone(), &request.into_inner().name);
-        let answer = range(port, campaign.oldest()).await?;
-        match answer.kvs.into_iter().next() {
+        let ctx = &CallerContext::for_request(&self.ctx, &request);
+        ctx.admit(request.metadata(), VoterRequirement::Voter)?;
+        let campaign = LockOrElectionHandle::new(ctx.clone(), &request.into_inner().name);
+        let response = range(ctx, campaign.oldest()).await?;
+        match response.kvs.into_iter().next() {
             Some(kv) => Ok(Response::new(pb::LeaderResponse {
-                header: self.header(answer.revision),
+                header: self.header(response.revision),
                 kv: Some(mvccpb::KeyValue::from(kv)),
             })),
             None => Err(unknown("election: no leader")),
@@ -102,27 +104,27 @@ impl Election for ElectionService {
     }
 
     async fn observe(&self, request: Request<pb::LeaderRequest>) -> Result<Response<BoxStream<pb::LeaderResponse>>, Status> {
-        let needs_leader = self.port.admit_stream(request.metadata())?;
-        let port = ContextWithCredentials::of(&self.port, &request);
-        let campaign = LockOrElectionHandle::new(port, &request.into_inner().name);
-        let observing = ObserveStream { campaign, leader: None };
+        let needs_leader = self.ctx.admit_stream(request.metadata())?;
+        let ctx = CallerContext::for_request(&self.ctx, &request);
+        let campaign = LockOrElectionHandle::new(ctx, &request.into_inner().name);
+        let observer = ObserveStream { campaign, leader: None };
         let service = self.clone();
-        let observed = stream::try_unfold(observing, move |mut observing| {
+        let responses = stream::try_unfold(observer, move |mut observer| {
             let service = service.clone();
             async move {
-                let (revision, kv) = observing.next().await?;
-                let answer = pb::LeaderResponse { header: service.header(revision), kv: Some(kv.into()) };
-                Ok(Some((answer, observing)))
+                let (revision, kv) = observer.next().await?;
+                let response = pb::LeaderResponse { header: service.header(revision), kv: Some(kv.into()) };
+                Ok(Some((response, observer)))
             }
         });
-        Ok(Response::new(if needs_leader { led(&self.port, observed) } else { Box::pin(observed) }))
+        Ok(Response::new(if needs_leader { require_leader(&self.ctx, responses) } else { Box::pin(responses) }))
     }
 
     async fn resign(&self, request: Request<pb::ResignRequest>) -> Result<Response<pb::ResignResponse>, Status> {
-        let port = &ContextWithCredentials::of(&self.port, &request);
-        port.admit(request.metadata(), VoterRequirement::Voter)?;
+        let ctx = &CallerContext::for_request(&self.ctx, &request);
+        ctx.admit(request.metadata(), VoterRequirement::Voter)?;
         let pb::LeaderKey { key, rev, .. } = request.into_inner().leader.ok_or_else(no_leader_key)?;
-        let revision = resigned(port, key, rev).await?;
+        let revision = delete_leader_key(ctx, key, rev).await?;
         Ok(Response::new(pb::ResignResponse { header: self.header(revision) }))
     }
 }
@@ -147,8 +149,8 @@ impl ObserveStream {
             }
             self.leader = None;
         }
-        let port = &self.campaign.port;
-        let oldest = range(port, self.campaign.oldest()).await?;
+        let ctx = &self.campaign.ctx;
+        let oldest = range(ctx, self.campaign.oldest()).await?;
         let (revision, kv) = match oldest.kvs.into_iter().next() {
             Some(kv) => (oldest.revision, kv),
             None => {
@@ -162,7 +164,7 @@ impl ObserveStream {
                 }
             }
         };
-        self.leader = Some(LocalWatch::of(port, kv.key.clone(), Bytes::new(), revision + 1).await?);
+        self.leader = Some(LocalWatch::open(ctx, kv.key.clone(), Bytes::new(), revision + 1).await?);
         Ok((revision, kv))
     }
 }

@@ -1,7 +1,7 @@
 //! grpc.health.v1.Health. As in etcd, only overall server health is reported, and it is always SERVING. A learner rejects the
 //! call, as does a leaderless member if the client requires a leader.
 
-use super::leaderless::led;
+use super::leaderless::require_leader;
 use crate::listen::context::{ClientServiceContext, VoterRequirement};
 use etcd_wire::grpc::server::HandlerResult;
 use etcd_wire::pb::health::health_check_response::ServingStatus;
@@ -20,16 +20,16 @@ impl Health for HealthService {
         self.0.admit(request.metadata(), VoterRequirement::Voter)?;
         match status(&request) {
             ServingStatus::ServiceUnknown => Err(Status::not_found("unknown service")),
-            known => Ok(Response::new(answer(known))),
+            known => Ok(Response::new(health_response(known))),
         }
     }
 
     /// Sends the current status and keeps the stream open. The status never changes.
     async fn watch(&self, request: Request<HealthCheckRequest>) -> HandlerResult<BoxStream<HealthCheckResponse>> {
         let needs_leader = self.0.admit_stream(request.metadata())?;
-        let first = Ok(answer(status(&request)));
-        let answers = stream::once(async { first }).chain(stream::pending());
-        Ok(Response::new(if needs_leader { led(&self.0, answers) } else { Box::pin(answers) }))
+        let first = Ok(health_response(status(&request)));
+        let responses = stream::once(async { first }).chain(stream::pending());
+        Ok(Response::new(if needs_leader { require_leader(&self.0, responses) } else { Box::pin(responses) }))
     }
 }
 
@@ -38,6 +38,6 @@ fn status(request: &Request<HealthCheckRequest>) -> ServingStatus {
     if request.get_ref().service.is_empty() { ServingStatus::Serving } else { ServingStatus::ServiceUnknown }
 }
 
-fn answer(status: ServingStatus) -> HealthCheckResponse {
+fn health_response(status: ServingStatus) -> HealthCheckResponse {
     HealthCheckResponse { status: status.into() }
 }

@@ -1,7 +1,7 @@
 //! Ends require-leader streams after a prolonged leader loss.
 
-use crate::listen::context::{ClientServiceContext, known};
-use crate::shared::status::{Leadership, StatusBoard};
+use crate::listen::context::{ClientServiceContext, known_error};
+use crate::shared::status::{Leadership, SharedStatus};
 use etcd_member::Options;
 use etcd_wire::error::KnownError;
 use futures_util::stream::{self, Stream, StreamExt};
@@ -12,36 +12,36 @@ use tonic::Status;
 use tonic::codegen::BoxStream;
 
 /// Wraps a stream that requires a leader.
-pub(super) fn led<T>(
-    port: &ClientServiceContext,
-    answers: impl Stream<Item = Result<T, Status>> + Send + 'static,
+pub(super) fn require_leader<T>(
+    ctx: &ClientServiceContext,
+    responses: impl Stream<Item = Result<T, Status>> + Send + 'static,
 ) -> BoxStream<T> {
-    let mut abandoned = Box::pin(abandoned(port.board.clone(), port.config.election_timeout));
-    let mut answers = Box::pin(answers);
+    let mut leaderless_timeout = Box::pin(leaderless_timeout(ctx.status.clone(), ctx.config.election_timeout));
+    let mut responses = Box::pin(responses);
     Box::pin(stream::poll_fn(move |cx| {
-        if abandoned.as_mut().poll(cx).is_ready() {
-            return Some(Err(known(KnownError::NoLeader))).into();
+        if leaderless_timeout.as_mut().poll(cx).is_ready() {
+            return Some(Err(known_error(KnownError::NoLeader))).into();
         }
-        answers.poll_next_unpin(cx)
+        responses.poll_next_unpin(cx)
     }))
 }
 
 /// Waits until the member has been leaderless for longer than the grace period.
-async fn abandoned(board: StatusBoard, election_timeout: Duration) {
-    let mut leadership = board.leadership();
+async fn leaderless_timeout(status: SharedStatus, election_timeout: Duration) {
+    let mut leadership = status.leadership();
     loop {
-        let now = leadership.wait_for(|known| known.leaderless.is_some()).await.map(|known| *known);
-        let Some(end) = now.ok().and_then(|now| end(&now, election_timeout)) else {
+        let current = leadership.wait_for(|state| state.leaderless_since.is_some()).await.map(|state| *state);
+        let Some(deadline) = current.ok().and_then(|current| deadline(&current, election_timeout)) else {
             // The member is shutting down, which will close the connection.
             return std::future::pending().await;
         };
-        if timeout_at(end.into(), leadership.wait_for(|known| known.leader.is_some())).await.is_err() {
+        if timeout_at(deadline.into(), leadership.wait_for(|state| state.leader.is_some())).await.is_err() {
             return;
         }
     }
 }
 
 /// The end of the grace period, or `None` if there is a leader.
-fn end(leadership: &Leadership, election_timeout: Duration) -> Option<Instant> {
-    Some(leadership.leaderless? + Options::default().patience_without_leader(election_timeout))
+fn deadline(leadership: &Leadership, election_timeout: Duration) -> Option<Instant> {
+    Some(leadership.leaderless_since? + Options::default().leaderless_timeout(election_timeout))
 }

@@ -1,9 +1,9 @@
 //! etcdserverpb.Lease.
 
-use super::leaderless::led;
+use super::leaderless::require_leader;
 use crate::cluster::lessor::LeaseQueryError;
-use crate::listen::caller::ContextWithCredentials;
-use crate::listen::context::{ClientServiceContext, VoterRequirement, known, mixed_up};
+use crate::listen::caller::CallerContext;
+use crate::listen::context::{ClientServiceContext, VoterRequirement, known_error, unexpected_response};
 use crate::listen::limits::streams::{StreamBudget, StreamReservation};
 use crate::peer::lease::{LeaderReply, LeaseQuery};
 use crate::shared::handle::Operation;
@@ -14,33 +14,33 @@ use etcd_wire::pb::etcdserverpb as pb;
 use etcd_wire::pb::etcdserverpb::lease_server::Lease;
 use etcd_wire::request_id::RequestIdGenerator;
 use futures_util::stream::{self, FuturesOrdered, Stream, StreamExt};
-use keyspace::{Answer, Command, LeaseGrantRequest, PermissionQuery, Query};
+use keyspace::{Command, KeyspaceResponse, LeaseGrantRequest, PermissionQuery, Query};
 use std::sync::{Arc, Mutex};
 use std::task::Poll;
 use tonic::codegen::BoxStream;
 use tonic::{Request, Response, Status};
 
 /// Maximum in-flight keep-alives per stream. One quorum round trip confirms all that are waiting. Responses are sent in order.
-const RENEWED_AT_A_TIME: usize = 256;
+const CONCURRENT_RENEWALS_MAX: usize = 256;
 
 /// The Lease service.
 #[derive(Clone)]
 pub(super) struct LeaseService {
-    port: Arc<ClientServiceContext>,
+    ctx: Arc<ClientServiceContext>,
     ids: Arc<Mutex<RequestIdGenerator>>,
 }
 
 impl LeaseService {
     /// `ids` generates lease ids for clients that do not supply one.
-    pub(super) fn new(port: Arc<ClientServiceContext>, ids: Arc<Mutex<RequestIdGenerator>>) -> LeaseService {
-        LeaseService { port, ids }
+    pub(super) fn new(ctx: Arc<ClientServiceContext>, ids: Arc<Mutex<RequestIdGenerator>>) -> LeaseService {
+        LeaseService { ctx, ids }
     }
 
-    async fn keep_alive(port: &ContextWithCredentials, id: i64) -> Result<pb::LeaseKeepAliveResponse, Status> {
+    async fn keep_alive(ctx: &CallerContext, id: i64) -> Result<pb::LeaseKeepAliveResponse, Status> {
         // Read the revision before renewing: a client must not see a renewal at a revision where the lease had already expired.
-        let header = Some(port.header().at(port.board.revision()));
-        port.require(PermissionQuery::RenewLease(id)).await?;
-        let ttl = match port.lessor.ask(LeaseQuery::Renew { id }).await.map_err(unknown)? {
+        let header = Some(ctx.header().at(ctx.status.revision()));
+        ctx.require(PermissionQuery::RenewLease(id)).await?;
+        let ttl = match ctx.lessor.query(LeaseQuery::Renew { id }).await.map_err(lease_error_status)? {
             LeaderReply::Renewed(ttl) => ttl,
             _ => 0,
         };
@@ -50,31 +50,31 @@ impl LeaseService {
 
 impl Lease for LeaseService {
     async fn lease_grant(&self, request: Request<pb::LeaseGrantRequest>) -> Result<Response<pb::LeaseGrantResponse>, Status> {
-        let port = &ContextWithCredentials::of(&self.port, &request);
-        port.admit(request.metadata(), VoterRequirement::Voter)?;
-        port.afford(LEASE_BYTES).await?;
-        port.require(PermissionQuery::LoggedIn).await?;
+        let ctx = &CallerContext::for_request(&self.ctx, &request);
+        ctx.admit(request.metadata(), VoterRequirement::Voter)?;
+        ctx.check_quota(LEASE_BYTES).await?;
+        ctx.require(PermissionQuery::Authenticated).await?;
         let &pb::LeaseGrantRequest { ttl, id } = request.get_ref();
         let id = if id == 0 { self.ids.lock().expect("lock is not poisoned").next_lease() } else { id };
-        match port.ask(Operation::Write(Command::LeaseGrant(LeaseGrantRequest { id, ttl }))).await? {
-            Answer::LeaseGrant { revision, id, ttl } => {
-                let header = Some(port.header().at(revision));
+        match ctx.submit(Operation::Write(Command::LeaseGrant(LeaseGrantRequest { id, ttl }))).await? {
+            KeyspaceResponse::LeaseGrant { revision, id, ttl } => {
+                let header = Some(ctx.header().at(revision));
                 Ok(Response::new(pb::LeaseGrantResponse { header, id, ttl, error: String::new() }))
             }
-            other => Err(mixed_up(&other)),
+            other => Err(unexpected_response(&other)),
         }
     }
 
     async fn lease_revoke(&self, request: Request<pb::LeaseRevokeRequest>) -> Result<Response<pb::LeaseRevokeResponse>, Status> {
-        let port = &ContextWithCredentials::of(&self.port, &request);
-        port.admit(request.metadata(), VoterRequirement::Voter)?;
-        port.require(PermissionQuery::LoggedIn).await?;
+        let ctx = &CallerContext::for_request(&self.ctx, &request);
+        ctx.admit(request.metadata(), VoterRequirement::Voter)?;
+        ctx.require(PermissionQuery::Authenticated).await?;
         let id = request.get_ref().id;
-        match port.ask(Operation::Write(Command::LeaseRevoke { id })).await? {
-            Answer::LeaseRevoke { revision } => {
-                Ok(Response::new(pb::LeaseRevokeResponse { header: Some(port.header().at(revision)) }))
+        match ctx.submit(Operation::Write(Command::LeaseRevoke { id })).await? {
+            KeyspaceResponse::LeaseRevoke { revision } => {
+                Ok(Response::new(pb::LeaseRevokeResponse { header: Some(ctx.header().at(revision)) }))
             }
-            other => Err(mixed_up(&other)),
+            other => Err(unexpected_response(&other)),
         }
     }
 
@@ -82,35 +82,35 @@ impl Lease for LeaseService {
         &self,
         request: Request<Streaming<pb::LeaseKeepAliveRequest>>,
     ) -> Result<Response<BoxStream<pb::LeaseKeepAliveResponse>>, Status> {
-        let needs_leader = self.port.admit_stream(request.metadata())?;
-        let port = ContextWithCredentials::of(&self.port, &request);
-        let reservation = StreamBudget::of(request.extensions()).reserve(0)?;
+        let needs_leader = self.ctx.admit_stream(request.metadata())?;
+        let ctx = CallerContext::for_request(&self.ctx, &request);
+        let reservation = StreamBudget::from_extensions(request.extensions()).reserve(0)?;
         let renewals = request.into_inner().map(move |request| {
-            let port = port.clone();
-            async move { LeaseService::keep_alive(&port, request?.id).await }
+            let ctx = ctx.clone();
+            async move { LeaseService::keep_alive(&ctx, request?.id).await }
         });
         let renewals = run_in_order(renewals, reservation);
-        Ok(Response::new(if needs_leader { led(&self.port, renewals) } else { Box::pin(renewals) }))
+        Ok(Response::new(if needs_leader { require_leader(&self.ctx, renewals) } else { Box::pin(renewals) }))
     }
 
     async fn lease_time_to_live(
         &self,
         request: Request<pb::LeaseTimeToLiveRequest>,
     ) -> Result<Response<pb::LeaseTimeToLiveResponse>, Status> {
-        let port = &ContextWithCredentials::of(&self.port, &request);
-        port.admit(request.metadata(), VoterRequirement::Voter)?;
+        let ctx = &CallerContext::for_request(&self.ctx, &request);
+        ctx.admit(request.metadata(), VoterRequirement::Voter)?;
         let &pb::LeaseTimeToLiveRequest { id, keys } = request.get_ref();
-        let right = if keys { PermissionQuery::ReadLease(id) } else { PermissionQuery::LoggedIn };
-        port.require(right.clone()).await?;
-        let word = port.lessor.ask(LeaseQuery::Look { id, keys }).await.map_err(unknown)?;
+        let permission = if keys { PermissionQuery::ReadLease(id) } else { PermissionQuery::Authenticated };
+        ctx.require(permission.clone()).await?;
+        let reply = ctx.lessor.query(LeaseQuery::TimeToLive { id, keys }).await.map_err(lease_error_status)?;
         // Check again: the leader does not know the caller, and keys may have been attached in the meantime.
-        port.require(right).await?;
-        let header = Some(port.header().at(port.board.revision()));
-        Ok(Response::new(match word {
+        ctx.require(permission).await?;
+        let header = Some(ctx.header().at(ctx.status.revision()));
+        Ok(Response::new(match reply {
             LeaderReply::Lease(lease) => pb::LeaseTimeToLiveResponse {
                 header,
                 id,
-                ttl: lease.left.unwrap_or_default(),
+                ttl: lease.expires_in.unwrap_or_default(),
                 granted_ttl: lease.granted_ttl,
                 keys: lease.keys,
             },
@@ -119,15 +119,15 @@ impl Lease for LeaseService {
     }
 
     async fn lease_leases(&self, request: Request<pb::LeaseLeasesRequest>) -> Result<Response<pb::LeaseLeasesResponse>, Status> {
-        let port = &ContextWithCredentials::of(&self.port, &request);
-        port.admit(request.metadata(), VoterRequirement::Voter)?;
-        port.require(PermissionQuery::ReadLeases).await?;
-        match port.read(Query::Leases, true).await? {
-            Answer::Leases { revision, ids } => {
+        let ctx = &CallerContext::for_request(&self.ctx, &request);
+        ctx.admit(request.metadata(), VoterRequirement::Voter)?;
+        ctx.require(PermissionQuery::ReadLeases).await?;
+        match ctx.read(Query::Leases, true).await? {
+            KeyspaceResponse::Leases { revision, ids } => {
                 let leases = ids.into_iter().map(|id| pb::LeaseStatus { id }).collect();
-                Ok(Response::new(pb::LeaseLeasesResponse { header: Some(port.header().at(revision)), leases }))
+                Ok(Response::new(pb::LeaseLeasesResponse { header: Some(ctx.header().at(revision)), leases }))
             }
-            other => Err(mixed_up(&other)),
+            other => Err(unexpected_response(&other)),
         }
     }
 }
@@ -139,7 +139,7 @@ fn run_in_order<F: Future>(
 ) -> impl Stream<Item = F::Output> {
     let (mut renewals, mut running, mut waiting) = (renewals.fuse(), FuturesOrdered::new(), None);
     stream::poll_fn(move |cx| {
-        while running.len() < RENEWED_AT_A_TIME
+        while running.len() < CONCURRENT_RENEWALS_MAX
             && let Poll::Ready(Some(renewal)) =
                 waiting.take().map_or_else(|| renewals.poll_next_unpin(cx), |renewal: Box<F>| Poll::Ready(Some(*renewal)))
         {
@@ -159,8 +159,8 @@ fn run_in_order<F: Future>(
     })
 }
 
-fn unknown(why: LeaseQueryError) -> Status {
-    known(match why {
+fn lease_error_status(error: LeaseQueryError) -> Status {
+    known_error(match error {
         LeaseQueryError::NoLeader => KnownError::NoLeader,
         LeaseQueryError::TimedOut => KnownError::Timeout,
         LeaseQueryError::Stopped => KnownError::Stopped,
@@ -172,7 +172,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn concurrent_renewals_are_counted_and_continue_when_the_budget_is_exhausted() {
+    async fn renewals_are_charged_and_survive_budget_exhaustion() {
         let budget = StreamBudget::new();
         let renewals = || run_in_order(stream::iter(0..300).map(std::future::ready), budget.reserve(0).unwrap());
         let mut unread = renewals();

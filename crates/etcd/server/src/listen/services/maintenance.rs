@@ -1,8 +1,8 @@
 //! etcdserverpb.Maintenance: status, alarms, checksums, snapshots and leadership transfer.
 
 use crate::disk::BoltSnapshotReader;
-use crate::listen::caller::ContextWithCredentials;
-use crate::listen::context::{ClientServiceContext, VoterRequirement, known, mixed_up, no_answer};
+use crate::listen::caller::CallerContext;
+use crate::listen::context::{ClientServiceContext, VoterRequirement, known_error, replica_error_status, unexpected_response};
 use crate::shared::handle::Operation;
 use consensus::{NodeId, Role};
 use etcd_member::ChecksumScope;
@@ -12,14 +12,14 @@ use etcd_wire::pb::etcdserverpb as pb;
 use etcd_wire::pb::etcdserverpb::maintenance_server::Maintenance;
 use etcd_wire::version::SERVER;
 use futures_util::stream::{self, Stream};
-use keyspace::{Alarm, AlarmAction, AlarmKind, AlarmRequest, Answer, Command, PermissionQuery, Query};
+use keyspace::{Alarm, AlarmAction, AlarmKind, AlarmRequest, Command, KeyspaceResponse, PermissionQuery, Query};
 use std::sync::Arc;
 use tonic::codegen::BoxStream;
 use tonic::{Request, Response, Status};
 use tracing::{info, warn};
 
 /// Snapshot bytes per message, as in etcd (snapshotSendBufferSize).
-const PIECE_BYTES: usize = 32 << 10;
+const CHUNK_BYTES: usize = 32 << 10;
 
 /// Minimum reported database size. No etcd database is smaller, and etcdctl 3.6 divides by the size.
 const PAGE_BYTES: i64 = 4096;
@@ -30,21 +30,23 @@ pub(super) struct MaintenanceService(pub(super) Arc<ClientServiceContext>);
 
 impl Maintenance for MaintenanceService {
     async fn status(&self, request: Request<pb::StatusRequest>) -> Result<Response<pb::StatusResponse>, Status> {
-        let port = &ContextWithCredentials::of(&self.0, &request);
-        port.admit(request.metadata(), VoterRequirement::Anyone)?;
-        port.require(PermissionQuery::LoggedIn).await?;
-        let startup = port.board.startup();
-        let Answer::Status(machine) = port.read(Query::Status, true).await? else { return Err(mixed_up(&Answer::Done)) };
-        let status = port.board.status();
+        let ctx = &CallerContext::for_request(&self.0, &request);
+        ctx.admit(request.metadata(), VoterRequirement::AnyMember)?;
+        ctx.require(PermissionQuery::Authenticated).await?;
+        let startup = ctx.status.startup();
+        let KeyspaceResponse::Status(machine) = ctx.read(Query::Status, true).await? else {
+            return Err(unexpected_response(&KeyspaceResponse::Done));
+        };
+        let status = ctx.status.status();
         let mut errors = Vec::new();
         if status.leader.is_none() {
             errors.push(KnownError::NoLeader.text().to_owned());
         }
-        errors.extend(startup.not_ready().map(str::to_owned));
-        errors.extend(port.board.overdue_promotion().filter(|_| status.role == Role::Leader));
+        errors.extend(startup.not_ready_reason().map(str::to_owned));
+        errors.extend(ctx.status.overdue_promotion().filter(|_| status.role == Role::Leader));
         errors.extend(machine.alarms.iter().map(|alarm| format!("memberID:{} alarm:{} ", alarm.member, name(alarm.alarm))));
         Ok(Response::new(pb::StatusResponse {
-            header: Some(port.header().at(machine.revision)),
+            header: Some(ctx.header().at(machine.revision)),
             version: SERVER.to_owned(),
             db_size: signed(machine.db_size).max(PAGE_BYTES),
             leader: status.leader.map_or(0, |leader| leader.0),
@@ -59,31 +61,32 @@ impl Maintenance for MaintenanceService {
     }
 
     async fn alarm(&self, request: Request<pb::AlarmRequest>) -> Result<Response<pb::AlarmResponse>, Status> {
-        let port = &ContextWithCredentials::of(&self.0, &request);
-        port.admit(request.metadata(), VoterRequirement::Voter)?;
+        let ctx = &CallerContext::for_request(&self.0, &request);
+        ctx.admit(request.metadata(), VoterRequirement::Voter)?;
         let request = alarm_request(request.get_ref())?;
-        port.require(if request.action == AlarmAction::Get { PermissionQuery::LoggedIn } else { PermissionQuery::Root }).await?;
-        let Answer::Alarm(alarms) = port.ask(Operation::Write(Command::Alarm(request))).await? else {
-            return Err(mixed_up(&Answer::Done));
+        ctx.require(if request.action == AlarmAction::Get { PermissionQuery::Authenticated } else { PermissionQuery::Root })
+            .await?;
+        let KeyspaceResponse::Alarm(alarms) = ctx.submit(Operation::Write(Command::Alarm(request))).await? else {
+            return Err(unexpected_response(&KeyspaceResponse::Done));
         };
         let alarms =
             alarms.into_iter().map(|Alarm { alarm, member }| pb::AlarmMember { member_id: member, alarm: kind(alarm).into() });
-        let header = Some(port.header().at(port.board.revision()));
+        let header = Some(ctx.header().at(ctx.status.revision()));
         Ok(Response::new(pb::AlarmResponse { header, alarms: alarms.collect() }))
     }
 
     async fn hash_kv(&self, request: Request<pb::HashKvRequest>) -> Result<Response<pb::HashKvResponse>, Status> {
-        let port = &ContextWithCredentials::of(&self.0, &request);
-        port.admit(request.metadata(), VoterRequirement::Voter)?;
-        port.require(PermissionQuery::Root).await?;
+        let ctx = &CallerContext::for_request(&self.0, &request);
+        ctx.admit(request.metadata(), VoterRequirement::Voter)?;
+        ctx.require(PermissionQuery::Root).await?;
         let revision = request.get_ref().revision;
-        let Answer::HashKv(answer) = port.ask(Operation::Checksum(ChecksumScope::History(revision))).await? else {
-            return Err(mixed_up(&Answer::Done));
+        let KeyspaceResponse::HashKv(response) = ctx.submit(Operation::Checksum(ChecksumScope::History(revision))).await? else {
+            return Err(unexpected_response(&KeyspaceResponse::Done));
         };
         Ok(Response::new(pb::HashKvResponse {
-            header: Some(port.header().at(answer.revision)),
-            hash: answer.hash,
-            compact_revision: answer.compact_revision,
+            header: Some(ctx.header().at(response.revision)),
+            hash: response.hash,
+            compact_revision: response.compact_revision,
             ..pb::HashKvResponse::default()
         }))
     }
@@ -91,71 +94,71 @@ impl Maintenance for MaintenanceService {
     /// Only waits for pending compaction, since freed space is reused automatically. etcd's guide says to compact, defragment and
     /// disarm the alarm; the space must be free by then, or the alarm would be raised again.
     async fn defragment(&self, request: Request<pb::DefragmentRequest>) -> Result<Response<pb::DefragmentResponse>, Status> {
-        let port = &ContextWithCredentials::of(&self.0, &request);
-        port.admit(request.metadata(), VoterRequirement::Voter)?;
-        port.require(PermissionQuery::Root).await?;
-        port.handle.swept().await;
+        let ctx = &CallerContext::for_request(&self.0, &request);
+        ctx.admit(request.metadata(), VoterRequirement::Voter)?;
+        ctx.require(PermissionQuery::Root).await?;
+        ctx.handle.wait_for_sweep().await;
         Ok(Response::new(pb::DefragmentResponse::default()))
     }
 
     /// Hashes the equivalent of a Go member's entire database (see `etcd_wire::buckets`).
     async fn hash(&self, request: Request<pb::HashRequest>) -> Result<Response<pb::HashResponse>, Status> {
-        let port = &ContextWithCredentials::of(&self.0, &request);
-        port.admit(request.metadata(), VoterRequirement::Voter)?;
-        port.require(PermissionQuery::Root).await?;
-        let Answer::HashKv(answer) = port.ask(Operation::Checksum(ChecksumScope::Everything)).await? else {
-            return Err(mixed_up(&Answer::Done));
+        let ctx = &CallerContext::for_request(&self.0, &request);
+        ctx.admit(request.metadata(), VoterRequirement::Voter)?;
+        ctx.require(PermissionQuery::Root).await?;
+        let KeyspaceResponse::HashKv(response) = ctx.submit(Operation::Checksum(ChecksumScope::Backend)).await? else {
+            return Err(unexpected_response(&KeyspaceResponse::Done));
         };
-        Ok(Response::new(pb::HashResponse { header: Some(port.header().at(answer.revision)), hash: answer.hash }))
+        Ok(Response::new(pb::HashResponse { header: Some(ctx.header().at(response.revision)), hash: response.hash }))
     }
 
     async fn snapshot(&self, request: Request<pb::SnapshotRequest>) -> Result<Response<BoxStream<pb::SnapshotResponse>>, Status> {
-        let port = &ContextWithCredentials::of(&self.0, &request);
-        port.admit_answers(request.metadata(), VoterRequirement::Anyone)?;
-        port.require(PermissionQuery::Root).await?;
+        let ctx = &CallerContext::for_request(&self.0, &request);
+        ctx.admit_finite_stream(request.metadata(), VoterRequirement::AnyMember)?;
+        ctx.require(PermissionQuery::Root).await?;
         // Include all acknowledged writes. Without a quorum, fall back to local state, which is what etcd always uses.
-        if port.board.status().leader.is_some()
-            && let Err(why) = port.confirm(0).await
+        if ctx.status.status().leader.is_some()
+            && let Err(error) = ctx.wait_read_index(0).await
         {
-            warn!("read index failed; the client's snapshot may be stale: {}", why.message());
+            warn!("read index failed; the client's snapshot may be stale: {}", error.message());
         }
-        port.handle.settle().await;
-        let snapshot = port.snapshotting.export().await.map_err(|why| unsaved(&why))?;
+        ctx.handle.flush().await;
+        let snapshot = ctx.snapshotting.export().await.map_err(|error| export_error_status(&error))?;
         info!("sending a snapshot of {} bytes to a client", snapshot.remaining_bytes());
-        Ok(Response::new(Box::pin(pieces(snapshot))))
+        Ok(Response::new(Box::pin(snapshot_chunks(snapshot))))
     }
 
     async fn move_leader(&self, request: Request<pb::MoveLeaderRequest>) -> Result<Response<pb::MoveLeaderResponse>, Status> {
-        let port = &ContextWithCredentials::of(&self.0, &request);
-        port.admit(request.metadata(), VoterRequirement::Voter)?;
-        port.require(PermissionQuery::Root).await?;
+        let ctx = &CallerContext::for_request(&self.0, &request);
+        ctx.admit(request.metadata(), VoterRequirement::Voter)?;
+        ctx.require(PermissionQuery::Root).await?;
         let target = NodeId(request.get_ref().target_id);
-        if port.board.status().role != Role::Leader {
-            return Err(known(KnownError::NotLeader));
+        if ctx.status.status().role != Role::Leader {
+            return Err(known_error(KnownError::NotLeader));
         }
-        port.handle.transfer(Some(target)).await.map_err(|why| no_answer(why, false))?;
+        ctx.handle.transfer(Some(target)).await.map_err(|error| replica_error_status(error, false))?;
         Ok(Response::new(pb::MoveLeaderResponse::default()))
     }
 }
 
 /// Streams the snapshot in chunks, followed by its checksum (etcd: maintenanceServer.Snapshot).
-fn pieces(snapshot: BoltSnapshotReader) -> impl Stream<Item = Result<pb::SnapshotResponse, Status>> {
-    stream::try_unfold(Some(snapshot), |left| async move {
-        let Some(mut snapshot) = left else { return Ok(None) };
-        let piece = snapshot.next_piece(PIECE_BYTES).await.map_err(|why| unsaved(&why))?;
-        let (blob, left) = if piece.is_empty() {
-            (snapshot.checksum().await.map_err(|why| unsaved(&why))?, None)
+fn snapshot_chunks(snapshot: BoltSnapshotReader) -> impl Stream<Item = Result<pb::SnapshotResponse, Status>> {
+    stream::try_unfold(Some(snapshot), |reader| async move {
+        let Some(mut snapshot) = reader else { return Ok(None) };
+        let chunk = snapshot.next_chunk(CHUNK_BYTES).await.map_err(|error| export_error_status(&error))?;
+        let (blob, reader) = if chunk.is_empty() {
+            (snapshot.checksum().await.map_err(|error| export_error_status(&error))?, None)
         } else {
-            (piece, Some(snapshot))
+            (chunk, Some(snapshot))
         };
-        let remaining_bytes = left.as_ref().map_or(0, BoltSnapshotReader::remaining_bytes);
-        Ok(Some((pb::SnapshotResponse { remaining_bytes, blob, ..pb::SnapshotResponse::default() }, left)))
+        let remaining_bytes = reader.as_ref().map_or(0, BoltSnapshotReader::remaining_bytes);
+        Ok(Some((pb::SnapshotResponse { remaining_bytes, blob, ..pb::SnapshotResponse::default() }, reader)))
     })
 }
 
-fn unsaved(why: &ExportError) -> Status {
-    warn!("failed to export a snapshot for a client: {why}");
-    Status::internal(format!("quorate: cannot create snapshot: {why}"))
+fn export_error_status(error: &ExportError) -> Status {
+    warn!("failed to export a snapshot for a client: {error}");
+    Status::internal(format!("quorate: cannot create snapshot: {error}"))
 }
 
 fn alarm_request(request: &pb::AlarmRequest) -> Result<AlarmRequest, Status> {

@@ -92,7 +92,7 @@ impl MethodTable {
             Arc::new(Method {
                 path,
                 name,
-                descriptor: MethodDescriptor::named(&path[1..]),
+                descriptor: MethodDescriptor::by_path(&path[1..]),
                 message_bytes_max: if is_lease { LEASE_BYTES_MAX } else { message_bytes_max(max_request_bytes) },
                 metrics: Arc::new(MethodMetrics::new(metrics, name)),
             })
@@ -166,8 +166,12 @@ mod tests {
                 assert_eq!(grpc_index(spelling.as_bytes()), Some(index));
             }
             for gateway_path in gateway_paths {
-                let descriptor = MethodDescriptor::named(&path[1..]).expect(path);
-                assert_eq!((descriptor.takes_many, descriptor.answers_many), (kind == BIDI_STREAM, kind != UNARY), "{path}");
+                let descriptor = MethodDescriptor::by_path(&path[1..]).expect(path);
+                assert_eq!(
+                    (descriptor.is_client_streaming, descriptor.is_server_streaming),
+                    (kind == BIDI_STREAM, kind != UNARY),
+                    "{path}"
+                );
                 assert_eq!(
                     ["v3", "v3beta"].map(|version| gateway_index(&format!("/{version}/{gateway_path}"))),
                     [Some(index); 2]

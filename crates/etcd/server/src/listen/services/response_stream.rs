@@ -1,10 +1,10 @@
 //! The responses of a streaming call, encoded and counted for any transport.
 
 use super::call_metrics::{CallMetricsGuard, MethodMetrics};
-use crate::budget::BudgetShare;
+use crate::budget::BudgetReservation;
+use crate::listen::limits::response_too_large;
 use crate::listen::limits::responses::ClientBudgets;
 use crate::listen::limits::streams::StreamReservation;
-use crate::listen::limits::too_long;
 use bytes::Bytes;
 use etcd_wire::grpc::{OutgoingMessage, PREFIX_BYTES};
 use futures_util::StreamExt;
@@ -18,7 +18,7 @@ use tonic::{Code, Status};
 const BATCH_BYTES: usize = 32 << 10;
 
 /// The reservations for a stream and, unless its requests are streamed too, for its request.
-pub(super) type Reservations = (StreamReservation, Option<BudgetShare>);
+pub(super) type Reservations = (StreamReservation, Option<BudgetReservation>);
 
 /// An open streaming call. Dropping it cancels the call.
 pub(crate) struct ResponseStream {
@@ -67,5 +67,5 @@ impl ResponseStream {
 }
 
 fn encode(message: OutgoingMessage) -> Result<Vec<u8>, Status> {
-    Some(message.framed()).filter(|bytes| u32::try_from(bytes.len()).is_ok()).ok_or_else(too_long)
+    Some(message.framed()).filter(|bytes| u32::try_from(bytes.len()).is_ok()).ok_or_else(response_too_large)
 }

@@ -5,10 +5,10 @@
 //! read either, and the stream stalls.
 
 use super::campaign::watch_for;
-use super::leaderless::led;
+use super::leaderless::require_leader;
 use super::methods::message_bytes_max;
-use crate::listen::caller::ContextWithCredentials;
-use crate::listen::context::{ClientServiceContext, known};
+use crate::listen::caller::CallerContext;
+use crate::listen::context::{ClientServiceContext, known_error};
 use crate::listen::limits::streams::{StreamBudget, StreamReservation, WATCHER_BYTES};
 use crate::shared::watch::{MessageToWatchStream, WatchCommand, WatchHandle};
 use etcd_member::WatchStreamRequest;
@@ -18,7 +18,7 @@ use etcd_wire::pb::etcdserverpb as pb;
 use etcd_wire::pb::etcdserverpb::watch_request::RequestUnion;
 use etcd_wire::pb::etcdserverpb::watch_server::Watch;
 use etcd_wire::watch::{fragments, watch_request, watch_response};
-use keyspace::{StreamId, WatchPayload, WatchRefusal, WatchResponse, WatchServerSettings};
+use keyspace::{StreamId, WatchPayload, WatchRejection, WatchResponse, WatchServerSettings};
 use std::collections::{BTreeMap, VecDeque};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -29,7 +29,7 @@ use tonic::codegen::tokio_stream::Stream;
 use tonic::{Code, Request, Response, Status};
 
 /// Maximum in-flight requests per stream (etcd's ctrlStreamBufLen).
-const UNANSWERED_MAX: usize = 16;
+const IN_FLIGHT_REQUESTS_MAX: usize = 16;
 
 /// The Watch service.
 #[derive(Clone)]
@@ -40,26 +40,26 @@ impl Watch for WatchService {
         &self,
         request: Request<Streaming<pb::WatchRequest>>,
     ) -> Result<Response<BoxStream<pb::WatchResponse>>, Status> {
-        let port = ContextWithCredentials::of(&self.0, &request);
-        let needs_leader = port.admit_stream(request.metadata())?;
+        let ctx = CallerContext::for_request(&self.0, &request);
+        let needs_leader = ctx.admit_stream(request.metadata())?;
         // Catch up if needed: the token may have been issued by a member that is further ahead. If it is still unknown, each
         // watch request fails.
-        let _ = port.identify().await;
-        let reservation = StreamBudget::of(request.extensions()).reserve(0)?;
-        let (id, hears) = port.open_watch()?;
-        let watching = WatchStream {
+        let _ = ctx.identify().await;
+        let reservation = StreamBudget::from_extensions(request.extensions()).reserve(0)?;
+        let (id, responses) = ctx.open_watch()?;
+        let watch_stream = WatchStream {
             id,
-            wants: Some(request.into_inner()),
-            hears,
+            requests: Some(request.into_inner()),
+            responses,
             memory: WatcherMemory { reservation, pending: VecDeque::new(), watchers: BTreeMap::new() },
             fragments: None,
-            untold: 0,
-            told_every: WatchServerSettings::default().room_min / 4,
+            unreported_weight: 0,
+            report_threshold: WatchServerSettings::default().buffer_bytes_min / 4,
             ended: false,
-            handle: port.watches.clone(),
-            port,
+            handle: ctx.watches.clone(),
+            ctx,
         };
-        Ok(Response::new(if needs_leader { led(&self.0, watching) } else { Box::pin(watching) }))
+        Ok(Response::new(if needs_leader { require_leader(&self.0, watch_stream) } else { Box::pin(watch_stream) }))
     }
 }
 
@@ -67,18 +67,18 @@ impl Watch for WatchService {
 struct WatchStream {
     id: StreamId,
     /// Incoming requests. `None` once the client has half-closed the stream.
-    wants: Option<Streaming<pb::WatchRequest>>,
-    hears: mpsc::UnboundedReceiver<MessageToWatchStream>,
+    requests: Option<Streaming<pb::WatchRequest>>,
+    responses: mpsc::UnboundedReceiver<MessageToWatchStream>,
     memory: WatcherMemory,
     /// The remaining fragments of a split response.
     fragments: Option<Box<dyn Iterator<Item = pb::WatchResponse> + Send>>,
     /// Weight of the responses sent since the last report to the watch server. Reports are batched.
-    untold: usize,
-    told_every: usize,
+    unreported_weight: usize,
+    report_threshold: usize,
     /// Whether the final status has been returned.
     ended: bool,
     handle: WatchHandle,
-    port: ContextWithCredentials,
+    ctx: CallerContext,
 }
 
 /// Charges a stream's watchers to the stream budget, from their create request until they end.
@@ -94,18 +94,18 @@ impl WatcherMemory {
     /// Returns the request to forward, or a rejection if its watcher would exceed the budget.
     fn admit(&mut self, request: WatchStreamRequest) -> WatchStreamRequest {
         let bytes = match &request {
-            WatchStreamRequest::CreateFor { request, .. } => WATCHER_BYTES + request.key.len() + request.range_end.len(),
+            WatchStreamRequest::CreateAsUser { request, .. } => WATCHER_BYTES + request.key.len() + request.range_end.len(),
             _ => 0,
         };
         let fits = self.reservation.resize(self.reservation.bytes() + bytes);
         self.pending.push_back(if fits { bytes } else { 0 });
-        if fits { request } else { WatchStreamRequest::Refuse(WatchRefusal::TooManyKeys) }
+        if fits { request } else { WatchStreamRequest::Reject(WatchRejection::TooManyKeys) }
     }
 
     /// Records the outcome of the oldest request in flight.
-    fn settle(&mut self, response: Option<&WatchResponse>) {
+    fn complete(&mut self, response: Option<&WatchResponse>) {
         let bytes = self.pending.pop_front().expect("each reply has a request");
-        if let Some(WatchResponse { watch_id, what: WatchPayload::Created, .. }) = response {
+        if let Some(WatchResponse { watch_id, payload: WatchPayload::Created, .. }) = response {
             self.watchers.insert(*watch_id, bytes);
         } else {
             self.reservation.resize(self.reservation.bytes() - bytes);
@@ -113,7 +113,7 @@ impl WatcherMemory {
     }
 
     fn release_if_ended(&mut self, response: &WatchResponse) {
-        if matches!(response.what, WatchPayload::Canceled | WatchPayload::Compacted { .. })
+        if matches!(response.payload, WatchPayload::Canceled | WatchPayload::Compacted { .. })
             && let Some(bytes) = self.watchers.remove(&response.watch_id)
         {
             self.reservation.resize(self.reservation.bytes() - bytes);
@@ -123,19 +123,19 @@ impl WatcherMemory {
 
 impl WatchStream {
     /// Forwards client requests, up to the in-flight limit.
-    fn listen(&mut self, cx: &mut Context<'_>) -> Result<(), Status> {
-        while self.memory.pending.len() < UNANSWERED_MAX
-            && let Some(wants) = &mut self.wants
+    fn forward_requests(&mut self, cx: &mut Context<'_>) -> Result<(), Status> {
+        while self.memory.pending.len() < IN_FLIGHT_REQUESTS_MAX
+            && let Some(requests) = &mut self.requests
         {
-            match Pin::new(wants).poll_next(cx) {
+            match Pin::new(requests).poll_next(cx) {
                 Poll::Pending => return Ok(()),
                 // Existing watchers stay active after a half-close.
-                Poll::Ready(None) => self.wants = None,
-                Poll::Ready(Some(Err(status))) => return Err(broken(status)),
+                Poll::Ready(None) => self.requests = None,
+                Poll::Ready(Some(Err(status))) => return Err(request_error_status(status)),
                 Poll::Ready(Some(Ok(request))) => {
-                    let Some(wanted) = self.wanted(request) else { continue };
-                    let wanted = self.memory.admit(wanted);
-                    self.handle.tell(WatchCommand::Request(self.id, wanted));
+                    let Some(request) = self.convert_request(request) else { continue };
+                    let request = self.memory.admit(request);
+                    self.handle.send(WatchCommand::Request(self.id, request));
                 }
             }
         }
@@ -143,11 +143,11 @@ impl WatchStream {
     }
 
     /// Converts a client request. Returns `None` for an unknown request type, which does not end the stream.
-    fn wanted(&self, request: pb::WatchRequest) -> Option<WatchStreamRequest> {
+    fn convert_request(&self, request: pb::WatchRequest) -> Option<WatchStreamRequest> {
         Some(match request.request_union? {
-            RequestUnion::CreateRequest(create) => match self.port.look() {
+            RequestUnion::CreateRequest(create) => match self.ctx.identify_locally() {
                 Ok(caller) => watch_for(caller, watch_request(create)),
-                Err(_) => WatchStreamRequest::Refuse(WatchRefusal::InvalidToken),
+                Err(_) => WatchStreamRequest::Reject(WatchRejection::InvalidToken),
             },
             RequestUnion::CancelRequest(cancel) => WatchStreamRequest::Cancel(cancel.watch_id),
             RequestUnion::ProgressRequest(_) => WatchStreamRequest::Progress,
@@ -157,17 +157,18 @@ impl WatchStream {
     /// Converts a response to a message. If it is fragmented, returns the first fragment and queues the rest.
     fn message(&mut self, response: WatchResponse) -> pb::WatchResponse {
         self.memory.release_if_ended(&response);
-        self.untold += response.weight();
-        if self.untold >= self.told_every {
-            self.handle.tell(WatchCommand::Request(self.id, WatchStreamRequest::Took(std::mem::take(&mut self.untold))));
+        self.unreported_weight += response.weight();
+        if self.unreported_weight >= self.report_threshold {
+            self.handle
+                .send(WatchCommand::Request(self.id, WatchStreamRequest::Consumed(std::mem::take(&mut self.unreported_weight))));
         }
-        let message = watch_response(self.port.header(), &response);
-        let WatchPayload::Events { events, fragment, .. } = &response.what else { return message };
-        self.port.metrics.watches.sent(events.len());
+        let message = watch_response(self.ctx.header(), &response);
+        let WatchPayload::Events { events, fragment, .. } = &response.payload else { return message };
+        self.ctx.metrics.watches.sent(events.len());
         if !fragment {
             return message;
         }
-        let mut fragments = fragments(message, message_bytes_max(self.port.config.max_request_bytes));
+        let mut fragments = fragments(message, message_bytes_max(self.ctx.config.max_request_bytes));
         let first = fragments.next().expect("a response has at least one fragment");
         self.fragments = Some(Box::new(fragments));
         first
@@ -192,20 +193,22 @@ impl Stream for WatchStream {
         }
         this.fragments = None;
         loop {
-            if let Err(status) = this.listen(cx) {
+            if let Err(status) = this.forward_requests(cx) {
                 return this.end(status);
             }
-            match this.hears.poll_recv(cx) {
+            match this.responses.poll_recv(cx) {
                 Poll::Pending => return Poll::Pending,
-                Poll::Ready(Some(MessageToWatchStream::News(response))) => return Poll::Ready(Some(Ok(this.message(response)))),
-                Poll::Ready(Some(MessageToWatchStream::Answer(answer))) => {
-                    this.memory.settle(answer.as_ref());
-                    if let Some(response) = answer {
+                Poll::Ready(Some(MessageToWatchStream::Notification(response))) => {
+                    return Poll::Ready(Some(Ok(this.message(response))));
+                }
+                Poll::Ready(Some(MessageToWatchStream::Response(reply))) => {
+                    this.memory.complete(reply.as_ref());
+                    if let Some(response) = reply {
                         return Poll::Ready(Some(Ok(this.message(response))));
                     }
                 }
-                Poll::Ready(Some(MessageToWatchStream::End(why))) => return this.end(known(why)),
-                Poll::Ready(None) => return this.end(known(KnownError::Stopped)),
+                Poll::Ready(Some(MessageToWatchStream::End(error))) => return this.end(known_error(error)),
+                Poll::Ready(None) => return this.end(known_error(KnownError::Stopped)),
             }
         }
     }
@@ -213,20 +216,22 @@ impl Stream for WatchStream {
 
 impl Drop for WatchStream {
     fn drop(&mut self) {
-        self.handle.tell(WatchCommand::Request(self.id, WatchStreamRequest::Close));
-        self.hears.close();
-        while let Ok(said) = self.hears.try_recv() {
-            if let MessageToWatchStream::News(WatchResponse { what: WatchPayload::Events { events, .. }, .. }) = said {
-                self.port.metrics.watches.sent(events.len());
+        self.handle.send(WatchCommand::Request(self.id, WatchStreamRequest::Close));
+        self.responses.close();
+        while let Ok(message) = self.responses.try_recv() {
+            if let MessageToWatchStream::Notification(WatchResponse { payload: WatchPayload::Events { events, .. }, .. }) =
+                message
+            {
+                self.ctx.metrics.watches.sent(events.len());
             }
         }
     }
 }
 
 /// Maps an error on the request stream to the call's final status.
-fn broken(status: Status) -> Status {
+fn request_error_status(status: Status) -> Status {
     match status.code() {
-        Code::Cancelled => known(KnownError::WatchCanceled),
+        Code::Cancelled => known_error(KnownError::WatchCanceled),
         _ => status,
     }
 }

@@ -26,8 +26,8 @@ pub(super) fn allowed_origin<B>(request: &Request<B>, config: &Config) -> Option
     origin.to_str().is_ok_and(|origin| allows(&config.cors, origin)).then(|| origin.clone())
 }
 
-pub(super) fn allow(origin: HeaderValue, answer: &mut Response<Body>) {
-    let headers = answer.headers_mut();
+pub(super) fn add_cors_headers(origin: HeaderValue, response: &mut Response<Body>) {
+    let headers = response.headers_mut();
     headers.insert(ACCESS_CONTROL_ALLOW_METHODS, HeaderValue::from_static("POST, GET, OPTIONS, PUT, DELETE"));
     headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin);
     headers.insert(ACCESS_CONTROL_ALLOW_HEADERS, HeaderValue::from_static("accept, content-type, authorization"));
@@ -39,21 +39,21 @@ pub(super) fn is_preflight<B>(request: &Request<B>) -> bool {
 }
 
 /// Returns an error response if the request's host is not on the allowlist.
-pub(super) fn refuse<B>(request: &Request<B>, config: &Config) -> Option<Response<Body>> {
+pub(super) fn reject_unknown_host<B>(request: &Request<B>, config: &Config) -> Option<Response<Body>> {
     // A request may name several hosts: in an absolute target, and in repeated headers. All must be allowed.
     let headers = request.headers().get_all(HOST).iter().map(|host| host.to_str().unwrap_or_default());
     let mut hosts = request.uri().authority().map(|authority| authority.as_str()).into_iter().chain(headers).map(host_name);
     let first = hosts.next().unwrap_or_default();
     let host = std::iter::once(first).chain(hosts).find(|host| !allows(&config.host_whitelist, host))?;
     let host = format!("{host:.255}");
-    let words = format!(
+    let message = format!(
         "quorate: host {host:?} is not allowed. To allow it, start the member with --host-whitelist={host}; with TLS every \
          host is allowed\n"
     );
-    let mut answer = Response::new(Body::new(Full::new(Bytes::from(words)).map_err(|never: Infallible| match never {})));
-    *answer.status_mut() = StatusCode::MISDIRECTED_REQUEST;
-    answer.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/plain; charset=utf-8"));
-    Some(answer)
+    let mut response = Response::new(Body::new(Full::new(Bytes::from(message)).map_err(|never: Infallible| match never {})));
+    *response.status_mut() = StatusCode::MISDIRECTED_REQUEST;
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/plain; charset=utf-8"));
+    Some(response)
 }
 
 fn host_name(authority: &str) -> &str {
@@ -81,19 +81,19 @@ mod tests {
     }
 
     #[test]
-    fn only_known_hosts_are_answered() {
+    fn rejects_hosts_not_on_allowlist() {
         let config = config(&[], &["example.com", "127.0.0.1", "::1"]);
         for known in ["example.com", "example.com:2379", "127.0.0.1:2379", "[::1]:2379"] {
-            assert!(refuse(&request(known, ""), &config).is_none(), "{known}");
+            assert!(reject_unknown_host(&request(known, ""), &config).is_none(), "{known}");
         }
-        for stranger in ["evil.example:2379", "", "example.com.evil"] {
-            let refused = refuse(&request(stranger, ""), &config).unwrap();
-            assert_eq!(refused.status(), StatusCode::MISDIRECTED_REQUEST);
+        for unknown in ["evil.example:2379", "", "example.com.evil"] {
+            let rejection = reject_unknown_host(&request(unknown, ""), &config).unwrap();
+            assert_eq!(rejection.status(), StatusCode::MISDIRECTED_REQUEST);
         }
     }
 
     #[test]
-    fn pages_of_known_origins_may_read() {
+    fn cors_allows_only_listed_origins() {
         let allowed = |cors: &[&str], origin| allowed_origin(&request("a", origin), &config(cors, &[]));
         assert_eq!(allowed(&["*"], "http://a").unwrap(), "*");
         assert_eq!(allowed(&["http://a", "http://b"], "http://b").unwrap(), "http://b");

@@ -34,64 +34,64 @@ use tracing::debug;
 const STREAM_WINDOW: u32 = 256 << 10;
 const CONNECTION_WINDOW: u32 = 64 << 20;
 /// Maximum size of a request's headers, as in Go's gRPC.
-const HEADERS_BYTES: u32 = 16 << 20;
+const HEADER_BYTES_MAX: u32 = 16 << 20;
 /// Maximum size of an HTTP/1.1 request head, as in Go's net/http.
 const HTTP1_HEAD_BYTES: usize = (1 << 20) + 4096;
 /// Timeout for the first bytes, which identify the HTTP version. The client holds a connection slot meanwhile.
-const FIRST_WORD_PATIENCE: Duration = Duration::from_secs(10);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Timeout for reading an HTTP/1.1 request head.
-const HEAD_PATIENCE: Duration = Duration::from_secs(30);
+const HEADER_READ_TIMEOUT: Duration = Duration::from_secs(30);
 /// Timeouts for a client over the connection limit: to send its request, and to receive the response.
-const OVER_LIMIT_PATIENCE: Duration = Duration::from_millis(250);
-const LEAVING: Duration = Duration::from_secs(10);
+const OVER_LIMIT_TIMEOUT: Duration = Duration::from_millis(250);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Serves client connections.
 #[derive(Clone)]
 pub(crate) struct ConnectionServer {
-    pub(crate) entrance: PortAcceptor,
+    pub(crate) acceptor: PortAcceptor,
     pub(crate) config: Arc<Config>,
     /// Set once the member has started.
     pub(crate) services: Arc<OnceLock<Services>>,
     pub(crate) closing: signal::Receiver<bool>,
     pub(crate) connected: mpsc::Sender<Infallible>,
-    pub(crate) places: Arc<ConnectionSlots>,
+    pub(crate) slots: Arc<ConnectionSlots>,
     pub(crate) request_budget: RequestBudget,
     pub(crate) stream_budget: StreamBudget,
 }
 
 pub(crate) async fn serve(
     caller: (TcpStream, SocketAddr),
-    place: ConnectionSlot,
-    (offer, speech): (ClientPortApis, Schemes),
-    reception: ConnectionServer,
+    slot: ConnectionSlot,
+    (apis, schemes): (ClientPortApis, Schemes),
+    server: ConnectionServer,
 ) {
-    let ConnectionServer { entrance, config, services, mut closing, connected, request_budget, stream_budget, .. } = reception;
-    let patience = if place.is_over_limit { OVER_LIMIT_PATIENCE } else { FIRST_WORD_PATIENCE };
+    let ConnectionServer { acceptor, config, services, mut closing, connected, request_budget, stream_budget, .. } = server;
+    let handshake_timeout = if slot.is_over_limit { OVER_LIMIT_TIMEOUT } else { HANDSHAKE_TIMEOUT };
     // Boxed, like the HTTP/1.1 future below, so that an open gRPC connection retains the memory of neither.
-    let entering = Box::pin(async {
-        let (mut stream, user) = entrance.enter(caller, speech, patience, |socket| socket).await?;
-        let first = timeout(patience, first_bytes(&mut stream)).await.ok()?.ok()?;
+    let handshake = Box::pin(async {
+        let (mut stream, user) = acceptor.accept(caller, schemes, handshake_timeout, |socket| socket).await?;
+        let first = timeout(handshake_timeout, first_bytes(&mut stream)).await.ok()?.ok()?;
         Some((stream, user, first))
     });
-    let entered = tokio::select! {
-        entered = entering => entered,
+    let accepted = tokio::select! {
+        accepted = handshake => accepted,
         () = closed(&mut closing) => None,
     };
-    let Some((stream, user, first)) = entered else { return };
+    let Some((stream, user, first)) = accepted else { return };
     // The certificate name identifies a user only if client certificates are required (etcd: AuthInfoFromTLS).
     let user = user.filter(|_| config.client_tls.require_client_certificate);
     let guards =
-        Guards { offer, is_secure: stream.is_secure(), has_certificate_user: user.is_some(), is_over_limit: place.is_over_limit };
+        Guards { apis, is_secure: stream.is_secure(), has_certificate_user: user.is_some(), is_over_limit: slot.is_over_limit };
     let router = Arc::new(PerConnectionRouter::new(services, guards, user, stream_budget.for_new_connection()));
-    let ended = if first == PREFACE {
+    let result = if first == PREFACE {
         serve_http2(stream, &config, request_budget.connection(), &router, &mut closing).await
     } else {
         Box::pin(serve_http1(first, stream, request_budget.connection(), &router, &mut closing)).await
     };
-    if let Err(error) = ended {
+    if let Err(error) = result {
         debug!(%error, "client connection closed with an error");
     }
-    drop((connected, place));
+    drop((connected, slot));
 }
 
 /// Reads until the HTTP/2 preface is complete or the input diverges from it.
@@ -100,7 +100,7 @@ async fn first_bytes(stream: &mut Stream) -> io::Result<Vec<u8>> {
     while count < PREFACE.len() && PREFACE.starts_with(&first[..count]) {
         match stream.read(&mut first[count..]).await? {
             0 => break,
-            more => count += more,
+            read => count += read,
         }
     }
     first.truncate(count);
@@ -119,7 +119,7 @@ async fn serve_http2(
         stream_window: STREAM_WINDOW,
         connection_window: CONNECTION_WINDOW,
         streams_max: config.max_concurrent_streams,
-        head_bytes_max: HEADERS_BYTES,
+        head_bytes_max: HEADER_BYTES_MAX,
         // As in etcd, setting either value to 0 disables pings.
         pings: (!pings.interval.is_zero() && !pings.timeout.is_zero()).then_some(pings),
     };
@@ -127,11 +127,11 @@ async fn serve_http2(
     let service = Box::new(move |head, body, responder| routing.call(head, body, responder));
     let mut connection = pin!(http2::Connection::new(Box::new(stream), settings, service));
     connection.limit_memory(reservation);
-    if let Some(board) = router.starting() {
+    if let Some(status) = router.starting() {
         // As with Go etcd, gRPC clients use their other endpoints meanwhile, or wait.
-        connection.delay_handshake(Box::pin(async move { board.serving().await }));
+        connection.delay_handshake(Box::pin(async move { status.serving().await }));
     }
-    to_its_end(connection, |connection| connection.get_mut().shut_down(), router, closing).await
+    drive_connection(connection, |connection| connection.get_mut().shut_down(), router, closing).await
 }
 
 async fn serve_http1(
@@ -152,48 +152,48 @@ async fn serve_http1(
             buffered.clear();
             frame
         };
-        let answer = router.clone().answer(boxed(request).map(|body| Body::new(body.map_frame(delivered))));
-        async { Ok::<_, Infallible>(answer.await) }
+        let response = router.clone().route_http(boxed(request).map(|body| Body::new(body.map_frame(delivered))));
+        async { Ok::<_, Infallible>(response.await) }
     });
     let mut http = http1::Builder::new();
     http.timer(TokioTimer::new())
-        .header_read_timeout(HEAD_PATIENCE)
+        .header_read_timeout(HEADER_READ_TIMEOUT)
         .max_buf_size(HTTP1_HEAD_BYTES)
         .max_headers(http2::FIELDS_MAX);
     let connection = pin!(http.serve_connection(TokioIo::new(stream), service).with_upgrades());
-    to_its_end(connection, |connection| connection.graceful_shutdown(), router, closing).await.map_err(io::Error::other)?;
+    drive_connection(connection, |connection| connection.graceful_shutdown(), router, closing).await.map_err(io::Error::other)?;
 
     let Some((call, services)) = router.take_upgrade() else { return Ok(()) };
-    let once = call.answers_once(services);
+    let is_unary = call.is_unary(services);
     let mut call = pin!(call.run(services, &buffered));
     tokio::select! {
         () = &mut call => {}
         // Let a unary call finish, so that the client learns the outcome of its write.
-        () = closed(closing) => if once {
-            let _ = timeout(LEAVING, call).await;
+        () = closed(closing) => if is_unary {
+            let _ = timeout(DRAIN_TIMEOUT, call).await;
         }
     }
     Ok(())
 }
 
 /// Drives a connection. Shuts it down gracefully if the member stops or the connection is over the limit.
-async fn to_its_end<E, C: Future<Output = Result<(), E>>>(
+async fn drive_connection<E, C: Future<Output = Result<(), E>>>(
     mut connection: Pin<&mut C>,
     shut_down: fn(Pin<&mut C>),
     router: &PerConnectionRouter,
     closing: &mut signal::Receiver<bool>,
 ) -> Result<(), E> {
-    let patience = tokio::select! {
+    let drain_timeout = tokio::select! {
         biased;
-        ended = &mut connection => return ended,
+        result = &mut connection => return result,
         () = closed(closing) => Duration::MAX,
         // Serve one request, then close the connection.
-        asked = async { timeout(OVER_LIMIT_PATIENCE, router.asked.notified()).await }, if router.guards.is_over_limit => {
-            if asked.is_ok() { LEAVING } else { OVER_LIMIT_PATIENCE }
+        first_request = async { timeout(OVER_LIMIT_TIMEOUT, router.request_received.notified()).await }, if router.guards.is_over_limit => {
+            if first_request.is_ok() { DRAIN_TIMEOUT } else { OVER_LIMIT_TIMEOUT }
         }
     };
     shut_down(connection.as_mut());
-    timeout(patience, connection).await.unwrap_or(Ok(()))
+    timeout(drain_timeout, connection).await.unwrap_or(Ok(()))
 }
 
 /// Waits until the client ports are closed.

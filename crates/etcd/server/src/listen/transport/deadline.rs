@@ -20,7 +20,7 @@ pub(super) struct Deadline(Option<Instant>);
 impl Deadline {
     pub(super) const NONE: Deadline = Deadline(None);
 
-    pub(super) fn of_grpc(timeout: &HeaderValue) -> Result<Deadline, Status> {
+    pub(super) fn from_grpc(timeout: &HeaderValue) -> Result<Deadline, Status> {
         match parse(timeout).filter(|_| timeout.len() <= TIMEOUT_BYTES_MAX) {
             None => Err(Status::internal("malformed grpc-timeout: expected up to 8 digits and one of H, M, S, m, u, n")),
             Some(Duration::ZERO) => Err(exceeded()),
@@ -29,7 +29,7 @@ impl Deadline {
     }
 
     /// As in grpc-gateway, an empty or zero timeout means none.
-    pub(super) fn of_gateway(headers: &HeaderMap) -> Result<Deadline, Status> {
+    pub(super) fn from_gateway(headers: &HeaderMap) -> Result<Deadline, Status> {
         match headers.get(TIMEOUT).filter(|timeout| !timeout.is_empty()).map(parse) {
             Some(None) => Err(Status::invalid_argument("invalid grpc-timeout: expected digits and one of H, M, S, m, u, n")),
             None | Some(Some(Duration::ZERO)) => Ok(Deadline::NONE),
@@ -54,7 +54,7 @@ pub(super) fn enforce(deadline: Result<Deadline, Status>, mut call: CallFuture, 
             Ok(Deadline(None)) => return call.await,
             Ok(Deadline(Some(deadline))) => match timeout_at(deadline, &mut call).await {
                 Ok(()) => return,
-                Err(_) if stream.has_begun() && timeout_at(deadline + RESPONSE_GRACE, &mut call).await.is_ok() => return,
+                Err(_) if stream.has_sent_headers() && timeout_at(deadline + RESPONSE_GRACE, &mut call).await.is_ok() => return,
                 Err(_) => exceeded(),
             },
             Err(status) => status,

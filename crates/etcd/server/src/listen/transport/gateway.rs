@@ -18,7 +18,7 @@ use crate::listen::reads::reply::Reply;
 use crate::listen::reads::streamed::Format;
 use crate::listen::services::call_metrics::CallMetricsGuard;
 use crate::listen::services::{Services, methods};
-use crate::shared::workers::make;
+use crate::shared::workers::offload_if;
 use bytes::Bytes;
 use etcd_wire::grpc::PREFIX_BYTES;
 use etcd_wire::transcode::{self, JsonForm, MessageType, MethodDescriptor};
@@ -34,12 +34,12 @@ use tonic::metadata::MetadataMap;
 use tonic::{Extensions, Status};
 
 /// Size above which JSON transcoding is offloaded to another thread.
-const MUCH_BYTES: usize = 64 << 10;
+const OFFLOAD_BYTES: usize = 64 << 10;
 /// Headers with this prefix are forwarded as gRPC metadata, with the prefix removed.
-const METADATA: &str = "grpc-metadata-";
+const METADATA_PREFIX: &str = "grpc-metadata-";
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
 
-pub(super) fn is_gateways(path: &str) -> bool {
+pub(super) fn is_gateway_path(path: &str) -> bool {
     ["/v3/", "/v3beta/"].iter().any(|prefix| path.starts_with(prefix))
 }
 
@@ -49,17 +49,19 @@ pub(super) fn reject(status: &Status) -> Response<Body> {
 }
 
 /// Handles a gateway request.
-pub(super) async fn answer(
+pub(super) async fn response(
     request: Request<Body>,
     services: &Services,
     streams: &StreamBudget,
     deadline: Deadline,
 ) -> Response<Body> {
-    let Some(method) = services.methods.by_gateway_path(request.uri().path()) else { return plain(StatusCode::NOT_FOUND) };
+    let Some(method) = services.methods.by_gateway_path(request.uri().path()) else {
+        return status_response(StatusCode::NOT_FOUND);
+    };
     if request.method() != Method::POST {
-        let mut answer = plain(StatusCode::METHOD_NOT_ALLOWED);
-        answer.headers_mut().insert(ALLOW, HeaderValue::from_static("POST"));
-        return answer;
+        let mut response = status_response(StatusCode::METHOD_NOT_ALLOWED);
+        response.headers_mut().insert(ALLOW, HeaderValue::from_static("POST"));
+        return response;
     }
     deadline.limit(Box::pin(call(request, method, services, streams, deadline))).await.unwrap_or_else(|status| failure(&status))
 }
@@ -77,16 +79,16 @@ async fn call(
     // Allow for field names and for base64's one-third overhead.
     let reader =
         JsonRequestReader::new(body, &services.request_budget, types.input, method.message_bytes_max.saturating_mul(3) / 2);
-    let ((first, share), rest) = if types.takes_many {
+    let ((first, reservation), rest) = if types.is_client_streaming {
         reader.stream(method.is_subscription()).await?
     } else {
-        (reader.only().await?, stream::empty().boxed())
+        (reader.single().await?, stream::empty().boxed())
     };
     let slot = services.gateway_calls.clone().acquire_owned().await.expect("semaphore is never closed");
     // The dispatcher takes its own reservations for messages and for streams.
-    drop(share);
+    drop(reservation);
     if method.is_unary() {
-        let mut call = CallMetricsGuard::begin(&*method.metrics, services.port.config.extensive_metrics);
+        let mut call = CallMetricsGuard::begin(&*method.metrics, services.ctx.config.extensive_metrics);
         let response = call_unary(services, method, request.map(|()| first.unwrap_or_default()), types.output).await;
         let (body, bytes) = response.inspect_err(|status| call.finish(status.code()))?;
         call.succeed(bytes);
@@ -97,7 +99,7 @@ async fn call(
     let mut responses = services.streaming(method, request, streams).await?;
     // An error before the first message sets the HTTP status.
     let first = responses.next().await?;
-    Ok(json(Body::new(lines(first, responses, slot, types.output, deadline, services.port.clone()))))
+    Ok(json(Body::new(lines(first, responses, slot, types.output, deadline, services.ctx.clone()))))
 }
 
 /// Returns the response's body, and the size of its gRPC message.
@@ -107,16 +109,16 @@ async fn call_unary(
     request: tonic::Request<Bytes>,
     output: &'static MessageType,
 ) -> Result<(Body, usize), Status> {
-    let ctx = &services.port;
+    let ctx = &services.ctx;
     match services.unary(ctx, method, request, false).await? {
-        Reply::Complete(message, share) => {
-            if share.is_some() {
+        Reply::Complete(message, reservation) => {
+            if reservation.is_some() {
                 // Encoding took a while, and the replica may be waiting for this thread.
                 tokio::task::yield_now().await;
             }
             let bytes = message.len();
             let text = to_json(output, Bytes::from(message).slice(PREFIX_BYTES..)).await?;
-            Ok((Body::new(Full::new(ctx.meter.text(text))), bytes))
+            Ok((Body::new(Full::new(ctx.budgets.text(text))), bytes))
         }
         Reply::Partial(partial) => {
             let response = Box::pin(partial.encode(ctx, Format::Json(output))).await?;
@@ -128,41 +130,41 @@ async fn call_unary(
 
 /// Converts the HTTP request's headers into the gRPC call's metadata.
 fn metadata(headers: &HeaderMap) -> HeaderMap {
-    let mut told = HeaderMap::new();
+    let mut forwarded = HeaderMap::new();
     for (name, value) in headers {
         let name = name.as_str();
-        let named = match name.strip_prefix(METADATA) {
+        let key = match name.strip_prefix(METADATA_PREFIX) {
             Some(rest) => HeaderName::try_from(rest).ok(),
             None if name == AUTHORIZATION.as_str() => HeaderName::try_from(name).ok(),
             None => None,
         };
-        if let Some(name) = named {
-            told.append(name, value.clone());
+        if let Some(name) = key {
+            forwarded.append(name, value.clone());
         }
     }
-    told
+    forwarded
 }
 
 fn json(body: Body) -> Response<Body> {
-    let mut answer = Response::new(body);
-    answer.headers_mut().insert(CONTENT_TYPE, JSON);
-    answer.headers_mut().insert("grpc-metadata-content-type", HeaderValue::from_static("application/grpc"));
-    answer
+    let mut response = Response::new(body);
+    response.headers_mut().insert(CONTENT_TYPE, JSON);
+    response.headers_mut().insert("grpc-metadata-content-type", HeaderValue::from_static("application/grpc"));
+    response
 }
 
-fn plain(status: StatusCode) -> Response<Body> {
-    words(status, format!("{}\n", status.canonical_reason().unwrap_or_default()))
+fn status_response(status: StatusCode) -> Response<Body> {
+    plain_text(status, format!("{}\n", status.canonical_reason().unwrap_or_default()))
 }
 
-fn words(status: StatusCode, words: String) -> Response<Body> {
-    let mut answer = Response::new(Body::new(Full::new(Bytes::from(words)).map_err(|never| match never {})));
-    *answer.status_mut() = status;
-    answer.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/plain; charset=utf-8"));
-    answer
+fn plain_text(status: StatusCode, plain_text: String) -> Response<Body> {
+    let mut response = Response::new(Body::new(Full::new(Bytes::from(plain_text)).map_err(|never| match never {})));
+    *response.status_mut() = status;
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/plain; charset=utf-8"));
+    response
 }
 
 /// Transcodes a protobuf message to the gateway's JSON.
 async fn to_json(kind: &'static MessageType, message: Bytes) -> Result<String, Status> {
-    let text = make(message.len() > MUCH_BYTES, move || transcode::to_json(kind, &message, JsonForm::Gateway)).await;
+    let text = offload_if(message.len() > OFFLOAD_BYTES, move || transcode::to_json(kind, &message, JsonForm::Gateway)).await;
     text.ok_or_else(|| Status::internal(format!("response is not a valid {}", kind.name())))
 }

@@ -8,7 +8,7 @@ mod framing;
 use crate::listen::caller::TOKEN_KEYS;
 use crate::listen::context::{API_VERSION, ClientServiceContext, HAS_LEADER};
 use crate::listen::limits::streams::{STREAM_BYTES, StreamBudget};
-use crate::listen::limits::too_many;
+use crate::listen::limits::too_many_requests;
 use crate::listen::reads::reply::Reply;
 use crate::listen::reads::streamed::{ChunkSink, Format, PartialResponse};
 use crate::listen::services::call_metrics::CallMetricsGuard;
@@ -33,9 +33,9 @@ use tonic::{Code, Extensions, Request, Status};
 
 /// Pre-encoded headers and trailers of every successful response.
 static HEAD: LazyLock<EncodedResponseHeaders> =
-    LazyLock::new(|| EncodedResponseHeaders::head(StatusCode::OK, &only(CONTENT_TYPE, "application/grpc")));
+    LazyLock::new(|| EncodedResponseHeaders::head(StatusCode::OK, &single_header(CONTENT_TYPE, "application/grpc")));
 static TRAILERS: LazyLock<EncodedResponseHeaders> =
-    LazyLock::new(|| EncodedResponseHeaders::trailers(&only(HeaderName::from_static("grpc-status"), "0")));
+    LazyLock::new(|| EncodedResponseHeaders::trailers(&single_header(HeaderName::from_static("grpc-status"), "0")));
 
 /// An admitted call, with the state of its connection.
 pub(super) struct GrpcCall<'a> {
@@ -49,8 +49,8 @@ pub(super) struct GrpcCall<'a> {
 impl GrpcCall<'_> {
     pub(super) async fn serve_unary(&self, head: Head, body: &mut RequestBody, mut responder: Responder) {
         let mut call = CallMetricsGuard::begin(&*self.method.metrics, self.ctx.config.extensive_metrics);
-        let (message, share) = match self.call_unary(head, body).await {
-            Ok(Reply::Complete(message, share)) => (message, share),
+        let (message, reservation) = match self.call_unary(head, body).await {
+            Ok(Reply::Complete(message, reservation)) => (message, reservation),
             Ok(Reply::Partial(partial)) => {
                 return match Box::pin(self.send_streamed(*partial, responder)).await {
                     Ok(bytes) => call.succeed(bytes),
@@ -63,9 +63,9 @@ impl GrpcCall<'_> {
             }
         };
         let bytes = message.len();
-        if !responder.try_whole(&HEAD, &message, &TRAILERS) {
-            let _share = share.unwrap_or_else(|| self.ctx.meter.held_up(bytes));
-            responder.begin(&HEAD);
+        if !responder.try_send_response(&HEAD, &message, &TRAILERS) {
+            let _reservation = reservation.unwrap_or_else(|| self.ctx.budgets.reserve_blocked(bytes));
+            responder.send_headers(&HEAD);
             responder.send_chunk(message.into()).await;
             responder.end_with(&TRAILERS);
         }
@@ -77,7 +77,7 @@ impl GrpcCall<'_> {
             Ok(responses) => responses,
             Err(status) => return reject(responder, status),
         };
-        responder.begin(&HEAD);
+        responder.send_headers(&HEAD);
         loop {
             // A stream that is always ready must not starve the connection's other calls.
             consume_budget().await;
@@ -98,7 +98,7 @@ impl GrpcCall<'_> {
                 return Err(code);
             }
         };
-        responder.begin(&HEAD);
+        responder.send_headers(&HEAD);
         let (bytes, sent) = (response.message_bytes, response.send(self.ctx, &mut responder).await);
         let outcome = sent.as_ref().map(|()| bytes).map_err(Status::code);
         finish(responder, sent);
@@ -134,7 +134,7 @@ impl GrpcCall<'_> {
             Some(prefix) => prefix,
             None => {
                 // A call that never sends its message holds memory, too.
-                let _share = self.services.request_budget.short_call()?;
+                let _reservation = self.services.request_budget.short_call()?;
                 peek.await
             }
         };
@@ -149,26 +149,26 @@ impl GrpcCall<'_> {
     /// reassembly.
     async fn read_message(&self, body: &mut RequestBody, bytes: usize, is_compressed: bool) -> Result<Bytes, Status> {
         let mut next = async || match body.frame().await.and_then(|frame| frame.ok()?.into_data().ok()) {
-            Some(piece) => {
-                self.ctx.metrics.grpc_received_bytes().inc_by(piece.len() as u64);
-                Ok(piece)
+            Some(chunk) => {
+                self.ctx.metrics.grpc_received_bytes().inc_by(chunk.len() as u64);
+                Ok(chunk)
             }
             None => Err(truncated()),
         };
         let mut message = next().await?;
         if message.len() < bytes {
-            let (mut share, mut whole, mut piece) = (self.services.request_budget.short_call()?, BytesMut::new(), message);
+            let (mut reservation, mut buffer, mut chunk) = (self.services.request_budget.short_call()?, BytesMut::new(), message);
             loop {
-                if !share.grow(piece.len()) {
-                    return Err(too_many());
+                if !reservation.grow(chunk.len()) {
+                    return Err(too_many_requests());
                 }
-                whole.extend_from_slice(&std::mem::take(&mut piece));
-                if whole.len() >= bytes {
+                buffer.extend_from_slice(&std::mem::take(&mut chunk));
+                if buffer.len() >= bytes {
                     break;
                 }
-                piece = next().await?;
+                chunk = next().await?;
             }
-            message = whole.freeze();
+            message = buffer.freeze();
         }
         self.method.metrics.counters.received.inc();
         let content = &message[PREFIX_BYTES..bytes];
@@ -183,8 +183,8 @@ impl GrpcCall<'_> {
     fn request<T>(&self, head: Head, message: T) -> Request<T> {
         let mut metadata = HeaderMap::new();
         for (name, value) in head.fields() {
-            let is_read = [API_VERSION, HAS_LEADER].iter().chain(&TOKEN_KEYS).any(|key| name.as_str() == *key);
-            if is_read && !metadata.contains_key(name) {
+            let is_used = [API_VERSION, HAS_LEADER].iter().chain(&TOKEN_KEYS).any(|key| name.as_str() == *key);
+            if is_used && !metadata.contains_key(name) {
                 metadata.insert(name, value.clone());
             }
         }
@@ -218,6 +218,6 @@ fn finish(responder: Responder, result: Result<(), Status>) {
     responder.end_with(&EncodedResponseHeaders::trailers(response.headers()));
 }
 
-fn only(name: HeaderName, value: &'static str) -> HeaderMap {
+fn single_header(name: HeaderName, value: &'static str) -> HeaderMap {
     HeaderMap::from_iter([(name, HeaderValue::from_static(value))])
 }

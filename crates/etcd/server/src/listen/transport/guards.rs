@@ -22,16 +22,16 @@ use tonic::Status;
 use tonic::body::Body;
 
 /// The error for a client over the connection limit. Health checks are exempt.
-const NO_ROOM: &str = "quorate: client connection limit reached; use another member, or raise this member's open file limit";
-const PROBE: &str = "/grpc.health.v1.Health/Check";
+const CONNECTION_LIMIT_ERROR: &str =
+    "quorate: client connection limit reached; use another member, or raise this member's open file limit";
+const HEALTH_CHECK_PATH: &str = "/grpc.health.v1.Health/Check";
 /// etcd also has a dedicated error message for this case.
-const CERTIFICATE_NAMES_USER: &str =
-    "the JSON gateway does not accept a client certificate's common name as a user name; use a certificate without one, and \
+const CERTIFICATE_USER_ERROR: &str = "the JSON gateway does not accept a client certificate's common name as a user name; use a certificate without one, and \
      authenticate";
 
 /// The properties of a connection on which admission depends.
 pub(super) struct Guards {
-    pub(super) offer: ClientPortApis,
+    pub(super) apis: ClientPortApis,
     pub(super) is_secure: bool,
     pub(super) has_certificate_user: bool,
     /// The connection exceeds the connection limit.
@@ -53,19 +53,19 @@ pub(super) enum Route {
 impl Guards {
     /// Whether every gRPC call of this connection would pass [`Guards::admit_rpc`] without waiting.
     pub(super) fn admit_all_grpc(&self, services: &Services) -> bool {
-        !self.is_over_limit && services.port.board.is_serving()
+        !self.is_over_limit && services.ctx.status.is_serving()
     }
 
     /// Admits any request except a gRPC call on a port that offers gRPC.
     pub(super) async fn admit(&self, request: &Request<()>, services: &Services, streams: &StreamBudget) -> Route {
-        let (config, path) = (&services.port.config, request.uri().path());
-        match self.offer {
+        let (config, path) = (&services.ctx.config, request.uri().path());
+        match self.apis {
             ClientPortApis::GrpcOnly => return Route::Rejected(http::not_found()),
             ClientPortApis::MetricsOnly => return Route::Metrics,
-            ClientPortApis::Everything | ClientPortApis::HttpOnly => {}
+            ClientPortApis::All | ClientPortApis::HttpOnly => {}
         }
         if !self.is_secure
-            && let Some(rejection) = access::refuse(request, config)
+            && let Some(rejection) = access::reject_unknown_host(request, config)
         {
             return Route::Rejected(rejection);
         }
@@ -73,40 +73,40 @@ impl Guards {
             return Route::Preflight;
         }
         // An OPTIONS request gets the same response on every path.
-        if !config.json_gateway || !gateway::is_gateways(path) || request.method() == Method::OPTIONS {
+        if !config.json_gateway || !gateway::is_gateway_path(path) || request.method() == Method::OPTIONS {
             return Route::Http;
         }
         self.admit_gateway(request, services, streams).await.unwrap_or_else(Route::GatewayError)
     }
 
     async fn admit_gateway(&self, request: &Request<()>, services: &Services, streams: &StreamBudget) -> Result<Route, Status> {
-        let is_websocket = websocket::is_wanted(request);
+        let is_websocket = websocket::is_upgrade_request(request);
         // Browsers send no preflight request for a WebSocket, so the server has to enforce the origin.
         if is_websocket
             && request.headers().contains_key(ORIGIN)
-            && access::allowed_origin(request, &services.port.config).is_none()
+            && access::allowed_origin(request, &services.ctx.config).is_none()
         {
-            return Ok(Route::Rejected(websocket::foreign_page()));
+            return Ok(Route::Rejected(websocket::forbidden_origin()));
         }
-        let deadline = Deadline::of_gateway(request.headers())?;
+        let deadline = Deadline::from_gateway(request.headers())?;
         deadline.limit(self.admit_rpc(request.uri().path(), services, streams)).await?;
         // Whether auth is enabled is known only after startup completes.
-        if self.has_certificate_user && services.port.logins.are_needed() {
-            return Err(Status::invalid_argument(CERTIFICATE_NAMES_USER));
+        if self.has_certificate_user && services.ctx.authenticator.is_enabled() {
+            return Err(Status::invalid_argument(CERTIFICATE_USER_ERROR));
         }
         Ok(if is_websocket { Route::WebSocket } else { Route::Gateway(deadline) })
     }
 
     /// Admits a gRPC or gateway call.
     pub(super) async fn admit_rpc(&self, path: &str, services: &Services, streams: &StreamBudget) -> Result<(), Status> {
-        if self.is_over_limit && path != PROBE {
-            return Err(Status::unavailable(NO_ROOM));
+        if self.is_over_limit && path != HEALTH_CHECK_PATH {
+            return Err(Status::unavailable(CONNECTION_LIMIT_ERROR));
         }
         startup::admit(services, path, streams).await
     }
 
     pub(super) fn offers_grpc(&self) -> bool {
-        matches!(self.offer, ClientPortApis::Everything | ClientPortApis::GrpcOnly)
+        matches!(self.apis, ClientPortApis::All | ClientPortApis::GrpcOnly)
     }
 }
 

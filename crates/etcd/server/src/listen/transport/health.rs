@@ -7,7 +7,7 @@ use consensus::Role;
 use etcd_member::StartupState;
 use etcd_wire::health::{DATA_CORRUPTION, LINEARIZABLE_READ, NON_LEARNER, SERIALIZABLE_READ};
 use etcd_wire::json::Health;
-use keyspace::{AlarmKind, Answer, Query, RangeRequest};
+use keyspace::{AlarmKind, KeyspaceResponse, Query, RangeRequest};
 use tonic::Status;
 
 /// An individual health check.
@@ -41,16 +41,16 @@ impl HealthCheck {
     }
 
     /// Runs the check. The error is the failure reason.
-    pub(super) async fn run(self, port: &ClientServiceContext) -> Result<(), String> {
+    pub(super) async fn run(self, ctx: &ClientServiceContext) -> Result<(), String> {
         match self {
-            HealthCheck::DataCorruption => match alarms(port).await {
+            HealthCheck::DataCorruption => match alarms(ctx).await {
                 Ok(alarms) if alarms.contains(&AlarmKind::Corrupt) => Err("alarm activated: CORRUPT".to_owned()),
                 Ok(_) => Ok(()),
                 Err(status) => Err(status.message().to_owned()),
             },
-            HealthCheck::SerializableRead => read(port, true).await,
-            HealthCheck::LinearizableRead => read(port, false).await.map_err(|why| why + &alone_because(port)),
-            HealthCheck::NonLearner if matches!(port.board.status().role, Role::Learner { .. }) => {
+            HealthCheck::SerializableRead => read(ctx, true).await,
+            HealthCheck::LinearizableRead => read(ctx, false).await.map_err(|reason| reason + &peer_rejection_hints(ctx)),
+            HealthCheck::NonLearner if matches!(ctx.status.status().role, Role::Learner { .. }) => {
                 Err("not supported for learner".to_owned())
             }
             HealthCheck::NonLearner => Ok(()),
@@ -59,43 +59,43 @@ impl HealthCheck {
 }
 
 /// Formats the reasons for rejecting peers, which may explain why this member has no leader although its peers are running.
-pub(super) fn alone_because(port: &ClientServiceContext) -> String {
-    port.strangers.all().into_iter().map(|(_, why)| format!("; {why}")).collect()
+pub(super) fn peer_rejection_hints(ctx: &ClientServiceContext) -> String {
+    ctx.rejected_peers.all().into_iter().map(|(_, reason)| format!("; {reason}")).collect()
 }
 
 /// Evaluates `/health`.
-pub(super) async fn is_well(port: &ClientServiceContext, excluded: &[&str], serializable: bool) -> Health {
-    match alarms(port).await {
+pub(super) async fn check_health(ctx: &ClientServiceContext, excluded: &[&str], serializable: bool) -> Health {
+    match alarms(ctx).await {
         Ok(alarms) => {
             if let Some(alarm) = alarms.into_iter().find(|&alarm| !excluded.contains(&name(alarm))) {
-                return Health::unwell(format!("ALARM {}", name(alarm)));
+                return Health::unhealthy(format!("ALARM {}", name(alarm)));
             }
         }
-        Err(status) => return Health::unwell(format!("RANGE ERROR:{}", status.message())),
+        Err(status) => return Health::unhealthy(format!("RANGE ERROR:{}", status.message())),
     }
-    if !serializable && port.board.status().leader.is_none() {
-        return Health::unwell(format!("RAFT NO LEADER{}", alone_because(port)));
+    if !serializable && ctx.status.status().leader.is_none() {
+        return Health::unhealthy(format!("RAFT NO LEADER{}", peer_rejection_hints(ctx)));
     }
     // The serializable check is a liveness probe, and must pass without a quorum.
-    let startup = port.board.startup();
-    if let Some(why) = startup.not_ready().filter(|_| !serializable || startup == StartupState::Replaying) {
-        return Health::unwell(why);
+    let startup = ctx.status.startup();
+    if let Some(reason) = startup.not_ready_reason().filter(|_| !serializable || startup == StartupState::Replaying) {
+        return Health::unhealthy(reason);
     }
-    match read(port, serializable).await {
-        Ok(()) => Health::well(),
-        Err(why) => Health::unwell(format!("RANGE ERROR:{why}")),
+    match read(ctx, serializable).await {
+        Ok(()) => Health::healthy(),
+        Err(reason) => Health::unhealthy(format!("RANGE ERROR:{reason}")),
     }
 }
 
-async fn alarms(port: &ClientServiceContext) -> Result<Vec<AlarmKind>, Status> {
-    match port.read(Query::Status, true).await? {
-        Answer::Status(status) => Ok(status.alarms.into_iter().map(|alarm| alarm.alarm).collect()),
+async fn alarms(ctx: &ClientServiceContext) -> Result<Vec<AlarmKind>, Status> {
+    match ctx.read(Query::Status, true).await? {
+        KeyspaceResponse::Status(status) => Ok(status.alarms.into_iter().map(|alarm| alarm.alarm).collect()),
         _ => Ok(Vec::new()),
     }
 }
 
 /// Probes the read path with a key that is not expected to exist.
-async fn read(port: &ClientServiceContext, here: bool) -> Result<(), String> {
+async fn read(ctx: &ClientServiceContext, serializable: bool) -> Result<(), String> {
     let request = RangeRequest { key: Bytes::from_static(b"\0"), keys_only: true, limit: 1, ..RangeRequest::default() };
-    port.read(Query::Range(request), here).await.map(drop).map_err(|status| status.message().to_owned())
+    ctx.read(Query::Range(request), serializable).await.map(drop).map_err(|status| status.message().to_owned())
 }

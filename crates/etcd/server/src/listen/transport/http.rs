@@ -1,10 +1,10 @@
 //! The plain HTTP endpoints of the client port.
 
-use super::health::{HealthCheck, LIVE, READY, alone_because, is_well};
+use super::health::{HealthCheck, LIVE, READY, check_health, peer_rejection_hints};
 use super::page;
 use crate::listen::context::ClientServiceContext;
 use crate::metrics::Metrics;
-use crate::peer::seen::PeerLinkReport;
+use crate::peer::link_report::PeerLinkReport;
 use crate::shared::handle::Operation;
 use bytes::Bytes;
 use core::time::Duration;
@@ -16,7 +16,7 @@ use http_body_util::Full;
 use hyper::header::{ACCEPT, ALLOW, CONTENT_TYPE, HeaderValue};
 use hyper::{Method, Request, Response, StatusCode};
 use journal::Journal;
-use keyspace::{Answer, Query};
+use keyspace::{KeyspaceResponse, Query};
 use runtime::page::LinkState;
 use serde::Serialize;
 use tonic::body::Body;
@@ -29,80 +29,83 @@ const JSON: &str = "application/json";
 /// The content type that Prometheus requests, and the metrics library's native format.
 const OPENMETRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 /// The classic Prometheus text format, for all other clients.
-const CLASSIC: &str = "text/plain; version=0.0.4; charset=utf-8";
+const PROMETHEUS_TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
 
 /// Serves monitoring endpoints while the member waits for its peers at startup. It is live but not ready.
-pub(super) async fn answer_early(request: &Request<()>) -> Response<Body> {
+pub(super) async fn handle_during_startup(request: &Request<()>) -> Response<Body> {
     let path = request.uri().path();
-    if let Some(answer) = beside_get(request.method()) {
-        return answer;
+    if let Some(response) = handle_non_get(request.method()) {
+        return response;
     }
-    if let Some(answer) = page::answer(path, async || page::waiting(WAITING)).await {
-        return answer;
+    if let Some(response) = page::response(path, async || page::startup_view(WAITING)).await {
+        return response;
     }
     match (path, checks(path)) {
-        ("/metrics", _) => text(StatusCode::OK, CLASSIC, Metrics::before_start()),
-        ("/health", _) => said(health::health(&Health::unwell(WAITING))),
-        (_, Some((LIVEZ, _))) => said(health::report(&[], false)),
+        ("/metrics", _) => text(StatusCode::OK, PROMETHEUS_TEXT, Metrics::before_start()),
+        ("/health", _) => health_response(health::health(&Health::unhealthy(WAITING))),
+        (_, Some((LIVEZ, _))) => health_response(health::report(&[], false)),
         (_, Some((_, checks))) => {
             let failed = |check: HealthCheck| CheckOutcome { name: check.name(), failure: Some(WAITING.to_owned()) };
-            said(health::report(&checks.into_iter().map(failed).collect::<Vec<_>>(), false))
+            health_response(health::report(&checks.into_iter().map(failed).collect::<Vec<_>>(), false))
         }
         _ => not_found(),
     }
 }
 
 /// Responds to methods other than GET and HEAD. HAProxy's `option httpchk` probes with `OPTIONS /`.
-fn beside_get(method: &Method) -> Option<Response<Body>> {
+fn handle_non_get(method: &Method) -> Option<Response<Body>> {
     if *method == Method::GET || *method == Method::HEAD {
         return None;
     }
-    let asks = *method == Method::OPTIONS;
-    let mut answer =
-        if asks { Response::default() } else { text(StatusCode::METHOD_NOT_ALLOWED, TEXT, "Method Not Allowed\n".to_owned()) };
-    answer.headers_mut().insert(ALLOW, HeaderValue::from_static("GET, HEAD, OPTIONS"));
-    Some(answer)
+    let is_options = *method == Method::OPTIONS;
+    let mut response = if is_options {
+        Response::default()
+    } else {
+        text(StatusCode::METHOD_NOT_ALLOWED, TEXT, "Method Not Allowed\n".to_owned())
+    };
+    response.headers_mut().insert(ALLOW, HeaderValue::from_static("GET, HEAD, OPTIONS"));
+    Some(response)
 }
 
 /// Handles a request. Without `all_endpoints`, serves only metrics, health checks and the status page.
-pub(super) async fn answer(request: &Request<()>, port: &ClientServiceContext, whole: bool) -> Response<Body> {
+pub(super) async fn response(request: &Request<()>, ctx: &ClientServiceContext, all_endpoints: bool) -> Response<Body> {
     let path = request.uri().path();
     if *request.method() == Method::OPTIONS
-        && let Some(answer) = beside_get(request.method())
+        && let Some(response) = handle_non_get(request.method())
     {
-        return answer;
+        return response;
     }
     if matches!(*request.method(), Method::GET | Method::HEAD)
-        && let Some(answer) = page::answer(path, async || page::view(port)).await
+        && let Some(response) = page::response(path, async || page::view(ctx)).await
     {
-        return answer;
+        return response;
     }
-    let known = matches!(path, "/metrics" | "/health") || checks(path).is_some();
-    let more = whole && matches!(path, "/version" | "/quorate/status" | "/quorate/journal");
-    if !known && !more {
+    let is_monitoring = matches!(path, "/metrics" | "/health") || checks(path).is_some();
+    let is_extra = all_endpoints && matches!(path, "/version" | "/quorate/status" | "/quorate/journal");
+    if !is_monitoring && !is_extra {
         return not_found();
     }
-    if let Some(answer) = beside_get(request.method()) {
-        return answer;
+    if let Some(response) = handle_non_get(request.method()) {
+        return response;
     }
     let query = QueryParameters(request.uri().query().unwrap_or(""));
     match path {
         "/metrics" => {
             let accepted = request.headers().get(ACCEPT).and_then(|accept| accept.to_str().ok()).unwrap_or("");
-            metrics(port, accepted.contains("application/openmetrics-text")).await
+            metrics(ctx, accepted.contains("application/openmetrics-text")).await
         }
-        "/version" => version(port).await,
-        "/quorate/status" => text(StatusCode::OK, JSON, status(port)),
-        "/quorate/journal" => match runtime::journal_queue::read(&port.config.data_dir.join(MEMBER), Journal::tail).await {
+        "/version" => version(ctx).await,
+        "/quorate/status" => text(StatusCode::OK, JSON, status(ctx)),
+        "/quorate/journal" => match runtime::journal_queue::read(&ctx.config.data_dir.join(MEMBER), Journal::tail).await {
             Ok(lines) => text(StatusCode::OK, TEXT, lines),
-            Err(why) => text(StatusCode::SERVICE_UNAVAILABLE, TEXT, why),
+            Err(reason) => text(StatusCode::SERVICE_UNAVAILABLE, TEXT, reason),
         },
         "/health" => {
-            let health = is_well(port, &query.all("exclude"), query.first("serializable") == Some("true")).await;
-            port.metrics.health(health.health == "true");
-            said(health::health(&health))
+            let health = check_health(ctx, &query.all("exclude"), query.first("serializable") == Some("true")).await;
+            ctx.metrics.health(health.health == "true");
+            health_response(health::health(&health))
         }
-        _ => run_checks(port, path, &query).await,
+        _ => run_checks(ctx, path, &query).await,
     }
 }
 
@@ -123,11 +126,11 @@ fn checks(path: &str) -> Option<(&'static str, Vec<HealthCheck>)> {
     if rest.is_empty() {
         return Some((kind, all.to_vec()));
     }
-    let wanted = rest.strip_prefix('/')?;
-    all.iter().find(|check| check.name() == wanted).map(|&check| (kind, vec![check]))
+    let name = rest.strip_prefix('/')?;
+    all.iter().find(|check| check.name() == name).map(|&check| (kind, vec![check]))
 }
 
-async fn run_checks(port: &ClientServiceContext, path: &str, query: &QueryParameters<'_>) -> Response<Body> {
+async fn run_checks(ctx: &ClientServiceContext, path: &str, query: &QueryParameters<'_>) -> Response<Body> {
     let Some((kind, checks)) = checks(path) else { return not_found() };
     let excluded = query.all("exclude");
     let mut results = Vec::new();
@@ -136,33 +139,35 @@ async fn run_checks(port: &ClientServiceContext, path: &str, query: &QueryParame
         if excluded.contains(&name) {
             continue;
         }
-        let result = match port.board.startup().not_ready() {
-            Some(why) if kind != LIVEZ => Err(format!("{why}{}", alone_because(port))),
-            _ => check.run(port).await,
+        let result = match ctx.status.startup().not_ready_reason() {
+            Some(reason) if kind != LIVEZ => Err(format!("{reason}{}", peer_rejection_hints(ctx))),
+            _ => check.run(ctx).await,
         };
-        port.metrics.health_check(kind, name, result.is_ok());
+        ctx.metrics.health_check(kind, name, result.is_ok());
         results.push(CheckOutcome { name, failure: result.err() });
     }
-    said(health::report(&results, query.has("verbose")))
+    health_response(health::report(&results, query.has("verbose")))
 }
 
-async fn metrics(port: &ClientServiceContext, open: bool) -> Response<Body> {
-    let kind = if open { OPENMETRICS } else { CLASSIC };
-    if let Ok(Ok(Answer::LeaseCounts(tally))) = port.handle.ask(Operation::ReadHere(Query::LeaseCounts)).await {
-        port.metrics.leases.set(*tally);
+async fn metrics(ctx: &ClientServiceContext, is_openmetrics: bool) -> Response<Body> {
+    let content_type = if is_openmetrics { OPENMETRICS } else { PROMETHEUS_TEXT };
+    if let Ok(Ok(KeyspaceResponse::LeaseCounts(counts))) = ctx.handle.request(Operation::LocalRead(Query::LeaseCounts)).await {
+        ctx.metrics.leases.set(*counts);
     }
-    if let Ok(Ok(Answer::OperationCounts(tally))) = port.handle.ask(Operation::ReadHere(Query::OperationCounts)).await {
-        port.metrics.keys(tally);
+    if let Ok(Ok(KeyspaceResponse::OperationCounts(counts))) =
+        ctx.handle.request(Operation::LocalRead(Query::OperationCounts)).await
+    {
+        ctx.metrics.set_operation_counts(counts);
     }
-    port.metrics.auth_revision(port.logins.revision());
-    match port.handle.machine_status().await {
-        Some(machine) => text(StatusCode::OK, kind, port.metrics.text(&port.board.status(), &machine, open)),
+    ctx.metrics.auth_revision(ctx.authenticator.revision());
+    match ctx.handle.machine_status().await {
+        Some(machine) => text(StatusCode::OK, content_type, ctx.metrics.text(&ctx.status.status(), &machine, is_openmetrics)),
         None => text(StatusCode::SERVICE_UNAVAILABLE, TEXT, "etcdserver: server stopped\n".to_owned()),
     }
 }
 
-async fn version(port: &ClientServiceContext) -> Response<Body> {
-    let cluster = port.handle.cluster_version().await.unwrap_or_else(|| UNDECIDED.to_owned());
+async fn version(ctx: &ClientServiceContext) -> Response<Body> {
+    let cluster = ctx.handle.cluster_version().await.unwrap_or_else(|| UNDECIDED.to_owned());
     text(StatusCode::OK, JSON, json::to_string(&Versions { server: SERVER.to_owned(), cluster }))
 }
 
@@ -218,53 +223,53 @@ struct DecisionJson {
     event: journal::Event,
 }
 
-fn status(port: &ClientServiceContext) -> String {
-    let status = port.board.status();
-    let decisions = port.board.decisions().into_iter().map(|told| DecisionJson {
-        time: json::rfc3339(Duration::from_millis(told.wall_ms)),
-        wall_ms: told.wall_ms,
-        text: told.text,
-        event: told.event,
+fn status(ctx: &ClientServiceContext) -> String {
+    let status = ctx.status.status();
+    let decisions = ctx.status.decisions().into_iter().map(|decision| DecisionJson {
+        time: json::rfc3339(Duration::from_millis(decision.wall_ms)),
+        wall_ms: decision.wall_ms,
+        text: decision.text,
+        event: decision.event,
     });
     let status = StatusJson {
-        name: port.config.name.clone(),
-        id: port.me.to_string(),
+        name: ctx.config.name.clone(),
+        id: ctx.member_id.to_string(),
         pid: std::process::id(),
         version: env!("CARGO_PKG_VERSION"),
-        startup: port.board.startup().name(),
-        overdue_promotion: port.board.overdue_promotion(),
+        startup: ctx.status.startup().name(),
+        overdue_promotion: ctx.status.overdue_promotion(),
         role: status.role.to_string(),
         term: status.epoch,
         leader: status.leader.map(|leader| leader.to_string()),
         // The cached log index may be slightly stale.
-        log: port.board.look_at_logs().get(&port.me).copied().unwrap_or_default().max(status.committed.index),
+        log: ctx.status.poll_last_indexes().get(&ctx.member_id).copied().unwrap_or_default().max(status.committed.index),
         commit: status.committed.index,
         applied: status.applied.index,
-        revision: port.board.revision(),
+        revision: ctx.status.revision(),
         pending: status.pending,
-        links: port.membership.transport.seen().iter().map(link).collect(),
-        strangers: port.strangers.all().into_iter().map(|(id, text)| RejectedPeerJson { id: id.to_string(), text }).collect(),
+        links: ctx.membership.transport.link_reports().iter().map(link).collect(),
+        strangers: ctx.rejected_peers.all().into_iter().map(|(id, text)| RejectedPeerJson { id: id.to_string(), text }).collect(),
         decisions: decisions.collect(),
     };
     json::to_string(&status)
 }
 
 fn link(peer: &PeerLinkReport) -> LinkJson {
-    LinkJson { id: peer.id.to_string(), state: page::link_state(peer.link), heard: peer.heard }
+    LinkJson { id: peer.id.to_string(), state: page::link_state(peer.link), heard: peer.received_bytes }
 }
 
-fn said(answer: health::HealthHttpResponse) -> Response<Body> {
-    text(StatusCode::from_u16(answer.status).expect("valid status code"), TEXT, answer.body)
+fn health_response(response: health::HealthHttpResponse) -> Response<Body> {
+    text(StatusCode::from_u16(response.status).expect("valid status code"), TEXT, response.body)
 }
 
-fn text(status: StatusCode, kind: &'static str, words: String) -> Response<Body> {
-    let mut answer = Response::new(Body::new(Full::new(Bytes::from(words))));
-    *answer.status_mut() = status;
-    answer.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(kind));
-    if kind == TEXT {
-        answer.headers_mut().insert("x-content-type-options", HeaderValue::from_static("nosniff"));
+fn text(status: StatusCode, content_type: &'static str, body: String) -> Response<Body> {
+    let mut response = Response::new(Body::new(Full::new(Bytes::from(body))));
+    *response.status_mut() = status;
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
+    if content_type == TEXT {
+        response.headers_mut().insert("x-content-type-options", HeaderValue::from_static("nosniff"));
     }
-    answer
+    response
 }
 
 /// URL query parameters. The expected values are plain words, so they are not percent-decoded.

@@ -7,12 +7,12 @@ use super::guards::{Guards, Route, is_grpc};
 use super::{access, gateway, http};
 use crate::listen::context::ClientServiceContext;
 use crate::listen::limits::requests::CALL_BYTES;
-use crate::listen::limits::responses::ANSWER_BYTES;
+use crate::listen::limits::responses::CHARGED_RESPONSE_BYTES_MIN;
 use crate::listen::limits::streams::StreamBudget;
 use crate::listen::services::Services;
 use crate::listen::services::methods::unknown_method;
 use crate::net::acceptor::ClientCertificateUser;
-use crate::shared::status::StatusBoard;
+use crate::shared::status::SharedStatus;
 use http_body_util::BodyExt;
 use http2::{CallFuture, EncodedResponseHeaders, Head, RequestBody, Responder};
 use hyper::body::Body as _;
@@ -28,13 +28,13 @@ pub(super) struct PerConnectionRouter {
     /// Set once the member has started.
     services: Arc<OnceLock<Services>>,
     /// See [`PerConnectionRouter::connection_context`].
-    port: OnceLock<Arc<ClientServiceContext>>,
+    ctx: OnceLock<Arc<ClientServiceContext>>,
     pub(super) guards: Guards,
     streams: StreamBudget,
     /// The user named in the client certificate.
     user: Option<ClientCertificateUser>,
     /// Signals that a request has arrived, for connections over the limit.
-    pub(super) asked: Notify,
+    pub(super) request_received: Notify,
     /// The call to run after a WebSocket upgrade.
     upgrade: Mutex<Option<WebSocketCall>>,
 }
@@ -46,32 +46,32 @@ impl PerConnectionRouter {
         user: Option<ClientCertificateUser>,
         streams: StreamBudget,
     ) -> PerConnectionRouter {
-        let (port, asked, upgrade) = (OnceLock::new(), Notify::new(), Mutex::new(None));
-        PerConnectionRouter { services, port, guards, streams, user, asked, upgrade }
+        let (ctx, request_received, upgrade) = (OnceLock::new(), Notify::new(), Mutex::new(None));
+        PerConnectionRouter { services, ctx, guards, streams, user, request_received, upgrade }
     }
 
     /// The member's status, if it has not started serving yet.
-    pub(super) fn starting(&self) -> Option<StatusBoard> {
-        self.services.get().map(|services| &services.port.board).filter(|board| !board.is_serving()).cloned()
+    pub(super) fn starting(&self) -> Option<SharedStatus> {
+        self.services.get().map(|services| &services.ctx.status).filter(|status| !status.is_serving()).cloned()
     }
 
     /// This connection's copy of the context. Every call clones the `Arc`, and threads must not contend for its reference count.
-    fn own_port(&self, services: &Services) -> &Arc<ClientServiceContext> {
-        self.port.get_or_init(|| Arc::new(ClientServiceContext::clone(&services.port)))
+    fn connection_context(&self, services: &Services) -> &Arc<ClientServiceContext> {
+        self.ctx.get_or_init(|| Arc::new(ClientServiceContext::clone(&services.ctx)))
     }
 
     /// Routes an HTTP/2 request.
     pub(super) fn call(self: &Arc<Self>, head: Head, mut body: RequestBody, responder: Responder) -> CallFuture {
         let router = self.clone();
         let timeout = head.field(TIMEOUT).filter(|_| head.is_grpc());
-        let deadline = timeout.map(|timeout| (Deadline::of_grpc(timeout), responder.abort_handle()));
+        let deadline = timeout.map(|timeout| (Deadline::from_grpc(timeout), responder.abort_handle()));
         let call = Box::pin(async move {
             let Some(services) = router.services.get().filter(|_| head.is_grpc() && router.guards.offers_grpc()) else {
                 return router.call_as_http(head, body, responder).await;
             };
             let method = services.methods.by_grpc_path(head.path());
             if !router.guards.admit_all_grpc(services) {
-                router.asked.notify_one();
+                router.request_received.notify_one();
                 let path = method.map_or("", |method| method.path);
                 if let Err(status) = Box::pin(router.guards.admit_rpc(path, services, &router.streams)).await {
                     return grpc::reject(responder, status);
@@ -81,7 +81,7 @@ impl PerConnectionRouter {
             let call = GrpcCall {
                 services,
                 method,
-                ctx: router.own_port(services),
+                ctx: router.connection_context(services),
                 user: router.user.as_ref(),
                 streams: &router.streams,
             };
@@ -98,44 +98,44 @@ impl PerConnectionRouter {
     }
 
     fn call_as_http(self: &Arc<Self>, head: Head, body: RequestBody, responder: Responder) -> CallFuture {
-        let body = Body::new(body.map_err(|gone| Status::cancelled(gone.to_string())));
+        let body = Body::new(body.map_err(|error| Status::cancelled(error.to_string())));
         let request = head.into_request().map(|request| request.map(|()| body));
-        let is_gateway = request.as_ref().is_some_and(|request| gateway::is_gateways(request.uri().path()));
+        let is_gateway = request.as_ref().is_some_and(|request| gateway::is_gateway_path(request.uri().path()));
         let wants_body = request.as_ref().is_some_and(|request| request.method() != Method::HEAD);
-        let answer = request.map(|request| self.clone().answer(request));
+        let response = request.map(|request| self.clone().route_http(request));
         Box::pin(async move {
             // The gateway counts its calls, streams and large results. Everything else is charged to the connection.
             if !is_gateway && !responder.charge(CALL_BYTES) {
                 return;
             }
-            let answer = match answer {
-                Some(answer) => answer.await,
-                None => unreadable(),
+            let response = match response {
+                Some(response) => response.await,
+                None => bad_request(),
             };
-            let bytes = answer.body().size_hint().lower() as usize;
-            let is_counted = is_gateway && answer.status().is_success() && bytes >= ANSWER_BYTES;
+            let bytes = response.body().size_hint().lower() as usize;
+            let is_counted = is_gateway && response.status().is_success() && bytes >= CHARGED_RESPONSE_BYTES_MIN;
             if bytes == 0 || is_counted || responder.charge(CALL_BYTES + bytes) {
-                responder.respond(if wants_body { answer } else { answer.map(|_| Body::empty()) }).await;
+                responder.respond(if wants_body { response } else { response.map(|_| Body::empty()) }).await;
             }
         })
     }
 
     /// Routes a non-gRPC request of either HTTP version.
-    pub(super) fn answer(self: Arc<Self>, request: Request<Body>) -> Pin<Box<dyn Future<Output = Response<Body>> + Send>> {
-        self.asked.notify_one();
+    pub(super) fn route_http(self: Arc<Self>, request: Request<Body>) -> Pin<Box<dyn Future<Output = Response<Body>> + Send>> {
+        self.request_received.notify_one();
         let (head, mut body) = request.into_parts();
         let request = Request::from_parts(head, ());
         Box::pin(async move {
             // Only metrics ports accept connections this early.
-            let Some(services) = self.services.get() else { return http::answer_early(&request).await };
-            let origin = access::allowed_origin(&request, &services.port.config);
+            let Some(services) = self.services.get() else { return http::handle_during_startup(&request).await };
+            let origin = access::allowed_origin(&request, &services.ctx.config);
             let mut response = match self.guards.admit(&request, services, &self.streams).await {
                 Route::Rejected(rejection) => return rejection,
-                Route::Metrics => return http::answer(&request, &services.port, false).await,
+                Route::Metrics => return http::response(&request, &services.ctx, false).await,
                 Route::Preflight => Response::default(),
                 Route::GatewayError(status) => gateway::reject(&status),
                 Route::Gateway(deadline) => {
-                    Box::pin(gateway::answer(request.map(|()| body), services, &self.streams, deadline)).await
+                    Box::pin(gateway::response(request.map(|()| body), services, &self.streams, deadline)).await
                 }
                 Route::WebSocket => {
                     let (response, call) = websocket::accept(request, self.streams.clone());
@@ -148,11 +148,11 @@ impl PerConnectionRouter {
                     if request.version() == Version::HTTP_2 && !is_grpc(&request) {
                         while let Some(Ok(_)) = body.frame().await {}
                     }
-                    http::answer(&request, &services.port, true).await
+                    http::response(&request, &services.ctx, true).await
                 }
             };
             if let Some(origin) = origin {
-                access::allow(origin, &mut response);
+                access::add_cors_headers(origin, &mut response);
             }
             response
         })
@@ -171,8 +171,8 @@ fn reject_unknown_method(head: Head, responder: Responder) {
     }
 }
 
-fn unreadable() -> Response<Body> {
-    let mut answer = Response::default();
-    *answer.status_mut() = StatusCode::BAD_REQUEST;
-    answer
+fn bad_request() -> Response<Body> {
+    let mut response = Response::default();
+    *response.status_mut() = StatusCode::BAD_REQUEST;
+    response
 }

@@ -11,17 +11,17 @@ const STATUS_WAIT: Duration = Duration::from_millis(500);
 
 /// Waits until the gRPC or gateway request for `path` may proceed.
 pub(super) async fn admit(services: &Services, path: &str, streams: &StreamBudget) -> Result<(), Status> {
-    let ctx = &services.port;
-    if ctx.board.is_serving() {
+    let ctx = &services.ctx;
+    if ctx.status.is_serving() {
         return Ok(());
     }
     let is_watch = path == "/etcdserverpb.Watch/Watch" || path.ends_with("/watch");
     let _permit = services.request_budget.call(is_watch, streams)?;
     if path == "/etcdserverpb.Maintenance/Status" || path.ends_with("/maintenance/status") {
-        let _ = timeout(STATUS_WAIT, ctx.board.serving()).await;
+        let _ = timeout(STATUS_WAIT, ctx.status.serving()).await;
         return Ok(());
     }
     // Many clients do not reopen a watch after an error.
-    let _ = timeout(if is_watch { Duration::MAX } else { ctx.config.request_timeout() }, ctx.board.serving()).await;
-    ctx.board.startup().not_ready().map_or(Ok(()), |why| Err(Status::unavailable(format!("quorate: {why}"))))
+    let _ = timeout(if is_watch { Duration::MAX } else { ctx.config.request_timeout() }, ctx.status.serving()).await;
+    ctx.status.startup().not_ready_reason().map_or(Ok(()), |reason| Err(Status::unavailable(format!("quorate: {reason}"))))
 }

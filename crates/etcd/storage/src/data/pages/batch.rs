@@ -3,7 +3,7 @@
 //!
 //! Pages are buffered until the next sync at the latest. This is safe because a power failure may lose unsynced pages anyway.
 
-use super::{CheckedPages, Failure, PAGE, offset_of};
+use super::{CheckedPages, PAGE, PageError, offset_of};
 use std::ops::Range;
 use std::sync::MutexGuard;
 use storage::DiskOperation;
@@ -17,36 +17,37 @@ const SMALL_BATCHES_MAX: u64 = 4;
 
 impl CheckedPages {
     /// Buffers whole pages starting at page `first`, superseding earlier buffered versions.
-    pub(super) fn add_to_batch(&self, first: u64, pages: &[u8]) -> Result<(), Failure> {
+    pub(super) fn add_to_batch(&self, first: u64, pages: &[u8]) -> Result<(), PageError> {
         if self.batch().len() + pages.len() > BATCH_BYTES {
             self.write_batch()?;
         }
         let mut batch = self.batch();
-        let places = (batch.len()..batch.len() + pages.len()).step_by(PAGE);
+        let offsets = (batch.len()..batch.len() + pages.len()).step_by(PAGE);
         // Reserve the full capacity up front to avoid reallocation. Untouched memory costs nothing.
-        let room = BATCH_BYTES.saturating_sub(batch.len());
-        batch.reserve_exact(room);
+        let additional = BATCH_BYTES.saturating_sub(batch.len());
+        batch.reserve_exact(additional);
         batch.extend_from_slice(pages);
-        self.state().batched.extend((first..).zip(places));
+        self.state().batched.extend((first..).zip(offsets));
         Ok(())
     }
 
     /// Must be called before reading `pages`. Only the write transaction reads buffered pages, so other readers never block on
     /// the batch.
-    pub(super) fn write_batch_if_it_has(&self, pages: Range<u64>) -> Result<(), Failure> {
-        let has_one = self.state().batched.range(pages).next().is_some();
-        if has_one { self.write_batch() } else { Ok(()) }
+    pub(super) fn write_batch_if_overlapping(&self, pages: Range<u64>) -> Result<(), PageError> {
+        let overlaps = self.state().batched.range(pages).next().is_some();
+        if overlaps { self.write_batch() } else { Ok(()) }
     }
 
     /// Writes the buffered pages in file order.
-    pub(super) fn write_batch(&self) -> Result<(), Failure> {
+    pub(super) fn write_batch(&self) -> Result<(), PageError> {
         let mut batch = self.batch();
-        let pages: Vec<(u64, usize)> = self.state().batched.iter().map(|(&page, &place)| (offset_of(page), place)).collect();
-        let adjacent = pages.chunk_by(|(one, _), (next, _)| one + PAGE as u64 == *next);
+        let pages: Vec<(u64, usize)> =
+            self.state().batched.iter().map(|(&page, &batch_offset)| (offset_of(page), batch_offset)).collect();
+        let adjacent = pages.chunk_by(|(previous, _), (next, _)| previous + PAGE as u64 == *next);
         for run in adjacent.flat_map(|run| run.chunks(WRITE_BYTES / PAGE)) {
-            let in_one_place = run.chunk_by(|(_, one), (_, next)| one + PAGE == *next);
-            let slices: Vec<&[u8]> = in_one_place.map(|pages| &batch[pages[0].1..][..pages.len() * PAGE]).collect();
-            self.0.file.write_vectored_at(run[0].0, &slices).map_err(|error| Failure::of(DiskOperation::Write, &error))?;
+            let contiguous = run.chunk_by(|(_, previous), (_, next)| previous + PAGE == *next);
+            let slices: Vec<&[u8]> = contiguous.map(|pages| &batch[pages[0].1..][..pages.len() * PAGE]).collect();
+            self.0.file.write_vectored_at(run[0].0, &slices).map_err(|error| PageError::from_io(DiskOperation::Write, &error))?;
         }
         let mut state = self.state();
         state.batched.clear();
@@ -66,26 +67,26 @@ impl CheckedPages {
 
 #[cfg(test)]
 mod tests {
-    use super::super::GROUP;
+    use super::super::PAGES_PER_GROUP;
     use super::*;
     use consensus::NodeId;
     use redb::StorageBackend;
     use storage::{Disk, Identity};
 
     #[test]
-    fn the_newest_contents_of_a_page_are_read_before_and_after_the_sync() {
-        let folder = tempfile::tempdir().unwrap();
-        let (disk, identity) = (Disk::real(folder.path()), Identity::of(1, NodeId(1)));
+    fn reads_see_latest_write_before_and_after_sync() {
+        let dir = tempfile::tempdir().unwrap();
+        let (disk, identity) = (Disk::real(dir.path()), Identity::of(1, NodeId(1)));
         let pages = CheckedPages::create(disk.create("pages").unwrap(), identity);
         // The last two pages of a group and the first two of the next: a page of checksums lies between them.
-        let first = GROUP - 1;
+        let first = PAGES_PER_GROUP - 1;
         let write = |page: u64, count: usize, byte: u8| pages.write(page * PAGE as u64, &vec![byte; count * PAGE]).unwrap();
         let read = |pages: &CheckedPages| {
             let mut bytes = vec![0; 4 * PAGE];
             pages.read(first * PAGE as u64, &mut bytes).unwrap();
             bytes.into_iter().step_by(PAGE).collect::<Vec<u8>>()
         };
-        pages.set_len(2 * GROUP * PAGE as u64).unwrap();
+        pages.set_len(2 * PAGES_PER_GROUP * PAGE as u64).unwrap();
         write(first + 3, 1, 9);
         write(first, 4, 1);
         write(first + 1, 1, 2);

@@ -1,6 +1,6 @@
 //! Intercepts the zero-filled blocks that redb writes during a free space probe. They are recorded instead of written to disk.
 
-use super::{BLOCK_HEAD, BLOCKS, CheckedPages, PAGE};
+use super::{BLOCK_OVERHEAD, BLOCK_SIZES, CheckedPages, PAGE};
 use std::collections::HashMap;
 use std::ops::Range;
 
@@ -8,7 +8,7 @@ use std::ops::Range;
 #[derive(Default)]
 pub(super) struct ElidedZeroBlocks {
     /// Maps each block's offset to its length and leading bytes, because redb may read it back.
-    blocks: HashMap<u64, (usize, [u8; BLOCK_HEAD])>,
+    blocks: HashMap<u64, (usize, [u8; BLOCK_OVERHEAD])>,
     /// Highest offset of a small block.
     last: u64,
 }
@@ -20,7 +20,7 @@ impl CheckedPages {
     }
 
     /// Starts intercepting filler blocks.
-    pub(in super::super) fn note_filler(&self) {
+    pub(in super::super) fn intercept_filler(&self) {
         self.state().filler = Some(ElidedZeroBlocks::default());
     }
 
@@ -37,15 +37,15 @@ impl CheckedPages {
 
     /// Intercepts the write if it is a filler block. Returns whether it did.
     pub(super) fn write_filler(&self, offset: u64, data: &[u8]) -> bool {
-        let is_noting = BLOCKS.contains(&data.len()) && self.state().filler.is_some();
-        let Some((head, zeros)) = data.split_first_chunk().filter(|_| is_noting) else { return false };
-        if !zeros[..zeros.len() - BLOCK_HEAD].chunks(PAGE).all(|page| *page == [0; PAGE][..page.len()]) {
+        let is_intercepting = BLOCK_SIZES.contains(&data.len()) && self.state().filler.is_some();
+        let Some((head, zeros)) = data.split_first_chunk().filter(|_| is_intercepting) else { return false };
+        if !zeros[..zeros.len() - BLOCK_OVERHEAD].chunks(PAGE).all(|page| *page == [0; PAGE][..page.len()]) {
             return false;
         }
         let mut state = self.state();
         let Some(filler) = &mut state.filler else { return false };
         filler.blocks.insert(offset, (data.len(), *head));
-        if data.len() < BLOCKS[0] {
+        if data.len() < BLOCK_SIZES[0] {
             filler.last = filler.last.max(offset);
         }
         true
@@ -55,7 +55,7 @@ impl CheckedPages {
     pub(super) fn read_filler(&self, offset: u64, out: &mut [u8]) -> bool {
         let Some(&(_, head)) = self.state().filler.as_ref().and_then(|filler| filler.blocks.get(&offset)) else { return false };
         out.fill(0);
-        out[..BLOCK_HEAD].copy_from_slice(&head);
+        out[..BLOCK_OVERHEAD].copy_from_slice(&head);
         true
     }
 }

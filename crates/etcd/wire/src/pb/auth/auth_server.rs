@@ -1,5 +1,5 @@
 use crate::grpc::Streaming;
-use crate::grpc::server::{CallHandler, HandlerResult, not_built};
+use crate::grpc::server::{CallHandler, HandlerResult, not_implemented};
 use std::future::Future;
 use std::sync::Arc;
 use tonic::Request;
@@ -10,103 +10,103 @@ pub trait Auth: Send + Sync + 'static {
         &self,
         _: Request<super::AuthEnableRequest>,
     ) -> impl Future<Output = HandlerResult<super::AuthEnableResponse>> + Send {
-        not_built()
+        not_implemented()
     }
     fn auth_disable(
         &self,
         _: Request<super::AuthDisableRequest>,
     ) -> impl Future<Output = HandlerResult<super::AuthDisableResponse>> + Send {
-        not_built()
+        not_implemented()
     }
     fn auth_status(
         &self,
         _: Request<super::AuthStatusRequest>,
     ) -> impl Future<Output = HandlerResult<super::AuthStatusResponse>> + Send {
-        not_built()
+        not_implemented()
     }
     fn authenticate(
         &self,
         _: Request<super::AuthenticateRequest>,
     ) -> impl Future<Output = HandlerResult<super::AuthenticateResponse>> + Send {
-        not_built()
+        not_implemented()
     }
     fn user_add(
         &self,
         _: Request<super::AuthUserAddRequest>,
     ) -> impl Future<Output = HandlerResult<super::AuthUserAddResponse>> + Send {
-        not_built()
+        not_implemented()
     }
     fn user_get(
         &self,
         _: Request<super::AuthUserGetRequest>,
     ) -> impl Future<Output = HandlerResult<super::AuthUserGetResponse>> + Send {
-        not_built()
+        not_implemented()
     }
     fn user_list(
         &self,
         _: Request<super::AuthUserListRequest>,
     ) -> impl Future<Output = HandlerResult<super::AuthUserListResponse>> + Send {
-        not_built()
+        not_implemented()
     }
     fn user_delete(
         &self,
         _: Request<super::AuthUserDeleteRequest>,
     ) -> impl Future<Output = HandlerResult<super::AuthUserDeleteResponse>> + Send {
-        not_built()
+        not_implemented()
     }
     fn user_change_password(
         &self,
         _: Request<super::AuthUserChangePasswordRequest>,
     ) -> impl Future<Output = HandlerResult<super::AuthUserChangePasswordResponse>> + Send {
-        not_built()
+        not_implemented()
     }
     fn user_grant_role(
         &self,
         _: Request<super::AuthUserGrantRoleRequest>,
     ) -> impl Future<Output = HandlerResult<super::AuthUserGrantRoleResponse>> + Send {
-        not_built()
+        not_implemented()
     }
     fn user_revoke_role(
         &self,
         _: Request<super::AuthUserRevokeRoleRequest>,
     ) -> impl Future<Output = HandlerResult<super::AuthUserRevokeRoleResponse>> + Send {
-        not_built()
+        not_implemented()
     }
     fn role_add(
         &self,
         _: Request<super::AuthRoleAddRequest>,
     ) -> impl Future<Output = HandlerResult<super::AuthRoleAddResponse>> + Send {
-        not_built()
+        not_implemented()
     }
     fn role_get(
         &self,
         _: Request<super::AuthRoleGetRequest>,
     ) -> impl Future<Output = HandlerResult<super::AuthRoleGetResponse>> + Send {
-        not_built()
+        not_implemented()
     }
     fn role_list(
         &self,
         _: Request<super::AuthRoleListRequest>,
     ) -> impl Future<Output = HandlerResult<super::AuthRoleListResponse>> + Send {
-        not_built()
+        not_implemented()
     }
     fn role_delete(
         &self,
         _: Request<super::AuthRoleDeleteRequest>,
     ) -> impl Future<Output = HandlerResult<super::AuthRoleDeleteResponse>> + Send {
-        not_built()
+        not_implemented()
     }
     fn role_grant_permission(
         &self,
         _: Request<super::AuthRoleGrantPermissionRequest>,
     ) -> impl Future<Output = HandlerResult<super::AuthRoleGrantPermissionResponse>> + Send {
-        not_built()
+        not_implemented()
     }
     fn role_revoke_permission(
         &self,
         _: Request<super::AuthRoleRevokePermissionRequest>,
     ) -> impl Future<Output = HandlerResult<super::AuthRoleRevokePermissionResponse>> + Send {
-        not_built()
+        not_implemented()
     }
 }
 /// The method of this name, for one call.

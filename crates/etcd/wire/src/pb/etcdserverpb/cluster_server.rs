@@ -1,5 +1,5 @@
 use crate::grpc::Streaming;
-use crate::grpc::server::{CallHandler, HandlerResult, not_built};
+use crate::grpc::server::{CallHandler, HandlerResult, not_implemented};
 use std::future::Future;
 use std::sync::Arc;
 use tonic::Request;
@@ -10,31 +10,31 @@ pub trait Cluster: Send + Sync + 'static {
         &self,
         _: Request<super::MemberAddRequest>,
     ) -> impl Future<Output = HandlerResult<super::MemberAddResponse>> + Send {
-        not_built()
+        not_implemented()
     }
     fn member_remove(
         &self,
         _: Request<super::MemberRemoveRequest>,
     ) -> impl Future<Output = HandlerResult<super::MemberRemoveResponse>> + Send {
-        not_built()
+        not_implemented()
     }
     fn member_update(
         &self,
         _: Request<super::MemberUpdateRequest>,
     ) -> impl Future<Output = HandlerResult<super::MemberUpdateResponse>> + Send {
-        not_built()
+        not_implemented()
     }
     fn member_list(
         &self,
         _: Request<super::MemberListRequest>,
     ) -> impl Future<Output = HandlerResult<super::MemberListResponse>> + Send {
-        not_built()
+        not_implemented()
     }
     fn member_promote(
         &self,
         _: Request<super::MemberPromoteRequest>,
     ) -> impl Future<Output = HandlerResult<super::MemberPromoteResponse>> + Send {
-        not_built()
+        not_implemented()
     }
 }
 /// The method of this name, for one call.

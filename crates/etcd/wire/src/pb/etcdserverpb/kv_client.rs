@@ -30,7 +30,7 @@ impl<T: GrpcTransport> KvClient<T> {
         &mut self,
         request: impl IntoRequest<super::RangeRequest>,
     ) -> Result<Response<Streaming<super::RangeStreamResponse>>, Status> {
-        self.0.many_answers("/etcdserverpb.KV/RangeStream", request).await
+        self.0.server_streaming("/etcdserverpb.KV/RangeStream", request).await
     }
     pub async fn put(&mut self, request: impl IntoRequest<super::PutRequest>) -> Result<Response<super::PutResponse>, Status> {
         self.0.unary("/etcdserverpb.KV/Put", request).await

@@ -1,5 +1,5 @@
 use crate::grpc::Streaming;
-use crate::grpc::server::{CallHandler, HandlerResult, not_built};
+use crate::grpc::server::{CallHandler, HandlerResult, not_implemented};
 use std::future::Future;
 use std::sync::Arc;
 use tonic::Request;
@@ -10,31 +10,31 @@ pub trait Lease: Send + Sync + 'static {
         &self,
         _: Request<super::LeaseGrantRequest>,
     ) -> impl Future<Output = HandlerResult<super::LeaseGrantResponse>> + Send {
-        not_built()
+        not_implemented()
     }
     fn lease_revoke(
         &self,
         _: Request<super::LeaseRevokeRequest>,
     ) -> impl Future<Output = HandlerResult<super::LeaseRevokeResponse>> + Send {
-        not_built()
+        not_implemented()
     }
     fn lease_keep_alive(
         &self,
         _: Request<Streaming<super::LeaseKeepAliveRequest>>,
     ) -> impl Future<Output = HandlerResult<BoxStream<super::LeaseKeepAliveResponse>>> + Send {
-        not_built()
+        not_implemented()
     }
     fn lease_time_to_live(
         &self,
         _: Request<super::LeaseTimeToLiveRequest>,
     ) -> impl Future<Output = HandlerResult<super::LeaseTimeToLiveResponse>> + Send {
-        not_built()
+        not_implemented()
     }
     fn lease_leases(
         &self,
         _: Request<super::LeaseLeasesRequest>,
     ) -> impl Future<Output = HandlerResult<super::LeaseLeasesResponse>> + Send {
-        not_built()
+        not_implemented()
     }
 }
 /// The method of this name, for one call.

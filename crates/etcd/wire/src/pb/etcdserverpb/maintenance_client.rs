@@ -51,7 +51,7 @@ impl<T: GrpcTransport> MaintenanceClient<T> {
         &mut self,
         request: impl IntoRequest<super::SnapshotRequest>,
     ) -> Result<Response<Streaming<super::SnapshotResponse>>, Status> {
-        self.0.many_answers("/etcdserverpb.Maintenance/Snapshot", request).await
+        self.0.server_streaming("/etcdserverpb.Maintenance/Snapshot", request).await
     }
     pub async fn move_leader(
         &mut self,

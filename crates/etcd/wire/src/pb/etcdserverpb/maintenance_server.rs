@@ -1,5 +1,5 @@
 use crate::grpc::Streaming;
-use crate::grpc::server::{CallHandler, HandlerResult, not_built};
+use crate::grpc::server::{CallHandler, HandlerResult, not_implemented};
 use std::future::Future;
 use std::sync::Arc;
 use tonic::Request;
@@ -7,40 +7,40 @@ use tonic::codegen::BoxStream;
 /// What is not built answers so.
 pub trait Maintenance: Send + Sync + 'static {
     fn alarm(&self, _: Request<super::AlarmRequest>) -> impl Future<Output = HandlerResult<super::AlarmResponse>> + Send {
-        not_built()
+        not_implemented()
     }
     fn status(&self, _: Request<super::StatusRequest>) -> impl Future<Output = HandlerResult<super::StatusResponse>> + Send {
-        not_built()
+        not_implemented()
     }
     fn defragment(
         &self,
         _: Request<super::DefragmentRequest>,
     ) -> impl Future<Output = HandlerResult<super::DefragmentResponse>> + Send {
-        not_built()
+        not_implemented()
     }
     fn hash(&self, _: Request<super::HashRequest>) -> impl Future<Output = HandlerResult<super::HashResponse>> + Send {
-        not_built()
+        not_implemented()
     }
     fn hash_kv(&self, _: Request<super::HashKvRequest>) -> impl Future<Output = HandlerResult<super::HashKvResponse>> + Send {
-        not_built()
+        not_implemented()
     }
     fn snapshot(
         &self,
         _: Request<super::SnapshotRequest>,
     ) -> impl Future<Output = HandlerResult<BoxStream<super::SnapshotResponse>>> + Send {
-        not_built()
+        not_implemented()
     }
     fn move_leader(
         &self,
         _: Request<super::MoveLeaderRequest>,
     ) -> impl Future<Output = HandlerResult<super::MoveLeaderResponse>> + Send {
-        not_built()
+        not_implemented()
     }
     fn downgrade(
         &self,
         _: Request<super::DowngradeRequest>,
     ) -> impl Future<Output = HandlerResult<super::DowngradeResponse>> + Send {
-        not_built()
+        not_implemented()
     }
 }
 /// The method of this name, for one call.
@@ -52,7 +52,7 @@ pub fn method<S: Maintenance>(service: &Arc<S>, name: &str) -> Option<CallHandle
         "Defragment" => CallHandler::unary(move |request| async move { service.defragment(request).await }),
         "Hash" => CallHandler::unary(move |request| async move { service.hash(request).await }),
         "HashKV" => CallHandler::unary(move |request| async move { service.hash_kv(request).await }),
-        "Snapshot" => CallHandler::many_answers(move |request| async move { service.snapshot(request).await }),
+        "Snapshot" => CallHandler::server_streaming(move |request| async move { service.snapshot(request).await }),
         "MoveLeader" => CallHandler::unary(move |request| async move { service.move_leader(request).await }),
         "Downgrade" => CallHandler::unary(move |request| async move { service.downgrade(request).await }),
         _ => return None,

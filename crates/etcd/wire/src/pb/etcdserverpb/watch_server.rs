@@ -1,5 +1,5 @@
 use crate::grpc::Streaming;
-use crate::grpc::server::{CallHandler, HandlerResult, not_built};
+use crate::grpc::server::{CallHandler, HandlerResult, not_implemented};
 use std::future::Future;
 use std::sync::Arc;
 use tonic::Request;
@@ -10,7 +10,7 @@ pub trait Watch: Send + Sync + 'static {
         &self,
         _: Request<Streaming<super::WatchRequest>>,
     ) -> impl Future<Output = HandlerResult<BoxStream<super::WatchResponse>>> + Send {
-        not_built()
+        not_implemented()
     }
 }
 /// The method of this name, for one call.

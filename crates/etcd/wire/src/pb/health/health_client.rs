@@ -30,6 +30,6 @@ impl<T: GrpcTransport> HealthClient<T> {
         &mut self,
         request: impl IntoRequest<super::HealthCheckRequest>,
     ) -> Result<Response<Streaming<super::HealthCheckResponse>>, Status> {
-        self.0.many_answers("/grpc.health.v1.Health/Watch", request).await
+        self.0.server_streaming("/grpc.health.v1.Health/Watch", request).await
     }
 }

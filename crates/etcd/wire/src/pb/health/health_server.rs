@@ -1,5 +1,5 @@
 use crate::grpc::Streaming;
-use crate::grpc::server::{CallHandler, HandlerResult, not_built};
+use crate::grpc::server::{CallHandler, HandlerResult, not_implemented};
 use std::future::Future;
 use std::sync::Arc;
 use tonic::Request;
@@ -10,13 +10,13 @@ pub trait Health: Send + Sync + 'static {
         &self,
         _: Request<super::HealthCheckRequest>,
     ) -> impl Future<Output = HandlerResult<super::HealthCheckResponse>> + Send {
-        not_built()
+        not_implemented()
     }
     fn watch(
         &self,
         _: Request<super::HealthCheckRequest>,
     ) -> impl Future<Output = HandlerResult<BoxStream<super::HealthCheckResponse>>> + Send {
-        not_built()
+        not_implemented()
     }
 }
 /// The method of this name, for one call.
@@ -24,7 +24,7 @@ pub fn method<S: Health>(service: &Arc<S>, name: &str) -> Option<CallHandler> {
     let service = service.clone();
     Some(match name {
         "Check" => CallHandler::unary(move |request| async move { service.check(request).await }),
-        "Watch" => CallHandler::many_answers(move |request| async move { service.watch(request).await }),
+        "Watch" => CallHandler::server_streaming(move |request| async move { service.watch(request).await }),
         _ => return None,
     })
 }

@@ -42,7 +42,7 @@ impl<T: GrpcTransport> ElectionClient<T> {
         &mut self,
         request: impl IntoRequest<super::LeaderRequest>,
     ) -> Result<Response<Streaming<super::LeaderResponse>>, Status> {
-        self.0.many_answers("/v3electionpb.Election/Observe", request).await
+        self.0.server_streaming("/v3electionpb.Election/Observe", request).await
     }
     pub async fn resign(
         &mut self,

@@ -1,5 +1,5 @@
 use crate::grpc::Streaming;
-use crate::grpc::server::{CallHandler, HandlerResult, not_built};
+use crate::grpc::server::{CallHandler, HandlerResult, not_implemented};
 use std::future::Future;
 use std::sync::Arc;
 use tonic::Request;
@@ -10,25 +10,25 @@ pub trait Election: Send + Sync + 'static {
         &self,
         _: Request<super::CampaignRequest>,
     ) -> impl Future<Output = HandlerResult<super::CampaignResponse>> + Send {
-        not_built()
+        not_implemented()
     }
     fn proclaim(
         &self,
         _: Request<super::ProclaimRequest>,
     ) -> impl Future<Output = HandlerResult<super::ProclaimResponse>> + Send {
-        not_built()
+        not_implemented()
     }
     fn leader(&self, _: Request<super::LeaderRequest>) -> impl Future<Output = HandlerResult<super::LeaderResponse>> + Send {
-        not_built()
+        not_implemented()
     }
     fn observe(
         &self,
         _: Request<super::LeaderRequest>,
     ) -> impl Future<Output = HandlerResult<BoxStream<super::LeaderResponse>>> + Send {
-        not_built()
+        not_implemented()
     }
     fn resign(&self, _: Request<super::ResignRequest>) -> impl Future<Output = HandlerResult<super::ResignResponse>> + Send {
-        not_built()
+        not_implemented()
     }
 }
 /// The method of this name, for one call.
@@ -38,7 +38,7 @@ pub fn method<S: Election>(service: &Arc<S>, name: &str) -> Option<CallHandler> 
         "Campaign" => CallHandler::unary(move |request| async move { service.campaign(request).await }),
         "Proclaim" => CallHandler::unary(move |request| async move { service.proclaim(request).await }),
         "Leader" => CallHandler::unary(move |request| async move { service.leader(request).await }),
-        "Observe" => CallHandler::many_answers(move |request| async move { service.observe(request).await }),
+        "Observe" => CallHandler::server_streaming(move |request| async move { service.observe(request).await }),
         "Resign" => CallHandler::unary(move |request| async move { service.resign(request).await }),
         _ => return None,
     })

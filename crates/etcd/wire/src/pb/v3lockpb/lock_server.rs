@@ -1,5 +1,5 @@
 use crate::grpc::Streaming;
-use crate::grpc::server::{CallHandler, HandlerResult, not_built};
+use crate::grpc::server::{CallHandler, HandlerResult, not_implemented};
 use std::future::Future;
 use std::sync::Arc;
 use tonic::Request;
@@ -7,10 +7,10 @@ use tonic::codegen::BoxStream;
 /// What is not built answers so.
 pub trait Lock: Send + Sync + 'static {
     fn lock(&self, _: Request<super::LockRequest>) -> impl Future<Output = HandlerResult<super::LockResponse>> + Send {
-        not_built()
+        not_implemented()
     }
     fn unlock(&self, _: Request<super::UnlockRequest>) -> impl Future<Output = HandlerResult<super::UnlockResponse>> + Send {
-        not_built()
+        not_implemented()
     }
 }
 /// The method of this name, for one call.

@@ -17,14 +17,14 @@ pub(super) fn send(mut body: Body, mut stream: SendStream<Bytes>) -> Result<(), 
     loop {
         match body.frame().now_or_never() {
             Some(Some(Ok(frame))) => {
-                if let Some(piece) = last.replace(frame.into_data().unwrap_or_default()) {
-                    stream.send_data(piece, false)?;
+                if let Some(chunk) = last.replace(frame.into_data().unwrap_or_default()) {
+                    stream.send_data(chunk, false)?;
                 }
             }
             Some(Some(Err(_))) => return Err(Reason::INTERNAL_ERROR.into()),
             Some(None) => return stream.send_data(last.unwrap_or_default(), true),
             None => {
-                last.map_or(Ok(()), |piece| stream.send_data(piece, false))?;
+                last.map_or(Ok(()), |chunk| stream.send_data(chunk, false))?;
                 // A send error also fails the response, so the result can be ignored.
                 tokio::spawn(send_rest(body, stream));
                 return Ok(());
@@ -45,9 +45,9 @@ async fn send_rest(mut body: Body, mut stream: SendStream<Bytes>) -> Result<(), 
 }
 
 /// A response body that releases flow control capacity only as it is read.
-pub(crate) struct AnswerBody(pub(super) RecvStream);
+pub(crate) struct ResponseBody(pub(super) RecvStream);
 
-impl http_body::Body for AnswerBody {
+impl http_body::Body for ResponseBody {
     type Data = Bytes;
     type Error = h2::Error;
 

@@ -3,7 +3,7 @@
 //! tonic's channel queues each request for a separate task. The load generator shares CPUs with the servers under test, so it
 //! avoids that overhead by using `h2` directly.
 
-use super::bodies::{self, AnswerBody};
+use super::bodies::{self, ResponseBody};
 use bytes::Bytes;
 use h2::client::{Builder, SendRequest};
 use std::task::{Context, Poll};
@@ -15,10 +15,10 @@ use tonic::codegen::Service;
 use tonic::codegen::http::{Request, Response, Uri};
 
 /// Stream flow-control window: the HTTP/2 default, which the Go client also uses.
-const WINDOW: u32 = 65_535;
+const STREAM_WINDOW: u32 = 65_535;
 /// Connection flow-control window, large enough for 80 unread streams.
 const CONNECTION_WINDOW: u32 = 5 << 20;
-const PATIENCE: Duration = Duration::from_secs(10);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A connection to one member.
 #[derive(Clone)]
@@ -34,26 +34,26 @@ impl Connection {
 
     /// `window` overrides both the connection window and the stream window.
     pub(super) async fn connect(url: &str, tls: Option<&Connector>, window: Option<u32>) -> Result<Connection, String> {
-        let failed = |why: String| format!("{url}: {why}");
-        let origin: Uri = url.parse().map_err(|_| failed("invalid URL: expected http://host:port".to_owned()))?;
-        let authority = origin.authority().ok_or_else(|| failed("URL has no host".to_owned()))?.clone();
+        let with_url = |reason: String| format!("{url}: {reason}");
+        let origin: Uri = url.parse().map_err(|_| with_url("invalid URL: expected http://host:port".to_owned()))?;
+        let authority = origin.authority().ok_or_else(|| with_url("URL has no host".to_owned()))?.clone();
         let opened = async {
-            let stream = TcpStream::connect(authority.as_str()).await.map_err(|error| failed(error.to_string()))?;
-            stream.set_nodelay(true).map_err(|error| failed(error.to_string()))?;
+            let stream = TcpStream::connect(authority.as_str()).await.map_err(|error| with_url(error.to_string()))?;
+            stream.set_nodelay(true).map_err(|error| with_url(error.to_string()))?;
             let stream = match tls {
-                Some(tls) => tls.connect(stream, authority.host()).await.map_err(|error| failed(error.to_string()))?,
+                Some(tls) => tls.connect(stream, authority.host()).await.map_err(|error| with_url(error.to_string()))?,
                 None => Stream::plain(stream),
             };
             let mut builder = Builder::new();
             builder
-                .initial_window_size(window.unwrap_or(WINDOW))
+                .initial_window_size(window.unwrap_or(STREAM_WINDOW))
                 .initial_connection_window_size(window.unwrap_or(CONNECTION_WINDOW));
             // Allow only one stream until the member advertises its limit.
             builder.initial_max_send_streams(1);
-            builder.handshake(stream).await.map_err(|error| failed(error.to_string()))
+            builder.handshake(stream).await.map_err(|error| with_url(error.to_string()))
         };
-        let opened = tokio::time::timeout(PATIENCE, opened).await;
-        let (sender, driver) = opened.map_err(|_| failed("connection timed out".to_owned()))??;
+        let opened = tokio::time::timeout(CONNECT_TIMEOUT, opened).await;
+        let (sender, driver) = opened.map_err(|_| with_url("connection timed out".to_owned()))??;
         // The driver's result is ignored: when the connection ends, pending requests fail and their callers see the error.
         tokio::spawn(async move { drop(driver.await) });
         Ok(Connection { sender, origin })
@@ -71,7 +71,7 @@ impl Connection {
 }
 
 impl Service<Request<Body>> for Connection {
-    type Response = Response<AnswerBody>;
+    type Response = Response<ResponseBody>;
     type Error = h2::Error;
     type Future = std::pin::Pin<Box<dyn Future<Output = Result<Self::Response, h2::Error>> + Send>>;
 
@@ -81,8 +81,8 @@ impl Service<Request<Body>> for Connection {
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
         let (head, body) = request.into_parts();
-        let begun = self.sender.send_request(Request::from_parts(head, ()), false);
-        let answer = begun.and_then(|(answer, stream)| bodies::send(body, stream).map(|()| answer));
-        Box::pin(async move { Ok(answer?.await?.map(AnswerBody)) })
+        let sent = self.sender.send_request(Request::from_parts(head, ()), false);
+        let response = sent.and_then(|(response, stream)| bodies::send(body, stream).map(|()| response));
+        Box::pin(async move { Ok(response?.await?.map(ResponseBody)) })
     }
 }

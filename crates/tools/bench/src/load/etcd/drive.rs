@@ -9,10 +9,10 @@ use tonic::Status;
 /// One client that the load generator drives.
 pub(crate) trait LoadClient: 'static {
     /// Sends request `number` of the workload and waits for the response.
-    fn ask(&mut self, number: u64) -> impl Future<Output = Result<(), Status>>;
+    fn send_request(&mut self, number: u64) -> impl Future<Output = Result<(), Status>>;
 
     /// Scheduled send time of a request in a rate-limited workload. Time spent waiting for an idle client counts as latency.
-    fn due(&self, _number: u64) -> Option<Instant> {
+    fn scheduled_at(&self, _number: u64) -> Option<Instant> {
         None
     }
 }
@@ -24,26 +24,26 @@ pub(crate) async fn drive<A: LoadClient>(
     progress: ProgressCallback,
 ) -> Result<RequestStats, String> {
     let next = Rc::new(Cell::new(0));
-    let counts = Rc::new(RefCell::new(RequestStats::default()));
+    let stats = Rc::new(RefCell::new(RequestStats::default()));
     let mut running = Vec::new();
     for client in clients {
-        running.push(tokio::task::spawn_local(go_on(client, Rc::clone(&next), total, Rc::clone(&counts), progress.clone())));
+        running.push(tokio::task::spawn_local(run_client(client, Rc::clone(&next), total, Rc::clone(&stats), progress.clone())));
     }
     for task in running {
         task.await.expect("client task panicked");
     }
-    let counts = Rc::into_inner(counts).expect("all clients have finished").into_inner();
-    match &counts.failure {
-        Some(why) if counts.latency.is_empty() => Err(format!("all requests failed; first error: {why}")),
-        _ => Ok(counts),
+    let stats = Rc::into_inner(stats).expect("all clients have finished").into_inner();
+    match &stats.first_error {
+        Some(reason) if stats.latency.is_empty() => Err(format!("all requests failed; first error: {reason}")),
+        _ => Ok(stats),
     }
 }
 
-async fn go_on<A: LoadClient>(
+async fn run_client<A: LoadClient>(
     mut client: A,
     next: Rc<Cell<u64>>,
     total: u64,
-    counts: Rc<RefCell<RequestStats>>,
+    stats: Rc<RefCell<RequestStats>>,
     progress: ProgressCallback,
 ) {
     loop {
@@ -52,18 +52,18 @@ async fn go_on<A: LoadClient>(
             return;
         }
         next.set(number + 1);
-        let asked = match client.due(number) {
-            Some(due) if due > Instant::now() => {
-                tokio::time::sleep_until(due.into()).await;
+        let sent_at = match client.scheduled_at(number) {
+            Some(scheduled_at) if scheduled_at > Instant::now() => {
+                tokio::time::sleep_until(scheduled_at.into()).await;
                 Instant::now()
             }
             late => late.unwrap_or_else(Instant::now),
         };
-        let answer = client.ask(number).await;
-        let took = asked.elapsed();
-        match answer {
-            Ok(()) => counts.borrow_mut().took(took),
-            Err(status) => counts.borrow_mut().failed(status.message()),
+        let response = client.send_request(number).await;
+        let latency = sent_at.elapsed();
+        match response {
+            Ok(()) => stats.borrow_mut().record_success(latency),
+            Err(status) => stats.borrow_mut().failed(status.message()),
         }
         if (number + 1).is_multiple_of(PROGRESS_EVERY) {
             progress(PROGRESS_EVERY);

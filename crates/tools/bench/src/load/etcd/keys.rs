@@ -41,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keys_are_as_long_as_asked_for_and_lie_in_the_range() {
+    fn keys_have_requested_size_and_are_in_range() {
         for (size, text) in [(24, "quorate-bench/0000000042"), (26, "quorate-bench/000000000042")] {
             assert_eq!(key(42, size), text.as_bytes());
         }

@@ -46,15 +46,16 @@ impl BackgroundListLoad {
 
 async fn list(url: &str, tls: Option<&Connector>, message: &Bytes, stopped: &AtomicBool) -> Result<u64, String> {
     let mut connection = Connection::connect(url, tls, Some(WINDOW)).await?;
-    let failed = |why: &dyn std::fmt::Display| format!("list request to {url} failed: {why}");
+    let failed = |error: &dyn std::fmt::Display| format!("list request to {url} failed: {error}");
     let mut bytes = 0;
     loop {
         let request = Request::post(format!("{url}/etcdserverpb.KV/Range")).header("content-type", "application/grpc");
-        let request = request.header("te", "trailers").body(Body::new(Full::new(message.clone()))).map_err(|why| failed(&why))?;
-        poll_fn(|cx| connection.poll_ready(cx)).await.map_err(|why| failed(&why))?;
-        let (mut head, mut body) = connection.call(request).await.map_err(|why| failed(&why))?.into_parts();
+        let request =
+            request.header("te", "trailers").body(Body::new(Full::new(message.clone()))).map_err(|error| failed(&error))?;
+        poll_fn(|cx| connection.poll_ready(cx)).await.map_err(|error| failed(&error))?;
+        let (mut head, mut body) = connection.call(request).await.map_err(|error| failed(&error))?.into_parts();
         while let Some(frame) = body.frame().await {
-            match frame.map_err(|why| failed(&why))?.into_data() {
+            match frame.map_err(|error| failed(&error))?.into_data() {
                 Ok(data) => bytes += data.len() as u64,
                 Err(frame) => head.headers = frame.into_trailers().unwrap_or_default(),
             }

@@ -45,8 +45,8 @@ impl RequestWorkload {
             keys: self.keys,
             key_size: self.key_size,
             value: self.value.clone(),
-            own: key(index as u64, self.key_size),
-            written: 0,
+            txn_key: key(index as u64, self.key_size),
+            mod_revision: 0,
         });
         drive(clients.collect(), self.total, progress).await
     }
@@ -59,13 +59,13 @@ struct RequestClient {
     key_size: u16,
     value: Bytes,
     /// Key for transactions. No other client writes it.
-    own: Bytes,
+    txn_key: Bytes,
     /// Last known mod revision of `txn_key`.
-    written: i64,
+    mod_revision: i64,
 }
 
 impl LoadClient for RequestClient {
-    async fn ask(&mut self, number: u64) -> Result<(), Status> {
+    async fn send_request(&mut self, number: u64) -> Result<(), Status> {
         match self.kind {
             Kind::Put => {
                 let put =
@@ -80,8 +80,8 @@ impl LoadClient for RequestClient {
                     serializable: self.kind == Kind::SerializableRange,
                     ..Default::default()
                 };
-                let answer = self.client.range(range).await?;
-                if answer.get_ref().kvs.len() == 1 { Ok(()) } else { Err(Status::not_found("key not found")) }
+                let response = self.client.range(range).await?;
+                if response.get_ref().kvs.len() == 1 { Ok(()) } else { Err(Status::not_found("key not found")) }
             }
             Kind::Txn => self.compare_and_set().await,
         }
@@ -94,29 +94,29 @@ impl RequestClient {
         let compare = Compare {
             result: CompareResult::Equal.into(),
             target: CompareTarget::Mod.into(),
-            key: self.own.clone(),
-            target_union: Some(TargetUnion::ModRevision(self.written)),
+            key: self.txn_key.clone(),
+            target_union: Some(TargetUnion::ModRevision(self.mod_revision)),
             ..Default::default()
         };
-        let put = PutRequest { key: self.own.clone(), value: self.value.clone(), ..Default::default() };
-        let get = RangeRequest { key: self.own.clone(), ..Default::default() };
+        let put = PutRequest { key: self.txn_key.clone(), value: self.value.clone(), ..Default::default() };
+        let get = RangeRequest { key: self.txn_key.clone(), ..Default::default() };
         let request = TxnRequest {
             compare: vec![compare],
             success: vec![RequestOp { request: Some(request_op::Request::RequestPut(put)) }],
             failure: vec![RequestOp { request: Some(request_op::Request::RequestRange(get)) }],
         };
-        let answer = self.client.txn(request).await?.into_inner();
-        if answer.succeeded {
-            self.written = answer.header.map_or(0, |header| header.revision);
+        let response = self.client.txn(request).await?.into_inner();
+        if response.succeeded {
+            self.mod_revision = response.header.map_or(0, |header| header.revision);
             return Ok(());
         }
         // The key is left over from an earlier run. Use its revision in the next attempt.
-        self.written = answer.responses.iter().find_map(found).unwrap_or(0);
+        self.mod_revision = response.responses.iter().find_map(first_mod_revision).unwrap_or(0);
         Err(Status::aborted("key was modified by another client"))
     }
 }
 
-fn found(response: &etcd_wire::pb::etcdserverpb::ResponseOp) -> Option<i64> {
+fn first_mod_revision(response: &etcd_wire::pb::etcdserverpb::ResponseOp) -> Option<i64> {
     match response.response.as_ref()? {
         etcd_wire::pb::etcdserverpb::response_op::Response::ResponseRange(range) => Some(range.kvs.first()?.mod_revision),
         _ => None,

@@ -3,14 +3,14 @@
 use super::keyspace_checker::{KeyspaceChecker, SharedKeyspaceChecker};
 use super::lease_audit::LeaseAudit;
 use crate::member_change::MemberChange;
-use crate::registers::{ApplyListener, Change, Command as RegisterCommand, RegisterAnswer, RegisterMachine, mix};
+use crate::registers::{ApplyListener, Change, Command as RegisterCommand, RegisterMachine, RegisterObservation, mix};
 use bytes::{BufMut, Bytes, BytesMut};
 use consensus::{Configuration, Instant, LongQueryId, NodeId, Position, StateMachine, WallTime};
 use etcd_storage::DataValues;
 use etcd_wire::request_id::RequestIdGenerator;
 use keyspace::{
-    Answer, AnswerOrError, Command, Compare, CompareFieldAndValue, CompareOperator, DeleteRangeRequest, Member, MembersAnswer,
-    Op, PutRequest, Query, RangeRequest, ReadValues, Revision, TxnRequest,
+    Command, Compare, CompareFieldAndValue, CompareOperator, DeleteRangeRequest, KeyspaceResponse, KeyspaceResult, Member,
+    MembersResult, Op, PutRequest, Query, RangeRequest, ReadValues, Revision, TxnRequest,
 };
 use std::convert::Infallible;
 use std::fmt;
@@ -24,13 +24,13 @@ pub(crate) struct KeyspaceRequest {
 }
 
 /// Number of entries between digest comparisons. Digests are expensive to compute.
-const DIGEST_EVERY: u64 = 32;
+const DIGEST_INTERVAL: u64 = 32;
 
 /// The keyspace of a member.
 pub(crate) struct CheckedKeyspace {
     pub(super) inner: etcd_storage::Machine,
     member: usize,
-    founders: Configuration,
+    initial_members: Configuration,
     listener: Option<Rc<dyn ApplyListener>>,
     keyspace_checker: SharedKeyspaceChecker,
     now: Instant,
@@ -55,12 +55,12 @@ const KEYS_PER_PART: usize = 2;
 
 impl CheckedKeyspace {
     pub(super) fn new(mut inner: etcd_storage::Machine) -> CheckedKeyspace {
-        inner.set_keys_per_part(KEYS_PER_PART);
+        inner.set_keys_per_step(KEYS_PER_PART);
         inner.defer_reads_above(KEYS_PER_PART);
         CheckedKeyspace {
             inner,
             member: 0,
-            founders: Configuration::default(),
+            initial_members: Configuration::default(),
             listener: None,
             keyspace_checker: SharedKeyspaceChecker::default(),
             now: Instant::ZERO,
@@ -76,34 +76,34 @@ impl CheckedKeyspace {
     }
 
     /// Sets the membership that applies until the state machine has recorded one.
-    pub(super) fn set_founders(&mut self, founders: Configuration) {
-        self.founders = founders;
+    pub(super) fn set_initial_members(&mut self, initial_members: Configuration) {
+        self.initial_members = initial_members;
     }
 
     /// False after a failed read of the data file, which invalidates the state machine's responses.
     fn is_intact(&self) -> bool {
-        self.inner.values().is_whole()
+        self.inner.values().is_intact()
     }
 
-    fn with_chronicle(&self, look: impl FnOnce(&mut KeyspaceChecker)) {
+    fn with_checker(&self, f: impl FnOnce(&mut KeyspaceChecker)) {
         if self.is_intact() {
-            look(&mut self.keyspace_checker.borrow_mut());
+            f(&mut self.keyspace_checker.borrow_mut());
         }
     }
 
     /// Checks that no values were read for a request that the index can serve. Reading them would block all other requests, which
     /// in etcd can cost the leader its leadership.
-    fn check_values_read(&self, before: u64, what: &dyn fmt::Debug) {
-        let values_read = self.inner.values().asked() - before;
+    fn check_values_read(&self, before: u64, request: &dyn fmt::Debug) {
+        let values_read = self.inner.values().lookups() - before;
         if values_read > 0 {
-            self.with_chronicle(|keyspace_checker| {
-                keyspace_checker.violate_needless(format!("{values_read} values were read for {what:?}"))
+            self.with_checker(|keyspace_checker| {
+                keyspace_checker.violate_unneeded_read(format!("{values_read} values were read for {request:?}"))
             });
         }
     }
 
     /// Checks a part of a command. The checkers see only complete commands.
-    fn note_applied(&mut self, in_progress: ApplyInProgress, response: Option<AnswerOrError>) -> Option<AnswerOrError> {
+    fn record_applied(&mut self, in_progress: ApplyInProgress, response: Option<KeyspaceResult>) -> Option<KeyspaceResult> {
         if needs_no_values(&in_progress.request.command) {
             self.check_values_read(in_progress.values_read, &in_progress.request.command);
         }
@@ -113,21 +113,21 @@ impl CheckedKeyspace {
         };
         // The server completes a deferred response on another thread, from the same view.
         let response = match response {
-            Ok(Answer::Deferred(deferred)) => {
-                self.inner.unswept_view().begin_deferred(*deferred, usize::MAX).map(|(answer, _)| answer)
+            Ok(KeyspaceResponse::Deferred(deferred)) => {
+                self.inner.unswept_view().begin_deferred(*deferred, usize::MAX).map(|(result, _)| result)
             }
-            whole => whole,
+            complete => complete,
         };
         let ApplyInProgress { position, request: KeyspaceRequest { id, command }, before, .. } = in_progress;
         let after = self.inner.revision();
         let changes = if after > before { self.inner.values().scan(Revision::new(before + 1, 0)).collect() } else { Vec::new() };
         self.lease_audit.applied(self.now, &command, &response);
         let time = self.time();
-        self.with_chronicle(|keyspace_checker| {
+        self.with_checker(|keyspace_checker| {
             keyspace_checker.applied(self.member, time, position, id, &command, &response, &changes)
         });
         if let Some(listener) = &self.listener {
-            let digest = if position.index.is_multiple_of(DIGEST_EVERY) { self.digest() } else { None };
+            let digest = if position.index.is_multiple_of(DIGEST_INTERVAL) { self.digest() } else { None };
             listener.applied(self.member, position, op_of(id), digest);
         }
         Some(response)
@@ -145,14 +145,15 @@ impl CheckedKeyspace {
         let status = self.inner.status();
         let mut digest = mix(mix(1, status.revision as u64), status.compacted as u64);
         digest = mix(digest, status.keys);
-        if let Ok(Answer::HashKv(hash)) = self.inner.read(Query::HashKv { revision: 0 }) {
+        if let Ok(KeyspaceResponse::HashKv(hash)) = self.inner.read(Query::HashKv { revision: 0 }) {
             digest = mix(mix(digest, u64::from(hash.hash)), hash.hash_revision as u64);
         }
-        if let Ok(Answer::Leases { mut ids, .. }) = self.inner.read(Query::Leases) {
+        if let Ok(KeyspaceResponse::Leases { mut ids, .. }) = self.inner.read(Query::Leases) {
             // A leader lists the leases by expiry, so they are sorted here.
             ids.sort_unstable();
             for id in ids {
-                let Ok(Answer::Lease { lease: Some(lease), .. }) = self.inner.read(Query::Lease { id, keys: true }) else {
+                let Ok(KeyspaceResponse::Lease { lease: Some(lease), .. }) = self.inner.read(Query::Lease { id, keys: true })
+                else {
                     continue;
                 };
                 digest = mix(mix(mix(digest, id as u64), lease.granted_ttl as u64), lease.remaining_ttl as u64);
@@ -193,16 +194,17 @@ impl RegisterMachine for CheckedKeyspace {
 
     /// A register is a key. Padding is stored under a second key, so that values stay comparable. Both keys are written in one
     /// transaction.
-    fn request(_member: usize, command_of_register: RegisterCommand) -> KeyspaceRequest {
-        let key = register(command_of_register.key);
+    fn request(_member: usize, register_command: RegisterCommand) -> KeyspaceRequest {
+        let key = register_key(register_command.key);
         let read = || Op::Range(RangeRequest { key: key.clone(), ..RangeRequest::default() });
-        let put = |value: u64| PutRequest { key: key.clone(), value: number(value), prev_kv: true, ..PutRequest::default() };
+        let put =
+            |value: u64| PutRequest { key: key.clone(), value: encode_value(value), prev_kv: true, ..PutRequest::default() };
         let mut padding = BytesMut::new();
-        padding.put_bytes(command_of_register.op as u8, usize::from(command_of_register.padding));
+        padding.put_bytes(register_command.op as u8, usize::from(register_command.padding));
         let put_padding =
-            Op::Put(PutRequest { key: padding_key(command_of_register.key), value: padding.freeze(), ..PutRequest::default() });
-        let command = match command_of_register.change {
-            Change::Put(new) if command_of_register.padding == 0 => Command::Put(put(new)),
+            Op::Put(PutRequest { key: padding_key(register_command.key), value: padding.freeze(), ..PutRequest::default() });
+        let command = match register_command.change {
+            Change::Put(new) if register_command.padding == 0 => Command::Put(put(new)),
             Change::Put(new) => {
                 let success = vec![read(), Op::Put(put(new)), put_padding];
                 Command::Txn(TxnRequest { success, ..TxnRequest::default() })
@@ -213,34 +215,38 @@ impl RegisterMachine for CheckedKeyspace {
                 compare: vec![Compare {
                     key: key.clone(),
                     range_end: Bytes::new(),
-                    relation: CompareOperator::Equal,
+                    operator: CompareOperator::Equal,
                     // A register that was never written counts as 0, but a missing key has no value to compare.
-                    operand: if old == 0 { CompareFieldAndValue::Create(0) } else { CompareFieldAndValue::Value(number(old)) },
+                    operand: if old == 0 {
+                        CompareFieldAndValue::Create(0)
+                    } else {
+                        CompareFieldAndValue::Value(encode_value(old))
+                    },
                 }],
                 success: vec![read(), Op::Put(put(new)), put_padding],
                 failure: vec![read()],
             }),
         };
-        KeyspaceRequest { id: command_of_register.op, command }
+        KeyspaceRequest { id: register_command.op, command }
     }
 
     fn query(_member: usize, key: u16) -> Query {
-        Query::Range(RangeRequest { key: register(key), ..RangeRequest::default() })
+        Query::Range(RangeRequest { key: register_key(key), ..RangeRequest::default() })
     }
 
-    fn register_answer(response: &AnswerOrError) -> Result<RegisterAnswer, String> {
-        let held = match response {
-            Ok(Answer::Put(put)) => put.prev_kv.as_ref().map_or(Some(0), |etcd_stack| value(&etcd_stack.value)),
-            Ok(Answer::Range(range)) => range.kvs.first().map_or(Some(0), |etcd_stack| value(&etcd_stack.value)),
-            Ok(Answer::Txn(txn)) => match txn.responses.first() {
-                Some(keyspace::OpAnswer::Range(range)) => {
-                    range.kvs.first().map_or(Some(0), |etcd_stack| value(&etcd_stack.value))
-                }
+    fn observe_register(response: &KeyspaceResult) -> Result<RegisterObservation, String> {
+        let observed = match response {
+            Ok(KeyspaceResponse::Put(put)) => put.prev_kv.as_ref().map_or(Some(0), |kv| value(&kv.value)),
+            Ok(KeyspaceResponse::Range(range)) => range.kvs.first().map_or(Some(0), |kv| value(&kv.value)),
+            Ok(KeyspaceResponse::Txn(txn)) => match txn.responses.first() {
+                Some(keyspace::OpResult::Range(range)) => range.kvs.first().map_or(Some(0), |kv| value(&kv.value)),
                 _ => None,
             },
             _ => None,
         };
-        held.map(|held| RegisterAnswer { held: Some(held), version: None }).ok_or_else(|| format!("{response:?}"))
+        observed
+            .map(|observed| RegisterObservation { value: Some(observed), version: None })
+            .ok_or_else(|| format!("{response:?}"))
     }
 }
 
@@ -250,14 +256,14 @@ fn member_change(change: MemberChange) -> keyspace::MemberChange {
         keyspace::MemberChange::Add(Member { id: id.0, peer_urls, is_learner, ..Member::default() })
     };
     match change {
-        MemberChange::List(id) => member(id, false),
+        MemberChange::RegisterInitial(id) => member(id, false),
         MemberChange::Add(id) => member(id, true),
         MemberChange::Promote(id) => keyspace::MemberChange::Promote { id: id.0 },
         MemberChange::Remove(id) => keyspace::MemberChange::Remove { id: id.0 },
     }
 }
 
-fn register(key: u16) -> Bytes {
+fn register_key(key: u16) -> Bytes {
     format!("r/{key:05}").into()
 }
 
@@ -265,7 +271,7 @@ fn padding_key(key: u16) -> Bytes {
     format!("s/{key:05}").into()
 }
 
-fn number(value: u64) -> Bytes {
+fn encode_value(value: u64) -> Bytes {
     Bytes::copy_from_slice(&value.to_be_bytes())
 }
 
@@ -293,33 +299,33 @@ impl StateMachine for CheckedKeyspace {
     type Request = KeyspaceRequest;
     type Command = KeyspaceRequest;
     type Query = Query;
-    type Response = AnswerOrError;
+    type Response = KeyspaceResult;
     type Event = Infallible;
     type Cursor = keyspace::SnapshotCursor;
 
     fn tell_time(&mut self, now: Instant, wall: WallTime) {
-        if let Some(what) = self.lease_audit.overdue(self.now) {
-            self.with_chronicle(|keyspace_checker| keyspace_checker.violate_time(what));
+        if let Some(detail) = self.lease_audit.overdue(self.now) {
+            self.with_checker(|keyspace_checker| keyspace_checker.violate_lease_ttl(detail));
         }
-        self.lease_audit.tell_time(self.now, now);
+        self.lease_audit.observe_time(self.now, now);
         self.now = now;
         self.inner.tell_time(now, wall);
     }
 
     fn prepare(&mut self, next: Position, wall: WallTime, from: NodeId, request: KeyspaceRequest) -> KeyspaceRequest {
         if let Command::LeaseRevoke { id } = request.command {
-            self.lease_audit.revoking(id);
+            self.lease_audit.on_revoke(id);
         }
         let command = self.inner.prepare(next, wall, from, request.command);
         KeyspaceRequest { id: request.id, command }
     }
 
     fn abandon(&mut self) {
-        self.lease_audit.abandon();
+        self.lease_audit.on_step_down();
         self.inner.abandon();
     }
 
-    fn apply(&mut self, position: Position, request: KeyspaceRequest, events: &mut Vec<Infallible>) -> AnswerOrError {
+    fn apply(&mut self, position: Position, request: KeyspaceRequest, events: &mut Vec<Infallible>) -> KeyspaceResult {
         let mut response = self.begin_apply(position, request, events);
         loop {
             match response {
@@ -334,23 +340,23 @@ impl StateMachine for CheckedKeyspace {
         position: Position,
         request: KeyspaceRequest,
         events: &mut Vec<Infallible>,
-    ) -> Option<AnswerOrError> {
-        let (before, values_read) = (self.inner.revision(), self.inner.values().asked());
+    ) -> Option<KeyspaceResult> {
+        let (before, values_read) = (self.inner.revision(), self.inner.values().lookups());
         let response = self.inner.begin_apply(position, request.command.clone(), events);
-        self.note_applied(ApplyInProgress { position, request, before, values_read }, response)
+        self.record_applied(ApplyInProgress { position, request, before, values_read }, response)
     }
 
-    fn continue_apply(&mut self, events: &mut Vec<Infallible>) -> Option<AnswerOrError> {
+    fn continue_apply(&mut self, events: &mut Vec<Infallible>) -> Option<KeyspaceResult> {
         let in_progress = self.in_progress.take().expect("a command is in progress");
         // Exclude values that other requests have read since the previous part.
-        let values_read = self.inner.values().asked();
+        let values_read = self.inner.values().lookups();
         let response = self.inner.continue_apply(events);
-        self.note_applied(ApplyInProgress { values_read, ..in_progress }, response)
+        self.record_applied(ApplyInProgress { values_read, ..in_progress }, response)
     }
 
     fn skip(&mut self, position: Position) {
         self.inner.skip(position);
-        self.with_chronicle(|keyspace_checker| keyspace_checker.skipped(position));
+        self.with_checker(|keyspace_checker| keyspace_checker.skipped(position));
         if let Some(listener) = &self.listener {
             listener.applied(self.member, position, 0, None);
         }
@@ -362,43 +368,47 @@ impl StateMachine for CheckedKeyspace {
 
     /// In the simulation, the stored membership starts empty. It takes effect once every initial member is listed or removed.
     fn configuration(&self) -> Option<Configuration> {
-        let Ok(Answer::Members(MembersAnswer { members, removed })) = self.inner.read(Query::Members) else { return None };
+        let Ok(KeyspaceResponse::Members(MembersResult { members, removed })) = self.inner.read(Query::Members) else {
+            return None;
+        };
         let is_listed = |id: &NodeId| removed.contains(&id.0) || members.iter().any(|member| member.id == id.0);
         let ids = |learners| members.iter().filter(move |member| member.is_learner == learners).map(|member| NodeId(member.id));
         let listed = Configuration { learners: ids(true).collect(), ..Configuration::of(ids(false)) };
-        self.founders.voters.iter().all(is_listed).then_some(listed)
+        self.initial_members.voters.iter().all(is_listed).then_some(listed)
     }
 
-    fn read(&self, query: Query) -> AnswerOrError {
+    fn read(&self, query: Query) -> KeyspaceResult {
         self.inner.read(query)
     }
 
-    fn attend(&mut self, query: Query) -> AnswerOrError {
-        let mut answer = self.begin_attend(query);
+    fn attend(&mut self, query: Query) -> KeyspaceResult {
+        let mut result = self.begin_attend(query);
         loop {
-            match answer {
+            match result {
                 Ok(response) => return response,
-                Err(long) => answer = self.continue_attend(long).ok_or(long),
+                Err(query_id) => result = self.continue_attend(query_id).ok_or(query_id),
             }
         }
     }
 
-    fn begin_attend(&mut self, query: Query) -> Result<AnswerOrError, LongQueryId> {
-        let renews = if let Query::LeaseRenew { id } = query { Some(id) } else { None };
+    fn begin_attend(&mut self, query: Query) -> Result<KeyspaceResult, LongQueryId> {
+        let renewed_lease = if let Query::LeaseRenew { id } = query { Some(id) } else { None };
         // A count must read no values.
-        let counts = matches!(&query, Query::Range(range) if range.count_only).then(|| query.clone());
-        let values_read = self.inner.values().asked();
+        let count_query = matches!(&query, Query::Range(range) if range.count_only).then(|| query.clone());
+        let values_read = self.inner.values().lookups();
         let response = self.inner.begin_attend(query);
-        if let Some(query) = counts {
+        if let Some(query) = count_query {
             self.check_values_read(values_read, &query);
         }
-        if let (Some(id), Ok(Ok(Answer::LeaseRenewal(keyspace::Renewal::Renewed { ttl, .. })))) = (renews, &response) {
+        if let (Some(id), Ok(Ok(KeyspaceResponse::LeaseRenewal(keyspace::Renewal::Renewed { ttl, .. })))) =
+            (renewed_lease, &response)
+        {
             self.lease_audit.renewed(self.now, id, *ttl);
         }
         response
     }
 
-    fn continue_attend(&mut self, query: LongQueryId) -> Option<AnswerOrError> {
+    fn continue_attend(&mut self, query: LongQueryId) -> Option<KeyspaceResult> {
         self.inner.continue_attend(query)
     }
 
@@ -412,10 +422,10 @@ impl StateMachine for CheckedKeyspace {
 
     fn lead(&mut self, now: Instant) {
         self.inner.lead(now);
-        if let Some(what) = self.lease_audit.lead(now, &self.inner) {
-            self.with_chronicle(|keyspace_checker| keyspace_checker.violate_time(what));
+        if let Some(detail) = self.lease_audit.on_elected(now, &self.inner) {
+            self.with_checker(|keyspace_checker| keyspace_checker.violate_lease_ttl(detail));
         }
-        self.with_chronicle(KeyspaceChecker::count_lead);
+        self.with_checker(KeyspaceChecker::count_leader_term);
     }
 
     fn deadline(&self) -> Instant {
@@ -426,17 +436,17 @@ impl StateMachine for CheckedKeyspace {
         let due = self.inner.due(now);
         let member = NodeId(self.member as u64 + 1);
         let (term, time) = (self.term(), self.time());
-        let mut asks = Vec::new();
+        let mut requests = Vec::new();
         for command in due {
-            if let Some(what) = self.lease_audit.decided(now, &command) {
-                self.with_chronicle(|keyspace_checker| keyspace_checker.violate_early(what));
+            if let Some(detail) = self.lease_audit.check_issued(now, &command) {
+                self.with_checker(|keyspace_checker| keyspace_checker.violate_early_expiry(detail));
             }
             let ids = self.ids.get_or_insert_with(|| RequestIdGenerator::new(member, now.since(Instant::ZERO)));
             let id = ids.next_request();
-            self.with_chronicle(|keyspace_checker| keyspace_checker.decided(id, term, time));
-            asks.push(KeyspaceRequest { id, command });
+            self.with_checker(|keyspace_checker| keyspace_checker.issued(id, term, time));
+            requests.push(KeyspaceRequest { id, command });
         }
-        asks
+        requests
     }
 
     fn begin_snapshot(&mut self) -> keyspace::SnapshotCursor {

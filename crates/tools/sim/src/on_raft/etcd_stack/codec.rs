@@ -42,7 +42,7 @@ impl Codec for EtcdCodec {
 }
 
 fn decode(kind: EntryKind, data: &Bytes) -> Result<Option<KeyspaceRequest>, Undecodable> {
-    let decoded = codec::decode_data(kind, data).map_err(|why| Undecodable(why.to_string()))?;
+    let decoded = codec::decode_data(kind, data).map_err(|error| Undecodable(error.to_string()))?;
     Ok(decoded.command.map(|command| KeyspaceRequest { id: decoded.id.unwrap_or(0), command }))
 }
 

@@ -1,22 +1,21 @@
 //! Stores the keyspace in a periodically flushed data file.
 
 use super::checked_keyspace::CheckedKeyspace;
-use crate::on_raft::machine_storage::{MachineStorage, OpenedFolder, OutgoingSnapshot, SnapshotMeta, StorageFailure};
-use crate::on_raft::store::CLUSTER;
+use crate::on_raft::machine_storage::{MachineStorage, OpenedDir, OutgoingSnapshot, SnapshotMeta, StorageFailure};
+use crate::on_raft::store::CLUSTER_ID;
 use bytes::Bytes;
-use consensus::{NodeId, Position, Promise, Snapshot, StateMachine};
+use consensus::{HardState, NodeId, Position, Snapshot, StateMachine};
 use etcd_storage::{
-    BlankOrKeyspaceFolder, DataError, DataFile, DataFileCacheSizes, DataFolder, OpenError, OpenedMemberFolder, ReceiveError,
-    SealedData,
+    DataError, DataFile, DataFileCacheSizes, DataFileDir, OpenError, OpenOutcome, OpenedMemberDir, ReceiveError, SealedData,
 };
-use storage::{DurablePosition, Fault, Identity, Log, LogOptions};
+use storage::{DiskError, DurablePosition, Identity, Log, LogOptions};
 
 /// Small caches, to force frequent file reads.
 const SMALL_CACHES: DataFileCacheSizes = DataFileCacheSizes { cache_bytes: 64 << 10, memory_bytes: 4 << 10 };
 
 /// A data file and its durable position.
 pub(crate) struct DataFileStorage {
-    folder: DataFolder,
+    dir: DataFileDir,
     pub(super) file: DataFile,
     pub(super) durable: Option<DurablePosition>,
     /// The state machine, until the process takes ownership.
@@ -37,26 +36,26 @@ impl MachineStorage for DataFileStorage {
         options: LogOptions,
         id: NodeId,
         may_create: bool,
-    ) -> Result<Option<OpenedFolder<Self>>, OpenError> {
+    ) -> Result<Option<OpenedDir<Self>>, OpenError> {
         let store = match etcd_storage::open_keyspace(disk, options, SMALL_CACHES)? {
-            BlankOrKeyspaceFolder::Member(store) => *store,
-            BlankOrKeyspaceFolder::Blank(_) if !may_create => return Ok(None),
-            BlankOrKeyspaceFolder::Blank(blank) => {
-                blank.create_keyspace(Identity::of(CLUSTER, id), Promise::default(), Vec::new(), SMALL_CACHES)?
+            OpenOutcome::Member(store) => *store,
+            OpenOutcome::Blank(_) if !may_create => return Ok(None),
+            OpenOutcome::Blank(blank) => {
+                blank.create_keyspace(Identity::of(CLUSTER_ID, id), HardState::default(), Vec::new(), SMALL_CACHES)?
             }
         };
-        let OpenedMemberFolder { recovered, log, machine, folder, lock, .. } = store;
+        let OpenedMemberDir { recovered, log, machine, data_file_dir: dir, lock, .. } = store;
         let file = machine.values().file().clone();
         let applied_at_open = machine.applied();
         let machine_storage = DataFileStorage {
-            folder,
+            dir,
             file,
             durable: None,
             machine: Some(CheckedKeyspace::new(machine)),
             file_number: 0,
             applied_at_open,
         };
-        Ok(Some(OpenedFolder { recovered, log, machine_storage, lock, configuration: None }))
+        Ok(Some(OpenedDir { recovered, log, machine_storage, lock, configuration: None }))
     }
 
     fn machine(&mut self) -> Result<Option<CheckedKeyspace>, StorageFailure> {
@@ -77,7 +76,7 @@ impl MachineStorage for DataFileStorage {
     }
 
     fn receive(&mut self, from: NodeId, _: Snapshot, chunks: &[Bytes]) -> Result<Self::Writing, StorageFailure> {
-        let received = self.folder.receive(&format!("from-{from}"), &mut chunks.iter().cloned());
+        let received = self.dir.receive(&format!("from-{from}"), &mut chunks.iter().cloned());
         received.map_err(|error| match error {
             ReceiveError::Data(error) => failure(error),
             ReceiveError::Restore(error) => StorageFailure::Undecodable(error),
@@ -88,7 +87,7 @@ impl MachineStorage for DataFileStorage {
         Ok(writing)
     }
 
-    fn discard(sealed: Self::Sealed) -> Result<(), Fault> {
+    fn discard(sealed: Self::Sealed) -> Result<(), DiskError> {
         sealed.discard()
     }
 
@@ -106,29 +105,29 @@ impl MachineStorage for DataFileStorage {
         Ok((SnapshotMeta { position, configuration: None }, CheckedKeyspace::new(machine)))
     }
 
-    fn cut(&self, log: &mut Log, upto: u64) -> Result<(), Fault> {
+    fn compact(&self, log: &mut Log, upto: u64) -> Result<(), DiskError> {
         match &self.durable {
-            Some(durable) => log.cut_below(upto, durable),
+            Some(durable) => log.compact(upto, durable),
             None => Ok(()),
         }
     }
 
-    fn write_chunk(&mut self, _: &Snapshot, _: &Bytes) -> Result<(), Fault> {
+    fn write_chunk(&mut self, _: &Snapshot, _: &Bytes) -> Result<(), DiskError> {
         unreachable!("a data file needs no snapshots")
     }
 
-    fn taking(&self) -> Option<Position> {
+    fn snapshot_in_progress(&self) -> Option<Position> {
         None
     }
 
-    fn publish(&mut self, _: usize) -> Result<(), Fault> {
+    fn publish(&mut self, _: usize) -> Result<(), DiskError> {
         unreachable!("a data file needs no snapshots")
     }
 }
 
 pub(super) fn failure(error: DataError) -> StorageFailure {
     match error {
-        DataError::Fault(fault) => fault.into(),
-        damaged => StorageFailure::Damaged(damaged.to_string()),
+        DataError::Disk(error) => error.into(),
+        corruption => StorageFailure::Corrupt(corruption.to_string()),
     }
 }

@@ -22,15 +22,15 @@ impl EtcdWorld {
     pub(super) fn begin_flush(&mut self, member: usize, pending: PendingFlush) {
         self.resume_hung_flush(member, true);
         let latency = self.sync_latency(member) + self.flush_latency();
-        self.schedule(latency, EtcdEvent::Flush { at: member, incarnation: self.members[member].incarnation, pending });
+        self.schedule(latency, EtcdEvent::Flush { member, incarnation: self.members[member].incarnation, pending });
     }
 
     /// Extra latency of a flush over a log sync, since a flush writes scattered pages. Without it, a busy member on a fast disk
     /// would flush after nearly every entry and dominate the run time. Sometimes zero, to expose flushes that do not wait for the
     /// log.
     fn flush_latency(&mut self) -> Duration {
-        let chance = &mut self.clients.chance;
-        if chance.one_in(1, 4) { Duration::ZERO } else { chance.between(Duration::from_millis(1), Duration::from_millis(20)) }
+        let rng = &mut self.clients.rng;
+        if rng.one_in(1, 4) { Duration::ZERO } else { rng.between(Duration::from_millis(1), Duration::from_millis(20)) }
     }
 
     /// Completes a flush whose latency has elapsed, or makes it hang if the member is lagging.
@@ -40,19 +40,19 @@ impl EtcdWorld {
             self.clients.servers[member].hung_flush = Some(pending);
             return;
         }
-        self.end_flush(member, pending.file, &pending.data, *pending.flush);
+        self.finish_flush(member, pending.file, &pending.data, *pending.flush);
     }
 
     /// Resumes a hung flush once the member makes progress. If a snapshot has replaced the file, the flush completes at the worst
     /// time: just after the first flush of the new file starts (`next_flush_started`).
-    pub(super) fn resume_hung_flush(&mut self, member: usize, next_begins: bool) {
+    pub(super) fn resume_hung_flush(&mut self, member: usize, next_flush_started: bool) {
         let Some(pending) = self.clients.servers[member].hung_flush.take() else { return };
         let replaced = pending.file.0 != self.clients.servers[member].file_number;
-        if (replaced && !next_begins) || self.is_stuck_at(member, &pending) {
+        if (replaced && !next_flush_started) || self.is_stuck_at(member, &pending) {
             self.clients.servers[member].hung_flush = Some(pending);
             return;
         }
-        self.schedule(Duration::ZERO, EtcdEvent::Flush { at: member, incarnation: self.members[member].incarnation, pending });
+        self.schedule(Duration::ZERO, EtcdEvent::Flush { member, incarnation: self.members[member].incarnation, pending });
     }
 
     /// Whether the chaos phase is ongoing and the member has applied nothing since this flush began.
@@ -67,50 +67,49 @@ impl EtcdWorld {
         processes.any(|other| other.replica.machine().applied().index > applied.index)
     }
 
-    fn end_flush(&mut self, member: usize, file: DataFileId, data: &DataFile, flush: FlushBatch) {
+    fn finish_flush(&mut self, member: usize, file: DataFileId, data: &DataFile, flush: FlushBatch) {
         let position = flush.applied;
         let current = file.0 == self.clients.servers[member].file_number;
         let synced = {
             let checker = self.checker.borrow();
-            checker.histories.place(position).is_some_and(|place| place <= checker.members[member].synced)
+            checker.histories.ordinal(position).is_some_and(|ordinal| ordinal <= checker.members[member].synced)
         };
         if current && !synced {
-            let what = format!("member {} flushed data up to {position} before syncing its log", member + 1);
-            return self.violate(Invariant::SyncedBeforeSaid, what);
+            let detail = format!("member {} flushed data up to {position} before syncing its log", member + 1);
+            return self.violate(Invariant::SyncBeforeAck, detail);
         }
         let flush = self.corrupt_flush(member, flush);
         // After large removals, the server scans for free space between two flushes, and punches holes between later ones.
-        let releases = !flush.removed.is_empty() && self.clients.chance.one_in(1, 40);
-        let released = if releases { data.find_free_space(&mut || false) } else { Ok(()) };
-        if released.is_ok() && matches!(data.punch_hole(64 << 10), Ok(1..)) {
+        let should_scan = !flush.removed.is_empty() && self.clients.rng.one_in(1, 40);
+        let scanned = if should_scan { data.find_free_space(&mut || false) } else { Ok(()) };
+        if scanned.is_ok() && matches!(data.punch_hole(64 << 10), Ok(1..)) {
             self.clients.keyspace_checker.borrow_mut().count("holes punched");
         }
-        let durable = match released.and_then(|()| data.write(&flush)) {
+        let durable = match scanned.and_then(|()| data.write(&flush)) {
             Ok(durable) => durable,
             Err(error) => return self.storage_failed(member, &failure(error)),
         };
         let housekeeping = &mut self.clients.servers[member].housekeeping;
         let Some(Process { replica, store, .. }) = &mut self.members[member].process else { return };
         let snapshot = housekeeping.on_flushed(file, position, durable, &mut replica.machine_mut().inner);
-        store.machine_storage.durable = housekeeping.newest();
-        if let Some(Snapshot { position: cut_to, .. }) = &snapshot
-            && *cut_to > position
+        store.machine_storage.durable = housekeeping.latest_proof();
+        if let Some(Snapshot { position: compact_to, .. }) = &snapshot
+            && *compact_to > position
         {
-            let what = format!(
-                "member {} allows log compaction up to {cut_to}, but its data file ends at {position}",
-                member + 1
-            );
-            return self.violate(Invariant::SyncedBeforeSaid, what);
+            let detail =
+                format!("member {} allows log compaction up to {compact_to}, but its data file ends at {position}", member + 1);
+            return self.violate(Invariant::SyncBeforeAck, detail);
         }
         if current {
-            self.trace.note(self.now, (member as u64) << 8 | 22, || format!("m{} flushed its data up to {position}", member + 1));
+            self.trace
+                .record(self.now, (member as u64) << 8 | 22, || format!("m{} flushed its data up to {position}", member + 1));
             self.checker.borrow_mut().snapshot_saved(member, position);
             self.clients.keyspace_checker.borrow_mut().count("flushes");
         }
         if self.check_machine(member) {
             match snapshot {
                 Some(snapshot) => self.feed(member, Event::Durable(snapshot)),
-                None => self.turn(member),
+                None => self.run_housekeeping(member),
             }
         }
     }

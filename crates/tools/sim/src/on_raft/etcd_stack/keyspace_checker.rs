@@ -6,7 +6,7 @@
 use super::model::{Model, ReadableRevisions};
 use crate::invariant::Invariant;
 use consensus::{Instant, Position, SmallMap};
-use keyspace::{Answer, AnswerOrError, Command, KeyChange, Query, Revision};
+use keyspace::{Command, KeyChange, KeyspaceResponse, KeyspaceResult, Query, Revision};
 use std::cell::RefCell;
 use std::collections::HashMap;
 use std::rc::Rc;
@@ -24,7 +24,7 @@ pub(crate) struct KeyspaceChecker {
     /// The index at which each request was applied, by request id.
     by_id: HashMap<u64, u64>,
     /// Term and time of each timer-driven command issued by a leader, by request id.
-    decided: HashMap<u64, (u64, Instant)>,
+    issued: HashMap<u64, (u64, Instant)>,
     /// Earliest allowed expiry of each lease, based on its last acknowledged keep-alive.
     earliest_expiry: SmallMap<i64, Instant>,
     /// Clock faults are enabled, so times are not comparable across members.
@@ -43,34 +43,34 @@ struct AppliedEntry {
     position: Position,
     /// The revisions readable after this entry.
     revisions: ReadableRevisions,
-    response: Option<AnswerOrError>,
+    response: Option<KeyspaceResult>,
     changes: Vec<(Revision, KeyChange)>,
 }
 
 impl KeyspaceChecker {
-    pub(super) fn violate(&mut self, invariant: Invariant, what: impl Into<String>) {
+    pub(super) fn violate(&mut self, invariant: Invariant, detail: impl Into<String>) {
         if self.violation.is_none() {
-            self.violation = Some((invariant, what.into()));
+            self.violation = Some((invariant, detail.into()));
         }
     }
 
-    pub(super) fn violate_time(&mut self, what: String) {
-        self.violate(Invariant::LeasesKeepTheirTime, what);
+    pub(super) fn violate_lease_ttl(&mut self, detail: String) {
+        self.violate(Invariant::LeaseTtlPreserved, detail);
     }
 
-    pub(super) fn violate_needless(&mut self, what: String) {
-        self.violate(Invariant::IndexAnswersAlone, what);
+    pub(super) fn violate_unneeded_read(&mut self, detail: String) {
+        self.violate(Invariant::NoUnneededValueReads, detail);
     }
 
-    pub(super) fn violate_early(&mut self, what: String) {
-        self.violate(Invariant::LeasesEndOnTime, what);
+    pub(super) fn violate_early_expiry(&mut self, detail: String) {
+        self.violate(Invariant::NoEarlyLeaseExpiry, detail);
     }
 
-    pub(super) fn count(&mut self, what: &'static str) {
-        *self.checks.get_or_default(what) += 1;
+    pub(super) fn count(&mut self, name: &'static str) {
+        *self.checks.get_or_default(name) += 1;
     }
 
-    pub(super) fn count_lead(&mut self) {
+    pub(super) fn count_leader_term(&mut self) {
         self.count("terms with lease timers");
     }
 
@@ -83,52 +83,54 @@ impl KeyspaceChecker {
         position: Position,
         id: u64,
         command: &Command,
-        response: &AnswerOrError,
+        response: &KeyspaceResult,
         changes: &[(Revision, KeyChange)],
     ) {
         if position.index == self.entries.len() as u64 + 1 {
-            self.carry_out(position, id, command, time);
+            self.apply_to_model(position, id, command, time);
         }
         let Some(entry) = self.entry(position) else { return };
-        let agrees = entry.response.as_ref().is_none_or(|expected| expected == response) && entry.changes == changes;
-        if !agrees {
-            let what = format!(
+        let matches_model = entry.response.as_ref().is_none_or(|expected| expected == response) && entry.changes == changes;
+        if !matches_model {
+            let detail = format!(
                 "member {} applied {command:?} at {position}: got {response:?} and {changes:?}, expected {:?} and {:?}",
                 member + 1,
                 entry.response,
                 entry.changes
             );
-            let whole = !matches!(command, Command::LeaseRevoke { .. });
-            self.violate(if whole { Invariant::StateMachineSafety } else { Invariant::LeasesEndWhole }, what);
+            let not_revoke = !matches!(command, Command::LeaseRevoke { .. });
+            self.violate(if not_revoke { Invariant::StateMachineSafety } else { Invariant::AtomicLeaseRevocation }, detail);
         }
     }
 
-    fn carry_out(&mut self, position: Position, id: u64, command: &Command, time: Instant) {
+    fn apply_to_model(&mut self, position: Position, id: u64, command: &Command, time: Instant) {
         self.count("commands");
-        let before = self.model.now.revision;
+        let before = self.model.revisions.revision;
         let response = self.model.apply(command);
-        let revisions = self.model.now;
+        let revisions = self.model.revisions;
         let changes =
             if revisions.revision > before { self.model.events[revisions.revision as usize].clone() } else { Vec::new() };
         if id != 0 && self.by_id.insert(id, position.index).is_some() {
             self.violate(Invariant::AppliedOnce, format!("request {id:x} was applied a second time at {position}"));
         }
         match (command, &response) {
-            (Command::LeaseGrant(grant), Some(Ok(Answer::LeaseGrant { ttl, .. }))) => self.promise(grant.id, time, *ttl),
+            (Command::LeaseGrant(grant), Some(Ok(KeyspaceResponse::LeaseGrant { ttl, .. }))) => {
+                self.guarantee_ttl(grant.id, time, *ttl)
+            }
             (Command::LeaseRevoke { id: lease }, _) => {
-                self.count(if self.decided.contains_key(&id) { "leases expired" } else { "leases revoked" });
-                self.check_promise(id, *lease);
+                self.count(if self.issued.contains_key(&id) { "leases expired" } else { "leases revoked" });
+                self.check_expiry(id, *lease);
             }
             (Command::LeaseCheckpoint(_), _) => self.count("lease checkpoints"),
             (Command::Txn(_), _) => self.count("transactions"),
             (Command::Compact(_), Some(Ok(_))) => self.count("compactions"),
             _ => {}
         }
-        if let Some(&(term, _)) = self.decided.get(&id)
+        if let Some(&(term, _)) = self.issued.get(&id)
             && term != position.epoch
         {
-            let what = format!("{command:?} was issued in term {term} but logged in term {}", position.epoch);
-            self.violate(Invariant::LeasesEndInTheirTerm, what);
+            let detail = format!("{command:?} was issued in term {term} but logged in term {}", position.epoch);
+            self.violate(Invariant::LeasesExpireInLeaderTerm, detail);
         }
         self.entries.push(AppliedEntry { position, revisions, response, changes });
     }
@@ -136,7 +138,7 @@ impl KeyspaceChecker {
     /// Records a skipped empty entry.
     pub(super) fn skipped(&mut self, position: Position) {
         if position.index == self.entries.len() as u64 + 1 {
-            self.entries.push(AppliedEntry { position, revisions: self.model.now, response: None, changes: Vec::new() });
+            self.entries.push(AppliedEntry { position, revisions: self.model.revisions, response: None, changes: Vec::new() });
         }
     }
 
@@ -156,28 +158,28 @@ impl KeyspaceChecker {
     }
 
     /// Checks the response to a write.
-    pub(super) fn check_answer(&mut self, id: u64, position: Position, response: &AnswerOrError) {
+    pub(super) fn check_response(&mut self, id: u64, position: Position, response: &KeyspaceResult) {
         self.count("responses");
         let entry = self.entry(position);
         let same = entry.is_some_and(|entry| entry.response.as_ref().is_none_or(|expected| expected == response));
         if !same || self.committed_at(id) != Some(position.index) {
-            let what = format!(
+            let detail = format!(
                 "request {id:x} was acknowledged at {position} with {response:?}, but the model has {:?} there and the \
                  request at {:?}",
                 entry.map(|entry| &entry.response),
                 self.committed_at(id)
             );
-            self.violate(Invariant::AnswersSurvive, what);
+            self.violate(Invariant::ResponsesAreDurable, detail);
         }
     }
 
     /// Checks the response to a read of the state at `position`.
-    pub(super) fn check_read(&mut self, query: &Query, position: Position, response: &AnswerOrError) {
+    pub(super) fn check_read(&mut self, query: &Query, position: Position, response: &KeyspaceResult) {
         self.count("reads");
         let expected = self.model.read(query, self.revisions(position));
         if expected.as_ref().is_some_and(|expected| expected != response) {
-            let what = format!("{query:?} at {position} returned {response:?}, expected {expected:?}");
-            self.violate(Invariant::Linearizability, what);
+            let detail = format!("{query:?} at {position} returned {response:?}, expected {expected:?}");
+            self.violate(Invariant::Linearizability, detail);
         }
     }
 
@@ -185,26 +187,26 @@ impl KeyspaceChecker {
 
     /// Records a timer-driven command issued by a leader at simulated `time`. A deposed leader may issue one too, but it has no
     /// effect.
-    pub(super) fn decided(&mut self, id: u64, term: u64, time: Instant) {
-        self.decided.insert(id, (term, time));
+    pub(super) fn issued(&mut self, id: u64, term: u64, time: Instant) {
+        self.issued.insert(id, (term, time));
     }
 
     /// Checks that a lease revoked on expiry lasted its guaranteed TTL.
-    fn check_promise(&mut self, id: u64, lease: i64) {
-        let (Some(until), Some(&(_, time))) = (self.earliest_expiry.remove(&lease), self.decided.get(&id)) else { return };
+    fn check_expiry(&mut self, id: u64, lease: i64) {
+        let (Some(until), Some(&(_, time))) = (self.earliest_expiry.remove(&lease), self.issued.get(&id)) else { return };
         if self.clocks_are_faulty {
             return;
         }
         self.count("lease TTL guarantees");
         if time < until {
             let early = until.since(time);
-            let what = format!("lease {lease:x} expired {early:?} too early for its last acknowledged keep-alive");
-            self.violate(Invariant::LeasesEndOnTime, what);
+            let detail = format!("lease {lease:x} expired {early:?} too early for its last acknowledged keep-alive");
+            self.violate(Invariant::NoEarlyLeaseExpiry, detail);
         }
     }
 
     /// Records an acknowledged grant or keep-alive that reached the leader at `time`. The lease must last its full TTL from then.
-    pub(super) fn promise(&mut self, lease: i64, time: Instant, ttl: i64) {
+    pub(super) fn guarantee_ttl(&mut self, lease: i64, time: Instant, ttl: i64) {
         let ttl = Duration::from_secs(ttl.unsigned_abs());
         let until = time + ttl - ttl * self.drift / 1_000;
         let earliest_expiry = self.earliest_expiry.get_or_insert_with(lease, || until);

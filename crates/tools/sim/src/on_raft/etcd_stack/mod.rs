@@ -26,13 +26,13 @@ use crate::system_under_test::{FIRST_CLIENT_TOKEN, ResponseOf};
 use crate::world::{SimEvent, World};
 use checked_keyspace::{CheckedKeyspace, KeyspaceRequest};
 use codec::EtcdCodec;
-use consensus::{Chance, Entry, Instant, Position, SmallMap};
+use consensus::{Entry, Instant, Position, Rng, SmallMap};
 use data_file_storage::DataFileStorage;
-use keyspace::{AnswerOrError, Command, Query};
+use keyspace::{Command, KeyspaceResult, Query};
 use keyspace_checker::SharedKeyspaceChecker;
 use kv_clients::KvClient;
 use lease_clients::LeaseClient;
-use replica::{Answer, Event, RequestToken};
+use replica::{Event, RequestResult, RequestToken};
 use server::{EtcdEvent, SimEtcdServer};
 use std::fmt;
 use std::time::Duration;
@@ -45,9 +45,9 @@ type EtcdWorld = World<Raft<EtcdStack>>;
 /// The clients of this stack, and the members' housekeeping.
 pub(crate) struct EtcdClientsAndServers {
     pub(super) keyspace_checker: SharedKeyspaceChecker,
-    chance: Chance,
+    rng: Rng,
     /// Last id assigned to a request, event, lease or stream.
-    count: u64,
+    last_id: u64,
     scheduled_events: SmallMap<u64, EtcdEvent>,
     pending: SmallMap<u64, PendingRequest>,
     completed: Vec<ClientOperationRecord>,
@@ -63,8 +63,8 @@ impl Default for EtcdClientsAndServers {
     fn default() -> EtcdClientsAndServers {
         EtcdClientsAndServers {
             keyspace_checker: SharedKeyspaceChecker::default(),
-            chance: Chance::new(0),
-            count: 0,
+            rng: Rng::new(0),
+            last_id: 0,
             scheduled_events: SmallMap::new(),
             pending: SmallMap::new(),
             completed: Vec::new(),
@@ -80,7 +80,7 @@ impl Default for EtcdClientsAndServers {
 #[derive(Clone, Debug)]
 struct PendingRequest {
     client: Requester,
-    called: Instant,
+    invoked_at: Instant,
     /// Number of entries committed cluster-wide when the request was sent.
     committed_before: u64,
     /// Whether a stale response is allowed.
@@ -119,7 +119,7 @@ impl Stack for EtcdStack {
     type Clients = EtcdClientsAndServers;
 
     const HAS_DATA_FILE: bool = true;
-    const LISTS_FOUNDERS: bool = true;
+    const REGISTERS_INITIAL_MEMBERS: bool = true;
 
     fn codec() -> EtcdCodec {
         EtcdCodec
@@ -133,18 +133,18 @@ impl Stack for EtcdStack {
         codec::op_of_entry(entry)
     }
 
-    fn adopt(world: &EtcdWorld, member: usize, machine: &mut CheckedKeyspace) {
-        let installs = world.members[member].process.is_some();
-        world.clients.keyspace_checker.borrow_mut().count(if installs { "snapshots installed" } else { "data files opened" });
+    fn prepare_machine(world: &EtcdWorld, member: usize, machine: &mut CheckedKeyspace) {
+        let is_install = world.members[member].process.is_some();
+        world.clients.keyspace_checker.borrow_mut().count(if is_install { "snapshots installed" } else { "data files opened" });
         machine.set_checker(world.clients.keyspace_checker.clone());
-        machine.set_founders(world.plan.configuration());
+        machine.set_initial_members(world.plan.configuration());
         #[cfg(feature = "mutants")]
         if world.plan.mutant == Some(crate::options::Mutant::RestartsLeasesInFull) {
-            machine.inner.begin_leases_whole();
+            machine.inner.inject_lease_ttl_reset();
         }
         #[cfg(feature = "mutants")]
         if world.plan.mutant == Some(crate::options::Mutant::ReadsUnneededValues) {
-            machine.inner.fetch_all();
+            machine.inner.inject_fetch_all();
         }
     }
 
@@ -157,14 +157,14 @@ impl Stack for EtcdStack {
         world.start_etcd_clients();
     }
 
-    fn answer_client(world: &mut EtcdWorld, member: usize, token: u64, answer: Answer<ResponseOf<Raft<EtcdStack>>>) {
-        world.on_client_answer(member, token, answer);
+    fn respond_to_client(world: &mut EtcdWorld, member: usize, token: u64, outcome: RequestResult<ResponseOf<Raft<EtcdStack>>>) {
+        world.on_client_response(member, token, outcome);
     }
 
     fn is_intact(world: &mut EtcdWorld, member: usize) -> bool {
         let is_intact = world.check_machine(member);
         if is_intact {
-            world.before_answers(member);
+            world.before_responses(member);
         }
         is_intact
     }
@@ -196,13 +196,13 @@ impl Stack for EtcdStack {
 const CLOCK_FAULTS: [Fault; 3] = [Fault::ClockDrift, Fault::ClockJump, Fault::ClockFreeze];
 
 /// Timeout for abandoned leases to expire in the calm phase.
-const LEASES_CALM_MAX: Duration = Duration::from_secs(60);
+const LEASE_EXPIRY_TIMEOUT: Duration = Duration::from_secs(60);
 /// Timeout for a lagging watch client to make progress in the calm phase.
-const WATCHES_CALM_MAX: Duration = Duration::from_secs(30);
+const WATCH_PROGRESS_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl EtcdWorld {
     fn start_etcd_clients(&mut self) {
-        let mut chance = self.chance.fork();
+        let mut rng = self.rng.fork();
         let clients = &mut self.clients;
         {
             let mut keyspace_checker = clients.keyspace_checker.borrow_mut();
@@ -210,12 +210,12 @@ impl EtcdWorld {
             keyspace_checker.drift = 2 * self.plan.drift as u32 + 10;
         }
         clients.servers = (0..self.plan.members_max())
-            .map(|_| SimEtcdServer::new(chance.draw(), 0, 1, Position::ZERO, etcd_member::Options::default()))
+            .map(|_| SimEtcdServer::new(rng.draw(), 0, 1, Position::ZERO, etcd_member::Options::default()))
             .collect();
-        clients.kv_clients = (0..1 + chance.below(4)).map(|_| KvClient::default()).collect();
-        clients.lease_clients = (0..1 + chance.below(4)).map(|_| LeaseClient::default()).collect();
-        clients.watch_clients = (0..1 + chance.below(5)).map(|_| WatchClient::new(&mut chance)).collect();
-        clients.chance = chance;
+        clients.kv_clients = (0..1 + rng.below(4)).map(|_| KvClient::default()).collect();
+        clients.lease_clients = (0..1 + rng.below(4)).map(|_| LeaseClient::default()).collect();
+        clients.watch_clients = (0..1 + rng.below(5)).map(|_| WatchClient::new(&mut rng)).collect();
+        clients.rng = rng;
         let (kv_clients, lease_clients, watch_clients) =
             (clients.kv_clients.len(), clients.lease_clients.len(), clients.watch_clients.len());
         (0..kv_clients).for_each(|client| self.schedule_soon(EtcdEvent::KvClientActs(client)));
@@ -225,52 +225,53 @@ impl EtcdWorld {
 
     /// Schedules an event after a short random delay.
     fn schedule_soon(&mut self, event: EtcdEvent) {
-        let pause = self.clients.chance.between(Duration::from_millis(5), Duration::from_millis(300));
-        self.schedule(pause, event);
+        let delay = self.clients.rng.between(Duration::from_millis(5), Duration::from_millis(300));
+        self.schedule(delay, event);
     }
 
-    fn schedule(&mut self, after: Duration, event: EtcdEvent) {
-        let number = self.next_number();
+    fn schedule(&mut self, delay: Duration, event: EtcdEvent) {
+        let number = self.next_id();
         let at = event.process();
         self.clients.scheduled_events.insert(number, event);
-        self.after(after, SimEvent::Link(super::RaftWorldEvent::StackEvent { event: number, at }));
+        self.schedule_after(delay, SimEvent::Link(super::RaftWorldEvent::StackEvent { event: number, member: at }));
     }
 
-    fn next_number(&mut self) -> u64 {
-        self.clients.count += 1;
-        self.clients.count
+    fn next_id(&mut self) -> u64 {
+        self.clients.last_id += 1;
+        self.clients.last_id
     }
 
     /// A random serving member.
     fn random_member(&mut self) -> Option<usize> {
         let member = match &self.clients.core {
-            Some(core) => core[self.clients.chance.below(core.len() as u64) as usize],
-            None => self.clients.chance.below(self.members.len() as u64) as usize,
+            Some(core) => core[self.clients.rng.below(core.len() as u64) as usize],
+            None => self.clients.rng.below(self.members.len() as u64) as usize,
         };
         (self.serves_clients(member) && !self.members[member].paused).then_some(member)
     }
 
     /// Sends a command. Returns its token.
     fn send_command(&mut self, member: usize, client: Requester, command: Command) -> u64 {
-        let number = self.next_number();
+        let number = self.next_id();
         let token = FIRST_CLIENT_TOKEN + number;
-        self.trace.note(self.now, number << 8 | 17, || format!("m{} receives request from {client}: {command:?}", member + 1));
-        self.clients
-            .pending
-            .insert(token, PendingRequest { client, called: self.now, committed_before: 0, serializable: false, query: None });
+        self.trace.record(self.now, number << 8 | 17, || format!("m{} receives request from {client}: {command:?}", member + 1));
+        self.clients.pending.insert(
+            token,
+            PendingRequest { client, invoked_at: self.now, committed_before: 0, serializable: false, query: None },
+        );
         self.feed(member, Event::Requests(vec![(RequestToken(token), KeyspaceRequest { id: EXTRA_REQUEST | number, command })]));
         token
     }
 
     /// Sends a query. Returns its token.
     fn send_query(&mut self, member: usize, client: Requester, query: Query, serializable: bool) -> u64 {
-        let number = self.next_number();
+        let number = self.next_id();
         let token = FIRST_CLIENT_TOKEN + number;
-        self.trace.note(self.now, number << 8 | 18, || format!("m{} receives request from {client}: {query:?}", member + 1));
+        self.trace.record(self.now, number << 8 | 18, || format!("m{} receives request from {client}: {query:?}", member + 1));
         let committed_before = self.checker.borrow().committed.len() as u64;
         self.clients.pending.insert(
             token,
-            PendingRequest { client, called: self.now, committed_before, serializable, query: Some(query.clone()) },
+            PendingRequest { client, invoked_at: self.now, committed_before, serializable, query: Some(query.clone()) },
         );
         if views::is_read_from_view(token, &query) {
             // The replica provides only the read index.
@@ -288,38 +289,38 @@ impl EtcdWorld {
     }
 
     /// Handles a response from the replica.
-    fn on_client_answer(&mut self, member: usize, token: u64, answer: Answer<AnswerOrError>) {
+    fn on_client_response(&mut self, member: usize, token: u64, outcome: RequestResult<KeyspaceResult>) {
         self.check_published(member);
         match self.clients.pending.get(&token).and_then(|request| request.query.as_ref()) {
-            Some(query) if views::is_read_from_view(token, query) && matches!(answer, Answer::Read(..)) => {
+            Some(query) if views::is_read_from_view(token, query) && matches!(outcome, RequestResult::Read(..)) => {
                 self.begin_view_read(member, token, query.clone())
             }
-            _ => self.give_answer(member, token, answer),
+            _ => self.deliver_response(member, token, outcome),
         }
     }
 
-    fn give_answer(&mut self, member: usize, token: u64, answer: Answer<AnswerOrError>) {
+    fn deliver_response(&mut self, member: usize, token: u64, outcome: RequestResult<KeyspaceResult>) {
         let Some(request) = self.clients.pending.remove(&token) else { return };
-        let completed = |place, write: bool| ClientOperationRecord {
+        let completed = |ordinal, write: bool| ClientOperationRecord {
             op: token,
             key: u16::MAX,
             change: write.then_some(crate::registers::Change::Put(token)),
-            called: request.called,
-            answered: self.now,
-            held: None,
+            invoked_at: request.invoked_at,
+            completed_at: self.now,
+            observed: None,
             version: None,
-            place,
+            ordinal,
         };
-        match &answer {
-            Answer::Applied(position, response) => {
-                self.clients.keyspace_checker.borrow_mut().check_answer(
+        match &outcome {
+            RequestResult::Applied(position, response) => {
+                self.clients.keyspace_checker.borrow_mut().check_response(
                     EXTRA_REQUEST | (token - FIRST_CLIENT_TOKEN),
                     *position,
                     response,
                 );
                 self.clients.completed.push(completed(position.index, true));
             }
-            Answer::Read(position, response) => {
+            RequestResult::Read(position, response) => {
                 if let Some(query) = &request.query {
                     self.clients.keyspace_checker.borrow_mut().check_read(query, *position, response);
                 }
@@ -328,12 +329,12 @@ impl EtcdWorld {
                     self.clients.completed.push(completed(position.index, false));
                 }
             }
-            Answer::Refused(_) | Answer::Transferred => {}
+            RequestResult::Rejected(_) | RequestResult::Transferred => {}
         }
         match request.client {
-            Requester::KvClient(client) => self.on_kv_answer(client, token, &answer),
-            Requester::LeaseClient(client) => self.on_lease_answer(client, member, token, answer),
-            Requester::Startup => self.on_announce_answer(member, &answer),
+            Requester::KvClient(client) => self.on_kv_response(client, token, &outcome),
+            Requester::LeaseClient(client) => self.on_lease_response(client, member, token, outcome),
+            Requester::Startup => self.on_announce_response(member, &outcome),
         }
     }
 
@@ -341,30 +342,30 @@ impl EtcdWorld {
     /// watches make progress.
     fn await_clients_served(&mut self, core: &[usize]) {
         self.clients.core = Some(core.to_vec());
-        let began = self.now;
+        let started = self.now;
         let watch_clients = self.clients.watch_clients.len();
         // For each watch client: its progress, and when that last changed.
-        let mut reached: Vec<(i64, Instant)> = vec![(0, began); watch_clients];
+        let mut reached: Vec<(i64, Instant)> = vec![(0, started); watch_clients];
         loop {
             if !self.run_until(self.now + Duration::from_secs(2)) {
                 return;
             }
-            let owed: Vec<Option<String>> = (0..watch_clients).map(|client| self.missing_events(client)).collect();
+            let missing: Vec<Option<String>> = (0..watch_clients).map(|client| self.missing_events(client)).collect();
             let leases: Vec<i64> = self.clients.keyspace_checker.borrow().model.leases.keys().copied().collect();
-            if leases.is_empty() && owed.iter().all(Option::is_none) {
+            if leases.is_empty() && missing.iter().all(Option::is_none) {
                 return;
             }
-            if !leases.is_empty() && self.now.since(began) > LEASES_CALM_MAX {
-                let what = format!("abandoned leases {leases:x?} did not expire within {LEASES_CALM_MAX:?}");
-                return self.violate(Invariant::LeasesKeepTheirTime, what);
+            if !leases.is_empty() && self.now.since(started) > LEASE_EXPIRY_TIMEOUT {
+                let detail = format!("abandoned leases {leases:x?} did not expire within {LEASE_EXPIRY_TIMEOUT:?}");
+                return self.violate(Invariant::LeaseTtlPreserved, detail);
             }
-            for (client, owed) in owed.into_iter().enumerate() {
+            for (client, missing) in missing.into_iter().enumerate() {
                 let (progress, since) = &mut reached[client];
                 let now = self.clients.watch_clients[client].progress();
-                if now != *progress || owed.is_none() {
+                if now != *progress || missing.is_none() {
                     (*progress, *since) = (now, self.now);
-                } else if self.now.since(*since) > WATCHES_CALM_MAX {
-                    return self.violate(Invariant::WatchesAreReliable, owed.unwrap_or_default());
+                } else if self.now.since(*since) > WATCH_PROGRESS_TIMEOUT {
+                    return self.violate(Invariant::WatchesAreReliable, missing.unwrap_or_default());
                 }
             }
         }

@@ -3,9 +3,9 @@
 use bytes::Bytes;
 use consensus::{SmallMap, SmallSet};
 use keyspace::{
-    Answer, AnswerOrError, Command, Compare, CompareFieldAndValue, CompareOperator, DeleteRangeAnswer, DeleteRangeRequest,
-    KeyChange, KeyValue, KeyspaceError, LeaseCheckpoint, Op, OpAnswer, PutAnswer, PutRequest, Query, RangeAnswer, RangeRequest,
-    Revision, TxnAnswer, TxnRequest,
+    Command, Compare, CompareFieldAndValue, CompareOperator, DeleteRangeRequest, DeleteRangeResult, KeyChange, KeyValue,
+    KeyspaceError, KeyspaceResponse, KeyspaceResult, LeaseCheckpoint, Op, OpResult, PutRequest, PutResult, Query, RangeRequest,
+    RangeResult, Revision, TxnRequest, TxnResult,
 };
 
 /// Minimum lease TTL in seconds.
@@ -15,7 +15,7 @@ const TTL_MIN: i64 = 2;
 #[derive(Debug)]
 pub(super) struct Model {
     /// The newest revision, and the last compaction.
-    pub(super) now: ReadableRevisions,
+    pub(super) revisions: ReadableRevisions,
     keys: SmallMap<Bytes, Vec<(Revision, Option<KeyValue>)>>,
     pub(super) leases: SmallMap<i64, Lease>,
     /// The changes of each revision.
@@ -41,7 +41,7 @@ pub(super) struct Lease {
 impl Default for Model {
     fn default() -> Model {
         Model {
-            now: ReadableRevisions { revision: 1, compacted: -1 },
+            revisions: ReadableRevisions { revision: 1, compacted: -1 },
             keys: SmallMap::new(),
             leases: SmallMap::new(),
             events: vec![Vec::new(); 2],
@@ -52,37 +52,37 @@ impl Default for Model {
 
 impl Model {
     /// Applies a command. Returns `None` if its response is not modeled.
-    pub(super) fn apply(&mut self, command: &Command) -> Option<AnswerOrError> {
-        self.at = Revision::new(self.now.revision + 1, 0);
-        let response = self.carry_out(command);
+    pub(super) fn apply(&mut self, command: &Command) -> Option<KeyspaceResult> {
+        self.at = Revision::new(self.revisions.revision + 1, 0);
+        let response = self.execute(command);
         if self.at.sub > 0 {
-            self.now.revision += 1;
+            self.revisions.revision += 1;
         }
         response
     }
 
-    fn carry_out(&mut self, command: &Command) -> Option<AnswerOrError> {
+    fn execute(&mut self, command: &Command) -> Option<KeyspaceResult> {
         Some(match command {
-            Command::Put(put) => self.lease_is_there(put).map(|()| Answer::Put(self.put(put))),
-            Command::DeleteRange(delete) => Ok(Answer::DeleteRange(self.delete_range(delete))),
-            Command::Txn(txn) => self.txn(txn).map(Answer::Txn),
-            Command::Compact(compact) if compact.revision <= self.now.compacted => Err(KeyspaceError::Compacted),
-            Command::Compact(compact) if compact.revision > self.now.revision => Err(KeyspaceError::FutureRevision),
+            Command::Put(put) => self.check_lease_exists(put).map(|()| KeyspaceResponse::Put(self.put(put))),
+            Command::DeleteRange(delete) => Ok(KeyspaceResponse::DeleteRange(self.delete_range(delete))),
+            Command::Txn(txn) => self.txn(txn).map(KeyspaceResponse::Txn),
+            Command::Compact(compact) if compact.revision <= self.revisions.compacted => Err(KeyspaceError::Compacted),
+            Command::Compact(compact) if compact.revision > self.revisions.revision => Err(KeyspaceError::FutureRevision),
             Command::Compact(compact) => {
-                self.now.compacted = compact.revision;
-                Ok(Answer::Compact { revision: self.now.revision })
+                self.revisions.compacted = compact.revision;
+                Ok(KeyspaceResponse::Compact { revision: self.revisions.revision })
             }
             Command::LeaseGrant(grant) if self.leases.contains_key(&grant.id) => Err(KeyspaceError::LeaseExists),
             Command::LeaseGrant(grant) => {
                 let ttl = grant.ttl.max(TTL_MIN);
                 self.leases.insert(grant.id, Lease { ttl, ..Lease::default() });
-                Ok(Answer::LeaseGrant { revision: self.now.revision, id: grant.id, ttl })
+                Ok(KeyspaceResponse::LeaseGrant { revision: self.revisions.revision, id: grant.id, ttl })
             }
             Command::LeaseRevoke { id } => match self.leases.remove(id) {
                 None => Err(KeyspaceError::LeaseNotFound),
                 Some(lease) => {
                     lease.keys.iter().for_each(|key| self.delete(key));
-                    Ok(Answer::LeaseRevoke { revision: self.seen() })
+                    Ok(KeyspaceResponse::LeaseRevoke { revision: self.visible_revision() })
                 }
             },
             Command::LeaseCheckpoint(checkpoints) => {
@@ -91,20 +91,20 @@ impl Model {
                         lease.remaining = *remaining_ttl;
                     }
                 }
-                Ok(Answer::LeaseCheckpoint { revision: self.now.revision })
+                Ok(KeyspaceResponse::LeaseCheckpoint { revision: self.revisions.revision })
             }
             _ => return None,
         })
     }
 
     /// The latest revision visible to the current command.
-    fn seen(&self) -> i64 {
-        if self.at.sub == 0 { self.now.revision } else { self.at.main }
+    fn visible_revision(&self) -> i64 {
+        if self.at.sub == 0 { self.revisions.revision } else { self.at.main }
     }
 
-    fn lease_is_there(&self, put: &PutRequest) -> Result<(), KeyspaceError> {
-        let there = put.lease == 0 || self.leases.contains_key(&put.lease);
-        if there { Ok(()) } else { Err(KeyspaceError::LeaseNotFound) }
+    fn check_lease_exists(&self, put: &PutRequest) -> Result<(), KeyspaceError> {
+        let exists = put.lease == 0 || self.leases.contains_key(&put.lease);
+        if exists { Ok(()) } else { Err(KeyspaceError::LeaseNotFound) }
     }
 
     /// The value of a key at a revision.
@@ -123,9 +123,9 @@ impl Model {
         self.keys.keys().filter(|candidate| is_within(candidate, key, end)).cloned().collect()
     }
 
-    fn change(&mut self, key: &Bytes, etcd_stack: Option<KeyValue>) {
-        let before = self.get(key, i64::MAX).map_or(0, |etcd_stack| etcd_stack.lease);
-        let after = etcd_stack.as_ref().map_or(0, |etcd_stack| etcd_stack.lease);
+    fn change(&mut self, key: &Bytes, kv: Option<KeyValue>) {
+        let before = self.get(key, i64::MAX).map_or(0, |kv| kv.lease);
+        let after = kv.as_ref().map_or(0, |kv| kv.lease);
         if before != after {
             if let Some(lease) = self.leases.get_mut(&before) {
                 lease.keys.remove(key);
@@ -134,8 +134,8 @@ impl Model {
                 lease.keys.insert(key.clone());
             }
         }
-        let change = etcd_stack.clone().map_or_else(|| KeyChange::Delete { key: key.clone() }, KeyChange::Put);
-        self.keys.get_or_default(key.clone()).push((self.at, etcd_stack));
+        let change = kv.clone().map_or_else(|| KeyChange::Delete { key: key.clone() }, KeyChange::Put);
+        self.keys.get_or_default(key.clone()).push((self.at, kv));
         if self.at.sub == 0 {
             self.events.push(Vec::new());
         }
@@ -143,12 +143,11 @@ impl Model {
         self.at.sub += 1;
     }
 
-    fn put(&mut self, put: &PutRequest) -> PutAnswer {
+    fn put(&mut self, put: &PutRequest) -> PutResult {
         let before = self.get(&put.key, i64::MAX).cloned();
         let main = self.at.main;
-        let (created, version) =
-            before.as_ref().map_or((main, 1), |etcd_stack| (etcd_stack.create_revision, etcd_stack.version + 1));
-        let etcd_stack = KeyValue {
+        let (created, version) = before.as_ref().map_or((main, 1), |kv| (kv.create_revision, kv.version + 1));
+        let kv = KeyValue {
             key: put.key.clone(),
             create_revision: created,
             mod_revision: main,
@@ -156,8 +155,8 @@ impl Model {
             value: put.value.clone(),
             lease: put.lease,
         };
-        self.change(&put.key, Some(etcd_stack));
-        PutAnswer { revision: main, prev_kv: before.filter(|_| put.prev_kv) }
+        self.change(&put.key, Some(kv));
+        PutResult { revision: main, prev_kv: before.filter(|_| put.prev_kv) }
     }
 
     fn delete(&mut self, key: &Bytes) {
@@ -166,43 +165,47 @@ impl Model {
         }
     }
 
-    fn delete_range(&mut self, delete: &DeleteRangeRequest) -> DeleteRangeAnswer {
+    fn delete_range(&mut self, delete: &DeleteRangeRequest) -> DeleteRangeResult {
         let keys = self.keys_in(&delete.key, &delete.range_end);
         let before: Vec<KeyValue> = keys.iter().filter_map(|key| self.get(key, i64::MAX)).cloned().collect();
         keys.iter().for_each(|key| self.delete(key));
         let deleted = before.len() as i64;
-        DeleteRangeAnswer { revision: self.seen(), deleted, prev_kvs: if delete.prev_kv { before } else { Vec::new() } }
+        DeleteRangeResult {
+            revision: self.visible_revision(),
+            deleted,
+            prev_kvs: if delete.prev_kv { before } else { Vec::new() },
+        }
     }
 
-    fn txn(&mut self, txn: &TxnRequest) -> Result<TxnAnswer, KeyspaceError> {
-        let succeeded = self.holds(&txn.compare);
-        let steps = if succeeded { &txn.success } else { &txn.failure };
-        self.check_steps(steps)?;
+    fn txn(&mut self, txn: &TxnRequest) -> Result<TxnResult, KeyspaceError> {
+        let succeeded = self.evaluate_compares(&txn.compare);
+        let ops = if succeeded { &txn.success } else { &txn.failure };
+        self.validate_ops(ops)?;
         let mut responses = Vec::new();
-        for step in steps {
-            responses.push(match step {
+        for op in ops {
+            responses.push(match op {
                 Op::Range(range) => {
-                    let revisions = ReadableRevisions { revision: self.seen(), ..self.now };
-                    OpAnswer::Range(self.range(range, revisions).expect("range was validated"))
+                    let revisions = ReadableRevisions { revision: self.visible_revision(), ..self.revisions };
+                    OpResult::Range(self.range(range, revisions).expect("range was validated"))
                 }
-                Op::Put(put) => OpAnswer::Put(self.put(put)),
-                Op::DeleteRange(delete) => OpAnswer::DeleteRange(self.delete_range(delete)),
+                Op::Put(put) => OpResult::Put(self.put(put)),
+                Op::DeleteRange(delete) => OpResult::DeleteRange(self.delete_range(delete)),
                 Op::Txn(_) | Op::Empty => unreachable!("clients never generate this operation"),
             });
         }
-        Ok(TxnAnswer { revision: self.seen(), succeeded, responses })
+        Ok(TxnResult { revision: self.visible_revision(), succeeded, responses })
     }
 
-    fn check_steps(&self, steps: &[Op]) -> Result<(), KeyspaceError> {
-        for step in steps {
-            if let Op::Put(put) = step {
-                self.lease_is_there(put)?;
+    fn validate_ops(&self, ops: &[Op]) -> Result<(), KeyspaceError> {
+        for op in ops {
+            if let Op::Put(put) = op {
+                self.check_lease_exists(put)?;
             }
         }
-        for step in steps {
-            match step {
-                Op::Range(range) if range.revision > self.now.revision => return Err(KeyspaceError::FutureRevision),
-                Op::Range(range) if range.revision > 0 && range.revision < self.now.compacted => {
+        for op in ops {
+            match op {
+                Op::Range(range) if range.revision > self.revisions.revision => return Err(KeyspaceError::FutureRevision),
+                Op::Range(range) if range.revision > 0 && range.revision < self.revisions.compacted => {
                     return Err(KeyspaceError::Compacted);
                 }
                 _ => {}
@@ -211,32 +214,31 @@ impl Model {
         Ok(())
     }
 
-    fn holds(&self, compares: &[Compare]) -> bool {
+    fn evaluate_compares(&self, compares: &[Compare]) -> bool {
         compares.iter().all(|compare| {
-            let etcd_stack = self.get(&compare.key, i64::MAX);
-            let number = |of: fn(&KeyValue) -> i64, with: i64| related(etcd_stack.map_or(0, of).cmp(&with), compare.relation);
+            let kv = self.get(&compare.key, i64::MAX);
+            let compare_field =
+                |field: fn(&KeyValue) -> i64, operand: i64| satisfies(kv.map_or(0, field).cmp(&operand), compare.operator);
             match &compare.operand {
-                CompareFieldAndValue::Version(with) => number(|etcd_stack| etcd_stack.version, *with),
-                CompareFieldAndValue::Create(with) => number(|etcd_stack| etcd_stack.create_revision, *with),
-                CompareFieldAndValue::Mod(with) => number(|etcd_stack| etcd_stack.mod_revision, *with),
-                CompareFieldAndValue::Lease(with) => number(|etcd_stack| etcd_stack.lease, *with),
-                CompareFieldAndValue::Value(with) => {
-                    etcd_stack.is_some_and(|etcd_stack| related(etcd_stack.value.cmp(with), compare.relation))
-                }
+                CompareFieldAndValue::Version(operand) => compare_field(|kv| kv.version, *operand),
+                CompareFieldAndValue::Create(operand) => compare_field(|kv| kv.create_revision, *operand),
+                CompareFieldAndValue::Mod(operand) => compare_field(|kv| kv.mod_revision, *operand),
+                CompareFieldAndValue::Lease(operand) => compare_field(|kv| kv.lease, *operand),
+                CompareFieldAndValue::Value(operand) => kv.is_some_and(|kv| satisfies(kv.value.cmp(operand), compare.operator)),
                 CompareFieldAndValue::Undefined(_) => unreachable!("clients never generate this operand"),
             }
         })
     }
 
     /// Evaluates a query at `revisions`. Returns `None` if its response is not modeled.
-    pub(super) fn read(&self, query: &Query, revisions: ReadableRevisions) -> Option<AnswerOrError> {
+    pub(super) fn read(&self, query: &Query, revisions: ReadableRevisions) -> Option<KeyspaceResult> {
         match query {
-            Query::Range(range) => Some(self.range(range, revisions).map(Answer::Range)),
+            Query::Range(range) => Some(self.range(range, revisions).map(KeyspaceResponse::Range)),
             _ => None,
         }
     }
 
-    fn range(&self, range: &RangeRequest, revisions: ReadableRevisions) -> Result<RangeAnswer, KeyspaceError> {
+    fn range(&self, range: &RangeRequest, revisions: ReadableRevisions) -> Result<RangeResult, KeyspaceError> {
         if range.revision > revisions.revision {
             return Err(KeyspaceError::FutureRevision);
         }
@@ -251,9 +253,9 @@ impl Model {
         let more = kvs.len() > limit && !range.count_only;
         kvs.truncate(if range.count_only { 0 } else { limit });
         if range.keys_only {
-            kvs.iter_mut().for_each(|etcd_stack| etcd_stack.value = Bytes::new());
+            kvs.iter_mut().for_each(|kv| kv.value = Bytes::new());
         }
-        Ok(RangeAnswer { revision: revisions.revision, kvs, more, count })
+        Ok(RangeResult { revision: revisions.revision, kvs, more, count })
     }
 }
 
@@ -266,7 +268,7 @@ pub(super) fn is_within(candidate: &Bytes, key: &Bytes, end: &Bytes) -> bool {
     }
 }
 
-fn related(ordering: std::cmp::Ordering, relation: CompareOperator) -> bool {
+fn satisfies(ordering: std::cmp::Ordering, relation: CompareOperator) -> bool {
     match relation {
         CompareOperator::Equal => ordering.is_eq(),
         CompareOperator::NotEqual => ordering.is_ne(),

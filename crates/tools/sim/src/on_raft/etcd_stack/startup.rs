@@ -7,8 +7,8 @@ use crate::invariant::Invariant;
 use crate::world::id;
 use consensus::StateMachine;
 use etcd_member::{Options, Startup, StartupState};
-use keyspace::{AnswerOrError, Command};
-use replica::Answer;
+use keyspace::{Command, KeyspaceResult};
+use replica::RequestResult;
 use std::time::Duration;
 
 /// Interval between attempts to announce a member.
@@ -26,7 +26,7 @@ impl EtcdWorld {
         let machine = Startup::new(id(member), self.process(member).replica.status().committed.index, options);
         let committed_before = self.checker.borrow().committed.len() as u64;
         self.clients.servers[member].startup = Some(SimStartup { machine, committed_before });
-        self.schedule(Duration::ZERO, EtcdEvent::Announce { at: member, incarnation: self.members[member].incarnation });
+        self.schedule(Duration::ZERO, EtcdEvent::Announce { member, incarnation: self.members[member].incarnation });
     }
 
     pub(super) fn announce(&mut self, member: usize) {
@@ -34,10 +34,10 @@ impl EtcdWorld {
         self.send_command(member, Requester::Startup, command);
     }
 
-    pub(super) fn on_announce_answer(&mut self, member: usize, answer: &Answer<AnswerOrError>) {
-        match (answer, &mut self.clients.servers[member].startup) {
-            (Answer::Applied(..), Some(startup)) => startup.machine.on_announced(),
-            _ => self.schedule(RETRY_INTERVAL, EtcdEvent::Announce { at: member, incarnation: self.members[member].incarnation }),
+    pub(super) fn on_announce_response(&mut self, member: usize, response: &RequestResult<KeyspaceResult>) {
+        match (response, &mut self.clients.servers[member].startup) {
+            (RequestResult::Applied(..), Some(startup)) => startup.machine.on_announced(),
+            _ => self.schedule(RETRY_INTERVAL, EtcdEvent::Announce { member, incarnation: self.members[member].incarnation }),
         }
     }
 
@@ -48,9 +48,9 @@ impl EtcdWorld {
         let keyspace = &process.replica.machine().inner;
         let (applied, committed) = (keyspace.applied().index, startup.committed_before);
         if startup.machine.advance(keyspace) == StartupState::Serving && applied < committed {
-            let what =
+            let detail =
                 format!("member {} serves at index {applied}, but {committed} was committed before it started", member + 1);
-            self.violate(Invariant::ReadsAreFresh, what);
+            self.violate(Invariant::ReadsAreFresh, detail);
         }
     }
 

@@ -9,7 +9,7 @@ use super::server::EtcdEvent;
 use crate::invariant::Invariant;
 use consensus::Position;
 use etcd_storage::FrozenValues;
-use keyspace::{Answer, KeyspaceError, Query, RangeCursor, ReadView};
+use keyspace::{KeyspaceError, KeyspaceResponse, Query, RangeCursor, ReadView};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -21,24 +21,24 @@ pub(super) struct ViewRead {
     query: Query,
     view: View,
     /// State of a chunked range: the applied position of the first view, the partial response, and the cursor.
-    pieces: Option<(Position, keyspace::RangeAnswer, RangeCursor)>,
+    chunked: Option<(Position, keyspace::RangeResult, RangeCursor)>,
 }
 
 /// A few key reads go to the replica instead, as health checks do.
 pub(super) fn is_read_from_view(token: u64, query: &Query) -> bool {
-    query.is_about_keys() && !token.is_multiple_of(5)
+    query.is_kv_read() && !token.is_multiple_of(5)
 }
 
 impl EtcdWorld {
     /// Called after the replica handles an event and before any response is sent.
-    pub(super) fn before_answers(&mut self, member: usize) {
+    pub(super) fn before_responses(&mut self, member: usize) {
         self.update_server(member);
-        let (now, was_wanted) = (self.members[member].clock.read(self.now), self.clients.chance.one_in(1, 30));
+        let (now, was_requested) = (self.members[member].clock.read(self.now), self.clients.rng.one_in(1, 30));
         let server = &mut self.clients.servers[member];
-        if server.publisher.withdraws(now, was_wanted) {
+        if server.publisher.should_withdraw(now, was_requested) {
             server.view = None;
         }
-        if server.publisher.publishes_before_answers() {
+        if server.publisher.should_publish_before_responses() {
             self.publish_view(member);
         }
     }
@@ -51,18 +51,20 @@ impl EtcdWorld {
     /// Checks, when a member sends a response, that the published view includes everything applied.
     pub(super) fn check_published(&mut self, member: usize) {
         let (Some(view), Some(process)) = (&self.clients.servers[member].view, &self.members[member].process) else { return };
-        let (shown, revision) = (view.revision(), process.replica.machine().inner.revision());
-        if shown < revision {
-            let what =
-                format!("member {} responded at revision {revision}, but its published view is at revision {shown}", member + 1);
-            self.violate(Invariant::ReadsAreFresh, what);
+        let (published, revision) = (view.revision(), process.replica.machine().inner.revision());
+        if published < revision {
+            let detail = format!(
+                "member {} responded at revision {revision}, but its published view is at revision {published}",
+                member + 1
+            );
+            self.violate(Invariant::ReadsAreFresh, detail);
         }
     }
 
     /// Starts a read on the published view or, if there is none, on the view as of the end of this iteration.
     pub(super) fn begin_view_read(&mut self, member: usize, token: u64, query: Query) {
         let view = self.current_view(member);
-        self.schedule_view_read(member, ViewRead { token, query, view, pieces: None });
+        self.schedule_view_read(member, ViewRead { token, query, view, chunked: None });
     }
 
     fn current_view(&mut self, member: usize) -> View {
@@ -71,41 +73,42 @@ impl EtcdWorld {
     }
 
     fn schedule_view_read(&mut self, member: usize, read: ViewRead) {
-        let most = if self.clients.chance.one_in(1, 8) { 300 } else { 2 };
-        let pause = self.clients.chance.between(Duration::ZERO, Duration::from_millis(most));
+        let millis_max = if self.clients.rng.one_in(1, 8) { 300 } else { 2 };
+        let delay = self.clients.rng.between(Duration::ZERO, Duration::from_millis(millis_max));
         let incarnation = self.members[member].incarnation;
-        self.schedule(pause, EtcdEvent::ReadView { at: member, incarnation, read: Box::new(read) });
+        self.schedule(delay, EtcdEvent::ReadView { member, incarnation, read: Box::new(read) });
     }
 
     pub(super) fn on_view_read(&mut self, member: usize, mut read: ViewRead) {
         self.clients.keyspace_checker.borrow_mut().count("reads from views");
-        let applied = read.pieces.as_ref().map_or(read.view.applied(), |(applied, ..)| *applied);
-        let in_pieces = matches!(&read.query, Query::Range(range) if !range.count_only) && read.token.is_multiple_of(2);
-        let response = if in_pieces { self.next_piece(member, &mut read).transpose() } else { Some(read.view.read(&read.query)) };
-        if !read.view.is_whole() {
+        let applied = read.chunked.as_ref().map_or(read.view.applied(), |(applied, ..)| *applied);
+        let is_chunked = matches!(&read.query, Query::Range(range) if !range.count_only) && read.token.is_multiple_of(2);
+        let response =
+            if is_chunked { self.next_chunk(member, &mut read).transpose() } else { Some(read.view.read(&read.query)) };
+        if !read.view.is_intact() {
             self.check_machine(member);
             return;
         }
         match response {
-            Some(response) => self.give_answer(member, read.token, replica::Answer::Read(applied, response)),
+            Some(response) => self.deliver_response(member, read.token, replica::RequestResult::Read(applied, response)),
             None => self.schedule_view_read(member, read),
         }
     }
 
     /// Reads one chunk from the newest view that still has the range's revision. Returns the response once it is complete.
-    fn next_piece(&mut self, member: usize, read: &mut ViewRead) -> Result<Option<Answer>, KeyspaceError> {
-        let Some((_, answer, cursor)) = &mut read.pieces else {
-            let (Answer::Range(answer), mut cursors) = read.view.begin_in_pieces(&read.query, 0)? else {
+    fn next_chunk(&mut self, member: usize, read: &mut ViewRead) -> Result<Option<KeyspaceResponse>, KeyspaceError> {
+        let Some((_, response, cursor)) = &mut read.chunked else {
+            let (KeyspaceResponse::Range(response), mut cursors) = read.view.begin_chunked(&read.query, 0)? else {
                 unreachable!("a range query returns a range response")
             };
-            read.pieces = Some((read.view.applied(), answer, cursors.remove(0)));
+            read.chunked = Some((read.view.applied(), response, cursors.remove(0)));
             return Ok(None);
         };
         let newest = self.current_view(member);
-        if newest.has(cursor) {
+        if newest.can_resume(cursor) {
             read.view = newest;
         }
-        answer.kvs.extend(read.view.next_piece(cursor, 1)?);
-        Ok(cursor.is_done().then(|| Answer::Range(std::mem::take(answer))))
+        response.kvs.extend(read.view.next_chunk(cursor, 1)?);
+        Ok(cursor.is_done().then(|| KeyspaceResponse::Range(std::mem::take(response))))
     }
 }

@@ -10,7 +10,7 @@ use super::model::is_within;
 use super::server::EtcdEvent;
 use crate::invariant::Invariant;
 use bytes::Bytes;
-use consensus::{Chance, Instant};
+use consensus::{Instant, Rng};
 use etcd_member::WatchStreamRequest;
 use keyspace::{CreateWatchRequest, KeyChange, Revision, StreamId, WatchEvent, WatchPayload, WatchResponse};
 use std::collections::VecDeque;
@@ -25,10 +25,10 @@ pub(super) struct WatchClient {
     /// Received responses that have not been read yet.
     inbox: VecDeque<WatchResponse>,
     /// Maximum number of responses read at a time.
-    reads: u64,
+    batch_size: u64,
     /// Maximum interval between reads.
-    rest: Duration,
-    pub(super) needs_leader: bool,
+    read_interval_max: Duration,
+    pub(super) require_leader: bool,
 }
 
 /// A watch, which is resumed across streams.
@@ -38,60 +38,60 @@ struct Watch {
     /// The watch is confirmed on the current stream.
     created: bool,
     /// All events before this revision were received.
-    next: Option<i64>,
+    next_revision: Option<i64>,
 }
 
 const WATCHES_MAX: u64 = 6;
 
 impl WatchClient {
-    pub(super) fn new(chance: &mut Chance) -> WatchClient {
+    pub(super) fn new(rng: &mut Rng) -> WatchClient {
         WatchClient {
             stream: None,
             watches: Vec::new(),
             inbox: VecDeque::new(),
-            reads: [100, 3, 1][chance.below(3) as usize],
-            rest: Duration::from_millis([20, 200, 3_000][chance.below(3) as usize]),
-            needs_leader: chance.one_in(1, 2),
+            batch_size: [100, 3, 1][rng.below(3) as usize],
+            read_interval_max: Duration::from_millis([20, 200, 3_000][rng.below(3) as usize]),
+            require_leader: rng.one_in(1, 2),
         }
     }
 
     /// A counter that increases with each revision received.
     pub(super) fn progress(&self) -> i64 {
-        self.watches.iter().filter_map(|watch| watch.next).sum()
+        self.watches.iter().filter_map(|watch| watch.next_revision).sum()
     }
 }
 
 /// Generates a random watch request.
-fn request(chance: &mut Chance, id: i64, head: i64) -> CreateWatchRequest {
-    let (key, range_end) = match chance.below(6) {
-        0 => (super::kv_clients::key(chance), Bytes::new()),
+fn request(rng: &mut Rng, id: i64, head: i64) -> CreateWatchRequest {
+    let (key, range_end) = match rng.below(6) {
+        0 => (super::kv_clients::key(rng), Bytes::new()),
         1 => (Bytes::from_static(b"t/2"), Bytes::from_static(b"t/5")),
         2 => (Bytes::from_static(b"l/"), Bytes::from_static(b"l0")),
         3 => (Bytes::from_static(b"r/00000"), Bytes::new()),
         4 => (Bytes::from_static(b"s"), Bytes::from_static(b"\0")),
         _ => (Bytes::new(), Bytes::from_static(b"\0")),
     };
-    let start_revision = match chance.below(5) {
+    let start_revision = match rng.below(5) {
         0 | 1 => 0,
-        2 => 1 + chance.below(head.unsigned_abs()) as i64,
-        3 => (head - chance.below(50) as i64).max(1),
-        _ => head + chance.below(30) as i64,
+        2 => 1 + rng.below(head.unsigned_abs()) as i64,
+        3 => (head - rng.below(50) as i64).max(1),
+        _ => head + rng.below(30) as i64,
     };
     CreateWatchRequest {
         key,
         range_end,
         start_revision,
         watch_id: id,
-        no_put: chance.one_in(1, 8),
-        no_delete: chance.one_in(1, 8),
-        prev_kv: chance.one_in(1, 2),
-        fragment: chance.one_in(1, 4),
-        progress_notify: chance.one_in(1, 2),
+        no_put: rng.one_in(1, 8),
+        no_delete: rng.one_in(1, 8),
+        prev_kv: rng.one_in(1, 2),
+        fragment: rng.one_in(1, 4),
+        progress_notify: rng.one_in(1, 2),
     }
 }
 
 impl Watch {
-    fn wants(&self, change: &KeyChange) -> bool {
+    fn matches(&self, change: &KeyChange) -> bool {
         let CreateWatchRequest { key, range_end, no_put, no_delete, .. } = &self.request;
         let first = if key.is_empty() { Bytes::from_static(b"\0") } else { key.clone() };
         let filtered = match change {
@@ -109,29 +109,33 @@ impl Watch {
         upto: i64,
     ) -> impl Iterator<Item = &'c (Revision, KeyChange)> {
         let revisions = keyspace_checker.model.events.iter().skip(from.max(0) as usize).take((upto - from + 1).max(0) as usize);
-        revisions.flatten().filter(|(_, change)| self.wants(change))
+        revisions.flatten().filter(|(_, change)| self.matches(change))
     }
 }
 
 impl EtcdWorld {
     pub(super) fn on_watch_client(&mut self, client: usize) {
-        let rest = if self.clients.core.is_some() { Duration::from_millis(3) } else { self.clients.watch_clients[client].rest };
-        let pause = self.clients.chance.between(Duration::from_millis(1), rest);
-        self.schedule(pause, EtcdEvent::WatchClientActs(client));
-        let stands = self.clients.watch_clients[client]
+        let read_interval_max = if self.clients.core.is_some() {
+            Duration::from_millis(3)
+        } else {
+            self.clients.watch_clients[client].read_interval_max
+        };
+        let delay = self.clients.rng.between(Duration::from_millis(1), read_interval_max);
+        self.schedule(delay, EtcdEvent::WatchClientActs(client));
+        let connected = self.clients.watch_clients[client]
             .stream
             .is_some_and(|(_, member, incarnation)| self.is_running(member, incarnation));
-        let wanted = self.clients.watch_clients[client].stream.is_some_and(|(_, member, _)| self.is_wanted(member));
-        if !stands || !wanted || self.clients.core.is_none() && self.clients.chance.one_in(1, 60) {
+        let eligible = self.clients.watch_clients[client].stream.is_some_and(|(_, member, _)| self.is_eligible(member));
+        if !connected || !eligible || self.clients.core.is_none() && self.clients.rng.one_in(1, 60) {
             return self.reconnect_watch_client(client);
         }
-        let reads = if self.clients.core.is_some() { 100 } else { self.clients.watch_clients[client].reads };
-        for _ in 0..reads {
+        let batch_size = if self.clients.core.is_some() { 100 } else { self.clients.watch_clients[client].batch_size };
+        for _ in 0..batch_size {
             let Some(response) = self.clients.watch_clients[client].inbox.pop_front() else { break };
             let Some((stream, member, _)) = self.clients.watch_clients[client].stream else { return };
             let weight = response.weight();
             self.read_response(client, response);
-            self.clients.servers[member].housekeeping.on_stream(stream, WatchStreamRequest::Took(weight));
+            self.clients.servers[member].housekeeping.on_stream(stream, WatchStreamRequest::Consumed(weight));
         }
         if self.clients.core.is_none() {
             self.change_watches(client);
@@ -140,11 +144,11 @@ impl EtcdWorld {
             && self.is_running(member, incarnation)
             && !self.members[member].paused
         {
-            self.turn(member);
+            self.run_housekeeping(member);
         }
     }
 
-    fn is_wanted(&self, member: usize) -> bool {
+    fn is_eligible(&self, member: usize) -> bool {
         self.clients.core.as_ref().is_none_or(|core| core.contains(&member))
     }
 
@@ -162,36 +166,40 @@ impl EtcdWorld {
         watch_client.watches.iter_mut().for_each(|watch| watch.created = false);
         let Some(member) = self.random_member() else { return };
         self.update_server(member);
-        if self.clients.watch_clients[client].needs_leader && self.is_abandoned(member) {
+        if self.clients.watch_clients[client].require_leader && self.leader_wait_expired(member) {
             return;
         }
-        let stream = StreamId(self.next_number());
+        let stream = StreamId(self.next_id());
         let incarnation = self.members[member].incarnation;
         let server = &mut self.clients.servers[member];
         server.streams.insert(stream, (client, Instant::ZERO));
         server.housekeeping.on_stream(stream, WatchStreamRequest::Open);
         self.clients.watch_clients[client].stream = Some((stream, member, incarnation));
         if self.clients.watch_clients[client].watches.is_empty() {
-            self.begin_watch(client);
+            self.add_watch(client);
         }
-        (0..self.clients.watch_clients[client].watches.len()).for_each(|which| self.create_watch(client, which));
-        self.turn(member);
+        (0..self.clients.watch_clients[client].watches.len()).for_each(|index| self.create_watch(client, index));
+        self.run_housekeeping(member);
     }
 
-    fn begin_watch(&mut self, client: usize) {
-        let head = self.clients.keyspace_checker.borrow().model.now.revision;
-        let id = self.next_number() as i64;
-        let request = request(&mut self.clients.chance, id, head);
-        self.clients.watch_clients[client].watches.push(Watch { request, created: false, next: None });
+    fn add_watch(&mut self, client: usize) {
+        let head = self.clients.keyspace_checker.borrow().model.revisions.revision;
+        let id = self.next_id() as i64;
+        let request = request(&mut self.clients.rng, id, head);
+        self.clients.watch_clients[client].watches.push(Watch { request, created: false, next_revision: None });
     }
 
-    fn create_watch(&mut self, client: usize, which: usize) {
+    fn create_watch(&mut self, client: usize, index: usize) {
         let Some((stream, member, _)) = self.clients.watch_clients[client].stream else { return };
-        let Watch { request, next, .. } = &self.clients.watch_clients[client].watches[which];
-        let start_revision = next.unwrap_or(request.start_revision);
+        let Watch { request, next_revision, .. } = &self.clients.watch_clients[client].watches[index];
+        let start_revision = next_revision.unwrap_or(request.start_revision);
         let request = CreateWatchRequest { start_revision, ..request.clone() };
-        self.trace.note(self.now, stream.0 << 8 | 19, || {
-            format!("m{} receives request from watch client {client}: watch {:?} from revision {start_revision}", member + 1, request.key)
+        self.trace.record(self.now, stream.0 << 8 | 19, || {
+            format!(
+                "m{} receives request from watch client {client}: watch {:?} from revision {start_revision}",
+                member + 1,
+                request.key
+            )
         });
         let server = &mut self.clients.servers[member];
         server.housekeeping.on_stream(stream, WatchStreamRequest::Create(request));
@@ -204,21 +212,21 @@ impl EtcdWorld {
         if self.members[member].paused {
             return;
         }
-        match self.clients.chance.below(100) {
+        match self.clients.rng.below(100) {
             0..8 => {
                 self.clients.servers[member].housekeeping.on_stream(stream, WatchStreamRequest::Progress);
             }
             8..10 => {
                 let count = self.clients.watch_clients[client].watches.len() as u64;
                 if count > 1 {
-                    let which = self.clients.chance.below(count) as usize;
-                    let watch = self.clients.watch_clients[client].watches.swap_remove(which);
+                    let index = self.clients.rng.below(count) as usize;
+                    let watch = self.clients.watch_clients[client].watches.swap_remove(index);
                     let request = WatchStreamRequest::Cancel(watch.request.watch_id);
                     self.clients.servers[member].housekeeping.on_stream(stream, request);
                 }
             }
             10..16 if (self.clients.watch_clients[client].watches.len() as u64) < WATCHES_MAX => {
-                self.begin_watch(client);
+                self.add_watch(client);
                 self.create_watch(client, self.clients.watch_clients[client].watches.len() - 1);
             }
             _ => {}
@@ -227,92 +235,91 @@ impl EtcdWorld {
 
     pub(super) fn on_response(&mut self, client: usize, stream: StreamId, response: WatchResponse) {
         let watch_client = &mut self.clients.watch_clients[client];
-        if watch_client.stream.is_some_and(|(own, ..)| own == stream) {
+        if watch_client.stream.is_some_and(|(current, ..)| current == stream) {
             watch_client.inbox.push_back(response);
         }
     }
 
     fn read_response(&mut self, client: usize, response: WatchResponse) {
-        let WatchResponse { watch_id, revision, what } = response;
-        if let (-1, WatchPayload::Progress) = (watch_id, &what) {
+        let WatchResponse { watch_id, revision, payload } = response;
+        if let (-1, WatchPayload::Progress) = (watch_id, &payload) {
             let count = self.clients.watch_clients[client].watches.len();
-            return (0..count).for_each(|which| self.on_progress(client, which, revision));
+            return (0..count).for_each(|index| self.on_progress(client, index, revision));
         }
         let watches = &mut self.clients.watch_clients[client].watches;
         // A watch that was just cancelled may still get events.
-        let Some(which) = watches.iter().position(|watch| watch.request.watch_id == watch_id) else { return };
-        match what {
+        let Some(index) = watches.iter().position(|watch| watch.request.watch_id == watch_id) else { return };
+        match payload {
             WatchPayload::Created => {
-                let watch = &mut watches[which];
+                let watch = &mut watches[index];
                 watch.created = true;
-                if watch.next.is_none() {
+                if watch.next_revision.is_none() {
                     let start = watch.request.start_revision;
-                    watch.next = Some(if start == 0 { revision + 1 } else { start });
+                    watch.next_revision = Some(if start == 0 { revision + 1 } else { start });
                 }
             }
-            WatchPayload::Refused(why) => {
-                let what = format!("watch of client {client} was rejected: {}", why.reason());
-                self.violate(Invariant::WatchesAreReliable, what);
+            WatchPayload::Rejected(reason) => {
+                let payload = format!("watch of client {client} was rejected: {}", reason.reason());
+                self.violate(Invariant::WatchesAreReliable, payload);
             }
             WatchPayload::Canceled => {}
-            WatchPayload::Compacted { compact_revision } => self.on_compaction(client, which, compact_revision),
-            WatchPayload::Events { events, .. } => self.on_events(client, which, revision, &events),
-            WatchPayload::Progress => self.on_progress(client, which, revision),
+            WatchPayload::Compacted { compact_revision } => self.on_compaction(client, index, compact_revision),
+            WatchPayload::Events { events, .. } => self.on_events(client, index, revision, &events),
+            WatchPayload::Progress => self.on_progress(client, index, revision),
         }
     }
 
     /// Checks that `events` are exactly the watch's outstanding events up to `revision`.
-    fn on_events(&mut self, client: usize, which: usize, revision: i64, events: &[Arc<WatchEvent>]) {
-        let watch = &mut self.clients.watch_clients[client].watches[which];
+    fn on_events(&mut self, client: usize, index: usize, revision: i64, events: &[Arc<WatchEvent>]) {
+        let watch = &mut self.clients.watch_clients[client].watches[index];
         let mut keyspace_checker = self.clients.keyspace_checker.borrow_mut();
         keyspace_checker.count("watch responses");
-        let from = watch.next.unwrap_or(0);
-        let wrong = find_event_error(watch, &keyspace_checker, from, revision, events);
-        watch.next = Some(from.max(revision + 1));
+        let from = watch.next_revision.unwrap_or(0);
+        let violation = find_event_error(watch, &keyspace_checker, from, revision, events);
+        watch.next_revision = Some(from.max(revision + 1));
         drop(keyspace_checker);
-        if let Some((invariant, what)) = wrong {
+        if let Some((invariant, detail)) = violation {
             self.violate(
                 invariant,
-                format!("watch client {client} got an incorrect response for revisions {from} to {revision}: {what}"),
+                format!("watch client {client} got an incorrect response for revisions {from} to {revision}: {detail}"),
             );
         }
     }
 
-    fn on_progress(&mut self, client: usize, which: usize, revision: i64) {
-        let watch = &mut self.clients.watch_clients[client].watches[which];
-        let (true, Some(from)) = (watch.created, watch.next) else { return };
+    fn on_progress(&mut self, client: usize, index: usize, revision: i64) {
+        let watch = &mut self.clients.watch_clients[client].watches[index];
+        let (true, Some(from)) = (watch.created, watch.next_revision) else { return };
         let mut keyspace_checker = self.clients.keyspace_checker.borrow_mut();
         keyspace_checker.count("watch bookmarks");
-        let owed = watch.expected_events(&keyspace_checker, from, revision).next().cloned();
-        let future = revision > keyspace_checker.model.now.revision;
-        watch.next = Some(from.max(revision + 1));
+        let missing = watch.expected_events(&keyspace_checker, from, revision).next().cloned();
+        let future = revision > keyspace_checker.model.revisions.revision;
+        watch.next_revision = Some(from.max(revision + 1));
         drop(keyspace_checker);
-        if owed.is_some() || future {
-            let what =
-                format!("watch client {client} got a progress notification at {revision} before receiving {owed:?}");
-            self.violate(Invariant::WatchesAreBookmarked, what);
+        if missing.is_some() || future {
+            let detail = format!("watch client {client} got a progress notification at {revision} before receiving {missing:?}");
+            self.violate(Invariant::WatchesAreBookmarked, detail);
         }
     }
 
     /// Handles a compacted watch, and resumes it at the oldest remaining revision.
-    fn on_compaction(&mut self, client: usize, which: usize, compact_revision: i64) {
-        let watch = &mut self.clients.watch_clients[client].watches[which];
-        let next = watch.next.unwrap_or(0);
-        watch.next = Some(next.max(compact_revision));
+    fn on_compaction(&mut self, client: usize, index: usize, compact_revision: i64) {
+        let watch = &mut self.clients.watch_clients[client].watches[index];
+        let next_revision = watch.next_revision.unwrap_or(0);
+        watch.next_revision = Some(next_revision.max(compact_revision));
         // Progress notifications for the whole stream do not include this watch until it is created again.
         watch.created = false;
         let mut keyspace_checker = self.clients.keyspace_checker.borrow_mut();
         keyspace_checker.count("watches compacted");
-        let compacted = keyspace_checker.model.now.compacted;
+        let compacted = keyspace_checker.model.revisions.compacted;
         drop(keyspace_checker);
-        if next >= compact_revision || compacted < compact_revision {
-            let what = format!(
-                "watch client {client} at revision {next} was canceled with compact revision {compact_revision}; the last \
+        if next_revision >= compact_revision || compacted < compact_revision {
+            let detail = format!(
+                "watch client {client} at revision {next_revision} was canceled with compact revision {compact_revision}; the last \
                  compaction is {compacted}"
             );
-            return self.violate(Invariant::WatchesHearOfCompaction, what);
+            return self.violate(Invariant::WatchesReportCompaction, detail);
         }
-        self.create_watch(client, which);
+        self.create_watch(client, index);
     }
 
     /// Describes the first event that a client has yet to receive, if any.
@@ -320,9 +327,12 @@ impl EtcdWorld {
         let keyspace_checker = self.clients.keyspace_checker.borrow();
         let watch_client = &self.clients.watch_clients[client];
         watch_client.watches.iter().find_map(|watch| {
-            let Some(next) = watch.next else { return Some(format!("watch client {client} never got a response to its create request")) };
-            let owed = watch.expected_events(&keyspace_checker, next, keyspace_checker.model.now.revision).next()?;
-            Some(format!("watch client {client} never received {owed:?}, at or after revision {next}"))
+            let Some(next_revision) = watch.next_revision else {
+                return Some(format!("watch client {client} never got a response to its create request"));
+            };
+            let missing =
+                watch.expected_events(&keyspace_checker, next_revision, keyspace_checker.model.revisions.revision).next()?;
+            Some(format!("watch client {client} never received {missing:?}, at or after revision {next_revision}"))
         })
     }
 }
@@ -335,14 +345,20 @@ fn find_event_error(
     upto: i64,
     events: &[Arc<WatchEvent>],
 ) -> Option<(Invariant, String)> {
-    if upto > keyspace_checker.model.now.revision {
+    if upto > keyspace_checker.model.revisions.revision {
         return Some((Invariant::WatchesAreBookmarked, format!("revision {upto} is in the future")));
     }
     if let Some(early) = events.iter().find(|event| event.revision.main < from) {
-        return Some((Invariant::WatchesAreUnique, format!("{:?} is a duplicate or precedes the start revision", early.revision)));
+        return Some((
+            Invariant::WatchesAreUnique,
+            format!("{:?} is a duplicate or precedes the start revision", early.revision),
+        ));
     }
     if let Some(pair) = events.windows(2).find(|pair| pair[0].revision >= pair[1].revision) {
-        return Some((Invariant::WatchesAreOrdered, format!("{:?} was delivered before {:?}", pair[0].revision, pair[1].revision)));
+        return Some((
+            Invariant::WatchesAreOrdered,
+            format!("{:?} was delivered before {:?}", pair[0].revision, pair[1].revision),
+        ));
     }
     if events.last().is_some_and(|last| last.revision.main > upto) {
         return Some((Invariant::WatchesAreOrdered, format!("an event is newer than the response revision {upto}")));
@@ -351,8 +367,8 @@ fn find_event_error(
     for (at, change) in watch.expected_events(keyspace_checker, from, upto) {
         match received.next() {
             Some(event) if event.revision == *at && event.change == *change => {
-                if let Some(what) = find_previous_error(watch, keyspace_checker, event) {
-                    return Some((Invariant::WatchesAreReliable, what));
+                if let Some(detail) = find_prev_kv_error(watch, keyspace_checker, event) {
+                    return Some((Invariant::WatchesAreReliable, detail));
                 }
             }
             other => {
@@ -362,16 +378,16 @@ fn find_event_error(
             }
         }
     }
-    received.next().map(|more| (Invariant::WatchesAreReliable, format!("unexpected event {more:?}")))
+    received.next().map(|extra| (Invariant::WatchesAreReliable, format!("unexpected event {extra:?}")))
 }
 
 /// Checks the previous key-value pair of an event. It may be missing if it was compacted.
-fn find_previous_error(watch: &Watch, keyspace_checker: &KeyspaceChecker, event: &WatchEvent) -> Option<String> {
+fn find_prev_kv_error(watch: &Watch, keyspace_checker: &KeyspaceChecker, event: &WatchEvent) -> Option<String> {
     if !watch.request.prev_kv {
         return None;
     }
     let before = keyspace_checker.model.before(event.change.key(), event.revision.main);
-    let may_miss = event.revision.main - 1 < keyspace_checker.model.now.compacted;
-    let right = event.prev_kv.as_ref() == before || event.prev_kv.is_none() && may_miss;
-    (!right).then(|| format!("incorrect prev_kv at {:?}: expected {before:?}, got {:?}", event.revision, event.prev_kv))
+    let may_be_compacted = event.revision.main - 1 < keyspace_checker.model.revisions.compacted;
+    let valid = event.prev_kv.as_ref() == before || event.prev_kv.is_none() && may_be_compacted;
+    (!valid).then(|| format!("incorrect prev_kv at {:?}: expected {before:?}, got {:?}", event.revision, event.prev_kv))
 }

@@ -11,13 +11,13 @@ impl<S: Stack> Checker<Raft<S>> {
     pub(crate) fn check_append_sent(&mut self, member: usize, term: u64, previous: Position, entries: &[Entry]) {
         self.check_sent_as_leader(member, term);
         let log = &self.members[member].log;
-        let holds = |position: Position| {
+        let contains = |position: Position| {
             position.index == 0 || log.get(position.index as usize - 1).is_some_and(|logged| logged.position == position)
         };
         let last = entries.last().map_or(previous, |entry| entry.position);
-        if !holds(previous) || !holds(last) || last.index != previous.index + entries.len() as u64 {
-            let what = format!("leader {} sent {previous}..{last}, which is not in its log", member + 1);
-            self.violate(Invariant::LogMatching, what);
+        if !contains(previous) || !contains(last) || last.index != previous.index + entries.len() as u64 {
+            let detail = format!("leader {} sent {previous}..{last}, which is not in its log", member + 1);
+            self.violate(Invariant::LogMatching, detail);
         }
     }
 
@@ -25,8 +25,9 @@ impl<S: Stack> Checker<Raft<S>> {
     pub(crate) fn check_commit_by_counting(&mut self, member: usize, logged: EntryRecord) {
         let record = &self.members[member];
         if record.is_leader() && logged.position.epoch != record.term {
-            let what = format!("leader {} of term {} committed {} by counting replicas", member + 1, record.term, logged.position);
-            self.violate(Invariant::OwnTermByCounting, what);
+            let detail =
+                format!("leader {} of term {} committed {} by counting replicas", member + 1, record.term, logged.position);
+            self.violate(Invariant::CommitCurrentTermOnly, detail);
         }
     }
 }

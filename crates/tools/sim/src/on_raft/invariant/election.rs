@@ -4,45 +4,46 @@ use crate::checker::Checker;
 use crate::invariant::Invariant;
 use crate::on_raft::{Raft, Stack};
 use crate::world::member_index;
-use consensus::{Instant, NodeId, Position, Promise};
+use consensus::{HardState, Instant, NodeId, Position};
 
 impl<S: Stack> Checker<Raft<S>> {
     /// Checks the vote in a hard state that a member is about to persist.
-    pub(crate) fn check_vote(&mut self, member: usize, before: Promise, promise: Promise) {
-        if promise.epoch == before.epoch && before.vote.is_some() && promise.vote != before.vote {
-            let what = format!(
+    pub(crate) fn check_vote(&mut self, member: usize, before: HardState, hard_state: HardState) {
+        if hard_state.epoch == before.epoch && before.vote.is_some() && hard_state.vote != before.vote {
+            let detail = format!(
                 "member {} changed its vote in term {} from {:?} to {:?}",
                 member + 1,
-                promise.epoch,
+                hard_state.epoch,
                 before.vote,
-                promise.vote
+                hard_state.vote
             );
-            self.violate(Invariant::OneVoteATerm, what);
+            self.violate(Invariant::OneVotePerTerm, detail);
         }
-        if let Some(candidate) = promise.vote.filter(|_| (promise.epoch, promise.vote) != (before.epoch, before.vote)) {
-            self.on_vote(member, promise.epoch, candidate);
+        if let Some(candidate) = hard_state.vote.filter(|_| (hard_state.epoch, hard_state.vote) != (before.epoch, before.vote)) {
+            self.on_vote(member, hard_state.epoch, candidate);
         }
     }
 
     fn on_vote(&mut self, member: usize, term: u64, candidate: NodeId) {
-        self.members[member].protocol.open_votes.push(term);
+        self.members[member].protocol.unsynced_votes.push(term);
         let (earlier, _) = *self.protocol.votes.entry((term, member)).or_insert((candidate, false));
         if earlier != candidate {
-            let what = format!("member {} voted for {earlier} and for {candidate} in term {term}", member + 1);
-            self.violate(Invariant::OneVoteATerm, what);
+            let detail = format!("member {} voted for {earlier} and for {candidate} in term {term}", member + 1);
+            self.violate(Invariant::OneVotePerTerm, detail);
         }
-        let Some(candidate) = self.member_of(candidate).filter(|&place| place != member) else { return };
+        let Some(candidate) = self.member_of(candidate).filter(|&index| index != member) else { return };
         // A member that lost its persisted vote may vote for the candidate that has already won.
         let won = self.leaders.get(&term).is_some_and(|&(leader, _)| self.member_of(leader) == Some(candidate));
-        if self.members[member].damaged && won {
+        if self.members[member].corrupt && won {
             return;
         }
         // The candidate's log must be at least as up-to-date as the voter's (§5.4.1).
         let (requested, last) = self.members[member].protocol.vote_requests[candidate][0];
-        let own = self.voting_position(member);
-        if requested != term || last < own {
-            let what = format!("member {} with last entry {own} voted for {} with last entry {last}", member + 1, candidate + 1);
-            self.violate(Invariant::LeaderCompleteness, what);
+        let voter_last = self.voting_position(member);
+        if requested != term || last < voter_last {
+            let detail =
+                format!("member {} with last entry {voter_last} voted for {} with last entry {last}", member + 1, candidate + 1);
+            self.violate(Invariant::LeaderCompleteness, detail);
         }
     }
 
@@ -57,24 +58,24 @@ impl<S: Stack> Checker<Raft<S>> {
         match self.protocol.votes.get(&(term, member)) {
             Some(&(voted, true)) if self.member_of(voted) == Some(candidate) => {}
             other => {
-                let what = format!(
+                let detail = format!(
                     "member {} sent a vote to {} in term {term}, but its persisted vote is {other:?}",
                     member + 1,
                     candidate + 1
                 );
-                self.violate(Invariant::OneVoteATerm, what);
+                self.violate(Invariant::OneVotePerTerm, detail);
             }
         }
     }
 
     /// A member may reject a vote because it has a leader, but not after being notified that the leader's process exited.
-    pub(crate) fn check_vote_refusal(&mut self, member: usize, leader: NodeId) {
+    pub(crate) fn check_vote_rejection(&mut self, member: usize, leader: NodeId) {
         let Some(leader) = self.member_of(leader) else { return };
         let protocol = &self.members[member].protocol;
-        let (ended, heard) = (protocol.ended_incarnations[leader], protocol.heard_incarnations[leader]);
-        if self.protocol.settings.early_election && ended != 0 && heard <= ended {
-            let what = format!("member {} is still waiting for leader {}, which was reported down", member + 1, leader + 1);
-            self.violate(Invariant::Liveness, what);
+        let (exited, received) = (protocol.exited_incarnations[leader], protocol.received_incarnations[leader]);
+        if self.protocol.settings.early_election && exited != 0 && received <= exited {
+            let detail = format!("member {} is still waiting for leader {}, which was reported down", member + 1, leader + 1);
+            self.violate(Invariant::Liveness, detail);
         }
     }
 
@@ -82,10 +83,14 @@ impl<S: Stack> Checker<Raft<S>> {
     pub(crate) fn check_pre_vote(&mut self, member: usize, term: u64, candidate: NodeId) {
         let Some(candidate) = self.member_of(candidate) else { return };
         let (requested, last) = self.members[member].protocol.vote_requests[candidate][1];
-        let own = self.voting_position(member);
-        if requested == term && last < own {
-            let what = format!("member {} with last entry {own} granted a pre-vote to {} with last entry {last}", member + 1, candidate + 1);
-            self.violate(Invariant::NoNeedlessTerms, what);
+        let voter_last = self.voting_position(member);
+        if requested == term && last < voter_last {
+            let detail = format!(
+                "member {} with last entry {voter_last} granted a pre-vote to {} with last entry {last}",
+                member + 1,
+                candidate + 1
+            );
+            self.violate(Invariant::NoDisruptiveTerms, detail);
         }
     }
 
@@ -98,31 +103,37 @@ impl<S: Stack> Checker<Raft<S>> {
     pub(crate) fn check_candidacy(&mut self, member: usize, term: u64, transfer: bool) {
         let transfer_term = self.members[member].protocol.transfer_term;
         if transfer && (transfer_term == 0 || transfer_term >= term) {
-            let what = format!("member {} campaigns for a transfer in term {term}, but its last TimeoutNow was in term {transfer_term}", member + 1);
-            self.violate(Invariant::NoNeedlessTerms, what);
+            let detail = format!(
+                "member {} campaigns for a transfer in term {term}, but its last TimeoutNow was in term {transfer_term}",
+                member + 1
+            );
+            self.violate(Invariant::NoDisruptiveTerms, detail);
         }
         if transfer || !self.protocol.settings.pre_vote {
             return;
         }
-        let encouraged = self.protocol.pre_votes.get(&(term, member)).copied().unwrap_or(0) | 1 << member;
-        if !self.was_quorum_for(member, |id| encouraged >> (id.0 - 1) & 1 == 1) {
-            let what = format!("member {} campaigns in term {term} without a quorum of pre-votes (bitmap {encouraged:b})", member + 1);
-            self.violate(Invariant::NoNeedlessTerms, what);
+        let granted = self.protocol.pre_votes.get(&(term, member)).copied().unwrap_or(0) | 1 << member;
+        if !self.was_quorum_for(member, |id| granted >> (id.0 - 1) & 1 == 1) {
+            let detail =
+                format!("member {} campaigns in term {term} without a quorum of pre-votes (bitmap {granted:b})", member + 1);
+            self.violate(Invariant::NoDisruptiveTerms, detail);
         }
     }
 
     pub(crate) fn on_leader_elected(&mut self, member: usize, now: Instant) {
         let timeout = self.protocol.settings.election_timeout;
         let record = &mut self.members[member];
-        record.protocol.last_heard.fill(now);
+        record.protocol.last_contact.fill(now);
         record.protocol.quorum_valid_until = now + timeout;
         record.protocol.matched.fill(0);
         record.protocol.round = None;
         let (term, id, incarnation, last) = (record.term, record.id, record.incarnation, record.last());
         self.leader_changes += 1;
         if let Some(&(other, other_incarnation)) = self.leaders.get(&term) {
-            let what = format!("two leaders in term {term}: {other} (incarnation {other_incarnation}) and {id} (incarnation {incarnation})");
-            self.violate(Invariant::OneLeaderATerm, what);
+            let detail = format!(
+                "two leaders in term {term}: {other} (incarnation {other_incarnation}) and {id} (incarnation {incarnation})"
+            );
+            self.violate(Invariant::OneLeaderPerTerm, detail);
         }
         self.leaders.insert(term, (id, incarnation));
         self.last_led_epoch = self.last_led_epoch.max(term);
@@ -133,8 +144,8 @@ impl<S: Stack> Checker<Raft<S>> {
             .filter(|&voter| self.protocol.votes.get(&(term, member_index(voter))) == Some(&(id, true)))
             .collect();
         if !self.configuration_of(member).is_quorum(|voter| votes.contains(&voter)) {
-            let what = format!("{id} won term {term} without a quorum: votes synced only on {votes:?}");
-            self.violate(Invariant::OneVoteATerm, what);
+            let detail = format!("{id} won term {term} without a quorum: votes synced only on {votes:?}");
+            self.violate(Invariant::OneVotePerTerm, detail);
         }
         self.check_overlap(member);
         self.check_completeness(member, last);
@@ -148,25 +159,29 @@ impl<S: Stack> Checker<Raft<S>> {
         let index = later.min().unwrap_or(self.committed.len());
         let Some(&logged) = index.checked_sub(1).and_then(|last| self.committed.get(last)) else { return };
         if self.members[member].log.get(index - 1) != Some(&logged) {
-            let what = format!("leader {} with last entry {last} lacks committed entry {}", member + 1, logged.position);
-            self.violate(Invariant::LeaderCompleteness, what);
+            let detail = format!("leader {} with last entry {last} lacks committed entry {}", member + 1, logged.position);
+            self.violate(Invariant::LeaderCompleteness, detail);
         }
     }
 
     /// Checks the sender of a leader-only message. A leader may still send these during the step in which it steps down.
     pub(crate) fn check_sent_as_leader(&mut self, member: usize, term: u64) {
         let record = &self.members[member];
-        if record.protocol.leads != term && (!record.is_leader() || record.term != term) {
-            let what =
-                format!("member {} sent a message as leader of term {term}, but is {} in term {}", member + 1, record.role, record.term);
-            self.violate(Invariant::OneLeaderATerm, what);
+        if record.protocol.leader_term != term && (!record.is_leader() || record.term != term) {
+            let detail = format!(
+                "member {} sent a message as leader of term {term}, but is {} in term {}",
+                member + 1,
+                record.role,
+                record.term
+            );
+            self.violate(Invariant::OneLeaderPerTerm, detail);
         }
     }
 
     /// Reconciles unsynced votes after a restart: lost votes were never sent, and surviving ones count as synced.
-    pub(crate) fn remember_votes(&mut self, member: usize, found: Promise) {
-        for term in std::mem::take(&mut self.members[member].protocol.open_votes) {
-            let survived = found.epoch == term && found.vote.is_some() || found.epoch > term;
+    pub(crate) fn recover_votes(&mut self, member: usize, recovered: HardState) {
+        for term in std::mem::take(&mut self.members[member].protocol.unsynced_votes) {
+            let survived = recovered.epoch == term && recovered.vote.is_some() || recovered.epoch > term;
             match self.protocol.votes.get_mut(&(term, member)) {
                 Some((_, synced)) if survived => *synced = true,
                 Some((_, false)) => {
@@ -178,9 +193,9 @@ impl<S: Stack> Checker<Raft<S>> {
     }
 
     /// Marks the vote in `hard_state` as synced.
-    pub(crate) fn vote_synced(&mut self, member: usize, promise: Promise) {
-        if promise.vote.is_some()
-            && let Some((_, synced)) = self.protocol.votes.get_mut(&(promise.epoch, member))
+    pub(crate) fn vote_synced(&mut self, member: usize, hard_state: HardState) {
+        if hard_state.vote.is_some()
+            && let Some((_, synced)) = self.protocol.votes.get_mut(&(hard_state.epoch, member))
         {
             *synced = true;
         }

@@ -11,73 +11,79 @@ impl<S: Stack> Checker<Raft<S>> {
     pub(crate) fn check_lease_read(&mut self, member: usize) {
         let record = &self.members[member];
         if self.protocol.settings.lease_reads && record.is_leader() && self.last_led_epoch > record.term {
-            let what = format!(
+            let detail = format!(
                 "member {} served a read from its lease of term {}, but term {} has a leader",
                 member + 1,
                 record.term,
                 self.last_led_epoch
             );
-            self.violate(Invariant::LeaseHasOneLeader, what);
+            self.violate(Invariant::LeaseHasOneLeader, detail);
         }
     }
 
     /// Checks that a leader has had recent contact with a quorum.
-    pub(crate) fn check_quorum_heard(&mut self, member: usize, now: Instant) {
+    pub(crate) fn check_quorum_contact(&mut self, member: usize, now: Instant) {
         if !self.protocol.settings.check_quorum || now <= self.members[member].protocol.quorum_valid_until {
             return;
         }
         let (timeout, heartbeat) = (self.protocol.settings.election_timeout, self.protocol.settings.heartbeat_interval);
-        let heard = self.quorum_heard(member, now);
+        let last_contact = self.last_quorum_contact(member, now);
         let record = &self.members[member];
         // After a pause, the leader gets a grace period to receive messages, once per loss of contact.
-        let excused = record.protocol.resumed_at + timeout / 2 + heartbeat;
-        let until = (heard + timeout).max(excused);
+        let grace_until = record.protocol.resumed_at + timeout / 2 + heartbeat;
+        let until = (last_contact + timeout).max(grace_until);
         self.members[member].protocol.quorum_valid_until = until;
         if now > until {
-            let what = format!("leader {} has had no contact with a quorum for {} ms", member + 1, (now.since(until) + timeout).as_millis());
-            self.violate(Invariant::LeaderHearsQuorum, what);
+            let detail = format!(
+                "leader {} has had no contact with a quorum for {} ms",
+                member + 1,
+                (now.since(until) + timeout).as_millis()
+            );
+            self.violate(Invariant::CheckQuorum, detail);
         }
     }
 }
 
 impl<S: Stack> Checker<Raft<S>> {
     /// Records a step. A reported pause is accepted only if it really occurred, and only once per loss of contact.
-    pub(crate) fn note_step(&mut self, member: usize, now: Instant, was_away: bool) {
-        let heard = was_away.then(|| self.quorum_heard(member, now));
+    pub(crate) fn record_step(&mut self, member: usize, now: Instant, was_paused: bool) {
+        let last_contact = was_paused.then(|| self.last_quorum_contact(member, now));
         let heartbeat = self.protocol.settings.heartbeat_interval;
         let protocol = &mut self.members[member].protocol;
-        if heard.is_some_and(|heard| heard >= protocol.resumed_at) && now.since(protocol.last_step) > heartbeat / 2 {
+        if last_contact.is_some_and(|last_contact| last_contact >= protocol.resumed_at)
+            && now.since(protocol.last_step) > heartbeat / 2
+        {
             protocol.resumed_at = now;
         }
         protocol.last_step = now;
     }
 
     /// Time of the leader's last contact with a quorum, counting itself.
-    fn quorum_heard(&self, member: usize, now: Instant) -> Instant {
+    fn last_quorum_contact(&self, member: usize, now: Instant) -> Instant {
         let record = &self.members[member];
-        let heard = self.configuration_of(member).reached(|id| {
-            let place = id.0 as usize - 1;
-            if place == member { now } else { record.protocol.last_heard[place] }
+        let last_contact = self.configuration_of(member).reached(|id| {
+            let index = id.0 as usize - 1;
+            if index == member { now } else { record.protocol.last_contact[index] }
         });
-        heard.unwrap_or(Instant::ZERO)
+        last_contact.unwrap_or(Instant::ZERO)
     }
 }
 
 impl<S: Stack> World<Raft<S>> {
     /// Checks, on election, that no other member still holds a read lease of an earlier term according to its local clock.
     pub(crate) fn check_leases(&mut self, leader: usize, term: u64) {
-        for (other, it) in self.members.iter().enumerate().filter(|&(other, _)| other != leader) {
-            let Some(process) = &it.process else { continue };
+        for (other, node) in self.members.iter().enumerate().filter(|&(other, _)| other != leader) {
+            let Some(process) = &node.process else { continue };
             let raft = process.protocol.consensus().core();
-            let holds = raft.lease_until().is_some_and(|until| until > it.clock.read(self.now));
-            if holds && raft.term() < term && raft.role() == consensus::Role::Leader {
-                let what = format!(
+            let has_lease = raft.lease_until().is_some_and(|until| until > node.clock.read(self.now));
+            if has_lease && raft.term() < term && raft.role() == consensus::Role::Leader {
+                let detail = format!(
                     "member {} is leader of term {term} while member {} still holds a lease from term {}",
                     leader + 1,
                     other + 1,
                     raft.term()
                 );
-                self.checker.borrow_mut().violate(Invariant::LeaseHasOneLeader, what);
+                self.checker.borrow_mut().violate(Invariant::LeaseHasOneLeader, detail);
             }
         }
     }

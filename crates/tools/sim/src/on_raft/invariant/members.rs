@@ -5,7 +5,7 @@
 
 use crate::checker::Checker;
 use crate::invariant::Invariant;
-use crate::member_change::share_quorums;
+use crate::member_change::quorums_intersect;
 use crate::on_raft::input_record::{CheckerMessageSummary, InputSummary};
 use crate::on_raft::{Raft, Stack};
 use consensus::{Configuration, Instant, NodeId, Output};
@@ -14,7 +14,7 @@ use raft::{Body, Decision, Message};
 impl<S: Stack> Checker<Raft<S>> {
     /// The member's active configuration.
     pub(crate) fn configuration_of(&self, member: usize) -> &Configuration {
-        self.protocol.configuration_at(self.members[member].protocol.told_applied)
+        self.protocol.configuration_at(self.members[member].protocol.reported_applied)
     }
 
     /// Whether `holds` selects a quorum of the member's active or previous configuration. A message may have been waiting for a
@@ -24,64 +24,66 @@ impl<S: Stack> Checker<Raft<S>> {
     }
 
     fn configuration_before(&self, member: usize) -> &Configuration {
-        self.protocol.configuration_before(self.members[member].protocol.told_applied)
+        self.protocol.configuration_before(self.members[member].protocol.reported_applied)
     }
 
     /// Checks, after an election or commit, that the member's quorums intersect those of the newest configuration, which other
     /// members may be using.
     pub(crate) fn check_overlap(&mut self, member: usize) {
-        let (own, newest) = (self.configuration_of(member), self.protocol.newest());
+        let (active, newest) = (self.configuration_of(member), self.protocol.newest());
         // Winning a superseded term has no effect.
-        if self.members[member].term >= self.last_led_epoch && !share_quorums(own, newest) {
-            let what = format!(
+        if self.members[member].term >= self.last_led_epoch && !quorums_intersect(active, newest) {
+            let detail = format!(
                 "member {} uses voters {:?}, but voters {:?} can form a disjoint quorum",
                 member + 1,
-                own.voters,
+                active.voters,
                 newest.voters
             );
-            self.violate(Invariant::ConfigurationsOverlap, what);
+            self.violate(Invariant::ConfigurationsOverlap, detail);
         }
     }
 
     /// Records an applied configuration change. New voters count as just contacted, since they have had no time to respond.
     pub(crate) fn on_reconfigured(&mut self, member: usize, now: Instant) {
         let record = &mut self.members[member];
-        if let Some(place) = self.protocol.next_change(record.protocol.told_applied).filter(|&place| place <= record.applied) {
-            record.protocol.told_applied = place;
+        if let Some(ordinal) =
+            self.protocol.next_change(record.protocol.reported_applied).filter(|&ordinal| ordinal <= record.applied)
+        {
+            record.protocol.reported_applied = ordinal;
         }
         let before = &self.configuration_before(member).voters;
-        let new: Vec<usize> =
+        let new_voters: Vec<usize> =
             self.configuration_of(member).voters.difference(before).map(|&id| crate::world::member_index(id)).collect();
-        for voter in new {
-            let heard = &mut self.members[member].protocol.last_heard[voter];
-            *heard = now.max(*heard);
+        for voter in new_voters {
+            let last_contact = &mut self.members[member].protocol.last_contact[voter];
+            *last_contact = now.max(*last_contact);
         }
     }
 
     /// A learner must not campaign, but must respond to candidates, which may already know of its promotion.
     pub(crate) fn check_learner(&mut self, member: usize, input_record: InputSummary, outputs: &[Output<Message, Decision>]) {
-        let votes = |configuration: &Configuration| configuration.voters.contains(&self.members[member].id);
-        if votes(self.configuration_of(member)) || votes(self.configuration_before(member)) {
+        let is_voter = |configuration: &Configuration| configuration.voters.contains(&self.members[member].id);
+        if is_voter(self.configuration_of(member)) || is_voter(self.configuration_before(member)) {
             return;
         }
-        let stands = |output: &Output<Message, Decision>| {
+        let is_vote_request = |output: &Output<Message, Decision>| {
             matches!(
                 output,
                 Output::Send { message: Message { body: Body::RequestVote { .. } | Body::RequestPreVote { .. }, .. }, .. }
             )
         };
-        let judges = |output: &Output<Message, Decision>| {
+        let is_vote_decision = |output: &Output<Message, Decision>| {
             matches!(
                 output,
                 Output::Explain(Decision::Voted { .. } | Decision::RefusedVote { .. } | Decision::KeptWaiting { .. })
             )
         };
-        let asked = matches!(input_record, InputSummary::Received { term, message: CheckerMessageSummary::VoteRequest { .. }, .. }
+        let vote_requested = matches!(input_record, InputSummary::Received { term, message: CheckerMessageSummary::VoteRequest { .. }, .. }
             if term > self.members[member].term);
-        if outputs.iter().any(stands) {
-            self.violate(Invariant::LearnersAnswer, format!("non-voter {} is campaigning", member + 1));
-        } else if asked && !outputs.iter().any(judges) {
-            self.violate(Invariant::LearnersAnswer, format!("non-voter {} ignored a vote request", member + 1));
+        if outputs.iter().any(is_vote_request) {
+            self.violate(Invariant::LearnersRespondToVotes, format!("non-voter {} is campaigning", member + 1));
+        } else if vote_requested && !outputs.iter().any(is_vote_decision) {
+            self.violate(Invariant::LearnersRespondToVotes, format!("non-voter {} ignored a vote request", member + 1));
         }
     }
 }

@@ -7,23 +7,23 @@ use crate::on_raft::{Raft, Stack};
 impl<S: Stack> Checker<Raft<S>> {
     pub(crate) fn check_progress(&mut self, member: usize, raft: &raft::Raft) {
         let last = raft.last().index;
-        let mut wrong = None;
+        let mut invalid = None;
         let record = &mut self.members[member];
         for (id, progress) in raft.progress() {
-            let place = id.0 as usize - 1;
+            let index = id.0 as usize - 1;
             let (matched, next) = (progress.matched(), progress.next());
-            if matched >= next || matched > last || matched < record.protocol.matched[place] {
-                wrong = Some((id, matched, next, record.protocol.matched[place]));
+            if matched >= next || matched > last || matched < record.protocol.matched[index] {
+                invalid = Some((id, matched, next, record.protocol.matched[index]));
             }
-            record.protocol.matched[place] = matched;
+            record.protocol.matched[index] = matched;
         }
-        if let Some((id, matched, next, before)) = wrong {
-            let what = format!(
+        if let Some((id, matched, next, before)) = invalid {
+            let detail = format!(
                 "leader {} with last index {last} has invalid progress for {id}: match {matched} (previously {before}), \
                  next {next}",
                 member + 1
             );
-            self.violate(Invariant::ProgressIsSound, what);
+            self.violate(Invariant::ProgressIsSound, detail);
         }
     }
 }

@@ -16,8 +16,8 @@ impl<S: Stack> Checker<Raft<S>> {
             .insert((member, ContextHash::of(context)), incarnation)
             .is_some_and(|earlier| earlier != incarnation)
         {
-            let what = format!("member {} reused read index context {context:02x?} after a restart", member + 1);
-            self.violate(Invariant::ReadsAreFresh, what);
+            let detail = format!("member {} reused read index context {context:02x?} after a restart", member + 1);
+            self.violate(Invariant::ReadsAreFresh, detail);
         }
     }
 
@@ -26,21 +26,23 @@ impl<S: Stack> Checker<Raft<S>> {
     pub(crate) fn check_round(&mut self, member: usize, bytes: &[u8]) {
         let context = ContextHash::of(bytes);
         let protocol = &mut self.members[member].protocol;
-        if bytes.is_empty() || protocol.round.is_some_and(|(open, _)| open == context) {
+        if bytes.is_empty() || protocol.round.is_some_and(|(current, _)| current == context) {
             return;
         }
         protocol.round = Some((context, 1 << member));
         if !self.protocol.rounds.insert(context) {
-            let what = format!("leader {} reused heartbeat context {bytes:02x?} for a new round", member + 1);
-            self.violate(Invariant::ReadsAreFresh, what);
+            let detail = format!("leader {} reused heartbeat context {bytes:02x?} for a new round", member + 1);
+            self.violate(Invariant::ReadsAreFresh, detail);
         }
     }
 
     /// Records a heartbeat response. The round completes once a quorum has responded.
     pub(crate) fn on_heartbeat_ack(&mut self, member: usize, from: usize, context: ContextHash) {
-        let Some((open, answered)) = self.members[member].protocol.round.filter(|&(open, _)| open == context) else { return };
-        let answered = answered | 1 << from;
-        let over = self.configuration_of(member).is_quorum(|id| answered >> (id.0 - 1) & 1 == 1);
-        self.members[member].protocol.round = (!over).then_some((open, answered));
+        let Some((current, acks)) = self.members[member].protocol.round.filter(|&(current, _)| current == context) else {
+            return;
+        };
+        let acks = acks | 1 << from;
+        let complete = self.configuration_of(member).is_quorum(|id| acks >> (id.0 - 1) & 1 == 1);
+        self.members[member].protocol.round = (!complete).then_some((current, acks));
     }
 }

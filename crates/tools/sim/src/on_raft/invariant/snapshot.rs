@@ -8,23 +8,20 @@ use raft::{Decision, Message};
 
 impl<S: Stack> Checker<Raft<S>> {
     /// Checks the step in which a member received a snapshot.
-    pub(crate) fn check_snapshot_taken(
+    pub(crate) fn check_snapshot_accepted(
         &mut self,
         member: usize,
         position: Position,
         outputs: &[Output<Message, Decision>],
         raft: &raft::Raft,
     ) {
-        let taken = outputs.iter().any(|output| matches!(output, Output::InstallSnapshot { .. }));
-        let another = self.members[member].protocol.before_snapshot.is_some();
-        let leads = matches!(raft.role(), Role::Leader);
-        if !taken && !another && !leads && raft.committed().index < position.index {
-            let what = format!(
-                "member {} with commit position {} discarded the snapshot at {position}",
-                member + 1,
-                raft.committed()
-            );
-            self.violate(Invariant::SnapshotsAreWhole, what);
+        let accepted = outputs.iter().any(|output| matches!(output, Output::InstallSnapshot { .. }));
+        let already_installing = self.members[member].protocol.before_snapshot.is_some();
+        let is_leader = matches!(raft.role(), Role::Leader);
+        if !accepted && !already_installing && !is_leader && raft.committed().index < position.index {
+            let detail =
+                format!("member {} with commit position {} discarded the snapshot at {position}", member + 1, raft.committed());
+            self.violate(Invariant::SnapshotIntegrity, detail);
         }
     }
 }

@@ -3,7 +3,7 @@
 use crate::checker::Checker;
 use crate::invariant::Invariant;
 use crate::on_zab::{Stack, Zab};
-use consensus::{NodeId, Persist, Promise};
+use consensus::{HardState, NodeId, Persist};
 
 impl<S: Stack> Checker<Zab<S>> {
     /// Checks a newly established epoch: a quorum must have acknowledged its initial history.
@@ -16,30 +16,31 @@ impl<S: Stack> Checker<Zab<S>> {
         let (id, incarnation, last) = (record.id, record.incarnation, record.last());
         self.leader_changes += 1;
         if let Some(&(other, other_incarnation)) = self.leaders.get(&epoch) {
-            let what = format!("two leaders in epoch {epoch}: {other} (incarnation {other_incarnation}) and {id} (incarnation {incarnation})");
-            self.violate(Invariant::OneLeaderATerm, what);
+            let detail = format!(
+                "two leaders in epoch {epoch}: {other} (incarnation {other_incarnation}) and {id} (incarnation {incarnation})"
+            );
+            self.violate(Invariant::OneLeaderPerTerm, detail);
         }
         self.leaders.insert(epoch, (id, incarnation));
         self.last_led_epoch = self.last_led_epoch.max(epoch);
-        let keeps = |voter: NodeId| self.member_of(voter).is_some_and(|voter| self.has_synced_epoch(voter, epoch, id));
-        let is_quorum = match &self.protocol.in_force {
-            Some(list) if self.last_led_epoch == epoch => list.is_quorum(keeps),
-            _ => self.is_quorum(keeps),
+        let has_synced = |voter: NodeId| self.member_of(voter).is_some_and(|voter| self.has_synced_epoch(voter, epoch, id));
+        let is_quorum = match &self.protocol.active_membership {
+            Some(configuration) if self.last_led_epoch == epoch => configuration.is_quorum(has_synced),
+            _ => self.is_quorum(has_synced),
         };
         if !is_quorum {
-            let keepers: Vec<NodeId> = self.members.iter().map(|record| record.id).filter(|&id| keeps(id)).collect();
-            let what =
-                format!("{id} established epoch {epoch} without a quorum: history and currentEpoch synced only on {keepers:?}");
-            self.violate(Invariant::SyncedBeforeSaid, what);
+            let synced_on: Vec<NodeId> = self.members.iter().map(|record| record.id).filter(|&id| has_synced(id)).collect();
+            let detail =
+                format!("{id} established epoch {epoch} without a quorum: history and currentEpoch synced only on {synced_on:?}");
+            self.violate(Invariant::SyncBeforeAck, detail);
         }
         // With frozen clocks, the last ack may arrive after later leaders were elected.
         let before = self.committed.partition_point(|logged| logged.position.epoch < epoch);
         if let Some(&logged) = self.committed[..before].last()
             && self.members[member].log.get(before - 1) != Some(&logged)
         {
-            let what =
-                format!("leader {id} of epoch {epoch} with last entry {last} lacks committed entry {}", logged.position);
-            self.violate(Invariant::LeaderCompleteness, what);
+            let detail = format!("leader {id} of epoch {epoch} with last entry {last} lacks committed entry {}", logged.position);
+            self.violate(Invariant::LeaderCompleteness, detail);
         }
     }
 
@@ -48,17 +49,19 @@ impl<S: Stack> Checker<Zab<S>> {
     fn has_synced_epoch(&self, member: usize, epoch: u64, leader: NodeId) -> bool {
         let record = &self.members[member];
         // A leader may still count an ack from a member that has since lost its data.
-        record.damaged
-            || record.promise_synced.current == epoch
+        record.corrupt
+            || record.hard_state_synced.current == epoch
                 && self.has_initial_history(member, epoch, leader, record.synced) != Some(false)
-            || record.promise_synced.current > epoch && self.protocol.acknowledged.contains(&(epoch, leader, record.id))
+            || record.hard_state_synced.current > epoch && self.protocol.acknowledged.contains(&(epoch, leader, record.id))
     }
 
     /// Whether the first `upto` entries of a member's log contain the initial history of an epoch. `None` if that history is
     /// unknown.
     pub(super) fn has_initial_history(&self, member: usize, epoch: u64, leader: NodeId, upto: u64) -> Option<bool> {
         match self.protocol.initial.get(&(epoch, leader))? {
-            (place, Some(logged)) => Some(upto >= *place && self.members[member].log.get(*place as usize - 1) == Some(logged)),
+            (ordinal, Some(logged)) => {
+                Some(upto >= *ordinal && self.members[member].log.get(*ordinal as usize - 1) == Some(logged))
+            }
             (_, None) => Some(true),
         }
     }
@@ -70,14 +73,14 @@ impl<S: Stack> Checker<Zab<S>> {
         let Some(first) = first.filter(|_| record.is_leader()) else { return };
         let initial = self.protocol.initial.get(&(record.term, record.id)).map_or(0, |initial| initial.0);
         if first.position.epoch != record.protocol.established_epoch || record.applied < initial {
-            let what = format!(
+            let detail = format!(
                 "leader {} of epoch {} proposed {} after applying {} of the {initial} entries in its initial history",
                 member + 1,
                 record.protocol.established_epoch,
                 first.position,
                 record.applied
             );
-            self.violate(Invariant::PrimaryIntegrity, what);
+            self.violate(Invariant::PrimaryIntegrity, detail);
         }
     }
 
@@ -89,26 +92,27 @@ impl<S: Stack> Checker<Zab<S>> {
     }
 
     /// A member may write currentEpoch only when its log contains the initial history of that epoch.
-    pub(crate) fn check_epochs(&mut self, member: usize, before: Promise, promise: Promise) {
-        if promise.current > promise.epoch {
-            let what = format!("member {} has currentEpoch {} and acceptedEpoch {}", member + 1, promise.current, promise.epoch);
-            self.violate(Invariant::EpochsAreDurable, what);
+    pub(crate) fn check_epochs(&mut self, member: usize, before: HardState, hard_state: HardState) {
+        if hard_state.current > hard_state.epoch {
+            let detail =
+                format!("member {} has currentEpoch {} and acceptedEpoch {}", member + 1, hard_state.current, hard_state.epoch);
+            self.violate(Invariant::EpochsAreDurable, detail);
         }
-        if promise.current == before.current {
+        if hard_state.current == before.current {
             return;
         }
         if self.members[member].is_leader() {
-            self.record_initial_history(member, promise.current);
+            self.record_initial_history(member, hard_state.current);
         }
         let Some(leader) = self.members[member].role.leader(self.members[member].id) else { return };
         let upto = self.members[member].log.len() as u64;
-        if self.has_initial_history(member, promise.current, leader, upto) == Some(false) {
-            let what = format!(
+        if self.has_initial_history(member, hard_state.current, leader, upto) == Some(false) {
+            let detail = format!(
                 "member {} set currentEpoch {} without the initial history of leader {leader}",
                 member + 1,
-                promise.current
+                hard_state.current
             );
-            self.violate(Invariant::EpochsAreDurable, what);
+            self.violate(Invariant::EpochsAreDurable, detail);
         }
     }
 }

@@ -10,69 +10,72 @@ impl<S: Stack> Checker<Zab<S>> {
     /// Checks a learner's ack of NEWLEADER.
     pub(crate) fn check_synchronized(&mut self, member: usize, leader: usize, epoch: u64) {
         let record = &self.members[member];
-        if record.promise_synced.current != epoch {
-            let what = format!(
+        if record.hard_state_synced.current != epoch {
+            let detail = format!(
                 "member {} acknowledged NEWLEADER of epoch {epoch}, but its synced currentEpoch is {}",
                 member + 1,
-                record.promise_synced.current
+                record.hard_state_synced.current
             );
-            return self.violate(Invariant::EpochsAreDurable, what);
+            return self.violate(Invariant::EpochsAreDurable, detail);
         }
         if let Some(last) = record.protocol.sync.history_at_new_leader
-            && self.histories.place(last).is_none_or(|place| !self.holds_synced(member, place, last))
+            && self.histories.ordinal(last).is_none_or(|ordinal| !self.is_synced(member, ordinal, last))
         {
-            let what = format!("member {} acknowledged NEWLEADER before syncing up to {last}", member + 1);
-            return self.violate(Invariant::SyncedBeforeSaid, what);
+            let detail = format!("member {} acknowledged NEWLEADER before syncing up to {last}", member + 1);
+            return self.violate(Invariant::SyncBeforeAck, detail);
         }
-        let leads = &self.members[leader];
-        let (of, who) = (leads.id, self.members[member].id);
-        if self.has_initial_history(member, epoch, of, self.members[member].synced) != Some(false) {
-            self.protocol.acknowledged.insert((epoch, of, who));
+        let leader_record = &self.members[leader];
+        let (leader_id, learner_id) = (leader_record.id, self.members[member].id);
+        if self.has_initial_history(member, epoch, leader_id, self.members[member].synced) != Some(false) {
+            self.protocol.acknowledged.insert((epoch, leader_id, learner_id));
         }
-        let lasts = leads.is_leader() && leads.term == epoch && leads.alive;
+        let still_leader = leader_record.is_leader() && leader_record.term == epoch && leader_record.alive;
         let record = &self.members[member];
-        let shared = record.log.last().is_none_or(|logged| leads.log.get(record.log.len() - 1) == Some(logged));
-        if lasts && !shared {
-            let what = format!(
+        let is_prefix = record.log.last().is_none_or(|logged| leader_record.log.get(record.log.len() - 1) == Some(logged));
+        if still_leader && !is_prefix {
+            let detail = format!(
                 "member {} acknowledged NEWLEADER from {}, but its log up to {} is not a prefix of the leader's",
                 member + 1,
                 leader + 1,
                 record.last()
             );
-            self.violate(Invariant::HistoryIsPrefix, what);
+            self.violate(Invariant::HistoryIsPrefix, detail);
         }
     }
 
     /// Whether the member's entry at `ordinal` is synced and has this `position`.
-    pub(crate) fn holds_synced(&self, member: usize, place: u64, position: Position) -> bool {
+    pub(crate) fn is_synced(&self, member: usize, ordinal: u64, position: Position) -> bool {
         let record = &self.members[member];
-        place == 0
-            || record.synced >= place && record.log.get(place as usize - 1).is_some_and(|logged| logged.position == position)
+        ordinal == 0
+            || record.synced >= ordinal && record.log.get(ordinal as usize - 1).is_some_and(|logged| logged.position == position)
     }
 
     /// A server applies only entries that its own log has synced.
     pub(crate) fn check_applies_synced(&mut self, member: usize, last: Position) {
-        if self.histories.place(last).is_none_or(|place| !self.holds_synced(member, place, last)) {
-            let what = format!("member {} applied {last} before syncing it", member + 1);
-            self.violate(Invariant::SyncedBeforeSaid, what);
+        if self.histories.ordinal(last).is_none_or(|ordinal| !self.is_synced(member, ordinal, last)) {
+            let detail = format!("member {} applied {last} before syncing it", member + 1);
+            self.violate(Invariant::SyncBeforeAck, detail);
         }
     }
 
     /// Checks a snapshot and the following entries that a learner starts to install.
     pub(crate) fn on_merge(&mut self, member: usize, position: Position, entries: &[Entry]) {
         let last = entries.last().map_or(position, |entry| entry.position);
-        let sound = entries.iter().all(|entry| {
+        let valid = entries.iter().all(|entry| {
             let known = self.histories.hash_before(entry.position).zip(self.histories.entry(entry.position));
             known.is_some_and(|(before, logged)| prefix_hash(before, entry) == logged.prefix_hash)
         });
-        let Some(log) = self.histories.log_up_to(last).filter(|_| sound) else {
-            let what = format!("member {} is installing a snapshot at {position} and entries up to {last} that match no known history", member + 1);
-            return self.violate(Invariant::SnapshotsAreWhole, what);
+        let Some(log) = self.histories.log_up_to(last).filter(|_| valid) else {
+            let detail = format!(
+                "member {} is installing a snapshot at {position} and entries up to {last} that match no known history",
+                member + 1
+            );
+            return self.violate(Invariant::SnapshotIntegrity, detail);
         };
         // The old log stays on disk until the snapshot is installed. Only the common prefix counts as synced.
         let record = &mut self.members[member];
-        let agreed = record.log.iter().zip(&log).take_while(|(old, new)| old == new).count() as u64;
-        record.truncate(agreed);
+        let matching = record.log.iter().zip(&log).take_while(|(old, new)| old == new).count() as u64;
+        record.truncate(matching);
         record.log = log;
     }
 

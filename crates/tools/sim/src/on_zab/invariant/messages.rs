@@ -8,29 +8,34 @@ use zab::Packet;
 
 impl<S: Stack> Checker<Zab<S>> {
     /// Checks a packet from a learner to its leader.
-    pub(crate) fn check_learner_says(&mut self, member: usize, leader: usize, packet: &Packet) {
+    pub(crate) fn check_learner_packet(&mut self, member: usize, leader: usize, packet: &Packet) {
         let record = &self.members[member];
-        let (promise, synced, acknowledged) = (record.promise, record.promise_synced, record.protocol.sync.acknowledged);
+        let (hard_state, synced, acknowledged) = (record.hard_state, record.hard_state_synced, record.protocol.sync.acknowledged);
         if record.is_leader() {
-            return self.illegal(member, leader, packet, "sender is a leader");
+            return self.report_illegal(member, leader, packet, "sender is a leader");
         }
         match *packet {
-            Packet::LearnerInfo { accepted, .. } if accepted != promise.epoch => {
-                self.illegal(member, leader, packet, "epoch differs from the sender's acceptedEpoch");
+            Packet::LearnerInfo { accepted, .. } if accepted != hard_state.epoch => {
+                self.report_illegal(member, leader, packet, "epoch differs from the sender's acceptedEpoch");
             }
-            Packet::AckEpoch { .. } if synced.epoch != promise.epoch => {
-                let what = format!("member {} acknowledged epoch {}, but its synced acceptedEpoch is {}", member + 1, promise.epoch, synced.epoch);
-                self.violate(Invariant::EpochsAreDurable, what);
+            Packet::AckEpoch { .. } if synced.epoch != hard_state.epoch => {
+                let detail = format!(
+                    "member {} acknowledged epoch {}, but its synced acceptedEpoch is {}",
+                    member + 1,
+                    hard_state.epoch,
+                    synced.epoch
+                );
+                self.violate(Invariant::EpochsAreDurable, detail);
             }
             Packet::Ack { position } if position.index == 0 => self.check_synchronized(member, leader, position.epoch),
             Packet::Ack { position } => {
                 self.members[member].protocol.sync.acknowledged = position;
                 if position < acknowledged {
-                    return self.illegal(member, leader, packet, "a later zxid was already acknowledged");
+                    return self.report_illegal(member, leader, packet, "a later zxid was already acknowledged");
                 }
-                if self.histories.place(position).is_none_or(|place| !self.holds_synced(member, place, position)) {
-                    let what = format!("member {} acknowledged {position} before syncing it", member + 1);
-                    self.violate(Invariant::SyncedBeforeSaid, what);
+                if self.histories.ordinal(position).is_none_or(|ordinal| !self.is_synced(member, ordinal, position)) {
+                    let detail = format!("member {} acknowledged {position} before syncing it", member + 1);
+                    self.violate(Invariant::SyncBeforeAck, detail);
                 }
             }
             _ => {}
@@ -38,73 +43,73 @@ impl<S: Stack> Checker<Zab<S>> {
     }
 
     /// Checks a packet from a leader to a learner, or from a follower to its observer.
-    pub(crate) fn check_leader_says(&mut self, member: usize, to: usize, packet: &Packet) {
+    pub(crate) fn check_leader_packet(&mut self, member: usize, to: usize, packet: &Packet) {
         let is_master = self.is_master_of(member, to);
         if !self.is_or_was_leader(member) && !is_master {
-            return self.illegal(member, to, packet, "sender is not the leader");
+            return self.report_illegal(member, to, packet, "sender is not the leader");
         }
         let record = &self.members[member];
         let (term, established) = (record.term, is_master || record.protocol.established_epoch == record.term);
         let mut sent = record.protocol.sent[to];
-        let observes = sent.to_observer;
-        let wrong = match packet {
+        let to_observer = sent.to_observer;
+        let invalid = match packet {
             Packet::LeaderInfo { epoch } => {
                 if !is_master {
                     self.record_initial_history(member, *epoch);
                 }
-                let wrong = sent.epoch || *epoch != term || self.members[member].promise_synced.epoch != *epoch;
+                let invalid = sent.epoch || *epoch != term || self.members[member].hard_state_synced.epoch != *epoch;
                 sent.epoch = true;
-                wrong.then_some("duplicate, wrong epoch, or epoch not synced")
+                invalid.then_some("duplicate, wrong epoch, or epoch not synced")
             }
             Packet::Diff { .. } | Packet::Truncate { .. } | Packet::Snapshot { .. } => {
-                let wrong = !sent.epoch || sent.sync_started;
+                let invalid = !sent.epoch || sent.sync_started;
                 sent.sync_started = true;
                 sent.proposed = match packet {
                     Packet::Snapshot { position } => *position,
                     _ => Position::ZERO,
                 };
                 sent.committed = sent.proposed;
-                wrong.then_some("wrong protocol phase")
+                invalid.then_some("wrong protocol phase")
             }
             Packet::Proposal { entry } => {
-                let wrong = !sent.sync_started || entry.position <= sent.proposed || observes && sent.new_leader;
+                let invalid = !sent.sync_started || entry.position <= sent.proposed || to_observer && sent.new_leader;
                 sent.proposed = entry.position;
-                wrong.then_some("wrong protocol phase, or out of zxid order")
+                invalid.then_some("wrong protocol phase, or out of zxid order")
             }
             Packet::Inform { entry } => {
-                let wrong = !sent.new_leader || entry.position <= sent.proposed || !observes;
+                let invalid = !sent.new_leader || entry.position <= sent.proposed || !to_observer;
                 sent.proposed = entry.position;
                 sent.committed = entry.position;
-                wrong.then_some("wrong protocol phase, out of zxid order, or sent to a voter")
+                invalid.then_some("wrong protocol phase, out of zxid order, or sent to a voter")
             }
             Packet::Commit { position } | Packet::Activate { position } => {
-                let wrong = *position <= sent.committed || *position > sent.proposed;
+                let invalid = *position <= sent.committed || *position > sent.proposed;
                 sent.committed = *position;
-                wrong.then_some("out of order, or never proposed")
+                invalid.then_some("out of order, or never proposed")
             }
             Packet::NewLeader { epoch } => {
-                let wrong = !sent.sync_started || sent.new_leader || *epoch != term;
+                let invalid = !sent.sync_started || sent.new_leader || *epoch != term;
                 sent.new_leader = true;
-                wrong.then_some("wrong protocol phase or epoch")
+                invalid.then_some("wrong protocol phase or epoch")
             }
             Packet::UpToDate => {
-                let wrong = !sent.new_leader || sent.up_to_date || !established;
+                let invalid = !sent.new_leader || sent.up_to_date || !established;
                 sent.up_to_date = true;
-                wrong.then_some("wrong protocol phase, or epoch not established")
+                invalid.then_some("wrong protocol phase, or epoch not established")
             }
             Packet::Ping { .. } => (!sent.new_leader).then_some("before NEWLEADER"),
             Packet::Sync => (!sent.up_to_date).then_some("before UPTODATE"),
             _ => Some("unexpected packet type"),
         };
         self.members[member].protocol.sent[to] = sent;
-        if let Some(why) = wrong {
-            return self.illegal(member, to, packet, why);
+        if let Some(reason) = invalid {
+            return self.report_illegal(member, to, packet, reason);
         }
-        self.check_leader_holds(member, to, packet);
+        self.check_sent_entry(member, to, packet);
     }
 
     /// Checks that a leader sends only entries from its log, and that commits in the broadcast phase are genuine.
-    fn check_leader_holds(&mut self, member: usize, to: usize, packet: &Packet) {
+    fn check_sent_entry(&mut self, member: usize, to: usize, packet: &Packet) {
         let (position, commits) = match packet {
             Packet::Proposal { entry } => (entry.position, false),
             Packet::Inform { entry } => (entry.position, true),
@@ -113,26 +118,26 @@ impl<S: Stack> Checker<Zab<S>> {
             }
             _ => return,
         };
-        let place = self.histories.place(position).unwrap_or(u64::MAX);
-        let held =
-            self.members[member].log.get((place as usize).wrapping_sub(1)).is_some_and(|logged| logged.position == position);
-        if !held {
-            return self.illegal(member, to, packet, "entry is not in the sender's log");
+        let ordinal = self.histories.ordinal(position).unwrap_or(u64::MAX);
+        let in_log =
+            self.members[member].log.get((ordinal as usize).wrapping_sub(1)).is_some_and(|logged| logged.position == position);
+        if !in_log {
+            return self.report_illegal(member, to, packet, "entry is not in the sender's log");
         }
         if self.is_master_of(member, to) {
-            if self.committed.get(place as usize - 1).is_none_or(|logged| logged.position != position) {
-                self.illegal(member, to, packet, "a follower may send only committed entries to observers");
+            if self.committed.get(ordinal as usize - 1).is_none_or(|logged| logged.position != position) {
+                self.report_illegal(member, to, packet, "a follower may send only committed entries to observers");
             }
             return;
         }
         // The leader's own commit index is checked after the step, because this step may have raised it.
-        if commits && self.members[member].protocol.established_epoch == 0 && !self.members[member].protocol.led_before_step {
-            self.illegal(member, to, packet, "sender has not established an epoch");
+        if commits && self.members[member].protocol.established_epoch == 0 && !self.members[member].protocol.was_leader {
+            self.report_illegal(member, to, packet, "sender has not established an epoch");
         }
     }
 
-    fn illegal(&mut self, member: usize, to: usize, packet: &Packet, why: &str) {
-        let what = format!("member {} sent an illegal packet to member {}: {packet:?}; {why}", member + 1, to + 1);
-        self.violate(Invariant::MessagesAreLegal, what);
+    fn report_illegal(&mut self, member: usize, to: usize, packet: &Packet, reason: &str) {
+        let detail = format!("member {} sent an illegal packet to member {}: {packet:?}; {reason}", member + 1, to + 1);
+        self.violate(Invariant::MessagesAreLegal, detail);
     }
 }

@@ -2,5 +2,5 @@
 
 mod epoch;
 mod history;
-mod lists;
+mod membership;
 mod messages;

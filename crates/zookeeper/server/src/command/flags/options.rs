@@ -14,7 +14,10 @@ pub(super) fn split(text: &[char], source: impl Fn(usize) -> KeySource) -> Resul
         }
     }
     if let Some((at, open)) = quote {
-        return Err(ConfigError::At { place: source(at), sentence: format!("unmatched quote {open} in JVM options") });
+        return Err(ConfigError::InvalidSetting {
+            location: source(at),
+            message: format!("unmatched quote {open} in JVM options"),
+        });
     }
     options.extend(current);
     Ok(options)

@@ -20,16 +20,16 @@ pub(super) struct JaasFiles {
     pub(super) expands_properties: bool,
 }
 
-pub(super) fn locate(given: &ConfiguredValues) -> Result<JaasFiles, ConfigError> {
-    let system = &given.system_properties;
+pub(super) fn locate(values: &ConfiguredValues) -> Result<JaasFiles, ConfigError> {
+    let system = &values.system_properties;
     let security = security_properties(system)?;
     if let Some(class) = security.get("login.configuration.provider").filter(|class| !PROVIDERS.contains(&class.as_str())) {
-        return Err(ConfigError::Rule(format!("login.configuration.provider={class} is not supported: use a JAAS file")));
+        return Err(ConfigError::Validation(format!("login.configuration.provider={class} is not supported: use a JAAS file")));
     }
     let expands_properties = security.get("policy.expandProperties").is_none_or(|value| value != "false");
     let mut paths = Vec::new();
-    if given.is_given(PROPERTY) && is_enabled(&security, "policy.allowSystemProperty") {
-        let location = given.text(PROPERTY);
+    if values.is_set(PROPERTY) && is_enabled(&security, "policy.allowSystemProperty") {
+        let location = values.text(PROPERTY);
         let exclusive = location.strip_prefix('=');
         paths.push(resolve(PROPERTY, exclusive.unwrap_or(location), system)?);
         if exclusive.is_some() {
@@ -40,7 +40,7 @@ pub(super) fn locate(given: &ConfiguredValues) -> Result<JaasFiles, ConfigError>
         paths.push(resolve(name, url, system)?);
     }
     if paths.is_empty() {
-        let home = system.get("user.home").map_err(ConfigError::Rule)?;
+        let home = system.get("user.home").map_err(ConfigError::Validation)?;
         paths.extend(home.map(|home| Path::new(&home).join(".java.login.config")).filter(|path| path.exists()));
     }
     Ok(JaasFiles { paths, expands_properties })
@@ -54,13 +54,13 @@ fn security_properties(system: &SystemProperties) -> Result<BTreeMap<String, Str
         Ok(properties.into_iter().map(|property| (property.key, property.value)).collect())
     };
     let mut security = BTreeMap::new();
-    if let Some(home) = system.get("java.home").map_err(ConfigError::Rule)? {
+    if let Some(home) = system.get("java.home").map_err(ConfigError::Validation)? {
         for directory in ["jre/lib", "lib", "conf"] {
             security.extend(read(Path::new(&home).join(directory).join("security/java.security"))?);
         }
     }
     if is_enabled(&security, "security.overridePropertiesFile")
-        && let Some(location) = system.get(OVERRIDES).map_err(ConfigError::Rule)?
+        && let Some(location) = system.get(OVERRIDES).map_err(ConfigError::Validation)?
     {
         let exclusive = location.strip_prefix('=');
         if exclusive.is_some() {
@@ -78,8 +78,8 @@ fn is_enabled(security: &BTreeMap<String, String>, name: &str) -> bool {
 
 /// Converts the path or `file:` URL in the property `name` to a path.
 fn resolve(name: &str, location: &str, system: &SystemProperties) -> Result<PathBuf, ConfigError> {
-    let location = system.expand(location).map_err(|why| ConfigError::Rule(format!("{name}: {why}")))?;
-    let not_local = || ConfigError::Rule(format!("{name}: only paths and local file: URLs are supported"));
+    let location = system.expand(location).map_err(|reason| ConfigError::Validation(format!("{name}: {reason}")))?;
+    let not_local = || ConfigError::Validation(format!("{name}: only paths and local file: URLs are supported"));
     let (scheme, rest) = location.split_once(':').unwrap_or_default();
     let path = match (scheme.to_ascii_lowercase().as_str(), rest.strip_prefix("//")) {
         ("file", None) => rest,

@@ -3,36 +3,36 @@
 use super::super::value::{COUNT, LONG, ValueKind};
 use super::{ZooCfgKey, file_key, key};
 
-const HISTORY: &str = "a lagging follower catches up from the transaction log, however far behind it is; at least 16 MiB of the log before \
+const LOG_CATCH_UP: &str = "a lagging follower catches up from the transaction log, however far behind it is; at least 16 MiB of the log before \
      the leader's startup snapshot is available for this";
-const GROUPED: &str = "all pending transactions are synced in one batch, without a delay";
+const GROUP_COMMIT: &str = "all pending transactions are synced in one batch, without a delay";
 
 pub(super) const KEYS: &[ZooCfgKey] = &[
     key("snapCount", LONG, "100000"),
     key("snapSizeLimitInKb", LONG, "4194304"),
     key("preAllocSize", COUNT, "65536"),
-    key("txnLogSizeLimitInKb", LONG, "-1").warned("the transaction log rolls over at each snapshot, as with -1"),
+    key("txnLogSizeLimitInKb", LONG, "-1").ignored("the transaction log rolls over at each snapshot, as with -1"),
     file_key("autopurge.snapRetainCount", COUNT, "3"),
-    file_key("autopurge.purgeInterval", UNLESS_HOURS, "0"),
+    file_key("autopurge.purgeInterval", OPTIONAL_HOURS, "0"),
     key("forceSync", ValueKind::YesNo, "yes")
-        .warned("the transaction log is always synced before a write is acknowledged, as with forceSync=yes"),
-    key("fsync.warningthresholdms", COUNT, "1000").warned("use the fsynctime metric to monitor fsync latency"),
-    key("flushDelay", LONG, "0").warned(GROUPED),
-    key("maxWriteQueuePollTime", LONG, "0").warned(GROUPED),
-    key("maxBatchSize", COUNT, "1000").warned(GROUPED),
+        .ignored("the transaction log is always synced before a write is acknowledged, as with forceSync=yes"),
+    key("fsync.warningthresholdms", COUNT, "1000").ignored("use the fsynctime metric to monitor fsync latency"),
+    key("flushDelay", LONG, "0").ignored(GROUP_COMMIT),
+    key("maxWriteQueuePollTime", LONG, "0").ignored(GROUP_COMMIT),
+    key("maxBatchSize", COUNT, "1000").ignored(GROUP_COMMIT),
     key("db.autocreate", ValueKind::Bool, "true"),
     key("datadir.autocreate", ValueKind::Bool, "true"),
     key("snapshot.trust.empty", ValueKind::Bool, "false"),
     key("snapshot.compression.method", ValueKind::Text, "")
-        .warned("snapshots are written uncompressed, which every server can read"),
+        .ignored("snapshots are written uncompressed, which every server can read"),
     key("serializeLastProcessedZxid.enabled", ValueKind::Bool, "true")
-        .warned("snapshots always include the last processed zxid, which older versions ignore"),
+        .ignored("snapshots always include the last processed zxid, which older versions ignore"),
     key("digest.enabled", ValueKind::Bool, "true"),
     key("closeSessionTxn.enabled", ValueKind::Bool, "true"),
-    key("commitLogCount", COUNT, "500").warned(HISTORY),
-    key("snapshotSizeFactor", ValueKind::Fraction, "0.33").warned(HISTORY),
-    key("forceSnapshotSync", ValueKind::Bool, "false").warned(HISTORY),
+    key("commitLogCount", COUNT, "500").ignored(LOG_CATCH_UP),
+    key("snapshotSizeFactor", ValueKind::Float, "0.33").ignored(LOG_CATCH_UP),
+    key("forceSnapshotSync", ValueKind::Bool, "false").ignored(LOG_CATCH_UP),
 ];
 
 /// An interval in hours. Zero or less disables it.
-const UNLESS_HOURS: ValueKind = ValueKind::Number(i32::MIN as i64, i32::MAX as i64);
+const OPTIONAL_HOURS: ValueKind = ValueKind::Number(i32::MIN as i64, i32::MAX as i64);

@@ -6,14 +6,13 @@ use super::{ZooCfgKey, file_key, key};
 const JVM: &str = "Quorate does not run on a JVM";
 
 pub(super) const KEYS: &[ZooCfgKey] = &[
-    file_key("jvm.pause.*", ValueKind::Text, "").warned(JVM),
-    key("jmx.*", ValueKind::Text, "").warned(JVM),
-    key("traceFile", ValueKind::Text, "").warned("a Java logging setting that servers do not read"),
-    key("clientCnxnSocket", ValueKind::Text, "").warned("applies only to Java clients"),
+    file_key("jvm.pause.*", ValueKind::Text, "").ignored(JVM),
+    key("jmx.*", ValueKind::Text, "").ignored(JVM),
+    key("traceFile", ValueKind::Text, "").ignored("a Java logging setting that servers do not read"),
+    key("clientCnxnSocket", ValueKind::Text, "").ignored("applies only to Java clients"),
     key("serverCnxnSocket", ValueKind::Text, "")
-        .warned("selects a Java server component and does not affect which clients are served"),
+        .ignored("selects a Java server component and does not affect which clients are served"),
     key("observer.syncEnabled", ValueKind::Bool, "true")
-        .warned("observers always write the transaction log and snapshots, which is the default"),
-    key("controllerPort", ValueKind::Text, "")
-        .warned("used only by a Java test tool, not by servers"),
+        .ignored("observers always write the transaction log and snapshots, which is the default"),
+    key("controllerPort", ValueKind::Text, "").ignored("used only by a Java test tool, not by servers"),
 ];

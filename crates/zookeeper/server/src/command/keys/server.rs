@@ -1,6 +1,6 @@
 //! Keys for a server's basic settings and client addresses.
 
-use super::super::value::{PORT, SOME, UNLESS, ValueKind};
+use super::super::value::{OPTIONAL_COUNT, PORT, POSITIVE, ValueKind};
 use super::{JavaKeyLookup, ZooCfgKey, file_key, key};
 
 pub(super) const KEYS: &[ZooCfgKey] = &[
@@ -8,11 +8,11 @@ pub(super) const KEYS: &[ZooCfgKey] = &[
     file_key("dataLogDir", ValueKind::Text, ""),
     file_key("clientPort", PORT, ""),
     file_key("clientPortAddress", ValueKind::Text, ""),
-    file_key("clientPortListenBacklog", UNLESS, "-1"),
+    file_key("clientPortListenBacklog", OPTIONAL_COUNT, "-1"),
     file_key("secureClientPort", PORT, ""),
     file_key("secureClientPortAddress", ValueKind::Text, ""),
     key("client.portUnification", ValueKind::Bool, "false"),
-    file_key("tickTime", SOME, "3000"),
+    file_key("tickTime", POSITIVE, "3000"),
     key("leaderServes", ValueKind::YesNo, "yes"),
-    key("readonlymode.enabled", ValueKind::Bool, "false").at(JavaKeyLookup::Flags),
+    key("readonlymode.enabled", ValueKind::Bool, "false").with_lookup(JavaKeyLookup::Flags),
 ];

@@ -1,13 +1,12 @@
 //! TLS keys, which are the same for client and peer connections apart from the prefix.
 
-use super::super::value::{SOME, ValueKind};
+use super::super::value::{POSITIVE, ValueKind};
 use super::{ZooCfgKey, key};
 
 const SUPPLIER: &str = "certificates can be loaded only from files, not from Java classes";
-const CRL: &str =
-    "CRLs are read from a file (quorate.ssl.crl.file, quorate.ssl.quorum.crl.file) and never fetched";
+const CRL: &str = "CRLs are read from a file (quorate.ssl.crl.file, quorate.ssl.quorum.crl.file) and never fetched";
 const OCSP: &str = "OCSP responders are not queried, so revoked certificates would be accepted";
-const PATIENCE: &str = "the handshake detection timeout is fixed at 10 seconds";
+const FIXED_TIMEOUT: &str = "the handshake detection timeout is fixed at 10 seconds";
 
 macro_rules! keys {
     ($prefix:literal, $more:expr) => {
@@ -27,22 +26,21 @@ macro_rules! keys {
             key(concat!($prefix, "hostnameVerification"), ValueKind::Bool, "true"),
             key(concat!($prefix, "clientHostnameVerification"), ValueKind::Bool, ""),
             key(concat!($prefix, "allowReverseDnsLookup"), ValueKind::Bool, "true"),
-            key(concat!($prefix, "context.supplier.class"), ValueKind::Text, "").refused(SUPPLIER),
-            key(concat!($prefix, "crl"), ValueKind::Bool, "false").partly(CRL),
+            key(concat!($prefix, "context.supplier.class"), ValueKind::Text, "").rejected(SUPPLIER),
+            key(concat!($prefix, "crl"), ValueKind::Bool, "false").partial(CRL),
             key(concat!("quorate.", $prefix, "crl.file"), ValueKind::Text, ""),
-            key(concat!($prefix, "ocsp"), ValueKind::Bool, "false").refused(OCSP),
-            key(concat!($prefix, "handshakeDetectionTimeoutMillis"), SOME, "5000").warned(PATIENCE),
+            key(concat!($prefix, "ocsp"), ValueKind::Bool, "false").rejected(OCSP),
+            key(concat!($prefix, "handshakeDetectionTimeoutMillis"), POSITIVE, "5000").ignored(FIXED_TIMEOUT),
             $more,
         ]
     };
 }
 
-pub(super) const FOR_CLIENTS: &[ZooCfgKey] = keys!(
+pub(super) const CLIENT_KEYS: &[ZooCfgKey] = keys!(
     "ssl.",
-    key("ssl.authProvider", ValueKind::Text, "x509")
-        .refused("clients are identified only by their certificate subject")
+    key("ssl.authProvider", ValueKind::Text, "x509").rejected("clients are identified only by their certificate subject")
 );
-pub(super) const BETWEEN_SERVERS: &[ZooCfgKey] = keys!(
+pub(super) const PEER_KEYS: &[ZooCfgKey] = keys!(
     "ssl.quorum.",
-    key("ssl.*", ValueKind::Text, "").warned("the key is specific to Netty, or unknown to Java servers as well")
+    key("ssl.*", ValueKind::Text, "").ignored("the key is specific to Netty, or unknown to Java servers as well")
 );

@@ -15,59 +15,59 @@ impl ConfiguredValues {
         let mut latest: BTreeMap<String, SystemPropertyFlag> = BTreeMap::new();
         for flag in flags.flags {
             if let Some(earlier) =
-                latest.get(&flag.name).filter(|earlier| earlier.value != flag.value && meant(&flag.name).is_some())
+                latest.get(&flag.name).filter(|earlier| earlier.value != flag.value && key_for_flag(&flag.name).is_some())
             {
-                self.notes.push(format!("{}: -D{} overrides the value from {}", flag.place, flag.name, earlier.place));
+                self.notes.push(format!("{}: -D{} overrides the value from {}", flag.location, flag.name, earlier.location));
             }
             latest.insert(flag.name.clone(), flag);
         }
         for flag in latest.values() {
-            let value = unreadable(flag).map_or_else(|| Ok(flag.value.clone()), |why| Err(format!("{}: {why}", flag.place)));
+            let value = unresolvable_reason(flag)
+                .map_or_else(|| Ok(flag.value.clone()), |reason| Err(format!("{}: {reason}", flag.location)));
             self.system_properties.define_default(&flag.name, value);
         }
         self.system_properties.define_jvm_defaults(flags.java_home);
-        let mut taken: BTreeMap<String, Vec<&'static str>> = BTreeMap::new();
+        let mut applied: BTreeMap<String, Vec<&'static str>> = BTreeMap::new();
         for flag in latest.into_values() {
-            let Some((key, name)) = meant(&flag.name) else { continue };
-            let (place, place_name) = (flag.place.clone(), flag.place.to_string());
-            if key.place == JavaKeyLookup::File {
-                self.warnings
-                    .push(format!("{place_name}: -D{} has no effect, as in Java: set {name} in zoo.cfg", flag.name));
+            let Some((key, name)) = key_for_flag(&flag.name) else { continue };
+            let (location, location_name) = (flag.location.clone(), flag.location.to_string());
+            if key.lookup == JavaKeyLookup::File {
+                self.warnings.push(format!("{location_name}: -D{} has no effect, as in Java: set {name} in zoo.cfg", flag.name));
                 continue;
             }
-            if key.place == JavaKeyLookup::Both && self.in_file.contains(name) {
-                self.notes.push(format!("{place_name}: -D{} is overridden by {name} in zoo.cfg, as in Java", flag.name));
+            if key.lookup == JavaKeyLookup::Both && self.in_file.contains(name) {
+                self.notes.push(format!("{location_name}: -D{} is overridden by {name} in zoo.cfg, as in Java", flag.name));
                 continue;
             }
-            if let Some(sentence) = unreadable(&flag) {
-                return Err(ConfigError::At { place, sentence });
+            if let Some(message) = unresolvable_reason(&flag) {
+                return Err(ConfigError::InvalidSetting { location, message });
             }
-            let stated = LocatedValue { key: format!("-D{}", flag.name), value: flag.value, place };
-            if !stated.counts(key, &mut self.warnings)? {
+            let entry = LocatedValue { key: format!("-D{}", flag.name), value: flag.value, location };
+            if !entry.validate(key, &mut self.warnings)? {
                 continue;
             }
-            self.judge(key, &stated)?;
-            self.values.insert(key.name, stated);
-            taken.entry(place_name).or_default().push(key.name);
+            self.check_support(key, &entry)?;
+            self.values.insert(key.name, entry);
+            applied.entry(location_name).or_default().push(key.name);
         }
-        self.notes.extend(taken.into_iter().map(|(place, names)| format!("settings from {place}: {}", names.join(", "))));
+        self.notes.extend(applied.into_iter().map(|(location, names)| format!("settings from {location}: {}", names.join(", "))));
         Ok(self)
     }
 
     /// Discards the zoo.cfg values of keys that must match across the ensemble and that Java servers read only from flags.
-    pub(in super::super) fn keep_to_flags(&mut self, warnings: &mut Vec<String>) {
-        for key in keys::all().filter(|key| key.place == JavaKeyLookup::FlagsOfAll) {
-            let in_file = |stated: &LocatedValue| {
-                matches!(stated.place, KeySource::Line(..) | KeySource::Argument(_)) && stated.key == key.name
+    pub(in super::super) fn discard_flag_only_keys(&mut self, warnings: &mut Vec<String>) {
+        for key in keys::all().filter(|key| key.lookup == JavaKeyLookup::EnsembleWideFlags) {
+            let in_file = |entry: &LocatedValue| {
+                matches!(entry.location, KeySource::Line(..) | KeySource::Argument(_)) && entry.key == key.name
             };
-            let Some(stated) = self.values.remove(key.name) else { continue };
-            if !in_file(&stated) {
-                self.values.insert(key.name, stated);
-            } else if !stated.value.is_empty() && !key.kind.is_same(&stated.value, key.default) {
-                let (place, shown) = (&stated.place, stated.shown());
+            let Some(entry) = self.values.remove(key.name) else { continue };
+            if !in_file(&entry) {
+                self.values.insert(key.name, entry);
+            } else if !entry.value.is_empty() && !key.kind.is_same(&entry.value, key.default) {
+                let (location, redacted) = (&entry.location, entry.redacted());
                 warnings.push(format!(
-                    "{place}: {shown} has no effect in an ensemble, because Java servers ignore it in zoo.cfg: set \
-                     -D{shown} in JVMFLAGS or java.env on every server"
+                    "{location}: {redacted} has no effect in an ensemble, because Java servers ignore it in zoo.cfg: set \
+                     -D{redacted} in JVMFLAGS or java.env on every server"
                 ));
             }
         }
@@ -75,25 +75,21 @@ impl ConfiguredValues {
 }
 
 /// The key that a flag sets in Java, and its name in the file.
-fn meant(flag: &str) -> Option<(&'static ZooCfgKey, &str)> {
-    let alone = |key: &&ZooCfgKey| matches!(key.place, JavaKeyLookup::Flags | JavaKeyLookup::FlagsOfAll);
+fn key_for_flag(flag: &str) -> Option<(&'static ZooCfgKey, &str)> {
+    let is_flag_only = |key: &&ZooCfgKey| matches!(key.lookup, JavaKeyLookup::Flags | JavaKeyLookup::EnsembleWideFlags);
     match flag.strip_prefix("zookeeper.") {
-        Some(name) => keys::find(name).filter(|key| !alone(key)).map(|key| (key, name)),
-        None => keys::find(flag).filter(alone).map(|key| (key, flag)),
+        Some(name) => keys::find(name).filter(|key| !is_flag_only(key)).map(|key| (key, name)),
+        None => keys::find(flag).filter(is_flag_only).map(|key| (key, flag)),
     }
 }
 
 /// Returns an error message if the flag's value cannot be determined without running its script.
-fn unreadable(flag: &SystemPropertyFlag) -> Option<String> {
+fn unresolvable_reason(flag: &SystemPropertyFlag) -> Option<String> {
     let name = &flag.name;
     if flag.value.contains(UNKNOWN) {
-        Some(format!(
-            "-D{name} gets its value from a command, but this file is parsed, not executed: use a literal value"
-        ))
+        Some(format!("-D{name} gets its value from a command, but this file is parsed, not executed: use a literal value"))
     } else if flag.conditional {
-        Some(format!(
-            "-D{name} depends on a condition, but this file is parsed, not executed: set it unconditionally"
-        ))
+        Some(format!("-D{name} depends on a condition, but this file is parsed, not executed: set it unconditionally"))
     } else {
         None
     }

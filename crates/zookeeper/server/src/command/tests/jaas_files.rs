@@ -1,24 +1,24 @@
 //! Tests for JAAS file lookup and property expansion.
 
 use super::super::jaas::PROPERTY;
-use super::Folder;
+use super::ConfigDir;
 use std::fs;
 
-fn write_jaas(directory: &Folder, file: &str, password: &str) {
+fn write_jaas(directory: &ConfigDir, file: &str, password: &str) {
     let text = format!("Server {{ org.apache.zookeeper.server.auth.DigestLoginModule required user_app=\"{password}\"; }};");
     fs::write(directory.path(file), text).unwrap();
 }
 
 /// The password of the user `app`, with `directory` as the home directory.
-fn password(directory: &Folder, flags: &str) -> Result<String, String> {
+fn password(directory: &ConfigDir, flags: &str) -> Result<String, String> {
     let flags = format!("-Duser.home={} {flags}", directory.0.path().display());
     let (config, warnings) = directory.read_with("clientPort=0\nsuperUser=root", &flags)?;
     config.logins.users.map(|users| users["app"].clone()).ok_or_else(|| warnings.concat())
 }
 
 #[test]
-fn placeholders_are_expanded_or_stop_the_start() {
-    let directory = Folder::new(None);
+fn placeholders_are_expanded_or_rejected() {
+    let directory = ConfigDir::new(None);
     fs::write(directory.path("java.env"), "SERVER_JVMFLAGS=-Dcomputed=$(cat secret)").unwrap();
     let expand = |value| {
         write_jaas(&directory, "jaas", value);
@@ -44,8 +44,8 @@ fn placeholders_are_expanded_or_stop_the_start() {
 }
 
 #[test]
-fn files_are_found_where_the_jdk_finds_them() {
-    let directory = Folder::new(None);
+fn file_lookup_matches_jdk() {
+    let directory = ConfigDir::new(None);
     let password = |flags: &str| password(&directory, flags);
     write_jaas(&directory, ".java.login.config", "${none}");
     assert!(password("").unwrap_err().starts_with("SASL is disabled for clients"));

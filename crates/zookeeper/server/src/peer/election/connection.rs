@@ -1,7 +1,7 @@
 //! Sends and receives notifications over an established connection.
 
 use super::{ElectionTransport, node};
-use crate::membership::ServerLists;
+use crate::membership::Memberships;
 use crate::net::socket::ClientOrPeerSocket;
 use crate::peer::inbox::{PeerConnectionId, PeerEvent, UnreadLimit};
 use bytes::{Bytes, BytesMut};
@@ -14,25 +14,25 @@ use zab::{Message, State};
 use zookeeper_wire::election::{ReceivedNotification, frame, notification};
 
 /// Reads and writes until the connection ends.
-pub(crate) async fn converse(
+pub(crate) async fn run(
     election: Rc<ElectionTransport>,
     sid: i64,
-    stranger: bool,
+    is_unconfigured: bool,
     connection: PeerConnectionId,
     socket: ClientOrPeerSocket,
     unread: BytesMut,
     wake: Rc<Notify>,
 ) {
-    let why = tokio::select! {
-        why = read(&election, sid, stranger, connection, &socket, unread) => why,
-        why = write(&election, sid, &socket, &wake) => why,
+    let error = tokio::select! {
+        error = read(&election, sid, is_unconfigured, connection, &socket, unread) => error,
+        error = write(&election, sid, &socket, &wake) => error,
     };
-    election.on_end(sid, connection, &why);
+    election.on_closed(sid, connection, &error);
 }
 
 async fn write(election: &ElectionTransport, sid: i64, mut stream: &ClientOrPeerSocket, wake: &Notify) -> io::Error {
     loop {
-        while let Some(notification) = election.take_waiting(sid) {
+        while let Some(notification) = election.take_pending(sid) {
             if let Err(error) = stream.write_all(&notification).await {
                 return error;
             }
@@ -44,14 +44,14 @@ async fn write(election: &ElectionTransport, sid: i64, mut stream: &ClientOrPeer
 async fn read(
     election: &ElectionTransport,
     sid: i64,
-    stranger: bool,
+    is_unconfigured: bool,
     connection: PeerConnectionId,
     mut stream: &ClientOrPeerSocket,
     mut buffer: BytesMut,
 ) -> io::Error {
     let from = stream.peer_addr().ok().map(|address| address.ip());
-    let mut said_list = Bytes::new();
-    let unread = UnreadLimit::new();
+    let mut last_membership = Bytes::new();
+    let limit = UnreadLimit::new();
     loop {
         let frame = match frame(&mut buffer) {
             Ok(Some(frame)) => frame,
@@ -62,36 +62,36 @@ async fn read(
             },
             Err(malformed) => return io::Error::new(ErrorKind::InvalidData, malformed),
         };
-        let room = unread.room(frame.len()).await;
+        let permit = limit.reserve(frame.len()).await;
         // Skip malformed notifications, as Java does.
-        let heard = notification(&frame);
-        if let Ok(ReceivedNotification { configuration: Some(list), .. }) = &heard
+        let decoded = notification(&frame);
+        if let Ok(ReceivedNotification { configuration: Some(membership), .. }) = &decoded
             && sid >= 0
-            && *list != said_list
+            && *membership != last_membership
         {
-            said_list = list.clone();
-            let lists = ServerLists::read_said(list);
-            if !lists.is_empty() {
-                let is_quorate = ServerLists::is_said_by_quorate(list);
-                election.inbox.put(PeerEvent::GoesBy { peer: node(sid), lists, from, is_quorate });
+            last_membership = membership.clone();
+            let memberships = Memberships::decode(membership);
+            if !memberships.is_empty() {
+                let is_quorate = Memberships::is_from_quorate(membership);
+                election.inbox.put(PeerEvent::MembershipReport { peer: node(sid), memberships, from, is_quorate });
             }
         }
-        let Ok(ReceivedNotification { notification, .. }) = heard else { continue };
-        if stranger {
+        let Ok(ReceivedNotification { notification, .. }) = decoded else { continue };
+        if is_unconfigured {
             // Reply with the leader only if the sender is looking for one. A server that has finished its election would only reply again.
             if notification.state == State::Looking {
-                election.inbox.put(PeerEvent::Stranger { sid, room });
+                election.inbox.put(PeerEvent::UnconfiguredVote { sid, permit });
             }
             continue;
         }
         let messages = vec![Message::Notification(notification)];
-        election.inbox.put(PeerEvent::Said {
+        election.inbox.put(PeerEvent::Received {
             peer: node(sid),
             link: LinkKind::Election,
             connection,
             messages,
-            also: Vec::new(),
-            room,
+            extras: Vec::new(),
+            permit,
         });
     }
 }

@@ -17,17 +17,17 @@ use zookeeper_wire::election::InitialMessage;
 
 /// Connects and sends the initial message. Keeps the connection if this server has the higher id; otherwise the peer connects
 /// back.
-pub(crate) async fn dial(election: Rc<ElectionTransport>, sid: i64, places: Vec<HostPort>) {
-    let stream = match connect(&places, election.connect_timeout).await {
+pub(crate) async fn dial(election: Rc<ElectionTransport>, sid: i64, endpoints: Vec<HostPort>) {
+    let stream = match connect(&endpoints, election.connect_timeout).await {
         Ok(stream) => stream,
-        Err(how) => return election.on_unreachable(sid, how),
+        Err(loss) => return election.on_unreachable(sid, loss),
     };
-    if let Ok(here) = stream.local_addr() {
-        election.called_from.borrow_mut().insert(sid, here);
+    if let Ok(local_address) = stream.local_addr() {
+        election.local_addresses.borrow_mut().insert(sid, local_address);
     }
     let Ok(stream) = cuts::relayed(stream) else { return election.on_unreachable(sid, LinkLoss::Lost) };
-    let greeted = timeout(election.greeting_timeout, greet(&election, stream, &places)).await;
-    let socket = match greeted.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into())) {
+    let result = timeout(election.handshake_timeout, handshake(&election, stream, &endpoints)).await;
+    let socket = match result.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into())) {
         Ok(socket) => socket,
         Err(error) => {
             if election.tls.is_some() || election.logins.is_some() {
@@ -40,21 +40,21 @@ pub(crate) async fn dial(election: Rc<ElectionTransport>, sid: i64, places: Vec<
         election.on_connection(sid, socket, BytesMut::new());
     } else {
         drop(socket);
-        election.on_greeted(sid);
+        election.on_dial_back_requested(sid);
     }
 }
 
 /// Sets up TLS, sends the initial message and authenticates, as configured (Java: `QuorumCnxManager.initiateConnection`).
-async fn greet(election: &ElectionTransport, stream: TcpStream, places: &[HostPort]) -> io::Result<ClientOrPeerSocket> {
+async fn handshake(election: &ElectionTransport, stream: TcpStream, endpoints: &[HostPort]) -> io::Result<ClientOrPeerSocket> {
     let socket = match &election.tls {
-        Some(tls) => tls.call(stream, places).await?,
+        Some(tls) => tls.connect(stream, endpoints).await?,
         None => ClientOrPeerSocket::Plain(stream),
     };
-    let greeting = InitialMessage { sid: election.me, addresses: election.address.iter().cloned().collect() };
+    let initial = InitialMessage { sid: election.me, addresses: election.address.iter().cloned().collect() };
     // Use a single write: Java accepts no other connection until it has read the initial message.
-    (&socket).write_all(&greeting.encode()).await?;
+    (&socket).write_all(&initial.encode()).await?;
     if let Some(logins) = &election.logins {
-        logins.log_in(&socket, places).await?;
+        logins.authenticate(&socket, endpoints).await?;
     }
     Ok(socket)
 }

@@ -11,25 +11,25 @@ use tokio::net::TcpStream;
 use tracing::debug;
 
 /// Idle time before the first probe. Firewalls keep idle connections for at least a minute.
-const SILENCE: Duration = Duration::from_secs(30);
+const KEEPALIVE_IDLE: Duration = Duration::from_secs(30);
 /// Timeout for a probe. With `TCP_USER_TIMEOUT` set, Linux closes the connection instead of probing again.
-const ANSWER: Duration = Duration::from_secs(10);
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
 /// Maximum time that a vote may remain unacknowledged. Allows four retransmissions, and is about as long as a follower waits for
 /// its leader (`syncLimit`).
 #[cfg(target_os = "linux")]
-const ACKNOWLEDGED_MS: u32 = 5_000;
+const USER_TIMEOUT_MS: u32 = 5_000;
 
-pub(super) fn watch_over(stream: &TcpStream) {
-    if let Err(error) = set(stream) {
+pub(super) fn enable(stream: &TcpStream) {
+    if let Err(error) = set_options(stream) {
         debug!(%error, "failed to enable TCP keep-alive on an election connection");
     }
 }
 
-fn set(stream: &TcpStream) -> Result<()> {
-    set_tcp_keepidle(stream, SILENCE)?;
-    set_tcp_keepintvl(stream, ANSWER)?;
+fn set_options(stream: &TcpStream) -> Result<()> {
+    set_tcp_keepidle(stream, KEEPALIVE_IDLE)?;
+    set_tcp_keepintvl(stream, KEEPALIVE_INTERVAL)?;
     #[cfg(target_os = "linux")]
-    rustix::net::sockopt::set_tcp_user_timeout(stream, ACKNOWLEDGED_MS)?;
+    rustix::net::sockopt::set_tcp_user_timeout(stream, USER_TIMEOUT_MS)?;
     // Other systems have no TCP_USER_TIMEOUT. Close an idle connection after one failed probe, as Linux does with it.
     #[cfg(not(target_os = "linux"))]
     rustix::net::sockopt::set_tcp_keepcnt(stream, 1)?;
@@ -43,14 +43,14 @@ mod tests {
     use tokio::net::TcpListener;
 
     #[tokio::test]
-    async fn the_kernel_asks_and_does_not_wait_for_long() {
+    async fn sets_keep_alive_and_user_timeout() {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("bind a free port");
         let stream = TcpStream::connect(listener.local_addr().expect("get local address")).await.expect("connect");
-        watch_over(&stream);
+        enable(&stream);
         assert_eq!(socket_keepalive(&stream), Ok(true));
-        assert_eq!(tcp_keepidle(&stream), Ok(SILENCE));
-        assert_eq!(tcp_keepintvl(&stream), Ok(ANSWER));
+        assert_eq!(tcp_keepidle(&stream), Ok(KEEPALIVE_IDLE));
+        assert_eq!(tcp_keepintvl(&stream), Ok(KEEPALIVE_INTERVAL));
         #[cfg(target_os = "linux")]
-        assert_eq!(rustix::net::sockopt::tcp_user_timeout(&stream), Ok(ACKNOWLEDGED_MS));
+        assert_eq!(rustix::net::sockopt::tcp_user_timeout(&stream), Ok(USER_TIMEOUT_MS));
     }
 }

@@ -1,6 +1,6 @@
 //! Connections that other servers open to the election port.
 
-use super::{ElectionTransport, UNGREETED_MAX};
+use super::{ElectionTransport, HANDSHAKES_MAX};
 use crate::net::address::accept;
 use crate::net::socket::ClientOrPeerSocket;
 use bytes::BytesMut;
@@ -18,19 +18,19 @@ use zookeeper_wire::config::HostPort;
 use zookeeper_wire::election::InitialMessage;
 
 /// The id shared by anonymous observers (`QuorumPeer.OBSERVER_ID`). The receiver assigns each a unique one.
-const NOBODY: i64 = -1;
+const OBSERVER_ID: i64 = -1;
 
 /// Accepts connections for as long as the server runs.
 pub(crate) async fn listen(election: Rc<ElectionTransport>, listener: TcpListener) {
-    let ungreeted = Arc::new(Semaphore::new(UNGREETED_MAX));
+    let permits = Arc::new(Semaphore::new(HANDSHAKES_MAX));
     loop {
-        let Ok(place) = ungreeted.clone().acquire_owned().await else { return };
+        let Ok(permit) = permits.clone().acquire_owned().await else { return };
         let (stream, from) = accept(&listener).await;
         let election = election.clone();
         spawn_local(async move {
-            let greeted = timeout(election.greeting_timeout, greet(&election, stream, from)).await;
-            drop(place);
-            match greeted.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into())) {
+            let result = timeout(election.handshake_timeout, handshake(&election, stream, from)).await;
+            drop(permit);
+            match result.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into())) {
                 Ok(()) => {}
                 Err(error) if error.kind() == ErrorKind::PermissionDenied => {
                     warn!(%from, "rejected peer on the election port: {error}");
@@ -41,34 +41,34 @@ pub(crate) async fn listen(election: Rc<ElectionTransport>, listener: TcpListene
     }
 }
 
-async fn greet(election: &Rc<ElectionTransport>, stream: TcpStream, from: SocketAddr) -> io::Result<()> {
+async fn handshake(election: &Rc<ElectionTransport>, stream: TcpStream, from: SocketAddr) -> io::Result<()> {
     let socket = match &election.tls {
-        Some(tls) => tls.admit(stream, from).await?,
+        Some(tls) => tls.accept(stream, from).await?,
         None => ClientOrPeerSocket::Plain(stream),
     };
     let mut unread = BytesMut::new();
-    let greeting = loop {
+    let initial = loop {
         match InitialMessage::decode(&mut unread) {
-            Ok(Some(greeting)) => break greeting,
+            Ok(Some(initial)) => break initial,
             Ok(None) if (&socket).read_buf(&mut unread).await? == 0 => return Err(ErrorKind::UnexpectedEof.into()),
             Ok(None) => {}
             Err(malformed) => return Err(io::Error::new(ErrorKind::InvalidData, malformed)),
         }
     };
     if let Some(logins) = &election.logins {
-        logins.admit(&socket, &mut unread).await?;
+        logins.accept(&socket, &mut unread).await?;
     }
-    let sid = if greeting.sid == NOBODY { election.private_id() } else { greeting.sid };
-    if sid == election.me && election.called_from.borrow().values().any(|here| *here == from) {
+    let sid = if initial.sid == OBSERVER_ID { election.allocate_id() } else { initial.sid };
+    if sid == election.me && election.local_addresses.borrow().values().any(|local| *local == from) {
         debug!(%from, "connected to self at a peer's former address");
     } else if sid == election.me {
         warn!(%from, "duplicate server id: another server also uses id {sid}");
-    } else if sid < election.me && greeting.sid != NOBODY {
+    } else if sid < election.me && initial.sid != OBSERVER_ID {
         drop(socket);
         // Dial unconfigured peers back only at their source IP, on the port that they advertise.
-        let place = greeting.addresses.first().map(|address| HostPort { host: from.ip().to_string(), port: address.port });
-        election.on_called(sid, place);
-    } else if election.admits(sid) {
+        let endpoint = initial.addresses.first().map(|address| HostPort { host: from.ip().to_string(), port: address.port });
+        election.dial_back(sid, endpoint);
+    } else if election.try_admit(sid) {
         election.on_connection(sid, socket, unread);
     }
     Ok(())

@@ -1,7 +1,7 @@
 //! Receives a snapshot from the leader. It is written to a file as it arrives, and nothing else is read from the link meanwhile.
 
 use super::QuorumTransport;
-use super::socket::{SocketWithCutSwitch, fill};
+use super::socket::{PartitionableSocket, fill};
 use crate::peer::inbox::{PeerConnectionId, PeerEvent};
 use bytes::{Bytes, BytesMut};
 use consensus::{NodeId, Position};
@@ -13,7 +13,7 @@ use zookeeper_storage::ReceiveProgress;
 use zookeeper_wire::quorum::snapshot::signature;
 
 /// Interval between progress events to the member, which receives nothing else from the leader during the transfer.
-const TELL: Duration = Duration::from_secs(1);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A snapshot being received. Each chunk is acknowledged with a progress report.
 #[derive(Debug)]
@@ -30,43 +30,43 @@ pub(crate) async fn receive(
     quorum: &QuorumTransport,
     (peer, connection): (NodeId, PeerConnectionId),
     position: Position,
-    stream: &SocketWithCutSwitch,
+    stream: &PartitionableSocket,
     buffer: &mut BytesMut,
 ) -> io::Result<()> {
-    let mut arriving = (quorum.begin)(peer, position);
-    let mut told = Instant::now();
-    let mut tell = || {
-        if told.elapsed() >= TELL {
-            told = Instant::now();
-            quorum.inbox.put(PeerEvent::SnapshotComes { peer, connection });
+    let mut incoming = (quorum.begin_snapshot)(peer, position);
+    let mut last_report = Instant::now();
+    let mut report_progress = || {
+        if last_report.elapsed() >= PROGRESS_INTERVAL {
+            last_report = Instant::now();
+            quorum.inbox.put(PeerEvent::SnapshotProgress { peer, connection });
         }
     };
     loop {
         if buffer.is_empty() {
             fill(stream, buffer).await?;
-            tell();
+            report_progress();
         }
-        let piece = buffer.split().freeze();
+        let chunk = buffer.split().freeze();
         // If the writer has exited, it has already reported an error or completion.
-        let _ = arriving.bytes.send(piece.clone()).await;
+        let _ = incoming.bytes.send(chunk.clone()).await;
         // The last chunk is slow, because its acknowledgement waits for the tree to be built.
         let progress = loop {
-            match timeout(TELL, arriving.progress.recv()).await {
+            match timeout(PROGRESS_INTERVAL, incoming.progress.recv()).await {
                 Ok(progress) => break progress,
-                Err(_) => tell(),
+                Err(_) => report_progress(),
             }
         };
         let progress = progress.unwrap_or_else(|| Err("snapshot writer thread exited".to_owned()));
-        let ReceiveProgress { taken, whole } = progress.map_err(|why| io::Error::new(ErrorKind::InvalidData, why))?;
-        buffer.extend_from_slice(&piece[taken..]);
-        if whole {
-            return take_signature(stream, buffer).await;
+        let ReceiveProgress { consumed, complete } = progress.map_err(|reason| io::Error::new(ErrorKind::InvalidData, reason))?;
+        buffer.extend_from_slice(&chunk[consumed..]);
+        if complete {
+            return read_signature(stream, buffer).await;
         }
     }
 }
 
 /// Consumes and verifies the signature that ends the transfer.
-async fn take_signature(stream: &SocketWithCutSwitch, buffer: &mut BytesMut) -> io::Result<()> {
+async fn read_signature(stream: &PartitionableSocket, buffer: &mut BytesMut) -> io::Result<()> {
     let signature = signature();
     while buffer.len() < signature.len() {
         fill(stream, buffer).await?;

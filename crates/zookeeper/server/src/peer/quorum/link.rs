@@ -1,7 +1,7 @@
 //! Reads and writes packets on an established link.
 
 use super::outbox::{Outbox, OutboxWriteResult, OutgoingSnapshot};
-use super::socket::{READ_BYTES, SocketWithCutSwitch, fill};
+use super::socket::{PartitionableSocket, READ_BYTES, fill};
 use super::{QuorumTransport, incoming_snapshot};
 use crate::peer::inbox::{PeerConnectionId, PeerEvent, UnreadLimit};
 use bytes::{Bytes, BytesMut};
@@ -14,12 +14,12 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tracing::{debug, info, warn};
 use zab::{Message, Packet};
-use zookeeper_wire::config::list_in;
+use zookeeper_wire::config::ensemble_from_txn;
 use zookeeper_wire::quorum::{PacketExtras, ReceivedPacket, SenderInfo, decode, decode_from_leader};
 use zookeeper_wire::txn;
 
 /// Approximate average size of proposal and commit packets, used to preallocate the message batch.
-const PACKET_BYTES_USUAL: usize = 128;
+const PACKET_BYTES_AVERAGE: usize = 128;
 /// Unsent bytes for the leader above which a follower stops reading from its observers. Its own clients' writes stay below this.
 const UPLINK_BYTES_HIGH: usize = 48 << 20;
 /// Interval at which a paused reader checks that limit.
@@ -28,32 +28,32 @@ const UPLINK_POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// One connection to a peer.
 pub(crate) struct QuorumConnection {
     pub(crate) id: PeerConnectionId,
-    stream: SocketWithCutSwitch,
+    stream: PartitionableSocket,
     outbox: RefCell<Outbox>,
     /// The writer task is waiting for the socket or a snapshot chunk, and will send anything pushed meanwhile.
     writing: Cell<bool>,
     /// Whether the member is waiting for the outbox to drain.
-    awaited: Cell<bool>,
+    drain_awaited: Cell<bool>,
     /// Wakes the writer.
     wake: Notify,
-    heard: Cell<u64>,
+    received_bytes: Cell<u64>,
 }
 
 impl QuorumConnection {
-    pub(crate) fn new(id: PeerConnectionId, stream: SocketWithCutSwitch) -> QuorumConnection {
+    pub(crate) fn new(id: PeerConnectionId, stream: PartitionableSocket) -> QuorumConnection {
         QuorumConnection {
             id,
             stream,
             outbox: RefCell::default(),
             writing: Cell::new(false),
-            awaited: Cell::new(false),
+            drain_awaited: Cell::new(false),
             wake: Notify::new(),
-            heard: Cell::new(0),
+            received_bytes: Cell::new(0),
         }
     }
 
-    pub(crate) fn heard(&self) -> u64 {
-        self.heard.get()
+    pub(crate) fn received_bytes(&self) -> u64 {
+        self.received_bytes.get()
     }
 
     /// The peer's address.
@@ -66,30 +66,30 @@ impl QuorumConnection {
     }
 
     /// Adds a small packet.
-    pub(crate) fn push_packet(&self, speaker: &SenderInfo, packet: &Packet) {
-        self.outbox.borrow_mut().append(|out| speaker.append(packet, out));
+    pub(crate) fn push_packet(&self, sender_info: &SenderInfo, packet: &Packet) {
+        self.outbox.borrow_mut().append(|out| sender_info.append(packet, out));
     }
 
-    pub(crate) fn push_snapshot(&self, leaving: OutgoingSnapshot) {
-        self.outbox.borrow_mut().push_snapshot(leaving);
+    pub(crate) fn push_snapshot(&self, snapshot: OutgoingSnapshot) {
+        self.outbox.borrow_mut().push_snapshot(snapshot);
     }
 
-    pub(crate) fn unread(&self) -> usize {
+    pub(crate) fn unsent_bytes(&self) -> usize {
         self.outbox.borrow().len()
     }
 
     /// Whether the outbox is at or below the low watermark. If not, `PeerEvent::Drained` is sent once it is.
     pub(crate) fn is_drained(&self) -> bool {
         let drained = self.outbox.borrow().is_drained();
-        self.awaited.set(self.awaited.get() || !drained);
+        self.drain_awaited.set(self.drain_awaited.get() || !drained);
         drained
     }
 
     /// Whether the member must be notified now: it was waiting, and the outbox has drained.
-    pub(crate) fn tells_drained(&self) -> bool {
-        let tells = self.awaited.get() && self.outbox.borrow().is_drained();
-        self.awaited.set(self.awaited.get() && !tells);
-        tells
+    pub(crate) fn take_drained(&self) -> bool {
+        let notify = self.drain_awaited.get() && self.outbox.borrow().is_drained();
+        self.drain_awaited.set(self.drain_awaited.get() && !notify);
+        notify
     }
 
     /// Writes as much as the socket accepts, and leaves the rest to the writer task. Returns false if the outbox has overflowed.
@@ -99,17 +99,17 @@ impl QuorumConnection {
             match written {
                 Ok(OutboxWriteResult::All) => {}
                 // The writer task will hit the same error and report it.
-                Ok(OutboxWriteResult::Blocked) | Err(_) => self.leave_to_writer(),
-                Ok(OutboxWriteResult::Snapshot(leaving)) => {
-                    self.outbox.borrow_mut().resume(Bytes::new(), leaving);
-                    self.leave_to_writer();
+                Ok(OutboxWriteResult::Blocked) | Err(_) => self.wake_writer(),
+                Ok(OutboxWriteResult::Snapshot(snapshot)) => {
+                    self.outbox.borrow_mut().resume(Bytes::new(), snapshot);
+                    self.wake_writer();
                 }
             }
         }
-        !self.outbox.borrow().is_swamped()
+        !self.outbox.borrow().has_overflowed()
     }
 
-    fn leave_to_writer(&self) {
+    fn wake_writer(&self) {
         self.writing.set(true);
         self.wake.notify_one();
     }
@@ -117,23 +117,23 @@ impl QuorumConnection {
 
 /// Reads and writes until the link closes. `unread` holds bytes that are already buffered. `first` is a learner's first packet,
 /// or `None` on a link to the leader, which never sends first.
-pub(crate) async fn live(
+pub(crate) async fn run(
     quorum: Rc<QuorumTransport>,
     peer: NodeId,
     link: Rc<QuorumConnection>,
     unread: BytesMut,
     first: Option<Message>,
 ) {
-    let why = tokio::select! {
-        why = read(&quorum, peer, &link, unread, first) => why,
-        why = write(&quorum, peer, &link) => why,
+    let reason = tokio::select! {
+        reason = read(&quorum, peer, &link, unread, first) => reason,
+        reason = write(&quorum, peer, &link) => reason,
     };
-    if why.kind() == ErrorKind::InvalidData {
-        warn!(%peer, %why, "closing quorum link: invalid data");
+    if reason.kind() == ErrorKind::InvalidData {
+        warn!(%peer, %reason, "closing quorum link: invalid data");
     } else {
-        info!(%peer, %why, "quorum link closed");
+        info!(%peer, %reason, "quorum link closed");
     }
-    quorum.on_end(peer, link.id, LinkLoss::Lost);
+    quorum.on_closed(peer, link.id, LinkLoss::Lost);
 }
 
 async fn write(quorum: &QuorumTransport, peer: NodeId, link: &QuorumConnection) -> io::Error {
@@ -151,20 +151,20 @@ async fn write(quorum: &QuorumTransport, peer: NodeId, link: &QuorumConnection) 
 async fn write_all(quorum: &QuorumTransport, peer: NodeId, link: &QuorumConnection) -> io::Result<()> {
     loop {
         let written = link.outbox.borrow_mut().write(&link.stream)?;
-        if link.tells_drained() {
+        if link.take_drained() {
             quorum.inbox.put(PeerEvent::Drained { peer, connection: link.id });
         }
         match written {
             OutboxWriteResult::All => return Ok(()),
             OutboxWriteResult::Blocked => link.stream.writable().await?,
-            OutboxWriteResult::Snapshot(mut leaving) => match leaving.pieces.recv().await {
-                Some(Ok(piece)) => link.outbox.borrow_mut().resume(piece, leaving),
+            OutboxWriteResult::Snapshot(mut snapshot) => match snapshot.chunks.recv().await {
+                Some(Ok(chunk)) => link.outbox.borrow_mut().resume(chunk, snapshot),
                 ended => {
                     let (to, connection, delivered) = (peer, link.id, ended.is_none());
                     quorum.inbox.put(PeerEvent::SnapshotSent { to, connection, delivered });
-                    if let Some(Err(why)) = ended {
+                    if let Some(Err(reason)) = ended {
                         // Close the link, or the peer would keep waiting for the rest of the snapshot.
-                        return Err(io::Error::other(why));
+                        return Err(io::Error::other(reason));
                     }
                 }
             },
@@ -179,25 +179,25 @@ async fn read(
     mut buffer: BytesMut,
     first: Option<Message>,
 ) -> io::Error {
-    let unread = UnreadLimit::new();
+    let limit = UnreadLimit::new();
     let is_from_learner = first.is_some();
     let decode = if is_from_learner { decode } else { decode_from_leader };
     let mut messages: Vec<Message> = first.into_iter().collect();
-    let mut beside = Vec::new();
+    let mut batch_extras = Vec::new();
     loop {
         while is_from_learner && is_uplink_congested(quorum) {
             tokio::time::sleep(UPLINK_POLL_INTERVAL).await;
         }
         // Deliver all packets from one read as a batch.
-        let (had, mut snapshot) = (buffer.len(), None);
-        messages.reserve(had.min(READ_BYTES) / PACKET_BYTES_USUAL);
+        let (buffered, mut snapshot) = (buffer.len(), None);
+        messages.reserve(buffered.min(READ_BYTES) / PACKET_BYTES_AVERAGE);
         while snapshot.is_none() {
             match decode(&mut buffer, quorum.length_max) {
                 Ok(Some(ReceivedPacket { packet: Packet::Snapshot { position }, .. })) => snapshot = Some(position),
-                Ok(Some(ReceivedPacket { packet, also })) => match check(&packet, quorum.is_changed_by_log) {
+                Ok(Some(ReceivedPacket { packet, extras })) => match validate(&packet, quorum.reconfig_enabled) {
                     Ok(()) => {
-                        if matches!(also, PacketExtras::Configuration(_) | PacketExtras::Successor(_)) {
-                            beside.push((messages.len(), also));
+                        if matches!(extras, PacketExtras::Configuration(_) | PacketExtras::Successor(_)) {
+                            batch_extras.push((messages.len(), extras));
                         }
                         messages.push(Message::Packet(packet));
                     }
@@ -208,11 +208,11 @@ async fn read(
             }
         }
         if !messages.is_empty() {
-            link.heard.set(link.heard.get() + (had - buffer.len()) as u64);
-            let room = unread.room(had - buffer.len()).await;
-            let (messages, also) = (std::mem::take(&mut messages), std::mem::take(&mut beside));
+            link.received_bytes.set(link.received_bytes.get() + (buffered - buffer.len()) as u64);
+            let permit = limit.reserve(buffered - buffer.len()).await;
+            let (messages, extras) = (std::mem::take(&mut messages), std::mem::take(&mut batch_extras));
             let (link, connection) = (LinkKind::Quorum, link.id);
-            quorum.inbox.put(PeerEvent::Said { peer, link, connection, messages, also, room });
+            quorum.inbox.put(PeerEvent::Received { peer, link, connection, messages, extras, permit });
         }
         if let Some(position) = snapshot {
             debug!(%peer, "receiving snapshot");
@@ -220,7 +220,7 @@ async fn read(
                 return error;
             }
             let message = Message::Packet(Packet::Snapshot { position });
-            quorum.inbox.put(PeerEvent::SnapshotArrived { peer, connection: link.id, message });
+            quorum.inbox.put(PeerEvent::SnapshotReceived { peer, connection: link.id, message });
         } else if let Err(error) = fill(&link.stream, &mut buffer).await {
             return error;
         }
@@ -229,18 +229,18 @@ async fn read(
 
 /// Whether the leader reads more slowly than this follower forwards its observers' writes.
 fn is_uplink_congested(quorum: &QuorumTransport) -> bool {
-    quorum.links.borrow().values().any(|handle| handle.outgoing && handle.link.unread() > UPLINK_BYTES_HIGH)
+    quorum.links.borrow().values().any(|handle| handle.outgoing && handle.link.unsent_bytes() > UPLINK_BYTES_HIGH)
 }
 
 /// Checks that a transaction from the leader can be decoded before it is logged. Once committed, an undecodable one would stop
 /// this server permanently.
-fn check(packet: &Packet, is_changed_by_log: bool) -> Result<(), String> {
+fn validate(packet: &Packet, reconfig_enabled: bool) -> Result<(), String> {
     match packet {
         Packet::Proposal { entry } | Packet::Inform { entry } => {
             txn::decode(&entry.data).map_err(|malformed| malformed.to_string())?;
             // A server that cannot parse a membership cannot compute its quorums.
-            let read = if is_changed_by_log { list_in(&entry.data).map(drop) } else { Ok(()) };
-            read.map_err(|why| format!("invalid membership in transaction: {why}"))
+            let parsed = if reconfig_enabled { ensemble_from_txn(&entry.data).map(drop) } else { Ok(()) };
+            parsed.map_err(|reason| format!("invalid membership in transaction: {reason}"))
         }
         _ => Ok(()),
     }

@@ -1,7 +1,7 @@
 //! Accepts learners on the quorum port and observers on the observer master port.
 
-use super::socket::{SocketWithCutSwitch, fill};
-use super::{FIRST_PACKET, QuorumTransport, UNKNOWN_MAX};
+use super::socket::{PartitionableSocket, fill};
+use super::{FIRST_PACKET_TIMEOUT, HANDSHAKES_MAX, QuorumTransport};
 use crate::net::address::accept;
 use crate::net::socket::ClientOrPeerSocket;
 use bytes::BytesMut;
@@ -30,16 +30,16 @@ pub(super) enum PortKind {
 }
 
 /// Accepts connections until its task ends.
-pub(super) async fn listen(quorum: Rc<QuorumTransport>, listener: TcpListener, door: PortKind) {
-    let unknown = Arc::new(Semaphore::new(UNKNOWN_MAX));
+pub(super) async fn listen(quorum: Rc<QuorumTransport>, listener: TcpListener, port_kind: PortKind) {
+    let permits = Arc::new(Semaphore::new(HANDSHAKES_MAX));
     loop {
-        let Ok(place) = unknown.clone().acquire_owned().await else { return };
+        let Ok(permit) = permits.clone().acquire_owned().await else { return };
         let (stream, from) = accept(&listener).await;
         let quorum = quorum.clone();
         spawn_local(async move {
-            let known = timeout(FIRST_PACKET, first_packet(&quorum, stream, from, door)).await;
-            drop(place);
-            match known.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into())) {
+            let result = timeout(FIRST_PACKET_TIMEOUT, handshake(&quorum, stream, from, port_kind)).await;
+            drop(permit);
+            match result.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into())) {
                 Ok(()) => {}
                 Err(error) if error.kind() == ErrorKind::PermissionDenied => {
                     warn!(%from, "rejected peer on the quorum port: {error}");
@@ -50,16 +50,16 @@ pub(super) async fn listen(quorum: Rc<QuorumTransport>, listener: TcpListener, d
     }
 }
 
-async fn first_packet(quorum: &Rc<QuorumTransport>, stream: TcpStream, from: SocketAddr, door: PortKind) -> io::Result<()> {
+async fn handshake(quorum: &Rc<QuorumTransport>, stream: TcpStream, from: SocketAddr, port_kind: PortKind) -> io::Result<()> {
     let socket = match &quorum.tls {
-        Some(tls) => tls.admit(stream, from).await?,
+        Some(tls) => tls.accept(stream, from).await?,
         None => ClientOrPeerSocket::Plain(stream),
     };
     let mut unread = BytesMut::new();
     if let Some(logins) = &quorum.logins {
-        logins.admit(&socket, &mut unread).await?;
+        logins.accept(&socket, &mut unread).await?;
     }
-    let stream = SocketWithCutSwitch::accepted(socket);
+    let stream = PartitionableSocket::accepted(socket);
     let first = loop {
         match decode(&mut unread, FIRST_LENGTH_MAX) {
             Ok(Some(first)) => break first,
@@ -67,15 +67,17 @@ async fn first_packet(quorum: &Rc<QuorumTransport>, stream: TcpStream, from: Soc
             Err(malformed) => return Err(io::Error::new(ErrorKind::InvalidData, malformed)),
         }
     };
-    if !quorum.lets_in(door, &first.packet) {
+    if !quorum.is_correct_port(port_kind, &first.packet) {
         return Err(io::Error::new(ErrorKind::InvalidData, "learner connected to the wrong port"));
     }
-    match first.also {
+    match first.extras {
         PacketExtras::Learner { sid: Some(sid), protocol } if sid >= 0 && protocol >= PROTOCOL_VERSION => {
             quorum.on_learner(NodeId(sid as u64), stream, unread, first.packet);
             Ok(())
         }
-        PacketExtras::Learner { .. } => Err(io::Error::new(ErrorKind::InvalidData, "learners older than ZooKeeper 3.3 are not supported")),
+        PacketExtras::Learner { .. } => {
+            Err(io::Error::new(ErrorKind::InvalidData, "learners older than ZooKeeper 3.3 are not supported"))
+        }
         _ => Err(io::Error::new(ErrorKind::InvalidData, "expected LearnerInfo as the first packet")),
     }
 }

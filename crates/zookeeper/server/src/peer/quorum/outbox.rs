@@ -1,6 +1,6 @@
 //! The queue of outgoing data for a peer.
 
-use super::socket::SocketWithCutSwitch;
+use super::socket::PartitionableSocket;
 use bytes::{Buf, Bytes, BytesMut};
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
@@ -9,16 +9,16 @@ use tokio::sync::mpsc;
 /// Maximum queued bytes. A peer that exceeds this is assumed not to be reading.
 const BYTES_MAX: usize = 128 << 20;
 /// Queue size at which more catch-up data may be queued.
-const DRAINED: usize = 1 << 20;
+const LOW_WATERMARK_BYTES: usize = 1 << 20;
 /// Maximum size of a packet that is coalesced by copying. Larger ones are queued without a copy.
 pub(super) const COPIED_MAX: usize = 4 << 10;
 /// Maximum number of buffers per vectored write.
-const SLICES: usize = 32;
+const SLICES_MAX: usize = 32;
 
 /// The chunks of a snapshot being sent. It is complete if the channel closes without an error.
 #[derive(Debug)]
 pub(crate) struct OutgoingSnapshot {
-    pub(crate) pieces: mpsc::Receiver<Result<Bytes, String>>,
+    pub(crate) chunks: mpsc::Receiver<Result<Bytes, String>>,
 }
 
 /// The queue of one link.
@@ -64,17 +64,17 @@ impl Outbox {
         self.bytes += self.tail.len() - before;
     }
 
-    pub(crate) fn push_snapshot(&mut self, leaving: OutgoingSnapshot) {
+    pub(crate) fn push_snapshot(&mut self, snapshot: OutgoingSnapshot) {
         self.seal();
-        self.queue.push_back(OutboxItem::Snapshot(leaving));
+        self.queue.push_back(OutboxItem::Snapshot(snapshot));
     }
 
     /// Puts `chunk` and the rest of its `snapshot` back at the head of the queue.
-    pub(crate) fn resume(&mut self, piece: Bytes, leaving: OutgoingSnapshot) {
-        self.bytes += piece.len();
-        self.queue.push_front(OutboxItem::Snapshot(leaving));
-        if !piece.is_empty() {
-            self.queue.push_front(OutboxItem::Bytes(piece));
+    pub(crate) fn resume(&mut self, chunk: Bytes, snapshot: OutgoingSnapshot) {
+        self.bytes += chunk.len();
+        self.queue.push_front(OutboxItem::Snapshot(snapshot));
+        if !chunk.is_empty() {
+            self.queue.push_front(OutboxItem::Bytes(chunk));
         }
     }
 
@@ -84,21 +84,21 @@ impl Outbox {
     }
 
     pub(crate) fn is_drained(&self) -> bool {
-        self.bytes <= DRAINED
+        self.bytes <= LOW_WATERMARK_BYTES
     }
 
-    pub(crate) fn is_swamped(&self) -> bool {
+    pub(crate) fn has_overflowed(&self) -> bool {
         self.bytes > BYTES_MAX
     }
 
     /// Writes as much as the socket accepts.
-    pub(crate) fn write(&mut self, stream: &SocketWithCutSwitch) -> io::Result<OutboxWriteResult> {
+    pub(crate) fn write(&mut self, stream: &PartitionableSocket) -> io::Result<OutboxWriteResult> {
         self.seal();
         loop {
             match self.queue.pop_front() {
                 None => return Ok(OutboxWriteResult::All),
-                Some(OutboxItem::Snapshot(leaving)) => return Ok(OutboxWriteResult::Snapshot(leaving)),
-                Some(piece) => self.queue.push_front(piece),
+                Some(OutboxItem::Snapshot(snapshot)) => return Ok(OutboxWriteResult::Snapshot(snapshot)),
+                Some(item) => self.queue.push_front(item),
             }
             let slices: Vec<IoSlice<'_>> = self.slices().collect();
             let written = match stream.try_write_vectored(&slices) {
@@ -112,7 +112,7 @@ impl Outbox {
     }
 
     fn slices(&self) -> impl Iterator<Item = IoSlice<'_>> {
-        self.queue.iter().take(SLICES).map_while(|piece| match piece {
+        self.queue.iter().take(SLICES_MAX).map_while(|item| match item {
             OutboxItem::Bytes(bytes) => Some(IoSlice::new(bytes)),
             OutboxItem::Snapshot(_) => None,
         })

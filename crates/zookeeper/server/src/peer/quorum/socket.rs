@@ -2,7 +2,7 @@
 
 use crate::net::socket::ClientOrPeerSocket;
 use bytes::BytesMut;
-use runtime::cuts::{CutSwitch, way};
+use runtime::cuts::{CutSwitch, switch};
 use std::future::poll_fn;
 use std::io::{self, ErrorKind, IoSlice};
 use std::net::SocketAddr;
@@ -12,26 +12,27 @@ pub(super) const READ_BYTES: usize = 64 << 10;
 /// Minimum spare capacity before the read buffer grows.
 const READ_BYTES_MIN: usize = 4 << 10;
 /// Maximum bytes decrypted per read: one TLS record.
-const PIECE: usize = 16 << 10;
+const TLS_RECORD_BYTES: usize = 16 << 10;
 
 /// A socket with an optional switch for simulated partitions.
-pub(crate) struct SocketWithCutSwitch {
+pub(crate) struct PartitionableSocket {
     /// `None` only during drop.
     socket: Option<ClientOrPeerSocket>,
-    way: Option<CutSwitch>,
+    switch: Option<CutSwitch>,
 }
 
-impl SocketWithCutSwitch {
+impl PartitionableSocket {
     /// Wraps an incoming connection.
-    pub(crate) fn accepted(socket: ClientOrPeerSocket) -> SocketWithCutSwitch {
-        SocketWithCutSwitch { socket: Some(socket), way: None }
+    pub(crate) fn accepted(socket: ClientOrPeerSocket) -> PartitionableSocket {
+        PartitionableSocket { socket: Some(socket), switch: None }
     }
 
     /// Wraps an outgoing connection.
-    pub(crate) fn opened(socket: ClientOrPeerSocket) -> SocketWithCutSwitch {
+    pub(crate) fn opened(socket: ClientOrPeerSocket) -> PartitionableSocket {
         // Only `quorate dev` simulates partitions, and it does not use TLS.
-        let way = if let ClientOrPeerSocket::Plain(socket) = &socket { socket.peer_addr().ok().and_then(way) } else { None };
-        SocketWithCutSwitch { socket: Some(socket), way }
+        let switch =
+            if let ClientOrPeerSocket::Plain(socket) = &socket { socket.peer_addr().ok().and_then(switch) } else { None };
+        PartitionableSocket { socket: Some(socket), switch }
     }
 
     pub(crate) fn peer_addr(&self) -> io::Result<SocketAddr> {
@@ -39,44 +40,44 @@ impl SocketWithCutSwitch {
     }
 
     pub(crate) async fn readable(&self) -> io::Result<()> {
-        self.passable().await;
+        self.wait_until_healed().await;
         let socket = self.socket()?;
         poll_fn(|context| socket.poll_read_ready(context)).await
     }
 
     pub(crate) async fn writable(&self) -> io::Result<()> {
-        self.passable().await;
+        self.wait_until_healed().await;
         let socket = self.socket()?;
         poll_fn(|context| socket.poll_write_ready(context)).await
     }
 
     pub(crate) fn try_read_buf(&self, buffer: &mut BytesMut) -> io::Result<usize> {
-        self.check()?;
+        self.check_partition()?;
         let socket = match self.socket()? {
             ClientOrPeerSocket::Plain(socket) => return socket.try_read_buf(buffer),
             socket => socket,
         };
         // Decrypted data has to be copied anyway.
-        let mut piece = [0; PIECE];
-        let room = (buffer.capacity() - buffer.len()).clamp(1, PIECE);
-        let read = socket.try_read(&mut piece[..room])?;
-        buffer.extend_from_slice(&piece[..read]);
+        let mut chunk = [0; TLS_RECORD_BYTES];
+        let capacity = (buffer.capacity() - buffer.len()).clamp(1, TLS_RECORD_BYTES);
+        let read = socket.try_read(&mut chunk[..capacity])?;
+        buffer.extend_from_slice(&chunk[..read]);
         Ok(read)
     }
 
     pub(crate) fn try_write_vectored(&self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
-        self.check()?;
+        self.check_partition()?;
         self.socket()?.try_write_vectored(slices)
     }
 
-    async fn passable(&self) {
-        if let Some(way) = &self.way {
-            way.healed().await;
+    async fn wait_until_healed(&self) {
+        if let Some(switch) = &self.switch {
+            switch.healed().await;
         }
     }
 
-    fn check(&self) -> io::Result<()> {
-        if self.way.as_ref().is_some_and(CutSwitch::is_cut) { Err(ErrorKind::WouldBlock.into()) } else { Ok(()) }
+    fn check_partition(&self) -> io::Result<()> {
+        if self.switch.as_ref().is_some_and(CutSwitch::is_cut) { Err(ErrorKind::WouldBlock.into()) } else { Ok(()) }
     }
 
     fn socket(&self) -> io::Result<&ClientOrPeerSocket> {
@@ -84,16 +85,16 @@ impl SocketWithCutSwitch {
     }
 }
 
-impl Drop for SocketWithCutSwitch {
+impl Drop for PartitionableSocket {
     fn drop(&mut self) {
-        if let (Some(way), Some(ClientOrPeerSocket::Plain(socket))) = (&self.way, self.socket.take()) {
-            way.close(socket);
+        if let (Some(switch), Some(ClientOrPeerSocket::Plain(socket))) = (&self.switch, self.socket.take()) {
+            switch.close(socket);
         }
     }
 }
 
 /// Reads more data into `buffer`. EOF is an error.
-pub(crate) async fn fill(stream: &SocketWithCutSwitch, buffer: &mut BytesMut) -> io::Result<()> {
+pub(crate) async fn fill(stream: &PartitionableSocket, buffer: &mut BytesMut) -> io::Result<()> {
     // Transactions keep referencing the read buffer, so fill each allocation before starting a new one.
     if buffer.capacity() - buffer.len() < READ_BYTES_MIN {
         buffer.reserve(READ_BYTES);

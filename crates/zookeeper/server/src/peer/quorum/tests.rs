@@ -2,8 +2,8 @@
 
 use super::{BeginSnapshot, IncomingSnapshot, OutgoingSnapshot, QuorumTransport};
 use crate::config::Config;
-use crate::membership::ServerLists;
-use crate::net::address::{listen, take};
+use crate::membership::Memberships;
+use crate::net::address::{bind, listen};
 use crate::peer::inbox::{Inbox, PeerConnectionId, PeerEvent};
 use bytes::{Bytes, BytesMut};
 use consensus::{Entry, EntryKind, LinkLoss, NodeId, Position};
@@ -25,21 +25,21 @@ use zookeeper_wire::quorum::snapshot::signature;
 use zookeeper_wire::quorum::{SenderInfo, decode};
 
 /// Timeout for any single step of a test.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 /// The byte that terminates a fake snapshot.
-const END: u8 = 0xee;
+const SNAPSHOT_END: u8 = 0xee;
 
 /// One server's quorum port.
-struct Port {
+struct TestServer {
     quorum: Rc<QuorumTransport>,
     events: mpsc::UnboundedReceiver<PeerEvent>,
     port: u16,
     /// The snapshot bytes received so far.
-    arrived: Rc<RefCell<Vec<u8>>>,
+    snapshot_bytes: Rc<RefCell<Vec<u8>>>,
 }
 
 /// Runs `test` with the transports of servers 1 and 2.
-fn with_two<F: Future<Output = ()>>(story: impl FnOnce(Port, Port) -> F) {
+fn with_two_servers<F: Future<Output = ()>>(test: impl FnOnce(TestServer, TestServer) -> F) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("build runtime");
     LocalSet::new().block_on(&runtime, async {
         let (one, two) = (free_port().await, free_port().await);
@@ -49,7 +49,7 @@ fn with_two<F: Future<Output = ()>>(story: impl FnOnce(Port, Port) -> F) {
             config.ensemble.servers.insert(NodeId(id), Server { addresses, observer: false, client: None });
         }
         let (one, two) = (open(&config, 1, one).await, open(&config, 2, two).await);
-        story(one, two).await;
+        test(one, two).await;
     });
 }
 
@@ -58,43 +58,43 @@ async fn free_port() -> u16 {
     listener.local_addr().expect("get local address").port()
 }
 
-async fn open(config: &Config, id: u64, port: u16) -> Port {
+async fn open(config: &Config, id: u64, port: u16) -> TestServer {
     let config = Config { id, ..config.clone() };
-    let (tell, events) = mpsc::unbounded_channel();
-    let arrived = Rc::new(RefCell::new(Vec::new()));
-    let keep = arrived.clone();
-    let begin: BeginSnapshot = Box::new(move |_, _| receive(keep.clone()));
-    let speaker = SenderInfo { sid: id as i64, configuration: Bytes::from_static(b"version=0") };
+    let (sender, events) = mpsc::unbounded_channel();
+    let snapshot_bytes = Rc::new(RefCell::new(Vec::new()));
+    let sink = snapshot_bytes.clone();
+    let begin: BeginSnapshot = Box::new(move |_, _| receive(sink.clone()));
+    let sender_info = SenderInfo { sid: id as i64, configuration: Bytes::from_static(b"version=0") };
     let quorum = QuorumTransport::new(
         &config,
-        &ServerLists::only(&config.ensemble),
-        speaker,
+        &Memberships::only(&config.ensemble),
+        sender_info,
         begin,
-        Inbox::new(tell),
+        Inbox::new(sender),
         PanicWatch::default(),
     );
-    let place = HostPort { host: "127.0.0.1".to_owned(), port };
-    quorum.open(listen(take(&[place], false).await.expect("bind")).expect("listen"));
-    Port { quorum, events, port, arrived }
+    let endpoint = HostPort { host: "127.0.0.1".to_owned(), port };
+    quorum.open(listen(bind(&[endpoint], false).await.expect("bind")).expect("listen"));
+    TestServer { quorum, events, port, snapshot_bytes }
 }
 
-fn receive(arrived: Rc<RefCell<Vec<u8>>>) -> IncomingSnapshot {
+fn receive(snapshot_bytes: Rc<RefCell<Vec<u8>>>) -> IncomingSnapshot {
     let (bytes, mut received) = mpsc::channel::<Bytes>(1);
-    let (tell, progress) = mpsc::channel(1);
+    let (sender, progress) = mpsc::channel(1);
     spawn_local(async move {
-        while let Some(piece) = received.recv().await {
-            let end = piece.iter().position(|&byte| byte == END);
-            let taken = end.map_or(piece.len(), |end| end + 1);
-            arrived.borrow_mut().extend_from_slice(&piece[..taken]);
-            let _ = tell.send(Ok(ReceiveProgress { taken, whole: end.is_some() })).await;
+        while let Some(chunk) = received.recv().await {
+            let end = chunk.iter().position(|&byte| byte == SNAPSHOT_END);
+            let consumed = end.map_or(chunk.len(), |end| end + 1);
+            snapshot_bytes.borrow_mut().extend_from_slice(&chunk[..consumed]);
+            let _ = sender.send(Ok(ReceiveProgress { consumed, complete: end.is_some() })).await;
         }
     });
     IncomingSnapshot { bytes, progress }
 }
 
-impl Port {
+impl TestServer {
     async fn event(&mut self) -> PeerEvent {
-        timeout(PATIENCE, self.events.recv()).await.expect("timed out waiting for an event").expect("transport is running")
+        timeout(TIMEOUT, self.events.recv()).await.expect("timed out waiting for an event").expect("transport is running")
     }
 
     async fn connected(&mut self) -> PeerConnectionId {
@@ -107,7 +107,7 @@ impl Port {
     async fn packets(&mut self, count: usize) -> Vec<Packet> {
         let mut packets = Vec::new();
         while packets.len() < count {
-            let PeerEvent::Said { messages, .. } = self.event().await else { panic!("expected messages") };
+            let PeerEvent::Received { messages, .. } = self.event().await else { panic!("expected messages") };
             packets.extend(messages.into_iter().map(|message| match message {
                 Message::Packet(packet) => packet,
                 Message::Notification(_) => panic!("unexpected notification"),
@@ -116,7 +116,7 @@ impl Port {
         packets
     }
 
-    fn say(&self, to: u64, packets: &[Packet]) {
+    fn send(&self, to: u64, packets: &[Packet]) {
         for packet in packets {
             self.quorum.send(NodeId(to), packet);
         }
@@ -138,45 +138,45 @@ fn entry(index: u64, size: usize) -> Entry {
 }
 
 /// Server 1 becomes a learner of server 2.
-async fn join(one: &mut Port, two: &mut Port) -> (PeerConnectionId, PeerConnectionId) {
+async fn join(one: &mut TestServer, two: &mut TestServer) -> (PeerConnectionId, PeerConnectionId) {
     one.quorum.connect(NodeId(2));
-    let here = one.connected().await;
-    one.say(2, &[learner_info()]);
-    let there = two.connected().await;
+    let learner_side = one.connected().await;
+    one.send(2, &[learner_info()]);
+    let leader_side = two.connected().await;
     assert_eq!(two.packets(1).await, [learner_info()]);
-    (here, there)
+    (learner_side, leader_side)
 }
 
 #[test]
-fn packets_large_and_small_keep_their_order() {
-    with_two(|mut one, mut two| async move {
+fn mixed_size_packets_stay_in_order() {
+    with_two_servers(|mut one, mut two| async move {
         join(&mut one, &mut two).await;
         let mut packets = vec![Packet::LeaderInfo { epoch: 1 }];
         for index in 1..200 {
             let entry = entry(index, if index % 10 == 0 { 300_000 } else { 10 });
             packets.extend([Packet::Proposal { entry }, Packet::Commit { position: Position::new(1, index) }]);
         }
-        two.say(1, &packets);
+        two.send(1, &packets);
         assert_eq!(one.packets(packets.len()).await, packets);
-        one.say(2, &[Packet::Ack { position: Position::new(1, 199) }]);
+        one.send(2, &[Packet::Ack { position: Position::new(1, 199) }]);
         assert_eq!(two.packets(1).await, [Packet::Ack { position: Position::new(1, 199) }]);
     });
 }
 
 #[test]
-fn a_learner_takes_the_transactions_of_its_leader_however_long() {
-    with_two(|mut one, mut two| async move {
-        let (_, there) = join(&mut one, &mut two).await;
+fn only_the_leader_may_send_oversized_transactions() {
+    with_two_servers(|mut one, mut two| async move {
+        let (_, leader_side) = join(&mut one, &mut two).await;
         // A close-session transaction with many ephemeral nodes can exceed jute.maxbuffer plus its extra size.
         let packets = [Packet::Proposal { entry: entry(1, 5 << 20) }, Packet::Inform { entry: entry(2, 5 << 20) }];
-        two.say(1, &packets);
+        two.send(1, &packets);
         assert_eq!(one.packets(2).await, packets);
         // The leader rejects an oversized packet from a learner.
-        one.say(2, &packets[..1]);
+        one.send(2, &packets[..1]);
         loop {
             match two.event().await {
                 PeerEvent::Drained { .. } => {}
-                PeerEvent::Ended { connection, .. } => break assert_eq!(connection, there),
+                PeerEvent::Disconnected { connection, .. } => break assert_eq!(connection, leader_side),
                 other => panic!("{other:?}"),
             }
         }
@@ -184,98 +184,98 @@ fn a_learner_takes_the_transactions_of_its_leader_however_long() {
 }
 
 #[test]
-fn a_snapshot_takes_its_place_among_the_packets() {
-    with_two(|mut one, mut two| async move {
+fn snapshot_stays_in_order_with_packets() {
+    with_two_servers(|mut one, mut two| async move {
         join(&mut one, &mut two).await;
-        let (feed, pieces) = mpsc::channel(1);
+        let (chunk_tx, chunks) = mpsc::channel(1);
         let position = Position::new(1, 5);
-        two.quorum.send_snapshot(NodeId(1), &Packet::Snapshot { position }, OutgoingSnapshot { pieces });
-        two.say(1, &[Packet::NewLeader { epoch: 1 }]);
+        two.quorum.send_snapshot(NodeId(1), &Packet::Snapshot { position }, OutgoingSnapshot { chunks });
+        two.send(1, &[Packet::NewLeader { epoch: 1 }]);
         for _ in 0..50 {
-            feed.send(Ok(Bytes::from(vec![7; 100_000]))).await.expect("send chunk");
+            chunk_tx.send(Ok(Bytes::from(vec![7; 100_000]))).await.expect("send chunk");
         }
-        feed.send(Ok(Bytes::from_static(&[7, END]))).await.expect("send chunk");
-        feed.send(Ok(signature())).await.expect("send signature");
-        drop(feed);
-        let PeerEvent::SnapshotArrived { message, .. } = one.event().await else { panic!("no snapshot") };
+        chunk_tx.send(Ok(Bytes::from_static(&[7, SNAPSHOT_END]))).await.expect("send chunk");
+        chunk_tx.send(Ok(signature())).await.expect("send signature");
+        drop(chunk_tx);
+        let PeerEvent::SnapshotReceived { message, .. } = one.event().await else { panic!("no snapshot") };
         assert_eq!(message, Message::Packet(Packet::Snapshot { position }));
-        assert_eq!(one.arrived.borrow().len(), 5_000_002);
+        assert_eq!(one.snapshot_bytes.borrow().len(), 5_000_002);
         assert_eq!(one.packets(1).await, [Packet::NewLeader { epoch: 1 }]);
         assert!(matches!(two.event().await, PeerEvent::SnapshotSent { delivered: true, .. }));
     });
 }
 
 #[test]
-fn a_snapshot_that_takes_long_is_heard_of_while_it_comes() {
-    with_two(|mut one, mut two| async move {
+fn slow_snapshot_reports_progress() {
+    with_two_servers(|mut one, mut two| async move {
         join(&mut one, &mut two).await;
-        let (feed, pieces) = mpsc::channel(1);
+        let (chunk_tx, chunks) = mpsc::channel(1);
         let position = Position::new(1, 5);
-        two.quorum.send_snapshot(NodeId(1), &Packet::Snapshot { position }, OutgoingSnapshot { pieces });
+        two.quorum.send_snapshot(NodeId(1), &Packet::Snapshot { position }, OutgoingSnapshot { chunks });
         two.quorum.flush();
         // Keep sending chunks until progress is reported.
-        let feeding = spawn_local(async move {
-            while feed.send(Ok(Bytes::from_static(&[7; 10]))).await.is_ok() {
+        let producer = spawn_local(async move {
+            while chunk_tx.send(Ok(Bytes::from_static(&[7; 10]))).await.is_ok() {
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
         });
-        assert!(matches!(one.event().await, PeerEvent::SnapshotComes { peer: NodeId(2), .. }));
-        feeding.abort();
+        assert!(matches!(one.event().await, PeerEvent::SnapshotProgress { peer: NodeId(2), .. }));
+        producer.abort();
     });
 }
 
 #[test]
-fn a_snapshot_that_cannot_be_read_ends_the_link() {
-    with_two(|mut one, mut two| async move {
+fn unreadable_snapshot_closes_the_link() {
+    with_two_servers(|mut one, mut two| async move {
         join(&mut one, &mut two).await;
-        let (feed, pieces) = mpsc::channel(1);
-        two.quorum.send_snapshot(NodeId(1), &Packet::Snapshot { position: Position::new(1, 5) }, OutgoingSnapshot { pieces });
+        let (chunk_tx, chunks) = mpsc::channel(1);
+        two.quorum.send_snapshot(NodeId(1), &Packet::Snapshot { position: Position::new(1, 5) }, OutgoingSnapshot { chunks });
         two.quorum.flush();
-        feed.send(Err("corrupt snapshot".to_owned())).await.expect("send error");
+        chunk_tx.send(Err("corrupt snapshot".to_owned())).await.expect("send error");
         assert!(matches!(two.event().await, PeerEvent::SnapshotSent { delivered: false, .. }));
-        assert!(matches!(two.event().await, PeerEvent::Ended { how: LinkLoss::Lost, .. }));
-        assert!(matches!(one.event().await, PeerEvent::Ended { how: LinkLoss::Lost, .. }));
+        assert!(matches!(two.event().await, PeerEvent::Disconnected { loss: LinkLoss::Lost, .. }));
+        assert!(matches!(one.event().await, PeerEvent::Disconnected { loss: LinkLoss::Lost, .. }));
     });
 }
 
 #[test]
-fn a_learner_that_does_not_read_is_given_up() {
-    with_two(|_, mut two| async move {
+fn stalled_learner_is_disconnected() {
+    with_two_servers(|_, mut two| async move {
         let mut stream = TcpStream::connect(("127.0.0.1", two.port)).await.expect("connect");
-        let speaker = SenderInfo { sid: 1, configuration: Bytes::new() };
-        stream.write_all(&speaker.encode(&learner_info())).await.expect("write to socket");
+        let sender_info = SenderInfo { sid: 1, configuration: Bytes::new() };
+        stream.write_all(&sender_info.encode(&learner_info())).await.expect("write to socket");
         two.connected().await;
         two.packets(1).await;
         let proposal = Packet::Proposal { entry: entry(1, 1 << 20) };
         for _ in 0..20 {
-            two.say(1, std::slice::from_ref(&proposal));
+            two.send(1, std::slice::from_ref(&proposal));
         }
         assert!(!two.quorum.is_drained(NodeId(1)));
         for _ in 0..180 {
-            two.say(1, std::slice::from_ref(&proposal));
+            two.send(1, std::slice::from_ref(&proposal));
         }
-        assert!(matches!(two.event().await, PeerEvent::Ended { peer: NodeId(1), .. }));
+        assert!(matches!(two.event().await, PeerEvent::Disconnected { peer: NodeId(1), .. }));
     });
 }
 
 #[test]
-fn a_learner_that_reads_again_is_drained() {
-    with_two(|mut one, mut two| async move {
-        let (_, there) = join(&mut one, &mut two).await;
+fn drained_is_reported_when_learner_resumes_reading() {
+    with_two_servers(|mut one, mut two| async move {
+        let (_, leader_side) = join(&mut one, &mut two).await;
         let packets: Vec<Packet> = (1..=20).map(|index| Packet::Proposal { entry: entry(index, 1 << 20) }).collect();
-        two.say(1, &packets);
+        two.send(1, &packets);
         assert!(!two.quorum.is_drained(NodeId(1)));
         assert_eq!(one.packets(packets.len()).await, packets);
         let PeerEvent::Drained { peer: NodeId(1), connection } = two.event().await else { panic!("not drained") };
-        assert_eq!(connection, there);
+        assert_eq!(connection, leader_side);
         assert!(two.quorum.is_drained(NodeId(1)));
     });
 }
 
 /// A single flush may empty the outbox without the writer task.
 #[test]
-fn a_learner_that_takes_all_at_once_is_drained() {
-    with_two(|mut one, mut two| async move {
+fn drained_is_reported_after_a_single_flush() {
+    with_two_servers(|mut one, mut two| async move {
         join(&mut one, &mut two).await;
         // The first round makes the kernel grow the socket buffers.
         for count in [20, 1, 1, 1] {
@@ -291,14 +291,14 @@ fn a_learner_that_takes_all_at_once_is_drained() {
 }
 
 #[test]
-fn whoever_does_not_begin_as_a_learner_is_let_go() {
-    with_two(|_, mut two| async move {
-        let speaker = SenderInfo { sid: 1, configuration: Bytes::new() };
-        let firsts = [speaker.encode(&Packet::UpToDate), Bytes::from_static(b"GET / HTTP/1.1\r\n\r\n")];
-        for first in firsts {
+fn invalid_first_packet_closes_the_connection() {
+    with_two_servers(|_, mut two| async move {
+        let sender_info = SenderInfo { sid: 1, configuration: Bytes::new() };
+        let first_packets = [sender_info.encode(&Packet::UpToDate), Bytes::from_static(b"GET / HTTP/1.1\r\n\r\n")];
+        for first in first_packets {
             let mut stream = TcpStream::connect(("127.0.0.1", two.port)).await.expect("connect");
             stream.write_all(&first).await.expect("write to socket");
-            let read = timeout(PATIENCE, stream.read(&mut [0; 1])).await.expect("read timed out");
+            let read = timeout(TIMEOUT, stream.read(&mut [0; 1])).await.expect("read timed out");
             assert!(matches!(read, Ok(0) | Err(_)));
         }
         assert!(two.events.try_recv().is_err());
@@ -306,28 +306,28 @@ fn whoever_does_not_begin_as_a_learner_is_let_go() {
 }
 
 #[test]
-fn a_learner_that_is_on_no_list_yet_is_let_in() {
-    with_two(|_, mut two| async move {
-        let newcomer = SenderInfo { sid: 9, configuration: Bytes::new() };
+fn unlisted_learner_is_accepted() {
+    with_two_servers(|_, mut two| async move {
+        let unlisted = SenderInfo { sid: 9, configuration: Bytes::new() };
         let mut stream = TcpStream::connect(("127.0.0.1", two.port)).await.expect("connect");
-        stream.write_all(&newcomer.encode(&learner_info())).await.expect("write to socket");
+        stream.write_all(&unlisted.encode(&learner_info())).await.expect("write to socket");
         assert!(matches!(two.event().await, PeerEvent::Connected { peer: NodeId(9), .. }));
     });
 }
 
 #[test]
-fn a_second_connection_takes_the_place_of_the_first() {
-    with_two(|_, mut two| async move {
-        let speaker = SenderInfo { sid: 1, configuration: Bytes::new() };
+fn second_connection_replaces_the_first() {
+    with_two_servers(|_, mut two| async move {
+        let sender_info = SenderInfo { sid: 1, configuration: Bytes::new() };
         let mut streams = Vec::new();
         for _ in 0..2 {
             let mut stream = TcpStream::connect(("127.0.0.1", two.port)).await.expect("connect");
-            stream.write_all(&speaker.encode(&learner_info())).await.expect("write to socket");
+            stream.write_all(&sender_info.encode(&learner_info())).await.expect("write to socket");
             two.connected().await;
             two.packets(1).await;
             streams.push(stream);
         }
-        two.say(1, &[Packet::LeaderInfo { epoch: 3 }]);
+        two.send(1, &[Packet::LeaderInfo { epoch: 3 }]);
         let mut buffer = BytesMut::new();
         let packet = loop {
             if let Some(received) = decode(&mut buffer, 1 << 20).expect("decode packet") {
@@ -341,15 +341,15 @@ fn a_second_connection_takes_the_place_of_the_first() {
 }
 
 #[test]
-fn of_two_that_take_each_other_for_the_leader_neither_leads() {
-    with_two(|mut one, mut two| async move {
+fn servers_that_follow_each_other_both_disconnect() {
+    with_two_servers(|mut one, mut two| async move {
         one.quorum.connect(NodeId(2));
         two.quorum.connect(NodeId(1));
         one.connected().await;
         two.connected().await;
-        one.say(2, &[learner_info()]);
-        two.say(1, &[learner_info()]);
-        assert!(matches!(one.event().await, PeerEvent::Ended { .. }));
-        assert!(matches!(two.event().await, PeerEvent::Ended { .. }));
+        one.send(2, &[learner_info()]);
+        two.send(1, &[learner_info()]);
+        assert!(matches!(one.event().await, PeerEvent::Disconnected { .. }));
+        assert!(matches!(two.event().await, PeerEvent::Disconnected { .. }));
     });
 }

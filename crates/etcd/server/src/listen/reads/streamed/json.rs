@@ -29,8 +29,8 @@ pub(super) fn lay_out(
     let text = transcode::to_json(kind, &message[PREFIX_BYTES..], JsonForm::Gateway).expect("locally encoded message is valid");
     let mut cursors = std::mem::take(&mut rest.cursors).into_iter().filter(|cursor| !cursor.is_done());
     let mut parts = Vec::new();
-    for between in text.split(MARKER) {
-        parts.push(ResponsePart::Encoded(Bytes::copy_from_slice(between.as_bytes())));
+    for segment in text.split(MARKER) {
+        parts.push(ResponsePart::Encoded(Bytes::copy_from_slice(segment.as_bytes())));
         parts.extend(cursors.next().map(ResponsePart::Keys));
     }
     Ok(StreamedResponse::new(rest, parts, encode_keys, message.len()))
@@ -38,7 +38,7 @@ pub(super) fn lay_out(
 
 /// Encodes keys as a fragment of a JSON array.
 fn encode_keys(kvs: Vec<KeyValue>, cursor: &RangeCursor) -> Bytes {
-    let kind = MethodDescriptor::named("etcdserverpb.KV/Range").expect("method is defined in the .proto files").output;
+    let kind = MethodDescriptor::by_path("etcdserverpb.KV/Range").expect("method is defined in the .proto files").output;
     let range = RangeResponse { kvs: kvs.into_iter().map(Into::into).collect(), ..Default::default() };
     let text = transcode::to_json(kind, &range.encode_to_vec(), JsonForm::Gateway).expect("locally encoded message is valid");
     let list = text.strip_prefix(r#"{"kvs":["#).and_then(|list| list.strip_suffix("]}")).expect("chunk is not empty");

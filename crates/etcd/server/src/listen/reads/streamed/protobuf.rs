@@ -11,8 +11,8 @@
 
 use super::{PartialResponse, ResponsePart, StreamedResponse};
 use crate::listen::context::ClientServiceContext;
-use crate::listen::limits::too_long;
-use crate::listen::reads::checked;
+use crate::listen::limits::response_too_large;
+use crate::listen::reads::check_read;
 use crate::listen::reads::encoding::{
     DELETION, KvResponse, RANGE, RESPONSES, TXN, encode_deletion, encode_range, encoded_kv_bytes,
 };
@@ -42,15 +42,15 @@ struct GappedMessageWriter {
 
 /// Measures the unread keys to learn the message's length, and encodes everything around them.
 pub(super) async fn lay_out(
-    port: &ClientServiceContext,
+    ctx: &ClientServiceContext,
     PartialResponse { first, rest }: PartialResponse,
 ) -> Result<StreamedResponse, Status> {
     let mut measured = Vec::new();
     for cursor in &rest.cursors {
-        measured.push((encoded_bytes(port, &rest.view, cursor.clone()).await?, cursor.clone()));
+        measured.push((encoded_bytes(ctx, &rest.view, cursor.clone()).await?, cursor.clone()));
     }
-    let header = port.header();
-    let encoded = port.workers.background.run(move || {
+    let header = ctx.header();
+    let encoded = ctx.workers.background.run(move || {
         let mut writer = GappedMessageWriter { tail: vec![0; PREFIX_BYTES], ..Default::default() };
         let measured = &mut measured.into_iter();
         match KvResponse::new(header, first)? {
@@ -65,13 +65,13 @@ pub(super) async fn lay_out(
 }
 
 /// The encoded size of a cursor's remaining keys.
-async fn encoded_bytes(port: &ClientServiceContext, view: &Arc<ReadView>, mut cursor: RangeCursor) -> Result<usize, Status> {
+async fn encoded_bytes(ctx: &ClientServiceContext, view: &Arc<ReadView>, mut cursor: RangeCursor) -> Result<usize, Status> {
     let mut bytes = 0;
     while !cursor.is_done() {
         let view = view.clone();
-        let measured = port.workers.background.run(move || {
+        let measured = ctx.workers.background.run(move || {
             let read = view.measure(&mut cursor, &mut |kv, value_bytes| bytes += encoded_kv_bytes(kv, value_bytes));
-            checked(&view, read).map(|()| (cursor, bytes))
+            check_read(&view, read).map(|()| (cursor, bytes))
         });
         (cursor, bytes) = measured.await?;
     }
@@ -81,7 +81,7 @@ async fn encoded_bytes(port: &ClientServiceContext, view: &Arc<ReadView>, mut cu
 /// Encodes keys as a fragment of a `RangeResponse` or `DeleteRangeResponse`. The size is the same for both.
 fn encode_keys(kvs: Vec<KeyValue>, cursor: &RangeCursor) -> Bytes {
     let (kvs, mut out) = (kvs.into_iter().map(Into::into).collect(), Vec::new());
-    if cursor.is_of_deletion() {
+    if cursor.is_prev_kvs() {
         encode_deletion(pb::DeleteRangeResponse { prev_kvs: kvs, ..Default::default() }, &mut out);
     } else {
         encode_range(pb::RangeResponse { kvs, ..Default::default() }, &mut out);
@@ -148,7 +148,7 @@ impl GappedMessageWriter {
     /// Returns the parts and their total length.
     fn finish(mut self) -> Result<(Vec<ResponsePart>, usize), Status> {
         let bytes = self.bytes();
-        let length = u32::try_from(bytes - PREFIX_BYTES).map_err(|_| too_long())?;
+        let length = u32::try_from(bytes - PREFIX_BYTES).map_err(|_| response_too_large())?;
         let first = self.gaps.first_mut().map_or(&mut self.tail, |(before, _)| before);
         first[1..PREFIX_BYTES].copy_from_slice(&length.to_be_bytes());
         let gaps =

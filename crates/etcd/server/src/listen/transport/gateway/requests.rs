@@ -1,9 +1,9 @@
 //! Reads a sequence of JSON values from a request body and converts each to a protobuf message.
 
-use super::MUCH_BYTES;
-use crate::budget::BudgetShare;
+use super::OFFLOAD_BYTES;
+use crate::budget::BudgetReservation;
 use crate::listen::limits::requests::{RequestBudget, RequestBuffer};
-use crate::shared::workers::make;
+use crate::shared::workers::offload_if;
 use bytes::Bytes;
 use etcd_wire::transcode::{MessageType, from_json};
 use futures_util::stream;
@@ -12,9 +12,9 @@ use tonic::codegen::BoxStream;
 use tonic::{Code, Status};
 
 /// A message, and its reservation if it needs one.
-type CountedMessage = (Bytes, Option<BudgetShare>);
+type CountedMessage = (Bytes, Option<BudgetReservation>);
 /// A call's first message, if any, and the reservation to hold until the call is dispatched.
-type FirstMessage = (Option<Bytes>, Option<BudgetShare>);
+type FirstMessage = (Option<Bytes>, Option<BudgetReservation>);
 
 /// Reads JSON values from the body of a request.
 pub(super) struct JsonRequestReader {
@@ -31,13 +31,13 @@ impl JsonRequestReader {
     }
 
     /// Reads the body as a single message. An empty body is an empty message.
-    pub(super) async fn only(mut self) -> Result<FirstMessage, Status> {
+    pub(super) async fn single(mut self) -> Result<FirstMessage, Status> {
         while self.buffer.fill().await? {
             self.check_size(self.buffer.unread().len())?;
         }
         let length = self.buffer.unread().trim_ascii_end().len();
-        let (message, share) = if length == 0 { (Bytes::new(), None) } else { self.convert(length).await?.0 };
-        Ok((Some(message), share))
+        let (message, reservation) = if length == 0 { (Bytes::new(), None) } else { self.convert(length).await?.0 };
+        Ok((Some(message), reservation))
     }
 
     /// Returns the first message and a stream of the rest. With `stays_open`, the stream stays pending after the last message.
@@ -57,8 +57,8 @@ impl JsonRequestReader {
                 Ok(None) | Err(_) => Ok(None),
             }
         });
-        let (first, share) = first.unzip();
-        Ok(((first, share.flatten()), Box::pin(rest)))
+        let (first, reservation) = first.unzip();
+        Ok(((first, reservation.flatten()), Box::pin(rest)))
     }
 
     /// Reads the next message. Returns `None` at the end of the body.
@@ -79,12 +79,12 @@ impl JsonRequestReader {
 
     /// Consumes `length` bytes, and converts the first value in them.
     async fn convert(mut self, length: usize) -> Result<(CountedMessage, JsonRequestReader), Status> {
-        make(length > MUCH_BYTES, move || {
+        offload_if(length > OFFLOAD_BYTES, move || {
             let message = from_json(self.kind, &self.buffer.unread()[..length]).map_err(Status::invalid_argument)?;
             self.buffer.consume(length);
-            let share = self.budget.message(message.len(), false)?;
+            let reservation = self.budget.message(message.len(), false)?;
             // Stored values are slices of the message, so it must have no spare capacity.
-            Ok(((Bytes::copy_from_slice(&message), share), self))
+            Ok(((Bytes::copy_from_slice(&message), reservation), self))
         })
         .await
     }
@@ -134,7 +134,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_end_of_a_value_is_found_byte_by_byte() {
+    fn finds_end_of_value_incrementally() {
         for value in ["{}", "null", r#"{"a":[{"b":"}\"}\\"}]}"#] {
             let (text, mut scanner) = (format!("{value}{{}}"), ValueScanner::default());
             assert_eq!((0..text.len()).find(|&end| scanner.scan(&text.as_bytes()[..end])), Some(value.len()));

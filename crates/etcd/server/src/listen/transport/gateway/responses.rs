@@ -28,7 +28,7 @@ struct BodySink<'a> {
 
 impl ChunkSink for BodySink<'_> {
     async fn send_chunk(&mut self, chunk: Bytes) -> bool {
-        let _ = self.frames.send(Ok(Frame::data(self.ctx.meter.text(chunk)))).await;
+        let _ = self.frames.send(Ok(Frame::data(self.ctx.budgets.text(chunk)))).await;
         // Let other clients' sockets be polled, and read no further until the body has taken this chunk.
         tokio::task::yield_now().await;
         self.frames.reserve().await.is_ok()
@@ -51,31 +51,31 @@ pub(super) fn streamed_body(response: StreamedResponse, ctx: Arc<ClientServiceCo
 /// One line per response message. The call ends when the client drops the response.
 pub(super) fn lines(
     first: Option<Bytes>,
-    answers: ResponseStream,
+    responses: ResponseStream,
     slot: OwnedSemaphorePermit,
     kind: &'static MessageType,
     deadline: Deadline,
-    port: Arc<ClientServiceContext>,
+    ctx: Arc<ClientServiceContext>,
 ) -> StreamBody<impl Stream<Item = Result<Frame<Bytes>, Infallible>>> {
-    StreamBody::new(stream::unfold(Some((first, answers, slot)), move |state| {
-        let port = port.clone();
+    StreamBody::new(stream::unfold(Some((first, responses, slot)), move |state| {
+        let ctx = ctx.clone();
         async move {
-            let (first, mut answers, slot) = state?;
+            let (first, mut responses, slot) = state?;
             let next = match first {
                 Some(first) => Ok(Some(first)),
-                None => deadline.limit(answers.next()).await,
+                None => deadline.limit(responses.next()).await,
             };
-            let told = match next {
+            let text = match next {
                 Ok(Some(message)) => to_json(kind, message).await.map(Some),
                 Ok(None) => Ok(None),
                 Err(status) => Err(status),
             };
-            let (line, rest) = match told {
-                Ok(Some(told)) => (format!("{{\"result\":{told}}}\n"), Some((None, answers, slot))),
+            let (line, rest) = match text {
+                Ok(Some(text)) => (format!("{{\"result\":{text}}}\n"), Some((None, responses, slot))),
                 Ok(None) => return None,
-                Err(status) => (format!("{}\n", in_stream(&status)), None),
+                Err(status) => (format!("{}\n", stream_error_line(&status)), None),
             };
-            Some((Ok(Frame::data(port.meter.text(line))), rest))
+            Some((Ok(Frame::data(ctx.budgets.text(line))), rest))
         }
     }))
 }
@@ -98,15 +98,15 @@ struct StreamErrorJson<'a> {
 
 /// Builds the HTTP response for a failed call.
 pub(super) fn failure(status: &Status) -> Response<Body> {
-    let told = json::to_string(&ErrorJson { error: status.message(), code: status.code().into(), message: status.message() });
-    let mut answer = Response::new(Body::new(Full::new(Bytes::from(told)).map_err(|never: Infallible| match never {})));
-    *answer.status_mut() = http_status(status.code());
-    answer.headers_mut().insert(CONTENT_TYPE, JSON);
-    answer
+    let text = json::to_string(&ErrorJson { error: status.message(), code: status.code().into(), message: status.message() });
+    let mut response = Response::new(Body::new(Full::new(Bytes::from(text)).map_err(|never: Infallible| match never {})));
+    *response.status_mut() = http_status(status.code());
+    response.headers_mut().insert(CONTENT_TYPE, JSON);
+    response
 }
 
 /// Formats the final line of a failed stream.
-fn in_stream(status: &Status) -> String {
+fn stream_error_line(status: &Status) -> String {
     let http = http_status(status.code());
     let error = StreamErrorJson {
         grpc_code: status.code().into(),

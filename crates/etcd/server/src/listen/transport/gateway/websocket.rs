@@ -3,7 +3,7 @@
 //!
 //! The call is proxied to the regular gateway over an in-process HTTP connection.
 
-use super::{JSON, answer, words};
+use super::{JSON, plain_text, response};
 use crate::listen::limits::streams::StreamBudget;
 use crate::listen::services::Services;
 use crate::listen::services::methods::message_bytes_max;
@@ -60,82 +60,82 @@ pub(crate) struct WebSocketCall {
 }
 
 /// Whether the request asks for a WebSocket upgrade.
-pub(crate) fn is_wanted<B>(request: &Request<B>) -> bool {
-    names(request.headers(), &CONNECTION, "upgrade") && names(request.headers(), &UPGRADE, "websocket")
+pub(crate) fn is_upgrade_request<B>(request: &Request<B>) -> bool {
+    has_token(request.headers(), &CONNECTION, "upgrade") && has_token(request.headers(), &UPGRADE, "websocket")
 }
 
 /// The response to an upgrade request from a disallowed origin.
-pub(crate) fn foreign_page() -> Response<Body> {
-    let why = "quorate: origin not allowed; to allow it, start this member with --cors=<origin>\n";
-    words(StatusCode::FORBIDDEN, why.into())
+pub(crate) fn forbidden_origin() -> Response<Body> {
+    let message = "quorate: origin not allowed; to allow it, start this member with --cors=<origin>\n";
+    plain_text(StatusCode::FORBIDDEN, message.into())
 }
 
 /// Validates the handshake. Returns the response, and the call if the upgrade is accepted.
 pub(crate) fn accept(mut request: Request<()>, streams: StreamBudget) -> (Response<Body>, Option<WebSocketCall>) {
     let headers = request.headers();
-    if !names(headers, &SEC_WEBSOCKET_VERSION, VERSION) {
-        let mut refusal =
-            words(StatusCode::UPGRADE_REQUIRED, "quorate: unsupported WebSocket version: expected 13\n".into());
-        refusal.headers_mut().insert(SEC_WEBSOCKET_VERSION, HeaderValue::from_static(VERSION));
-        return (refusal, None);
+    if !has_token(headers, &SEC_WEBSOCKET_VERSION, VERSION) {
+        let mut rejection =
+            plain_text(StatusCode::UPGRADE_REQUIRED, "quorate: unsupported WebSocket version: expected 13\n".into());
+        rejection.headers_mut().insert(SEC_WEBSOCKET_VERSION, HeaderValue::from_static(VERSION));
+        return (rejection, None);
     }
     let Some(key) = headers.get(SEC_WEBSOCKET_KEY) else {
-        return (words(StatusCode::BAD_REQUEST, "quorate: missing Sec-WebSocket-Key header\n".into()), None);
+        return (plain_text(StatusCode::BAD_REQUEST, "quorate: missing Sec-WebSocket-Key header\n".into()), None);
     };
-    let told = derive_accept_key(key.as_bytes());
+    let accept_key = derive_accept_key(key.as_bytes());
     let protocol = headers.get(SEC_WEBSOCKET_PROTOCOL).and_then(|protocol| protocol.to_str().ok()?.trim().strip_prefix(BEARER));
     let token =
         protocol.and_then(|rest| HeaderValue::try_from(format!("{BEARER} {}", rest.trim_start().strip_prefix(',')?.trim())).ok());
 
-    let mut agreed = Response::new(Body::empty());
-    *agreed.status_mut() = StatusCode::SWITCHING_PROTOCOLS;
-    let answers = agreed.headers_mut();
-    answers.insert(CONNECTION, HeaderValue::from_static("Upgrade"));
-    answers.insert(UPGRADE, HeaderValue::from_static("websocket"));
-    answers.insert(SEC_WEBSOCKET_ACCEPT, HeaderValue::try_from(told).expect("base64 is a valid header value"));
+    let mut response = Response::new(Body::empty());
+    *response.status_mut() = StatusCode::SWITCHING_PROTOCOLS;
+    let response_headers = response.headers_mut();
+    response_headers.insert(CONNECTION, HeaderValue::from_static("Upgrade"));
+    response_headers.insert(UPGRADE, HeaderValue::from_static("websocket"));
+    response_headers.insert(SEC_WEBSOCKET_ACCEPT, HeaderValue::try_from(accept_key).expect("base64 is a valid header value"));
     if protocol.is_some() {
-        answers.insert(SEC_WEBSOCKET_PROTOCOL, HeaderValue::from_static(BEARER));
+        response_headers.insert(SEC_WEBSOCKET_PROTOCOL, HeaderValue::from_static(BEARER));
     }
     let authorization = token.or_else(|| headers.get(AUTHORIZATION).cloned());
     let path = request.uri().path_and_query().cloned().unwrap_or(PathAndQuery::from_static("/"));
-    (agreed, Some(WebSocketCall { upgrade: on(&mut request), path, streams, authorization }))
+    (response, Some(WebSocketCall { upgrade: on(&mut request), path, streams, authorization }))
 }
 
 impl WebSocketCall {
     /// Whether the call ends after a single response.
-    pub(crate) fn answers_once(&self, services: &Services) -> bool {
-        services.methods.by_gateway_path(self.path.path()).is_none_or(|(_, types)| !types.answers_many)
+    pub(crate) fn is_unary(&self, services: &Services) -> bool {
+        services.methods.by_gateway_path(self.path.path()).is_none_or(|(_, types)| !types.is_server_streaming)
     }
 
     /// Runs the call until either side ends it.
     pub(crate) async fn run(self, services: &Services, buffered: &BufferedBytes) {
         let Ok(upgraded) = self.upgrade.await else { return };
         // Allow for base64's one-third overhead.
-        let limit = message_bytes_max(services.port.config.max_request_bytes).saturating_mul(3) / 2;
+        let limit = message_bytes_max(services.ctx.config.max_request_bytes).saturating_mul(3) / 2;
         let limits =
             WebSocketConfig::default().read_buffer_size(READ_BYTES).max_message_size(Some(limit)).max_frame_size(Some(limit));
         let limits = limits.write_buffer_size(0).max_write_buffer_size(UNWRITTEN_BYTES_MAX);
         let socket = WebSocketStream::from_raw_socket(TokioIo::new(upgraded), Role::Server, Some(limits)).await;
-        let (mut told, mut heard) = socket.split();
+        let (mut outgoing, mut incoming) = socket.split();
 
-        let (near, far) = duplex(PIPE_BYTES);
+        let (client_io, server_io) = duplex(PIPE_BYTES);
         let service = service_fn(|request| async {
-            Ok::<_, Infallible>(answer(boxed(request), services, &self.streams, Deadline::NONE).await)
+            Ok::<_, Infallible>(response(boxed(request), services, &self.streams, Deadline::NONE).await)
         });
-        let server = server::Builder::new().serve_connection(TokioIo::new(far), service);
-        let Ok((mut sender, connection)) = client::handshake(TokioIo::new(near)).await else { return };
+        let server = server::Builder::new().serve_connection(TokioIo::new(server_io), service);
+        let Ok((mut sender, connection)) = client::handshake(TokioIo::new(client_io)).await else { return };
         let (requests, body) = mpsc::channel::<Bytes>(1);
         let body = unfold(body, |mut body| async { Some((Ok::<_, Infallible>(BodyFrame::data(body.recv().await?)), body)) });
-        let takes_many = services.methods.by_gateway_path(self.path.path()).is_some_and(|(_, types)| types.takes_many);
+        let takes_many = services.methods.by_gateway_path(self.path.path()).is_some_and(|(_, types)| types.is_client_streaming);
         let mut request = Request::post(self.path.as_str()).header(HOST, "localhost").header(CONTENT_TYPE, JSON);
         if let Some(authorization) = self.authorization {
             request = request.header(AUTHORIZATION, authorization);
         }
         let Ok(request) = request.body(StreamBody::new(Box::pin(body))) else { return };
 
-        let asking = async {
+        let forward_requests = async {
             let mut requests = Some(requests);
-            while let Some(Ok(message)) = heard.next().await {
+            while let Some(Ok(message)) = incoming.next().await {
                 if !message.is_text() && !message.is_binary() {
                     buffered.subtract(CONTROL_HEADER_BYTES + message.len());
                     continue;
@@ -152,13 +152,13 @@ impl WebSocketCall {
                 requests = requests.filter(|_| takes_many);
             }
         };
-        let telling = async {
-            let Ok(answer) = sender.send_request(request).await else { return };
-            let mut answer = answer.into_body();
+        let forward_responses = async {
+            let Ok(response) = sender.send_request(request).await else { return };
+            let mut response = response.into_body();
             // Forward fragments as they arrive, so that unread data stays in the gateway, where it is charged to the response
             // budget.
-            let mut begun = false;
-            while let Some(frame) = answer.frame().await {
+            let mut in_message = false;
+            while let Some(frame) = response.frame().await {
                 // Close without a final fragment, so that a truncated response does not look complete.
                 let Ok(frame) = frame else { return };
                 let Ok(mut data) = frame.into_data() else { continue };
@@ -166,37 +166,37 @@ impl WebSocketCall {
                     let end = data.iter().position(|&byte| byte == b'\n');
                     let line = data.split_to(end.unwrap_or(data.len()));
                     data.advance(usize::from(end.is_some()));
-                    if told.send(piece(&mut begun, line, end.is_some())).await.is_err() {
+                    if outgoing.send(fragment(&mut in_message, line, end.is_some())).await.is_err() {
                         return;
                     }
                 }
             }
             // A unary response or an error has no trailing newline.
-            if begun {
-                let _ = told.send(piece(&mut begun, Bytes::new(), true)).await;
+            if in_message {
+                let _ = outgoing.send(fragment(&mut in_message, Bytes::new(), true)).await;
             }
-            let _ = told.close().await;
+            let _ = outgoing.close().await;
         };
-        let carrying = async {
+        let drive_pipe = async {
             let _ = join(server, connection).await;
             pending::<()>().await;
         };
         tokio::select! {
-            () = asking => {}
-            () = telling => {}
-            () = carrying => {}
+            () = forward_requests => {}
+            () = forward_responses => {}
+            () = drive_pipe => {}
         }
     }
 }
 
 /// Builds a message fragment. `in_message` tracks whether it continues an earlier one.
-fn piece(begun: &mut bool, data: Bytes, is_last: bool) -> Message {
-    let kind = if std::mem::replace(begun, !is_last) { Data::Continue } else { Data::Text };
+fn fragment(in_message: &mut bool, data: Bytes, is_last: bool) -> Message {
+    let kind = if std::mem::replace(in_message, !is_last) { Data::Continue } else { Data::Text };
     Message::Frame(Frame::message(data, OpCode::Data(kind), is_last))
 }
 
 /// Whether a comma-separated header contains `token`, ignoring case.
-fn names(headers: &HeaderMap, header: &HeaderName, word: &str) -> bool {
+fn has_token(headers: &HeaderMap, header: &HeaderName, token: &str) -> bool {
     let values = headers.get_all(header).iter().filter_map(|value| value.to_str().ok());
-    values.flat_map(|value| value.split(',')).any(|value| value.trim().eq_ignore_ascii_case(word))
+    values.flat_map(|value| value.split(',')).any(|value| value.trim().eq_ignore_ascii_case(token))
 }

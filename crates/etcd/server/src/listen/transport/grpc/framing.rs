@@ -104,7 +104,7 @@ mod tests {
     use tonic::body::Body;
 
     #[tokio::test]
-    async fn messages_are_read_and_counted_however_they_are_split() {
+    async fn reads_messages_across_chunk_boundaries() {
         let bytes = [0, 9, 1, 0].map(|length: u8| [&[0, 0, 0, 0, length][..], &vec![7; usize::from(length)]].concat()).concat();
         for size in 1..=bytes.len() {
             let frames =
