@@ -30,7 +30,7 @@ async function openAlone(page, download) {
 check("the first story ends with a leader in both languages, and as a file without a network", async (page, address) => {
   await page.goto(address);
   await page.click("#groups a");
-  await says(page, "#who", /Nobody leads/);
+  await says(page, "#who", /No leader/);
   const steps = await page.locator("#line li").count();
   for (let step = 1; step < steps; step += 1) await page.click("#next");
   await says(page, "#who", /^1 leads term 1\.$/);
@@ -70,7 +70,7 @@ check("a file opens where a rule was broken, and names it", async (page, address
   })]);
   const alone = await openAlone(page, download);
   await says(alone, "#count", /4 of 4$/);
-  await says(alone, "#fault", /promise of the protocol was broken: two leaders$/);
+  await says(alone, "#fault", /Protocol invariant violated: two leaders$/);
 });
 
 check("a story goes on without its mechanism and with it", async (page, address) => {
@@ -88,24 +88,24 @@ check("a story goes on without its mechanism and with it", async (page, address)
 check("who leads, and why, is right for those who cannot win and for those who have lost", async (page, address) => {
   for (const [place, who, why] of [
     // Two of four are left, and nobody has replaced the leader.
-    ["R4/9", /^1 leads term 2/, /too few: 2 of 4 voters/],
+    ["R4/9", /^1 leads term 2/, /reaches only 2 of 4 voters/],
     // The last who asked does not ask any more, but another one does.
-    ["E7/4", /^Nobody/, /^Member 2 asks for support/],
+    ["E7/4", /^No leader/, /^Member 2 requests pre-votes/],
     // Logs of earlier terms had leaders.
-    ["R9/1", /^Nobody/, /led before/],
+    ["R9/1", /^No leader/, /previous leader/],
     // All have voted, and no answer has arrived.
     ["R1/5", /^1 leads term 1/, /It won with the first 2 of 3 votes/],
     // A request for votes ended a leadership.
-    ["E5/6", /^Nobody/, /^Member 1 stepped down in term 1: member 3 is already in term 4\. Member 3 asks/],
-    ["R1/3", /^Nobody/, /3 of 3 have voted for it, but too few answers have arrived/],
-    ["R4/3", /^Nobody/, /Members 1 and 2 ask for votes at the same time.*member 1: 2 of 4.*member 2: 2 of 4/],
-    ["R4/5", /^Nobody/, /Members 1 and 2 asked for votes in term 1, and nobody got more than half/],
-    ["Z5/5", /^Nobody/, /Member 3, the leader of epoch 1, is down\. Member 1 votes for member 1/],
+    ["E5/6", /^No leader/, /^Member 1 stepped down in term 1: member 3 is already in term 4\. Member 3 requests/],
+    ["R1/3", /^No leader/, /3 of 3 have voted for it, but too few responses have arrived/],
+    ["R4/3", /^No leader/, /Members 1 and 2 are competing candidates.*member 1: 2 of 4.*member 2: 2 of 4/],
+    ["R4/5", /^No leader/, /members 1 and 2 campaigned in term 1, and none won a majority/],
+    ["Z5/5", /^No leader/, /Member 3, the leader of epoch 1, is down\. Member 1 votes for member 1/],
     // Two of three groups decide, one does not.
     ["Z7/4", /^6 leads epoch 1/, /majority in groups 1 and 2: 2 of 3 groups/],
     ["Z7/5", /^6 leads epoch 1/, /majority in only 1 of 3 groups/],
-    ["Z7/6", /^Nobody/, /only 1 of 3 groups/],
-    ["Z7/3/2", /^2 leads epoch 1/, /^Those who are with it have weight 2 of 2/],
+    ["Z7/6", /^No leader/, /only 1 of 3 groups/],
+    ["Z7/3/2", /^2 leads epoch 1/, /^Its quorum has weight 2 of 2/],
   ]) {
     await page.goto(`${address}#${place}`);
     await says(page, "#who", who);
@@ -120,19 +120,19 @@ check("who leads, and why, is right for those who cannot win and for those who h
 check("a still picture shows what was lost, whom a pair can still reach, and which groups decide", async (page, address) => {
   for (const [place, selector, wanted] of [
     ["R3/2", "#ring .loss", /^1 ✗ 2$/],
-    ["R3/2", "#key", /message that was lost/],
+    ["R3/2", "#key", /lost message/],
     // A command in parentheses tells only what it led to.
     ["R9/2", "#ring .loss", /^1 ✗ 4$/],
     ["E6/2", "#members", /follows 5 in term 1 reaches only 5.*leads term 1 reaches only 4/],
     ["E2/3/2", "#members", /still follows 5 in term 1/],
     ["Z7/4", "#ring .decides", /^Group 12 of 3 ✓$/],
     ["Z7/4", "#ring .band:not(.decides)", /^Group 30 of 3 ✗$/],
-    ["Z7/1/2", "#members", /has no vote weight 0/],
+    ["Z7/1/2", "#members", /non-voting weight 0/],
     // A story shows the leader's table where it speaks of it.
     ["R7/3", "#members", /nextIndex 7, matchIndex 0/],
     ["R6/3", "#members", /^((?!nextIndex).)*$/],
     // Who leads but has no majority is no good ending.
-    ["E4/1", "#takes", /Only the lease.*1 leads term 1, but can commit nothing/],
+    ["E4/1", "#takes", /Lease only.*1 leads term 1, but cannot commit/],
   ]) {
     await page.goto(`${address}#${place}`);
     await says(page, selector, wanted);
@@ -150,7 +150,7 @@ check("a still picture shows what was lost, whom a pair can still reach, and whi
   expect("the number of followers", await page.locator("#ring .follows").count(), 2);
   // A link that is cut has a bar, and needs no cross for each message.
   await page.goto(`${address}#R2/4`);
-  await says(page, "#who", /Nobody/);
+  await says(page, "#who", /No leader/);
   expect("the number of crosses", await page.locator("#ring .loss").count(), 0);
 });
 
@@ -195,9 +195,9 @@ check("a leader that is cut off is replaced, and follows once its links heal", a
   await press("Undo");
   await says(page, "#count", /of 8$/);
   // What cannot be is said, and everything before it stays.
-  await page.getByLabel("Any command of a script").fill("crash 8");
-  await press("Do it");
-  await says(page, ".refusal", /no member 8/);
+  await page.getByLabel("Script command").fill("crash 8");
+  await press("Run");
+  await says(page, ".refusal", /unknown member 8/);
   await says(page, "#count", /of 8$/);
   // The address holds all of it.
   await page.reload();
@@ -205,10 +205,10 @@ check("a leader that is cut off is replaced, and follows once its links heal", a
   await says(page, "#who", /^[23] leads term 2\.$/);
   // Of a link to a script that cannot be played, everything before the fault is shown.
   await page.goto(`${address}#raft&cluster+3&run+2s&crash+7&run+1s`);
-  await says(page, "#fault", /no member 7/);
+  await says(page, "#fault", /unknown member 7/);
   await says(page, "#who", /^1 leads term 1\.$/);
   await page.goto(`${address}#raft&dance`);
-  await says(page, "#trouble", /no command "dance"/);
+  await says(page, "#trouble", /unknown command "dance"/);
   expect("what else is shown", await page.locator("#groups a").count(), 28);
 });
 

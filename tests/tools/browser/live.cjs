@@ -21,14 +21,14 @@ async function leader(page) {
 const isReplaced = (page, name) => says(page, "#state", new RegExp(`^(?!${name})m\\d leads`));
 
 async function killTheLeader(page) {
-  await page.getByLabel("Write all the time").check();
+  await page.getByLabel("Write continuously").check();
   const first = await leader(page);
   await shows(page, /^(?!.*(down|silent|starting|looking))/);
   await press(page, `Kill ${first}`);
   await shows(page, new RegExp(`${first} down`));
   await isReplaced(page, first);
   await says(page, "#story", new RegExp(`${first} is down: killed by signal 9`));
-  await says(page, "#longest", /The longest wait: \d/);
+  await says(page, "#longest", /Maximum latency: \d/);
   await press(page, `Start ${first}`);
   await shows(page, new RegExp(`${first} follower`));
 }
@@ -39,12 +39,12 @@ check("raft", async (page, address) => {
   await press(page, "Add a member");
   await shows(page, /m4 follower/);
   expect("the number of cards", await page.locator("#members li").count(), 4);
-  await press(page, "Remove the last one");
+  await press(page, "Remove the last member");
   await shows(page, /^(?!.*m4)/);
   expect("the number of cards after that", await page.locator("#members li").count(), 3);
   await killTheLeader(page);
   const second = await leader(page);
-  await press(page, `Cut off ${second}`);
+  await press(page, `Isolate ${second}`);
   await isReplaced(page, second);
   await shows(page, new RegExp(`${second} (?!down|silent).*Links: .* cut, .* cut\\.$`));
   const cut = page.getByRole("button", { name: /^Heal the link between/ });
@@ -52,7 +52,7 @@ check("raft", async (page, address) => {
   // Another click before the page shows the first one's effect would be for the same link.
   await cut.nth(1).waitFor({ state: "detached" });
   await cut.first().click();
-  await shows(page, new RegExp(`${second} follower.*Links: none is cut or lost\\.$`));
+  await shows(page, new RegExp(`${second} follower.*Links: none cut or lost\\.$`));
 });
 
 check("ensemble", async (page, address) => {
@@ -61,10 +61,10 @@ check("ensemble", async (page, address) => {
   const link = page.getByRole("button", { name: "Cut the link between m1 and m2" });
   await link.click();
   await shows(page, /Links: m1 – m2 cut\.$/);
-  await says(page, "#story", /the link between m1 and m2 is cut/);
+  await says(page, "#story", /link between m1 and m2 cut/);
   await page.keyboard.press("Enter");
-  await shows(page, /Links: none is cut or lost\.$/);
-  await says(page, "#story", /the link between m1 and m2 is healed/);
+  await shows(page, /Links: none cut or lost\.$/);
+  await says(page, "#story", /link between m1 and m2 healed/);
 });
 
 check("text", async (page, address) => {

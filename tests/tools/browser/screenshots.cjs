@@ -24,7 +24,7 @@ const press = (page, name) => page.getByRole("button", { name }).first().click()
 async function tellAStory(page, address) {
   await page.goto(address);
   await says(page, "#state", /^m\d leads/);
-  await page.getByLabel("Write all the time").check();
+  await page.getByLabel("Write continuously").check();
   await page.waitForTimeout(12_000);
   const first = (await page.textContent("#state")).slice(0, 2);
   await press(page, `Kill ${first}`);

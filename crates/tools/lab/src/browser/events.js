@@ -15,7 +15,7 @@ export function describeEvent({ event, text }, era) {
     case "leading":
       if (era === "epoch") {
         return localized(
-          `it began to lead when ${votes} of ${voters} voters had its data`,
+          `it became leader once ${votes} of ${voters} voters had synced`,
           `${voters} 个有投票权的成员中有 ${votes} 个数据与它一致时，它开始领导`,
         );
       }
@@ -28,28 +28,28 @@ export function describeEvent({ event, text }, era) {
     case "campaigned":
       if (event.pre_vote) {
         return localized(
-          `asks for support for term ${term}: ${reason}`,
+          `requests pre-votes for term ${term}: ${reason}`,
           `为任期 ${term} 征求支持：${reason}`,
         );
       }
-      return localized(`asks for votes in term ${term}: ${reason}`, `在任期 ${term} 请求投票：${reason}`);
+      return localized(`requests votes in term ${term}: ${reason}`, `在任期 ${term} 请求投票：${reason}`);
     case "campaign_withdrawn":
-      return localized(`lets member ${candidate} go first, which ${reason}`, `让${reason}的成员 ${candidate} 参选`);
+      return localized(`yields to member ${candidate}, which ${reason}`, `让${reason}的成员 ${candidate} 参选`);
     case "campaign_lost":
       if (event.pre_vote) {
         return localized(
-          `got no support for term ${term}: ${rejections} of ${voters} members said no`,
+          `lost the pre-vote for term ${term}: ${rejections} of ${voters} members rejected it`,
           `在任期 ${term} 得不到支持：${voters} 个成员中有 ${rejections} 个拒绝`,
         );
       }
       return localized(
-        `was not elected in term ${term}: ${rejections} of ${voters} members said no`,
+        `lost the election in term ${term}: ${rejections} of ${voters} members rejected it`,
         `在任期 ${term} 落选：${voters} 个成员中有 ${rejections} 个拒绝`,
       );
     case "stepped_down":
       if (era === "epoch") {
         return localized(
-          `stopped leading epoch ${term}: ${reason}`,
+          `stepped down in epoch ${term}: ${reason}`,
           `在纪元 ${term} 退位：${reason}`,
         );
       }
@@ -57,7 +57,7 @@ export function describeEvent({ event, text }, era) {
     case "transfer_needed":
       return localized(`transfers leadership: ${reason}`, `移交领导权：${reason}`);
     case "leader_left":
-      return localized(`left member ${leader}: ${reason}`, `不再跟随成员 ${leader}：${reason}`);
+      return localized(`stopped following member ${leader}: ${reason}`, `不再跟随成员 ${leader}：${reason}`);
     default:
       return text;
   }
@@ -75,33 +75,33 @@ function describeReason({ code, leader, peer, term, votes, reachable, voters, el
     case "leader_silent":
       return localized(`no heartbeat from member ${leader} for ${elapsed}`, `${elapsed} 没有收到成员 ${leader} 的心跳`);
     case "leader_down":
-      return localized(`member ${leader} accepts no connections`, `成员 ${leader} 不接受连接`);
+      return localized(`member ${leader} refuses connections`, `成员 ${leader} 不接受连接`);
     case "transfer_received":
-      return localized(`member ${leader} hands over to it`, `成员 ${leader} 把领导权交给它`);
+      return localized(`member ${leader} is transferring leadership to it`, `成员 ${leader} 把领导权交给它`);
     case "only_voter":
       return localized("it is the only voter", "只有它有投票权");
     case "not_voter":
-      return localized("it is no voter any more", "它不再有投票权");
+      return localized("it is no longer a voter", "它不再有投票权");
     case "disk_stalled":
-      return localized(`its disk has been busy for ${elapsed}`, `它的磁盘 ${elapsed} 没有写完`);
+      return localized(`its disk has been stalled for ${elapsed}`, `它的磁盘 ${elapsed} 没有写完`);
     case "quorum_lost":
       return localized(
-        `for ${elapsed} it was in contact with too few, ${reachable} of ${voters} members, itself included`,
+        `for ${elapsed} it reached only ${reachable} of ${voters} members, including itself`,
         `${elapsed} 内，算上它自己，${voters} 个成员中只有 ${reachable} 个保持联系`,
       );
     case "election_undecided":
-      return localized("the last election had no result", "上一次选举没有结果");
+      return localized("the last election had no winner", "上一次选举没有结果");
     case "higher_term":
       return localized(`member ${peer} is already in term ${term}`, `成员 ${peer} 已在任期 ${term}`);
     case "pre_vote_won":
       return localized(
-        `before that, ${votes} of ${voters} members had said that they would vote for it`,
+        `it won the pre-vote with ${votes} of ${voters} votes`,
         `事先询问时，${voters} 个成员中有 ${votes} 个愿意投给它`,
       );
     case "peer_campaigned_first":
-      return localized("asked earlier", "先询问");
+      return localized("campaigned first", "先询问");
     case "peer_has_higher_id":
-      return localized("has an equal log and the larger id", "日志相同而 id 更大");
+      return localized("has an equal log and a higher id", "日志相同而 id 更大");
     case "peer_has_newer_log":
       return localized("has the newer log", "日志更新");
     case "peer_silent":

@@ -43,7 +43,7 @@ export function commandsUpTo(film, place) {
  * @param {number} take
  */
 export function toGolden(film, take) {
-  const about = "# Made in `quorate lab`. `UPDATE_GOLDENFILES=1 cargo test -p script` writes what it prints.";
+  const about = "# Created in `quorate lab`. `UPDATE_GOLDENFILES=1 cargo test -p script` generates the expected output.";
   const blocks = film.takes[take].steps.map(({ en, commands }) => [...(en ? [`# ${en}`] : []), ...commands, "---"].join("\n"));
   return `${[about, ...blocks].join("\n\n")}\n`;
 }

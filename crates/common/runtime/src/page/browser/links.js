@@ -60,7 +60,7 @@ export function drawLinks(parent, view, places, act) {
 }
 
 /** @type {Record<Link["state"], string>} */
-const WORDS = { new: "never connected", up: "connected", lost: "the connection is lost", refused: "connections are refused", cut: "cut" };
+const WORDS = { new: "never connected", up: "connected", lost: "connection lost", refused: "connection refused", cut: "cut" };
 
 /** @param {Link} link */
 function keyOf({ between }) {
@@ -108,7 +108,7 @@ export function drawVotes(parent, view, places, radius) {
     const way = 1 - (radius + 12) / Math.hypot(dx, dy);
     const part = still ? way : Math.max(0, Math.min(1, age / TRAVEL)) * way;
     const mark = piece("g", { class: yes ? "yes" : "no", transform: `translate(${start[0] + dx * part} ${start[1] + dy * part})` });
-    mark.append(piece("title", {}, `${from} says ${yes ? "yes" : "no"} to ${to}`), piece("circle", { r: 9 }), piece("text", { y: 4 }, yes ? "✓" : "✗"));
+    mark.append(piece("title", {}, `${from} ${yes ? "voted for" : "rejected"} ${to}`), piece("circle", { r: 9 }), piece("text", { y: 4 }, yes ? "✓" : "✗"));
     marks.push(mark);
   }
   if (marks.length || parent.childElementCount) parent.replaceChildren(...marks);

@@ -48,10 +48,10 @@ async function act(order) {
 function lose() {
   if (document.body.classList.contains("gone")) return;
   document.body.classList.add("gone");
-  const who = view?.title ?? "The server of this page";
+  const who = view?.title ?? "The server";
   const since = new Date(heard).toLocaleTimeString();
-  const again = view?.writes ? "It may have ended: its next start prints another address." : "This page goes on as soon as it answers.";
-  state.textContent = `${who} has not answered since ${since}. ${again}`;
+  const again = view?.writes ? "It may have exited. After a restart, open the new URL that it prints." : "This page reconnects automatically.";
+  state.textContent = `${who} has not responded since ${since}. ${again}`;
 }
 
 /** @param {number} span in milliseconds */
@@ -64,11 +64,11 @@ function inWords(span) {
 /** @param {View} now */
 function sentence(now) {
   const reign = now.reigns.at(-1);
-  const leader = reign && reign.to === null ? `${reign.leader} leads ${now.era} ${reign.era}${inWords(now.now - reign.from)}.` : "Nobody leads.";
+  const leader = reign && reign.to === null ? `${reign.leader} leads ${now.era} ${reign.era}${inWords(now.now - reign.from)}.` : "No leader.";
   if (!now.writes) return leader;
   const present = now.members.filter((member) => !member.removed);
   const there = present.filter((member) => member.era !== null && member.role !== "paused").length;
-  return `${leader} ${there} of ${present.length} members answer.`;
+  return `${leader} ${there} of ${present.length} members are responding.`;
 }
 
 /** @type {Intl.DateTimeFormatOptions} */
@@ -103,7 +103,7 @@ function tell(story) {
 /** @param {number} longest how long a client has waited, in milliseconds */
 function tellWait(longest) {
   const seconds = longest < 1000 ? `${Math.round(longest)} ms` : `${(longest / 1000).toFixed(1)} s`;
-  const text = longest > 0 ? `The longest wait: ${seconds}.` : "";
+  const text = longest > 0 ? `Maximum latency: ${seconds}.` : "";
   const element = find("longest", HTMLElement);
   if (element.textContent !== text) element.textContent = text;
 }

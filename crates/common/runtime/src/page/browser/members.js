@@ -40,9 +40,9 @@ export function showMembers(list, view, act) {
  */
 function whereabouts(member, view) {
   if (!view.writes) return member.why ?? "";
-  if (member.pid !== null) return `${member.client.replace("http://", "")}, process ${member.pid}`;
-  const again = member.restart === null ? "" : `, starts again in ${member.restart} s`;
-  return `${member.why ?? "no process"}${again}`;
+  if (member.pid !== null) return `${member.client.replace("http://", "")}, pid ${member.pid}`;
+  const again = member.restart === null ? "" : `, restarting in ${member.restart} s`;
+  return `${member.why ?? "not running"}${again}`;
 }
 
 /**
@@ -81,7 +81,7 @@ function create(name, act) {
   /** @type {import("./view").Link[]} */
   let links = [];
   let alone = false;
-  const apart = button("Cut off", () => links.map(({ between }) => (alone ? { heal: between } : { cut: between })));
+  const apart = button("Isolate", () => links.map(({ between }) => (alone ? { heal: between } : { cut: between })));
   if (act) item.append(orders);
   return {
     item,
@@ -96,7 +96,7 @@ function create(name, act) {
       links = view.links.filter(({ between }) => between.includes(name));
       alone = links.length > 0 && links.every((link) => link.state === "cut");
       call(pause, paused ? "Resume" : "Pause");
-      call(apart, alone ? "Let in" : "Cut off");
+      call(apart, alone ? "Reconnect" : "Isolate");
       const allow = (/** @type {HTMLButtonElement} */ made, /** @type {boolean} */ may) => made.setAttribute("aria-disabled", String(!may));
       allow(kill, member.ours);
       allow(pause, member.ours);

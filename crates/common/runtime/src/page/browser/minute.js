@@ -47,7 +47,7 @@ export function drawMinute(svg, view, now) {
   }
   svg.replaceChildren(...pieces);
   const reigns = view.reigns.map((reign) => `${reign.leader} led ${view.era} ${reign.era}`);
-  const writes = longest > 0 ? ` The longest write took ${Math.round(longest)} ms.` : "";
-  svg.setAttribute("aria-label", `${reigns.join(", then ") || "Nobody has led yet"}.${writes}`);
+  const writes = longest > 0 ? ` The slowest write took ${Math.round(longest)} ms.` : "";
+  svg.setAttribute("aria-label", `${reigns.join(", then ") || "No leader yet"}.${writes}`);
   return longest;
 }

@@ -49,7 +49,7 @@ export function drawRing(svg, view, act) {
   }
   const states = present.map((member) => `${member.name} ${member.role}`);
   const apart = view.links.filter(({ state }) => state !== "up" && state !== "new").map(({ between, state }) => `${between.join(" – ")} ${state}`);
-  svg.setAttribute("aria-label", `${states.join(", ")}. Links: ${apart.join(", ") || "none is cut or lost"}.`);
+  svg.setAttribute("aria-label", `${states.join(", ")}. Links: ${apart.join(", ") || "none cut or lost"}.`);
 }
 
 /** @param {string} name */
