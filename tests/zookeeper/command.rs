@@ -26,11 +26,11 @@ fn write_config(dir: &Path, text: &str) -> String {
 #[test]
 fn invalid_config_reports_line_and_uses_java_exit_codes() {
     for (text, code, expected) in [
-        ("tickTime=soon", 2, "zoo.cfg, line 2: tickTime=soon should be a whole number from 1 to 2147483647"),
-        ("tikTime=1", 2, "zoo.cfg, line 2: tikTime is no key; is it meant to be tickTime?"),
-        ("server.2=a:1:2\nserver.2=b:1:2", 2, "zoo.cfg, line 3: server.2 is already on line 2, and should be there once"),
-        ("ssl.ocsp=true", 2, "zoo.cfg, line 2: ssl.ocsp=true is not built yet, and ignoring it could do harm"),
-        ("datadir.autocreate=false", 3, "is not there, and datadir.autocreate=false; it should be a folder"),
+        ("tickTime=soon", 2, "zoo.cfg, line 2: tickTime=soon must be an integer from 1 to 2147483647"),
+        ("tikTime=1", 2, "zoo.cfg, line 2: unknown key tikTime; did you mean tickTime?"),
+        ("server.2=a:1:2\nserver.2=b:1:2", 2, "zoo.cfg, line 3: duplicate key server.2, first set on line 2"),
+        ("ssl.ocsp=true", 2, "zoo.cfg, line 2: ssl.ocsp=true is not supported and cannot be safely ignored"),
+        ("datadir.autocreate=false", 3, "does not exist and datadir.autocreate=false: expected a directory"),
     ] {
         let output = run(text);
         assert_eq!(output.status.code(), Some(code), "{text}: {}", stderr_text(&output));
@@ -78,9 +78,9 @@ fn unresolvable_name_is_retried_then_exits_like_java() {
     std::fs::write(dir.path().join("data/myid"), "1\n").expect("write myid");
     let output = Command::new(QUORATE).arg("zookeeper").arg(write_config(dir.path(), &text)).output().expect("run server");
     assert_eq!(output.status.code(), Some(14), "{}", stderr_text(&output));
-    let retry_offset = stderr_text(&output).find("this server waits for its ports").expect("retry is logged");
+    let retry_offset = stderr_text(&output).find("failed to bind the peer ports, retrying").expect("retry is logged");
     assert!(
-        stderr_text(&output)[retry_offset..].contains(&format!("cannot start: {name}:2 cannot be looked up")),
+        stderr_text(&output)[retry_offset..].contains(&format!("cannot start: failed to resolve {name}:2:")),
         "{}",
         stderr_text(&output)
     );
@@ -115,7 +115,7 @@ fn zkserver_symlink_is_drop_in_replacement() {
 
     let stop = Command::new(&link).arg("stop").output().expect("run zkServer.sh");
     assert_eq!(stop.status.code(), Some(2));
-    assert!(stderr_text(&stop).contains("stop: start-foreground and status are done here"), "{}", stderr_text(&stop));
+    assert!(stderr_text(&stop).contains("stop is not supported: use start-foreground or status"), "{}", stderr_text(&stop));
     let plain = dir.path().join("zookeeper");
     symlink(QUORATE, &plain).expect("create symlink");
     let help = Command::new(&plain).arg("--help").output().expect("run zookeeper symlink");
@@ -187,13 +187,13 @@ fn ttl_nodes_require_extended_types_at_startup() {
     };
 
     let (server, log) = serve(&file, flag);
-    assert!(log.contains("taken from JVMFLAGS: extendedTypesEnabled"), "{log}");
+    assert!(log.contains("settings from JVMFLAGS: extendedTypesEnabled"), "{log}");
     zk(&["create", "/year", "--ttl", "31536000000"]);
     stop(server);
 
     let (mut server, log) = serve(&file, "");
     assert_eq!(server.wait().expect("wait for server").code(), Some(2), "{log}");
-    assert!(log.contains("the node /year has a time to live, and extendedTypesEnabled is not true"), "{log}");
+    assert!(log.contains("found the TTL node /year, but extendedTypesEnabled is not true"), "{log}");
 
     let (server, _) = serve(&file, flag);
     zk(&["get", "/year"]);

@@ -14,14 +14,14 @@ fn sigquit_dumps_state_and_server_keeps_running() {
         signal(server.pid(), Signal::QUIT);
     }
     let logged = |server: usize, text: &str| ensemble.servers[server].log().contains(text);
-    wait("the leader's dump", || logged(leader, "last decisions:"));
+    wait("the leader's dump", || logged(leader, "recent decisions:"));
     let log = ensemble.servers[leader].log();
     for text in [
-        "SIGQUIT: what process",
+        "SIGQUIT: thread dump of process",
         "thread log: ",
         ": leader, epoch 1",
-        "serves clients",
-        "in step, has acknowledged 0x1000000",
+        "; serving clients",
+        "synced, acknowledged 0x1000000",
         "clients: ",
     ] {
         assert!(log.contains(text), "{text}: {log}");
@@ -30,5 +30,5 @@ fn sigquit_dumps_state_and_server_keeps_running() {
 
     ensemble.wait_serving();
     signal(follower.pid(), Signal::QUIT);
-    wait("the follower's second dump", || follower.log().matches("last decisions:").count() == 2);
+    wait("the follower's second dump", || follower.log().matches("recent decisions:").count() == 2);
 }

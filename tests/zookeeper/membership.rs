@@ -24,7 +24,7 @@ pub fn assert_single_ensemble(ensemble: &Ensemble, node: &str, serving: &[usize]
     zk(ensemble, serving[0], &["create", node, "once"]).unwrap_or_else(|error| panic!("{node}: {error}"));
     for &id in serving {
         let error = zk(ensemble, id, &["create", node, "twice"]).expect_err("node already exists");
-        assert!(error.contains("already"), "{node} through {id}: {error}");
+        assert!(error.contains("node already exists"), "{node} through {id}: {error}");
     }
 }
 

@@ -166,7 +166,7 @@ fn restore_without_quorum(kill_leader: bool) -> Reply {
     others.iter().for_each(|&other| ensemble.servers[other].pause());
     let port = ensemble.servers[leader].admin;
     let restoring = std::thread::spawn(move || upload(port, &snapshot));
-    wait("the leader to install the snapshot", || ensemble.servers[leader].log().contains("put an operator's snapshot"));
+    wait("the leader to install the snapshot", || ensemble.servers[leader].log().contains("restored an uploaded snapshot"));
     if kill_leader {
         ensemble.servers[leader].kill();
     } else {
@@ -191,7 +191,7 @@ fn restore_without_quorum_is_discarded() {
 
 #[test]
 fn discarded_restore_returns_error() {
-    restore_without_quorum(false).assert_rejected(500, "send the snapshot again");
+    restore_without_quorum(false).assert_rejected(500, "may have kept the old data: retry the restore");
 }
 
 #[test]
@@ -321,10 +321,10 @@ fn restore_is_rejected_on_observer_or_with_unseen_server() {
     ensemble.servers[..2].iter_mut().for_each(Server::spawn);
     create(&ensemble.servers[0], "/kept", PERSISTENT);
     let snapshot = ensemble.servers[0].snapshot();
-    upload(ensemble.servers[ensemble.leader()].admin, &snapshot).assert_rejected(503, "server 3 was not heard");
+    upload(ensemble.servers[ensemble.leader()].admin, &snapshot).assert_rejected(503, "server 3 has not been seen");
     ensemble.respawn_all();
     create(&ensemble.servers[2], "/replaced", PERSISTENT);
-    upload(ensemble.servers[2].admin, &snapshot).assert_rejected(503, "restore at one that has");
+    upload(ensemble.servers[2].admin, &snapshot).assert_rejected(503, "run the restore on a voter");
 
     // Rejected requests do not count toward the rate limit.
     let leader = &ensemble.servers[ensemble.leader()];
@@ -393,10 +393,10 @@ fn truncated_corrupt_or_oversized_upload_changes_nothing() {
     for offset in (0..snapshot.len()).step_by(13) {
         let mut corrupt = snapshot.clone();
         corrupt[offset] ^= 0x40;
-        upload(server.admin, &corrupt).assert_rejected(500, "the snapshot is damaged at byte");
+        upload(server.admin, &corrupt).assert_rejected(500, "the snapshot is corrupt at byte");
     }
     for length in [0, 10, 100, snapshot.len() - 68, snapshot.len() - 1] {
-        upload(server.admin, &snapshot[..length]).assert_rejected(500, "the snapshot is damaged at byte");
+        upload(server.admin, &snapshot[..length]).assert_rejected(500, "the snapshot is corrupt at byte");
     }
     upload(server.admin, &[0; 5_000]).assert_rejected(413, "quorate.admin.restore.maxBytes");
     // The snapshot is complete, but shorter than the declared Content-Length.

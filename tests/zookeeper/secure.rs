@@ -30,6 +30,6 @@ fn client_supports_tls_and_copies_between_tls_and_plaintext() {
     zk(format!("get /back --servers {plain}"), true, &data);
 
     zk(format!("status --servers {secure} --cacert ca.crt"), false, "certificate required");
-    zk(format!("status --servers {secure} --cert client.crt --key client.key"), false, "none of the authorities");
-    zk(format!("ls --servers {secure} --cert client.crt"), false, "--cert and --key should be given together");
+    zk(format!("status --servers {secure} --cert client.crt --key client.key"), false, "not signed by a trusted CA");
+    zk(format!("ls --servers {secure} --cert client.crt"), false, "--cert and --key must be specified together");
 }

@@ -129,7 +129,7 @@ impl Ensemble {
 
     /// Starts a server from its disk, which is empty on the first start.
     fn start(&mut self, id: NodeId) {
-        self.log(id, "starts");
+        self.log(id, "started");
         let recovered = self.disks.entry(id).or_default().recovered();
         let zab = Zab::new(Config::new(id, Configuration::of(SERVERS)), recovered, id.0, self.now);
         self.running.insert(id, Server { zab, machine: Vec::new() });
@@ -137,7 +137,7 @@ impl Ensemble {
 
     /// Kills a server. Its leader or followers see their connections refused.
     fn kill(&mut self, id: NodeId) {
-        self.log(id, "dies");
+        self.log(id, "crashed");
         self.running.remove(&id);
         self.events.retain(|&(to, _)| to != id);
         for peer in SERVERS {

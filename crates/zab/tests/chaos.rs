@@ -19,5 +19,5 @@ fn committed_entries_survive_random_faults() {
     }
     println!("{committed} committed in {epochs} epochs, {syncs:?}");
     // The search must cover every sync mode.
-    assert!(["diff", "trunc", "snap", "wants"].iter().all(|mode| syncs.contains_key(mode)) || count < 300, "{syncs:?}");
+    assert!(["diff", "trunc", "snap", "snap-request"].iter().all(|mode| syncs.contains_key(mode)) || count < 300, "{syncs:?}");
 }

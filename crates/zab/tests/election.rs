@@ -53,7 +53,7 @@ fn joins_later_round_and_corrects_earlier_round() {
     server.notify(2, State::Looking, vote(2, 1, LAST_ZXID), 7);
     let self_vote = Notification { state: State::Looking, vote: vote(3, 1, LAST_ZXID), round: 7 };
     assert_eq!(server.notifications(1), [self_vote]);
-    assert_eq!(server.decisions(), ["left round 1 for 2's round 7"]);
+    assert_eq!(server.decisions(), ["advanced from round 1 to round 7 of server 2"]);
     server.out.clear();
     server.notify(5, State::Looking, vote(5, 1, LAST_ZXID), 6);
     assert_eq!(server.notifications(5), [self_vote]);
@@ -72,7 +72,7 @@ fn joins_round_of_observer_that_votes_in_previous_list() {
     voter.notify(4, State::Looking, Vote::NONE, 7);
     let self_vote = Notification { state: State::Looking, vote: vote(1, 1, LAST_ZXID), round: 7 };
     assert_eq!([2, 3, 4].map(|peer| voter.notifications(peer)), [[self_vote], [self_vote], [self_vote]]);
-    assert_eq!(voter.decisions(), ["left round 1 for 4's round 7"]);
+    assert_eq!(voter.decisions(), ["advanced from round 1 to round 7 of server 4"]);
 }
 
 #[test]
@@ -139,7 +139,7 @@ fn better_vote_cancels_finalize_wait() {
     server.notify(1, State::Looking, vote(4, 1, LAST_ZXID), 1);
     server.wait(millis(200));
     assert_eq!(server.zab.leader(), Some(id(4)));
-    let expected = "4 is elected in round 1: 3 of 5 vote as I do, and no better vote arrived within 200 ms";
+    let expected = "4 is elected in round 1: 3 of 5 voters agree, and no better vote arrived within 200 ms";
     assert!(server.decisions().contains(&expected.to_owned()));
 }
 
@@ -159,7 +159,7 @@ fn finalize_wait_ends_when_no_better_vote_is_possible() {
     assert_eq!(server.zab.state(), State::Looking, "4 is running");
     server.step(refused(4));
     assert_eq!(server.zab.state(), State::Leading);
-    let expected = "3 is elected in round 1: 3 of 5 vote as I do, and no better vote is possible: 3 voted, 2 not running";
+    let expected = "3 is elected in round 1: 3 of 5 voters agree, and no better vote is possible: 3 voted, 2 not running";
     assert!(server.decisions().contains(&expected.to_owned()));
     // The wait also ends once all voters have voted.
     let mut server = one_of_five(5);
@@ -224,7 +224,7 @@ fn joining_requires_quorum_and_leader_confirmation() {
     server.notify(3, State::Leading, final_vote, 9);
     assert_eq!(server.zab.leader(), Some(id(3)), "round and zxid of final votes are ignored");
     assert_eq!((server.zab.round(), server.zab.vote()), (9, final_vote));
-    assert!(server.decisions().contains(&"joins 3: it leads since round 9, and a quorum follows it".to_owned()));
+    assert!(server.decisions().contains(&"joining 3: leader since round 9, with a quorum of followers".to_owned()));
 }
 
 #[test]

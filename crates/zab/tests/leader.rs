@@ -263,7 +263,7 @@ fn an_epoch_is_established_once_a_quorum_has_its_history() {
     server.lead_with(2, 4, Some(at(4, 2)));
     assert_eq!(server.zab.next(), None);
     server.receive(2, Packet::Ack { position: at(5, 0) });
-    assert!(server.decisions().contains(&"leads epoch 5: 2 of 3 have its history up to 0x400000002".to_owned()));
+    assert!(server.decisions().contains(&"leading epoch 5: 2 of 3 voters are synced up to 0x400000002".to_owned()));
     assert_eq!(server.zab.next(), None, "the leader must apply its history first");
     assert_eq!(server.apply(), [at(2, 1), at(2, 2), at(4, 1), at(4, 2)]);
     assert_eq!(server.zab.next(), Some(at(5, 1)));
@@ -405,9 +405,9 @@ fn leader_pings_every_half_tick_and_detects_quorum_loss() {
     }
     assert_eq!(server.zab.state(), State::Looking);
     let decisions = server.decisions();
-    assert!(decisions.contains(&"disconnected learner 2: heard nothing for 10.0 s".to_owned()), "{decisions:?}");
+    assert!(decisions.contains(&"disconnected learner 2: no message for 10.0 s".to_owned()), "{decisions:?}");
     assert!(
-        decisions.iter().any(|message| message.starts_with("stopped leading epoch 5: heard from 1 of 3 for ")),
+        decisions.iter().any(|message| message.starts_with("stopped leading epoch 5: only 1 of 3 voters active in the last ")),
         "{decisions:?}"
     );
 }
@@ -418,7 +418,7 @@ fn paused_leader_extends_learner_timeouts() {
     for replies in [true, false] {
         server.wait(millis(60_000));
         assert_eq!(server.zab.state(), State::Leading);
-        assert!(server.decisions().iter().any(|message| message.starts_with("stood still for")));
+        assert!(server.decisions().iter().any(|message| message.starts_with("paused for at least")));
         assert!(!server.packets(2).is_empty());
         if replies {
             server.receive(2, Packet::Ping { last: at(5, 0), touched: vec![] });

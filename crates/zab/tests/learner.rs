@@ -39,7 +39,7 @@ fn same_epoch_is_acked_with_minus_one_and_older_is_rejected() {
     server.follow(3);
     server.receive(3, Packet::LeaderInfo { epoch: 3 });
     assert_eq!(server.zab.state(), State::Looking);
-    assert!(server.decisions().contains(&"left 3: leader's epoch 3 is below the accepted epoch 4".to_owned()));
+    assert!(server.decisions().contains(&"stopped following 3: leader's epoch 3 is below the accepted epoch 4".to_owned()));
 }
 
 /// A clone may report a different list under this server's id at any time, even when all real servers agree.
@@ -204,7 +204,7 @@ fn learner_stops_serving_during_disk_stall() {
         server.wait(millis(1_000));
         assert!(!server.zab.serving());
         assert!(server.disconnected(3));
-        assert!(server.decisions().contains(&"left 3: its own log write has been open for 10.0 s".to_owned()));
+        assert!(server.decisions().contains(&"stopped following 3: local transaction log write pending for 10.0 s".to_owned()));
         server.wait(millis(1_000));
         assert_eq!(server.notifications(2), [], "no election during a disk stall");
         server.sync();
@@ -242,7 +242,7 @@ fn protocol_violation_disconnects() {
         server.receive(3, packet.clone());
         assert!(server.disconnected(3), "{packet:?}");
         assert_eq!(server.zab.state(), State::Looking, "{packet:?}");
-        assert!(server.decisions()[0].starts_with("left 3: "), "{packet:?}");
+        assert!(server.decisions()[0].starts_with("stopped following 3: "), "{packet:?}");
     }
 }
 
@@ -286,12 +286,12 @@ fn learner_leaves_on_timeout_or_refused_connection() {
     assert_eq!(server.zab.state(), State::Following);
     server.wait(millis(1));
     assert_eq!(server.zab.state(), State::Looking);
-    assert!(server.decisions().contains(&"left 3: heard nothing for 10.0 s".to_owned()));
+    assert!(server.decisions().contains(&"stopped following 3: no message for 10.0 s".to_owned()));
 
     server.follow(2);
     server.step(Input::Disconnected { peer: crate::support::id(2), link: LinkKind::Quorum, how: LinkLoss::Refused });
     assert_eq!(server.zab.state(), State::Looking);
-    assert!(server.decisions().contains(&"left 2: no process listens there any more".to_owned()));
+    assert!(server.decisions().contains(&"stopped following 2: connection refused".to_owned()));
 }
 
 #[test]

@@ -177,7 +177,7 @@ fn observers_are_dropped_on_lag_timeout_or_leader_loss() {
         server.wait(millis(5_000));
         server.receive(LEADER, ping(at(5, 4), &[]));
     }
-    assert!(server.decisions().contains(&"disconnected learner 4: heard nothing for 10.0 s".to_owned()));
+    assert!(server.decisions().contains(&"disconnected learner 4: no message for 10.0 s".to_owned()));
 
     let mut server = follower(|_, _| {});
     sync_observer(&mut server, 4);

@@ -54,7 +54,7 @@ fn snapshots_restore_between_java_and_quorate() {
     ours.wait_serving();
     let snapshot = ours.servers[1].snapshot();
     for server in &ours.servers[1..] {
-        upload(server.admin, &snapshot).assert_rejected(503, "server 1 is a Java server");
+        upload(server.admin, &snapshot).assert_rejected(503, "server 1 runs Java ZooKeeper");
     }
     run_python("tree.py", &[&ours.servers[0].address(), &ours.servers[1].address()]);
 }

@@ -17,16 +17,16 @@ const STEPS: [(&[&str], i32, &str); 26] = [
     (&["create", "/a", "x", "--acl", "world:anyone:cdrwa"], 0, "/a\n"),
     (&["acl", "set", "/a", "world:anyone:r", "digest:bob:hash=:cdrwa,ip:127.0.0.1:cdrwa"], 0, ""),
     (&["acl", "get", "/a"], 0, "world:anyone:r\ndigest:bob:hash=:cdrwa\nip:127.0.0.1:cdrwa\n"),
-    (&["acl", "set", "/a", "world:anyone:r", "--version", "7"], 1, "another version"),
-    (&["acl", "set", "/a", "nobody:x:r"], 1, "does not know a scheme"),
-    (&["acl", "get", "/none"], 1, "there is no such node"),
+    (&["acl", "set", "/a", "world:anyone:r", "--version", "7"], 1, "version mismatch"),
+    (&["acl", "set", "/a", "nobody:x:r"], 1, "invalid ACL: unknown scheme"),
+    (&["acl", "get", "/none"], 1, "node does not exist"),
     (&["create", "/a/b", "12345"], 0, "/a/b\n"),
     (&["acl", "set", "-R", "/a", "world:anyone:cdrwa"], 0, ""),
     (&["acl", "get", "/a/b"], 0, "world:anyone:cdrwa\n"),
     (&["quota", "set", "/a", "-n", "3", "-B", "100"], 0, "/a    2      3      -           6      -      100\n"),
     (&["quota", "set", "/a/b", "-n", "3"], 1, "/a/b has a parent /a which has a quota"),
     (&["quota", "set", "/none", "-n", "3"], 1, "/none does not exist."),
-    (&["quota", "set", "/a", "-n", "1"], 0, "there is more below /a already"),
+    (&["quota", "set", "/a", "-n", "1"], 0, "/a already exceeds the quota"),
     (
         &[
             "create",
@@ -34,7 +34,7 @@ const STEPS: [(&[&str], i32, &str); 26] = [
             "0123456789012345678901234567890123456789012345678901234567890123456789012345678901234567890123456789",
         ],
         1,
-        "a quota is exceeded",
+        "quota exceeded",
     ),
     (&["quota", "delete", "/a", "-B"], 0, ""),
     (&["quota", "list"], 0, "/a    2      1      -           6      -      -\n"),
@@ -42,11 +42,15 @@ const STEPS: [(&[&str], i32, &str); 26] = [
     (&["quota", "delete", "/a"], 1, "/a has no quota"),
     (&["ls", "/zookeeper/quota"], 0, ""),
     (&["multi", "create /m x", "create /m/s- 'two words' -s", "set /m y", "check /m --version 1"], 0, "/m\n/m/s-0000000000\n"),
-    (&["multi", "set /m z", "rm /none", "create /n x"], 1, "operation 2 (/none): there is no such node; nothing was done"),
+    (
+        &["multi", "set /m z", "rm /none", "create /n x"],
+        1,
+        "operation 2 (/none): node does not exist; no operations were applied",
+    ),
     (&["get", "/m"], 0, "y\n"),
     (&["multi", "rm /m/s-0000000000", "rm /m"], 0, ""),
     (&["whoami", "--auth", "digest:bob:secret"], 0, "digest:bob\n"),
-    (&["whoami", "--auth", "nonsense:bob"], 1, "does not accept who you say you are"),
+    (&["whoami", "--auth", "nonsense:bob"], 1, "authentication failed; check --digest and --auth"),
     (&["config", "--clients"], 0, "\n"),
 ];
 
@@ -73,12 +77,12 @@ fn config_shows_and_reconfig_changes_membership() {
     let version = before.trim_end().rsplit("version=").next().expect("config has a version");
     assert!(before.contains("server.3=") && i64::from_str_radix(version, 16).is_ok(), "{before}");
     let (code, _, stderr) = zk(&hosts, &["reconfig", "--remove", "3"]);
-    assert!(code == Some(1) && stderr.contains("not allowed"), "{stderr}");
+    assert!(code == Some(1) && stderr.contains("permission denied"), "{stderr}");
     let admin = "--auth=digest:super:super";
     let (code, after, stderr) = zk(&hosts, &["reconfig", "--remove", "3", "--version", version, admin]);
     assert!(code == Some(0) && !after.contains("server.3="), "{after}{stderr}");
     let (code, _, stderr) = zk(&hosts, &["reconfig", "--remove", "2", "--version", version, admin]);
-    assert!(code == Some(1) && stderr.contains("another version"), "{stderr}");
+    assert!(code == Some(1) && stderr.contains("version mismatch"), "{stderr}");
 
     // Replace the whole membership from a file in the format that `config` prints.
     let dir = tempfile::tempdir().expect("create temp dir");
@@ -89,5 +93,5 @@ fn config_shows_and_reconfig_changes_membership() {
     assert!(code == Some(0) && again.contains("server.3="), "{again}{stderr}");
     std::fs::write(file, "tickTime=1\n").expect("write file");
     let (code, _, stderr) = zk(&hosts, &["reconfig", "--file", file, admin]);
-    assert!(code == Some(1) && stderr.contains("line 1: tickTime: should be server.N"), "{stderr}");
+    assert!(code == Some(1) && stderr.contains("line 1: tickTime: unknown key: expected server.N"), "{stderr}");
 }

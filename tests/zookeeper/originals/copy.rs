@@ -42,7 +42,7 @@ fn copies_complete_tree() {
         stdout(&zk(&from, &["create", "/year", "--ttl", "31536000000"]));
         stdout(&zk(&from, &["quota", "set", "/queue", "-n", "20", "-B", "5000"]));
         let report = stdout(&run(&from, &to, &[SUPER, "--quotas"]));
-        assert!(report.contains("compared and are the same") && report.contains("quotas: 1"), "{report}");
+        assert!(report.contains("nodes match") && report.contains("quotas: 1"), "{report}");
         println!("{}", run_python("copied.py", &["compare", &from, &to]).trim_end());
         let quotas = stdout(&zk(&target.hosts(), &["quota", "list"]));
         assert!(quotas.contains("/moved/here/queue") && quotas.contains("5000"), "{quotas}");
@@ -54,7 +54,7 @@ fn copies_complete_tree() {
         let partial = run(&from, &format!("{}/partly", target.hosts()), &[]);
         assert_eq!(partial.status.code(), Some(1));
         assert!(
-            stderr_text(&partial).contains("1 node was not copied") && stderr_text(&partial).contains("/guarded: "),
+            stderr_text(&partial).contains("failed to copy 1 node") && stderr_text(&partial).contains("/guarded: "),
             "{}",
             stderr_text(&partial)
         );
@@ -76,7 +76,7 @@ fn follow_copies_concurrent_changes() {
     let mut errors = BufReader::new(copy.stderr.take().expect("piped"));
     let mut line = String::new();
     errors.read_line(&mut line).expect("read stderr");
-    assert!(line.contains("copying what changes, until Ctrl-C"), "{line}");
+    assert!(line.contains("following changes until Ctrl-C"), "{line}");
     load.wait_progress();
     // Clients connect to the first server first.
     source.servers[0].kill();
@@ -118,7 +118,7 @@ fn overwrite_and_delete_require_flags() {
 
     let report = stdout(&run(&from, &to, &["--overwrite"]));
     assert!(
-        report.contains("created 1 node") && report.contains("only at the target, where --delete deletes them: 1 node: /a/old"),
+        report.contains("created 1 node") && report.contains("only on the target (use --delete to remove): 1 node: /a/old"),
         "{report}"
     );
     let report = stdout(&run(&from, &to, &["--delete"]));
@@ -126,10 +126,10 @@ fn overwrite_and_delete_require_flags() {
     assert_eq!(stdout(&zk(&to, &["ls", "-R", "/a"])), "/a\n/a/b\n");
 
     for (from, to, expected) in [
-        (format!("{from}/none"), to.clone(), "there is no node /none"),
+        (format!("{from}/none"), to.clone(), "node /none does not exist"),
         (from.clone(), format!("{from}/a"), "a tree cannot be copied into itself"),
         (from.clone(), format!("{}/new", from.replace("127.0.0.1", "localhost")), "a tree cannot be copied into itself"),
-        ("/a".to_owned(), to.clone(), "names no server"),
+        ("/a".to_owned(), to.clone(), "no server in connect string"),
     ] {
         let rejected = run(&from, &to, &[]);
         assert!(!rejected.status.success() && stderr_text(&rejected).contains(expected), "{}", stderr_text(&rejected));
@@ -148,7 +148,7 @@ fn oversized_node_is_reported() {
     }
     let output = run(&from, &to, &[]);
     assert_eq!(output.status.code(), Some(1));
-    let expected = "/large: the target does not take its 30000 bytes of data";
+    let expected = "/large: the target did not accept 30000 bytes of data";
     assert!(
         stderr_text(&output).contains(expected) && stderr_text(&output).contains("jute.maxbuffer"),
         "{}",

@@ -77,7 +77,7 @@ fn ticket_validation_and_name_mapping_match_java() {
     let cli_output = whoami(&realm, &ensemble, &realm.section("Client", "app/host"));
     assert!(cli_output.contains("\nsasl: app\n"), "{cli_output}");
     let log = ensemble.servers[0].log();
-    for reason in ["not with DIGEST-MD5", "no good ticket for zookeeper/localhost@HOME.TEST: Request is a replay"] {
+    for reason in ["not DIGEST-MD5", "invalid ticket for zookeeper/localhost@HOME.TEST: Request is a replay"] {
         assert!(log.contains(reason), "{reason}: {log}");
     }
 }
@@ -147,7 +147,7 @@ fn oversized_and_abandoned_tokens_skip_worker_threads() {
         is_disconnected(send_token(server, &vec![0; 200_000])),
         "an oversized token must be rejected while all threads are busy"
     );
-    wait_for_line(&ensemble.servers, "its token is longer than any ticket");
+    wait_for_line(&ensemble.servers, "the token exceeds the maximum ticket size");
 
     for client in queued {
         client.shutdown(Shutdown::Write).expect("shut down socket");
@@ -155,7 +155,7 @@ fn oversized_and_abandoned_tokens_skip_worker_threads() {
     }
     drop(busy);
     assert!(is_disconnected(send_token(server, b"")), "tokens of disconnected clients must not occupy the threads");
-    wait_for_line(&ensemble.servers, "it shows no ticket");
+    wait_for_line(&ensemble.servers, "no ticket presented");
 }
 
 /// Prepares an unstarted ensemble on three hosts.
@@ -209,11 +209,12 @@ fn only_principals_of_member_hosts_may_join() {
     for (learner, identity) in [(realm.section("QuorumLearner", "bob"), "bob"), (cache, SERVERS[2])] {
         configure_jaas(&realm, &mut ensemble.servers[2], SERVERS[2], &learner);
         ensemble.servers[2].restart_as(Kind::Quorate);
-        let hint = "should be NAME/HOST@REALM with a host of the server.N lines: 127.0.0.1, 127.0.0.2";
-        wait_for_line(&ensemble.servers[..2], &format!("it is {identity}@HOME.TEST, and {hint}"));
+        let hint = "expected NAME/HOST@REALM with a host from the server.N lines: 127.0.0.1, 127.0.0.2";
+        wait_for_line(&ensemble.servers[..2], &format!("principal {identity}@HOME.TEST is not authorized: {hint}"));
         assert_eq!(ensemble.servers[2].mode(), None);
     }
-    wait_for_line(&ensemble.servers[2..], "it refuses this server's ticket for zk/127.0.0.");
+    let is_rejection = |line: &str| line.contains("the ticket for zk/127.0.0.") && line.contains(" was rejected");
+    wait("the ticket to be rejected", || ensemble.servers[2].log().lines().any(is_rejection));
 
     let line = format!("{};{}", ensemble.servers[2].line, ensemble.servers[2].address());
     let mut add = Command::new(env!("CARGO_BIN_EXE_quorate"));
@@ -251,7 +252,7 @@ fn host_is_authorized_throughout_rolling_membership_change() {
     let before = ensemble.servers[0].log().len();
     ensemble.servers[2].spawn();
     wait("the removed server to be rejected", || {
-        ensemble.servers[0].log()[before..].contains("it is zk/127.0.0.3@HOME.TEST, and")
+        ensemble.servers[0].log()[before..].contains("principal zk/127.0.0.3@HOME.TEST is not authorized")
     });
 }
 
@@ -275,7 +276,7 @@ fn unresponsive_kdc_does_not_delay_election_with_valid_tickets() {
     ensemble.servers[leader].kill();
     ensemble.wait_serving();
     for (server, before) in ensemble.servers.iter().zip(logged) {
-        assert!(!server.log()[before..].contains("waits for the KDC"), "{}", server.log());
+        assert!(!server.log()[before..].contains("waiting for the KDC"), "{}", server.log());
     }
 }
 
@@ -298,12 +299,12 @@ fn ensemble_survives_ticket_expiry_and_kdc_outage() {
     realm.pause_kdc();
     let leader = ensemble.leader();
     ensemble.servers[leader].kill();
-    wait_for_line(&ensemble.servers, "waits for the KDC, for a ticket for zk/127.0.0.");
+    wait_for_line(&ensemble.servers, "waiting for the KDC to issue a ticket for zk/127.0.0.");
     for server in ensemble.servers.iter().filter(|server| server.is_running()) {
         assert_eq!(server.four_letter_word("ruok").as_deref(), Some("imok"), "the server must not block on the KDC");
     }
     realm.stop_kdc();
-    wait_for_line(&ensemble.servers, "gets no ticket with its keytab: Cannot contact any KDC");
+    wait_for_line(&ensemble.servers, "with its keytab: Cannot contact any KDC");
     realm.start_kdc();
     ensemble.wait_serving();
 }
@@ -329,15 +330,19 @@ fn check_reports_kerberos_misconfiguration() {
     let valid = realm.section("Server", SERVICE) + &realm.section("QuorumLearner", SERVERS[0]);
     let cache = section("QuorumLearner", &format!("useTicketCache=true ticketCache=\"{}\"", realm.file("no.tickets")));
     for (jaas, code, expected) in [
-        (valid.clone(), 0, "clients show tickets for zookeeper/localhost@HOME.TEST"),
-        (valid.clone(), 0, "this server is zk/127.0.0.1@HOME.TEST, and asks for tickets for zk/127.0.0.2 (server.2)"),
-        (cache, 0, "cannot log in to others now: kinit should keep a ticket in"),
-        (server_section(&realm.file("no.keytab"), SERVICE), 2, "no.keytab cannot be used: No such file"),
-        (server_section(&config, SERVICE), 2, "zoo.cfg cannot be used: it should be written by kadmin's ktadd"),
+        (valid.clone(), 0, "clients present tickets for zookeeper/localhost@HOME.TEST"),
+        (
+            valid.clone(),
+            0,
+            "this server authenticates as zk/127.0.0.1@HOME.TEST and requests tickets for zk/127.0.0.2 (server.2)",
+        ),
+        (cache, 0, "cannot currently authenticate to peers: no valid ticket in"),
+        (server_section(&realm.file("no.keytab"), SERVICE), 2, "no.keytab: No such file"),
+        (server_section(&config, SERVICE), 2, "zoo.cfg: invalid file format: create it with kadmin's ktadd"),
         (
             server_section(&realm.keytab(SERVICE), "zk/other"),
             2,
-            "a key of zk/other@HOME.TEST, and has only keys of zookeeper/localhost@HOME.TEST",
+            "has no key for zk/other@HOME.TEST: it contains keys only for zookeeper/localhost@HOME.TEST",
         ),
     ] {
         let output = check(&jaas, None);
@@ -345,8 +350,11 @@ fn check_reports_kerberos_misconfiguration() {
     }
     realm.write("libgssapi_krb5.so.2", "");
     let output = check(&valid, Some(realm.file("")));
-    assert!(output.0 == Some(2) && output.1.contains("server.jaas, line 2: Kerberos needs MIT's library"), "{output:?}");
+    assert!(
+        output.0 == Some(2) && output.1.contains("server.jaas, line 2: Kerberos requires the MIT GSS-API library"),
+        "{output:?}"
+    );
     fs::remove_file(realm.file("krb5.conf")).expect("remove krb5.conf");
     let output = check(&valid, None);
-    assert!(output.0 == Some(2) && output.1.contains("krb5.conf should name a file that can be read"), "{output:?}");
+    assert!(output.0 == Some(2) && output.1.contains("krb5.conf is not readable"), "{output:?}");
 }

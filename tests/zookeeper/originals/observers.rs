@@ -167,7 +167,7 @@ fn follower_retries_bind_and_accepts_observers_only_on_master_port() {
     ensemble.servers[..2].iter_mut().for_each(Server::spawn);
     let leader = ensemble.leader();
     let follower = &ensemble.servers[1 - leader];
-    wait("a warning", || follower.log().contains("until it has its observerMasterPort"));
+    wait("a warning", || follower.log().contains("failed to bind observerMasterPort"));
     drop(port_holders);
     wait("the port to open", || learner_handshake(hosts[1 - leader], port, observer_info) == Some(leader_info));
     let quorum_port = follower.line.split(':').nth(1).and_then(|port| port.parse().ok()).expect("line has a quorum port");

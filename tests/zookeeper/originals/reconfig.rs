@@ -48,7 +48,7 @@ fn replace(ensemble: &mut Ensemble, load: &mut Workload, old: &[usize], new: &[u
 /// Checks the server logs for two leaders in the same epoch.
 fn assert_one_leader_per_epoch(ensemble: &Ensemble) {
     let java = Regex::new(r"starting up and setting last processed zxid: 0x([0-9a-f]+)00000000").expect("valid regex");
-    let ours = Regex::new(r"leads epoch (\d+): ").expect("valid regex");
+    let ours = Regex::new(r"leading epoch (\d+): \d+ of \d+ voters are synced").expect("valid regex");
     let mut leaders = BTreeMap::new();
     for server in &ensemble.servers {
         let log = server.log();

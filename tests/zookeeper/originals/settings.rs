@@ -90,9 +90,9 @@ fn ttl_node_from_java_warns_and_blocks_restart() {
     succeeded("quorate zk create", &output);
 
     let ours = &mut ensemble.servers[0];
-    wait("a warning about the TTL node", || ours.log().contains("the node /year has a time to live"));
+    wait("a warning about the TTL node", || ours.log().contains("found the TTL node /year"));
     ours.wait_serving();
     ours.terminate();
     ours.spawn();
-    wait("startup to fail", || ours.log().contains("stopped: the node /year has a time to live"));
+    wait("startup to fail", || ours.log().contains("stopped: found the TTL node /year"));
 }

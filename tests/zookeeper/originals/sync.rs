@@ -75,8 +75,8 @@ fn assert_sync_logged(log: &str, leader: Kind, learner: Kind, kind: &str) {
             .any(|line| if server.is_java() { line.contains(java) } else { line.contains(ours) && line.contains(kind) });
         assert!(found, "{server:?} did not log {kind}:\n{log}");
     };
-    assert_logged(leader_message, "brings 3 up to date", leader);
-    assert_logged(learner_message, "is brought up to date by", learner);
+    assert_logged(leader_message, "syncing learner 3", leader);
+    assert_logged(learner_message, "syncing with leader", learner);
 }
 
 /// Runs `scenario` with a Java leader and a Quorate learner, then with the roles reversed.

@@ -89,7 +89,11 @@ fn follower_tolerates_duplicate_zxid_from_java_leader() {
     let mut client = python("unreadable.py", &[&ensemble.servers[leader].address(), "/behind"]);
     let mut client = client.stdin(Stdio::piped()).stdout(Stdio::null()).spawn().expect("spawn python3");
     wait("the follower to log the next transaction", || ensemble.servers[0].has_logged("/behind"));
-    assert!(!ensemble.servers[0].log().contains(&format!("left {}: ", leader + 1)), "{}", ensemble.servers[0].log_tail(3_000));
+    assert!(
+        !ensemble.servers[0].log().contains(&format!("stopped following {}: ", leader + 1)),
+        "{}",
+        ensemble.servers[0].log_tail(3_000)
+    );
     // Every transaction log now contains the duplicate zxid.
     ensemble.kill_all();
     client.kill().expect("kill client");

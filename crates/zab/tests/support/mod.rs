@@ -287,7 +287,7 @@ impl Simulation {
                     *self.syncs.entry(name).or_default() += 1;
                 }
                 if matches!(decision, Decision::WantsSnapshot { .. }) {
-                    *self.syncs.entry("wants").or_default() += 1;
+                    *self.syncs.entry("snap-request").or_default() += 1;
                 }
                 self.node(node).decisions.push(decision);
             }

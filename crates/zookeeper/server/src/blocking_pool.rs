@@ -18,7 +18,7 @@ impl BlockingPool {
     pub(crate) async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> io::Result<T> {
         let permit = self.0.clone().acquire_owned().await.map_err(io::Error::other)?;
         let (sender, result) = oneshot::channel();
-        std::thread::Builder::new().name("aside".to_owned()).spawn(move || {
+        std::thread::Builder::new().name("zk-blocking".to_owned()).spawn(move || {
             let _ = sender.send(work());
             drop(permit);
         })?;

@@ -26,8 +26,11 @@ impl DecisionLog {
     pub(crate) fn start(config: &Config, status: Arc<SharedStatus>, data: Sender<SnapshotAndFetchCommand>) -> DecisionLog {
         let log = DecisionLog { server: config.me().0, limiter: Arc::new(JournalLimiter::new()), status, data };
         let servers: Vec<String> = config.ensemble.servers.keys().map(|id| id.0.to_string()).collect();
-        let ensemble =
-            if servers.is_empty() { "alone".to_owned() } else { format!("in an ensemble of servers {}", servers.join(", ")) };
+        let ensemble = if servers.is_empty() {
+            "in standalone mode".to_owned()
+        } else {
+            format!("in an ensemble of servers {}", servers.join(", "))
+        };
         let timeout_ms = millis(config.tick * config.sync_limit);
         let text = format!("started {ensemble}, with a sync timeout of {timeout_ms} ms");
         let wall = wall().0;

@@ -41,9 +41,9 @@ fn backup_commands_require_authentication_and_all_permissions() {
 fn invalid_snapshot_is_rejected_without_side_effects() {
     let server = Standalone::start(|config| config.admin_interval = Duration::ZERO);
     let mut client = Client::new(server.clients);
-    for body in ["", "ZKSN", "nonsense, and more of it than the head of a snapshot has"] {
+    for body in ["", "ZKSN", "invalid data that is longer than the header of a snapshot"] {
         let response = admin_request(&server, "POST", "restore", DIGEST_AUTH_HEADER, body);
-        assert!(response.starts_with("HTTP/1.1 500") && response.contains("the head of a snapshot"), "{response}");
+        assert!(response.starts_with("HTTP/1.1 500") && response.contains("a snapshot header"), "{response}");
     }
     client.send(&RequestWithHeader::write(1, WriteOp::Delete { path: "/nothing".to_owned(), version: -1 }));
     client.frame().expect("client is still connected");

@@ -81,7 +81,7 @@ pub fn journal_tail(data: &Disk, count: usize) -> Result<Vec<JournalLine>, DiskE
     Journal::tail_of(data, JOURNAL, count)
 }
 
-/// Appends a line to the journal of a stopped server. See [`Journal::add`].
+/// Appends a line to the journal of a stopped server. See [`Journal::append_offline_as`].
 pub fn journal_add(data: &Disk, time: &str, text: &str) -> Result<(), DiskError> {
     Journal::append_offline_as(data, LOCK, JOURNAL, time, text)
 }
@@ -173,7 +173,8 @@ pub fn reject_foreign(disk: &Disk) -> Result<(), OpenError> {
     let contains = |name: &str| names.iter().any(|entry| entry == name);
     let foreign = |owner| Err(OpenError::Foreign { dir: disk.describe(""), owner });
     if contains("member") && (list_dir(disk, "member/snap")?.is_some() || list_dir(disk, "member/wal")?.is_some()) {
-        return foreign("Go etcd");
+        // Both Go etcd and Quorate create these directories.
+        return foreign("etcd");
     }
     if contains(ETCD_MARKER) {
         return foreign("a Quorate etcd member");

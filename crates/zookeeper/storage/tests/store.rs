@@ -132,7 +132,7 @@ fn empty_dir_requires_initialize_without_autocreate() {
 
 #[test]
 fn foreign_data_is_rejected() {
-    for (path, owner) in [("quorate", "a Quorate etcd member"), ("member/snap/db", "Go etcd")] {
+    for (path, owner) in [("quorate", "a Quorate etcd member"), ("member/snap/db", "the data of etcd")] {
         let disk = MemoryDisk::new();
         disk.create_dir("").unwrap();
         if let Some((dir, _)) = path.rsplit_once('/') {

@@ -280,8 +280,7 @@ fn apply_admin_settings(values: &ConfiguredValues, config: &mut Config, warnings
     config.admin_restore_bytes_max = values.size("quorate.admin.restore.maxBytes").unwrap_or(config.admin_restore_bytes_max);
     config.admin_interval = values.size("admin.rateLimiterIntervalInMS").map(Duration::from_millis).unwrap_or_default();
     if values.is_true("admin.enableServer") {
-        // Java listens on all addresses by default. We default to loopback, because the commands are unauthenticated.
-        let host = if values.is_set("admin.serverAddress") { values.text("admin.serverAddress") } else { "127.0.0.1" };
+        let host = values.text("admin.serverAddress");
         let host_port = HostPort { host: host.to_owned(), port: values.number("admin.serverPort") as u16 };
         config.admin_address = Some(resolve(&host_port, values, "admin.serverAddress")?);
     }

@@ -74,9 +74,9 @@ fn describe(thread: &Path, text: &mut String) -> Option<()> {
     let fields: Vec<&str> = rest.split(' ').collect();
     let ticks = fields.get(11)?.parse::<u64>().ok()? + fields.get(12)?.parse::<u64>().ok()?;
     let state = match *fields.first()? {
-        "R" => "runs",
-        "S" => "waits",
-        "D" => "waits for disk I/O",
+        "R" => "running",
+        "S" => "sleeping",
+        "D" => "waiting for disk I/O",
         other => other,
     };
     let wchan = read_to_string(thread.join("wchan")).unwrap_or_default();

@@ -73,7 +73,7 @@ fn parse(path: &Path, text: &str, properties: Option<&SystemProperties>) -> Resu
     let mut sections = Vec::new();
     while let Some(word) = reader.next()? {
         let Token::Word(name) = word else { return Err(reader.expected("a section name")) };
-        reader.symbol('{', &format!("{{ behind {name}"))?;
+        reader.symbol('{', &format!("{{ after {name}"))?;
         let mut modules = Vec::new();
         loop {
             match reader.next()? {
@@ -258,7 +258,7 @@ mod tests {
     #[test]
     fn syntax_error_reports_line_and_expected_token() {
         for (text, error) in [
-            ("Server\n  X required;\n};", "jaas.conf, line 2: expected { behind Server"),
+            ("Server\n  X required;\n};", "jaas.conf, line 2: expected { after Server"),
             (
                 "Server {\n  X\n  user_a=\"b\";\n};",
                 "jaas.conf, line 3: expected required, requisite, sufficient or optional after X",

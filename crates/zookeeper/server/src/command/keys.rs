@@ -27,7 +27,7 @@ pub(super) struct ZooCfgKey {
     /// The name in zoo.cfg. A family ends with `.*`.
     pub(super) name: &'static str,
     pub(super) kind: ValueKind,
-    /// Java's default, or empty if there is none.
+    /// The default, or empty if there is none. Same as Java's, except for `admin.serverAddress`.
     pub(super) default: &'static str,
     pub(super) support: KeySupport,
     pub(super) lookup: JavaKeyLookup,

@@ -199,7 +199,7 @@ impl LocatedValue {
             return Ok(true);
         };
         if key.defaults_if_invalid() {
-            let default = if key.default.is_empty() { "nothing" } else { key.default };
+            let default = if key.default.is_empty() { "none" } else { key.default };
             warnings.push(format!("{} must be {expected}: ignored as in Java (default: {default})", self.redacted()));
             return Ok(false);
         }

@@ -124,7 +124,7 @@ fn errors_report_problem_and_line() {
         (id, "a=\\u00zz", "zoo.cfg, line 1: \\u must be followed by four hexadecimal digits"),
         (id, "reconfigEnabled=yes", "zoo.cfg, line 1: reconfigEnabled=yes must be true or false"),
         (id, "electionAlg=1", "zoo.cfg, line 1: electionAlg=1 must be an integer from 3 to 3"),
-        (id, "server.1=a:2888", "zoo.cfg, line 1: server.1: a:2888: should be host:port:port"),
+        (id, "server.1=a:2888", "zoo.cfg, line 1: server.1: a:2888: expected host:port:port"),
         (id, "clientPortAddress=127.0.0.1", "zoo.cfg, line 1: clientPortAddress=127.0.0.1 requires clientPort"),
         (
             id,
@@ -271,7 +271,7 @@ fn reads_members_from_dynamic_config_file() {
     assert!(error.starts_with("zoo.cfg, line 1: server.4 must be in zoo.cfg.dynamic.1000000ff"), "{error}");
     fs::write(&dynamic, format!("{members}tickTime=1\n")).expect("write dynamic config");
     let error = dir.read(&text).unwrap_err();
-    assert!(error.starts_with("zoo.cfg.dynamic.1000000ff, line 4: tickTime: should be server.N"), "{error}");
+    assert!(error.starts_with("zoo.cfg.dynamic.1000000ff, line 4: tickTime: unknown key: expected server.N"), "{error}");
     // A pending reconfig requires `reconfigEnabled`.
     fs::write(&dynamic, members).expect("write dynamic config");
     fs::write(dir.path("zoo.cfg.dynamic.next"), format!("{members}version=200000000")).expect("write pending config");

@@ -23,14 +23,20 @@ const DIR_PREFIX: &str = "quorate.set-aside";
 const README_FILE: &str = "why.txt";
 const COPY_BUFFER_BYTES: usize = 1 << 18;
 
-const README_FULL_STATE: &str = "Here is all that this server held when its leader's snapshot took the place of it. It may be nowhere else.\n\
-    To read it, start a server that stands alone (no server.N, a free port) with this folder as dataDir; if dataLogDir was another folder, \
-    what was set aside there is its dataLogDir.\nIf nobody misses anything, remove this folder.\n";
-const README_TRUNCATED: &str = "Here are transactions that this server had logged and its leader may not have had. They may be nowhere else.\n\
-    ZooKeeper's zkTxnLogToolkit.sh shows them.\nIf nobody misses anything, remove this folder.\n";
+const README_FULL_STATE: &str = "This directory contains all data that the server had before the leader's snapshot replaced it. \
+    It may be the only copy.\n\
+    To read it, start a standalone server (no server.N lines, an unused port) with this directory as dataDir. If the server had \
+    a separate dataLogDir, set dataLogDir to the directory of the same name there.\n\
+    Delete this directory if the data is not needed.\n";
 
-const README_UNREADABLE: &str = "Here is the last file of this server's log as it was found at a start. No transaction in it is whole: a crash came while the \
-    first one was written, or the file was damaged.\nIf nobody misses anything, remove this folder.\n";
+const README_TRUNCATED: &str = "This directory contains transactions that the server had logged but the leader may not have had. \
+    They may be the only copy.\n\
+    Inspect them with ZooKeeper's zkTxnLogToolkit.sh.\n\
+    Delete this directory if they are not needed.\n";
+
+const README_UNREADABLE: &str = "This directory contains the server's last transaction log file, as found at startup. It has no \
+    complete transaction: either the server crashed while writing the first one, or the file is corrupt.\n\
+    Delete this directory if no data is missing.\n";
 
 /// Data that was set aside.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -13,7 +13,8 @@ pub(super) const KEYS: &[ZooCfgKey] = &[
     key("quorate.log.file", ValueKind::Text, "stderr"),
     key("4lw.commands.whitelist", ValueKind::Text, "srvr"),
     key("admin.enableServer", ValueKind::Bool, "true"),
-    key("admin.serverAddress", ValueKind::Text, "0.0.0.0"),
+    // Java defaults to 0.0.0.0. Quorate defaults to loopback, because most commands are unauthenticated.
+    key("admin.serverAddress", ValueKind::Text, "127.0.0.1"),
     key("admin.serverPort", PORT, "8080"),
     key("admin.commandURL", ValueKind::Text, "/commands"),
     key("admin.idleTimeout", LONG, "30000").ignored("idle admin connections are closed after a fixed timeout"),
