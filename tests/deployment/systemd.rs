@@ -65,7 +65,7 @@ fn etcd_unit_restarts_only_on_transient_errors() {
     // An out-of-range exit code is ignored.
     let (exit_code, output) = run_to_exit(&["etcd", "member"], 256);
     assert!(
-        exit_code == Some(1) && output.contains("QUORATE_FATAL_EXIT_CODE=256 should be a whole number from 1 to 255"),
+        exit_code == Some(1) && output.contains("invalid QUORATE_FATAL_EXIT_CODE=256: expected an integer from 1 to 255"),
         "{output}"
     );
 }

@@ -157,7 +157,7 @@ fn restart_etcd_members(threads: &str) {
         cluster.members[index].wait_healthy();
         drop(paused);
     }
-    assert!(cluster.members[leader].log_contains(&["handed leadership over"]));
+    assert!(cluster.members[leader].log_contains(&["transferred leadership"]));
     clients.into_iter().for_each(|client| client.finish(0));
 }
 
@@ -180,7 +180,7 @@ fn restart_zookeeper_servers(threads: &str) {
         ensemble.wait_serving();
         drop(paused);
     }
-    assert!(ensemble.servers[leader].log().contains("handed leadership over"));
+    assert!(ensemble.servers[leader].log().contains("leadership transfer finished"));
     clients.into_iter().for_each(|client| client.finish(1));
 }
 

@@ -64,7 +64,7 @@ fn a_partial_backup_does_not_start_as_an_empty_member() {
         ("mkdir m1/member; cp -a copy/snap m1/member", "but the rest is missing"),
         ("cp -a copy/* m1", "is a `member` directory"),
         ("cp -a copy m1/member; cp backup.db m1/member/snap/db", "was replaced with a snapshot"),
-        ("tar -xf \"$RELEASES/etcd-25df464.tar.gz\"; cp -a copy m1/member", "holds two members' data"),
+        ("tar -xf \"$RELEASES/etcd-25df464.tar.gz\"; cp -a copy m1/member", "contains data of two members"),
     ] {
         shell(member, &format!("rm -r m1; mkdir m1; {runbook}"));
         member.spawn();

@@ -45,11 +45,11 @@ fn single_survivor_recovers_from_quorum_loss() {
     let (empty_dir, dir) = (tempfile::tempdir().expect("create temp dir"), cluster.members[0].data_dir().display().to_string());
     for command in ["recover", "to-etcd"] {
         let output = quorate(&[command, &dir, &format!("--wal-dir={}", empty_dir.path().display())]);
-        assert!(!output.status.success() && stderr_text(&output).contains("leave out --wal-dir"), "{}", stderr_text(&output));
+        assert!(!output.status.success() && stderr_text(&output).contains("omit --wal-dir"), "{}", stderr_text(&output));
         assert!(std::fs::read_dir(&empty_dir).expect("list directory").next().is_none());
     }
     let stdout = recover(&cluster.members[0], &[]);
-    for expected in ["m1 is member", "m2 (", "m3 (", "is lost", "Nothing was changed", "--yes"] {
+    for expected in ["m1 is member", "m2 (", "m3 (", "Recovery loses any writes", "Nothing was changed", "--yes"] {
         assert!(stdout.contains(expected), "{stdout}");
     }
     let stdout = recover(&cluster.members[0], &["--yes"]);
@@ -72,9 +72,7 @@ fn single_survivor_recovers_from_quorum_loss() {
     }
     assert_eq!(member_names(&cluster.members[2]), ["m3"]);
     assert!(client(&cluster.members[2], "get key").contains("value"));
-    wait("m2 to detect the history mismatch", || {
-        cluster.members[1].log_contains(&["belongs to another history of this cluster"])
-    });
+    wait("m2 to detect the history mismatch", || cluster.members[1].log_contains(&["has a different history of this cluster"]));
     assert!(client(&cluster.members[0], "get after").contains('x'));
     cluster.members[1].kill();
 
@@ -97,7 +95,7 @@ fn recover_rejects_dir_without_member() {
     for path in [dir.path().to_owned(), dir.path().join("m1")] {
         let output = quorate(&["recover", path.to_str().expect("UTF-8 path")]);
         assert!(
-            !output.status.success() && stderr_text(&output).contains("holds no member of Quorate"),
+            !output.status.success() && stderr_text(&output).contains("contains no Quorate member data"),
             "{}",
             stderr_text(&output)
         );

@@ -116,7 +116,7 @@ fn data_dirs_restore_to_independent_cluster() {
         let output = restore(member, &copies, &[]);
         assert!(output.status.success(), "{}", stderr_text(&output));
         let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
-        assert!(stdout.contains("taken, no other goes further") && stdout.contains("from the same copies"), "{stdout}");
+        assert!(stdout.contains("(selected: most recent)") && stdout.contains("from the same copies"), "{stdout}");
         assert!(!stdout.contains("Warning"), "{stdout}");
     }
     assert!(copies.iter().map(|copy| contents(copy)).eq(before), "restore must not modify the copies");
@@ -150,7 +150,10 @@ fn mark_compacted_cancels_watch_ahead_of_backup() {
     let mut new = restore_target(1);
     let output = restore(&new.members[0], &copies[..1], &["--bump-revision", "1000", "--mark-compacted"]);
     assert!(output.status.success(), "{}", stderr_text(&output));
-    assert!(String::from_utf8_lossy(&output.stdout).contains("not whole copies of a majority of the 3 members"));
+    assert!(
+        String::from_utf8_lossy(&output.stdout)
+            .contains("complete copies from a majority of the 3 voting members were not provided")
+    );
     new.respawn_all();
     // A client observes newer revisions on the old cluster.
     old.respawn_all();
@@ -200,7 +203,7 @@ fn copies_from_different_histories_are_rejected() {
     cluster.kill_all();
     let new = restore_target(1);
     let output = restore(&new.members[0], &[before.clone(), copies[0].clone()], &[]);
-    let message = format!("{} and {} are of two histories of one cluster", before.display(), copies[0].display());
+    let message = format!("{} and {} have diverged histories", before.display(), copies[0].display());
     assert!(output.status.code() == Some(1) && stderr_text(&output).contains(&message), "{}", stderr_text(&output));
     assert!(!new.members[0].data_dir().exists(), "failed restore left a data directory");
 }
@@ -222,14 +225,14 @@ fn invalid_restore_inputs_are_reported() {
         assert!(stderr_text(&output).contains(message), "{}", stderr_text(&output));
         assert!(!member.data_dir().exists(), "failed restore left a data directory");
     };
-    assert_rejected(&copies[..1], &[], "is in use by another process; stop the member that runs there");
+    assert_rejected(&copies[..1], &[], "is in use by another process; stop the member before copying");
     cluster.kill_all();
-    assert_rejected(&[make_dir("go", "member/snap")], &[], "holds the data of Go etcd");
-    assert_rejected(&[make_dir("nobody", "")], &[], "holds no member of Quorate");
-    assert_rejected(&[root.path().join("nowhere")], &[], "could not list");
+    assert_rejected(&[make_dir("go", "member/snap")], &[], "contains Go etcd data");
+    assert_rejected(&[make_dir("empty", "")], &[], "contains no Quorate member data");
+    assert_rejected(&[root.path().join("missing")], &[], "could not list");
 
     // Simulate disk corruption.
-    let corrupt = root.path().join("damaged");
+    let corrupt = root.path().join("corrupt");
     fs::create_dir_all(corrupt.join("member/wal")).expect("create directory");
     fs::create_dir_all(corrupt.join("member/snap")).expect("create directory");
     for path in contents(&copies[0]).keys() {
@@ -244,13 +247,13 @@ fn invalid_restore_inputs_are_reported() {
 
     let mut other_cluster = Cluster::start_with(&[Kind::Quorate], &["--initial-cluster-token=another"], &[]);
     other_cluster.kill_all();
-    assert_rejected(&[copies[0].clone(), data_dirs(&other_cluster)[0].clone()], &[], "give copies of one cluster");
+    assert_rejected(&[copies[0].clone(), data_dirs(&other_cluster)[0].clone()], &[], "use copies from a single cluster");
 
     let non_empty = make_dir("taken", "something");
     let args = ["restore", copies[0].to_str().expect("UTF-8 path"), "--data-dir", non_empty.to_str().expect("UTF-8 path")];
-    assert!(stderr_text(&quorate(&args)).contains("is there already, and not empty"));
+    assert!(stderr_text(&quorate(&args)).contains("already exists and is not empty"));
     let args = ["restore", copies[0].to_str().expect("UTF-8 path"), "--name", "m9", "--initial-cluster", "m1=http://127.0.0.1:1"];
-    assert!(stderr_text(&quorate(&args)).contains("--initial-cluster must name this member: it names m1, but --name is m9"));
+    assert!(stderr_text(&quorate(&args)).contains("--initial-cluster must include this member: it lists m1, but --name is m9"));
 }
 
 #[test]
@@ -281,7 +284,7 @@ fn invalid_snapshots_are_reported() {
     let (cluster, _) = populated_cluster();
     let root = tempfile::tempdir().expect("create temp dir");
     let file = |name: &str| root.path().join(name);
-    let intact = file("whole");
+    let intact = file("intact");
     let saved = quorate(&["snapshot", "save", intact.to_str().expect("UTF-8 path"), "--endpoints", &cluster.members[0].client]);
     assert!(saved.status.success(), "{}", stderr_text(&saved));
     let bytes = fs::read(&intact).expect("read snapshot");
@@ -293,19 +296,19 @@ fn invalid_snapshots_are_reported() {
         assert!(stderr_text(&output).contains(&format!("{} {message}", file(name).display())), "{}", stderr_text(&output));
         assert!(!new.members[0].data_dir().exists(), "failed restore left a data directory");
     };
-    assert_rejected("cut", &bytes[..bytes.len() - 5000], &[], "is cut off");
-    assert_rejected("bare", &bytes[..bytes.len() - 32], &[], "has no checksum at its end");
+    assert_rejected("truncated", &bytes[..bytes.len() - 5000], &[], "is truncated");
+    assert_rejected("bare", &bytes[..bytes.len() - 32], &[], "has no snapshot checksum");
     assert_rejected("text", b"not a snapshot", &[], "is not a bbolt file");
     let mut changed = bytes.clone();
     let offset = bytes.windows(4).rposition(|window| window == b"last").expect("snapshot contains the key");
     changed[offset] = b'L';
-    assert_rejected("changed", &changed, &[], "is not what was saved");
+    assert_rejected("changed", &changed, &[], "is corrupt: checksum mismatch");
     // A snapshot cannot be combined with another snapshot or with a directory.
     let output = restore(&new.members[0], &[intact.clone(), file("changed")], &[]);
-    assert!(stderr_text(&output).contains("a snapshot is given alone"), "{}", stderr_text(&output));
+    assert!(stderr_text(&output).contains("specify either a single snapshot file"), "{}", stderr_text(&output));
 
     let status = |name: &str| quorate(&["snapshot", "status", file(name).to_str().expect("UTF-8 path")]);
-    assert!(status("whole").status.success());
-    assert!(stderr_text(&status("cut")).contains("is cut off"));
-    assert!(stderr_text(&status("nowhere")).contains("could not read"));
+    assert!(status("intact").status.success());
+    assert!(stderr_text(&status("truncated")).contains("is truncated"));
+    assert!(stderr_text(&status("missing")).contains("could not read"));
 }

@@ -106,7 +106,7 @@ fn member_requires_its_wal_dir() {
     let aside = wal_disk.path().join("aside");
     fs::rename(&log, &aside).expect("move WAL aside");
     fs::create_dir(&log).expect("create mount point");
-    assert!(startup_error(first).contains("holds no log. The log that goes with"), "{}", startup_error(first));
+    assert!(startup_error(first).contains("contains no WAL. The WAL of"), "{}", startup_error(first));
     fs::remove_dir(&log).expect("mount point is still empty");
     fs::rename(&aside, &log).expect("move WAL back");
     assert_eq!((state(&data), state(&log)), before, "failed starts must not modify data");
@@ -134,12 +134,15 @@ fn wal_and_data_dir_must_be_from_same_start() {
     fs::rename(&log, &new_log).expect("move current WAL aside");
     fs::rename(&old_log, &log).expect("install stale WAL");
     let error = startup_error(member);
-    assert!(error.contains("from before or after another start") && error.contains("are the right disks mounted?"), "{error}");
+    assert!(
+        error.contains("from an earlier or later run") && error.contains("check that the correct disks are mounted"),
+        "{error}"
+    );
     fs::rename(&log, &old_log).expect("move stale WAL aside");
     fs::rename(&new_log, &log).expect("move current WAL back");
     // Start a stale copy of the data directory with the current WAL.
     member.set_flag("--data-dir", Some(&old_data));
-    assert!(startup_error(member).contains("from before or after another start"), "{}", startup_error(member));
+    assert!(startup_error(member).contains("from an earlier or later run"), "{}", startup_error(member));
     member.set_flag("--data-dir", Some(&data));
     assert_eq!((state(&data), state(&log)), before, "failed starts must not modify data");
     member.spawn();
@@ -186,13 +189,16 @@ fn wal_moves_to_wal_dir_and_cannot_be_shared() {
 
     second.set_flag("--wal-dir", Some(&wal_dir));
     let error = startup_error(second);
-    assert!(error.contains("holds the log of") && error.contains("give each member a --wal-dir of its own"), "{error}");
+    assert!(
+        error.contains("contains the WAL of") && error.contains("each member needs its own, initially empty --wal-dir"),
+        "{error}"
+    );
     client(first, "put key later");
     first.kill();
-    assert!(startup_error(second).contains("holds the log of"));
+    assert!(startup_error(second).contains("contains the WAL of"));
     second.set_flag("--wal-dir", None);
     second.set_flag("--data-dir", Some(&wal_dir));
-    assert!(startup_error(second).contains("holds a log folder's data (quorate-log)"), "{}", startup_error(second));
+    assert!(startup_error(second).contains("found WAL directory data (quorate-log)"), "{}", startup_error(second));
     first.spawn();
     first.wait_healthy();
     assert!(client(first, "get key").contains("later"));
@@ -232,7 +238,7 @@ fn restore_supports_separate_wal_dirs() {
     for logs in [&[][..], &[live.to_str().expect("UTF-8 path")]] {
         let without = quorate(&[&["restore", data_copy], logs, &flags[..]].concat());
         assert!(
-            stderr_text(&without).contains("Give the copy of its log folder that was made together with this one"),
+            stderr_text(&without).contains("Also specify the WAL directory that was copied at the same time"),
             "{}",
             stderr_text(&without)
         );
@@ -243,17 +249,17 @@ fn restore_supports_separate_wal_dirs() {
     let lost = quorate(&[&["restore", data_copy, "--without-logs"], &flags_elsewhere[..]].concat());
     assert!(lost.status.success(), "{}", stderr_text(&lost));
     let stdout = String::from_utf8_lossy(&lost.stdout);
-    for part in ["without its log", "with 1 keys", "What was acknowledged last may be missing"] {
+    for part in ["no WAL, data file ends with", "with 1 keys", "The most recent acknowledged writes may be missing"] {
         assert!(stdout.contains(part), "{part}: {stdout}");
     }
     let alone = quorate(&[&["restore", log_copy], &flags[..]].concat());
-    assert!(stderr_text(&alone).contains("holds no member of Quorate"), "{}", stderr_text(&alone));
+    assert!(stderr_text(&alone).contains("contains no Quorate member data"), "{}", stderr_text(&alone));
     let restored = quorate(&[&["restore", data_copy, log_copy], &flags[..]].concat());
     assert!(restored.status.success(), "{}", stderr_text(&restored));
     assert_eq!((contents(&data), contents(&log)), before, "restore must not modify the copies");
     let wal_dir = new_wal_disk.path().join("m1");
     let stdout = String::from_utf8_lossy(&restored.stdout);
-    assert!(stdout.contains(&format!("Start it with --wal-dir={}", wal_dir.display())), "{stdout}");
+    assert!(stdout.contains(&format!("Start the member with --wal-dir={}", wal_dir.display())), "{stdout}");
     new.respawn_all();
     assert_eq!((segment_count(&new.members[0].data_dir()), segment_count(&wal_dir)), (0, 1));
     assert!(client(&new.members[0], "get key").contains("value"));

@@ -300,9 +300,12 @@ impl Member {
 
     /// Whether the member's log contains any of `needles`.
     pub fn log_contains(&self, needles: &[&str]) -> bool {
-        let log = fs::read(&self.log).unwrap_or_default();
-        let log = String::from_utf8_lossy(&log);
+        let log = self.log_text();
         needles.iter().any(|text| log.contains(text))
+    }
+
+    pub fn log_text(&self) -> String {
+        String::from_utf8_lossy(&fs::read(&self.log).unwrap_or_default()).into_owned()
     }
 
     pub fn wait_healthy(&self) {

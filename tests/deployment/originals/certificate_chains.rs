@@ -98,7 +98,7 @@ fn probe_zookeeper(kind: zookeeper::Kind, pki: &Pki, chains: &[Chain]) -> Vec<[b
     let results = probe_all(chains, |chain| {
         [gets_response(client_port, chain, b"ruok", b""), gets_response(election_port(0), chain, &greeting, &notification)]
     });
-    for reason in ["is signed with SHA-1, which is broken", "has an RSA key of 1024 bits, which is too weak"] {
+    for reason in ["is signed with SHA-1, which is insecure", "has an RSA key of 1024 bits, which is too weak"] {
         assert!(kind.is_java() || ensemble.servers[0].log().contains(reason), "{reason}");
     }
     results

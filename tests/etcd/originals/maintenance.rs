@@ -162,7 +162,7 @@ fn mixed_cluster_agrees_on_hashes_and_passes_corruption_checks() {
         }
         overwrite(&ctl, &url, 3, "three");
         let checked = |cluster: &Cluster| {
-            cluster.members[leader].log_contains(&["finished peer corruption check", "compared the history of members"])
+            cluster.members[leader].log_contains(&["finished peer corruption check", "periodic corruption check passed"])
         };
         wait("a corruption check", || checked(&cluster));
         let alarms = etcdctl(&ctl, &url, &["alarm", "list"], "");
@@ -173,7 +173,7 @@ fn mixed_cluster_agrees_on_hashes_and_passes_corruption_checks() {
     cluster.members[0].kill();
     cluster.members[0].spawn();
     cluster.members[0].wait_healthy();
-    assert!(cluster.members[0].log_contains(&["comparing the history here with that of the other members"]));
+    assert!(cluster.members[0].log_contains(&["starting initial corruption check"]));
 }
 
 /// Returns each member's `Maintenance.Hash` result.

@@ -98,5 +98,5 @@ fn mixed_cluster_works_under_either_leader() {
 
 fn put(program: &Path, cluster: &Cluster, victim: usize) -> bool {
     let survivor = &cluster.members[(victim + 1) % 3].client;
-    etcdctl(program, survivor, &["--command-timeout=3s", "put", "after the death", "x"], "").code == Some(0)
+    etcdctl(program, survivor, &["--command-timeout=3s", "put", "after the crash", "x"], "").code == Some(0)
 }

@@ -191,7 +191,7 @@ fn patroni_fails_over_when_primary_dies() {
     nodes[primary].kill();
 
     // During the failover, start one node with a wrong password and one with a wrong CA.
-    let bad_password_node = deployment.start("stranger", &ca_file, "mouse");
+    let bad_password_node = deployment.start("unauthorized", &ca_file, "mouse");
     let bad_ca_node = deployment.start("misled", &other_pki.path("ca.crt"), "elephant");
     wait("the wrong password to be rejected", || {
         bad_password_node.log().contains("authentication failed, invalid user ID or password")

@@ -211,7 +211,7 @@ fn permissions_are_enforced_and_match_go_etcd() {
     if peer("etcd-3.5.16/etcd").is_none() {
         return;
     }
-    let seed = u64::from(count("QUORATE_RIGHTS_SEED", 0x5eed));
+    let seed = u64::from(count("QUORATE_PERMISSIONS_SEED", 0x5eed));
     let mut rng = RequestRng(seed);
     let clusters = [Kind::Go, Kind::Quorate].map(|kind| Cluster::start_with(&[kind], &["--bcrypt-cost=4"], &[]));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("build runtime");
@@ -225,7 +225,7 @@ fn permissions_are_enforced_and_match_go_etcd() {
         }
         let mut permissions: BTreeMap<&str, Permissions> = BTreeMap::new();
         let mut regrant_leases = true;
-        for step in 0..count("QUORATE_RIGHTS_STEPS", 400) {
+        for step in 0..count("QUORATE_PERMISSIONS_STEPS", 400) {
             let user = if step < 4 { USERS[step as usize] } else { USERS[rng.below(4) as usize] };
             if step < 4 || rng.below(50) == 0 {
                 // Keep start keys unique: which duplicate a later grant replaces depends on the Go etcd version.

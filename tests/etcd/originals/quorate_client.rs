@@ -286,9 +286,6 @@ fn memory_and_startup_benches_spawn_members() {
             assert!(report["server_memory"][0]["bytes"].as_u64() > Some(1_000_000), "{kind:?}: {report}");
         }
         let client = Client { endpoints: cluster.endpoints().join(",") };
-        assert!(
-            client.run_failing("bench etcd memory --keys 10").contains("only with members that are started for it"),
-            "{kind:?}"
-        );
+        assert!(client.run_failing("bench etcd memory --keys 10").contains("needs a newly started cluster"), "{kind:?}");
     }
 }

@@ -190,7 +190,7 @@ fn failed_takeover_leaves_data_dir_unchanged() {
     let mut corrupt = intact.clone();
     corrupt[3000] ^= 1;
     fs::write(&wal, corrupt).expect("corrupt segment");
-    assert_rejected(&mut cluster, "is damaged at byte");
+    assert_rejected(&mut cluster, "is corrupt at byte");
     fs::write(&wal, intact).expect("restore segment");
     cluster.members[0].spawn();
     cluster.wait_healthy();

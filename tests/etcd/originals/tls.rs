@@ -103,7 +103,7 @@ fn kubeadm_setup_requires_client_certificates() {
         .output()
         .expect("run quorate");
     let stderr = String::from_utf8_lossy(&output.stderr);
-    assert!(!output.status.success() && stderr.contains("it wants a certificate"), "{stderr}");
+    assert!(!output.status.success() && stderr.contains("server requires a client certificate"), "{stderr}");
     let members = |client_cert: Option<&Path>| pki.get(address(&addresses[0].peer), "/members", client_cert);
     let with_cert = members(Some(&pki.path("peer.crt")));
     assert!(String::from_utf8_lossy(&with_cert.stdout).contains("peerURLs"), "{}", String::from_utf8_lossy(&with_cert.stderr));
@@ -120,8 +120,9 @@ fn kubeadm_setup_requires_client_certificates() {
     cluster.members[leader].kill();
     let survivors: Vec<String> = (0..3).filter(|i| *i != leader).map(|i| endpoints[i].clone()).collect();
     etcdctl.write_through_each(&survivors, "healthcheck-client");
+    let refused = regex::Regex::new(r"connection to \w+ refused").expect("valid regex");
     assert!(
-        (0..3).any(|i| i != leader && cluster.members[i].log_contains(&["was refused"])),
+        (0..3).any(|i| i != leader && refused.is_match(&cluster.members[i].log_text())),
         "the crash must be detected through a refused connection"
     );
 }

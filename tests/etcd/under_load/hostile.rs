@@ -147,7 +147,7 @@ fn unknown_peers_are_rejected_but_not_as_removed() {
             }
         }
     }
-    harness.check("strangers", Leader::Same);
+    harness.check("unknown peers", Leader::Same);
 }
 
 /// Sends every message type from every sender, with extreme field values.

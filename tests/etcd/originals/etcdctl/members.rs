@@ -78,12 +78,12 @@ fn snapshots(file: &str, dir: &str) -> Vec<Step> {
         "snapshot status",
         "snapshot status FILE.not",
         "snapshot restore FILE.not",
-        "snapshot restore FILE --data-dir=FOLDER",
-        "snapshot restore FILE --data-dir=FOLDER",
-        "snapshot restore FILE --data-dir=FOLDER/other --name=x",
+        "snapshot restore FILE --data-dir=DIRECTORY",
+        "snapshot restore FILE --data-dir=DIRECTORY",
+        "snapshot restore FILE --data-dir=DIRECTORY/other --name=x",
         "snapshot save /nowhere/at/all.db",
     ];
-    lines.iter().map(|line| step(&line.replace("FILE", file).replace("FOLDER", dir))).collect()
+    lines.iter().map(|line| step(&line.replace("FILE", file).replace("DIRECTORY", dir))).collect()
 }
 
 /// Defines the placeholders for the member ids.

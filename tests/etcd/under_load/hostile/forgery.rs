@@ -165,7 +165,7 @@ pub fn snapshots(view: &ClusterView) -> Vec<(String, Vec<u8>)> {
         (quorate_header.clone(), u64::MAX.to_be_bytes().to_vec()),
         (quorate_header.clone(), [u64::MAX.to_be_bytes().to_vec(), vec![0; 1 << 16]].concat()),
         (quorate_header.clone(), [head(view.term, future_index, all.clone()), content(b"short", u64::MAX, 0)].concat()),
-        (quorate_header.clone(), [head(view.term, future_index, all.clone()), content(b"damaged", 7, 1)].concat()),
+        (quorate_header.clone(), [head(view.term, future_index, all.clone()), content(b"corrupt", 7, 1)].concat()),
         (quorate_header.clone(), [head(view.term, future_index, vec![]), checksummed(b"nobody votes")].concat()),
     ];
     for index in [1, view.index, future_index, 1 << 62, u64::MAX] {

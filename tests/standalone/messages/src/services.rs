@@ -33,7 +33,7 @@ impl ServiceGenerator for Services {
 
 fn client(service: &Service, module: &str, text: &mut String) -> std::fmt::Result {
     let name = &service.name;
-    writeln!(text, "/// Calls the service.\n{FEATURE}\npub mod {module}_client {{")?;
+    writeln!(text, "/// Generated gRPC client.\n{FEATURE}\npub mod {module}_client {{")?;
     writeln!(
         text,
         "    use crate::grpc::client::{{Client, GrpcTransport}};
@@ -72,7 +72,7 @@ fn client(service: &Service, module: &str, text: &mut String) -> std::fmt::Resul
 
 fn server(service: &Service, module: &str, text: &mut String) -> std::fmt::Result {
     let name = &service.name;
-    writeln!(text, "/// Serves it.\n{FEATURE}\npub mod {module}_server {{")?;
+    writeln!(text, "/// Generated gRPC server.\n{FEATURE}\npub mod {module}_server {{")?;
     writeln!(
         text,
         "    use crate::grpc::Streaming;
@@ -81,7 +81,7 @@ fn server(service: &Service, module: &str, text: &mut String) -> std::fmt::Resul
     use std::sync::Arc;
     use tonic::Request;
     use tonic::codegen::BoxStream;
-    /// What is not built answers so.
+    /// The service's methods. Each returns `Unimplemented` by default.
     pub trait {name}: Send + Sync + 'static {{"
     )?;
     for method in &service.methods {
@@ -101,7 +101,7 @@ fn server(service: &Service, module: &str, text: &mut String) -> std::fmt::Resul
     writeln!(
         text,
         "    }}
-    /// The method of this name, for one call.
+    /// Returns a handler for one call of the method `name`, or `None` if there is no such method.
     pub fn method<S: {name}>(service: &Arc<S>, name: &str) -> Option<CallHandler> {{
         let service = service.clone();
         Some(match name {{"

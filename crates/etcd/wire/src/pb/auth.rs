@@ -190,10 +190,10 @@ pub struct AuthRoleRevokePermissionResponse {
     #[prost(message, optional, tag = "1")]
     pub header: ::core::option::Option<ResponseHeader>,
 }
-/// Calls the service.
+/// Generated gRPC client.
 #[cfg(feature = "grpc")]
 pub mod auth_client;
-/// Serves it.
+/// Generated gRPC server.
 #[cfg(feature = "grpc")]
 pub mod auth_server;
 #[cfg(feature = "grpc")]

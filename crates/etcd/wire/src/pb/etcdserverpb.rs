@@ -555,34 +555,34 @@ impl AlarmType {
         }
     }
 }
-/// Calls the service.
+/// Generated gRPC client.
 #[cfg(feature = "grpc")]
 pub mod cluster_client;
-/// Serves it.
+/// Generated gRPC server.
 #[cfg(feature = "grpc")]
 pub mod cluster_server;
-/// Calls the service.
+/// Generated gRPC client.
 #[cfg(feature = "grpc")]
 pub mod kv_client;
-/// Serves it.
+/// Generated gRPC server.
 #[cfg(feature = "grpc")]
 pub mod kv_server;
-/// Calls the service.
+/// Generated gRPC client.
 #[cfg(feature = "grpc")]
 pub mod lease_client;
-/// Serves it.
+/// Generated gRPC server.
 #[cfg(feature = "grpc")]
 pub mod lease_server;
-/// Calls the service.
+/// Generated gRPC client.
 #[cfg(feature = "grpc")]
 pub mod maintenance_client;
-/// Serves it.
+/// Generated gRPC server.
 #[cfg(feature = "grpc")]
 pub mod maintenance_server;
-/// Calls the service.
+/// Generated gRPC client.
 #[cfg(feature = "grpc")]
 pub mod watch_client;
-/// Serves it.
+/// Generated gRPC server.
 #[cfg(feature = "grpc")]
 pub mod watch_server;
 #[cfg(feature = "grpc")]

@@ -11,10 +11,10 @@ pub struct HealthCheckResponse {
 }
 /// Nested message and enum types in `HealthCheckResponse`.
 pub mod health_check_response;
-/// Calls the service.
+/// Generated gRPC client.
 #[cfg(feature = "grpc")]
 pub mod health_client;
-/// Serves it.
+/// Generated gRPC server.
 #[cfg(feature = "grpc")]
 pub mod health_server;
 #[cfg(feature = "grpc")]

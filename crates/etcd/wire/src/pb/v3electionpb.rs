@@ -60,10 +60,10 @@ pub struct ResignResponse {
     #[prost(message, optional, tag = "1")]
     pub header: ::core::option::Option<super::etcdserverpb::ResponseHeader>,
 }
-/// Calls the service.
+/// Generated gRPC client.
 #[cfg(feature = "grpc")]
 pub mod election_client;
-/// Serves it.
+/// Generated gRPC server.
 #[cfg(feature = "grpc")]
 pub mod election_server;
 #[cfg(feature = "grpc")]

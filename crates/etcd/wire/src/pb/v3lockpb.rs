@@ -23,10 +23,10 @@ pub struct UnlockResponse {
     #[prost(message, optional, tag = "1")]
     pub header: ::core::option::Option<super::etcdserverpb::ResponseHeader>,
 }
-/// Calls the service.
+/// Generated gRPC client.
 #[cfg(feature = "grpc")]
 pub mod lock_client;
-/// Serves it.
+/// Generated gRPC server.
 #[cfg(feature = "grpc")]
 pub mod lock_server;
 #[cfg(feature = "grpc")]

@@ -4,7 +4,7 @@ use std::future::Future;
 use std::sync::Arc;
 use tonic::Request;
 use tonic::codegen::BoxStream;
-/// What is not built answers so.
+/// The service's methods. Each returns `Unimplemented` by default.
 pub trait Health: Send + Sync + 'static {
     fn check(
         &self,
@@ -19,7 +19,7 @@ pub trait Health: Send + Sync + 'static {
         not_implemented()
     }
 }
-/// The method of this name, for one call.
+/// Returns a handler for one call of the method `name`, or `None` if there is no such method.
 pub fn method<S: Health>(service: &Arc<S>, name: &str) -> Option<CallHandler> {
     let service = service.clone();
     Some(match name {

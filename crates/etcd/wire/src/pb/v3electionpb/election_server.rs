@@ -4,7 +4,7 @@ use std::future::Future;
 use std::sync::Arc;
 use tonic::Request;
 use tonic::codegen::BoxStream;
-/// What is not built answers so.
+/// The service's methods. Each returns `Unimplemented` by default.
 pub trait Election: Send + Sync + 'static {
     fn campaign(
         &self,
@@ -31,7 +31,7 @@ pub trait Election: Send + Sync + 'static {
         not_implemented()
     }
 }
-/// The method of this name, for one call.
+/// Returns a handler for one call of the method `name`, or `None` if there is no such method.
 pub fn method<S: Election>(service: &Arc<S>, name: &str) -> Option<CallHandler> {
     let service = service.clone();
     Some(match name {
