@@ -19,15 +19,15 @@ fail() {
 }
 
 expect() { # TEXT COMMAND…: asserts that the command prints TEXT
-    what=$1
+    expected=$1
     shift
-    said=$("$@" 2>&1) || true
-    [ "$said" = "$what" ] || fail "$*: '$said', not '$what'"
+    actual=$("$@" 2>&1) || true
+    [ "$actual" = "$expected" ] || fail "$*: got '$actual', expected '$expected'"
 }
 
-soon() { # COMMAND…: retries for up to a minute
+retry() { # COMMAND…: retries for up to a minute
     end=$(($(date +%s) + 60))
-    until "$@" >/tmp/soon.log 2>&1; do
+    until "$@" >/tmp/retry.log 2>&1; do
         [ "$(date +%s)" -lt $end ] || fail "$*"
         sleep 0.2
     done
@@ -64,13 +64,13 @@ java() { # CLASS ARGUMENT…: runs a Java ZooKeeper class
     exec setpriv --reuid=zookeeper --regid=zookeeper --init-groups $java -cp "$jars" "org.apache.zookeeper.$@"
 }
 
-client_of_java() { # retries, because a client that connects before the server is ready gets no response
+java_client() { # retries, because a client that connects before the server is ready gets no response
     (java ZooKeeperMain -timeout 10000 -server 127.0.0.1:12481 "$@")
 }
 
-asked() { # CALL…: asserts the systemctl calls since the last check
-    sed 's/^--[a-z]* *//; s/--[a-z]* *//g' /tmp/units | sort >/tmp/asked
-    expect "$(printf '%s\n' "$@" | sort)" cat /tmp/asked
+expect_systemctl() { # CALL…: asserts the systemctl calls since the last check
+    sed 's/^--[a-z]* *//; s/--[a-z]* *//g' /tmp/units | sort >/tmp/calls
+    expect "$(printf '%s\n' "$@" | sort)" cat /tmp/calls
     : >/tmp/units
 }
 
@@ -107,13 +107,13 @@ echo "== write data with Debian's packages"
 echo 'ETCD_LISTEN_CLIENT_URLS=http://127.0.0.1:12479
 ETCD_ADVERTISE_CLIENT_URLS=http://127.0.0.1:12479' >>/etc/default/etcd
 start as_unit etcd
-soon $etcdctl --endpoints 127.0.0.1:12479 put greeting hello
+retry $etcdctl --endpoints 127.0.0.1:12479 put greeting hello
 stop
 
 sed -i 's/^clientPort=.*/clientPort=12481/' /etc/zookeeper/conf/zoo.cfg
 echo 'JAVA_OPTS="$JAVA_OPTS -Dzookeeper.extendedTypesEnabled=true"' >>/etc/default/zookeeper
 start java server.quorum.QuorumPeerMain /etc/zookeeper/conf/zoo.cfg
-soon client_of_java create /greeting hello
+retry java_client create /greeting hello
 stop
 
 echo "== install Quorate"
@@ -123,21 +123,21 @@ else
     dpkg --remove etcd-server zookeeperd zookeeper
     dpkg --install /trial/quorate.deb
 fi
-asked "stop etcd.service" "start etcd.service" "start zookeeper.service"
+expect_systemctl "stop etcd.service" "start etcd.service" "start zookeeper.service"
 needed=$(grep -aoE 'GLIBC_2\.[0-9]+' /usr/bin/quorate | sort -uV | tail -n 1)
 case $(dpkg-query --show --showformat '${Depends}' quorate) in
 *"libc6 (>= ${needed#GLIBC_})"*) ;;
-*) fail "the package does not ask for the C library of $needed" ;;
+*) fail "the package does not depend on the libc6 version for $needed" ;;
 esac
 expect "" systemd-analyze verify --man=no /usr/lib/systemd/system/etcd.service /usr/lib/systemd/system/zookeeper.service
 
 echo "== configuration and data are preserved"
 start as_unit etcd
-soon $etcdctl --endpoints 127.0.0.1:12479 endpoint health
+retry $etcdctl --endpoints 127.0.0.1:12479 endpoint health
 expect hello $etcdctl --endpoints 127.0.0.1:12479 get --print-value-only greeting
 stop
 start as_unit zookeeper
-soon quorate zk --servers 127.0.0.1:12481 ls /
+retry quorate zk --servers 127.0.0.1:12481 ls /
 expect hello quorate zk --servers 127.0.0.1:12481 get /greeting
 stop
 grep -q extendedTypesEnabled /tmp/zookeeper.log || fail "JAVA_OPTS were not read"
@@ -145,11 +145,11 @@ grep -q extendedTypesEnabled /tmp/zookeeper.log || fail "JAVA_OPTS were not read
 echo "== purge the replaced packages"
 dpkg --purge etcd-server zookeeperd zookeeper
 start as_unit etcd
-soon $etcdctl --endpoints 127.0.0.1:12479 endpoint health
+retry $etcdctl --endpoints 127.0.0.1:12479 endpoint health
 expect hello $etcdctl --endpoints 127.0.0.1:12479 get --print-value-only greeting
 stop
 start as_unit zookeeper
-soon quorate zk --servers 127.0.0.1:12481 get /greeting
+retry quorate zk --servers 127.0.0.1:12481 get /greeting
 stop
 
 echo "== roll back"
@@ -159,11 +159,11 @@ install_originals
 dpkg --purge quorate
 expect enabled systemctl is-enabled etcd
 start as_unit etcd
-soon $etcdctl --endpoints 127.0.0.1:12479 endpoint health
+retry $etcdctl --endpoints 127.0.0.1:12479 endpoint health
 expect hello $etcdctl --endpoints 127.0.0.1:12479 get --print-value-only greeting
 stop
 start java server.quorum.QuorumPeerMain /etc/zookeeper/conf/zoo.cfg
-soon client_of_java get /greeting
+retry java_client get /greeting
 stop
 
 echo "== upgrade, removal, purge"
@@ -171,33 +171,33 @@ dpkg --remove etcd-server zookeeperd zookeeper
 dpkg --install /trial/quorate.deb
 : >/tmp/units
 dpkg --install /trial/quorate.deb
-asked "restart etcd.service" "restart zookeeper.service"
+expect_systemctl "restart etcd.service" "restart zookeeper.service"
 dpkg --remove quorate
-asked "stop etcd.service" "stop zookeeper.service"
-[ -d /var/lib/etcd/default ] && [ -e /etc/default/etcd ] && [ -e /etc/zookeeper/conf/zoo.cfg ] || fail "the removal took data along"
+expect_systemctl "stop etcd.service" "stop zookeeper.service"
+[ -d /var/lib/etcd/default ] && [ -e /etc/default/etcd ] && [ -e /etc/zookeeper/conf/zoo.cfg ] || fail "removal deleted data or configuration"
 dpkg --purge quorate
 for path in /var/lib/etcd /var/lib/zookeeper /etc/default/etcd /etc/default/zookeeper /etc/zookeeper; do
-    [ ! -e $path ] || fail "$path is left"
+    [ ! -e $path ] || fail "$path was not purged"
 done
 expect "" getent passwd etcd zookeeper
 
 echo "== fresh installation"
 dpkg --install /trial/quorate.deb
-asked
+expect_systemctl
 expect disabled systemctl is-enabled etcd
 expect disabled systemctl is-enabled zookeeper
 start as_unit etcd
-soon quorate put greeting hello
+retry quorate put greeting hello
 stop
 start as_unit zookeeper
-soon quorate zk create /greeting hello
+retry quorate zk create /greeting hello
 stop
 dpkg --purge quorate
-asked "stop etcd.service" "stop zookeeper.service"
+expect_systemctl "stop etcd.service" "stop zookeeper.service"
 
 echo "== without systemd"
 rm -r /run/systemd/system
 dpkg --install /trial/quorate.deb
 dpkg --purge quorate
-asked
+expect_systemctl
 echo "== passed"

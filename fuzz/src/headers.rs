@@ -68,7 +68,7 @@ pub(crate) fn run(data: &[u8]) {
             if !errors
                 .iter()
                 .flatten()
-                .any(|error| ["window", "closed stream", "stream ids"].iter().any(|text| error.contains(text)))
+                .any(|error| ["window", "closed stream", "stream ids must increase"].iter().any(|text| error.contains(text)))
             {
                 assert_eq!(errors[0], errors[1]);
             }

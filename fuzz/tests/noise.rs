@@ -56,7 +56,7 @@ macro_rules! targets {
         $(#[test] fn $name() { fuzz_briefly(stringify!($name)); })*
 
         #[test]
-        fn none_is_left_out() {
+        fn every_target_has_a_test() {
             assert_eq!(TARGETS.map(|target| target.name), [$(stringify!($name)),*]);
         }
     };
@@ -64,6 +64,6 @@ macro_rules! targets {
 
 targets! {
     appends bolt_file clients data_file digest_md5 entries frames gateway go_member headers jks jwt kerberos_names
-    membership_text message notifications packets peer_stream questions recovery rows snapshot transactions watches
+    membership_text message notifications packets peer_requests peer_stream recovery rows snapshot transactions watches
     zookeeper_log zookeeper_snapshot
 }

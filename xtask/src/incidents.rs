@@ -18,14 +18,14 @@ pub(crate) fn incidents(seed: Option<&str>) -> Result<TestResults, String> {
     let path = report.to_str().ok_or_else(|| format!("path {} is not valid UTF-8", report.display()))?;
     let mut variables = vec![("QUORATE_INCIDENTS_REPORT", path)];
     variables.extend(seed.map(|seed| ("QUORATE_INCIDENTS_SEED", seed)));
-    let tally = cargo_test(&["--workspace", "--test", "processes"], &["--include-ignored", "incidents::"], &variables)?;
+    let results = cargo_test(&["--workspace", "--test", "processes"], &["--include-ignored", "incidents::"], &variables)?;
     let rows = fs::read_to_string(&report).map_err(io_error)?;
     println!(
         "\nDiagnoses by `quorate why`{}:\n\n{}",
         seed.map_or_else(String::new, |seed| format!(", QUORATE_INCIDENTS_SEED={seed}")),
         table(&rows)
     );
-    Ok(tally)
+    Ok(results)
 }
 
 /// Sorts and aligns the rows that the tests wrote, and counts the correct diagnoses.

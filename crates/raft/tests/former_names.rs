@@ -1,7 +1,9 @@
-//! Programs that were written against earlier names of public types still compile.
+//! Programs that were written against earlier names of public items still compile.
 
 #![allow(deprecated)]
 
+use consensus::{DirId, DirIds, GatherBuffer, Instant, NodeId};
+use raft::{Progress, ReplicationMode};
 use std::any::TypeId;
 
 #[test]
@@ -16,9 +18,28 @@ fn former_names_are_the_same_types() {
     assert_eq!(TypeId::of::<consensus::Note>(), TypeId::of::<consensus::SideMessage>());
     assert_eq!(TypeId::of::<consensus::Tally>(), TypeId::of::<consensus::VoteResult>());
     assert_eq!(TypeId::of::<consensus::Wall>(), TypeId::of::<consensus::WallTime>());
+    assert_eq!(TypeId::of::<consensus::Birth>(), TypeId::of::<consensus::DirId>());
+    assert_eq!(TypeId::of::<consensus::BirthMismatch>(), TypeId::of::<consensus::DirIdMismatch>());
+    assert_eq!(TypeId::of::<consensus::Births>(), TypeId::of::<consensus::DirIds>());
+    assert_eq!(TypeId::of::<consensus::Chance>(), TypeId::of::<consensus::Rng>());
+    assert_eq!(TypeId::of::<consensus::Promise>(), TypeId::of::<consensus::HardState>());
     assert_eq!(TypeId::of::<raft::Why>(), TypeId::of::<raft::CampaignReason>());
     assert_eq!(TypeId::of::<raft::Unfit>(), TypeId::of::<raft::Ineligibility>());
     assert_eq!(TypeId::of::<raft::Pace>(), TypeId::of::<raft::ReplicationMode>());
     assert_eq!(TypeId::of::<raft::Downfall>(), TypeId::of::<raft::StepDownReason>());
     assert_eq!(TypeId::of::<raft::Ballot>(), TypeId::of::<raft::VoteKind>());
+    assert_eq!(TypeId::of::<raft::Refusal>(), TypeId::of::<raft::VoteRejection>());
+}
+
+#[test]
+fn former_methods_still_exist() {
+    let (member, dir_id) = (NodeId(1), DirId::new(7).unwrap());
+    let dir_ids = DirIds::of(member, dir_id);
+    assert_eq!(DirIds::default().reborn(member, dir_id), dir_ids);
+    assert_eq!(DirIds::default().meet(&dir_ids), DirIds::default().merge(&dir_ids));
+    assert_eq!(dir_ids.among(|id| id != member), DirIds::default());
+
+    let _: fn(GatherBuffer) -> Vec<bytes::Bytes> = GatherBuffer::into_pieces;
+    let _: fn(&Progress) -> ReplicationMode = Progress::pace;
+    let _: fn(&Progress) -> Option<Instant> = Progress::heard;
 }

@@ -92,7 +92,7 @@ fn voter_ignores_requests_during_lease() {
     voter.receive(2, 9, VOTE_REQUEST);
     assert_eq!(voter.sent(), []);
     assert_eq!(voter.raft.term(), 1);
-    assert_eq!(voter.decisions(), ["refused 2 the vote of term 9: lease of 3 has 740 ms left"]);
+    assert_eq!(voter.decisions(), ["rejected the vote request of 2 for term 9: lease of 3 has 740 ms left"]);
     // A leadership transfer bypasses the lease.
     voter.receive(2, 9, Body::RequestVote { last: at(9, 9), transfer: true });
     voter.sync();
@@ -114,7 +114,7 @@ fn deferred_pre_vote_is_granted_when_lease_expires() {
     voter.receive(3, 1, heartbeat());
     voter.now = voter.now + millis(600);
     voter.receive(2, 2, PRE_VOTE_REQUEST);
-    assert_eq!(voter.decisions(), ["keeps 2 waiting: lease of 3 has 400 ms left"]);
+    assert_eq!(voter.decisions(), ["deferred the request of 2: lease of 3 has 400 ms left"]);
     voter.time_out();
     assert_eq!(voter.now.as_nanos(), 1_000_000_000);
     assert_eq!(voter.sent(), [(2, 2, Body::PreVote { granted: true })]);
@@ -143,7 +143,7 @@ fn refused_connection_starts_election_immediately() {
     assert_eq!(follower.raft.role(), Role::Follower { leader: Some(id(3)) }, "member 2 is not the leader");
     follower.step(refused_link(3));
     assert_eq!((follower.raft.role(), follower.raft.term()), (Role::PreCandidate, 1));
-    assert_eq!(follower.decisions(), ["stood for pre-vote of term 2: its link to 3 was refused"]);
+    assert_eq!(follower.decisions(), ["started a pre-vote for term 2: connection to 3 refused"]);
     let off: [fn(&mut Config); 3] = [
         |config| config.early_election = false,
         |config| config.lease_reads = true,
@@ -200,7 +200,7 @@ fn higher_ranked_concurrent_pre_candidate_proceeds() {
     assert_eq!(follower.sent(), [(1, 1, Body::PreVote { granted: false })]);
     assert_eq!(
         follower.decisions(),
-        ["refused 1 the pre-vote of term 2: this member is also campaigning, with an equal log and a higher id"]
+        ["rejected the pre-vote request of 1 for term 2: this member is also campaigning, with an equal log and a higher id"]
     );
 }
 
@@ -246,7 +246,7 @@ fn leader_steps_down_without_quorum_contact() {
     leader.now = start + millis(1_001);
     leader.receive(3, 1, Body::HeartbeatAck { context: Bytes::new() });
     assert_eq!((leader.raft.role(), leader.raft.term()), (Role::Follower { leader: None }, 1));
-    assert_eq!(leader.decisions(), ["stepped down in term 1: heard from 2 of 5 for 1.0 s"]);
+    assert_eq!(leader.decisions(), ["stepped down in term 1: only 2 of 5 voters active in the last 1.0 s"]);
     let mut unchecked = member_with(|config| config.check_quorum = false, &[]);
     unchecked.elect();
     unchecked.sync();
@@ -262,7 +262,7 @@ fn paused_leader_waits_for_worst_case_round_trip() {
     leader.sync();
     leader.now = leader.now + millis(5_000);
     leader.step(Input::Timeout);
-    assert_eq!(leader.decisions(), ["stood still for 4.9 s or more: waits for the others' next heartbeat"]);
+    assert_eq!(leader.decisions(), ["paused for at least 4.9 s: waiting for the next heartbeat"]);
     assert_eq!(leader.raft.role(), Role::Leader);
     // A round trip of half an election timeout.
     for _ in 0..5 {
@@ -330,7 +330,7 @@ fn leader_with_stalled_disk_tries_transfer_then_steps_down() {
     let mut leader = leader_with_stalled_disk(10, 1);
     assert!(leader.raft.role() == Role::Leader && leader.raft.next().is_some());
     leader.time_out();
-    assert!(leader.decisions().contains(&"hands over leadership: its log write has been open for 1.0 s".into()));
+    assert!(leader.decisions().contains(&"transferring leadership: WAL write pending for 1.0 s".into()));
     assert!(leader.sent().contains(&(2, 1, Body::TimeoutNow)));
     for _ in 0..11 {
         leader.now = leader.now + millis(100);
@@ -341,7 +341,7 @@ fn leader_with_stalled_disk_tries_transfer_then_steps_down() {
     // The member does not campaign again, because it could not persist its vote.
     leader.time_out();
     assert_eq!((leader.raft.role(), leader.raft.term()), (Role::Follower { leader: None }, 1));
-    assert!(leader.decisions()[0].starts_with("cannot campaign: its log write has been open for"));
+    assert!(leader.decisions()[0].starts_with("cannot campaign: WAL write pending for"));
 }
 
 #[test]
@@ -367,7 +367,7 @@ fn restarted_voter_waits_only_with_lease_reads() {
     assert_eq!(voter.sent().len(), 1);
     let mut voter = member_with(|config| config.lease_reads = true, &[1]);
     voter.receive(2, 2, VOTE_REQUEST);
-    assert_eq!(voter.decisions(), ["refused 2 the vote of term 2: a previously granted lease may have 1.0 s left"]);
+    assert_eq!(voter.decisions(), ["rejected the vote request of 2 for term 2: a previously granted lease may have 1.0 s left"]);
     voter.now = voter.now + millis(1_000);
     voter.receive(2, 2, VOTE_REQUEST);
     voter.sync();

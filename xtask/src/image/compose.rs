@@ -66,7 +66,7 @@ pub(super) fn check(engine: &Engine, file: &Path) -> Result<(), String> {
         namespaces.push(netns);
     }
     for (container, service) in running.iter().zip(&services) {
-        container.wait_for_output(&format!("({}) && echo is-well", text(&service["probe"])), "is-well")?;
+        container.wait_for_output(&format!("({}) && echo probe-passed", text(&service["probe"])), "probe-passed")?;
     }
     check_single_cluster(&running, &names)?;
     running.iter().try_for_each(Container::terminate)?;

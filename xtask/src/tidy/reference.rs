@@ -10,7 +10,7 @@ pub(super) fn check(errors: &mut Vec<String>) -> Result<(), String> {
     for file in fs::read_dir(root().join("crates/etcd/wire/proto")).into_iter().flatten().flatten() {
         let file = fs::read_to_string(file.path()).unwrap_or_default();
         for method in methods(&file).into_iter().filter(|method| !page.contains(&format!("| `{method}` |"))) {
-            errors.push(format!("the table in crates/quorate/src/reference/methods.rs lacks {method}"));
+            errors.push(format!("the table in crates/tools/reference/src/methods.rs lacks {method}"));
         }
     }
     let page = text("docs/reference/zookeeper-operations.md")?;
@@ -18,7 +18,7 @@ pub(super) fn check(errors: &mut Vec<String>) -> Result<(), String> {
     let numbers = operations.lines().filter_map(|line| line.strip_prefix("pub const ")?.split_once(": i32 = "));
     for (name, number) in numbers.filter(|(name, _)| !["ERROR", "CREATE_SESSION"].contains(name)) {
         if !page.contains(&format!("` | {} |", number.trim_end_matches(';'))) {
-            errors.push(format!("the table in crates/quorate/src/reference/operations.rs lacks {name}"));
+            errors.push(format!("the table in crates/tools/reference/src/operations.rs lacks {name}"));
         }
     }
     Ok(())

@@ -1,14 +1,14 @@
 //! Logging in etcd's or ZooKeeper's format, for compatibility with existing log tooling.
 //!
 //! ```text
-//!   json     {"level":"info","ts":"2026-11-21T21:13:06.875058Z","caller":"etcd-server/member.rs:12","msg":"…","name":"m1"}
-//!   console  2026-11-21T21:13:06.875058Z   info   etcd-server/member.rs:12   …   {"name":"m1"}
+//!   json     {"level":"info","ts":"2026-11-21T21:13:06.875058Z","caller":"etcd-server/server.rs:12","msg":"…","name":"m1"}
+//!   console  2026-11-21T21:13:06.875058Z   info   etcd-server/server.rs:12   …   {"name":"m1"}
 //! ```
 //!
 //! In ZooKeeper mode, the server uses ZooKeeper's default format, in local time:
 //!
 //! ```text
-//!   zookeeper  2026-11-21 22:13:06,875 [myid:1] - INFO  [main:turn@12] - … name=m1
+//!   zookeeper  2026-11-21 22:13:06,875 [myid:1] - INFO  [main:server@12] - … name=m1
 //! ```
 
 use jiff::Zoned;
@@ -256,8 +256,8 @@ mod tests {
     }
 
     fn capture(format: LogFormat, log: impl FnOnce()) -> String {
-        let folder = tempfile::tempdir().expect("create temp dir");
-        let path = folder.path().join("log");
+        let dir = tempfile::tempdir().expect("create temp dir");
+        let path = dir.path().join("log");
         let output = Output::open(path.to_str().expect("path is UTF-8")).expect("open log file");
         let subscriber =
             tracing_subscriber::fmt().with_writer(Outputs(Mutex::new(vec![output]))).event_format(LineFormatter(format)).finish();

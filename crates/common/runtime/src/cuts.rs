@@ -172,7 +172,7 @@ struct CuttableDirection {
 
 impl Debug for CuttableDirection {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_tuple("Gate").field(&self.switch.is_cut()).finish()
+        f.debug_tuple("CuttableDirection").field(&self.switch.is_cut()).finish()
     }
 }
 

@@ -191,16 +191,16 @@ mod tests {
         };
         // Every two seconds, for ten hours.
         let lines: Vec<String> = (0..18_000)
-            .filter_map(|n| record(&mut repeats, &format!("stood for pre-vote of term 3: no leader for {n} s"), 2 * n))
+            .filter_map(|n| record(&mut repeats, &format!("started a pre-vote for term 3: no leader for {n} s"), 2 * n))
             .collect();
         assert_eq!(lines.len(), 16 + 10);
         assert!(lines.last().is_some_and(|line| line.ends_with("(seen 16384 times so far)")), "{lines:?}");
         assert!(
-            record(&mut repeats, "lost the pre-vote of term 3: 2 of 3 said no", 36_000).is_some(),
+            record(&mut repeats, "lost the pre-vote of term 3: 2 of 3 voters rejected it", 36_000).is_some(),
             "a different message must not be throttled"
         );
         assert!(
-            record(&mut repeats, "stood for pre-vote of term 4: no leader for 1 s", 40_000).is_some(),
+            record(&mut repeats, "started a pre-vote for term 4: no leader for 1 s", 40_000).is_some(),
             "the count must reset after a quiet period"
         );
     }

@@ -1,24 +1,24 @@
 //! The only interface between a member and its disk.
 //!
-//! Everything that a member keeps goes through a [`Disk`], which is any [`FileSystem`]: a dozen methods, synchronous, without any policy. The
-//! product runs on the operating system's files ([`Disk::real`]); tests of real processes on files for which `kill -9` is a power failure
-//! (`Disk::lossy`); the simulator brings its own. It is one type, so that the code above it is compiled once for all of them.
+//! All persistent state goes through a [`Disk`], which wraps a [`FileSystem`]: a small, synchronous interface without policy.
+//! Production uses the operating system's files ([`Disk::real`]), process tests use files for which `kill -9` acts as a power
+//! failure (`Disk::lossy`), and the simulator has its own. `Disk` is a concrete type, so its callers are compiled only once.
 //!
-//! What an implementation promises, and nothing more:
+//! An implementation guarantees only the following:
 //!
 //! ```text
-//!   write_at   reads of this process see it at once; a power failure may keep it, lose it, or keep any of its sectors
+//!   write_at   immediately visible to this process; a power failure may keep any subset of its sectors
 //!   sync       all earlier writes to this file survive a power failure, and so does its length
 //!   create     ┐
-//!   rename     │ reads of this process see it at once; a power failure may keep or lose it
+//!   rename     │ immediately visible to this process; may be lost on power failure
 //!   remove     ┘
-//!   sync_dir   all earlier creates, renames and removes in this folder survive a power failure
+//!   sync_dir   all earlier creates, renames and removes in this directory survive a power failure
 //! ```
 //!
-//! A sector of 512 bytes is written whole or not at all, and writing one never harms its neighbours. A write that changes only a
-//! part of a sector leaves the rest of it as it was, torn or not.
+//! A 512-byte sector is written atomically, without affecting adjacent sectors. A write to part of a sector leaves the rest
+//! unchanged, even if the write is torn.
 //!
-//! Paths are relative to the member's folder, with `/` between names; the folder itself is `""`.
+//! Paths are `/`-separated and relative to the member's directory, whose own path is `""`.
 
 mod access;
 #[cfg(feature = "test-hooks")]

@@ -178,7 +178,7 @@ fn truncated_or_padded_snapshot_is_rejected() {
     }
     let with_trailing_byte = [encoded, Bytes::from_static(b"x")];
     let error = Keyspace::<keyspace::MemoryValues>::restore(&mut with_trailing_byte.into_iter()).unwrap_err();
-    assert_eq!(error.expected, "nothing more");
+    assert_eq!(error.expected, "no trailing data");
 }
 
 #[test]

@@ -25,7 +25,7 @@ use crate::backend::{GoFile, GoFileError};
 use crate::staging::{self, Staging};
 use consensus::{Append, Entry, EntryKind, HardState, Persist, Position, StateMachine, Ticket};
 use etcd_storage::layout::{Layout, MEMBER};
-use etcd_storage::{BIRTHS, DataFileCacheSizes, MARKER, OpenOutcome, open_keyspace};
+use etcd_storage::{DIR_IDS_FILE, DataFileCacheSizes, MARKER, OpenOutcome, open_keyspace};
 use etcd_wire::backend::BackendStateWithoutKeys;
 use etcd_wire::codec;
 use etcd_wire::version::{UnsupportedVersion, check_supported};
@@ -82,11 +82,11 @@ pub fn import_data_dir(data_dir: &Path, wal_dir: Option<&Path>) -> Result<(), Im
     }
     let (identity, applied, last) = result?;
     // `quorate to-etcd` leaves this file in `member`, or beside it in earlier releases.
-    for dir_ids in [data_dir.join(BIRTHS), data_dir.join(MEMBER).join(BIRTHS)] {
-        staging::copy(&dir_ids, &staging.path.join(MEMBER).join(BIRTHS))?;
+    for dir_ids in [data_dir.join(DIR_IDS_FILE), data_dir.join(MEMBER).join(DIR_IDS_FILE)] {
+        staging::copy(&dir_ids, &staging.path.join(MEMBER).join(DIR_IDS_FILE))?;
     }
     let backup = staging.commit()?;
-    staging::remove(&data_dir.join(BIRTHS))?;
+    staging::remove(&data_dir.join(DIR_IDS_FILE))?;
     info!("imported {identity}: applied entry {applied}, last entry {last}; Go etcd's files are kept in {}", backup.display());
     Ok(())
 }

@@ -15,7 +15,7 @@ use crate::offline::{self, OpenStoppedMemberError};
 use crate::staging::{self, Staging, sync};
 use consensus::{HardState, Position};
 use etcd_storage::layout::{Contents, MEMBER, migrate};
-use etcd_storage::{BIRTHS, OpenError, OpenedMemberDir};
+use etcd_storage::{DIR_IDS_FILE, OpenError, OpenedMemberDir};
 use etcd_wire::v2_store;
 use etcd_wire::wal::{FIRST_SEGMENT, Record, WalSegmentWriter};
 use std::fs::File;
@@ -61,7 +61,7 @@ pub fn convert_to_etcd(data_dir: &Path, wal_dir: Option<&Path>) -> Result<PathBu
         // Free the space: the disk may be full, and the member must be able to restart.
         let _ = staging.clear();
     })?;
-    staging::copy(&data_dir.join(MEMBER).join(BIRTHS), &converted.join(BIRTHS))?;
+    staging::copy(&data_dir.join(MEMBER).join(DIR_IDS_FILE), &converted.join(DIR_IDS_FILE))?;
     Ok(staging.commit()?)
 }
 

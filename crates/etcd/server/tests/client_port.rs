@@ -105,8 +105,8 @@ async fn requests_may_be_compressed() {
     let channel = || client.channel.clone();
     macro_rules! compressed {
         ($client:ident, $call:ident, $request:expr) => {
-            let answer = $client::new(channel()).send_compressed(CompressionEncoding::Gzip).$call($request).await;
-            assert!(answer.err().is_none_or(|status| status.code() != Code::Unimplemented), stringify!($client));
+            let response = $client::new(channel()).send_compressed(CompressionEncoding::Gzip).$call($request).await;
+            assert!(response.err().is_none_or(|status| status.code() != Code::Unimplemented), stringify!($client));
         };
     }
     compressed!(ClusterClient, member_list, MemberListRequest::default());

@@ -72,12 +72,12 @@ async fn surviving_member_does_not_replicate_from_rebootstrapped_cluster() {
     cluster.run(2).await;
 
     let status = wait_for_rejected_peers(&cluster, 2, 2).await;
-    assert!(status.contains("m1 (") && status.contains("m2 (") && status.contains("another history"), "{status}");
+    assert!(status.contains("m1 (") && status.contains("m2 (") && status.contains("has a different history"), "{status}");
     wait_for_rejected_peers(&cluster, 0, 1).await;
     cluster.client(1).put("key", "newer").await.unwrap();
     assert_keeps_old_data_and_does_not_serve(&cluster).await;
     let (code, health) = cluster.http(2, "/health").await;
-    assert!(code == 503 && health.contains("another history"), "{code} {health}");
+    assert!(code == 503 && health.contains("has a different history"), "{code} {health}");
     assert_eq!(cluster.http(0, "/health").await.0, 200);
 
     // As the warning advises, the member can join once its data directory has been moved away.
@@ -118,7 +118,7 @@ async fn rebootstrap_fails_if_survivor_has_no_dir_id() {
     cluster.run(2).await;
     let config = Config { rebootstrap: true, ..cluster.configs[0].clone() };
     let error = Server::start(config).await.expect_err("bootstrap would mix two histories").to_string();
-    assert!(error.contains("m3 is back with data") && error.contains("put its folder aside first"), "{error}");
+    assert!(error.contains("m3 is running with data") && error.contains("move its data directory aside first"), "{error}");
 }
 
 #[tokio::test]
@@ -202,7 +202,7 @@ async fn cloned_cluster_does_not_disrupt_original() {
     assert!(slowest < Duration::from_secs(1), "slowest put took {slowest:?}");
     assert_eq!(cluster.client(leader).status().await.unwrap().raft_term, term, "unexpected election");
     let status = wait_for_rejected_peers(&cluster, leader, 2).await;
-    assert!(status.contains("another process calls itself m") && status.contains("listening on http://127.0.0.1:"), "{status}");
+    assert!(status.contains("another process claims to be m") && status.contains("listening on http://127.0.0.1:"), "{status}");
 
     // A clone cannot replace a member that is down, and the original is accepted when it restarts.
     let down = (leader + 1) % 3;

@@ -41,7 +41,7 @@ pub use data::{
     AnonymousTempFile, DataError, DataFile, DataFileCacheSizes, DataFileDir, DataFileExportReader, DataValues, FrozenValues,
     HistoryReader, Machine, ReceiveError, SealedData, SnapshotStream, is_data_file,
 };
-pub use dir_ids::{DirIdsFile, FILE as BIRTHS};
+pub use dir_ids::{DirIdsFile, FILE as DIR_IDS_FILE};
 pub use directory::BlankDir;
 pub use error::OpenError;
 pub use file_names::{LOG_MARKER, MARKER};

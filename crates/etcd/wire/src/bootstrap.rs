@@ -217,13 +217,10 @@ mod tests {
     fn errors_describe_invalid_input() {
         for (text, error) in [
             ("", "lists no members: expected comma-separated name=http://host:port"),
-            ("http://a:1", r#""http://a:1" does not say whose URL it is; write name=http://host:port"#),
-            ("=http://a:1", r#""=http://a:1" does not say whose URL it is; write name=http://host:port"#),
-            ("m1=a:1", r#"the URL of "m1": "a:1" must begin with http://, https://, unix:// or unixs://"#),
-            (
-                "m1=http://a:1,m2=http://a:1",
-                r#"http://a:1 is named twice, for "m1" and for "m2"; each URL belongs to one member"#,
-            ),
+            ("http://a:1", r#""http://a:1" has no member name: expected name=http://host:port"#),
+            ("=http://a:1", r#""=http://a:1" has no member name: expected name=http://host:port"#),
+            ("m1=a:1", r#"invalid URL for "m1": "a:1" must begin with http://, https://, unix:// or unixs://"#),
+            ("m1=http://a:1,m2=http://a:1", r#"http://a:1 is listed for both "m1" and "m2": peer URLs must be unique"#),
         ] {
             assert_eq!(parse_initial_cluster(text).unwrap_err().to_string(), error);
         }

@@ -216,15 +216,15 @@ mod tests {
             ("127.0.0.1:2380", r#""127.0.0.1:2380" must begin with http://, https://, unix:// or unixs://"#),
             ("ftp://a:1", r#""ftp://a:1" must begin with http://, https://, unix:// or unixs://"#),
             ("", r#""" must begin with http://, https://, unix:// or unixs://"#),
-            ("http://a", r#""http://a" has no port; write host:port, such as http://127.0.0.1:2380"#),
-            ("http://a:", r#""http://a:" has no port; write host:port, such as http://127.0.0.1:2380"#),
-            ("http://a:x", r#""http://a:x" has the port "x", which is no number from 0 to 65535"#),
-            ("http://a:65536", r#""http://a:65536" has the port "65536", which is no number from 0 to 65535"#),
+            ("http://a", r#""http://a" has no port: expected host:port, such as http://127.0.0.1:2380"#),
+            ("http://a:", r#""http://a:" has no port: expected host:port, such as http://127.0.0.1:2380"#),
+            ("http://a:x", r#""http://a:x" has invalid port "x": expected a number from 0 to 65535"#),
+            ("http://a:65536", r#""http://a:65536" has invalid port "65536": expected a number from 0 to 65535"#),
             ("http://::1:2380", r#""http://::1:2380" has colons in its host; write an IPv6 address as [::1]"#),
             ("http://[::1:2380", r#""http://[::1:2380" has colons in its host; write an IPv6 address as [::1]"#),
-            ("http://a:1/", r#""http://a:1/" must be no more than scheme, host and port; "/" is too much"#),
-            ("http://u@a:1", r#""http://u@a:1" must be no more than scheme, host and port; "u@" is too much"#),
-            ("unix://", r#""unix://" names no socket; write unix:// and its path"#),
+            ("http://a:1/", r#""http://a:1/" must contain only a scheme, host and port: unexpected "/""#),
+            ("http://u@a:1", r#""http://u@a:1" must contain only a scheme, host and port: unexpected "u@""#),
+            ("unix://", r#""unix://" has no socket path: expected unix:// followed by a path"#),
         ] {
             assert_eq!(Url::parse(text).unwrap_err().to_string(), error);
         }

@@ -3,7 +3,7 @@
 use super::{StoppedMemberSummary, describe};
 use bytes::Bytes;
 use consensus::{DirIds, NodeId};
-use etcd_wire::peer::http::{BIRTHS, CLUSTER_ID, IS_EMPTY, MEMBERS, STARTING, parse_id};
+use etcd_wire::peer::http::{CLUSTER_ID, DIR_IDS, IS_EMPTY, MEMBERS, STARTING, parse_id};
 use etcd_wire::url::{Address, Url, authority};
 use futures_util::future::join_all;
 use http_body_util::{BodyExt, Empty, Limited};
@@ -90,7 +90,7 @@ fn classify(response: Option<Response<Bytes>>, cluster: u64) -> PeerState {
     let header = |name: &str| response.headers().get(name)?.to_str().ok();
     let is_same_cluster = header(CLUSTER_ID).and_then(parse_id) == Some(NodeId(cluster));
     // Go members respond from local state. Quorate members, which send data directory IDs, confirm with a quorum first.
-    if is_same_cluster && response.status().is_success() && header(BIRTHS).and_then(DirIds::parse).is_some() {
+    if is_same_cluster && response.status().is_success() && header(DIR_IDS).and_then(DirIds::parse).is_some() {
         PeerState::HasQuorum
     } else if is_same_cluster || response.body() == STARTING.as_bytes() && !response.headers().contains_key(IS_EMPTY) {
         PeerState::Running

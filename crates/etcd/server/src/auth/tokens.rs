@@ -85,8 +85,8 @@ impl Authenticator {
 
     /// Updates the tokens and the cached auth state after entries were applied.
     pub(crate) fn apply(&self, store: &AuthStore, events: Vec<LoginEvent>) {
-        for events in events {
-            match events {
+        for event in events {
+            match event {
                 LoginEvent::TokenIssued { user, token } if !token.is_empty() => self.insert_token(&user, &token),
                 LoginEvent::TokenIssued { .. } => {}
                 LoginEvent::TokensRevoked { user } => self.tokens().entries.retain(|_, login| login.user != user),
@@ -177,7 +177,7 @@ impl Authenticator {
 /// Omits the tokens.
 impl fmt::Debug for Authenticator {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Logins").field("enabled", &self.enabled).field("revision", &self.revision).finish_non_exhaustive()
+        f.debug_struct("Authenticator").field("enabled", &self.enabled).field("revision", &self.revision).finish_non_exhaustive()
     }
 }
 

@@ -38,7 +38,7 @@ struct Credentials {
 pub(super) struct CallerIdentity {
     /// The user name. Empty for an anonymous caller.
     pub(super) user: Bytes,
-    /// See [`Query::By`].
+    /// See [`Query::AsUser`].
     pub(super) revision: Option<u64>,
 }
 

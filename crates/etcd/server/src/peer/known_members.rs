@@ -8,7 +8,7 @@ use super::rejected::{RejectedPeers, RejectionKind};
 use crate::disk::LogCommand;
 use consensus::{DirIdMismatch, DirIds, NodeId, SmallMap};
 use etcd_storage::DirIdsFile;
-use etcd_wire::peer::http::BIRTHS;
+use etcd_wire::peer::http::DIR_IDS;
 use hyper::StatusCode;
 use hyper::header::{HeaderMap, HeaderValue};
 use std::sync::mpsc::Sender;
@@ -122,16 +122,16 @@ impl DirIdRegistry {
     /// Adds the known data directory ids to `headers`.
     pub(crate) fn add_header(&self, headers: &mut HeaderMap) {
         let dir_ids = HeaderValue::from_str(&self.known().to_string()).expect("digits and punctuation are a valid header value");
-        headers.insert(BIRTHS, dir_ids);
+        headers.insert(DIR_IDS, dir_ids);
     }
 
     /// Checks the data directory ids in `peer`'s headers and merges them. Returns once any new ids are durable.
     pub(crate) async fn check_and_merge(&self, peer: NodeId, headers: &HeaderMap) -> Result<(), PeerIdentityError> {
-        let Some(header) = headers.get(BIRTHS) else { return Ok(()) };
+        let Some(header) = headers.get(DIR_IDS) else { return Ok(()) };
         let theirs = header.to_str().ok().and_then(DirIds::parse);
         let theirs = theirs.ok_or_else(|| {
             PeerIdentityError::Inconclusive(format!(
-                "invalid {BIRTHS} header {header:?}: expected a list of hexadecimal member-id=directory-id pairs"
+                "invalid {DIR_IDS} header {header:?}: expected a list of hexadecimal member-id=directory-id pairs"
             ))
         })?;
         // Ignore the ids of nodes that are not members.
@@ -205,5 +205,5 @@ impl DirIdRegistry {
 
 /// Parses the data directory ids in a response's headers.
 pub(crate) fn parse_dir_ids(headers: &HeaderMap) -> Option<DirIds> {
-    headers.get(BIRTHS)?.to_str().ok().and_then(DirIds::parse)
+    headers.get(DIR_IDS)?.to_str().ok().and_then(DirIds::parse)
 }

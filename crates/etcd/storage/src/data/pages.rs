@@ -120,7 +120,7 @@ impl Clone for CheckedPages {
 
 impl fmt::Debug for CheckedPages {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Pages")
+        f.write_str("CheckedPages")
     }
 }
 

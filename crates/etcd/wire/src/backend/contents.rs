@@ -253,10 +253,7 @@ mod tests {
             BackendStateWithoutKeys::default().load_row(bucket, key, value).unwrap_err().to_string()
         };
         assert_eq!(load_error("quotas", b"a", b""), "cannot parse row a in bucket quotas: no such bucket in etcd 3.4 to 3.7");
-        assert_eq!(
-            load_error("meta", b"term", b"\x01"),
-            r"row term of bucket meta is not understood: \x01 is no number of eight bytes"
-        );
+        assert_eq!(load_error("meta", b"term", b"\x01"), r"cannot parse row term in bucket meta: invalid 8-byte integer \x01");
         assert!(load_error("meta", b"storageVersion", b"4.0.0").contains("4.0.0 is newer"));
         assert!(load_error("members", b"2", br#"{"id":3}"#).contains("key does not match member 3"));
         assert!(load_error("authUsers", b"alice", b"\x0a\x03bob").contains("key does not match name \"bob\""));

@@ -43,7 +43,7 @@ pub const PEER_URLS: &str = "x-peerurls";
 pub const RAFT_TO: &str = "x-raft-to";
 
 /// Quorate extension: the data directory ids that the sender knows.
-pub const BIRTHS: &str = "x-quorate-births";
+pub const DIR_IDS: &str = "x-quorate-births";
 /// Quorate extension, on a [`MEMBERS`] response that failed for lack of a quorum: the member has data.
 pub const HAS_DATA: &str = "x-quorate-has-data";
 /// Quorate extension, sent with [`STARTING`]: the data directory is empty.

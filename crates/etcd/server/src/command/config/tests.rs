@@ -72,8 +72,8 @@ fn invalid_configurations_have_specific_errors() {
             format!("{cluster} a=http://localhost:2381"),
             "--initial-cluster has a=http://localhost:2381 but --initial-advertise-peer-urls has http://localhost:2380",
         ),
-        (format!("{cluster} a=http://localhost:2380,b=http://localhost:2380"), "http://localhost:2380 is named twice"),
-        (format!("{cluster} a"), "write name=http://host:port"),
+        (format!("{cluster} a=http://localhost:2380,b=http://localhost:2380"), "http://localhost:2380 is listed for both"),
+        (format!("{cluster} a"), "expected name=http://host:port"),
         (format!("{cluster} ,"), "initial cluster unset and no discovery URL found"),
     ] {
         let message = config_error(&line);
@@ -136,7 +136,7 @@ fn tls_options_are_ignored_without_tls() {
     // This cipher suite is not supported.
     valid_config("--cipher-suites=TLS_RSA_WITH_AES_128_CBC_SHA");
     assert!(
-        config_error("--cipher-suites=TLS_RSA_WITH_AES_128_CBC_SHA --peer-auto-tls").contains("names only ciphers that are weak")
+        config_error("--cipher-suites=TLS_RSA_WITH_AES_128_CBC_SHA --peer-auto-tls").contains("lists only weak cipher suites")
     );
 }
 
