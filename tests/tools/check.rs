@@ -32,11 +32,11 @@ fn check_describes_each_config_format() {
     for (file, heading, port) in [
         (yaml, "etcd member  m1", ":2379"),
         (variables, "etcd member  m2", ":2379"),
-        (zoo, "ZooKeeper server  stands alone", ":2181"),
+        (zoo, "ZooKeeper server  standalone", ":2181"),
     ] {
         let stdout = stdout(&check(&[&file], &[]));
         assert!(
-            stdout.starts_with(heading) && stdout.contains(port) && stdout.contains(&format!("{data_path}: nothing yet")),
+            stdout.starts_with(heading) && stdout.contains(port) && stdout.contains(&format!("{data_path}: no data yet")),
             "{stdout}"
         );
     }
@@ -54,9 +54,9 @@ fn invalid_config_fails_with_server_exit_code() {
     let root = tempfile::tempdir().expect("create temp dir");
     let zoo = write_file(root.path(), "zoo.cfg", "tickTime=soon\ndataDir=/absent\n");
     for (arguments, code, expected) in [
-        (&[][..], 2, "nothing was given to check"),
+        (&[][..], 2, "nothing to check"),
         (&["/absent.yml"], 2, "cannot read /absent.yml"),
-        (&["--", "--nam=m1"], 2, "is it meant to be --name?"),
+        (&["--", "--nam=m1"], 2, "did you mean --name?"),
         (&[&zoo], 2, "line 1"),
     ] {
         let output = check(arguments, &[]);
@@ -83,7 +83,7 @@ fn check_warns_of_conflicts_without_side_effects() {
         (format!("--listen-client-urls=http://{address}"), format!("--advertise-client-urls=http://{address}"));
     let etcd = stdout(&check(&["--", "--name=m1", &data, &listen, &advertise], &[]));
     assert!(etcd.contains(&format!("warning: {address} is in use by processes")), "{etcd}");
-    assert!(etcd.contains("is that of the member m2, and this one is called m1: is it the right folder?"), "{etcd}");
+    assert!(etcd.contains("belongs to member m2, but --name is m1; check --data-dir"), "{etcd}");
     let text = format!("dataDir=/dev/null\nclientPort={}\nclientPortAddress=127.0.0.1\n", address.port());
     let rejected = check(&[&write_file(root.path(), "zoo.cfg", &text)], &[]);
     assert_eq!(rejected.status.code(), Some(3), "{}", String::from_utf8_lossy(&rejected.stderr));

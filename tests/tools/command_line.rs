@@ -13,18 +13,18 @@ fn quorate(arguments: &[&str]) -> Output {
 #[test]
 fn invalid_flags_report_cause_and_use_etcd_exit_codes() {
     for (arguments, code, expected) in [
-        (&["--nmae", "m1"][..], 2, "flag provided but not defined: -nmae; is it meant to be --name?"),
-        (&["--heartbeat-interval", "x"], 2, "invalid value \"x\" for flag -heartbeat-interval: expected a whole number"),
+        (&["--nmae", "m1"][..], 2, "flag provided but not defined: -nmae; did you mean --name?"),
+        (&["--heartbeat-interval", "x"], 2, "invalid value \"x\" for flag -heartbeat-interval: expected an integer"),
         (&["member"], 1, "'member' is not a valid flag"),
         (
             &["--heartbeat-interval", "300"],
             1,
             "--election-timeout[1000ms] should be at least as 5 times as --heartbeat-interval[300ms]",
         ),
-        (&["--proxy", "on"], 1, "--proxy is not built yet, and ignoring it could do harm"),
-        (&["--cert-file", "c.pem"], 1, "--cert-file was given without --key-file"),
-        (&["gateway", "start"], 2, "gateway is not built here; etcd's own `etcd gateway` works in front of Quorate's members"),
-        (&["grpc-proxy", "start"], 2, "grpc-proxy is not built here"),
+        (&["--proxy", "on"], 1, "--proxy is not supported and cannot be safely ignored"),
+        (&["--cert-file", "c.pem"], 1, "--cert-file requires --key-file"),
+        (&["gateway", "start"], 2, "gateway is not supported; use Go's `etcd gateway`, which works with Quorate members"),
+        (&["grpc-proxy", "start"], 2, "grpc-proxy is not supported"),
         (&["--config-file", "/nowhere.yml"], 1, "cannot use the configuration file /nowhere.yml"),
     ] {
         let output = quorate(&[&["etcd"], arguments].concat());
@@ -53,7 +53,7 @@ fn unresolvable_peer_name_is_retried() {
     BufReader::new(member.stderr.take().expect("piped")).read_line(&mut line).expect("read stderr");
     let is_waiting = member.try_wait().expect("poll member").is_none();
     member.kill().and_then(|()| member.wait()).expect("kill member");
-    assert_eq!((line.trim_end(), is_waiting), ("quorate: long.invalid cannot be looked up yet; trying for 30 s", true));
+    assert_eq!((line.trim_end(), is_waiting), ("quorate: cannot resolve long.invalid yet; retrying for up to 30 s", true));
 }
 
 #[test]
@@ -110,8 +110,8 @@ fn connection_error_suggests_quorate_dev() {
 #[test]
 fn invalid_path_or_lease_id_gets_hint() {
     for (arguments, expected) in [
-        (&["zk", "get", "a"][..], "a path begins with /; is it meant to be /a?"),
-        (&["zk", "ls", "/a/"], "a path does not end with /; is it meant to be /a?"),
+        (&["zk", "get", "a"][..], "path must start with /; did you mean /a?"),
+        (&["zk", "ls", "/a/"], "path must not end with /; did you mean /a?"),
         (&["lease", "ttl", "lease-1"], "expected a hexadecimal lease ID, as printed by `lease list`"),
     ] {
         let output = quorate(arguments);
@@ -157,7 +157,7 @@ fn sigterm_stops_member_waiting_for_bootstrap() {
     command.args(["--initial-cluster", &format!("a={peer},b={other}")]);
     let mut member = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().expect("spawn member");
     let mut lines = BufReader::new(member.stderr.as_mut().expect("stderr is piped")).lines().map_while(Result::ok);
-    assert!(lines.any(|line| line.contains("founding a cluster takes a quorum")));
+    assert!(lines.any(|line| line.contains("bootstrapping requires a quorum")));
     assert_clean_exit_on_sigterm(member);
 }
 

@@ -158,7 +158,7 @@ fn client_discovers_tls_cluster_and_certificates() {
     let got = client(&[&get[..], &["--cert", &file("cert"), "--key", &file("key")]].concat(), root.path());
     assert_eq!(got.stdout, b"hello\n", "{}", stderr_text(&got));
     let rejected = client(&get, root.path());
-    assert!(stderr_text(&rejected).contains("it wants a certificate"), "{}", stderr_text(&rejected));
+    assert!(stderr_text(&rejected).contains("server requires a client certificate"), "{}", stderr_text(&rejected));
 }
 
 #[test]
@@ -184,7 +184,7 @@ fn ensemble_keeps_serving_after_leader_crash() {
     assert!(set.status.success(), "{}", stderr_text(&set));
     dev.wait_for_role("follower", |member| member == killed);
     let missing = zk(&["get", "/nothing"]);
-    assert!(stderr_text(&missing).contains("/nothing: there is no such node"), "{}", stderr_text(&missing));
+    assert!(stderr_text(&missing).contains("/nothing: node does not exist"), "{}", stderr_text(&missing));
 }
 
 #[test]
@@ -259,8 +259,8 @@ fn startup_errors_are_one_line() {
     let foreign = root.path().join("etcd");
     std::fs::create_dir_all(foreign.join("member/snap")).expect("create directory");
     std::fs::write(foreign.join("member/snap/db"), "").expect("write file");
-    assert!(startup_error(&foreign, &[]).contains("holds a Go etcd's data (member)"));
-    assert!(startup_error(&foreign, &["--fresh"]).contains("holds a Go etcd's data (member)"));
+    assert!(startup_error(&foreign, &[]).contains("contains Go etcd data (member)"));
+    assert!(startup_error(&foreign, &["--fresh"]).contains("contains Go etcd data (member)"));
 
     let dir = root.path().join("dev");
     drop(Dev::start(&dir, port, &["--members", "1"]));
@@ -276,12 +276,12 @@ fn startup_errors_are_one_line() {
     std::fs::write(&log, bytes).expect("corrupt segment");
     let message = startup_error(&dir, &["--members", "1"]);
     let name = log.file_name().expect("segment has a file name").to_string_lossy().into_owned();
-    assert!(message.contains("m1 does not start") && message.contains(&name), "{message}");
+    assert!(message.contains("m1 failed to start") && message.contains(&name), "{message}");
 
     let holder = TcpListener::bind(("127.0.0.1", port + 1)).expect("bind listener");
     let message = startup_error(&root.path().join("other"), &["--members", "1"]);
     assert!(
-        message.contains(&format!("port {} is taken by", port + 1)) && message.contains(&std::process::id().to_string()),
+        message.contains(&format!("port {} is in use by", port + 1)) && message.contains(&std::process::id().to_string()),
         "{message}"
     );
     drop(holder);

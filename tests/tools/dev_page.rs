@@ -98,7 +98,7 @@ fn page_shows_and_writes_to_ensemble() {
     assert_eq!((&view["era"], &view["numbers"][1]), (&"epoch".into(), &"commit".into()));
     page.command(r#""add""#);
     page.wait_for("the command to be rejected", |view| {
-        view["story"].to_string().contains("change with their configuration files")
+        view["story"].to_string().contains("edit the configuration files instead")
     });
 }
 
@@ -212,7 +212,7 @@ fn wait_for_settled_views(urls: &[String]) -> Vec<Value> {
             let logs = members.iter().filter(|member| member["numbers"][0] != "").count();
             let is_leader = view["title"]
                 .as_str()
-                .is_some_and(|title| title.contains(view["reigns"][0]["leader"].as_str().unwrap_or("nobody")));
+                .is_some_and(|title| title.contains(view["reigns"][0]["leader"].as_str().unwrap_or("no leader")));
             members.len() == 3
                 && count(&["leader"]) == 1
                 && count(&["follower", "connected"]) == 2
@@ -272,16 +272,16 @@ fn unauthorized_clients_are_read_only() {
     let page = Page::of(&dev);
     let (kill, key) = (r#"{"kill":"m1"}"#, format!("x-quorate-key: {}\r\n", page.key));
     for (headers, status, expected) in [
-        (String::new(), 403, "orders need the key of this start"),
-        ("x-quorate-key: 0\r\n".to_owned(), 403, "orders need the key of this start"),
-        (format!("{key}origin: http://elsewhere.example\r\n"), 403, "orders are taken from this page only"),
-        (format!("{key}host: elsewhere.example\r\n"), 421, "this page is at 127.0.0.1"),
+        (String::new(), 403, "missing or invalid access key"),
+        ("x-quorate-key: 0\r\n".to_owned(), 403, "missing or invalid access key"),
+        (format!("{key}origin: http://elsewhere.example\r\n"), 403, "cross-origin commands are not allowed"),
+        (format!("{key}host: elsewhere.example\r\n"), 421, "invalid Host header: use 127.0.0.1"),
     ] {
         let response = page.request("POST", "/order", &headers, kill);
         assert!(response.starts_with(&format!("HTTP/1.1 {status}")) && response.contains(expected), "{headers}: {response}");
     }
     let response = page.command("kill m1");
-    assert!(response.starts_with("HTTP/1.1 400") && response.contains("that is no order"), "{response}");
+    assert!(response.starts_with("HTTP/1.1 400") && response.contains("invalid command"), "{response}");
     assert!(!page.request("GET", "/", "", "").contains(&page.key), "page must not expose the key");
     assert_eq!(role(&page.wait_for("the member", |view| view["members"].is_array()), "m1"), "leader");
 }

@@ -69,33 +69,36 @@ impl Cause {
     }
 }
 
-/// A phrase that uniquely identifies each cause in the output.
-const CAUSE_PHRASES: [(Cause, &str); 18] = [
+/// Phrases that each identify one cause in the output. A bare "was shut down" or "was paused" would also match diagnoses that
+/// list several possible causes.
+const CAUSE_PHRASES: [(Cause, &str); 20] = [
     (Cause::Killed, "process died"),
-    (Cause::Exited, "process ended: "),
-    (Cause::Stopped, "was told to stop"),
-    (Cause::ManualTransfer, "somebody moved leadership"),
-    (Cause::LeadershipTransferred, "handed leadership over: "),
-    (Cause::Paused, "stood still"),
-    (Cause::HungDisk, "disk hung"),
-    (Cause::Partitioned, "was cut off"),
-    (Cause::OutboundBlocked, "did not reach the others"),
-    (Cause::InboundBlocked, "did not reach it"),
-    (Cause::Flapping, "came and went"),
+    (Cause::Exited, "process exited: "),
+    (Cause::Stopped, "was shut down and transferred leadership"),
+    (Cause::Stopped, "was shut down with no member"),
+    (Cause::ManualTransfer, "leadership was transferred from"),
+    (Cause::LeadershipTransferred, "transferred leadership: "),
+    (Cause::Paused, "was paused for"),
+    (Cause::Paused, "appears to have been paused"),
+    (Cause::HungDisk, "disk stalled"),
+    (Cause::Partitioned, "was partitioned"),
+    (Cause::OutboundBlocked, "outbound messages were lost"),
+    (Cause::InboundBlocked, "inbound messages were lost"),
+    (Cause::Flapping, "was flapping"),
     (Cause::ClockJump, "clock jumped"),
-    (Cause::LostQuorum, "the majority was lost"),
-    (Cause::Corrupt, "does not start"),
+    (Cause::LostQuorum, "quorum was lost"),
+    (Cause::Corrupt, "has been failing to start"),
     (Cause::SlowNetwork, "too short for this network"),
     (Cause::FullDisk, "No space left"),
     (Cause::Removed, "was removed from the cluster"),
-    (Cause::AllStopped, "all members had stopped"),
+    (Cause::AllStopped, "all members stopped"),
 ];
 
 /// Derives the incident's name from the current test's name.
 fn incident_name() -> String {
     let thread = std::thread::current();
     let name =
-        thread.name().unwrap_or("?").replace("tools::", "").replace("originals::incidents", "others").replace("incidents::", "");
+        thread.name().unwrap_or("?").replace("tools::", "").replace("originals::incidents", "mixed").replace("incidents::", "");
     name.replace("::", ": ").replace('_', " ")
 }
 
@@ -133,7 +136,7 @@ fn is_consistent(reported: &[Cause], causes: &[Cause]) -> bool {
 
 fn last_leader_loss(leader: &str, dirs: &[PathBuf]) -> Option<String> {
     let all = run_why(dirs);
-    all.split("\n\n").filter(|explanation| explanation.contains(&format!("Before, {leader} led"))).last().map(str::to_owned)
+    all.split("\n\n").filter(|explanation| explanation.contains(&format!("Previous leader: {leader}"))).last().map(str::to_owned)
 }
 
 /// Extracts the reason lines and the causes that they mention.

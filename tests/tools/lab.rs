@@ -103,7 +103,7 @@ fn custom_script_runs_and_exports() {
     let lab = Lab::start();
     let play = |commands: &[&str]| lab.json("POST /play", &json!({ "protocol": "zab", "commands": commands }).to_string());
     let recording = play(&["cluster 3", "run 3s", "kill 3", "run 3s", "propose 1 \"</script><b>\"", "run 1s", "fly"]);
-    assert_eq!(recording["fault"], json!({ "take": 0, "step": 6, "broken": false, "text": "there is no command \"fly\"" }));
+    assert_eq!(recording["fault"], json!({ "take": 0, "step": 6, "broken": false, "text": "unknown command \"fly\"" }));
     let members = last_members(&recording);
     assert_eq!((&members[1]["role"], &members[2]["role"]), (&json!("leader"), &json!("down")));
     assert_eq!(members[0]["log"][0]["text"], "</script><b>");
@@ -122,12 +122,12 @@ fn cross_origin_and_invalid_requests_are_rejected() {
         assert!(head.starts_with("HTTP/1.1 421") && reason.contains("127.0.0.1"), "{head}");
     }
     for (request, body, status, reason) in [
-        ("GET /story/R99", "", 404, "there is no story \"R99\""),
-        ("GET /../Cargo.toml", "", 404, "no such page"),
-        ("POST /play", "{", 400, "that cannot be played"),
+        ("GET /story/R99", "", 404, "unknown story \"R99\""),
+        ("GET /../Cargo.toml", "", 404, "page not found"),
+        ("POST /play", "{", 400, "invalid request body"),
         ("POST /play", r#"{"protocol":"paxos","commands":[]}"#, 400, "expected `raft` or `zab`"),
         ("POST /keep", "{}", 400, "missing field `film`"),
-        ("DELETE /stories", "", 405, "GET shows the page"),
+        ("DELETE /stories", "", 405, "use GET for the page"),
     ] {
         let (head, message) = lab.send(request, "", body);
         assert!(head.starts_with(&format!("HTTP/1.1 {status}")) && message.contains(reason), "{request}: {head}\n{message}");
@@ -136,9 +136,10 @@ fn cross_origin_and_invalid_requests_are_rejected() {
     assert!(head.starts_with("HTTP/1.1 413"), "{head}");
     let busy = json!({ "protocol": "raft", "commands": ["cluster 9 heartbeat=1ms", "run 3600s"] });
     let recording = lab.json("POST /play", &busy.to_string());
-    assert!(
-        recording["fault"]["text"].as_str().is_some_and(|text| text.starts_with("a script may") || text.contains("too long")),
-        "{}",
-        recording["fault"]
-    );
+    let is_limit_error = |text: &str| {
+        ["script exceeds the limit", "recording exceeds the limit", "script timed out"]
+            .into_iter()
+            .any(|start| text.starts_with(start))
+    };
+    assert!(recording["fault"]["text"].as_str().is_some_and(is_limit_error), "{}", recording["fault"]);
 }

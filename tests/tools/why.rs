@@ -34,14 +34,17 @@ fn explain_after(dev: &mut Dev, dir: &Path, signals: &[Signal]) -> String {
     let mut output = String::new();
     wait("a leader", || {
         output = run_why(&[dir], &[]);
-        output.contains(" has led ")
+        output.contains(" has been leader since ")
     });
-    let leader =
-        output.lines().find_map(|line| Some(line.split_once(" has led ")?.0)).expect("output names the leader").to_owned();
+    let leader = output
+        .lines()
+        .find_map(|line| Some(line.split_once(" has been leader since ")?.0))
+        .expect("output names the leader")
+        .to_owned();
     let leader_losses = || {
         let all = run_why(&[dir], &["--all"]);
         all.split("\n\n")
-            .filter(|explanation| explanation.contains(&format!("Before, {leader} led")))
+            .filter(|explanation| explanation.contains(&format!("Previous leader: {leader}")))
             .map(str::to_owned)
             .collect::<Vec<_>>()
     };
@@ -68,15 +71,15 @@ fn explains_etcd_leader_changes() {
     let root = tempfile::tempdir().expect("create temp dir");
     let dir = root.path().join("dev");
     let mut dev = Dev::start(&dir, base_port(), &[]);
-    assert!(run_why(&[&dir], &["--all"]).contains("No earlier leader is in these journals"));
+    assert!(run_why(&[&dir], &["--all"]).contains("No earlier leader found"));
     assert_explains(&mut dev, &dir, &[Signal::KILL], "process died");
-    assert_explains(&mut dev, &dir, &[Signal::TERM], "handed leadership over");
-    assert_explains(&mut dev, &dir, &[Signal::STOP, Signal::CONT], "stood still for");
+    assert_explains(&mut dev, &dir, &[Signal::TERM], "transferred leadership");
+    assert_explains(&mut dev, &dir, &[Signal::STOP, Signal::CONT], "was paused for");
     assert!(run_why(&[&dir], &["--all"]).matches("Why: ").count() >= 3, "{}", run_why(&[&dir], &["--all"]));
     // Running members report recent events too.
     let urls = dev.endpoints();
     let urls: Vec<&Path> = urls.split(',').map(Path::new).collect();
-    assert!(run_why(&urls, &["--all"]).contains("stood still for"), "{}", run_why(&urls, &["--all"]));
+    assert!(run_why(&urls, &["--all"]).contains("was paused for"), "{}", run_why(&urls, &["--all"]));
     // A single journal still yields a partial explanation.
     let partial = run_why(&[&dir.join("m1")], &["--all"]);
     assert!(partial.contains("Why: "), "{partial}");
@@ -88,7 +91,7 @@ fn explains_zookeeper_leader_changes() {
     let dir = root.path().join("dev");
     let mut dev = Dev::start(&dir, base_port_of(3, &[0, 1, 707, 1707]), &["--zookeeper"]);
     assert_explains(&mut dev, &dir, &[Signal::KILL], "process died");
-    assert_explains(&mut dev, &dir, &[Signal::TERM], "handed leadership over");
+    assert_explains(&mut dev, &dir, &[Signal::TERM], "transferred leadership");
 }
 
 #[test]
@@ -96,9 +99,11 @@ fn non_journal_input_is_rejected() {
     let root = tempfile::tempdir().expect("create temp dir");
     let notes = root.path().join("notes.txt");
     std::fs::write(&notes, "buy milk\n").expect("write file");
-    for (source, expected) in
-        [(notes.as_path(), "is no journal"), (root.path(), "holds no journal"), (Path::new("/absent"), "cannot read /absent")]
-    {
+    for (source, expected) in [
+        (notes.as_path(), "invalid journal"),
+        (root.path(), "no journal found in"),
+        (Path::new("/absent"), "cannot read /absent"),
+    ] {
         let output = Command::new(env!("CARGO_BIN_EXE_quorate")).arg("why").arg(source).output().expect("run quorate");
         assert!(!output.status.success() && stderr_text(&output).contains(expected), "{}", stderr_text(&output));
     }

@@ -70,13 +70,13 @@ pub(crate) enum Command {
     #[command(hide = true)]
     Manual {
         /// Output directory
-        folder: PathBuf,
+        dir: PathBuf,
     },
     /// Generate the pages of docs/reference/
     #[command(hide = true)]
     Reference {
         /// Output directory
-        folder: PathBuf,
+        dir: PathBuf,
     },
 }
 

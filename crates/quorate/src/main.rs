@@ -95,10 +95,10 @@ fn command(command: Command) -> ExitCode {
             print!("{}", zookeeper_server::command::key_table());
             ExitCode::SUCCESS
         }
-        Command::Manual { folder } => {
-            exit_code(manual::write(&folder).map_err(|error| format!("cannot write {}: {error}", folder.display())))
+        Command::Manual { dir } => {
+            exit_code(manual::write(&dir).map_err(|error| format!("cannot write {}: {error}", dir.display())))
         }
-        Command::Reference { folder } => exit_code(reference::write(&folder)),
+        Command::Reference { dir } => exit_code(reference::write(&dir)),
     }
 }
 

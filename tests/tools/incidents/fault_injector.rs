@@ -20,8 +20,8 @@ impl FaultInjector {
         let library = dir.path().join("saboteur.so");
         let compiled = Command::new(compiler).args(["-O1", "-shared", "-fPIC", "-o"]).arg(&library).arg(source).status();
         assert!(compiled.expect("run C compiler").success());
-        fs::write(dir.path().join("orders"), [0; 32]).expect("create control file");
-        let control_file = File::options().write(true).open(dir.path().join("orders")).expect("open control file");
+        fs::write(dir.path().join("control"), [0; 32]).expect("create control file");
+        let control_file = File::options().write(true).open(dir.path().join("control")).expect("open control file");
         FaultInjector { dir, control_file }
     }
 
@@ -31,7 +31,7 @@ impl FaultInjector {
 
     /// Environment variables that enable injection in a process.
     pub fn environment(&self) -> [(String, String); 2] {
-        [("LD_PRELOAD", "saboteur.so"), ("SABOTEUR_ORDERS", "orders")]
+        [("LD_PRELOAD", "saboteur.so"), ("SABOTEUR_CONTROL", "control")]
             .map(|(name, file)| (name.to_owned(), self.path(file).display().to_string()))
     }
 

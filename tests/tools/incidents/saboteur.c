@@ -1,5 +1,4 @@
-/* Loaded into a process before all else (LD_PRELOAD): its disk hangs or is full, or its wall clock is another, as a file says that the test
-   writes. */
+/* LD_PRELOAD library that injects a stalled disk, a full disk or a clock jump. The test selects faults in a control file. */
 
 #define _GNU_SOURCE
 #include <errno.h>
@@ -11,28 +10,28 @@
 #include <time.h>
 #include <unistd.h>
 
-struct orders {
-    long hang; /* the process whose syncs do not end while this stands */
-    long shift; /* the process whose wall clock is set forward … */
-    long seconds; /* … by so much */
-    long full; /* the process whose disk is full */
+struct control {
+    long hang; /* PID whose syncs block */
+    long shift; /* PID whose wall clock is shifted */
+    long seconds; /* clock offset */
+    long full; /* PID whose disk is full */
 };
 
-static volatile struct orders *orders;
+static volatile struct control *control;
 
-__attribute__((constructor)) static void listen_to_the_test(void) {
-    const char *path = getenv("SABOTEUR_ORDERS");
+__attribute__((constructor)) static void map_control_file(void) {
+    const char *path = getenv("SABOTEUR_CONTROL");
     int file = path ? open(path, O_RDONLY) : -1;
     if (file < 0)
         return;
-    void *page = mmap(0, sizeof(struct orders), PROT_READ, MAP_SHARED, file, 0);
+    void *page = mmap(0, sizeof(struct control), PROT_READ, MAP_SHARED, file, 0);
     close(file);
     if (page != MAP_FAILED)
-        orders = page;
+        control = page;
 }
 
 static void hang(void) {
-    while (orders && orders->hang == getpid())
+    while (control && control->hang == getpid())
         usleep(10000);
 }
 
@@ -46,10 +45,10 @@ int fsync(int file) {
     return syscall(SYS_fsync, file);
 }
 
-/* A full disk still takes what fits into the blocks that a file has. */
+/* A full disk still accepts writes within a file's allocated blocks. */
 ssize_t pwrite64(int file, const void *bytes, size_t count, off64_t at) {
     struct stat status;
-    if (orders && orders->full == getpid() && !fstat(file, &status) && S_ISREG(status.st_mode) &&
+    if (control && control->full == getpid() && !fstat(file, &status) && S_ISREG(status.st_mode) &&
         at + (off64_t)count > (off64_t)status.st_blocks * 512) {
         errno = ENOSPC;
         return -1;
@@ -59,7 +58,7 @@ ssize_t pwrite64(int file, const void *bytes, size_t count, off64_t at) {
 
 int clock_gettime(clockid_t clock, struct timespec *time) {
     int result = syscall(SYS_clock_gettime, clock, time);
-    if (clock == CLOCK_REALTIME && orders && orders->shift == getpid())
-        time->tv_sec += orders->seconds;
+    if (clock == CLOCK_REALTIME && control && control->shift == getpid())
+        time->tv_sec += control->seconds;
     return result;
 }

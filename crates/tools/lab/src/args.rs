@@ -26,7 +26,7 @@ pub struct SimArgs {
     pub(crate) seeds: Option<String>,
     /// Stop starting new seeds after this many seconds; without --seeds, count up from seed 1
     #[arg(long = "for", value_name = "SECONDS", value_parser = seconds, conflicts_with = "seed")]
-    pub(crate) patience: Option<Duration>,
+    pub(crate) time_limit: Option<Duration>,
     /// Run a single seed
     #[arg(long)]
     pub(crate) seed: Option<u64>,

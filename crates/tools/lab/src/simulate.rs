@@ -21,7 +21,7 @@ pub fn run(options: &args::SimArgs) -> ExitCode {
                 Err(reason) => usage_error(&reason),
             },
         },
-        Ok((seeds, settings)) => sim::cli::run_many(seeds, options.patience, &settings),
+        Ok((seeds, settings)) => sim::cli::run_many(seeds, options.time_limit, &settings),
         Err(reason) => usage_error(&reason),
     }
 }
@@ -65,7 +65,9 @@ fn seeds(options: &args::SimArgs) -> Result<RangeInclusive<u64>, String> {
     if let Some(seed) = options.seed {
         return Ok(seed..=seed);
     }
-    let Some(text) = &options.seeds else { return Ok(if options.patience.is_some() { UNBOUNDED_SEEDS } else { DEFAULT_SEEDS }) };
+    let Some(text) = &options.seeds else {
+        return Ok(if options.time_limit.is_some() { UNBOUNDED_SEEDS } else { DEFAULT_SEEDS });
+    };
     let parsed = text
         .split_once("..")
         .and_then(|(from, to)| Some(from.trim().parse().ok()?..=to.trim_start_matches('=').trim().parse().ok()?));

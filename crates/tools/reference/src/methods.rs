@@ -88,9 +88,9 @@ const PATHS: [[&str; 3]; 8] = [
         "supported",
         "[supported metrics](etcd-metrics.md) use etcd's names; Prometheus text format, or OpenMetrics on request",
     ],
-    ["`/quorate/`", "ours", "status page with this member's view of the cluster; served wherever `/metrics` is"],
-    ["`/quorate/status`", "ours", "a member's role, term, indices and latest decisions, as JSON"],
-    ["`/quorate/journal`", "ours", "the member's complete decision journal, used by `quorate why`"],
+    ["`/quorate/`", "Quorate only", "status page with this member's view of the cluster; served wherever `/metrics` is"],
+    ["`/quorate/status`", "Quorate only", "a member's role, term, indices and latest decisions, as JSON"],
+    ["`/quorate/journal`", "Quorate only", "the member's complete decision journal, used by `quorate why`"],
     [
         "`/v3/…`, the JSON gateway",
         "supported",
@@ -113,7 +113,7 @@ pub(super) fn page() -> String {
         "# etcd RPCs and HTTP paths\n\n- **supported**: same responses, error codes and error messages as etcd 3.5.16.\n- \
          **not supported**: returns `Unimplemented` with an explanation.\n\n{}\ngRPC reflection is not served, as in \
          etcd.\n\n## HTTP\n\n{}",
-        table(["method", "state", "remark"], methods),
-        table(["path", "state", "remark"], paths)
+        table(["method", "support", "notes"], methods),
+        table(["path", "support", "notes"], paths)
     )
 }

@@ -41,7 +41,7 @@ const OPERATIONS: [(&str, i32, &str); 30] = [
          identities per connection",
     ),
     ("setWatches", opcode::SET_WATCHES, ""),
-    ("sasl", opcode::SASL, "**not supported**: replies without a token, like a Java server without a login configuration"),
+    ("sasl", opcode::SASL, "Kerberos and DIGEST-MD5; see [SASL authentication](../zookeeper/security.md#sasl-authentication)"),
     ("getEphemerals", opcode::GET_EPHEMERALS, ""),
     ("getAllChildrenNumber", opcode::GET_ALL_CHILDREN_NUMBER, ""),
     ("setWatches2", opcode::SET_WATCHES2, ""),
@@ -58,6 +58,6 @@ pub(super) fn page() -> String {
     format!(
         "# ZooKeeper operations\n\nReplies and errors match ZooKeeper 3.9.3. See the [size \
          limits](../../COMPATIBILITY.md#requests-and-replies).\n\n{}",
-        table(["operation", "number", "here"], rows)
+        table(["operation", "opcode", "support"], rows)
     )
 }

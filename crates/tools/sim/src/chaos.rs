@@ -38,7 +38,7 @@ impl<P: SystemUnderTest> World<P> {
             Fault::Pause => self.pause_one(),
             Fault::Wipe => self.wipe_one(),
             Fault::ServerListChange => P::change_membership(self),
-            Fault::DamagedLog => self.corrupt_one(),
+            Fault::CorruptLog => self.corrupt_one(),
             Fault::FailedSync => self.inject_disk_fault(DiskFault::Sync),
             Fault::FailedWrite => self.inject_disk_fault(DiskFault::Write),
             Fault::FailedRead => self.inject_disk_fault(DiskFault::Read),
@@ -220,7 +220,7 @@ impl<P: SystemUnderTest> World<P> {
         self.crash(member, true);
         if P::HAS_DATA_FILE && self.rng.one_in(1, 2) {
             if self.members[member].disk.corrupt_in("data/") {
-                self.fault(Fault::DamagedLog, || format!("m{}, in the data file", member + 1));
+                self.fault(Fault::CorruptLog, || format!("m{}, in the data file", member + 1));
                 self.members[member].silently_corrupt = true;
             }
             return;
@@ -228,13 +228,13 @@ impl<P: SystemUnderTest> World<P> {
         if self.rng.one_in(1, 2) {
             // Silent corruption: the member must either detect it or still have all synced data.
             if self.members[member].disk.corrupt_before_last_sync() {
-                self.fault(Fault::DamagedLog, || format!("m{}, silent corruption", member + 1));
+                self.fault(Fault::CorruptLog, || format!("m{}, silent corruption", member + 1));
                 self.members[member].silently_corrupt = true;
             }
             return;
         }
         if self.members[member].disk.corrupt_log() {
-            self.fault(Fault::DamagedLog, || format!("m{}", member + 1));
+            self.fault(Fault::CorruptLog, || format!("m{}", member + 1));
             self.members[member].corrupt = true;
             self.checker.borrow_mut().on_corrupted(member);
         }

@@ -62,7 +62,7 @@ faults! {
     /// A disk is replaced by an empty one.
     Wipe => "wiped member",
     /// Synced log data is corrupted: a bit, a few bytes, a sector, or everything after an offset.
-    DamagedLog => "corrupt log",
+    CorruptLog => "corrupt log",
     /// Unsynced writes are lost.
     LostWrites => "lost writes",
     /// An unsynced change of a file name is lost.

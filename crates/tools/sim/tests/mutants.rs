@@ -75,7 +75,7 @@ fn detects_proposal_prepared_under_earlier_leadership() {
     let found =
         (1..=100).find_map(|seed| run(&SimOptions { seed, ..options.clone() }).violation).expect("some seed detects the mutant");
     // The data tree detects this before any other check.
-    assert!(found.to_string().contains("a transaction that stands elsewhere"), "{found}");
+    assert!(found.to_string().contains("transaction zxid does not match the entry position"), "{found}");
 }
 
 #[test]

@@ -31,7 +31,7 @@ fn clusters_survive_membership_changes() {
     for members in [1, 3, 5] {
         let summary = search(1..=4, &SimOptions { members, member_changes: Some(true), ..short(1) }, 2, |_| true);
         assert_eq!(summary.violations, [], "{members} initial members");
-        let changes = summary.checks.get("changes of members").copied().unwrap_or_default();
+        let changes = summary.checks.get("membership changes").copied().unwrap_or_default();
         assert!(changes >= 5, "{members} initial members: {changes} changes");
     }
     let etcd = SimOptions { members: 3, member_changes: Some(true), protocol: SimTarget::Etcd, ..short(1) };
@@ -70,7 +70,7 @@ fn etcd_full_stack_invariants_hold() {
         assert!(summary.operations > 0 && summary.leader_changes > 0, "{members} members");
         // A check that never ran proves nothing.
         let was_checked = |check: &str| summary.checks.get(check).is_some_and(|&count| count > 0);
-        for check in ["watch responses", "watch bookmarks", "leases renewed", "leases that ran out", "transactions", "flushes"] {
+        for check in ["watch responses", "watch bookmarks", "leases renewed", "leases expired", "transactions", "flushes"] {
             assert!(was_checked(check), "{check}, {members} members: {:?}", summary.checks);
         }
     }
@@ -84,7 +84,7 @@ fn zookeeper_full_stack_invariants_hold() {
         assert_eq!(summary.violations, [], "{members} servers and {observers} observers");
         assert!(summary.operations > 0 && summary.leader_changes > 0, "{members} servers and {observers} observers");
         let was_checked = |check: &str| summary.checks.get(check).is_some_and(|&count| count > 0);
-        for check in ["answers", "watch events", "asked too late", "relayed reads", "pipelined writes"] {
+        for check in ["responses", "watch events", "requests after session close", "relayed reads", "pipelined writes"] {
             assert!(was_checked(check), "{check}, {members} servers and {observers} observers: {:?}", summary.checks);
         }
     }
@@ -121,7 +121,7 @@ fn search_past_deadline_completes_first_seed() {
 fn seeds_cover_every_fault() {
     // TCP does not drop, duplicate or reorder data, and ZooKeeper's log cannot detect a corrupt tail. ZooKeeper clusters are not
     // recreated.
-    let zab_excluded = [Fault::Drop, Fault::Duplicate, Fault::Reorder, Fault::DamagedLog, Fault::ClusterRecreated];
+    let zab_excluded = [Fault::Drop, Fault::Duplicate, Fault::Reorder, Fault::CorruptLog, Fault::ClusterRecreated];
     for (protocol, excluded) in [(SimTarget::Raft, &[][..]), (SimTarget::Zab, &zab_excluded)] {
         let summary = search(1..=200, &SimOptions { protocol, ..SimOptions::new(1) }, 2, |_| true);
         println!("{summary}");

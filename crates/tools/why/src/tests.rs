@@ -50,7 +50,8 @@ fn scrambled(_: usize, line: &str) -> String {
 fn recorded_incidents_are_diagnosed() {
     for (format, product) in FORMATS.into_iter().flat_map(|format| PRODUCTS.map(|product| (format, product))) {
         let analysis = analyze(format, product, unchanged);
-        let positions = ["process died", "was shut down", "was partitioned", "was paused"].map(|cause| analysis.find(cause));
+        let positions =
+            ["process died", "was shut down and", "was partitioned", "was paused for"].map(|cause| analysis.find(cause));
         assert!(positions[0].is_some() && positions.is_sorted(), "{format} {product}: {analysis}");
     }
 }

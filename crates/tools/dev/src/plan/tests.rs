@@ -54,7 +54,7 @@ fn foreign_dir_is_rejected_and_left_intact() {
     for fresh in ["", "--fresh"] {
         let options = options(&format!("--members 1 --base-port {port} --dir {} {fresh}", dir.display()));
         let error = prepare(&options, &plan(&options).expect("valid plan")).expect_err("directory belongs to Go etcd");
-        assert!(error.contains("contains a Go etcd's data (member)"), "{error}");
+        assert!(error.contains("contains Go etcd data (member)"), "{error}");
         assert!(dir.join("member/wal").exists());
     }
 }

@@ -22,7 +22,7 @@ pub(crate) struct EnsembleSettings {
 /// Faults that do not apply to Zab. TCP never drops, duplicates or reorders data; it only loses entire connections. ZooKeeper's
 /// log format cannot distinguish a corrupt tail from a torn write, and neither Quorate nor Java ZooKeeper can abstain afterward,
 /// so corruption of synced data is left to the storage tests.
-const IMPOSSIBLE_FAULTS: [Fault; 4] = [Fault::Drop, Fault::Duplicate, Fault::Reorder, Fault::DamagedLog];
+const IMPOSSIBLE_FAULTS: [Fault; 4] = [Fault::Drop, Fault::Duplicate, Fault::Reorder, Fault::CorruptLog];
 
 /// Disabled in runs with disk wipes. A wiped server may rejoin only once every possible leader has noticed that it is down, which
 /// requires reliable clocks.

@@ -98,12 +98,11 @@ enum Requester {
     Startup,
 }
 
-/// The trace shows key-value clients as `Caller` and lease clients as `Lessee`.
 impl fmt::Display for Requester {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Requester::KvClient(client) => write!(f, "Caller({client})"),
-            Requester::LeaseClient(client) => write!(f, "Lessee({client})"),
+            Requester::KvClient(client) => write!(f, "KvClient({client})"),
+            Requester::LeaseClient(client) => write!(f, "LeaseClient({client})"),
             Requester::Startup => f.write_str("Startup"),
         }
     }
