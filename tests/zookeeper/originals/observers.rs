@@ -123,7 +123,12 @@ fn quorate_observer_fails_over_between_java_followers() {
     let mut load = Workload::start_on(&hosts(&ensemble, &observers)[0]);
     assert_eq!(kill_and_recover(&mut ensemble, &mut load, &observers, master), 1 - master);
     reconfigure(&ensemble, &observers, &ensemble.servers[3].line, "");
-    ensemble.servers[master].spawn();
+    if master == 0 {
+        ensemble.servers[0].spawn();
+        wait_for_masters(&ensemble, &observers);
+    }
+    // A 3.9.3 follower omits the transactions of its own DIFF when it syncs an observer, so use 3.8.0 across the leader change.
+    ensemble.servers[1].restart_as(Kind::Java380);
     wait_for_masters(&ensemble, &observers);
     let master = kill_and_recover(&mut ensemble, &mut load, &observers, 2);
 
