@@ -217,7 +217,7 @@ fn sigterm_stops_cluster_and_keeps_data() {
     let fresh = Dev::start(&dir, port, &["--fresh"]);
     let got = client(&["get", "k", "--endpoints", &fresh.endpoints()], root.path());
     assert_eq!((got.stdout.as_slice(), got.status.success()), (&b""[..], true), "{}", stderr_text(&got));
-    assert!(stderr_text(&got).contains("there is no key \"k\""));
+    assert!(stderr_text(&got).contains("no such key: \"k\""));
 }
 
 #[test]

@@ -7,5 +7,5 @@ pub const ZOOKEEPER: &str = "3.9.3";
 
 /// Quorate's version, followed by the compatible etcd and ZooKeeper versions.
 pub fn version() -> String {
-    format!("{} (answers for etcd {ETCD} and ZooKeeper {ZOOKEEPER})", env!("CARGO_PKG_VERSION"))
+    format!("{} (compatible with etcd {ETCD} and ZooKeeper {ZOOKEEPER})", env!("CARGO_PKG_VERSION"))
 }

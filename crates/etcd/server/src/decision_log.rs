@@ -21,7 +21,7 @@ use tracing::{info, warn};
 pub(crate) struct DecisionLogger {
     local_id: NodeId,
     limiter: Arc<JournalLimiter>,
-    status_board: SharedStatus,
+    shared_status: SharedStatus,
     transport: Arc<Transport>,
     data: Sender<DataCommand>,
     /// Whether this member has appeared in a configuration in the Raft log.
@@ -31,14 +31,14 @@ pub(crate) struct DecisionLogger {
 impl DecisionLogger {
     pub(crate) fn new(
         local_id: NodeId,
-        status_board: SharedStatus,
+        shared_status: SharedStatus,
         transport: Arc<Transport>,
         data: Sender<DataCommand>,
     ) -> DecisionLogger {
         DecisionLogger {
             local_id,
             limiter: Arc::new(JournalLimiter::new()),
-            status_board,
+            shared_status,
             transport,
             data,
             has_joined: Arc::default(),
@@ -51,7 +51,7 @@ impl DecisionLogger {
         let wall = wall().0;
         let event = Event::Started { cluster: Some(format!("{cluster:x}")), timeout_ms: millis(election_timeout) };
         self.enqueue(self.limiter.header_entry(wall, || self.encode(&event, &text)));
-        self.status_board.record_decision(StatusEvent { wall_ms: millis(wall), text, event });
+        self.shared_status.record_decision(StatusEvent { wall_ms: millis(wall), text, event });
     }
 
     /// Records a Raft decision.
@@ -93,7 +93,7 @@ impl DecisionLogger {
     fn write(&self, event: Event, text: String) {
         let wall = wall().0;
         let record = self.limiter.entry(wall, || self.encode(&event, &text));
-        self.status_board.record_decision(StatusEvent { wall_ms: millis(wall), text, event });
+        self.shared_status.record_decision(StatusEvent { wall_ms: millis(wall), text, event });
         self.enqueue(record);
     }
 

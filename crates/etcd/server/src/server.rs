@@ -371,7 +371,7 @@ fn connect(config: &Arc<Config>, parts: UnconnectedMemberParts, listeners: Liste
     let lessor = LeaseQueryForwarder::new(handle.clone(), status.clone(), transport.clone(), config.request_timeout());
     let membership = MembershipChangeHandle {
         handle: handle.clone(),
-        status_board: status.clone(),
+        shared_status: status.clone(),
         transport: transport.clone(),
         strict: config.strict_reconfig_check,
         request_timeout: config.request_timeout(),

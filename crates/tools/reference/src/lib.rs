@@ -23,7 +23,7 @@ All flags of etcd 3.5 and 3.6. Each can also be set as an environment variable (
 
 - **supported**: works as in etcd, apart from [minor differences](../../COMPATIBILITY.md#flags).
 - **Quorate only**: etcd does not have this flag.
-- **not supported**: ignored. With a non-default value, the member logs a warning and starts.
+- **ignored**: not supported. With a non-default value, the member logs a warning and starts.
 - **rejected**: with a non-default value, startup fails, because ignoring the flag could put data or security at risk.
 
 An unknown flag or key fails startup, and the error suggests the closest match.

@@ -224,7 +224,7 @@ impl DiskFile for File {
     }
 
     #[cfg(not(target_os = "linux"))]
-    fn punch(&self, _: Range<u64>) -> io::Result<()> {
+    fn punch_hole(&self, _: Range<u64>) -> io::Result<()> {
         Err(io::ErrorKind::Unsupported.into())
     }
 

@@ -28,7 +28,7 @@ pub(super) async fn get(ctx: &Context, args: &GetArgs) -> Result {
         match &args.keys {
             keys if keys.prefix => eprintln!("quorate: no key has the prefix {:?}", keys.key),
             keys if keys.range_end.is_some() || keys.from_key => eprintln!("quorate: there are no keys in that range"),
-            keys => eprintln!("quorate: there is no key {:?}", keys.key),
+            keys => eprintln!("quorate: no such key: {:?}", keys.key),
         }
     }
     Ok(())

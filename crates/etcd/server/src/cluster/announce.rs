@@ -51,14 +51,14 @@ pub(crate) async fn publish(handle: ReplicaHandle, shared: Arc<TransportState>, 
 }
 
 /// While this member is the leader, keeps the cluster version at the lowest version of all members.
-pub(crate) async fn monitor_cluster_version(handle: ReplicaHandle, status_board: SharedStatus, shared: Arc<TransportState>) {
-    let mut leadership: watch::Receiver<_> = status_board.leadership();
+pub(crate) async fn monitor_cluster_version(handle: ReplicaHandle, shared_status: SharedStatus, shared: Arc<TransportState>) {
+    let mut leadership: watch::Receiver<_> = shared_status.leadership();
     loop {
         tokio::select! {
             changed = leadership.changed() => if changed.is_err() { return },
             () = tokio::time::sleep(VERSION_INTERVAL) => {}
         }
-        if status_board.status().role == Role::Leader {
+        if shared_status.status().role == Role::Leader {
             update_cluster_version(&handle, &shared).await;
         }
     }

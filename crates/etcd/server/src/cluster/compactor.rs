@@ -101,18 +101,19 @@ impl Compactor {
 }
 
 /// Runs auto-compaction for the lifetime of the member.
-pub(crate) async fn run(handle: ReplicaHandle, status_board: SharedStatus, retention: Retention) {
+pub(crate) async fn run(handle: ReplicaHandle, shared_status: SharedStatus, retention: Retention) {
     let start = Instant::now();
-    let mut compactor = Compactor::new(retention, Duration::ZERO, status_board.revision());
+    let mut compactor = Compactor::new(retention, Duration::ZERO, shared_status.revision());
     loop {
         tokio::time::sleep(compactor.sample_interval()).await;
-        let target = compactor.due_revision(start.elapsed(), status_board.status().role == Role::Leader, status_board.revision());
+        let target =
+            compactor.due_revision(start.elapsed(), shared_status.status().role == Role::Leader, shared_status.revision());
         if let Some(target) = target
             && compact(&handle, target).await
         {
             compactor.record_compaction(start.elapsed(), target);
         }
-        compactor.record_sample(target.is_some(), status_board.revision());
+        compactor.record_sample(target.is_some(), shared_status.revision());
     }
 }
 

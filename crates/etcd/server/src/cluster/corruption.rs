@@ -76,7 +76,7 @@ struct PeerHash {
 /// Runs the periodic checks for the lifetime of the member.
 pub(crate) async fn monitor(
     handle: ReplicaHandle,
-    status_board: SharedStatus,
+    shared_status: SharedStatus,
     shared: Arc<TransportState>,
     schedule: CheckSchedule,
 ) {
@@ -85,7 +85,7 @@ pub(crate) async fn monitor(
     let mut next_compaction_check = Instant::now() + schedule.compaction_interval;
     loop {
         tokio::time::sleep_until(next_compaction_check.min(next_full_check)).await;
-        let is_leader = status_board.status().role == Role::Leader;
+        let is_leader = shared_status.status().role == Role::Leader;
         let check = CorruptionCheck { handle: &handle, shared: &shared, timeout: schedule.timeout };
         if next_compaction_check <= Instant::now() {
             next_compaction_check = Instant::now() + schedule.compaction_interval;

@@ -31,7 +31,7 @@ const FORWARDED_MAX: usize = 64;
 #[derive(Clone, Debug)]
 pub(crate) struct LeaseQueryForwarder {
     handle: ReplicaHandle,
-    status_board: SharedStatus,
+    shared_status: SharedStatus,
     transport: Arc<Transport>,
     timeout: Duration,
     forward_permits: Arc<Semaphore>,
@@ -58,17 +58,23 @@ pub(crate) enum LeaseQueryError {
 impl LeaseQueryForwarder {
     pub(crate) fn new(
         handle: ReplicaHandle,
-        status_board: SharedStatus,
+        shared_status: SharedStatus,
         transport: Arc<Transport>,
         timeout: Duration,
     ) -> LeaseQueryForwarder {
-        LeaseQueryForwarder { handle, status_board, transport, timeout, forward_permits: Arc::new(Semaphore::new(FORWARDED_MAX)) }
+        LeaseQueryForwarder {
+            handle,
+            shared_status,
+            transport,
+            timeout,
+            forward_permits: Arc::new(Semaphore::new(FORWARDED_MAX)),
+        }
     }
 
     /// Queries the leader, retrying until the timeout. Switches to a new leader immediately.
     pub(crate) async fn query(&self, query: LeaseQuery) -> Result<LeaderReply, LeaseQueryError> {
         let deadline = Instant::now() + self.timeout;
-        let mut leadership = self.status_board.leadership();
+        let mut leadership = self.shared_status.leadership();
         loop {
             let Ok(current) = timeout_at(deadline, leadership.wait_for(|current| current.leader.is_some())).await else {
                 return Err(LeaseQueryError::NoLeader);
@@ -146,7 +152,7 @@ impl LeaseQueryForwarder {
 
     /// Reads the local state machine after confirming leadership.
     async fn read(&self, query: Query) -> Result<(Position, KeyspaceResult), LocalLeaseQueryError> {
-        if self.status_board.status().leader != Some(self.local_id()) {
+        if self.shared_status.status().leader != Some(self.local_id()) {
             return Err(LocalLeaseQueryError::NotLeader);
         }
         match self.handle.outcome(Operation::Read(query)).await.map_err(LocalLeaseQueryError::NoResponse)? {

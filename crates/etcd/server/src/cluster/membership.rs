@@ -49,7 +49,7 @@ impl From<KnownError> for MembershipRejection {
 #[derive(Clone)]
 pub(crate) struct MembershipChangeHandle {
     pub(crate) handle: ReplicaHandle,
-    pub(crate) status_board: SharedStatus,
+    pub(crate) shared_status: SharedStatus,
     pub(crate) transport: Arc<Transport>,
     /// Whether to reject changes that would cause quorum loss (`--strict-reconfig-check`).
     pub(crate) strict: bool,
@@ -125,7 +125,7 @@ impl MembershipChangeHandle {
     /// Promotes a learner that has caught up. Followers forward the request, because only the leader tracks progress.
     pub(crate) async fn promote(&self, id: u64) -> Result<MembersResult, MembershipRejection> {
         let deadline = Instant::now() + self.request_timeout;
-        let mut leadership = self.status_board.leadership();
+        let mut leadership = self.shared_status.leadership();
         loop {
             let leader = leadership.borrow_and_update().leader;
             match leader {
@@ -159,7 +159,7 @@ impl MembershipChangeHandle {
             Some(member) if !member.is_learner => return Err(KnownError::MemberNotLearner.into()),
             Some(_) => {}
         }
-        if !self.status_board.learners().iter().any(|learner| learner.id.0 == id && is_in_sync(learner)) {
+        if !self.shared_status.learners().iter().any(|learner| learner.id.0 == id && is_in_sync(learner)) {
             return Err(KnownError::LearnerNotReady.into());
         }
         // The learner counts as started (etcd's IsReadyToPromoteMember).

@@ -32,8 +32,8 @@ pub(crate) async fn run_auto_promotion(membership: MembershipChangeHandle, journ
             try_promote(&membership, member, catch_up, clock.now()).await;
         }
         shared.metrics.promotion_overdue(overdue.is_some());
-        if membership.status_board.overdue_promotion() != overdue {
-            membership.status_board.set_overdue_promotion(overdue.clone());
+        if membership.shared_status.overdue_promotion() != overdue {
+            membership.shared_status.set_overdue_promotion(overdue.clone());
             if let (Some(warning), Some((id, _))) = (overdue, &pending) {
                 journal.warn(Event::PromotionOverdue { peer: NodeId(*id).to_string() }, warning);
             }
@@ -47,11 +47,11 @@ async fn try_promote(membership: &MembershipChangeHandle, member: &Member, catch
         return;
     }
     let (id, transport) = (NodeId(member.id), &membership.transport);
-    let progress = membership.status_board.learners().into_iter().find(|learner| learner.id == id);
+    let progress = membership.shared_status.learners().into_iter().find(|learner| learner.id == id);
     let Some(progress) = progress.filter(|_| transport.connected().contains_key(&id)) else {
         catch_up.interrupt();
         // A Go leader does not know that the member is to become a voter.
-        let leader = membership.status_board.status().leader;
+        let leader = membership.shared_status.status().leader;
         if let Some(leader) = transport.link_reports().into_iter().find(|peer| peer.is_go && leader == Some(peer.id)) {
             let _ = membership.forward_promote(leader.id, member.id).await;
             sleep(REQUEST_INTERVAL).await;

@@ -22,7 +22,7 @@ pub fn flag_table() -> String {
                     format!("Quorate only: {}", flag.help.trim_end_matches('.'))
                 }
                 FlagSupport::Supported => "supported".to_owned(),
-                FlagSupport::Ignored(reason) => format!("not supported: {reason}"),
+                FlagSupport::Ignored(reason) => format!("ignored: {reason}"),
                 FlagSupport::Rejected(reason) => format!("**rejected**: {reason}"),
             };
             writeln!(text, "| `--{}` | {versions} | {default} | {support} |", flag.name)

@@ -27,8 +27,7 @@ use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 use zab::Membership;
 use znodes::{
-    Change as Txn, ClientWriteRequest, EnsembleState, OpResponse as TreeAnswer, Query, QueryOp, Reconfig, Response, Settings,
-    Tree, WriteOp,
+    Change as Txn, ClientWriteRequest, EnsembleState, OpResponse, Query, QueryOp, Reconfig, Response, Settings, Tree, WriteOp,
 };
 use zookeeper_wire::{Malformed, config, request, txn};
 
@@ -238,8 +237,8 @@ impl RegisterMachine for CheckedTree {
 
     fn observe_register(response: &Response) -> Result<RegisterObservation, String> {
         match response {
-            Ok(TreeAnswer::Stat(stat)) => Ok(RegisterObservation { value: None, version: Some(stat.version as u64) }),
-            Ok(TreeAnswer::Data { data: Some(data), stat }) if data.len() >= 8 => {
+            Ok(OpResponse::Stat(stat)) => Ok(RegisterObservation { value: None, version: Some(stat.version as u64) }),
+            Ok(OpResponse::Data { data: Some(data), stat }) if data.len() >= 8 => {
                 Ok(RegisterObservation { value: Some((&data[..]).get_u64()), version: Some(stat.version as u64) })
             }
             other => Err(format!("{other:?}")),

@@ -18,7 +18,7 @@ use crate::invariant::Invariant;
 use crate::world::World;
 use bytes::Bytes;
 use consensus::Position;
-use znodes::{ErrorCode, Event, MultiOpResult, OpResponse as TreeAnswer};
+use znodes::{ErrorCode, Event, MultiOpResult, OpResponse};
 use zookeeper_wire::client::{ConnectResponse, FRAME_LIMIT, FrameFromServer, ReplyBody, decode, frame};
 
 /// A violation: the invariant and a description.
@@ -138,7 +138,7 @@ impl SessionClient {
             }
             self.seen_zxid = zxid;
         }
-        if let (SessionOperation::ReadRegister { .. }, Ok(ReplyBody::Response(TreeAnswer::Data { stat, .. }))) =
+        if let (SessionOperation::ReadRegister { .. }, Ok(ReplyBody::Response(OpResponse::Data { stat, .. }))) =
             (operation, &reply)
         {
             self.check_read_zxid(zxid, stat.mzxid)?;
@@ -160,26 +160,26 @@ impl SessionClient {
         };
         match (operation, response) {
             (SessionOperation::Ping | SessionOperation::SetWatches, None)
-            | (SessionOperation::Sync, Some(TreeAnswer::Synced { .. }))
+            | (SessionOperation::Sync, Some(OpResponse::Synced { .. }))
             | (SessionOperation::CreateAndForget { .. }, Some(_))
-            | (SessionOperation::Reconfigure(_), Some(TreeAnswer::Data { .. })) => {}
-            (SessionOperation::CloseSession, Some(TreeAnswer::SessionClosed)) => return Ok(false),
-            (SessionOperation::Create { ephemeral }, Some(TreeAnswer::Created { path, stat })) if stat.version == 0 => {
+            | (SessionOperation::Reconfigure(_), Some(OpResponse::Data { .. })) => {}
+            (SessionOperation::CloseSession, Some(OpResponse::SessionClosed)) => return Ok(false),
+            (SessionOperation::Create { ephemeral }, Some(OpResponse::Created { path, stat })) if stat.version == 0 => {
                 self.nodes.push((path, 0, ephemeral));
             }
-            (SessionOperation::Set(index), Some(TreeAnswer::Stat(stat))) if stat.version == self.nodes[index].1 + 1 => {
+            (SessionOperation::Set(index), Some(OpResponse::Stat(stat))) if stat.version == self.nodes[index].1 + 1 => {
                 self.nodes[index].1 += 1;
             }
-            (SessionOperation::CheckAndSet(index), Some(TreeAnswer::Multi(responses))) if responses.iter().all(is_done) => {
+            (SessionOperation::CheckAndSet(index), Some(OpResponse::Multi(responses))) if responses.iter().all(is_done) => {
                 self.nodes[index].1 += 1
             }
-            (SessionOperation::CheckAndSet(_), Some(TreeAnswer::Multi(responses))) if responses.iter().any(op_ends_session) => {
+            (SessionOperation::CheckAndSet(_), Some(OpResponse::Multi(responses))) if responses.iter().any(op_ends_session) => {
                 return Ok(false);
             }
-            (SessionOperation::Delete(index), Some(TreeAnswer::Deleted)) => drop(self.nodes.swap_remove(index)),
-            (SessionOperation::Read(index), Some(TreeAnswer::Data { stat, .. }))
+            (SessionOperation::Delete(index), Some(OpResponse::Deleted)) => drop(self.nodes.swap_remove(index)),
+            (SessionOperation::Read(index), Some(OpResponse::Data { stat, .. }))
                 if stat.version == self.nodes[index].1 && (stat.ephemeral_owner == self.session) == self.nodes[index].2 => {}
-            (SessionOperation::ReadRegister { watch }, Some(TreeAnswer::Data { stat, .. })) => {
+            (SessionOperation::ReadRegister { watch }, Some(OpResponse::Data { stat, .. })) => {
                 return self.on_register_read(watch, stat.version);
             }
             (operation, response) => return Err(self.unexpected_reply(operation, &response)),

@@ -10,8 +10,7 @@ use bytes::Bytes;
 use consensus::Instant;
 use consensus::StateMachine;
 use keyspace::{
-    Command, KeyspaceError, KeyspaceResponse as KeyspaceAnswer, KeyspaceResult, LeaseCheckpoint, LeaseGrantRequest, PutRequest,
-    Query, Renewal,
+    Command, KeyspaceError, KeyspaceResponse, KeyspaceResult, LeaseCheckpoint, LeaseGrantRequest, PutRequest, Query, Renewal,
 };
 use replica::RequestResult;
 use std::time::Duration;
@@ -185,7 +184,7 @@ impl EtcdWorld {
             }
             (LeaseState::Attaching(expected), (_, Ok(_))) if expected == token => lease_client.state = LeaseState::Holding,
             (LeaseState::Revoking(expected), _) if expected == token => lease_client.state = LeaseState::NoLease,
-            (LeaseState::Renewing(expected), (_, Ok(KeyspaceAnswer::LeaseRenewal(renewal)))) if expected == token => {
+            (LeaseState::Renewing(expected), (_, Ok(KeyspaceResponse::LeaseRenewal(renewal)))) if expected == token => {
                 self.on_renewal(client, member, renewal);
             }
             (LeaseState::ClearingCheckpoint { token: expected, term, received_at }, (position, Ok(_))) if expected == token => {
