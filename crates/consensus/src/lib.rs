@@ -16,6 +16,8 @@
 //!
 //! **A driver may execute every output as soon as it is emitted.** The protocol withholds any output that depends on an fsync
 //! until the matching [`Input::Persisted`] arrives.
+//!
+//! `Persisted` confirms all writes up to its ticket. Variants that only one protocol uses are documented as such.
 
 #![no_std]
 #![forbid(unsafe_code)]

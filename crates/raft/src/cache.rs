@@ -1,4 +1,6 @@
 //! The newest entries, kept in memory for followers and for the state machine.
+//!
+//! The cache is limited in bytes. Lagging followers get older entries from disk.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;

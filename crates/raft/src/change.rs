@@ -19,6 +19,8 @@
 //! A candidate whose configuration is two changes old therefore lacks the second change. That entry is stored on a quorum of the
 //! intermediate configuration, which intersects every quorum of the candidate's. The member in the intersection rejects the vote
 //! (§5.4.1).
+//!
+//! The crate also supports joint consensus, for embedders.
 
 use crate::members::Members;
 use crate::mutant::Mutant;

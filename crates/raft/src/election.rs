@@ -7,6 +7,8 @@
 //!      └────────────────────────────────────┴────────────────────────┴─────────────────────────┘
 //!                      higher term, leader discovered, election lost, quorum lost
 //! ```
+//!
+//! A leader steps down after an election timeout without contact with a quorum.
 
 use crate::mutant::Mutant;
 use crate::role::{Candidacy, FollowerState, LeaderState, PreCandidacy, Role, UncommittedBytes};

@@ -4,6 +4,9 @@
 //! Election state is not persisted, and safety does not depend on it: two servers may both consider themselves elected. Discovery
 //! (see `lead`) guarantees one leader per epoch, because a server accepts each epoch once and any two quorums intersect. The
 //! election only needs to find, in most cases, a server with the most recent history.
+//!
+//! Java waits 200 ms for a better vote. Here the wait ends once every voter has voted in this round or refuses connections on its
+//! election port. A server that is still loading its data refuses connections, as in Java.
 
 use crate::mutant::Mutant;
 use crate::role::RoleState;

@@ -17,6 +17,9 @@
 //!
 //! A voter in a previous list still votes and may lead, even if the current list makes it an observer, because it may have data
 //! that the new voters lack. A Java leader uses only its own list.
+//!
+//! No command starts or ends the change. A previous list is dropped once a quorum of the new list has everything that was
+//! committed under it. Lists are pinned because a process on a copied data directory may send others under the follower's id.
 
 use alloc::vec::Vec;
 use consensus::{Configuration, NodeId, Position, SmallMap};

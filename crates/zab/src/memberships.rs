@@ -10,6 +10,9 @@
 //! A new leader learns of a pending reconfig from its log or from an earlier NEWLEADER. It needs both quorums to establish its
 //! epoch, which activates the reconfig (`Leader.startZkServer`). A server whose log lacks the reconfig uses only the old
 //! membership, but cannot become leader: every old quorum contains a server that has the reconfig and thus a newer log.
+//!
+//! The core takes its memberships from the log. Java also attaches them to notifications and NEWLEADER, and the successor to a
+//! commit; [`ReconfigInfo`] carries those.
 
 use crate::role::RoleState;
 use crate::{Decision, EPOCH_JUMP_MAX, LeaveReason, Message, Packet, Vote, Zab};

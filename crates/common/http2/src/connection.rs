@@ -1,4 +1,6 @@
 //! The connection task: reads frames, polls calls and writes responses.
+//!
+//! After each large write, the task yields so that the runtime can poll other sockets.
 
 use crate::calls::{OpenCalls, SharedConnectionState};
 use crate::frame::{ConnectionError, Frame};

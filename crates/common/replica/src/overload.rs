@@ -1,4 +1,8 @@
 //! Decides which requests are admitted when more arrive than the log accepts.
+//!
+//! Every queue is limited by length or by memory. When one is full, etcd clients get etcd's own error, and peer messages are
+//! dropped and later retransmitted. ZooKeeper's writes must stay in order, so its servers stop reading instead. If such a write
+//! must be dropped, its connection is closed and none of its later writes is proposed.
 
 use crate::{Codec, Effect, Effects, ProtocolCommand, Rejection, Replica};
 use consensus::{Instant, NodeId, StateMachine};

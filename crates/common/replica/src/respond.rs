@@ -1,4 +1,7 @@
 //! Matches entries with waiting requests, and detects requests that will never be applied.
+//!
+//! A proposal that was forwarded to a failed leader is never resent. Its client gets a response when the next leader's first
+//! entry is applied.
 
 use crate::request::weight;
 use crate::{Codec, Effect, Effects, Rejection, Replica, RequestId, RequestResult, RequestToken};

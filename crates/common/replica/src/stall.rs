@@ -9,6 +9,9 @@
 //!
 //! A non-leader can only warn the operator. It does so if its replica applies none of its pending entries within
 //! [`hang_timeout`].
+//!
+//! The hang timeout is 20 election timeouts (etcd) or 10 × `tickTime` (ZooKeeper), and at least 20 s. The transfer and the
+//! warning both require a thread for each loop.
 
 use crate::{Codec, Effect, Effects, ProtocolCommand, Replica};
 use consensus::{Instant, StateMachine};

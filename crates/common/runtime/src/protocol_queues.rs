@@ -1,4 +1,6 @@
 //! Collects the inputs for each iteration of the protocol loop.
+//!
+//! The protocol stops reading from its peers while more than 256 MiB of entries and peer messages wait for the state machine.
 
 use crate::task::poll_batch;
 use crate::timer::LoopTimer;

@@ -2,6 +2,8 @@
 //!
 //! A server has one loop for the protocol and one for the state machine. One of them runs on its main thread. The second is the
 //! replica loop in etcd and the protocol loop in ZooKeeper.
+//!
+//! With one thread, the default on two cores, both loops share it, and heartbeats are sent only between the steps of a command.
 
 use crate::runtime_thread::{MakeLocalTask, RuntimeThread};
 use std::io;

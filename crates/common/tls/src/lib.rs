@@ -10,6 +10,11 @@
 //!
 //!   verifier ──▶ trust: OpenSSL validates the path ──▶ policy, hosts: the rules of Go or Java
 //! ```
+//!
+//! OpenSSL, built from source, provides TLS and path validation, and reads PKCS12 and encrypted keys. The alternatives do not
+//! fit: webpki lacks URI, email and directory name constraints, policies and version 1 certificates, and rustls rejects a server
+//! name with a port, which etcd's clients send. This crate implements the differences between Go and Java: the treatment of trust
+//! anchors (`trust`), additional checks (`policy`) and wildcards (`hosts`).
 
 mod acceptor;
 mod algorithms;

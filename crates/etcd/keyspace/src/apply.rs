@@ -4,6 +4,9 @@
 //! Partial changes carry the revision being created, but the current revision advances only after the last step. Readers
 //! therefore never see a partially applied command. The exception is listing a lease's keys: as in etcd, they are detached one by
 //! one.
+//!
+//! A step deletes a few thousand keys. Until the last step, serializable reads see the previous revision and linearizable reads
+//! wait. Large reads within a command are left to the member that has its client (`deferred`).
 
 use crate::txn::TxnCursor;
 use crate::write::{DeletionProgress, WriteInProgress};

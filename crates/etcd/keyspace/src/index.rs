@@ -1,4 +1,6 @@
 //! The in-memory index from keys to their revision histories.
+//!
+//! Counts, deletions, key listings and most response sizes (`value_length`) need only the index. Startup reads no values either.
 
 use crate::history::{KeyHistory, KeyRevision, PruneOutcome};
 use crate::shared_map::{Counted, LeafMut, LiveCount, SharedMap};

@@ -17,6 +17,8 @@
 //! Given the same log, the behavior matches etcd 3.5.16, down to the order of sub-revisions and checks: Quorate and Go members
 //! must hold identical state (see [`Query::HashKv`]). Where etcd would crash, this implementation continues, as documented in
 //! each case.
+//!
+//! The crate is `no_std`, but its checksum library uses `std` to detect CPU features.
 
 #![no_std]
 #![forbid(unsafe_code)]

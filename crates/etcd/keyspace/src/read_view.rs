@@ -2,6 +2,8 @@
 //!
 //! A view shares the index and values copy-on-write, so it needs no lock and does not block sweeps. It prevents the reuse of
 //! memory and data file pages, so it should be short-lived.
+//!
+//! `quick` classifies reads by cost, `chunks` reads a large range incrementally, and `listed` handles sorted or filtered ranges.
 
 mod chunks;
 mod listed;

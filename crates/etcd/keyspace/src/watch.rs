@@ -23,6 +23,8 @@
 //! revision arrive together (*atomic*) unless the watcher enabled fragmentation. A watch that starts after the last received
 //! revision misses nothing (*resumable*). A progress notification confirms that all events up to its revision were delivered
 //! (*bookmarkable*).
+//!
+//! Because watchers are only cursors, a slow client delays no other, and watches survive when a snapshot replaces the state.
 
 mod advance;
 mod deliver;

@@ -22,6 +22,9 @@
 //! never causes a panic. Length prefixes are not trusted for allocation: memory grows only with the bytes received.
 //!
 //! The services in `proto/` require the `grpc` feature.
+//!
+//! Ids, bootstrap entries and log entries match Go etcd's, as rafthttp and raftpb do, so mixed clusters work. `/version` reports
+//! the matching etcd release, and `quorate --version` Quorate's own.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! Safe wrappers around MIT's GSS-API library. All of Quorate's `unsafe` code is here and in `functions`.
+//! Safe wrappers around MIT's GSS-API library. All of this crate's `unsafe` code is here and in `functions`.
 //!
 //! Every call relies on three invariants:
 //!

@@ -19,6 +19,9 @@
 //!
 //! If a socket lives on another thread, a [`ConnectionRelay`] sits between it and the connection, and serves simple reads from
 //! the [`PublishedNodes`]. A [`WriteDecoder`] decodes writes on that thread.
+//!
+//! Removing watches, restoring them and writing long listings for operators run in steps, so that other clients are served in
+//! between. A transaction is never split: closing a session deletes all its ephemeral nodes at once.
 
 #![no_std]
 #![forbid(unsafe_code)]

@@ -3,6 +3,10 @@
 //! A node is published when a client reads it, and withdrawn when it changes. A write therefore has no overhead unless its node
 //! was read since the previous write. See [`crate::publish`] for the order of updates, and [`crate::relay`] for when reads are
 //! permitted.
+//!
+//! Sessions, watches and write ordering stay on the replica's thread, and the tree exists only once. A second tree (left-right)
+//! would double the memory, and a persistent one (im) would copy on each write. A lock-free map (papaya) has no point at which a
+//! node, the zxid and a connection's output are consistent. A single-threaded server publishes nothing.
 
 use crate::Settings;
 use alloc::boxed::Box;

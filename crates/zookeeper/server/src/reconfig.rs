@@ -9,6 +9,9 @@
 //! ```
 //!
 //! The data directory has the same memberships (see `membership`), so these files may be regenerated or read-only.
+//!
+//! `command::stored_membership` selects the membership at startup. `zookeeper_wire::config` interprets `reconfig` requests and
+//! wildcard hosts.
 
 use crate::config::{Config, ReconfigSettings};
 use consensus::NodeId;

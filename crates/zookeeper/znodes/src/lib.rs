@@ -17,6 +17,8 @@
 //!
 //! [`Watches`] are not replicated. Each server tracks its own clients' watches, and fires them with the events of the
 //! transactions that it applies.
+//!
+//! The crate is `no_std`, but its checksum library uses `std` to detect CPU features.
 
 #![no_std]
 #![forbid(unsafe_code)]

@@ -2,6 +2,8 @@
 //! different thread from the [protocol](super::protocol).
 //!
 //! All ready inputs are handled before any effect is executed, so requests that arrive together are proposed as one batch.
+//!
+//! Responses are sent after the iteration's status is published, so a client never sees a status older than its last response.
 
 use super::messages::{MessageFromProtocol, MessageFromReplica};
 use super::pending::{PendingRequests, RequestKindForMetrics};

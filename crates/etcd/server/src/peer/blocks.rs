@@ -3,6 +3,15 @@
 //! An entry pins its whole block, but queue and cache limits count only the entry. Blocks are therefore filled without gaps, and
 //! sharing is limited by credit: each entry byte earns two bytes, and sharing a block costs its size. Without credit, entries are
 //! copied out, as happens to a rare proposal among many heartbeats.
+//!
+//! A block is 64 KiB; a large entry gets its own allocation. Entries of 4 KiB or more reach the WAL and the peers by reference
+//! (`consensus::GatherBuffer`). The write path copies data in these other cases:
+//!
+//! - A client's request is collected from its HTTP/2 frames and re-encoded as an entry, so that all members decode it
+//!   identically.
+//! - Entries below 4 KiB are packed into one write.
+//! - A frame that spans reads or HTTP chunks is reassembled. Its entries are copied again, unless one fills nearly all of it.
+//! - Values below 32 KiB are copied when they are applied, so that they do not pin a block.
 
 use bytes::{Bytes, BytesMut};
 use raft::{Body, Message};

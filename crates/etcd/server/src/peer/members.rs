@@ -3,6 +3,8 @@
 //! - A log entry adds, updates or removes a member ([`Transport::set_membership`]).
 //! - A lagging member is contacted by peers that it does not know yet, or knows at outdated URLs. Each request carries the
 //!   sender's URLs (`X-PeerURLs`, as in etcd) and the log index as of which they are valid ([`Transport::resolve_peer`]).
+//!
+//! The URLs with the higher index take precedence, so those from an old copy of a data directory are ignored.
 
 use super::identity::{PeerUrlsAtIndex, advertised_urls};
 use super::member_list::StoredMemberList;

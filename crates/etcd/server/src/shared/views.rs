@@ -1,4 +1,11 @@
 //! The read view that the replica thread publishes to readers. See `etcd_member::Publisher` for the publication rules.
+//!
+//! TLS, HTTP/2 and protobuf run on the connection's thread (`runtime::threads`). Writes reach the replica through one queue.
+//! Reads, including checksums and large ranges on other threads, use this view, which is published through `arc-swap`. It holds
+//! copy-on-write clones of the index and the recent values, and a redb read transaction.
+//!
+//! Over gRPC, a serializable read of a key in memory shares no lock or counter with other threads (`metrics::sharded`), except
+//! with simple tokens, `--metrics=extensive` or clients older than 3.4. Readers of the same key share its reference counts.
 
 use arc_swap::{ArcSwapOption, Guard};
 use etcd_storage::FrozenValues;

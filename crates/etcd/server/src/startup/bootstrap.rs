@@ -1,4 +1,8 @@
 //! Bootstraps a new cluster at a member's first start.
+//!
+//! An empty data directory may mean a lost disk (DESIGN 11). The member therefore first queries whether its peers know its id,
+//! until a quorum has responded. A restarted peer gives a definitive response only after it has caught up with a leader. Known
+//! gap: a peer on its own first start also reports that it does not know the id.
 
 use crate::config::Config;
 use crate::error::{FatalError, StartError};

@@ -1,4 +1,6 @@
 //! The data thread. It does the disk work that must not delay a log sync: old entries, snapshots, the journal.
+//!
+//! A snapshot is encoded from a point-in-time view of the tree. Meanwhile, the tree copies each page of nodes that it modifies.
 
 use super::event::{DiskEvent, failure_reporter};
 use super::{LogCommand, ReceivedSnapshot};

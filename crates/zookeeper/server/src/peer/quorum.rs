@@ -9,6 +9,8 @@
 //!   inbox ◀── one batch of packets per read ◀── socket
 //!             (snapshots are written to a file)
 //! ```
+//!
+//! An early learner waits briefly for its leader. Refusing its connection would delay it by 100 ms.
 
 mod dial;
 mod incoming_snapshot;

@@ -11,6 +11,8 @@
 //! To Zab this is an ordinary proposal. Only the leader of e assigns zxids in e, so R is unique. It is committed once a quorum
 //! has it, and is not served before that. If the others elect a leader without R, that leader requests a truncation. This server
 //! cannot truncate a snapshot, so it receives that leader's snapshot instead.
+//!
+//! A restore is rejected in an ensemble with Java servers; `status::peer_infos` gives the reason.
 
 use super::ProtocolLoop;
 use crate::assemble;

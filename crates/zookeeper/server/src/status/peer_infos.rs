@@ -2,6 +2,8 @@
 //!
 //! A Java server keeps its old log when it receives a snapshot. If it later becomes the leader, it syncs followers from that log
 //! (`LearnerHandler.syncFollower`), which has no record of the restore. A server that missed the restore would keep the old tree.
+//!
+//! Quorate servers identify themselves with a comment in their election notifications.
 
 use super::mutex::lock;
 use consensus::{NodeId, SmallMap};

@@ -9,6 +9,9 @@
 //! ```
 //!
 //! If the common prefix of the two histories is known, only the divergent suffix is preserved.
+//!
+//! Different ensembles assign the same zxids, so a zxid does not prove that a transaction exists elsewhere. Transactions that are
+//! evidently in the leader's tree are not preserved.
 
 use super::record::{self, FILE_HEADER_BYTES};
 use super::truncate::{self, TruncationPoint};
