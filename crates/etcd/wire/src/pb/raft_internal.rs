@@ -13,7 +13,7 @@ pub struct InternalRaftRequest {
     /// etcd leaves it 0 and uses the header's
     #[prost(uint64, tag = "1")]
     pub id: u64,
-    /// Never set. It must stay declared: a v2 request has its method, a string, in this field, and is told from this message by
+    /// Never set. It must stay declared: a v2 request has its method, a string, in this field, and is distinguished by
     /// the fact that no method parses as a message.
     #[prost(message, optional, tag = "2")]
     pub v2: ::core::option::Option<Request>,
