@@ -18,7 +18,7 @@ use consensus::{
 pub enum ProtocolCommand {
     /// Appends commands to the log, in order. They are queued while the log is full.
     Propose {
-        /// The leadership under which the commands were prepared.
+        /// The leadership period in which the commands were prepared.
         leadership: u64,
         /// The commands, encoded.
         commands: Vec<Bytes>,

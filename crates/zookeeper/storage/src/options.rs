@@ -5,7 +5,7 @@
 pub struct Options {
     /// Increment by which a log file is sparsely extended (`preAllocSize`). Default: 64 MiB.
     pub preallocate_bytes: u64,
-    /// Increment in which zeros are physically written ahead, so that most syncs write no metadata. Default: 512 KiB.
+    /// Size of each zero-filled preallocation, so that most syncs write no metadata. Default: 512 KiB.
     pub zero_fill_bytes: u64,
     /// Maximum unsynced bytes, unless a single entry is larger. A valid record further than this past an invalid one proves that
     /// the invalid one was durable. Default: 1 MiB.
