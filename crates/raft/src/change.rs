@@ -298,7 +298,7 @@ impl Raft {
         let soon = self.now + self.rng.between(heartbeat * 2, heartbeat * 4);
         let early = self.config.uses_early_election() && self.is_promotable();
         let Some(following) = self.role.following_mut() else { return };
-        following.leader_removed = true;
+        following.leader_resigned = true;
         if early {
             following.election_at = following.election_at.min(soon);
         }

@@ -8,7 +8,8 @@
 //!                      higher term, leader discovered, election lost, quorum lost
 //! ```
 //!
-//! A leader steps down after an election timeout without contact with a quorum.
+//! A leader steps down after an election timeout without contact with a quorum. If a follower then responds after all, the
+//! former leader campaigns at once: see [`crate::lease`].
 
 use crate::mutant::Mutant;
 use crate::role::{Candidacy, FollowerState, LeaderState, PreCandidacy, Role, UncommittedBytes};
@@ -103,6 +104,21 @@ impl Raft {
             self.on_vote_request(VoteRequest { candidate, term: deferred.term, last: deferred.last, kind: VoteKind::Pre });
         } else if self.is_promotable() {
             self.campaign(CampaignReason::LinkRefused { leader: peer });
+        }
+    }
+
+    /// Starts an early election if this member stepped down for lack of a quorum. The response shows that a follower is reachable
+    /// again and still waits for this member.
+    pub(crate) fn on_late_follower_response(&mut self) {
+        let Role::Follower(FollowerState { lost_quorum: true, last_contact, election_at, .. }) = self.role else { return };
+        // Drivers see a leader become a follower first, so do not step down and campaign in one step.
+        if !self.config.uses_early_election() || self.reported_role.1 == consensus::Role::Leader {
+            return;
+        }
+        self.campaign(CampaignReason::NoLeader { lasted: self.now.since(last_contact) });
+        // Go members ignore the request during their lease, so this attempt must not postpone the regular one.
+        if let Role::PreCandidate(candidacy) = &mut self.role {
+            candidacy.election_at = election_at;
         }
     }
 
@@ -230,7 +246,8 @@ impl Raft {
             last_contact: self.now,
             election_at,
             campaign_reason: None,
-            leader_removed: false,
+            leader_resigned: false,
+            lost_quorum: false,
             deferred_campaign: None,
             deferred_pre_votes: SmallMap::new(),
         };
@@ -315,6 +332,9 @@ impl Raft {
         let of = self.members.voters().len();
         self.explain(Decision::SteppedDown { term: self.term, because: StepDownReason::QuorumLost { heard, of, lasted } });
         self.become_follower(None);
+        if let Some(following) = self.role.following_mut() {
+            following.lost_quorum = true;
+        }
     }
 
     pub(crate) fn campaign(&mut self, reason: CampaignReason) {

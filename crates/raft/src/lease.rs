@@ -11,9 +11,21 @@
 //! ```
 //!
 //! The leader measures the lease from when the heartbeat was *sent*, which is always before the voter *received* it.
+//!
+//! # A leader that has stepped down
+//!
+//! After a short outage, TCP delivers the heartbeats of a leader that has stepped down in the meantime, and they renew its vote
+//! lease. With early elections, the former leader therefore starts a pre-vote at the first response. A follower in term T releases
+//! the lease when its own leader requests a vote or pre-vote for a term above T. This is safe:
+//!
+//! - The sender was a pre-candidate in T or had left T. Only a candidate in T can become its leader, and a member becomes a
+//!   candidate only by entering a new term. The sender thus never leads T again, however late or often the request arrives.
+//!   Requests from the campaign that won T, or from earlier ones, have a term of at most T and release nothing.
+//! - Without lease reads, the lease only prevents needless elections. The rules for votes, commits and ReadIndex do not use it.
+//! - With lease reads, early elections are off, and every lease is honored in full.
 
 use crate::{Config, Raft, VoteRejection};
-use consensus::Instant;
+use consensus::{Instant, NodeId};
 use core::time::Duration;
 
 impl Raft {
@@ -35,14 +47,24 @@ impl Raft {
         Some(acked + self.config.lease_duration())
     }
 
+    /// Releases the vote lease if `candidate`, which campaigns for a later term, is this member's leader.
+    pub(crate) fn release_lease_of(&mut self, candidate: NodeId) {
+        let Some(following) = self.role.following_mut().filter(|following| following.leader == Some(candidate)) else { return };
+        following.leader_resigned = true;
+        if self.lease().is_none() {
+            // The former leader may still be unable to reach a quorum, so other candidates must not wait for it.
+            self.process_deferred_pre_votes();
+        }
+    }
+
     /// Returns the reason to reject votes if a lease, possibly granted before a restart, is still valid.
     pub(crate) fn lease(&self) -> Option<VoteRejection> {
         if self.role.leading().is_some() {
             return (self.config.vote_lease || self.config.lease_reads).then_some(VoteRejection::Leads);
         }
         let following = self.role.following();
-        // A removed leader's lease can be ignored, unless lease reads depend on it.
-        let following = following.filter(|following| !(following.leader_removed && self.config.uses_early_election()));
+        // The lease of a leader that resigned can be ignored, unless lease reads depend on it.
+        let following = following.filter(|following| !(following.leader_resigned && self.config.uses_early_election()));
         let leader_lease =
             following.and_then(|following| Some((following.leader?, following.last_contact + self.config.election_timeout)));
         let leader_lease = leader_lease.map(|(leader, until)| (leader, until.max(self.pause_grace_until())));

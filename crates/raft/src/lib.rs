@@ -250,7 +250,8 @@ impl Raft {
             last_contact: now,
             election_at: Instant::NEVER,
             campaign_reason: None,
-            leader_removed: false,
+            leader_resigned: false,
+            lost_quorum: false,
             deferred_campaign: None,
             deferred_pre_votes: SmallMap::new(),
         };
@@ -438,8 +439,7 @@ impl Raft {
             Body::Appended { upto } if is_leader => self.on_appended(from, upto),
             Body::Refused { previous, hint } if is_leader => self.on_append_rejected(from, previous, hint),
             Body::HeartbeatAck { context } if is_leader => self.on_heartbeat_ack(from, &context),
-            // Stale responses: this member is no longer the leader.
-            Body::Appended { .. } | Body::Refused { .. } | Body::HeartbeatAck { .. } => {}
+            Body::Appended { .. } | Body::Refused { .. } | Body::HeartbeatAck { .. } => self.on_late_follower_response(),
             Body::PreVote { granted } => self.on_vote_response(from, VoteKind::Pre, granted),
             Body::Vote { granted } => self.on_vote_response(from, VoteKind::Real, granted),
             Body::ReadIndexReady { context, index } => {
@@ -466,6 +466,7 @@ impl Raft {
             return self.explain(Decision::RefusedVote { candidate, ballot: kind, term, because: VoteRejection::Abstains });
         }
         if request.term > self.term {
+            self.release_lease_of(request.candidate);
             if let Some(because) = self.lease().filter(|_| !bypasses_lease) {
                 return self.on_vote_request_in_lease(request, because);
             }

@@ -31,8 +31,10 @@ pub(crate) struct FollowerState {
     pub(crate) election_at: Instant,
     /// The reason to report for the next campaign, if more specific than a timeout.
     pub(crate) campaign_reason: Option<CampaignReason>,
-    /// The leader is no longer a voter: it is transferring leadership or has already left.
-    pub(crate) leader_removed: bool,
+    /// The leader has stepped down, or is about to because it is no longer a voter. Its delayed messages do not reset this.
+    pub(crate) leader_resigned: bool,
+    /// This member led the current term until Check Quorum failed, and has not campaigned since.
+    pub(crate) lost_quorum: bool,
     pub(crate) deferred_campaign: Option<DeferredCandidacy>,
     /// Pre-vote requests deferred until the leader's lease expires or its address refuses connections.
     pub(crate) deferred_pre_votes: SmallMap<NodeId, DeferredPreVote>,
