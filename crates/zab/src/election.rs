@@ -333,7 +333,8 @@ impl Zab {
         if round < self.round {
             return;
         }
-        if round > self.round {
+        let is_later_round = round > self.round;
+        if is_later_round {
             self.join_round(from, round, notification.vote);
         } else if self.is_better(notification.vote, proposal) {
             self.explain(Decision::Prefers { vote: notification.vote, over: proposal });
@@ -347,9 +348,10 @@ impl Zab {
         // A peer that repeats or reverts to an outdated vote missed ours because of a disconnect or restart. Without a reply it
         // would wait up to a minute for the next resend. (Java resends the last message on each new connection.)
         let repeats = previous.is_some_and(|previous| previous.vote >= notification.vote);
-        // A peer that was still following a leader when our vote arrived has discarded it: servers notice the leader's death at different times.
-        let discarded_our_vote = previous.is_none() && election.decided.contains_key(&from);
-        if (repeats || discarded_our_vote) && self.is_voter && self.is_better(proposal, notification.vote) {
+        // A peer that was still following a leader when our vote arrived has discarded it. Its FOLLOWING reply may never arrive,
+        // because only the newest notification is queued (`QuorumCnxManager.SEND_CAPACITY`), so reply to its first vote too.
+        let may_lack_our_vote = previous.is_none() && !is_later_round;
+        if (repeats || may_lack_our_vote) && self.is_voter && self.is_better(proposal, notification.vote) {
             self.reply_to_stale_vote(from);
         }
         self.count_votes();

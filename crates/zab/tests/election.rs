@@ -79,6 +79,7 @@ fn joins_round_of_observer_that_votes_in_previous_list() {
 fn repeated_stale_vote_gets_a_reply() {
     let mut server = one_of_five(3);
     server.notify(2, State::Looking, vote(2, 1, LAST_ZXID), 1);
+    server.wait(millis(200));
     server.out.clear();
     server.notify(2, State::Looking, vote(2, 1, LAST_ZXID), 1);
     assert_eq!(server.notifications(2), [Notification { state: State::Looking, vote: vote(3, 1, LAST_ZXID), round: 1 }]);
@@ -122,7 +123,7 @@ fn different_lists_cause_no_notification_loop() {
             five.notify(1, state, vote, round);
         }
     }
-    assert!((2..=6).contains(&sent), "{sent} notifications");
+    assert!((2..=8).contains(&sent), "{sent} notifications");
 }
 
 #[test]
