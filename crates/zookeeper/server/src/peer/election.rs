@@ -9,6 +9,10 @@
 //!
 //! Only the newest notification is queued for each peer. If none is queued when a connection is established, the last one is
 //! resent, because it may have been lost with the previous connection.
+//!
+//! A request to connect back makes the peer drop its connection as stale (`QuorumCnxManager.handleConnection`). The server with
+//! the lower id therefore waits for the peer before it repeats a request, or each request would undo the previous one. The wait
+//! only delays notifications, which the election tolerates.
 
 mod connection;
 mod dial;
@@ -43,8 +47,13 @@ use zookeeper_wire::config::{HostPort, QuorumAndElectionAddress, Server};
 
 /// Maximum number of concurrent peers that are not in the configuration.
 const UNCONFIGURED_PEERS_MAX: usize = 32;
-/// A connection that closes before this age is redialed with backoff instead of immediately.
-const STABLE_CONNECTION_AGE: Duration = Duration::from_millis(100);
+/// A connection that closes before this age is redialed with backoff instead of immediately. Exceeds a round trip, so that
+/// a connection that the peer replaces at this server's request does not cause another request.
+const STABLE_CONNECTION_AGE: Duration = Duration::from_secs(1);
+/// Time allowed for a peer to connect back, in multiples of this server's own dial time. The peer needs about two.
+const DIAL_BACK_WAIT_FACTOR: u32 = 4;
+/// Maximum time allowed for a peer to connect back. Retransmissions can inflate the dial time.
+const DIAL_BACK_WAIT_MAX: Duration = Duration::from_secs(2);
 /// Initial redial delay, doubled on each attempt. It is short so that a starting peer is found quickly.
 const REDIAL_DELAY_MIN: Duration = Duration::from_millis(25);
 /// Maximum number of redials per notification.
@@ -83,7 +92,9 @@ struct Peer {
     last_sent: Option<Bytes>,
     connection: Option<Connection>,
     dialing: bool,
-    /// Number of redials since the last new notification.
+    /// End of the wait for the peer to connect back.
+    dial_back_deadline: Option<Instant>,
+    /// Number of redials since the last stable connection, or the last notification that found no connection.
     redials: u32,
     redial_scheduled: bool,
     /// Wakes the connection task when a notification is pending.
@@ -157,19 +168,22 @@ impl ElectionTransport {
         let mut peers = self.peers.borrow_mut();
         let Some(peer) = peers.get_mut(&to) else { return };
         peer.pending = Some(bytes);
-        peer.redials = 0;
         if peer.connection.is_some() {
             peer.wake.notify_one();
         } else {
+            peer.redials = 0;
             drop(peers);
             self.dial(to);
         }
     }
 
-    /// Opens a connection unless a dial is in progress.
+    /// Opens a connection unless a dial is in progress in either direction.
     fn dial(self: &Rc<ElectionTransport>, to: i64) {
         let mut peers = self.peers.borrow_mut();
         let Some(peer) = peers.get_mut(&to).filter(|peer| !peer.dialing && !peer.endpoints.is_empty()) else { return };
+        if peer.dial_back_deadline.is_some_and(|deadline| Instant::now() < deadline) {
+            return self.schedule_redial(to, peer);
+        }
         peer.dialing = true;
         let endpoints = candidates(&peer.endpoints, peer.source_endpoint.as_ref()).cloned().collect();
         drop(peers);
@@ -201,7 +215,8 @@ impl ElectionTransport {
         if peer.pending.is_none() || peer.redials >= REDIALS_MAX || peer.redial_scheduled {
             return;
         }
-        let delay = REDIAL_DELAY_MIN * 2_u32.pow(peer.redials);
+        let wait = peer.dial_back_deadline.map_or(Duration::ZERO, |deadline| deadline.saturating_duration_since(Instant::now()));
+        let delay = wait + REDIAL_DELAY_MIN * 2_u32.pow(peer.redials);
         peer.redials += 1;
         peer.redial_scheduled = true;
         let election = self.clone();
@@ -223,8 +238,9 @@ impl ElectionTransport {
 
     /// The peer with the higher id should now connect back. Schedules a redial in case it was exiting and never accepted the
     /// connection.
-    fn on_dial_back_requested(self: &Rc<ElectionTransport>, sid: i64) {
+    fn on_dial_back_requested(self: &Rc<ElectionTransport>, sid: i64, dial_time: Duration) {
         if let Some(peer) = self.peers.borrow_mut().get_mut(&sid) {
+            peer.dial_back_deadline = Some(Instant::now() + (dial_time * DIAL_BACK_WAIT_FACTOR).min(DIAL_BACK_WAIT_MAX));
             peer.dialing = false;
             if peer.connection.is_none() && peer.configured {
                 self.schedule_redial(sid, peer);

@@ -8,6 +8,7 @@ use consensus::LinkLoss;
 use runtime::cuts;
 use std::io::{self, ErrorKind};
 use std::rc::Rc;
+use std::time::Instant;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -18,6 +19,7 @@ use zookeeper_wire::election::InitialMessage;
 /// Connects and sends the initial message. Keeps the connection if this server has the higher id; otherwise the peer connects
 /// back.
 pub(crate) async fn dial(election: Rc<ElectionTransport>, sid: i64, endpoints: Vec<HostPort>) {
+    let started_at = Instant::now();
     let stream = match connect(&endpoints, election.connect_timeout).await {
         Ok(stream) => stream,
         Err(loss) => return election.on_unreachable(sid, loss),
@@ -40,7 +42,7 @@ pub(crate) async fn dial(election: Rc<ElectionTransport>, sid: i64, endpoints: V
         election.on_connection(sid, socket, BytesMut::new());
     } else {
         drop(socket);
-        election.on_dial_back_requested(sid);
+        election.on_dial_back_requested(sid, started_at.elapsed());
     }
 }
 

@@ -12,7 +12,7 @@ use std::future::Future;
 use std::io;
 use std::net::SocketAddr;
 use std::rc::Rc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
@@ -145,6 +145,19 @@ fn higher_id_opens_the_connection() {
         let mut one = fixture.connect_as(1).await;
         assert!(one.is_closed().await);
         assert_eq!(fixture.accept(0).await.receive_round().await, 7, "last notification is resent");
+    });
+}
+
+#[test]
+fn distant_peer_gets_time_to_connect_back() {
+    with_fixture(|fixture| async move {
+        let (requested_at, dial_time) = (Instant::now(), Duration::from_millis(80));
+        fixture.election.on_dial_back_requested(3, dial_time);
+        // Neither a new vote nor the connection that the peer drops for the request causes an early second request.
+        fixture.election.send(3, &vote(1));
+        assert_eq!(fixture.connect_as(3).await.receive_round().await, 1);
+        assert!(fixture.accept(1).await.is_closed().await);
+        assert!(requested_at.elapsed() > 2 * dial_time);
     });
 }
 
