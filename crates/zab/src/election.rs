@@ -42,6 +42,9 @@ struct ElectionVotes {
     /// When the rejoin backoff ends and the vote is resent to rediscover the leader.
     rejoin_at: Instant,
     interval: Duration,
+    started_at: Instant,
+    /// Earliest time to report again that there is no quorum.
+    report_at: Instant,
     /// When the current vote reached a quorum.
     quorum_since: Option<Instant>,
 }
@@ -133,6 +136,8 @@ impl Zab {
             resend_at: self.now + interval,
             rejoin_at: Instant::NEVER,
             interval,
+            started_at: self.now,
+            report_at: self.now,
             quorum_since: None,
         };
         self.explain(if initial.zxid == -1 {
@@ -183,14 +188,13 @@ impl Zab {
     /// Resends the vote with exponential backoff, in case notifications were lost.
     fn on_resend_timeout(&mut self) {
         let (agree, of) = (self.matching_vote_count(), self.voter_count());
-        // Peers do not announce a new leader to observers or unlisted servers, so these poll at least once per tick.
-        let must_poll = !self.is_voter || self.lists.is_unknown_to_any_peer();
-        let max = self.config.notification_interval_max;
-        let max = if must_poll { max.min(self.config.tick) } else { max };
+        let max = self.config.resend_interval_max();
         let RoleState::Looking(Looking { election: Some(election), .. }) = &mut self.role else { return };
         election.interval = (election.interval * 2).min(max);
         election.resend_at = self.now + election.interval;
-        if election.quorum_since.is_none() {
+        if election.quorum_since.is_none() && election.report_at <= self.now {
+            // Reports keep backing off, so that a long partition does not flood the journal.
+            election.report_at = self.now + self.now.since(election.started_at).min(self.config.notification_interval_max);
             self.explain(Decision::NotEnough { agree, of });
         }
         self.resend_vote();
@@ -262,6 +266,7 @@ impl Zab {
             // The vote is broadcast when the round starts.
             RoleState::Looking(_) => {}
             RoleState::Following(_) | RoleState::Leading(_) => {
+                self.check_leader_notification(from, notification);
                 if sender_is_looking {
                     self.send_vote(from);
                     self.on_voter_looking(from, notification);
@@ -282,6 +287,7 @@ impl Zab {
     pub(crate) fn on_election_refused(&mut self, peer: NodeId) {
         if self.lists.is_voter(peer) {
             self.refused.insert(peer);
+            self.suspect_leader(peer);
             self.count_votes();
         }
     }
@@ -346,7 +352,7 @@ impl Zab {
         let previous = election.votes.insert(from, notification);
         let proposal = election.proposal;
         // A peer that repeats or reverts to an outdated vote missed ours because of a disconnect or restart. Without a reply it
-        // would wait up to a minute for the next resend. (Java resends the last message on each new connection.)
+        // would wait for the next resend. (Java resends the last message on each new connection.)
         let repeats = previous.is_some_and(|previous| previous.vote >= notification.vote);
         // A peer that was still following a leader when our vote arrived has discarded it. Its FOLLOWING reply may never arrive,
         // because only the newest notification is queued (`QuorumCnxManager.SEND_CAPACITY`), so reply to its first vote too.

@@ -430,6 +430,7 @@ impl Zab {
                 }
                 RoleState::Following(following) if following.leader == from => {
                     following.last_contact = self.now;
+                    following.suspects_leader = false;
                     self.on_leader_packet(from, packet);
                 }
                 RoleState::Following(following) if following.hosted.observers.contains_key(&from) => {
