@@ -530,6 +530,8 @@ impl Zab {
         if link == LinkKind::Quorum {
             // The driver reports nothing about a closed connection, so no result will come for a snapshot that was being sent.
             self.snapshots_in_flight.remove(&peer);
+        } else {
+            self.set_reachable(peer, false);
         }
         match (link, &self.role) {
             (LinkKind::Election, _) if loss == consensus::LinkLoss::Refused => self.on_election_refused(peer),
