@@ -186,7 +186,7 @@ impl fmt::Display for Decision {
                 write!(f, "{leader} is elected in round {round}: {agree} of {of} voters agree, and {because}")
             }
             Decision::Joins { leader: NodeId(leader), round } => {
-                write!(f, "joining {leader}: leader since round {round}, with a quorum of followers")
+                write!(f, "joining {leader}: leader since round {round}")
             }
             Decision::KeepsAway { leader: NodeId(leader), times, pause } => {
                 write!(f, "rejected by leader {leader} {times} times in a row: retrying in {}", DurationDisplay(*pause))

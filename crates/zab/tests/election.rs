@@ -225,7 +225,7 @@ fn joining_requires_quorum_and_leader_confirmation() {
     server.notify(3, State::Leading, final_vote, 9);
     assert_eq!(server.zab.leader(), Some(id(3)), "round and zxid of final votes are ignored");
     assert_eq!((server.zab.round(), server.zab.vote()), (9, final_vote));
-    assert!(server.decisions().contains(&"joining 3: leader since round 9, with a quorum of followers".to_owned()));
+    assert!(server.decisions().contains(&"joining 3: leader since round 9".to_owned()));
 }
 
 #[test]
