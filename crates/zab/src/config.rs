@@ -35,7 +35,7 @@ pub struct Config {
     /// Initial interval for resending a vote during an election. Doubles after each resend.
     /// `zookeeper.fastleader.minNotificationInterval`.
     pub notification_interval_min: Duration,
-    /// Maximum interval for resending a vote. The backoff also stops at half a tick. `zookeeper.fastleader.maxNotificationInterval`.
+    /// Maximum interval for resending a vote. `zookeeper.fastleader.maxNotificationInterval`.
     pub notification_interval_max: Duration,
     /// Maximum random delay before an observer that lost its leader starts an election. `zookeeper.observer.election.DelayMs`.
     pub observer_election_delay: Duration,
@@ -108,12 +108,6 @@ impl Config {
     /// Timeout for an unresponsive peer (syncLimit).
     pub(crate) fn sync_timeout(&self) -> Duration {
         self.tick * self.sync_limit
-    }
-
-    /// Maximum interval for resending a vote. Peers do not announce an existing leader, so this bounds the time to rejoin after a
-    /// partition.
-    pub(crate) fn resend_interval_max(&self) -> Duration {
-        (self.tick / 2).max(self.notification_interval_min).min(self.notification_interval_max)
     }
 
     /// Time for which an early learner stays connected, and for which a contested new leader waits for a quorum.

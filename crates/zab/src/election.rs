@@ -7,21 +7,11 @@
 //!
 //! Java waits 200 ms for a better vote. Here the wait ends once every voter has voted in this round or refuses connections on its
 //! election port. A server that is still loading its data refuses connections, as in Java.
-//!
-//! In a partial partition, the best vote can spread to servers that cannot reach its candidate, and Java elects that candidate
-//! again and again. Here a server is *isolated* if the peers that it has heard from after half a tick form no quorum:
-//!
-//! - An isolated candidate that attracts votes withdraws. It starts a new round, in which it votes like an observer: only for
-//!   others, and only for a history at least as recent as its own. It campaigns again as soon as it hears from a quorum.
-//! - An isolated server cannot count a quorum of votes, so it follows its candidate once the candidate reports LEADING.
-//! - A server that has not heard from the winner suspects it from the start (see `follow`).
-//!
-//! These rules only choose which server attempts discovery. That server still needs a quorum in which no history is newer.
 
 use crate::mutant::Mutant;
 use crate::role::RoleState;
 use crate::{Decision, FinalizeWaitEndReason, Message, Notification, State, Vote, Zab};
-use consensus::{Instant, NodeId, Output, SmallMap, SmallSet};
+use consensus::{Instant, NodeId, Output, SmallMap};
 use core::time::Duration;
 
 /// Maximum valid election round.
@@ -48,17 +38,10 @@ struct ElectionVotes {
     decided: SmallMap<NodeId, Notification>,
     /// When this server last replied to an outdated vote from each peer.
     corrected: SmallMap<NodeId, Instant>,
-    /// Peers that have sent a notification in any round of this election, and have not disconnected since.
-    reachable: SmallSet<NodeId>,
-    /// Whether this server has stopped voting for itself because it is isolated.
-    withdrawn: bool,
     resend_at: Instant,
     /// When the rejoin backoff ends and the vote is resent to rediscover the leader.
     rejoin_at: Instant,
     interval: Duration,
-    started_at: Instant,
-    /// Earliest time to report again that there is no quorum.
-    report_at: Instant,
     /// When the current vote reached a quorum.
     quorum_since: Option<Instant>,
 }
@@ -130,7 +113,6 @@ impl Zab {
                 // The server lists that made the candidate eligible were pruned, so it cannot gain further votes.
                 return self.begin_round();
             }
-            self.withdraw_if_isolated();
             self.on_resend_timeout();
         }
     }
@@ -148,13 +130,9 @@ impl Zab {
             votes: SmallMap::new(),
             decided: SmallMap::new(),
             corrected: SmallMap::new(),
-            reachable: SmallSet::new(),
-            withdrawn: false,
             resend_at: self.now + interval,
             rejoin_at: Instant::NEVER,
             interval,
-            started_at: self.now,
-            report_at: self.now,
             quorum_since: None,
         };
         self.explain(if initial.zxid == -1 {
@@ -202,63 +180,17 @@ impl Zab {
         }
     }
 
-    /// Whether this server has had time to hear from a quorum, but has not.
-    fn is_isolated(&self) -> bool {
-        let RoleState::Looking(Looking { election: Some(election), .. }) = &self.role else { return false };
-        self.now.since(election.started_at) >= self.config.resend_interval_max()
-            && !self.lists.is_quorum(|id| id == self.id() || election.reachable.contains(&id))
-    }
-
-    /// Releases the peers that vote for this server in vain. A vote never gets worse within a round, so this takes a new round.
-    fn withdraw_if_isolated(&mut self) {
-        if !self.is_isolated() {
-            return self.resume_campaign();
-        }
-        let me = self.id();
-        let RoleState::Looking(Looking { election: Some(election), .. }) = &mut self.role else { return };
-        let has_support = election.votes.iter().any(|(&id, other)| id != me && other.vote == election.proposal);
-        if election.proposal.leader == me.0 as i64 && has_support {
-            election.withdrawn = true;
-            election.proposal = Vote::NONE;
-            election.votes.clear();
-            election.quorum_since = None;
-            self.round = self.round.saturating_add(1).min(ROUND_MAX);
-            self.explain(Decision::Looks { round: self.round, vote: Vote::NONE });
-        }
-    }
-
-    /// Ends a withdrawal, if there is one.
-    fn resume_campaign(&mut self) {
-        let RoleState::Looking(Looking { election: Some(election), .. }) = &mut self.role else { return };
-        let (initial, proposal) = (election.initial, election.proposal);
-        if core::mem::take(&mut election.withdrawn) && self.is_better(initial, proposal) {
-            self.change_vote(initial);
-        }
-    }
-
-    /// Records whether notifications from `peer` arrive.
-    pub(crate) fn set_reachable(&mut self, peer: NodeId, is_reachable: bool) {
-        let RoleState::Looking(Looking { election: Some(election), .. }) = &mut self.role else { return };
-        if is_reachable {
-            election.reachable.insert(peer);
-        } else {
-            election.reachable.remove(&peer);
-        }
-        if election.withdrawn && !self.is_isolated() {
-            self.resume_campaign();
-        }
-    }
-
     /// Resends the vote with exponential backoff, in case notifications were lost.
     fn on_resend_timeout(&mut self) {
         let (agree, of) = (self.matching_vote_count(), self.voter_count());
-        let max = self.config.resend_interval_max();
+        // Peers do not announce a new leader to observers or unlisted servers, so these poll at least once per tick.
+        let must_poll = !self.is_voter || self.lists.is_unknown_to_any_peer();
+        let max = self.config.notification_interval_max;
+        let max = if must_poll { max.min(self.config.tick) } else { max };
         let RoleState::Looking(Looking { election: Some(election), .. }) = &mut self.role else { return };
         election.interval = (election.interval * 2).min(max);
         election.resend_at = self.now + election.interval;
-        if election.quorum_since.is_none() && election.report_at <= self.now {
-            // Reports keep backing off, so that a long partition does not flood the journal.
-            election.report_at = self.now + self.now.since(election.started_at).min(self.config.notification_interval_max);
+        if election.quorum_since.is_none() {
             self.explain(Decision::NotEnough { agree, of });
         }
         self.resend_vote();
@@ -284,8 +216,6 @@ impl Zab {
         let RoleState::Looking(Looking { election: Some(election), .. }) = &self.role else { return 0 };
         let expected = election.notification(self.round);
         let agree = ElectionVotes::agree(&election.votes, &expected);
-        // After a withdrawal, report the votes that this server could get.
-        let agree = |id| if election.withdrawn { id == self.id() || election.reachable.contains(&id) } else { agree(id) };
         self.config.configuration.voters.iter().filter(|&&id| agree(id)).count()
     }
 
@@ -321,7 +251,6 @@ impl Zab {
             }
             return;
         }
-        self.set_reachable(from, true);
         match &self.role {
             RoleState::Looking(Looking { election: Some(_), .. }) => {
                 // Also correct a sender that is in an earlier round. An observer does not do this, because its vote does not count.
@@ -333,7 +262,6 @@ impl Zab {
             // The vote is broadcast when the round starts.
             RoleState::Looking(_) => {}
             RoleState::Following(_) | RoleState::Leading(_) => {
-                self.check_leader_notification(from, notification);
                 if sender_is_looking {
                     self.send_vote(from);
                     self.on_voter_looking(from, notification);
@@ -354,7 +282,6 @@ impl Zab {
     pub(crate) fn on_election_refused(&mut self, peer: NodeId) {
         if self.lists.is_voter(peer) {
             self.refused.insert(peer);
-            self.suspect_leader(peer);
             self.count_votes();
         }
     }
@@ -372,8 +299,8 @@ impl Zab {
     /// Handles a peer's vote while this server is looking for a leader.
     fn on_vote(&mut self, from: NodeId, notification: Notification) {
         let Ok(leader) = u64::try_from(notification.vote.leader).map(NodeId) else {
-            // The sender has withdrawn, or is an observer without a candidate. If any list makes it a voter, its vote is needed.
-            // It ignores lower rounds, so join its round.
+            // The sender is an observer without a candidate. If a previous list makes it a voter, its vote is needed. It ignores
+            // lower rounds, so join its round.
             let later = notification.round > self.round && self.lists.is_voter(from);
             if notification.state == State::Looking && notification.vote == Vote::NONE && later {
                 self.join_round(from, notification.round, Vote::NONE);
@@ -398,9 +325,8 @@ impl Zab {
             return;
         }
         // An observer must not vote for a candidate with older data, because its vote may count under a previous list.
-        // Neither must a withdrawn voter.
         let local = (self.current as i64, self.history.last().zxid() as i64);
-        if (!self.is_voter || election.withdrawn) && (notification.vote.epoch, notification.vote.zxid) < local {
+        if !self.is_voter && (notification.vote.epoch, notification.vote.zxid) < local {
             return;
         }
         let round = notification.round;
@@ -411,13 +337,16 @@ impl Zab {
         if is_later_round {
             self.join_round(from, round, notification.vote);
         } else if self.is_better(notification.vote, proposal) {
-            self.change_vote(notification.vote);
+            self.explain(Decision::Prefers { vote: notification.vote, over: proposal });
+            let RoleState::Looking(Looking { election: Some(election), .. }) = &mut self.role else { return };
+            election.proposal = notification.vote;
+            self.broadcast_vote();
         }
         let RoleState::Looking(Looking { election: Some(election), .. }) = &mut self.role else { return };
         let previous = election.votes.insert(from, notification);
         let proposal = election.proposal;
         // A peer that repeats or reverts to an outdated vote missed ours because of a disconnect or restart. Without a reply it
-        // would wait for the next resend. (Java resends the last message on each new connection.)
+        // would wait up to a minute for the next resend. (Java resends the last message on each new connection.)
         let repeats = previous.is_some_and(|previous| previous.vote >= notification.vote);
         // A peer that was still following a leader when our vote arrived has discarded it. Its FOLLOWING reply may never arrive,
         // because only the newest notification is queued (`QuorumCnxManager.SEND_CAPACITY`), so reply to its first vote too.
@@ -428,17 +357,10 @@ impl Zab {
         self.count_votes();
     }
 
-    fn change_vote(&mut self, vote: Vote) {
-        let RoleState::Looking(Looking { election: Some(election), .. }) = &mut self.role else { return };
-        let over = core::mem::replace(&mut election.proposal, vote);
-        self.explain(Decision::Prefers { vote, over });
-        self.broadcast_vote();
-    }
-
     /// Advances to the later `round`, in which `from` cast `vote`.
     fn join_round(&mut self, from: NodeId, round: i64, vote: Vote) {
         let RoleState::Looking(Looking { election: Some(election), .. }) = &self.role else { return };
-        let initial = if election.withdrawn { Vote::NONE } else { election.initial };
+        let initial = election.initial;
         if initial.zxid == -1 {
             return;
         }
@@ -470,7 +392,7 @@ impl Zab {
     pub(crate) fn count_votes(&mut self) {
         let RoleState::Looking(Looking { election: Some(election), .. }) = &mut self.role else { return };
         let expected = election.notification(self.round);
-        if election.proposal == Vote::NONE || !self.lists.is_quorum(ElectionVotes::agree(&election.votes, &expected)) {
+        if !self.lists.is_quorum(ElectionVotes::agree(&election.votes, &expected)) {
             election.quorum_since = None;
             return;
         }
@@ -496,19 +418,14 @@ impl Zab {
         let RoleState::Looking(Looking { election: Some(election), .. }) = &self.role else { return };
         let (vote, round) = (election.proposal, self.round);
         let leader = NodeId(vote.leader as u64);
-        let is_reachable = election.reachable.contains(&leader);
         self.explain(Decision::Elected { leader, round, agree, of, because: reason });
         self.become_elected(vote, round);
-        if !is_reachable {
-            self.suspect_leader(leader);
-        }
     }
 
     /// Handles the notification of a peer that has finished its election and now follows or leads (`receivedFollowingNotification`,
     /// `receivedLeadingNotification`).
     fn on_decided_vote(&mut self, from: NodeId, leader: NodeId, notification: Notification) {
         let (me, round, may_lead) = (self.id(), self.round, self.trusted && self.is_voter);
-        let is_isolated = self.is_isolated();
         let RoleState::Looking(Looking { election: Some(election), .. }) = &mut self.role else { return };
         // The leader itself must report LEADING, because its followers may not have noticed a crash yet. This server accepts
         // itself as leader only in the round in which it was elected (`checkLeader`).
@@ -522,9 +439,8 @@ impl Zab {
         let mut joins = false;
         if notification.round == round {
             election.votes.insert(from, notification);
-            let has_quorum = self.lists.may_join(leader, ElectionVotes::agree(&election.votes, &notification));
-            let is_own_candidate = from == leader && election.proposal.leader == notification.vote.leader;
-            joins = (has_quorum || is_isolated && is_own_candidate) && is_leading(&election.votes);
+            joins =
+                self.lists.may_join(leader, ElectionVotes::agree(&election.votes, &notification)) && is_leading(&election.votes);
         }
         if !joins {
             election.decided.insert(from, notification);

@@ -1,13 +1,9 @@
 //! The learner's side of connecting and discovery (`Learner.connectToLeader`, `Learner.registerWithLeader`; Zab paper, steps f.1.1 and f.1.2).
-//!
-//! A learner suspects its leader if the election port shows that the leader is gone. It then tolerates one tick of silence instead
-//! of initLimit or syncLimit. The evidence may be stale or come from a clone, so any packet from the leader clears the suspicion.
-//! Leaving early is safe: it has the same effect as a lost connection, and no leader holds a lease.
 
 use crate::master::{ObserverMaster, SyncRequester};
 use crate::mutant::Mutant;
 use crate::role::RoleState;
-use crate::{Decision, EPOCH_JUMP_MAX, EPOCH_MAX, LeaveReason, Notification, Packet, State, Zab};
+use crate::{Decision, EPOCH_JUMP_MAX, EPOCH_MAX, LeaveReason, Packet, Zab};
 use alloc::collections::VecDeque;
 use consensus::{Entry, Instant, LinkKind, LinkLoss, NodeId, Output, Position, ReadId, Ticket};
 
@@ -20,8 +16,6 @@ pub(crate) struct Following {
     pub(crate) elected: NodeId,
     pub(crate) since: Instant,
     pub(crate) last_contact: Instant,
-    /// Whether there is evidence, newer than `last_contact`, that the leader is gone.
-    pub(crate) suspects_leader: bool,
     pub(crate) stage: Stage,
     /// Number of failed connection attempts.
     attempts: u32,
@@ -101,7 +95,6 @@ impl Zab {
             elected,
             since: self.now + delay,
             last_contact: self.now,
-            suspects_leader: false,
             stage: Stage::Connecting { retry_at },
             attempts: 0,
             wants_snapshot: false,
@@ -129,60 +122,29 @@ impl Zab {
     pub(crate) fn following_deadline(&self, following: &Following) -> Instant {
         match following.stage {
             Stage::Connecting { retry_at } => {
-                retry_at.unwrap_or(Instant::NEVER).min(following.since + self.leader_timeout(following))
+                retry_at.unwrap_or(Instant::NEVER).min(following.since + self.config.init_timeout())
             }
             // The leader waits for this server.
             Stage::Installing | Stage::Persisting { .. } => Instant::NEVER,
             Stage::Serving => {
                 let disk_deadline = self.disk.pending_since().map_or(Instant::NEVER, |since| since + self.config.sync_timeout());
-                disk_deadline.min(following.last_contact + self.leader_timeout(following))
+                disk_deadline.min(following.last_contact + self.leader_timeout(Stage::Serving))
             }
-            _ => following.last_contact + self.leader_timeout(following),
+            stage => following.last_contact + self.leader_timeout(stage),
         }
     }
 
-    /// initLimit before UPTODATE, syncLimit afterwards, and two ping intervals for a suspected leader.
-    fn leader_timeout(&self, following: &Following) -> core::time::Duration {
-        let limit = if following.stage == Stage::Serving { self.config.sync_timeout() } else { self.config.init_timeout() };
-        // A healthy leader can be silent for long during synchronization.
-        let is_syncing = !matches!(following.stage, Stage::Connecting { .. } | Stage::Discovery | Stage::Serving);
-        if following.suspects_leader && !is_syncing {
-            limit.min(self.config.tick.max(self.config.connect_timeout()))
-        } else {
-            limit
-        }
-    }
-
-    /// Suspects the leader if its notification shows that it has stepped down, restarted or voted for another server.
-    pub(crate) fn check_leader_notification(&mut self, from: NodeId, notification: Notification) {
-        let RoleState::Following(following) = &self.role else { return };
-        let Notification { state, vote, round } = notification;
-        // A new connection repeats the last notification, which may predate the election. Rounds restart with the process.
-        let is_recent = if following.stage == Stage::Serving {
-            vote.epoch >= following.epoch as i64
-        } else {
-            round > self.vote_round || round == self.vote_round && self.is_better(vote, self.vote)
-        };
-        if is_recent && state != State::Leading && from == following.elected {
-            self.suspect_leader(from);
-        }
-    }
-
-    /// Shortens the timeout for `peer`, if this server follows it.
-    pub(crate) fn suspect_leader(&mut self, peer: NodeId) {
-        if let RoleState::Following(following) = &mut self.role {
-            following.suspects_leader |= following.leader == peer;
-        }
+    /// initLimit before UPTODATE, syncLimit afterwards.
+    fn leader_timeout(&self, stage: Stage) -> core::time::Duration {
+        if stage == Stage::Serving { self.config.sync_timeout() } else { self.config.init_timeout() }
     }
 
     pub(crate) fn check_learner_timers(&mut self) {
-        let RoleState::Following(following) = &self.role else { return };
-        let timeout = self.leader_timeout(following);
         let RoleState::Following(following) = &mut self.role else { return };
         let (leader, stage) = (following.leader, following.stage);
         match stage {
             Stage::Connecting { retry_at } => {
-                if self.now.since(following.since) >= timeout {
+                if self.now.since(following.since) >= self.config.init_timeout() {
                     let attempts = following.attempts + 1;
                     self.disconnect(leader);
                     self.stop_following(LeaveReason::Unreachable { attempts });
@@ -195,7 +157,7 @@ impl Zab {
             _ => {
                 let idle = self.now.since(following.last_contact);
                 let write_age = self.disk.oldest_write_age(self.now);
-                if idle >= timeout {
+                if idle >= self.leader_timeout(stage) {
                     self.stop_following(LeaveReason::Silence { lasted: idle });
                 } else if stage == Stage::Serving && write_age >= self.config.sync_timeout() {
                     // During a disk stall, clients see stale data and the leader's packets accumulate. On an observer, no peer
@@ -218,7 +180,6 @@ impl Zab {
             return;
         }
         following.last_contact = self.now;
-        following.suspects_leader = false;
         following.reset(Stage::Discovery);
         self.send(leader, info);
     }

@@ -430,7 +430,6 @@ impl Zab {
                 }
                 RoleState::Following(following) if following.leader == from => {
                     following.last_contact = self.now;
-                    following.suspects_leader = false;
                     self.on_leader_packet(from, packet);
                 }
                 RoleState::Following(following) if following.hosted.observers.contains_key(&from) => {
@@ -530,8 +529,6 @@ impl Zab {
         if link == LinkKind::Quorum {
             // The driver reports nothing about a closed connection, so no result will come for a snapshot that was being sent.
             self.snapshots_in_flight.remove(&peer);
-        } else {
-            self.set_reachable(peer, false);
         }
         match (link, &self.role) {
             (LinkKind::Election, _) if loss == consensus::LinkLoss::Refused => self.on_election_refused(peer),

@@ -205,6 +205,11 @@ impl ServerLists {
         self.current.voters.iter().chain(previous).copied()
     }
 
+    /// Whether some peer does not list this server as a voter. Such a peer replies, but sends no unsolicited notifications.
+    pub(crate) fn is_unknown_to_any_peer(&self) -> bool {
+        self.peers.values().any(|lists| !lists.iter().any(|list| list.voters.contains(&self.me)))
+    }
+
     /// Whether the servers that satisfy `predicate` form a quorum.
     pub(crate) fn is_quorum(&self, predicate: impl Fn(NodeId) -> bool) -> bool {
         if !self.local().all(|list| list.is_quorum(&predicate)) {

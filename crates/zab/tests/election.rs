@@ -203,14 +203,14 @@ fn votes_are_resent_with_exponential_backoff() {
     let mut server = one_of_five(3);
     server.notifications(1);
     let mut waits = Vec::new();
-    for _ in 0..5 {
+    for _ in 0..11 {
         let from = server.now;
         server.now = server.zab.deadline();
         server.step(Input::Timeout);
         assert_eq!(server.notifications(1).len(), 1);
         waits.push(server.now.since(from).as_millis());
     }
-    assert_eq!(waits, [200, 400, 800, 1_000, 1_000]);
+    assert_eq!(waits, [200, 400, 800, 1_600, 3_200, 6_400, 12_800, 25_600, 51_200, 60_000, 60_000]);
     assert!(server.decisions().contains(&"no quorum: 1 of 5 voters agree".to_owned()));
 }
 
@@ -225,7 +225,7 @@ fn joining_requires_quorum_and_leader_confirmation() {
     server.notify(3, State::Leading, final_vote, 9);
     assert_eq!(server.zab.leader(), Some(id(3)), "round and zxid of final votes are ignored");
     assert_eq!((server.zab.round(), server.zab.vote()), (9, final_vote));
-    assert!(server.decisions().contains(&"joining 3: leader since round 9".to_owned()));
+    assert!(server.decisions().contains(&"joining 3: leader since round 9, with a quorum of followers".to_owned()));
 }
 
 #[test]
