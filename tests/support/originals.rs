@@ -1,14 +1,15 @@
 //! Locates the upstream etcd and ZooKeeper servers and clients.
 
 use std::io::Write;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// Returns the path of an upstream program fetched by `cargo xtask peers`.
 ///
 /// If it is missing, reports the test as skipped and returns `None`, or panics in CI.
 pub fn peer(name: &str) -> Option<PathBuf> {
-    let dir = std::env::var_os("QUORATE_PEERS")
-        .map_or_else(|| PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../target/peers"), PathBuf::from);
+    // Crates at different depths include this file.
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().find(|dir| dir.join("Cargo.lock").exists());
+    let dir = std::env::var_os("QUORATE_PEERS").map_or_else(|| root.expect("workspace root").join("target/peers"), PathBuf::from);
     let path = dir.join(name);
     if path.exists() {
         return Some(path.canonicalize().expect("canonicalize path"));
