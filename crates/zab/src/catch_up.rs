@@ -233,6 +233,7 @@ impl Zab {
         self.history.reset(position);
         self.disk.on_installed(position);
         self.read_only.on_truncate(position);
+        self.discard_replaced_reconfigs();
         self.mark_all_reconfigs_unlogged();
         self.snapshot = position;
         self.applied = position;

@@ -14,6 +14,7 @@
 //! The core takes its memberships from the log. Java also attaches them to notifications and NEWLEADER, and the successor to a
 //! commit; [`ReconfigInfo`] carries those.
 
+use crate::follow::Stage;
 use crate::role::RoleState;
 use crate::{Decision, EPOCH_JUMP_MAX, LeaveReason, Message, Packet, Vote, Zab};
 use alloc::vec::Vec;
@@ -211,6 +212,20 @@ impl Zab {
         for pending in memberships.pending.iter_mut().filter(|pending| is_buffered(pending.membership.version)) {
             pending.is_logged = false;
         }
+    }
+
+    /// Discards the logged reconfigs that an installed snapshot has replaced, as a truncation would. NEWLEADER announces a version at
+    /// least as new as every reconfig of an earlier epoch in the leader's history (`LearnerHandler.run`), so the snapshot contains
+    /// no newer one. This cannot wait for UPTODATE: if the leader fails first, this server might lead and activate the reconfig.
+    pub(crate) fn discard_replaced_reconfigs(&mut self) {
+        let (Some(memberships), RoleState::Following(following)) = (&mut self.memberships, &self.role) else { return };
+        let announced = memberships.announced;
+        if following.stage != Stage::Installing || announced == Position::ZERO {
+            return;
+        }
+        let is_replaced = |version: Position| version > announced && version.epoch < following.epoch;
+        memberships.pending.retain(|pending| !(pending.is_logged && is_replaced(pending.membership.version)));
+        self.update_quorum_config();
     }
 
     /// Called after a snapshot install: only the leader knows which reconfigs the snapshot contains.
