@@ -26,6 +26,7 @@
 extern crate alloc;
 
 mod address_probe;
+mod detector;
 mod dir_ids;
 mod former_names;
 mod gather;
@@ -39,6 +40,7 @@ mod small;
 mod time;
 
 pub use address_probe::AddressProbeResult;
+pub use detector::{DetectorAction, FailureDetector, HostProbe, MonitoredLeader, ProbeOutcome, Suspicion};
 pub use dir_ids::{DirId, DirIdMismatch, DirIds};
 pub use former_names::{
     AddressProbe, Birth, BirthMismatch, Births, Chance, Difference, Home, How, Link, LongQuery, Note, Promise, Reader, Tally,
@@ -98,6 +100,18 @@ pub trait Consensus {
         _out: &mut Vec<Output<Self::Message, Self::Decision>>,
     ) {
     }
+
+    /// Announces that the driver runs a [`FailureDetector`]. Call it before the first step.
+    fn enable_failure_detector(&mut self) {}
+
+    /// The leader that a [`FailureDetector`] should monitor. `None` if this member would not act on a suspicion.
+    fn monitored_leader(&self) -> Option<MonitoredLeader> {
+        None
+    }
+
+    /// Reports that the monitored leader has probably failed. This is a step: the member asks the other voters, and the leader is
+    /// replaced only if a quorum agrees. The leader's next message ends the suspicion. A wrong report never affects safety.
+    fn suspect_leader(&mut self, _now: Instant, _out: &mut Vec<Output<Self::Message, Self::Decision>>) {}
 
     /// The time at which to step with [`Input::Timeout`], unless another input arrives first.
     fn deadline(&self) -> Instant;

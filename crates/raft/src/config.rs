@@ -25,8 +25,9 @@ pub struct Config {
     /// Check Quorum.
     pub vote_lease: bool,
     /// A follower campaigns immediately when the driver reports that the leader's process has exited
-    /// ([`LinkLoss::Refused`](consensus::LinkLoss::Refused)). A leader that lost its quorum campaigns as soon as a follower
-    /// responds again, which ends its vote lease. Requires `pre_vote`. Has no effect with `lease_reads`.
+    /// ([`LinkLoss::Refused`](consensus::LinkLoss::Refused)) or [suspects](consensus::Consensus::suspect_leader) the leader.
+    /// A leader that lost its quorum campaigns as soon as a follower responds again, which ends its vote lease. Requires
+    /// `pre_vote`. Has no effect with `lease_reads`.
     pub early_election: bool,
     /// Cluster-wide: a leader serves reads without a quorum round trip while its lease is valid. This is correct only if no clock
     /// drifts by more than `clock_drift_per_mille`.

@@ -16,7 +16,7 @@ use crate::role::{Candidacy, FollowerState, LeaderState, PreCandidacy, Role, Unc
 use crate::vote::VoteRequest;
 use crate::{Body, CampaignReason, Decision, Ineligibility, Progress, Raft, StepDownReason, VoteKind};
 use alloc::collections::BTreeMap;
-use consensus::{DropReason, EntryKind, Instant, LinkLoss, NodeId, SmallMap, Ticket, VoteResult};
+use consensus::{Consensus, DropReason, EntryKind, Instant, LinkLoss, MonitoredLeader, NodeId, SmallMap, Ticket, VoteResult};
 
 impl Raft {
     /// Handles expired timers. Runs at the start of every step, so that a paused process does not act on an outdated role.
@@ -88,10 +88,21 @@ impl Raft {
             return;
         }
         let leader_lost = self.role.following().is_some_and(|following| following.leader == Some(peer));
-        if !leader_lost {
-            return;
+        if leader_lost {
+            self.start_early_election(CampaignReason::LinkRefused { leader: peer });
         }
-        // The leader's process has exited, so its lease no longer applies.
+    }
+
+    /// Starts an early election because the failure detector suspects the leader.
+    pub(crate) fn on_leader_suspected(&mut self) {
+        if let Some(MonitoredLeader { id: leader, last_contact, .. }) = self.monitored_leader() {
+            self.start_early_election(CampaignReason::Silence { leader, lasted: self.now.since(last_contact) });
+        }
+    }
+
+    /// Gives up the leader's vote lease and starts a pre-vote. Voters that still have the leader withhold their pre-votes, so the
+    /// term changes only if a quorum has lost it (thesis §9.6).
+    fn start_early_election(&mut self, reason: CampaignReason) {
         let deferred = self.take_deferred_pre_votes();
         self.become_follower(None);
         let candidates = deferred.into_iter().filter(|&(candidate, deferred)| {
@@ -100,10 +111,10 @@ impl Raft {
         let best = candidates.max_by_key(|&(candidate, deferred)| (deferred.last, candidate));
         if let Some((candidate, deferred)) = best {
             // Another member noticed first and is waiting for our pre-vote.
-            self.withdraw_for(candidate, deferred.last, true, Some(CampaignReason::LinkRefused { leader: peer }));
+            self.withdraw_for(candidate, deferred.last, true, Some(reason));
             self.on_vote_request(VoteRequest { candidate, term: deferred.term, last: deferred.last, kind: VoteKind::Pre });
         } else if self.is_promotable() {
-            self.campaign(CampaignReason::LinkRefused { leader: peer });
+            self.campaign(reason);
         }
     }
 

@@ -149,8 +149,8 @@ use bytes::Bytes;
 use cache::EntryCache;
 use change::ConfChangeIndexes;
 use consensus::{
-    Configuration, Consensus, DropReason, Dropped, EntryKind, Fetch, FetchRecipient, HardState, Input, Instant, NodeId, Output,
-    Position, Rng, SideMessage, SmallMap, SmallSet, Snapshot, Ticket,
+    Configuration, Consensus, DropReason, Dropped, EntryKind, Fetch, FetchRecipient, HardState, Input, Instant, MonitoredLeader,
+    NodeId, Output, Position, Rng, SideMessage, SmallMap, SmallSet, Snapshot, Ticket,
 };
 use core::mem;
 use disk::PersistTracker;
@@ -302,43 +302,22 @@ impl Consensus for Raft {
     type Decision = Decision;
 
     fn step(&mut self, now: Instant, input: Input<Message>, out: &mut Vec<RaftOutput>) {
-        mem::swap(&mut self.out, out);
-        self.now = self.now.max(now);
-        self.detect_pause();
-        self.check_timers();
-        match input {
-            Input::Timeout => {}
-            Input::Receive { from, message } => self.receive(from, message),
-            Input::Connected { peer, incarnation, .. } => {
-                self.on_follower_connected(peer, incarnation);
-                self.resend_vote_request(peer);
-            }
-            Input::Disconnected { peer, how, .. } => {
-                self.on_follower_disconnected(peer);
-                self.on_leader_link_lost(peer, how);
-            }
-            Input::Propose { commands } => self.on_propose(commands),
-            Input::Read { id } => self.on_read(id),
-            Input::Persisted { ticket } => self.on_persisted(ticket),
-            Input::Applied { position } => self.on_applied(position),
-            Input::Fetched { reader, entries } => self.on_fetched(reader, entries),
-            Input::SnapshotTaken { snapshot, cut } => self.on_snapshot_taken(snapshot, cut),
-            Input::SnapshotSent { to, delivered } => self.on_snapshot_sent(to, delivered),
-            Input::SnapshotArrived { from, message } => self.snapshot_arrived(from, message),
-            Input::Installed { snapshot } => self.on_installed(snapshot),
-            Input::Tell { to, note } => self.on_tell(to, note),
-            Input::Reconfigure { change } => self.on_reconfigure(change),
-            Input::TransferLeadership { to } => self.on_local_transfer_request(to),
-        }
-        self.finish_step();
-        mem::swap(&mut self.out, out);
-        if cfg!(debug_assertions) {
-            self.check();
-        }
+        self.run_step(now, out, |raft| raft.on_input(input));
     }
 
     fn reconfigure(&mut self, now: Instant, configuration: Configuration, out: &mut Vec<RaftOutput>) {
         self.change_members(now, Members::Simple(configuration), out);
+    }
+
+    fn monitored_leader(&self) -> Option<MonitoredLeader> {
+        let Role::Follower(following) = &self.role else { return None };
+        let id = following.leader.filter(|_| self.config.uses_early_election())?;
+        let interval = self.config.heartbeat_interval.max(self.config.election_timeout / 10);
+        Some(MonitoredLeader { id, last_contact: following.last_contact, interval })
+    }
+
+    fn suspect_leader(&mut self, now: Instant, out: &mut Vec<RaftOutput>) {
+        self.run_step(now, out, Raft::on_leader_suspected);
     }
 
     fn deadline(&self) -> Instant {
@@ -376,6 +355,46 @@ impl Consensus for Raft {
 }
 
 impl Raft {
+    fn run_step(&mut self, now: Instant, out: &mut Vec<RaftOutput>, handler: impl FnOnce(&mut Raft)) {
+        mem::swap(&mut self.out, out);
+        self.now = self.now.max(now);
+        self.detect_pause();
+        self.check_timers();
+        handler(self);
+        self.finish_step();
+        mem::swap(&mut self.out, out);
+        if cfg!(debug_assertions) {
+            self.check();
+        }
+    }
+
+    fn on_input(&mut self, input: Input<Message>) {
+        match input {
+            Input::Timeout => {}
+            Input::Receive { from, message } => self.receive(from, message),
+            Input::Connected { peer, incarnation, .. } => {
+                self.on_follower_connected(peer, incarnation);
+                self.resend_vote_request(peer);
+            }
+            Input::Disconnected { peer, how, .. } => {
+                self.on_follower_disconnected(peer);
+                self.on_leader_link_lost(peer, how);
+            }
+            Input::Propose { commands } => self.on_propose(commands),
+            Input::Read { id } => self.on_read(id),
+            Input::Persisted { ticket } => self.on_persisted(ticket),
+            Input::Applied { position } => self.on_applied(position),
+            Input::Fetched { reader, entries } => self.on_fetched(reader, entries),
+            Input::SnapshotTaken { snapshot, cut } => self.on_snapshot_taken(snapshot, cut),
+            Input::SnapshotSent { to, delivered } => self.on_snapshot_sent(to, delivered),
+            Input::SnapshotArrived { from, message } => self.snapshot_arrived(from, message),
+            Input::Installed { snapshot } => self.on_installed(snapshot),
+            Input::Tell { to, note } => self.on_tell(to, note),
+            Input::Reconfigure { change } => self.on_reconfigure(change),
+            Input::TransferLeadership { to } => self.on_local_transfer_request(to),
+        }
+    }
+
     /// Applies the term rules common to all messages (§5.1), then dispatches the message.
     fn receive(&mut self, from: NodeId, message: Message) {
         let Message { term, body } = message;

@@ -124,6 +124,9 @@ pub enum Event {
     PeerDown { peer: String },
     /// The round-trip time to a peer is too high for the election timeout.
     PeerSlow { peer: String, round_trip_ms: u64, timeout_ms: u64 },
+    /// The failure detector suspects the leader, after this silence and these failed connection attempts. `disconnected` means
+    /// that the link to the leader had closed.
+    LeaderSuspected { leader: String, elapsed_ms: u64, unanswered: u32, refused: u32, disconnected: bool },
     /// Probed a silent leader.
     PeerProbed { peer: String, result: ProbeResult },
     /// ZooKeeper: received a peer's first election message after a quorum loss.
@@ -153,6 +156,12 @@ pub enum ProbeResult {
 }
 
 impl Event {
+    /// The event for a suspicion. `leader` is the id in the product's notation.
+    pub fn leader_suspected(leader: String, suspicion: consensus::Suspicion) -> Event {
+        let consensus::Suspicion { silence, unanswered, refused, disconnected, .. } = suspicion;
+        Event::LeaderSuspected { leader, elapsed_ms: millis(silence), unanswered, refused, disconnected }
+    }
+
     /// The reason, for the kinds that have one.
     pub fn reason(&self) -> Option<&Reason> {
         match self {

@@ -70,6 +70,8 @@ pub struct Options {
     pub request_timeout: Duration,
     /// Timeout for forwarded requests after the connection to the leader is lost. One election timeout.
     pub lost_link_timeout: Duration,
+    /// Whether to run a [`consensus::FailureDetector`]. The driver must then execute [`ProtocolEffect::ProbeHost`].
+    pub failure_detector: bool,
     /// The behavior under overload.
     pub overload: OverloadPolicy,
     /// Maximum size of pending requests under [`OverloadPolicy::Shed`].
@@ -102,6 +104,7 @@ impl Default for Options {
         Options {
             request_timeout: Duration::from_secs(7),
             lost_link_timeout: Duration::from_secs(1),
+            failure_detector: false,
             overload: OverloadPolicy::Shed,
             waiting_bytes_max: 64 << 20,
             backlog_bytes_max: 256 << 20,

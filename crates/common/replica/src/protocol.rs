@@ -11,8 +11,8 @@ use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use bytes::Bytes;
 use consensus::{
-    Consensus, DropReason, Dropped, Entry, Input, Instant, LinkKind, LinkLoss, NodeId, Output, Persist, Position, Role,
-    SideMessage, SmallSet,
+    Consensus, DetectorAction, DropReason, Dropped, Entry, FailureDetector, HostProbe, Input, Instant, LinkKind, LinkLoss,
+    NodeId, Output, Persist, Position, ProbeOutcome, Role, SideMessage, SmallSet,
 };
 
 /// A replica command that is waiting for log capacity, for the previous [round](crate::batching), or behind another queued
@@ -42,6 +42,7 @@ pub struct ProtocolRunner<C: Consensus> {
     /// Messages that each wait for a [`ProtocolCommand::BarrierPassed`]. Set to `None` when the link closes or leadership
     /// changes.
     deferred: VecDeque<Option<(NodeId, C::Message)>>,
+    detector: FailureDetector,
     probes: ReplicaProbes,
     apply_wait: ApplyWait,
     /// Why the protocol rejected the side message or membership change in the last step.
@@ -59,7 +60,10 @@ pub struct ProtocolRunner<C: Consensus> {
 
 impl<C: Consensus> ProtocolRunner<C> {
     /// Creates the runner at member startup.
-    pub fn new(me: NodeId, consensus: C, options: Options) -> Self {
+    pub fn new(me: NodeId, mut consensus: C, options: Options) -> Self {
+        if options.failure_detector {
+            consensus.enable_failure_detector();
+        }
         let (epoch, committed) = (consensus.epoch(), consensus.committed());
         ProtocolRunner {
             me,
@@ -74,6 +78,7 @@ impl<C: Consensus> ProtocolRunner<C> {
             queued: VecDeque::new(),
             round: ReplicationRound::NONE,
             deferred: VecDeque::new(),
+            detector: FailureDetector::default(),
             probes: ReplicaProbes::default(),
             apply_wait: ApplyWait::default(),
             drop_reason: None,
@@ -92,6 +97,12 @@ impl<C: Consensus> ProtocolRunner<C> {
             _ => {}
         }
         self.step(now, input, effects);
+        self.flush(now, effects);
+    }
+
+    /// Handles an outcome of [`ProtocolEffect::ProbeHost`].
+    pub fn on_host_probed(&mut self, now: Instant, probe: HostProbe, outcome: ProbeOutcome, effects: &mut ProtocolEffects<C>) {
+        self.detector.on_probe(now, probe, outcome);
         self.flush(now, effects);
     }
 
@@ -170,7 +181,8 @@ impl<C: Consensus> ProtocolRunner<C> {
         // Under backpressure, steps are so rare that `ApplyWait` would mistake each gap for a process pause.
         let apply_check_at = if self.is_full() { self.apply_wait.deadline(self.options.stall_timeout) } else { Instant::NEVER };
         let waits_for_round = !self.queued.is_empty() && self.consensus.next().is_some();
-        self.consensus.deadline().min(apply_check_at).min(if waits_for_round { self.round.deadline } else { Instant::NEVER })
+        let round_deadline = if waits_for_round { self.round.deadline } else { Instant::NEVER };
+        self.consensus.deadline().min(self.detector.deadline()).min(apply_check_at).min(round_deadline)
     }
 
     /// Whether the replica's backlog exceeds its limit. If so, the driver must stop reading from peers to bound memory use.
@@ -272,12 +284,28 @@ impl<C: Consensus> ProtocolRunner<C> {
             self.propose_queued(now, effects);
         }
         self.monitor_replica(now, effects);
+        self.monitor_leader(now, effects);
         self.report_state(effects);
     }
 
     fn propose_without_delay(&mut self, now: Instant, effects: &mut ProtocolEffects<C>) {
         self.round = ReplicationRound::NONE;
         self.flush(now, effects);
+    }
+
+    fn monitor_leader(&mut self, now: Instant, effects: &mut ProtocolEffects<C>) {
+        // Under backpressure, the leader seems silent because its messages are not read.
+        let leader = self.consensus.monitored_leader().filter(|_| self.options.failure_detector && !self.is_full());
+        let is_connected = leader.is_some_and(|leader| self.connected_peers.contains(&leader.id));
+        match self.detector.poll(now, leader, is_connected) {
+            Some(DetectorAction::Probe(probe)) => effects.push(ProtocolEffect::ProbeHost(probe)),
+            Some(DetectorAction::Suspect(suspicion)) => {
+                effects.push(ProtocolEffect::LeaderSuspected(suspicion));
+                self.consensus.suspect_leader(now, &mut self.outputs);
+                self.process_outputs(effects);
+            }
+            None => {}
+        }
     }
 
     fn monitor_replica(&mut self, now: Instant, effects: &mut ProtocolEffects<C>) {

@@ -2,7 +2,7 @@
 
 use crate::ProtocolReport;
 use alloc::vec::Vec;
-use consensus::{Consensus, DetachedSnapshot, Entry, Fetch, LinkKind, NodeId, Persist, Role, Snapshot};
+use consensus::{Consensus, DetachedSnapshot, Entry, Fetch, HostProbe, LinkKind, NodeId, Persist, Role, Snapshot, Suspicion};
 use core::time::Duration;
 
 /// An action for the driver, which may execute it immediately. See [`consensus::Output`] for the variants of the same name.
@@ -71,6 +71,10 @@ pub enum ProtocolEffect<M, D> {
         /// The role.
         role: Role,
     },
+    /// Probe the leader's host, then call [`ProtocolRunner::on_host_probed`](crate::ProtocolRunner::on_host_probed).
+    ProbeHost(HostProbe),
+    /// Journal event: the failure detector suspects the leader.
+    LeaderSuspected(Suspicion),
     /// Record a protocol decision in the journal.
     Explain(D),
     /// Journal event: the leader is transferring leadership because its replica has been unresponsive for this duration.

@@ -7,6 +7,7 @@ pub mod busy;
 pub mod clock;
 pub mod cuts;
 pub mod disk_thread;
+pub mod host_probe;
 pub mod journal_queue;
 pub mod leader_probe;
 pub mod page;

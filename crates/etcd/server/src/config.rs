@@ -54,6 +54,8 @@ pub struct Config {
     pub pre_vote: bool,
     /// Campaign immediately on detecting that the leader's process has exited.
     pub early_election: bool,
+    /// Whether followers probe a silent leader's host, to replace it before the election timeout. Requires `early_election`.
+    pub failure_detector: bool,
     /// Maximum number of applied entries between log compactions.
     pub snapshot_count: u64,
     /// Number of entries retained after log compaction for lagging followers.
@@ -147,6 +149,7 @@ impl Config {
             election_timeout: Duration::from_millis(1000),
             pre_vote: true,
             early_election: true,
+            failure_detector: true,
             snapshot_count: 100_000,
             snapshot_catchup_entries: 5_000,
             max_request_bytes: 1_572_864,

@@ -44,7 +44,7 @@ pub(crate) mod watchdog;
 
 use crate::metrics::Metrics;
 use address_check::AddressCheck;
-use consensus::NodeId;
+use consensus::{HostProbe, NodeId};
 use etcd_wire::peer::http::{CLUSTER_ID, StreamType};
 use etcd_wire::peer::{Envelope, msgapp};
 use etcd_wire::url::Url;
@@ -59,6 +59,7 @@ use outbox::{Outbox, PushResult};
 use post::HttpPostQueue;
 use raft::{Body, Message};
 use rejected::RejectedPeers;
+use runtime::host_probe::probe_host;
 use runtime::panic_watch::PanicWatch;
 use runtime::task::spawn;
 use std::sync::atomic::AtomicBool;
@@ -174,6 +175,13 @@ impl Transport {
         let as_of = shared.identity.urls_as_of();
         let peers = peers.into_iter().map(|(id, urls)| (id, start_peer(&shared, id, PeerUrlsAtIndex { urls, as_of }, events)));
         Arc::new(Transport { peer_table: RwLock::new(PeerTable::new(peers.collect())), shared, events: events.clone() })
+    }
+
+    /// Probes a peer's host for the failure detector.
+    pub(crate) fn probe_host(&self, probe: HostProbe) {
+        let Some(address) = self.peer(probe.peer).and_then(|peer| peer.link.probe_address()) else { return };
+        let events = self.events.clone();
+        spawn(probe_host(address, probe.timeout, move |outcome| drop(events.send(PeerEvent::HostProbed(probe, outcome)))));
     }
 
     /// Sends a message over the best available channel. Delivery is not guaranteed.

@@ -2,7 +2,7 @@
 
 use crate::checker::SharedChecker;
 use crate::system_under_test::{CoreOutput, Decision, Message, SystemUnderTest};
-use consensus::{Configuration, Consensus, Input, Instant, Position};
+use consensus::{Configuration, Consensus, Input, Instant, MonitoredLeader, Position};
 
 /// A protocol core whose every step is checked. The member uses it like any other core.
 pub(crate) struct CheckedCore<P: SystemUnderTest> {
@@ -45,6 +45,22 @@ impl<P: SystemUnderTest> Consensus for CheckedCore<P> {
         let mut checker = self.checker.borrow_mut();
         checker.count_step(self.member, out.len() - before);
         P::on_reconfigured(&mut checker, self.member, now);
+        P::after_step(&mut checker, self.member, now, P::input_record(&Input::Timeout), &out[before..], &self.inner);
+    }
+
+    fn enable_failure_detector(&mut self) {
+        self.inner.enable_failure_detector();
+    }
+
+    fn monitored_leader(&self) -> Option<MonitoredLeader> {
+        self.inner.monitored_leader()
+    }
+
+    fn suspect_leader(&mut self, now: Instant, out: &mut Vec<CoreOutput<P>>) {
+        let before = out.len();
+        self.inner.suspect_leader(now, out);
+        let mut checker = self.checker.borrow_mut();
+        checker.count_step(self.member, out.len() - before);
         P::after_step(&mut checker, self.member, now, P::input_record(&Input::Timeout), &out[before..], &self.inner);
     }
 

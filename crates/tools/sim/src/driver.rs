@@ -127,6 +127,7 @@ impl<P: SystemUnderTest> World<P> {
                     format!("m{} transfers leadership: replica unresponsive for {elapsed:?}", member + 1)
                 });
             }
+            ProtocolEffect::ProbeHost(_) | ProtocolEffect::LeaderSuspected(_) => unreachable!("the failure detector is off"),
             ProtocolEffect::ApplyStalled(waited) => {
                 self.trace.record(self.now, 8, || format!("m{} has applied nothing for {waited:?}", member + 1));
             }

@@ -112,6 +112,7 @@ pub(crate) fn member(
         request_timeout: config.max_session_timeout,
         overload: OverloadPolicy::Backpressure { queued_bytes_max: QUEUED_BYTES_MAX },
         lost_link_timeout: config.sync_timeout(),
+        failure_detector: config.failure_detector,
         // Followers report session activity with each ping.
         stall_timeout: config.tick / 2,
         snapshot_entries: jitter(config.snap_count, &mut rng).max(1),

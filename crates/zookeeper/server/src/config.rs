@@ -51,6 +51,8 @@ pub struct Config {
     pub init_limit: u32,
     /// `syncLimit`: maximum time, in ticks, that a learner may lag or a leader may be unresponsive.
     pub sync_limit: u32,
+    /// Whether to replace an unreachable or hung leader before `sync_limit` expires.
+    pub failure_detector: bool,
     /// `minSessionTimeout`; two ticks unless set.
     pub min_session_timeout: Duration,
     /// `maxSessionTimeout`; twenty ticks unless set.
@@ -174,6 +176,7 @@ impl Config {
             client_backlog: 1024,
             tick,
             init_limit: 10,
+            failure_detector: true,
             sync_limit: 5,
             min_session_timeout: 2 * tick,
             max_session_timeout: 20 * tick,

@@ -363,6 +363,11 @@ impl ProtocolLoop {
                     None => info!(epoch, leader, master, "{state}"),
                 }
             }
+            ProtocolEffect::ProbeHost(probe) => self.quorum.probe_host(probe),
+            ProtocolEffect::LeaderSuspected(suspicion) => {
+                warn!("{suspicion}");
+                self.journal.record(Event::leader_suspected(suspicion.leader.0.to_string(), suspicion), suspicion.to_string());
+            }
             ProtocolEffect::ReplicaUnresponsive(elapsed) => {
                 let text = format!(
                     "is attempting a leadership transfer: the state machine has been unresponsive for {} s",

@@ -103,6 +103,7 @@ pub(super) fn config(values: &FlagValues, warnings: &mut Vec<String>) -> Result<
         heartbeat_interval: Duration::from_millis(values.number("heartbeat-interval")),
         election_timeout: Duration::from_millis(values.number("election-timeout")),
         pre_vote: values.bool("pre-vote"),
+        failure_detector: values.bool("failure-detector"),
         snapshot_count: values.number("snapshot-count"),
         snapshot_catchup_entries: values.number(catchup),
         max_request_bytes: clamp(values.number("max-request-bytes")),

@@ -169,6 +169,7 @@ impl ProtocolLoop {
                 let event = Event::PeerSlow { peer: peer.to_string(), round_trip_ms, timeout_ms: timeout };
                 self.outputs.journal.record_throttled(event, &text);
             }
+            PeerEvent::HostProbed(probe, outcome) => self.protocol.on_host_probed(self.now, probe, outcome, &mut self.effects),
             PeerEvent::Probed { peer, result } => {
                 let event = Event::PeerProbed { peer: peer.to_string(), result: result.into() };
                 self.outputs.journal.record_throttled(event, &format!("probed {peer}: {result}"));
@@ -224,6 +225,11 @@ impl ProtocolLoop {
                     }
                 }
                 ProtocolEffect::ChangeRole { epoch, role } => self.log_role_change(epoch, role),
+                ProtocolEffect::ProbeHost(probe) => self.outputs.transport.probe_host(probe),
+                ProtocolEffect::LeaderSuspected(suspicion) => {
+                    let event = Event::leader_suspected(suspicion.leader.to_string(), suspicion);
+                    self.outputs.journal.warn(event, suspicion.to_string());
+                }
                 ProtocolEffect::ReplicaUnresponsive(elapsed) => {
                     let seconds = elapsed.as_secs();
                     let text = format!("trying to transfer leadership: the state machine has not responded for {seconds} s");

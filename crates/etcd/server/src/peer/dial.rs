@@ -133,6 +133,7 @@ async fn read_once(shared: &TransportState, peer: &Arc<Peer>, kind: StreamType, 
         .await
         .map_err(|_| DialError::TimedOut(shared.dial_timeout))?
         .map_err(DialError::Connect)?;
+    let address = socket.peer_addr().ok();
     let stream = shared.client.wrap_socket(url, socket).await.map_err(DialError::Tls)?;
     let (path, headers) = (kind.path(shared.identity.me), headers(shared, peer, url));
     let response = timeout(IDLE_TIMEOUT, get(stream, &path, &headers))
@@ -140,7 +141,9 @@ async fn read_once(shared: &TransportState, peer: &Arc<Peer>, kind: StreamType, 
         .map_err(|_| DialError::TimedOut(IDLE_TIMEOUT))?
         .map_err(DialError::Http)?;
     shared.log_response_mismatch(peer.id, url, response.headers());
-    read(shared, peer, kind, check_response(shared, peer, response).await?).await;
+    let response = check_response(shared, peer, response).await?;
+    peer.link.set_address(address);
+    read(shared, peer, kind, response).await;
     Ok(())
 }
 

@@ -1,7 +1,7 @@
 //! The only queue through which peers' messages reach the protocol.
 
 use crate::disk::snapshot::IncomingSnapshotPermit;
-use consensus::{LinkLoss, NodeId};
+use consensus::{HostProbe, LinkLoss, NodeId, ProbeOutcome};
 use raft::Message;
 use runtime::leader_probe::SilentLeaderDiagnosis;
 use std::sync::Arc;
@@ -41,6 +41,8 @@ pub(crate) enum PeerEvent {
         peer: NodeId,
         round_trip: Duration,
     },
+    /// An outcome of the failure detector's probe.
+    HostProbed(HostProbe, ProbeOutcome),
     /// The result of probing a silent leader.
     Probed {
         peer: NodeId,

@@ -25,6 +25,7 @@ use etcd_wire::peer::Envelope;
 use etcd_wire::url::Url;
 use runtime::panic_watch::PanicWatch;
 use std::io::ErrorKind;
+use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
@@ -55,6 +56,8 @@ struct State {
     probing: bool,
     /// When the link came up.
     up_since: Option<Instant>,
+    /// The address at which the peer last accepted a stream.
+    address: Option<SocketAddr>,
 }
 
 /// An open stream. Its end is reported by [`OpenStream::end`] or on drop.
@@ -131,6 +134,16 @@ impl Link {
     /// Returns the peer's incarnation, which is 0 for a Go member and before the first stream opens.
     pub(crate) fn incarnation(&self) -> u64 {
         self.state().link.incarnation()
+    }
+
+    pub(crate) fn set_address(&self, address: Option<SocketAddr>) {
+        self.state().address = address;
+    }
+
+    /// The address for the failure detector's probes. `None` for a Go member, which would log each probe as a failed TLS handshake.
+    pub(crate) fn probe_address(&self) -> Option<SocketAddr> {
+        let state = self.state();
+        state.address.filter(|_| state.link.incarnation() != 0)
     }
 
     /// Returns whether any stream to or from the peer is open.

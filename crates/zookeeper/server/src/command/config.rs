@@ -64,6 +64,7 @@ pub(super) fn config(values: &mut ConfiguredValues, warnings: &mut Vec<String>) 
     config.quorum_listen_on_all_ips = values.is_true("quorumListenOnAllIPs");
     config.leader_serves = values.is_yes("leaderServes");
     config.read_only_mode = values.is_true("readonlymode.enabled");
+    config.failure_detector = values.is_true("quorate.failureDetector");
     config.enforce_quota = values.is_true("enforceQuota");
     config.extended_types = values.is_true("extendedTypesEnabled");
     config.local_sessions = distributed && values.is_true("localSessionsEnabled");

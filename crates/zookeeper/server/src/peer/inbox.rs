@@ -1,6 +1,6 @@
 //! The single queue through which messages from other servers reach the member.
 
-use consensus::{LinkKind, LinkLoss, NodeId};
+use consensus::{HostProbe, LinkKind, LinkLoss, NodeId, ProbeOutcome};
 use runtime::leader_probe::SilentLeaderDiagnosis;
 use std::cell::Cell;
 use std::net::IpAddr;
@@ -65,6 +65,8 @@ pub(crate) enum PeerEvent {
         connection: PeerConnectionId,
         delivered: bool,
     },
+    /// An outcome of the failure detector's probe.
+    HostProbed(HostProbe, ProbeOutcome),
     /// The result of probing an unresponsive leader.
     Probed {
         peer: NodeId,

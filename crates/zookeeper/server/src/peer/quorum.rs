@@ -32,10 +32,11 @@ use crate::net::encryption::PeerTls;
 use crate::peer::inbox::{Inbox, PeerConnectionId, PeerEvent};
 use crate::peer_auth::PeerAuth;
 use bytes::{Bytes, BytesMut};
-use consensus::{LinkKind, LinkLoss, NodeId, Position, SmallMap};
+use consensus::{HostProbe, LinkKind, LinkLoss, NodeId, Position, SmallMap};
 use link::QuorumConnection;
 use listen::PortKind;
 use observers::ObserverPort;
+use runtime::host_probe::probe_host;
 use runtime::leader_probe::SilentLeaderDiagnosis;
 use runtime::panic_watch::PanicWatch;
 use runtime::task::spawn_local;
@@ -153,6 +154,13 @@ impl QuorumTransport {
         let endpoints = candidates(endpoints, self.fallback_endpoints.borrow().get(&peer)).map(at_port).collect();
         let task = spawn_local(self.panic_watch.task(dial::dial(self.clone(), peer, endpoints))).abort_handle();
         self.dialing.borrow_mut().insert(peer, task);
+    }
+
+    /// Probes the leader's host for the failure detector.
+    pub(crate) fn probe_host(&self, probe: HostProbe) {
+        let Some(address) = self.links.borrow().get(&probe.peer).and_then(|handle| handle.link.address()) else { return };
+        let inbox = self.inbox.clone();
+        spawn_local(probe_host(address, probe.timeout, move |outcome| inbox.put(PeerEvent::HostProbed(probe, outcome))));
     }
 
     /// Probes an unresponsive leader. The result is used only for diagnostics.

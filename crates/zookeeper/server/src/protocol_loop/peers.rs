@@ -78,6 +78,7 @@ impl ProtocolLoop {
                     self.status.peer_infos.record(peer, is_quorate, memberships);
                 }
             }
+            PeerEvent::HostProbed(probe, outcome) => self.protocol.on_host_probed(self.now, probe, outcome, &mut self.effects),
             PeerEvent::Probed { peer, diagnosis } => {
                 let text = format!("probed {peer}: {diagnosis}");
                 info!("{text}");

@@ -40,6 +40,13 @@ pub(super) const FLAGS: &[Flag] = &[
         .quorate_only(),
     flag("strict-reconfig-check", FlagKind::Bool, "true", "Reject membership changes that would cause quorum loss."),
     flag("pre-vote", FlagKind::Bool, "true", "Run Raft's pre-vote phase before starting an election."),
+    flag(
+        "failure-detector",
+        FlagKind::Bool,
+        "true",
+        "Replace a leader whose host is unreachable before the election timeout. Requires --pre-vote.",
+    )
+    .quorate_only(),
     flag("discovery", FlagKind::Text, "", "URL of the discovery service.").rejected(DISCOVERY),
     flag("discovery-fallback", FlagKind::OneOf(&["proxy", "exit"]), "proxy", "Behavior when the discovered cluster is full.")
         .removed_in_36()

@@ -13,6 +13,7 @@ pub(super) const KEYS: &[ZooCfgKey] = &[
     file_key("secureClientPortAddress", ValueKind::Text, ""),
     key("client.portUnification", ValueKind::Bool, "false"),
     file_key("tickTime", POSITIVE, "3000"),
+    key("quorate.failureDetector", ValueKind::Bool, "true"),
     key("leaderServes", ValueKind::YesNo, "yes"),
     key("readonlymode.enabled", ValueKind::Bool, "false").with_lookup(JavaKeyLookup::Flags),
 ];
