@@ -1,7 +1,6 @@
 //! Runtime support shared by the etcd and ZooKeeper servers: clocks, disk threads, the journal queue, slow-startup logging, panic
-//! detection, client and event loop threads, process metrics, the status page, and simulated network partitions.
-
-#![forbid(unsafe_code)]
+//! detection, client and event loop threads, process metrics, the status page, peer sockets, and
+//! simulated network partitions.
 
 pub mod busy;
 pub mod clock;
@@ -12,6 +11,7 @@ pub mod journal_queue;
 pub mod leader_probe;
 pub mod page;
 pub mod panic_watch;
+pub mod peer_socket;
 pub mod process_usage;
 pub mod protocol_queues;
 pub mod runtime_thread;

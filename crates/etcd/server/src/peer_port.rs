@@ -40,6 +40,7 @@ use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use keyspace::KeyspaceError;
 use runtime::clock::wall;
+use runtime::peer_socket;
 use runtime::task::spawn;
 use std::convert::Infallible;
 use std::net::SocketAddr;
@@ -130,6 +131,7 @@ pub(crate) async fn serve(listener: Listener, schemes: Schemes, acceptor: PortAc
         let slot = slots.acquire().await;
         match listener.accept().await {
             Ok((socket, from)) => {
+                peer_socket::configure(&socket);
                 let connection = serve_connection(socket, from, (schemes, acceptor.clone()), gate.clone());
                 spawn(async move {
                     let _slot = slot;

@@ -2,7 +2,7 @@
 
 use crate::error::StartError;
 use etcd_wire::url::{Address, Url, authority};
-use runtime::cuts;
+use runtime::peer_socket;
 use std::fs::{remove_file, symlink_metadata};
 use std::io::{Error, ErrorKind, Result};
 use std::net::{Ipv4Addr, SocketAddr};
@@ -24,10 +24,7 @@ pub(crate) enum Endpoint {
 impl Endpoint {
     pub(crate) async fn connect(&self) -> Result<TcpStream> {
         match self {
-            Endpoint::Tcp(address) => {
-                cuts::wait_until_reachable(*address).await;
-                TcpStream::connect(address).await
-            }
+            Endpoint::Tcp(address) => peer_socket::connect(*address).await,
             // A missing socket file means that the listening process has exited.
             Endpoint::Unix(path) => connect_unix(path).await.map_err(|error| match error.kind() {
                 ErrorKind::NotFound => ErrorKind::ConnectionRefused.into(),
@@ -103,11 +100,7 @@ pub(crate) async fn connect(url: &Url) -> Result<TcpStream> {
     let mut last_error = Error::new(ErrorKind::NotFound, format!("{} resolves to no address", authority(url)));
     for endpoint in resolve(url).await? {
         match endpoint.connect().await {
-            Ok(socket) => {
-                // Fails on Unix sockets, which do not need it.
-                let _ = socket.set_nodelay(true);
-                return Ok(socket);
-            }
+            Ok(socket) => return Ok(socket),
             Err(error) => last_error = error,
         }
     }

@@ -1,8 +1,8 @@
 //! Detects from a peer's connections whether its process is running.
 //!
 //! A link is up while any stream between the two members is open. When a stream ends with FIN or RST, all of the peer's addresses
-//! are probed immediately. If every connection is refused, the process is dead and the link is reported as *refused*. A follower
-//! thus detects a leader crash a thousand times sooner than by timeout.
+//! are probed immediately. If every connection is refused, or closed at once by a proxy, the process is dead and the link is
+//! reported as *refused*. A follower thus detects a leader crash a thousand times sooner than by timeout.
 //!
 //! ```text
 //!              a stream opens                      a stream ends
@@ -24,7 +24,7 @@ use etcd_member::{LinkState, SinglePeerLinkTracker};
 use etcd_wire::peer::Envelope;
 use etcd_wire::url::Url;
 use runtime::panic_watch::PanicWatch;
-use std::io::ErrorKind;
+use runtime::peer_socket::is_refused;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
@@ -285,9 +285,8 @@ async fn all_addresses_refuse(urls: &[Url], dial_timeout: Duration) -> bool {
         let Ok(endpoints) = resolve(url).await else { return false };
         for endpoint in endpoints {
             probed += 1;
-            match tokio::time::timeout(dial_timeout, endpoint.connect()).await {
-                Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => {}
-                _ => return false,
+            if tokio::time::timeout(dial_timeout, is_refused(endpoint.connect())).await != Ok(true) {
+                return false;
             }
         }
     }

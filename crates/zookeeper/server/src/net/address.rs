@@ -2,7 +2,7 @@
 
 use crate::error::StartError;
 use consensus::LinkLoss;
-use runtime::cuts;
+use runtime::peer_socket;
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
@@ -33,12 +33,8 @@ pub(crate) async fn connect(endpoints: &[HostPort], connect_timeout: Duration) -
             loss = LinkLoss::Lost;
         }
         for address in addresses {
-            match timeout(connect_timeout, dial(address)).await {
-                Ok(Ok(stream)) => {
-                    // Writes are already batched, so disable Nagle's algorithm.
-                    let _ = stream.set_nodelay(true);
-                    return Ok(stream);
-                }
+            match timeout(connect_timeout, peer_socket::connect(address)).await {
+                Ok(Ok(stream)) => return Ok(stream),
                 Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => {}
                 Ok(Err(error)) => {
                     debug!(%address, %error, "cannot connect");
@@ -55,11 +51,6 @@ pub(crate) async fn connect(endpoints: &[HostPort], connect_timeout: Duration) -
 /// used only if the peer's source address is unknown.
 pub(crate) fn candidates<'a>(listed: &'a [HostPort], source: Option<&'a HostPort>) -> impl Iterator<Item = &'a HostPort> {
     listed.iter().filter(move |address| source.is_none() || !address.is_wildcard()).chain(source)
-}
-
-async fn dial(address: SocketAddr) -> io::Result<TcpStream> {
-    cuts::wait_until_reachable(address).await;
-    TcpStream::connect(address).await
 }
 
 const BIND_RETRY_INTERVAL: Duration = Duration::from_secs(1);
@@ -157,12 +148,12 @@ async fn resolve(endpoint: &HostPort) -> Result<SocketAddr, StartError> {
     addresses.next().ok_or_else(|| resolve_error(ErrorKind::NotFound.into()))
 }
 
-/// Accepts the next connection, retrying on errors.
+/// Accepts the next peer connection, retrying on errors.
 pub(crate) async fn accept(listener: &TcpListener) -> (TcpStream, SocketAddr) {
     loop {
         match listener.accept().await {
             Ok((stream, address)) => {
-                let _ = stream.set_nodelay(true);
+                peer_socket::configure(&stream);
                 return (stream, address);
             }
             Err(error) => {

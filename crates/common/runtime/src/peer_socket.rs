@@ -1,0 +1,85 @@
+//! TCP connections between members, tuned to recover quickly from packet loss.
+//!
+//! Peer traffic is sparse, so a lost packet is usually recovered by the retransmission timeout (RTO), not by duplicate
+//! acknowledgements. Linux's RTO starts at 200 ms and doubles up to two minutes, and a lost SYN costs a second. With these
+//! defaults, a few losses in a row look like a failed leader, and a repaired link stays idle for about as long as it was down.
+
+#[cfg(target_os = "linux")]
+mod retransmission;
+
+use crate::cuts;
+use std::io::{ErrorKind, Result};
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
+use tokio::net::TcpStream;
+use tokio::time::{sleep, timeout};
+
+/// Interval between additional connection attempts while the first is unanswered.
+const ATTEMPT_INTERVAL: Duration = Duration::from_millis(200);
+/// Time for a proxy to find that its backend refuses connections.
+const PROXY_CLOSE_TIMEOUT: Duration = Duration::from_millis(50);
+
+/// Connects to a peer. The caller applies a timeout.
+pub async fn connect(address: SocketAddr) -> Result<TcpStream> {
+    cuts::wait_until_reachable(address).await;
+    let further_attempts = async {
+        sleep(ATTEMPT_INTERVAL).await;
+        loop {
+            if let Ok(result) = timeout(ATTEMPT_INTERVAL, TcpStream::connect(address)).await {
+                return result;
+            }
+        }
+    };
+    // The first attempt stays open, because the round trip may exceed the interval.
+    let socket = tokio::select! {
+        biased;
+        result = TcpStream::connect(address) => result,
+        result = further_attempts => result,
+    }?;
+    configure(&socket);
+    Ok(socket)
+}
+
+/// Sets the options of a peer connection, as far as the kernel and the socket type support them.
+pub fn configure(socket: &TcpStream) {
+    // Writes are already batched, so disable Nagle's algorithm.
+    let _ = socket.set_nodelay(true);
+    #[cfg(target_os = "linux")]
+    retransmission::shorten_timeouts(socket);
+}
+
+/// Whether `attempt` shows that no process serves its address: the connection is refused, or it is accepted and closed at once,
+/// as by a proxy whose backend has exited. A member would wait for a request.
+pub async fn is_refused(attempt: impl Future<Output = Result<TcpStream>>) -> bool {
+    let started = Instant::now();
+    match attempt.await {
+        Ok(socket) => {
+            let close_timeout = PROXY_CLOSE_TIMEOUT + 2 * started.elapsed();
+            matches!(timeout(close_timeout, socket.peek(&mut [0])).await, Ok(Ok(0) | Err(_)))
+        }
+        Err(error) => matches!(error.kind(), ErrorKind::ConnectionRefused | ErrorKind::ConnectionReset),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tokio::net::TcpSocket;
+
+    #[tokio::test]
+    async fn closed_port_and_proxy_without_backend_count_as_refused() {
+        let socket = TcpSocket::new_v4().unwrap();
+        socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let address = socket.local_addr().unwrap();
+        assert!(is_refused(connect(address)).await);
+
+        let listener = socket.listen(8).unwrap();
+        let through_proxy = async {
+            let socket = TcpStream::connect(address).await?;
+            drop(listener.accept().await?);
+            socket.readable().await.map(|()| socket)
+        };
+        assert!(is_refused(through_proxy).await);
+        assert!(!is_refused(connect(address)).await, "a paused process keeps the connection open");
+    }
+}
