@@ -65,6 +65,11 @@ pub enum Reason {
     Reconfigured,
     StaleConfiguration,
     Transfer,
+    HigherPriority {
+        peer: String,
+        peer_priority: u32,
+        priority: u32,
+    },
 
     // Closing a connection or dropping a message.
     PeerSilent {
