@@ -26,7 +26,7 @@
 //!
 //! | Setup | |
 //! |---|---|
-//! | `cluster 3 [key=value…]` | creates followers 1 to 3. `1=150ms` fixes the election timer of 1; by default, higher ids wait longer. Raft: `election=1000ms heartbeat=100ms prevote=off checkquorum=off lease=off early=off leasereads=on inflight=2 bytes=64 cache=64`. Zab: `observers=1 masters=on tick=2000ms init=10 sync=5 finalize=200ms early=off history=64 group.1="1:2:3" weight.1=0` |
+//! | `cluster 3 [key=value…]` | creates followers 1 to 3. `1=150ms` fixes the election timer of 1; by default, higher ids wait longer. `detector=on` enables `suspect`. Raft: `election=1000ms heartbeat=100ms prevote=off checkquorum=off lease=off early=off leasereads=on inflight=2 bytes=64 cache=64`. Zab: `observers=1 masters=on tick=2000ms init=10 sync=5 finalize=200ms early=off history=64 group.1="1:2:3" weight.1=0` |
 //! | `log 1 1x3 4x2 [term=5]` (Zab: `epoch=5`) | sets the initial log of 1: three entries of term 1, then two of term 4 |
 //! | `disk 1 manual` / `instant` | selects whether writes on 1 wait for the `sync` command |
 //!
@@ -56,6 +56,7 @@
 //! | `isolate 5`, `partition "1 2" "3 4 5"`, `links 1-2 2-3` | cut several links at once; `links` keeps only the listed ones |
 //! | `heal [1-2]` | heals the given links, or all of them |
 //! | `refuse 1 at 2 3` | reports to 2 and 3 that their connections to 1 were refused |
+//! | `suspect 2 3` | reports to 2 and 3, as their failure detectors would, that their leader has failed |
 //! | `crash 1` | simulates power loss, discarding unsynced writes. No member is notified |
 //! | `kill 1` | kills the process; every member that can reach its address gets "connection refused" |
 //! | `wipe 1` | erases the disk, so that 1 restarts with no state |

@@ -20,6 +20,8 @@ pub(crate) struct Member<P: Protocol> {
     /// Protocol-specific persistent state besides the hard state and the log.
     pub(crate) extra_state: P::ExtraState,
     pub(crate) settings: P::Settings,
+    /// Whether the process starts with the failure detector enabled.
+    pub(crate) has_detector: bool,
     /// Fixed election timeout, without randomization.
     pub(crate) timer: Duration,
     /// Incremented on every process start.
@@ -35,7 +37,7 @@ pub(crate) struct Member<P: Protocol> {
 
 impl<P: Protocol> Member<P> {
     /// Creates a member without starting it.
-    pub(crate) fn new(id: NodeId, settings: P::Settings, timer: Duration) -> Member<P> {
+    pub(crate) fn new(id: NodeId, settings: P::Settings, has_detector: bool, timer: Duration) -> Member<P> {
         Member {
             id,
             core: None,
@@ -45,6 +47,7 @@ impl<P: Protocol> Member<P> {
             received_snapshot: None,
             extra_state: P::ExtraState::default(),
             settings,
+            has_detector,
             timer,
             incarnation: 0,
             role: Role::Follower { leader: None },
@@ -59,7 +62,7 @@ impl<P: Protocol> Member<P> {
     pub(crate) fn start(&mut self, now: Instant, configuration: &Configuration) {
         let empty = || StateMachine { members: ClusterMembership::initial(configuration), ..StateMachine::default() };
         self.machine = self.disk.snapshot.as_ref().map_or_else(empty, |saved| saved.machine.clone());
-        let core = P::start(
+        let mut core = P::start(
             &self.settings,
             RecoveredState {
                 id: self.id,
@@ -71,6 +74,9 @@ impl<P: Protocol> Member<P> {
                 members: &self.machine.members,
             },
         );
+        if self.has_detector {
+            core.enable_failure_detector();
+        }
         self.paused = false;
         self.incarnation += 1;
         self.role = Role::Follower { leader: None };

@@ -27,7 +27,20 @@ struct Broadcast {
 impl<P: Protocol> World<P> {
     /// Steps member `id` and executes its outputs until the disk and state machine generate no further input.
     pub(crate) fn step(&mut self, id: NodeId, input: Input<P::Message>) -> CommandResult {
-        let mut inputs = FollowUpInputs::<P>::from([input]);
+        self.step_all(id, FollowUpInputs::<P>::from([input]))
+    }
+
+    /// Like [`step`](Self::step), for a report of the failure detector.
+    pub(crate) fn suspect_leader(&mut self, id: NodeId) -> CommandResult {
+        let (now, mut outputs, mut inputs) = (self.now, Vec::new(), FollowUpInputs::<P>::new());
+        let Some(core) = &mut self.member_mut(id)?.core else { return Ok(()) };
+        core.suspect_leader(now, &mut outputs);
+        let committed = core.committed();
+        self.execute_outputs(id, committed, outputs, &mut inputs)?;
+        self.step_all(id, inputs)
+    }
+
+    fn step_all(&mut self, id: NodeId, mut inputs: FollowUpInputs<P>) -> CommandResult {
         while let Some(input) = inputs.pop_front() {
             let now = self.now;
             let member = self.member_mut(id)?;

@@ -16,6 +16,8 @@ use std::error::Error;
 /// The whole state of a running script.
 pub struct World<P: Protocol> {
     pub(crate) settings: P::Settings,
+    /// Whether new members enable the failure detector.
+    pub(crate) has_detector: bool,
     pub(crate) names: P::Names,
     pub(crate) configuration: Configuration,
     pub(crate) members: SmallMap<NodeId, Member<P>>,
@@ -72,6 +74,7 @@ impl<P: Protocol> World<P> {
     pub(crate) fn new() -> World<P> {
         World {
             settings: P::Settings::default(),
+            has_detector: false,
             names: P::Names::default(),
             configuration: Configuration::default(),
             members: SmallMap::new(),

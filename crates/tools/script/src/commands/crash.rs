@@ -62,7 +62,9 @@ pub(super) fn restart<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) ->
         let member = world.member_mut(id)?;
         member.timer = timer.unwrap_or(member.timer);
         for &(key, value) in &changes {
-            if !P::set(&mut member.settings, key, value)? {
+            if key == "detector" {
+                member.has_detector = args::switch(value)?;
+            } else if !P::set(&mut member.settings, key, value)? {
                 return Err(BadArgument::boxed(key, "a known setting"));
             }
         }

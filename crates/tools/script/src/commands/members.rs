@@ -34,7 +34,7 @@ pub(super) fn join<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Co
     }
     let timeout = P::election_timeout(&world.settings);
     let timer = args.key("timer").map(args::duration).transpose()?.unwrap_or(timeout + timeout * id.0 as u32 / 10);
-    world.members.insert(id, Member::new(id, world.settings.clone(), timer));
+    world.members.insert(id, Member::new(id, world.settings.clone(), world.has_detector, timer));
     start(world, id)?;
     connect(world, id)?;
     let incarnation = world.member(id)?.incarnation;

@@ -15,6 +15,7 @@ mod show;
 mod snapshot;
 mod stabilize;
 mod status;
+mod suspect;
 mod time;
 mod transfer;
 
@@ -53,6 +54,7 @@ pub(crate) fn run<P: Protocol>(world: &mut World<P>, name: &str, mut args: Args<
         "partition" => cut::partition(world, &mut args)?,
         "links" => cut::links(world, &mut args)?,
         "refuse" => refuse::refuse(world, &mut args)?,
+        "suspect" => suspect::suspect(world, &mut args)?,
         "crash" => crash::crash(world, &mut args)?,
         "kill" => crash::kill(world, &mut args)?,
         "wipe" => crash::wipe(world, &mut args)?,
