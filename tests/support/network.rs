@@ -61,17 +61,29 @@ pub fn is_isolated() -> bool {
     HOSTS.get().is_some()
 }
 
-fn run_isolated() {
-    let test = thread::current().name().expect("the harness names the thread after the test").to_owned();
+/// Whether the test can create network namespaces. If not, reports it as skipped, or fails if `CI` is set.
+pub fn is_supported() -> bool {
     if let Err(error) =
         execute(isolated().args(["sh", "-ec", "nsenter --version; ip link add type bridge; ip link add type veth"]))
     {
         let reason = format!("network namespaces need root, util-linux and iproute2: {error}");
         assert!(env::var_os("CI").is_none(), "{reason}");
         // The harness would hide the output of eprintln!.
-        let _ = writeln!(std::io::stderr(), "skipped: {test}: {reason}");
+        let _ = writeln!(std::io::stderr(), "skipped: {}: {reason}", test_name());
+        return false;
+    }
+    true
+}
+
+fn test_name() -> String {
+    thread::current().name().expect("the harness names the thread after the test").to_owned()
+}
+
+fn run_isolated() {
+    if !is_supported() {
         return;
     }
+    let test = test_name();
     let directory = tempfile::tempdir().expect("create temp dir");
     // A leaked child process would keep a pipe open.
     let path = directory.path().join("output");

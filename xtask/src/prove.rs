@@ -18,6 +18,12 @@ const FAILOVERS: [&[&str]; 6] = [
     &["--peer", "quorate-zookeeper", "--hang", "--kills", "4"],
 ];
 
+/// Selects both products, with a network namespace per member.
+const ON_HOSTS: [&str; 2] = ["--hosts", "--peer=quorate,quorate-zookeeper"];
+
+/// Conditions that must cause no election in ten minutes. CPU saturation runs alone, because it affects the whole machine.
+const IMPAIRMENTS: [&str; 2] = ["--scenario=loss,delay,snapshot", "--scenario=cpu"];
+
 /// Runs the pre-merge checks at release effort, then the Rust client tests, incidents, per-sector corruption of large logs,
 /// libFuzzer, and the benchmarks that the README quotes.
 pub(crate) fn prove() -> Result<(), String> {
@@ -32,6 +38,11 @@ pub(crate) fn prove() -> Result<(), String> {
     stages.run("per-sector corruption", || cargo_test(&storage, &["--ignored", "--nocapture"], &[]));
     stages.run("libFuzzer", fuzz);
     stages.run("failover benchmarks", || FAILOVERS.iter().try_for_each(|args| bench_failover(args)));
+    let on_hosts = |args: &[&str]| bench_failover(&[&ON_HOSTS, args].concat());
+    stages.run("host failures", || on_hosts(&[]));
+    stages.run("no needless elections", || {
+        IMPAIRMENTS.iter().try_for_each(|scenarios| on_hosts(&[scenarios, "--duration=600", "--peer-tls=off"]))
+    });
     stages.report()
 }
 

@@ -1,6 +1,7 @@
 //! The arguments of `quorate bench`.
 
 pub mod etcd;
+pub(crate) mod hosts;
 
 use clap::{Args, Subcommand, ValueEnum};
 use std::path::PathBuf;
@@ -86,9 +87,9 @@ pub struct ZooKeeperBenchArgs {
 
 #[derive(Args, Clone, Debug)]
 pub struct FailoverArgs {
-    /// Server implementation to start
-    #[arg(long, default_value = "quorate")]
-    pub(crate) peer: FailoverServerKind,
+    /// Server implementation to start [default: quorate]. With --hosts, a comma-separated list [default: all]
+    #[arg(long, value_delimiter = ',')]
+    pub(crate) peer: Vec<FailoverServerKind>,
     /// Path of a different server binary to benchmark
     #[arg(long)]
     pub(crate) binary: Option<PathBuf>,
@@ -119,6 +120,8 @@ pub struct FailoverArgs {
     /// Print the results as JSON
     #[arg(long)]
     pub(crate) json: bool,
+    #[command(flatten)]
+    pub(crate) hosts: hosts::HostsArgs,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
@@ -133,4 +136,19 @@ pub enum FailoverServerKind {
     /// Java ZooKeeper 3.9.3, fetched by `cargo xtask peers`
     #[value(alias = "java")]
     Zookeeper,
+}
+
+impl FailoverServerKind {
+    pub(crate) fn is_quorate(self) -> bool {
+        matches!(self, FailoverServerKind::Quorate | FailoverServerKind::QuorateZookeeper)
+    }
+
+    pub(crate) fn shares_binary_with(self, other: FailoverServerKind) -> bool {
+        self == other || self.is_quorate() && other.is_quorate()
+    }
+}
+
+/// The spelling of a value on the command line.
+pub(crate) fn value_name(value: &impl ValueEnum) -> String {
+    value.to_possible_value().expect("no variant is skipped").get_name().to_owned()
 }

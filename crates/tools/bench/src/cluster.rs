@@ -1,7 +1,8 @@
-//! A local etcd cluster on free loopback ports, with a temporary directory. Its processes exit with this one.
+//! A local etcd cluster with a temporary directory. Its processes exit with this one.
 
 use super::member::{Member, peer};
-use cli::processes::{current_executable, free_ports};
+use crate::layout::{ClusterLayout, MemberLayout};
+use cli::processes::current_executable;
 use dev::certificates::CertificateDir;
 use etcd_client::{Endpoint, TlsArgs};
 use etcd_wire::pb::etcdserverpb::StatusResponse;
@@ -23,47 +24,44 @@ pub(super) struct LocalEtcdCluster {
 }
 
 impl LocalEtcdCluster {
-    /// Starts `count` members with `extra_flags` and waits until they agree on a leader. With `tls`, all connections use mutual
-    /// TLS.
+    /// Starts the members with `extra_flags` and waits until they agree on a leader.
     pub(super) async fn start(
         program: EtcdServerProgram,
-        count: u16,
-        dir: Option<&Path>,
-        tls: bool,
+        layout: ClusterLayout,
         extra_flags: &[String],
     ) -> Result<LocalEtcdCluster, String> {
-        let root = dir.map_or_else(std::env::temp_dir, Path::to_owned);
-        let work_dir = root.join(format!("quorate-bench-{}", std::process::id()));
-        fs::create_dir_all(&work_dir).map_err(|error| format!("cannot create {}: {error}", work_dir.display()))?;
-        let count = usize::from(count);
-        let ports = free_ports(2 * count).map_err(|error| format!("cannot find enough free ports: {error}"))?;
-        let certificates = tls.then(|| CertificateDir::of(&work_dir));
-        certificates.as_ref().map_or(Ok(()), CertificateDir::prepare)?;
-        let tls_flags = certificates.as_ref().map(CertificateDir::member_flags).unwrap_or_default();
-        let url = |port: u16| format!("{}://127.0.0.1:{port}", if tls { "https" } else { "http" });
-        let initial: Vec<String> = (0..count).map(|i| format!("m{}={}", i + 1, url(ports[2 * i + 1]))).collect();
-        let members = (0..count).map(|i| {
-            let (name, client, peer) = (format!("m{}", i + 1), url(ports[2 * i]), url(ports[2 * i + 1]));
+        let ClusterLayout { dir: work_dir, members, client_tls, peer_tls } = layout;
+        let certificates = CertificateDir::of(&work_dir);
+        let mut tls_flags = certificates.member_flags();
+        tls_flags.retain(|flag| if flag.starts_with("--peer-") { peer_tls } else { client_tls });
+        let url = |tls: bool, host: &str, port: u16| format!("{}://{host}:{port}", if tls { "https" } else { "http" });
+        let peer_url = |member: &MemberLayout| url(peer_tls, &member.peer_host, member.peer_port);
+        let initial: Vec<String> =
+            members.iter().zip(1..).map(|(member, number)| format!("m{number}={}", peer_url(member))).collect();
+        let members = members.iter().zip(1..).map(|(member, number)| {
+            let (name, peer) = (format!("m{number}"), peer_url(member));
+            let client = url(client_tls, &member.client_ip.to_string(), member.client_port);
+            let listen = if member.namespace.is_some() { url(peer_tls, "0.0.0.0", member.peer_port) } else { peer.clone() };
             let flags = [
                 format!("--name={name}"),
                 format!("--data-dir={}", work_dir.join(&name).display()),
                 format!("--listen-client-urls={client}"),
                 format!("--advertise-client-urls={client}"),
-                format!("--listen-peer-urls={peer}"),
+                format!("--listen-peer-urls={listen}"),
                 format!("--initial-advertise-peer-urls={peer}"),
                 format!("--initial-cluster={}", initial.join(",")),
                 format!("--initial-cluster-token={}", work_dir.display()),
             ];
             let subcommand = program.subcommand.iter().map(|arg| (*arg).to_owned());
             let arguments = subcommand.chain(flags).chain(tls_flags.iter().cloned()).chain(extra_flags.iter().cloned()).collect();
-            Member::new(name, client, program.path.clone(), arguments, &work_dir)
+            Member::new(name, client, program.path.clone(), arguments, &work_dir).in_namespace(member.namespace.as_deref())
         });
         let members: Vec<Member> = members.collect();
         let urls: Vec<String> = members.iter().map(|member| member.client.clone()).collect();
-        let endpoints =
-            Endpoint::parse_all(&urls, &certificates.map_or_else(TlsArgs::default, |certificates| certificates.files().into()))?;
+        let tls_args = if client_tls { certificates.files().into() } else { TlsArgs::default() };
+        let endpoints = Endpoint::parse_all(&urls, &tls_args)?;
         let mut cluster = LocalEtcdCluster { members, endpoints, work_dir: work_dir.clone() };
-        for index in 0..count {
+        for index in 0..urls.len() {
             cluster.spawn(index)?;
         }
         cluster.wait_healthy().await?;
@@ -90,20 +88,15 @@ impl LocalEtcdCluster {
         self.members[index].reap().await;
     }
 
-    /// The client URLs of all members except `dead`.
-    pub(super) fn survivors(&self, dead: usize) -> Vec<String> {
-        let others = self.members.iter().enumerate().filter(|(index, _)| *index != dead);
-        others.map(|(_, member)| member.client.clone()).collect()
+    pub(super) fn client_urls(&self) -> Vec<String> {
+        self.members.iter().map(|member| member.client.clone()).collect()
     }
 
     /// Waits until all members report the same leader and have caught up. Returns the leader's index.
     pub(super) async fn wait_healthy(&self) -> Result<usize, String> {
         let deadline = Instant::now() + HEALTH_TIMEOUT;
         loop {
-            let mut statuses = Vec::new();
-            for member in &self.endpoints {
-                statuses.push(status(member).await);
-            }
+            let statuses = futures_util::future::join_all(self.endpoints.iter().map(status)).await;
             if let Some(leader) = agreed_leader(&statuses) {
                 return Ok(leader);
             }

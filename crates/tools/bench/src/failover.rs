@@ -12,48 +12,42 @@ use super::failover_report::{FailoverResults, FailoverRound, FailureDetectionTim
 use super::target::FailoverTestCluster;
 use crate::args;
 use crate::args::FailoverServerKind;
+use crate::layout::ClusterLayout;
+use crate::writes::WriteOutcome;
 use rustix::process::Signal;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
 
 /// Interval between writes to each survivor.
-pub(super) const WRITE_INTERVAL: Duration = Duration::from_millis(5);
+const WRITE_INTERVAL: Duration = Duration::from_millis(5);
 /// Duration of the load before the kill.
 const LOAD_BEFORE_KILL: Duration = Duration::from_millis(500);
 /// Duration of the load after the kill, extended until there is a new leader.
 const LOAD_AFTER_KILL: Duration = Duration::from_millis(2500);
 /// Timeout for electing a new leader.
 const NEW_LEADER_TIMEOUT: Duration = Duration::from_secs(60);
-/// Client timeout for one write. Go etcd's server-side timeout is 7 s.
-pub(super) const WRITE_TIMEOUT: Duration = Duration::from_secs(15);
 /// A write sent within this time after the signal may still be handled by the old leader.
-const SIGNAL_GRACE_PERIOD: Duration = Duration::from_millis(2);
+pub(super) const SIGNAL_GRACE_PERIOD: Duration = Duration::from_millis(2);
 /// Pause between rounds.
 const ROUND_PAUSE: Duration = Duration::from_secs(1);
 
-/// The timing and result of one write.
-pub(super) struct WriteOutcome {
-    pub(super) sent: Instant,
-    pub(super) completed: Instant,
-    /// The error message, if the write failed.
-    pub(super) error: Option<String>,
-}
-
 pub(super) async fn measure(options: &args::FailoverArgs) -> Result<FailoverResults, String> {
-    let mut cluster = FailoverTestCluster::start(options).await?;
+    let server = match options.peer[..] {
+        [] => FailoverServerKind::Quorate,
+        [server] => server,
+        _ => return Err("--peer accepts several implementations only with --hosts".to_owned()),
+    };
+    FailoverTestCluster::check_installed(server, options)?;
+    let layout = ClusterLayout::loopback(options.members, options.dir.as_deref(), false)?;
+    let mut cluster = FailoverTestCluster::start(server, options, layout, &[]).await?;
     let results = rounds(options, &mut cluster).await;
     cluster.shutdown().await;
     Ok(FailoverResults {
-        peer: match options.peer {
-            FailoverServerKind::Quorate => "quorate",
-            FailoverServerKind::Etcd => "etcd",
-            FailoverServerKind::QuorateZookeeper => "quorate-zookeeper",
-            FailoverServerKind::Zookeeper => "zookeeper",
-        },
+        peer: args::value_name(&server),
         hang: options.hang,
         members: options.members,
-        timing: match options.peer {
+        timing: match server {
             FailoverServerKind::Quorate | FailoverServerKind::Etcd => FailureDetectionTimeouts::Etcd {
                 heartbeat_interval: options.heartbeat_interval,
                 election_timeout: options.election_timeout,
@@ -86,7 +80,7 @@ async fn rounds(options: &args::FailoverArgs, cluster: &mut FailoverTestCluster)
 
 async fn round(cluster: &FailoverTestCluster, leader: usize, hang: bool) -> Result<FailoverRound, String> {
     let (sender, mut receiver) = mpsc::unbounded_channel();
-    let load = cluster.write_to_survivors(leader, &sender).await?;
+    let load = cluster.start_writers(Some(leader), WRITE_INTERVAL, &sender).await?;
     drop(sender);
     tokio::time::sleep(LOAD_BEFORE_KILL).await;
     let killed = Instant::now();
@@ -110,12 +104,12 @@ async fn round(cluster: &FailoverTestCluster, leader: usize, hang: bool) -> Resu
 
 /// Whether a write was acknowledged by a successor of the killed leader.
 fn is_acked_by_new_leader(outcome: &WriteOutcome, killed: Instant) -> bool {
-    outcome.error.is_none() && outcome.sent >= killed + SIGNAL_GRACE_PERIOD
+    outcome.result.is_ok() && outcome.sent >= killed + SIGNAL_GRACE_PERIOD
 }
 
 fn summarize(outcomes: &[WriteOutcome], killed: Instant) -> Result<FailoverRound, String> {
     let since = |at: Instant| at.saturating_duration_since(killed);
-    let acknowledged = outcomes.iter().filter(|outcome| outcome.error.is_none());
+    let acknowledged = outcomes.iter().filter(|outcome| outcome.result.is_ok());
     if acknowledged.clone().all(|outcome| outcome.completed >= killed) {
         return Err("no write was acknowledged before the leader was killed".to_owned());
     }
@@ -124,7 +118,7 @@ fn summarize(outcomes: &[WriteOutcome], killed: Instant) -> Result<FailoverRound
     // Include writes that were in flight at the kill.
     let affected = || outcomes.iter().filter(|outcome| outcome.completed >= killed);
     let mut errors = BTreeMap::new();
-    for error in affected().filter_map(|outcome| outcome.error.clone()) {
+    for error in affected().filter_map(|outcome| outcome.result.clone().err()) {
         *errors.entry(error).or_insert(0) += 1;
     }
     Ok(FailoverRound {
@@ -147,9 +141,11 @@ mod tests {
             if offset < 0 { killed - duration } else { killed + duration }
         };
         let outcome = |sent, completed, error: Option<&str>| WriteOutcome {
+            member: 0,
+            key: String::new(),
             sent: ms(sent),
             completed: ms(completed),
-            error: error.map(str::to_owned),
+            result: error.map_or(Ok(1), |error| Err(error.to_owned())),
         };
         let outcomes = [
             outcome(-100, -99, None),          // before the kill

@@ -20,7 +20,7 @@ pub(super) struct FailoverRound {
 
 /// The results of all rounds, and the settings used.
 pub(super) struct FailoverResults {
-    pub(super) peer: &'static str,
+    pub(super) peer: String,
     pub(super) hang: bool,
     pub(super) members: u16,
     pub(super) timing: FailureDetectionTimeouts,
@@ -140,12 +140,12 @@ impl FailoverResults {
     }
 }
 
-fn milliseconds(duration: Duration) -> u64 {
+pub(super) fn milliseconds(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
 /// Returns `[min, median, max]`. For an even count, the median is the upper middle value.
-fn min_median_max(durations: &[u64]) -> Option<[u64; 3]> {
+pub(super) fn min_median_max(durations: &[u64]) -> Option<[u64; 3]> {
     let mut sorted = durations.to_vec();
     sorted.sort_unstable();
     Some([*sorted.first()?, sorted[sorted.len() / 2], *sorted.last()?])
@@ -164,7 +164,7 @@ mod tests {
             errors: BTreeMap::from([("etcdserver: request timed out".to_owned(), 2)]),
         };
         let results = FailoverResults {
-            peer: "quorate",
+            peer: "quorate".to_owned(),
             hang: false,
             members: 3,
             timing: FailureDetectionTimeouts::Etcd { heartbeat_interval: 100, election_timeout: 1000 },

@@ -7,24 +7,30 @@ extern crate cli;
 
 pub mod args;
 mod cluster;
+mod creates;
 mod etcd;
 mod failover;
 mod failover_report;
+mod hosts;
+mod layout;
 mod load;
 mod load_result;
 mod member;
 mod puts;
-mod sets;
 mod target;
 mod usage;
+mod writes;
 mod zookeeper;
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use std::io::IsTerminal;
 use std::process::ExitCode;
 
-/// Kills leaders and reports how long writes are unavailable.
+/// Makes leaders fail and reports how long writes are unavailable.
 pub fn failover(options: &args::FailoverArgs) -> ExitCode {
+    if options.hosts.hosts {
+        return report(hosts::measure(options));
+    }
     report(async {
         let results = failover::measure(options).await?;
         Ok(if options.json { results.json() } else { results.text() })

@@ -24,6 +24,16 @@ impl Member {
         Member { log: dir.join(format!("{name}.log")), name, client, program, arguments, child: None }
     }
 
+    /// Makes the member run in the network namespace that is mounted at this path, if any.
+    pub(super) fn in_namespace(mut self, namespace: Option<&Path>) -> Member {
+        if let Some(namespace) = namespace {
+            let program = std::mem::replace(&mut self.program, "nsenter".into());
+            self.arguments
+                .splice(..0, [format!("--net={}", namespace.display()), "--".to_owned(), program.display().to_string()]);
+        }
+        self
+    }
+
     pub(super) fn spawn(&mut self) -> Result<(), String> {
         let log = File::options().create(true).append(true).open(&self.log);
         let log = log.map_err(|error| format!("cannot write {}: {error}", self.log.display()))?;

@@ -1,35 +1,57 @@
-//! Open-loop writer that sends a put to one etcd member every few milliseconds.
+//! The etcd client of the failover benchmark: an open-loop writer for one member, and the check of its writes.
 
-use super::failover::{WRITE_INTERVAL, WRITE_TIMEOUT, WriteOutcome};
+use crate::writes::{KEY_PREFIX, WriterConfig, next_key};
+use bytes::Bytes;
 use etcd_client::Endpoint;
-use etcd_wire::pb::etcdserverpb::PutRequest;
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
+use etcd_wire::pb::etcdserverpb::{PutRequest, RangeRequest};
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
-use tokio::sync::mpsc;
 use tonic::transport::Channel;
 
-pub(super) async fn connect(url: &str) -> Result<Channel, String> {
-    Endpoint::plain(url).connect(Duration::from_secs(2)).await.map_err(|reason| format!("{url}: {reason}"))
+/// Client timeout for one write. Go etcd's server-side timeout is 7 s.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(15);
+
+pub(super) async fn connect(url: &str) -> Result<KvClient<Channel>, String> {
+    let channel = Endpoint::plain(url).connect(Duration::from_secs(2)).await.map_err(|reason| format!("{url}: {reason}"))?;
+    Ok(KvClient::new(channel).max_decoding_message_size(usize::MAX))
 }
 
 /// Sends puts until aborted, each in a separate task.
-pub(super) async fn send(survivor: usize, channel: Channel, outcomes: mpsc::UnboundedSender<WriteOutcome>) {
-    let client = KvClient::new(channel);
-    let mut ticker = tokio::time::interval(WRITE_INTERVAL);
-    for n in 0u64.. {
+pub(super) async fn send(client: KvClient<Channel>, config: WriterConfig) {
+    let mut ticker = config.ticker();
+    loop {
         ticker.tick().await;
-        let (mut client, outcomes) = (client.clone(), outcomes.clone());
-        let key = format!("failover/{survivor}/{}", n % 100);
+        let (mut client, config) = (client.clone(), config.clone());
         tokio::spawn(async move {
-            let put = PutRequest { key: key.into(), value: n.to_string().into(), ..Default::default() };
-            let sent = Instant::now();
-            let error = match tokio::time::timeout(WRITE_TIMEOUT, client.put(put)).await {
-                Ok(Ok(_)) => None,
-                Ok(Err(status)) => Some(status.message().to_owned()),
-                Err(_) => Some(format!("no response within {} s", WRITE_TIMEOUT.as_secs())),
-            };
-            // The receiver is gone if the measurement was aborted.
-            let _ = outcomes.send(WriteOutcome { sent, completed: Instant::now(), error });
+            let (key, sent) = (next_key(), Instant::now());
+            let result = put(&mut client, key.clone(), Bytes::new()).await;
+            config.report(key, sent, result);
         });
+    }
+}
+
+/// Writes `count` keys with this value.
+pub(super) async fn fill(url: &str, count: usize, value: Bytes) -> Result<(), String> {
+    let mut client = connect(url).await?;
+    for _ in 0..count {
+        put(&mut client, next_key(), value.clone()).await?;
+    }
+    Ok(())
+}
+
+/// Lists the benchmark's keys with a linearizable read.
+pub(super) async fn keys(url: &str) -> Result<BTreeSet<String>, String> {
+    let request = RangeRequest { key: KEY_PREFIX.into(), range_end: vec![0].into(), keys_only: true, ..Default::default() };
+    let response = connect(url).await?.range(request).await.map_err(|status| status.message().to_owned())?;
+    Ok(response.get_ref().kvs.iter().map(|kv| String::from_utf8_lossy(&kv.key).into_owned()).collect())
+}
+
+/// Returns the term of the acknowledgement.
+async fn put(client: &mut KvClient<Channel>, key: String, value: Bytes) -> Result<u64, String> {
+    match tokio::time::timeout(WRITE_TIMEOUT, client.put(PutRequest { key: key.into(), value, ..Default::default() })).await {
+        Ok(Ok(response)) => Ok(response.into_inner().header.map_or(0, |header| header.raft_term)),
+        Ok(Err(status)) => Err(status.message().to_owned()),
+        Err(_) => Err(format!("no response within {} s", WRITE_TIMEOUT.as_secs())),
     }
 }

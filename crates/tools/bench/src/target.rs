@@ -1,14 +1,20 @@
 //! The etcd cluster or ZooKeeper ensemble under test in the failover benchmark.
 
 use super::cluster::{EtcdServerProgram, LocalEtcdCluster};
-use super::failover::WriteOutcome;
-use super::zookeeper::Ensemble;
-use super::{puts, sets};
+use super::zookeeper::{self, Ensemble};
+use super::{creates, puts};
 use crate::args;
 use crate::args::{FailoverServerKind, ZooKeeperServerKind};
+use crate::layout::ClusterLayout;
+use crate::writes::{WriteOutcome, WriterConfig};
 use rustix::process::Signal;
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
+
+/// Timeout for listing a member's keys.
+const READ_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The processes of the cluster under test.
 pub(super) enum FailoverTestCluster {
@@ -17,29 +23,48 @@ pub(super) enum FailoverTestCluster {
 }
 
 impl FailoverTestCluster {
-    /// Starts the cluster that the options describe, and waits until it has a leader.
-    pub(super) async fn start(options: &args::FailoverArgs) -> Result<FailoverTestCluster, String> {
+    /// Fails if the server is an original that has not been fetched.
+    pub(super) fn check_installed(server: FailoverServerKind, options: &args::FailoverArgs) -> Result<(), String> {
+        match server {
+            FailoverServerKind::Etcd => EtcdServerProgram::go(options.binary.as_deref()).map(drop),
+            FailoverServerKind::Zookeeper => zookeeper::program(ZooKeeperServerKind::Java, None).map(drop),
+            FailoverServerKind::Quorate | FailoverServerKind::QuorateZookeeper => Ok(()),
+        }
+    }
+
+    /// Starts a cluster and waits until it has a leader. `settings` are additional etcd flags or zoo.cfg lines.
+    pub(super) async fn start(
+        server: FailoverServerKind,
+        options: &args::FailoverArgs,
+        layout: ClusterLayout,
+        settings: &[&str],
+    ) -> Result<FailoverTestCluster, String> {
         let binary = options.binary.as_deref();
-        let kind = match options.peer {
-            FailoverServerKind::Quorate => return FailoverTestCluster::etcd(EtcdServerProgram::quorate(binary), options).await,
-            FailoverServerKind::Etcd => return FailoverTestCluster::etcd(EtcdServerProgram::go(binary)?, options).await,
-            FailoverServerKind::QuorateZookeeper => ZooKeeperServerKind::Quorate,
-            FailoverServerKind::Zookeeper => ZooKeeperServerKind::Java,
+        let program = match server {
+            FailoverServerKind::Quorate => {
+                return Self::etcd(EtcdServerProgram::quorate(binary), options, layout, settings).await;
+            }
+            FailoverServerKind::Etcd => return Self::etcd(EtcdServerProgram::go(binary)?, options, layout, settings).await,
+            FailoverServerKind::QuorateZookeeper => zookeeper::program(ZooKeeperServerKind::Quorate, binary)?,
+            FailoverServerKind::Zookeeper => zookeeper::program(ZooKeeperServerKind::Java, binary)?,
         };
-        let dir = options.dir.as_deref();
-        Ensemble::start(kind, binary, options.members, dir, options.tick_time, options.sync_limit, false)
+        Ensemble::start(program, layout, options.tick_time, options.sync_limit, settings)
             .await
             .map(FailoverTestCluster::ZooKeeper)
     }
 
-    async fn etcd(program: EtcdServerProgram, options: &args::FailoverArgs) -> Result<FailoverTestCluster, String> {
-        let timing = [
+    async fn etcd(
+        program: EtcdServerProgram,
+        options: &args::FailoverArgs,
+        layout: ClusterLayout,
+        extra_flags: &[&str],
+    ) -> Result<FailoverTestCluster, String> {
+        let mut flags = vec![
             format!("--heartbeat-interval={}", options.heartbeat_interval),
             format!("--election-timeout={}", options.election_timeout),
         ];
-        LocalEtcdCluster::start(program, options.members, options.dir.as_deref(), false, &timing)
-            .await
-            .map(FailoverTestCluster::Etcd)
+        flags.extend(extra_flags.iter().map(|flag| (*flag).to_owned()));
+        LocalEtcdCluster::start(program, layout, &flags).await.map(FailoverTestCluster::Etcd)
     }
 
     /// Waits until all members are healthy and returns the leader's index.
@@ -71,28 +96,44 @@ impl FailoverTestCluster {
         }
     }
 
-    /// Starts writing continuously to every member except `leader`. Each result is sent to `outcomes`.
-    pub(super) async fn write_to_survivors(
+    /// The members' client URLs (etcd) or addresses (ZooKeeper).
+    pub(super) fn client_addresses(&self) -> Vec<String> {
+        match self {
+            FailoverTestCluster::Etcd(cluster) => cluster.client_urls(),
+            FailoverTestCluster::ZooKeeper(ensemble) => ensemble.servers(),
+        }
+    }
+
+    /// Starts writing to every member but `except`, in turn and once per `interval` each. Each result is sent to `outcomes`.
+    pub(super) async fn start_writers(
         &self,
-        leader: usize,
+        except: Option<usize>,
+        interval: Duration,
         outcomes: &mpsc::UnboundedSender<WriteOutcome>,
     ) -> Result<Vec<JoinHandle<()>>, String> {
+        let (addresses, now) = (self.client_addresses(), Instant::now());
         let mut writers = Vec::new();
-        match self {
-            FailoverTestCluster::Etcd(cluster) => {
-                for (index, url) in cluster.survivors(leader).into_iter().enumerate() {
-                    writers.push(tokio::spawn(puts::send(index, puts::connect(&url).await?, outcomes.clone())));
+        for (member, address) in addresses.iter().enumerate().filter(|(member, _)| Some(*member) != except) {
+            let start = now + interval * member as u32 / addresses.len() as u32;
+            let config = WriterConfig { member, start, interval, outcomes: outcomes.clone() };
+            writers.push(match self {
+                FailoverTestCluster::Etcd(_) => tokio::spawn(puts::send(puts::connect(address).await?, config)),
+                FailoverTestCluster::ZooKeeper(_) => {
+                    tokio::spawn(creates::ZooKeeperFailoverWriter::connect(address).await?.send(config))
                 }
-            }
-            FailoverTestCluster::ZooKeeper(ensemble) => {
-                let servers = ensemble.servers().into_iter().enumerate().filter(|(index, _)| *index != leader);
-                for (_, server) in servers {
-                    let writer = sets::ZooKeeperFailoverWriter::connect(&server).await?;
-                    writers.push(tokio::spawn(writer.send(outcomes.clone())));
-                }
-            }
+            });
         }
         Ok(writers)
+    }
+
+    /// Lists a member's keys, which must include every write that was acknowledged before the call.
+    pub(super) async fn keys(&self, member: usize) -> Result<BTreeSet<String>, String> {
+        let address = &self.client_addresses()[member];
+        let keys = match self {
+            FailoverTestCluster::Etcd(_) => tokio::time::timeout(READ_TIMEOUT, puts::keys(address)).await,
+            FailoverTestCluster::ZooKeeper(_) => tokio::time::timeout(READ_TIMEOUT, creates::keys(address)).await,
+        };
+        keys.map_err(|_| format!("no response within {} s", READ_TIMEOUT.as_secs()))?
     }
 
     pub(super) async fn shutdown(self) {

@@ -4,12 +4,13 @@ mod clients;
 mod ensemble;
 mod report;
 
-pub(crate) use ensemble::Ensemble;
+pub(crate) use ensemble::{Ensemble, program};
 
 use super::load_result::UsageMeter;
 use super::progress;
 use super::usage::processes;
 use crate::args::ZooKeeperBenchArgs;
+use crate::layout::ClusterLayout;
 use bytes::Bytes;
 use zookeeper_client::ZkTlsArgs;
 
@@ -21,8 +22,9 @@ pub(super) async fn measure(options: &ZooKeeperBenchArgs) -> Result<String, Stri
     if !options.servers.is_empty() {
         return run_workload(options, &options.servers, &ZkTlsArgs::default()).await;
     }
-    let (binary, dir) = (options.binary.as_deref(), options.dir.as_deref());
-    let ensemble = Ensemble::start(options.peer, binary, options.members, dir, TICK_TIME_MS, SYNC_LIMIT, options.tls).await?;
+    let program = program(options.peer, options.binary.as_deref())?;
+    let layout = ClusterLayout::loopback(options.members, options.dir.as_deref(), options.tls)?;
+    let ensemble = Ensemble::start(program, layout, TICK_TIME_MS, SYNC_LIMIT, &[]).await?;
     let (servers, tls) = ensemble.bench_endpoints();
     let result = run_workload(options, &servers, &tls).await;
     ensemble.shutdown().await;

@@ -26,17 +26,21 @@ impl CertificateDir {
 
     /// Generates the certificates unless all files already exist.
     pub fn prepare(&self) -> Result<(), String> {
+        self.prepare_for(&["localhost", "127.0.0.1", "::1"].map(str::to_owned))
+    }
+
+    /// Like [`prepare`](Self::prepare), for members with these host names and addresses.
+    pub fn prepare_for(&self, hosts: &[String]) -> Result<(), String> {
         let required = ["ca.pem", "member.pem", "member-key.pem", "client.pem", "client-key.pem"];
         if required.iter().all(|name| self.0.join(name).is_file()) {
             return Ok(());
         }
-        self.generate().map_err(|error| format!("cannot generate certificates: {error}"))
+        self.generate(hosts).map_err(|error| format!("cannot generate certificates: {error}"))
     }
 
-    fn generate(&self) -> Result<(), TlsSetupError> {
+    fn generate(&self, hosts: &[String]) -> Result<(), TlsSetupError> {
         let issuer = Issuer::new("quorate dev", VALIDITY)?;
-        let hosts = ["localhost", "127.0.0.1", "::1"].map(str::to_owned);
-        let member = issuer.issue(CertificateParams { common_name: "member", hosts: &hosts, validity: VALIDITY })?;
+        let member = issuer.issue(CertificateParams { common_name: "member", hosts, validity: VALIDITY })?;
         let client = issuer.issue(CertificateParams { common_name: "root", hosts: &[], validity: VALIDITY })?;
         issuer.issued.write(&self.0, "ca")?;
         member.write(&self.0, "member")?;

@@ -114,6 +114,11 @@ impl Connection {
         self.session.clone()
     }
 
+    /// The session timeout that the server granted.
+    pub fn session_timeout(&self) -> Duration {
+        self.timeout
+    }
+
     /// Sends a write request and waits for the reply.
     pub async fn write(&mut self, op: WriteOp) -> Result<ReplyBody, ClientError> {
         let call = RequestWithHeader::write(self.xid(), op);

@@ -2,6 +2,7 @@
 
 use crate::args::etcd::{EtcdServerKind, ServerArgs as Options};
 use crate::cluster::{EtcdServerProgram, LocalEtcdCluster};
+use crate::layout::ClusterLayout;
 use crate::load::etcd::Connection;
 use crate::usage::processes;
 use etcd_client::Endpoint;
@@ -26,7 +27,8 @@ impl Servers {
             };
             let flags: Vec<String> = flags.iter().map(|flag| (*flag).to_owned()).collect();
             let count = options.members.unwrap_or(count);
-            let cluster = LocalEtcdCluster::start(program, count, options.dir.as_deref(), options.tls, &flags).await?;
+            let layout = ClusterLayout::loopback(count, options.dir.as_deref(), options.tls)?;
+            let cluster = LocalEtcdCluster::start(program, layout, &flags).await?;
             (cluster.endpoints(), Some(cluster))
         } else {
             let url = |endpoint: &String| format!("http://{}", endpoint.trim_start_matches("http://").trim_end_matches('/'));

@@ -1,8 +1,9 @@
-//! A local ZooKeeper ensemble on free loopback ports, in a temporary directory. The servers exit when this process does.
+//! A local ZooKeeper ensemble in a temporary directory. The servers exit when this process does.
 
 use super::super::member::{Member, peer};
 use crate::args::ZooKeeperServerKind;
-use cli::processes::{current_executable, free_ports};
+use crate::layout::ClusterLayout;
+use cli::processes::current_executable;
 use dev::certificates::CertificateDir;
 use rustix::process::Signal;
 use std::fs;
@@ -11,7 +12,7 @@ use std::time::{Duration, Instant};
 use zookeeper_client::{ZkTlsArgs, srvr};
 
 /// Timeout for the ensemble to start serving. A JVM starts slowly on a busy machine.
-const READY_TIMEOUT: Duration = Duration::from_secs(60);
+const READY_TIMEOUT: Duration = Duration::from_secs(180);
 /// Timeout for a `srvr` request.
 const STATUS_TIMEOUT: Duration = Duration::from_millis(500);
 
@@ -24,39 +25,40 @@ pub(crate) struct Ensemble {
 }
 
 impl Ensemble {
-    /// Starts `count` servers and waits until all are serving. `tick_time` is in milliseconds.
+    /// Starts the servers with `extra_lines` in zoo.cfg and waits until all are serving. `tick_time` is in milliseconds.
     pub(crate) async fn start(
-        kind: ZooKeeperServerKind,
-        binary: Option<&Path>,
-        count: u16,
-        base_dir: Option<&Path>,
+        (program, base_arguments): (PathBuf, Vec<String>),
+        layout: ClusterLayout,
         tick_time: u64,
         sync_limit: u64,
-        tls: bool,
+        extra_lines: &[&str],
     ) -> Result<Ensemble, String> {
-        let root = base_dir.map_or_else(std::env::temp_dir, Path::to_owned);
-        let dir = root.join(format!("quorate-bench-{}", std::process::id()));
-        let count = usize::from(count);
-        let ports = free_ports(4 * count).map_err(|error| format!("cannot allocate free ports: {error}"))?;
-        let servers: String =
-            (0..count).map(|i| format!("server.{}=127.0.0.1:{}:{}\n", i + 1, ports[3 * i + 1], ports[3 * i + 2])).collect();
-        let (program, base_arguments) = program(kind, binary)?;
+        let dir = layout.dir;
         let write_error = |error| format!("cannot write to {}: {error}", dir.display());
-        let (certificates, secure_ports) = (CertificateDir::of(&dir), &ports[3 * count..]);
+        let certificates = CertificateDir::of(&dir);
         let tls_config =
-            if tls { Some(certificates.prepare().and_then(|()| certificates.zoo_cfg().map_err(write_error))?) } else { None };
+            if layout.client_tls || layout.peer_tls { certificates.zoo_cfg().map_err(write_error)? } else { String::new() };
+        let is_for_peers = |line: &str| line.starts_with("ssl.quorum.") || line.starts_with("sslQuorum");
+        let tls_lines = tls_config.lines().filter(|line| if is_for_peers(line) { layout.peer_tls } else { layout.client_tls });
+        let mut shared: String = tls_lines.chain(extra_lines.iter().copied()).flat_map(|line| [line, "\n"]).collect();
+        for (member, id) in layout.members.iter().zip(1..) {
+            shared += &format!("server.{id}={}:{}:{}\n", member.peer_host, member.peer_port, member.election_port);
+        }
         let mut members = Vec::new();
-        for i in 0..count {
+        for (i, member) in layout.members.iter().enumerate() {
             let (name, data) = (format!("z{}", i + 1), dir.join(format!("z{}", i + 1)));
             let config = dir.join(format!("{name}.cfg"));
+            let (ip, port) = (member.client_ip, member.client_port);
             let mut text = format!(
-                "dataDir={}\nclientPort={}\nclientPortAddress=127.0.0.1\ntickTime={tick_time}\ninitLimit=10\nsyncLimit={sync_limit}\n\
-                 maxClientCnxns=0\nadmin.enableServer=false\n4lw.commands.whitelist=*\n{servers}",
+                "dataDir={}\nclientPort={port}\nclientPortAddress={ip}\ntickTime={tick_time}\ninitLimit=10\nsyncLimit={sync_limit}\n\
+                 maxClientCnxns=0\nadmin.enableServer=false\n4lw.commands.whitelist=*\n{shared}",
                 data.display(),
-                ports[3 * i]
             );
-            if let Some(tls_config) = &tls_config {
-                text += &format!("secureClientPort={}\nsecureClientPortAddress=127.0.0.1\n{tls_config}", secure_ports[i]);
+            if layout.client_tls {
+                text += &format!("secureClientPort={}\nsecureClientPortAddress={ip}\n", member.secure_client_port);
+            }
+            if member.namespace.is_some() {
+                text += "quorumListenOnAllIPs=true\n";
             }
             fs::create_dir_all(&data)
                 .and_then(|()| fs::write(data.join("myid"), (i + 1).to_string()))
@@ -64,13 +66,14 @@ impl Ensemble {
                 .map_err(write_error)?;
             let mut arguments = base_arguments.clone();
             arguments.push(config.display().to_string());
-            let client = format!("127.0.0.1:{}", ports[3 * i]);
-            members.push(Member::new(name, client, program.clone(), arguments, &dir));
+            let process = Member::new(name, format!("{ip}:{port}"), program.clone(), arguments, &dir);
+            members.push(process.in_namespace(member.namespace.as_deref()));
         }
-        let secure_addresses = secure_ports.iter().map(|port| format!("127.0.0.1:{port}")).collect();
-        let secure = tls.then(|| (secure_addresses, ZkTlsArgs::from_dev_files(certificates.files())));
+        let secure_addresses =
+            layout.members.iter().map(|member| format!("{}:{}", member.client_ip, member.secure_client_port)).collect();
+        let secure = layout.client_tls.then(|| (secure_addresses, ZkTlsArgs::from_dev_files(certificates.files())));
         let mut ensemble = Ensemble { members, secure, dir };
-        for index in 0..count {
+        for index in 0..layout.members.len() {
             ensemble.spawn(index)?;
         }
         ensemble.wait_healthy().await?;
@@ -100,6 +103,13 @@ impl Ensemble {
         self.members[index].reap().await;
     }
 
+    /// Deletes the transaction log and the snapshots of a stopped server.
+    pub(crate) async fn delete_data(&self, index: usize) -> Result<(), String> {
+        let dir = self.dir.join(&self.members[index].name).join("version-2");
+        let delete = move || fs::remove_dir_all(&dir).map_err(|error| format!("cannot delete {}: {error}", dir.display()));
+        tokio::task::spawn_blocking(delete).await.map_err(|error| error.to_string())?
+    }
+
     /// Waits until all servers are serving and returns the leader's index.
     pub(crate) async fn wait_healthy(&self) -> Result<usize, String> {
         let deadline = Instant::now() + READY_TIMEOUT;
@@ -120,7 +130,7 @@ impl Ensemble {
                     self.dir.display()
                 ));
             }
-            tokio::time::sleep(Duration::from_millis(50)).await;
+            tokio::time::sleep(Duration::from_millis(200)).await;
         }
     }
 
@@ -135,7 +145,7 @@ impl Ensemble {
 }
 
 /// Returns the executable and the arguments that precede the configuration file.
-fn program(kind: ZooKeeperServerKind, binary: Option<&Path>) -> Result<(PathBuf, Vec<String>), String> {
+pub(crate) fn program(kind: ZooKeeperServerKind, binary: Option<&Path>) -> Result<(PathBuf, Vec<String>), String> {
     let version = match kind {
         ZooKeeperServerKind::Quorate => {
             return Ok((binary.map_or_else(current_executable, Path::to_owned), vec!["zookeeper".to_owned()]));

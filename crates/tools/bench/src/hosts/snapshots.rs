@@ -1,0 +1,64 @@
+//! Makes a leader send snapshots, and counts them.
+
+use crate::args::FailoverServerKind;
+use crate::target::FailoverTestCluster;
+use crate::{creates, puts};
+use bytes::Bytes;
+use std::time::Duration;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+
+/// Number and size of the values in a snapshot: 64 MiB in total.
+const VALUES: usize = 256;
+const VALUE_BYTES: usize = 256 << 10;
+/// Number of writes after which an etcd leader with [`settings`] has compacted the entries that a stopped follower needs.
+const MISSED_WRITES: usize = 300;
+const METRICS_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The etcd flags or zoo.cfg lines that make a server take snapshots early.
+pub(super) fn settings(server: FailoverServerKind) -> &'static [&'static str] {
+    match server {
+        FailoverServerKind::Quorate | FailoverServerKind::Etcd => {
+            &["--snapshot-count=100", "--experimental-snapshot-catchup-entries=50"]
+        }
+        // A low snapCount would fill the disk in a long run.
+        FailoverServerKind::QuorateZookeeper | FailoverServerKind::Zookeeper => &["snapSizeLimitInKb=16384"],
+    }
+}
+
+pub(super) async fn fill(cluster: &FailoverTestCluster) -> Result<(), String> {
+    let (address, value) = (&cluster.client_addresses()[0], Bytes::from(vec![b'x'; VALUE_BYTES]));
+    match cluster {
+        FailoverTestCluster::Etcd(_) => puts::fill(address, VALUES, value).await,
+        FailoverTestCluster::ZooKeeper(_) => creates::fill(address, VALUES, value).await,
+    }
+}
+
+/// Prevents a stopped follower from catching up from the leader's log.
+pub(super) async fn outdate(cluster: &FailoverTestCluster, leader: usize, follower: usize) -> Result<(), String> {
+    match cluster {
+        FailoverTestCluster::Etcd(_) => puts::fill(&cluster.client_addresses()[leader], MISSED_WRITES, Bytes::new()).await,
+        // ZooKeeper purges its log at most once per hour.
+        FailoverTestCluster::ZooKeeper(ensemble) => ensemble.delete_data(follower).await,
+    }
+}
+
+/// Reads the number of sent snapshots from a member's metrics.
+pub(super) async fn count_sent(cluster: &FailoverTestCluster, member: usize) -> Result<u64, String> {
+    let (request, metric) = match cluster {
+        FailoverTestCluster::Etcd(_) => {
+            ("GET /metrics HTTP/1.0\r\nHost: localhost\r\n\r\n", "etcd_network_snapshot_send_success")
+        }
+        FailoverTestCluster::ZooKeeper(_) => ("mntr", "zk_snap_count"),
+    };
+    let address = &cluster.client_addresses()[member];
+    let mut response = String::new();
+    let exchange = async {
+        let mut stream = TcpStream::connect(address.trim_start_matches("http://")).await?;
+        stream.write_all(request.as_bytes()).await?;
+        stream.read_to_string(&mut response).await
+    };
+    let result = tokio::time::timeout(METRICS_TIMEOUT, exchange).await.unwrap_or_else(|elapsed| Err(elapsed.into()));
+    result.map_err(|error| format!("cannot read the metrics of {address}: {error}"))?;
+    Ok(response.lines().filter_map(|line| line.strip_prefix(metric)?.split_whitespace().last()?.parse::<u64>().ok()).sum())
+}

@@ -1,0 +1,56 @@
+//! The addresses, network namespaces and directory of a benchmark cluster.
+
+use cli::processes::free_ports;
+use dev::certificates::CertificateDir;
+use std::net::Ipv4Addr;
+use std::path::{Path, PathBuf};
+
+pub(crate) struct ClusterLayout {
+    /// Holds the members' data, logs and certificates.
+    pub(crate) dir: PathBuf,
+    pub(crate) members: Vec<MemberLayout>,
+    pub(crate) client_tls: bool,
+    pub(crate) peer_tls: bool,
+}
+
+pub(crate) struct MemberLayout {
+    pub(crate) client_ip: Ipv4Addr,
+    pub(crate) client_port: u16,
+    /// ZooKeeper only.
+    pub(crate) secure_client_port: u16,
+    /// The name or address that peers connect to.
+    pub(crate) peer_host: String,
+    pub(crate) peer_port: u16,
+    /// ZooKeeper only.
+    pub(crate) election_port: u16,
+    /// The file of the member's network namespace. With one, the member listens for peers on all addresses.
+    pub(crate) namespace: Option<PathBuf>,
+}
+
+impl ClusterLayout {
+    /// Places `count` members on free loopback ports. With `tls`, all connections use mutual TLS.
+    pub(crate) fn loopback(count: u16, parent_dir: Option<&Path>, tls: bool) -> Result<ClusterLayout, String> {
+        let ports = free_ports(4 * usize::from(count)).map_err(|error| format!("cannot find enough free ports: {error}"))?;
+        let members = ports.chunks(4).map(|ports| MemberLayout {
+            client_ip: Ipv4Addr::LOCALHOST,
+            client_port: ports[0],
+            secure_client_port: ports[1],
+            peer_host: Ipv4Addr::LOCALHOST.to_string(),
+            peer_port: ports[2],
+            election_port: ports[3],
+            namespace: None,
+        });
+        let dir = create_work_dir(parent_dir)?;
+        if tls {
+            CertificateDir::of(&dir).prepare()?;
+        }
+        Ok(ClusterLayout { dir, members: members.collect(), client_tls: tls, peer_tls: tls })
+    }
+}
+
+/// Creates this process's directory, by default in the system temporary directory.
+pub(crate) fn create_work_dir(parent: Option<&Path>) -> Result<PathBuf, String> {
+    let dir = parent.map_or_else(std::env::temp_dir, Path::to_owned).join(format!("quorate-bench-{}", std::process::id()));
+    std::fs::create_dir_all(&dir).map_err(|error| format!("cannot create {}: {error}", dir.display()))?;
+    Ok(dir)
+}
