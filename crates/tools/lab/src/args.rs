@@ -45,7 +45,11 @@ pub struct SimArgs {
     /// Save the end of the run, up to the invariant violation if any, as a standalone HTML recording
     #[arg(long, requires = "seed", value_name = "FILE.html")]
     pub(crate) film: Option<PathBuf>,
-    /// Disable mechanisms to see the effect: prevote, check-quorum, lease, early-election, lease-reads; zab: early-finalize
+    /// Run only one scenario: chaos (random, overlapping faults) or recovery (single faults, with bounds on the outage)
+    #[arg(long)]
+    pub(crate) scenario: Option<sim::Scenario>,
+    /// Disable mechanisms to see the effect: prevote, check-quorum, lease, early-election, lease-reads, failure-detector;
+    /// zab: early-finalize
     #[arg(long, value_delimiter = ',')]
     pub(crate) off: Vec<String>,
 }

@@ -38,6 +38,7 @@ fn settings(options: &args::SimArgs, seed: u64) -> Result<SimOptions, String> {
     }
     let off = options.off.iter().map(|name| name.parse().map_err(|error| format!("--off: {error}")));
     let mut settings = SimOptions::new(seed);
+    settings.scenario = options.scenario;
     settings.protocol = protocol;
     settings.members = usize::from(options.members);
     settings.observers = usize::from(options.observers);

@@ -20,15 +20,27 @@ impl<P: SystemUnderTest> World<P> {
 
     /// Injects one random fault.
     pub(crate) fn on_chaos(&mut self) {
-        if self.phase != Phase::Chaos {
+        if self.phase != Phase::Chaos || self.plan.enabled.is_empty() {
             return;
         }
         let index = self.rng.below(self.plan.enabled.len() as u64) as usize;
         let fault = self.plan.enabled[index];
         match fault {
-            Fault::Drop | Fault::Duplicate | Fault::Reorder | Fault::Delay => self.degrade_network(fault),
+            Fault::Drop | Fault::Duplicate | Fault::Reorder | Fault::Delay | Fault::PacketLoss => self.degrade_network(fault),
             Fault::OneWay | Fault::Partition | Fault::Bridge | Fault::Ring | Fault::IsolateLeader | Fault::Flapping => {
                 self.partition_network(fault);
+            }
+            Fault::SilentHost => {
+                if let Some(member) = self.pick_running_member() {
+                    self.silence_host(member);
+                }
+            }
+            Fault::FalseSuspicion => {
+                for member in 0..self.members.len() {
+                    if self.rng.one_in(2, 3) {
+                        self.suspect_falsely(member);
+                    }
+                }
             }
             Fault::Reset => self.reset(),
             Fault::Kill | Fault::PowerFailure | Fault::CrashLoop => self.crash_one(fault),
@@ -51,7 +63,7 @@ impl<P: SystemUnderTest> World<P> {
             // These occur only as side effects of a crash.
             Fault::LateDelivery | Fault::LostWrites | Fault::LostRename => {}
             // These are scheduled separately.
-            Fault::ClusterRecreated | Fault::Copy | Fault::StalledThread => {}
+            Fault::ClusterRecreated | Fault::Copy | Fault::StalledThread | Fault::FalseProbe => {}
         }
         self.schedule_chaos();
     }
@@ -81,19 +93,20 @@ impl<P: SystemUnderTest> World<P> {
         let members = self.members.len();
         let everywhere = self.rng.one_in(1, 2);
         let target = self.pick_member();
-        let paths: BlockedPaths = (0..members)
-            .flat_map(|a| (0..members).map(move |b| (a, b)))
-            .filter(|&(a, b)| a != b && (everywhere || a == target || b == target))
-            .collect();
+        let paths = topology::matching(members, |from, to| everywhere || from == target || to == target);
         let rate = [2_000, 30_000, 300_000][self.rng.below(3) as usize];
         for &(from, to) in &paths {
             let conditions = &mut self.network.path_mut(from, to).conditions;
             match fault {
+                Fault::PacketLoss => conditions.packet_loss = rate,
                 Fault::Drop => conditions.drop = rate,
                 Fault::Duplicate => conditions.duplicate = rate,
                 Fault::Reorder => conditions.reorder = rate,
                 _ => conditions.long_delay = rate,
             }
+        }
+        if fault == Fault::PacketLoss {
+            self.faults.count(fault);
         }
         self.trace.record(self.now, 16, || {
             TraceLine::Fault(format!("degraded network: {fault} at {rate} ppm on {} paths", paths.len()))

@@ -9,11 +9,17 @@ pub(crate) struct CheckedCore<P: SystemUnderTest> {
     inner: P::Core,
     member: usize,
     checker: SharedChecker<P>,
+    suspects_after_step: bool,
 }
 
 impl<P: SystemUnderTest> CheckedCore<P> {
     pub(crate) fn new(inner: P::Core, member: usize, checker: SharedChecker<P>) -> CheckedCore<P> {
-        CheckedCore { inner, member, checker }
+        CheckedCore { inner, member, checker, suspects_after_step: false }
+    }
+
+    /// Injects a suspicion that bypasses the failure detector.
+    pub(crate) fn suspect_after_next_step(&mut self) {
+        self.suspects_after_step = true;
     }
 
     /// The wrapped core, for calls other than protocol steps.
@@ -37,6 +43,10 @@ impl<P: SystemUnderTest> Consensus for CheckedCore<P> {
         let mut checker = self.checker.borrow_mut();
         checker.count_step(self.member, out.len() - before);
         P::after_step(&mut checker, self.member, now, input_record, &out[before..], &self.inner);
+        drop(checker);
+        if std::mem::take(&mut self.suspects_after_step) {
+            self.suspect_leader(now, out);
+        }
     }
 
     fn reconfigure(&mut self, now: Instant, configuration: Configuration, out: &mut Vec<CoreOutput<P>>) {

@@ -37,7 +37,8 @@ impl RegisterMapCodec {
         bytes.put_u64(old);
         bytes.put_u64(new);
         bytes.put_u16(command.padding);
-        bytes.put_bytes(command.op as u8, usize::from(command.padding));
+        // `put_bytes` writes byte by byte in test builds.
+        bytes.put_slice(&vec![command.op as u8; usize::from(command.padding)]);
         bytes.freeze()
     }
 

@@ -58,19 +58,14 @@ impl<P: SystemUnderTest> World<P> {
             return;
         };
         let is_isolated = |one: usize| one == leader || one == member;
-        let all_members = 0..self.members.len();
-        let paths: BlockedPaths = all_members
-            .clone()
-            .flat_map(|from| all_members.clone().map(move |to| (from, to)))
-            .filter(|&(from, to)| is_isolated(from) != is_isolated(to))
-            .collect();
+        let paths = topology::matching(self.members.len(), |from, to| is_isolated(from) != is_isolated(to));
         let timeout = P::election_timeout(&self.plan.config);
         self.members[member].next_sync_delay = timeout * 5;
         self.fault(Fault::Partition, || format!("m{} and m{} (whose sync is stuck) are isolated", leader + 1, member + 1));
         self.block_for(paths, timeout, timeout * 4);
     }
 
-    fn block_for(&mut self, paths: BlockedPaths, low: Duration, high: Duration) {
+    pub(crate) fn block_for(&mut self, paths: BlockedPaths, low: Duration, high: Duration) {
         self.block(&paths);
         let duration = self.rng.between(low, high);
         self.schedule_after(duration, SimEvent::FaultEnds(FaultEnd::Reconnect(paths)));

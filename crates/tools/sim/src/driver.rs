@@ -127,7 +127,10 @@ impl<P: SystemUnderTest> World<P> {
                     format!("m{} transfers leadership: replica unresponsive for {elapsed:?}", member + 1)
                 });
             }
-            ProtocolEffect::ProbeHost(_) | ProtocolEffect::LeaderSuspected(_) => unreachable!("the failure detector is off"),
+            ProtocolEffect::ProbeHost(probe) => self.probe_host(member, probe),
+            ProtocolEffect::LeaderSuspected(suspicion) => {
+                self.trace.record(self.now, 41, || TraceLine::Disconnect(format!("m{} {suspicion}", member + 1)));
+            }
             ProtocolEffect::ApplyStalled(waited) => {
                 self.trace.record(self.now, 8, || format!("m{} has applied nothing for {waited:?}", member + 1));
             }

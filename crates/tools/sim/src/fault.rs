@@ -93,6 +93,14 @@ faults! {
     Copy => "copy",
     /// The queue between a member's protocol and its state machine stalls while both keep running.
     StalledThread => "stalled thread",
+    /// Packets are lost. TCP retransmits them, and later messages wait.
+    PacketLoss => "packet loss",
+    /// A host loses power without closing its connections, and answers no packet until it has rebooted.
+    SilentHost => "silent host",
+    /// A probe of the failure detector has a random outcome.
+    FalseProbe => "false probe",
+    /// A member suspects its leader without any evidence.
+    FalseSuspicion => "false suspicion",
 }
 
 impl fmt::Display for Fault {

@@ -20,6 +20,8 @@
 //! members, the *core*, which must become available again. Finally, the client history is checked for linearizability. The same
 //! seed always produces the same run: [`Outcome::hash`] covers every event.
 //!
+//! Each seed also runs the *recovery* scenario on a separate cluster, which bounds the outage after single faults.
+//!
 //! The `SystemUnderTest` trait covers everything protocol-specific: settings, links, storage and some invariants. It is
 //! implemented in `on_raft` and `on_zab`.
 //!
@@ -41,6 +43,7 @@ mod driver;
 mod event_queue;
 mod fault;
 mod history;
+mod hosts;
 mod invariant;
 mod lifecycle;
 mod linear;
@@ -56,10 +59,12 @@ mod on_zab;
 mod options;
 mod plan;
 mod recording;
+mod recovery;
 mod registers;
 mod run;
 mod search;
 mod system_under_test;
+mod tcp;
 mod topology;
 mod trace;
 mod trials;
@@ -70,7 +75,7 @@ pub use fault::{Fault, FaultCounts};
 pub use invariant::{Invariant, Violation};
 #[cfg(feature = "mutants")]
 pub use options::Mutant;
-pub use options::{SimOptions, SimTarget, SwitchableMechanism, UnknownName};
+pub use options::{Scenario, SimOptions, SimTarget, SwitchableMechanism, UnknownName};
 pub use recording::record;
 pub use run::{Outcome, run};
 pub use search::{Summary, search};

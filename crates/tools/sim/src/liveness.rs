@@ -392,7 +392,7 @@ impl<P: SystemUnderTest> World<P> {
         core.iter().all(|member| follow(member) && serves(member)).then_some(leader)
     }
 
-    fn describe(&self, member: usize) -> String {
+    pub(crate) fn describe(&self, member: usize) -> String {
         let checker = self.checker.borrow();
         let record = &checker.members[member];
         let state = if record.alive { "alive" } else { "down" };

@@ -1,5 +1,6 @@
 //! The simulated network, which decides whether and when messages arrive. Each protocol tracks its own link state.
 
+use crate::hosts::HostPlan;
 use consensus::{Instant, Rng};
 use std::time::Duration;
 
@@ -8,6 +9,7 @@ use std::time::Duration;
 pub(crate) struct Network {
     members: usize,
     paths: Vec<Path>,
+    hosts: HostPlan,
     rng: Rng,
 }
 
@@ -26,6 +28,8 @@ pub(crate) struct PathConditions {
     pub(crate) delay: (Duration, Duration),
     /// Loss rate in parts per million (ppm).
     pub(crate) drop: u64,
+    /// Rate of lost packets in ppm. TCP turns them into delays.
+    pub(crate) packet_loss: u64,
     /// Duplication rate in ppm.
     pub(crate) duplicate: u64,
     /// Reordering rate in ppm.
@@ -37,14 +41,14 @@ pub(crate) struct PathConditions {
 impl PathConditions {
     /// No losses and no long delays.
     pub(crate) fn healthy(low: Duration, high: Duration) -> PathConditions {
-        PathConditions { delay: (low, high), drop: 0, duplicate: 0, reorder: 0, long_delay: 0 }
+        PathConditions { delay: (low, high), drop: 0, packet_loss: 0, duplicate: 0, reorder: 0, long_delay: 0 }
     }
 }
 
 /// The outcome of sending a message.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Delivery {
-    /// The path is blocked.
+    /// The path is blocked, and the message is not retransmitted.
     Blocked,
     Lost,
     Arrives {
@@ -61,9 +65,9 @@ pub(crate) enum Delivery {
 const MILLION: u64 = 1_000_000;
 
 impl Network {
-    pub(crate) fn new(members: usize, conditions: PathConditions, rng: Rng) -> Network {
+    pub(crate) fn new(members: usize, conditions: PathConditions, hosts: HostPlan, rng: Rng) -> Network {
         let path = Path { block_count: 0, conditions };
-        Network { members, paths: vec![path; members * members], rng }
+        Network { members, paths: vec![path; members * members], hosts, rng }
     }
 
     pub(crate) fn path(&self, from: usize, to: usize) -> &Path {
@@ -81,6 +85,36 @@ impl Network {
     /// Whether messages pass in both directions.
     pub(crate) fn is_connected(&self, one: usize, other: usize) -> bool {
         self.can_send(one, other) && self.can_send(other, one)
+    }
+
+    /// Whether an open connection delivers data. TCP stops sending when its acknowledgements are blocked.
+    pub(crate) fn carries_data(&self, from: usize, to: usize) -> bool {
+        self.can_send(from, to) && (!self.hosts.stalls_connections || self.can_send(to, from))
+    }
+
+    /// Samples whether a SYN and its answer both arrive.
+    pub(crate) fn completes_handshake(&mut self, from: usize, to: usize) -> bool {
+        self.is_connected(from, to) && !self.loses_packet(from, to) && !self.loses_packet(to, from)
+    }
+
+    /// Samples the time that a message loses to retransmissions.
+    pub(crate) fn retransmission_delay(&mut self, from: usize, to: usize) -> Duration {
+        let mut delay = Duration::ZERO;
+        while self.loses_packet(from, to) {
+            delay += self.retransmission_timeout(from, to, delay);
+        }
+        delay
+    }
+
+    /// Time until the next retransmission of a message that is late by `elapsed`.
+    pub(crate) fn retransmission_timeout(&self, from: usize, to: usize, elapsed: Duration) -> Duration {
+        let (low, high) = self.path(from, to).conditions.delay;
+        self.hosts.rto.timeout(low + high, elapsed)
+    }
+
+    fn loses_packet(&mut self, from: usize, to: usize) -> bool {
+        let rate = self.path(from, to).conditions.packet_loss;
+        rate > 0 && self.rng.one_in(rate, MILLION)
     }
 
     /// Blocks the path. Calls nest.
@@ -116,17 +150,18 @@ impl Network {
     /// Decides the outcome of a message sent at `now`. `last` is the arrival time of the stream's previous message, which must
     /// not be overtaken.
     pub(crate) fn send(&mut self, now: Instant, from: usize, to: usize, last: &mut Instant) -> Delivery {
+        let retransmission_delay = self.retransmission_delay(from, to);
         let rng = &mut self.rng;
         let path = &self.paths[from * self.members + to];
-        if path.block_count > 0 {
+        if path.block_count > 0 && !self.hosts.stalls_connections {
             return Delivery::Blocked;
         }
-        let PathConditions { delay: (low, high), drop, duplicate, reorder, long_delay } = path.conditions;
+        let PathConditions { delay: (low, high), drop, duplicate, reorder, long_delay, .. } = path.conditions;
         if drop > 0 && rng.one_in(drop, MILLION) {
             return Delivery::Lost;
         }
         let delayed = long_delay > 0 && rng.one_in(long_delay, MILLION);
-        let delay = if delayed { heavy_tailed_delay(rng) } else { rng.between(low, high) };
+        let delay = retransmission_delay + if delayed { heavy_tailed_delay(rng) } else { rng.between(low, high) };
         let reordered = reorder > 0 && rng.one_in(reorder, MILLION);
         let at = if reordered {
             // Usually overtaken by a few messages, sometimes by a full second's worth.
@@ -156,9 +191,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn healthy_path_preserves_order() {
+    fn retransmission_delays_messages_but_preserves_order() {
         let conditions = PathConditions::healthy(Duration::from_micros(10), Duration::from_millis(9));
-        let mut network = Network::new(2, conditions, Rng::new(5));
+        let mut hosts = HostPlan::new(&crate::SimOptions::new(1), &mut Rng::new(1));
+        hosts.stalls_connections = false;
+        let mut network = Network::new(2, PathConditions { packet_loss: 100_000, ..conditions }, hosts, Rng::new(5));
         let (mut last, mut before) = (Instant::ZERO, Instant::ZERO);
         for step in 0..1_000 {
             let Delivery::Arrives { at, duplicate_at: None, .. } = network.send(Instant::from_nanos(step), 0, 1, &mut last)
@@ -168,6 +205,7 @@ mod tests {
             assert!(at >= before);
             before = at;
         }
+        assert!(before > Instant::ZERO + hosts.rto.min);
         network.block(0, 1);
         network.block(0, 1);
         network.unblock(0, 1);

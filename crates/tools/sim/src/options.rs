@@ -1,5 +1,6 @@
 //! The options of a simulation.
 
+use crate::fault::Fault;
 use consensus::Rng;
 use std::fmt;
 use std::str::FromStr;
@@ -17,6 +18,10 @@ pub struct SimOptions {
     pub observers: usize,
     /// Duration of the chaos phase in simulated seconds. The liveness check follows.
     pub seconds: u64,
+    /// The scenario to run. If `None`, both run.
+    pub scenario: Option<Scenario>,
+    /// The kinds of faults in the chaos phase. If empty, the seed decides.
+    pub faults: Vec<Fault>,
     /// Mechanisms to disable, to demonstrate the failures that they prevent.
     pub disabled: Vec<SwitchableMechanism>,
     /// Whether to record the trace as text.
@@ -43,6 +48,8 @@ impl SimOptions {
             members: 5,
             observers: 0,
             seconds: 60,
+            scenario: None,
+            faults: Vec::new(),
             disabled: Vec::new(),
             trace: false,
             record_after: None,
@@ -58,6 +65,10 @@ impl SimOptions {
     pub(crate) fn voter_count(&self) -> usize {
         let single_member = self.observers == 0 && Rng::new(self.seed ^ 0x0a10_ae00).one_in(1, 40);
         if single_member { 1 } else { self.members }
+    }
+
+    pub(crate) fn measures_recovery(&self) -> bool {
+        self.scenario == Some(Scenario::Recovery)
     }
 
     pub(crate) fn is_enabled(&self, mechanism: SwitchableMechanism) -> bool {
@@ -79,6 +90,8 @@ pub enum Mutant {
     Zab(zab::Mutant),
     /// A bug in a ZooKeeper server's client handling.
     ZooKeeper(zookeeper_member::Mutant),
+    /// The failure detector's probes of an unreachable host never time out.
+    ProbesNeverTimeOut,
     /// A forwarded proposal is sent twice.
     ForwardTwice,
     /// A leader's timer-driven command is forwarded to the next leader.
@@ -105,6 +118,15 @@ pub enum Mutant {
     NewestLinkWins,
     /// ZooKeeper: an overloaded server drops writes, as an etcd member does.
     ShedsWrites,
+}
+
+/// One part of a seed's run. Each has its own cluster.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Scenario {
+    /// Random settings and overlapping faults, followed by the liveness checks.
+    Chaos,
+    /// Default settings and one fault at a time, with bounds on the time to recover.
+    Recovery,
 }
 
 /// A protocol, with or without a product's state machine.
@@ -135,16 +157,19 @@ pub enum SwitchableMechanism {
     LeaseReads,
     /// Zab: end the election as soon as no server can still offer a better vote.
     EarlyFinalize,
+    /// For most seeds, probe the host of a silent leader.
+    FailureDetector,
 }
 
 impl SwitchableMechanism {
-    const ALL: [(SwitchableMechanism, &str); 6] = [
+    const ALL: [(SwitchableMechanism, &str); 7] = [
         (SwitchableMechanism::PreVote, "prevote"),
         (SwitchableMechanism::CheckQuorum, "check-quorum"),
         (SwitchableMechanism::Lease, "lease"),
         (SwitchableMechanism::EarlyElection, "early-election"),
         (SwitchableMechanism::LeaseReads, "lease-reads"),
         (SwitchableMechanism::EarlyFinalize, "early-finalize"),
+        (SwitchableMechanism::FailureDetector, "failure-detector"),
     ];
 
     /// The names of all mechanisms.
@@ -153,7 +178,7 @@ impl SwitchableMechanism {
     }
 }
 
-/// Error for an unrecognized protocol or mechanism name.
+/// Error for an unrecognized protocol, scenario or mechanism name.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct UnknownName {
     /// The name that was given.
@@ -178,6 +203,18 @@ impl FromStr for SwitchableMechanism {
         found
             .map(|&(mechanism, _)| mechanism)
             .ok_or_else(|| UnknownName { name: name.into(), known: SwitchableMechanism::names().collect() })
+    }
+}
+
+impl FromStr for Scenario {
+    type Err = UnknownName;
+
+    fn from_str(name: &str) -> Result<Scenario, UnknownName> {
+        match name {
+            "chaos" => Ok(Scenario::Chaos),
+            "recovery" => Ok(Scenario::Recovery),
+            _ => Err(UnknownName { name: name.into(), known: vec!["chaos", "recovery"] }),
+        }
     }
 }
 

@@ -1,6 +1,7 @@
 //! Derives the plan of a run from its seed: fault kinds, fault rate and member settings.
 
 use crate::fault::Fault;
+use crate::hosts::{HOST_FAULTS, HostPlan};
 use crate::network::PathConditions;
 use crate::options::{SimOptions, SimTarget};
 use crate::registers::RegisterMachine;
@@ -30,6 +31,7 @@ pub(crate) struct Plan<P: SystemUnderTest> {
     pub(crate) isolated_members_disrupt: bool,
     /// Network conditions in the absence of faults.
     pub(crate) healthy_conditions: PathConditions,
+    pub(crate) hosts: HostPlan,
     /// Minimum and maximum sync latency.
     pub(crate) sync_latency: (Duration, Duration),
     /// Maximum latency of reading old log entries.
@@ -66,6 +68,9 @@ pub(crate) struct WorkloadOptions {
     pub(crate) request_timeout: Duration,
 }
 
+/// Maximum one-way latency in the recovery scenario.
+const RECOVERY_DELAY_MAX: Duration = Duration::from_millis(40);
+
 /// Faults excluded from swarm selection: they result from other faults, follow the chaos phase, or are selected separately.
 const EXCLUDED_FROM_SWARM: &[Fault] =
     &[Fault::LostWrites, Fault::LostRename, Fault::ClusterRecreated, Fault::Copy, Fault::StalledThread];
@@ -74,16 +79,26 @@ impl<P: SystemUnderTest> Plan<P> {
     pub(crate) fn new(options: &SimOptions, rng: &mut Rng) -> Plan<P> {
         let mut config = P::random_config(options, rng);
         let bursts = rng.below(3);
-        let padding = [8, 64, 64, 1_500][rng.below(4) as usize];
+        let padding = if options.measures_recovery() { 8 } else { [8, 64, 64, 1_500][rng.below(4) as usize] };
         P::adjust_config(&mut config, rng);
-        let healthy_conditions = random_healthy_conditions(P::message_delay_max(&config), rng);
+        let delay_max = if options.measures_recovery() { RECOVERY_DELAY_MAX } else { P::message_delay_max(&config) };
+        let healthy_conditions = random_healthy_conditions(delay_max, rng);
+        let mut host_rng = Rng::new(options.seed ^ 0x686f_7374);
+        let mut enabled = swarm::<P>(&config, rng);
+        enabled.extend(HOST_FAULTS.into_iter().filter(|_| host_rng.one_in(1, 3)));
+        if options.measures_recovery() {
+            enabled.clear();
+        } else if !options.faults.is_empty() {
+            enabled = options.faults.iter().copied().filter(|&fault| P::supports_fault(&config, fault)).collect();
+        }
         Plan {
             seed: options.seed,
             members: options.members + options.observers,
             observers: options.observers,
             joins_max: P::joins_max(options),
             chaos_until: Instant::ZERO + Duration::from_secs(options.seconds),
-            enabled: swarm::<P>(&config, rng),
+            enabled,
+            hosts: HostPlan::new(options, &mut host_rng),
             fault_interval: Duration::from_millis([150, 300, 1_000, 3_000][rng.below(4) as usize]),
             isolated_members_disrupt: !P::tolerates_isolated_members(&config) && options.disabled.is_empty(),
             healthy_conditions,
@@ -153,7 +168,9 @@ impl<P: SystemUnderTest> Plan<P> {
 
 /// Enables each kind of fault with probability 1/2. Requires at least six, so that the run has enough coverage.
 fn swarm<P: SystemUnderTest>(config: &P::Config, rng: &mut Rng) -> Vec<Fault> {
-    let usable = |fault: &&Fault| !EXCLUDED_FROM_SWARM.contains(fault) && P::supports_fault(config, **fault);
+    let usable = |fault: &&Fault| {
+        !EXCLUDED_FROM_SWARM.contains(fault) && !HOST_FAULTS.contains(fault) && P::supports_fault(config, **fault)
+    };
     loop {
         let selected: Vec<Fault> = Fault::ALL.iter().filter(usable).copied().filter(|_| rng.one_in(1, 2)).collect();
         if selected.len() >= 6 {
@@ -169,7 +186,7 @@ fn replica_options(options: &SimOptions, rng: &mut Rng) -> replica::Options {
             SimTarget::Etcd => 3,
             // Long enough that faults often hit while proposals are queued. Not taken from the RNG, which would change the runs
             // of all other seeds.
-            SimTarget::Raft if options.seed % 4 == 3 => 30,
+            SimTarget::Raft if options.seed % 4 == 3 && !options.measures_recovery() => 30,
             _ => 0,
         }),
         waiting_bytes_max: [64 << 20, 16 << 10][rng.below(2) as usize],

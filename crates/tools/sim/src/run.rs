@@ -4,7 +4,8 @@ use crate::fault::FaultCounts;
 use crate::invariant::{Invariant, Violation};
 use crate::on_raft::{self, EtcdStack, Raft};
 use crate::on_zab::{Zab, ZabRegisterStack, ZooKeeperStack};
-use crate::options::{SimOptions, SimTarget};
+use crate::options::{Scenario, SimOptions, SimTarget};
+use crate::registers::mix;
 use crate::system_under_test::SystemUnderTest;
 use crate::world::World;
 use consensus::SmallMap;
@@ -38,9 +39,29 @@ pub struct Outcome {
     pub(crate) recorded_steps: Vec<RecordedStep>,
 }
 
-/// Runs one seed: the chaos phase, the liveness check, and then the linearizability check.
+/// Runs the scenarios of one seed, up to the first violation. A recording shows the last scenario that ran.
 pub fn run(options: &SimOptions) -> Outcome {
-    let options = &SimOptions { members: options.voter_count(), ..options.clone() };
+    // The recovery bounds hold only with all mechanisms.
+    if options.scenario.is_some() || !options.disabled.is_empty() {
+        return run_scenario(options);
+    }
+    let recovery = run_scenario(&SimOptions { scenario: Some(Scenario::Recovery), ..options.clone() });
+    if recovery.violation.is_some() {
+        return recovery;
+    }
+    // The other counts describe the coverage of the chaos scenario.
+    let chaos = run_scenario(options);
+    Outcome {
+        hash: mix(recovery.hash, chaos.hash),
+        steps: recovery.steps + chaos.steps,
+        trace: recovery.trace + &chaos.trace,
+        ..chaos
+    }
+}
+
+fn run_scenario(options: &SimOptions) -> Outcome {
+    let member_changes = if options.measures_recovery() { Some(false) } else { options.member_changes };
+    let options = &SimOptions { members: options.voter_count(), member_changes, ..options.clone() };
     match options.protocol {
         SimTarget::Raft => run_system::<Raft<on_raft::RaftRegisterStack>>(options),
         SimTarget::Etcd => run_system::<Raft<EtcdStack>>(options),
@@ -54,7 +75,12 @@ fn run_system<P: SystemUnderTest>(options: &SimOptions) -> Outcome {
     let mut operations = 0;
     let result = catch_unwind(AssertUnwindSafe(|| {
         let until = world.plan.chaos_until;
-        if world.run_until(until) && !P::interrupts_run(&mut world, options) && world.check_liveness() {
+        if options.measures_recovery() {
+            if world.check_recovery().is_some() {
+                let other_operations = P::completed_operations(&world);
+                operations = world.workload.check(&mut world.checker.borrow_mut(), other_operations);
+            }
+        } else if world.run_until(until) && !P::interrupts_run(&mut world, options) && world.check_liveness() {
             let other_operations = P::completed_operations(&world);
             operations = world.workload.check(&mut world.checker.borrow_mut(), other_operations);
             P::after_run(&mut world, options);

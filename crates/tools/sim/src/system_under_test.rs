@@ -55,6 +55,8 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
     const SESSIONS: bool;
     /// Maximum outputs per step. More indicate an unbounded queue.
     const OUTPUTS_MAX: usize;
+    /// Maximum time to recover by timeouts alone, with the default settings.
+    const TIMEOUT_FAILOVER_MAX: Duration;
     /// A snapshot holds only committed entries.
     const SNAPSHOTS_ARE_COMMITTED: bool;
     /// Whether the state machine is backed by a data file that is read continuously.

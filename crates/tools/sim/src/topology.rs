@@ -44,6 +44,28 @@ pub(crate) fn one_way(members: usize, rng: &mut Rng) -> BlockedPaths {
     others.into_iter().take(count).map(|other| if inbound { (other, from) } else { (from, other) }).collect()
 }
 
+/// Blocks links between voters so that some can still form a quorum. `voters` starts with the leader.
+pub(crate) fn partial(voters: &[usize], rng: &mut Rng) -> BlockedPaths {
+    let (shape, majority) = (rng.below(3), 1..=voters.len() / 2 + 1);
+    let is_blocked = |&(a, b): &(usize, usize)| {
+        let in_majority = majority.contains(&a) && majority.contains(&b);
+        match shape {
+            // All reach only one follower (Ng, Haridi and Carbone, "Omni-Paxos", 2023: quorum loss).
+            0 => a != 1 && b != 1,
+            // The followers have a connected majority, but one of them still reaches the leader.
+            1 => !in_majority && (a, b) != (0, 1),
+            _ => !in_majority && rng.one_in(2, 3),
+        }
+    };
+    let links = all_pairs(voters.len()).filter(|(a, b)| a < b).filter(is_blocked);
+    links.flat_map(|(a, b)| [(voters[a], voters[b]), (voters[b], voters[a])]).collect()
+}
+
+/// The paths whose sender and receiver satisfy `predicate`.
+pub(crate) fn matching(members: usize, predicate: impl Fn(usize, usize) -> bool) -> BlockedPaths {
+    all_pairs(members).filter(|&(from, to)| predicate(from, to)).collect()
+}
+
 fn sides(members: usize, rng: &mut Rng) -> Vec<bool> {
     (0..members).map(|_| rng.one_in(1, 2)).collect()
 }

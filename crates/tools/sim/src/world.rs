@@ -18,7 +18,7 @@ use crate::topology::BlockedPaths;
 use crate::trace::{Trace, TraceLine};
 use crate::workload::{ClientCall, Workload};
 use crate::{clock::Clock, disk::SimDisk};
-use consensus::{Instant, NodeId, Rng};
+use consensus::{HostProbe, Instant, NodeId, ProbeOutcome, Rng};
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
@@ -81,6 +81,8 @@ pub(crate) enum SimEvent<P: SystemUnderTest> {
     ThreadWakes { member: usize, incarnation: u64, half: MemberThread, stalled_until: Instant },
     /// An event on a link.
     Link(P::LinkEvent),
+    /// A probe of the failure detector has an outcome.
+    HostProbed { member: usize, incarnation: u64, probe: HostProbe, outcome: ProbeOutcome },
     /// A disk operation completes.
     Disk { member: usize, incarnation: u64, event: DiskEvent },
     /// A client sends its next calls.
@@ -125,7 +127,7 @@ impl<P: SystemUnderTest> World<P> {
         let mut rng = Rng::new(options.seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ 0x5eed);
         let plan = Plan::new(options, &mut rng);
         let checker = Rc::new(RefCell::new(Checker::new(options.seed, &plan)));
-        let network = Network::new(plan.members_max(), plan.healthy_conditions, rng.fork());
+        let network = Network::new(plan.members_max(), plan.healthy_conditions, plan.hosts, rng.fork());
         let workload = Workload::new(plan.workload, plan.members, rng.fork());
         let members = (0..plan.members).map(|_| new_member(&plan, &mut rng)).collect();
         let mut world = World {
@@ -144,12 +146,12 @@ impl<P: SystemUnderTest> World<P> {
             faults: FaultCounts::default(),
             rng,
             copies: MemberCopyInjector::new(options.seed),
-            phase: Phase::Chaos,
+            phase: if options.measures_recovery() { Phase::Calm { core: (0..plan.members).collect() } } else { Phase::Chaos },
             effects: Vec::new(),
             protocol_effects: Vec::new(),
             thread_delays: thread_delay_rng(options.seed, options.two_threads),
             corrupted_members: Vec::new(),
-            clients_stopped: false,
+            clients_stopped: options.measures_recovery(),
             next_transfer_token: u64::MAX,
             plan,
         };
@@ -159,10 +161,15 @@ impl<P: SystemUnderTest> World<P> {
 
     fn begin(&mut self) {
         let Plan { enabled, members, config, .. } = &self.plan;
-        let copied = self.copies.choose_enabled();
+        let copied = self.phase == Phase::Chaos && self.copies.choose_enabled();
         let others = [copied.then_some(&Fault::Copy), self.thread_delays.is_some().then_some(&Fault::StalledThread)];
         let names: Vec<&str> = enabled.iter().chain(others.into_iter().flatten()).map(|fault| fault.name()).collect();
-        let line = format!("{members} members; {}; enabled faults: {}", P::describe_config(config), names.join(", "));
+        let scenario = match self.phase {
+            Phase::Chaos => format!("enabled faults: {}", names.join(", ")),
+            Phase::Calm { .. } => "recovery scenario".to_owned(),
+        };
+        let line =
+            format!("{members} members; {}; {}; {scenario}", P::describe_config(config), self.plan.hosts.describe(*members));
         self.trace.record(self.now, 0, || line);
         for member in 0..self.members.len() {
             let delay = self.rng.between(Duration::ZERO, Duration::from_millis(100));
@@ -215,6 +222,9 @@ impl<P: SystemUnderTest> World<P> {
                 self.on_thread_wakes(member, incarnation, half, stalled_until)
             }
             SimEvent::Link(link_event) => P::on_link_event(self, link_event),
+            SimEvent::HostProbed { member, incarnation, probe, outcome } => {
+                self.on_host_probed(member, incarnation, probe, outcome)
+            }
             SimEvent::Disk { member, incarnation, event } => self.on_disk(member, incarnation, event),
             SimEvent::ClientActs { client } => self.on_client(client),
             SimEvent::CallsArrive { member, incarnation, calls } => self.on_calls_arrive(member, incarnation, calls),
@@ -280,6 +290,7 @@ impl<P: SystemUnderTest> SimEvent<P> {
         match self {
             SimEvent::Wake { member, .. }
             | SimEvent::ThreadWakes { member, .. }
+            | SimEvent::HostProbed { member, .. }
             | SimEvent::Disk { member, .. }
             | SimEvent::CallsArrive { member, .. } => Some(*member),
             SimEvent::Link(link_event) => link_event.process(),

@@ -3,7 +3,7 @@
 //!
 //! `cargo test -p sim --profile proof mutants::`
 
-use sim::{Invariant, Mutant, SimOptions, SimTarget, run};
+use sim::{Invariant, Mutant, Scenario, SimOptions, SimTarget, run};
 use std::ops::RangeInclusive;
 
 /// Returns options for the simulation target that exposes `mutant`.
@@ -18,12 +18,13 @@ fn options(mutant: Mutant) -> SimOptions {
         | Mutant::AppliedAheadOfData => SimTarget::Etcd,
         Mutant::Raft(_)
         | Mutant::ForwardTwice
+        | Mutant::ProbesNeverTimeOut
         | Mutant::ReusesDirId
         | Mutant::AcceptsCopyOfDownMember
         | Mutant::DeliversOverLostLinks
         | Mutant::RemovesLogFilesAtOnce => SimTarget::Raft,
     };
-    SimOptions { protocol, mutant: Some(mutant), ..SimOptions::new(1) }
+    SimOptions { protocol, mutant: Some(mutant), scenario: Some(Scenario::Chaos), ..SimOptions::new(1) }
 }
 
 fn assert_detected(mutant: Mutant) {

@@ -107,6 +107,8 @@ pub enum Invariant {
     HistoriesNeverMix,
     /// After the chaos phase, the healed core has a stable leader, serves all requests, and converges.
     Liveness,
+    /// After a single fault, writes succeed again within a bound.
+    RecoveryTime,
 }
 
 impl Invariant {
@@ -149,6 +151,7 @@ impl Invariant {
             | Invariant::LeaseTtlPreserved
             | Invariant::HistoriesNeverMix
             | Invariant::Liveness
+            | Invariant::RecoveryTime
             | Invariant::MonotonicReads
             | Invariant::FifoClientOrder
             | Invariant::ReadsMatchTheirZxid

@@ -26,6 +26,11 @@ pub(super) fn generate(options: &SimOptions, rng: &mut Rng) -> raft::Config {
     config.catching_up = Duration::from_secs(1);
     config.uncommitted_bytes_max = [64 << 20, 32 << 10][rng.below(2) as usize];
     config.apply_bytes_max = [1 << 20, 2 << 10][rng.below(2) as usize];
+    if options.measures_recovery() {
+        let raft::Config { check_quorum, vote_lease, early_election, .. } = config;
+        let pre_vote = options.is_enabled(SwitchableMechanism::PreVote);
+        config = raft::Config { pre_vote, check_quorum, vote_lease, early_election, ..raft::Config::new(NodeId(1)) };
+    }
     #[cfg(feature = "mutants")]
     if let Some(crate::options::Mutant::Raft(mutant)) = options.mutant {
         config.mutant = Some(mutant);

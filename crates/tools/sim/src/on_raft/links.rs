@@ -4,6 +4,7 @@ use crate::fault::Fault;
 use crate::invariant::Invariant;
 use crate::on_raft::operator::Operator;
 use crate::on_raft::snapshot_transfer::SnapshotTransfer;
+use crate::on_raft::stalled_links::Stall;
 use crate::on_raft::{Raft, Stack};
 use crate::system_under_test;
 use crate::trace::TraceLine;
@@ -33,6 +34,7 @@ pub(super) struct ReceivingLinkEnd {
     pub(super) last_arrivals: [Instant; 2],
     /// The receiver's view of the link.
     pub(super) link: SinglePeerLinkTracker,
+    pub(super) stall: Option<Stall>,
 }
 
 /// Identifies one connection by the receiver's incarnation and the link generation.
@@ -59,6 +61,8 @@ pub(crate) enum Route {
 pub(crate) enum RaftWorldEvent {
     /// A message arrives.
     Deliver { from: usize, to: usize, from_incarnation: u64, route: Route, message: Message },
+    /// TCP retransmits on a link that stalled at `since`.
+    Retransmission { from: usize, to: usize, since: Instant },
     /// A member dials a peer.
     Dial { member: usize, peer: usize, incarnation: u64 },
     /// A member detects that the peer has closed the link.
@@ -76,7 +80,7 @@ pub(crate) enum RaftWorldEvent {
 impl system_under_test::LinkEvent for RaftWorldEvent {
     fn process(&self) -> Option<usize> {
         match self {
-            RaftWorldEvent::Deliver { to, .. } => Some(*to),
+            RaftWorldEvent::Deliver { to, .. } | RaftWorldEvent::Retransmission { to, .. } => Some(*to),
             RaftWorldEvent::Dial { member, .. }
             | RaftWorldEvent::Hangup { member, .. }
             | RaftWorldEvent::LinkTimeout { member, .. } => Some(*member),
@@ -93,7 +97,7 @@ impl system_under_test::LinkEvent for RaftWorldEvent {
 
 impl Links {
     pub(super) fn new(members: usize, operator: Operator) -> Links {
-        let end = ReceivingLinkEnd { last_arrivals: [Instant::ZERO; 2], link: SinglePeerLinkTracker::default() };
+        let end = ReceivingLinkEnd { last_arrivals: [Instant::ZERO; 2], link: SinglePeerLinkTracker::default(), stall: None };
         let dir_ids = (0..members).map(|member| initial_dir_ids(member, 1)).collect();
         Links {
             members,
@@ -130,6 +134,7 @@ impl<S: Stack> World<Raft<S>> {
     pub(crate) fn begin_links(&mut self, member: usize) {
         for peer in (0..self.members.len()).filter(|&peer| peer != member) {
             self.links.end_mut(peer, member).link = SinglePeerLinkTracker::default();
+            self.links.end_mut(peer, member).stall = None;
             self.schedule_dial(member, peer, 1, 10);
         }
     }
@@ -157,10 +162,11 @@ impl<S: Stack> World<Raft<S>> {
             return;
         }
         let peer_running = self.members[peer].process.is_some();
-        match (self.network.is_connected(member, peer), peer_running) {
+        match (self.network.completes_handshake(member, peer), peer_running) {
             (true, true) => {
                 self.unlink_copy(member, peer);
                 self.exchange_dir_ids(member, peer);
+                self.replace_half_open_link(peer, member);
                 let incarnation = self.members[peer].incarnation;
                 self.links.end_mut(peer, member).link.connect(incarnation);
                 self.trace.record(self.now, (member << 8 | peer << 16 | 12) as u64, || {
@@ -170,10 +176,24 @@ impl<S: Stack> World<Raft<S>> {
                 return;
             }
             // Connection refused: the process is definitely down.
-            (true, false) if link.state() == LinkState::Lost => self.lose_link(member, peer, LinkLoss::Refused),
+            (true, false) if link.state() == LinkState::Lost && self.refuses_connections(peer) => {
+                self.lose_link(member, peer, LinkLoss::Refused)
+            }
             _ => {}
         }
         self.schedule_dial(member, peer, 100, 400);
+    }
+
+    /// A connection from a new process of `peer` shows that the link to the previous one is dead.
+    fn replace_half_open_link(&mut self, member: usize, peer: usize) {
+        let previous = self.connected_to(member, peer).filter(|&incarnation| !self.is_running(peer, incarnation));
+        if let Some(peer_incarnation) = previous.filter(|_| !self.plan.is_enabled(Fault::LateDelivery)) {
+            let incarnation = self.members[member].incarnation;
+            self.schedule_after(
+                Duration::ZERO,
+                SimEvent::Link(RaftWorldEvent::Hangup { member, peer, incarnation, peer_incarnation }),
+            );
+        }
     }
 
     /// Merges the data directory ids known to both ends of a new link.
@@ -218,7 +238,7 @@ impl<S: Stack> World<Raft<S>> {
             return self.schedule_link_timeout(member, peer);
         }
         // A new connection attempt shows whether the process is down.
-        let cause = if self.members[peer].process.is_none() { LinkLoss::Refused } else { LinkLoss::Lost };
+        let cause = if self.refuses_connections(peer) { LinkLoss::Refused } else { LinkLoss::Lost };
         self.lose_link(member, peer, cause);
         self.schedule_dial(member, peer, 1, 50);
     }
@@ -241,6 +261,7 @@ impl<S: Stack> World<Raft<S>> {
 
     /// Notifies a member that its link to `peer` is lost.
     fn lose_link(&mut self, member: usize, peer: usize, cause: LinkLoss) {
+        self.links.end_mut(peer, member).stall = None;
         let link = &mut self.links.end_mut(peer, member).link;
         link.disconnect(cause);
         let last_incarnation = link.incarnation();

@@ -15,6 +15,7 @@ mod recreated_cluster;
 mod send;
 mod snapshot_storage;
 mod snapshot_transfer;
+mod stalled_links;
 mod store;
 
 use crate::checker::Checker;
@@ -138,6 +139,8 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
     const EPOCH: &str = "term";
     const SESSIONS: bool = false;
     const OUTPUTS_MAX: usize = 20_000;
+    // Allows for several split votes.
+    const TIMEOUT_FAILOVER_MAX: Duration = Duration::from_secs(10);
     const SNAPSHOTS_ARE_COMMITTED: bool = true;
     const HAS_DATA_FILE: bool = S::HAS_DATA_FILE;
     const LINK: LinkKind = LinkKind::Peer;
@@ -342,6 +345,7 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
             RaftWorldEvent::Deliver { from, to, from_incarnation, route, message } => {
                 world.on_deliver(from, to, from_incarnation, route, message)
             }
+            RaftWorldEvent::Retransmission { from, to, since } => world.on_retransmission(from, to, since),
             RaftWorldEvent::Dial { member, peer, incarnation } => world.on_dial(member, peer, incarnation),
             RaftWorldEvent::Hangup { member, peer, incarnation, peer_incarnation } => {
                 world.on_hangup(member, peer, incarnation, peer_incarnation)

@@ -74,8 +74,14 @@ impl<S: Stack> World<Raft<S>> {
             }
             Route::SeparateRequest => link.accepts_request(link.generation(), from_incarnation),
         };
+        if self.members[to].process.is_none() || !accepted {
+            return;
+        }
+        if route != Route::SeparateRequest && self.is_stalled(from, to) {
+            return self.hold_message(from, to, from_incarnation, route, message);
+        }
         // A path that is now blocked also drops in-flight messages.
-        if self.members[to].process.is_none() || !accepted || !self.network.can_send(from, to) {
+        if !self.network.can_send(from, to) {
             return;
         }
         if self.members[from].incarnation != from_incarnation {

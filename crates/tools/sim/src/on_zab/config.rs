@@ -42,6 +42,10 @@ pub(super) fn generate(options: &SimOptions, rng: &mut Rng) -> EnsembleSettings 
     zab.apply_bytes_max = [1 << 20, 16 << 10][rng.below(2) as usize];
     // In some seeds the transaction counter of an epoch soon overflows.
     zab.epoch_entries_max = [zab.epoch_entries_max, zab.epoch_entries_max, 40, 600][rng.below(4) as usize];
+    if options.measures_recovery() {
+        let early_finalize = options.is_enabled(crate::SwitchableMechanism::EarlyFinalize);
+        zab = zab::Config { early_finalize, ..zab::Config::new(NodeId(1), Configuration::default()) };
+    }
     #[cfg(feature = "mutants")]
     if let Some(crate::Mutant::Zab(mutant)) = options.mutant {
         zab.mutant = Some(mutant);
@@ -60,7 +64,7 @@ pub(super) fn generate(options: &SimOptions, rng: &mut Rng) -> EnsembleSettings 
         ..Options::default()
     };
     let (mut observer_config, mut observer_rng) = (zab::ObserverConfig::default(), Rng::new(options.seed ^ 0x0b5e_44e5));
-    if options.observers > 0 && observer_rng.one_in(1, 2) {
+    if options.observers > 0 && !options.measures_recovery() && observer_rng.one_in(1, 2) {
         observer_config.masters = true;
         observer_config.reconnect_delay = [Duration::ZERO, zab.tick][observer_rng.below(2) as usize];
     }

@@ -10,8 +10,9 @@ use consensus::{Input, Instant, LinkKind, LinkLoss};
 use std::time::Duration;
 use zab::Message;
 
-/// Maximum number of connection retries, one second apart.
-const ATTEMPTS_MAX: u32 = 3;
+/// Maximum number of connection retries, and the interval between them.
+const ATTEMPTS_MAX: u32 = 15;
+const ATTEMPT_INTERVAL: Duration = Duration::from_millis(200);
 
 impl<S: Stack> World<Zab<S>> {
     // ---- opening ----
@@ -69,17 +70,17 @@ impl<S: Stack> World<Zab<S>> {
         if !self.is_running(member, incarnation) || canceled {
             return;
         }
-        if !self.network.is_connected(member, peer) {
+        if !self.network.completes_handshake(member, peer) {
             if attempt < ATTEMPTS_MAX {
                 let retry = LinkOrClientEvent::Dialed { member, peer, link, incarnation, attempt: attempt + 1, number };
-                return self.schedule_after(Duration::from_secs(1), SimEvent::Link(retry));
+                return self.schedule_after(ATTEMPT_INTERVAL, SimEvent::Link(retry));
             }
             return self.dial_failed(member, peer, link, LinkLoss::Lost);
         }
         // The observer master port is open only while the follower is serving observers.
         let core = |member: usize| self.members[member].process.as_ref().map(|process| process.protocol.consensus().core());
         let wants_master = link == LinkKind::Quorum && core(member).is_some_and(|zab| zab.observer_master() == Some(id(peer)));
-        if core(peer).is_none_or(|zab| wants_master && !zab.is_observer_master()) {
+        if self.refuses_connections(peer) || core(peer).is_some_and(|zab| wants_master && !zab.is_observer_master()) {
             return self.dial_failed(member, peer, link, LinkLoss::Refused);
         }
         match link {
@@ -144,6 +145,10 @@ impl<S: Stack> World<Zab<S>> {
         if link == LinkKind::Election {
             self.transmit(conn, 0, Payload::Hello, Duration::ZERO);
             self.flush(member, peer, conn, 0);
+        }
+        if self.members[peer].process.is_none() {
+            // A proxy has accepted the connection, and finds no process behind it.
+            self.close(conn, 1);
         }
         self.step(member, Input::Connected { peer: id(peer), link, incarnation: 0 });
     }
@@ -238,7 +243,7 @@ impl<S: Stack> World<Zab<S>> {
         if tail > Duration::ZERO {
             self.faults.count(Fault::Delay);
         }
-        let arrival = self.now + delay + tail + extra;
+        let arrival = self.now + delay + tail + extra + self.network.retransmission_delay(from, to);
         let endpoint = self.links.end_mut(conn, 1 - end);
         endpoint.last_arrival = endpoint.last_arrival.max(arrival);
         let arrival = endpoint.last_arrival;
@@ -260,10 +265,14 @@ impl<S: Stack> World<Zab<S>> {
                 return;
             }
             let Some(&(arrival, _)) = endpoint.inbox.front() else { return };
-            let unblocked = self.network.can_send(peer, member);
+            let unblocked = self.network.carries_data(peer, member);
             if arrival > self.now || !unblocked {
                 // TCP retransmits until the path is unblocked or one end times out.
-                let retry = if unblocked { arrival } else { self.now + self.rng.between(RETRANSMIT_DELAY.0, RETRANSMIT_DELAY.1) };
+                let retry = if arrival > self.now {
+                    arrival
+                } else {
+                    self.now + self.network.retransmission_timeout(peer, member, self.now.since(arrival))
+                };
                 self.links.end_mut(conn, end).delivery_scheduled = true;
                 return self.event_queue.push(retry, SimEvent::Link(LinkOrClientEvent::Deliver { conn, end, member }));
             }
@@ -366,7 +375,9 @@ impl<S: Stack> World<Zab<S>> {
         }
         let reachable = self.network.is_connected(member, peer);
         if !lost && !reachable {
-            // The FIN cannot cross a blocked path.
+            // The FIN, or the data that provokes a reset, is retransmitted until the path is unblocked or this end times out.
+            let retry = LinkOrClientEvent::Hangup { conn, end, member, lost };
+            self.schedule_after(self.plan.hosts.rto.max, SimEvent::Link(retry));
             return self.schedule_connection_timeout(conn, end, member);
         }
         // An open connection can only be lost. Only a new attempt can be refused.
@@ -432,7 +443,5 @@ impl<S: Stack> World<Zab<S>> {
     }
 }
 
-/// Minimum and maximum TCP retransmission delay.
-const RETRANSMIT_DELAY: (Duration, Duration) = (Duration::from_millis(200), Duration::from_millis(800));
 /// Minimum and maximum time to detect a dead connection.
 const DEAD_CONNECTION_TIMEOUT: (Duration, Duration) = (Duration::from_secs(3), Duration::from_secs(15));

@@ -148,6 +148,8 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
     const SESSIONS: bool = true;
     // A learner gets all missing transactions from the leader's memory at once. Their size is limited, but not their number.
     const OUTPUTS_MAX: usize = 500_000;
+    // Allows for `syncLimit`, and for one failed attempt of `initLimit` ticks.
+    const TIMEOUT_FAILOVER_MAX: Duration = Duration::from_secs(40);
     const SNAPSHOTS_ARE_COMMITTED: bool = false;
     const LINK: LinkKind = LinkKind::Quorum;
 
