@@ -25,7 +25,7 @@ impl Zab {
         let next = Position::new(epoch_start.epoch, self.history.last().max(epoch_start).index + 1);
         let uncommitted = self.history.bytes() - self.history.bytes_upto(self.committed);
         let has_capacity = uncommitted < self.config.uncommitted_bytes_max as u64 && next.index <= self.config.epoch_entries_max;
-        (has_capacity && !self.waits_for_forwarder(leading)).then_some(next)
+        (has_capacity && !leading.transfer_stops_proposals() && !self.waits_for_forwarder(leading)).then_some(next)
     }
 
     /// Sends proposals to all synchronized followers, in parallel with the local write (Zab paper, step l.3.1).
@@ -162,6 +162,7 @@ impl Zab {
             return self.drop_learner(from, DropLearnerReason::Nonsense { what: "unexpected PING" });
         };
         learner.probe.on_ping(last);
+        learner.transfer.on_ping(last);
         // Observers send no ACKs, but a ping reply shows that all earlier packets arrived.
         if !learner.is_participant && last > learner.acked && last <= self.history.last() {
             learner.acked = last;

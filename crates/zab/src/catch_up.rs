@@ -319,12 +319,16 @@ impl Zab {
 
     /// Replies to a PING with the touched sessions (`Learner.ping`). Does nothing before UPTODATE, when the leader expects only
     /// an ACK.
-    pub(crate) fn on_ping(&mut self, last: Position) {
+    pub(crate) fn on_ping(&mut self, last: Position, payload: &[(i64, i32)]) {
         let RoleState::Following(following) = &self.role else { return };
         if following.stage == Stage::Serving {
             // A probe for a sync (see `read`) needs only the echo.
             if last.epoch > following.epoch {
-                return self.send(following.leader, Packet::Ping { last, touched: Vec::new() });
+                let leader = following.leader;
+                if self.on_transfer_ping(last, payload) {
+                    self.send(leader, Packet::Ping { last, touched: Vec::new() });
+                }
+                return;
             }
             let touched = core::mem::take(&mut self.touched).into_iter().collect();
             self.send(following.leader, Packet::Ping { last, touched });

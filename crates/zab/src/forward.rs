@@ -64,34 +64,4 @@ impl Zab {
             _ => self.explain(Decision::Nonsense { from, what: "unexpected REVALIDATE" }),
         }
     }
-
-    /// Emulates leadership transfer, which ZooKeeper lacks. The leader steps down, disconnects its learners to trigger an
-    /// immediate election, and votes for the successor in that election.
-    pub(crate) fn on_transfer_request(&mut self, to: Option<NodeId>) {
-        let reject = |reason| Output::Drop { what: Dropped::Transfer, reason };
-        let last = self.history.last();
-        let RoleState::Leading(leading) = &self.role else { return self.out.push(reject(DropReason::NotLeader)) };
-        let configuration = &self.config.configuration;
-        let others = configuration.voters.iter().filter(|&&id| id != self.config.id && configuration.weight(id) > 0);
-        let is_eligible =
-            |id: NodeId| leading.learners.get(&id).is_some_and(|learner| learner.is_participant && learner.stage.has_acked());
-        match to {
-            Some(to) if !others.clone().any(|&id| id == to) => return self.out.push(reject(DropReason::BadTarget)),
-            // A transfer without a target precedes a shutdown. Unless the other voters form a quorum, the successor could not
-            // establish an epoch, and this server would find no followers after restarting either.
-            None if !configuration.is_quorum(|id| id != self.config.id && is_eligible(id)) => {
-                return self.out.push(reject(DropReason::BadTarget));
-            }
-            _ => {}
-        }
-        // The successor's data should be as new as ours. Choose the named server, or else the one that has acknowledged most.
-        let most_up_to_date = others.copied().filter(|&id| is_eligible(id)).max_by_key(|&id| (leading.acked(id), id));
-        let successor = to.filter(|&to| is_eligible(to)).or(most_up_to_date);
-        let epoch = self.current as i64;
-        self.successor_vote = successor.map(|successor| {
-            let zxid = if leading.acked(successor).index == 0 { leading.initial } else { leading.acked(successor) };
-            crate::Vote { epoch, zxid: zxid.min(last).zxid() as i64, leader: successor.0 as i64 }
-        });
-        self.stop_leading(crate::StepDownReason::HandsOver { to: successor });
-    }
 }

@@ -15,6 +15,7 @@ use crate::learner::{Learner, Stage};
 use crate::mutant::Mutant;
 use crate::read::PendingSync;
 use crate::role::RoleState;
+use crate::transfer::Transfer;
 use crate::{Decision, DropLearnerReason, EPOCH_JUMP_MAX, EPOCH_MAX, EpochPhase, Packet, StepDownReason, Zab};
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -58,6 +59,7 @@ pub(crate) struct Leading {
     pub(crate) successor: Option<NodeId>,
     /// Deadline for followers to move to the successor.
     pub(crate) step_down_at: Instant,
+    pub(crate) transfer: Option<Transfer>,
     /// Syncs from local clients.
     pub(crate) reads: VecDeque<(ReadId, PendingSync)>,
     /// The sequence number of the latest sync.
@@ -109,6 +111,7 @@ impl Zab {
             proposed: VecDeque::new(),
             successor: None,
             step_down_at: Instant::NEVER,
+            transfer: None,
             reads: VecDeque::new(),
             sync_sequence: 0,
             bytes_since_ping: 0,

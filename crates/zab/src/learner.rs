@@ -3,6 +3,7 @@
 use crate::lead::Leading;
 use crate::read::{PendingSync, ProbeProgress};
 use crate::role::RoleState;
+use crate::transfer::TransferProgress;
 use crate::{DropLearnerReason, Notification, State, Zab};
 use alloc::collections::VecDeque;
 use consensus::{Instant, NodeId, Position, SmallMap};
@@ -30,6 +31,7 @@ pub(crate) struct Learner {
     /// Sync requests that await a SYNC reply.
     pub(crate) syncs: VecDeque<PendingSync>,
     pub(crate) probe: ProbeProgress,
+    pub(crate) transfer: TransferProgress,
 }
 
 /// The stage of a connected learner.
@@ -104,6 +106,7 @@ impl Learner {
             credit_until: 0,
             syncs: VecDeque::new(),
             probe: ProbeProgress::default(),
+            transfer: TransferProgress::default(),
         }
     }
 

@@ -103,6 +103,7 @@
 //! | `history`, `disk` | the in-memory log tail; pending writes and withheld messages |
 //! | `lists` | quorums during a membership change by rolling restart |
 //! | `memberships` | quorums and leadership transfer during dynamic reconfiguration |
+//! | `transfer` | leadership transfer on request |
 //! | `decision`, `reason` | decision events and their reasons |
 //! | `invariant` | single-server invariants |
 
@@ -144,6 +145,7 @@ mod rejection;
 mod role;
 mod status;
 mod sync;
+mod transfer;
 mod vote;
 
 pub use config::{Config, Recovered};
@@ -177,6 +179,7 @@ use read_only::ReadOnlyMode;
 use rejection::RejoinBackoff;
 use role::{EarlyLearner, RoleState};
 use sync::PendingLogRead;
+use transfer::ClientDrain;
 
 type ZabOutput = Output<Message, Decision>;
 
@@ -233,6 +236,9 @@ pub struct Zab {
     master_search: Option<MasterSearch>,
     /// Initial vote for the election that follows a leadership transfer.
     successor_vote: Option<Vote>,
+    /// Whether a leadership transfer waits for the driver to drain its clients.
+    driver_drains: bool,
+    client_drain: ClientDrain,
     /// The next epoch that this server proposes must exceed this value. Raised when a peer cannot follow because it accepted a
     /// later epoch.
     epoch_floor: u64,
@@ -313,6 +319,8 @@ impl Zab {
             rejoin_backoff: None,
             master_search: None,
             successor_vote: None,
+            driver_drains: false,
+            client_drain: ClientDrain::None,
             epoch_floor: 0,
             early: SmallMap::new(),
             committed: snapshot,
@@ -379,7 +387,7 @@ impl Consensus for Zab {
     fn deadline(&self) -> Instant {
         let role = match &self.role {
             RoleState::Looking(looking) => self.looking_deadline(looking).min(self.read_only.deadline(self.now)),
-            RoleState::Leading(leading) => self.leading_deadline(leading),
+            RoleState::Leading(leading) => self.leading_deadline(leading).min(leading.transfer_deadline()),
             RoleState::Following(following) => self.following_deadline(following),
         };
         role.min(self.early_deadline())
@@ -469,7 +477,7 @@ impl Zab {
             Packet::Proposal { entry } => self.on_proposal(entry),
             Packet::Commit { position } => self.on_commit(position),
             Packet::Inform { entry } => self.on_inform(entry),
-            Packet::Ping { last, .. } => self.on_ping(last),
+            Packet::Ping { last, touched } => self.on_ping(last, &touched),
             Packet::Revalidate(note) => self.on_revalidate(from, note),
             Packet::Sync => self.on_sync(from),
             Packet::Activate { position } => self.on_activate(position),
@@ -576,6 +584,7 @@ impl Zab {
         self.unpin_disconnected_lists();
         self.prune_lists();
         self.step_down_if_replaced();
+        self.advance_transfer();
         // A deadline of the new role may already have expired: a server elected during a disk stall must step down.
         self.check_looking_voters();
         for _ in 0..TIMER_PASSES_MAX {

@@ -114,6 +114,7 @@ impl Zab {
             // Ignore the ACK of UPTODATE. ACKs are never forwarded (`ObserverMaster.processAck`).
             (Stage::Serving, Packet::Ack { position }) if position.index == 0 => {}
             (Stage::Serving, Packet::Ping { last, touched }) => {
+                observer.transfer.on_ping(last);
                 if last > observer.acked && last <= self.committed {
                     observer.acked = last;
                     observer.acked_bytes = self.history.bytes_upto(last);

@@ -64,6 +64,11 @@ impl Zab {
             }
             RoleState::Following(following) if serving => {
                 following.reads.push_back(SyncRequester::Client(id));
+                // The response then proves that the leader has received these touches.
+                if !self.touched.is_empty() {
+                    let touched = core::mem::take(&mut self.touched).into_iter().collect();
+                    self.outbox.push(packet_to(following.leader, Packet::Ping { last, touched }));
+                }
                 self.outbox.push(packet_to(following.leader, Packet::SyncRequest));
             }
             _ => self.out.push(Output::Drop { what: Dropped::Read(id), reason: DropReason::NoLeader }),

@@ -13,6 +13,7 @@
 use crate::election::Looking;
 use crate::follow::Following;
 use crate::lead::Leading;
+use crate::transfer::ClientDrain;
 use crate::{Decision, DropLearnerReason, LeaveReason, Packet, State, StepDownReason, Vote, Zab};
 use consensus::{DropReason, Dropped, Instant, LinkKind, LinkLoss, NodeId, Output, Role};
 
@@ -59,6 +60,7 @@ impl Zab {
     pub(crate) fn become_elected(&mut self, vote: Vote, round: i64) {
         self.vote = vote;
         self.vote_round = round;
+        (self.successor_vote, self.client_drain) = (None, ClientDrain::None);
         self.round = round;
         match u64::try_from(vote.leader).map(NodeId) {
             Ok(leader) if leader == self.id() => self.become_leader(),

@@ -385,7 +385,7 @@ fn leadership_transfer_is_immediate() {
     assert_eq!((sim.leader(), sim.now), (Some(id(2)), start));
     sim.step(id(2), Input::TransferLeadership { to: Some(id(1)) });
     sim.run_until_all_serve(millis(1_000));
-    assert_eq!(sim.leader(), Some(id(3)), "the target is only a hint: the largest id wins");
+    assert_eq!(sim.leader(), Some(id(1)), "the target wins despite its id");
     let is_dropped = |output: &crate::support::Out| matches!(output, Output::Drop { .. });
     let mut out = Vec::new();
     let now = sim.now;

@@ -513,8 +513,13 @@ fn transferring_leader_votes_for_successor() {
     server.step(Input::TransferLeadership { to: None });
     assert_eq!(server.zab.state(), State::Leading, "the other voters have no quorum");
     server.step(Input::TransferLeadership { to: Some(id(2)) });
+    for _ in ["DRAIN", "SUCCESSOR"] {
+        assert_eq!(server.zab.state(), State::Leading);
+        let Some(Packet::Ping { last, .. }) = server.packets(2).pop() else { panic!("expected a ping") };
+        server.receive(2, Packet::Ping { last, touched: Vec::new() });
+    }
     assert!(server.disconnected(2));
-    let vote = Vote { epoch: 5, zxid: 0x5_0000_0001, leader: 2 };
+    let vote = Vote { epoch: 5, zxid: 0x5_ffff_ffff, leader: 2 };
     assert_eq!(server.notifications(2)[0].vote, vote);
     server.notify(2, State::Looking, vote, server.zab.round());
     server.wait(millis(200));

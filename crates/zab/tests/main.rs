@@ -14,3 +14,4 @@ mod reads;
 mod support;
 #[path = "../examples/three_servers.rs"]
 mod three_servers;
+mod transfer;

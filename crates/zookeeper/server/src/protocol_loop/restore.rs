@@ -54,8 +54,6 @@ impl ProtocolLoop {
             let event = Event::YieldedForRestore { peer: peer.0.to_string() };
             self.journal.record(event, format!("is transferring leadership to {peer} for a snapshot restore"));
             self.handle(Input::TransferLeadership { to: Some(peer) });
-            let notification = Notification { state: State::Looking, vote, round: self.protocol.consensus().round() };
-            self.handle(Input::Receive { from: peer, message: Message::Notification(notification) });
         }
         true
     }

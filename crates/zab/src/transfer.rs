@@ -1,0 +1,252 @@
+//! Leadership transfer, which ZooKeeper lacks (after Raft thesis §3.10).
+//!
+//! ```text
+//!   phase      leader                        learner
+//!   Drain      ── PING(DRAIN) ─────────────▶ admits no more writes, and waits for the pending ones
+//!              ◀─────────────────── echo ──
+//!   Commit     stops proposing, and waits until its log is committed and the successor has all of it
+//!   Announce   ── PING(SUCCESSOR, id) ─────▶ will vote for the successor
+//!              ◀─────────────────── echo ──
+//!              steps down and votes for the successor
+//! ```
+//!
+//! Each phase has a timeout, and a transfer that has begun always ends the leadership. A Java learner echoes both pings at once
+//! without interpreting them (`Learner.ping`), so only its own clients can lose a write.
+//!
+//! The vote for the successor claims the last possible zxid of the epoch. It therefore beats every ordinary vote, whatever the
+//! ids, on Java servers too (`totalOrderPredicate`). The claim cannot lose data: discovery compares the real logs (DESIGN 14).
+
+use crate::broadcast::packet_to;
+use crate::lead::Leading;
+use crate::learner::{Learner, Stage};
+use crate::role::RoleState;
+use crate::{Packet, StepDownReason, Vote, Zab};
+use alloc::vec::Vec;
+use consensus::{DropReason, Dropped, Instant, NodeId, Output, Position};
+use core::time::Duration;
+
+/// The zxids of the two pings. They lie above the epochs of transactions and below the probes of `read`.
+const DRAIN: Position = Position { epoch: 0x7d00_0000, index: 1 };
+const SUCCESSOR: Position = Position { epoch: 0x7d00_0000, index: 2 };
+
+/// Timeout for each phase.
+const PHASE_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// A leader's transfer in progress.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Transfer {
+    /// The requested successor; from `Announce` on, the chosen one.
+    to: Option<NodeId>,
+    phase: Phase,
+    deadline: Instant,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Phase {
+    Drain,
+    Commit,
+    Announce,
+}
+
+/// A learner's progress in a transfer, as its leader or observer master sees it.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Debug)]
+pub(crate) enum TransferProgress {
+    #[default]
+    None,
+    DrainSent,
+    Drained,
+    SuccessorSent,
+    Done,
+}
+
+/// The drain of this server's own clients.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum ClientDrain {
+    None,
+    /// The driver has yet to take the request.
+    Needed,
+    Requested,
+    Done,
+}
+
+impl TransferProgress {
+    /// Handles the zxid in a PING from the learner.
+    pub(crate) fn on_ping(&mut self, zxid: Position) {
+        match (*self, zxid) {
+            (TransferProgress::DrainSent, DRAIN) => *self = TransferProgress::Drained,
+            (TransferProgress::SuccessorSent, SUCCESSOR) => *self = TransferProgress::Done,
+            _ => {}
+        }
+    }
+}
+
+impl Leading {
+    pub(crate) fn transfer_deadline(&self) -> Instant {
+        self.transfer.map_or(Instant::NEVER, |transfer| transfer.deadline)
+    }
+
+    pub(crate) fn transfer_stops_proposals(&self) -> bool {
+        self.transfer.is_some_and(|transfer| transfer.phase != Phase::Drain)
+    }
+}
+
+impl Zab {
+    /// Makes leadership transfers wait for this server's clients. The driver must then call
+    /// [`take_drain_request`](Zab::take_drain_request) after its steps. Call before the first step.
+    #[must_use]
+    pub fn with_client_drain(mut self) -> Zab {
+        self.driver_drains = true;
+        self
+    }
+
+    /// Returns `true` once per leadership transfer. The driver then admits no more writes until this server has stopped serving,
+    /// and calls [`on_clients_drained`](Zab::on_clients_drained) when the pending ones have completed.
+    pub fn take_drain_request(&mut self) -> bool {
+        let is_due = self.client_drain == ClientDrain::Needed && self.is_serving();
+        if is_due {
+            self.client_drain = ClientDrain::Requested;
+        }
+        is_due
+    }
+
+    /// Reports that no client of this server has a pending write. Takes effect at the next step.
+    pub fn on_clients_drained(&mut self) {
+        if self.client_drain == ClientDrain::Requested {
+            self.client_drain = ClientDrain::Done;
+        }
+    }
+
+    pub(crate) fn on_transfer_request(&mut self, to: Option<NodeId>) {
+        let reject = |reason| Output::Drop { what: Dropped::Transfer, reason };
+        let RoleState::Leading(leading) = &self.role else { return self.out.push(reject(DropReason::NotLeader)) };
+        let is_eligible = |id| self.eligible_successors(leading).any(|(other, _)| other == id);
+        // A transfer without a target precedes a shutdown. Unless the other voters form a quorum, the successor could not
+        // establish an epoch, and this server would find no followers after restarting either.
+        if !to.map_or_else(|| self.config.configuration.is_quorum(is_eligible), is_eligible) {
+            return self.out.push(reject(DropReason::BadTarget));
+        }
+        match leading.transfer {
+            None => {
+                self.begin_transfer_phase(Phase::Drain, to);
+                self.begin_client_drain();
+            }
+            Some(transfer) if to.is_some() && to != transfer.to => self.out.push(reject(DropReason::Transferring)),
+            Some(_) => {}
+        }
+    }
+
+    /// Handles a leader's PING whose zxid is no transaction. Returns whether to echo it now.
+    pub(crate) fn on_transfer_ping(&mut self, zxid: Position, payload: &[(i64, i32)]) -> bool {
+        match (zxid, payload) {
+            (DRAIN, _) => self.begin_client_drain(),
+            (SUCCESSOR, &[(id, _)]) => self.vote_for_successor(u64::try_from(id).ok().map(NodeId)),
+            _ => {}
+        }
+        zxid != DRAIN
+    }
+
+    /// Called at the end of each step.
+    pub(crate) fn advance_transfer(&mut self) {
+        if self.client_drain == ClientDrain::None {
+            return;
+        }
+        if let RoleState::Following(following) = &self.role {
+            let leader = following.leader;
+            if self.drain_learners() && self.client_drain == ClientDrain::Done {
+                self.client_drain = ClientDrain::None;
+                self.send(leader, Packet::Ping { last: DRAIN, touched: Vec::new() });
+            }
+        }
+        while self.finish_transfer_phase() {}
+    }
+
+    /// Returns whether the leader's current phase has ended.
+    fn finish_transfer_phase(&mut self) -> bool {
+        let RoleState::Leading(leading) = &self.role else { return false };
+        let Some(Transfer { to, phase, deadline }) = leading.transfer else { return false };
+        let is_late = deadline <= self.now;
+        match phase {
+            Phase::Drain => {
+                let is_drained = self.drain_learners() && self.client_drain == ClientDrain::Done;
+                if !is_drained && !is_late {
+                    return false;
+                }
+                self.begin_transfer_phase(Phase::Commit, to);
+            }
+            Phase::Commit => {
+                // The ACK of NEWLEADER names no transaction.
+                let has_log = |learner: &Learner| {
+                    learner.acked >= self.history.last()
+                        || learner.acked.index == 0 && learner.acked_bytes >= self.history.bytes()
+                };
+                // A follower that has not echoed may be dead. The requested one has until the timeout to catch up.
+                let successor = self.eligible_successors(leading).max_by_key(|&(id, learner)| {
+                    let is_preferred = to == Some(id) && (has_log(learner) || !is_late);
+                    (learner.transfer >= TransferProgress::Drained, is_preferred, has_log(learner), learner.acked, id)
+                });
+                let is_complete = self.committed >= self.history.last() && successor.is_none_or(|(_, learner)| has_log(learner));
+                if !is_complete && !is_late {
+                    return false;
+                }
+                // Without a successor that has the whole log, an ordinary election finds the best one.
+                let successor = successor.filter(|(_, learner)| has_log(learner)).map(|(id, _)| id);
+                self.vote_for_successor(successor);
+                self.begin_transfer_phase(Phase::Announce, successor);
+            }
+            Phase::Announce => {
+                let is_announced = to.is_none_or(|NodeId(id)| {
+                    let ping = Packet::Ping { last: SUCCESSOR, touched: Vec::from([(id as i64, 0)]) };
+                    self.signal_learners(TransferProgress::Drained, TransferProgress::SuccessorSent, &ping)
+                });
+                if !is_announced && !is_late {
+                    return false;
+                }
+                self.stop_leading(StepDownReason::HandsOver { to });
+            }
+        }
+        true
+    }
+
+    fn begin_transfer_phase(&mut self, phase: Phase, to: Option<NodeId>) {
+        if let RoleState::Leading(leading) = &mut self.role {
+            leading.transfer = Some(Transfer { to, phase, deadline: self.now + PHASE_TIMEOUT });
+        }
+    }
+
+    fn begin_client_drain(&mut self) {
+        self.client_drain = if self.driver_drains { ClientDrain::Needed } else { ClientDrain::Done };
+    }
+
+    /// Drains the learners of this leader, or the observers of this follower. Returns whether all are drained.
+    fn drain_learners(&mut self) -> bool {
+        let ping = Packet::Ping { last: DRAIN, touched: Vec::new() };
+        self.signal_learners(TransferProgress::None, TransferProgress::DrainSent, &ping)
+    }
+
+    /// Sends `ping` to the serving learners that are at `ready`, which moves them to `sent`. Returns whether all have echoed it.
+    fn signal_learners(&mut self, ready: TransferProgress, sent: TransferProgress, ping: &Packet) -> bool {
+        let Some(learners) = self.role.learners_mut() else { return true };
+        for (&to, learner) in learners.iter_mut() {
+            if learner.stage == Stage::Serving && learner.transfer == ready {
+                learner.transfer = sent;
+                self.outbox.push(packet_to(to, ping.clone()));
+            }
+        }
+        learners.values().all(|learner| learner.transfer != sent)
+    }
+
+    fn eligible_successors<'a>(&'a self, leading: &'a Leading) -> impl Iterator<Item = (NodeId, &'a Learner)> {
+        let learners = leading.learners.iter().map(|(&id, learner)| (id, learner));
+        learners.filter(|&(id, learner)| learner.is_participant && learner.stage.has_acked() && self.can_succeed(id))
+    }
+
+    fn can_succeed(&self, id: NodeId) -> bool {
+        self.config.configuration.voters.contains(&id) && self.config.configuration.weight(id) > 0
+    }
+
+    /// Sets this server's first vote in the next election.
+    fn vote_for_successor(&mut self, successor: Option<NodeId>) {
+        let (epoch, zxid) = (self.current as i64, Position::new(self.current, u32::MAX.into()).zxid() as i64);
+        self.successor_vote = successor.filter(|&id| self.can_succeed(id)).map(|id| Vote { epoch, zxid, leader: id.0 as i64 });
+    }
+}
