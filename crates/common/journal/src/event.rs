@@ -127,9 +127,18 @@ pub enum Event {
     /// The failure detector suspects the leader, after this silence and these failed connection attempts. `disconnected` means
     /// that the link to the leader had closed.
     LeaderSuspected { leader: String, elapsed_ms: u64, unanswered: u32, refused: u32, disconnected: bool },
-    /// Probed a silent leader.
-    PeerProbed { peer: String, result: ProbeResult },
-    /// ZooKeeper: received a peer's first election message after a quorum loss.
+    /// No message has arrived from the leader, or at the leader from a follower, for this time.
+    ContactLost { peer: String, elapsed_ms: u64 },
+    /// The first message after [`Event::ContactLost`] or a suspicion, and the length of the silence. TCP may have delayed it.
+    ContactRestored { peer: String, elapsed_ms: u64 },
+    /// Probed a silent peer. `inbound` is whether an unreachable peer's own connection attempts arrive, if known.
+    PeerProbed {
+        peer: String,
+        result: ProbeResult,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        inbound: Option<bool>,
+    },
+    /// ZooKeeper: a leader received its first election message from a server that had followed it.
     PeerReachable { peer: String },
     /// ZooKeeper: closed a connection to preserve the order of forwarded writes.
     ConnectionClosed { peer: String },
@@ -141,18 +150,20 @@ pub enum Event {
     Unknown,
 }
 
-/// The result of probing a silent leader.
+/// The result of probing a silent peer.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ProbeResult {
-    /// The process responded.
+    /// The process responded to a request. Only earlier releases sent one.
     Responded,
-    /// The host accepted the connection, but there was no response.
+    /// The host accepted connections.
     Connected,
-    /// The host refused the connection.
+    /// The host refused a connection, or closed it at once.
     Refused,
-    /// The connection attempt failed in another way or timed out.
+    /// No connection attempt was answered.
     Unreachable,
+    /// Only some connection attempts were answered.
+    Intermittent,
 }
 
 impl Event {

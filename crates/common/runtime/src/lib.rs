@@ -4,11 +4,11 @@
 
 pub mod busy;
 pub mod clock;
+pub mod contacts;
 pub mod cuts;
 pub mod disk_thread;
 pub mod host_probe;
 pub mod journal_queue;
-pub mod leader_probe;
 pub mod page;
 pub mod panic_watch;
 pub mod peer_socket;

@@ -1,6 +1,6 @@
 //! Records a member's decisions in its status, in its log, and in its journal for later diagnosis.
 //!
-//! Besides the protocol's decisions it records events: leader changes, stop requests, clock jumps, and probes of a silent leader.
+//! Besides the protocol's decisions it records events: leader changes, stop requests, clock jumps, and probes of silent peers.
 
 use crate::disk::DataCommand;
 use crate::peer::Transport;

@@ -23,7 +23,6 @@ pub(crate) mod http;
 pub(crate) mod identity;
 pub(crate) mod inbox;
 pub(crate) mod known_members;
-pub(crate) mod leader_probe;
 pub(crate) mod lease;
 mod link;
 pub(crate) mod link_report;
@@ -43,6 +42,7 @@ pub(crate) mod version;
 pub(crate) mod watchdog;
 
 use crate::metrics::Metrics;
+use crate::net::address::{Endpoint, resolve};
 use address_check::AddressCheck;
 use consensus::{HostProbe, NodeId};
 use etcd_wire::peer::http::{CLUSTER_ID, StreamType};
@@ -62,6 +62,7 @@ use rejected::RejectedPeers;
 use runtime::host_probe::probe_host;
 use runtime::panic_watch::PanicWatch;
 use runtime::task::spawn;
+use std::net::SocketAddr;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock, RwLock};
 use std::time::Duration;
@@ -182,6 +183,19 @@ impl Transport {
         let Some(address) = self.peer(probe.peer).and_then(|peer| peer.link.probe_address()) else { return };
         let events = self.events.clone();
         spawn(probe_host(address, probe.timeout, move |outcome| drop(events.send(PeerEvent::HostProbed(probe, outcome)))));
+    }
+
+    /// Resolves a peer's URLs to TCP addresses.
+    pub(crate) async fn addresses(&self, peer: NodeId) -> Vec<SocketAddr> {
+        let mut addresses = Vec::new();
+        for url in &self.peer(peer).map(|peer| peer.urls.all()).unwrap_or_default() {
+            for endpoint in resolve(url).await.unwrap_or_default() {
+                if let Endpoint::Tcp(address) = endpoint {
+                    addresses.push(address);
+                }
+            }
+        }
+        addresses
     }
 
     /// Sends a message over the best available channel. Delivery is not guaranteed.

@@ -71,7 +71,7 @@ impl Entry {
 
     pub(super) fn probe_of(&self, name: &str) -> Option<ProbeResult> {
         match &self.event {
-            Event::PeerProbed { peer, result } if peer == name => Some(*result),
+            Event::PeerProbed { peer, result, .. } if peer == name => Some(*result),
             _ => None,
         }
     }

@@ -3,6 +3,7 @@
 //!
 //! Each iteration handles all ready inputs before executing any effects, which batches peer messages and log writes.
 
+mod contacts;
 mod peers;
 mod restore;
 mod servers;
@@ -24,6 +25,7 @@ use bytes::Bytes;
 use consensus::{FetchRecipient, Input, Instant, LinkKind, LinkLoss, NodeId, Persist, Position, Role, SmallMap, SmallSet};
 use journal::{Event, millis};
 use runtime::clock::{Clock, ClockJumpDetector, wall};
+use runtime::contacts::ContactTracker;
 use runtime::panic_watch::PanicWatch;
 use runtime::protocol_queues::{ProtocolInputBatch, ProtocolInputQueues};
 use runtime::timer::LoopTimer;
@@ -33,7 +35,7 @@ use std::sync::mpsc::Sender;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tracing::{error, info, warn};
-use zab::{Decision, LeaveReason, Message, Packet, StepDownReason};
+use zab::{Decision, LeaveReason, Message, Packet};
 use zookeeper_member::iteration::pass_to_protocol;
 use zookeeper_storage::PublishedSnapshot;
 use zookeeper_wire::config::{Ensemble, ensemble_state};
@@ -83,9 +85,9 @@ struct ProtocolLoop {
     closed_through: SmallMap<NodeId, PeerConnectionId>,
     /// Log reads for peers, deferred until their outboxes drain.
     deferred_fetches: SmallMap<NodeId, consensus::Fetch>,
-    /// Peers that have been silent since this server lost its quorum as leader. A notification from one shows the direction of
-    /// the partition.
-    lost_peers: SmallSet<NodeId>,
+    contacts: ContactTracker,
+    /// The learners of this server's latest leadership that have not looked for a leader since.
+    recent_learners: SmallSet<NodeId>,
     effects: Vec<ProtocolEffect>,
     metrics_tracker: MetricsTransitionTracker,
     /// Set if reconfig is enabled and the files are writable.
@@ -117,6 +119,8 @@ pub(crate) async fn run(parts: ProtocolLoopParts) {
     });
     let mut event_loop = ProtocolLoop {
         files: DynamicConfigFiles::new(&config),
+        // A leader pings at least twice per tick.
+        contacts: ContactTracker::new(config.tick * 3 / 4, |id| id.0.to_string()),
         config,
         clock,
         now: clock.now(),
@@ -135,7 +139,7 @@ pub(crate) async fn run(parts: ProtocolLoopParts) {
         connections: SmallMap::new(),
         closed_through: SmallMap::new(),
         deferred_fetches: SmallMap::new(),
-        lost_peers: SmallSet::new(),
+        recent_learners: SmallSet::new(),
         effects: Vec::new(),
         metrics_tracker: MetricsTransitionTracker::default(),
         stored_versions: Vec::new(),
@@ -158,7 +162,7 @@ impl ProtocolLoop {
         let (mut timer, mut clock_jumps) = (LoopTimer::new(self.clock), ClockJumpDetector::new(self.clock));
         let mut batch = ProtocolInputBatch::default();
         loop {
-            timer.set(self.protocol.deadline());
+            timer.set(self.protocol.deadline().min(self.contacts.deadline()));
             // Stop reading from peers while the replica lags too far behind, to bound memory use.
             let read_peers = !self.protocol.is_full();
             queues.fill(&mut batch, &mut timer, read_peers).await;
@@ -171,6 +175,7 @@ impl ProtocolLoop {
             if let Err(error) = self.run_iteration(&mut batch) {
                 return error;
             }
+            self.record_contacts(read_peers);
             if let Some(restore) = self.restore.take()
                 && let Err(error) = self.finish_restore(restore, &mut queues.disk).await
             {
@@ -366,6 +371,7 @@ impl ProtocolLoop {
             ProtocolEffect::ProbeHost(probe) => self.quorum.probe_host(probe),
             ProtocolEffect::LeaderSuspected(suspicion) => {
                 warn!("{suspicion}");
+                self.contacts.on_leader_silent(self.now, suspicion.leader);
                 self.journal.record(Event::leader_suspected(suspicion.leader.0.to_string(), suspicion), suspicion.to_string());
             }
             ProtocolEffect::ReplicaUnresponsive(elapsed) => {
@@ -381,16 +387,7 @@ impl ProtocolLoop {
                 warn!("{text}");
                 self.journal.record(Event::ApplyStalled { elapsed_ms: millis(elapsed) }, text);
             }
-            ProtocolEffect::Explain(decision) => {
-                self.record_decision(&decision);
-                self.lost_peers = match decision {
-                    Decision::StoppedLeading { because: StepDownReason::QuorumLost { .. }, .. } => {
-                        self.memberships.servers().map(|(id, _)| id).collect()
-                    }
-                    Decision::Leads { .. } | Decision::Serves { .. } => SmallSet::new(),
-                    _ => std::mem::take(&mut self.lost_peers),
-                };
-            }
+            ProtocolEffect::Explain(decision) => self.record_decision(&decision),
         }
         Ok(())
     }
@@ -419,7 +416,7 @@ impl ProtocolLoop {
         self.quorum.send_snapshot(to, packet, snapshot);
     }
 
-    fn record_decision(&self, decision: &Decision) {
+    fn record_decision(&mut self, decision: &Decision) {
         let text = decision.to_string();
         info!("{text}");
         // Never throttle these: the leader history is reconstructed from them.
@@ -432,8 +429,10 @@ impl ProtocolLoop {
         } else {
             self.journal.record_throttled(decision.into(), &text);
         }
-        if let Decision::Left { leader, because: LeaveReason::Silence { .. } } = *decision {
-            self.quorum.probe(leader);
+        match *decision {
+            Decision::Left { leader, because: LeaveReason::Silence { .. } } => self.contacts.on_leader_silent(self.now, leader),
+            Decision::Leads { .. } | Decision::Serves { .. } => self.recent_learners = SmallSet::new(),
+            _ => {}
         }
     }
 

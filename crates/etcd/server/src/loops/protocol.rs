@@ -10,7 +10,6 @@ use crate::disk::{DiskThreadsEvent, LogCommand, ReadCommand, SnapshotTransfers};
 use crate::error::FatalError;
 use crate::metrics::Metrics;
 use crate::peer::inbox::PeerEvent;
-use crate::peer::leader_probe::probe_leader;
 use crate::peer::member_list::StoredMemberList;
 use crate::peer::{Transport, snapshot};
 use crate::shared::status::{LearnerProgress, SharedStatus};
@@ -18,6 +17,7 @@ use consensus::{Input, Instant, LinkKind, LinkLoss, NodeId, Role, Snapshot};
 use journal::{Event, millis};
 use raft::{CampaignReason, Decision};
 use runtime::clock::{Clock, ClockJumpDetector, wall};
+use runtime::contacts::{ContactAction, ContactTracker};
 use runtime::protocol_queues::{ProtocolInputBatch, ProtocolInputQueues};
 use runtime::task::spawn;
 use runtime::timer::LoopTimer;
@@ -61,6 +61,7 @@ pub(crate) struct ProtocolLoop {
     data_file_lags: bool,
     /// The most recently logged leader.
     leader: Option<NodeId>,
+    contacts: ContactTracker,
     effects: Vec<ProtocolEffect>,
 }
 
@@ -71,6 +72,7 @@ impl ProtocolLoop {
             protocol,
             clock,
             now,
+            contacts: ContactTracker::new(outputs.transport.shared.election_timeout / 2, |id| id.to_string()),
             outputs,
             snapshot_permit: None,
             flushed: None,
@@ -85,7 +87,7 @@ impl ProtocolLoop {
         let (mut timer, mut jump_detector) = (LoopTimer::new(self.clock), ClockJumpDetector::new(self.clock));
         let mut batch = ProtocolInputBatch::default();
         loop {
-            timer.set(self.protocol.deadline());
+            timer.set(self.protocol.deadline().min(self.contacts.deadline()));
             // Stop reading peer messages while the state machine or the data file lags too far, or they would pile up in memory.
             let reads_peers = !self.data_file_lags && !self.protocol.is_full();
             inputs.fill(&mut batch, &mut timer, reads_peers).await;
@@ -98,6 +100,7 @@ impl ProtocolLoop {
                 error!(%error, "stopping");
                 return error;
             }
+            self.record_contacts(reads_peers);
         }
     }
 
@@ -146,6 +149,7 @@ impl ProtocolLoop {
             PeerEvent::Received { from, message, reservation } => {
                 drop(reservation);
                 self.handle(Input::Receive { from, message });
+                self.contacts.on_message(self.now, from, self.protocol.role());
             }
             PeerEvent::Connected { peer, incarnation } => {
                 info!("peer-id" = %peer, "peer became active");
@@ -158,7 +162,7 @@ impl ProtocolLoop {
                 self.outputs.metrics.peer_disconnected(me, peer);
                 if how == LinkLoss::Refused {
                     let event = Event::PeerDown { peer: peer.to_string() };
-                    self.outputs.journal.record_throttled(event, &format!("peer {peer} is down: connection refused"));
+                    self.outputs.journal.record_throttled(event, &format!("cannot connect to peer {peer}: connection refused"));
                 }
                 self.handle(Input::Disconnected { peer, link: LinkKind::Peer, how });
             }
@@ -170,10 +174,6 @@ impl ProtocolLoop {
                 self.outputs.journal.record_throttled(event, &text);
             }
             PeerEvent::HostProbed(probe, outcome) => self.protocol.on_host_probed(self.now, probe, outcome, &mut self.effects),
-            PeerEvent::Probed { peer, result } => {
-                let event = Event::PeerProbed { peer: peer.to_string(), result: result.into() };
-                self.outputs.journal.record_throttled(event, &format!("probed {peer}: {result}"));
-            }
             PeerEvent::SnapshotSent { to, delivered } => {
                 self.outputs.metrics.snapshot_sent(to, delivered);
                 self.handle(Input::SnapshotSent { to, delivered });
@@ -227,6 +227,7 @@ impl ProtocolLoop {
                 ProtocolEffect::ChangeRole { epoch, role } => self.log_role_change(epoch, role),
                 ProtocolEffect::ProbeHost(probe) => self.outputs.transport.probe_host(probe),
                 ProtocolEffect::LeaderSuspected(suspicion) => {
+                    self.contacts.on_leader_silent(self.now, suspicion.leader);
                     let event = Event::leader_suspected(suspicion.leader.to_string(), suspicion);
                     self.outputs.journal.warn(event, suspicion.to_string());
                 }
@@ -301,12 +302,27 @@ impl ProtocolLoop {
         }
     }
 
-    fn record_decision(&self, decision: &raft::Decision) {
+    fn record_decision(&mut self, decision: &raft::Decision) {
         self.outputs.journal.record_decision(decision);
         if let Decision::Stood { why: CampaignReason::Silence { leader, .. }, .. } = *decision {
-            let transport = self.outputs.transport.clone();
-            let panic_watch = transport.shared.panic_watch.clone();
-            spawn(panic_watch.task(probe_leader(transport, leader, self.outputs.peers.clone())));
+            self.contacts.on_leader_silent(self.now, leader);
+        }
+    }
+
+    fn record_contacts(&mut self, reads_peers: bool) {
+        for action in self.contacts.poll(self.now, self.protocol.role(), reads_peers) {
+            match action {
+                ContactAction::Record(event, text) => self.outputs.journal.record(event, text),
+                ContactAction::Probe(probe) => {
+                    let (transport, journal) = (self.outputs.transport.clone(), self.outputs.journal.clone());
+                    spawn(async move {
+                        let addresses = transport.addresses(probe.peer).await;
+                        if let Some((event, text)) = probe.run(addresses).await {
+                            journal.record(event, text);
+                        }
+                    });
+                }
+            }
         }
     }
 

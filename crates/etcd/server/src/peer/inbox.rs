@@ -3,7 +3,6 @@
 use crate::disk::snapshot::IncomingSnapshotPermit;
 use consensus::{HostProbe, LinkLoss, NodeId, ProbeOutcome};
 use raft::Message;
-use runtime::leader_probe::SilentLeaderDiagnosis;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
@@ -43,11 +42,6 @@ pub(crate) enum PeerEvent {
     },
     /// An outcome of the failure detector's probe.
     HostProbed(HostProbe, ProbeOutcome),
-    /// The result of probing a silent leader.
-    Probed {
-        peer: NodeId,
-        result: SilentLeaderDiagnosis,
-    },
 }
 
 /// The inbox space that an unread message uses. It is released when dropped.

@@ -201,7 +201,7 @@ impl LeadershipEndEvidence<'_> {
         let recent_entries = || self.journals.between(self.onset - RECENT_PROBE_WINDOW, self.onset);
         let wrote_since = |member: &str, at| recent_entries().any(|entry| entry.at > at && entry.member == member);
         let silent = recent_entries().filter_map(|entry| {
-            let Event::PeerProbed { peer, result } = &entry.event else { return None };
+            let Event::PeerProbed { peer, result, .. } = &entry.event else { return None };
             let is_silent = peer != self.leader_name() && *result != ProbeResult::Responded && !wrote_since(peer, entry.at);
             is_silent.then_some(peer.as_str())
         });

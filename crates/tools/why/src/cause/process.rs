@@ -191,7 +191,7 @@ impl LeadershipEndEvidence<'_> {
         let leader = &self.ended.leader;
         let has_exited = self.peer_entries.iter().any(|entry| match &entry.event {
             Event::LeaderLeft { leader: peer, reason: Reason::ConnectionRefused }
-            | Event::PeerProbed { peer, result: ProbeResult::Refused } => peer == leader,
+            | Event::PeerProbed { peer, result: ProbeResult::Refused, .. } => peer == leader,
             Event::ElectionEnded { down: Some(1..), .. } => true,
             _ => false,
         });

@@ -1,7 +1,6 @@
 //! The single queue through which messages from other servers reach the member.
 
 use consensus::{HostProbe, LinkKind, LinkLoss, NodeId, ProbeOutcome};
-use runtime::leader_probe::SilentLeaderDiagnosis;
 use std::cell::Cell;
 use std::net::IpAddr;
 use std::rc::Rc;
@@ -67,11 +66,6 @@ pub(crate) enum PeerEvent {
     },
     /// An outcome of the failure detector's probe.
     HostProbed(HostProbe, ProbeOutcome),
-    /// The result of probing an unresponsive leader.
-    Probed {
-        peer: NodeId,
-        diagnosis: SilentLeaderDiagnosis,
-    },
     /// An unconfigured server has voted, and expects this server's vote in reply.
     UnconfiguredVote {
         sid: i64,

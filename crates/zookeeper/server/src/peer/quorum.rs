@@ -27,7 +27,7 @@ pub(crate) use outbox::OutgoingSnapshot;
 
 use crate::config::Config;
 use crate::membership::Memberships;
-use crate::net::address::{candidates, connect};
+use crate::net::address::candidates;
 use crate::net::encryption::PeerTls;
 use crate::peer::inbox::{Inbox, PeerConnectionId, PeerEvent};
 use crate::peer_auth::PeerAuth;
@@ -37,7 +37,6 @@ use link::QuorumConnection;
 use listen::PortKind;
 use observers::ObserverPort;
 use runtime::host_probe::probe_host;
-use runtime::leader_probe::SilentLeaderDiagnosis;
 use runtime::panic_watch::PanicWatch;
 use runtime::task::spawn_local;
 use socket::PartitionableSocket;
@@ -46,7 +45,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, lookup_host};
 use tokio::task::AbortHandle;
 use tracing::{debug, info, warn};
 use zab::{Message, Packet, ReconfigInfo};
@@ -57,8 +56,6 @@ use zookeeper_wire::quorum::SenderInfo;
 const HANDSHAKES_MAX: usize = 64;
 /// Maximum number of learners that are not (yet) in this server's membership.
 const UNLISTED_MAX: usize = 32;
-/// Connect timeout for probing an unresponsive leader.
-const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Timeout for a learner to identify itself.
 const FIRST_PACKET_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -163,18 +160,15 @@ impl QuorumTransport {
         spawn_local(probe_host(address, probe.timeout, move |outcome| inbox.put(PeerEvent::HostProbed(probe, outcome))));
     }
 
-    /// Probes an unresponsive leader. The result is used only for diagnostics.
-    pub(crate) fn probe(self: &Rc<QuorumTransport>, peer: NodeId) {
-        let Some(endpoints) = self.endpoints.borrow().get(&peer).cloned() else { return };
-        let quorum = self.clone();
-        spawn_local(self.panic_watch.task(async move {
-            let diagnosis = match connect(&endpoints, PROBE_TIMEOUT).await {
-                Ok(_) => SilentLeaderDiagnosis::Connected,
-                Err(LinkLoss::Refused) => SilentLeaderDiagnosis::Refused,
-                Err(_) => SilentLeaderDiagnosis::Unreachable,
-            };
-            quorum.inbox.put(PeerEvent::Probed { peer, diagnosis });
-        }));
+    /// Resolves the addresses of a peer's quorum port.
+    pub(crate) async fn addresses(&self, peer: NodeId) -> Vec<SocketAddr> {
+        let endpoints = self.endpoints.borrow().get(&peer).cloned().unwrap_or_default();
+        let fallback = self.fallback_endpoints.borrow().get(&peer).cloned();
+        let mut addresses = Vec::new();
+        for endpoint in candidates(&endpoints, fallback.as_ref()) {
+            addresses.extend(lookup_host((endpoint.host.as_str(), endpoint.port)).await.into_iter().flatten());
+        }
+        addresses
     }
 
     /// Applies changed memberships. Any of their servers may become the leader.

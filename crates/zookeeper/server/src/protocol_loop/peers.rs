@@ -4,7 +4,6 @@ use super::ProtocolLoop;
 use crate::disk::SnapshotAndFetchCommand;
 use crate::peer::inbox::{PeerConnectionId, PeerEvent};
 use consensus::{Input, LinkKind, LinkLoss, NodeId, Position};
-use journal::Event;
 use tracing::info;
 use zab::{Message, Notification, Packet};
 
@@ -33,10 +32,7 @@ impl ProtocolLoop {
             }
             PeerEvent::Received { peer, link, connection, messages, extras, permit } => {
                 drop(permit);
-                if link == LinkKind::Election && self.lost_peers.remove(&peer) {
-                    let event = Event::PeerReachable { peer: peer.0.to_string() };
-                    self.journal.record(event, format!("received an election notification from {peer}"));
-                }
+                self.note_contact(peer, link, &messages);
                 let mut extras = extras.into_iter().peekable();
                 for (index, mut message) in messages.into_iter().enumerate() {
                     let extras = extras.next_if(|&(at, _)| at == index).map(|(_, extras)| extras);
@@ -51,6 +47,7 @@ impl ProtocolLoop {
                 // The transfer may outlast the leader timeout. A synthetic PING, which gets no reply in this phase, signals that
                 // the leader is alive.
                 if self.is_current(peer, LinkKind::Quorum, connection) {
+                    self.note_contact(peer, LinkKind::Quorum, &[]);
                     let ping = Packet::Ping { last: Position::ZERO, touched: Vec::new() };
                     self.handle(Input::Receive { from: peer, message: Message::Packet(ping) });
                 }
@@ -79,11 +76,6 @@ impl ProtocolLoop {
                 }
             }
             PeerEvent::HostProbed(probe, outcome) => self.protocol.on_host_probed(self.now, probe, outcome, &mut self.effects),
-            PeerEvent::Probed { peer, diagnosis } => {
-                let text = format!("probed {peer}: {diagnosis}");
-                info!("{text}");
-                self.journal.record_throttled(Event::PeerProbed { peer: peer.0.to_string(), result: diagnosis.into() }, &text);
-            }
             PeerEvent::UnconfiguredVote { sid, permit } => {
                 drop(permit);
                 let notification = {
