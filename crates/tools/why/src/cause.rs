@@ -3,6 +3,7 @@
 mod evidence;
 mod network;
 mod process;
+mod rejection;
 
 use super::journals::Journals;
 use super::leader_period::LeaderPeriod;
@@ -31,9 +32,15 @@ fn find(evidence: &LeadershipEndEvidence<'_>) -> Option<LeadershipLossCause> {
         .or_else(|| evidence.was_stopped())
         .or_else(|| evidence.fatal_error())
         .or_else(|| evidence.transferred_leadership());
-    let found =
-        self_reported.or_else(|| evidence.died()).or_else(|| evidence.high_latency()).or_else(|| evidence.flapping_link());
-    found.or_else(|| evidence.leader_unreachable()).or_else(|| evidence.lost_quorum()).or_else(|| evidence.restarted())
+    let found = self_reported
+        .or_else(|| evidence.connections_failed())
+        .or_else(|| evidence.high_latency())
+        .or_else(|| evidence.flapping_link());
+    found
+        .or_else(|| evidence.partition())
+        .or_else(|| evidence.lost_quorum())
+        .or_else(|| evidence.fell_silent())
+        .or_else(|| evidence.restarted())
 }
 
 impl LeadershipLossCause {
@@ -48,7 +55,7 @@ impl LeadershipLossCause {
             LeadershipEndEvidence::find(journals, ended, next).filter(|evidence| next.is_some() || evidence.is_conclusive())?;
         find(&evidence).or_else(|| {
             next?;
-            let description = format!("the journals do not show why {} lost leadership", ended.leader);
+            let description = format!("the journals cannot tell why {} lost leadership", ended.leader);
             Some(evidence.cause(description, Some("provide the journals of all members".to_owned())))
         })
     }

@@ -52,6 +52,7 @@ impl Entry {
     pub(super) fn silence_of(&self, name: &str) -> Option<SignedDuration> {
         match &self.event {
             Event::Campaigned { reason: Reason::LeaderSilent { leader, elapsed_ms }, .. }
+            | Event::LeaderSuspected { leader, elapsed_ms, .. }
             | Event::LeaderLeft { leader, reason: Reason::PeerSilent { elapsed_ms } } => {
                 (leader == name).then(|| duration(*elapsed_ms))
             }
@@ -64,6 +65,8 @@ impl Entry {
         match &self.event {
             Event::Campaigned { reason: Reason::LeaderDown { leader }, .. }
             | Event::LeaderLeft { leader, reason: Reason::ConnectionLost | Reason::ConnectionRefused }
+            | Event::LeaderSuspected { leader, unanswered: 0, refused: 1.., .. }
+            | Event::LeaderSuspected { leader, unanswered: 0, disconnected: true, .. }
             | Event::PeerDown { peer: leader } => leader == name,
             _ => false,
         }
@@ -94,6 +97,11 @@ impl Entry {
     pub(super) fn quorum_loss(&self) -> Option<QuorumLoss> {
         let Reason::QuorumLost { reachable, voters, elapsed_ms } = *self.event.reason()? else { return None };
         Some(QuorumLoss { at: self.at, reachable, voters, elapsed: duration(elapsed_ms) })
+    }
+
+    pub(super) fn pause(&self) -> Option<SignedDuration> {
+        let Event::Paused { elapsed_ms } = self.event else { return None };
+        Some(duration(elapsed_ms))
     }
 
     /// The size of a clock jump; negative if the clock was set back.

@@ -1,9 +1,13 @@
 //! Merges the members' journals into one timeline.
 
 use super::clocks;
-use super::entry::Entry;
-use jiff::Timestamp;
+use super::entry::{Entry, duration};
+use jiff::{SignedDuration, Timestamp};
+use journal::{Event, Reason};
 use std::collections::BTreeSet;
+
+/// Assumed if no journal records a start: the default sync timeout of ZooKeeper.
+const DEFAULT_TIMEOUT_MS: u64 = 10_000;
 
 /// All entries of one cluster, sorted by time.
 pub(super) struct Journals {
@@ -40,7 +44,33 @@ impl Journals {
     }
 
     pub(super) fn between(&self, from: Timestamp, to: Timestamp) -> impl DoubleEndedIterator<Item = &Entry> {
-        self.entries.iter().filter(move |entry| (from..=to).contains(&entry.at))
+        let later = &self.entries[self.entries.partition_point(|entry| entry.at < from)..];
+        later[..later.partition_point(|entry| entry.at <= to)].iter()
+    }
+
+    /// Number of voters, as last recorded before `at`.
+    pub(super) fn voters(&self, at: Timestamp) -> Option<usize> {
+        let voters = self.between(Timestamp::MIN, at).rev().find_map(|entry| match entry.event {
+            Event::Leading { voters, .. }
+            | Event::ElectionEnded { voters, .. }
+            | Event::Campaigned { reason: Reason::PreVoteWon { voters, .. }, .. } => Some(voters),
+            _ => None,
+        });
+        voters.filter(|voters| *voters > 0)
+    }
+
+    /// Number of followers whose loss leaves a leader without a quorum.
+    pub(super) fn blocking_minority(&self, at: Timestamp) -> usize {
+        self.voters(at).unwrap_or(self.members.len().max(3)).div_ceil(2)
+    }
+
+    /// Maximum time for which a running leader keeps its role without a quorum.
+    pub(super) fn step_down_delay_max(&self, at: Timestamp) -> SignedDuration {
+        let timeout_ms = self.between(Timestamp::MIN, at).rev().find_map(|entry| match entry.event {
+            Event::Started { timeout_ms, .. } => Some(timeout_ms),
+            _ => None,
+        });
+        duration(timeout_ms.unwrap_or(DEFAULT_TIMEOUT_MS)) * 2
     }
 }
 

@@ -3,7 +3,7 @@
 use super::entry::Entry;
 use super::journals::Journals;
 use jiff::Timestamp;
-use journal::{Event, Reason};
+use journal::Event;
 use std::collections::BTreeMap;
 
 /// A period with one leader.
@@ -45,17 +45,6 @@ pub(super) fn all(journals: &Journals) -> Vec<LeaderPeriod> {
     let has_following_events =
         periods.values().any(|period| !period.is_zookeeper && period.witness == LeadershipWitnessRole::Follower);
     periods.into_values().filter(|period| period.witness != LeadershipWitnessRole::Voter || !has_following_events).collect()
-}
-
-/// Number of voters in the most recent election.
-pub(super) fn voters(journals: &Journals) -> Option<usize> {
-    let votes = |entry: &Entry| match entry.event {
-        Event::Leading { voters, .. }
-        | Event::ElectionEnded { voters, .. }
-        | Event::Campaigned { reason: Reason::PreVoteWon { voters, .. }, .. } => Some(voters),
-        _ => None,
-    };
-    journals.all().rev().find_map(votes).filter(|voters| *voters > 0)
 }
 
 fn period_from_entry(entry: &Entry) -> Option<LeaderPeriod> {

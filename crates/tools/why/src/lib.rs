@@ -1,5 +1,5 @@
 //! `quorate why`: merges the members' journals to report the current leader, when it was elected, and why the previous leader
-//! lost leadership.
+//! lost leadership. It names a cause only if the journals show it, and otherwise says what they cannot tell.
 
 #![forbid(unsafe_code)]
 
@@ -9,7 +9,10 @@ extern crate cli;
 pub mod args;
 mod cause;
 mod clocks;
+mod direction;
 mod entry;
+mod faults;
+mod interruption;
 mod journals;
 mod leader_period;
 mod running;
@@ -23,6 +26,7 @@ use jiff::{SignedDuration, Timestamp};
 use journal::Event;
 use journals::Journals;
 use leader_period::{LeaderPeriod, LeadershipWitnessRole};
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
@@ -32,6 +36,8 @@ const DEV_DIRS: [&str; 2] = ["quorate-dev", "quorate-dev-zookeeper"];
 const LINES_MAX: usize = 40;
 /// Time after a leader change that its timeline still covers.
 const TIMELINE_MARGIN: SignedDuration = SignedDuration::from_millis(500);
+const NO_LATER_FAULT: &str =
+    "The journals record no fault after this election. They cannot tell whether the network has been slow or lossy since.\n";
 
 /// Prints the report.
 pub fn run(options: &args::WhyArgs) -> ExitCode {
@@ -76,11 +82,26 @@ fn cluster_report(journals: &Journals, all: bool) -> Result<String, String> {
     // The last leader may have failed without a successor.
     let end = LeadershipLossCause::diagnose(journals, last, None);
     let mut sections: Vec<String> = journals.warnings.iter().map(|warning| format!("{warning}\n")).collect();
-    if all || end.is_none() {
-        let begin = if all { 0 } else { periods.len() - 1 };
-        sections.extend((begin..periods.len()).map(|index| describe_change(journals, &periods, index, all)));
+    if all {
+        sections.extend((0..periods.len()).map(|index| describe_change(journals, &periods, index, "").0));
     }
-    sections.extend(end.map(|end| describe_no_leader(journals, last, &end)));
+    let faults = faults::during(journals, last, Timestamp::MAX);
+    match (end, faults.last().zip(faults::describe_latest(&faults))) {
+        (Some(end), _) => sections.push(describe_no_leader(journals, last, &end)),
+        (None, Some((_, description))) if all => sections.last_mut().expect("one section per period").push_str(&description),
+        (None, None) if all => {}
+        // An operator who investigates this fault must not take the earlier leader change for its explanation.
+        (None, Some((fault, description))) => {
+            let until = fault.restored_at().map_or(Timestamp::MAX, |restored_at| restored_at + TIMELINE_MARGIN);
+            sections.push(description + &timeline(journals, fault.since(), until));
+            let (change, timeline) = describe_change(journals, &periods, periods.len() - 1, "");
+            sections.push(format!("What happened at the last election, before this fault:\n{change}{timeline}"));
+        }
+        (None, None) => {
+            let (change, timeline) = describe_change(journals, &periods, periods.len() - 1, NO_LATER_FAULT);
+            sections.push(change + &timeline);
+        }
+    }
     Ok(sections.join("\n"))
 }
 
@@ -92,44 +113,53 @@ fn dev_dirs() -> Result<Vec<PathBuf>, String> {
     Ok(found)
 }
 
-/// Explains the leader change that started `periods[index]`.
-fn describe_change(journals: &Journals, periods: &[LeaderPeriod], index: usize, is_short: bool) -> String {
+/// Explains the leader change that started `periods[index]`. Returns the explanation, which includes `note`, and the timeline.
+fn describe_change(journals: &Journals, periods: &[LeaderPeriod], index: usize, note: &str) -> (String, String) {
     let period = &periods[index];
     let next = periods.get(index + 1);
     let leader_summary = leader_summary(journals, period, next);
     let clock_notes = clock_jump_notes(journals, period, next);
     let Some(previous) = index.checked_sub(1).map(|index| &periods[index]) else {
         let no_predecessor = "No earlier leader found: the cluster is new, or the journals do not go back far enough.";
-        return format!("{leader_summary}\n{no_predecessor}\n{clock_notes}");
+        return (format!("{leader_summary}\n{no_predecessor}\n{note}{clock_notes}"), String::new());
     };
     // Put the cause on the first line, where an operator looks first.
     let cause = LeadershipLossCause::diagnose(journals, previous, Some(period));
     let mut report = cause.as_ref().map(cause_line).unwrap_or_default();
     let reelected = if previous.leader == period.leader { " (re-elected)" } else { "" };
     report += &format!("{leader_summary} Previous leader: {}{reelected}.\n", previous.leader);
-    let Some(cause) = cause else { return report };
-    match cause.outage_start {
-        Some(from) if period.at > from => {
-            report += &format!(
-                "Writes were unavailable for {}, until {} became leader.\n",
-                format_duration(period.at.duration_since(from)),
-                period.leader
-            );
+    let Some(cause) = cause else { return (report, String::new()) };
+    report += &(outage_line(journals, previous, period, &cause) + note + &loss_notes(journals, previous, &cause) + &clock_notes);
+    // The probes, and a partitioned leader's own entries, follow a fast election.
+    let until = (period.at + TIMELINE_MARGIN).max(cause.onset + interruption::PROBE_DELAY_MAX);
+    (report, timeline(journals, cause.outage_start.unwrap_or(cause.onset), until))
+}
+
+fn outage_line(journals: &Journals, previous: &LeaderPeriod, period: &LeaderPeriod, cause: &LeadershipLossCause) -> String {
+    let (old, new) = (&previous.leader, &period.leader);
+    let unknown =
+        |event: String| format!("Unknown: how long writes were unavailable. The journals do not record when {event}.\n");
+    let Some(from) = cause.outage_start else { return unknown(format!("{old} stopped")) };
+    // A member that took no part in the election may have learned of it much later.
+    let saw_election = journals.between(from, period.at).any(|entry| match &entry.event {
+        Event::Leading { term, .. } | Event::VoteGranted { term, pre_vote: false, .. } => {
+            *term == period.term && (entry.member != *old || old == new)
         }
-        Some(_) => {}
-        None => {
-            report += &format!(
-                "Unknown: how long writes were unavailable. The journals do not record when {} stopped.\n",
-                previous.leader
-            )
-        }
-    }
-    report += &(loss_notes(journals, previous, &cause) + &clock_notes);
-    if is_short {
-        report
-    } else {
-        report + &timeline(journals, cause.outage_start.unwrap_or(cause.onset), period.at + TIMELINE_MARGIN)
-    }
+        Event::ElectionEnded { leader, .. } => leader == new && entry.member != *old,
+        _ => false,
+    });
+    // Followers may receive from a leader that has already lost its quorum.
+    let bound = match (journals.has(old), saw_election) {
+        _ if period.at <= from => return String::new(),
+        (true, true) => "",
+        (true, false) => "at most ",
+        (false, true) => "at least ",
+        (false, false) => return unknown(format!("{new} was elected")),
+    };
+    format!(
+        "Writes were unavailable for {bound}{}, until {new} became leader.\n",
+        format_duration(period.at.duration_since(from))
+    )
 }
 
 fn leader_summary(journals: &Journals, period: &LeaderPeriod, next: Option<&LeaderPeriod>) -> String {
@@ -143,7 +173,7 @@ fn leader_summary(journals: &Journals, period: &LeaderPeriod, next: Option<&Lead
         output += " This is inferred from other members; its journal was not provided.";
     }
     // Every majority includes a member that voted for the latest leader.
-    if let (None, Some(voters)) = (next, leader_period::voters(journals))
+    if let (None, Some(voters)) = (next, journals.voters(Timestamp::MAX))
         && journals.members().count() <= (voters - 1) / 2
     {
         output += &format!(
@@ -230,6 +260,12 @@ fn timeline(journals: &Journals, from: Timestamp, to: Timestamp) -> String {
 /// Formats a timestamp to the second. The timeline shows milliseconds.
 fn format_time(at: Timestamp) -> String {
     at.strftime("%Y-%m-%d %H:%M:%S UTC").to_string()
+}
+
+/// Formats names as "a, b and c".
+fn format_list(mut names: BTreeSet<&str>) -> String {
+    let last = names.pop_last().unwrap_or_default();
+    if names.is_empty() { last.to_owned() } else { format!("{} and {last}", Vec::from_iter(names).join(", ")) }
 }
 
 fn format_duration(elapsed: SignedDuration) -> String {

@@ -1,29 +1,18 @@
 //! Diagnoses leader changes caused by the network, or indistinguishable from a network failure.
-//!
-//! A leader steps down after an election timeout without contact to a quorum, and its peers campaign shortly afterwards.
-//! Comparing the journals of both sides shows which direction failed:
-//!
-//! ```text
-//!   failure            leader's journal                        peers' journals
-//!   full partition     quorum lost                             leader silent since the same time
-//!   outbound blocked   quorum lost, then sees the election     leader silent since the same time
-//!   inbound blocked    quorum lost                             leader silent since it stepped down, or disconnected
-//!   peers down         quorum lost                             nothing, or restarts
-//! ```
 
-use super::super::{format_seconds, format_time};
+use super::super::direction::{self, Direction};
+use super::super::interruption::{Interruption, TOLERANCE};
+use super::super::{faults, format_list, format_time, leader_period};
 use super::LeadershipLossCause;
-use super::evidence::{LeadershipEndEvidence, TOLERANCE};
-use jiff::SignedDuration;
-use journal::{Event, ProbeResult, Reason};
+use super::evidence::LeadershipEndEvidence;
+use jiff::{SignedDuration, Timestamp};
+use journal::{Event, ProbeResult};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Minimum number of link losses that counts as flapping.
-const FLAP_COUNT_MIN: usize = 3;
 /// Time before and after the onset in which link losses are counted.
 const FLAP_WINDOW: SignedDuration = SignedDuration::from_secs(60);
-/// Maximum duration of a probe of an unresponsive leader.
-const PROBE_DURATION_MAX: SignedDuration = SignedDuration::from_secs(20);
+/// Time within which followers that have lost their leader exchange votes, if they can reach each other.
+const VOTE_DELAY_MAX: SignedDuration = SignedDuration::from_secs(2);
 /// A peer that failed a probe within this time is considered still unresponsive.
 const RECENT_PROBE_WINDOW: SignedDuration = SignedDuration::from_secs(5);
 /// Time before the onset to search for high-latency warnings, which are logged only once.
@@ -53,147 +42,155 @@ impl LeadershipEndEvidence<'_> {
         Some(self.cause(description, Some(advice.to_owned())))
     }
 
-    /// Detects a leader that repeatedly lost and regained contact with its peers.
+    /// Detects a leader that repeatedly lost and regained contact with its peers, before or after it was replaced.
     pub(super) fn flapping_link(&self) -> Option<LeadershipLossCause> {
-        let name = self.leader_name();
-        let mut times = Vec::new();
-        let mut is_lost = false;
-        for entry in self.journals.between(self.onset - FLAP_WINDOW, self.onset + FLAP_WINDOW) {
-            let is_leader_entry = entry.member == self.ended.leader;
-            let lost_contact = if is_leader_entry {
-                matches!(
-                    entry.event.reason(),
-                    Some(Reason::LeaderSilent { .. } | Reason::PeerSilent { .. } | Reason::QuorumLost { .. })
-                )
-            } else {
-                entry.silence_of(name).is_some()
-            };
-            let regained_contact = is_leader_entry && matches!(entry.event, Event::Following { .. } | Event::Leading { .. });
-            if lost_contact && !is_lost {
-                times.push(entry.at);
-            }
-            is_lost = (is_lost || lost_contact) && !regained_contact;
-        }
-        let (first, last) = (times.first()?, times.last()?);
-        (times.len() >= FLAP_COUNT_MIN).then(|| {
-            let leader = &self.ended.leader;
-            let within = format_seconds(last.duration_since(*first));
-            let description =
-                format!("the network link of {leader} was flapping: it went down {} times within {within}", times.len());
-            self.cause(
-                description,
-                Some(format!("check the network of {leader} for a loose cable, a resetting port or a full queue")),
-            )
-        })
-    }
-
-    pub(super) fn leader_unreachable(&self) -> Option<LeadershipLossCause> {
-        let leader = &self.ended.leader;
-        let network_advice = |detail: &str| Some(format!("check the network of {leader}: {detail}"));
-        let silent = self.silent_since();
-        if let Some(loss) = self.quorum_loss() {
-            let reached = &format!("{} of {}", loss.reachable, loss.voters);
-            let last_quorum_contact = loss.at - loss.elapsed;
-            // Outbound traffic worked until the step-down if the peers' journals show that, or if no peer timed out.
-            let outbound_worked = match silent {
-                Some(silent) => silent.duration_since(last_quorum_contact) * 2 > loss.elapsed,
-                None => self.disconnected_at().is_some() || loss.voters == self.journals.members().count(),
-            };
-            if (outbound_worked || silent.is_none()) && self.running_peers().is_empty() {
-                return self.elected_without_old_leader(reached);
-            }
-            if outbound_worked && !self.unresponsive_peers().is_empty() {
-                return None;
-            }
-            if !outbound_worked && silent.is_none() && !self.observed_election() {
-                return self.next.map(|next| self.partition_of_unknown_direction(reached, &next.leader));
-            }
-            let description = if outbound_worked {
-                format!(
-                    "the network of {leader} failed in one direction: its inbound messages were lost, so it stepped down, \
-                     although its peers could still receive from it"
-                )
-            } else if self.observed_election() {
-                return Some(self.outbound_partition());
-            } else {
-                format!(
-                    "{leader} was partitioned: it reached only {reached} members, including itself, while its peers were \
-                     running but received nothing from it"
-                )
-            };
-            // Writes stopped committing when acknowledgments stopped arriving.
-            return Some(LeadershipLossCause {
-                outage_start: Some(last_quorum_contact),
-                ..self.cause(description, network_advice("cables, switches and firewall rules"))
-            });
-        }
-        silent?;
-        if self.leader_survived() {
-            return Some(self.outbound_partition());
-        }
-        let restart_note = self.restarted_at().map_or_else(String::new, |restarted_at| {
-            format!(". Its process exited later and restarted at {}", format_time(restarted_at))
+        let (leader, lost_at) = (self.leader_name(), self.outage_start?);
+        let periods = leader_period::all(self.journals);
+        let ends = periods.iter().skip(1).map(|next| next.at).chain([Timestamp::MAX]);
+        let nearby =
+            periods.iter().zip(ends).filter(|(period, end)| period.at <= lost_at + FLAP_WINDOW && *end >= lost_at - FLAP_WINDOW);
+        let faults = nearby.flat_map(|(period, end)| faults::during(self.journals, period, end));
+        // One follower's losses are not blamed on the leader, nor the leader's on one follower.
+        let losses = faults.filter(|fault| {
+            let followers = fault.followers();
+            fault.restored_at().is_some() && fault.is_link_loss_of(leader) && followers.contains(leader) == (followers.len() == 1)
         });
-        // A probe may finish after the election.
-        let mut entries = self.journals.between(self.onset, self.until.saturating_add(PROBE_DURATION_MAX).unwrap_or(self.until));
-        let probe = entries.find_map(|entry| entry.probe_of(leader));
-        let (detail, advice) = if probe == Some(ProbeResult::Connected) {
-            let detail = "appears to have been paused: its host accepted connections, but the process did not respond";
-            (format!("{leader} {detail}"), "check for a paused process, VM or container, swapping, or a stalled disk")
-        } else if probe == Some(ProbeResult::Unreachable) {
-            (format!("the host of {leader} was unreachable: the host or its network was down"), "check that host and its network")
-        } else {
-            let detail = "it was paused, or its host or the network was down";
-            (
-                format!("{leader} stopped responding to its peers: {detail}"),
+        let flapping = faults::flapping(losses.map(|fault| fault.since()).collect(), lost_at)?;
+        let advice = format!("check the network of {leader} for a loose cable, a resetting port or a full queue");
+        Some(self.cause(format!("the network link of {leader} {flapping}"), Some(advice)))
+    }
+
+    /// The leader and its peers were running, but could not communicate.
+    pub(super) fn partition(&self) -> Option<LeadershipLossCause> {
+        let leader = self.leader_name();
+        let lost_at = self.outage_start?;
+        // The other links fell silent only because the leader stepped down.
+        let is_cut = |link: &&Interruption<'_>| link.since <= lost_at + TOLERANCE * 2 || link.lost_packets(self.journals);
+        let cut: Vec<_> = self.links.iter().filter(is_cut).collect();
+        let direction = direction::of_links(self.journals, &cut);
+        let peers_ran = cut.iter().any(|link| link.by_follower.is_some_and(|seen| !seen.is_closed))
+            || (self.quorum_loss().is_some() && self.was_replaced_in_absence());
+        if direction.is_none() && !(self.leader_survived() && peers_ran) {
+            return None;
+        }
+        let probes = || cut.iter().filter_map(|link| link.probes(self.journals).next());
+        let was_answered = probes().any(|probe| !matches!(probe.result, ProbeResult::Unreachable | ProbeResult::Refused));
+        let peers = self.describe_peers(&cut);
+        let mut description = match direction {
+            Some(Direction::Inbound) => format!(
+                "the network of {leader} failed in one direction: its inbound messages were lost, while its own packets still \
+                 reached {peers}"
+            ),
+            Some(Direction::Outbound) => format!(
+                "the network of {leader} failed in one direction: its outbound messages were lost, while it still received \
+                 packets from {peers}"
+            ),
+            Some(Direction::Both) => format!("{leader} was partitioned from {peers}: packets were lost in both directions"),
+            None if was_answered => format!(
+                "{leader} was running but lost contact with {peers}. The journals cannot tell whether the network was down \
+                 briefly, lossy or slow"
+            ),
+            None => format!(
+                "{leader} was partitioned from {peers} while it kept running. The journals cannot tell whether packets were \
+                 lost to it, from it, or both"
+            ),
+        };
+        if let Some(loss) = self.quorum_loss().filter(|loss| loss.reachable > 1) {
+            description += &format!(". It reached only {} of {} members, including itself", loss.reachable, loss.voters);
+        }
+        Some(
+            self.network_cause(
+                description,
+                format!("check the network of {leader}: cables, switches, routes and firewall rules"),
+            ),
+        )
+    }
+
+    /// Names the peers if all of them are known.
+    fn describe_peers(&self, cut: &[&Interruption<'_>]) -> String {
+        let loss = self.quorum_loss();
+        let lost = loss.map_or(self.journals.blocking_minority(self.until), |loss| loss.voters.saturating_sub(loss.reachable));
+        match loss {
+            _ if cut.len() >= lost => format_list(cut.iter().map(|link| link.follower).collect()),
+            Some(loss) if loss.reachable > 1 => "some of its peers".to_owned(),
+            _ => "its peers".to_owned(),
+        }
+    }
+
+    /// Whether a quorum elected the next leader without the old one, so that the old one was the partitioned side.
+    fn was_replaced_in_absence(&self) -> bool {
+        let Some(next) = self.next else { return false };
+        let took_part = self.leader_entries_until_successor().any(|entry| match &entry.event {
+            Event::VoteGranted { term, pre_vote: false, .. } | Event::Campaigned { term, pre_vote: false, .. } => {
+                *term == next.term
+            }
+            Event::PeerDown { .. } | Event::ElectionEnded { .. } => true,
+            _ => entry.is_first,
+        });
+        let peers_failed = !self.restarted_peers().is_empty() || !self.unresponsive_peers().is_empty();
+        next.leader != self.ended.leader && !took_part && !peers_failed
+    }
+
+    /// The peers stopped receiving from a leader whose journal is missing or ends before the fault.
+    pub(super) fn fell_silent(&self) -> Option<LeadershipLossCause> {
+        let leader = self.leader_name();
+        self.recent_links().find(|link| link.by_follower.is_some() && !link.is_closed() && !self.leader_survived())?;
+        let lost_packets = self.recent_links().any(|link| link.lost_packets(self.journals));
+        let probes: Vec<_> = self.recent_links().flat_map(|link| link.probes(self.journals)).collect();
+        let accepted = !probes.is_empty() && probes.iter().all(|probe| probe.result == ProbeResult::Connected);
+        let restart = self.restarted_at().map(format_time);
+        let restart_note =
+            restart.as_ref().map(|restart| format!(". Its process exited and restarted at {restart}")).unwrap_or_default();
+        let (description, advice) = match restart {
+            Some(restart) if lost_packets => (
+                format!(
+                    "the host of {leader} was unreachable and probably lost power or rebooted: the process recorded nothing \
+                     until it restarted at {restart}"
+                ),
+                "check the uptime and the kernel log of that host",
+            ),
+            None if lost_packets => (
+                format!("the host of {leader} was unreachable. The journals cannot tell whether the host or the network failed"),
+                "check that host and its network",
+            ),
+            _ if accepted => (
+                format!(
+                    "{leader} appears to have been paused: its host accepted connections, but the process did not respond{restart_note}"
+                ),
+                "check for a paused process, VM or container, swapping, or a stalled disk",
+            ),
+            _ => (
+                format!(
+                    "{leader} stopped responding to its peers. The journals cannot tell whether its process, its host or the \
+                     network failed{restart_note}"
+                ),
                 "check the state of its host and network at that time",
-            )
+            ),
         };
-        Some(self.cause(format!("{detail}{restart_note}"), Some(advice.to_owned())))
+        Some(self.network_cause(description, advice.to_owned()))
     }
 
-    fn outbound_partition(&self) -> LeadershipLossCause {
-        let leader = &self.ended.leader;
+    /// Widens the diagnosis if all followers lost the leader, and then received no votes from each other.
+    fn network_cause(&self, description: String, advice: String) -> LeadershipLossCause {
+        let suspicions: Vec<Timestamp> = self.links.iter().filter_map(|link| link.suspected_at).collect();
+        let first_exchange = self.peer_entries.iter().find(|entry| {
+            entry.event.is_reaction()
+                || matches!(
+                    entry.event,
+                    Event::VoteDeferred { .. } | Event::VoteChanged { .. } | Event::ElectionEnded { .. } | Event::Leading { .. }
+                )
+        });
+        let silent_until = first_exchange.or(self.peer_entries.last()).map_or(self.onset, |entry| entry.at);
+        let all_suspect = self.journals.voters(self.until).is_some_and(|voters| voters > 2 && suspicions.len() + 1 >= voters);
+        if !all_suspect || suspicions.iter().any(|&at| silent_until.duration_since(at) < VOTE_DELAY_MAX) {
+            return self.cause(description, Some(advice));
+        }
         let description = format!(
-            "the network of {leader} failed in one direction: its outbound messages were lost, although it was running and \
-             still receiving"
+            "the network appears to have failed between all members: the followers lost contact with {}, and exchanged no votes \
+             with each other either",
+            self.leader_name()
         );
-        let advice = format!(
-            "check the network of {leader} for a firewall rule, a full queue or a route that works in only one direction"
-        );
-        self.cause(description, Some(advice))
-    }
-
-    /// Whether the former leader received any message, such as a vote request, during the election.
-    fn observed_election(&self) -> bool {
-        let is_contact = |event: &Event| event.is_reaction() || matches!(event, Event::PeerReachable { .. });
-        let until = self.until.saturating_add(TOLERANCE).unwrap_or(self.until);
-        self.leader_entries.iter().any(|entry| entry.at <= until && is_contact(&entry.event))
-    }
-
-    /// Used when the peers' journals are missing. If a new leader was elected without the old leader's vote, the old leader was
-    /// the partitioned side.
-    fn elected_without_old_leader(&self, reached: &str) -> Option<LeadershipLossCause> {
-        let (next, leader) = (self.next?, &self.ended.leader);
-        let took_part = |event: &Event| match event {
-            Event::VoteGranted { candidate, term, pre_vote: false } => *candidate == next.leader && *term == next.term,
-            Event::Campaigned { term, pre_vote: false, .. } => *term == next.term,
-            Event::PeerDown { .. } => true,
-            _ => false,
-        };
-        let took_part = next.leader == *leader || self.leader_entries.iter().any(|entry| took_part(&entry.event));
-        (!next.is_zookeeper && !took_part && !self.journals.has(&next.leader))
-            .then(|| self.partition_of_unknown_direction(reached, &next.leader))
-    }
-
-    fn partition_of_unknown_direction(&self, reached: &str, next: &str) -> LeadershipLossCause {
-        let leader = &self.ended.leader;
-        let description = format!(
-            "{leader} was partitioned in one direction or both: it reached only {reached} members, including itself, while \
-             its peers elected {next}"
-        );
-        let advice = format!("check the network of {leader}: cables, switches and firewall rules");
-        self.cause(description, Some(advice))
+        self.cause(description, Some("check the switches, routes and firewall rules that all members share".to_owned()))
     }
 
     /// Peers that recently failed a probe and have logged nothing since.
@@ -202,7 +199,10 @@ impl LeadershipEndEvidence<'_> {
         let wrote_since = |member: &str, at| recent_entries().any(|entry| entry.at > at && entry.member == member);
         let silent = recent_entries().filter_map(|entry| {
             let Event::PeerProbed { peer, result, .. } = &entry.event else { return None };
-            let is_silent = peer != self.leader_name() && *result != ProbeResult::Responded && !wrote_since(peer, entry.at);
+            let is_silent = peer != self.leader_name()
+                && entry.member != self.ended.leader
+                && *result != ProbeResult::Responded
+                && !wrote_since(peer, entry.at);
             is_silent.then_some(peer.as_str())
         });
         silent.collect()
@@ -212,33 +212,36 @@ impl LeadershipEndEvidence<'_> {
         let leader = &self.ended.leader;
         let loss = self.quorum_loss()?;
         let reached = format!("{} of {}", loss.reachable, loss.voters);
-        let from = loss.at - loss.elapsed;
         // The leader detects peer failures before it steps down.
-        let leader_entries = self.journals.between(from - TOLERANCE * 5, self.until).filter(|entry| entry.member == *leader);
-        let exited = leader_entries
-            .filter_map(|entry| if let Event::PeerDown { peer } = &entry.event { Some(peer.as_str()) } else { None });
-        let exited: BTreeSet<&str> = exited.chain(self.restarted_peers()).collect();
-        // A running member logs the absence of a leader.
-        let wrote: BTreeSet<&str> = self.journals.between(loss.at, self.until).map(|entry| entry.member.as_str()).collect();
+        let from = self.outage_start.unwrap_or(self.onset) - TOLERANCE * 5;
+        let leader_entries = self.journals.between(from, loss.at).filter(|entry| entry.member == *leader);
+        let refused: BTreeSet<&str> = leader_entries
+            .filter_map(|entry| if let Event::PeerDown { peer } = &entry.event { Some(peer.as_str()) } else { None })
+            .collect();
+        let restarted: BTreeSet<&str> = self.restarted_peers().into_iter().collect();
         let silent = self.unresponsive_peers();
-        if exited.is_empty() && silent.is_empty() && self.journals.members().all(|member| wrote.contains(member)) {
-            let description = format!(
-                "{leader} stepped down because it reached only {reached} members, including itself: its peers were down, or \
-                 the network failed"
-            );
-            let advice = "provide the journals of all members to distinguish these cases";
-            return Some(LeadershipLossCause { outage_start: Some(from), ..self.cause(description, Some(advice.to_owned())) });
-        }
-        let peers_note = match &exited.iter().copied().collect::<Vec<_>>()[..] {
-            [] if silent.is_empty() => String::new(),
-            [] => format!(". No response from {}", silent.into_iter().collect::<Vec<_>>().join(" and ")),
-            [one] => format!(". The process of {one} had exited"),
-            more => format!(". The processes of {} had exited", more.join(" and ")),
+        let peers_note = if !restarted.is_empty() {
+            format!(". {} had exited", format_list(restarted))
+        } else if !refused.is_empty() {
+            format!(". {} refused connections", format_list(refused))
+        } else if !silent.is_empty() {
+            format!(". No response from {}", format_list(silent))
+        } else {
+            // A running member logs the absence of a leader.
+            let wrote: BTreeSet<&str> =
+                self.journals.between(self.onset, self.until).map(|entry| entry.member.as_str()).collect();
+            let unknown = ". The journals cannot tell whether its peers or the network failed";
+            if self.journals.members().all(|member| wrote.contains(member)) {
+                let description =
+                    format!("{leader} stepped down because it reached only {reached} members, including itself{unknown}");
+                return Some(self.cause(description, Some("check the other members and the network".to_owned())));
+            }
+            unknown.to_owned()
         };
         let description = format!(
             "quorum was lost: {leader} reached only {reached} members, including itself, and a leader requires a majority{peers_note}"
         );
         let advice = "check the journals and logs of the other members to see why they were unavailable";
-        Some(LeadershipLossCause { outage_start: Some(from), ..self.cause(description, Some(advice.to_owned())) })
+        Some(self.cause(description, Some(advice.to_owned())))
     }
 }

@@ -1,11 +1,12 @@
 //! Leader changes caused by the leader's own process, machine or disk, or by an operator.
 
 use super::super::entry::duration;
+use super::super::interruption::{PROBE_DURATION, TOLERANCE};
 use super::super::{format_duration, format_time};
 use super::LeadershipLossCause;
-use super::evidence::{LeadershipEndEvidence, TOLERANCE};
+use super::evidence::LeadershipEndEvidence;
 use jiff::{SignedDuration, Timestamp};
-use journal::{Event, ProbeResult, Reason};
+use journal::{Event, Reason};
 
 /// FROZEN: the operating system's message for `ENOSPC`.
 const ENOSPC_MESSAGE: &str = "No space left";
@@ -73,10 +74,10 @@ impl LeadershipEndEvidence<'_> {
         let leader_entries = self.journals.between(self.ended.at, Timestamp::MAX).filter(|entry| entry.member == *leader);
         let leader_entries =
             leader_entries.skip_while(|entry| entry.at < self.onset - silence - TOLERANCE).take_while(|entry| !entry.is_first);
-        let mut stalls = leader_entries.filter_map(|entry| match entry.event {
-            Event::Paused { elapsed_ms } => Some((entry.at, duration(elapsed_ms))),
-            _ => None,
-        });
+        // A short pause explains neither a refused connection nor an unanswered one.
+        let network_failed = self.recent_links().any(|link| link.is_closed() || link.lost_packets(self.journals));
+        let stalls = leader_entries.filter_map(|entry| Some((entry.at, entry.pause()?)));
+        let mut stalls = stalls.filter(|&(_, elapsed)| !network_failed || elapsed >= PROBE_DURATION);
         let stall = stalls.find(|&(at, elapsed)| {
             elapsed * 2 >= silence && at - elapsed / 2 >= self.onset - silence && at - elapsed <= self.onset + TOLERANCE
         });
@@ -152,6 +153,16 @@ impl LeadershipEndEvidence<'_> {
             let advice = format!("check {leader}'s log, and restart it if it has not recovered");
             return Some(self.cause(description, Some(advice)));
         }
+        let priorities = self.leader_entries_until_successor().find_map(|entry| match entry.event.reason()? {
+            Reason::HigherPriority { peer, peer_priority, priority } => Some((peer, peer_priority, priority)),
+            _ => None,
+        });
+        if let Some((peer, peer_priority, priority)) = priorities {
+            let description = format!(
+                "{leader} transferred leadership to {peer}, whose leader priority of {peer_priority} is higher than its own of {priority}"
+            );
+            return Some(self.cause(description, None));
+        }
         let target = self.leader_entries_until_successor().find_map(|entry| match &entry.event {
             Event::TransferRequested { to } => Some(to),
             _ => None,
@@ -162,54 +173,26 @@ impl LeadershipEndEvidence<'_> {
                 format!("{leader} transferred leadership: it was shut down, or a transfer was requested")
             }
             None => {
-                format!("{leader} transferred leadership: it was shut down, a transfer was requested, or its disk was too slow")
+                format!(
+                    "{leader} transferred leadership: the journals cannot tell whether it was shut down, a transfer was \
+                     requested, another member had a higher priority, or its disk was too slow"
+                )
             }
         };
         Some(self.cause(description, None))
     }
 
-    pub(super) fn died(&self) -> Option<LeadershipLossCause> {
-        let disconnected_at = self.disconnected_at()?;
-        if self.leader_survived() {
-            return None;
-        }
-        if self.ended.is_zookeeper && !self.journals.has(&self.ended.leader) {
-            return Some(LeadershipLossCause { outage_start: Some(disconnected_at), ..self.connections_closed() });
-        }
-        let restarted_peers = self.restarted_peers();
-        let quorum_note = if restarted_peers.is_empty() {
-            String::new()
-        } else {
-            format!(". There was no quorum until {} restarted", restarted_peers.join(", "))
-        };
-        Some(LeadershipLossCause { outage_start: Some(disconnected_at), ..self.unclean_exit(&quorum_note) })
-    }
-
-    /// A ZooKeeper leader does not announce a shutdown or step-down. Peers see only that its connections close, and whether its
-    /// process is up for the next election.
-    fn connections_closed(&self) -> LeadershipLossCause {
-        let leader = &self.ended.leader;
-        let has_exited = self.peer_entries.iter().any(|entry| match &entry.event {
-            Event::LeaderLeft { leader: peer, reason: Reason::ConnectionRefused }
-            | Event::PeerProbed { peer, result: ProbeResult::Refused, .. } => peer == leader,
-            Event::ElectionEnded { down: Some(1..), .. } => true,
-            _ => false,
-        });
-        let detail = if has_exited {
-            "process exited: it was killed, crashed or was shut down"
-        } else {
-            "connections closed: its process exited, or it stepped down because of a disk or network problem"
-        };
-        self.cause(format!("{leader}'s {detail}"), Some(format!("check the log of {leader}")))
-    }
-
     /// Fallback for when the only evidence is a restart in the leader's own journal.
     pub(super) fn restarted(&self) -> Option<LeadershipLossCause> {
-        self.restarted_at()?;
-        Some(LeadershipLossCause { outage_start: None, ..self.unclean_exit("") })
+        let restart = format_time(self.restarted_at().filter(|_| self.outage_start.is_none() || !self.leader_survived())?);
+        let leader = self.leader_name();
+        let description =
+            format!("{leader}'s process died: it was killed or crashed, or its host went down; it restarted at {restart}");
+        let advice = format!("check the log, the uptime and the kernel log of {leader}");
+        Some(LeadershipLossCause { outage_start: None, ..self.cause(description, Some(advice)) })
     }
 
-    fn unclean_exit(&self, quorum_note: &str) -> LeadershipLossCause {
+    pub(super) fn unclean_exit(&self, quorum_note: &str) -> LeadershipLossCause {
         let leader = &self.ended.leader;
         let restart =
             self.restarted_at().map_or_else(String::new, |restart| format!("; it restarted at {}", format_time(restart)));
