@@ -3,6 +3,7 @@
 pub mod command;
 pub mod consistency;
 pub mod dump;
+pub mod elections;
 pub mod failover;
 pub mod membership;
 pub mod originals;

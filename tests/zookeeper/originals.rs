@@ -7,6 +7,7 @@ pub mod consistency;
 pub mod copy;
 pub mod differential;
 pub mod durability;
+pub mod elections;
 pub mod kerberos;
 pub mod membership;
 pub mod mixed;

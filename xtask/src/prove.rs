@@ -31,6 +31,8 @@ pub(crate) fn prove() -> Result<(), String> {
     stages.run("build Rust clients", peers::client::build);
     let clients = ["--workspace", "--test", "processes"];
     stages.run("additional clients", || cargo_test(&clients, &["--ignored", "rust_clients::", "an_older_etcdctl"], &[]));
+    let elections = ["--ignored", "--test-threads=1", "zookeeper::originals::elections::"];
+    stages.run("clients through elections", || cargo_test(&clients, &elections, &[]));
     stages.run("incidents", || incidents(None));
     let seed = SystemTime::now().duration_since(UNIX_EPOCH).map_or(1, |since| since.as_secs()).to_string();
     stages.run("randomized incidents", || incidents(Some(&seed)));

@@ -327,6 +327,35 @@ fn detects_zxid_published_before_watch_events() {
     assert_detected_within(16..=100, Mutant::ZooKeeper(zookeeper_member::Mutant::PublishesBeforeEvents));
 }
 
+/// Searches from seed 1 for a violation of exactly `invariant`.
+fn assert_violates(mutant: zookeeper_member::Mutant, invariant: Invariant) {
+    let options = options(Mutant::ZooKeeper(mutant));
+    let found = (1..=400).find_map(|seed| Some((seed, run(&SimOptions { seed, ..options.clone() }).violation?)));
+    let (seed, violation) = found.unwrap_or_else(|| panic!("{mutant:?} was not detected"));
+    println!("{mutant:?}, seed {seed}: {violation}");
+    assert_eq!(violation.invariant, invariant);
+}
+
+#[test]
+fn detects_reply_without_session_lease() {
+    assert_violates(zookeeper_member::Mutant::RepliesWithoutLease, Invariant::OneLockHolder);
+}
+
+#[test]
+fn detects_relayed_read_without_session_lease() {
+    assert_violates(zookeeper_member::Mutant::RelaysWithoutLease, Invariant::OneLockHolder);
+}
+
+#[test]
+fn detects_connection_held_through_snapshot() {
+    assert_violates(zookeeper_member::Mutant::HoldsThroughSnapshot, Invariant::WatchesPrecedeReplies);
+}
+
+#[test]
+fn detects_connection_held_after_session_moved() {
+    assert_violates(zookeeper_member::Mutant::HoldsMovedSession, Invariant::FifoClientOrder);
+}
+
 #[test]
 fn detects_session_expiry_despite_relayed_reads() {
     assert_detected_within(80..=300, Mutant::ZooKeeper(zookeeper_member::Mutant::IgnoresRelayedReads));

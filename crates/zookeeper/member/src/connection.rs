@@ -1,5 +1,6 @@
 //! One client's connection, without its socket.
 
+use crate::lease::SessionLease;
 use crate::login::LoginStage;
 use crate::send::OUTPUT_BYTES_HIGH;
 use crate::stats::short_name;
@@ -110,6 +111,11 @@ pub(crate) struct Connection {
     pub(crate) touched_at: Option<Instant>,
     /// Time of the last input or output.
     pub(crate) last_active: Instant,
+    /// The value of `last_active` when the last [hold](crate::hold) began.
+    pub(crate) active_before_hold: Instant,
+    /// Whether the session has written through another server since this connection got it.
+    pub(crate) may_have_moved: bool,
+    pub(crate) lease: Option<SessionLease>,
     /// Whether the connection is in the dirty list, which is processed at the end of the iteration.
     pub(crate) is_dirty: bool,
     pub(crate) stats: ConnectionStats,
@@ -143,6 +149,9 @@ impl Connection {
             buffered_bytes: 0,
             touched_at: None,
             last_active: now,
+            active_before_hold: now,
+            may_have_moved: false,
+            lease: None,
             is_dirty: false,
             stats: ConnectionStats::new(wall),
         }

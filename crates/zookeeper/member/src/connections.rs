@@ -1,19 +1,23 @@
 //! The connection table and the state shared between connections.
 
 use crate::connection::{Connection, ConnectionStage};
+use crate::hold::ElectionHold;
 use crate::iteration::IterationOutput;
+use crate::lease::Confirmations;
 use crate::publish::Publisher;
 use crate::window::RequestWindow;
 use crate::{
     ConnectionEvent, ConnectionEventKind, ConnectionId, ConnectionStats, LoginSettings, MntrCounters, QueuedReplicaRequests,
     SessionTouch, SrvrTrafficStats,
 };
+use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
 use consensus::{Instant, WallTime};
 use core::net::{IpAddr, SocketAddr};
+use core::time::Duration;
 use replica::RequestToken;
-use znodes::{SessionTracker, Watches};
+use znodes::{Query, SessionTracker, Watches};
 use zookeeper_wire::words::FourLetterWord;
 
 /// Client-facing settings.
@@ -29,6 +33,10 @@ pub struct Settings {
     pub connections_max: usize,
     /// maxClientCnxns: maximum number of connections per address, or 0 for no limit.
     pub connections_per_address_max: usize,
+    /// quorate.electionHoldMs: maximum time for which connections stay open without a leader. Requires `session_leases`.
+    pub election_hold: Duration,
+    /// Whether a session gets output only while the leader has recently confirmed it.
+    pub session_leases: bool,
     /// Client authentication settings.
     pub logins: LoginSettings,
     /// reconfigEnabled: whether clients may change the membership.
@@ -42,6 +50,8 @@ pub(crate) struct RequestAwaitingReplica {
     pub(crate) connection: ConnectionId,
     /// For writes, the session and cxid that identify the request in the log.
     pub(crate) write_id: Option<(i64, i32)>,
+    /// For syncs, a copy to submit to the next leader.
+    pub(crate) sync: Option<Box<Query>>,
     /// Bytes reserved in the [window](crate::window).
     pub(crate) bytes: usize,
 }
@@ -85,6 +95,10 @@ pub struct Connections {
     pub(crate) requests: QueuedReplicaRequests,
     pub(crate) events: Vec<ConnectionEvent>,
     pub(crate) is_draining: bool,
+    pub(crate) hold: ElectionHold,
+    pub(crate) confirmations: Confirmations,
+    /// The time of the last view.
+    pub(crate) now: Instant,
     /// Whether the current clients were accepted in read-only mode.
     pub(crate) was_read_only: bool,
     /// Bytes buffered across all connections.
@@ -151,6 +165,9 @@ impl Connections {
             requests: QueuedReplicaRequests::default(),
             events: Vec::new(),
             is_draining: false,
+            hold: ElectionHold::default(),
+            confirmations: Confirmations::NONE,
+            now: Instant::ZERO,
             was_read_only: false,
             buffered_bytes: 0,
             publisher: None,
@@ -335,6 +352,7 @@ impl Connections {
     pub(crate) fn abort(&mut self, id: ConnectionId) {
         let Some(connection) = self.get_mut(id) else { return };
         connection.output.clear();
+        connection.lease = None;
         connection.event_bytes = 0;
         if connection.stage != ConnectionStage::Closing {
             self.counters.connection_drop_count += 1;

@@ -93,6 +93,8 @@ pub enum ConnectionEventKind {
         /// The error from the replica.
         rejection: Rejection,
     },
+    /// No leader has confirmed the session in time.
+    Unconfirmed,
     /// The client is not reading its watch events.
     EventsUnread {
         /// Bytes buffered for the client.
@@ -134,6 +136,7 @@ impl ConnectionEventKind {
             | ConnectionEventKind::OutOfMemory { .. } => Severity::Warning,
             ConnectionEventKind::ClientAhead { .. }
             | ConnectionEventKind::InvalidSession
+            | ConnectionEventKind::Unconfirmed
             | ConnectionEventKind::Expired { .. } => Severity::Info,
             ConnectionEventKind::SessionEstablished { .. }
             | ConnectionEventKind::Authenticated { .. }
@@ -187,6 +190,9 @@ impl fmt::Display for ConnectionEvent {
             }
             ConnectionEventKind::OutcomeUnknown { op, rejection } => {
                 write!(f, "closing connection: the outcome of a request (operation {op}) is unknown ({rejection:?})")
+            }
+            ConnectionEventKind::Unconfirmed => {
+                write!(f, "closing connection: no leader has confirmed session 0x{session:x} for 60% of its timeout")
             }
             ConnectionEventKind::EventsUnread { bytes } => {
                 write!(f, "closing connection: the client is not reading its watch events ({bytes} bytes buffered)")

@@ -80,6 +80,9 @@ impl Connections {
                 self.on_len_error(id, length);
                 return bytes.len();
             }
+            if is_handshake && self.awaits_next_leader() {
+                return consumed;
+            }
             if !view.serving && !view.read_only {
                 self.counters.cnxn_closed_without_zk_server_running += 1;
                 self.close(id);

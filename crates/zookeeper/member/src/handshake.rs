@@ -75,6 +75,7 @@ impl Connections {
             self.local.track(view.now, session, timeout);
             return self.on_session_created(id, view.now, view.now, view.zxid, &Ok(OpResponse::SessionCreated { timeout }));
         }
+        self.begin_lease(view, id);
         let op = WriteOp::CreateSession { timeout };
         let request = ClientWriteRequest { session, cxid: 0, ids: Vec::new(), op };
         self.submit_write(view, id, opcode::CREATE_SESSION, request, 0);
@@ -92,6 +93,7 @@ impl Connections {
         if self.local.touch(view.now, session, timeout) {
             return self.open_session(id);
         }
+        self.begin_lease(view, id);
         self.requests.notes.push(SessionNote::Revalidate { session, timeout });
     }
 
@@ -123,6 +125,7 @@ impl Connections {
     /// Reports an expired session or a wrong password to the client, and disconnects it.
     pub(crate) fn reject_session(&mut self, id: ConnectionId, session: i64) {
         let Some(connection) = self.get_mut(id) else { return };
+        connection.lease = None;
         let read_only = connection.sent_read_only_flag.then_some(false);
         ConnectResponse::rejection(read_only).encode(&mut connection.output);
         self.log_session_event(id, session, ConnectionEventKind::InvalidSession);
@@ -150,7 +153,7 @@ impl Connections {
         let bytes = self.reserve_window(id, frame_bytes);
         let token = self.token();
         let write_id = (request.session, request.cxid);
-        self.submitted.insert(token, RequestAwaitingReplica { connection: id, write_id: Some(write_id), bytes });
+        self.submitted.insert(token, RequestAwaitingReplica { connection: id, write_id: Some(write_id), sync: None, bytes });
         self.in_flight.insert(write_id);
         self.enqueue(id, WaitingRequest::Submitted { token, xid: request.cxid, op, received_at: view.now, outcome: None });
         self.requests.writes.push((token, request));

@@ -1,12 +1,13 @@
 //! The order of one iteration of the server loop. The driver must make these calls in sequence:
 //!
 //! ```text
-//!   before an event   `Connections::before_event`       collects session touches, for an expiry check or a ping response
+//!   before an event   `Connections::before_event`       collects session touches, and detects moved sessions and snapshots
 //!   the event         `replica::Replica::handle`
 //!   its results       `Connections::on_applied`, `on_response`, `on_session`, `on_serving`: buffered in order
 //!        … repeated for each event …
 //!   at the end        `Connections::finish_iteration`   emits watch events, replies and disconnects in order,
 //!                                                       then serves queued reads and resumes input
+//!   at the deadline   `Connections::on_timeout`         confirms sessions, and ends a hold that has timed out
 //! ```
 //!
 //! Client requests are the first events of an iteration. They were accepted while the server was serving, and must not reach a
@@ -16,6 +17,7 @@
 //! results are sent; otherwise a client could see a change before its watch event. No client input is handled between the first
 //! event of an iteration and its end.
 
+use crate::hold::TransferDrain;
 use crate::{Connections, Outcome, ServerView};
 use alloc::vec::Vec;
 use consensus::{Consensus, Input, Instant, Position, Role, SessionNote};
@@ -31,6 +33,9 @@ pub(crate) enum IterationOutput {
     Response(RequestToken, Outcome),
     Session(SessionNote),
     StoppedServing,
+    StartedServing,
+    TreeReplaced,
+    TransferBegan,
 }
 
 /// Gives the protocol an input from the network, the disk or the clock.
@@ -78,13 +83,21 @@ impl Connections {
         role: Role,
         now: Instant,
     ) -> Option<SessionNote> {
+        match event {
+            Event::Report(ProtocolReport::Apply(entries)) => self.detect_moved_sessions(entries),
+            #[cfg(feature = "mutants")]
+            Event::Report(ProtocolReport::Installing) if self.mutant == Some(crate::Mutant::HoldsThroughSnapshot) => {}
+            Event::Report(ProtocolReport::Installing) => self.on_replacing_tree(),
+            _ => {}
+        }
         let is_leader = role == Role::Leader;
         let is_due = needs_session_touches(event, role);
         #[cfg(feature = "mutants")]
         let is_due = is_due && !(is_leader && self.mutant == Some(crate::Mutant::ExpiresBeforeTouches));
-        if !is_due {
-            return None;
-        }
+        if is_due { self.report_touches(is_leader, now) } else { None }
+    }
+
+    pub(crate) fn report_touches(&mut self, is_leader: bool, now: Instant) -> Option<SessionNote> {
         let touches = self.take_touches();
         let touched = touches
             .iter()
@@ -109,11 +122,14 @@ impl Connections {
     }
 
     /// Records that the server started or stopped serving. When it stops, all pending requests have already been rejected, and
-    /// all clients are disconnected (Java shuts down its server and starts a new one).
+    /// the clients are held or disconnected. [Count the relayed reads](Connections::count_relayed) first.
     pub fn on_serving(&mut self, serving: bool) {
-        if !serving {
-            self.outputs.push(IterationOutput::StoppedServing);
-        }
+        self.outputs.push(if serving { IterationOutput::StartedServing } else { IterationOutput::StoppedServing });
+    }
+
+    /// Records that a snapshot is about to replace the tree, which disconnects all sessions.
+    pub fn on_replacing_tree(&mut self) {
+        self.outputs.push(IterationOutput::TreeReplaced);
     }
 
     /// Whether no results have been buffered since the last iteration ended.
@@ -133,7 +149,10 @@ impl Connections {
                 IterationOutput::Applied(position, events) => self.dispatch_events(position, &events),
                 IterationOutput::Response(token, outcome) => self.complete_request(view, token, outcome),
                 IterationOutput::Session(note) => self.on_revalidated(note),
-                IterationOutput::StoppedServing => self.close_all(),
+                IterationOutput::StoppedServing => self.on_stopped_serving(view.now),
+                IterationOutput::StartedServing => self.on_started_serving(view.now),
+                IterationOutput::TreeReplaced => self.abandon_hold(),
+                IterationOutput::TransferBegan => self.hold.drain = TransferDrain::Waiting,
             }
         }
         if outputs.capacity() <= OUTPUTS_CAPACITY_MAX {
@@ -158,6 +177,12 @@ impl Connections {
             // There may be a leader now, so make read-only clients reconnect.
             self.close_all();
         }
+        if view.read_only && self.is_holding() {
+            self.abandon_hold();
+            // Process the waiting handshakes.
+            self.finish_iteration(view);
+        }
+        self.now = view.now;
         self.collect_changes(view);
         let watch_count = self.watches.len();
         work(self);

@@ -17,6 +17,8 @@
 //! Each connection gets its replies in request order. A read waits for the session's earlier writes, and is then served from the
 //! local tree.
 //!
+//! Connections stay open through an election (`hold`), and get output only while their session cannot expire soon (`lease`).
+//!
 //! If a socket lives on another thread, a [`ConnectionRelay`] sits between it and the connection, and serves simple reads from
 //! the [`PublishedNodes`]. A [`WriteDecoder`] decodes writes on that thread.
 //!
@@ -38,7 +40,9 @@ mod decoded;
 mod event;
 mod frames;
 mod handshake;
+mod hold;
 pub mod iteration;
+mod lease;
 mod local;
 mod login;
 mod publish;
@@ -90,6 +94,14 @@ pub enum Mutant {
     PublishesBeforeEvents,
     /// Reads served by a relay do not keep the session alive.
     IgnoresRelayedReads,
+    /// A session gets output although its lease has ended.
+    RepliesWithoutLease,
+    /// A read permit outlasts the session's lease.
+    RelaysWithoutLease,
+    /// Connections stay open while a snapshot replaces the tree.
+    HoldsThroughSnapshot,
+    /// A connection is held although its session has written through another server.
+    HoldsMovedSession,
 }
 
 /// The result of a client's request.

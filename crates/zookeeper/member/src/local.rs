@@ -62,6 +62,7 @@ impl Connections {
         self.local.remove(session);
         let timeout = self.get(id).map_or(0, |connection| connection.timeout);
         let request = ClientWriteRequest { session, cxid: UPGRADE_XID, ids: Vec::new(), op: WriteOp::CreateSession { timeout } };
+        self.begin_lease(view, id);
         self.submit_write(view, id, opcode::CREATE_SESSION, request, 0);
         LocalWriteAction::Forward
     }

@@ -110,7 +110,7 @@ impl Connections {
 
     /// Step 2: returns a permit if the relay may serve reads once it has received all of the connection's output.
     pub(crate) fn permit(&mut self, id: ConnectionId) -> Option<ReadPermit> {
-        let (zxid, _) = self.publisher.as_ref().filter(|publisher| publisher.is_serving)?.seen;
+        let (zxid, _) = self.publisher.as_ref().filter(|publisher| publisher.is_serving && !self.is_holding())?.seen;
         let connection = self.get(id)?;
         let is_served = connection.stage == ConnectionStage::Open && !connection.ignores_input && !connection.is_read_only;
         let is_idle = connection.queue.is_empty()
@@ -119,12 +119,15 @@ impl Connections {
         if !(is_served && is_idle && self.has_required_login(connection)) {
             return None;
         }
+        let valid_until = self.lease_end(connection);
+        #[cfg(feature = "mutants")]
+        let valid_until = if self.mutant == Some(crate::Mutant::RelaysWithoutLease) { Instant::NEVER } else { valid_until };
         let connection = self.get_mut(id)?;
         // Ids are only ever added.
         if connection.shared_ids.len() != connection.ids.len() {
             connection.shared_ids = connection.ids.as_slice().into();
         }
-        Some(ReadPermit { received_bytes: connection.received_bytes, zxid, ids: connection.shared_ids.clone() })
+        Some(ReadPermit { received_bytes: connection.received_bytes, zxid, ids: connection.shared_ids.clone(), valid_until })
     }
 
     /// Step 3: publishes nodes. A publication is valid for one tick, and is renewed well before it expires.

@@ -46,6 +46,8 @@ pub struct ReadPermit {
     /// The client has been sent no later zxid, and has all its watch events up to this one.
     pub(crate) zxid: i64,
     pub(crate) ids: Arc<[Id]>,
+    /// The end of the session's [lease](crate::lease).
+    pub(crate) valid_until: Instant,
 }
 
 /// Reads served by a relay that the server has not counted yet.
@@ -92,7 +94,7 @@ impl ConnectionRelay {
     /// Serves the request at the start of `bytes` if permitted, and returns its length.
     fn try_serve(&mut self, published: &PublishedNodes, now: Instant, bytes: &[u8]) -> Option<usize> {
         let permit = self.permit.as_ref().filter(|permit| permit.received_bytes == self.forwarded_bytes)?;
-        if now >= published.valid_until || !self.has_output_capacity() {
+        if now >= published.valid_until.min(permit.valid_until) || !self.has_output_capacity() {
             return None;
         }
         let (length, rest) = bytes.split_first_chunk::<4>()?;

@@ -11,6 +11,9 @@ use zookeeper_wire::opcode;
 impl Connections {
     /// Records the outcome of request `token`. Reads queued behind it are deferred to the end of the iteration.
     pub(crate) fn complete_request(&mut self, view: &ServerView<'_>, token: RequestToken, outcome: Outcome) {
+        if self.complete_confirmation(view.now, token, &outcome) || self.hold_sync(token, &outcome) {
+            return;
+        }
         let Some(request) = self.submitted.remove(&token) else { return };
         self.release_window(request.bytes);
         if let Some(write_id) = request.write_id {
@@ -38,7 +41,7 @@ impl Connections {
 
     /// Replies to queued requests in order, stopping at the first that is not ready.
     pub(crate) fn reply_to_queued(&mut self, view: &ServerView<'_>, id: ConnectionId) {
-        self.drain_ready(id, Some(view), view.now);
+        self.drain_ready(id, Some(view).filter(|_| !self.is_holding()), view.now);
     }
 
     fn drain_ready(&mut self, id: ConnectionId, view: Option<&ServerView<'_>>, now: Instant) {

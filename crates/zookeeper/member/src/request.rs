@@ -33,7 +33,7 @@ impl Connections {
             return true;
         }
         // Check before decoding, which copies the frame on every attempt.
-        if is_for_replica(frame) && !self.admit_request(id) {
+        if is_for_replica(frame) && (self.awaits_next_leader() || !self.admit_request(id)) {
             return false;
         }
         let call = match decoded.map_or_else(|| decode_request(frame, self.settings.frame_bytes_max), Ok) {
@@ -79,7 +79,8 @@ impl Connections {
             RequestBody::Read { op: read @ QueryOp::Sync { .. }, .. } => {
                 let query = Query { session, ids: connection.ids.clone(), op: read };
                 let (token, bytes) = (self.token(), self.reserve_window(id, frame.len()));
-                self.submitted.insert(token, RequestAwaitingReplica { connection: id, write_id: None, bytes });
+                let sync = Some(Box::new(query.clone()));
+                self.submitted.insert(token, RequestAwaitingReplica { connection: id, write_id: None, sync, bytes });
                 self.enqueue(id, WaitingRequest::Submitted { token, xid, op, received_at: view.now, outcome: None });
                 self.requests.queries.push((token, query));
             }

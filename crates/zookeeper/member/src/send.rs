@@ -2,6 +2,7 @@
 
 use crate::connection::{Connection, ConnectionStage, WaitingRequest};
 use crate::frames::has_complete_frame;
+use crate::hold::HELD_INPUT_BYTES_HIGH;
 use crate::login::LoginStage;
 use crate::{ConnectionEventKind, ConnectionId, Connections, DecodedWrites, PublishedUpdate, ReadPermit, ServerView};
 use bytes::BytesMut;
@@ -84,6 +85,11 @@ impl Connections {
         if self.is_draining && connection.queue.is_empty() {
             self.close(id);
         }
+        if self.withholds_output(id) {
+            // Revoke the permit. A broken socket is detected by the next read or send.
+            sockets.send(id, &mut BytesMut::new(), None);
+            return sockets.resume_reading(id, self.has_more(id));
+        }
         let permit = self.permit(id);
         let Some(connection) = self.get_mut(id) else { return };
         match sockets.send(id, &mut connection.output, permit) {
@@ -106,11 +112,26 @@ impl Connections {
         sockets.resume_reading(id, self.has_more(id));
     }
 
+    /// Whether the output must wait for a renewal of the [lease](crate::lease). Without a leader, a closing connection discards it.
+    fn withholds_output(&mut self, id: ConnectionId) -> bool {
+        let has_ended = self.get(id).is_some_and(|connection| self.lease_end(connection) <= self.now);
+        let is_leaderless = self.hold.is_leaderless;
+        let Some(connection) = self.get_mut(id).filter(|_| has_ended) else { return false };
+        if connection.stage != ConnectionStage::Closing {
+            return true;
+        }
+        if is_leaderless {
+            connection.output.clear();
+        }
+        !connection.output.is_empty()
+    }
+
     /// Whether the connection has requests that can be served now, after being paused for output backpressure or fairness.
     pub(crate) fn has_more(&self, id: ConnectionId) -> bool {
         let Some(connection) = self.get(id) else { return false };
         match connection.stage {
             ConnectionStage::FourLetterWord => connection.has_more_chunks && connection.has_output_capacity(),
+            ConnectionStage::Open if self.is_holding() => false,
             ConnectionStage::Open if matches!(connection.queue.front(), Some(WaitingRequest::Local { .. })) => {
                 connection.has_output_capacity()
             }
@@ -153,7 +174,8 @@ impl Connections {
         match connection.stage {
             // After a four-letter word, the client sends nothing more and may have half-closed the socket.
             ConnectionStage::FourLetterWord | ConnectionStage::Closing => false,
-            ConnectionStage::Handshake => true,
+            ConnectionStage::Handshake => connection.input.len() < HELD_INPUT_BYTES_HIGH,
+            ConnectionStage::Open if self.is_holding() => connection.input.len() < HELD_INPUT_BYTES_HIGH,
             ConnectionStage::Opening => connection.input.len() < OUTPUT_BYTES_HIGH,
             // Keep reading to detect a disconnect, which makes verifying the token unnecessary.
             ConnectionStage::Open if matches!(connection.login, LoginStage::Verifying { .. }) => {
@@ -165,13 +187,14 @@ impl Connections {
         }
     }
 
-    /// Whether the client's next request must wait for pending requests to complete, for the client to read its replies, or for
-    /// its token to be verified.
+    /// Whether the client's next request must wait for pending requests to complete, for the client to read its replies, for an
+    /// election, or for its token to be verified.
     ///
     /// Java stops reading from a connection with an outstanding request while the total exceeds globalOutstandingLimit
     /// (`ServerCnxn.incrOutstandingAndCheckThrottle`).
     pub(crate) fn is_throttled(&self, connection: &Connection) -> bool {
         !connection.has_output_capacity()
+            || self.is_holding()
             || matches!(connection.login, LoginStage::Verifying { .. })
             || connection.queue_bytes > QUEUE_BYTES_HIGH
             || ((self.outstanding > self.settings.outstanding_max || self.is_window_half_full()) && !connection.queue.is_empty())

@@ -1,5 +1,6 @@
 //! Test harness that runs connections against a tree, without sockets.
 
+mod elections;
 mod hostile;
 mod local;
 mod logins;
@@ -63,6 +64,8 @@ impl Harness {
             reconfig_enabled: false,
             outstanding_max: 1000,
             window_bytes: 32 << 20,
+            election_hold: Duration::ZERO,
+            session_leases: false,
             connections_max: 1 << 20,
             connections_per_address_max: 60,
             logins: crate::LoginSettings::default(),

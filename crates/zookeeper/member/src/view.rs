@@ -41,6 +41,11 @@ impl<'a> ServerView<'a> {
         }
     }
 
+    /// Whether this server is the serving leader of an ensemble.
+    pub(crate) fn is_leader(&self) -> bool {
+        self.leader_epoch_start != Position::ZERO
+    }
+
     /// Switches the view to read-only mode, for use while there is no leader.
     pub fn read_only(self) -> ServerView<'a> {
         ServerView { serving: false, read_only: true, ..self }

@@ -124,6 +124,7 @@ pub(crate) fn member(
         (config.observer_master_port.is_some(), config.observer_reconnect_delay);
     let protocol = Protocol::new(zab_config, recovered, random_u64(), clock.now())
         .with_observing(observer_config)
+        .with_client_drain()
         .with_read_only_after(config.read_only_mode.then(|| config.tick.max(READ_ONLY_DELAY_MIN)));
     let protocol = ProtocolRunner::new(config.me(), protocol, options.clone());
     let codec = ZooKeeperCodec::new(config.length_max(), config.close_session_txn);

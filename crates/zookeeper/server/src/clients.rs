@@ -88,11 +88,14 @@ pub(crate) struct Clients {
 impl Clients {
     pub(crate) fn new(core: Rc<ReplicaThreadState>, word_handler: WordHandler) -> Rc<Clients> {
         let config = core.config();
+        let election_hold = if config.is_standalone() { Duration::ZERO } else { config.election_hold };
         let settings = Settings {
             frame_bytes_max: config.jute_max,
             reconfig_enabled: config.reconfig.is_some(),
             outstanding_max: config.outstanding_max,
             window_bytes: WINDOW_BYTES,
+            election_hold,
+            session_leases: !election_hold.is_zero() || config.failure_detector && !config.is_standalone(),
             connections_max: listen::connection_limit(config.max_connections as usize, config.threads),
             connections_per_address_max: config.max_client_connections as usize,
             logins: LoginSettings {
@@ -213,12 +216,17 @@ impl Clients {
         if serving {
             self.serving_since.set(self.core.clock().now());
         }
+        self.count_relayed();
         self.update_connections(|connections| connections.on_serving(serving));
     }
 
     /// Called at the end of each loop iteration.
     pub(crate) fn end_iteration(&self) {
         self.with_view(Connections::finish_iteration);
+        if self.connections().deadline() <= self.core.clock().now() {
+            self.count_relayed();
+            self.with_view(Connections::on_timeout);
+        }
     }
 
     /// Called when the server stops in the middle of an iteration. Its results are never sent to clients, and no more input is

@@ -53,6 +53,8 @@ pub struct Config {
     pub sync_limit: u32,
     /// Whether to replace an unreachable or hung leader before `sync_limit` expires.
     pub failure_detector: bool,
+    /// `quorate.electionHoldMs`: maximum time for which clients stay connected without a leader.
+    pub election_hold: Duration,
     /// `minSessionTimeout`; two ticks unless set.
     pub min_session_timeout: Duration,
     /// `maxSessionTimeout`; twenty ticks unless set.
@@ -177,6 +179,7 @@ impl Config {
             tick,
             init_limit: 10,
             failure_detector: true,
+            election_hold: Duration::from_secs(1),
             sync_limit: 5,
             min_session_timeout: 2 * tick,
             max_session_timeout: 20 * tick,

@@ -23,6 +23,8 @@ pub(crate) enum MessageFromProtocol {
     MembershipChanged {
         moved_by: Option<Position>,
     },
+    /// A leadership transfer has begun, and waits for [`MessageFromReplica::ClientsDrained`].
+    DrainClients,
     /// A restore is about to replace all data. The replica must stop serving.
     Restoring,
     /// The uploaded snapshot is installed in a new replica. The admin request waits for `reply`.
@@ -37,6 +39,8 @@ pub(crate) enum MessageFromProtocol {
 /// A message from the replica loop to the protocol loop.
 pub(crate) enum MessageFromReplica {
     Command(ProtocolCommand),
+    /// No client has a pending write, and no more are admitted.
+    ClientsDrained,
     /// Transfer leadership to this server, on an operator's request.
     AcquireLeadership,
     /// Replace all of this leader's data with an uploaded snapshot. `membership_version` is the version in the current tree.

@@ -200,6 +200,10 @@ impl ProtocolLoop {
                 MessageFromReplica::Replaced => self.drops_old_commands = false,
                 MessageFromReplica::Command(_) if self.drops_old_commands => {}
                 MessageFromReplica::Command(command) => self.protocol.on_command(self.now, command, &mut self.effects),
+                MessageFromReplica::ClientsDrained => {
+                    self.protocol.consensus_mut().on_clients_drained();
+                    self.handle(Input::Timeout);
+                }
                 MessageFromReplica::AcquireLeadership => self.request_leadership(),
                 MessageFromReplica::Restore { restore: prepared, membership_version } => {
                     restore = Some((*prepared, membership_version))
@@ -211,6 +215,9 @@ impl ProtocolLoop {
         }
         while !self.effects.is_empty() {
             self.execute_effects()?;
+        }
+        if self.protocol.consensus_mut().take_drain_request() {
+            self.replica_outbox.push(MessageFromProtocol::DrainClients);
         }
         self.quorum.flush();
         self.quorum.serve_observers(self.protocol.consensus().is_observer_master());

@@ -29,8 +29,8 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::{spawn_blocking, yield_now};
 use tracing::{error, info, warn};
 use ttl_check::UnsupportedTtlNodeDetector;
-use zookeeper_member::Outcome;
 use zookeeper_member::iteration::needs_session_touches;
+use zookeeper_member::{Connections, Outcome};
 
 /// Maximum time for the socket threads to read pending input before sessions expire. The wait is also capped by how overdue the
 /// expiry is.
@@ -100,7 +100,7 @@ impl ReplicaLoop {
                 // More work is ready, but let the other tasks on this thread run first.
                 yield_now().await;
             }
-            timer.set(deadline);
+            timer.set(deadline.min(self.clients.connections().deadline()));
             poll_fn(|cx| {
                 let reported = poll_batch(&mut protocol, cx, &mut batch.protocol);
                 let commands = self.core.poll_commands(cx).map(|commands| batch.commands = commands).is_ready();
@@ -150,6 +150,9 @@ impl ReplicaLoop {
             self.ttl_detector.check(&self.core.tree())?;
         }
         self.clients.end_iteration();
+        if self.clients.update_connections(Connections::take_transfer_drained) {
+            self.send_to_protocol(MessageFromReplica::ClientsDrained);
+        }
         // Reply to the reconfig request before restarting on the new addresses.
         let has_moved =
             self.moved_by.is_some_and(|reconfig| reconfig.index == 0 || reconfig <= status.applied || !self.core.serving());
@@ -173,7 +176,16 @@ impl ReplicaLoop {
                 self.moved_by = self.moved_by.or(moved_by);
                 self.update_config_node();
             }
-            MessageFromProtocol::Restoring => self.core.replica.borrow_mut().stop(&mut self.effects),
+            MessageFromProtocol::DrainClients => {
+                // The end of an earlier leadership in this batch must not cancel the drain.
+                self.execute_effects()?;
+                self.clients.update_connections(Connections::drain_for_transfer);
+            }
+            MessageFromProtocol::Restoring => {
+                self.core.replica.borrow_mut().stop(&mut self.effects);
+                self.execute_effects()?;
+                self.clients.update_connections(Connections::on_replacing_tree);
+            }
             MessageFromProtocol::Restored { replica, reply } => {
                 // Disconnect the old replica's clients while its tree still exists.
                 self.execute_effects()?;
@@ -194,11 +206,9 @@ impl ReplicaLoop {
         let role = self.core.replica.borrow().status().role;
         if needs_session_touches(&event, role) {
             self.clients.count_relayed();
-            if let Some(activity) =
-                self.clients.update_connections(|connections| connections.before_event(&event, role, self.now))
-            {
-                self.step(Event::SendSessionMessage(activity));
-            }
+        }
+        if let Some(activity) = self.clients.update_connections(|connections| connections.before_event(&event, role, self.now)) {
+            self.step(Event::SendSessionMessage(activity));
         }
         self.step(event);
     }

@@ -69,6 +69,8 @@ pub enum Invariant {
     WatchesPrecedeReplies,
     /// A session does not expire if its client has reached the leader within the session timeout (ZooKeeper).
     NoEarlySessionExpiry,
+    /// No server makes a client trust its session beyond the time at which a later leader can expire it (ZooKeeper).
+    OneLockHolder,
     /// acceptedEpoch and currentEpoch are synced before any server relies on them. currentEpoch is never written before the
     /// initial history of its leader (Zab).
     EpochsAreDurable,
@@ -157,6 +159,7 @@ impl Invariant {
             | Invariant::ReadsMatchTheirZxid
             | Invariant::WatchesPrecedeReplies
             | Invariant::NoEarlySessionExpiry
+            | Invariant::OneLockHolder
             | Invariant::EpochsAreDurable
             | Invariant::HistoryIsPrefix
             | Invariant::MessagesAreLegal

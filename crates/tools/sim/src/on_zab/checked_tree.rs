@@ -38,6 +38,8 @@ impl Stack for ZooKeeperStack {
     type Codec = TreeCodec;
     type Clients = SessionClientsAndPorts;
 
+    const DRAINS_CLIENTS: bool = true;
+
     fn codec() -> TreeCodec {
         TreeCodec
     }
@@ -90,6 +92,10 @@ impl Stack for ZooKeeperStack {
 
     fn before_event(world: &mut World<Zab<ZooKeeperStack>>, member: usize, event: &ReplicaEvent<Zab<ZooKeeperStack>>) {
         world.before_event(member, event);
+    }
+
+    fn after_protocol(world: &mut World<Zab<ZooKeeperStack>>, member: usize) {
+        world.forward_drain_request(member);
     }
 
     fn after_event(world: &mut World<Zab<ZooKeeperStack>>, member: usize) {

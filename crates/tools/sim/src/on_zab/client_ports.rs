@@ -17,7 +17,7 @@ use crate::invariant::Invariant;
 use crate::system_under_test::FIRST_CLIENT_TOKEN;
 use crate::world::{SimEvent, World};
 use bytes::{Bytes, BytesMut};
-use consensus::{Instant, Position, SessionNote, SmallMap, WallTime};
+use consensus::{Input, Instant, Position, SessionNote, SmallMap, WallTime};
 use replica::{Event, ProtocolReport, RequestResult, RequestToken};
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -34,7 +34,7 @@ pub(super) struct ClientPort {
     connections: Connections,
     pub(super) threads: Option<ClientThreads>,
     /// For each connection: its client, and the client's address.
-    clients: SmallMap<ConnectionId, (usize, SocketAddr)>,
+    pub(super) clients: SmallMap<ConnectionId, (usize, SocketAddr)>,
     /// Local time of each session's last activity, and its timeout.
     last_active: SmallMap<i64, (Instant, Duration)>,
     /// Whether the end of the iteration is scheduled.
@@ -45,6 +45,10 @@ pub(super) struct ClientPort {
     after_close: Vec<(RequestToken, ClientWriteRequest)>,
     /// Connections with more requests than one iteration can process.
     unfinished: Vec<ConnectionId>,
+    /// Simulated time of the scheduled [`ClientPortEvent::Timeout`].
+    timeout_at: Instant,
+    /// Local time since which there is a later leader than the one under which this server last served.
+    pub(super) superseded_at: Option<Instant>,
 }
 
 /// An event at a client port.
@@ -61,6 +65,10 @@ pub(crate) enum ClientPortEvent {
     /// Requests that a client sent after it closed its session.
     AfterClose(ConnectionId, Vec<(RequestToken, ClientWriteRequest)>),
     EndIteration,
+    /// The deadline of the connections may have passed.
+    Timeout,
+    /// The protocol learns that the clients are drained.
+    Drained,
 }
 
 /// The first token of requests that were sent after a session was closed.
@@ -106,6 +114,8 @@ impl ClientPort {
             outstanding_max: 1_000,
             // Half of the processes get a window smaller than a burst.
             window_bytes: if (member as u64 + incarnation).is_multiple_of(2) { 32 << 20 } else { 4 << 10 },
+            election_hold: Duration::from_millis([1_000, 3_000, 1_000, 200, 0][(member + incarnation as usize) % 5]),
+            session_leases: true,
             connections_max: 1_000,
             connections_per_address_max: 0,
             logins: LoginSettings::default(),
@@ -123,6 +133,8 @@ impl ClientPort {
             requests: QueuedReplicaRequests::default(),
             after_close: Vec::new(),
             unfinished: Vec::new(),
+            timeout_at: Instant::NEVER,
+            superseded_at: None,
         }
     }
 
@@ -175,6 +187,10 @@ impl World<Zab<ZooKeeperStack>> {
         }
         match event {
             ClientPortEvent::EndIteration => return self.end_iteration(member),
+            ClientPortEvent::Drained => {
+                self.process(member).protocol.consensus_mut().core_mut().on_clients_drained();
+                return self.step(member, Input::Timeout);
+            }
             ClientPortEvent::Resume => return self.run_thread_commands(member),
             ClientPortEvent::Bytes(id, bytes) if self.has_client_threads() => return self.relay_bytes(member, id, &bytes),
             _ => {}
@@ -199,7 +215,41 @@ impl World<Zab<ZooKeeperStack>> {
                     port.after_close.extend(requests);
                 }
             }
-            ClientPortEvent::EndIteration | ClientPortEvent::Resume => unreachable!("handled above"),
+            ClientPortEvent::Timeout => self.on_port_timeout(member),
+            ClientPortEvent::EndIteration | ClientPortEvent::Resume | ClientPortEvent::Drained => unreachable!("handled above"),
+        }
+    }
+
+    fn on_port_timeout(&mut self, member: usize) {
+        let (now, local) = (self.now, self.members[member].clock.read(self.now));
+        let port = self.port(member);
+        if port.timeout_at <= now {
+            port.timeout_at = Instant::NEVER;
+        }
+        if port.connections.deadline() <= local {
+            port.count_relayed();
+            self.with_view(member, Connections::on_timeout);
+        }
+        self.schedule_port_timeout(member);
+    }
+
+    /// Assumes that the clock runs at its normal rate, and checks again if it was slower.
+    fn schedule_port_timeout(&mut self, member: usize) {
+        let (now, local) = (self.now, self.members[member].clock.read(self.now));
+        let port = self.port(member);
+        let (deadline, incarnation) = (port.connections.deadline(), port.incarnation);
+        let delay = deadline.since(local).max(Duration::from_millis(1));
+        if deadline != Instant::NEVER && now + delay < port.timeout_at {
+            port.timeout_at = now + delay;
+            self.send_to_port(delay, member, incarnation, ClientPortEvent::Timeout);
+        }
+    }
+
+    pub(super) fn forward_drain_request(&mut self, member: usize) {
+        let Some(process) = &mut self.members[member].process else { return };
+        if process.protocol.consensus_mut().core_mut().take_drain_request() {
+            self.port(member).connections.drain_for_transfer();
+            self.schedule_iteration_end(member);
         }
     }
 
@@ -252,6 +302,7 @@ impl World<Zab<ZooKeeperStack>> {
     pub(super) fn on_tree_events(&mut self, member: usize, position: Position, events: &[znodes::Event]) {
         self.clients.session_clients.iter_mut().for_each(|client| client.record_changes(position, events));
         self.check_write_order(member, events);
+        self.check_abandoned_writes(member);
         let port = self.port(member);
         if !port.connections.is_empty() {
             port.connections.on_applied(position, events.to_vec());
@@ -270,6 +321,10 @@ impl World<Zab<ZooKeeperStack>> {
     }
 
     pub(super) fn on_serving(&mut self, member: usize, serving: bool) {
+        if serving {
+            self.record_serving(member);
+        }
+        self.port(member).count_relayed();
         self.port(member).connections.on_serving(serving);
     }
 
@@ -347,7 +402,17 @@ impl World<Zab<ZooKeeperStack>> {
         let Some(process) = &node.process else { return };
         let (replica, now) = (&process.replica, node.clock.read(self.now));
         let view = ServerView::new(replica.machine().tree(), &replica.status(), false, replica.serving(), now);
-        act(&mut self.clients.ports[member].connections, &view);
+        let port = &mut self.clients.ports[member];
+        let (was_holding, incarnation) = (port.connections.is_holding(), port.incarnation);
+        act(&mut port.connections, &view);
+        if was_holding && !port.connections.is_holding() {
+            let held = port.clients.keys().filter(|&&id| port.connections.session_of(id).is_some_and(|session| session != 0));
+            *self.clients.check_counts.get_or_default("held connections") += held.count() as u64;
+        }
+        if port.connections.take_transfer_drained() {
+            self.send_to_port(Duration::from_micros(50), member, incarnation, ClientPortEvent::Drained);
+        }
+        self.schedule_port_timeout(member);
         self.send_output(member);
     }
 
@@ -368,6 +433,13 @@ impl World<Zab<ZooKeeperStack>> {
         }
         if !port.requests.is_empty() || !port.unfinished.is_empty() {
             self.schedule_iteration_end(member);
+        }
+        for command in &output.commands {
+            if let ClientThreadCommand::Deliver(id, bytes, _) = command
+                && !bytes.is_empty()
+            {
+                self.check_lease(member, *id);
+            }
         }
         let has_threads = self.has_client_threads();
         if has_threads {

@@ -95,6 +95,7 @@ impl World<Zab<ZooKeeperStack>> {
         if served > 0 {
             *self.clients.check_counts.get_or_default("relayed reads") += served as u64;
             self.record_activity(member, id);
+            self.check_lease(member, id);
             self.send_relayed(member, id);
         }
     }

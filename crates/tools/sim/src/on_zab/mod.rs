@@ -17,6 +17,7 @@ mod rollout;
 mod server_changes;
 mod session_checks;
 mod session_clients;
+mod session_safety;
 mod snapshot_format;
 mod snapshot_transfer;
 mod store;
@@ -59,6 +60,9 @@ pub(crate) trait Stack: Sized + 'static {
     /// See [`SystemUnderTest::Clients`].
     type Clients: Default;
 
+    /// Whether leadership transfers wait for the stack's clients.
+    const DRAINS_CLIENTS: bool = false;
+
     fn codec() -> Self::Codec;
     /// The entry's operation number, or 0 if it has none.
     fn op_of(entry: &Entry) -> u64;
@@ -96,6 +100,8 @@ pub(crate) trait Stack: Sized + 'static {
     fn on_serving(_world: &mut World<Zab<Self>>, _member: usize, _serving: bool) {}
     /// See [`SystemUnderTest::before_event`].
     fn before_event(_world: &mut World<Zab<Self>>, _member: usize, _event: &ReplicaEvent<Zab<Self>>) {}
+    /// See [`SystemUnderTest::after_protocol`].
+    fn after_protocol(_world: &mut World<Zab<Self>>, _member: usize) {}
     /// See [`SystemUnderTest::after_event`].
     fn after_event(_world: &mut World<Zab<Self>>, _member: usize) {}
     /// See [`SystemUnderTest::check_counts`].
@@ -269,7 +275,8 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
         let reconfiguration = world.reconfiguration(member);
         let config = zab::Config { id: id(member), configuration, earlier, reconfiguration, ..world.plan.config.zab.clone() };
         let seed = world.members[member].rng.draw();
-        zab::Zab::new(config, recovered, seed, now).with_observing(world.plan.config.observer_config)
+        let core = zab::Zab::new(config, recovered, seed, now).with_observing(world.plan.config.observer_config);
+        if S::DRAINS_CLIENTS { core.with_client_drain() } else { core }
     }
 
     fn describe_start(recovered: &RecoveredState) -> String {
@@ -400,6 +407,7 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
     fn after_protocol(world: &mut World<Zab<S>>, member: usize) {
         world.save_memberships(member);
         world.save_earlier_memberships(member);
+        S::after_protocol(world, member);
     }
 
     fn is_changing(world: &World<Zab<S>>) -> bool {

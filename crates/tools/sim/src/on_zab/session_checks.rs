@@ -143,6 +143,13 @@ impl SessionClient {
         {
             self.check_read_zxid(zxid, stat.mzxid)?;
         }
+        if reply.is_ok()
+            && matches!(operation, SessionOperation::Create { .. } | SessionOperation::Set(_) | SessionOperation::Delete(_))
+        {
+            for write in &mut self.abandoned_writes {
+                write.next_zxid.get_or_insert(zxid);
+            }
+        }
         self.check_reply(operation, reply)
     }
 

@@ -6,6 +6,7 @@
 use super::checked_tree::{ZooKeeperStack, path};
 use super::client_ports::{AFTER_CLOSE, ClientPort, ClientPortEvent};
 use super::server_changes::RequestedReconfig;
+use super::session_safety::AbandonedWrite;
 use super::{LinkOrClientEvent, Zab};
 use crate::world::{SimEvent, World};
 use bytes::{Bytes, BytesMut};
@@ -26,6 +27,8 @@ pub(crate) struct SessionClientsAndPorts {
     pub(super) rng: Rng,
     /// Counts requests and connections.
     count: u64,
+    /// The highest epoch in which a server has served.
+    pub(super) latest_epoch: u64,
     /// Number of times each check ran.
     pub(super) check_counts: SmallMap<&'static str, u64>,
 }
@@ -37,6 +40,7 @@ impl Default for SessionClientsAndPorts {
             session_clients: Vec::new(),
             rng: Rng::new(0),
             count: 0,
+            latest_epoch: 0,
             check_counts: SmallMap::new(),
         }
     }
@@ -68,6 +72,8 @@ pub(super) struct SessionClient {
     pub(super) changes: Vec<i64>,
     /// Remaining number of rapid reads without a watch.
     quick_reads: u8,
+    /// Writes that this session has left behind on earlier connections.
+    pub(super) abandoned_writes: Vec<AbandonedWrite>,
 }
 
 /// The connection of a session client.
@@ -195,6 +201,7 @@ impl World<Zab<ZooKeeperStack>> {
         let session_client = &mut self.clients.session_clients[client];
         (session_client.session, session_client.watch_armed) = (0, false);
         session_client.nodes.clear();
+        session_client.abandoned_writes.clear();
         session_client.pending.clear();
     }
 
@@ -289,6 +296,8 @@ impl World<Zab<ZooKeeperStack>> {
                 self.lose_connection(client);
                 return self.connect(client);
             }
+            // The leader cannot distinguish the observers of one master, as in Java.
+            6..9 if !self.plan.config.observer_config.masters => return self.abandon_write(client),
             6..12 => return,
             12..15 => return self.close_session(client),
             15..20 => &[SessionOperation::Ping],
@@ -322,6 +331,21 @@ impl World<Zab<ZooKeeperStack>> {
     fn add_burst(&mut self, client: usize, bytes: &mut BytesMut) {
         let count = [0, 3, 40][self.clients.rng.below(3) as usize];
         (0..count).for_each(|index| self.add_request(client, SessionOperation::CreateAndForget { index }, bytes));
+    }
+
+    /// Moves to another server while the network delays a write on the old connection.
+    fn abandon_write(&mut self, client: usize) {
+        let mut bytes = BytesMut::new();
+        self.add_request(client, SessionOperation::CreateAndForget { index: 0 }, &mut bytes);
+        let delay = self.clients.rng.between(Duration::ZERO, REQUEST_TIMEOUT);
+        let session_client = &mut self.clients.session_clients[client];
+        session_client.abandoned_writes.push(AbandonedWrite { path: format!("/m{}-0", self.clients.count), next_zxid: None });
+        if let Some(connection) = &mut session_client.connection {
+            connection.last_arrival = connection.last_arrival.max(self.now + delay);
+        }
+        self.send_bytes(client, bytes);
+        self.lose_connection(client);
+        self.connect(client);
     }
 
     /// Abandons the client's session and pending requests.

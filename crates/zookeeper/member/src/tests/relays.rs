@@ -50,14 +50,18 @@ impl Harness {
     /// Creates a harness with relays, and a client that has created `/a`.
     fn with_relays() -> (Harness, ConnectionId) {
         let mut harness = Harness::new();
-        let published = harness.connections.begin_publishing();
-        harness.relays = Some(Relays { published, relays: HashMap::new(), decoders: HashMap::new(), served: 0 });
+        harness.enable_relays();
         let client = harness.client();
         harness.commit_write(client, create("/a", "one"));
         (harness, client)
     }
 
-    fn commit_write(&mut self, id: ConnectionId, op: WriteOp) {
+    pub(super) fn enable_relays(&mut self) {
+        let published = self.connections.begin_publishing();
+        self.relays = Some(Relays { published, relays: HashMap::new(), decoders: HashMap::new(), served: 0 });
+    }
+
+    pub(super) fn commit_write(&mut self, id: ConnectionId, op: WriteOp) {
         self.call(id, &RequestWithHeader::write(1, op));
         self.run_iteration();
         self.output(id);

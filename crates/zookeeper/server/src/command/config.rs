@@ -236,6 +236,7 @@ fn apply_timeouts_and_limits(values: &ConfiguredValues, config: &mut Config) -> 
     config.container_check_interval = millis("znode.container.checkIntervalMs").expect("validated as positive");
     config.containers_per_minute = count("znode.container.maxPerMinute");
     config.container_never_used = millis("znode.container.maxNeverUsedIntervalMs").unwrap_or_default();
+    config.election_hold = millis("quorate.electionHoldMs").unwrap_or_default();
     config.observer_master_port = Some(values.number("observerMasterPort") as u16).filter(|&port| port > 0);
     config.observer_reconnect_delay = millis("observer.reconnectDelayMs").unwrap_or_default();
     config.observer_election_delay = millis("observer.election.DelayMs").unwrap_or_default();

@@ -1,0 +1,63 @@
+//! Checks for sessions whose connections outlive a leader.
+
+use super::Zab;
+use super::checked_tree::ZooKeeperStack;
+use crate::invariant::Invariant;
+use crate::world::World;
+use zookeeper_member::ConnectionId;
+
+/// A create that was still in transit when its client moved to another connection.
+#[derive(Debug)]
+pub(super) struct AbandonedWrite {
+    pub(super) path: String,
+    /// The zxid of the session's next acknowledged write.
+    pub(super) next_zxid: Option<i64>,
+}
+
+impl World<Zab<ZooKeeperStack>> {
+    /// Records that `member` has started serving. In a new epoch, all session timeouts have just restarted.
+    pub(super) fn record_serving(&mut self, member: usize) {
+        let epoch = self.process(member).replica.status().epoch;
+        if epoch > self.clients.latest_epoch {
+            self.clients.latest_epoch = epoch;
+            for (port, other) in self.clients.ports.iter_mut().zip(&self.members) {
+                port.superseded_at.get_or_insert(other.clock.read(self.now));
+            }
+        }
+        let superseded_at = (epoch < self.clients.latest_epoch).then(|| self.members[member].clock.read(self.now));
+        self.port(member).superseded_at = superseded_at;
+    }
+
+    /// Checks output to a client, which then trusts its locks for two thirds of the session timeout. A later leader may release
+    /// them one timeout after it began. Uses only the sender's clock, so the check holds under clock faults.
+    pub(super) fn check_lease(&mut self, member: usize, id: ConnectionId) {
+        let (port, node) = (&self.clients.ports[member], &self.members[member]);
+        let (Some(superseded_at), Some(&(client, _))) = (port.superseded_at, port.clients.get(&id)) else { return };
+        let Some((session, timeout)) = self.clients.session_clients[client].open_session((member, node.incarnation, id)) else {
+            return;
+        };
+        *self.clients.check_counts.get_or_default("replies under a replaced leader") += 1;
+        let elapsed = node.clock.read(self.now).since(superseded_at);
+        if elapsed > timeout / 3 {
+            let detail = format!(
+                "m{} sent to session {session:x} (timeout {timeout:?}) {elapsed:?} after its leader was replaced",
+                member + 1
+            );
+            self.violate(Invariant::OneLockHolder, detail);
+        }
+    }
+
+    /// Checks that no abandoned write was applied after a later write of its session.
+    pub(super) fn check_abandoned_writes(&mut self, member: usize) {
+        let Some(process) = &self.members[member].process else { return };
+        let tree = process.replica.machine().tree();
+        let mut writes = self.clients.session_clients.iter().flat_map(|client| &client.abandoned_writes);
+        let violation = writes.find_map(|write| {
+            let (next, created) = (write.next_zxid?, tree.stat(&write.path)?.czxid);
+            (created > next).then(|| format!("{} was created at 0x{created:x}, after a later write at 0x{next:x}", write.path))
+        });
+        if let Some(detail) = violation {
+            self.violate(Invariant::FifoClientOrder, detail);
+        }
+    }
+}

@@ -1,0 +1,203 @@
+//! Keeps clients connected through an election. Java disconnects them all, which suspends their locks.
+//!
+//! ```text
+//!   serving ──▶ draining ──▶ holding ──▶ serving again, sessions revalidated ──▶ queued requests run
+//!      │   (transfer only)    ▲  └─────▶ timeout, snapshot or read-only mode ──▶ all sessions are disconnected
+//!      └──────────────────────┘
+//! ```
+//!
+//! While draining, new writes, syncs and handshakes stay in the input buffers. While holding, all requests do, including pings.
+//!
+//! # Safety
+//!
+//! **FIFO order.** A connection with a pending write is closed when the hold begins, because the write's outcome is unknown. On
+//! every other connection all earlier writes have completed, and the later requests run in order afterwards. A pending sync has
+//! no effect, so it is submitted again.
+//!
+//! A client may have moved to another server and left a write behind on its old connection (ZOOKEEPER-417). That write must not
+//! follow the client's newer ones:
+//!
+//! - If the client resumed its session or wrote under the new leader, its new server owns the session, and the old write fails.
+//!   REVALIDATE would take the ownership back, so held sessions are revalidated with a touch and a sync (see [`crate::lease`]).
+//! - If it wrote under an earlier leader, this server applies that transaction before it serves. A connection whose session has
+//!   written elsewhere is closed.
+//! - Otherwise there is no newer write to overtake. The connection is still closed if the client has hung up, or has been silent
+//!   for its read timeout.
+//!
+//! **No missed watch.** Only committed transactions are applied (DESIGN 12), so the tree advances through the same sequence as
+//! without an election, and fires the same watches. A snapshot skips transactions and therefore ends the hold.
+//!
+//! **No two lock holders.** [`crate::lease`] limits all output, during a hold too. If a session has expired meanwhile, its
+//! closeSession is applied before the revalidation completes, and closes the connection.
+
+use crate::connection::{Connection, ConnectionStage, WaitingRequest};
+use crate::iteration::IterationOutput;
+use crate::{ConnectionEventKind, Connections, Outcome, ServerView};
+use alloc::collections::BTreeSet;
+use consensus::{Entry, Instant, SessionNote};
+use replica::{Rejection, RequestToken};
+use zookeeper_wire::{opcode, txn};
+
+/// Input after which a held connection is no longer read. Below it, reading continues in order to detect a disconnect.
+pub(crate) const HELD_INPUT_BYTES_HIGH: usize = 16 << 10;
+
+/// The state of the connections around an election.
+#[derive(Default)]
+pub(crate) struct ElectionHold {
+    /// The deadline of the current hold.
+    pub(crate) until: Option<Instant>,
+    /// Whether the replica has stopped serving, and not started again.
+    pub(crate) is_leaderless: bool,
+    pub(crate) drain: TransferDrain,
+    /// Syncs that the previous leader did not complete.
+    syncs: BTreeSet<RequestToken>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) enum TransferDrain {
+    #[default]
+    None,
+    Waiting,
+    Reported,
+}
+
+impl Connections {
+    /// Admits no more writes until the next election. See [`zab::Zab::take_drain_request`].
+    pub fn drain_for_transfer(&mut self) {
+        self.outputs.push(IterationOutput::TransferBegan);
+    }
+
+    /// Returns `true` once, when the drain is complete. Call this after each iteration.
+    pub fn take_transfer_drained(&mut self) -> bool {
+        let is_drained = self.hold.drain == TransferDrain::Waiting && self.submitted.is_empty();
+        if is_drained {
+            self.hold.drain = TransferDrain::Reported;
+        }
+        is_drained
+    }
+
+    /// Whether all requests wait for the end of an election.
+    pub fn is_holding(&self) -> bool {
+        self.hold.until.is_some()
+    }
+
+    /// Whether requests that need the leader wait for the next one.
+    pub(crate) fn awaits_next_leader(&self) -> bool {
+        self.is_holding() || self.hold.drain != TransferDrain::None
+    }
+
+    /// Marks the connections whose session has a transaction in `entries` that this server did not submit.
+    pub(crate) fn detect_moved_sessions(&mut self, entries: &[Entry]) {
+        #[cfg(feature = "mutants")]
+        if self.mutant == Some(crate::Mutant::HoldsMovedSession) {
+            return;
+        }
+        for write_id in entries.iter().filter_map(|entry| txn::origin_of(&entry.data)) {
+            if let Some(&id) = self.by_session.get(&write_id.0)
+                && !self.in_flight.contains(&write_id)
+                && let Some(connection) = self.get_mut(id)
+            {
+                connection.may_have_moved = true;
+            }
+        }
+    }
+
+    /// Keeps a sync that failed with its leader for the next one. Returns whether it did.
+    pub(crate) fn hold_sync(&mut self, token: RequestToken, outcome: &Outcome) -> bool {
+        matches!(outcome, Outcome::Rejected(Rejection::LeaderChanged))
+            && !self.settings.election_hold.is_zero()
+            && (self.is_holding() || !self.hold.is_leaderless)
+            && self.submitted.get(&token).is_some_and(|request| request.sync.is_some())
+            && self.hold.syncs.insert(token)
+    }
+
+    pub(crate) fn on_stopped_serving(&mut self, now: Instant) {
+        (self.hold.is_leaderless, self.hold.drain) = (true, TransferDrain::None);
+        self.cancel_confirmation(now);
+        if self.settings.election_hold.is_zero() {
+            return self.close_all();
+        }
+        // A second election does not extend the hold.
+        if self.is_holding() {
+            return;
+        }
+        self.hold.until = Some(now + self.settings.election_hold);
+        for id in self.ids() {
+            let Some(connection) = self.get_mut(id) else { continue };
+            connection.active_before_hold = connection.last_active;
+            if let Some(op) = connection.pending_write() {
+                self.log_event(id, ConnectionEventKind::OutcomeUnknown { op, rejection: Rejection::LeaderChanged });
+                self.close(id);
+            }
+            // The next flush revokes the read permit.
+            self.mark_dirty(id);
+        }
+    }
+
+    pub(crate) fn on_started_serving(&mut self, now: Instant) {
+        self.hold.is_leaderless = false;
+        self.cancel_confirmation(now);
+        // Touches may have been lost with the previous link, and the leader may be the same.
+        for connection in self.all_mut().filter(|connection| connection.lease.is_some()) {
+            connection.touched_at = connection.touched_at.or(Some(connection.last_active));
+        }
+    }
+
+    /// Ends a hold that has timed out, or whose server now leads with `leaderServes=no`.
+    pub(crate) fn check_hold(&mut self, view: &ServerView<'_>) {
+        if self.hold.until.is_some_and(|until| until <= view.now || !self.hold.is_leaderless && !view.serving) {
+            self.abandon_hold();
+        }
+    }
+
+    /// Resumes the held connections, after the new leader has confirmed their sessions.
+    pub(crate) fn release_hold(&mut self, now: Instant) {
+        for token in core::mem::take(&mut self.hold.syncs) {
+            let sync = self.submitted.get(&token).and_then(|request| request.sync.as_deref());
+            self.requests.queries.extend(sync.map(|sync| (token, sync.clone())));
+        }
+        if self.hold.until.take().is_none() {
+            return;
+        }
+        for id in self.ids() {
+            let Some(connection) = self.get(id) else { continue };
+            let has_timed_out =
+                connection.lease.is_some_and(|lease| now.since(connection.active_before_hold) >= lease.read_timeout());
+            if connection.may_have_moved || has_timed_out {
+                self.close(id);
+            } else if connection.stage == ConnectionStage::Opening {
+                self.requests.notes.push(SessionNote::Revalidate { session: connection.session, timeout: connection.timeout });
+            }
+            self.mark_dirty(id);
+        }
+    }
+
+    /// Disconnects all sessions. Waiting handshakes are processed as if they had just arrived.
+    pub(crate) fn abandon_hold(&mut self) {
+        self.hold.until = None;
+        self.unwatch_all();
+        for id in self.ids() {
+            if self.get(id).is_some_and(|connection| matches!(connection.stage, ConnectionStage::Opening | ConnectionStage::Open))
+            {
+                self.close(id);
+            }
+            self.mark_dirty(id);
+        }
+        self.take_touches();
+        for token in core::mem::take(&mut self.hold.syncs) {
+            if let Some(request) = self.submitted.remove(&token) {
+                self.release_window(request.bytes);
+            }
+        }
+    }
+}
+
+impl Connection {
+    /// The opcode of the oldest write that has no reply yet.
+    fn pending_write(&self) -> Option<i32> {
+        self.queue.iter().find_map(|waiting| match *waiting {
+            WaitingRequest::Submitted { op, .. } if op != opcode::SYNC => Some(op),
+            _ => None,
+        })
+    }
+}

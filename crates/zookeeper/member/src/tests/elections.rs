@@ -1,0 +1,210 @@
+//! Tests of held connections and session leases.
+
+use super::*;
+use replica::Rejection;
+use zookeeper_wire::client::{RequestBody, xid};
+use zookeeper_wire::opcode;
+use zookeeper_wire::session::password;
+
+const NOTHING: [&str; 0] = [];
+const PING: RequestWithHeader = RequestWithHeader { xid: xid::PING, op: opcode::PING, request: RequestBody::Ping };
+
+impl Harness {
+    /// Creates a harness with a hold of 1 s, and a client with a timeout of 10 s that has created `/a`.
+    fn holding(local_sessions: bool) -> (Harness, ConnectionId) {
+        let mut harness = Harness::with(|settings| {
+            (settings.election_hold, settings.session_leases) = (Duration::from_secs(1), true);
+            settings.tree.local_sessions = local_sessions;
+        });
+        harness.enable_relays();
+        let id = harness.connect();
+        harness.send(id, &connect_request(0, Bytes::new(), 0));
+        harness.confirm();
+        harness.connect_response(id);
+        harness.commit_write(id, create("/a", "one"));
+        (harness, id)
+    }
+
+    fn advance(&mut self, millis: u64) {
+        self.now = self.now + Duration::from_millis(millis);
+        if self.connections.deadline() <= self.now {
+            self.with_view(Connections::on_timeout);
+        }
+    }
+
+    /// Completes the confirmation that is due, and the requests that waited for it.
+    fn confirm(&mut self) {
+        self.advance(0);
+        self.run_iteration();
+        self.run_iteration();
+    }
+
+    fn lose_leader(&mut self) {
+        let requests = self.connections.take_requests();
+        for token in requests.writes.iter().map(|write| write.0).chain(requests.queries.iter().map(|query| query.0)) {
+            self.connections.on_response(token, RequestResult::Rejected(Rejection::LeaderChanged));
+        }
+        self.set_serving(false);
+    }
+
+    fn set_serving(&mut self, serving: bool) {
+        self.serving = serving;
+        self.connections.on_serving(serving);
+        self.finish_iteration();
+    }
+
+    fn find_leader(&mut self) {
+        self.tree.lead(self.now);
+        self.set_serving(true);
+        self.confirm();
+    }
+
+    fn session(&self, id: ConnectionId) -> i64 {
+        self.connections.session_of(id).expect("connection is open")
+    }
+}
+
+fn sync(xid: i32) -> RequestWithHeader {
+    RequestWithHeader::read(xid, QueryOp::Sync { path: Some("/".to_owned()) }, false)
+}
+
+#[test]
+fn held_requests_run_in_order_after_revalidation() {
+    for local_sessions in [false, true] {
+        let (mut harness, id) = Harness::holding(local_sessions);
+        harness.call(id, &sync(2));
+        harness.call(id, &RequestWithHeader::read(3, get("/a"), false));
+        harness.lose_leader();
+        harness.call(id, &PING);
+        harness.call(id, &RequestWithHeader::write(4, set("/a", "two")));
+        harness.advance(999);
+        harness.set_serving(true);
+        assert_eq!(harness.received(id), NOTHING);
+        harness.confirm();
+        harness.run_iteration();
+        assert_eq!(harness.received(id), ["2 ok", "3 one", "-2 ok", "4 ok"]);
+    }
+}
+
+#[test]
+fn write_with_unknown_outcome_closes_the_connection_even_behind_a_sync() {
+    let (mut harness, id) = Harness::holding(false);
+    harness.call(id, &sync(2));
+    harness.call(id, &RequestWithHeader::write(3, set("/a", "two")));
+    harness.lose_leader();
+    assert!(harness.is_closed(id));
+}
+
+#[test]
+fn hold_ends_on_timeout_snapshot_read_only_mode_or_leading_without_clients() {
+    let endings: [fn(&mut Harness); 4] = [
+        |harness| {
+            harness.advance(600);
+            harness.set_serving(true);
+            harness.lose_leader();
+            harness.advance(400);
+        },
+        |harness| harness.connections.on_replacing_tree(),
+        |harness| harness.read_only = true,
+        |harness| harness.connections.on_serving(true),
+    ];
+    for end in endings {
+        let (mut harness, id) = Harness::holding(false);
+        harness.call(id, &sync(2));
+        harness.lose_leader();
+        assert!(!harness.is_closed(id));
+        end(&mut harness);
+        harness.finish_iteration();
+        harness.advance(0);
+        assert!(harness.is_closed(id) && harness.connections.submitted.is_empty());
+    }
+}
+
+#[test]
+fn handshakes_complete_under_the_next_leader() {
+    let (mut harness, first) = Harness::holding(false);
+    let (session, resuming, new) = (harness.session(first), harness.connect(), harness.connect());
+    harness.send(resuming, &connect_request(session, Bytes::copy_from_slice(&password(session)), 0));
+    harness.lose_leader();
+    harness.send(new, &connect_request(0, Bytes::new(), 0));
+    harness.find_leader();
+    assert_eq!(harness.connect_response(resuming).session, session);
+    assert_eq!(harness.connect_response(new).session, session + 1);
+}
+
+#[test]
+fn held_connection_does_not_take_back_a_moved_session() {
+    let (mut harness, id) = Harness::holding(false);
+    harness.lose_leader();
+    harness.call(id, &RequestWithHeader::write(2, set("/a", "stale")));
+    harness.tree.lead(harness.now);
+    let moved = consensus::SessionNote::Revalidate { session: harness.session(id), timeout: 10_000 };
+    harness.tree.hear(harness.now, NodeId(2), moved);
+    harness.set_serving(true);
+    harness.confirm();
+    assert!(harness.is_closed(id));
+    assert_eq!(harness.tree.stat("/a").expect("node exists").version, 0);
+}
+
+#[test]
+fn session_that_expired_during_the_hold_gets_no_ping_reply() {
+    let (mut harness, id) = Harness::holding(false);
+    harness.lose_leader();
+    harness.call(id, &PING);
+    harness.set_serving(true);
+    let expiry = ClientWriteRequest { session: harness.session(id), cxid: -9, ids: Vec::new(), op: WriteOp::CloseSession };
+    harness.apply(expiry).1.expect("session closes");
+    harness.confirm();
+    assert!(harness.is_closed(id));
+    assert_eq!(harness.received(id), NOTHING);
+}
+
+#[test]
+fn client_past_its_read_timeout_is_not_resumed() {
+    let (mut harness, id) = Harness::holding(false);
+    for _ in 0..7 {
+        harness.advance(1_000);
+        harness.confirm();
+    }
+    harness.lose_leader();
+    assert!(!harness.is_closed(id));
+    harness.find_leader();
+    assert!(harness.is_closed(id));
+}
+
+#[test]
+fn transfer_completes_pending_writes_and_defers_new_ones() {
+    let (mut harness, id) = Harness::holding(false);
+    harness.call(id, &RequestWithHeader::write(2, set("/a", "two")));
+    harness.connections.drain_for_transfer();
+    harness.finish_iteration();
+    harness.call(id, &RequestWithHeader::write(3, set("/a", "three")));
+    assert!(!harness.connections.take_transfer_drained());
+    harness.run_iteration();
+    assert!(harness.connections.take_transfer_drained());
+    assert_eq!(harness.received(id), ["2 ok"]);
+    harness.lose_leader();
+    harness.find_leader();
+    assert_eq!(harness.received(id), ["3 ok"]);
+}
+
+#[test]
+fn unconfirmed_session_gets_no_output_and_is_then_disconnected() {
+    let (mut harness, id) = Harness::holding(false);
+    harness.advance(2_999);
+    harness.call(id, &RequestWithHeader::read(2, get("/a"), false));
+    assert_eq!(harness.received(id), ["2 one"]);
+    harness.advance(1);
+    harness.call(id, &RequestWithHeader::read(3, get("/a"), false));
+    assert_eq!(harness.received(id), NOTHING);
+    // The lease counts from the start of the confirmation, at 2,999 ms.
+    harness.advance(999);
+    harness.confirm();
+    assert_eq!(harness.received(id), ["3 one"]);
+    harness.advance(4_999);
+    harness.call(id, &PING);
+    assert!(!harness.is_closed(id));
+    harness.advance(1);
+    assert!(harness.is_closed(id));
+    assert_eq!(harness.received(id), NOTHING);
+}
