@@ -7,6 +7,7 @@ pub mod failover;
 pub mod file_permissions;
 pub mod hosts;
 pub mod originals;
+pub mod priority;
 pub mod recovery;
 pub mod restore;
 pub mod threads;

@@ -7,6 +7,7 @@ pub mod elections;
 pub mod failover;
 pub mod membership;
 pub mod originals;
+pub mod priority;
 pub mod reconfig;
 pub mod restore;
 pub mod secure;

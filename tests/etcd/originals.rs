@@ -12,6 +12,7 @@ pub mod mixed_access;
 pub mod mixed_requests;
 pub mod patroni;
 pub mod permissions;
+pub mod priority;
 pub mod prometheus;
 pub mod quorate_client;
 pub mod replacement;

@@ -12,6 +12,7 @@ pub mod kerberos;
 pub mod membership;
 pub mod mixed;
 pub mod observers;
+pub mod priority;
 pub mod reconfig;
 pub mod sasl;
 pub mod settings;

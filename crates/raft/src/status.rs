@@ -1,7 +1,7 @@
 //! Read-only accessors of a member, for status pages and tests.
 
-use crate::{Config, Joint, Progress, Raft};
-use consensus::{Configuration, NodeId, Position, Role};
+use crate::{Config, Joint, Progress, Raft, ReplicationMode};
+use consensus::{Configuration, Instant, NodeId, Position, Role};
 
 impl Raft {
     /// This member's id.
@@ -67,6 +67,18 @@ impl Raft {
     /// The joint configuration, if one is active.
     pub fn joint(&self) -> Option<&Joint> {
         self.members.joint()
+    }
+
+    /// The voters that this leader is replicating to, each with its match index and the time of its last response. These are the
+    /// possible targets of a leadership transfer. Empty on other members and during a joint configuration.
+    pub fn successors(&self) -> impl Iterator<Item = (NodeId, u64, Instant)> {
+        self.progress()
+            .filter(|&(id, progress)| {
+                self.joint().is_none()
+                    && self.members.is_voter(id)
+                    && (progress.mode() == ReplicationMode::Replicate || progress.matched() == self.last().index)
+            })
+            .filter_map(|(id, progress)| Some((id, progress.matched(), progress.last_contact()?)))
     }
 
     /// The replication progress of every other member, ordered by id. Empty unless this member is the leader.

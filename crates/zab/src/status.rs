@@ -1,5 +1,6 @@
 //! Read-only accessors of a server, for status pages and tests.
 
+use crate::learner::Stage;
 use crate::mutant::Mutant;
 use crate::role::RoleState;
 use crate::{Config, State, Vote, Zab};
@@ -128,6 +129,21 @@ impl Zab {
     /// The status of each learner, in id order. Empty unless this server is the leader.
     pub fn learners(&self) -> impl Iterator<Item = (NodeId, LearnerStatus)> + '_ {
         self.learner_statuses()
+    }
+
+    /// The serving followers that may lead, each with the last zxid that it is known to have and the time of its last packet. These
+    /// are the possible targets of a leadership transfer. Empty on other servers and during a transfer.
+    pub fn successors(&self) -> impl Iterator<Item = (NodeId, u64, Instant)> + '_ {
+        let leading = if let RoleState::Leading(leading) = &self.role { Some(leading) } else { None };
+        let leading = leading.filter(|leading| leading.transfer.is_none());
+        leading.into_iter().flat_map(|leading| &leading.learners).filter_map(|(&id, learner)| {
+            let may_lead = self.configuration().voters.contains(&id) && self.configuration().weight(id) > 0;
+            // The ACK of NEWLEADER covers the synchronized history without naming its last zxid.
+            let is_level = learner.acked.index == 0 && learner.acked_bytes >= self.history.bytes_upto(self.committed);
+            let acked = if is_level { self.committed } else { learner.acked };
+            (may_lead && learner.is_participant && learner.stage == Stage::Serving)
+                .then(|| (id, acked.zxid(), learner.last_contact))
+        })
     }
 
     /// The number of uncommitted proposals. 0 unless this server is the leader.

@@ -18,6 +18,7 @@
 //! - `timers` handles timer-generated commands, such as expirations.
 //! - `snapshot` triggers snapshots, and `stall` detects a stalled replica.
 //! - `batching` groups proposals into replication rounds, and `overload` implements admission control.
+//! - `priority` moves leadership to the preferred member.
 
 #![no_std]
 #![forbid(unsafe_code)]
@@ -31,6 +32,7 @@ mod codec;
 mod event;
 mod messages;
 mod overload;
+mod priority;
 mod protocol;
 mod protocol_effect;
 mod read;
@@ -45,6 +47,7 @@ pub use codec::{Codec, DecodedEntry, RequestId, Undecodable};
 pub use event::{Effect, Event, Rejection, RequestResult, RequestToken};
 pub use messages::{EncodedRequest, ProtocolCommand, ProtocolReport, ProtocolState};
 pub use overload::OverloadPolicy;
+pub use priority::{LeaderPriority, PriorityAnnouncement, PriorityTransfer, PriorityView};
 pub use protocol::ProtocolRunner;
 pub use protocol_effect::{ProtocolEffect, ProtocolEffects};
 
@@ -72,6 +75,8 @@ pub struct Options {
     pub lost_link_timeout: Duration,
     /// Whether to run a [`consensus::FailureDetector`]. The driver must then execute [`ProtocolEffect::ProbeHost`].
     pub failure_detector: bool,
+    /// This member's preference as leader. Takes effect through [`ProtocolRunner::poll_priority`].
+    pub leader_priority: LeaderPriority,
     /// The behavior under overload.
     pub overload: OverloadPolicy,
     /// Maximum size of pending requests under [`OverloadPolicy::Shed`].
@@ -105,6 +110,7 @@ impl Default for Options {
             request_timeout: Duration::from_secs(7),
             lost_link_timeout: Duration::from_secs(1),
             failure_detector: false,
+            leader_priority: LeaderPriority::default(),
             overload: OverloadPolicy::Shed,
             waiting_bytes_max: 64 << 20,
             backlog_bytes_max: 256 << 20,

@@ -1,6 +1,9 @@
 //! The protocol half of a member: log, links, heartbeats and votes. Never blocks on the state machine.
 
+mod priority;
+
 use crate::batching::ReplicationRound;
+use crate::priority::PriorityPolicy;
 use crate::request::{BOOKKEEPING_BYTES, weight};
 use crate::stall::{ApplyWait, ProbeAction, ReplicaProbes};
 use crate::{
@@ -43,6 +46,7 @@ pub struct ProtocolRunner<C: Consensus> {
     /// changes.
     deferred: VecDeque<Option<(NodeId, C::Message)>>,
     detector: FailureDetector,
+    priority: PriorityPolicy,
     probes: ReplicaProbes,
     apply_wait: ApplyWait,
     /// Why the protocol rejected the side message or membership change in the last step.
@@ -67,6 +71,7 @@ impl<C: Consensus> ProtocolRunner<C> {
         let (epoch, committed) = (consensus.epoch(), consensus.committed());
         ProtocolRunner {
             me,
+            priority: PriorityPolicy::new(&options),
             options,
             consensus,
             outputs: Vec::new(),
@@ -94,6 +99,7 @@ impl<C: Consensus> ProtocolRunner<C> {
         match input {
             Input::Connected { peer, link, .. } => self.on_link(peer, link, true, effects),
             Input::Disconnected { peer, link, .. } => self.on_link(peer, link, false, effects),
+            Input::Persisted { ticket } => self.priority.readiness.synced = ticket,
             _ => {}
         }
         self.step(now, input, effects);
@@ -142,7 +148,7 @@ impl<C: Consensus> ProtocolRunner<C> {
             ProtocolCommand::Read(id) => self.step(now, Input::Read { id }, effects),
             ProtocolCommand::TransferLeadership(to) => {
                 self.propose_without_delay(now, effects);
-                self.step(now, Input::TransferLeadership { to }, effects);
+                self.resign(now, to, effects);
             }
             ProtocolCommand::Applied(position) => {
                 self.applying = self.applying.filter(|&last| position < last);
@@ -232,6 +238,7 @@ impl<C: Consensus> ProtocolRunner<C> {
             return;
         }
         self.deferred.iter_mut().for_each(|message| drop(message.take_if(|(from, _)| *from == peer)));
+        self.priority.on_link_changed(peer);
         if is_up {
             self.connected_peers.insert(peer);
         } else {
@@ -314,7 +321,7 @@ impl<C: Consensus> ProtocolRunner<C> {
                 Some(ProbeAction::Send) => effects.push(ProtocolEffect::Report(ProtocolReport::Probe(now))),
                 Some(ProbeAction::TransferLeadership(unresponsive_for)) => {
                     effects.push(ProtocolEffect::ReplicaUnresponsive(unresponsive_for));
-                    self.step(now, Input::TransferLeadership { to: None }, effects);
+                    self.resign(now, None, effects);
                 }
                 None => {}
             }
@@ -405,7 +412,10 @@ impl<C: Consensus> ProtocolRunner<C> {
                 Output::ReadReady { id } => report(ProtocolReport::ReadReady(id)),
                 Output::Drop { what, reason } => match what {
                     Dropped::Read(id) => report(ProtocolReport::ReadDropped(id, reason)),
-                    Dropped::Transfer => report(ProtocolReport::TransferDropped(reason)),
+                    Dropped::Transfer => {
+                        self.priority.readiness.resigned_at = None;
+                        report(ProtocolReport::TransferDropped(reason))
+                    }
                     Dropped::Snapshot => ProtocolEffect::DiscardSnapshot,
                     // `flush` proposes only if `next()` is `Some`, which guarantees acceptance.
                     Dropped::Proposal => unreachable!("a proposal was dropped although next() was Some: {reason:?}"),
@@ -436,6 +446,7 @@ impl<C: Consensus> ProtocolRunner<C> {
     }
 
     fn on_persist(&mut self, persist: &Persist) {
+        self.priority.readiness.written = persist.ticket;
         if self.applying.is_none() {
             self.undelivered_bytes = 0;
         }

@@ -1,6 +1,6 @@
 //! Effects requested by the protocol half of a member.
 
-use crate::ProtocolReport;
+use crate::{PriorityAnnouncement, PriorityTransfer, ProtocolReport};
 use alloc::vec::Vec;
 use consensus::{Consensus, DetachedSnapshot, Entry, Fetch, HostProbe, LinkKind, NodeId, Persist, Role, Snapshot, Suspicion};
 use core::time::Duration;
@@ -75,6 +75,10 @@ pub enum ProtocolEffect<M, D> {
     ProbeHost(HostProbe),
     /// Journal event: the failure detector suspects the leader.
     LeaderSuspected(Suspicion),
+    /// Deliver to each peer's [`ProtocolRunner::on_peer_priority`](crate::ProtocolRunner::on_peer_priority). May be lost.
+    AnnouncePriority(PriorityAnnouncement),
+    /// Journal event: the leader is transferring leadership to a voter of higher priority.
+    PriorityTransfer(PriorityTransfer),
     /// Record a protocol decision in the journal.
     Explain(D),
     /// Journal event: the leader is transferring leadership because its replica has been unresponsive for this duration.

@@ -65,6 +65,10 @@ impl ReplicaProbes {
         Some(action)
     }
 
+    pub(crate) fn is_pending(&self) -> bool {
+        self.hang_deadline.is_some()
+    }
+
     pub(crate) fn on_ack(&mut self) {
         self.hang_deadline = None;
     }

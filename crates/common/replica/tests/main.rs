@@ -3,6 +3,7 @@
 mod batching;
 mod harness;
 mod overload;
+mod priority;
 mod reads;
 mod threads;
 

@@ -3,6 +3,7 @@
 use crate::auth::TokenKind;
 use etcd_wire::bootstrap::MemberSpec;
 use etcd_wire::url::{Address, Url};
+use replica::LeaderPriority;
 use std::net::SocketAddr;
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
@@ -56,6 +57,8 @@ pub struct Config {
     pub early_election: bool,
     /// Whether followers probe a silent leader's host, to replace it before the election timeout. Requires `early_election`.
     pub failure_detector: bool,
+    /// Leadership moves to the healthy voter with the highest priority.
+    pub leader_priority: LeaderPriority,
     /// Maximum number of applied entries between log compactions.
     pub snapshot_count: u64,
     /// Number of entries retained after log compaction for lagging followers.
@@ -150,6 +153,7 @@ impl Config {
             pre_vote: true,
             early_election: true,
             failure_detector: true,
+            leader_priority: LeaderPriority::default(),
             snapshot_count: 100_000,
             snapshot_catchup_entries: 5_000,
             max_request_bytes: 1_572_864,

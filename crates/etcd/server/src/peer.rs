@@ -31,6 +31,7 @@ mod members;
 mod mismatch;
 mod outbox;
 mod post;
+mod priority;
 mod probe;
 pub(crate) mod rejected;
 pub(crate) mod snapshot;
@@ -59,6 +60,7 @@ use outbox::{Outbox, PushResult};
 use post::HttpPostQueue;
 use raft::{Body, Message};
 use rejected::RejectedPeers;
+use replica::PriorityAnnouncement;
 use runtime::host_probe::probe_host;
 use runtime::panic_watch::PanicWatch;
 use runtime::task::spawn;
@@ -66,7 +68,7 @@ use std::net::SocketAddr;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock, RwLock};
 use std::time::Duration;
-use tokio::sync::{Notify, mpsc};
+use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::AbortHandle;
 use urls::UrlPicker;
 
@@ -84,6 +86,8 @@ pub(crate) struct TransportState {
     pub(crate) has_legacy_peer: Arc<AtomicBool>,
     pub(crate) known_members: DirIdRegistry,
     pub(crate) rejected_peers: RejectedPeers,
+    /// This member's current announcement.
+    pub(crate) priority: watch::Sender<PriorityAnnouncement>,
     /// Notified when a peer reports that this member was removed.
     pub(crate) removed: Notify,
     /// Detects panics in tasks that must run for the member's lifetime.
@@ -97,10 +101,11 @@ impl TransportState {
         self.dial_timeout
     }
 
-    /// Adds this member's identity and the known data directory ids to a peer request.
+    /// Adds this member's identity, its priority and the known data directory ids to a peer request.
     fn add_request_headers(&self, headers: &mut HeaderMap) {
         self.identity.add_request_headers(headers);
         self.known_members.add_header(headers);
+        self.add_priority_header(headers);
     }
 
     /// Checks that the peer shares this member's cluster history. If it does not, also closes `link`, which may have been

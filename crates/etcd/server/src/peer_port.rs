@@ -213,7 +213,10 @@ async fn reply(request: Request<Incoming>, ctx: &PeerPortState, timed_out: Write
     match (path, method) {
         (RAFT, &Method::POST) => with_identity(ctx, false, post(request, ctx).await),
         (SNAPSHOT, &Method::POST) => with_identity(ctx, false, snapshot_post(request, ctx).await),
-        (PROBING, _) => json_response(json::to_string(&PeerProbeResponse { ok: true, now: json::rfc3339(wall().0) }) + "\n"),
+        (PROBING, _) => {
+            ctx.transport.receive_priority(request.headers());
+            json_response(json::to_string(&PeerProbeResponse { ok: true, now: json::rfc3339(wall().0) }) + "\n")
+        }
         (LEASES | LEASES_INTERNAL, &Method::POST) => lease_query(request, ctx).await,
         (MEMBERS, &Method::GET) => with_identity(ctx, false, members(ctx).await),
         (VERSION, &Method::GET) => json_response(version(ctx).await),
@@ -289,6 +292,7 @@ async fn stream(request: &Request<Incoming>, ctx: &PeerPortState, timed_out: Wri
         return Err(Rejection::ToMismatch);
     }
     debug!(peer = %from, ?stream, "a peer opened a stream");
+    ctx.transport.receive_priority(request.headers());
     Ok(StreamBody::new(shared.clone(), peer, stream, incarnation(request.headers()), timed_out))
 }
 

@@ -307,6 +307,7 @@ async fn initialize(config: &Arc<Config>) -> Result<RunningMemberParts, StartErr
         election_timeout: config.election_timeout,
         client,
         metrics: metrics.clone(),
+        priority: watch::Sender::new(replica::PriorityAnnouncement::not_ready(config.leader_priority)),
         removed: Notify::new(),
         panic_watch,
     });

@@ -43,6 +43,7 @@ impl<P: SystemUnderTest> World<P> {
     ) {
         let Member { process: Some(process), clock, .. } = &mut self.members[member] else { return };
         work(&mut process.protocol, clock.read(self.now), &mut self.protocol_effects);
+        self.poll_priority(member);
         P::after_protocol(self, member);
         if !self.protocol_effects.is_empty() {
             self.execute_protocol_effects(member);
@@ -121,6 +122,11 @@ impl<P: SystemUnderTest> World<P> {
                     event: Box::new(<P::Script as script::Protocol>::event(&decision)),
                     text: decision.to_string(),
                 });
+            }
+            ProtocolEffect::AnnouncePriority(announcement) => self.announce_priority(member, announcement),
+            ProtocolEffect::PriorityTransfer(transfer) => {
+                self.priorities.transfers += 1;
+                self.trace.record(self.now, 8, || format!("m{} {transfer}", member + 1));
             }
             ProtocolEffect::ReplicaUnresponsive(elapsed) => {
                 self.trace.record(self.now, 8, || {

@@ -58,6 +58,7 @@ mod on_raft;
 mod on_zab;
 mod options;
 mod plan;
+mod priority;
 mod recording;
 mod recovery;
 mod registers;

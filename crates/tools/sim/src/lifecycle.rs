@@ -53,7 +53,11 @@ impl<P: SystemUnderTest> World<P> {
         let core = P::new_core(self, member, &recovered, &mut store, &configuration, now);
         self.checker.borrow_mut().check_commit(member, core.committed());
         let checked = CheckedCore::new(core, member, self.checker.clone());
-        let options = replica::Options { failure_detector: self.plan.hosts.has_detector(member), ..self.plan.replica.clone() };
+        let options = replica::Options {
+            failure_detector: self.plan.hosts.has_detector(member),
+            leader_priority: self.priorities.of(member),
+            ..self.plan.replica.clone()
+        };
         let protocol = ProtocolRunner::new(id(member), checked, options);
         let replica = Replica::new(id(member), protocol.state(), machine, P::codec(), configuration, self.plan.replica.clone());
         self.members[member].process = Some(Process {

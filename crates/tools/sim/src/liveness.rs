@@ -113,7 +113,7 @@ impl<P: SystemUnderTest> World<P> {
         }
         self.check_responses(&core, &last);
         self.check_convergence(&core);
-        self.violation().is_none() && self.run_trials(&core)
+        self.violation().is_none() && self.run_trials(&core) && self.settle_by_priority(&core)
     }
 
     /// Whether network latency is significant relative to the election timeout.

@@ -94,7 +94,10 @@ fn run_system<P: SystemUnderTest>(options: &SimOptions) -> Outcome {
     }
     let violation = world.violation();
     let recorded_steps = world.finish_recording(violation.as_ref());
-    let checks = P::check_counts(&world);
+    let mut checks = P::check_counts(&world);
+    if world.priorities.transfers > 0 {
+        checks.insert("priority transfers", world.priorities.transfers);
+    }
     let checker = world.checker.borrow();
     let now = checker.now;
     if let Some(violation) = &violation {

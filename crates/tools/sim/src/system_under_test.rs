@@ -121,6 +121,8 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
     fn describe_start(recovered: &RecoveredState) -> String;
     /// Whether the member is abstaining until it learns the commit index from a leader.
     fn abstains(core: &Self::Core) -> bool;
+    /// The core's part of the input to the leader priority policy.
+    fn priority_view(core: &Self::Core) -> replica::PriorityView<'_>;
     /// Installs a received snapshot. `None` if the process has failed.
     fn install(
         world: &mut World<Self>,

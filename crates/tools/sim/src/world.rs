@@ -12,6 +12,7 @@ use crate::member_queues::{MemberThread, thread_delay_rng};
 use crate::network::Network;
 use crate::options::{SimOptions, is_past_deadline};
 use crate::plan::Plan;
+use crate::priority::Priorities;
 use crate::recording::Recording;
 use crate::system_under_test::{LinkEvent, Machine, SystemUnderTest};
 use crate::topology::BlockedPaths;
@@ -48,6 +49,7 @@ pub(crate) struct World<P: SystemUnderTest> {
     pub(crate) rng: Rng,
     pub(crate) copies: MemberCopyInjector<P>,
     pub(crate) phase: Phase,
+    pub(crate) priorities: Priorities,
     /// Reused for every event.
     pub(crate) effects: replica::Effects<Machine<P>>,
     pub(crate) protocol_effects: replica::ProtocolEffects<CheckedCore<P>>,
@@ -146,6 +148,7 @@ impl<P: SystemUnderTest> World<P> {
             faults: FaultCounts::default(),
             rng,
             copies: MemberCopyInjector::new(options.seed),
+            priorities: Priorities::new(options, plan.members_max()),
             phase: if options.measures_recovery() { Phase::Calm { core: (0..plan.members).collect() } } else { Phase::Chaos },
             effects: Vec::new(),
             protocol_effects: Vec::new(),

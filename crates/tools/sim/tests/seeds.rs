@@ -134,3 +134,16 @@ fn seeds_cover_every_fault() {
         }
     }
 }
+
+#[test]
+fn leadership_settles_at_the_highest_priority() {
+    for protocol in [SimTarget::Raft, SimTarget::Zab] {
+        // Every fifth seed has priorities, but its best member may lead anyway.
+        let has_transfer = (4..200).step_by(5).any(|seed| {
+            let outcome = run(&SimOptions { protocol, ..short(seed) });
+            assert_eq!(outcome.violation, None);
+            outcome.checks.contains_key("priority transfers")
+        });
+        assert!(has_transfer, "{protocol:?}");
+    }
+}

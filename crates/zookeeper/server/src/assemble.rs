@@ -113,6 +113,7 @@ pub(crate) fn member(
         overload: OverloadPolicy::Backpressure { queued_bytes_max: QUEUED_BYTES_MAX },
         lost_link_timeout: config.sync_timeout(),
         failure_detector: config.failure_detector,
+        leader_priority: config.leader_priority,
         // Followers report session activity with each ping.
         stall_timeout: config.tick / 2,
         snapshot_entries: jitter(config.snap_count, &mut rng).max(1),

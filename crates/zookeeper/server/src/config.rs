@@ -4,6 +4,7 @@ use crate::net::encryption::{ClientTls, PeerTls};
 use crate::peer_auth::PeerAuth;
 use consensus::{Configuration, NodeId};
 use kerberos::{Acceptor, NameRules};
+use replica::LeaderPriority;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
@@ -55,6 +56,8 @@ pub struct Config {
     pub failure_detector: bool,
     /// `quorate.electionHoldMs`: maximum time for which clients stay connected without a leader.
     pub election_hold: Duration,
+    /// Leadership moves to the healthy voter with the highest priority.
+    pub leader_priority: LeaderPriority,
     /// `minSessionTimeout`; two ticks unless set.
     pub min_session_timeout: Duration,
     /// `maxSessionTimeout`; twenty ticks unless set.
@@ -180,6 +183,7 @@ impl Config {
             init_limit: 10,
             failure_detector: true,
             election_hold: Duration::from_secs(1),
+            leader_priority: LeaderPriority::default(),
             sync_limit: 5,
             min_session_timeout: 2 * tick,
             max_session_timeout: 20 * tick,

@@ -5,6 +5,7 @@
 
 mod contacts;
 mod peers;
+mod priority;
 mod restore;
 mod servers;
 
@@ -213,6 +214,7 @@ impl ProtocolLoop {
         if batch.timeout && self.protocol.deadline() <= self.now {
             self.handle(Input::Timeout);
         }
+        self.poll_priority();
         while !self.effects.is_empty() {
             self.execute_effects()?;
         }
@@ -381,6 +383,8 @@ impl ProtocolLoop {
                 self.contacts.on_leader_silent(self.now, suspicion.leader);
                 self.journal.record(Event::leader_suspected(suspicion.leader.0.to_string(), suspicion), suspicion.to_string());
             }
+            ProtocolEffect::AnnouncePriority(announcement) => self.announce_priority(announcement),
+            ProtocolEffect::PriorityTransfer(transfer) => self.record_priority_transfer(transfer),
             ProtocolEffect::ReplicaUnresponsive(elapsed) => {
                 let text = format!(
                     "is attempting a leadership transfer: the state machine has been unresponsive for {} s",

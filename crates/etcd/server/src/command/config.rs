@@ -15,6 +15,7 @@ use etcd_migrate::initial_cluster::{unresolved_host, urls_match};
 use etcd_wire::bootstrap::{InitialClusterError, MemberSpec, parse_initial_cluster};
 use etcd_wire::url::{Address, Url};
 use gates::FeatureGates;
+use replica::LeaderPriority;
 use std::net::{IpAddr, UdpSocket};
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
@@ -104,6 +105,7 @@ pub(super) fn config(values: &FlagValues, warnings: &mut Vec<String>) -> Result<
         election_timeout: Duration::from_millis(values.number("election-timeout")),
         pre_vote: values.bool("pre-vote"),
         failure_detector: values.bool("failure-detector"),
+        leader_priority: LeaderPriority::new(values.number("leader-priority")).expect("the flag's range was checked"),
         snapshot_count: values.number("snapshot-count"),
         snapshot_catchup_entries: values.number(catchup),
         max_request_bytes: clamp(values.number("max-request-bytes")),

@@ -13,9 +13,10 @@ use crate::peer::inbox::PeerEvent;
 use crate::peer::member_list::StoredMemberList;
 use crate::peer::{Transport, snapshot};
 use crate::shared::status::{LearnerProgress, SharedStatus};
-use consensus::{Input, Instant, LinkKind, LinkLoss, NodeId, Role, Snapshot};
-use journal::{Event, millis};
+use consensus::{Input, Instant, LinkKind, LinkLoss, NodeId, Role, SmallSet, Snapshot};
+use journal::{Event, Reason, millis};
 use raft::{CampaignReason, Decision};
+use replica::{PriorityTransfer, PriorityView};
 use runtime::clock::{Clock, ClockJumpDetector, wall};
 use runtime::contacts::{ContactAction, ContactTracker};
 use runtime::protocol_queues::{ProtocolInputBatch, ProtocolInputQueues};
@@ -120,6 +121,7 @@ impl ProtocolLoop {
         if batch.timeout && self.protocol.deadline() <= self.now {
             self.handle(Input::Timeout);
         }
+        self.protocol.poll_priority(self.now, priority_view, &mut self.effects);
         // Publish before reporting to the replica, so that a client never sees a status older than its response.
         self.publish_learner_progress();
         let raft = self.protocol.consensus();
@@ -173,6 +175,7 @@ impl ProtocolLoop {
                 let event = Event::PeerSlow { peer: peer.to_string(), round_trip_ms, timeout_ms: timeout };
                 self.outputs.journal.record_throttled(event, &text);
             }
+            PeerEvent::Priority { peer, announcement } => self.protocol.on_peer_priority(peer, announcement),
             PeerEvent::HostProbed(probe, outcome) => self.protocol.on_host_probed(self.now, probe, outcome, &mut self.effects),
             PeerEvent::SnapshotSent { to, delivered } => {
                 self.outputs.metrics.snapshot_sent(to, delivered);
@@ -230,6 +233,11 @@ impl ProtocolLoop {
                     self.contacts.on_leader_silent(self.now, suspicion.leader);
                     let event = Event::leader_suspected(suspicion.leader.to_string(), suspicion);
                     self.outputs.journal.warn(event, suspicion.to_string());
+                }
+                ProtocolEffect::AnnouncePriority(announcement) => self.outputs.transport.announce_priority(announcement),
+                ProtocolEffect::PriorityTransfer(transfer @ PriorityTransfer { peer, peer_priority, priority }) => {
+                    let reason = Reason::HigherPriority { peer: peer.to_string(), peer_priority, priority };
+                    self.outputs.journal.record(Event::TransferNeeded { reason }, transfer.to_string());
                 }
                 ProtocolEffect::ReplicaUnresponsive(elapsed) => {
                     let seconds = elapsed.as_secs();
@@ -362,5 +370,16 @@ impl ProtocolLoop {
 
     fn send_to_replica(&self, message: MessageFromProtocol) {
         let _ = self.outputs.replica.send(message);
+    }
+}
+
+fn priority_view(raft: &raft::Raft) -> PriorityView<'_> {
+    PriorityView {
+        configuration: raft.configuration(),
+        committed: raft.commit_index(),
+        applied: raft.applied(),
+        successors: raft.successors().collect(),
+        election_links: SmallSet::new(),
+        keeps_leadership: false,
     }
 }

@@ -3,6 +3,7 @@
 use crate::disk::snapshot::IncomingSnapshotPermit;
 use consensus::{HostProbe, LinkLoss, NodeId, ProbeOutcome};
 use raft::Message;
+use replica::PriorityAnnouncement;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
@@ -39,6 +40,11 @@ pub(crate) enum PeerEvent {
     HighLatency {
         peer: NodeId,
         round_trip: Duration,
+    },
+    /// A peer's leader priority, or `None` if the peer does not support priorities.
+    Priority {
+        peer: NodeId,
+        announcement: Option<PriorityAnnouncement>,
     },
     /// An outcome of the failure detector's probe.
     HostProbed(HostProbe, ProbeOutcome),

@@ -23,6 +23,7 @@ const RECHECK_INTERVAL: Duration = Duration::from_millis(300);
 /// Probes a peer indefinitely, using the first URL that responds.
 pub(super) async fn probe_loop(shared: Arc<TransportState>, link: Arc<Link>, urls: Arc<UrlPicker>) {
     let mut dir_id_updates = shared.known_members.subscribe();
+    let mut priority_updates = shared.priority.subscribe();
     let (mut slow_probes, mut min_rtt) = (0, Duration::MAX);
     loop {
         for url in &urls.all() {
@@ -40,7 +41,10 @@ pub(super) async fn probe_loop(shared: Arc<TransportState>, link: Arc<Link>, url
             link.report_high_latency(min_rtt);
         }
         let pause = if (1..SLOW_PROBES_THRESHOLD).contains(&slow_probes) { RECHECK_INTERVAL } else { INTERVAL };
-        let _ = timeout(pause, dir_id_updates.changed()).await;
+        tokio::select! {
+            _ = timeout(pause, dir_id_updates.changed()) => {}
+            _ = priority_updates.changed() => {}
+        }
     }
 }
 

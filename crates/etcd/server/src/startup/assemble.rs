@@ -97,6 +97,7 @@ pub(crate) fn member(
         request_timeout: config.request_timeout(),
         lost_link_timeout: config.election_timeout,
         failure_detector: config.failure_detector,
+        leader_priority: config.leader_priority,
         stall_timeout: config.election_timeout,
         // About one replication round for three busy members on one host.
         batch_delay_max: Duration::from_millis(3),

@@ -286,6 +286,17 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
         store::restore(world, member, store)
     }
 
+    fn priority_view(core: &raft::Raft) -> replica::PriorityView<'_> {
+        replica::PriorityView {
+            configuration: core.configuration(),
+            committed: core.commit_index(),
+            applied: core.applied(),
+            successors: core.successors().collect(),
+            election_links: consensus::SmallSet::new(),
+            keeps_leadership: false,
+        }
+    }
+
     fn abstains(core: &raft::Raft) -> bool {
         core.abstains()
     }

@@ -287,6 +287,17 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
         )
     }
 
+    fn priority_view(core: &zab::Zab) -> replica::PriorityView<'_> {
+        replica::PriorityView {
+            configuration: core.configuration(),
+            committed: consensus::Consensus::committed(core).zxid(),
+            applied: core.applied().zxid(),
+            successors: core.successors().collect(),
+            election_links: consensus::SmallSet::new(),
+            keeps_leadership: false,
+        }
+    }
+
     fn abstains(core: &zab::Zab) -> bool {
         !core.is_trusted()
     }

@@ -9,6 +9,7 @@ use super::{data_directory, members, stored_membership};
 use crate::Config;
 use cli::paths::resolved;
 use consensus::NodeId;
+use replica::LeaderPriority;
 use std::net::{Ipv6Addr, SocketAddr, TcpListener, ToSocketAddrs};
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
@@ -65,6 +66,7 @@ pub(super) fn config(values: &mut ConfiguredValues, warnings: &mut Vec<String>) 
     config.leader_serves = values.is_yes("leaderServes");
     config.read_only_mode = values.is_true("readonlymode.enabled");
     config.failure_detector = values.is_true("quorate.failureDetector");
+    config.leader_priority = LeaderPriority::new(values.number("quorate.leaderPriority")).expect("the key's range was checked");
     config.enforce_quota = values.is_true("enforceQuota");
     config.extended_types = values.is_true("extendedTypesEnabled");
     config.local_sessions = distributed && values.is_true("localSessionsEnabled");

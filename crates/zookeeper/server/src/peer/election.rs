@@ -18,6 +18,7 @@ mod connection;
 mod dial;
 mod keep_alive;
 mod listen;
+mod priority;
 #[cfg(test)]
 mod tests;
 
@@ -30,9 +31,10 @@ use crate::peer::inbox::{Inbox, PeerConnectionId, PeerEvent};
 use crate::peer_auth::PeerAuth;
 use bytes::{Bytes, BytesMut};
 use consensus::{LinkKind, LinkLoss, NodeId, SmallMap};
+use replica::PriorityAnnouncement;
 use runtime::panic_watch::PanicWatch;
 use runtime::task::spawn_local;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -68,6 +70,8 @@ pub(crate) struct ElectionTransport {
     address: Option<HostPort>,
     /// The encoded membership, sent with each notification.
     configuration: RefCell<Bytes>,
+    /// Also sent with each notification.
+    priority: Cell<PriorityAnnouncement>,
     connect_timeout: Duration,
     handshake_timeout: Duration,
     tls: Option<PeerTls>,
@@ -124,6 +128,7 @@ impl ElectionTransport {
             me: config.id as i64,
             address: config.own_server().and_then(|server| endpoints(server).into_iter().next()),
             configuration: RefCell::new(memberships.encode()),
+            priority: Cell::new(PriorityAnnouncement::not_ready(config.leader_priority)),
             connect_timeout: config.election_connect_timeout,
             handshake_timeout: config.sync_timeout(),
             tls: config.peer_tls.clone(),
@@ -155,6 +160,10 @@ impl ElectionTransport {
         }
     }
 
+    pub(crate) fn set_priority(&self, announcement: PriorityAnnouncement) {
+        self.priority.set(announcement);
+    }
+
     /// Starts accepting connections.
     pub(crate) fn open(self: &Rc<ElectionTransport>, listeners: Vec<TcpListener>) {
         for listener in listeners {
@@ -164,7 +173,8 @@ impl ElectionTransport {
 
     /// Queues a notification for a peer, replacing any pending one.
     pub(crate) fn send(self: &Rc<ElectionTransport>, to: i64, notification: &Notification) {
-        let bytes = zookeeper_wire::election::encode(notification, &self.configuration.borrow());
+        let text = priority::prepend(self.priority.get(), &self.configuration.borrow());
+        let bytes = zookeeper_wire::election::encode(notification, &text);
         let mut peers = self.peers.borrow_mut();
         let Some(peer) = peers.get_mut(&to) else { return };
         peer.pending = Some(bytes);

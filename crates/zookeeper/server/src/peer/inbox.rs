@@ -1,6 +1,7 @@
 //! The single queue through which messages from other servers reach the member.
 
 use consensus::{HostProbe, LinkKind, LinkLoss, NodeId, ProbeOutcome};
+use replica::PriorityAnnouncement;
 use std::cell::Cell;
 use std::net::IpAddr;
 use std::rc::Rc;
@@ -63,6 +64,11 @@ pub(crate) enum PeerEvent {
         to: NodeId,
         connection: PeerConnectionId,
         delivered: bool,
+    },
+    /// A peer's leader priority, or `None` if the peer does not support priorities.
+    Priority {
+        peer: NodeId,
+        announcement: Option<PriorityAnnouncement>,
     },
     /// An outcome of the failure detector's probe.
     HostProbed(HostProbe, ProbeOutcome),

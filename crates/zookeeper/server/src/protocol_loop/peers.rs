@@ -75,6 +75,7 @@ impl ProtocolLoop {
                     self.status.peer_infos.record(peer, is_quorate, memberships);
                 }
             }
+            PeerEvent::Priority { peer, announcement } => self.protocol.on_peer_priority(peer, announcement),
             PeerEvent::HostProbed(probe, outcome) => self.protocol.on_host_probed(self.now, probe, outcome, &mut self.effects),
             PeerEvent::UnconfiguredVote { sid, permit } => {
                 drop(permit);

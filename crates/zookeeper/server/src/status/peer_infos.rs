@@ -30,7 +30,7 @@ impl PeerImplementationTable {
         lock(&self.0).get(&peer).map(|info| info.memberships.clone()).unwrap_or_default()
     }
 
-    pub(super) fn is_quorate(&self, peer: NodeId) -> Option<bool> {
+    pub(crate) fn is_quorate(&self, peer: NodeId) -> Option<bool> {
         lock(&self.0).get(&peer).map(|info| info.is_quorate)
     }
 }

@@ -47,6 +47,13 @@ pub(super) const FLAGS: &[Flag] = &[
         "Replace a leader whose host is unreachable before the election timeout. Requires --pre-vote.",
     )
     .quorate_only(),
+    flag(
+        "leader-priority",
+        FlagKind::Number(replica::LeaderPriority::MAX as u64),
+        "50",
+        "Preference for this member as leader, from 0 to 100. Leadership moves to the healthy voter with the highest value.",
+    )
+    .quorate_only(),
     flag("discovery", FlagKind::Text, "", "URL of the discovery service.").rejected(DISCOVERY),
     flag("discovery-fallback", FlagKind::OneOf(&["proxy", "exit"]), "proxy", "Behavior when the discovered cluster is full.")
         .removed_in_36()

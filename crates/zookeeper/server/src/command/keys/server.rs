@@ -14,6 +14,7 @@ pub(super) const KEYS: &[ZooCfgKey] = &[
     key("client.portUnification", ValueKind::Bool, "false"),
     file_key("tickTime", POSITIVE, "3000"),
     key("quorate.failureDetector", ValueKind::Bool, "true"),
+    key("quorate.leaderPriority", ValueKind::Number(0, replica::LeaderPriority::MAX as i64), "50"),
     key("leaderServes", ValueKind::YesNo, "yes"),
     key("readonlymode.enabled", ValueKind::Bool, "false").with_lookup(JavaKeyLookup::Flags),
 ];

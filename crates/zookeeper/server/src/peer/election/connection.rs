@@ -1,6 +1,6 @@
 //! Sends and receives notifications over an established connection.
 
-use super::{ElectionTransport, node};
+use super::{ElectionTransport, node, priority};
 use crate::membership::Memberships;
 use crate::net::socket::ClientOrPeerSocket;
 use crate::peer::inbox::{PeerConnectionId, PeerEvent, UnreadLimit};
@@ -64,19 +64,16 @@ async fn read(
         };
         let permit = limit.reserve(frame.len()).await;
         // Skip malformed notifications, as Java does.
-        let decoded = notification(&frame);
-        if let Ok(ReceivedNotification { configuration: Some(membership), .. }) = &decoded
-            && sid >= 0
-            && *membership != last_membership
-        {
-            last_membership = membership.clone();
+        let Ok(ReceivedNotification { notification, configuration, .. }) = notification(&frame) else { continue };
+        let (announcement, membership) = priority::split(configuration.as_deref().unwrap_or_default());
+        if sid >= 0 && last_membership != membership {
+            last_membership = Bytes::copy_from_slice(membership);
             let memberships = Memberships::decode(membership);
             if !memberships.is_empty() {
                 let is_quorate = Memberships::is_from_quorate(membership);
                 election.inbox.put(PeerEvent::MembershipReport { peer: node(sid), memberships, from, is_quorate });
             }
         }
-        let Ok(ReceivedNotification { notification, .. }) = decoded else { continue };
         if is_unconfigured {
             // Reply with the leader only if the sender is looking for one. A server that has finished its election would only reply again.
             if notification.state == State::Looking {
@@ -84,6 +81,7 @@ async fn read(
             }
             continue;
         }
+        election.inbox.put(PeerEvent::Priority { peer: node(sid), announcement });
         let messages = vec![Message::Notification(notification)];
         election.inbox.put(PeerEvent::Received {
             peer: node(sid),

@@ -58,7 +58,16 @@ fn with_fixture<F: Future<Output = ()>>(test: impl FnOnce(Fixture) -> F) {
 
 impl Fixture {
     async fn event(&mut self) -> PeerEvent {
-        timeout(TIMEOUT, self.events.recv()).await.expect("timed out waiting for an event").expect("transport is running")
+        loop {
+            let event = timeout(TIMEOUT, self.events.recv())
+                .await
+                .expect("timed out waiting for an event")
+                .expect("transport is running");
+            // A priority accompanies every notification.
+            if !matches!(event, PeerEvent::Priority { .. }) {
+                return event;
+            }
+        }
     }
 
     async fn connect_as(&self, sid: i64) -> Peer {

@@ -1,0 +1,37 @@
+//! Carries a server's leader priority in the membership text of its notifications, as a comment that Java ignores.
+
+use replica::PriorityAnnouncement;
+
+const PREFIX: &str = "#leaderPriority ";
+
+/// The comment comes first, because earlier releases read trailing comments as a previous membership.
+pub(super) fn prepend(announcement: PriorityAnnouncement, membership: &[u8]) -> Vec<u8> {
+    [format!("{PREFIX}{announcement}\n").as_bytes(), membership].concat()
+}
+
+/// Splits a text into the announcement, if it has one, and the membership.
+pub(super) fn split(text: &[u8]) -> (Option<PriorityAnnouncement>, &[u8]) {
+    let Some(rest) = text.strip_prefix(PREFIX.as_bytes()) else { return (None, text) };
+    let mut parts = rest.splitn(2, |&byte| byte == b'\n');
+    (parts.next().map(PriorityAnnouncement::parse), parts.next().unwrap_or_default())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::membership::Memberships;
+    use replica::LeaderPriority;
+
+    #[test]
+    fn announcement_does_not_change_the_membership() {
+        let membership =
+            &b"server.1=a:1:2:participant\nversion=0\n#quorate\n#earlier\n#server.2=b:1:2:participant\n#version=0"[..];
+        let announcement = PriorityAnnouncement { priority: LeaderPriority::default(), reachable_voters: Some(3) };
+        let text = prepend(announcement, membership);
+        assert_eq!(split(&text), (Some(announcement), membership));
+        assert_eq!(split(membership), (None, membership));
+        // Earlier releases decode the whole text.
+        assert_eq!(Memberships::decode(&text), Memberships::decode(membership));
+        assert_eq!(Memberships::decode(&text).len(), 2);
+    }
+}
