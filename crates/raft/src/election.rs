@@ -100,6 +100,16 @@ impl Raft {
         }
     }
 
+    /// Campaigns in place of a pre-candidate whose log is behind (§5.4.1), if the leader's lease has expired here too. A member that
+    /// lost the leader first has the older log, so the election would otherwise wait for this member's timer.
+    pub(crate) fn on_outdated_pre_candidate(&mut self) {
+        let Some(MonitoredLeader { id: leader, last_contact, .. }) = self.monitored_leader() else { return };
+        let lasted = self.now.since(last_contact);
+        if lasted >= self.config.election_timeout && self.lease().is_none() && self.is_promotable() {
+            self.campaign(CampaignReason::Silence { leader, lasted });
+        }
+    }
+
     /// Gives up the leader's vote lease and starts a pre-vote. Voters that still have the leader withhold their pre-votes, so the
     /// term changes only if a quorum has lost it (thesis §9.6).
     fn start_early_election(&mut self, reason: CampaignReason) {

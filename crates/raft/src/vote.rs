@@ -45,6 +45,9 @@ impl Raft {
             self.explain(Decision::RefusedVote { candidate, ballot: kind, term, because });
             // A rejection carries our term, so that a lagging candidate learns it (etcd #8243).
             self.send(candidate, vote_response(kind, false));
+            if kind == VoteKind::Pre && matches!(because, VoteRejection::LogBehind { .. }) {
+                self.on_outdated_pre_candidate();
+            }
             return;
         }
         self.explain(Decision::Voted { candidate, ballot: kind, term });
@@ -90,7 +93,8 @@ impl Raft {
             .filter(|(_, deferred)| may_win(deferred))
             .max_by_key(|&(&id, deferred)| (self.members.is_voter(id), deferred.last, id));
         let best = best.map(|(&candidate, _)| candidate);
-        deferred.retain(|&candidate, deferred| Some(candidate) == best || !may_win(deferred));
+        // Rejecting an outdated log starts this member's own campaign, which would compete with the best candidate.
+        deferred.retain(|&candidate, deferred| best.is_none_or(|best| best == candidate) || deferred.term <= self.term);
         for (candidate, deferred) in deferred {
             let request = VoteRequest { candidate, term: deferred.term, last: deferred.last, kind: VoteKind::Pre };
             if deferred.term < self.term {
