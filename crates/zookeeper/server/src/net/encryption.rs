@@ -75,10 +75,6 @@ impl PeerTls {
 
     /// Performs the TLS handshake on an incoming connection, or accepts plaintext if allowed.
     pub(crate) async fn accept(&self, socket: TcpStream, from: SocketAddr) -> Result<ClientOrPeerSocket> {
-        // A probe closes without sending anything, which is not a failed handshake.
-        if socket.peek(&mut [0]).await? == 0 {
-            return Err(ErrorKind::UnexpectedEof.into());
-        }
         if self.options.is_optional && !is_tls_handshake(&socket).await? {
             return Ok(ClientOrPeerSocket::Plain(socket));
         }

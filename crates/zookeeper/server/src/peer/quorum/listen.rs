@@ -51,6 +51,10 @@ pub(super) async fn listen(quorum: Rc<QuorumTransport>, listener: TcpListener, p
 }
 
 async fn handshake(quorum: &Rc<QuorumTransport>, stream: TcpStream, from: SocketAddr, port_kind: PortKind) -> io::Result<()> {
+    // A probe closes without sending anything, which is not a failed TLS handshake or authentication.
+    if stream.peek(&mut [0]).await? == 0 {
+        return Ok(());
+    }
     let socket = match &quorum.tls {
         Some(tls) => tls.accept(stream, from).await?,
         None => ClientOrPeerSocket::Plain(stream),
