@@ -1,7 +1,8 @@
-//! Tests for both products: certificates, upgrades, systemd units, manifests and the manual.
+//! Tests for both products: certificates, host failures, upgrades, systemd units, manifests and the manual.
 
 pub mod certificate_expiry;
 pub mod compatibility;
+pub mod dead_host;
 pub mod examples;
 pub mod manual;
 pub mod originals;

@@ -51,6 +51,12 @@ pub fn command(member: &str, program: impl AsRef<OsStr>) -> Command {
     command
 }
 
+/// Attaches the host with this index to the bridge, or detaches it. A detached host loses all packets, and nobody is notified.
+pub fn set_attached(index: usize, is_attached: bool) {
+    assert!(is_isolated(), "only for use inside `run`");
+    shell(&format!("ip link set veth{} {}", index + 1, if is_attached { "master bridge0" } else { "nomaster" }));
+}
+
 /// The host at which the test reaches a member.
 pub fn host(member: &str) -> &str {
     if is_isolated() { member } else { "127.0.0.1" }
