@@ -152,6 +152,11 @@ impl Zab {
             learner.stage = Stage::Serving;
             learner.last_contact = self.now;
             self.outbox.push(packet_to(to, Packet::UpToDate));
+            if self.has_detector {
+                // The learner monitors this leader from the first heartbeat on.
+                self.outbox.push(packet_to(to, Packet::HEARTBEAT));
+                leading.heartbeat_at = leading.heartbeat_at.min(self.now + self.config.heartbeat_interval());
+            }
         }
     }
 
@@ -163,6 +168,7 @@ impl Zab {
         };
         learner.probe.on_ping(last);
         learner.transfer.on_ping(last);
+        learner.heartbeats.on_ping(last);
         // Observers send no ACKs, but a ping reply shows that all earlier packets arrived.
         if !learner.is_participant && last > learner.acked && last <= self.history.last() {
             learner.acked = last;

@@ -14,6 +14,7 @@
 
 use crate::broadcast::packet_to;
 use crate::follow::Stage;
+use crate::heartbeat::HEARTBEAT_ZXID;
 use crate::mutant::Mutant;
 use crate::role::RoleState;
 use crate::{Decision, LeaveReason, Message, Packet, SyncMode, Zab};
@@ -320,18 +321,22 @@ impl Zab {
     /// Replies to a PING with the touched sessions (`Learner.ping`). Does nothing before UPTODATE, when the leader expects only
     /// an ACK.
     pub(crate) fn on_ping(&mut self, last: Position, payload: &[(i64, i32)]) {
-        let RoleState::Following(following) = &self.role else { return };
+        let RoleState::Following(following) = &mut self.role else { return };
         if following.stage == Stage::Serving {
+            let leader = following.leader;
+            if last == HEARTBEAT_ZXID && self.has_detector {
+                following.has_heartbeats = true;
+                return self.send(leader, Packet::HEARTBEAT_REPLY);
+            }
             // A probe for a sync (see `read`) needs only the echo.
             if last.epoch > following.epoch {
-                let leader = following.leader;
                 if self.on_transfer_ping(last, payload) {
                     self.send(leader, Packet::Ping { last, touched: Vec::new() });
                 }
                 return;
             }
             let touched = core::mem::take(&mut self.touched).into_iter().collect();
-            self.send(following.leader, Packet::Ping { last, touched });
+            self.send(leader, Packet::Ping { last, touched });
             self.pinged = Some(last);
             self.ping_observers();
         }

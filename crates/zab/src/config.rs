@@ -110,6 +110,22 @@ impl Config {
         self.tick * self.sync_limit
     }
 
+    /// Interval between heartbeats: 100 ms, or more if `tick` exceeds 2 s.
+    pub(crate) fn heartbeat_interval(&self) -> Duration {
+        (self.tick / 20).max(Duration::from_millis(100))
+    }
+
+    /// Scales a limit for the silence of a process that may only be paused, so that it stays near a fifth of a raised syncLimit.
+    pub(crate) fn scale_for_sync_limit(&self, count: u32) -> u32 {
+        let percent = self.sync_timeout().as_millis() / self.heartbeat_interval().as_millis();
+        u32::try_from(u128::from(count) * percent.max(100) / 100).unwrap_or(u32::MAX)
+    }
+
+    /// Interval between polls. Exceeds Java's finalize wait, which each notification restarts.
+    pub(crate) fn poll_interval(&self) -> Duration {
+        self.heartbeat_interval() * 5 / 2
+    }
+
     /// Time for which an early learner stays connected, and for which a contested new leader waits for a quorum.
     pub(crate) fn connect_timeout(&self) -> Duration {
         self.connect_retry * self.connect_attempts

@@ -17,7 +17,7 @@ pub enum Decision {
     Looks {
         /// The election's round (logical clock).
         round: i64,
-        /// The initial vote: for itself, or [`Vote::NONE`] for an observer.
+        /// The initial vote: for itself, or [`Vote::NONE`] for an observer and for a voter that reaches no quorum.
         vote: Vote,
     },
     /// This server started an election without voting, because its empty database is untrusted.
@@ -66,7 +66,7 @@ pub enum Decision {
         /// Why this server no longer waits for a better vote.
         because: FinalizeWaitEndReason,
     },
-    /// This server joined a leader that already has a quorum.
+    /// This server joined a leader that was already elected.
     Joins {
         /// The leader.
         leader: NodeId,
@@ -186,7 +186,7 @@ impl fmt::Display for Decision {
                 write!(f, "{leader} is elected in round {round}: {agree} of {of} voters agree, and {because}")
             }
             Decision::Joins { leader: NodeId(leader), round } => {
-                write!(f, "joining {leader}: leader since round {round}, with a quorum of followers")
+                write!(f, "joining {leader}: leader since round {round}")
             }
             Decision::KeepsAway { leader: NodeId(leader), times, pause } => {
                 write!(f, "rejected by leader {leader} {times} times in a row: retrying in {}", DurationDisplay(*pause))

@@ -5,13 +5,15 @@
 //! (see `lead`) guarantees one leader per epoch, because a server accepts each epoch once and any two quorums intersect. The
 //! election only needs to find, in most cases, a server with the most recent history.
 //!
-//! Java waits 200 ms for a better vote. Here the wait ends once every voter has voted in this round or refuses connections on its
-//! election port. A server that is still loading its data refuses connections, as in Java.
+//! Java waits 200 ms for a better vote. Here the wait ends once every voter has voted in this round, refuses connections on its
+//! election port, or is the leader that has just failed. A server that is still loading its data refuses connections, as in Java.
+
+mod withdrawal;
 
 use crate::mutant::Mutant;
 use crate::role::RoleState;
 use crate::{Decision, FinalizeWaitEndReason, Message, Notification, State, Vote, Zab};
-use consensus::{Instant, NodeId, Output, SmallMap};
+use consensus::{Instant, LinkLoss, NodeId, Output, SmallMap};
 use core::time::Duration;
 
 /// Maximum valid election round.
@@ -38,6 +40,8 @@ struct ElectionVotes {
     decided: SmallMap<NodeId, Notification>,
     /// When this server last replied to an outdated vote from each peer.
     corrected: SmallMap<NodeId, Instant>,
+    /// Whether this server has stopped voting for itself; see `withdrawal`.
+    is_withdrawn: bool,
     resend_at: Instant,
     /// When the rejoin backoff ends and the vote is resent to rediscover the leader.
     rejoin_at: Instant,
@@ -49,6 +53,10 @@ struct ElectionVotes {
 impl Looking {
     pub(crate) fn new(begin_at: Instant) -> Looking {
         Looking { begin_at, election: None }
+    }
+
+    pub(crate) fn has_voted(&self) -> bool {
+        self.election.is_some()
     }
 }
 
@@ -123,10 +131,16 @@ impl Zab {
         let initial = self.initial_vote();
         // The new notifications will show again which voters are down.
         self.refused.clear();
+        let is_withdrawn = self.is_isolated();
+        let proposal = if is_withdrawn { Vote::NONE } else { initial };
+        // The vote serves as the first poll.
+        self.polls.restart(self.now + self.config.poll_interval());
+        self.other_voters().into_iter().for_each(|voter| self.polls.expect_reply(voter));
         let interval = self.config.notification_interval_min;
         let election = ElectionVotes {
             initial,
-            proposal: initial,
+            proposal,
+            is_withdrawn,
             votes: SmallMap::new(),
             decided: SmallMap::new(),
             corrected: SmallMap::new(),
@@ -138,7 +152,7 @@ impl Zab {
         self.explain(if initial.zxid == -1 {
             Decision::LooksUntrusted { round: self.round }
         } else {
-            Decision::Looks { round: self.round, vote: initial }
+            Decision::Looks { round: self.round, vote: proposal }
         });
         let RoleState::Looking(looking) = &mut self.role else { return };
         looking.election = Some(election);
@@ -216,6 +230,9 @@ impl Zab {
         let RoleState::Looking(Looking { election: Some(election), .. }) = &self.role else { return 0 };
         let expected = election.notification(self.round);
         let agree = ElectionVotes::agree(&election.votes, &expected);
+        // Without a candidate, report the votes that this server could get.
+        let abstains = election.is_withdrawn && election.proposal == Vote::NONE;
+        let agree = |id| if abstains { !self.polls.is_silent(id) } else { agree(id) };
         self.config.configuration.voters.iter().filter(|&&id| agree(id)).count()
     }
 
@@ -251,6 +268,12 @@ impl Zab {
             }
             return;
         }
+        self.polls.on_notification(from, notification);
+        self.resume_campaign();
+        if notification.is_poll() {
+            return self.send_vote(from);
+        }
+        self.assess_leader(from, notification);
         match &self.role {
             RoleState::Looking(Looking { election: Some(_), .. }) => {
                 // Also correct a sender that is in an earlier round. An observer does not do this, because its vote does not count.
@@ -273,15 +296,20 @@ impl Zab {
     /// Handles a new link to a peer's election port. Notifications sent while the link was down may be lost.
     pub(crate) fn on_election_link(&mut self, peer: NodeId) {
         self.refused.remove(&peer);
+        self.polls.on_link_changed(peer, false);
         if self.lists.is_voter(peer) && matches!(self.role, RoleState::Looking(Looking { election: Some(_), .. })) {
             self.send_vote(peer);
         }
     }
 
-    /// Handles a refused connection: no process listens at the peer's election port.
-    pub(crate) fn on_election_refused(&mut self, peer: NodeId) {
+    /// Handles a closed link or a failed connection attempt. After a refusal, no process listens at the peer's election port.
+    pub(crate) fn on_election_link_lost(&mut self, peer: NodeId, loss: LinkLoss) {
+        self.polls.on_link_changed(peer, true);
         if self.lists.is_voter(peer) {
-            self.refused.insert(peer);
+            if loss == LinkLoss::Refused {
+                self.refused.insert(peer);
+                self.on_peer_seems_gone(peer);
+            }
             self.count_votes();
         }
     }
@@ -291,7 +319,11 @@ impl Zab {
         let notification = match &self.role {
             RoleState::Looking(Looking { election: Some(election), .. }) => election.notification(self.round),
             RoleState::Looking(_) => return,
-            _ => Notification { state: self.public_state(), vote: self.vote, round: self.vote_round },
+            _ => Notification {
+                state: self.public_state(),
+                vote: Vote { zxid: self.reported_zxid(), ..self.vote },
+                round: self.vote_round,
+            },
         };
         self.outbox.push(Output::Send { to, message: Message::Notification(notification) });
     }
@@ -299,8 +331,8 @@ impl Zab {
     /// Handles a peer's vote while this server is looking for a leader.
     fn on_vote(&mut self, from: NodeId, notification: Notification) {
         let Ok(leader) = u64::try_from(notification.vote.leader).map(NodeId) else {
-            // The sender is an observer without a candidate. If a previous list makes it a voter, its vote is needed. It ignores
-            // lower rounds, so join its round.
+            // The sender has withdrawn, or is an observer without a candidate. If any list makes it a voter, its vote is needed.
+            // It ignores lower rounds, so join its round.
             let later = notification.round > self.round && self.lists.is_voter(from);
             if notification.state == State::Looking && notification.vote == Vote::NONE && later {
                 self.join_round(from, notification.round, Vote::NONE);
@@ -325,8 +357,8 @@ impl Zab {
             return;
         }
         // An observer must not vote for a candidate with older data, because its vote may count under a previous list.
-        let local = (self.current as i64, self.history.last().zxid() as i64);
-        if !self.is_voter && (notification.vote.epoch, notification.vote.zxid) < local {
+        // Neither must a withdrawn voter.
+        if (!self.is_voter || election.is_withdrawn) && !self.is_up_to_date(notification.vote) {
             return;
         }
         let round = notification.round;
@@ -337,10 +369,7 @@ impl Zab {
         if is_later_round {
             self.join_round(from, round, notification.vote);
         } else if self.is_better(notification.vote, proposal) {
-            self.explain(Decision::Prefers { vote: notification.vote, over: proposal });
-            let RoleState::Looking(Looking { election: Some(election), .. }) = &mut self.role else { return };
-            election.proposal = notification.vote;
-            self.broadcast_vote();
+            self.change_vote(notification.vote);
         }
         let RoleState::Looking(Looking { election: Some(election), .. }) = &mut self.role else { return };
         let previous = election.votes.insert(from, notification);
@@ -357,10 +386,17 @@ impl Zab {
         self.count_votes();
     }
 
+    fn change_vote(&mut self, vote: Vote) {
+        let RoleState::Looking(Looking { election: Some(election), .. }) = &mut self.role else { return };
+        let over = core::mem::replace(&mut election.proposal, vote);
+        self.explain(Decision::Prefers { vote, over });
+        self.broadcast_vote();
+    }
+
     /// Advances to the later `round`, in which `from` cast `vote`.
     fn join_round(&mut self, from: NodeId, round: i64, vote: Vote) {
         let RoleState::Looking(Looking { election: Some(election), .. }) = &self.role else { return };
-        let initial = election.initial;
+        let initial = if election.is_withdrawn { Vote::NONE } else { election.initial };
         if initial.zxid == -1 {
             return;
         }
@@ -392,13 +428,14 @@ impl Zab {
     pub(crate) fn count_votes(&mut self) {
         let RoleState::Looking(Looking { election: Some(election), .. }) = &mut self.role else { return };
         let expected = election.notification(self.round);
-        if !self.lists.is_quorum(ElectionVotes::agree(&election.votes, &expected)) {
+        if election.proposal == Vote::NONE || !self.lists.is_quorum(ElectionVotes::agree(&election.votes, &expected)) {
             election.quorum_since = None;
             return;
         }
         // A better vote may still be in flight (`finalizeWait`).
         election.quorum_since.get_or_insert(self.now);
-        // The wait can end once every voter has either voted in this round or refused the connection. A server that refused may
+        let RoleState::Looking(Looking { election: Some(election), .. }) = &self.role else { return };
+        // The wait can end once every voter has either voted in this round or is absent. An absent server may
         // just be starting, with a newer history than the winner. Discovery detects that, as it does when the 200 ms are too
         // short. Safety depends on the discovery quorum, never on this wait (DESIGN 14).
         //
@@ -406,7 +443,7 @@ impl Zab {
         let all_voters_known = u64::try_from(election.proposal.leader).is_ok_and(|leader| self.lists.is_voter(NodeId(leader)));
         if self.config.early_finalize && all_voters_known {
             let voted = self.lists.voters().filter(|id| election.votes.contains_key(id)).count();
-            let absent = self.lists.voters().filter(|id| !election.votes.contains_key(id) && self.refused.contains(id)).count();
+            let absent = self.lists.voters().filter(|id| !election.votes.contains_key(id) && self.is_absent(*id)).count();
             if voted + absent == self.lists.voters().count() {
                 self.finalize(FinalizeWaitEndReason::NobodyLeft { voted, absent });
             }
@@ -426,6 +463,7 @@ impl Zab {
     /// `receivedLeadingNotification`).
     fn on_decided_vote(&mut self, from: NodeId, leader: NodeId, notification: Notification) {
         let (me, round, may_lead) = (self.id(), self.round, self.trusted && self.is_voter);
+        let is_eligible_leader = from == leader && notification.state == State::Leading && self.is_up_to_date(notification.vote);
         let RoleState::Looking(Looking { election: Some(election), .. }) = &mut self.role else { return };
         // The leader itself must report LEADING, because its followers may not have noticed a crash yet. This server accepts
         // itself as leader only in the round in which it was elected (`checkLeader`).
@@ -447,9 +485,13 @@ impl Zab {
             joins = self.lists.may_join(leader, ElectionVotes::agree(&election.decided, &notification))
                 && is_leading(&election.decided);
         }
+        joins |= election.is_withdrawn && is_eligible_leader;
+        // A suspicion has no valid zxid, and must not be passed on.
+        let zxid = if notification.is_suspicion() { 0 } else { notification.vote.zxid };
+        let vote = Vote { zxid, ..notification.vote };
         if joins && self.defer_rejoin(leader).is_none() {
             self.explain(Decision::Joins { leader, round: notification.round });
-            self.become_elected(notification.vote, notification.round);
+            self.become_elected(vote, notification.round);
         } else {
             self.count_votes();
         }

@@ -3,6 +3,7 @@
 use crate::master::{ObserverMaster, SyncRequester};
 use crate::mutant::Mutant;
 use crate::role::RoleState;
+use crate::suspicion::LeaderHealth;
 use crate::{Decision, EPOCH_JUMP_MAX, EPOCH_MAX, LeaveReason, Packet, Zab};
 use alloc::collections::VecDeque;
 use consensus::{Entry, Instant, LinkKind, LinkLoss, NodeId, Output, Position, ReadId, Ticket};
@@ -16,6 +17,11 @@ pub(crate) struct Following {
     pub(crate) elected: NodeId,
     pub(crate) since: Instant,
     pub(crate) last_contact: Instant,
+    /// Whether the leader sends heartbeats, and this server monitors them.
+    pub(crate) has_heartbeats: bool,
+    pub(crate) health: LeaderHealth,
+    /// Whether the election port has shown, since `last_contact`, that the leader no longer leads.
+    pub(crate) leader_seems_gone: bool,
     pub(crate) stage: Stage,
     /// Number of failed connection attempts.
     attempts: u32,
@@ -96,6 +102,9 @@ impl Zab {
             since: self.now + delay,
             last_contact: self.now,
             stage: Stage::Connecting { retry_at },
+            has_heartbeats: false,
+            health: LeaderHealth::Trusted,
+            leader_seems_gone: false,
             attempts: 0,
             wants_snapshot: false,
             epoch: 0,
@@ -122,32 +131,39 @@ impl Zab {
     pub(crate) fn following_deadline(&self, following: &Following) -> Instant {
         match following.stage {
             Stage::Connecting { retry_at } => {
-                retry_at.unwrap_or(Instant::NEVER).min(following.since + self.config.init_timeout())
+                retry_at.unwrap_or(Instant::NEVER).min(following.since + self.leader_timeout(following))
             }
             // The leader waits for this server.
             Stage::Installing | Stage::Persisting { .. } => Instant::NEVER,
             Stage::Serving => {
                 let disk_deadline = self.disk.pending_since().map_or(Instant::NEVER, |since| since + self.config.sync_timeout());
-                disk_deadline.min(following.last_contact + self.leader_timeout(Stage::Serving))
+                disk_deadline.min(following.last_contact + self.leader_timeout(following))
             }
-            stage => following.last_contact + self.leader_timeout(stage),
+            _ => following.last_contact + self.leader_timeout(following),
         }
     }
 
-    /// initLimit before UPTODATE, syncLimit afterwards.
-    fn leader_timeout(&self, stage: Stage) -> core::time::Duration {
-        if stage == Stage::Serving { self.config.sync_timeout() } else { self.config.init_timeout() }
+    /// initLimit before UPTODATE, syncLimit afterwards, and two ping intervals for a leader that seems gone.
+    fn leader_timeout(&self, following: &Following) -> core::time::Duration {
+        let limit = if following.stage == Stage::Serving { self.config.sync_timeout() } else { self.config.init_timeout() };
+        // A healthy leader can be silent for long during synchronization.
+        let is_syncing = !matches!(following.stage, Stage::Connecting { .. } | Stage::Discovery | Stage::Serving);
+        if following.leader_seems_gone && !is_syncing {
+            limit.min(self.config.tick.max(self.config.connect_timeout()))
+        } else {
+            limit
+        }
     }
 
     pub(crate) fn check_learner_timers(&mut self) {
+        let RoleState::Following(following) = &self.role else { return };
+        let timeout = self.leader_timeout(following);
         let RoleState::Following(following) = &mut self.role else { return };
         let (leader, stage) = (following.leader, following.stage);
         match stage {
             Stage::Connecting { retry_at } => {
-                if self.now.since(following.since) >= self.config.init_timeout() {
-                    let attempts = following.attempts + 1;
-                    self.disconnect(leader);
-                    self.stop_following(LeaveReason::Unreachable { attempts });
+                if self.now.since(following.since) >= timeout {
+                    self.stop_connecting();
                 } else if retry_at.is_some_and(|at| at <= self.now) {
                     following.stage = Stage::Connecting { retry_at: None };
                     self.connect(leader);
@@ -157,7 +173,7 @@ impl Zab {
             _ => {
                 let idle = self.now.since(following.last_contact);
                 let write_age = self.disk.oldest_write_age(self.now);
-                if idle >= self.leader_timeout(stage) {
+                if idle >= timeout {
                     self.stop_following(LeaveReason::Silence { lasted: idle });
                 } else if stage == Stage::Serving && write_age >= self.config.sync_timeout() {
                     // During a disk stall, clients see stale data and the leader's packets accumulate. On an observer, no peer
@@ -166,6 +182,13 @@ impl Zab {
                 }
             }
         }
+    }
+
+    /// Cancels the connection attempt and starts an election.
+    pub(crate) fn stop_connecting(&mut self) {
+        let RoleState::Following(Following { leader, attempts, .. }) = self.role else { return };
+        self.disconnect(leader);
+        self.stop_following(LeaveReason::Unreachable { attempts: attempts + 1 });
     }
 
     pub(crate) fn on_leader_connected(&mut self) {
@@ -179,8 +202,8 @@ impl Zab {
         if !matches!(following.stage, Stage::Connecting { .. }) {
             return;
         }
-        following.last_contact = self.now;
         following.reset(Stage::Discovery);
+        self.on_leader_contact();
         self.send(leader, info);
     }
 

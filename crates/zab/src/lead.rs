@@ -52,6 +52,9 @@ pub(crate) struct Leading {
     /// Time of the next half tick. Pings are sent every half tick, and the quorum is checked every full tick.
     pub(crate) half_tick_at: Instant,
     pub(crate) full_tick: bool,
+    /// Time of the next heartbeat.
+    pub(crate) heartbeat_at: Instant,
+    pub(crate) heartbeats_without_quorum: u32,
     /// Send times of proposals, for detecting ACK timeouts.
     pub(crate) proposed: VecDeque<(Position, Instant)>,
     /// The designated leader, after a committed reconfig removed this server from the voters. Once set, proposals and commits
@@ -108,6 +111,8 @@ impl Zab {
             quorum_at: self.now,
             half_tick_at: Instant::NEVER,
             full_tick: false,
+            heartbeat_at: Instant::NEVER,
+            heartbeats_without_quorum: 0,
             proposed: VecDeque::new(),
             successor: None,
             step_down_at: Instant::NEVER,
@@ -297,6 +302,7 @@ impl Zab {
         leading.looking.clear();
         leading.quorum_at = self.now;
         leading.half_tick_at = self.now + self.config.tick / 2;
+        self.polls.reset(Instant::NEVER);
         self.committed = self.committed.max(last);
         self.activate_latest();
         self.trusted = true;

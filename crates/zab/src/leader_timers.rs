@@ -19,7 +19,8 @@ impl Zab {
         let idle = leading.learners.values().filter(|learner| learner.stage.expects_reply());
         let idle = idle.map(|learner| learner.last_contact + self.learner_timeout(learner.stage)).min();
         let disk = self.disk.pending_since().map_or(Instant::NEVER, |since| since + self.config.sync_timeout());
-        phase.min(leading.step_down_at).min(connect).min(idle.unwrap_or(Instant::NEVER)).min(leading.half_tick_at).min(disk)
+        let ping = leading.half_tick_at.min(leading.heartbeat_at);
+        phase.min(leading.step_down_at).min(connect).min(idle.unwrap_or(Instant::NEVER)).min(ping).min(disk)
     }
 
     /// syncLimit for a learner that was sent UPTODATE and thus replies to pings; initLimit otherwise.
@@ -32,6 +33,7 @@ impl Zab {
         self.check_phase_timeout();
         self.drop_unresponsive_learners();
         self.tick();
+        self.check_heartbeat_timer();
         self.check_looking_voters();
         self.check_zxid_rollover();
     }

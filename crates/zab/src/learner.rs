@@ -1,5 +1,6 @@
 //! The state that a leader keeps for each learner, and a follower for each of its observers.
 
+use crate::heartbeat::Heartbeats;
 use crate::lead::Leading;
 use crate::read::{PendingSync, ProbeProgress};
 use crate::role::RoleState;
@@ -32,6 +33,7 @@ pub(crate) struct Learner {
     pub(crate) syncs: VecDeque<PendingSync>,
     pub(crate) probe: ProbeProgress,
     pub(crate) transfer: TransferProgress,
+    pub(crate) heartbeats: Heartbeats,
 }
 
 /// The stage of a connected learner.
@@ -107,6 +109,7 @@ impl Learner {
             syncs: VecDeque::new(),
             probe: ProbeProgress::default(),
             transfer: TransferProgress::default(),
+            heartbeats: Heartbeats::default(),
         }
     }
 

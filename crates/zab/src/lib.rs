@@ -97,6 +97,7 @@
 //! | `learner`, `sync` | the leader's per-learner state; learner synchronization |
 //! | `broadcast`, `pacing` | proposals and commits; backpressure |
 //! | `follow`, `catch_up` | learner-side discovery; synchronization and broadcast |
+//! | `poll`, `heartbeat`, `suspicion` | reachability of peers; failure detection on the leader and on learners |
 //! | `master`, `observe` | observer masters; master selection |
 //! | `apply`, `forward` | applying entries; forwarding session messages and client writes |
 //! | `read`, `read_only` | linearizable reads (`sync`); reads without a leader |
@@ -125,6 +126,7 @@ mod election;
 mod follow;
 mod former_names;
 mod forward;
+mod heartbeat;
 mod history;
 mod invariant;
 mod lead;
@@ -138,12 +140,14 @@ mod mutant;
 mod observe;
 mod pacing;
 mod pause;
+mod poll;
 mod read;
 mod read_only;
 mod reason;
 mod rejection;
 mod role;
 mod status;
+mod suspicion;
 mod sync;
 mod transfer;
 mod vote;
@@ -165,8 +169,8 @@ use alloc::vec::Vec;
 use apply::PendingReadForApply;
 use broadcast::packet_to;
 use consensus::{
-    Consensus, DropReason, Dropped, FetchRecipient, HardState, Input, Instant, LinkKind, NodeId, Output, Position, Rng,
-    SideMessage, SmallMap, SmallSet, Ticket,
+    Consensus, DropReason, Dropped, FetchRecipient, HardState, Input, Instant, LinkKind, MonitoredLeader, NodeId, Output,
+    Position, Rng, SideMessage, SmallMap, SmallSet, Ticket,
 };
 use core::mem;
 use disk::PersistTracker;
@@ -175,9 +179,11 @@ use history::LogTail;
 use lists::ServerLists;
 use memberships::Memberships;
 use observe::MasterSearch;
+use poll::Polls;
 use read_only::ReadOnlyMode;
 use rejection::RejoinBackoff;
 use role::{EarlyLearner, RoleState};
+use suspicion::LeaderHealth;
 use sync::PendingLogRead;
 use transfer::ClientDrain;
 
@@ -205,6 +211,10 @@ pub struct Zab {
     now: Instant,
     /// When this server last detected a process pause.
     resumed_at: Instant,
+    /// Whether the driver runs a failure detector.
+    has_detector: bool,
+    /// Whether the driver has stopped reading from peers.
+    has_backpressure: bool,
 
     // Persistent state; see `disk`.
     /// acceptedEpoch: the last epoch accepted in discovery.
@@ -230,6 +240,7 @@ pub struct Zab {
     vote_round: i64,
     /// Voters whose election port refused the connection.
     refused: SmallSet<NodeId>,
+    polls: Polls,
     /// Backoff for the previous leader, if it rejected this server.
     rejoin_backoff: Option<RejoinBackoff>,
     /// The followers that this observer has tried as its master.
@@ -305,6 +316,8 @@ impl Zab {
             rng: Rng::new(seed),
             now,
             resumed_at: Instant::ZERO,
+            has_detector: false,
+            has_backpressure: false,
             accepted,
             current: promise.current,
             disk: PersistTracker::new(last),
@@ -316,6 +329,7 @@ impl Zab {
             vote: Vote::NONE,
             vote_round: 0,
             refused: SmallSet::new(),
+            polls: Polls::default(),
             rejoin_backoff: None,
             master_search: None,
             successor_vote: None,
@@ -384,13 +398,28 @@ impl Consensus for Zab {
         }
     }
 
+    fn enable_failure_detector(&mut self) {
+        self.has_detector = true;
+    }
+
+    fn monitored_leader(&self) -> Option<MonitoredLeader> {
+        self.leader_with_heartbeats()
+    }
+
+    fn suspect_leader(&mut self, now: Instant, out: &mut Vec<ZabOutput>) {
+        if self.monitored_leader().is_some() {
+            self.set_leader_health(LeaderHealth::Unreachable);
+        }
+        self.step(now, Input::Timeout, out);
+    }
+
     fn deadline(&self) -> Instant {
         let role = match &self.role {
             RoleState::Looking(looking) => self.looking_deadline(looking).min(self.read_only.deadline(self.now)),
             RoleState::Leading(leading) => self.leading_deadline(leading).min(leading.transfer_deadline()),
             RoleState::Following(following) => self.following_deadline(following),
         };
-        role.min(self.early_deadline())
+        role.min(self.early_deadline()).min(self.poll_deadline())
     }
 
     fn next(&self) -> Option<Position> {
@@ -420,6 +449,7 @@ impl Zab {
         self.check_election_timers();
         self.check_leader_timers();
         self.check_learner_timers();
+        self.check_poll_timer();
         self.expire_early_learners();
     }
 
@@ -433,11 +463,12 @@ impl Zab {
                 RoleState::Leading(leading) if leading.learners.contains_key(&from) => {
                     if let Some(learner) = leading.learners.get_mut(&from) {
                         learner.last_contact = self.now;
+                        learner.heartbeats.unanswered = 0;
                     }
                     self.on_learner_packet(from, packet);
                 }
                 RoleState::Following(following) if following.leader == from => {
-                    following.last_contact = self.now;
+                    self.on_leader_contact();
                     self.on_leader_packet(from, packet);
                 }
                 RoleState::Following(following) if following.hosted.observers.contains_key(&from) => {
@@ -539,7 +570,7 @@ impl Zab {
             self.snapshots_in_flight.remove(&peer);
         }
         match (link, &self.role) {
-            (LinkKind::Election, _) if loss == consensus::LinkLoss::Refused => self.on_election_refused(peer),
+            (LinkKind::Election, _) => self.on_election_link_lost(peer, loss),
             (LinkKind::Quorum, RoleState::Following(following)) if following.leader == peer => self.on_leader_disconnected(loss),
             (LinkKind::Quorum, _) => {
                 self.early.remove(&peer);

@@ -212,7 +212,7 @@ impl ServerLists {
 
     /// Whether the servers that satisfy `predicate` form a quorum.
     pub(crate) fn is_quorum(&self, predicate: impl Fn(NodeId) -> bool) -> bool {
-        if !self.local().all(|list| list.is_quorum(&predicate)) {
+        if !self.is_local_quorum(&predicate) {
             return false;
         }
         // Either they form a quorum of all their lists, or the subset that uses only local lists forms a quorum alone.
@@ -220,6 +220,11 @@ impl ServerLists {
         self.is_uniform
             || foreign.all(|list| list.is_quorum(&predicate))
             || self.local().all(|list| list.is_quorum(|id| predicate(id) && self.foreign(id).next().is_none()))
+    }
+
+    /// Like `is_quorum`, but ignores the lists of peers.
+    pub(crate) fn is_local_quorum(&self, predicate: impl Fn(NodeId) -> bool) -> bool {
+        self.local().all(|list| list.is_quorum(&predicate))
     }
 
     /// Whether the servers that satisfy `predicate` suffice for this server to join their leader. Joining can only enlarge a

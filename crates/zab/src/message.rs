@@ -121,7 +121,8 @@ pub enum Packet {
     },
     /// The leader's heartbeat, or the learner's reply: PING.
     Ping {
-        /// The leader's last proposal, or a value above its epoch in a leadership probe for a sync. The reply echoes it.
+        /// The leader's last proposal, or a value above its epoch in a leadership probe for a sync. The reply echoes it,
+        /// except that a learner with a failure detector replies to [`Packet::HEARTBEAT`] with another reserved value.
         last: Position,
         /// In a reply, the sessions touched since the previous reply, with their timeouts in milliseconds.
         touched: Vec<(i64, i32)>,

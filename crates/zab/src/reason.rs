@@ -12,11 +12,12 @@ pub enum FinalizeWaitEndReason {
         /// The time waited.
         lasted: Duration,
     },
-    /// No better vote is possible: every voter has voted in this round or refuses connections on its election port.
+    /// No better vote is possible: every voter has voted in this round, refuses connections on its election port, or is the
+    /// leader that has just failed.
     NobodyLeft {
         /// The number of voters that have voted.
         voted: usize,
-        /// The number of voters that are down.
+        /// The number of voters that are down or unreachable.
         absent: usize,
     },
 }
@@ -229,7 +230,7 @@ impl fmt::Display for FinalizeWaitEndReason {
             FinalizeWaitEndReason::Silence { lasted } => write!(f, "no better vote arrived within {}", DurationDisplay(*lasted)),
             FinalizeWaitEndReason::NobodyLeft { voted, absent: 0 } => write!(f, "all {voted} have voted"),
             FinalizeWaitEndReason::NobodyLeft { voted, absent } => {
-                write!(f, "no better vote is possible: {voted} voted, {absent} not running")
+                write!(f, "no better vote is possible: {voted} voted, {absent} unreachable")
             }
         }
     }

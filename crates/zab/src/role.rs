@@ -62,6 +62,7 @@ impl Zab {
         self.vote_round = round;
         (self.successor_vote, self.client_drain) = (None, ClientDrain::None);
         self.round = round;
+        self.polls.reset(self.now + self.config.poll_interval());
         match u64::try_from(vote.leader).map(NodeId) {
             Ok(leader) if leader == self.id() => self.become_leader(),
             Ok(leader) => {

@@ -160,7 +160,7 @@ fn finalize_wait_ends_when_no_better_vote_is_possible() {
     assert_eq!(server.zab.state(), State::Looking, "4 is running");
     server.step(refused(4));
     assert_eq!(server.zab.state(), State::Leading);
-    let expected = "3 is elected in round 1: 3 of 5 voters agree, and no better vote is possible: 3 voted, 2 not running";
+    let expected = "3 is elected in round 1: 3 of 5 voters agree, and no better vote is possible: 3 voted, 2 unreachable";
     assert!(server.decisions().contains(&expected.to_owned()));
     // The wait also ends once all voters have voted.
     let mut server = one_of_five(5);
@@ -205,9 +205,10 @@ fn votes_are_resent_with_exponential_backoff() {
     let mut waits = Vec::new();
     for _ in 0..11 {
         let from = server.now;
-        server.now = server.zab.deadline();
-        server.step(Input::Timeout);
-        assert_eq!(server.notifications(1).len(), 1);
+        while server.notifications(1).iter().all(zab::Notification::is_poll) {
+            server.now = server.zab.deadline();
+            server.step(Input::Timeout);
+        }
         waits.push(server.now.since(from).as_millis());
     }
     assert_eq!(waits, [200, 400, 800, 1_600, 3_200, 6_400, 12_800, 25_600, 51_200, 60_000, 60_000]);
@@ -225,7 +226,7 @@ fn joining_requires_quorum_and_leader_confirmation() {
     server.notify(3, State::Leading, final_vote, 9);
     assert_eq!(server.zab.leader(), Some(id(3)), "round and zxid of final votes are ignored");
     assert_eq!((server.zab.round(), server.zab.vote()), (9, final_vote));
-    assert!(server.decisions().contains(&"joining 3: leader since round 9, with a quorum of followers".to_owned()));
+    assert!(server.decisions().contains(&"joining 3: leader since round 9".to_owned()));
 }
 
 #[test]

@@ -86,6 +86,9 @@ impl Server {
         };
         let config = config(&mut self.rng, self.configuration.clone());
         self.zab = Zab::new(config, recovered, self.rng.draw(), self.now);
+        if self.seed.is_multiple_of(2) {
+            self.zab.enable_failure_detector();
+        }
     }
 
     fn step(&mut self, input: Input<Message>) {

@@ -1,6 +1,7 @@
 //! Black-box tests of Fast Leader Election and Zab: single packets, whole ensembles and fuzzing.
 
 mod chaos;
+mod detection;
 mod election;
 mod former_names;
 mod fuzz;

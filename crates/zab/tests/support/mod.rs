@@ -79,6 +79,9 @@ pub struct Simulation {
     pub leaders: BTreeMap<u64, NodeId>,
     pub proposals: u64,
     pub trace: bool,
+    pub has_detector: bool,
+    /// Whether the failure detector suspects leaders at random.
+    pub has_false_alarms: bool,
     pub setup: fn(&mut Config),
     pub tail: usize,
     pub read_only_after: Option<Duration>,
@@ -106,6 +109,8 @@ impl Simulation {
             trace: std::env::var("TRACE").is_ok(),
             setup,
             tail: usize::MAX,
+            has_detector: false,
+            has_false_alarms: false,
             read_only_after: None,
             syncs: BTreeMap::new(),
             label: format!("seed {seed}"),
@@ -128,7 +133,10 @@ impl Simulation {
         let mut config = Config::new(node, self.configuration.clone());
         (self.setup)(&mut config);
         let seed = self.rng.draw();
-        let zab = Zab::new(config, durable.recovered(self.tail), seed, self.now).with_read_only_after(self.read_only_after);
+        let mut zab = Zab::new(config, durable.recovered(self.tail), seed, self.now).with_read_only_after(self.read_only_after);
+        if self.has_detector {
+            zab.enable_failure_detector();
+        }
         let node_state = Node {
             zab,
             writes: VecDeque::new(),
@@ -188,6 +196,9 @@ impl Simulation {
         let mut out = Vec::new();
         let before = (state.zab.accepted_epoch(), state.zab.current_epoch());
         state.zab.step(self.now, input, &mut out);
+        if self.has_false_alarms && self.rng.one_in(1, 10) {
+            state.zab.suspect_leader(self.now, &mut out);
+        }
         let after = (state.zab.accepted_epoch(), state.zab.current_epoch());
         assert!(before.0 <= after.0 && before.1 <= after.1, "{}: {node}: epoch decreased", self.label);
         assert!(state.zab.deadline() > self.now, "{}: {node}: deadline is not in the future", self.label);

@@ -135,12 +135,15 @@ pub fn run(seed: u64, setup: fn(&mut Config)) -> Simulation {
     }
     // Read-only mode applies uncommitted transactions after a restart. They must be discarded before normal service resumes.
     sim.read_only_after = (seed % 4 == 3).then_some(millis(0));
+    sim.has_detector = seed % 5 < 2;
+    sim.has_false_alarms = sim.has_detector;
     sim.start_all();
     for _ in 0..3_000 {
         random_step(&mut sim);
     }
     // Heal all faults; the servers must converge.
     sim.partitions.clear();
+    sim.has_false_alarms = false;
     for member in sim.members() {
         if !sim.nodes.contains_key(&member) {
             sim.start(member);

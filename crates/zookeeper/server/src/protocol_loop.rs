@@ -166,6 +166,7 @@ impl ProtocolLoop {
             timer.set(self.protocol.deadline().min(self.contacts.deadline()));
             // Stop reading from peers while the replica lags too far behind, to bound memory use.
             let read_peers = !self.protocol.is_full();
+            self.protocol.consensus_mut().set_backpressure(!read_peers);
             queues.fill(&mut batch, &mut timer, read_peers).await;
             // The whole batch shares one timestamp.
             self.now = self.clock.now();

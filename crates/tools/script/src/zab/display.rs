@@ -61,6 +61,12 @@ pub(super) fn describe(message: &Message) -> String {
 /// For example, "Notification LOOKING, round 1: votes for 2 (epoch 0, zxid 0x1)".
 fn describe_notification(notification: &Notification) -> String {
     let Notification { state, vote, round } = notification;
+    if notification.is_poll() {
+        return "Notification: poll".into();
+    }
+    if notification.is_suspicion() {
+        return format!("Notification FOLLOWING, round {round}: suspects {}", vote.leader);
+    }
     let state = match state {
         State::Looking => "LOOKING",
         State::Following => "FOLLOWING",

@@ -7,8 +7,8 @@
 //!   3 sends to 1:   3 ── init ──▶ 1             1 ◀─── votes ───▶ 3
 //! ```
 //!
-//! Only the newest notification is queued for each peer. If none is queued when a connection is established, the last one is
-//! resent, because it may have been lost with the previous connection.
+//! Only the newest vote is queued for each peer. If none is queued when a connection is established, the last one is resent,
+//! because it may have been lost with the previous connection. A poll is queued separately, so that it never replaces a vote.
 //!
 //! A request to connect back makes the peer drop its connection as stale (`QuorumCnxManager.handleConnection`). The server with
 //! the lower id therefore waits for the peer before it repeats a request, or each request would undo the previous one. The wait
@@ -91,11 +91,14 @@ struct Peer {
     /// The peer's last source address, if it is not in `endpoints`. The peer may have moved without this server knowing yet.
     source_endpoint: Option<HostPort>,
     configured: bool,
-    /// The next notification to send.
+    /// The next vote to send.
     pending: Option<Bytes>,
+    pending_poll: Option<Bytes>,
     last_sent: Option<Bytes>,
     connection: Option<Connection>,
     dialing: bool,
+    /// The dial task, until its TCP connection is established.
+    connecting: Option<AbortHandle>,
     /// End of the wait for the peer to connect back.
     dial_back_deadline: Option<Instant>,
     /// Number of redials since the last stable connection, or the last notification that found no connection.
@@ -103,6 +106,16 @@ struct Peer {
     redial_scheduled: bool,
     /// Wakes the connection task when a notification is pending.
     wake: Rc<Notify>,
+}
+
+impl Peer {
+    /// Cancels a dial that the peer has not answered yet.
+    fn cancel_connect(&mut self) {
+        if let Some(task) = self.connecting.take() {
+            task.abort();
+            self.dialing = false;
+        }
+    }
 }
 
 struct Connection {
@@ -171,17 +184,21 @@ impl ElectionTransport {
         }
     }
 
-    /// Queues a notification for a peer, replacing any pending one.
+    /// Queues a notification for a peer, replacing any pending one of its kind.
     pub(crate) fn send(self: &Rc<ElectionTransport>, to: i64, notification: &Notification) {
         let text = priority::prepend(self.priority.get(), &self.configuration.borrow());
         let bytes = zookeeper_wire::election::encode(notification, &text);
         let mut peers = self.peers.borrow_mut();
         let Some(peer) = peers.get_mut(&to) else { return };
-        peer.pending = Some(bytes);
+        let slot = if notification.is_poll() { &mut peer.pending_poll } else { &mut peer.pending };
+        *slot = Some(bytes);
         if peer.connection.is_some() {
             peer.wake.notify_one();
         } else {
-            peer.redials = 0;
+            // The protocol repeats its polls, so they need no redials.
+            if !notification.is_poll() {
+                peer.redials = 0;
+            }
             drop(peers);
             self.dial(to);
         }
@@ -196,8 +213,7 @@ impl ElectionTransport {
         }
         peer.dialing = true;
         let endpoints = candidates(&peer.endpoints, peer.source_endpoint.as_ref()).cloned().collect();
-        drop(peers);
-        spawn_local(self.panic_watch.task(dial::dial(self.clone(), to, endpoints)));
+        peer.connecting = Some(spawn_local(self.panic_watch.task(dial::dial(self.clone(), to, endpoints))).abort_handle());
     }
 
     /// Handles a failed connection attempt. A refused one is retried soon: the election treats a refusing peer as dead and does not wait
@@ -262,6 +278,8 @@ impl ElectionTransport {
     fn on_connection(self: &Rc<ElectionTransport>, sid: i64, stream: ClientOrPeerSocket, unread: BytesMut) {
         let mut peers = self.peers.borrow_mut();
         let Some(peer) = peers.get_mut(&sid) else { return };
+        // A late request to connect back would make the peer drop this connection.
+        peer.cancel_connect();
         peer.dialing = false;
         if peer.pending.is_none() {
             peer.pending = peer.last_sent.clone();
@@ -293,7 +311,12 @@ impl ElectionTransport {
         if !peer.configured {
             peer.endpoints = endpoint.into_iter().collect();
         } else if let Some(endpoint) = endpoint {
-            peer.source_endpoint = Some(endpoint).filter(|endpoint| !peer.endpoints.contains(endpoint));
+            let source_endpoint = Some(endpoint).filter(|endpoint| !peer.endpoints.contains(endpoint));
+            if peer.source_endpoint != source_endpoint {
+                // The peer may have moved, and a dial to its former address would take until the timeout.
+                peer.cancel_connect();
+                peer.source_endpoint = source_endpoint;
+            }
         }
         if let Some(previous) = peer.connection.take() {
             previous.task.abort();
@@ -352,11 +375,11 @@ impl ElectionTransport {
         }
     }
 
-    /// Takes the pending notification for `sid` and records it as the last one sent.
+    /// Takes the next notification for `sid`, and records a vote as the last one sent.
     fn take_pending(&self, sid: i64) -> Option<Bytes> {
         let mut peers = self.peers.borrow_mut();
         let peer = peers.get_mut(&sid)?;
-        let pending = peer.pending.take()?;
+        let Some(pending) = peer.pending.take() else { return peer.pending_poll.take() };
         peer.last_sent = Some(pending.clone());
         Some(pending)
     }

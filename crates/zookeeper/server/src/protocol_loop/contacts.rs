@@ -6,12 +6,13 @@ use journal::Event;
 use runtime::contacts::ContactAction;
 use runtime::task::spawn_local;
 use tracing::info;
-use zab::{Message, Notification, State};
+use zab::{Message, State};
 
 impl ProtocolLoop {
     pub(super) fn note_contact(&mut self, peer: NodeId, link: LinkKind, messages: &[Message]) {
         let role = self.protocol.role();
-        let is_looking = |message: &Message| matches!(message, Message::Notification(Notification { state: State::Looking, .. }));
+        let is_looking =
+            |message: &Message| matches!(message, Message::Notification(it) if it.state == State::Looking && !it.is_poll());
         if link == LinkKind::Quorum {
             self.contacts.on_message(self.now, peer, role);
             if role == Role::Leader {

@@ -24,11 +24,16 @@ use crate::messages::{MessageFromProtocol, PreparedRestore};
 use consensus::{HardState, Input, LinkKind, LinkLoss, NodeId, Persist, Position, Ticket};
 use journal::Event;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 use tokio::sync::mpsc;
+use tokio::time::timeout;
 use tracing::warn;
-use zab::{Message, Notification, State, Vote};
+use zab::{Message, Notification, Packet, State, Vote};
 use zookeeper_storage::Recovered;
 use zookeeper_wire::config::Ensemble;
+
+/// Interval between heartbeats while a snapshot is installed.
+const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(100);
 
 impl ProtocolLoop {
     /// Requests leadership with a FOLLOWING notification that votes for its sender, which occurs nowhere else. The vote beats all
@@ -106,7 +111,11 @@ impl ProtocolLoop {
         self.send_to_data_thread(SnapshotAndFetchCommand::Replace(snapshot));
         // The snapshot passes through both disk threads, so all their events for the old replica arrive first.
         let (position, tree) = loop {
-            match disk.recv().await.ok_or(FatalError::Panicked)? {
+            let Ok(event) = timeout(HEARTBEAT_INTERVAL, disk.recv()).await else {
+                self.send_heartbeats();
+                continue;
+            };
+            match event.ok_or(FatalError::Panicked)? {
                 DiskEvent::Installed { position, tree } => break (position, tree),
                 DiskEvent::Failed(error) => return Err(error),
                 _ => {}
@@ -120,6 +129,16 @@ impl ProtocolLoop {
         self.replica_outbox.push(MessageFromProtocol::Restored { replica, reply });
         self.send_to_replica();
         Ok(())
+    }
+
+    /// Keeps the learners from considering this leader hung during the installation, for up to `syncLimit`.
+    fn send_heartbeats(&self) {
+        if self.config.failure_detector && self.clock.now().since(self.now) < self.config.sync_timeout() {
+            for (peer, _) in self.protocol.consensus().learners().filter(|(_, learner)| learner.synced) {
+                self.quorum.send(peer, &Packet::HEARTBEAT);
+            }
+            self.quorum.flush();
+        }
     }
 
     /// Rebuilds the protocol as a restart on the current data directory would, and returns the new replica.

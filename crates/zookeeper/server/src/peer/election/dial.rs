@@ -20,7 +20,11 @@ use zookeeper_wire::election::InitialMessage;
 /// back.
 pub(crate) async fn dial(election: Rc<ElectionTransport>, sid: i64, endpoints: Vec<HostPort>) {
     let started_at = Instant::now();
-    let stream = match connect(&endpoints, election.connect_timeout).await {
+    let result = connect(&endpoints, election.connect_timeout).await;
+    if let Some(peer) = election.peers.borrow_mut().get_mut(&sid) {
+        peer.connecting = None;
+    }
+    let stream = match result {
         Ok(stream) => stream,
         Err(loss) => return election.on_unreachable(sid, loss),
     };

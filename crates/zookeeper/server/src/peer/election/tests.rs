@@ -189,6 +189,30 @@ fn only_newest_vote_is_queued_and_resent_on_reconnect() {
     });
 }
 
+#[test]
+fn poll_does_not_replace_a_vote() {
+    with_fixture(|fixture| async move {
+        fixture.election.send(3, &vote(5));
+        fixture.election.send(3, &Notification { vote: Vote { epoch: -1, zxid: -1, leader: 2 }, ..vote(0) });
+        let mut three = fixture.connect_as(3).await;
+        assert_eq!([three.receive_round().await, three.receive_round().await], [5, 0]);
+        assert_eq!(fixture.connect_as(3).await.receive_round().await, 5);
+    });
+}
+
+#[test]
+fn request_from_a_new_address_replaces_an_unanswered_dial() {
+    with_fixture(|fixture| async move {
+        let unanswered = tokio::task::spawn_local(std::future::pending::<()>());
+        if let Some(peer) = fixture.election.peers.borrow_mut().get_mut(&1) {
+            (peer.dialing, peer.connecting) = (true, Some(unanswered.abort_handle()));
+        }
+        fixture.election.send(1, &vote(5));
+        let _request = fixture.connect_as(1).await;
+        assert_eq!(fixture.accept(0).await.receive_round().await, 5);
+    });
+}
+
 /// Whether the transport's end of `stream` has a keep-alive timer (kind 2 in /proc/net/tcp) that fires within two minutes, rather
 /// than the default two hours.
 async fn has_keep_alive(stream: &TcpStream) -> bool {

@@ -1,0 +1,172 @@
+//! Polls peers over the election port, to learn which of them are reachable and which leader they follow.
+//!
+//! A *poll* is a LOOKING notification of round 0. Every server, including Java, replies with its current vote and otherwise
+//! ignores it, because elections start at round 1 (`FastLeaderElection.WorkerReceiver`). Three kinds of server poll:
+//!
+//! - A LOOKING server. Peers do not announce an existing leader, and the resends of a vote back off to a minute.
+//! - A learner whose leader is silent; see `suspicion`.
+//! - A leader that is slow to establish its epoch; see `heartbeat`.
+//!
+//! A LOOKING Java server resends its vote, redials its peers and ends its finalize wait only after a period without notifications
+//! (`FastLeaderElection.lookForLeader`). Regular polls would starve it. So a peer that stays LOOKING is exempt from polls unless
+//! it sends polls itself.
+//!
+//! Silence is measured in unanswered polls, not in time, so a server that was paused draws no conclusion from its clock.
+
+use crate::role::RoleState;
+use crate::{Message, Notification, State, Vote, Zab};
+use alloc::vec::Vec;
+use consensus::{Instant, NodeId, Output, SmallMap};
+
+/// Number of unanswered polls that make a peer silent. The last one may have just been sent.
+const SILENT_POLLS: u32 = 3;
+/// Number of polls after which the interval grows by `SLOW_POLL_FACTOR`.
+const FAST_POLLS: u32 = 20;
+const SLOW_POLL_FACTOR: u32 = 3;
+
+/// The current series of polls and its results.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Polls {
+    /// Earliest time of the next poll.
+    pub(crate) next_at: Instant,
+    /// Number of polls in this series.
+    pub(crate) count: u32,
+    peers: SmallMap<NodeId, PolledPeer>,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct PolledPeer {
+    /// The peer's newest notification in this series.
+    latest: Option<Notification>,
+    unanswered: u32,
+    is_exempt: bool,
+    /// Whether the peer has sent a poll over the current link.
+    sends_polls: bool,
+    /// Whether the link has closed since the peer's last notification.
+    has_closed: bool,
+}
+
+impl Notification {
+    /// The vote is worse than any other, so it does not interrupt Java's finalize wait.
+    fn poll(sender: NodeId) -> Notification {
+        Notification { state: State::Looking, vote: Vote { epoch: -1, zxid: -1, leader: sender.0 as i64 }, round: 0 }
+    }
+
+    /// Whether this notification is not a vote, and only requests the receiver's.
+    pub fn is_poll(&self) -> bool {
+        *self == Notification::poll(NodeId(self.vote.leader as u64))
+    }
+}
+
+impl Polls {
+    /// Starts a new series, in which silent peers stay silent.
+    pub(crate) fn restart(&mut self, first_at: Instant) {
+        (self.next_at, self.count) = (first_at, 0);
+        self.peers.values_mut().for_each(|peer| (peer.latest, peer.is_exempt) = (None, false));
+    }
+
+    /// Starts a new series without any results.
+    pub(crate) fn reset(&mut self, first_at: Instant) {
+        self.restart(first_at);
+        self.peers.values_mut().for_each(|peer| peer.unanswered = 0);
+    }
+
+    pub(crate) fn on_notification(&mut self, from: NodeId, notification: Notification) {
+        let peer = self.peers.get_or_default(from);
+        if notification.is_poll() {
+            (peer.sends_polls, peer.is_exempt) = (true, false);
+        } else {
+            let previous = peer.latest.replace(notification);
+            let stays_looking = notification.state == State::Looking && previous.is_some_and(|it| it.state == State::Looking);
+            // The peer must have received a poll, or two servers that both poll could exempt each other.
+            peer.is_exempt = stays_looking && !peer.sends_polls && (peer.is_exempt || peer.unanswered > 0);
+        }
+        (peer.unanswered, peer.has_closed) = (0, false);
+    }
+
+    /// Handles a new or closed election link. The peer may be another process now.
+    pub(crate) fn on_link_changed(&mut self, id: NodeId, has_closed: bool) {
+        if let Some(peer) = self.peers.get_mut(&id) {
+            *peer = PolledPeer { unanswered: peer.unanswered, has_closed: peer.has_closed || has_closed, ..Default::default() };
+        }
+    }
+
+    pub(crate) fn expect_reply(&mut self, id: NodeId) {
+        let peer = self.peers.get_or_default(id);
+        peer.unanswered = peer.unanswered.saturating_add(1);
+    }
+
+    pub(crate) fn mark_silent(&mut self, id: NodeId) {
+        self.peers.get_or_default(id).unanswered = SILENT_POLLS;
+    }
+
+    pub(crate) fn unanswered(&self, id: NodeId) -> u32 {
+        self.peers.get(&id).map_or(0, |peer| peer.unanswered)
+    }
+
+    pub(crate) fn is_silent(&self, id: NodeId) -> bool {
+        self.unanswered(id) >= SILENT_POLLS
+    }
+
+    pub(crate) fn has_closed(&self, id: NodeId) -> bool {
+        self.peers.get(&id).is_some_and(|peer| peer.has_closed)
+    }
+
+    /// The peer's newest notification in this series, unless the peer has been silent since.
+    pub(crate) fn latest(&self, id: NodeId) -> Option<Notification> {
+        self.peers.get(&id)?.latest.filter(|_| !self.is_silent(id))
+    }
+}
+
+impl Zab {
+    pub(crate) fn poll_deadline(&self) -> Instant {
+        match &self.role {
+            RoleState::Looking(looking) if looking.has_voted() => self.polls.next_at,
+            RoleState::Leading(leading) if self.has_detector && !leading.is_established() => self.polls.next_at,
+            RoleState::Following(following) => self.leader_poll_deadline(following),
+            _ => Instant::NEVER,
+        }
+    }
+
+    pub(crate) fn check_poll_timer(&mut self) {
+        if self.poll_deadline() > self.now {
+            return;
+        }
+        match self.role {
+            RoleState::Looking(_) => {
+                self.poll_voters();
+                self.update_candidacy();
+            }
+            RoleState::Leading(_) => {
+                self.poll_voters();
+                self.check_electors();
+            }
+            RoleState::Following(_) => self.on_leader_silent(),
+        }
+    }
+
+    pub(crate) fn other_voters(&self) -> Vec<NodeId> {
+        self.lists.voters().filter(|&id| id != self.id()).collect()
+    }
+
+    pub(crate) fn poll_voters(&mut self) {
+        self.poll(&self.other_voters());
+    }
+
+    /// Polls `peers` and schedules the next poll.
+    pub(crate) fn poll(&mut self, peers: &[NodeId]) {
+        let factor = if self.polls.count < FAST_POLLS { 1 } else { SLOW_POLL_FACTOR };
+        self.polls.next_at = self.now + self.config.poll_interval() * factor;
+        if self.has_backpressure {
+            return;
+        }
+        self.polls.count = self.polls.count.saturating_add(1);
+        for &to in peers {
+            // Java replies to a non-voter without involving its election.
+            if !self.is_voter || !self.polls.peers.get(&to).is_some_and(|peer| peer.is_exempt) {
+                self.polls.expect_reply(to);
+                self.outbox.push(Output::Send { to, message: Message::Notification(Notification::poll(self.id())) });
+            }
+        }
+    }
+}
