@@ -31,8 +31,8 @@ use std::time::{Duration, Instant};
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Cause {
     Killed,
-    /// Killed or stopped. Only the member's own journal distinguishes the two.
-    Exited,
+    /// Killed, stopped or behind a rejecting firewall. Only the member's own journal distinguishes them.
+    Disconnected,
     Stopped,
     ManualTransfer,
     /// A graceful stop or a manual transfer. Only the member's own journal distinguishes the two.
@@ -63,7 +63,17 @@ impl Cause {
             // A one-way partition is still a partition.
             Cause::Partitioned => matches!(self, Cause::OutboundBlocked | Cause::InboundBlocked | Cause::Flapping),
             Cause::Killed => matches!(self, Cause::AllStopped | Cause::FullDisk),
-            Cause::Exited => matches!(self, Cause::Killed | Cause::Stopped | Cause::AllStopped),
+            // A ZooKeeper leader also closes its connections when it steps down.
+            Cause::Disconnected => matches!(
+                self,
+                Cause::Killed
+                    | Cause::Stopped
+                    | Cause::AllStopped
+                    | Cause::FullDisk
+                    | Cause::HungDisk
+                    | Cause::InboundBlocked
+                    | Cause::Removed
+            ),
             _ => false,
         }
     }
@@ -73,7 +83,7 @@ impl Cause {
 /// list several possible causes.
 const CAUSE_PHRASES: [(Cause, &str); 20] = [
     (Cause::Killed, "process died"),
-    (Cause::Exited, "process exited: "),
+    (Cause::Disconnected, "were closed or refused"),
     (Cause::Stopped, "was shut down and transferred leadership"),
     (Cause::Stopped, "was shut down with no member"),
     (Cause::ManualTransfer, "leadership was transferred from"),

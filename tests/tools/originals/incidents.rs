@@ -34,7 +34,7 @@ const GO_MAJORITY: [Kind; 3] = [Kind::Quorate, Kind::Go, Kind::Go];
 #[ignore = "slow: run by `cargo xtask prove`"]
 fn go_leader_killed() {
     let Some(mut cluster) = led_by(2, &QUORATE_MAJORITY) else { return };
-    etcd::check_incident(&mut cluster, &[Cause::Killed], |cluster, leader| cluster.members[leader].kill());
+    etcd::check_incident(&mut cluster, &[Cause::Disconnected], |cluster, leader| cluster.members[leader].kill());
 }
 
 #[test]
@@ -100,7 +100,7 @@ fn led_by_java() -> Option<Ensemble> {
 #[ignore = "slow: run by `cargo xtask prove`"]
 fn java_leader_killed() {
     let Some(mut ensemble) = led_by_java() else { return };
-    zookeeper::check_incident(&mut ensemble, &[Cause::Exited], |ensemble, leader| ensemble.servers[leader].kill());
+    zookeeper::check_incident(&mut ensemble, &[Cause::Disconnected], |ensemble, leader| ensemble.servers[leader].kill());
 }
 
 #[test]

@@ -161,6 +161,9 @@ impl Fault<'_> {
 
     /// The time for which so many links were down at once that the leader had no quorum.
     fn outage(&self) -> Option<SignedDuration> {
+        if self.journals.voters(self.since()) == Some(1) {
+            return None;
+        }
         let blocking = self.journals.blocking_minority(self.since());
         let mut ends: Vec<Timestamp> = self.links.iter().map(|link| link.restored_at.unwrap_or(Timestamp::MAX)).collect();
         ends.sort();

@@ -52,8 +52,10 @@ impl Journals {
     pub(super) fn voters(&self, at: Timestamp) -> Option<usize> {
         let voters = self.between(Timestamp::MIN, at).rev().find_map(|entry| match entry.event {
             Event::Leading { voters, .. }
+            | Event::Reconfigured { voters, .. }
             | Event::ElectionEnded { voters, .. }
             | Event::Campaigned { reason: Reason::PreVoteWon { voters, .. }, .. } => Some(voters),
+            Event::MembershipChanged { ref voters, .. } => Some(voters.len()),
             _ => None,
         });
         voters.filter(|voters| *voters > 0)

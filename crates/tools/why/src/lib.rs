@@ -36,8 +36,10 @@ const DEV_DIRS: [&str; 2] = ["quorate-dev", "quorate-dev-zookeeper"];
 const LINES_MAX: usize = 40;
 /// Time after a leader change that its timeline still covers.
 const TIMELINE_MARGIN: SignedDuration = SignedDuration::from_millis(500);
-const NO_LATER_FAULT: &str =
-    "The journals record no fault after this election. They cannot tell whether the network has been slow or lossy since.\n";
+/// Time after an election in which the loss of the previous leader, such as its exit after a transfer, is no separate fault.
+const AFTERMATH: SignedDuration = SignedDuration::from_secs(2);
+const NO_LATER_FAULT: &str = "This covers only that election. The journals record no later fault, and cannot tell whether the \
+                              network has since been slow, lossy or briefly down.\n";
 
 /// Prints the report.
 pub fn run(options: &args::WhyArgs) -> ExitCode {
@@ -85,7 +87,10 @@ fn cluster_report(journals: &Journals, all: bool) -> Result<String, String> {
     if all {
         sections.extend((0..periods.len()).map(|index| describe_change(journals, &periods, index, "").0));
     }
-    let faults = faults::during(journals, last, Timestamp::MAX);
+    let mut faults = faults::during(journals, last, Timestamp::MAX);
+    if let [.., previous, _] = &periods[..] {
+        faults.retain(|fault| fault.since() > last.at + AFTERMATH || fault.followers() != [previous.leader.as_str()].into());
+    }
     match (end, faults.last().zip(faults::describe_latest(&faults))) {
         (Some(end), _) => sections.push(describe_no_leader(journals, last, &end)),
         (None, Some((_, description))) if all => sections.last_mut().expect("one section per period").push_str(&description),
@@ -139,7 +144,7 @@ fn outage_line(journals: &Journals, previous: &LeaderPeriod, period: &LeaderPeri
     let (old, new) = (&previous.leader, &period.leader);
     let unknown =
         |event: String| format!("Unknown: how long writes were unavailable. The journals do not record when {event}.\n");
-    let Some(from) = cause.outage_start else { return unknown(format!("{old} stopped")) };
+    let Some(from) = cause.outage_start else { return unknown(format!("{old} last had a quorum")) };
     // A member that took no part in the election may have learned of it much later.
     let saw_election = journals.between(from, period.at).any(|entry| match &entry.event {
         Event::Leading { term, .. } | Event::VoteGranted { term, pre_vote: false, .. } => {
@@ -186,7 +191,7 @@ fn leader_summary(journals: &Journals, period: &LeaderPeriod, next: Option<&Lead
 
 /// Explains why the cluster has no leader.
 fn describe_no_leader(journals: &Journals, last: &LeaderPeriod, cause: &LeadershipLossCause) -> String {
-    let from = cause.outage_start.unwrap_or(last.at);
+    let from = cause.outage_start.unwrap_or(cause.onset);
     let until = format!("The journals end without a leader. {} was leader until {}.\n", last.leader, format_time(from));
     cause_line(cause) + &until + &loss_notes(journals, last, cause) + &timeline(journals, from, Timestamp::MAX)
 }

@@ -2,6 +2,8 @@
 //!
 //! Release 4d11ca59 wrote `testdata/legacy`; `testdata/typed` pins the event format. Do not edit either.
 
+mod hosts;
+
 use super::*;
 use clap::{Args, FromArgMatches};
 use etcd_client::TlsArgs;

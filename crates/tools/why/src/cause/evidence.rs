@@ -47,7 +47,7 @@ impl<'a> LeadershipEndEvidence<'a> {
         let lost_at = quorum_lost_at(journals, &links, resignation, end);
         let noticed = links.iter().filter(|link| lost_at.is_some_and(|lost_at| link.since >= lost_at - FAULT_SPREAD_MAX));
         let first_symptom = noticed.map(|link| link.noticed_at.min(until)).chain(resignation.map(|entry| entry.at)).min();
-        let outage_start = lost_at.into_iter().chain(first_symptom).min();
+        let outage_start = lost_at.into_iter().chain(resignation.filter(|entry| !is_deposed(entry)).map(|entry| entry.at)).min();
         // Without symptoms, fall back to member restarts, and then to the next election.
         let restarts = journals.between(ended.at, until).rev().filter(|entry| entry.is_first).map(|entry| entry.at);
         let earliest =
@@ -157,6 +157,15 @@ fn resignation<'a>(journals: &'a Journals, ended: &LeaderPeriod, until: Timestam
     transfer
 }
 
+/// Whether a leader stepped down because its peers had already left it.
+pub(super) fn is_deposed(entry: &Entry) -> bool {
+    // `Unknown` stands for the same reasons in legacy journals.
+    matches!(
+        entry.event,
+        Event::SteppedDown { reason: Reason::HigherTerm { .. } | Reason::QuorumNotFormed | Reason::Unknown, .. }
+    )
+}
+
 /// Each follower's last interruption, unless the link had recovered.
 fn broken_links<'a>(journals: &'a Journals, ended: &'a LeaderPeriod, until: Timestamp) -> Vec<Interruption<'a>> {
     let mut followers = BTreeSet::new();
@@ -187,7 +196,7 @@ fn quorum_lost_at(
         None => link.by_follower.is_some(),
         // Raft reports the exact time itself. Zab may count from when it dropped its learners.
         Some(entry) if entry.quorum_loss().is_some() => entry.is_zookeeper,
-        Some(entry) => matches!(entry.event.reason(), Some(Reason::HigherTerm { .. } | Reason::QuorumNotFormed)),
+        Some(entry) => is_deposed(entry),
     });
     let reported = resignation.and_then(Entry::quorum_loss).map(|loss| loss.at - loss.elapsed);
     decisive.or(latest).map(|link| link.since).into_iter().chain(reported).min()

@@ -1,7 +1,7 @@
 //! Diagnoses leader changes caused by the network, or indistinguishable from a network failure.
 
 use super::super::direction::{self, Direction};
-use super::super::interruption::{Interruption, TOLERANCE};
+use super::super::interruption::{Interruption, PROBE_DELAY_MAX, TOLERANCE};
 use super::super::{faults, format_list, format_time, leader_period};
 use super::LeadershipLossCause;
 use super::evidence::LeadershipEndEvidence;
@@ -70,11 +70,13 @@ impl LeadershipEndEvidence<'_> {
         let direction = direction::of_links(self.journals, &cut);
         let peers_ran = cut.iter().any(|link| link.by_follower.is_some_and(|seen| !seen.is_closed))
             || (self.quorum_loss().is_some() && self.was_replaced_in_absence());
-        if direction.is_none() && !(self.leader_survived() && peers_ran) {
+        if direction.is_none() && !(self.leader_survived() && peers_ran && self.unresponsive_peers().is_empty()) {
             return None;
         }
-        let probes = || cut.iter().filter_map(|link| link.probes(self.journals).next());
-        let was_answered = probes().any(|probe| !matches!(probe.result, ProbeResult::Unreachable | ProbeResult::Refused));
+        let first_probes = self.links.iter().filter_map(|link| link.probes(self.journals).next());
+        let results: Vec<ProbeResult> = first_probes.map(|probe| probe.result).collect();
+        let was_answered =
+            results.contains(&ProbeResult::Intermittent) || !(results.is_empty() || results.contains(&ProbeResult::Unreachable));
         let peers = self.describe_peers(&cut);
         let mut description = match direction {
             Some(Direction::Inbound) => format!(
@@ -95,7 +97,7 @@ impl LeadershipEndEvidence<'_> {
                  lost to it, from it, or both"
             ),
         };
-        if let Some(loss) = self.quorum_loss().filter(|loss| loss.reachable > 1) {
+        if let Some(loss) = self.quorum_loss().filter(|loss| loss.reachable > 1 && cut.len() + 1 < loss.voters) {
             description += &format!(". It reached only {} of {} members, including itself", loss.reachable, loss.voters);
         }
         Some(
@@ -136,8 +138,12 @@ impl LeadershipEndEvidence<'_> {
         let leader = self.leader_name();
         self.recent_links().find(|link| link.by_follower.is_some() && !link.is_closed() && !self.leader_survived())?;
         let lost_packets = self.recent_links().any(|link| link.lost_packets(self.journals));
-        let probes: Vec<_> = self.recent_links().flat_map(|link| link.probes(self.journals)).collect();
-        let accepted = !probes.is_empty() && probes.iter().all(|probe| probe.result == ProbeResult::Connected);
+        // A late probe may reach a host that has recovered. And to a minority, a leader that lost the others looks paused too.
+        let accepts = |link: &&Interruption<'_>| {
+            let probe = link.probes(self.journals).next();
+            probe.is_some_and(|probe| probe.result == ProbeResult::Connected && probe.at <= link.since + PROBE_DELAY_MAX)
+        };
+        let accepted = self.recent_links().filter(accepts).count() >= self.journals.blocking_minority(self.until);
         let restart = self.restarted_at().map(format_time);
         let restart_note =
             restart.as_ref().map(|restart| format!(". Its process exited and restarted at {restart}")).unwrap_or_default();
@@ -181,7 +187,7 @@ impl LeadershipEndEvidence<'_> {
                 )
         });
         let silent_until = first_exchange.or(self.peer_entries.last()).map_or(self.onset, |entry| entry.at);
-        let all_suspect = self.journals.voters(self.until).is_some_and(|voters| voters > 2 && suspicions.len() + 1 >= voters);
+        let all_suspect = suspicions.len() >= 2 && suspicions.len() + 1 >= self.journals.voters(self.until).unwrap_or(usize::MAX);
         if !all_suspect || suspicions.iter().any(|&at| silent_until.duration_since(at) < VOTE_DELAY_MAX) {
             return self.cause(description, Some(advice));
         }

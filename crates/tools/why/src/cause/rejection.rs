@@ -6,8 +6,8 @@
 use super::super::format_time;
 use super::super::interruption::PROBE_DURATION;
 use super::LeadershipLossCause;
-use super::evidence::LeadershipEndEvidence;
-use journal::{Event, ProbeResult, Reason};
+use super::evidence::{LeadershipEndEvidence, is_deposed};
+use journal::{Event, ProbeResult};
 
 impl LeadershipEndEvidence<'_> {
     pub(super) fn connections_failed(&self) -> Option<LeadershipLossCause> {
@@ -46,7 +46,7 @@ impl LeadershipEndEvidence<'_> {
         let leader = self.leader_name();
         // A ZooKeeper leader closes connections itself when it drops a learner or steps down.
         let closed_by_leader_at = self.leader_entries.iter().find_map(|entry| match entry.event {
-            Event::SteppedDown { reason: Reason::QuorumNotFormed | Reason::HigherTerm { .. }, .. } => None,
+            _ if is_deposed(entry) => None,
             Event::SteppedDown { .. } | Event::LearnerDropped { .. } => Some(entry.at),
             _ => None,
         });

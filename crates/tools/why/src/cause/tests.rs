@@ -35,6 +35,7 @@ const WON_TERM_3: (u32, &str) = (20, "won the election of term 3: 2 of 3 votes")
 const REFUSED: (u32, &str) = (19, "stood for pre-vote of term 3: its link to m1 was refused");
 const SILENT: (u32, &str) = (19, "stood for pre-vote of term 3: no heartbeat from m1 for 2.0 s");
 const TRANSFER: (u32, &str) = (19, "stood for election in term 3: m1 hands leadership over");
+const UNKNOWN_DIRECTION: &str = "cannot tell whether packets were lost to it, from it, or both";
 /// A harmless short pause.
 const STALL: (u32, &str) = (5, "stood still for 300 ms or more: waits for the others' next heartbeat");
 
@@ -50,17 +51,13 @@ fn diagnoses_each_kind_of_leadership_loss() {
             TRANSFER,
             "m1's disk stalled",
         ),
-        (
-            &[WON_TERM_2, (19, "stepped down in term 2: heard from 1 of 3 for 1.0 s")],
-            SILENT,
-            "m1 was partitioned: it reached only 1 of 3",
-        ),
-        (&[WON_TERM_2, (20, "stepped down in term 2: m2 has term 3")], SILENT, "its outbound messages were lost"),
+        (&[WON_TERM_2, (19, "stepped down in term 2: heard from 1 of 3 for 1.0 s")], SILENT, "m1 was partitioned from its peers"),
+        (&[WON_TERM_2, (20, "stepped down in term 2: m2 has term 3")], SILENT, UNKNOWN_DIRECTION),
         (&[WON_TERM_2, (20, "stepped down in term 2: it is no voter any more")], SILENT, "m1 was removed"),
         (
             &[WON_TERM_2, (0, ""), (30, "adopted term 3 from m2")],
             SILENT,
-            "it was paused, or its host or the network was down. Its process exited later",
+            "its process, its host or the network failed. Its process exited and restarted",
         ),
         (&[WON_TERM_2], SILENT, "m1 stopped responding to its peers"),
     ] {
@@ -93,8 +90,6 @@ fn leader_events_refine_diagnosis() {
             "m1 transferred leadership: its state machine was unresponsive for 20 s",
         ),
         (&[WON_TERM_2, (18, "stopped by itself: no space left on device")], REFUSED, "exited with a fatal error: no space left"),
-        (&[WON_TERM_2, stepped_down(18), (19, "would vote for m2 in term 3")], SILENT, "its outbound messages were lost"),
-        (&[WON_TERM_2, stepped_down(17)], SILENT, "its inbound messages were lost"),
         (
             &[WON_TERM_2, slow_m2, slow_m3, stepped_down(18)],
             SILENT,
@@ -110,6 +105,40 @@ fn leader_events_refine_diagnosis() {
 }
 
 #[test]
+fn vote_request_shows_a_direction_only_if_it_arrived_before_the_repair() {
+    let stepped_down = (18, "stepped down in term 2: heard from 1 of 3 for 1.0 s");
+    let m2 = [SILENT, (20, "looked for m1: no connection comes about"), WON_TERM_3];
+    for (second, expected) in [(19, "its outbound messages were lost"), (20, UNKNOWN_DIRECTION)] {
+        let diagnosis = cause(&[("m1", &[WON_TERM_2, stepped_down, (second, "would vote for m2 in term 3")]), ("m2", &m2)]);
+        assert!(diagnosis.description.contains(expected), "{expected}: {}", diagnosis.description);
+    }
+}
+
+#[test]
+fn outage_starts_when_the_quorum_is_lost() {
+    let silent = |second| (second, SILENT.1);
+    let elected = (58, WON_TERM_3.1);
+    let start =
+        |members: &[MemberJournal<'_>]| cause(members).outage_start.expect("outage start is known").strftime("%S").to_string();
+    // The loss of one follower costs no quorum.
+    let (m2, m3) = ([silent(12)], [(57, REFUSED.1), elected]);
+    let members = [("m1", &[WON_TERM_2][..]), ("m2", &m2), ("m3", &m3)];
+    assert_eq!(start(&members), "57");
+    // Heartbeats that TCP delivers after the repair do not end an outage.
+    let m2 = [(1, "follows m1 in term 2"), silent(12), (56, "follows m1 in term 2")];
+    let m3 = [silent(12), (56, "follows m1 in term 2"), silent(58), elected];
+    assert_eq!(start(&[("m2", &m2), ("m3", &m3)]), "10");
+}
+
+#[test]
+fn transfer_by_priority_is_explained() {
+    let reason = journal::Reason::HigherPriority { peer: "m2".to_owned(), peer_priority: 9, priority: 1 };
+    let needed = journal::encode(&journal::Source::Member("m1".to_owned()), &journal::Event::TransferNeeded { reason }, "");
+    let diagnosis = cause(&[("m1", &[WON_TERM_2, (19, &needed)]), ("m2", &[TRANSFER, WON_TERM_3])]);
+    assert_eq!(diagnosis.description, "m1 transferred leadership to m2, whose leader priority of 9 is higher than its own of 1");
+}
+
+#[test]
 fn flapping_link_is_distinguished_from_partition() {
     let lost = |second| (second, "stood for pre-vote of term 4: no heartbeat from m2 for 1.4 s");
     let rejoined = |second| (second, "follows m2 in term 3");
@@ -118,7 +147,7 @@ fn flapping_link_is_distinguished_from_partition() {
     let flapping =
         cause(&[("m1", &[WON_TERM_2, stepped_down, rejoined(21), lost(25), rejoined(28), lost(32), rejoined(35)]), m2]);
     assert!(
-        flapping.description.starts_with("the network link of m1 was flapping: it went down 3 times"),
+        flapping.description.starts_with("the network link of m1 was flapping or losing packets: contact was lost 3 times"),
         "{}",
         flapping.description
     );
@@ -130,18 +159,15 @@ fn flapping_link_is_distinguished_from_partition() {
 fn diagnoses_from_a_single_journal() {
     let started = "began in cluster 7, with an election timeout of 1000 ms";
     let killed = cause(&[("m1", &[WON_TERM_2, (0, ""), (30, started), (31, "follows m3 in term 3")])]);
-    assert!(killed.description.contains("process died: it was killed or crashed; it restarted at"), "{}", killed.description);
+    assert!(
+        killed.description.contains("process died: it was killed or crashed, or its host went down"),
+        "{}",
+        killed.description
+    );
     assert_eq!(killed.outage_start, None, "no journal records the time of the crash");
     let stepped_down = (18, "stepped down in term 2: heard from 1 of 3 for 1.0 s");
     let partitioned = cause(&[("m1", &[WON_TERM_2, stepped_down, (31, "follows m3 in term 3")])]);
-    assert!(
-        partitioned.description.contains(
-            "was partitioned in one direction or both: it reached only 1 of 3 members, including itself, while its peers \
-             elected m3"
-        ),
-        "{}",
-        partitioned.description
-    );
+    assert!(partitioned.description.contains(UNKNOWN_DIRECTION), "{}", partitioned.description);
     // The leader stepped down shortly after resuming.
     let pause = (17, "stood still for 6.0 s or more: waits for the others' next heartbeat");
     let resumed = (18, "stepped down in term 2: heard from 1 of 3 for 6.9 s");
@@ -157,7 +183,7 @@ fn diagnoses_from_a_single_journal() {
     let peer_down = (17, "misses m3: no process listens there any more");
     let alone =
         cause(&[("m1", &[WON_TERM_2, peer_down, stepped_down, (30, "voted for m3 in term 3"), (31, "follows m3 in term 3")])]);
-    assert!(alone.description.ends_with("requires a majority. The process of m3 had exited"), "{}", alone.description);
+    assert!(alone.description.ends_with("requires a majority. m3 refused connections"), "{}", alone.description);
 }
 
 #[test]
@@ -221,7 +247,7 @@ fn diagnoses_zookeeper_journals() {
         (
             &[leads, (21, "stopped leading epoch 1: heard from 1 of 3 for 4.0 s")],
             (19, "left 1: heard nothing for 2.0 s"),
-            "outbound messages were lost",
+            UNKNOWN_DIRECTION,
         ),
     ] {
         let diagnosis = cause(&[("server 1", one), ("server 2", &[two, next])]);
