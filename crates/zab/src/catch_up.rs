@@ -223,7 +223,14 @@ impl Zab {
         let committed = following.pending.iter().take_while(|entry| entry.position <= following.leader_committed).count();
         let entries: Vec<Entry> = following.pending.drain(..committed).collect();
         following.stage = Stage::Installing;
-        self.installing = Some(entries.last().map_or(position, |entry| entry.position));
+        let end = entries.last().map_or(position, |entry| entry.position);
+        self.installing = Some(end);
+        // After a crash, nothing shows whether the snapshot contains a pending reconfig, so decide before the install. That is
+        // safe even if the old log survives: a transaction proves that its epoch was established, so a log with an earlier
+        // reconfig that the epoch lacks can never pass discovery again.
+        if end.index > 0 {
+            self.discard_replaced_reconfigs(end.epoch);
+        }
         let snapshot = Snapshot { position, configuration: self.config.configuration.clone() };
         self.out.push(Output::InstallSnapshot { snapshot, entries });
     }
@@ -234,7 +241,7 @@ impl Zab {
         self.history.reset(position);
         self.disk.on_installed(position);
         self.read_only.on_truncate(position);
-        self.discard_replaced_reconfigs();
+        self.discard_replaced_reconfigs(self.accepted);
         self.mark_all_reconfigs_unlogged();
         self.snapshot = position;
         self.applied = position;

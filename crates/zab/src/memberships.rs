@@ -14,7 +14,6 @@
 //! The core takes its memberships from the log. Java also attaches them to notifications and NEWLEADER, and the successor to a
 //! commit; [`ReconfigInfo`] carries those.
 
-use crate::follow::Stage;
 use crate::role::RoleState;
 use crate::{Decision, EPOCH_JUMP_MAX, LeaveReason, Message, Packet, Vote, Zab};
 use alloc::vec::Vec;
@@ -66,6 +65,8 @@ pub(crate) struct Memberships {
     received: ReconfigInfo,
     /// The version announced in NEWLEADER.
     announced: Position,
+    /// The epoch of that NEWLEADER.
+    announced_in: u64,
     /// Pending configurations that other voters reported during the election.
     peer_pending: SmallMap<NodeId, Vec<Configuration>>,
     /// The last reconfig that this server committed or relayed to observers, and its designated leader.
@@ -91,6 +92,7 @@ impl Memberships {
             pending: Vec::new(),
             received,
             announced,
+            announced_in: 0,
             peer_pending: SmallMap::new(),
             designated: None,
         };
@@ -214,17 +216,17 @@ impl Zab {
         }
     }
 
-    /// Discards the logged reconfigs that an installed snapshot has replaced, as a truncation would. NEWLEADER announces a version at
-    /// least as new as every reconfig of an earlier epoch in the leader's history (`LearnerHandler.run`), so the snapshot contains
-    /// no newer one. This cannot wait for UPTODATE: if the leader fails first, this server might lead and activate the reconfig.
-    pub(crate) fn discard_replaced_reconfigs(&mut self) {
-        let (Some(memberships), RoleState::Following(following)) = (&mut self.memberships, &self.role) else { return };
-        let announced = memberships.announced;
-        if following.stage != Stage::Installing || announced == Position::ZERO {
+    /// Discards the reconfigs of epochs before `epoch` that the leader's snapshot replaces, as a truncation would. NEWLEADER
+    /// announces a version at least as new as every reconfig of an earlier epoch in the leader's history (`LearnerHandler.run`),
+    /// so the snapshot contains no newer one. This cannot wait for UPTODATE: if the leader fails first, this server might lead
+    /// and activate the reconfig.
+    pub(crate) fn discard_replaced_reconfigs(&mut self, epoch: u64) {
+        let Some(memberships) = self.memberships.as_mut().filter(|memberships| memberships.announced != Position::ZERO) else {
             return;
-        }
-        let is_replaced = |version: Position| version > announced && version.epoch < following.epoch;
-        memberships.pending.retain(|pending| !(pending.is_logged && is_replaced(pending.membership.version)));
+        };
+        let (announced, epoch) = (memberships.announced, epoch.min(memberships.announced_in));
+        let is_replaced = |version: Position| version.index > 0 && version > announced && version.epoch < epoch;
+        memberships.pending.retain(|pending| !is_replaced(pending.membership.version));
         self.update_quorum_config();
     }
 
@@ -315,6 +317,7 @@ impl Zab {
         memberships.announced = Position::ZERO;
         let Some(membership) = memberships.received.membership.take() else { return };
         memberships.announced = membership.version;
+        memberships.announced_in = self.accepted;
         if !membership.configuration.voters.is_empty() && memberships.add(membership, false) {
             self.update_quorum_config();
         }

@@ -15,6 +15,8 @@ pub(crate) struct Disk {
     pub(crate) pending: VecDeque<Persist>,
     /// Whether writes stay pending until the `sync` command.
     pub(crate) manual: bool,
+    /// Whether a snapshot install is reported only at the next `sync` command.
+    pub(crate) delays_installs: bool,
     /// The newest snapshot, always synced.
     pub(crate) snapshot: Option<SavedSnapshot>,
 }

@@ -17,6 +17,8 @@ pub(crate) struct Member<P: Protocol> {
     pub(crate) machine: StateMachine,
     /// A snapshot received from a peer but not yet installed.
     pub(crate) received_snapshot: Option<SavedSnapshot>,
+    /// An installed snapshot that the core does not know about yet.
+    pub(crate) unreported_install: Option<consensus::Snapshot>,
     /// Protocol-specific persistent state besides the hard state and the log.
     pub(crate) extra_state: P::ExtraState,
     pub(crate) settings: P::Settings,
@@ -45,6 +47,7 @@ impl<P: Protocol> Member<P> {
             disk: Disk::default(),
             machine: StateMachine::default(),
             received_snapshot: None,
+            unreported_install: None,
             extra_state: P::ExtraState::default(),
             settings,
             has_detector,
@@ -78,6 +81,7 @@ impl<P: Protocol> Member<P> {
             core.enable_failure_detector();
         }
         self.paused = false;
+        self.unreported_install = None;
         self.incarnation += 1;
         self.role = Role::Follower { leader: None };
         self.epoch = self.disk.synced.hard_state.epoch;

@@ -116,6 +116,11 @@ pub trait Protocol: Sized + 'static {
         Self::ExtraState::default()
     }
 
+    /// Describes the membership, if it is part of the extra state rather than of the state machine.
+    fn describe_membership(_state: &Self::ExtraState) -> Option<String> {
+        None
+    }
+
     /// The typed form of a decision.
     fn event(decision: &Self::Decision) -> journal::Event;
 

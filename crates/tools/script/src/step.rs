@@ -316,7 +316,12 @@ impl<P: Protocol> World<P> {
         member.disk.install(received);
         let suffix = if entries.is_empty() { String::new() } else { format!(" and {}", display::entries(entries)) };
         self.emit(format!("{id} installs the snapshot at {position}{suffix}, replacing its log and state machine"));
-        inputs.push_back(Input::Installed { snapshot });
+        let member = self.member_mut(id)?;
+        if member.disk.delays_installs {
+            member.unreported_install = Some(snapshot);
+        } else {
+            inputs.push_back(Input::Installed { snapshot });
+        }
         Ok(())
     }
 

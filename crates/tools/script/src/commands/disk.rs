@@ -8,12 +8,14 @@ use consensus::{Input, NodeId};
 /// Chooses whether a member's writes wait for `sync`.
 pub(super) fn disk<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     let id = args.node()?;
-    let manual = match args.required("manual or instant")? {
-        "manual" => true,
-        "instant" => false,
-        other => return Err(BadArgument::boxed(other, "manual or instant")),
+    let (manual, delays_installs) = match args.required("manual, slow-install or instant")? {
+        "manual" => (true, false),
+        "slow-install" => (false, true),
+        "instant" => (false, false),
+        other => return Err(BadArgument::boxed(other, "manual, slow-install or instant")),
     };
     world.member_mut(id)?.disk.manual = manual;
+    world.member_mut(id)?.disk.delays_installs = delays_installs;
     if manual { Ok(()) } else { sync_all(world, id, usize::MAX) }
 }
 
@@ -25,6 +27,9 @@ pub(super) fn sync<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Co
 }
 
 fn sync_all<P: Protocol>(world: &mut World<P>, id: NodeId, count: usize) -> CommandResult {
+    if let Some(snapshot) = world.member_mut(id)?.unreported_install.take() {
+        world.step(id, Input::Installed { snapshot })?;
+    }
     let Some(ticket) = world.sync(id, count)? else { return Ok(()) };
     world.emit(format!("{id} has synced write {}", ticket.0));
     if world.member(id)?.is_running() { world.step(id, Input::Persisted { ticket }) } else { Ok(()) }

@@ -51,7 +51,9 @@ pub(super) fn members<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) ->
     let selected = args.nodes()?;
     let ids = if selected.is_empty() { world.ids() } else { selected };
     for id in ids {
-        let line = format!("{id} membership: {}", world.member(id)?.machine.members);
+        let member = world.member(id)?;
+        let membership = P::describe_membership(&member.extra_state).unwrap_or_else(|| member.machine.members.to_string());
+        let line = format!("{id} membership: {membership}");
         world.transcript.emit_untimed(line);
     }
     Ok(())

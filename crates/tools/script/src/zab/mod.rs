@@ -101,6 +101,11 @@ impl Protocol for Zab {
         core.memberships().cloned().collect()
     }
 
+    fn describe_membership(memberships: &Vec<Membership>) -> Option<String> {
+        let versions: Vec<String> = memberships.iter().map(|membership| format!("version {}", membership.version)).collect();
+        (!versions.is_empty()).then(|| versions.join(", pending "))
+    }
+
     fn event(decision: &Self::Decision) -> journal::Event {
         decision.into()
     }
