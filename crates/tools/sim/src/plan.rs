@@ -191,7 +191,8 @@ fn replica_options(options: &SimOptions, rng: &mut Rng) -> replica::Options {
         }),
         waiting_bytes_max: [64 << 20, 16 << 10][rng.below(2) as usize],
         batch_bytes_max: [1 << 20, 1 << 10][rng.below(2) as usize],
-        snapshot_entries: [50, 200, 1_000][rng.below(3) as usize],
+        // The recovery bounds do not allow for a snapshot transfer.
+        snapshot_entries: if options.measures_recovery() { 100_000 } else { [50, 200, 1_000][rng.below(3) as usize] },
         snapshot_chunk_bytes: [64, 1 << 10][rng.below(2) as usize],
         entries_kept: [0, 10, 200][rng.below(3) as usize],
         #[cfg(feature = "mutants")]

@@ -17,7 +17,8 @@ pub(super) struct Stall {
 
 impl<S: Stack> World<Raft<S>> {
     pub(super) fn is_stalled(&self, from: usize, to: usize) -> bool {
-        self.plan.hosts.stalls_connections && (self.links.end(from, to).stall.is_some() || !self.network.carries_data(from, to))
+        let end = self.links.end(from, to);
+        self.plan.hosts.stalls_connections && end.link.is_up() && (end.stall.is_some() || !self.network.carries_data(from, to))
     }
 
     pub(super) fn hold_message(&mut self, from: usize, to: usize, from_incarnation: u64, route: Route, message: Message) {

@@ -30,10 +30,12 @@ pub(crate) struct ServerConnections {
     dials: Vec<(u64, bool)>,
 }
 
-/// Send queue of an election connection. As in ZooKeeper, it holds only the newest notification.
+/// Send queue of an election connection. As in ZooKeeper, it holds only the newest vote.
 #[derive(Clone, Debug, Default)]
 pub(super) struct NotificationSlot {
     pub(super) waiting: Option<(Message, ReconfigInfo)>,
+    /// A poll never replaces a vote, and is not resent.
+    pub(super) waiting_poll: Option<(Message, ReconfigInfo)>,
     /// Resent on a new connection, as in `QuorumCnxManager.SendWorker`.
     pub(super) last_sent: Option<(Message, ReconfigInfo)>,
     pub(super) dialing: bool,

@@ -38,14 +38,16 @@ impl<S: Stack> World<Zab<S>> {
         });
         let sender = self.members[from].process.as_ref();
         let reconfig_info = sender.map(|process| process.protocol.consensus().core().reconfig_info(&message)).unwrap_or_default();
+        let is_poll = matches!(&message, Message::Notification(notification) if notification.round == 0);
         match (message.link(), slot) {
-            (LinkKind::Election, Some((conn, end))) => {
+            (LinkKind::Election, Some((conn, end))) if !is_poll => {
                 self.links.outbox(from, to).last_sent = Some((message.clone(), reconfig_info.clone()));
                 self.transmit(conn, end, Payload::Message(message, reconfig_info), Duration::ZERO);
             }
             (LinkKind::Election, None) => {
                 let outbox = self.links.outbox(from, to);
-                outbox.waiting = Some((message, reconfig_info));
+                let waiting = if is_poll { &mut outbox.waiting_poll } else { &mut outbox.waiting };
+                *waiting = Some((message, reconfig_info));
                 if !std::mem::replace(&mut outbox.dialing, true) {
                     self.dial(from, to, LinkKind::Election);
                 }
@@ -65,8 +67,11 @@ impl<S: Stack> World<Zab<S>> {
     }
 
     pub(super) fn on_dialed(&mut self, member: usize, peer: usize, link: LinkKind, incarnation: u64, attempt: u32, number: u64) {
-        let canceled =
-            link == LinkKind::Quorum && !(self.links.is_dialing(member, peer) && self.links.dial_number(member, peer) == number);
+        let canceled = match link {
+            LinkKind::Quorum => !(self.links.is_dialing(member, peer) && self.links.dial_number(member, peer) == number),
+            // The peer may have connected meanwhile.
+            _ => !self.links.outbox(member, peer).dialing,
+        };
         if !self.is_running(member, incarnation) || canceled {
             return;
         }
@@ -93,9 +98,6 @@ impl<S: Stack> World<Zab<S>> {
                     SimEvent::Link(LinkOrClientEvent::ConnectionRequest { member: peer, peer: member, incarnation }),
                 );
             }
-            LinkKind::Election if self.links.slot(member, peer, link).is_some() => {
-                self.links.outbox(member, peer).dialing = false
-            }
             _ => self.connected(member, peer, link),
         }
     }
@@ -105,10 +107,6 @@ impl<S: Stack> World<Zab<S>> {
             self.links.end_dial(member, peer);
         } else {
             self.links.outbox(member, peer).dialing = false;
-            // The other server may have connected meanwhile.
-            if self.links.slot(member, peer, link).is_some() {
-                return;
-            }
         }
         self.trace.record(self.now, (member << 8 | peer << 16 | 13) as u64, || {
             format!("m{} cannot reach m{}'s {link:?} port: {cause:?}", member + 1, peer + 1)
@@ -160,7 +158,7 @@ impl<S: Stack> World<Zab<S>> {
         if let Some(waiting) = outbox.waiting.take() {
             outbox.last_sent = Some(waiting);
         }
-        if let Some((message, reconfig_info)) = outbox.last_sent.clone() {
+        for (message, reconfig_info) in [outbox.last_sent.clone(), outbox.waiting_poll.take()].into_iter().flatten() {
             self.transmit(conn, end, Payload::Message(message, reconfig_info), Duration::ZERO);
         }
     }
