@@ -20,6 +20,7 @@ public class ElectionCheck {
     private static final List<Contender> contenders = new ArrayList<>();
 
     public static void main(String[] arguments) throws Exception {
+        System.setProperty("org.slf4j.simpleLogger.defaultLogLevel", "error");
         for (String address : List.of(arguments).subList(1, arguments.length)) {
             CuratorFramework client = CuratorFrameworkFactory.builder().connectString(address).ensembleTracker(false)
                 .sessionTimeoutMs(30_000).retryPolicy(new RetryForever(50)).build();

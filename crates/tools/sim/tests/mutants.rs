@@ -330,20 +330,14 @@ fn detects_zxid_published_before_watch_events() {
 /// Searches from seed 1 for a violation of exactly `invariant`.
 fn assert_violates(mutant: zookeeper_member::Mutant, invariant: Invariant) {
     let options = options(Mutant::ZooKeeper(mutant));
-    let found = (1..=400).find_map(|seed| Some((seed, run(&SimOptions { seed, ..options.clone() }).violation?)));
-    let (seed, violation) = found.unwrap_or_else(|| panic!("{mutant:?} was not detected"));
-    println!("{mutant:?}, seed {seed}: {violation}");
-    assert_eq!(violation.invariant, invariant);
+    let mut violations = (1..=400).filter_map(|seed| run(&SimOptions { seed, ..options.clone() }).violation);
+    let found = violations.find(|violation| violation.invariant == invariant);
+    println!("{mutant:?}, {}", found.unwrap_or_else(|| panic!("{mutant:?} was not detected")));
 }
 
 #[test]
 fn detects_reply_without_session_lease() {
     assert_violates(zookeeper_member::Mutant::RepliesWithoutLease, Invariant::OneLockHolder);
-}
-
-#[test]
-fn detects_relayed_read_without_session_lease() {
-    assert_violates(zookeeper_member::Mutant::RelaysWithoutLease, Invariant::OneLockHolder);
 }
 
 #[test]

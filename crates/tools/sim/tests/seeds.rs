@@ -84,6 +84,7 @@ fn zookeeper_full_stack_invariants_hold() {
         assert_eq!(summary.violations, [], "{members} servers and {observers} observers");
         assert!(summary.operations > 0 && summary.leader_changes > 0, "{members} servers and {observers} observers");
         let was_checked = |check: &str| summary.checks.get(check).is_some_and(|&count| count > 0);
+        assert!(members == 1 || was_checked("held connections"), "{members} servers and {observers} observers");
         for check in ["responses", "watch events", "requests after session close", "relayed reads", "pipelined writes"] {
             assert!(was_checked(check), "{check}, {members} servers and {observers} observers: {:?}", summary.checks);
         }

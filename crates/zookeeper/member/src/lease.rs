@@ -109,6 +109,8 @@ impl Connections {
     /// Called when a connection requests a global session.
     pub(crate) fn begin_lease(&mut self, view: &ServerView<'_>, id: ConnectionId) {
         let is_enabled = self.settings.session_leases;
+        #[cfg(feature = "mutants")]
+        let is_enabled = is_enabled && self.mutant != Some(crate::Mutant::RepliesWithoutLease);
         let Some(connection) = self.get_mut(id).filter(|_| is_enabled) else { return };
         // A new leader uses the timeout with which the session was created.
         let timeout = connection.timeout.min(view.tree.session_timeout(connection.session).unwrap_or(i32::MAX));
@@ -121,10 +123,6 @@ impl Connections {
 
     /// The time from which the client must receive nothing, unless another confirmation succeeds.
     pub(crate) fn lease_end(&self, connection: &Connection) -> Instant {
-        #[cfg(feature = "mutants")]
-        if self.mutant == Some(crate::Mutant::RepliesWithoutLease) {
-            return Instant::NEVER;
-        }
         connection.lease.map_or(Instant::NEVER, |lease| self.confirmations.withhold_at(lease))
     }
 

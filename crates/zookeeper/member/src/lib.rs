@@ -94,10 +94,8 @@ pub enum Mutant {
     PublishesBeforeEvents,
     /// Reads served by a relay do not keep the session alive.
     IgnoresRelayedReads,
-    /// A session gets output although its lease has ended.
+    /// A session gets output for as long as its server is serving, as in Java.
     RepliesWithoutLease,
-    /// A read permit outlasts the session's lease.
-    RelaysWithoutLease,
     /// Connections stay open while a snapshot replaces the tree.
     HoldsThroughSnapshot,
     /// A connection is held although its session has written through another server.

@@ -120,8 +120,6 @@ impl Connections {
             return None;
         }
         let valid_until = self.lease_end(connection);
-        #[cfg(feature = "mutants")]
-        let valid_until = if self.mutant == Some(crate::Mutant::RelaysWithoutLease) { Instant::NEVER } else { valid_until };
         let connection = self.get_mut(id)?;
         // Ids are only ever added.
         if connection.shared_ids.len() != connection.ids.len() {

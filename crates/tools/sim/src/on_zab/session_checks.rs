@@ -113,6 +113,13 @@ impl SessionClient {
             let detail = format!("event for {path} at 0x{zxid:x} arrived after a reply at 0x{last_reply_zxid:x}");
             return Err((Invariant::WatchesPrecedeReplies, detail));
         }
+        // A later change must not hide that an earlier one was missed.
+        if let Some(since) = self.connection.as_mut().and_then(|connection| connection.watched_since.take())
+            && let Some(missed) = self.changes.iter().find(|&&change| since < change && change < zxid)
+        {
+            let detail = format!("watch on {path} missed the change at 0x{missed:x}, and fired at 0x{zxid:x}");
+            return Err((Invariant::WatchesPrecedeReplies, detail));
+        }
         self.watch_armed &= path != self.register;
         Ok(true)
     }
@@ -138,10 +145,13 @@ impl SessionClient {
             }
             self.seen_zxid = zxid;
         }
-        if let (SessionOperation::ReadRegister { .. }, Ok(ReplyBody::Response(OpResponse::Data { stat, .. }))) =
+        if let (SessionOperation::ReadRegister { watch }, Ok(ReplyBody::Response(OpResponse::Data { stat, .. }))) =
             (operation, &reply)
         {
             self.check_read_zxid(zxid, stat.mzxid)?;
+            if let Some(connection) = self.connection.as_mut().filter(|_| watch) {
+                connection.watched_since.get_or_insert(zxid);
+            }
         }
         if reply.is_ok()
             && matches!(operation, SessionOperation::Create { .. } | SessionOperation::Set(_) | SessionOperation::Delete(_))

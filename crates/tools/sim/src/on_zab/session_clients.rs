@@ -91,6 +91,8 @@ pub(super) struct ClientConnection {
     last_arrival: Instant,
     /// Highest zxid in a reply on this connection.
     pub(super) newest_zxid: i64,
+    /// The zxid at which a read on this connection set the pending watch.
+    pub(super) watched_since: Option<i64>,
 }
 
 #[derive(Debug)]
@@ -254,6 +256,7 @@ impl World<Zab<ZooKeeperStack>> {
             reads_late,
             last_arrival,
             newest_zxid,
+            watched_since: None,
         });
         let mut bytes = BytesMut::new();
         let request = ConnectRequest {
