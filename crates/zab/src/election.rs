@@ -316,16 +316,22 @@ impl Zab {
 
     /// Sends the current proposal, or the result of the last election, to one peer.
     pub(crate) fn send_vote(&mut self, to: NodeId) {
-        let notification = match &self.role {
+        if let Some(notification) = self.notification() {
+            self.outbox.push(Output::Send { to, message: Message::Notification(notification) });
+        }
+    }
+
+    /// The notification with which this server replies to a vote. `None` until its election round has begun.
+    pub fn notification(&self) -> Option<Notification> {
+        Some(match &self.role {
             RoleState::Looking(Looking { election: Some(election), .. }) => election.notification(self.round),
-            RoleState::Looking(_) => return,
+            RoleState::Looking(_) => return None,
             _ => Notification {
                 state: self.public_state(),
                 vote: Vote { zxid: self.reported_zxid(), ..self.vote },
                 round: self.vote_round,
             },
-        };
-        self.outbox.push(Output::Send { to, message: Message::Notification(notification) });
+        })
     }
 
     /// Handles a peer's vote while this server is looking for a leader.

@@ -6,7 +6,6 @@ use journal::{Event, Reason};
 use replica::{PriorityAnnouncement, PriorityTransfer, PriorityView};
 use std::sync::atomic::Ordering;
 use tracing::info;
-use zab::Notification;
 
 impl ProtocolLoop {
     pub(super) fn poll_priority(&mut self) {
@@ -31,10 +30,7 @@ impl ProtocolLoop {
         self.election.set_priority(announcement);
         let zab = self.protocol.consensus();
         let voters = &zab.configuration().voters;
-        if !zab.serving() || !voters.contains(&zab.id()) {
-            return;
-        }
-        let notification = Notification { state: zab.state(), vote: zab.vote(), round: zab.round() };
+        let Some(notification) = zab.notification().filter(|_| zab.serving() && voters.contains(&zab.id())) else { return };
         for &peer in voters.iter().filter(|&&peer| peer != zab.id()) {
             // Java logs every notification.
             let is_java = self.status.peer_infos.is_quorate(peer) == Some(false);

@@ -129,6 +129,20 @@ fn file(text: &str) -> (tempfile::NamedTempFile, String) {
 }
 
 #[test]
+fn leader_priority_is_range_checked_in_every_source() {
+    for (text, expected) in [("0", Some(0)), ("100", Some(100)), ("101", None), ("-1", None), ("high", None)] {
+        let (_file, path) = file(&format!("leader-priority: {text}\n"));
+        for values in [
+            parse(&format!("--leader-priority={text}"), &[]),
+            parse("", &[("ETCD_LEADER_PRIORITY", text)]),
+            parse(&format!("--config-file {path}"), &[]),
+        ] {
+            assert_eq!(values.ok().map(|values| values.number("leader-priority")), expected, "{text}");
+        }
+    }
+}
+
+#[test]
 fn file_overrides_flags_and_env_vars() {
     let (_file, path) = file("name: 'm1'\nheartbeat-interval: 50\ndata-dir:\nlog-outputs: [stderr, /tmp/x.log]\n");
     let values = parse(&format!("--config-file {path} --name m2 --election-timeout 3000"), &[("ETCD_SNAPSHOT_COUNT", "7")])
