@@ -1,10 +1,12 @@
-//! Mutation tests for the invariants. Each known bug is reintroduced in isolation and must be detected within 100 seeds, or
-//! within the test's seed range.
+//! Mutation tests for the invariants. Each known bug is reintroduced in isolation. The search starts at seed 1 and
+//! ends at the first violation, so no test depends on a particular schedule.
 //!
 //! `cargo test -p sim --profile proof mutants::`
 
-use sim::{Invariant, Mutant, Scenario, SimOptions, SimTarget, run};
-use std::ops::RangeInclusive;
+use sim::{Fault, Invariant, Mutant, Scenario, SimOptions, SimTarget, SwitchableMechanism, Violation, run};
+
+/// Maximum number of seeds in a search. Most searches end within the first 30.
+const SEEDS_MAX: u64 = 1_000;
 
 /// Returns options for the simulation target that exposes `mutant`.
 fn options(mutant: Mutant) -> SimOptions {
@@ -27,27 +29,48 @@ fn options(mutant: Mutant) -> SimOptions {
     SimOptions { protocol, mutant: Some(mutant), scenario: Some(Scenario::Chaos), ..SimOptions::new(1) }
 }
 
+/// Aims a search at a bug that few seeds find otherwise: a small cluster, a short run, and only the faults that expose it.
+fn aimed(mutant: Mutant, members: usize, faults: &[Fault]) -> SimOptions {
+    SimOptions { members, seconds: 20, faults: faults.to_vec(), member_changes: Some(false), ..options(mutant) }
+}
+
 fn assert_detected(mutant: Mutant) {
-    assert_detected_within(1..=100, mutant);
+    assert_detected_with(&options(mutant));
 }
 
-/// To save time, slow searches start at the seed that currently detects the bug.
-fn assert_detected_within(seeds: RangeInclusive<u64>, mutant: Mutant) {
-    assert_detected_with(seeds, &options(mutant));
+fn assert_detected_with_member_changes(mutant: Mutant) {
+    assert_detected_with(&SimOptions { member_changes: Some(true), ..options(mutant) });
 }
 
-/// Enables membership changes in a cluster with an initial size of `members`.
-fn assert_detected_with_member_changes(seeds: RangeInclusive<u64>, mutant: raft::Mutant, members: usize) {
-    assert_detected_with(seeds, &SimOptions { members, member_changes: Some(true), ..options(Mutant::Raft(mutant)) });
-}
-
-fn assert_detected_with(seeds: RangeInclusive<u64>, options: &SimOptions) {
-    let mutant = options.mutant;
-    let mut violations = seeds.clone().filter_map(|seed| Some((seed, run(&SimOptions { seed, ..options.clone() }).violation?)));
+fn assert_detected_with(options: &SimOptions) {
     // A crash alone does not count.
-    let found = violations.find(|(_, violation)| violation.invariant != Invariant::NoCrash);
-    let (seed, violation) = found.unwrap_or_else(|| panic!("{mutant:?} was not detected by seeds {seeds:?}"));
-    println!("{mutant:?}, seed {seed}: {violation}");
+    find_violation(options, |violation| violation.invariant != Invariant::NoCrash);
+}
+
+fn assert_violates(invariant: Invariant, options: &SimOptions) {
+    find_violation(options, |violation| violation.invariant == invariant);
+}
+
+fn find_violation(options: &SimOptions, is_expected: impl Fn(&Violation) -> bool) {
+    let mutant = options.mutant;
+    let found = (1..=SEEDS_MAX).filter_map(|seed| run(&SimOptions { seed, ..options.clone() }).violation).find(is_expected);
+    println!("{mutant:?}, {}", found.unwrap_or_else(|| panic!("{mutant:?} was not detected by {SEEDS_MAX} seeds")));
+}
+
+#[test]
+fn detects_failover_that_waits_for_timeouts() {
+    for protocol in [SimTarget::Raft, SimTarget::Zab] {
+        let options = SimOptions { protocol, scenario: Some(Scenario::Recovery), ..options(Mutant::ProbesNeverTimeOut) };
+        assert_violates(Invariant::RecoveryTime, &options);
+    }
+}
+
+#[test]
+fn detects_outage_in_partial_partition() {
+    // A leader without a quorum keeps its last follower from voting.
+    let options =
+        SimOptions { scenario: Some(Scenario::Recovery), disabled: vec![SwitchableMechanism::CheckQuorum], ..SimOptions::new(1) };
+    find_violation(&options, |violation| violation.detail.contains("partial partition"));
 }
 
 #[test]
@@ -67,16 +90,15 @@ fn detects_append_acked_before_sync() {
 
 #[test]
 fn detects_proposal_forwarded_twice() {
-    assert_detected_within(65..=200, Mutant::ForwardTwice);
+    let options = aimed(Mutant::ForwardTwice, 3, &[Fault::Transfer, Fault::Delay]);
+    assert_violates(Invariant::AppliedOnce, &options);
 }
 
 #[test]
 fn detects_proposal_prepared_under_earlier_leadership() {
     let options = SimOptions { two_threads: Some(true), ..options(Mutant::IgnoresLeadership) };
-    let found =
-        (1..=100).find_map(|seed| run(&SimOptions { seed, ..options.clone() }).violation).expect("some seed detects the mutant");
     // The data tree detects this before any other check.
-    assert!(found.to_string().contains("transaction zxid does not match the entry position"), "{found}");
+    find_violation(&options, |violation| violation.detail.contains("transaction zxid does not match the entry position"));
 }
 
 #[test]
@@ -106,7 +128,8 @@ fn detects_rounds_sharing_a_context() {
 
 #[test]
 fn detects_retry_that_discards_slow_responses() {
-    assert_detected_within(16..=100, Mutant::Raft(raft::Mutant::AsksAnewEachTime));
+    let options = aimed(Mutant::Raft(raft::Mutant::AsksAnewEachTime), 3, &[Fault::Reset]);
+    assert_violates(Invariant::Liveness, &SimOptions { seconds: 2, ..options });
 }
 
 #[test]
@@ -116,33 +139,37 @@ fn detects_starved_lagging_follower() {
 
 #[test]
 fn detects_compaction_of_entries_a_follower_needs() {
-    assert_detected_within(110..=300, Mutant::Raft(raft::Mutant::CutsAheadOfReceivers));
+    let options = aimed(Mutant::Raft(raft::Mutant::CutsAheadOfReceivers), 5, &[Fault::Reset]);
+    assert_violates(Invariant::Liveness, &SimOptions { seconds: 1, two_threads: Some(false), ..options });
 }
 
 #[test]
 fn detects_dropped_snapshot_from_old_leader() {
-    assert_detected_within(224..=400, Mutant::Raft(raft::Mutant::DropsOldLeadersSnapshot));
+    let options = aimed(Mutant::Raft(raft::Mutant::DropsOldLeadersSnapshot), 3, &[Fault::Transfer, Fault::Kill, Fault::SlowDisk]);
+    assert_violates(Invariant::SnapshotIntegrity, &SimOptions { seconds: 30, ..options });
 }
 
 #[test]
 fn detects_overlapping_membership_changes() {
-    assert_detected_with_member_changes(1..=100, raft::Mutant::TakesSecondChange, 5);
+    assert_detected_with_member_changes(Mutant::Raft(raft::Mutant::TakesSecondChange));
 }
 
 #[test]
 fn detects_learner_counted_in_quorum() {
-    assert_detected_with_member_changes(1..=100, raft::Mutant::CountsLearners, 5);
+    assert_detected_with_member_changes(Mutant::Raft(raft::Mutant::CountsLearners));
 }
 
 #[test]
 fn detects_campaign_before_membership_change_is_applied() {
-    // A member that is the only voter in its last snapshot campaigns as soon as it starts. One seed in fifty reaches that state.
-    assert_detected_with_member_changes(195..=500, raft::Mutant::StandsBeforeChange, 1);
+    // A member that is the only voter in its last snapshot campaigns as soon as it starts.
+    let options = aimed(Mutant::Raft(raft::Mutant::StandsBeforeChange), 1, &[Fault::Kill]);
+    assert_detected_with(&SimOptions { member_changes: Some(true), ..options });
 }
 
 #[test]
 fn detects_delivery_over_lost_link() {
-    assert_detected_within(8..=100, Mutant::DeliversOverLostLinks);
+    let options = aimed(Mutant::DeliversOverLostLinks, 3, &[Fault::Kill, Fault::Delay, Fault::Reorder]);
+    assert_detected_with(&options);
 }
 
 #[test]
@@ -158,7 +185,12 @@ fn detects_rebootstrap_with_old_identity() {
 #[test]
 fn detects_vote_comparing_index_before_term() {
     // Few seeds have an isolated leader grow a longer log than its successor and then campaign again.
-    assert_detected_within(216..=300, Mutant::Raft(raft::Mutant::VoteComparesIndexBeforeTerm));
+    let options = aimed(
+        Mutant::Raft(raft::Mutant::VoteComparesIndexBeforeTerm),
+        3,
+        &[Fault::IsolateLeader, Fault::FalseSuspicion, Fault::Transfer],
+    );
+    assert_detected_with(&SimOptions { two_threads: Some(false), ..options });
 }
 
 #[test]
@@ -183,40 +215,39 @@ fn detects_lease_without_check_quorum() {
 
 #[test]
 fn detects_vote_comparing_id_before_zxid() {
-    assert_detected_within(1..=500, Mutant::Zab(zab::Mutant::VoteComparesIdBeforeZxid));
+    assert_detected(Mutant::Zab(zab::Mutant::VoteComparesIdBeforeZxid));
 }
 
 #[test]
 fn detects_current_epoch_written_before_history() {
-    assert_detected_within(1..=500, Mutant::Zab(zab::Mutant::CurrentEpochBeforeHistory));
+    assert_detected(Mutant::Zab(zab::Mutant::CurrentEpochBeforeHistory));
 }
 
 #[test]
 fn detects_new_leader_acked_before_sync() {
-    assert_detected_within(1..=500, Mutant::Zab(zab::Mutant::NewLeaderAckedBeforeSync));
+    assert_detected(Mutant::Zab(zab::Mutant::NewLeaderAckedBeforeSync));
 }
 
 #[test]
 fn detects_diff_instead_of_trunc() {
-    assert_detected_within(1..=500, Mutant::Zab(zab::Mutant::DiffWhereTruncWasDue));
+    assert_detected(Mutant::Zab(zab::Mutant::DiffWhereTruncWasDue));
 }
 
 #[test]
 fn detects_quorum_from_only_one_membership() {
-    assert_detected_within(337..=700, Mutant::Zab(zab::Mutant::OnlyOneListCounts));
+    let options = aimed(Mutant::Zab(zab::Mutant::OnlyOneListCounts), 5, &[Fault::ServerListChange, Fault::Partition]);
+    assert_detected_with(&SimOptions { seconds: 30, ..options });
 }
 
 #[test]
 fn detects_quorum_ignoring_pending_membership() {
-    let mutant = Mutant::Zab(zab::Mutant::PendingListDoesNotCount);
-    assert_detected_with(1..=100, &SimOptions { member_changes: Some(true), ..options(mutant) });
+    assert_detected_with_member_changes(Mutant::Zab(zab::Mutant::PendingListDoesNotCount));
 }
 
 #[test]
 fn detects_quorum_ignoring_pending_client_reconfig() {
-    let mutant = Some(Mutant::Zab(zab::Mutant::PendingListDoesNotCount));
-    let options = SimOptions { protocol: SimTarget::ZooKeeper, member_changes: Some(true), mutant, ..SimOptions::new(1) };
-    assert_detected_with(1..=100, &options);
+    let options = options(Mutant::Zab(zab::Mutant::PendingListDoesNotCount));
+    assert_detected_with(&SimOptions { protocol: SimTarget::ZooKeeper, member_changes: Some(true), ..options });
 }
 
 #[test]
@@ -226,7 +257,8 @@ fn detects_zab_server_mistaking_own_pause_for_peer_failure() {
 
 #[test]
 fn detects_sweep_before_watch_delivery() {
-    assert_detected_within(66..=200, Mutant::Etcd(etcd_member::Mutant::SweepBeforeWatches));
+    let options = aimed(Mutant::Etcd(etcd_member::Mutant::SweepBeforeWatches), 3, &[Fault::PacketLoss, Fault::Pause]);
+    assert_violates(Invariant::WatchesReportCompaction, &SimOptions { two_threads: Some(true), ..options });
 }
 
 #[test]
@@ -236,12 +268,14 @@ fn detects_log_compaction_ahead_of_flush() {
 
 #[test]
 fn detects_stale_flush_accepted_after_snapshot() {
-    assert_detected_within(20..=200, Mutant::Etcd(etcd_member::Mutant::AcceptsStaleFlush));
+    let options = aimed(Mutant::Etcd(etcd_member::Mutant::AcceptsStaleFlush), 3, &[Fault::IsolateLeader, Fault::OneWay]);
+    assert_violates(Invariant::SyncBeforeAck, &SimOptions { seconds: 30, two_threads: Some(false), ..options });
 }
 
 #[test]
 fn detects_watch_events_for_unreadable_data() {
-    assert_detected_within(80..=300, Mutant::Etcd(etcd_member::Mutant::IgnoresReadErrors));
+    let options = aimed(Mutant::Etcd(etcd_member::Mutant::IgnoresReadErrors), 1, &[Fault::FailedRead]);
+    assert_violates(Invariant::WatchesAreReliable, &options);
 }
 
 #[test]
@@ -271,7 +305,8 @@ fn detects_lease_ttl_reset_on_leader_change() {
 
 #[test]
 fn detects_revocation_forwarded_by_deposed_leader() {
-    assert_detected_within(2..=100, Mutant::ForwardDue);
+    let options = aimed(Mutant::ForwardDue, 3, &[Fault::Transfer]);
+    assert_violates(Invariant::LeasesExpireInLeaderTerm, &SimOptions { two_threads: Some(true), ..options });
 }
 
 #[test]
@@ -296,7 +331,8 @@ fn detects_reply_before_preceding_watch_event() {
 
 #[test]
 fn detects_write_shed_from_pipeline() {
-    assert_detected_within(22..=200, Mutant::ShedsWrites);
+    let options = aimed(Mutant::ShedsWrites, 3, &[Fault::SlowDisk]);
+    assert_violates(Invariant::FifoClientOrder, &SimOptions { seconds: 10, ..options });
 }
 
 #[test]
@@ -311,48 +347,44 @@ fn detects_session_expiry_before_heartbeats_are_processed() {
 
 #[test]
 fn detects_node_invalidated_after_replies() {
-    assert_detected_within(12..=100, Mutant::ZooKeeper(zookeeper_member::Mutant::WithdrawsAfterReplies));
+    let options = aimed(Mutant::ZooKeeper(zookeeper_member::Mutant::WithdrawsAfterReplies), 1, &[Fault::Reset]);
+    assert_detected_with(&options);
 }
 
 #[test]
 fn detects_read_older_than_its_zxid() {
-    let options = options(Mutant::ZooKeeper(zookeeper_member::Mutant::WithdrawsAfterReplies));
-    let mut violations = (12..=100).filter_map(|seed| run(&SimOptions { seed, ..options.clone() }).violation);
-    let found = violations.find(|violation| violation.invariant == Invariant::ReadsMatchTheirZxid);
-    println!("{}", found.expect("some seed detects the mutant"));
+    let options = aimed(Mutant::ZooKeeper(zookeeper_member::Mutant::WithdrawsAfterReplies), 1, &[Fault::Reset]);
+    assert_violates(Invariant::ReadsMatchTheirZxid, &options);
 }
 
 #[test]
 fn detects_zxid_published_before_watch_events() {
-    assert_detected_within(16..=100, Mutant::ZooKeeper(zookeeper_member::Mutant::PublishesBeforeEvents));
-}
-
-/// Searches from seed 1 for a violation of exactly `invariant`.
-fn assert_violates(mutant: zookeeper_member::Mutant, invariant: Invariant) {
-    let options = options(Mutant::ZooKeeper(mutant));
-    let mut violations = (1..=400).filter_map(|seed| run(&SimOptions { seed, ..options.clone() }).violation);
-    let found = violations.find(|violation| violation.invariant == invariant);
-    println!("{mutant:?}, {}", found.unwrap_or_else(|| panic!("{mutant:?} was not detected")));
+    let options = aimed(Mutant::ZooKeeper(zookeeper_member::Mutant::PublishesBeforeEvents), 1, &[Fault::Reset]);
+    assert_violates(Invariant::WatchesPrecedeReplies, &options);
 }
 
 #[test]
 fn detects_reply_without_session_lease() {
-    assert_violates(zookeeper_member::Mutant::RepliesWithoutLease, Invariant::OneLockHolder);
+    assert_violates(Invariant::OneLockHolder, &options(Mutant::ZooKeeper(zookeeper_member::Mutant::RepliesWithoutLease)));
 }
 
 #[test]
 fn detects_connection_held_through_snapshot() {
-    assert_violates(zookeeper_member::Mutant::HoldsThroughSnapshot, Invariant::WatchesPrecedeReplies);
+    assert_violates(
+        Invariant::WatchesPrecedeReplies,
+        &options(Mutant::ZooKeeper(zookeeper_member::Mutant::HoldsThroughSnapshot)),
+    );
 }
 
 #[test]
 fn detects_connection_held_after_session_moved() {
-    assert_violates(zookeeper_member::Mutant::HoldsMovedSession, Invariant::FifoClientOrder);
+    assert_violates(Invariant::FifoClientOrder, &options(Mutant::ZooKeeper(zookeeper_member::Mutant::HoldsMovedSession)));
 }
 
 #[test]
 fn detects_session_expiry_despite_relayed_reads() {
-    assert_detected_within(80..=300, Mutant::ZooKeeper(zookeeper_member::Mutant::IgnoresRelayedReads));
+    let options = aimed(Mutant::ZooKeeper(zookeeper_member::Mutant::IgnoresRelayedReads), 1, &[Fault::Reset]);
+    assert_violates(Invariant::NoEarlySessionExpiry, &SimOptions { seconds: 30, ..options });
 }
 
 /// Prints how many of 100 seeds detect each mutant.

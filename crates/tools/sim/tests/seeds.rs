@@ -1,6 +1,6 @@
 //! Runs a few seeds. `cargo xtask prove` runs thousands.
 
-use sim::{Fault, SimOptions, SimTarget, run, search};
+use sim::{Fault, Scenario, SimOptions, SimTarget, run, search};
 
 fn short(seed: u64) -> SimOptions {
     SimOptions { seconds: 15, ..SimOptions::new(seed) }
@@ -16,6 +16,18 @@ fn raft_invariants_hold() {
     println!("{summary}");
     assert_eq!(summary.violations, []);
     assert!(summary.operations > 0 && summary.leader_changes > 0);
+}
+
+#[test]
+fn clusters_recover_in_time() {
+    for protocol in [SimTarget::Raft, SimTarget::Zab] {
+        let summary =
+            search(1..=50, &SimOptions { protocol, scenario: Some(Scenario::Recovery), ..SimOptions::new(1) }, 2, |_| true);
+        assert_eq!(summary.violations, [], "{protocol:?}");
+        for fault in [Fault::SilentHost, Fault::OneWay, Fault::Kill, Fault::Pause, Fault::PacketLoss, Fault::Bridge] {
+            assert!(summary.faults.of(fault) > 0, "{protocol:?}, {fault}");
+        }
+    }
 }
 
 #[test]

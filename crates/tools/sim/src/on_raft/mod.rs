@@ -428,6 +428,10 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
         outputs: &[CoreOutput<Raft<S>>],
         core: &raft::Raft,
     ) {
+        // With debug assertions, Raft checks itself.
+        if !cfg!(debug_assertions) {
+            core.check();
+        }
         checker.on_step(member, now, input_record, outputs, core);
     }
 

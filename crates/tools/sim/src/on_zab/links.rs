@@ -38,7 +38,7 @@ impl<S: Stack> World<Zab<S>> {
         });
         let sender = self.members[from].process.as_ref();
         let reconfig_info = sender.map(|process| process.protocol.consensus().core().reconfig_info(&message)).unwrap_or_default();
-        let is_poll = matches!(&message, Message::Notification(notification) if notification.round == 0);
+        let is_poll = matches!(&message, Message::Notification(notification) if notification.is_poll());
         match (message.link(), slot) {
             (LinkKind::Election, Some((conn, end))) if !is_poll => {
                 self.links.outbox(from, to).last_sent = Some((message.clone(), reconfig_info.clone()));

@@ -91,8 +91,13 @@ impl EtcdWorld {
         };
         let housekeeping = &mut self.clients.servers[member].housekeeping;
         let Some(Process { replica, store, .. }) = &mut self.members[member].process else { return };
+        let previous_proof = housekeeping.latest_proof();
         let snapshot = housekeeping.on_flushed(file, position, durable, &mut replica.machine_mut().inner);
         store.machine_storage.durable = housekeeping.latest_proof();
+        if !current && housekeeping.latest_proof() != previous_proof {
+            let detail = format!("member {} counts a flush of a replaced data file as durable", member + 1);
+            return self.violate(Invariant::SyncBeforeAck, detail);
+        }
         if let Some(Snapshot { position: compact_to, .. }) = &snapshot
             && *compact_to > position
         {

@@ -116,7 +116,8 @@ fn operation(rng: &mut Rng, known: &KnownRevisionsAndLeases) -> NextKvRequest {
             // Other clients may have written since. Compacting near the latest revision can remove events that watchers have not
             // received yet.
             let ahead = [0, 1, 3, 10][rng.below(4) as usize];
-            let revision = (seen + rng.below(ahead + 1) as i64 - rng.below(back + 1) as i64).max(1);
+            let base = if rng.one_in(1, 2) { seen } else { head };
+            let revision = (base + rng.below(ahead + 1) as i64 - rng.below(back + 1) as i64).max(1);
             NextKvRequest::Write(Command::Compact(CompactRequest { revision, physical: false }))
         }
         _ => NextKvRequest::Read(RangeRequest { serializable: rng.one_in(1, 2), ..range(rng, known) }),
