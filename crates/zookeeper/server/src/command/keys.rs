@@ -91,7 +91,10 @@ impl ZooCfgKey {
     /// Whether Java falls back to the default on an invalid value. It does for numeric system properties. It also compares yes/no
     /// keys and `admin.enableServer` only against the non-default value, so anything else means the default.
     pub(super) fn defaults_if_invalid(&self) -> bool {
-        self.lookup != JavaKeyLookup::File
+        // Java sets no precedent for Quorate's own keys. The exception keeps existing configurations working.
+        let is_strict = self.name.starts_with("quorate.") && self.name != "quorate.admin.restore.maxBytes";
+        !is_strict
+            && self.lookup != JavaKeyLookup::File
             && (matches!(self.kind, ValueKind::Number(..) | ValueKind::Float | ValueKind::YesNo)
                 || self.name == "admin.enableServer")
             && matches!(self.support, KeySupport::Supported | KeySupport::Partial(_) | KeySupport::Ignored(_))

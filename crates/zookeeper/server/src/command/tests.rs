@@ -175,6 +175,12 @@ fn harmless_unsupported_keys_warn() {
 }
 
 #[test]
+fn leader_priority_out_of_range_is_rejected() {
+    let error = ConfigDir::new(None).read("quorate.leaderPriority=101").unwrap_err();
+    assert!(error.contains("quorate.leaderPriority=101 must be an integer from 0 to 100"), "{error}");
+}
+
+#[test]
 fn ssl_crl_requires_crl_file() {
     let dir = ConfigDir::new(None);
     let certificate = dir.path("own.pem").display().to_string();
