@@ -386,7 +386,9 @@ impl Zab {
         // A peer that was still following a leader when our vote arrived has discarded it. Its FOLLOWING reply may never arrive,
         // because only the newest notification is queued (`QuorumCnxManager.SEND_CAPACITY`), so reply to its first vote too.
         let may_lack_our_vote = previous.is_none() && !is_later_round;
-        if (repeats || may_lack_our_vote) && self.is_voter && self.is_better(proposal, notification.vote) {
+        // After a transfer, all servers start with the same vote, so an equal one does not show that ours has arrived.
+        let shares_successor = may_lack_our_vote && initial.is_for_successor() && initial == notification.vote;
+        if shares_successor || (repeats || may_lack_our_vote) && self.is_voter && self.is_better(proposal, notification.vote) {
             self.reply_to_stale_vote(from);
         }
         self.count_votes();

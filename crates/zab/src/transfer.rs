@@ -80,6 +80,13 @@ impl TransferProgress {
     }
 }
 
+impl Vote {
+    /// Whether this vote stems from a transfer.
+    pub(crate) fn is_for_successor(self) -> bool {
+        self.zxid > 0 && self.zxid as u32 == u32::MAX
+    }
+}
+
 impl Leading {
     pub(crate) fn transfer_deadline(&self) -> Instant {
         self.transfer.map_or(Instant::NEVER, |transfer| transfer.deadline)

@@ -522,6 +522,7 @@ fn transferring_leader_votes_for_successor() {
     let vote = Vote { epoch: 5, zxid: 0x5_ffff_ffff, leader: 2 };
     assert_eq!(server.notifications(2)[0].vote, vote);
     server.notify(2, State::Looking, vote, server.zab.round());
+    assert_eq!(server.notifications(2).len(), 1, "2 may have discarded the first vote while it was still following");
     server.wait(millis(200));
     assert_eq!(server.zab.leader(), Some(id(2)));
     // If the transfer fails, the former leader votes for itself in the next election.
