@@ -114,7 +114,7 @@ impl ClientPort {
             outstanding_max: 1_000,
             // Half of the processes get a window smaller than a burst.
             window_bytes: if (member as u64 + incarnation).is_multiple_of(2) { 32 << 20 } else { 4 << 10 },
-            election_hold: Duration::from_millis([1_000, 3_000, 1_000, 200, 0][(member + incarnation as usize) % 5]),
+            election_hold: Duration::from_millis([1_000, 5_000, 5_000, 200, 0][(member + incarnation as usize) % 5]),
             session_leases: true,
             connections_max: 1_000,
             connections_per_address_max: 0,
@@ -302,7 +302,7 @@ impl World<Zab<ZooKeeperStack>> {
     pub(super) fn on_tree_events(&mut self, member: usize, position: Position, events: &[znodes::Event]) {
         self.clients.session_clients.iter_mut().for_each(|client| client.record_changes(position, events));
         self.check_write_order(member, events);
-        self.check_abandoned_writes(member);
+        self.check_abandoned_writes(position, events);
         let port = self.port(member);
         if !port.connections.is_empty() {
             port.connections.on_applied(position, events.to_vec());

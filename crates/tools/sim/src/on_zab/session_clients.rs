@@ -51,6 +51,8 @@ pub(super) struct SessionClient {
     /// Session id, or 0 if there is none.
     pub(super) session: i64,
     timeout: i32,
+    /// Whether the client rarely writes, like the holder of a lock. Its connection therefore tends to survive an election.
+    is_watcher: bool,
     pub(super) connection: Option<ClientConnection>,
     /// The xid of the last request.
     xid: i32,
@@ -131,6 +133,8 @@ pub(super) enum SessionOperation {
     AfterClose,
 }
 
+/// Number of clients that rarely write.
+const WATCHERS: usize = 4;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl SessionClient {
@@ -144,12 +148,14 @@ impl SessionClient {
 impl World<Zab<ZooKeeperStack>> {
     pub(super) fn start_session_clients(&mut self) {
         self.clients.rng = self.rng.fork();
-        let count = 3 + self.clients.rng.below(4) as usize;
+        let writers = 3 + self.clients.rng.below(4) as usize;
+        let count = writers + WATCHERS;
         let (keys, reconfigures) = (self.plan.workload.keys as usize, self.plan.config.reconfigures);
         let new_port = |member| ClientPort::new(member, 0, reconfigures, self.has_client_threads());
         self.clients.ports = (0..self.members.len()).map(new_port).collect();
         let new_client = |client: usize| SessionClient {
-            timeout: [1_000, 2_000, 4_000][client % 3],
+            timeout: if client < writers { [1_000, 2_000, 4_000][client % 3] } else { [1_000, 10_000][client % 2] },
+            is_watcher: client >= writers,
             register: path((client % keys) as u16),
             ..SessionClient::default()
         };
@@ -184,6 +190,8 @@ impl World<Zab<ZooKeeperStack>> {
             self.connect(client);
         } else if !is_waiting && quick_reads > 0 {
             self.read_again(client);
+        } else if !is_waiting && session_client.is_watcher {
+            self.send_as_watcher(client);
         } else if !is_waiting {
             self.send_requests(client);
         }
@@ -299,8 +307,6 @@ impl World<Zab<ZooKeeperStack>> {
                 self.lose_connection(client);
                 return self.connect(client);
             }
-            // The leader cannot distinguish the observers of one master, as in Java.
-            6..9 if !self.plan.config.observer_config.masters => return self.abandon_write(client),
             6..12 => return,
             12..15 => return self.close_session(client),
             15..20 => &[SessionOperation::Ping],
@@ -322,6 +328,20 @@ impl World<Zab<ZooKeeperStack>> {
             _ => &[SessionOperation::Read(node_index)],
         };
         self.send_all(client, operations);
+    }
+
+    fn send_as_watcher(&mut self, client: usize) {
+        let has_moved =
+            self.clients.session_clients[client].abandoned_writes.last().is_some_and(|write| write.next_zxid.is_none());
+        // The leader cannot distinguish the observers of one master, as in Java.
+        let may_move = !self.plan.config.observer_config.masters;
+        if has_moved {
+            self.send_all(client, &[SessionOperation::Create { ephemeral: true }]);
+        } else if may_move && self.clients.rng.one_in(1, 12) {
+            self.abandon_write(client);
+        } else {
+            self.send_all(client, &[SessionOperation::ReadRegister { watch: true }]);
+        }
     }
 
     fn send_all(&mut self, client: usize, operations: &[SessionOperation]) {

@@ -4,6 +4,8 @@ use super::Zab;
 use super::checked_tree::ZooKeeperStack;
 use crate::invariant::Invariant;
 use crate::world::World;
+use consensus::Position;
+use znodes::{Event, NodeEventKind};
 use zookeeper_member::ConnectionId;
 
 /// A create that was still in transit when its client moved to another connection.
@@ -48,16 +50,19 @@ impl World<Zab<ZooKeeperStack>> {
     }
 
     /// Checks that no abandoned write was applied after a later write of its session.
-    pub(super) fn check_abandoned_writes(&mut self, member: usize) {
-        let Some(process) = &self.members[member].process else { return };
-        let tree = process.replica.machine().tree();
-        let mut writes = self.clients.session_clients.iter().flat_map(|client| &client.abandoned_writes);
-        let violation = writes.find_map(|write| {
-            let (next, created) = (write.next_zxid?, tree.stat(&write.path)?.czxid);
-            (created > next).then(|| format!("{} was created at 0x{created:x}, after a later write at 0x{next:x}", write.path))
-        });
-        if let Some(detail) = violation {
-            self.violate(Invariant::FifoClientOrder, detail);
+    pub(super) fn check_abandoned_writes(&mut self, position: Position, events: &[Event]) {
+        let zxid = position.zxid() as i64;
+        for event in events {
+            let Event::Node { kind: NodeEventKind::Created, path, .. } = event else { continue };
+            let mut writes = self.clients.session_clients.iter().flat_map(|client| &client.abandoned_writes);
+            if let Some(next) =
+                writes.find(|write| *write.path == **path).and_then(|write| write.next_zxid).filter(|&next| next < zxid)
+            {
+                self.violate(
+                    Invariant::FifoClientOrder,
+                    format!("{path} was created at 0x{zxid:x}, after a later write at 0x{next:x}"),
+                );
+            }
         }
     }
 }
