@@ -95,9 +95,12 @@ impl LocalEtcdCluster {
     /// Waits until all members report the same leader and have caught up. Returns the leader's index.
     pub(super) async fn wait_healthy(&self) -> Result<usize, String> {
         let deadline = Instant::now() + HEALTH_TIMEOUT;
+        // Under load the commit index keeps advancing, so the first one observed is the target.
+        let mut committed = None;
         loop {
             let statuses = futures_util::future::join_all(self.endpoints.iter().map(status)).await;
-            if let Some(leader) = agreed_leader(&statuses) {
+            committed = committed.or(statuses.iter().flatten().map(|status| status.raft_index).max());
+            if let Some(leader) = committed.and_then(|committed| agreed_leader(&statuses, committed)) {
                 return Ok(leader);
             }
             if Instant::now() > deadline {
@@ -126,11 +129,11 @@ async fn status(member: &Endpoint) -> Option<StatusResponse> {
     member.status(timeout).await.ok()
 }
 
-/// The leader's index, if all members agree on it and have caught up.
-fn agreed_leader(statuses: &[Option<StatusResponse>]) -> Option<usize> {
+/// The leader's index, if all members agree on it and have applied index `committed`.
+fn agreed_leader(statuses: &[Option<StatusResponse>], committed: u64) -> Option<usize> {
     let statuses: Vec<&StatusResponse> = statuses.iter().map(Option::as_ref).collect::<Option<_>>()?;
     let first = statuses.first()?;
-    let same = |status: &&StatusResponse| status.leader == first.leader && status.raft_applied_index >= first.raft_index;
+    let same = |status: &&StatusResponse| status.leader == first.leader && status.raft_applied_index >= committed;
     if first.leader == 0 || !statuses.iter().all(same) {
         return None;
     }

@@ -81,7 +81,7 @@ impl Testbed {
         let snapshots_before = self.snapshots_sent(first_leader).await?;
         let started = Instant::now();
         let mut measurements =
-            Measurements { rounds: self.rounds(first_leader, started + duration, failures_max).await?, ..Default::default() };
+            Measurements { rounds: self.rounds(started + duration, failures_max).await?, ..Default::default() };
         measurements.median_write_ms = self.history.median_write_ms(started);
         if measurements.leader_changes() == 0
             && let Some((after, before)) = self.snapshots_sent(first_leader).await?.zip(snapshots_before)
@@ -96,12 +96,13 @@ impl Testbed {
         Ok(measurements)
     }
 
-    async fn rounds(&mut self, mut leader: usize, end: Instant, failures_max: u32) -> Result<Vec<Round>, String> {
+    async fn rounds(&mut self, end: Instant, failures_max: u32) -> Result<Vec<Round>, String> {
         let mut rounds = Vec::new();
         // Each round starts where the previous one ended, so that no election is missed.
         let mut start = Instant::now();
         self.impair(end).await?;
         loop {
+            let leader = self.cluster.wait_healthy().await?;
             let has_leader = self.fail_and_repair(leader, rounds.len(), end).await?;
             let recovery = self.wait_for_recovery().await;
             settle().await;
@@ -122,10 +123,6 @@ impl Testbed {
                 return Ok(rounds);
             }
             start = now;
-            // Under an impairment the followers may never seem caught up, and the leader's identity does not matter.
-            if !matches!(self.scenario, Scenario::Loss | Scenario::Delay | Scenario::Cpu) {
-                leader = self.cluster.wait_healthy().await?;
-            }
         }
     }
 
