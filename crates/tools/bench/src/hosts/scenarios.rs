@@ -25,10 +25,10 @@ use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 
-/// Interval between writes to each member.
-const WRITE_INTERVAL: Duration = Duration::from_millis(50);
+/// Interval between writes to the cluster. The load is light, so that parallel clusters do not saturate the CPUs.
+const WRITE_INTERVAL: Duration = Duration::from_millis(25);
 /// The interval for a killed process, whose failover is too short for the usual one.
-const SHORT_WRITE_INTERVAL: Duration = Duration::from_millis(20);
+const SHORT_WRITE_INTERVAL: Duration = Duration::from_millis(12);
 /// Time after which a failure is repaired even though writes have not resumed.
 const FAILOVER_TIMEOUT: Duration = Duration::from_secs(30);
 /// Timeout for every member to serve after the repair. Java ZooKeeper backs off for up to 60 s.
@@ -69,7 +69,7 @@ impl Testbed {
         let interval =
             if matches!(scenario, Scenario::Kill | Scenario::ProxyKill) { SHORT_WRITE_INTERVAL } else { WRITE_INTERVAL };
         let (sender, receiver) = mpsc::unbounded_channel();
-        cluster.start_writers(None, interval, &sender).await?;
+        cluster.start_writers(None, interval * member_count as u32, &sender).await?;
         let mut testbed = Testbed { scenario, member_count, network, cluster, history: History::new(receiver) };
         testbed.wait_for_recovery().await.ok_or("a member acknowledged no write after its start")?;
         Ok(testbed)
