@@ -74,7 +74,7 @@ fn every_scenario_runs_to_completion() {
     let stories = lab.json("GET /stories", "");
     let ids: Vec<&str> =
         stories.as_array().expect("response is an array").iter().filter_map(|story| story["id"].as_str()).collect();
-    assert_eq!((ids.len(), ids[0]), (28, "R1"));
+    assert_eq!((ids.len(), ids[0]), (30, "R1"));
     for id in ids {
         let recording = lab.json(&format!("GET /story/{id}"), "");
         assert_eq!(recording["fault"], Value::Null, "{id}");

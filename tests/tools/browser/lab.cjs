@@ -209,7 +209,7 @@ check("a leader that is cut off is replaced, and follows once its links heal", a
   await says(page, "#who", /^1 leads term 1\.$/);
   await page.goto(`${address}#raft&dance`);
   await says(page, "#trouble", /unknown command "dance"/);
-  expect("what else is shown", await page.locator("#groups a").count(), 28);
+  expect("what else is shown", await page.locator("#groups a").count(), 30);
 });
 
 check("what people type stays text", async (page, address) => {

@@ -58,6 +58,7 @@ const STORIES: &[Story] = &[
     story!("Z8", Zab, "zab/observers_serve_but_never_vote"),
     story!("Z9", Zab, "zab/write_through_a_follower"),
     story!("Z10", Zab, "zab/finalize_wait_admits_better_vote"),
+    story!("Z11", Zab, "zab/probes_tell_a_dead_host_from_a_paused_process"),
     story!("E1", Raft, "raft/prevote/prevote_keeps_minority_terms_unchanged"),
     story!("E2", Raft, "raft/checkquorum/check_quorum_ends_the_stale_leader"),
     story!("E3", Raft, "raft/lease/lease_rejects_disruptive_candidate"),
@@ -67,6 +68,7 @@ const STORIES: &[Story] = &[
     story!("E7", Raft, "raft/prevote/lower_term_prevote_is_answered"),
     story!("E8", Raft, "raft/members/removed_member_does_not_disrupt_cluster"),
     story!("E9", Raft, "raft/transfer/transfer_bypasses_lease"),
+    story!("E10", Raft, "raft/election/probes_tell_a_dead_host_from_a_paused_process"),
 ];
 
 /// An item of the `/stories` response.

@@ -3,6 +3,7 @@
 use crate::disk::{Disk, SavedSnapshot};
 use crate::machine::StateMachine;
 use crate::members::ClusterMembership;
+use crate::probes::Prober;
 use crate::protocol::{Protocol, RecoveredState};
 use consensus::{Configuration, Consensus, Instant, NodeId, Position, Role};
 use core::time::Duration;
@@ -13,6 +14,8 @@ pub(crate) struct Member<P: Protocol> {
     pub(crate) core: Option<P::Core>,
     /// A paused process is alive but takes no steps.
     pub(crate) paused: bool,
+    /// Whether the host is down too, so that it answers no probe.
+    pub(crate) is_powered_off: bool,
     pub(crate) disk: Disk,
     pub(crate) machine: StateMachine,
     /// A snapshot received from a peer but not yet installed.
@@ -24,6 +27,7 @@ pub(crate) struct Member<P: Protocol> {
     pub(crate) settings: P::Settings,
     /// Whether the process starts with the failure detector enabled.
     pub(crate) has_detector: bool,
+    pub(crate) prober: Prober,
     /// Fixed election timeout, without randomization.
     pub(crate) timer: Duration,
     /// Incremented on every process start.
@@ -44,6 +48,7 @@ impl<P: Protocol> Member<P> {
             id,
             core: None,
             paused: false,
+            is_powered_off: false,
             disk: Disk::default(),
             machine: StateMachine::default(),
             received_snapshot: None,
@@ -51,6 +56,7 @@ impl<P: Protocol> Member<P> {
             extra_state: P::ExtraState::default(),
             settings,
             has_detector,
+            prober: Prober::default(),
             timer,
             incarnation: 0,
             role: Role::Follower { leader: None },
@@ -82,6 +88,8 @@ impl<P: Protocol> Member<P> {
         }
         self.paused = false;
         self.unreported_install = None;
+        self.is_powered_off = false;
+        self.prober = Prober::default();
         self.incarnation += 1;
         self.role = Role::Follower { leader: None };
         self.epoch = self.disk.synced.hard_state.epoch;

@@ -105,6 +105,15 @@ impl<P: Protocol> World<P> {
         recorder.lost.push(sent(from, to, name, message_text(envelope), Some(false)));
     }
 
+    /// Prints and records a lost packet that is not a protocol message.
+    pub(crate) fn emit_lost(&mut self, from: NodeId, to: NodeId, name: &str) {
+        let lost = sent(from, to, name, name.to_owned(), Some(false));
+        self.emit(lost_line(&lost));
+        if let Some(recorder) = &mut self.recorder {
+            recorder.lost.push(lost);
+        }
+    }
+
     /// Returns the frames of the command that just finished or failed. There is always at least one, with the current state.
     pub(crate) fn take_frames(&mut self) -> Vec<RecordedStep> {
         self.transcript.summarize();

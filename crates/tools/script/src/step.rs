@@ -54,6 +54,7 @@ impl<P: Protocol> World<P> {
             }
             let committed = core.committed();
             member.extra_state = P::extra_state(core);
+            member.prober.needs_poll = true;
             self.execute_outputs(id, committed, outputs, &mut inputs)?;
         }
         Ok(())

@@ -18,6 +18,8 @@ pub struct World<P: Protocol> {
     pub(crate) settings: P::Settings,
     /// Whether new members enable the failure detector.
     pub(crate) has_detector: bool,
+    /// Whether failure detectors run. Otherwise only the `suspect` command raises a suspicion.
+    pub(crate) sends_probes: bool,
     pub(crate) names: P::Names,
     pub(crate) configuration: Configuration,
     pub(crate) members: SmallMap<NodeId, Member<P>>,
@@ -75,6 +77,7 @@ impl<P: Protocol> World<P> {
         World {
             settings: P::Settings::default(),
             has_detector: false,
+            sends_probes: false,
             names: P::Names::default(),
             configuration: Configuration::default(),
             members: SmallMap::new(),
@@ -188,22 +191,29 @@ impl<P: Protocol> World<P> {
         Ok(())
     }
 
-    /// Steps member `id` after its deadline has expired.
+    /// Steps member `id`, or its failure detector, after its deadline has expired.
     pub(crate) fn timeout(&mut self, id: NodeId, auto_deliver: bool) -> CommandResult {
-        self.begin_frame()?;
-        let before = self.transcript.len();
+        let is_detector_due = self.detector_deadline(id) < self.member(id)?.core().deadline();
         let previous = core::mem::replace(&mut self.auto_deliver, auto_deliver);
-        let outcome = self.step(id, consensus::Input::Timeout);
+        let outcome = if is_detector_due { self.poll_detector(id) } else { self.fire_timer(id) };
         self.auto_deliver = previous;
         outcome?;
-        self.end_frame(None, self.transcript.len() == before);
         if auto_deliver { self.stabilize() } else { Ok(()) }
+    }
+
+    fn fire_timer(&mut self, id: NodeId) -> CommandResult {
+        self.begin_frame()?;
+        let before = self.transcript.len();
+        self.step(id, consensus::Input::Timeout)?;
+        self.end_frame(None, self.transcript.len() == before);
+        Ok(())
     }
 
     /// Advances the clock to the earliest deadline, unless it is after `until`, and returns the member that is due.
     pub(crate) fn wake(&mut self, until: Instant) -> Result<Option<NodeId>, Box<dyn Error>> {
         let running = self.members.values().filter(|member| member.is_running());
-        let Some((deadline, id)) = running.map(|member| (member.core().deadline(), member.id)).min() else { return Ok(None) };
+        let deadlines = running.map(|member| (member.core().deadline().min(self.detector_deadline(member.id)), member.id));
+        let Some((deadline, id)) = deadlines.min() else { return Ok(None) };
         if deadline > until {
             return Ok(None);
         }

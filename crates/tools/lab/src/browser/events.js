@@ -56,6 +56,11 @@ export function describeEvent({ event, text }, era) {
       return localized(`stepped down in term ${term}: ${reason}`, `在任期 ${term} 退位：${reason}`);
     case "transfer_needed":
       return localized(`transfers leadership: ${reason}`, `移交领导权：${reason}`);
+    case "leader_suspected":
+      return localized(
+        `suspects member ${leader}: a heartbeat was missed and all probes failed`,
+        `怀疑成员 ${leader} 已失效：心跳没有到达，探测也全部失败`,
+      );
     case "leader_left":
       return localized(`stopped following member ${leader}: ${reason}`, `不再跟随成员 ${leader}：${reason}`);
     default:

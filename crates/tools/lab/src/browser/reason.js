@@ -12,7 +12,7 @@ import { enumerate, language, say } from "./words.js";
 
 /** How a member says that it began to lead, and why nobody does. */
 const BEGAN = ["leading"];
-const WITHOUT = ["campaigned", "stepped_down", "campaign_lost", "leader_left", "round_joined", "campaign_withdrawn", "transfer_needed"];
+const WITHOUT = ["campaigned", "stepped_down", "campaign_lost", "leader_left", "round_joined", "campaign_withdrawn", "transfer_needed", "leader_suspected"];
 
 /**
  * Every moment up to this place, the latest first.

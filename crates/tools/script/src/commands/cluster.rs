@@ -16,19 +16,20 @@ pub(super) fn cluster<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) ->
     let count = given.parse().ok().filter(|count| (1..=MEMBERS_MAX).contains(count));
     let count = count.ok_or_else(|| BadArgument::boxed(given, "a member count from 1 to 9"))?;
     let mut settings = P::Settings::default();
-    let mut has_detector = false;
+    let (mut has_detector, mut sends_probes) = (false, false);
     let mut timers: SmallMap<NodeId, Duration> = SmallMap::new();
     while let Some((key, value)) = args.any_key() {
         if let Ok(id) = args::node(key) {
             timers.insert(id, args::duration(value)?);
         } else if key == "detector" {
-            has_detector = args::switch(value)?;
+            sends_probes = value == "probes";
+            has_detector = sends_probes || args::switch(value)?;
         } else if !P::set(&mut settings, key, value)? {
             return Err(BadArgument::boxed(key, "a known setting"));
         }
     }
     let recorder = world.recorder.take();
-    *world = World { has_detector, recorder, ..World::new() };
+    *world = World { has_detector, sends_probes, recorder, ..World::new() };
     world.configuration = P::configuration(&settings, count);
     for id in (1..=count).map(NodeId) {
         // Stagger the default timers by id, so that they fire together only if the script sets them that way.

@@ -13,7 +13,9 @@ use consensus::{Input, NodeId, Position};
 pub(super) fn crash<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     for id in args.nodes()? {
         stop(world, id)?;
-        world.member_mut(id)?.disk.lose_power();
+        let member = world.member_mut(id)?;
+        member.disk.lose_power();
+        member.is_powered_off = true;
     }
     Ok(())
 }
