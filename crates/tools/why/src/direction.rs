@@ -44,7 +44,9 @@ fn of_link(journals: &Journals, link: &Interruption<'_>) -> Option<Direction> {
     let probes =
         |by_leader, inbound| failed.iter().filter(move |probe| (probe.by_leader, probe.inbound) == (by_leader, Some(inbound)));
 
-    let mut before_repair = journals.between(link.noticed_at, last_probe_start + TOLERANCE / 3);
+    // A later request may have arrived after a repair, even if the link then failed again before the probe.
+    let requested_at = link.suspected_at.unwrap_or(link.noticed_at);
+    let mut before_repair = journals.between(link.noticed_at, (requested_at + TOLERANCE).min(last_probe_start + TOLERANCE / 3));
     let received_request = before_repair.any(|entry| {
         entry.member == link.leader
             && matches!(&entry.event,

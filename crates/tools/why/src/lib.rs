@@ -38,8 +38,8 @@ const LINES_MAX: usize = 40;
 const TIMELINE_MARGIN: SignedDuration = SignedDuration::from_millis(500);
 /// Time after an election in which the loss of the previous leader, such as its exit after a transfer, is no separate fault.
 const AFTERMATH: SignedDuration = SignedDuration::from_secs(2);
-const NO_LATER_FAULT: &str = "This covers only that election. The journals record no later fault, and cannot tell whether the \
-                              network has since been slow, lossy or briefly down.\n";
+const NO_LATER_FAULT: &str = "This explains nothing after that time: the journals record no later fault, and cannot tell \
+                              whether the network has since been slow, lossy or briefly down.\n";
 
 /// Prints the report.
 pub fn run(options: &args::WhyArgs) -> ExitCode {
@@ -98,7 +98,7 @@ fn cluster_report(journals: &Journals, all: bool) -> Result<String, String> {
         // An operator who investigates this fault must not take the earlier leader change for its explanation.
         (None, Some((fault, description))) => {
             let until = fault.restored_at().map_or(Timestamp::MAX, |restored_at| restored_at + TIMELINE_MARGIN);
-            sections.push(description + &timeline(journals, fault.since(), until));
+            sections.push(description + NO_LATER_FAULT + &timeline(journals, fault.since(), until));
             let (change, timeline) = describe_change(journals, &periods, periods.len() - 1, "");
             sections.push(format!("What happened at the last election, before this fault:\n{change}{timeline}"));
         }

@@ -1,7 +1,7 @@
 //! Diagnoses leader changes caused by the network, or indistinguishable from a network failure.
 
 use super::super::direction::{self, Direction};
-use super::super::interruption::{Interruption, PROBE_DELAY_MAX, TOLERANCE};
+use super::super::interruption::{Interruption, PROBE_DELAY_MAX, PROBE_DURATION, TOLERANCE};
 use super::super::{faults, format_list, format_time, leader_period};
 use super::LeadershipLossCause;
 use super::evidence::LeadershipEndEvidence;
@@ -192,23 +192,25 @@ impl LeadershipEndEvidence<'_> {
             return self.cause(description, Some(advice));
         }
         let description = format!(
-            "the network appears to have failed between all members: the followers lost contact with {}, and exchanged no votes \
-             with each other either",
-            self.leader_name()
+            "{description}. The other members exchanged no votes either, so some or all of the links between them appear to \
+             have failed too"
         );
         self.cause(description, Some("check the switches, routes and firewall rules that all members share".to_owned()))
     }
 
-    /// Peers that recently failed a probe and have logged nothing since.
+    /// Peers that recently failed a probe and have shown no activity since it began.
     fn unresponsive_peers(&self) -> BTreeSet<&str> {
-        let recent_entries = || self.journals.between(self.onset - RECENT_PROBE_WINDOW, self.onset);
-        let wrote_since = |member: &str, at| recent_entries().any(|entry| entry.at > at && entry.member == member);
-        let silent = recent_entries().filter_map(|entry| {
+        let was_active = |member: &str, probed_at: Timestamp| {
+            self.journals.between(probed_at - PROBE_DURATION, self.onset + TOLERANCE).any(|entry| {
+                entry.member == member || matches!(&entry.event, Event::ContactRestored { peer, .. } if peer == member)
+            })
+        };
+        let silent = self.journals.between(self.onset - RECENT_PROBE_WINDOW, self.onset).filter_map(|entry| {
             let Event::PeerProbed { peer, result, .. } = &entry.event else { return None };
             let is_silent = peer != self.leader_name()
                 && entry.member != self.ended.leader
                 && *result != ProbeResult::Responded
-                && !wrote_since(peer, entry.at);
+                && !was_active(peer, entry.at);
             is_silent.then_some(peer.as_str())
         });
         silent.collect()

@@ -39,7 +39,9 @@ impl LeadershipEndEvidence<'_> {
             [] => String::new(),
             peers => format!(". There was no quorum until {} restarted", peers.join(", ")),
         };
-        Some(self.unclean_exit(&quorum_note))
+        // The process was already dead when the first follower noticed.
+        let outage_start = self.outage_start.into_iter().chain(closed_at).min();
+        Some(LeadershipLossCause { outage_start, ..self.unclean_exit(&quorum_note) })
     }
 
     fn was_rejected(&self) -> Option<LeadershipLossCause> {

@@ -28,12 +28,17 @@ fn cause_and_outage_match_the_fault() {
         ("etcd-proxy-kill", "process died", "28 ms"),
         ("etcd-reject-all", "reset or refused while its process kept running", "8 ms"),
         ("etcd-lease-trap", "partitioned from m3, m4 and m5:", "2.6 s"),
+        ("zookeeper-silent", "lost in both directions", "241 ms"),
+        ("zookeeper-deaf", "one direction: its inbound", "331 ms"),
+        ("zookeeper-mute", "one direction: its outbound", "242 ms"),
+        ("zookeeper-mute-briefly-three-times", "down briefly, lossy or slow", "275 ms"),
+        ("zookeeper-constrained", "some or all of the links between them", "6.2 s"),
         ("zookeeper-silent-without-detector", "lost in both directions", "10.2 s"),
         ("legacy-etcd-deaf", "cannot tell whether packets were lost to it", "1.9 s"),
         ("legacy-etcd-loss", "down briefly, lossy or slow", "2.5 s"),
         ("legacy-etcd-proxy-kill", "process died", "1.3 s"),
         ("legacy-zookeeper-silent", "cannot tell whether packets were lost to it", "10.2 s"),
-        ("legacy-zookeeper-blackout", "between all members", "15.6 s"),
+        ("legacy-zookeeper-blackout", "links between them appear to have failed", "15.6 s"),
         ("legacy-zookeeper-new-address", "cannot tell whether its process, its host", "10.0 s"),
     ] {
         let summary = summary(scenario, None);
