@@ -7,7 +7,7 @@
 //!   lost packets        evidence
 //!   from the leader     while probes fail, the leader receives the follower's connection attempts or its vote request
 //!   to the leader       while probes fail, the follower receives the leader's connection attempts;
-//!                       or it kept receiving heartbeats long after its responses had stopped arriving
+//!                       or it received heartbeats, or the leader's FIN, long after its responses had stopped arriving
 //!   both                both ends probe at the same time, and neither receives the other's connection attempts
 //! ```
 
@@ -57,8 +57,13 @@ fn of_link(journals: &Journals, link: &Interruption<'_>) -> Option<Direction> {
         .by_follower
         .zip(link.by_leader)
         .is_some_and(|(follower, leader)| follower.since >= leader.since + HEARTBEAT_LEAD_MIN);
+    let saw_step_down = link.by_follower.filter(|seen| seen.is_closed).is_some_and(|closed| {
+        journals
+            .between(closed.at - TOLERANCE, closed.at)
+            .any(|entry| entry.member == link.leader && entry.quorum_loss().is_some())
+    });
     let leader_receives = received_request || probes(true, true).next().is_some();
-    let follower_receives = received_heartbeats || probes(false, true).next().is_some();
+    let follower_receives = received_heartbeats || saw_step_down || probes(false, true).next().is_some();
     match (leader_receives, follower_receives) {
         (true, false) => Some(Direction::Outbound),
         (false, true) => Some(Direction::Inbound),

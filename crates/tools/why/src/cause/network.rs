@@ -1,7 +1,7 @@
 //! Diagnoses leader changes caused by the network, or indistinguishable from a network failure.
 
 use super::super::direction::{self, Direction};
-use super::super::interruption::{Interruption, PROBE_DELAY_MAX, PROBE_DURATION, TOLERANCE};
+use super::super::interruption::{Interruption, PROBE_DELAY_MAX, PROBE_DURATION, Probe, TOLERANCE};
 use super::super::{faults, format_list, format_time, leader_period};
 use super::LeadershipLossCause;
 use super::evidence::LeadershipEndEvidence;
@@ -73,7 +73,9 @@ impl LeadershipEndEvidence<'_> {
         if direction.is_none() && !(self.leader_survived() && peers_ran && self.unresponsive_peers().is_empty()) {
             return None;
         }
-        let first_probes = self.links.iter().filter_map(|link| link.probes(self.journals).next());
+        // A proxy on the leader's side of the partition accepts its connections.
+        let is_informative = |probe: &Probe| !probe.by_leader || probe.result != ProbeResult::Connected;
+        let first_probes = self.links.iter().filter_map(|link| link.probes(self.journals).find(is_informative));
         let results: Vec<ProbeResult> = first_probes.map(|probe| probe.result).collect();
         let was_answered =
             results.contains(&ProbeResult::Intermittent) || !(results.is_empty() || results.contains(&ProbeResult::Unreachable));

@@ -163,7 +163,9 @@ impl QuorumTransport {
     /// Resolves the addresses of a peer's quorum port.
     pub(crate) async fn addresses(&self, peer: NodeId) -> Vec<SocketAddr> {
         let endpoints = self.endpoints.borrow().get(&peer).cloned().unwrap_or_default();
-        let fallback = self.fallback_endpoints.borrow().get(&peer).cloned();
+        // The fallback may bypass the route that failed.
+        let fallback =
+            self.fallback_endpoints.borrow().get(&peer).filter(|_| endpoints.iter().any(HostPort::is_wildcard)).cloned();
         let mut addresses = Vec::new();
         for endpoint in candidates(&endpoints, fallback.as_ref()) {
             addresses.extend(lookup_host((endpoint.host.as_str(), endpoint.port)).await.into_iter().flatten());
