@@ -278,7 +278,12 @@ impl Progress {
     /// Resets the progress of a restarted follower, which may have lost its disk. The last contact is kept; otherwise the Check
     /// Quorum deadline could move into the past in the middle of a step.
     pub(crate) fn reset(&mut self, last: u64) {
+        let mode = self.mode;
         *self = Progress { last_contact: self.last_contact, voter_since: self.voter_since, ..Progress::new(last) };
+        // The snapshot may be on its way to the new process, whose response can precede its connection.
+        if let ReplicationMode::Snapshot { index } = mode {
+            self.become_snapshot(index);
+        }
     }
 
     /// Records that a snapshot at `index` is being sent.
@@ -325,6 +330,18 @@ impl Progress {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn snapshot_that_reaches_a_restarted_follower_is_not_repeated() {
+        for (delivered, next) in [(true, 21), (false, 1)] {
+            let mut progress = Progress::new(30);
+            progress.on_appended(4, 0);
+            progress.become_snapshot(20);
+            progress.reset(30);
+            progress.on_snapshot_sent(delivered);
+            assert_eq!((progress.matched(), progress.next()), (0, next));
+        }
+    }
 
     #[test]
     fn stale_ack_does_not_trigger_second_snapshot() {
