@@ -408,6 +408,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
                     self.waiting.shorten_forwarded_deadlines(self.now + self.options.lost_link_timeout);
                 }
             }
+            ProtocolReport::LeaderSuspected => self.waiting.on_leader_suspected(),
             ProtocolReport::Apply(entries) => self.on_apply(entries, effects),
             ProtocolReport::ReadReady(id) => self.on_read_ready(id, effects),
             ProtocolReport::ReadDropped(id, reason) => self.on_read_dropped(id, reason, effects),

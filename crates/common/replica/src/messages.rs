@@ -109,6 +109,8 @@ pub enum ProtocolReport {
         /// Whether the connection is open.
         is_up: bool,
     },
+    /// The failure detector suspects the leader, whose connection may still look open.
+    LeaderSuspected,
     /// These entries are committed: apply them.
     Apply(Vec<Entry>),
     /// See [`consensus::Output::ReadReady`].

@@ -308,6 +308,7 @@ impl<C: Consensus> ProtocolRunner<C> {
             Some(DetectorAction::Probe(probe)) => effects.push(ProtocolEffect::ProbeHost(probe)),
             Some(DetectorAction::Suspect(suspicion)) => {
                 effects.push(ProtocolEffect::LeaderSuspected(suspicion));
+                effects.push(ProtocolEffect::Report(ProtocolReport::LeaderSuspected));
                 self.consensus.suspect_leader(now, &mut self.outputs);
                 self.process_outputs(effects);
             }

@@ -30,6 +30,8 @@ struct PendingWrite {
     forwarded_to: Option<NodeId>,
     /// The epoch has ended, but its leader may still return the request.
     awaiting_return: bool,
+    /// The leader was suspected after the request was submitted, so it is unlikely to return the request.
+    leader_suspected: bool,
     deadline: Instant,
     /// The initial value of `deadline`, which may since have been shortened.
     original_deadline: Instant,
@@ -79,7 +81,16 @@ impl PendingWrites {
         self.deadlines.insert((deadline, id));
         let previous = self.pending.insert(
             id,
-            PendingWrite { token, epoch, forwarded_to, awaiting_return: false, deadline, original_deadline: deadline, encoded },
+            PendingWrite {
+                token,
+                epoch,
+                forwarded_to,
+                awaiting_return: false,
+                leader_suspected: false,
+                deadline,
+                original_deadline: deadline,
+                encoded,
+            },
         );
         assert!(previous.is_none(), "duplicate request id {id:?}");
     }
@@ -98,6 +109,11 @@ impl PendingWrites {
         }
     }
 
+    /// Exempts the pending requests from the grace period. They still succeed if the suspicion is a false alarm.
+    pub(crate) fn on_leader_suspected(&mut self) {
+        self.pending.values_mut().for_each(|pending| pending.leader_suspected = true);
+    }
+
     /// Removes a request that the leader returned. Yields its token, its original deadline, and the leader's epoch unless that is
     /// known to have ended.
     pub(crate) fn take_forwarded(&mut self, id: RequestId) -> Option<(Option<RequestToken>, Instant, Option<u64>)> {
@@ -111,10 +127,13 @@ impl PendingWrites {
         self.remove(id).map(|pending| (pending.token, pending.original_deadline))
     }
 
-    /// Gives the former leader until `deadline` to return the request, provided it is in `connected_peers`.
+    /// Gives the former leader until `deadline` to return the request, provided it is in `connected_peers` and not suspected.
     fn wait_for_return(&mut self, id: RequestId, epoch: u64, connected_peers: &SmallSet<NodeId>, deadline: Instant) -> bool {
         let Some(pending) = self.pending.get_mut(&id) else { return false };
-        if pending.awaiting_return || !pending.forwarded_to.is_some_and(|leader| connected_peers.contains(&leader)) {
+        if pending.awaiting_return
+            || pending.leader_suspected
+            || !pending.forwarded_to.is_some_and(|leader| connected_peers.contains(&leader))
+        {
             return false;
         }
         (pending.awaiting_return, pending.epoch) = (true, epoch);

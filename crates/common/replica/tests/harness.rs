@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 use consensus::{
-    Append, Configuration, Entry, EntryKind, Input, Instant, LinkKind, LinkLoss, LongQueryId, NodeId, Persist, Position, Restore,
-    RestoreError, Role, StateMachine, WallTime,
+    Append, Configuration, Entry, EntryKind, Input, Instant, LinkKind, LinkLoss, LongQueryId, NodeId, Persist, Position,
+    ProbeOutcome, Restore, RestoreError, Role, StateMachine, WallTime,
 };
 use raft::{Config, Message, Raft, Recovered};
 use replica::{
@@ -310,12 +310,15 @@ impl Cluster {
     /// Runs both halves of a member until they are idle. Disk operations complete immediately.
     pub(crate) fn run(&mut self, id: NodeId, mut inputs: VecDeque<Input<Message>>) {
         let member = self.members.get_mut(&id).expect("member exists");
+        let mut probe_outcomes = VecDeque::new();
         while member.stopped.is_none() {
             let mut effects = Vec::new();
             if let Some(command) = member.commands.pop_front() {
                 member.protocol.on_command(self.now, command, &mut effects);
             } else if let Some(input) = inputs.pop_front() {
                 member.protocol.handle(self.now, input, &mut effects);
+            } else if let Some((probe, outcome)) = probe_outcomes.pop_front() {
+                member.protocol.on_host_probed(self.now, probe, outcome, &mut effects);
             } else if !member.is_busy
                 && let Some(event) = member.events.pop_front()
             {
@@ -341,7 +344,13 @@ impl Cluster {
                     ProtocolEffect::CompactLog { upto } => member.compacted = upto,
                     ProtocolEffect::SendSnapshot { to, message } => member.outgoing_snapshots.push((to, message)),
                     ProtocolEffect::ApplyStalled(waited) => member.apply_stalls.push(waited.as_secs()),
+                    ProtocolEffect::ProbeHost(probe) => {
+                        let is_dead = self.dead.contains(&probe.peer);
+                        let outcome = if is_dead { ProbeOutcome::Unanswered } else { ProbeOutcome::Accepted(Duration::ZERO) };
+                        probe_outcomes.push_back((probe, outcome));
+                    }
                     ProtocolEffect::ChangeRole { .. }
+                    | ProtocolEffect::LeaderSuspected(_)
                     | ProtocolEffect::Explain(_)
                     | ProtocolEffect::ReplicaUnresponsive(_)
                     | ProtocolEffect::InstallSnapshot { .. } => {}

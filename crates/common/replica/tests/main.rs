@@ -207,6 +207,19 @@ fn unreturned_write_is_rejected_after_grace_period() {
 }
 
 #[test]
+fn write_forwarded_to_dead_host_is_rejected_without_grace_period() {
+    let mut cluster = Cluster::new(&Options { failure_detector: true, ..Options::default() });
+    let (leader, follower) = (cluster.leader(), cluster.follower());
+    cluster.advance(Duration::from_millis(500));
+    // A dead host closes no connections.
+    cluster.dead.insert(leader);
+    let lost = cluster.write(follower, "lost");
+    cluster.leader();
+    cluster.advance(Duration::from_millis(110));
+    assert_eq!(cluster.response(follower, lost), Some(&RequestResult::Rejected(Rejection::LeaderChanged)));
+}
+
+#[test]
 fn replicated_forwarded_write_survives_leader_failure() {
     let mut cluster = Cluster::new(&Options::default());
     let (leader, follower) = (cluster.leader(), cluster.follower());
