@@ -93,7 +93,9 @@ impl Link {
         let mut state = self.state();
         // The peer's process was replaced, possibly by the other implementation. The old one is dead even if its streams still
         // look open.
-        if state.link.is_up() && incarnation != state.link.incarnation() {
+        let is_replaced = incarnation != state.link.incarnation();
+        // A redial can overtake the probe after the last stream has ended. Messages may have been lost with that stream.
+        if state.link.is_up() && (is_replaced || state.open_streams == 0) {
             self.report_down(&mut state, LinkLoss::Lost);
         }
         state.open_streams += 1;
@@ -339,6 +341,18 @@ mod tests {
         let (link, mut events) = link_to(port).await;
         link.open_stream(1).end(StreamEnd::Closed);
         assert_eq!(disconnected(&mut events).await, LinkLoss::Lost);
+    }
+
+    #[tokio::test]
+    async fn loss_is_reported_if_a_redial_overtakes_the_probe() {
+        let (_listener, port) = listener().await;
+        let (link, mut events) = link_to(port).await;
+        link.open_stream(1).end(StreamEnd::Closed);
+        let redialed = link.open_stream(1);
+        assert!(matches!(events.try_recv(), Ok(PeerEvent::Connected { .. })));
+        assert!(matches!(events.try_recv(), Ok(PeerEvent::Disconnected { how: LinkLoss::Lost, .. })));
+        assert!(matches!(events.try_recv(), Ok(PeerEvent::Connected { .. })));
+        assert!(!redialed.is_stale());
     }
 
     #[tokio::test]
