@@ -2,7 +2,10 @@
 
 use cli::processes::free_ports;
 use dev::certificates::CertificateDir;
+use std::fs::{self, DirBuilder};
+use std::io::ErrorKind;
 use std::net::Ipv4Addr;
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 pub(crate) struct ClusterLayout {
@@ -48,9 +51,32 @@ impl ClusterLayout {
     }
 }
 
-/// Creates this process's directory, by default in the system temporary directory.
+/// Creates a new, private directory, by default in the system temporary directory. An existing one is never reused, because the
+/// benchmark overwrites and deletes its contents, possibly as root.
 pub(crate) fn create_work_dir(parent: Option<&Path>) -> Result<PathBuf, String> {
-    let dir = parent.map_or_else(std::env::temp_dir, Path::to_owned).join(format!("quorate-bench-{}", std::process::id()));
-    std::fs::create_dir_all(&dir).map_err(|error| format!("cannot create {}: {error}", dir.display()))?;
-    Ok(dir)
+    let parent = parent.map_or_else(std::env::temp_dir, Path::to_owned);
+    fs::create_dir_all(&parent).map_err(|error| format!("cannot create {}: {error}", parent.display()))?;
+    let mut number = std::process::id();
+    loop {
+        let dir = parent.join(format!("quorate-bench-{number}"));
+        match DirBuilder::new().mode(0o700).create(&dir) {
+            Ok(()) => return Ok(dir),
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => number += 1,
+            Err(error) => return Err(format!("cannot create {}: {error}", dir.display())),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn existing_work_dir_is_not_reused() {
+        let (first, second) = (create_work_dir(None).unwrap(), create_work_dir(None).unwrap());
+        assert_ne!(first, second);
+        for dir in [first, second] {
+            fs::remove_dir(dir).unwrap();
+        }
+    }
 }
