@@ -133,6 +133,7 @@ check("a still picture shows what was lost, whom a pair can still reach, and whi
     ["R6/3", "#members", /^((?!nextIndex).)*$/],
     // Who leads but has no majority is no good ending.
     ["E4/1", "#takes", /Lease only.*1 leads term 1, but cannot commit/],
+    ["Z11/1", "#takes", /Paused process.*3 leads epoch 1/],
   ]) {
     await page.goto(`${address}#${place}`);
     await says(page, selector, wanted);

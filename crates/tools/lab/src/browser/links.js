@@ -60,7 +60,8 @@ export function company(moment, member) {
 }
 
 /**
- * Between whom messages were lost in this step until now. Cut links and members that are down have signs of their own.
+ * Between whom messages were lost in this step until now. Cut links and members that are down have signs of their own,
+ * but a lost probe of a dead host is shown.
  * @param {Film} film
  * @param {Place} place
  * @returns {[number, number][]}
@@ -72,7 +73,7 @@ export function losses(film, place) {
   const lost = new Map();
   for (const { moved, lost: more = [] } of stepAt(film, place).moments.slice(0, place.moment + 1)) {
     for (const [from, to] of moved && !moved.arrived ? [[moved.from, moved.to]] : more) {
-      if (!isCut(now, from, to) && !isDown(to)) lost.set(`${from}-${to}`, [from, to]);
+      if (!isCut(now, from, to) && (!isDown(to) || moved?.name === "Probe")) lost.set(`${from}-${to}`, [from, to]);
     }
   }
   return [...lost.values()];

@@ -197,6 +197,8 @@ function awaitQuorum(moments, id) {
   let leads = moments[0]?.members.some((member) => member.id === id && member.role === "leader");
   for (const moment of moments) {
     const member = moment.members.find((other) => other.id === id);
+    // A paused leader resumes without a new election.
+    if (member?.role === "paused") continue;
     if (member?.role !== "leader") leads = false;
     else if (moment.events.some((recorded) => recorded.member === id && recorded.event.kind === "leading")) leads = true;
     if (member?.role === "leader" && !leads) waiting.push(member);
