@@ -136,7 +136,7 @@ impl Zab {
 
     /// Evaluates a voter's notification as evidence about the leader.
     pub(crate) fn assess_leader(&mut self, from: NodeId, Notification { state, vote, round }: Notification) {
-        let RoleState::Following(Following { elected, stage, epoch, health, .. }) = self.role else { return };
+        let RoleState::Following(Following { elected, stage, epoch, health, has_heartbeats, .. }) = self.role else { return };
         if from == elected && state != State::Leading {
             // A new connection repeats the last notification, which may predate the election. Rounds restart with the process.
             let is_recent = match stage {
@@ -146,8 +146,14 @@ impl Zab {
             if is_recent || round > self.vote_round {
                 self.on_peer_seems_gone(from);
             }
-        } else if from == elected && health == LeaderHealth::Hung {
-            self.set_leader_health(LeaderHealth::Silent);
+        } else if from == elected && health != LeaderHealth::Trusted {
+            if has_heartbeats {
+                // The leader runs and reaches this server, so its heartbeats may be queued behind a large proposal.
+                self.send(elected, Packet::HEARTBEAT_REPLY);
+            }
+            if health == LeaderHealth::Hung {
+                self.set_leader_health(LeaderHealth::Silent);
+            }
         }
         self.leave_if_voters_agree();
     }

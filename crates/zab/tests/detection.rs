@@ -77,6 +77,19 @@ fn follower_counts_neither_its_backpressure_nor_its_pause() {
 }
 
 #[test]
+fn follower_stays_active_while_a_large_proposal_delays_the_heartbeats() {
+    let (mut server, reply) = follower();
+    run(&mut server, 1_000);
+    for _ in 0..12 {
+        assert!(server.notifications(3).iter().any(Notification::is_poll));
+        assert!(!server.packets(3).contains(&reply), "a leader that cannot send must lose its quorum");
+        server.notify(3, State::Leading, Vote { epoch: 1, zxid: 0, leader: 3 }, 1);
+        assert!(server.packets(3).contains(&reply));
+        run(&mut server, 250);
+    }
+}
+
+#[test]
 fn election_does_not_wait_for_a_leader_whose_links_have_both_closed() {
     let (mut server, _) = follower();
     let close = |link| Input::Disconnected { peer: id(3), link, how: LinkLoss::Lost };
