@@ -7,14 +7,20 @@ use consensus::{DropReason, Dropped, EntryKind, NodeId, Output, SessionNote, Sid
 
 impl Zab {
     pub(crate) fn on_tell(&mut self, to: NodeId, message: SideMessage) {
-        match (&self.role, message) {
+        let is_to_self = to == self.id() && self.is_serving();
+        match (&mut self.role, message) {
             (RoleState::Following(following), message) if following.leader == to && following.stage == Stage::Serving => {
                 self.forward_to_leader(to, message);
             }
-            (RoleState::Leading(leading), SideMessage::Sessions(reply @ SessionNote::Revalidated { .. })) => {
-                if leading.learners.get(&to).is_some_and(|learner| learner.stage == crate::learner::Stage::Serving) {
-                    self.send(to, Packet::Revalidate(reply));
+            (RoleState::Leading(leading), SideMessage::Sessions(SessionNote::Revalidated { session, valid })) => {
+                if let Some(learner) = leading.learners.get_mut(&to) {
+                    learner.revalidations.complete(session, valid);
                 }
+            }
+            (RoleState::Leading(_), SideMessage::Sessions(SessionNote::Revalidate { session, timeout: timeout @ ..0 }))
+                if is_to_self =>
+            {
+                self.queue_revalidation(to, session, timeout);
             }
             (_, SideMessage::Request(_)) => {
                 self.out.push(Output::Drop { what: Dropped::Note, reason: DropReason::NoLeader });
@@ -41,7 +47,12 @@ impl Zab {
                 Some(last) => self.send(leader, Packet::Ping { last, touched }),
                 None => self.touched.extend(touched),
             },
-            SideMessage::Sessions(message @ SessionNote::Revalidate { session, .. }) => {
+            SideMessage::Sessions(message @ SessionNote::Revalidate { session, timeout }) => {
+                // A confirmation must follow the earlier touches; see `confirm`.
+                if timeout < 0 && !self.touched.is_empty() {
+                    let touched = core::mem::take(&mut self.touched).into_iter().collect();
+                    self.send(leader, Packet::Ping { last: self.history.last(), touched });
+                }
                 if let RoleState::Following(following) = &mut self.role {
                     following.hosted.track_revalidation(session, None);
                 }
@@ -54,7 +65,11 @@ impl Zab {
     /// Handles a REVALIDATE request from a learner, or the leader's reply.
     pub(crate) fn on_revalidate(&mut self, from: NodeId, message: SessionNote) {
         match (&mut self.role, &message) {
-            (RoleState::Leading(_), SessionNote::Revalidate { .. }) => self.on_side_message(from, SideMessage::Sessions(message)),
+            (RoleState::Leading(_), &SessionNote::Revalidate { session, timeout }) => {
+                if self.serving(from) {
+                    self.queue_revalidation(from, session, timeout);
+                }
+            }
             (RoleState::Following(following), &SessionNote::Revalidated { session, .. }) if following.stage == Stage::Serving => {
                 match following.hosted.complete_revalidation(session) {
                     Some(observer) => self.reply_to_observer(observer, Packet::Revalidate(message)),

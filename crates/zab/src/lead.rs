@@ -11,6 +11,7 @@
 //!      │ ◀────────────────────────── UPTODATE ─│
 //! ```
 
+use crate::confirm::Revalidations;
 use crate::learner::{Learner, Stage};
 use crate::mutant::Mutant;
 use crate::read::PendingSync;
@@ -65,7 +66,9 @@ pub(crate) struct Leading {
     pub(crate) transfer: Option<Transfer>,
     /// Syncs from local clients.
     pub(crate) reads: VecDeque<(ReadId, PendingSync)>,
-    /// The sequence number of the latest sync.
+    /// This server's own confirmations.
+    pub(crate) revalidations: Revalidations,
+    /// The sequence number of the latest sync or confirmation.
     pub(crate) sync_sequence: u64,
     /// Bytes committed since the last ping.
     pub(crate) bytes_since_ping: usize,
@@ -118,6 +121,7 @@ impl Zab {
             step_down_at: Instant::NEVER,
             transfer: None,
             reads: VecDeque::new(),
+            revalidations: Revalidations::default(),
             sync_sequence: 0,
             bytes_since_ping: 0,
         });

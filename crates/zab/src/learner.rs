@@ -1,5 +1,6 @@
 //! The state that a leader keeps for each learner, and a follower for each of its observers.
 
+use crate::confirm::Revalidations;
 use crate::heartbeat::Heartbeats;
 use crate::lead::Leading;
 use crate::read::{PendingSync, ProbeProgress};
@@ -31,6 +32,7 @@ pub(crate) struct Learner {
     pub(crate) credit_until: u64,
     /// Sync requests that await a SYNC reply.
     pub(crate) syncs: VecDeque<PendingSync>,
+    pub(crate) revalidations: Revalidations,
     pub(crate) probe: ProbeProgress,
     pub(crate) transfer: TransferProgress,
     pub(crate) heartbeats: Heartbeats,
@@ -107,6 +109,7 @@ impl Learner {
             acked_bytes: 0,
             credit_until: 0,
             syncs: VecDeque::new(),
+            revalidations: Revalidations::default(),
             probe: ProbeProgress::default(),
             transfer: TransferProgress::default(),
             heartbeats: Heartbeats::default(),

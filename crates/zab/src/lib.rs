@@ -101,6 +101,7 @@
 //! | `master`, `observe` | observer masters; master selection |
 //! | `apply`, `forward` | applying entries; forwarding session messages and client writes |
 //! | `read`, `read_only` | linearizable reads (`sync`); reads without a leader |
+//! | `confirm` | confirming leadership without waiting for the log |
 //! | `history`, `disk` | the in-memory log tail; pending writes and withheld messages |
 //! | `lists` | quorums during a membership change by rolling restart |
 //! | `memberships` | quorums and leadership transfer during dynamic reconfiguration |
@@ -120,6 +121,7 @@ mod apply;
 mod broadcast;
 mod catch_up;
 mod config;
+mod confirm;
 mod decision;
 mod disk;
 mod election;
@@ -627,6 +629,7 @@ impl Zab {
         self.read_only.on_step(self.is_serving(), self.now);
         self.advance_apply();
         self.send_up_to_date();
+        self.release_revalidations();
         self.release_reads();
         self.report_role();
         let hard_state = HardState { epoch: self.accepted, current: self.current, vote: None, committed: 0 };

@@ -30,7 +30,7 @@ pub(crate) struct PendingSync {
     /// The last proposal when the sync arrived.
     pub(crate) last: Position,
     /// Sequence number within this leadership, starting at 1.
-    sequence: u64,
+    pub(crate) sequence: u64,
 }
 
 /// The sequence numbers of the last probe that was sent over a follower's connection, and of the last one that it echoed.
@@ -64,11 +64,6 @@ impl Zab {
             }
             RoleState::Following(following) if serving => {
                 following.reads.push_back(SyncRequester::Client(id));
-                // The response then proves that the leader has received these touches.
-                if !self.touched.is_empty() {
-                    let touched = core::mem::take(&mut self.touched).into_iter().collect();
-                    self.outbox.push(packet_to(following.leader, Packet::Ping { last, touched }));
-                }
                 self.outbox.push(packet_to(following.leader, Packet::SyncRequest));
             }
             _ => self.out.push(Output::Drop { what: Dropped::Read(id), reason: DropReason::NoLeader }),
@@ -135,7 +130,8 @@ impl Zab {
         let RoleState::Leading(leading) = &self.role else { return };
         let forwarded = leading.learners.iter().filter_map(|(&id, learner)| Some((id, *learner.syncs.back()?)));
         let newest = forwarded.chain(leading.reads.back().map(|&(_, sync)| (self.id(), sync)));
-        let unconfirmed = newest.filter(|&(requester, sync)| !self.is_confirmed(leading, requester, sync));
+        let pending = newest.chain(leading.next_confirmations(self.id()));
+        let unconfirmed = pending.filter(|&(requester, sync)| !self.is_confirmed(leading, requester, sync));
         let Some(sequence) = unconfirmed.map(|(_, sync)| sync.sequence).max() else { return };
         let RoleState::Leading(leading) = &mut self.role else { return };
         for (&to, Learner { is_participant, stage, probe, .. }) in leading.learners.iter_mut() {
@@ -149,7 +145,7 @@ impl Zab {
 
     /// Whether a quorum has followed this leader since the sync was issued. If so, no later epoch had committed anything by then,
     /// because a server leaves its leader before it accepts another epoch (Zab paper, step f.1.1).
-    fn is_confirmed(&self, leading: &Leading, requester: NodeId, sync: PendingSync) -> bool {
+    pub(crate) fn is_confirmed(&self, leading: &Leading, requester: NodeId, sync: PendingSync) -> bool {
         let follows = |id: NodeId| {
             let learner = leading.learners.get(&id).filter(|learner| learner.is_participant);
             learner.is_some_and(|learner| id == requester || learner.probe.echoed >= sync.sequence)

@@ -261,3 +261,13 @@ fn observer_rejects_trunc_from_lagging_java_master() {
     assert_eq!((server.zab.state(), server.zab.last()), (State::Looking, at(5, 2)));
     assert_eq!(join(&mut server), Some(3 - master));
 }
+
+#[test]
+fn confirmation_follows_the_earlier_touches() {
+    let mut server = follower(|_, _| {});
+    let confirm = SessionNote::Revalidate { session: -1, timeout: -1 };
+    for note in [SessionNote::Touched(vec![(7, 4_000)]), confirm.clone()] {
+        server.step(Input::Tell { to: id(LEADER), note: SideMessage::Sessions(note) });
+    }
+    assert_eq!(server.packets(LEADER), [ping(at(5, 2), &[(7, 4_000)]), Packet::Revalidate(confirm)]);
+}

@@ -2,7 +2,7 @@
 
 use crate::support::single::TestServer;
 use crate::support::{Durable, at, entry, id, millis};
-use consensus::{Configuration, Consensus as _, Input, Instant, Output, ReadId};
+use consensus::{Configuration, Consensus as _, Input, Instant, Output, ReadId, SessionNote, SideMessage};
 use zab::{Config, Packet, Recovered, Zab};
 
 fn disk() -> Durable {
@@ -130,4 +130,35 @@ fn read_only_mode_without_a_restart_shows_no_uncommitted_proposal() {
     assert!(!server.zab.serves_read_only());
     server.wait(millis(2_000));
     assert!(server.apply().is_empty() && server.zab.serves_read_only());
+}
+
+const CONFIRM: SessionNote = SessionNote::Revalidate { session: -1, timeout: -1 };
+const CONFIRMED: SessionNote = SessionNote::Revalidated { session: -1, valid: true };
+
+#[test]
+fn confirmation_needs_a_quorum_but_no_commit() {
+    let mut server = leader(|_| {});
+    server.propose(&["never durable"]);
+    server.step(Input::Tell { to: id(5), note: SideMessage::Sessions(CONFIRM) });
+    for (follower, is_confirmed) in [(1, false), (2, true)] {
+        echo(&mut server, follower);
+        assert_eq!(server.out.contains(&Output::Told { from: id(5), note: SideMessage::Sessions(CONFIRMED) }), is_confirmed);
+    }
+}
+
+#[test]
+fn confirmations_and_revalidations_are_answered_in_order() {
+    let mut server = leader(|_| {});
+    let request = |session| SessionNote::Revalidate { session, timeout: 4_000 };
+    let reply = SessionNote::Revalidated { session: 8, valid: false };
+    for note in [CONFIRM, request(7), request(8)] {
+        server.receive(6, Packet::Revalidate(note));
+    }
+    // The driver drops the request for session 7.
+    server.step(Input::Tell { to: id(6), note: SideMessage::Sessions(reply.clone()) });
+    for follower in [1, 2] {
+        assert_eq!(server.packets(6), []);
+        echo(&mut server, follower);
+    }
+    assert_eq!(server.packets(6), [CONFIRMED, reply].map(Packet::Revalidate));
 }

@@ -188,18 +188,20 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
 
     /// Notifies the leader of local session activity, or of a client that reconnected with an existing session.
     pub(crate) fn report_sessions(&mut self, note: SessionNote, effects: &mut Effects<M>) {
+        // A negative timeout requests a confirmation of leadership, to which the protocol replies.
+        let is_for_machine = !matches!(note, SessionNote::Revalidate { timeout: ..0, .. });
         match self.leader() {
-            Some(leader) if leader == self.me => self.on_session_message(self.me, note, effects),
+            Some(leader) if leader == self.me && is_for_machine => self.on_session_message(self.me, note, effects),
             Some(leader) => self.send_session_message(leader, note, effects),
             None => {}
         }
     }
 
     fn on_session_message(&mut self, from: NodeId, note: SessionNote, effects: &mut Effects<M>) {
+        if matches!(note, SessionNote::Revalidated { .. }) && self.leader() == Some(from) {
+            return effects.push(Effect::SessionMessage(note));
+        }
         if !self.leading {
-            if matches!(note, SessionNote::Revalidated { .. }) && self.leader() == Some(from) {
-                effects.push(Effect::SessionMessage(note));
-            }
             return;
         }
         match self.machine.hear(self.now, from, note) {

@@ -2,6 +2,7 @@
 
 use crate::connection::{ConnectionStage, WaitingRequest};
 use crate::connections::RequestAwaitingReplica;
+use crate::lease::CONFIRMATION_IDS;
 use crate::{ConnectionEventKind, ConnectionId, Connections, ServerView};
 use alloc::vec::Vec;
 use bytes::Bytes;
@@ -82,6 +83,9 @@ impl Connections {
     }
 
     fn resume_session(&mut self, view: &ServerView<'_>, id: ConnectionId, session: i64) {
+        if CONFIRMATION_IDS.contains(&session) {
+            return self.reject_session(id, session);
+        }
         // The client has reconnected, so the old connection is no longer needed.
         if let Some(old) = self.by_session.insert(session, id).filter(|&old| old != id) {
             self.close(old);

@@ -24,6 +24,9 @@
 //! - Otherwise there is no newer write to overtake. The connection is still closed if the client has hung up, or has been silent
 //!   for its read timeout.
 //!
+//! Within an epoch, a session keeps its owner. A Java leader identifies the owner by its connection (`Leader.revalidateSession`),
+//! and every leader takes an observer's master for the owner. If either has changed, the next write would fail, so the hold ends.
+//!
 //! **No missed watch.** Only committed transactions are applied (DESIGN 12), so the tree advances through the same sequence as
 //! without an election, and fires the same watches. A snapshot skips transactions and therefore ends the hold.
 //!
@@ -34,8 +37,10 @@ use crate::connection::{Connection, ConnectionStage, WaitingRequest};
 use crate::iteration::IterationOutput;
 use crate::{ConnectionEventKind, Connections, Outcome, ServerView};
 use alloc::collections::BTreeSet;
-use consensus::{Entry, Instant, SessionNote};
+use alloc::vec::Vec;
+use consensus::{Entry, Instant, Role, SessionNote};
 use replica::{Rejection, RequestToken};
+use znodes::{Query, QueryOp};
 use zookeeper_wire::{opcode, txn};
 
 /// Input after which a held connection is no longer read. Below it, reading continues in order to detect a disconnect.
@@ -51,6 +56,12 @@ pub(crate) struct ElectionHold {
     pub(crate) drain: TransferDrain,
     /// Syncs that the previous leader did not complete.
     syncs: BTreeSet<RequestToken>,
+    /// The sync in flight that releases the hold.
+    release_sync: Option<RequestToken>,
+    /// The epoch and role in which this server last started serving.
+    served_in: Option<(u64, Role)>,
+    /// Whether it had served in that epoch before.
+    has_rejoined: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Default)]
@@ -113,6 +124,7 @@ impl Connections {
 
     pub(crate) fn on_stopped_serving(&mut self, now: Instant) {
         (self.hold.is_leaderless, self.hold.drain) = (true, TransferDrain::None);
+        (self.hold.release_sync, self.hold.has_rejoined) = (None, false);
         self.cancel_confirmation(now);
         if self.settings.election_hold.is_zero() {
             return self.close_all();
@@ -134,9 +146,13 @@ impl Connections {
         }
     }
 
-    pub(crate) fn on_started_serving(&mut self, now: Instant) {
-        self.hold.is_leaderless = false;
-        self.cancel_confirmation(now);
+    pub(crate) fn on_started_serving(&mut self, view: &ServerView<'_>) {
+        let previous = self.hold.served_in.replace((view.epoch, view.role)).filter(|&(epoch, _)| epoch == view.epoch);
+        (self.hold.is_leaderless, self.hold.has_rejoined) = (false, previous.is_some());
+        if self.is_holding() && previous.is_some_and(|(_, role)| role != view.role) {
+            self.abandon_hold();
+        }
+        self.cancel_confirmation(view.now);
         // Touches may have been lost with the previous link, and the leader may be the same.
         for connection in self.all_mut().filter(|connection| connection.lease.is_some()) {
             connection.touched_at = connection.touched_at.or(Some(connection.last_active));
@@ -150,8 +166,38 @@ impl Connections {
         }
     }
 
+    /// Called when a confirmation reveals a [legacy leader](crate::lease), which replies to it before the hold's sync.
+    pub(crate) fn on_legacy_leader(&mut self) {
+        if self.is_holding() && self.hold.has_rejoined {
+            self.abandon_hold();
+        }
+    }
+
+    /// Submits the sync that releases the hold, if it is due. Returns whether it did. Session notes precede it in the iteration.
+    pub(crate) fn begin_hold_sync(&mut self) -> bool {
+        let is_due = self.hold.release_sync.is_none() && (self.is_holding() || !self.hold.syncs.is_empty());
+        if is_due {
+            let token = self.token();
+            self.requests.queries.push((token, Query { session: 0, ids: Vec::new(), op: QueryOp::Sync { path: None } }));
+            self.hold.release_sync = Some(token);
+        }
+        is_due
+    }
+
+    /// Handles the outcome of `token` if it is the sync that releases the hold. Returns whether it is.
+    pub(crate) fn complete_hold_sync(&mut self, now: Instant, token: RequestToken, outcome: &Outcome) -> bool {
+        if self.hold.release_sync.take_if(|pending| *pending == token).is_none() {
+            return false;
+        }
+        match outcome {
+            Outcome::Read(..) => self.release_hold(now),
+            _ => self.schedule_check(now),
+        }
+        true
+    }
+
     /// Resumes the held connections, after the new leader has confirmed their sessions.
-    pub(crate) fn release_hold(&mut self, now: Instant) {
+    fn release_hold(&mut self, now: Instant) {
         for token in core::mem::take(&mut self.hold.syncs) {
             let sync = self.submitted.get(&token).and_then(|request| request.sync.as_deref());
             self.requests.queries.extend(sync.map(|sync| (token, sync.clone())));

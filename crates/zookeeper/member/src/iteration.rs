@@ -18,6 +18,7 @@
 //! event of an iteration and its end.
 
 use crate::hold::TransferDrain;
+use crate::lease::CONFIRMATION_IDS;
 use crate::{Connections, Outcome, ServerView};
 use alloc::vec::Vec;
 use consensus::{Consensus, Input, Instant, Position, Role, SessionNote};
@@ -148,9 +149,12 @@ impl Connections {
             match output {
                 IterationOutput::Applied(position, events) => self.dispatch_events(position, &events),
                 IterationOutput::Response(token, outcome) => self.complete_request(view, token, outcome),
+                IterationOutput::Session(SessionNote::Revalidated { session, valid }) if CONFIRMATION_IDS.contains(&session) => {
+                    self.complete_confirmation(view.now, session, valid);
+                }
                 IterationOutput::Session(note) => self.on_revalidated(note),
                 IterationOutput::StoppedServing => self.on_stopped_serving(view.now),
-                IterationOutput::StartedServing => self.on_started_serving(view.now),
+                IterationOutput::StartedServing => self.on_started_serving(view),
                 IterationOutput::TreeReplaced => self.abandon_hold(),
                 IterationOutput::TransferBegan => self.hold.drain = TransferDrain::Waiting,
             }

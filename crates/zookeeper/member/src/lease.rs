@@ -4,8 +4,9 @@
 //! bytes that it received (`ClientCnxn.SendThread`). Any output therefore acts as a lease. But a server in a minority keeps
 //! serving for up to syncLimit, while the majority may replace the leader within a fraction of a second.
 //!
-//! So a server regularly *confirms* its sessions: it reports their touches, and then submits one sync for all of them. Let C be
-//! the time at which the last successful confirmation began, on this server's clock.
+//! So a server regularly *confirms* its sessions: it reports their touches, and then has the leader confirm its leadership
+//! (`zab::confirm`). That waits for no write, so neither overload nor a slow disk ends a lease. Let C be the time at which the last
+//! successful confirmation began, on this server's clock.
 //!
 //! | From | The server |
 //! |---|---|
@@ -13,25 +14,26 @@
 //! | C + 0.3 T | withholds all output to the session: replies, watch events and relayed reads |
 //! | C + 0.6 T | closes the connection |
 //!
-//! **A later leader** was not established at C, because a sync is linearizable (`zab::read`). It restarts all timeouts, so it
+//! **A later leader** was not established at C, because a quorum still followed this one. It restarts all timeouts, so it
 //! expires the session after C + T. The client gives up by C + 0.3 T + 2T/3, even if the close never reaches it. The remaining
 //! T/30 is the margin for delivery and clock drift.
 //!
 //! **The same leader** has received a touch from C − T/3 or later, so it expires the session after C + 2T/3. The connection is
-//! closed before that. This half assumes that the server and the client can still reach each other.
+//! closed before that, unless the next confirmation has succeeded. This half assumes that the server can still reach the client.
 //!
-//! A Java leader responds to a sync without consulting a quorum. Under it, the first argument covers a server that is
-//! partitioned from the leader, but not one that is partitioned together with it.
+//! **A legacy leader** (Java, or an older Quorate) replies without consulting a quorum. It sends no heartbeats either, so it is not
+//! replaced early, and may pause for up to syncLimit. Under it, clients are served as in Java, and the leases only limit a hold.
 //!
 //! Local and read-only sessions own no ephemeral nodes, and need no lease.
 
 use crate::connection::Connection;
-use crate::{ConnectionEventKind, ConnectionId, Connections, Outcome, ServerView};
-use alloc::vec::Vec;
-use consensus::Instant;
+use crate::{ConnectionEventKind, ConnectionId, Connections, ServerView};
+use consensus::{Instant, SessionNote};
+use core::ops::RangeInclusive;
 use core::time::Duration;
-use replica::RequestToken;
-use znodes::{Query, QueryOp};
+
+/// The session ids that number the confirmations. A real id has its server's start time in bits 16 to 55.
+pub(crate) const CONFIRMATION_IDS: RangeInclusive<i64> = i64::MIN..=i64::MIN + u16::MAX as i64;
 
 /// The lease of a connection with a global session.
 #[derive(Clone, Copy)]
@@ -45,14 +47,18 @@ pub(crate) struct SessionLease {
 pub(crate) struct Confirmations {
     /// When the last successful one began.
     last: Option<Instant>,
-    /// The sync in flight, and when it was submitted.
-    pending: Option<(RequestToken, Instant)>,
+    /// The id of the one in flight, and when it began.
+    pending: Option<(i64, Instant)>,
+    sequence: u16,
+    /// Whether the last reply came from a legacy leader that this server still follows.
+    has_legacy_leader: bool,
     /// When to check the leases next.
     check_at: Instant,
 }
 
 impl Confirmations {
-    pub(crate) const NONE: Confirmations = Confirmations { last: None, pending: None, check_at: Instant::NEVER };
+    pub(crate) const NONE: Confirmations =
+        Confirmations { last: None, pending: None, sequence: 0, has_legacy_leader: false, check_at: Instant::NEVER };
 
     fn renew_at(&self, lease: SessionLease) -> Instant {
         self.last.map_or(lease.since, |last| last + lease.timeout / 10)
@@ -84,16 +90,20 @@ impl Connections {
     /// [counting the relayed reads](Connections::count_relayed).
     pub fn on_timeout(&mut self, view: &ServerView<'_>) {
         self.check_hold(view);
-        let (mut renew_at, mut check_at) = (if self.is_holding() { view.now } else { Instant::NEVER }, Instant::NEVER);
-        for id in self.ids() {
-            let Some(lease) = self.get(id).and_then(|connection| connection.lease) else { continue };
+        self.close_unconfirmed(view.now);
+        let (mut renew_at, mut check_at, mut timeout_max) = (Instant::NEVER, Instant::NEVER, Duration::ZERO);
+        for lease in self.ids().into_iter().filter_map(|id| self.get(id)?.lease) {
+            renew_at = renew_at.min(self.confirmations.renew_at(lease));
+            timeout_max = timeout_max.max(lease.timeout);
             let close_at = self.confirmations.close_at(lease);
-            if close_at <= view.now {
-                self.log_event(id, ConnectionEventKind::Unconfirmed);
-                self.on_connection_lost(id);
-            } else {
-                (renew_at, check_at) = (renew_at.min(self.confirmations.renew_at(lease)), check_at.min(close_at));
+            if close_at > view.now {
+                check_at = check_at.min(close_at);
             }
+        }
+        // The request may be lost, and its reply could no longer save any connection.
+        self.confirmations.pending.take_if(|(_, began)| view.now.since(*began) >= timeout_max * 6 / 10);
+        if view.serving && self.begin_hold_sync() {
+            renew_at = view.now;
         }
         if view.serving && self.confirmations.pending.is_none() {
             if renew_at <= view.now {
@@ -104,6 +114,20 @@ impl Connections {
         }
         self.confirmations.check_at = check_at;
         self.finish_iteration(view);
+    }
+
+    fn enforces_leases(&self) -> bool {
+        !self.confirmations.has_legacy_leader || self.is_holding()
+    }
+
+    fn close_unconfirmed(&mut self, now: Instant) {
+        for id in self.ids() {
+            let lease = self.get(id).and_then(|connection| connection.lease);
+            if self.enforces_leases() && lease.is_some_and(|lease| self.confirmations.close_at(lease) <= now) {
+                self.log_event(id, ConnectionEventKind::Unconfirmed);
+                self.on_connection_lost(id);
+            }
+        }
     }
 
     /// Called when a connection requests a global session.
@@ -123,34 +147,41 @@ impl Connections {
 
     /// The time from which the client must receive nothing, unless another confirmation succeeds.
     pub(crate) fn lease_end(&self, connection: &Connection) -> Instant {
-        connection.lease.map_or(Instant::NEVER, |lease| self.confirmations.withhold_at(lease))
+        connection.lease.filter(|_| self.enforces_leases()).map_or(Instant::NEVER, |lease| self.confirmations.withhold_at(lease))
     }
 
     fn begin_confirmation(&mut self, view: &ServerView<'_>) {
-        let (touches, token) = (self.report_touches(view.is_leader(), view.now), self.token());
-        self.requests.notes.extend(touches);
-        self.requests.queries.push((token, Query { session: 0, ids: Vec::new(), op: QueryOp::Sync { path: None } }));
-        self.confirmations.pending = Some((token, view.now));
+        let touches = self.report_touches(view.is_leader(), view.now);
+        self.confirmations.sequence = self.confirmations.sequence.wrapping_add(1);
+        let session = CONFIRMATION_IDS.start() + i64::from(self.confirmations.sequence);
+        self.requests.notes.extend(touches.into_iter().chain([SessionNote::Revalidate { session, timeout: -1 }]));
+        self.confirmations.pending = Some((session, view.now));
     }
 
-    /// Ignores the confirmation in flight, and schedules a check.
+    /// Ignores the confirmation in flight because the leader has changed, and schedules a check.
     pub(crate) fn cancel_confirmation(&mut self, now: Instant) {
-        (self.confirmations.pending, self.confirmations.check_at) = (None, now);
+        self.confirmations = Confirmations { pending: None, has_legacy_leader: false, check_at: now, ..self.confirmations };
     }
 
-    /// Handles the outcome of `token` if it is the confirmation in flight. Returns whether it is.
-    pub(crate) fn complete_confirmation(&mut self, now: Instant, token: RequestToken, outcome: &Outcome) -> bool {
-        let Some((_, began)) = self.confirmations.pending.take_if(|(pending, _)| *pending == token) else { return false };
+    /// Schedules a call of [`Connections::on_timeout`].
+    pub(crate) fn schedule_check(&mut self, now: Instant) {
         self.confirmations.check_at = now;
-        if matches!(outcome, Outcome::Read(..)) {
-            self.confirmations.last = Some(began);
-            self.release_hold(now);
-            for id in self.ids() {
-                if self.get(id).is_some_and(|connection| !connection.output.is_empty()) {
-                    self.mark_dirty(id);
-                }
+    }
+
+    /// Handles the leader's reply to a confirmation.
+    pub(crate) fn complete_confirmation(&mut self, now: Instant, session: i64, has_quorum: bool) {
+        if !has_quorum {
+            self.on_legacy_leader();
+        }
+        let Some((_, began)) = self.confirmations.pending.take_if(|(pending, _)| *pending == session) else { return };
+        // After a pause, the reply may be handled before the timer, although the touches arrived too late.
+        self.close_unconfirmed(now);
+        self.confirmations =
+            Confirmations { last: Some(began), has_legacy_leader: !has_quorum, check_at: now, ..self.confirmations };
+        for id in self.ids() {
+            if self.get(id).is_some_and(|connection| !connection.output.is_empty()) {
+                self.mark_dirty(id);
             }
         }
-        true
     }
 }

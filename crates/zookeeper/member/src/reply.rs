@@ -11,7 +11,7 @@ use zookeeper_wire::opcode;
 impl Connections {
     /// Records the outcome of request `token`. Reads queued behind it are deferred to the end of the iteration.
     pub(crate) fn complete_request(&mut self, view: &ServerView<'_>, token: RequestToken, outcome: Outcome) {
-        if self.complete_confirmation(view.now, token, &outcome) || self.hold_sync(token, &outcome) {
+        if self.complete_hold_sync(view.now, token, &outcome) || self.hold_sync(token, &outcome) {
             return;
         }
         let Some(request) = self.submitted.remove(&token) else { return };

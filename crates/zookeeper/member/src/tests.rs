@@ -13,7 +13,7 @@ use crate::connection::ConnectionStage;
 use crate::view::ReplyBytesThisStep;
 use crate::{ConnectionId, Connections, PublishedUpdate, ReadPermit, SendResult, ServerView, Settings, Sockets};
 use bytes::{Bytes, BytesMut};
-use consensus::{Instant, NodeId, Position, StateMachine, WallTime};
+use consensus::{Instant, NodeId, Position, Role, SessionNote, StateMachine, WallTime};
 use replica::{RequestResult, RequestToken};
 use std::borrow::ToOwned;
 use std::collections::HashMap;
@@ -45,6 +45,9 @@ struct Harness {
     connections: Connections,
     tree: Tree,
     now: Instant,
+    epoch: u64,
+    role: Role,
+    has_legacy_leader: bool,
     serving: bool,
     read_only: bool,
     /// Opcode by xid, for each client.
@@ -78,6 +81,9 @@ impl Harness {
             connections: Connections::new(settings, zookeeper_wire::session::first_id(ME.0, 1), RequestToken(1)),
             tree,
             now: Instant::from_nanos(1),
+            epoch: 1,
+            role: Role::Leader,
+            has_legacy_leader: false,
             serving: true,
             read_only: false,
             operations: HashMap::new(),
@@ -92,6 +98,8 @@ impl Harness {
             zxid,
             zxid_max: zxid,
             leader_epoch_start: Position::ZERO,
+            epoch: self.epoch,
+            role: self.role,
             now: self.now,
             serving: self.serving,
             read_only: self.read_only,
@@ -143,12 +151,8 @@ impl Harness {
 
     /// Runs one iteration: applies the requests, then sends watch events and replies.
     fn run_iteration(&mut self) {
+        self.deliver_notes();
         let requests = self.connections.take_requests();
-        for note in requests.notes {
-            if let Some(note) = self.tree.hear(self.now, ME, note) {
-                self.connections.on_session(note);
-            }
-        }
         for (token, request) in requests.writes {
             let (position, response) = self.apply(request);
             self.connections.on_response(token, RequestResult::Applied(position, response));
@@ -158,6 +162,18 @@ impl Harness {
             self.connections.on_response(token, outcome);
         }
         self.finish_iteration();
+    }
+
+    fn deliver_notes(&mut self) {
+        for note in core::mem::take(&mut self.connections.requests.notes) {
+            if let SessionNote::Revalidate { session, timeout: ..0 } = note
+                && !self.has_legacy_leader
+            {
+                self.connections.on_session(SessionNote::Revalidated { session, valid: true });
+            } else if let Some(note) = self.tree.hear(self.now, ME, note) {
+                self.connections.on_session(note);
+            }
+        }
     }
 
     fn finish_iteration(&mut self) {

@@ -14,6 +14,9 @@ pub struct ServerView<'a> {
     pub(crate) zxid_max: i64,
     /// Start of the epoch that this server leads, or zero.
     pub(crate) leader_epoch_start: Position,
+    pub(crate) epoch: u64,
+    /// An observer's role names its master, if it has one.
+    pub(crate) role: Role,
     pub(crate) now: Instant,
     /// Whether clients are served.
     pub(crate) serving: bool,
@@ -34,6 +37,8 @@ impl<'a> ServerView<'a> {
             zxid: reported.zxid() as i64,
             zxid_max: reported.max(Position::new(epoch, 0)).zxid() as i64,
             leader_epoch_start: leader_epoch_start(status, standalone, serving),
+            epoch: status.epoch,
+            role: status.role,
             now,
             serving,
             read_only: false,

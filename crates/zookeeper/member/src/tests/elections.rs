@@ -138,7 +138,7 @@ fn held_connection_does_not_take_back_a_moved_session() {
     harness.lose_leader();
     harness.call(id, &RequestWithHeader::write(2, set("/a", "stale")));
     harness.tree.lead(harness.now);
-    let moved = consensus::SessionNote::Revalidate { session: harness.session(id), timeout: 10_000 };
+    let moved = SessionNote::Revalidate { session: harness.session(id), timeout: 10_000 };
     harness.tree.hear(harness.now, NodeId(2), moved);
     harness.set_serving(true);
     harness.confirm();
@@ -207,4 +207,69 @@ fn unconfirmed_session_gets_no_output_and_is_then_disconnected() {
     harness.advance(1);
     assert!(harness.is_closed(id));
     assert_eq!(harness.received(id), NOTHING);
+}
+
+#[test]
+fn lease_is_renewed_while_writes_and_syncs_stall_but_a_hold_is_not_released() {
+    let (mut harness, id) = Harness::holding(false);
+    let ping_after = |harness: &mut Harness, millis| {
+        harness.advance(millis);
+        harness.deliver_notes();
+        harness.finish_iteration();
+        harness.call(id, &PING);
+        harness.received(id)
+    };
+    for _ in 0..10 {
+        assert_eq!(ping_after(&mut harness, 1_000), ["-2 ok"]);
+    }
+    harness.lose_leader();
+    harness.set_serving(true);
+    assert_eq!(ping_after(&mut harness, 0), NOTHING);
+}
+
+#[test]
+fn late_confirmation_does_not_save_an_overdue_connection() {
+    let (mut harness, id) = Harness::holding(false);
+    harness.advance(5_000);
+    harness.now = harness.now + Duration::from_secs(2);
+    harness.run_iteration();
+    assert!(harness.is_closed(id));
+}
+
+#[test]
+fn lease_under_a_legacy_leader_only_limits_the_hold() {
+    let (mut harness, id) = Harness::holding(false);
+    harness.has_legacy_leader = true;
+    harness.advance(1_000);
+    harness.confirm();
+    harness.advance(6_000);
+    harness.call(id, &PING);
+    assert_eq!(harness.received(id), ["-2 ok"]);
+    harness.lose_leader();
+    harness.advance(0);
+    assert!(harness.is_closed(id));
+}
+
+#[test]
+fn hold_ends_if_the_leader_would_report_the_sessions_as_moved() {
+    let observer_of = |master| Role::Learner { leader: Some(NodeId(master)) };
+    for case @ (is_legacy, epoch, master, is_closed) in
+        [(true, 1, 2, true), (false, 1, 3, true), (false, 1, 2, false), (true, 2, 3, false)]
+    {
+        let (mut harness, id) = Harness::holding(false);
+        (harness.has_legacy_leader, harness.role) = (is_legacy, observer_of(2));
+        harness.set_serving(true);
+        harness.lose_leader();
+        (harness.epoch, harness.role) = (epoch, observer_of(master));
+        harness.find_leader();
+        assert_eq!(harness.is_closed(id), is_closed, "{case:?}");
+    }
+}
+
+#[test]
+fn client_cannot_resume_the_id_of_a_confirmation() {
+    let (mut harness, _) = Harness::holding(false);
+    let (id, session) = (harness.connect(), i64::MIN + 2);
+    harness.send(id, &connect_request(session, Bytes::copy_from_slice(&password(session)), 0));
+    assert!(harness.is_closed(id) && harness.connections.take_requests().is_empty());
 }

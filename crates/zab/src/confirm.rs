@@ -1,0 +1,101 @@
+//! Confirms leadership without waiting for the log, the write queue or the leader's state machine.
+//!
+//! A *confirmation* is a REVALIDATE with a negative timeout, for a session that does not exist. The leader replies *valid* as soon
+//! as a quorum has followed it since the request, on the same evidence as for a sync (see `read`). By then it has also received
+//! the requester's earlier touches. Unlike a sync, a confirmation does not make the requester's data current.
+//!
+//! A leader without this extension replies *invalid* at once (`Leader.revalidateSession`), and every observer master relays both
+//! packets. A master expects replies in the order of its requests (`ObserverMaster.revalidateLearnerSession`), so confirmations
+//! and ordinary revalidations share one queue per learner.
+
+use crate::lead::Leading;
+use crate::read::PendingSync;
+use crate::role::RoleState;
+use crate::{Packet, Zab};
+use alloc::collections::VecDeque;
+use consensus::{NodeId, Output, SessionNote, SideMessage};
+
+/// One server's REVALIDATE requests that await their replies, by session id and in order.
+#[derive(Clone, Default, Debug)]
+pub(crate) struct Revalidations(VecDeque<(i64, Progress)>);
+
+#[derive(Clone, Copy, Debug)]
+enum Progress {
+    AwaitsQuorum(PendingSync),
+    AwaitsDriver,
+    Ready { valid: bool },
+}
+
+impl Revalidations {
+    /// Records the driver's reply. The driver replies in order, so it has dropped any earlier request that still awaits it.
+    pub(crate) fn complete(&mut self, session: i64, valid: bool) {
+        let awaits_driver = |progress| matches!(progress, Progress::AwaitsDriver);
+        let Some(index) = self.0.iter().position(|&(id, progress)| id == session && awaits_driver(progress)) else { return };
+        self.0[index].1 = Progress::Ready { valid };
+        for earlier in (0..index).rev() {
+            if awaits_driver(self.0[earlier].1) {
+                self.0.remove(earlier);
+            }
+        }
+    }
+}
+
+impl Leading {
+    /// The oldest request of each server, including the leader `me`.
+    fn next_revalidations(&self, me: NodeId) -> impl Iterator<Item = (NodeId, (i64, Progress))> {
+        let queues = self.learners.iter().map(|(&id, learner)| (id, &learner.revalidations));
+        queues.chain([(me, &self.revalidations)]).filter_map(|(id, queue)| Some((id, *queue.0.front()?)))
+    }
+
+    /// The confirmations that are first in their queues.
+    pub(crate) fn next_confirmations(&self, me: NodeId) -> impl Iterator<Item = (NodeId, PendingSync)> {
+        self.next_revalidations(me).filter_map(|(id, (_, progress))| match progress {
+            Progress::AwaitsQuorum(sync) => Some((id, sync)),
+            _ => None,
+        })
+    }
+
+    /// The queue of a learner, or else the leader's own.
+    fn revalidations_of(&mut self, id: NodeId) -> &mut VecDeque<(i64, Progress)> {
+        self.learners.get_mut(&id).map_or(&mut self.revalidations.0, |learner| &mut learner.revalidations.0)
+    }
+}
+
+impl Zab {
+    /// Handles a request from a serving learner, or from this leader's own driver.
+    pub(crate) fn queue_revalidation(&mut self, from: NodeId, session: i64, timeout: i32) {
+        let RoleState::Leading(leading) = &mut self.role else { return };
+        let progress = if timeout < 0 {
+            leading.sync_sequence += 1;
+            Progress::AwaitsQuorum(PendingSync { last: self.history.last(), sequence: leading.sync_sequence })
+        } else {
+            self.out.push(Output::Told { from, note: SideMessage::Sessions(SessionNote::Revalidate { session, timeout }) });
+            Progress::AwaitsDriver
+        };
+        leading.revalidations_of(from).push_back((session, progress));
+    }
+
+    /// Sends the replies that are ready.
+    pub(crate) fn release_revalidations(&mut self) {
+        while let Some((to, reply)) = self.take_ready_revalidation() {
+            if to == self.id() {
+                self.out.push(Output::Told { from: to, note: SideMessage::Sessions(reply) });
+            } else {
+                self.send(to, Packet::Revalidate(reply));
+            }
+        }
+    }
+
+    fn take_ready_revalidation(&mut self) -> Option<(NodeId, SessionNote)> {
+        let RoleState::Leading(leading) = &self.role else { return None };
+        let (id, session, valid) =
+            leading.next_revalidations(self.id()).find_map(|(id, (session, progress))| match progress {
+                Progress::AwaitsQuorum(sync) => self.is_confirmed(leading, id, sync).then_some((id, session, true)),
+                Progress::AwaitsDriver => None,
+                Progress::Ready { valid } => Some((id, session, valid)),
+            })?;
+        let RoleState::Leading(leading) = &mut self.role else { return None };
+        leading.revalidations_of(id).pop_front();
+        Some((id, SessionNote::Revalidated { session, valid }))
+    }
+}
