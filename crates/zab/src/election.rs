@@ -271,7 +271,9 @@ impl Zab {
         self.polls.on_notification(from, notification);
         self.resume_campaign();
         if notification.is_poll() {
-            return self.send_vote(from);
+            self.send_vote(from);
+            // The poll may validate the sender's suspicion.
+            return self.leave_if_voters_agree();
         }
         self.assess_leader(from, notification);
         match &self.role {
@@ -471,7 +473,10 @@ impl Zab {
     /// `receivedLeadingNotification`).
     fn on_decided_vote(&mut self, from: NodeId, leader: NodeId, notification: Notification) {
         let (me, round, may_lead) = (self.id(), self.round, self.trusted && self.is_voter);
-        let is_eligible_leader = from == leader && notification.state == State::Leading && self.is_up_to_date(notification.vote);
+        // An established leader reports its own epoch, but the zxid with which it was elected (ZOOKEEPER-1732).
+        let Vote { epoch, zxid, .. } = notification.vote;
+        let has_history = self.is_up_to_date(notification.vote) || epoch == self.current as i64 && (zxid >> 32) < epoch;
+        let is_eligible_leader = from == leader && notification.state == State::Leading && has_history;
         let RoleState::Looking(Looking { election: Some(election), .. }) = &mut self.role else { return };
         // The leader itself must report LEADING, because its followers may not have noticed a crash yet. This server accepts
         // itself as leader only in the round in which it was elected (`checkLeader`).

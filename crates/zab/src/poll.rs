@@ -108,6 +108,10 @@ impl Polls {
         self.unanswered(id) >= SILENT_POLLS
     }
 
+    pub(crate) fn sends_polls(&self, id: NodeId) -> bool {
+        self.peers.get(&id).is_some_and(|peer| peer.sends_polls)
+    }
+
     pub(crate) fn has_closed(&self, id: NodeId) -> bool {
         self.peers.get(&id).is_some_and(|peer| peer.has_closed)
     }

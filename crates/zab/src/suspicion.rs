@@ -12,6 +12,8 @@
 //! A learner that suspects its leader keeps following and serving, and polls the voters. Its notifications carry a reserved zxid,
 //! which other implementations ignore in a FOLLOWING notification (`Vote.equals`). A voter *agrees* if it suspects the same leader
 //! or does not follow it. Only notifications that arrive during the suspicion count, and only while their sender replies to polls.
+//! Another implementation can inherit the reserved zxid when it joins a leader, and then reports it for the whole epoch. So a voter
+//! counts a suspicion only from a peer that has polled it, as a suspecting peer does at once. Observers receive no polls.
 //!
 //! A learner leaves without a quorum's agreement in three cases:
 //!
@@ -165,16 +167,18 @@ impl Zab {
         }
     }
 
-    fn leave_if_voters_agree(&mut self) {
+    pub(crate) fn leave_if_voters_agree(&mut self) {
         let RoleState::Following(Following { leader, last_contact, health, .. }) = self.role else { return };
         if !health.is_suspected() {
             return;
         }
         let has_left = |reply: Notification| reply.state == State::Looking || reply.vote.leader != leader.0 as i64;
-        let agrees = |reply: Notification| has_left(reply) || reply.is_suspicion();
-        let replies = || self.lists.voters().filter_map(|id| self.polls.latest(id));
-        let is_unopposed = self.polls.count >= LASTING_POLLS && replies().all(agrees) && replies().any(has_left);
-        if is_unopposed || self.lists.is_quorum(|id| id == self.id() || self.polls.latest(id).is_some_and(agrees)) {
+        let can_suspect = |id| !self.is_voter || self.polls.sends_polls(id);
+        let agrees = |id| self.polls.latest(id).map(|reply| has_left(reply) || reply.is_suspicion() && can_suspect(id));
+        let is_unopposed = self.polls.count >= LASTING_POLLS
+            && self.lists.voters().all(|id| agrees(id) != Some(false))
+            && self.lists.voters().filter_map(|id| self.polls.latest(id)).any(has_left);
+        if is_unopposed || self.lists.is_quorum(|id| id == self.id() || agrees(id) == Some(true)) {
             if self.polls.latest(leader).is_none() {
                 self.polls.mark_silent(leader);
             }

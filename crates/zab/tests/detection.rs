@@ -1,7 +1,7 @@
 //! Failure detection beside Java servers, under backpressure and across pauses. The golden scripts cover whole ensembles.
 
 use crate::support::single::TestServer;
-use crate::support::{Durable, at, id, millis};
+use crate::support::{Durable, at, entry, id, millis};
 use consensus::{Consensus as _, Input, LinkKind, LinkLoss, Position};
 use zab::{Notification, Packet, State, Vote};
 
@@ -86,6 +86,29 @@ fn follower_stays_active_while_a_large_proposal_delays_the_heartbeats() {
         server.notify(3, State::Leading, Vote { epoch: 1, zxid: 0, leader: 3 }, 1);
         assert!(server.packets(3).contains(&reply));
         run(&mut server, 250);
+    }
+}
+
+#[test]
+fn suspicion_counts_only_from_a_peer_that_polls() {
+    let (mut server, _) = follower();
+    server.zab.suspect_leader(server.now, &mut server.out);
+    let [suspicion, poll] = server.notifications(2)[..] else { panic!("expected a suspicion and a poll") };
+    server.notify(2, suspicion.state, suspicion.vote, suspicion.round);
+    assert_eq!(server.zab.state(), State::Following);
+    server.notify(2, poll.state, Vote { leader: 2, ..poll.vote }, poll.round);
+    assert_eq!(server.zab.state(), State::Looking);
+}
+
+#[test]
+fn withdrawn_voter_rejoins_its_own_leader_but_no_candidate_that_is_behind() {
+    for (elected_at, joins) in [(at(3, 9), true), (at(4, 1), false)] {
+        let mut server = TestServer::new(1, 5, 0, &Durable::with(4, vec![entry(4, 1, "a"), entry(4, 2, "b")]), 9);
+        for _ in 0..4 {
+            run(&mut server, 250);
+            server.notify(5, State::Leading, Vote { epoch: 4, zxid: elected_at.zxid() as i64, leader: 5 }, 1);
+        }
+        assert_eq!(server.zab.leader(), joins.then_some(id(5)));
     }
 }
 
