@@ -370,10 +370,8 @@ fn detects_reply_without_session_lease() {
 
 #[test]
 fn detects_connection_held_through_snapshot() {
-    assert_violates(
-        Invariant::WatchesPrecedeReplies,
-        &options(Mutant::ZooKeeper(zookeeper_member::Mutant::HoldsThroughSnapshot)),
-    );
+    let options = aimed(Mutant::ZooKeeper(zookeeper_member::Mutant::HoldsThroughSnapshot), 3, &[Fault::Reset]);
+    assert_violates(Invariant::WatchesPrecedeReplies, &options);
 }
 
 #[test]
