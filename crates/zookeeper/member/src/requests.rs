@@ -34,6 +34,23 @@ impl QueuedReplicaRequests {
         let QueuedReplicaRequests { writes, queries, notes } = self;
         let writes = (!writes.is_empty()).then(|| Event::Requests(writes));
         let queries = (!queries.is_empty()).then(|| Event::Queries(queries));
-        notes.into_iter().map(Event::SendSessionMessage).chain(writes).chain(queries)
+        // A revalidation makes this server the session's owner again. If it came first, a write that the client left on an earlier
+        // connection would succeed after the client's writes through other servers (ZOOKEEPER-417).
+        writes.into_iter().chain(notes.into_iter().map(Event::SendSessionMessage)).chain(queries)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn revalidation_does_not_overtake_a_write() {
+        let write =
+            ClientWriteRequest { session: 7, cxid: 1, ids: Vec::new(), op: znodes::WriteOp::CreateSession { timeout: 4_000 } };
+        let notes = Vec::from([SessionNote::Revalidate { session: 7, timeout: 4_000 }]);
+        let requests = QueuedReplicaRequests { writes: Vec::from([(RequestToken(1), write)]), queries: Vec::new(), notes };
+        let events: Vec<_> = requests.into_events::<()>().collect();
+        assert!(matches!(events[..], [Event::Requests(_), Event::SendSessionMessage(_)]));
     }
 }
