@@ -30,7 +30,7 @@ fn zookeeper_suspects_dead_host(settings: &[&str], attempts: usize) -> bool {
     (0..attempts).any(|_| {
         fail_over(ensemble.leader(), |index| ensemble.servers[index].mode().as_deref() == Some("leader"));
         ensemble.wait_serving();
-        ensemble.servers.iter().any(|server| server.has_logged(SUSPICION))
+        ensemble.servers.iter().any(|server| server.log().contains(SUSPICION))
     })
 }
 
