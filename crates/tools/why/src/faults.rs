@@ -159,7 +159,7 @@ impl Fault<'_> {
         )
     }
 
-    /// The time for which so many links were down at once that the leader had no quorum.
+    /// The time for which link failures left the leader without a quorum.
     fn outage(&self) -> Option<SignedDuration> {
         if self.journals.voters(self.since()) == Some(1) {
             return None;
