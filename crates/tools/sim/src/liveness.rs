@@ -51,7 +51,8 @@ impl<P: SystemUnderTest> World<P> {
     pub(crate) fn check_liveness(&mut self) -> bool {
         let timeout = self.liveness_timeout();
         let core = self.choose_core();
-        let connectivity = self.choose_connectivity(&core);
+        let mut connectivity = self.choose_connectivity(&core);
+        let terms_before: Vec<u64> = self.checker.borrow().members.iter().map(|record| record.term).collect();
         self.heal(&core, &connectivity);
         self.clients_stopped = P::load_changes_leaders(&self.plan.config);
         // Raft gets ten election timeouts to elect a leader, and one more to start the last member of the core.
@@ -77,6 +78,12 @@ impl<P: SystemUnderTest> World<P> {
         };
         self.clients_stopped = true;
         let (changes, legitimate) = (self.checker.borrow().leader_changes, P::legitimate_leader_changes(&self.checker.borrow()));
+        // `may_rejoin` can count a term that the core never synced. A term raised during the isolation is no excuse.
+        for (mode, term) in connectivity.iter_mut().zip(terms_before) {
+            if *mode == Connectivity::Rejoining && term > self.checker.borrow().members[leader].term {
+                *mode = Connectivity::Isolated;
+            }
+        }
         let rejoining: Vec<usize> =
             (0..connectivity.len()).filter(|&member| connectivity[member] == Connectivity::Rejoining).collect();
         if !rejoining.is_empty() && !self.write_past_retention(leader) {

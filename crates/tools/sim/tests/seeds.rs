@@ -67,6 +67,20 @@ fn leader_established_by_late_ack_counts_as_stale() {
     assert_eq!(run(&options).violation, None);
 }
 
+/// The only member of the core that has accepted an isolated server's epoch crashes before it syncs that epoch.
+#[test]
+fn server_with_an_epoch_that_the_core_lost_stays_isolated() {
+    let options = SimOptions { protocol: SimTarget::Zab, scenario: Some(Scenario::Chaos), ..SimOptions::new(844) };
+    assert_eq!(run(&options).violation, None);
+}
+
+/// A reconfig waits for a stalled protocol thread until the chaos phase ends.
+#[test]
+fn core_includes_the_voters_of_a_queued_reconfig() {
+    let options = SimOptions { protocol: SimTarget::Zab, scenario: Some(Scenario::Chaos), ..SimOptions::new(1313) };
+    assert_eq!(run(&options).violation, None);
+}
+
 /// A snapshot's sender dies while the receiver is syncing it. The receiver must stop waiting for that leader.
 #[test]
 fn receiver_does_not_wait_for_dead_snapshot_sender() {

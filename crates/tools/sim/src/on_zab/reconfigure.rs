@@ -141,12 +141,13 @@ impl<S: Stack> World<Zab<S>> {
         std::iter::once(self.final_membership()).chain(stored).collect()
     }
 
-    /// Whether any server has a different or additional membership.
+    /// Whether any server has a different or additional membership, or a reconfig may still be queued for its protocol.
     pub(super) fn is_changing_membership(&self) -> bool {
         if !self.plan.config.reconfigures {
             return self.links.rollout.is_changing();
         }
         let last = self.final_membership();
         self.memberships().any(|membership| membership.configuration != last)
+            || self.members.iter().filter_map(|member| member.process.as_ref()).any(|process| !process.queues.commands.is_empty())
     }
 }
