@@ -88,8 +88,8 @@ else:
 
 ask(client, CLOSE, b"")
 assert again(client).session == UNKNOWN
+began = time.monotonic()  # The timeout starts before the server replies to the handshake.
 silent = Connection(address, timeout=1_000)
-began = time.monotonic()
 try:
     silent.receive_frame()
     raise AssertionError("a silent client is told something")
