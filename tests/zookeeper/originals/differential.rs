@@ -2,7 +2,7 @@
 //!
 //! The requests are in `tests/zookeeper/kazoo/topic_*.py`, one topic per file. No expected replies are hard-coded.
 
-use crate::support::zookeeper::{Ensemble, Kind, peers, run_python};
+use crate::support::zookeeper::{Ensemble, Kind, Setup, peers, run_python};
 
 /// The last topic runs only against a standalone server, because a Java follower never replies to a truncated write.
 const TOPICS: [&str; 9] = ["nodes", "multi", "acl", "watches", "sessions", "quotas", "words", "nulls", "frames"];
@@ -12,7 +12,10 @@ fn topics(servers: usize) -> &'static [&'static str] {
 }
 
 fn transcripts(kind: Kind, servers: usize) -> Vec<String> {
-    let ensemble = Ensemble::start(&vec![kind; servers]);
+    // By default, the leader deletes expired TTL nodes after a minute, which would shift the zxids of a slow run.
+    let flag = "-Dznode.container.checkIntervalMs=3600000";
+    let setup = Setup { environment: &[("JAVA_TOOL_OPTIONS", flag), ("JVMFLAGS", flag)], ..Setup::default() };
+    let ensemble = Ensemble::start_with(&vec![kind; servers], &setup);
     // Put the leader last, so that most requests are forwarded and sessions move to the leader.
     let mut addresses: Vec<String> = ensemble.servers.iter().map(|server| server.address()).collect();
     if servers > 1 {
