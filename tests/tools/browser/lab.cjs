@@ -16,6 +16,13 @@ async function read(page) {
   return told;
 }
 
+/** Loads a scenario and waits for it. If only the fragment changed, the previous one would stay visible while it loads. */
+async function load(page, url) {
+  await page.goto("about:blank");
+  await page.goto(url);
+  await says(page, "#who", /./);
+}
+
 /** Opens a file that was kept, in a browser without a network. */
 async function openAlone(page, download) {
   const file = join(mkdtempSync(join(tmpdir(), "quorate-lab-")), "kept.html");
@@ -140,13 +147,13 @@ check("a still picture shows what was lost, whom a pair can still reach, and whi
   }
   // A wait of 200 ms is as full a ring at its beginning as one of ten seconds, and half a ring when half of it is over.
   for (const [place, clock, part] of [["Z1/4", /^0 ms/, 100], ["Z10/4", /^101 ms/, 50]]) {
-    await page.goto(`${address}#${place}`);
+    await load(page, `${address}#${place}`);
     await says(page, "#clock", clock);
     const left = parseFloat(await page.locator("#ring .timer").first().getAttribute("stroke-dasharray"));
     expect(`the ring of ${place}`, Math.abs(left - part) < 2, true);
   }
   // A leader that is heard has a follower, though it does not hear it.
-  await page.goto(`${address}#R2/6`);
+  await load(page, `${address}#R2/6`);
   await says(page, "#who", /^3 leads/);
   expect("the number of followers", await page.locator("#ring .follows").count(), 2);
   // A link that is cut has a bar, and needs no cross for each message.
@@ -160,8 +167,7 @@ check("nothing stands below the lower bar, with nine members either", async (pag
     await page.setViewportSize({ width, height });
     // Nine members, long sentences, and rows of two lines.
     for (const place of ["Z7/5", "R9/4", "E4/5/3", "E6/2/2", "raft&cluster+9&run+2s&propose+1+x&run+1s"]) {
-      await page.goto(`${address}#${place}`);
-      await says(page, "#who", /./);
+      await load(page, `${address}#${place}`);
       for (const language of ["zh", "en"]) {
         await page.click(`[data-speak=${language}]`);
         const room = await page.evaluate(() => {
