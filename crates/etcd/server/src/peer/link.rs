@@ -14,6 +14,7 @@
 //!    └──────────────── (Disconnected: Refused) ─ every address refuses ───┘
 //! ```
 
+use super::bypass::HeartbeatBypass;
 use super::inbox::{PeerEvent, PerPeerInboxSender};
 use super::outbox::estimated_size;
 use super::urls::UrlPicker;
@@ -54,6 +55,7 @@ struct State {
     /// The peer closed a stream and none has opened since, so its process may have died.
     suspected: bool,
     probing: bool,
+    bypass: HeartbeatBypass,
     /// When the link came up.
     up_since: Option<Instant>,
     /// The address at which the peer last accepted a stream.
@@ -113,10 +115,16 @@ impl Link {
         let Envelope { from, message, .. } = envelope;
         let generation = self.state().link.generation();
         let reservation = self.inbox.space(estimated_size(&message)).await;
-        let state = self.state();
+        let mut state = self.state();
         if state.link.accepts_request(generation, incarnation) {
+            state.bypass.on_posted(&message.body);
             self.inbox.send(PeerEvent::Received { from, message, reservation });
         }
+    }
+
+    /// Returns whether to send a copy of an outgoing message by POST.
+    pub(crate) fn needs_bypass(&self, body: &raft::Body, election_timeout: Duration) -> bool {
+        self.state().bypass.on_send(Instant::now(), body, election_timeout)
     }
 
     /// Reports that a snapshot from the peer has been fully received.
@@ -250,9 +258,10 @@ impl OpenStream {
         let Envelope { from, message, .. } = envelope;
         let reservation = self.link.inbox.space(estimated_size(&message)).await;
         // Check and enqueue under one lock, so that no message from this generation follows `Disconnected`.
-        let state = self.link.state();
+        let mut state = self.link.state();
         let valid = state.link.accepts(self.generation);
         if valid {
+            state.bypass.on_streamed();
             self.link.inbox.send(PeerEvent::Received { from, message, reservation });
         }
         valid
