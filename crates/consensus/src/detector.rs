@@ -40,6 +40,8 @@ const PROBES_MIN: u32 = 6;
 const PROBES_MAX: u32 = 4 * PROBES_MIN;
 /// Heartbeat intervals between two round-trip measurements.
 const MEASUREMENT_INTERVALS: u32 = 50;
+/// Heartbeat intervals of silence after which the measurements are discarded.
+const STALE_INTERVALS: u32 = 10;
 /// A suspicion was a false alarm if the same leader is back within this many heartbeat intervals.
 const FALSE_ALARM_INTERVALS: u32 = 10;
 /// Heartbeat intervals after which the number of additional probes halves.
@@ -206,6 +208,10 @@ impl Monitor {
     }
 
     fn on_contact(&mut self, leader: MonitoredLeader) {
+        // The path may have changed. In particular, a member that receives but cannot send must not accumulate false alarms.
+        if leader.last_contact.since(self.leader.last_contact) > leader.interval * STALE_INTERVALS {
+            (self.round_trips, self.measure_at) = (RoundTrips::default(), leader.last_contact);
+        }
         self.leader = leader;
         if let Some(suspected_at) = self.suspected_at.take() {
             if leader.last_contact.since(suspected_at) <= leader.interval * FALSE_ALARM_INTERVALS {

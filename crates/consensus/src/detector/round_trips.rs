@@ -35,10 +35,16 @@ impl RoundTrips {
     }
 
     /// Counts a probe, and returns the heartbeat intervals until the next measurement. The first few follow quickly, to fill the
-    /// window.
+    /// window. Until one succeeds the detector is off, so they also stay more frequent.
     pub(super) fn intervals_until_next(&mut self, steady_intervals: u32) -> u32 {
         self.attempts = self.attempts.saturating_add(1);
-        if self.attempts < WINDOW { 1 } else { steady_intervals }
+        if self.attempts < WINDOW {
+            1
+        } else if self.is_measured() {
+            steady_intervals
+        } else {
+            steady_intervals / 10
+        }
     }
 
     pub(super) fn is_measured(&self) -> bool {

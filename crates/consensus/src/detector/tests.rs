@@ -188,3 +188,17 @@ fn closed_link_is_suspected_although_a_proxy_accepts_probes() {
     let suspicion = Suspicion { leader: NodeId(1), silence: ms(276), unanswered: 0, refused: 0, disconnected: true };
     assert_eq!(follower.run(1_000), Some(suspicion));
 }
+
+#[test]
+fn stray_messages_during_a_long_outage_do_not_slow_down_the_next_detection() {
+    let mut follower = Follower::settled(100, 1);
+    follower.detection_time();
+    follower.loss_percent = 100;
+    for millis in [2_000, 500, 500] {
+        assert_eq!(follower.run(millis), None);
+        follower.leader.last_contact = follower.now;
+    }
+    follower.loss_percent = 0;
+    assert_eq!(follower.run(600), None);
+    assert_eq!(follower.detection_time(), ms(205));
+}
