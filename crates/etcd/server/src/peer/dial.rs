@@ -194,6 +194,8 @@ async fn read(shared: &TransportState, peer: &Arc<Peer>, kind: StreamType, respo
     let mut rejected = RejectedMessageLog::default();
     // Resetting one timer is cheaper than creating one per frame.
     let mut idle_timer = pin!(sleep(IDLE_TIMEOUT));
+    // If the peer has restarted at another address, nothing closes this connection.
+    let mut link_lost = pin!(peer.link.next_loss());
     let end = loop {
         idle_timer.as_mut().reset(Instant::now() + IDLE_TIMEOUT);
         let (count, data) = tokio::select! {
@@ -207,6 +209,7 @@ async fn read(shared: &TransportState, peer: &Arc<Peer>, kind: StreamType, respo
                     break StreamEnd::Closed;
                 }
             },
+            () = &mut link_lost => break StreamEnd::Abandoned,
             () = &mut idle_timer => break StreamEnd::Abandoned,
         };
         received.inc_by(count as u64);

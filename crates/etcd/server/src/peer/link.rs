@@ -29,6 +29,8 @@ use runtime::peer_socket::is_refused;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
+use tokio::sync::Notify;
+use tokio::sync::futures::Notified;
 
 /// Delays before re-probing a peer that still accepts connections. An exiting process may close its listener after its other
 /// sockets.
@@ -44,6 +46,7 @@ pub(crate) struct Link {
     inbox: PerPeerInboxSender,
     panic_watch: PanicWatch,
     state: Mutex<State>,
+    went_down: Notify,
 }
 
 #[derive(Debug, Default)]
@@ -87,7 +90,7 @@ impl Link {
         inbox: PerPeerInboxSender,
         panic_watch: PanicWatch,
     ) -> Arc<Link> {
-        Arc::new(Link { peer, urls, dial_timeout, inbox, panic_watch, state: Mutex::default() })
+        Arc::new(Link { peer, urls, dial_timeout, inbox, panic_watch, state: Mutex::default(), went_down: Notify::new() })
     }
 
     /// Registers a new stream to or from the peer's process `incarnation`.
@@ -154,6 +157,11 @@ impl Link {
     pub(crate) fn probe_address(&self) -> Option<SocketAddr> {
         let state = self.state();
         state.address.filter(|_| state.link.incarnation() != 0)
+    }
+
+    /// Completes when the link next goes down, which invalidates its streams.
+    pub(crate) fn next_loss(&self) -> Notified<'_> {
+        self.went_down.notified()
     }
 
     /// Returns whether any stream to or from the peer is open.
@@ -245,6 +253,7 @@ impl Link {
         }
         state.link.disconnect(how);
         state.open_streams = 0;
+        self.went_down.notify_waiters();
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -402,7 +411,9 @@ mod tests {
         let (_listener, port) = listener().await;
         let (link, mut events) = link_to(port).await;
         let old = link.open_stream(1);
+        let loss = link.next_loss();
         let new = link.open_stream(2);
+        assert!(futures_util::FutureExt::now_or_never(loss).is_some(), "readers of the old streams must wake up");
         assert!(old.is_stale() && !new.is_stale());
         assert!(matches!(events.try_recv(), Ok(PeerEvent::Connected { incarnation: 1, .. })));
         assert!(matches!(events.try_recv(), Ok(PeerEvent::Disconnected { how: LinkLoss::Lost, .. })));
