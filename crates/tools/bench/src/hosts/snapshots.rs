@@ -13,6 +13,8 @@ const VALUES: usize = 256;
 const VALUE_BYTES: usize = 256 << 10;
 /// Number of writes after which an etcd leader with [`settings`] has compacted the entries that a stopped follower needs.
 const MISSED_WRITES: usize = 300;
+/// An etcd leader does not compact its log for this long after it has sent a snapshot.
+const LOG_RETENTION: Duration = Duration::from_secs(30);
 const METRICS_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The etcd flags or zoo.cfg lines that make a server take snapshots early.
@@ -37,7 +39,10 @@ pub(super) async fn fill(cluster: &FailoverTestCluster) -> Result<(), String> {
 /// Prevents a stopped follower from catching up from the leader's log.
 pub(super) async fn outdate(cluster: &FailoverTestCluster, leader: usize, follower: usize) -> Result<(), String> {
     match cluster {
-        FailoverTestCluster::Etcd(_) => puts::fill(&cluster.client_addresses()[leader], MISSED_WRITES, Bytes::new()).await,
+        FailoverTestCluster::Etcd(_) => {
+            tokio::time::sleep(LOG_RETENTION).await;
+            puts::fill(&cluster.client_addresses()[leader], MISSED_WRITES, Bytes::new()).await
+        }
         // ZooKeeper purges its log at most once per hour.
         FailoverTestCluster::ZooKeeper(ensemble) => ensemble.delete_data(follower).await,
     }
