@@ -150,6 +150,7 @@ impl Zab {
             let learner = leading.learners.get(&id).filter(|learner| learner.is_participant);
             learner.is_some_and(|learner| id == requester || learner.probe.echoed >= sync.sequence)
         };
-        self.committed > sync.last || self.lists.is_quorum(|id| id == self.id() || follows(id))
+        // The start of the epoch is no proposal: the earlier ACKs of NEWLEADER commit it.
+        self.committed > sync.last.max(leading.epoch_start()) || self.lists.is_quorum(|id| id == self.id() || follows(id))
     }
 }
