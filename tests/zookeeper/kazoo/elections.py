@@ -1,6 +1,7 @@
 """Usage: elections.py idle|busy ADDRESS...
 
-Runs a client at each server. For each line of input, waits until all can write, and prints how often each was suspended since the last line.
+Runs a client at each server. For each line of input, waits until all can write, and prints how often each was suspended
+since the last line.
 """
 import logging
 import sys
