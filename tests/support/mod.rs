@@ -34,7 +34,7 @@ pub const THREADS: usize = 4;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Kind {
     Quorate,
-    /// Go etcd 3.5.16.
+    /// Go etcd 3.5.16, or the binary that `QUORATE_GO_ETCD` names.
     Go,
     /// Go etcd 3.4.23.
     OldGo,
@@ -252,7 +252,10 @@ impl Member {
     pub fn spawn(&mut self) {
         let program = match self.kind {
             Kind::Quorate => PathBuf::from(env!("CARGO_BIN_EXE_quorate")),
-            Kind::Go => peer("etcd-3.5.16/etcd").expect("Go etcd 3.5.16 is available"),
+            Kind::Go => std::env::var_os("QUORATE_GO_ETCD")
+                .map(PathBuf::from)
+                .or_else(|| peer("etcd-3.5.16/etcd"))
+                .expect("Go etcd is available"),
             Kind::OldGo => peer("etcd-3.4.23/etcd").expect("Go etcd 3.4.23 is available"),
         };
         let log = File::options().create(true).append(true).open(&self.log).expect("open log file");

@@ -64,7 +64,7 @@ fn etcd_symlink_is_drop_in_replacement() {
     let version = Command::new(&link).arg("--version").output().expect("run etcd symlink");
     // Container images and start scripts parse the first line.
     let version = String::from_utf8_lossy(&version.stdout).into_owned();
-    assert!(version.starts_with("etcd Version: 3.5.") && version.contains("\nquorate "), "{version}");
+    assert!(version.starts_with("etcd Version: 3.6.") && version.contains("\nquorate "), "{version}");
     let help = Command::new(&link).arg("-h").output().expect("run etcd symlink");
     assert!(String::from_utf8_lossy(&help.stdout).contains("--initial-cluster-token"));
     let invalid = Command::new(&link).arg("dev").output().expect("run etcd symlink");

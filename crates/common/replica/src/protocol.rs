@@ -159,12 +159,17 @@ impl<C: Consensus> ProtocolRunner<C> {
                 self.consensus.reconfigure(now, configuration, &mut self.outputs);
                 self.process_outputs(effects);
             }
-            ProtocolCommand::SaveSnapshot(..) | ProtocolCommand::Durable(_) if self.installing => {}
+            ProtocolCommand::SaveSnapshot(..) | ProtocolCommand::Durable(_) | ProtocolCommand::RequireSnapshot(_)
+                if self.installing => {}
             ProtocolCommand::SaveSnapshot(snapshot, chunks) => effects.push(ProtocolEffect::SaveSnapshot { snapshot, chunks }),
             ProtocolCommand::Durable(snapshot) => {
                 // Entries that the protocol still needs are left for a later compaction.
                 let cut = snapshot.position.index.saturating_sub(self.options.entries_kept).min(self.consensus.log_held_after());
                 effects.push(ProtocolEffect::CompactLog { upto: cut });
+                self.step(now, Input::SnapshotTaken { snapshot, cut }, effects);
+            }
+            ProtocolCommand::RequireSnapshot(snapshot) => {
+                let cut = snapshot.position.index.min(1).min(self.consensus.log_held_after());
                 self.step(now, Input::SnapshotTaken { snapshot, cut }, effects);
             }
             ProtocolCommand::Installed(snapshot) => {

@@ -23,6 +23,15 @@ pub(crate) enum AlarmRestriction {
     Corrupt,
 }
 
+/// The etcd release whose rules decide which commands an alarm rejects.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum AlarmRules {
+    /// The restriction depends on the order of alarm changes, and NOSPACE ignores nested puts.
+    Until35,
+    /// The most severe active alarm applies, and NOSPACE rejects puts at any depth (etcd 3.6.14).
+    Since36,
+}
+
 impl AlarmRestriction {
     /// The restriction that a Go member derives at startup, when the activation order is no longer known (etcd's restoreAlarms).
     pub(crate) fn at_startup(active: &SmallSet<Alarm>) -> AlarmRestriction {
@@ -50,7 +59,14 @@ impl Alarms {
         self.restriction
     }
 
-    /// Activates, deactivates or lists alarms. Exactly as in etcd, the first alarm of a kind replaces the current restriction,
+    /// Updates the restriction after a change of the alarms or the rules.
+    pub(crate) fn adopt(&mut self, rules: AlarmRules) {
+        if rules == AlarmRules::Since36 {
+            self.restriction = AlarmRestriction::at_startup(&self.active);
+        }
+    }
+
+    /// Activates, deactivates or lists alarms. As in etcd 3.5, the first alarm of a kind replaces the current restriction,
     /// and clearing the last one of a kind lifts it, even if an alarm of the other kind is active.
     pub(crate) fn apply(&mut self, request: AlarmRequest) -> Vec<Alarm> {
         let AlarmRequest { action, member, alarm } = request;
@@ -83,14 +99,16 @@ impl Alarms {
         }
     }
 
-    /// Returns the error if the restriction forbids `command`. For NOSPACE, only a transaction's top-level puts count: etcd does
-    /// not inspect nested transactions.
-    pub(crate) fn rejection(&self, command: &Command) -> Option<KeyspaceError> {
+    /// Returns the error if the restriction forbids `command`.
+    pub(crate) fn rejection(&self, command: &Command, rules: impl FnOnce() -> AlarmRules) -> Option<KeyspaceError> {
         match (self.restriction, command) {
             (AlarmRestriction::Unrestricted, _) => None,
             (AlarmRestriction::Capped, Command::Put(_) | Command::LeaseGrant(_)) => Some(KeyspaceError::NoSpace),
             (AlarmRestriction::Capped, Command::Txn(txn)) => {
-                let has_put = txn.success.iter().chain(&txn.failure).any(|op| matches!(op, Op::Put(_)));
+                let has_put = match rules() {
+                    AlarmRules::Until35 => txn.success.iter().chain(&txn.failure).any(|op| matches!(op, Op::Put(_))),
+                    AlarmRules::Since36 => txn.first_put_key().is_some(),
+                };
                 has_put.then_some(KeyspaceError::NoSpace)
             }
             (AlarmRestriction::Capped, _) => None,
@@ -125,16 +143,17 @@ mod tests {
     #[test]
     fn nospace_rejects_puts_but_allows_deletes() {
         let mut alarms = Alarms::default();
+        let rules = || AlarmRules::Until35;
         let put = Command::Put(PutRequest::default());
-        assert_eq!(alarms.rejection(&put), None);
+        assert_eq!(alarms.rejection(&put, rules), None);
         alarms.apply(alarm(AlarmAction::Activate, 1, AlarmKind::NoSpace));
         alarms.apply(alarm(AlarmAction::Activate, 2, AlarmKind::NoSpace));
-        assert_eq!(alarms.rejection(&put), Some(KeyspaceError::NoSpace));
-        assert_eq!(alarms.rejection(&Command::DeleteRange(DeleteRangeRequest::default())), None);
+        assert_eq!(alarms.rejection(&put, rules), Some(KeyspaceError::NoSpace));
+        assert_eq!(alarms.rejection(&Command::DeleteRange(DeleteRangeRequest::default()), rules), None);
         assert_eq!(alarms.apply(alarm(AlarmAction::Get, 0, AlarmKind::None)).len(), 2);
         alarms.apply(alarm(AlarmAction::Deactivate, 1, AlarmKind::NoSpace));
-        assert_eq!(alarms.rejection(&put), Some(KeyspaceError::NoSpace));
+        assert_eq!(alarms.rejection(&put, rules), Some(KeyspaceError::NoSpace));
         alarms.apply(alarm(AlarmAction::Deactivate, 2, AlarmKind::NoSpace));
-        assert_eq!(alarms.rejection(&put), None);
+        assert_eq!(alarms.rejection(&put, rules), None);
     }
 }

@@ -114,7 +114,8 @@ impl<V: ValueStore> Keyspace<V> {
         if let Command::LeaseRevoke { id } = command {
             self.expiry.on_revoke_applied(id, position.index);
         }
-        let rejection = self.alarms.rejection(&command).map_or_else(|| self.authorize(caller, &command), Err);
+        let rejection =
+            self.alarms.rejection(&command, || self.alarm_rules()).map_or_else(|| self.authorize(caller, &command), Err);
         if let Err(rejection) = rejection {
             if let Command::LeaseRevoke { id } = command {
                 self.expiry.on_revoke_rejected(id);
@@ -149,7 +150,11 @@ impl<V: ValueStore> Keyspace<V> {
                 }
                 KeyspaceResponse::LeaseCheckpoint { revision: self.revision }
             }
-            Command::Alarm(request) => KeyspaceResponse::Alarm(self.alarms.apply(request)),
+            Command::Alarm(request) => {
+                let alarms = self.alarms.apply(request);
+                self.alarms.adopt(self.alarm_rules());
+                KeyspaceResponse::Alarm(alarms)
+            }
             Command::Member(change) => {
                 self.members.change(change)?;
                 KeyspaceResponse::Members(self.members.list())
@@ -159,11 +164,11 @@ impl<V: ValueStore> Keyspace<V> {
                 KeyspaceResponse::Done
             }
             Command::ClusterVersion(version) => {
-                self.cluster_version = Some(version);
+                self.set_cluster_version(version);
                 KeyspaceResponse::Done
             }
             Command::Downgrade(downgrade) => {
-                self.downgrade = downgrade;
+                self.set_downgrade(downgrade);
                 KeyspaceResponse::Done
             }
             Command::Auth(request) => {

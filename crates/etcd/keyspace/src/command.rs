@@ -131,8 +131,15 @@ pub struct Alarm {
 pub struct DowngradeState {
     /// Whether a downgrade is enabled.
     pub enabled: bool,
-    /// The target version, such as `3.4.0`.
+    /// The target version, such as `3.5.0`. The keyspace retains it after the downgrade, until the cluster version changes again.
     pub version: String,
+}
+
+impl DowngradeState {
+    /// The target version of a downgrade in progress.
+    pub fn target(&self) -> Option<&str> {
+        self.enabled.then_some(&self.version)
+    }
 }
 
 /// A membership change.

@@ -6,7 +6,7 @@
 //! |---|---|
 //! | reads a compacted or future revision | The receiving member rejects it. Others (before 3.7) strip top-level reads and apply the writes. |
 //! | reads while auth is enabled | The receiving member authorizes the reads. Others have stripped them and apply the writes. |
-//! | has only nested puts during a NOSPACE alarm | 3.5.33 and later reject it. Older versions apply it. |
+//! | has only nested puts during a NOSPACE alarm | 3.5.33, 3.6.14 and 3.7.1 reject it. Older patch releases apply it. |
 //!
 //! All members execute nested reads and detect top-level puts. Such a transaction is therefore logged inside a wrapper that
 //! always takes its success branch:
@@ -47,7 +47,7 @@ impl TxnRequest {
     }
 
     /// The key of the first put at any depth.
-    fn first_put_key(&self) -> Option<&Bytes> {
+    pub(crate) fn first_put_key(&self) -> Option<&Bytes> {
         self.success.iter().chain(&self.failure).find_map(|op| match op {
             Op::Put(put) => Some(&put.key),
             Op::Txn(txn) => txn.first_put_key(),

@@ -31,6 +31,7 @@ mod auth;
 mod build;
 mod check;
 mod checksum;
+mod cluster_version;
 mod command;
 mod deferred;
 mod deterministic;

@@ -3,15 +3,16 @@
 use crate::members::Members;
 use crate::restore::COUNTER_MAX;
 use crate::{CompactRequest, DowngradeState, Keyspace, KeyspaceError, Member, ValueStore};
+use alloc::string::String;
 use consensus::{Position, SmallSet};
 
 impl<V: ValueStore> Keyspace<V> {
     /// Re-bootstraps the keyspace with new members, whose log continues after `position`. Keeps keys, revisions, leases and
-    /// alarms. Resets the membership, cluster version and downgrade state.
-    pub fn rebootstrap(&mut self, position: Position, members: impl IntoIterator<Item = Member>) {
+    /// alarms. Replaces the membership and the cluster version, and ends any downgrade.
+    pub fn rebootstrap(&mut self, position: Position, members: impl IntoIterator<Item = Member>, cluster_version: String) {
         self.applied = position;
         self.members = Members::from_parts(members, SmallSet::new());
-        self.cluster_version = None;
+        self.set_cluster_version(cluster_version);
         self.downgrade = DowngradeState::default();
     }
 

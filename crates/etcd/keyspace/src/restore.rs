@@ -81,7 +81,8 @@ pub struct SnapshotHead {
     pub auth: AuthStore,
     pub(crate) alarms: SmallSet<Alarm>,
     pub(crate) restriction: AlarmRestriction,
-    pub(crate) downgrade: DowngradeState,
+    /// The state of a cluster downgrade.
+    pub downgrade: DowngradeState,
 }
 
 impl SnapshotHead {

@@ -4,7 +4,7 @@ use crate::kit::{Machine, put};
 use consensus::StateMachine;
 use keyspace::{
     Alarm, AlarmAction, AlarmKind, AlarmRequest, Command, DowngradeState, KeyspaceError, KeyspaceResponse, Member, MemberChange,
-    Query,
+    Op, Query, TxnRequest,
 };
 
 fn member(id: u64, url: &str) -> Member {
@@ -81,4 +81,32 @@ fn versions_and_alarms_are_stored() {
     assert_eq!(machine.compact(1), Err(KeyspaceError::Corrupt));
     machine.apply(alarm(AlarmAction::Deactivate, AlarmKind::Corrupt)).unwrap();
     assert!(machine.put(put("a", "")).is_ok());
+}
+
+#[test]
+fn alarms_follow_the_rules_of_the_cluster_version() {
+    for (version, expected) in [("3.5.0", Ok(())), ("3.6.0", Err(KeyspaceError::NoSpace)), ("3.7.0", Err(KeyspaceError::NoSpace))]
+    {
+        let mut machine = Machine::default();
+        let alarm = |action, alarm| Command::Alarm(AlarmRequest { action, member: 1, alarm });
+        let txn = |op| TxnRequest { success: vec![op], ..TxnRequest::default() };
+        machine.apply(Command::ClusterVersion(version.into())).unwrap();
+        machine.apply(alarm(AlarmAction::Activate, AlarmKind::NoSpace)).unwrap();
+        let nested_put = Command::Txn(txn(Op::Txn(txn(Op::Put(put("a", ""))))));
+        assert_eq!(machine.apply(nested_put).map(drop), expected, "nested put at {version}");
+        machine.apply(alarm(AlarmAction::Activate, AlarmKind::Corrupt)).unwrap();
+        machine.apply(alarm(AlarmAction::Deactivate, AlarmKind::Corrupt)).unwrap();
+        assert_eq!(machine.put(put("a", "")).map(drop), expected, "remaining alarm at {version}");
+    }
+}
+
+#[test]
+fn downgrade_target_is_retained_until_the_version_rises() {
+    let mut machine = Machine::default();
+    machine.apply(Command::Downgrade(DowngradeState { enabled: true, version: "3.5.0".into() })).unwrap();
+    machine.apply(Command::ClusterVersion("3.5.0".into())).unwrap();
+    machine.apply(Command::Downgrade(DowngradeState::default())).unwrap();
+    assert!(machine.keyspace.was_downgraded() && machine.keyspace.status().downgrade.target().is_none());
+    machine.apply(Command::ClusterVersion("3.6.0".into())).unwrap();
+    assert_eq!(machine.keyspace.status().downgrade, DowngradeState::default());
 }

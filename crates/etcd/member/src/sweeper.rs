@@ -224,7 +224,7 @@ fn begin_backend_hash<V: ValueStore>(machine: &mut Keyspace<V>) -> Result<HashIn
     };
     let status = machine.status();
     let prefix = before_keys(&status.alarms, machine.auth(), status.cluster_version.as_deref());
-    let suffix = after_keys(machine.leases(), &members, status.compacted);
+    let suffix = after_keys(machine.leases(), &members, status.compacted, status.cluster_version.as_deref());
     Ok(machine.begin_full_hash(&prefix, suffix))
 }
 

@@ -10,8 +10,8 @@
 //!
 //! Unrecognized data aborts startup and leaves the directory unchanged. [`Staging`] makes the switch crash-safe.
 //!
-//! Go etcd stores the membership twice: the v2 store is authoritative in 3.5, and the backend in 3.6. If the two disagree, the
-//! membership is ambiguous and startup fails.
+//! Go etcd stores the membership twice: the v2 store is authoritative in 3.5, and the backend since 3.6. If the
+//! membership is ambiguous, startup fails.
 
 mod error;
 mod membership;
@@ -28,7 +28,7 @@ use etcd_storage::layout::{Layout, MEMBER};
 use etcd_storage::{DIR_IDS_FILE, DataFileCacheSizes, MARKER, OpenOutcome, open_keyspace};
 use etcd_wire::backend::BackendStateWithoutKeys;
 use etcd_wire::codec;
-use etcd_wire::version::{UnsupportedVersion, check_supported};
+use etcd_wire::version::{UnsupportedVersion, Version, check_supported, storage_version};
 use keyspace::Command;
 use std::fs::{File, TryLockError};
 use std::io;
@@ -101,6 +101,23 @@ pub fn preflight(data_dir: &Path) -> Result<(), ImportError> {
     }
 }
 
+/// Returns the oldest Go etcd that can run on a stopped Go member's data directory. It must support the cluster version in the
+/// database, and each one in the unapplied entries.
+pub fn required_version(data_dir: &Path) -> Result<Version, ImportError> {
+    let contents = GoFile::open(&data_dir.join("member/snap/db"))?.contents;
+    let log = GoLogSummary::read(&data_dir.join("member/wal"))?;
+    let mut required = storage_version(contents.cluster_version.as_deref());
+    log.entries(contents.applied.index.max(log.base().index) + 1..=log.last(), |entry| {
+        if let Ok(Some(command)) = codec::decode(&entry).map(|decoded| decoded.command)
+            && let Command::ClusterVersion(version) = command.inner()
+        {
+            required = required.max(storage_version(Some(version)));
+        }
+        Ok(())
+    })?;
+    Ok(required)
+}
+
 /// Rejects the database of an etcd that is newer than supported.
 fn check_version(data_dir: &Path, contents: &BackendStateWithoutKeys) -> Result<(), UnsupportedVersion> {
     let mut versions = contents.storage_version.iter().chain(&contents.cluster_version);
@@ -129,11 +146,6 @@ fn build_member(data_dir: &Path) -> Result<(Identity, Position, Position), Impor
     let contents = &mut db.contents;
     check_version(data_dir, contents)?;
     let log = GoLogSummary::read(&member_dir.join("wal"))?;
-    if contents.is_downgrading {
-        return Err(incompatible(
-            "a cluster downgrade is in progress; cancel it first with `etcdctl downgrade cancel`".to_owned(),
-        ));
-    }
     let index = contents.applied.index;
     let applied = log.position(index).ok_or_else(|| {
         incompatible(format!(

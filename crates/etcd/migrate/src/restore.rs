@@ -36,6 +36,7 @@ use etcd_storage::{
 use etcd_wire::bootstrap::{Bootstrap, FIRST_TERM, MemberSpec, bootstrap};
 use etcd_wire::codec;
 use etcd_wire::url::Url;
+use etcd_wire::version::{MAX_CLUSTER, storage_version};
 use keyspace::{Member, ValueStore};
 use scratch::RestoreStagingDir;
 use std::path::{Path, PathBuf};
@@ -96,7 +97,9 @@ pub fn restore(options: &RestoreOptions) -> Result<RestoreReport, RestoreError> 
     let bootstrap = bootstrap(&options.member.initial_cluster, &token(&options.member, &origin, options.bump_revision));
     let member_id = bootstrap.ids[&options.member.name];
     let base = Position::new(FIRST_TERM, bootstrap.entries.len() as u64);
-    machine.rebootstrap(base, members(&options.member.initial_cluster, &bootstrap));
+    // Keep the version, so that the etcd that wrote the data can still take over the new cluster.
+    let version = storage_version(machine.status().cluster_version.as_deref()).min(MAX_CLUSTER);
+    machine.rebootstrap(base, members(&options.member.initial_cluster, &bootstrap), version.to_string());
     flush(&mut machine)?;
 
     let identity = Identity::of(bootstrap.cluster_id, member_id);

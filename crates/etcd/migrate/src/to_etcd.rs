@@ -16,7 +16,7 @@ use crate::staging::{self, Staging, sync};
 use consensus::{HardState, Position};
 use etcd_storage::layout::{Contents, MEMBER, migrate};
 use etcd_storage::{DIR_IDS_FILE, OpenError, OpenedMemberDir};
-use etcd_wire::v2_store;
+use etcd_wire::v2_store::{self, Membership};
 use etcd_wire::wal::{FIRST_SEGMENT, Record, WalSegmentWriter};
 use std::fs::File;
 use std::io::{self, BufWriter, Write};
@@ -84,7 +84,7 @@ fn write_member_dir(store: &OpenedMemberDir, dir: &Path) -> Result<(), Conversio
     }
 
     let path = wal.join(FIRST_SEGMENT);
-    let file = write_log(store, applied, BufWriter::new(new_file(&path)?), &path)?;
+    let file = write_log(store, &cluster, BufWriter::new(new_file(&path)?), &path)?;
     file.into_inner()
         .map_err(io::IntoInnerError::into_error)
         .and_then(|file| file.sync_all())
@@ -92,12 +92,13 @@ fn write_member_dir(store: &OpenedMemberDir, dir: &Path) -> Result<(), Conversio
     Ok([&snap, &wal, dir].into_iter().try_for_each(sync)?)
 }
 
-fn write_log<W: Write>(store: &OpenedMemberDir, applied: Position, out: W, path: &Path) -> Result<W, ConversionError> {
+fn write_log<W: Write>(store: &OpenedMemberDir, cluster: &Membership, out: W, path: &Path) -> Result<W, ConversionError> {
+    let applied = cluster.position;
     let check = |result: io::Result<_>| result.map_err(io_error("write", path));
     let identity: Identity = store.identity;
     let mut log = WalSegmentWriter::new(out, identity.member(), identity.cluster()).map_err(io_error("write", path))?;
     if applied != Position::ZERO {
-        check(log.write(&Record::Snapshot(applied)))?;
+        check(log.write_snapshot(cluster))?;
     }
     let (reader, last) = (store.log.reader(), store.recovered.last);
     let mut next = applied.index + 1;

@@ -6,3 +6,4 @@ pub(crate) mod corruption;
 pub(crate) mod lessor;
 pub(crate) mod membership;
 pub(crate) mod promotion;
+pub(crate) mod version;

@@ -3,6 +3,7 @@
 use crate::auth::TokenKind;
 use etcd_wire::bootstrap::MemberSpec;
 use etcd_wire::url::{Address, Url};
+use etcd_wire::version::Version;
 use replica::LeaderPriority;
 use std::net::SocketAddr;
 use std::num::NonZeroUsize;
@@ -59,6 +60,10 @@ pub struct Config {
     pub failure_detector: bool,
     /// Leadership moves to the healthy voter with the highest priority.
     pub leader_priority: LeaderPriority,
+    /// The version of a new cluster, and the version to which an older cluster may rise without a further request.
+    pub target_cluster_version: Option<Version>,
+    /// Interval at which the leader checks whether a downgrade is complete. Zero disables the check.
+    pub downgrade_check_time: Duration,
     /// Maximum number of applied entries between log compactions.
     pub snapshot_count: u64,
     /// Number of entries retained after log compaction for lagging followers.
@@ -154,6 +159,8 @@ impl Config {
             early_election: true,
             failure_detector: true,
             leader_priority: LeaderPriority::default(),
+            target_cluster_version: None,
+            downgrade_check_time: Duration::from_secs(5),
             snapshot_count: 100_000,
             snapshot_catchup_entries: 5_000,
             max_request_bytes: 1_572_864,

@@ -9,6 +9,7 @@ mod lease;
 use crate::budget::ByteBudget;
 use crate::cluster::lessor::LeaseQueryForwarder;
 use crate::cluster::membership::{MembershipChangeHandle, MembershipRejection};
+use crate::cluster::version::ClusterVersionHandle;
 use crate::disk::SnapshotTransfers;
 use crate::net::acceptor::{PortAcceptor, Schemes};
 use crate::net::address::Listener;
@@ -23,14 +24,13 @@ use bytes::Bytes;
 use consensus::NodeId;
 use etcd_wire::bootstrap::FIRST_TERM;
 use etcd_wire::error::KnownError;
-use etcd_wire::json::{self, Member, PeerProbeResponse, Versions};
+use etcd_wire::json::{self, Member, PeerProbeResponse};
 use etcd_wire::peer::http::{
     CLUSTER_ID, DOWNGRADE_ENABLED, HAS_DATA, HASH_KV, IS_EMPTY, LEASES, LEASES_INTERNAL, MEMBERS, NO_CONTENT, PROBING, PROMOTE,
     PROTOBUF, RAFT, RAFT_TO, Rejection, SNAPSHOT, STARTING, StreamType, VERSION, parse_id,
 };
 use etcd_wire::peer::{ReceivedMessage, message};
 use etcd_wire::url::Url;
-use etcd_wire::version::{SERVER, UNDECIDED};
 use http_body_util::{Either, Full};
 use hyper::body::Incoming;
 use hyper::header::{ALLOW, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
@@ -62,6 +62,7 @@ type PeerResponse = Response<Either<Full<Chunks>, StreamBody>>;
 pub(crate) struct PeerPortState {
     transport: Arc<Transport>,
     membership: MembershipChangeHandle,
+    version: ClusterVersionHandle,
     snapshots: Arc<SnapshotTransfers>,
     status: SharedStatus,
     lessor: LeaseQueryForwarder,
@@ -72,11 +73,12 @@ impl PeerPortState {
     pub(crate) fn new(
         transport: Arc<Transport>,
         membership: MembershipChangeHandle,
+        version: ClusterVersionHandle,
         snapshots: Arc<SnapshotTransfers>,
         status: SharedStatus,
         lessor: LeaseQueryForwarder,
     ) -> PeerPortState {
-        PeerPortState { transport, membership, snapshots, status, lessor, body_budget: body::budget() }
+        PeerPortState { transport, membership, version, snapshots, status, lessor, body_budget: body::budget() }
     }
 }
 
@@ -219,9 +221,11 @@ async fn reply(request: Request<Incoming>, ctx: &PeerPortState, timed_out: Write
         }
         (LEASES | LEASES_INTERNAL, &Method::POST) => lease_query(request, ctx).await,
         (MEMBERS, &Method::GET) => with_identity(ctx, false, members(ctx).await),
-        (VERSION, &Method::GET) => json_response(version(ctx).await),
-        // Only the leader would know, but a cluster with a Quorate member is never downgraded.
-        (DOWNGRADE_ENABLED, &Method::GET) => json_response("false".to_owned()),
+        (VERSION, &Method::GET) => match ctx.version.peer_response().await {
+            Ok(versions) => json_response(json::to_string(&versions)),
+            Err(_) => text(StatusCode::SERVICE_UNAVAILABLE, "etcdserver: too many requests\n".to_owned()),
+        },
+        (DOWNGRADE_ENABLED, &Method::GET) => with_identity(ctx, false, downgrade_enabled(ctx).await),
         (HASH_KV, &Method::GET) => hash_kv(request, ctx).await,
         _ if path.starts_with(PROMOTE) => match *method {
             Method::POST => with_identity(ctx, false, promote(path.trim_start_matches(PROMOTE), ctx).await),
@@ -397,9 +401,11 @@ async fn hash_kv(request: Request<Incoming>, ctx: &PeerPortState) -> PeerRespons
     }
 }
 
-async fn version(ctx: &PeerPortState) -> String {
-    let cluster = ctx.membership.handle.cluster_version().await.unwrap_or_else(|| UNDECIDED.to_owned());
-    json::to_string(&Versions { server: SERVER.to_owned(), cluster })
+async fn downgrade_enabled(ctx: &PeerPortState) -> PeerResponse {
+    match ctx.version.is_lowering_pending().await {
+        Ok(enabled) => text(StatusCode::OK, enabled.to_string()),
+        Err(_) => text(StatusCode::INTERNAL_SERVER_ERROR, "failed linearized read\n".to_owned()),
+    }
 }
 
 fn accepted() -> PeerResponse {

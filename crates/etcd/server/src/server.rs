@@ -6,12 +6,13 @@
 //! ```
 
 use crate::auth::Authenticator;
-use crate::cluster::announce::{monitor_cluster_version, publish};
+use crate::cluster::announce::publish;
 use crate::cluster::compactor;
 use crate::cluster::corruption::{self, CheckSchedule};
 use crate::cluster::lessor::LeaseQueryForwarder;
 use crate::cluster::membership::MembershipChangeHandle;
 use crate::cluster::promotion::run_auto_promotion;
+use crate::cluster::version::{ClusterVersionHandle, VersionPolicy};
 use crate::config::{ClusterState, Config};
 use crate::decision_log::DecisionLogger;
 use crate::disk::{self, SnapshotTransfers};
@@ -256,6 +257,7 @@ struct RunningMemberParts {
     status: SharedStatus,
     handle: ReplicaHandle,
     membership: MembershipChangeHandle,
+    version: ClusterVersionHandle,
     watches: WatchHandle,
     listeners: Listeners,
     threads: DiskThreads,
@@ -377,7 +379,19 @@ fn connect(config: &Arc<Config>, parts: UnconnectedMemberParts, listeners: Liste
         strict: config.strict_reconfig_check,
         request_timeout: config.request_timeout(),
     };
-    let peer_port = PeerPortState::new(transport.clone(), membership.clone(), snapshots.clone(), status.clone(), lessor.clone());
+    // A restored member has keys, but only the bootstrap entries.
+    let is_new = !transport.shared.has_data && replica.machine().revision() == 1;
+    let policy = VersionPolicy { target: config.target_cluster_version, is_new };
+    let version =
+        ClusterVersionHandle { handle: handle.clone(), status: status.clone(), shared: transport.shared.clone(), policy };
+    let peer_port = PeerPortState::new(
+        transport.clone(),
+        membership.clone(),
+        version.clone(),
+        snapshots.clone(),
+        status.clone(),
+        lessor.clone(),
+    );
     let quota = Arc::new(Quota::new(config.quota_backend_bytes));
     if let Some(bytes) = config.quota_backend_bytes {
         metrics.quota(bytes);
@@ -391,6 +405,7 @@ fn connect(config: &Arc<Config>, parts: UnconnectedMemberParts, listeners: Liste
         workers: workers.clone(),
         handle: handle.clone(),
         membership: membership.clone(),
+        version: version.clone(),
         watches: watches.clone(),
         status: status.clone(),
         lessor,
@@ -474,6 +489,7 @@ fn connect(config: &Arc<Config>, parts: UnconnectedMemberParts, listeners: Liste
         status,
         handle,
         membership,
+        version,
         watches,
         listeners,
         threads,
@@ -500,6 +516,7 @@ impl RunningMemberParts {
             status,
             handle,
             membership,
+            version,
             watches,
             listeners,
             threads,
@@ -510,7 +527,10 @@ impl RunningMemberParts {
         let shared = transport.shared.clone();
         let panic_watch = &shared.panic_watch;
         let mut protocol = tokio::spawn(protocol.run(inputs));
-        spawn(panic_watch.task(monitor_cluster_version(handle.clone(), status.clone(), shared.clone())));
+        if !config.downgrade_check_time.is_zero() {
+            spawn(panic_watch.task(version.clone().monitor_downgrade(config.downgrade_check_time)));
+        }
+        spawn(panic_watch.task(version.monitor_version()));
         spawn(panic_watch.task(quota::maintain_alarm(handle.clone(), quota, me, config.alarm_clear_delay)));
         spawn(panic_watch.task(run_auto_promotion(membership, journal.clone())));
         if let Some(retention) = config.auto_compaction {

@@ -35,7 +35,7 @@ async fn options_and_head_probes_succeed() {
     let ready = send(address, "GET", "/readyz?verbose").await;
     assert!(ready.contains("[+]non_learner ok\n"), "{ready}");
     let metrics = send(address, "GET", "/metrics").await;
-    assert!(metrics.contains("etcd_cluster_version{cluster_version=\"3.5\"} 1\n"), "{metrics}");
+    assert!(metrics.contains("etcd_cluster_version{cluster_version=\"3.6\"} 1\n"), "{metrics}");
 }
 
 #[tokio::test]

@@ -5,7 +5,7 @@
 //!   auth             authEnabled → 0 or 1, authRevision → u64
 //!   authRoles        name → authpb.Role
 //!   authUsers        name → authpb.User
-//!   cluster          clusterVersion → text
+//!   cluster          clusterVersion → text, downgrade → JSON
 //!   key              main u64 │ _ │ sub u64 [│ t: tombstone] → mvccpb.KeyValue         see `keyspace::etcd_row`
 //!   lease            id u64 → leasepb.Lease
 //!   members          id in hex → JSON                                                  since 3.5
@@ -13,6 +13,7 @@
 //!   meta             consistent_index → u64: the last applied entry
 //!                    finishedCompactRev, scheduledCompactRev → a revision
 //!                    term → u64, confState → JSON                                      since 3.5
+//!                    storageVersion → text                                             since 3.6
 //! ```
 //!
 //! Integers are big-endian. Source: etcd's `server/storage/schema`.
@@ -24,7 +25,9 @@ pub use contents::{BackendStateWithoutKeys, UnknownRow, key_row};
 
 use crate::buckets::{ConfState, alarm, number};
 use crate::json::{self, Member};
-use keyspace::{LeaseTerms, SnapshotHead};
+use crate::version::recorded_storage_version;
+use keyspace::{DowngradeState, LeaseTerms, SnapshotHead};
+use serde::{Deserialize, Serialize};
 
 /// Name of the bucket that holds all keys and their history.
 pub const KEY_BUCKET: &str = "key";
@@ -52,10 +55,26 @@ fn encode_be_u64(number: u64) -> Vec<u8> {
 
 /// Encodes the buckets that sort before `key`, in order.
 pub fn before_keys(head: &SnapshotHead) -> [EncodedBucket; 5] {
-    let version = head.cluster_version.iter().map(|version| (b"clusterVersion".to_vec(), version.clone().into_bytes()));
     let [auth, roles, users] = auth::buckets(&head.auth);
     let alarms = EncodedBucket::new("alarm", head.alarms().map(|raised| (alarm(raised), Vec::new())));
-    [alarms, auth, roles, users, EncodedBucket::new("cluster", version)]
+    [alarms, auth, roles, users, cluster_bucket(head.cluster_version.as_deref(), &head.downgrade)]
+}
+
+/// The `downgrade` row.
+#[derive(Serialize, Deserialize, Default)]
+#[serde(rename_all = "kebab-case", default)]
+struct DowngradeRow {
+    target_version: String,
+    enabled: bool,
+}
+
+fn cluster_bucket(version: Option<&str>, downgrade: &DowngradeState) -> EncodedBucket {
+    let version = version.map(|version| (b"clusterVersion".to_vec(), version.as_bytes().to_vec()));
+    let downgrade = downgrade.target().map(|target| {
+        let row = DowngradeRow { target_version: target.to_owned(), enabled: true };
+        (b"downgrade".to_vec(), json::to_string(&row).into_bytes())
+    });
+    EncodedBucket::new("cluster", version.into_iter().chain(downgrade))
 }
 
 /// Encodes the buckets that sort after `key`, in order.
@@ -68,6 +87,9 @@ pub fn after_keys(head: &SnapshotHead, leases: &[(i64, LeaseTerms)]) -> [Encoded
         (b"consistent_index".to_vec(), encode_be_u64(head.applied.index)),
         (b"term".to_vec(), encode_be_u64(head.applied.epoch)),
     ];
+    if let Some(version) = recorded_storage_version(head.cluster_version.as_deref()) {
+        meta.push((b"storageVersion".to_vec(), version.to_string().into_bytes()));
+    }
     if let Ok(compacted @ 1..) = u64::try_from(head.compacted) {
         // Unswept rows may remain. They are harmless, as in a Go member's file after a crash.
         let revision = [&compacted.to_be_bytes()[..], b"_", &[0; 8]].concat();

@@ -6,21 +6,27 @@
 //!   before_keys                              │     │   after_keys
 //! ```
 //!
-//! The result matches etcd's only while the cluster has its initial members. etcd 3.5.1 to 3.5.19 keep the first record written
-//! for a member, and for an added member that record lacks attributes that become known later.
+//! At cluster version 3.5, the result matches etcd's only while the cluster has its initial members. etcd 3.5.1 to 3.5.19 keep the
+//! first record written for a member, and for an added member that record lacks attributes that become known later.
 
 use crate::backend::{EncodedBucket, auth};
 use crate::json::{self, Member};
+use crate::version::recorded_storage_version;
 use keyspace::{Alarm, AlarmKind, AuthStore, MembersResult};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
-/// Encodes the `members` row of an initial member. It omits the client URLs, which are published later.
-fn initial_member_row(member: &keyspace::Member) -> Vec<u8> {
-    json::to_string(&Member { client_urls: Vec::new(), ..Member::from(member.clone()) }).into_bytes()
+/// Encodes a `members` row. Before 3.6, it omits the client URLs, which are published later.
+fn member_row(member: &keyspace::Member, cluster_version: Option<&str>) -> Vec<u8> {
+    let mut row = Member::from(member.clone());
+    if recorded_storage_version(cluster_version).is_none() {
+        row.client_urls.clear();
+    }
+    json::to_string(&row).into_bytes()
 }
 
 /// raftpb.ConfState, as Go's json.Marshal writes it.
-#[derive(Serialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
 pub(crate) struct ConfState {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     voters: Vec<u64>,
@@ -56,7 +62,12 @@ pub fn before_keys(alarms: &[Alarm], auth_store: &AuthStore, cluster_version: Op
 
 /// Returns the hash input for the buckets that sort after `key`. `leases` yields (id, granted TTL in seconds) in id order.
 /// `compacted` is the compact revision, negative before the first compaction.
-pub fn after_keys(leases: impl Iterator<Item = (i64, i64)>, members: &MembersResult, compacted: i64) -> Vec<u8> {
+pub fn after_keys(
+    leases: impl Iterator<Item = (i64, i64)>,
+    members: &MembersResult,
+    compacted: i64,
+    cluster_version: Option<&str>,
+) -> Vec<u8> {
     let mut bytes = b"lease".to_vec();
     for (id, ttl) in leases {
         bytes.extend(id.to_be_bytes());
@@ -64,7 +75,7 @@ pub fn after_keys(leases: impl Iterator<Item = (i64, i64)>, members: &MembersRes
         number(2, ttl as u64, &mut bytes);
     }
     let mut rows: Vec<(String, Vec<u8>)> =
-        members.members.iter().map(|member| (format!("{:x}", member.id), initial_member_row(member))).collect();
+        members.members.iter().map(|member| (format!("{:x}", member.id), member_row(member, cluster_version))).collect();
     rows.sort_unstable();
     bytes.extend(b"members");
     for (id, member) in rows {
@@ -134,10 +145,12 @@ mod tests {
         let mut after = b"lease\x29\x05\xa2\x01\x97\x4f\xda\x09\x08\x89\xb4\xbf\xba\x99\xc0\xe8\x82\x29\x10\xd8\x04".to_vec();
         after.extend(br#"membersba195f8073e923ac{"id":13409854370777473964,"peerURLs":["http://127.0.0.1:34322"],"name":"m2"}"#);
         after.extend(br#"members_removedmetaconfState{"voters":[13409854370777473964],"auto_leave":false}"#);
-        let uncompacted = after_keys([(0x2905_a201_974f_da09, 600)].into_iter(), &members, -1);
+        let uncompacted = after_keys([(0x2905_a201_974f_da09, 600)].into_iter(), &members, -1, Some("3.5.0"));
         assert_eq!(uncompacted, after);
         after.extend(b"finishedCompactRev\0\0\0\0\0\0\0\x04_\0\0\0\0\0\0\0\0");
         after.extend(b"scheduledCompactRev\0\0\0\0\0\0\0\x04_\0\0\0\0\0\0\0\0");
-        assert_eq!(after_keys([(0x2905_a201_974f_da09, 600)].into_iter(), &members, 4), after);
+        assert_eq!(after_keys([(0x2905_a201_974f_da09, 600)].into_iter(), &members, 4, Some("3.5.0")), after);
+        let since_3_6 = String::from_utf8(after_keys([].into_iter(), &members, -1, Some("3.6.0"))).unwrap();
+        assert!(since_3_6.contains(r#""name":"m2","clientURLs":["http://127.0.0.1:34312"]}"#), "{since_3_6}");
     }
 }

@@ -1,6 +1,6 @@
 //! JSON used by peers, log entries and HTTP endpoints, with Go's key order and escaping.
 
-use crate::Malformed;
+use crate::{Malformed, version};
 use serde::{Deserialize, Deserializer, Serialize};
 
 /// A member, as it appears in `/members` and in the context of a membership change.
@@ -49,6 +49,34 @@ pub struct Versions {
     /// The cluster version, initially [`crate::version::UNDECIDED`].
     #[serde(rename = "etcdcluster")]
     pub cluster: String,
+    /// The storage version. Empty before etcd 3.6.
+    #[serde(default)]
+    pub storage: String,
+    /// Quorate extension, on the peer port only.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub quorate: Option<VersionSupport>,
+}
+
+impl Versions {
+    /// The response to a client.
+    pub fn new(cluster_version: Option<&str>) -> Versions {
+        Versions {
+            server: version::SERVER.to_owned(),
+            cluster: cluster_version.unwrap_or(version::UNDECIDED).to_owned(),
+            storage: version::storage_version(cluster_version).to_string(),
+            quorate: None,
+        }
+    }
+}
+
+/// A Quorate member's input to the negotiation of the cluster version.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct VersionSupport {
+    /// The highest cluster version that the member supports.
+    pub max_cluster: String,
+    /// Whether the member's process started without data.
+    pub is_new: bool,
 }
 
 /// The `/health` response.
@@ -217,8 +245,8 @@ mod tests {
 
     #[test]
     fn responses_match_etcd() {
-        let versions = Versions { server: "3.5.16".into(), cluster: "3.5.0".into() };
-        assert_eq!(to_string(&versions), r#"{"etcdserver":"3.5.16","etcdcluster":"3.5.0"}"#);
+        let versions = Versions::new(Some("3.6.0"));
+        assert_eq!(to_string(&versions), r#"{"etcdserver":"3.6.14","etcdcluster":"3.6.0","storage":"3.6.0"}"#);
         assert_eq!(to_string(&Health::healthy()), r#"{"health":"true","reason":""}"#);
         // The first two were captured from a Go member.
         let response = PeerHashKvResponse { header: HashKvHeader { revision: 6 }, hash: 1_192_213_516, compact_revision: 5 };

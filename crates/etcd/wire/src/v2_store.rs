@@ -34,6 +34,18 @@ pub struct Membership {
     pub cluster_version: Option<String>,
 }
 
+impl Membership {
+    pub(crate) fn conf_state(&self) -> raftpb::ConfState {
+        let ids = |learners| self.members.values().filter(move |member| member.is_learner == learners).map(|member| member.id);
+        raftpb::ConfState {
+            voters: ids(false).collect(),
+            learners: ids(true).collect(),
+            auto_leave: Some(false),
+            ..raftpb::ConfState::default()
+        }
+    }
+}
+
 #[derive(Clone, PartialEq, Message)]
 struct SnapFileRecord {
     #[prost(uint32, optional, tag = "1")]
@@ -98,11 +110,12 @@ pub fn membership(file: Bytes) -> Result<Membership, Malformed> {
     members(raftpb::Snapshot::decode(data).map_err(protobuf("raftpb.Snapshot"))?)
 }
 
-/// Reads the membership from a Go leader's snapshot message.
+/// Reads the membership from a Go leader's snapshot message. It is empty if the message has no v2 store.
 pub fn membership_in_message(message: &[u8]) -> Result<Membership, Malformed> {
     let message =
         raftpb::Message::decode(message).map_err(|source| Malformed::Protobuf { message_type: "raftpb.Message", source })?;
-    members(message.snapshot.unwrap_or_default())
+    let snapshot = message.snapshot.unwrap_or_default();
+    if snapshot.data().is_empty() { Ok(Membership::default()) } else { members(snapshot) }
 }
 
 /// Encodes a snapshot message for a Go member, framed like [`crate::peer::frame::encode`].
@@ -117,15 +130,8 @@ pub fn encode_message(envelope: &Envelope, cluster: &Membership, out: &mut Bytes
 
 /// Encodes a `*.snap` file, from which a Go member loads the membership at startup.
 pub fn encode_file(cluster: &Membership) -> Vec<u8> {
-    let ids = |learners| cluster.members.values().filter(move |member| member.is_learner == learners).map(|member| member.id);
-    let conf_state = raftpb::ConfState {
-        voters: ids(false).collect(),
-        learners: ids(true).collect(),
-        auto_leave: Some(false),
-        ..raftpb::ConfState::default()
-    };
     let Position { epoch, index } = cluster.position;
-    let metadata = raftpb::SnapshotMetadata { conf_state: Some(conf_state), index: Some(index), term: Some(epoch) };
+    let metadata = raftpb::SnapshotMetadata { conf_state: Some(cluster.conf_state()), index: Some(index), term: Some(epoch) };
     let data = Bytes::from(raftpb::Snapshot { data: Some(store(cluster).into()), metadata: Some(metadata) }.encode_to_vec());
     SnapFileRecord { checksum: Some(crc32c::crc32c(&data)), data: Some(data) }.encode_to_vec()
 }
@@ -243,6 +249,9 @@ mod tests {
         let snapshot = consensus::Snapshot { position: cluster.position, configuration };
         let message = raft::Message { term: 4, body: raft::Body::InstallSnapshot { snapshot } };
         let envelope = Envelope { from: NodeId(1), to: NodeId(0xab), message };
+        let mut without_store = BytesMut::new();
+        message::encode(&envelope, &mut without_store);
+        assert_eq!(membership_in_message(&without_store), Ok(Membership::default()));
         let mut framed = BytesMut::new();
         encode_message(&envelope, &cluster, &mut framed);
         let message = framed.split_off(8);

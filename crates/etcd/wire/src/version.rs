@@ -3,19 +3,19 @@
 use core::fmt;
 
 /// The etcd version that Quorate reports. Clients and peers gate features on it.
-pub const SERVER: &str = "3.5.16";
+pub const SERVER: &str = "3.6.14";
 
 /// Minimum supported cluster version, sent in a header of every peer request.
 pub const MIN_CLUSTER: &str = "3.0.0";
 
 /// Maximum supported cluster version, enforced by [`check_supported`].
-pub const MAX_CLUSTER: &str = "3.6.0";
-
-/// The version of a cluster whose members all run Quorate.
-pub const CLUSTER: &str = "3.5.0";
+pub const MAX_CLUSTER: Version = Version::V3_7;
 
 /// The cluster version that `/version` reports until one is decided.
 pub const UNDECIDED: &str = "not_decided";
+
+/// Quorate extension: the `DowngradeRequest.action` that raises the cluster version. Go members reject it as an unknown method.
+pub const UPGRADE_ACTION: i32 = 1000;
 
 /// An etcd that is newer than [`MAX_CLUSTER`].
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -30,10 +30,20 @@ pub struct UnsupportedVersion {
 
 /// Rejects a cluster, peer or data directory whose version is newer than supported. An undecided version passes.
 pub fn check_supported(subject: impl fmt::Display, version: &str) -> Result<(), UnsupportedVersion> {
-    match Version::parse(version).zip(Version::parse(MAX_CLUSTER)) {
-        Some((found, max)) if found.release() > max.release() => Err(UnsupportedVersion { subject: subject.to_string(), found }),
+    match Version::parse(version) {
+        Some(found) if found.cluster() > MAX_CLUSTER => Err(UnsupportedVersion { subject: subject.to_string(), found }),
         _ => Ok(()),
     }
+}
+
+/// The version of etcd's backend schema at a cluster version. The oldest one that etcd distinguishes is 3.5.
+pub fn storage_version(cluster_version: Option<&str>) -> Version {
+    cluster_version.and_then(Version::parse).map_or(Version::V3_5, |version| version.cluster().max(Version::V3_5))
+}
+
+/// Like [`storage_version`], but `None` before 3.6, whose backend does not record it.
+pub fn recorded_storage_version(cluster_version: Option<&str>) -> Option<Version> {
+    Some(storage_version(cluster_version)).filter(|&version| version >= Version::V3_6)
 }
 
 /// A version number, without any suffix such as `-rc.1` or `+git`.
@@ -48,6 +58,20 @@ pub struct Version {
 }
 
 impl Version {
+    /// The cluster version until every member has reported its own: [`MIN_CLUSTER`].
+    pub const V3_0: Version = Version { major: 3, minor: 0, patch: 0 };
+    /// The oldest cluster version that an operator can select.
+    pub const V3_5: Version = Version { major: 3, minor: 5, patch: 0 };
+    /// The cluster version of [`SERVER`].
+    pub const V3_6: Version = Version { major: 3, minor: 6, patch: 0 };
+    /// The cluster version of etcd 3.7.
+    pub const V3_7: Version = Version { major: 3, minor: 7, patch: 0 };
+
+    /// Parses a cluster version, `major.minor`. A patch level is accepted and dropped (etcd: convertToClusterVersion).
+    pub fn parse_cluster(text: &str) -> Option<Version> {
+        Version::parse(text).or_else(|| Version::parse(&format!("{text}.0"))).map(Version::cluster)
+    }
+
     /// Parses `major.minor.patch`. Returns `None` if `text` is invalid.
     pub fn parse(text: &str) -> Option<Version> {
         let numbers = &text[..text.find(['-', '+']).unwrap_or(text.len())];
@@ -66,6 +90,16 @@ impl Version {
     /// Whether this etcd applies `cluster_member_attr_set` and `cluster_version_set`. Older ones panic on them.
     pub fn has_v3_cluster_entries(self) -> bool {
         self.release() >= (3, 5)
+    }
+
+    /// Formats the version as `major.minor`.
+    pub fn release_name(self) -> String {
+        format!("{}.{}", self.major, self.minor)
+    }
+
+    /// Returns the cluster version of the next minor release.
+    pub fn next_release(self) -> Version {
+        Version { minor: self.minor.saturating_add(1), ..self.cluster() }
     }
 
     /// Returns the corresponding cluster version, with `patch` set to 0.
@@ -98,8 +132,6 @@ mod tests {
 
     #[test]
     fn version_constants_are_consistent() {
-        let [server, min, max, cluster] = [SERVER, MIN_CLUSTER, MAX_CLUSTER, CLUSTER].map(|text| Version::parse(text).unwrap());
-        assert_eq!(server.cluster(), cluster);
-        assert!(min < cluster && cluster <= max);
+        assert_eq!([SERVER, MIN_CLUSTER].map(Version::parse_cluster), [Some(Version::V3_6), Some(Version::V3_0)]);
     }
 }

@@ -12,7 +12,7 @@
 //! The last segment may end in a torn record if the member crashed while writing. That record was never synced, so it was never
 //! acknowledged. Like Go, this reader distinguishes a torn write from corruption by an all-zero sector.
 //!
-//! Source: `server/wal` of etcd 3.5, `wal` of 3.4, `server/storage/wal` of 3.6.
+//! Source: `server/wal` of etcd 3.5, `wal` of 3.4, `server/storage/wal` of 3.6 and 3.7.
 
 mod writer;
 
@@ -112,12 +112,14 @@ struct Metadata {
     cluster: Option<u64>,
 }
 
-#[derive(Clone, Copy, PartialEq, Message)]
+#[derive(Clone, PartialEq, Message)]
 struct SnapshotRecord {
     #[prost(uint64, optional, tag = "1")]
     index: Option<u64>,
     #[prost(uint64, optional, tag = "2")]
     term: Option<u64>,
+    #[prost(message, optional, tag = "3")]
+    conf_state: Option<raftpb::ConfState>,
 }
 
 impl<R: Read> SegmentReader<R> {
@@ -230,7 +232,7 @@ fn decode_record(kind: i64, data: Bytes) -> Result<Record, Box<dyn std::error::E
             Record::State(HardState { epoch: term.unwrap_or(0), current: 0, vote, committed: commit.unwrap_or(0) })
         }
         kind::SNAPSHOT => {
-            let SnapshotRecord { index, term } = SnapshotRecord::decode(data)?;
+            let SnapshotRecord { index, term, .. } = SnapshotRecord::decode(data)?;
             Record::Snapshot(Position::new(term.unwrap_or(0), index.unwrap_or(0)))
         }
         other => return Err(format!("unknown record type {other}").into()),

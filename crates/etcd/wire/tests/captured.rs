@@ -167,3 +167,30 @@ fn reencoding_matches_capture() {
 fn go_member_attributes() -> Command {
     Command::MemberAttributes { id: GO.0, name: "m1".into(), client_urls: vec!["http://127.0.0.1:29379".into()] }
 }
+
+#[test]
+fn decodes_streams_of_etcd_3_7() {
+    let (go, local) = (NodeId(0xdd14_5194_9b2b_9879), NodeId(0x5359_0e96_9527_b4ee));
+    let body = |received| match received {
+        ReceivedMessage::Message(envelope) => Some(envelope.message.body),
+        ReceivedMessage::LinkHeartbeat => None,
+        ReceivedMessage::Ignored { kind } => panic!("ignored type {kind}"),
+    };
+    let (mut decoder, mut input) = (frame::MessageStreamDecoder::new(go), &include_bytes!("captured/message-3.7.1.bin")[..]);
+    assert_eq!(std::iter::from_fn(|| decoder.decode(&mut input).unwrap()).filter_map(body).count(), 21);
+
+    let (mut decoder, mut input) = (msgapp::Decoder::new(local, go), &include_bytes!("captured/msgapp-3.7.1.bin")[..]);
+    let mut commands = Vec::new();
+    for append in std::iter::from_fn(|| decoder.decode(&mut input).unwrap()).filter_map(body) {
+        let Body::Append { entries, .. } = append else { panic!("not an append: {append:?}") };
+        for entry in entries {
+            if let DecodedEntry { id: Some(id), command: Some(command) } = codec::decode(&entry).unwrap() {
+                assert_eq!(codec::encode(id, &command), entry.data);
+                commands.push(command);
+            }
+        }
+    }
+    let downgrade = |enabled, version: &str| Command::Downgrade(keyspace::DowngradeState { enabled, version: version.into() });
+    assert_eq!(commands[2], Command::ClusterVersion("3.7.0".into()));
+    assert_eq!(commands[4..], [downgrade(true, "3.6.0"), downgrade(false, "")]);
+}

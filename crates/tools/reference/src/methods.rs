@@ -54,7 +54,7 @@ const METHODS: [(&str, RpcSupport, &str); 51] = [
         "returns once the space from earlier compactions is freed; that space is reused even without this call",
     ),
     ("Maintenance.Snapshot", Supported, "the file is compatible with Go etcd and its tools"),
-    ("Maintenance.Downgrade", Unsupported, ""),
+    ("Maintenance.Downgrade", Supported, "to 3.6 and 3.5; `enable` lowers the cluster version before it responds"),
     ("Auth.Authenticate", Supported, ""),
     ("Auth.AuthEnable", Supported, ""),
     ("Auth.AuthDisable", Supported, ""),

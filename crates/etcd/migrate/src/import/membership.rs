@@ -1,7 +1,7 @@
 //! Reconstructs a Go etcd member's view of the membership at the applied index of its database.
 //!
 //! Up to 3.5, only the v2 store has the complete membership. It is persisted in the newest `*.snap` file, and later changes are
-//! in the WAL.
+//! in the WAL. Since 3.6 the database has it, and 3.7 runs without `*.snap` files.
 
 use super::ImportError;
 use super::wal::GoLogSummary;
@@ -22,15 +22,19 @@ pub(super) fn reconstruct(
     is_exact: bool,
 ) -> Result<(), ImportError> {
     let incompatible = |detail: String| ImportError::Incompatible { dir: dir.to_owned(), detail };
-    let snapshot = snapshot_membership(dir, log)?;
-    let Position { index: from, .. } = snapshot.position;
     let to = contents.applied.index;
-    if from > to {
+    let mut recorded = log.snapshots.iter().map(|snapshot| snapshot.index);
+    if let Some(received) = recorded.find(|&index| to < index && index <= log.hard_state.committed) {
         return Err(incompatible(format!(
-            "a snapshot at index {from} was received from a peer, but the database is still at index {to}; start Go etcd \
+            "a snapshot at index {received} was received from a peer, but the database is still at index {to}; start Go etcd \
              again, and stop it once it is healthy"
         )));
     }
+    if is_exact && contents.has_authoritative_members() {
+        return Ok(());
+    }
+    let snapshot = snapshot_membership(dir, log)?;
+    let Position { index: from, .. } = snapshot.position;
     if log.position(from).is_none() {
         return Err(incompatible(format!(
             "cannot determine the membership: no snapshot reaches the start of the WAL, after entry {}",
@@ -67,7 +71,8 @@ pub(super) fn reconstruct(
         )));
     }
     contents.members = members.into_iter().map(|member| (member.id, member)).collect();
-    contents.cluster_version = machine.status().cluster_version;
+    // After `etcdutl snapshot restore`, only the database has a version.
+    contents.cluster_version = machine.status().cluster_version.or(contents.cluster_version.take());
     if let Ok(keyspace::KeyspaceResponse::Members(response)) = machine.read(keyspace::Query::Members) {
         contents.removed.extend(response.removed);
     }

@@ -123,15 +123,15 @@ fn import_of_restored_member_compacts_bootstrap_entries() {
 }
 
 #[test]
-fn import_and_preflight_reject_etcd_3_7() {
+fn import_and_preflight_reject_etcd_3_8() {
     for key in ["clusterVersion", "storageVersion"] {
         let root = tempfile::tempdir().unwrap();
         write_data_dir(root.path(), false);
         let mut buckets = buckets();
-        buckets.iter_mut().flat_map(|bucket| &mut bucket.rows).find(|row| row.0 == key.as_bytes()).unwrap().1 = b"3.7.0".to_vec();
+        buckets.iter_mut().flat_map(|bucket| &mut bucket.rows).find(|row| row.0 == key.as_bytes()).unwrap().1 = b"3.8.0".to_vec();
         write_db(root.path(), buckets);
         let error = import_data_dir(root.path(), None).unwrap_err().to_string();
-        assert!(error.contains("is at etcd version 3.7.0"), "{error}");
+        assert!(error.contains("version 3.8.0"), "{error}");
         assert_eq!(preflight(root.path()).unwrap_err().to_string(), error);
         assert_eq!(Disk::real(root.path()).list("").unwrap(), ["member"]);
     }
@@ -143,4 +143,27 @@ fn member_attributes_and_the_cluster_version_are_encoded_as_etcd_3_6_does() {
         let decoded = codec::decode_data(kind, &data.into()).unwrap();
         assert_eq!(codec::encode(decoded.id.unwrap(), &decoded.command.unwrap()), data);
     }
+}
+
+#[test]
+fn etcd_3_7_member_round_trips_during_downgrade_without_v2_store() {
+    let root = tempfile::tempdir().unwrap();
+    let dir = root.path();
+    let (db, wal) = (dir.join("member/snap/db"), dir.join("member/wal").join(etcd_wire::wal::FIRST_SEGMENT));
+    [&db, &wal].into_iter().for_each(|file| fs::create_dir_all(file.parent().unwrap()).unwrap());
+    fs::write(&db, include_bytes!("../../tests/captured/db-3.7.1.bin")).unwrap();
+    fs::write(&wal, include_bytes!("../../tests/captured/wal-3.7.1.bin")).unwrap();
+    let original = GoFile::open(&db).unwrap().contents;
+    assert!(original.has_authoritative_members() && original.downgrade.target() == Some("3.6.0"), "{original:?}");
+
+    import_data_dir(dir, None).unwrap();
+    let hash = crate::offline::open(dir, None).unwrap().0.machine.read(keyspace::Query::HashKv { revision: 0 });
+    assert!(matches!(hash, Ok(keyspace::KeyspaceResponse::HashKv(hash)) if hash.hash == 1_742_206_005));
+
+    crate::to_etcd::convert_to_etcd(dir, None).unwrap();
+    assert_eq!(GoFile::open(&db).unwrap().contents, original);
+    assert_eq!(required_version(dir).unwrap(), Version::V3_7);
+    // The voter's ID is in the WAL's metadata record, and etcd 3.7 needs it in the snapshot record, too.
+    let voter = b"\x08\xf9\xb0\xae\xd9\xc9\xb2\x94\x8a\xdd\x01";
+    assert_eq!(fs::read(&wal).unwrap().windows(voter.len()).filter(|window| window == voter).count(), 2);
 }

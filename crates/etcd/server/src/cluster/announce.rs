@@ -1,23 +1,18 @@
-//! Background tasks that publish the member's name and client URLs and, on the leader, maintain the cluster version.
+//! Publishes the member's name and client URLs.
 
 use crate::config::Config;
 use crate::peer::TransportState;
-use crate::peer::version::server_version;
+use crate::peer::version::member_versions;
 use crate::shared::handle::{Operation, ReplicaHandle};
-use crate::shared::status::SharedStatus;
-use consensus::Role;
 use etcd_wire::url::Url;
-use etcd_wire::version::{MIN_CLUSTER, SERVER, Version};
+use etcd_wire::version::{MIN_CLUSTER, Version};
 use futures_util::future::join_all;
 use keyspace::{Command, Member};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use tokio::sync::watch;
 use tracing::{info, warn};
 
-/// Interval at which the leader checks member versions, as in etcd.
-const VERSION_INTERVAL: Duration = Duration::from_secs(4);
 /// Delay between attempts to publish.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 
@@ -50,49 +45,14 @@ pub(crate) async fn publish(handle: ReplicaHandle, shared: Arc<TransportState>, 
     }
 }
 
-/// While this member is the leader, keeps the cluster version at the lowest version of all members.
-pub(crate) async fn monitor_cluster_version(handle: ReplicaHandle, shared_status: SharedStatus, shared: Arc<TransportState>) {
-    let mut leadership: watch::Receiver<_> = shared_status.leadership();
-    loop {
-        tokio::select! {
-            changed = leadership.changed() => if changed.is_err() { return },
-            () = tokio::time::sleep(VERSION_INTERVAL) => {}
-        }
-        if shared_status.status().role == Role::Leader {
-            update_cluster_version(&handle, &shared).await;
-        }
-    }
-}
-
-async fn update_cluster_version(handle: &ReplicaHandle, shared: &TransportState) {
-    let (Some(members), Some(status)) = (handle.members().await, handle.machine_status().await) else { return };
-    let peers = peer_versions(shared, &members.members).await;
-    // `None`, for a peer that does not respond, is the minimum.
-    let lowest = peers.iter().copied().fold(Version::parse(SERVER), Option::min);
-    let current = status.cluster_version.as_deref().and_then(Version::parse);
-    let target = match (current, lowest) {
-        // No cluster version yet: use the lowest version if all peers responded, and otherwise the minimum supported one.
-        (None, Some(lowest)) => lowest.cluster(),
-        (None, None) => Version::parse(MIN_CLUSTER).expect("MIN_CLUSTER is a valid version"),
-        // After that, only upgrade, and only within the major version (etcd: IsValidVersionChange).
-        (Some(current), Some(lowest)) if lowest.major == current.major && lowest.minor > current.minor => lowest.cluster(),
-        _ => return,
-    };
-    shared.has_legacy_peer.store(has_legacy_peer(current, &peers), Ordering::Relaxed);
-    info!(version = %target, "setting the cluster version");
-    if let Err(reason) = handle.request(Operation::Write(Command::ClusterVersion(target.to_string()))).await {
-        warn!(?reason, "failed to set the cluster version");
-    }
-}
-
 /// The version of each other member; `None` for one that does not respond.
 async fn peer_versions(shared: &TransportState, members: &[Member]) -> Vec<Option<Version>> {
     let peers = members.iter().filter(|member| member.id != shared.identity.me.0);
-    join_all(peers.map(|member| server_version(&shared.client, member))).await
+    join_all(peers.map(|member| async { Version::parse(&member_versions(&shared.client, member).await?.server) })).await
 }
 
 /// Whether a peer needs v2 requests. One that does not respond may be as old as the cluster version, unless that is the initial placeholder.
-fn has_legacy_peer(cluster: Option<Version>, peers: &[Option<Version>]) -> bool {
+pub(super) fn has_legacy_peer(cluster: Option<Version>, peers: &[Option<Version>]) -> bool {
     let negotiated = cluster.filter(|_| cluster != Version::parse(MIN_CLUSTER));
     peers.iter().filter_map(|peer| peer.or(negotiated)).any(|version| !version.has_v3_cluster_entries())
 }

@@ -10,7 +10,7 @@ use crate::shared::status::{LearnerProgress, SharedStatus};
 use consensus::NodeId;
 use etcd_wire::bootstrap::member_id;
 use etcd_wire::error::KnownError;
-use etcd_wire::peer::http::promote_path;
+use etcd_wire::peer::http::{DOWNGRADE_ENABLED, promote_path};
 use etcd_wire::url::Url;
 use hyper::{Method, StatusCode};
 use keyspace::{Command, KeyspaceError, KeyspaceResponse, Member, MemberChange, MembersResult};
@@ -153,13 +153,29 @@ impl MembershipChangeHandle {
         id: u64,
         is_in_sync: fn(&LearnerProgress) -> bool,
     ) -> Result<MembersResult, MembershipRejection> {
+        self.promote_if(id, || self.shared_status.learners().iter().any(|learner| learner.id.0 == id && is_in_sync(learner)))
+            .await
+    }
+
+    /// Promotes a learner from a follower. A learner that serves a linearizable read has applied all committed entries.
+    async fn promote_from_follower(&self, id: u64) -> Result<MembersResult, MembershipRejection> {
+        let (shared, learner) = (&self.transport.shared, self.transport.peer(NodeId(id)));
+        let mut is_in_sync = id == self.local_id().0;
+        for url in learner.iter().flat_map(|learner| learner.urls.all()) {
+            let read = shared.client.get(&url, DOWNGRADE_ENABLED, shared.election_timeout);
+            is_in_sync = is_in_sync || read.await.is_ok_and(|(head, _)| head.status() == StatusCode::OK);
+        }
+        self.promote_if(id, || is_in_sync).await
+    }
+
+    async fn promote_if(&self, id: u64, is_in_sync: impl FnOnce() -> bool) -> Result<MembersResult, MembershipRejection> {
         let members = self.linearizable_members().await?.members;
         match members.iter().find(|member| member.id == id) {
             None => return Err(KnownError::MemberNotFound.into()),
             Some(member) if !member.is_learner => return Err(KnownError::MemberNotLearner.into()),
             Some(_) => {}
         }
-        if !self.shared_status.learners().iter().any(|learner| learner.id.0 == id && is_in_sync(learner)) {
+        if !is_in_sync() {
             return Err(KnownError::LearnerNotReady.into());
         }
         // The learner counts as started (etcd's IsReadyToPromoteMember).
@@ -188,6 +204,13 @@ impl MembershipChangeHandle {
                 StatusCode::PRECONDITION_FAILED if body_contains(KnownError::MemberNotLearner) => {
                     Err(Some(KnownError::MemberNotLearner))
                 }
+                // With auth enabled, a Go leader requires a token of `root`. Automatic promotions and clients that authenticate
+                // by certificate have none.
+                StatusCode::INTERNAL_SERVER_ERROR => match self.promote_from_follower(id).await {
+                    Ok(_) => Ok(()),
+                    Err(MembershipRejection::Known(known)) => Err(Some(known)),
+                    Err(_) => Err(None),
+                },
                 _ => Err(None),
             };
         }

@@ -77,7 +77,11 @@ fn convert(
     }
     let Membership { members, removed, cluster_version, .. } = cluster;
     contents.applied = snapshot.position;
-    (contents.members, contents.removed, contents.cluster_version) = (members, removed, cluster_version);
+    if !members.is_empty() {
+        (contents.members, contents.removed, contents.cluster_version) = (members, removed, cluster_version);
+    } else if !contents.has_authoritative_members() {
+        return Err("neither the snapshot message nor the database has a valid membership".to_owned());
+    }
     let mut failure = None;
     let mut chunks = file.chunks(&mut failure).map_err(|error| error.to_string())?;
     let result = dir.receive(&format!("from-{from}"), &mut chunks);

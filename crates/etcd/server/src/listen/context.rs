@@ -4,6 +4,7 @@ use super::limits::responses::ClientBudgets;
 use crate::auth::{Authenticator, PasswordWorkers};
 use crate::cluster::lessor::LeaseQueryForwarder;
 use crate::cluster::membership::MembershipChangeHandle;
+use crate::cluster::version::ClusterVersionHandle;
 use crate::config::Config;
 use crate::disk::SnapshotTransfers;
 use crate::metrics::Metrics;
@@ -40,6 +41,7 @@ pub(crate) struct ClientServiceContext {
     pub(super) views: Arc<PublishedView>,
     pub(super) workers: Arc<Workers>,
     pub(super) membership: MembershipChangeHandle,
+    pub(super) version: ClusterVersionHandle,
     pub(super) watches: WatchHandle,
     pub(super) status: SharedStatus,
     pub(super) lessor: LeaseQueryForwarder,
@@ -58,6 +60,7 @@ pub(crate) struct ClientServiceDependencies {
     pub(crate) views: Arc<PublishedView>,
     pub(crate) workers: Arc<Workers>,
     pub(crate) membership: MembershipChangeHandle,
+    pub(crate) version: ClusterVersionHandle,
     pub(crate) watches: WatchHandle,
     pub(crate) status: SharedStatus,
     pub(crate) lessor: LeaseQueryForwarder,
@@ -90,6 +93,7 @@ impl ClientServiceContext {
             views,
             workers,
             membership,
+            version,
             watches,
             status,
             lessor,
@@ -110,6 +114,7 @@ impl ClientServiceContext {
             views,
             workers,
             membership,
+            version,
             watches,
             status,
             lessor,

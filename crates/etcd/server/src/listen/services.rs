@@ -6,6 +6,7 @@ mod auth;
 pub(super) mod call_metrics;
 mod campaign;
 mod cluster;
+mod downgrade;
 mod election;
 mod health;
 mod kv;

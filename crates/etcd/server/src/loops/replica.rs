@@ -272,6 +272,11 @@ impl ReplicaLoop {
                 if let Some(snapshot) = self.housekeeping.on_flushed(file, durable.position(), durable, machine) {
                     self.send_to_protocol(MessageFromReplica::Flushed(self.housekeeping.latest_proof()));
                     self.handle(Event::Durable(snapshot));
+                } else if self.replica.machine().was_downgraded() {
+                    // A new Go member would exit at the entry that set the higher version. The transport takes a snapshot's
+                    // membership from the data file, so this one may be newer than the position.
+                    let snapshot = consensus::Snapshot { position: durable.position(), ..self.replica.snapshot_metadata() };
+                    self.send_to_protocol(MessageFromReplica::Command(replica::ProtocolCommand::RequireSnapshot(snapshot)));
                 }
             }
             DataEvent::Page(file, page) => self.housekeeping.on_page(file, page),

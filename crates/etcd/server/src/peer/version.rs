@@ -4,7 +4,7 @@ use super::http::HttpClient;
 use etcd_wire::json::{self, Versions};
 use etcd_wire::peer::http::VERSION;
 use etcd_wire::url::Url;
-use etcd_wire::version::{UnsupportedVersion, Version, check_supported};
+use etcd_wire::version::{UnsupportedVersion, check_supported};
 use futures_util::future::join_all;
 use keyspace::Member;
 use std::time::Duration;
@@ -15,18 +15,18 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 /// Fails if any peer reports a server or cluster version that is too new.
 pub(crate) async fn check_peers(client: &HttpClient, urls: impl IntoIterator<Item = &Url>) -> Result<(), UnsupportedVersion> {
     let check = async |url| {
-        let Some(Versions { server, cluster }) = request(client, url).await else { return Ok(()) };
+        let Some(Versions { server, cluster, .. }) = request(client, url).await else { return Ok(()) };
         check_supported(format_args!("the cluster at {url}"), &cluster)?;
         check_supported(format_args!("the member at {url}"), &server)
     };
     join_all(urls.into_iter().map(check)).await.into_iter().collect()
 }
 
-/// The version that a member runs; `None` if it does not respond.
-pub(crate) async fn server_version(client: &HttpClient, member: &Member) -> Option<Version> {
+/// The versions that a member reports; `None` if it does not respond.
+pub(crate) async fn member_versions(client: &HttpClient, member: &Member) -> Option<Versions> {
     for url in member.peer_urls.iter().filter_map(|url| Url::parse(url).ok()) {
         if let Some(versions) = request(client, &url).await {
-            return Version::parse(&versions.server);
+            return Some(versions);
         }
     }
     None

@@ -3,13 +3,15 @@
 //! A row is rejected unless it is recognized or known to be irrelevant, because skipping it could drop data that a user relies
 //! on.
 
-use super::{KEY_BUCKET, auth};
+use super::{DowngradeRow, KEY_BUCKET, auth};
+use crate::buckets::ConfState;
 use crate::json::Member;
 use crate::pb::etcdserverpb::AlarmMember;
 use crate::pb::mvccpb::KeyValue;
+use crate::version::Version;
 use bytes::Bytes;
 use consensus::{Position, SmallMap, SmallSet};
-use keyspace::{Alarm, AlarmKind, AuthStore, KeyChange, LeaseTerms, Revision, SnapshotHead};
+use keyspace::{Alarm, AlarmKind, AuthStore, DowngradeState, KeyChange, LeaseTerms, Revision, SnapshotHead};
 use prost::Message;
 use std::collections::BTreeMap;
 
@@ -44,8 +46,9 @@ pub struct BackendStateWithoutKeys {
     pub storage_version: Option<String>,
     /// Users and roles.
     pub auth: AuthStore,
-    /// Whether a cluster downgrade was in progress.
-    pub is_downgrading: bool,
+    /// The state of a cluster downgrade.
+    pub downgrade: DowngradeState,
+    conf_state: Option<ConfState>,
     alarms: SmallSet<Alarm>,
 }
 
@@ -77,7 +80,14 @@ impl BackendStateWithoutKeys {
         head.removed = self.removed.clone();
         head.cluster_version = self.cluster_version.clone();
         head.auth = self.auth.clone();
+        head.downgrade = self.downgrade.clone();
         head
+    }
+
+    /// Whether `members` is valid without a v2 store: the schema is that of 3.6 or later, and the Raft configuration agrees.
+    pub fn has_authoritative_members(&self) -> bool {
+        let members: Vec<_> = self.members.values().cloned().collect();
+        self.storage_version.is_some() && self.conf_state == Some(ConfState::from_members(&members))
     }
 
     fn alarm(&mut self, key: &[u8]) -> Result<(), String> {
@@ -97,8 +107,12 @@ impl BackendStateWithoutKeys {
         match key {
             b"clusterVersion" => self.cluster_version = Some(decode_utf8(value)?),
             b"downgrade" => {
-                let info: serde_json::Value = serde_json::from_slice(value).map_err(|error| error.to_string())?;
-                self.is_downgrading = info["enabled"] == true;
+                let DowngradeRow { target_version, enabled } =
+                    serde_json::from_slice(value).map_err(|error| error.to_string())?;
+                if enabled && Version::parse(&target_version).is_none() {
+                    return Err(format!("invalid target version {target_version:?}"));
+                }
+                self.downgrade = DowngradeState { enabled, version: target_version };
             }
             _ => return Err("unknown key".to_owned()),
         }
@@ -130,8 +144,8 @@ impl BackendStateWithoutKeys {
             b"term" => self.applied.epoch = decode_be_u64(value)?,
             // A scheduled compaction is in effect even if it has not finished.
             b"finishedCompactRev" | b"scheduledCompactRev" => self.compacted = self.compacted.max(revision(value)?.main),
-            // Redundant with the `members` bucket.
-            b"confState" => {}
+            // Only confirms the `members` bucket.
+            b"confState" => self.conf_state = serde_json::from_slice(value).ok(),
             b"storageVersion" if ["3.6.", "3.7."].iter().any(|known| value.starts_with(known.as_bytes())) => {
                 self.storage_version = Some(value.escape_ascii().to_string());
             }
@@ -221,7 +235,9 @@ mod tests {
             leases: [(7, 600), (-1, 5)].map(|(id, ttl)| (id, LeaseTerms { ttl, remaining_ttl: ttl / 100 })).into(),
             members: [1, 0xba19_5f80_73e9_23ac, 3].map(|id| (id, member(id))).into(),
             removed: SmallSet::from([2, 20]),
-            cluster_version: Some("3.5.0".to_owned()),
+            cluster_version: Some("3.6.0".to_owned()),
+            storage_version: Some("3.6.0".to_owned()),
+            downgrade: DowngradeState { enabled: true, version: "3.6.0".to_owned() },
             alarms: SmallSet::from([Alarm { alarm: AlarmKind::NoSpace, member: 1 }]),
             auth: AuthStore {
                 enabled: Some(true),
@@ -244,7 +260,8 @@ mod tests {
             assert!(rows.is_sorted());
             rows.iter().for_each(|(key, value)| read.load_row(name, key, value).unwrap());
         }
-        assert_eq!(read, written);
+        assert!(read.has_authoritative_members());
+        assert_eq!(BackendStateWithoutKeys { conf_state: None, ..read }, written);
     }
 
     #[test]
@@ -255,6 +272,7 @@ mod tests {
         assert_eq!(load_error("quotas", b"a", b""), "cannot parse row a in bucket quotas: no such bucket in etcd 3.4 to 3.7");
         assert_eq!(load_error("meta", b"term", b"\x01"), r"cannot parse row term in bucket meta: invalid 8-byte integer \x01");
         assert!(load_error("meta", b"storageVersion", b"4.0.0").contains("4.0.0 is newer"));
+        assert!(load_error("cluster", b"downgrade", br#"{"enabled":true}"#).contains("invalid target version"));
         assert!(load_error("members", b"2", br#"{"id":3}"#).contains("key does not match member 3"));
         assert!(load_error("authUsers", b"alice", b"\x0a\x03bob").contains("key does not match name \"bob\""));
     }

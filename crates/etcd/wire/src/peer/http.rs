@@ -235,7 +235,7 @@ mod tests {
         assert!(compatible(Some("3.7.1"), Some("3.0.0")), "a newer peer that accepts our version");
         assert!(compatible(Some("3.7.1"), Some("3.5.99")), "the patch level is ignored");
         assert!(!compatible(Some("2.3.8"), Some("2.1.0")), "the peer is below our minimum");
-        assert!(!compatible(Some("4.0.0"), Some("3.6.0")), "we are below the peer's minimum");
+        assert!(!compatible(Some("4.0.0"), Some("3.7.0")), "we are below the peer's minimum");
         assert!(!compatible(None, None), "a missing version means 2.0.0");
         assert!(!compatible(Some("nonsense"), Some("3.0.0")));
     }

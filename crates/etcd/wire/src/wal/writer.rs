@@ -2,6 +2,7 @@
 
 use super::{Metadata, RawRecord, Record, SnapshotRecord, kind};
 use crate::pb::raftpb;
+use crate::v2_store::Membership;
 use bytes::Bytes;
 use consensus::{Entry, EntryKind, NodeId, Position};
 use prost::Message;
@@ -52,16 +53,23 @@ impl<W: Write> WalSegmentWriter<W> {
                     raftpb::HardState { term: Some(hard_state.epoch), vote: Some(vote), commit: Some(hard_state.committed) };
                 self.record(kind::STATE, &state.encode_to_vec())
             }
-            Record::Snapshot(Position { epoch, index }) => {
-                self.record(kind::SNAPSHOT, &SnapshotRecord { index: Some(*index), term: Some(*epoch) }.encode_to_vec())
-            }
+            Record::Snapshot(position) => self.snapshot(*position, None),
         }
+    }
+
+    /// Appends a snapshot record with the voters and learners. etcd 3.7 reads them from this record instead of a `*.snap` file.
+    pub fn write_snapshot(&mut self, cluster: &Membership) -> io::Result<()> {
+        self.snapshot(cluster.position, Some(cluster.conf_state()))
     }
 
     /// Appends the preallocated zeros and returns the underlying writer.
     pub fn finish(mut self) -> io::Result<W> {
         self.out.write_all(&[0; PREALLOCATED_BYTES])?;
         Ok(self.out)
+    }
+
+    fn snapshot(&mut self, Position { epoch, index }: Position, conf_state: Option<raftpb::ConfState>) -> io::Result<()> {
+        self.record(kind::SNAPSHOT, &SnapshotRecord { index: Some(index), term: Some(epoch), conf_state }.encode_to_vec())
     }
 
     fn record(&mut self, kind: i64, data: &[u8]) -> io::Result<()> {

@@ -1,5 +1,6 @@
 //! etcdserverpb.Maintenance: status, alarms, checksums, snapshots and leadership transfer.
 
+use super::downgrade;
 use crate::disk::BoltSnapshotReader;
 use crate::listen::caller::CallerContext;
 use crate::listen::context::{ClientServiceContext, VoterRequirement, known_error, replica_error_status, unexpected_response};
@@ -10,7 +11,7 @@ use etcd_migrate::export::ExportError;
 use etcd_wire::error::KnownError;
 use etcd_wire::pb::etcdserverpb as pb;
 use etcd_wire::pb::etcdserverpb::maintenance_server::Maintenance;
-use etcd_wire::version::SERVER;
+use etcd_wire::version::{SERVER, recorded_storage_version, storage_version};
 use futures_util::stream::{self, Stream};
 use keyspace::{Alarm, AlarmAction, AlarmKind, AlarmRequest, Command, KeyspaceResponse, PermissionQuery, Query};
 use std::sync::Arc;
@@ -48,6 +49,8 @@ impl Maintenance for MaintenanceService {
         Ok(Response::new(pb::StatusResponse {
             header: Some(ctx.header().at(machine.revision)),
             version: SERVER.to_owned(),
+            storage_version: storage_version(machine.cluster_version.as_deref()).to_string(),
+            downgrade_info: Some(downgrade::info(&machine.downgrade)),
             db_size: signed(machine.db_size).max(PAGE_BYTES),
             leader: status.leader.map_or(0, |leader| leader.0),
             raft_index: status.committed.index,
@@ -128,6 +131,10 @@ impl Maintenance for MaintenanceService {
         Ok(Response::new(Box::pin(snapshot_chunks(snapshot))))
     }
 
+    async fn downgrade(&self, request: Request<pb::DowngradeRequest>) -> Result<Response<pb::DowngradeResponse>, Status> {
+        downgrade::handle(&CallerContext::for_request(&self.0, &request), request).await.map(Response::new)
+    }
+
     async fn move_leader(&self, request: Request<pb::MoveLeaderRequest>) -> Result<Response<pb::MoveLeaderResponse>, Status> {
         let ctx = &CallerContext::for_request(&self.0, &request);
         ctx.admit(request.metadata(), VoterRequirement::Voter)?;
@@ -145,6 +152,8 @@ impl Maintenance for MaintenanceService {
 fn snapshot_chunks(snapshot: BoltSnapshotReader) -> impl Stream<Item = Result<pb::SnapshotResponse, Status>> {
     stream::try_unfold(Some(snapshot), |reader| async move {
         let Some(mut snapshot) = reader else { return Ok(None) };
+        let version = recorded_storage_version(snapshot.cluster().cluster_version.as_deref());
+        let version = version.map(|version| version.to_string()).unwrap_or_default();
         let chunk = snapshot.next_chunk(CHUNK_BYTES).await.map_err(|error| export_error_status(&error))?;
         let (blob, reader) = if chunk.is_empty() {
             (snapshot.checksum().await.map_err(|error| export_error_status(&error))?, None)
@@ -152,7 +161,7 @@ fn snapshot_chunks(snapshot: BoltSnapshotReader) -> impl Stream<Item = Result<pb
             (chunk, Some(snapshot))
         };
         let remaining_bytes = reader.as_ref().map_or(0, BoltSnapshotReader::remaining_bytes);
-        Ok(Some((pb::SnapshotResponse { remaining_bytes, blob, ..pb::SnapshotResponse::default() }, reader)))
+        Ok(Some((pb::SnapshotResponse { remaining_bytes, blob, version, ..pb::SnapshotResponse::default() }, reader)))
     })
 }
 

@@ -11,7 +11,6 @@ use core::time::Duration;
 use etcd_storage::layout::MEMBER;
 use etcd_wire::health::{self, CheckOutcome};
 use etcd_wire::json::{self, Health, Versions};
-use etcd_wire::version::{SERVER, UNDECIDED};
 use http_body_util::Full;
 use hyper::header::{ACCEPT, ALLOW, CONTENT_TYPE, HeaderValue};
 use hyper::{Method, Request, Response, StatusCode};
@@ -167,8 +166,8 @@ async fn metrics(ctx: &ClientServiceContext, is_openmetrics: bool) -> Response<B
 }
 
 async fn version(ctx: &ClientServiceContext) -> Response<Body> {
-    let cluster = ctx.handle.cluster_version().await.unwrap_or_else(|| UNDECIDED.to_owned());
-    text(StatusCode::OK, JSON, json::to_string(&Versions { server: SERVER.to_owned(), cluster }))
+    let cluster = ctx.handle.cluster_version().await;
+    text(StatusCode::OK, JSON, json::to_string(&Versions::new(cluster.as_deref())))
 }
 
 /// This member's status as JSON, for `quorate dev` and for operators.
