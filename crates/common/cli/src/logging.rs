@@ -26,6 +26,9 @@ use tracing_subscriber::fmt::time::{FormatTime, SystemTime};
 use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields, MakeWriter};
 use tracing_subscriber::registry::LookupSpan;
 
+/// The target of an error event that is logged with etcd's level `fatal`.
+pub const FATAL: &str = "fatal";
+
 /// Logging settings.
 pub struct Settings {
     /// debug, info, warn or error.
@@ -187,6 +190,7 @@ fn write_zookeeper_line(writer: &mut String, myid: &str, metadata: &Metadata<'_>
 
 fn level(metadata: &Metadata<'_>) -> &'static str {
     match *metadata.level() {
+        Level::ERROR if metadata.target() == FATAL => "fatal",
         Level::ERROR => "error",
         Level::WARN => "warn",
         Level::INFO => "info",

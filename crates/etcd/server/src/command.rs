@@ -5,6 +5,7 @@ mod config;
 mod data_dir;
 mod dry_run;
 mod error;
+mod exit;
 mod file;
 mod flags;
 mod help;
@@ -12,7 +13,7 @@ mod sources;
 mod systemd;
 mod value;
 
-use crate::{Config, FatalError, Server, StartOrFatalError};
+use crate::{Config, Server, StartOrFatalError};
 use cli::signals;
 use cli::signals::Signals;
 use cli::{exit_code, logging};
@@ -93,19 +94,7 @@ fn serve(config: Config) -> ExitCode {
     };
     match runtime.block_on(run_until_signal(config)) {
         Ok(()) => ExitCode::SUCCESS,
-        Err(StartOrFatalError::Start(error)) => {
-            tracing::error!("cannot start: {error}");
-            if error.is_permanent() { exit_code::fatal(1) } else { ExitCode::FAILURE }
-        }
-        // Exit successfully, as etcd does, so that a supervisor does not restart a removed member.
-        Err(StartOrFatalError::Stop(error @ FatalError::Removed)) => {
-            tracing::warn!("stopped: {error}; the data directory can be deleted");
-            ExitCode::SUCCESS
-        }
-        Err(error @ StartOrFatalError::Stop(_)) => {
-            tracing::error!("stopped: {error}");
-            ExitCode::FAILURE
-        }
+        Err(failure) => exit::report(&failure),
     }
 }
 
@@ -129,6 +118,11 @@ async fn run_until_signal(config: Config) -> Result<(), StartOrFatalError> {
     };
     match outcome {
         Some(result) => Ok(result?),
-        None => Ok(member.stop().await?),
+        None => {
+            tracing::info!("closing etcd server");
+            member.stop().await?;
+            tracing::info!("closed etcd server");
+            Ok(())
+        }
     }
 }

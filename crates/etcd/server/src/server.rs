@@ -46,7 +46,6 @@ use etcd_member::{Housekeeping, Publisher, Startup};
 use etcd_storage::layout::Layout;
 use etcd_storage::{DirIdsFile, OpenOutcome, OpenedMemberDir};
 use etcd_wire::bootstrap::FIRST_TERM;
-use etcd_wire::url::Url;
 use journal::{Journal, Source};
 use keyspace::{WatchDispatcher, WatchServerSettings};
 use replica::Rejection;
@@ -523,7 +522,8 @@ impl RunningMemberParts {
             quota,
             journal,
         } = self;
-        info!(member = %me, cluster = format_args!("{cluster:x}"), name = config.name, "started");
+        info!(local_member_id = %me, cluster_id = format_args!("{cluster:x}"), name = config.name, "starting etcd server");
+        info!(local_member_id = %me, "now serving peer/client/metrics");
         let shared = transport.shared.clone();
         let panic_watch = &shared.panic_watch;
         let mut protocol = tokio::spawn(protocol.run(inputs));
@@ -583,8 +583,10 @@ async fn announce(
 ) {
     publish(handle, shared, config.clone()).await;
     status.serving().await;
-    for address in config.listen_client_urls.iter().map(Url::as_str) {
-        info!(address, "ready to serve client requests");
+    for url in &config.listen_client_urls {
+        let security = if url.is_secure() { "securely" } else { "insecurely; this is strongly discouraged!" };
+        info!(address = url.as_str(), "ready to serve client requests");
+        info!(address = url.as_str(), "serving client traffic {security}");
     }
     ready.send_replace(true);
 }

@@ -187,7 +187,8 @@ async fn check_response(shared: &TransportState, peer: &Peer, response: StreamRe
 async fn read(shared: &TransportState, peer: &Arc<Peer>, kind: StreamType, response: StreamResponse) {
     let stream = peer.link.open_stream(incarnation(response.headers()));
     peer.outbox(StreamType::Message).expect_probe();
-    info!(peer = %peer.id, stream = ?kind, "reading from peer");
+    // Bitnami's start script waits for this message, as proof that the cluster still accepts this member.
+    info!(remote_peer_id = %peer.id, stream = ?kind, "established TCP streaming connection with remote peer");
     let received = shared.metrics.peer_received(peer.id);
     let mut body = response.into_body();
     let mut decoder = Decoder::new(kind, shared.identity.me, peer.id);
@@ -223,7 +224,7 @@ async fn read(shared: &TransportState, peer: &Arc<Peer>, kind: StreamType, respo
             }
         }
     };
-    info!(peer = %peer.id, stream = ?kind, ?end, "stream ended");
+    info!(remote_peer_id = %peer.id, stream = ?kind, ?end, "lost TCP streaming connection with remote peer");
     stream.end(end);
 }
 

@@ -58,7 +58,7 @@ impl Transport {
         let PeerTable { peers, removed } = &mut *table;
         let departed: Vec<Arc<Peer>> = removed.iter().filter_map(|id| peers.remove(id)).collect();
         for departed in departed {
-            info!(peer = %departed.id, "a member was removed");
+            info!(removed_remote_peer_id = %departed.id, "removed member");
             let grace_period = self.shared.removal_grace_period();
             spawn(async move {
                 sleep(grace_period).await;

@@ -56,6 +56,13 @@ impl TransportState {
                 &format!("rejected {name}, responding at {url}: {}", self.describe_cluster_mismatch(headers)),
             );
         }
+        // Bitnami's start script deletes the data directory if it finds this error, so one misconfigured peer must not cause it.
+        let members = &self.known_members;
+        if let Some(peers) = self.rejected_peers.set_other_cluster(peer, other_cluster)
+            && peers.into_iter().filter(|&peer| members.is_member(peer)).count() > members.member_count() / 2
+        {
+            warn!(error = "cluster ID mismatch", "a majority of the members' addresses belong to another cluster");
+        }
     }
 
     /// Logs that `peer` rejected this member, or vice versa, because of an identity or version mismatch.

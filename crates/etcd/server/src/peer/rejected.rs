@@ -1,6 +1,7 @@
 //! Peers that claim to be members of this cluster but are rejected.
 
 use consensus::{NodeId, SmallMap};
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
@@ -14,7 +15,11 @@ const RETENTION: Duration = Duration::from_secs(60);
 
 /// The rejected peers and the reasons, as text for status reports. Clones share the list.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct RejectedPeers(Arc<Mutex<SmallMap<(NodeId, RejectionKind), Rejection>>>);
+pub(crate) struct RejectedPeers {
+    entries: Arc<Mutex<SmallMap<(NodeId, RejectionKind), Rejection>>>,
+    /// The peers whose latest response had another cluster id.
+    other_cluster: Arc<Mutex<BTreeSet<NodeId>>>,
+}
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum RejectionKind {
@@ -59,6 +64,15 @@ impl RejectedPeers {
         should_warn
     }
 
+    /// Records whether another cluster responded at the address of `member`. If that is new, returns all such members.
+    pub(super) fn set_other_cluster(&self, member: NodeId, is_other: bool) -> Option<BTreeSet<NodeId>> {
+        let mut members = self.other_cluster.lock().expect("lock poisoned");
+        if !is_other {
+            members.remove(&member);
+        }
+        (is_other && members.insert(member)).then(|| members.clone())
+    }
+
     /// Clears a history mismatch once `member` responds with the same history.
     pub(crate) fn clear_history_mismatch(&self, member: NodeId) {
         self.entries().remove(&(member, RejectionKind::OtherHistory));
@@ -79,7 +93,7 @@ impl RejectedPeers {
     }
 
     fn entries(&self) -> MutexGuard<'_, SmallMap<(NodeId, RejectionKind), Rejection>> {
-        self.0.lock().expect("lock poisoned")
+        self.entries.lock().expect("lock poisoned")
     }
 }
 
