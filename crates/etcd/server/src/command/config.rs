@@ -60,6 +60,11 @@ pub(super) fn config(values: &FlagValues, warnings: &mut Vec<String>) -> Result<
         dir => resolve_wal_dir(&data_dir, Path::new(dir)).map_err(ConfigError::Invalid)?,
     };
     let initial_cluster = initial_cluster(values, &name, &advertise_peer)?;
+    // RKE2 gives a joining member its peer URL only in the initial cluster.
+    let advertise_peer = match initial_cluster.iter().find(|member| member.name == name) {
+        Some(listed) if is_joining(values) && !values.is_set("initial-advertise-peer-urls") => listed.peer_urls.clone(),
+        _ => advertise_peer,
+    };
     if matches!(contents(&data_dir), DirContents::Empty | DirContents::Unrelated(_)) {
         check_initial_cluster(&name, &advertise_peer, &initial_cluster)?;
     }
@@ -258,7 +263,10 @@ fn initial_cluster(values: &FlagValues, name: &str, advertised: &[Url]) -> Resul
     if !values.is_set("initial-cluster") && name != "default" {
         return Ok(vec![MemberSpec { name: name.to_owned(), peer_urls: advertised.to_vec() }]);
     }
-    let cluster = match parse_initial_cluster(values.text("initial-cluster")) {
+    // Installers copy the member list, in which other unstarted members have no name. A joining member does not need them.
+    let entries: Vec<&str> =
+        values.text("initial-cluster").split(',').filter(|entry| !(is_joining(values) && entry.starts_with('='))).collect();
+    let cluster = match parse_initial_cluster(&entries.join(",")) {
         // A member that has data does not need to list any members.
         Err(InitialClusterError::Empty) => Vec::new(),
         parsed => parsed.map_err(|error| ConfigError::Invalid(format!("--initial-cluster: {error}")))?,
@@ -271,6 +279,10 @@ fn initial_cluster(values: &FlagValues, name: &str, advertised: &[Url]) -> Resul
         )),
         _ => Ok(cluster),
     }
+}
+
+fn is_joining(values: &FlagValues) -> bool {
+    values.text("initial-cluster-state") == "existing"
 }
 
 /// Checks that `--initial-cluster` matches this member's name and URLs. Applies only to a member without data, which bootstraps
