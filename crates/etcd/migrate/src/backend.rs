@@ -37,6 +37,8 @@ pub enum GoFileError {
     /// A copy of a Quorate member's `member/snap/db`.
     #[error("{} is a Quorate member's data file, not a snapshot: only `snapshot restore --skip-hash-check` reads it; use `snapshot save` for backups", .0.display())]
     DataFile(PathBuf),
+    #[error("{} contains only RKE2's bootstrap keys; use a snapshot, or the member's data file, member/snap/quorate.db", .0.display())]
+    Excerpt(PathBuf),
     #[error("{} is corrupt: checksum mismatch; copy the original snapshot again", .0.display())]
     ChecksumMismatch(PathBuf),
     #[error("{} has no snapshot checksum; if it is a copy of a member's `db` file, pass --skip-hash-check", .0.display())]
@@ -74,6 +76,9 @@ impl<S: ReadAt> GoFile<S> {
         let mut buckets = file.rows(&file.root());
         while let Some(bucket_row) = buckets.next().map_err(bolt_error)? {
             let Value::Bucket(bucket) = bucket_row.value else { return Err(GoFileError::NotEtcd(path.to_owned())) };
+            if bucket_row.key == crate::excerpt::MARKER_BUCKET {
+                return Err(GoFileError::Excerpt(path.to_owned()));
+            }
             if bucket_row.key == KEY_BUCKET {
                 keys = Some(bucket);
                 continue;

@@ -5,7 +5,7 @@ use crate::import;
 use crate::staging::Staging;
 use cli::paths::resolved;
 use etcd_storage::is_data_file;
-use etcd_storage::layout::{Contents, LayoutError, MEMBER};
+use etcd_storage::layout::{Contents, Layout, LayoutError, MEMBER};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 use storage::DiskError;
@@ -107,7 +107,7 @@ pub fn inspect_data_dir(data_dir: &Path) -> Result<Contents, DataDirError> {
     if import::is_interrupted(data_dir) {
         return Ok(Contents::Migrating);
     }
-    let (contents, db) = (Contents::of(data_dir)?, data_dir.join("member/snap/db"));
+    let (contents, db) = (Contents::of(data_dir)?, Layout::current(data_dir).data_file());
     if contents == Contents::Current && !is_data_file(&db) && GoFile::open(&db).is_ok() {
         return Err(DataDirError::ReplacedDataFile(db));
     }

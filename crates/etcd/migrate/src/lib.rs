@@ -7,13 +7,14 @@
 //! | Restore a cluster from a snapshot or from copies of data directories | [`restore`] |
 //! | Recover from quorum loss | [`recover`] |
 //! | Inspect a data directory or a snapshot | [`data_dir`], [`snapshot_status`] |
-//! | Read and write etcd's database file | [`backend`] and [`export`], both on top of [`bolt`] |
+//! | Read and write etcd's database file | [`backend`], [`export`] and [`excerpt`], on top of [`bolt`] |
 
 #![forbid(unsafe_code)]
 
 pub mod backend;
 pub mod bolt;
 pub mod data_dir;
+pub mod excerpt;
 pub mod export;
 pub mod import;
 pub mod initial_cluster;

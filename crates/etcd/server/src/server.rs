@@ -40,6 +40,7 @@ use crate::shared::watch::{WatchCommand, WatchHandle};
 use crate::shared::workers::Workers;
 use crate::startup::bootstrap::{bootstrap_member, duplicate_cluster};
 use crate::startup::join::join;
+use crate::startup::rke2::Rke2Dir;
 use crate::startup::{assemble, data_dir, recovery_flags, versions};
 use consensus::{DirId, NodeId, Role, StateMachine};
 use etcd_member::{Housekeeping, Publisher, Startup};
@@ -262,6 +263,7 @@ struct RunningMemberParts {
     threads: DiskThreads,
     quota: Arc<Quota>,
     journal: DecisionLogger,
+    rke2: Option<Rke2Dir>,
 }
 
 /// Runs all startup steps that precede participation in the cluster.
@@ -352,6 +354,7 @@ struct StorageWithoutKeyspace {
 /// Wires the parts together, starts their threads and opens the listeners.
 fn connect(config: &Arc<Config>, parts: UnconnectedMemberParts, listeners: Listeners) -> Result<RunningMemberParts, StartError> {
     let UnconnectedMemberParts { disk: on_disk, cluster_id, protocol, replica, cluster, clock, status, shared } = parts;
+    let rke2 = Rke2Dir::prepare(config)?;
     let metrics = shared.metrics.clone();
     let me = shared.identity.me;
     let (peer_events, peers) = mpsc::unbounded_channel();
@@ -494,6 +497,7 @@ fn connect(config: &Arc<Config>, parts: UnconnectedMemberParts, listeners: Liste
         threads,
         quota,
         journal,
+        rke2,
     })
 }
 
@@ -521,6 +525,7 @@ impl RunningMemberParts {
             threads,
             quota,
             journal,
+            rke2,
         } = self;
         info!(local_member_id = %me, cluster_id = format_args!("{cluster:x}"), name = config.name, "starting etcd server");
         info!(local_member_id = %me, "now serving peer/client/metrics");
@@ -549,6 +554,7 @@ impl RunningMemberParts {
             stopped = &mut replica_stopped => Err(stopped.unwrap_or(FatalError::Panicked)),
             () = shared.removed.notified() => Err(FatalError::Removed),
             () = duplicate_cluster(&config, &handle, &shared.rejected_peers) => Err(FatalError::DuplicateCluster),
+            Some(error) = async { Some(rke2.as_ref()?.maintain_excerpt(&handle).await) } => Err(error),
             () = panic_watch.panicked() => Err(FatalError::Panicked),
             command = commands.recv() => match command {
                 Some(MemberCommand::Stop) => {
@@ -566,6 +572,9 @@ impl RunningMemberParts {
         };
         protocol.abort();
         drop(replica);
+        if let (Some(rke2), Err(FatalError::Removed)) = (&rke2, &stopped) {
+            rke2.write_tombstone();
+        }
         if let Err(error) = &stopped {
             journal.record(journal::Event::Failed { error: error.to_string() }, format!("stopped on a fatal error: {error}"));
         }

@@ -5,4 +5,5 @@ pub(crate) mod bootstrap;
 pub(crate) mod data_dir;
 pub(crate) mod join;
 pub(crate) mod recovery_flags;
+pub(crate) mod rke2;
 pub(crate) mod versions;

@@ -11,6 +11,7 @@
 //! ```
 
 mod migration;
+mod relocation;
 
 pub use migration::migrate;
 
@@ -96,7 +97,7 @@ impl Contents {
         if member.is_file() {
             return Err(LayoutError::PlaceholderOnly(data_dir.to_owned()));
         }
-        let db = member.join("snap/db");
+        let db = Layout::current(data_dir).data_file();
         if db.is_file() && !is_data_file(&db) {
             return Ok(Contents::GoEtcd);
         }
@@ -146,13 +147,27 @@ impl Layout {
 
     /// Resolves a [`Disk`] path to a real path.
     pub fn path(&self, name: &str) -> PathBuf {
-        if self.has_etcd_names { self.root.join(etcd_name(name)) } else { self.root.join(name) }
+        if !self.has_etcd_names {
+            return self.root.join(name);
+        }
+        // If the directory is inaccessible, using the path reports that.
+        self.root.join(self.on_disk(name).unwrap_or_else(|_| etcd_name(name)))
+    }
+
+    /// The path of the data file.
+    pub fn data_file(&self) -> PathBuf {
+        self.path(data::FILE)
     }
 
     /// Returns the member's disk. `open` creates the underlying disk at [`Layout::root`].
     pub fn disk(&self, open: impl FnOnce(&Path) -> Disk) -> Disk {
         let root = open(&self.root);
-        if self.has_etcd_names { Disk::new(EtcdNames { root, data_dir: self.data_dir.clone() }) } else { root }
+        if self.has_etcd_names { Disk::new(EtcdNames { root, layout: self.clone() }) } else { root }
+    }
+
+    /// Translates the path of a file to format 3.
+    fn on_disk(&self, path: &str) -> io::Result<String> {
+        Ok(if path == data::FILE && self.is_relocated()? { format!("snap/{}", relocation::DATA_FILE) } else { etcd_name(path) })
     }
 }
 
@@ -165,33 +180,37 @@ fn etcd_name(path: &str) -> String {
 /// Translates this crate's file names to those of format 3.
 struct EtcdNames {
     root: Disk,
-    data_dir: PathBuf,
+    layout: Layout,
 }
 
 impl FileSystem for EtcdNames {
     fn open(&self, path: &str) -> io::Result<File> {
-        self.root.open(&etcd_name(path))
+        self.root.open(&self.layout.on_disk(path)?)
     }
 
     fn create(&self, path: &str) -> io::Result<File> {
-        self.root.create(&etcd_name(path))
+        self.root.create(&self.layout.on_disk(path)?)
     }
 
     fn list(&self, directory: &str) -> io::Result<Vec<String>> {
         let rename = |name: String| {
+            let name = if name == relocation::DATA_FILE { "db".to_owned() } else { name };
             RENAMED.iter().find(|(_, on_disk)| *on_disk == name).map_or(name, |(internal, _)| (*internal).to_owned())
         };
         let mut names: Vec<String> = self.root.list(&etcd_name(directory))?.into_iter().map(rename).collect();
+        names.retain(|name| name != relocation::GUARD_SEGMENT);
         names.sort_unstable();
+        // A relocated data file hides the excerpt.
+        names.dedup();
         Ok(names)
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
-        self.root.rename(&etcd_name(from), &etcd_name(to))
+        self.root.rename(&self.layout.on_disk(from)?, &self.layout.on_disk(to)?)
     }
 
     fn remove(&self, path: &str) -> io::Result<()> {
-        self.root.remove(&etcd_name(path))
+        self.root.remove(&self.layout.on_disk(path)?)
     }
 
     fn create_dir(&self, path: &str) -> io::Result<()> {
@@ -208,7 +227,11 @@ impl FileSystem for EtcdNames {
 
     /// In every format, messages and WAL directories identify a member by its data directory.
     fn describe(&self, path: &str) -> String {
-        if path.is_empty() { self.data_dir.display().to_string() } else { self.root.describe(&etcd_name(path)) }
+        if path.is_empty() {
+            self.layout.data_dir.display().to_string()
+        } else {
+            self.root.describe(&self.layout.on_disk(path).unwrap_or_else(|_| etcd_name(path)))
+        }
     }
 
     fn open_other(&self, directory: &str) -> Option<Disk> {
