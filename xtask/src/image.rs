@@ -3,7 +3,7 @@
 //! ```text
 //!   quorate-0.1.0-amd64.tar     an OCI archive, also accepted by `docker load`
 //!     layer 1                   from Debian: libc, plus a shell and nc for probes               root
-//!     layer 2                   the binary, its symlinks and the data directories               root
+//!     layer 2                   the binary, its links and the data directories                  root
 //!     configuration             the environment, ports and entrypoint of the official images    oci
 //! ```
 //!

@@ -31,8 +31,10 @@ const PACKAGES: [(&str, &[&str]); 8] = [
 /// Directories that Debian symlinks into `/usr`.
 const MERGED_USR_DIRS: [&str; 4] = ["bin", "sbin", "lib", "lib64"];
 
-/// Symlinks to the binary, named after the etcd and ZooKeeper tools.
-const LINKS: [&str; 6] = ["etcd", "etcdctl", "etcdutl", "zookeeper", "zkCli.sh", "zkServer.sh"];
+/// Hard links to the binary. Kubespray extracts etcd's tools with `docker cp`, which does not follow a symbolic link.
+const HARD_LINKS: [&str; 3] = ["etcd", "etcdctl", "etcdutl"];
+/// Symbolic links to the binary.
+const LINKS: [&str; 3] = ["zookeeper", "zkCli.sh", "zkServer.sh"];
 
 /// Directories owned by the `zookeeper` user, as in the official image.
 pub(super) const ZOOKEEPER_DIRS: [&str; 4] = ["conf", "data", "datalog", "logs"];
@@ -104,13 +106,16 @@ fn write_etc_files(dir: &Path) -> Result<(), String> {
     write(&dir.join("etc/nsswitch.conf"), "passwd: files\ngroup: files\nhosts: files dns\n")
 }
 
-/// Stages the binary, its symlinks and both servers' directories in `dir`.
+/// Stages the binary, its links and both servers' directories in `dir`.
 pub(super) fn stage_quorate(binary: &Path, dir: &Path) -> Result<(), String> {
     let bin = dir.join("usr/local/bin");
     create_dir(&bin)?;
     copy(binary, &bin.join("quorate"))?;
     fs::set_permissions(bin.join("quorate"), fs::Permissions::from_mode(0o755)).map_err(|error| error.to_string())?;
     LINKS.iter().try_for_each(|name| link("quorate", &bin.join(name)))?;
+    for name in HARD_LINKS {
+        fs::hard_link(bin.join("quorate"), bin.join(name)).map_err(|error| format!("cannot link {name}: {error}"))?;
+    }
     link("usr/local/bin/quorate", &dir.join("docker-entrypoint.sh"))?;
     for path in ["var/etcd", "var/lib/etcd"].iter().chain(&ZOOKEEPER_DIRS) {
         create_dir(&dir.join(path))?;
