@@ -3,6 +3,7 @@
 pub mod clients;
 pub mod etcdctl;
 pub mod gateway;
+pub mod installers;
 pub mod large_responses;
 pub mod leases;
 pub mod locks;
