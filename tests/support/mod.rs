@@ -4,6 +4,7 @@
 
 pub mod certificates;
 pub mod compare;
+pub mod kubernetes;
 pub mod load;
 pub mod network;
 mod originals;
@@ -343,10 +344,14 @@ pub fn stderr_text(output: &Output) -> String {
 }
 
 /// Polls `condition` until it holds. Panics after one minute.
-pub fn wait(what: &str, mut condition: impl FnMut() -> bool) {
+pub fn wait(what: &str, condition: impl FnMut() -> bool) {
+    wait_with_timeout(what, Duration::from_secs(60), condition);
+}
+
+fn wait_with_timeout(what: &str, timeout: Duration, mut condition: impl FnMut() -> bool) {
     let start = Instant::now();
     while !condition() {
-        assert!(start.elapsed() < Duration::from_secs(60), "timed out after 60 s waiting for {what}");
+        assert!(start.elapsed() < timeout, "timed out after {timeout:?} waiting for {what}");
         // Back off over time, because polling adds load to a busy machine.
         std::thread::sleep((start.elapsed() / 20).clamp(Duration::from_millis(20), Duration::from_millis(200)));
     }

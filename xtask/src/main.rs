@@ -36,7 +36,9 @@ usage: cargo xtask <command>
            run all pre-merge checks: lints, all tests (including those against upstream servers and clients),
            and half a minute of simulation
   prove    run `test --all` with an hour of simulation, plus the Rust client tests, per-sector corruption tests,
-           libFuzzer and the failover benchmarks
+           Kubernetes, libFuzzer and the failover benchmarks
+  prove kubernetes
+           run only Kubernetes on Quorate, with stacked and with external etcd; needs root and micromamba
   incidents [SEED]
            inject realistic failures into real clusters and show how `quorate why` diagnoses them; SEED varies
            the members and durations, and adds load
@@ -69,7 +71,7 @@ fn main() -> ExitCode {
     let arguments: Vec<String> = arguments.iter().map(|argument| argument.to_string_lossy().into_owned()).collect();
     let result = match arguments.first().map(String::as_str) {
         Some("test") => test::test(&arguments[1..]),
-        Some("prove") => prove::prove(),
+        Some("prove") => prove::prove(&arguments[1..]),
         Some("incidents") => all_incidents(arguments.get(1).map(String::as_str)),
         Some("bench") => bench::bench(&arguments[1..]),
         Some("fuzz") => fuzz::fuzz(),

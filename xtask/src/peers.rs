@@ -15,7 +15,8 @@
 //! ```
 //!
 //! Each Java program's directory has a `classpath` file with one relative jar path per line. Small drivers for client libraries
-//! are also built here: for Curator and, for `prove`, the Rust crates etcd-client and zookeeper-client.
+//! are also built here: for Curator and, for `prove`, the Rust crates etcd-client and zookeeper-client. Only `prove` fetches
+//! [`kubernetes`].
 
 mod apt;
 mod archive;
@@ -24,6 +25,7 @@ pub(crate) mod client;
 mod etcd;
 mod java;
 mod kerberos;
+pub(crate) mod kubernetes;
 pub(crate) mod node;
 mod patroni;
 mod prometheus;

@@ -5,6 +5,7 @@ use crate::incidents::incidents;
 use crate::peers;
 use crate::search::Effort;
 use crate::shell::{cargo, run};
+use crate::stages::{Stages, TestResults};
 use crate::test::{all, cargo_test};
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -24,9 +25,20 @@ const ON_HOSTS: [&str; 2] = ["--hosts", "--peer=quorate,quorate-zookeeper"];
 /// Conditions that must cause no election in ten minutes. CPU saturation runs alone, because it affects the whole machine.
 const IMPAIRMENTS: [&str; 2] = ["--scenario=loss,delay,snapshot", "--scenario=cpu"];
 
+/// Runs all release checks, or only the one that `arguments` names.
+pub(crate) fn prove(arguments: &[String]) -> Result<(), String> {
+    let mut stages = match arguments {
+        [] => release_checks(),
+        [only] if only == "kubernetes" => Stages::default(),
+        _ => return Err(format!("unexpected arguments {arguments:?}: expected `prove` or `prove kubernetes`")),
+    };
+    stages.run("Kubernetes", kubernetes);
+    stages.report()
+}
+
 /// Runs the pre-merge checks at release effort, then the Rust client tests, incidents, per-sector corruption of large logs,
 /// libFuzzer, and the benchmarks that the README quotes.
-pub(crate) fn prove() -> Result<(), String> {
+fn release_checks() -> Stages {
     let mut stages = all(&Effort::RELEASE);
     stages.run("build Rust clients", peers::client::build);
     let clients = ["--workspace", "--test", "processes"];
@@ -45,7 +57,14 @@ pub(crate) fn prove() -> Result<(), String> {
     stages.run("no needless elections", || {
         IMPAIRMENTS.iter().try_for_each(|scenarios| on_hosts(&[scenarios, "--duration=600", "--peer-tls=off"]))
     });
-    stages.report()
+    stages
+}
+
+fn kubernetes() -> Result<TestResults, String> {
+    peers::kubernetes::fetch()?;
+    let filter = ["--ignored", "--test-threads=1", "originals::kubernetes::"];
+    // Without `CI`, the tests would be skipped where network namespaces are unavailable.
+    cargo_test(&["--workspace", "--test", "processes"], &filter, &[("CI", "true")])
 }
 
 fn bench_failover(args: &[&str]) -> Result<(), String> {
