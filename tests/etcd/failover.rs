@@ -1,9 +1,13 @@
 //! Leader failover as seen by clients of the surviving members. `quorate bench failover` measures the latency; these tests check
 //! only the mechanism, with margins wide enough for slow machines.
 
-use crate::support::count;
+use crate::support::{Cluster, Kind, count, signal};
+use etcd_wire::pb::etcdserverpb::MemberPromoteRequest;
+use etcd_wire::pb::etcdserverpb::cluster_client::ClusterClient;
+use rustix::process::Signal;
 use serde_json::Value;
 use std::process::Command;
+use tonic::transport::Channel;
 
 fn measure(kills: u32, extra_args: &[&str]) -> Value {
     let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
@@ -33,4 +37,16 @@ fn hung_leader_is_replaced_after_lease_expires() {
     let report = measure(3, &["--hang"]);
     // The connection stays open, so only a timeout can detect the hang.
     assert!(milliseconds(&report, "first_ack_ms", "min") >= 900, "{report}");
+}
+
+#[tokio::test]
+async fn promotion_forwarded_to_silent_leader_is_answered_by_its_successor() {
+    let cluster = Cluster::start(&[Kind::Quorate; 3]);
+    let leader = cluster.leader();
+    let follower = Channel::from_shared(cluster.members[(leader + 1) % 3].client.clone()).expect("valid URL");
+    let mut client = ClusterClient::new(follower.connect().await.expect("connect"));
+    signal(cluster.members[leader].pid(), Signal::STOP);
+    // Only a leader gives this answer. Waiting for the old one ends in a timeout.
+    let error = client.member_promote(MemberPromoteRequest { id: 1 }).await.expect_err("there is no such member");
+    assert_eq!(error.message(), "etcdserver: member not found");
 }

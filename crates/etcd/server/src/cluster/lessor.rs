@@ -11,12 +11,12 @@
 use crate::peer::Transport;
 use crate::peer::lease::{self, LeaderReply, LeaseQuery};
 use crate::shared::handle::{NoResponse, Operation, ReplicaHandle, RequestOutcome};
-use crate::shared::status::{Leadership, SharedStatus};
+use crate::shared::status::SharedStatus;
 use consensus::{NodeId, Position};
 use keyspace::{Command, KeyspaceError, KeyspaceResponse, KeyspaceResult, LeaseCheckpoint, Query, Renewal};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout_at};
 
 /// Delay between retries, as in etcd.
@@ -82,7 +82,7 @@ impl LeaseQueryForwarder {
             let Ok(Some(leader)) = current.map(|current| current.leader) else { return Err(LeaseQueryError::Stopped) };
             let result = tokio::select! {
                 result = timeout_at(deadline, self.query_member(leader, query)) => result.map_err(|_| LeaseQueryError::TimedOut)?,
-                _ = leader_changed(&mut leadership, leader) => continue,
+                () = self.shared_status.leader_changed(leader) => continue,
             };
             match result {
                 // As in etcd, a late renewal gets its response only after the lease is revoked.
@@ -165,9 +165,4 @@ impl LeaseQueryForwarder {
     fn local_id(&self) -> NodeId {
         self.transport.shared.identity.me
     }
-}
-
-/// Returns when another member becomes the leader, or when there is no leader.
-async fn leader_changed(leadership: &mut watch::Receiver<Leadership>, leader: NodeId) {
-    let _ = leadership.wait_for(|current| current.leader != Some(leader)).await;
 }

@@ -134,21 +134,30 @@ impl MembershipChangeHandle {
     pub(crate) async fn promote(&self, id: u64) -> Result<MembersResult, MembershipRejection> {
         let deadline = Instant::now() + self.request_timeout;
         let mut leadership = self.shared_status.leadership();
+        let was_learner = self.members().await?.iter().any(|member| member.id == id && member.is_learner);
+        // Whether a request that got no response may have promoted the learner.
+        let mut may_have_promoted = false;
         loop {
             let leader = leadership.borrow_and_update().leader;
-            match leader {
+            let result = match leader {
                 Some(leader) if leader == self.local_id() => {
-                    return self.promote_local(id, |learner| learner.matched * 100 >= learner.last * READY_PERCENT).await;
+                    Some(self.promote_local(id, |learner| learner.matched * 100 >= learner.last * READY_PERCENT).await)
                 }
                 Some(leader) => match self.forward_promote(leader, id).await {
-                    Ok(()) => return self.linearizable_members().await,
-                    Err(Some(reason)) => return Err(reason.into()),
-                    Err(None) => sleep(RETRY_INTERVAL).await,
+                    Ok(()) => Some(self.linearizable_members().await),
+                    Err(reason) => reason.map(|reason| Err(reason.into())),
                 },
-                None => {
-                    let _ = timeout(RETRY_INTERVAL, leadership.changed()).await;
-                }
+                None => None,
+            };
+            match result {
+                Some(Err(
+                    MembershipRejection::Known(KnownError::MemberNotLearner)
+                    | MembershipRejection::Invalid(KeyspaceError::MemberNotLearner),
+                )) if may_have_promoted => return self.linearizable_members().await,
+                Some(result) => return result,
+                None => may_have_promoted |= was_learner && leader.is_some(),
             }
+            let _ = timeout(RETRY_INTERVAL, leadership.changed()).await;
             if Instant::now() >= deadline {
                 return Err(KnownError::Timeout.into());
             }
@@ -200,7 +209,12 @@ impl MembershipChangeHandle {
         for url in peer.urls.all() {
             let Ok(request) = request(Method::POST, &url, &promote_path(id), empty()) else { continue };
             let response = async { read_response(self.transport.shared.client.send(request).await?).await };
-            let Ok(Ok((head, body))) = timeout(self.request_timeout, response).await else { continue };
+            let response = tokio::select! {
+                response = timeout(self.request_timeout, response) => response,
+                // A dead host closes no connection.
+                () = self.shared_status.leader_changed(leader) => return Err(None),
+            };
+            let Ok(Ok((head, body))) = response else { continue };
             let body_contains =
                 |known: KnownError| String::from_utf8_lossy(&body).contains(known.text().trim_start_matches("etcdserver: "));
             return match head.status() {

@@ -141,6 +141,11 @@ impl SharedStatus {
         let _ = self.startup.subscribe().wait_for(|state| *state == StartupState::Serving).await;
     }
 
+    /// Waits until another member becomes the leader, or there is no leader.
+    pub(crate) async fn leader_changed(&self, leader: NodeId) {
+        let _ = self.leadership().wait_for(|current| current.leader != Some(leader)).await;
+    }
+
     pub(crate) fn set_overdue_promotion(&self, warning: Option<String>) {
         self.inner().overdue_promotion = warning;
     }
