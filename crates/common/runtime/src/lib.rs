@@ -1,5 +1,5 @@
 //! Runtime support shared by the etcd and ZooKeeper servers: clocks, disk threads, the journal queue, slow-startup logging, panic
-//! detection, client and event loop threads, process metrics, the status page, peer sockets, and
+//! detection, client and event loop threads, process metrics, the status page, peer sockets, DNS SRV lookups, and
 //! simulated network partitions.
 
 pub mod busy;
@@ -16,6 +16,7 @@ pub mod process_usage;
 pub mod protocol_queues;
 pub mod runtime_thread;
 pub mod second_loop;
+pub mod srv;
 pub mod status_client;
 pub mod task;
 pub mod threads;
