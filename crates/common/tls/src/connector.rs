@@ -66,6 +66,7 @@ impl Connector {
 
     /// Runs the TLS handshake and verifies the server against `host`, a DNS name or IP address.
     pub async fn connect(&self, socket: TcpStream, host: &str) -> Result<Stream> {
+        let host = self.settings.server_name.as_deref().unwrap_or(host);
         let (session, socket, _) = self.handshake(socket, Some(host.trim_matches(['[', ']']))).await?;
         Ok(Stream::secure(session, socket, self.last_alert.clone()))
     }

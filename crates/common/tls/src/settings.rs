@@ -36,6 +36,8 @@ pub struct Settings {
     pub skip_dns_lookups: bool,
     /// Skip verification of the server certificate.
     pub insecure_skip_verify: bool,
+    /// The name that a server certificate must match, instead of the dialed host.
+    pub server_name: Option<String>,
     /// TLS versions and cipher suites.
     pub protocol: ProtocolSettings,
     /// ALPN protocols in order of preference, such as `h2` and `http/1.1`.
