@@ -1,5 +1,6 @@
 //! Membership changes in a running cluster.
 
+use crate::support::transports::{Outcome, PUT, Transport, WATCH};
 use crate::support::{Client, Cluster, free_port, local};
 use etcd_server::{ClusterState, Config, FatalError, StartError};
 use etcd_wire::bootstrap::MemberSpec;
@@ -177,6 +178,13 @@ async fn a_learner_is_promoted_once_it_is_in_sync() {
     assert!(status == 503 && body.contains("[-]non_learner failed"), "{status} {body}");
     let error = cluster.client(new).get("0").await.unwrap_err();
     assert_eq!(error.message(), "etcdserver: rpc not supported for learner");
+    assert_eq!(error.code(), Code::Unavailable);
+    for (versions, code) in [(["3.4", "3.5", "next"], Code::Unavailable), (["3.6", "3.7", "3.10.1"], Code::FailedPrecondition)] {
+        for (version, rpc) in versions.into_iter().flat_map(|version| [(version, PUT), (version, WATCH)]) {
+            let outcome = Transport::Grpc.call(cluster.address(new), rpc, "{}", &[("client-api-version", version)]).await;
+            assert_eq!(outcome, Outcome::Failed(code), "client {version}");
+        }
+    }
     let mut health = HealthClient::new(cluster.client(new).channel);
     let error = health.check(HealthCheckRequest::default()).await.unwrap_err();
     assert_eq!(error.message(), "etcdserver: rpc not supported for learner");

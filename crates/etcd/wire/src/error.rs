@@ -1,4 +1,4 @@
-//! Client-facing errors: etcd's messages and gRPC codes, as of 3.5.16.
+//! Client-facing errors: etcd's messages and gRPC codes, as of 3.6.
 //!
 //! The messages are part of the API. clientv3 identifies errors by their text, and retries a write only after errors that
 //! guarantee it was not sent.
@@ -65,7 +65,8 @@ known! {
     LeaseProvided InvalidArgument "lease is provided"
     TooManyOps InvalidArgument "too many operations in txn request"
     DuplicateKey InvalidArgument "duplicate key given in txn request"
-    InvalidSortOption InvalidArgument "invalid sort option" // since 3.6; 3.5 does not validate it
+    InvalidSortOption InvalidArgument "invalid sort option"
+    InvalidClientApiVersion InvalidArgument "invalid client api version"
     Compacted OutOfRange "mvcc: required revision has been compacted"
     FutureRevision OutOfRange "mvcc: required revision is a future revision"
     NoSpace ResourceExhausted "mvcc: database space exceeded"
@@ -110,7 +111,7 @@ known! {
     NoLeader Unavailable "no leader"
     NotLeader FailedPrecondition "not leader"
     LeaderChanged Unavailable "leader changed"
-    NotCapable Unavailable "not capable"
+    NotCapable FailedPrecondition "not capable"
     Stopped Unavailable "server stopped"
     Timeout Unavailable "request timed out"
     TimeoutDueToLeaderFail Unavailable "request timed out, possibly due to previous leader failure"
@@ -118,10 +119,10 @@ known! {
     TimeoutWaitAppliedIndex Unavailable "request timed out, waiting for the applied index took too long"
     Unhealthy Unavailable "unhealthy cluster"
     Corrupt DataLoss "corrupt cluster"
-    NotSupportedForLearner Unavailable "rpc not supported for learner"
+    NotSupportedForLearner FailedPrecondition "rpc not supported for learner"
     BadLeaderTransferee FailedPrecondition "bad leader transferee"
 
-    ClusterVersionUnavailable Unavailable "cluster version not found during downgrade"
+    ClusterVersionUnavailable FailedPrecondition "cluster version not found during downgrade"
     WrongDowngradeVersionFormat InvalidArgument "wrong downgrade target version format"
     InvalidDowngradeTargetVersion InvalidArgument "invalid downgrade target version"
     DowngradeInProcess FailedPrecondition "cluster has a downgrade job in progress"

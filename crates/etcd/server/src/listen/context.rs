@@ -175,12 +175,13 @@ impl ClientServiceContext {
 
     /// Rejects a voter-only request on a learner, and records metrics. Returns whether the request requires a leader.
     fn check_admission(&self, metadata: &MetadataMap, requirement: VoterRequirement, kind: &'static str) -> Result<bool, Status> {
+        let api_version = metadata.get(API_VERSION).map_or(Ok("unknown"), |value| str::from_utf8(value.as_bytes()));
+        let api_version = api_version.map_err(|_| known_error(KnownError::InvalidClientApiVersion))?;
         if requirement == VoterRequirement::Voter && matches!(self.status.term_and_role().role, Role::Learner { .. }) {
-            return Err(known_error(KnownError::NotSupportedForLearner));
+            return Err(learner_rejection(api_version));
         }
-        let value_of = |key| metadata.get(key).and_then(|value| value.to_str().ok());
-        self.metrics.client_request(kind, value_of(API_VERSION).unwrap_or("unknown"));
-        Ok(value_of(HAS_LEADER) == Some("true"))
+        self.metrics.client_request(kind, api_version);
+        Ok(metadata.get(HAS_LEADER).is_some_and(|value| value == "true"))
     }
 
     /// Opens a watch stream.
@@ -224,6 +225,14 @@ impl ClientServiceContext {
     pub(super) async fn read(&self, query: Query, serializable: bool) -> Result<KeyspaceResponse, Status> {
         self.submit(if serializable { Operation::LocalRead(query) } else { Operation::Read(query) }).await
     }
+}
+
+/// etcd 3.6 changed the code of this error, and a Go client tries its next endpoint only after the code of its own version. Clients
+/// that report no version, such as Patroni, fail over after Unavailable.
+fn learner_rejection(api_version: &str) -> Status {
+    let error = KnownError::NotSupportedForLearner;
+    let version = api_version.split('.').map_while(|number| number.parse::<u32>().ok());
+    if version.ge([3, 6]) { known_error(error) } else { Status::unavailable(error.text()) }
 }
 
 /// Converts a replica failure to a gRPC status.
