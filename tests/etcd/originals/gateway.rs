@@ -76,11 +76,13 @@ fn normalize(response: Value) -> Value {
         "error",
         "details",
     ];
+    // Quorate responds as etcd 3.6 does.
+    const CHANGED_IN_3_6: [&str; 4] = ["dbSizeQuota", "storageVersion", "downgradeInfo", "hash_revision"];
     match response {
         Value::Object(fields) => {
             let kept = fields
                 .into_iter()
-                .filter(|(name, _)| !IGNORED_FIELDS.contains(&name.as_str()))
+                .filter(|(name, _)| !IGNORED_FIELDS.contains(&name.as_str()) && !CHANGED_IN_3_6.contains(&name.as_str()))
                 .map(|(name, value)| (name, normalize(value)));
             let is_default = |value: &Value| {
                 matches!(value, Value::Null | Value::Bool(false))

@@ -159,12 +159,12 @@ impl WatchDispatcher {
     /// Creates a watcher or queues a rejection. Like the methods below, it ignores closed streams.
     pub fn create(&mut self, now: Instant, stream: StreamId, request: CreateWatchRequest) {
         let head = self.head;
-        let Some(target) = WatchTarget::new(&request.key, &request.range_end) else {
-            return self.reject(stream, WatchRejection::EmptyRange);
-        };
         if request.start_revision < 0 {
             return self.reject(stream, WatchRejection::NegativeStart);
         }
+        let Some(target) = WatchTarget::new(&request.key, &request.range_end) else {
+            return self.reject(stream, WatchRejection::EmptyRange);
+        };
         let key_bytes = self.key_bytes + target.bytes();
         if key_bytes > self.options.key_bytes_max {
             return self.reject(stream, WatchRejection::TooManyKeys);

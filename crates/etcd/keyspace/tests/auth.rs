@@ -185,12 +185,12 @@ fn users_can_read_only_their_own_user_and_roles() {
     let mut as_alice = |request| apply_as(&mut machine, "alice", Command::Auth(request));
     assert!(as_alice(AuthRequest::UserGet { name: bytes("alice") }).is_ok());
     assert!(as_alice(AuthRequest::RoleGet { name: bytes("letters") }).is_ok());
+    assert!(as_alice(AuthRequest::Status).is_ok());
     for request in [
         AuthRequest::UserGet { name: bytes("bob") },
         AuthRequest::RoleGet { name: bytes("root") },
         AuthRequest::UserList,
         AuthRequest::RoleList,
-        AuthRequest::Status,
         AuthRequest::Disable,
     ] {
         assert_eq!(as_alice(request), DENIED);

@@ -173,7 +173,11 @@ fn start_revision_can_be_current_past_or_future() {
     assert_eq!(member.watch(watch("a", "", 0)), ["0@3: created"]);
     assert_eq!(member.watch(watch("a", "", 3)), ["1@3: created", "1@3: 3a=2"]);
     assert_eq!(member.watch(watch("a", "", 2)), ["2@3: created", "2@3: 2a=1 3a=2"]);
-    assert_eq!(member.watch(watch("a", "", -1)), ["-1@3: mvcc: watcher start revision is negative"], "matches etcd since 3.5.24");
+    assert_eq!(
+        member.watch(watch("a", "", -1)),
+        ["-1@3: etcdserver: mvcc: required revision has been compacted"],
+        "matches etcd since 3.5.24"
+    );
     assert_eq!(member.watch(watch("a", "", 5)), ["3@3: created"]);
     member.put("a", "3");
     assert_eq!(member.received(), ["0@4: 4a=3", "1@4: 4a=3", "2@4: 4a=3"]);

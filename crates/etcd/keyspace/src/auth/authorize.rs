@@ -8,6 +8,7 @@
 //! | transaction | the above for all operations in both branches, at any depth; read on compared keys |
 //! | lease revoke | write on all attached keys |
 //! | users and roles | `root`, except that users may read their own record and roles |
+//! | auth status | none |
 //!
 //! Go members skip some of these checks. Before 3.5.28 and 3.5.30, they ignore nested transactions, and leases and `prev_kv`
 //! within transactions. Before 3.7, only the member that received the request checks the reads of a write transaction. A Go
@@ -207,6 +208,8 @@ impl Authorizer<'_> {
         match request {
             // The password has already been verified.
             AuthRequest::Authenticate { .. } => Ok(()),
+            // As in etcd 3.7, a client can find out whether it has to authenticate.
+            AuthRequest::Status => Ok(()),
             AuthRequest::UserGet { name } => {
                 self.require_root().or_else(|error| if *name == self.caller.user { Ok(()) } else { Err(error) })
             }

@@ -88,11 +88,11 @@ pub enum WatchRejection {
 
 impl WatchRejection {
     /// etcd's cancel_reason (server/mvcc/watcher.go). etcd does not limit watch keys, so `TooManyKeys` reuses another of its
-    /// errors. The `NegativeStart` text is specific to Quorate.
+    /// errors.
     pub fn reason(self) -> &'static str {
         match self {
             WatchRejection::EmptyRange => "mvcc: watcher range is empty",
-            WatchRejection::NegativeStart => "mvcc: watcher start revision is negative",
+            WatchRejection::NegativeStart => "etcdserver: mvcc: required revision has been compacted",
             WatchRejection::DuplicateId => "mvcc: duplicate watch ID provided on the WatchStream",
             WatchRejection::TooManyKeys => "etcdserver: too many requests",
             // Go's format for gRPC errors, which clientv3 matches to decide whether to reauthenticate.

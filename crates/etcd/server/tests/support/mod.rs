@@ -133,6 +133,22 @@ impl Cluster {
         (status, String::from_utf8(body.to_vec()).expect("valid UTF-8"))
     }
 
+    /// Calls the first member's JSON gateway at a path below `/v3/`, and returns the status code and the first response.
+    pub(crate) async fn gateway(&self, path: &str, json: &str, headers: &[(&str, &str)]) -> (u16, serde_json::Value) {
+        let transport = transports::Transport::JsonHttp1;
+        let mut request = transport.request(("", ""), json, headers);
+        *request.uri_mut() = format!("/v3/{path}").parse().expect("valid path");
+        let mut response = transport.send(self.address(0), request).await.expect("HTTP request");
+        let mut body = Vec::new();
+        while !body.contains(&b'\n')
+            && let Some(frame) = response.frame().await
+        {
+            body.extend(frame.expect("read body").into_data().unwrap_or_default());
+        }
+        let first = body.split(|&byte| byte == b'\n').next().unwrap_or_default();
+        (response.status().as_u16(), serde_json::from_slice(first).expect("valid JSON"))
+    }
+
     /// Waits until all running members agree on a leader, and returns its index.
     pub(crate) async fn leader(&self) -> usize {
         loop {

@@ -6,19 +6,19 @@
 
 use super::streamed;
 use crate::listen::caller::CallerContext;
-use crate::listen::context::{keyspace_error_status, unexpected_response};
+use crate::listen::context::unexpected_response;
 use crate::shared::unsent::ResponseReservation;
 use etcd_wire::kv;
 use etcd_wire::pb::etcdserverpb as pb;
 use futures_util::stream::{self, StreamExt};
-use keyspace::{KeyspaceResponse, Query, RangeRequest, RangeResult, SortOrder, SortTarget, check_range};
+use keyspace::{KeyspaceResponse, Query, RangeRequest, RangeResult, SortOrder, SortTarget};
 use tonic::Status;
 use tonic::codegen::BoxStream;
 
 /// Target chunk size. A chunk ends with the key that reaches it.
 const CHUNK_BYTES: usize = 256 << 10;
 
-/// Starts the stream. An invalid request fails the call before any chunk is sent.
+/// Starts the stream. An unsupported request fails the call before any chunk is sent.
 pub(crate) async fn begin(ctx: CallerContext, request: RangeRequest) -> Result<BoxStream<pb::RangeStreamResponse>, Status> {
     check(&request)?;
     ctx.metrics.range();
@@ -34,7 +34,6 @@ pub(crate) async fn begin(ctx: CallerContext, request: RangeRequest) -> Result<B
 }
 
 fn check(request: &RangeRequest) -> Result<(), Status> {
-    check_range(request).map_err(keyspace_error_status)?;
     if request.sort_target != SortTarget::Key || request.sort_order == SortOrder::Descend {
         return Err(Status::unimplemented("RangeStream does not support custom sort orders"));
     }

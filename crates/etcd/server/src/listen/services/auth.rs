@@ -8,12 +8,15 @@ use crate::listen::context::{
     ClientServiceContext, VoterRequirement, keyspace_error_status, known_error, replica_error_status, unexpected_response,
 };
 use crate::shared::handle::{NoResponse, Operation};
+use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
 use etcd_wire::error::KnownError;
 use etcd_wire::pb::authpb;
 use etcd_wire::pb::etcdserverpb as pb;
 use etcd_wire::pb::etcdserverpb::auth_server::Auth;
-use keyspace::{AuthRequest, AuthResponse, Command, KeyspaceResponse, PasswordHash, PermissionQuery, Query, StoredPasswordHash};
+use keyspace::{
+    AuthRequest, AuthResponse, Command, KeyspaceResponse, PasswordHash, PermissionQuery, Query, ROOT, StoredPasswordHash,
+};
 use replica::Rejection;
 use std::sync::Arc;
 use std::time::Instant;
@@ -186,13 +189,15 @@ impl Auth for AuthService {
         &self,
         request: Request<pb::AuthUserChangePasswordRequest>,
     ) -> Result<Response<pb::AuthUserChangePasswordResponse>, Status> {
-        let pb::AuthUserChangePasswordRequest { name, password, .. } = request.get_ref();
-        let build_request = |hash| AuthRequest::UserChangePassword { name: name.clone().into(), password: Some(hash) };
+        let pb::AuthUserChangePasswordRequest { name, password, hashed_password } = request.get_ref();
+        let build_request = |password| AuthRequest::UserChangePassword { name: name.clone().into(), password };
         let header = if password.is_empty() {
-            // As in etcd, a user whose password is set to empty can no longer authenticate.
-            self.execute(&request, build_request(PasswordHash::default())).await?
+            // As in etcd, the client may supply the hash. Without one, the user can no longer authenticate.
+            let hash =
+                BASE64_STANDARD.decode(hashed_password.replace(['\r', '\n'], "")).ok().map(|hash| PasswordHash(hash.into()));
+            self.execute(&request, build_request(hash)).await?
         } else {
-            self.execute_with_password(&request, password, build_request).await?
+            self.execute_with_password(&request, password, |hash| build_request(Some(hash))).await?
         };
         Ok(Response::new(pb::AuthUserChangePasswordResponse { header }))
     }
@@ -225,7 +230,13 @@ impl Auth for AuthService {
         let name = request.get_ref().role.clone().into();
         let (header, response) = self.submit(&request, AuthRequest::RoleGet { name }).await?;
         let AuthResponse::Permissions(permissions) = response else { return Err(unexpected_response(&KeyspaceResponse::Done)) };
-        let perm = permissions.into_iter().map(authpb::Permission::from).collect();
+        let perm = if request.get_ref().role.as_bytes() == ROOT {
+            // This role may access every key, whatever it was granted.
+            let perm_type = authpb::permission::Type::Readwrite.into();
+            vec![authpb::Permission { perm_type, key: Bytes::new(), range_end: Bytes::from_static(b"\0") }]
+        } else {
+            permissions.into_iter().map(authpb::Permission::from).collect()
+        };
         Ok(Response::new(pb::AuthRoleGetResponse { header, perm }))
     }
 

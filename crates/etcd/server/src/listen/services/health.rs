@@ -1,5 +1,5 @@
-//! grpc.health.v1.Health. As in etcd, only overall server health is reported, and it is always SERVING. A learner rejects the
-//! call, as does a leaderless member if the client requires a leader.
+//! grpc.health.v1.Health. As in etcd, only overall server health is reported. It is always SERVING, because even `Defragment` blocks
+//! no request. A learner rejects the call, as does a leaderless member if the client requires a leader.
 
 use super::leaderless::require_leader;
 use crate::listen::context::{ClientServiceContext, VoterRequirement};

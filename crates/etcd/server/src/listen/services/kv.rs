@@ -15,6 +15,7 @@ use etcd_wire::grpc::Message as _;
 use etcd_wire::kv;
 use etcd_wire::pb::etcdserverpb as pb;
 use etcd_wire::pb::etcdserverpb::kv_server::Kv;
+use etcd_wire::pb::etcdserverpb::range_request::{SortOrder, SortTarget};
 use keyspace::{
     Command, CompactRequest, DeleteRangeRequest, KeyspaceResponse, PermissionQuery, PutRequest, Query, RangeRequest, TxnRequest,
     check_delete_range, check_put, check_range, check_txn,
@@ -34,8 +35,7 @@ pub(super) async fn range(ctx: &Arc<ClientServiceContext>, request: Request<pb::
     let ctx = &CallerContext::for_request(ctx, &request);
     let serializable = request.get_ref().serializable;
     ctx.admit(request.metadata(), if serializable { VoterRequirement::AnyMember } else { VoterRequirement::Voter })?;
-    let request = RangeRequest::from(request.into_inner());
-    check_range(&request).map_err(keyspace_error_status)?;
+    let request = validated_range(request.into_inner())?;
     ctx.metrics.range();
     if !serializable {
         ctx.wait_read_index(request.bytes()).await?;
@@ -43,6 +43,27 @@ pub(super) async fn range(ctx: &Arc<ClientServiceContext>, request: Request<pb::
     let large = is_large(&request);
     let (response, permit) = read_local(ctx, Query::Range(request), large).await?;
     Reply::with_keys(ctx, response, permit).await
+}
+
+fn validated_range(request: pb::RangeRequest) -> Result<RangeRequest, Status> {
+    let sort_options = check_sort_options(&request);
+    let request = RangeRequest::from(request);
+    check_range(&request).map_err(keyspace_error_status)?;
+    sort_options.map(|()| request).map_err(known_error)
+}
+
+/// Runs before the conversion from protobuf, which tolerates undefined values because etcd 3.5 writes them to the log.
+fn check_sort_options(range: &pb::RangeRequest) -> Result<(), KnownError> {
+    let is_valid = SortOrder::is_valid(range.sort_order) && SortTarget::is_valid(range.sort_target);
+    if is_valid { Ok(()) } else { Err(KnownError::InvalidSortOption) }
+}
+
+fn check_txn_sort_options(txn: &pb::TxnRequest) -> Result<(), KnownError> {
+    txn.success.iter().chain(&txn.failure).try_for_each(|op| match &op.request {
+        Some(pb::request_op::Request::RequestRange(range)) => check_sort_options(range),
+        Some(pb::request_op::Request::RequestTxn(txn)) => check_txn_sort_options(txn),
+        _ => Ok(()),
+    })
 }
 
 /// Reads keys from local state. A query that cannot run inline and may be `large` first waits for a permit.
@@ -89,9 +110,11 @@ pub(super) async fn txn(ctx: &Arc<ClientServiceContext>, request: Request<pb::Tx
     let ctx = &CallerContext::for_request(ctx, &request);
     ctx.admit(request.metadata(), VoterRequirement::Voter)?;
     let size = request.get_ref().encoded_len();
+    let sort_options = check_txn_sort_options(request.get_ref());
     let request = TxnRequest::from(request.into_inner());
     ctx.check_quota(quota::txn_cost(&request)).await?;
     check_txn(&request, ctx.config.max_txn_ops).map_err(keyspace_error_status)?;
+    sort_options.map_err(known_error)?;
     // Read-only transactions bypass the log.
     let is_read_only = request.is_read_only();
     if !is_read_only {
@@ -119,7 +142,7 @@ impl Kv for KvService {
         let ctx = CallerContext::for_request(&self.0, &request);
         let requirement = if request.get_ref().serializable { VoterRequirement::AnyMember } else { VoterRequirement::Voter };
         ctx.admit_finite_stream(request.metadata(), requirement)?;
-        range_stream::begin(ctx, request.into_inner().into()).await.map(Response::new)
+        range_stream::begin(ctx, validated_range(request.into_inner())?).await.map(Response::new)
     }
 
     async fn compact(&self, request: Request<pb::CompactionRequest>) -> Result<Response<pb::CompactionResponse>, Status> {

@@ -52,6 +52,8 @@ impl Maintenance for MaintenanceService {
             storage_version: storage_version(machine.cluster_version.as_deref()).to_string(),
             downgrade_info: Some(downgrade::info(&machine.downgrade)),
             db_size: signed(machine.db_size).max(PAGE_BYTES),
+            // Never 0, because tools divide by it.
+            db_size_quota: ctx.config.quota_backend_bytes.map_or(i64::MAX, signed),
             leader: status.leader.map_or(0, |leader| leader.0),
             raft_index: status.committed.index,
             raft_term: status.epoch,
@@ -59,7 +61,6 @@ impl Maintenance for MaintenanceService {
             errors,
             db_size_in_use: signed(machine.db_size_in_use),
             is_learner: matches!(status.role, Role::Learner { .. }),
-            ..pb::StatusResponse::default()
         }))
     }
 
@@ -90,7 +91,7 @@ impl Maintenance for MaintenanceService {
             header: Some(ctx.header().at(response.revision)),
             hash: response.hash,
             compact_revision: response.compact_revision,
-            ..pb::HashKvResponse::default()
+            hash_revision: response.hash_revision,
         }))
     }
 

@@ -5,8 +5,10 @@
 //!   POST /v3/watch     {"create_request":{…}} ──▶ …  ──▶ {"result":{…}}, one line per response
 //! ```
 //!
-//! The JSON mapping matches grpc-gateway v1: fields keep their .proto names, 64-bit integers are strings, bytes are base64, and
+//! The JSON mapping matches grpc-gateway: fields keep their .proto names, 64-bit integers are strings, bytes are base64, and
 //! default values are omitted. Transcoding is driven by message descriptors, so there is no per-RPC code.
+//!
+//! Errors have the fields of both grpc-gateway v1 (etcd 3.5) and v2 (etcd 3.6), because JSON clients do not report their version.
 
 mod requests;
 mod responses;
@@ -27,7 +29,7 @@ use http_body_util::{BodyExt, Full};
 use hyper::header::{ALLOW, AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
 use hyper::{Method, Request, Response, StatusCode};
 use requests::JsonRequestReader;
-use responses::{failure, lines, streamed_body};
+use responses::{failure, lines, stream_failure, streamed_body};
 use std::sync::Arc;
 use tonic::body::Body;
 use tonic::metadata::MetadataMap;
@@ -56,10 +58,10 @@ pub(super) async fn response(
     deadline: Deadline,
 ) -> Response<Body> {
     let Some(method) = services.methods.by_gateway_path(request.uri().path()) else {
-        return status_response(StatusCode::NOT_FOUND);
+        return failure(&Status::not_found("Not Found"));
     };
     if request.method() != Method::POST {
-        let mut response = status_response(StatusCode::METHOD_NOT_ALLOWED);
+        let mut response = failure(&Status::unimplemented("Method Not Allowed"));
         response.headers_mut().insert(ALLOW, HeaderValue::from_static("POST"));
         return response;
     }
@@ -96,10 +98,13 @@ async fn call(
     }
     drop(permit);
     let request = request.map(|()| stream::iter(first.map(Ok)).chain(rest).boxed());
-    let mut responses = services.streaming(method, request, streams).await?;
-    // An error before the first message sets the HTTP status.
-    let first = responses.next().await?;
-    Ok(json(Body::new(lines(first, responses, slot, types.output, deadline, services.ctx.clone()))))
+    let response = async {
+        let mut responses = services.streaming(method, request, streams).await?;
+        // An error before the first message sets the HTTP status.
+        let first = responses.next().await?;
+        Ok(json(Body::new(lines(first, responses, slot, types.output, deadline, services.ctx.clone()))))
+    };
+    Ok(response.await.unwrap_or_else(|status: Status| stream_failure(&status)))
 }
 
 /// Returns the response's body, and the size of its gRPC message.
@@ -150,10 +155,6 @@ fn json(body: Body) -> Response<Body> {
     response.headers_mut().insert(CONTENT_TYPE, JSON);
     response.headers_mut().insert("grpc-metadata-content-type", HeaderValue::from_static("application/grpc"));
     response
-}
-
-fn status_response(status: StatusCode) -> Response<Body> {
-    plain_text(status, format!("{}\n", status.canonical_reason().unwrap_or_default()))
 }
 
 fn plain_text(status: StatusCode, plain_text: String) -> Response<Body> {

@@ -73,7 +73,7 @@ pub(super) fn lines(
             let (line, rest) = match text {
                 Ok(Some(text)) => (format!("{{\"result\":{text}}}\n"), Some((None, responses, slot))),
                 Ok(None) => return None,
-                Err(status) => (format!("{}\n", stream_error_line(&status)), None),
+                Err(status) => (stream_error_line(&status), None),
             };
             Some((Ok(Frame::data(ctx.budgets.text(line))), rest))
         }
@@ -82,14 +82,15 @@ pub(super) fn lines(
 
 /// The JSON error of a failed call. The message appears in two fields, for clients of both formats.
 #[derive(Serialize)]
-struct ErrorJson<'a> {
-    error: &'a str,
+struct ErrorJson<'a, E> {
+    error: E,
     code: i32,
     message: &'a str,
 }
 
 #[derive(Serialize)]
 struct StreamErrorJson<'a> {
+    code: i32,
     grpc_code: i32,
     http_code: u16,
     message: &'a str,
@@ -99,6 +100,15 @@ struct StreamErrorJson<'a> {
 /// Builds the HTTP response for a failed call.
 pub(super) fn failure(status: &Status) -> Response<Body> {
     let text = json::to_string(&ErrorJson { error: status.message(), code: status.code().into(), message: status.message() });
+    error_response(status, text)
+}
+
+/// Builds the HTTP response for a stream that failed before its first message.
+pub(super) fn stream_failure(status: &Status) -> Response<Body> {
+    error_response(status, stream_error_line(status))
+}
+
+fn error_response(status: &Status, text: String) -> Response<Body> {
     let mut response = Response::new(Body::new(Full::new(Bytes::from(text)).map_err(|never: Infallible| match never {})));
     *response.status_mut() = http_status(status.code());
     response.headers_mut().insert(CONTENT_TYPE, JSON);
@@ -109,19 +119,20 @@ pub(super) fn failure(status: &Status) -> Response<Body> {
 fn stream_error_line(status: &Status) -> String {
     let http = http_status(status.code());
     let error = StreamErrorJson {
+        code: status.code().into(),
         grpc_code: status.code().into(),
         http_code: http.as_u16(),
         message: status.message(),
         http_status: http.canonical_reason().unwrap_or_default(),
     };
-    format!("{{\"error\":{}}}", json::to_string(&error))
+    json::to_string(&ErrorJson { error, code: status.code().into(), message: status.message() }) + "\n"
 }
 
 /// Matches grpc-gateway's HTTPStatusFromCode.
 fn http_status(code: Code) -> StatusCode {
     match code {
         Code::Ok => StatusCode::OK,
-        Code::Cancelled => StatusCode::REQUEST_TIMEOUT,
+        Code::Cancelled => StatusCode::from_u16(499).expect("valid status code"),
         Code::InvalidArgument | Code::FailedPrecondition | Code::OutOfRange => StatusCode::BAD_REQUEST,
         Code::DeadlineExceeded => StatusCode::GATEWAY_TIMEOUT,
         Code::NotFound => StatusCode::NOT_FOUND,
