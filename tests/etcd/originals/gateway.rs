@@ -190,3 +190,19 @@ fn a_certificate_authenticates_a_user_only_over_grpc() {
     }
     assert!(post("etcdserverpb.Auth/UserList", "", &["--http1.1", "-Hcontent-type: application/grpc"]).contains("404"));
 }
+
+#[test]
+fn rejected_member_list_logs_the_flag_that_allows_it() {
+    for (flags, status) in [(&[][..], "400"), (&["--anonymous-cluster-info"], "200")] {
+        let cluster = Cluster::start_with(&[Kind::Quorate], flags, &[]);
+        let member = &cluster.members[0];
+        let root = r#"{"name":"root","user":"root","role":"root","options":{"no_password":true}}"#;
+        for step in ["user/add", "user/grant", "enable"] {
+            assert_eq!(post(member, &format!("/v3/auth/{step}"), root).0, "200");
+        }
+        assert_eq!(post(member, "/v3/cluster/member/list", "{}").0, status);
+        if flags.is_empty() {
+            wait("the warning", || member.log_contains(&["--anonymous-cluster-info"]));
+        }
+    }
+}

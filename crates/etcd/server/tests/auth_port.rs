@@ -244,6 +244,22 @@ async fn every_member_enforces_role_permissions() {
 }
 
 #[tokio::test]
+async fn anonymous_cluster_info_opens_only_members_status_and_alarms() {
+    let cluster = Cluster::start(1, |config| (config.bcrypt_cost, config.anonymous_cluster_info) = (4, true)).await;
+    let channel = cluster.client(0).channel;
+    enable_auth(&channel).await;
+    for (token, expected) in [(None, &["status", "alarms", "members"][..]), (Some("expired.1"), &["status", "members"])] {
+        let codes = probe_rpcs(&with_token(&channel, token)).await;
+        let allowed: Vec<_> = codes.into_iter().filter(|(_, code)| *code == Code::Ok).map(|(name, _)| name).collect();
+        assert_eq!(allowed, expected);
+    }
+    for action in [1, 2] {
+        let request = pb::AlarmRequest { action, member_id: 1, alarm: 1 };
+        assert_eq!(error_of(MaintenanceClient::new(channel.clone()).alarm(request).await).1, "etcdserver: user name is empty");
+    }
+}
+
+#[tokio::test]
 async fn idle_token_expires() {
     let cluster = Cluster::start(1, |config| {
         config.bcrypt_cost = 4;

@@ -132,6 +132,7 @@ pub(super) fn config(values: &FlagValues, warnings: &mut Vec<String>) -> Result<
         peer_tls: tls.peers,
         client_auto_tls: tls.client_auto,
         peer_auto_tls: tls.peer_auto,
+        anonymous_cluster_info: values.bool("anonymous-cluster-info"),
         auth_token: tokens.kind,
         auth_token_ttl: tokens.ttl,
         bcrypt_cost: tokens.bcrypt_cost,

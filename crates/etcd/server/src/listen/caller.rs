@@ -20,11 +20,16 @@ use etcd_wire::error::KnownError;
 use keyspace::{Caller, Command, KeyspaceResponse, PermissionQuery, Query};
 use std::ops::Deref;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 use tonic::metadata::MetadataMap;
 use tonic::{Extensions, Request, Status};
+use tracing::warn;
 
 /// Metadata keys for the auth token: one for Go clients, one for plain HTTP.
 pub(super) const TOKEN_KEYS: [&str; 2] = ["token", "authorization"];
+
+/// Minimum interval between warnings about anonymous requests.
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The unverified credentials that a call carries.
 #[derive(Clone, Default)]
@@ -197,6 +202,24 @@ impl CallerContext {
             }
             _ => command,
         })
+    }
+
+    /// Checks that the caller may read the member list, the status or the alarms. `--anonymous-cluster-info` ignores the token
+    /// entirely, because clients that need the flag also send expired ones.
+    pub(super) async fn require_cluster_info(&self, method: &str) -> Result<(), Status> {
+        if self.config.anonymous_cluster_info || !self.identify().await?.is_some_and(|caller| caller.is_anonymous()) {
+            return Ok(());
+        }
+        let mut warning_at = self.anonymous_warning_at.lock().expect("lock is not poisoned");
+        if warning_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
+            *warning_at = Some(Instant::now());
+            warn!(
+                method,
+                "rejected an unauthenticated request for cluster information; if the client cannot authenticate first, like Patroni \
+                 up to 4.1.0, start every member with --anonymous-cluster-info"
+            );
+        }
+        Err(known_error(KnownError::UserEmpty))
     }
 
     /// Checks a permission against this member's state.

@@ -22,7 +22,8 @@ use etcd_wire::error::{ClientError, KnownError};
 use etcd_wire::kv::ResponseHeaderWithoutRevision;
 use keyspace::{KeyspaceError, KeyspaceResponse, Query, StreamId};
 use replica::Rejection;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
+use std::time::Instant;
 use tokio::sync::mpsc::UnboundedReceiver;
 use tonic::Status;
 use tonic::metadata::MetadataMap;
@@ -51,6 +52,8 @@ pub(crate) struct ClientServiceContext {
     pub(super) rejected_peers: RejectedPeers,
     pub(super) authenticator: Arc<Authenticator>,
     pub(super) passwords: Arc<PasswordWorkers>,
+    /// When the rejection of an anonymous request for cluster information was last logged.
+    pub(super) anonymous_warning_at: Arc<Mutex<Option<Instant>>>,
     quota: Arc<Quota>,
 }
 
@@ -124,6 +127,7 @@ impl ClientServiceContext {
             rejected_peers,
             authenticator,
             passwords,
+            anonymous_warning_at: Arc::default(),
             quota,
         }
     }

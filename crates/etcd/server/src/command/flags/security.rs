@@ -140,6 +140,13 @@ pub(super) const FLAGS: &[Flag] = &[
     flag("cors", FlagKind::List, "*", "Comma-separated origins allowed by CORS."),
     flag("host-whitelist", FlagKind::List, "*", "Comma-separated host names allowed in HTTP client requests."),
     flag("auth-token", FlagKind::Text, "simple", "Auth token type: simple, or jwt with options."),
+    flag(
+        "anonymous-cluster-info",
+        FlagKind::Bool,
+        "false",
+        "Let unauthenticated clients read the member list, status and alarms. Patroni up to 4.1.0 needs this.",
+    )
+    .quorate_only(),
     flag("bcrypt-cost", FlagKind::Number(u32::MAX as u64), "10", "bcrypt cost for hashing passwords, from 4 to 31."),
     flag("auth-token-ttl", FlagKind::Number(u32::MAX as u64), "300", "Lifetime of an idle simple token, in seconds."),
 ];

@@ -27,10 +27,10 @@ impl Cluster for ClusterService {
         let ctx = &CallerContext::for_request(&self.0, &request);
         ctx.admit(request.metadata(), VoterRequirement::Voter)?;
         let serializable = !request.get_ref().linearizable;
-        let KeyspaceResponse::Members(response) = ctx.read(Query::Members, serializable).await? else {
+        let KeyspaceResponse::Members(response) = self.0.read(Query::Members, serializable).await? else {
             return Err(unexpected_response(&KeyspaceResponse::Done));
         };
-        ctx.require(PermissionQuery::Authenticated).await?;
+        ctx.require_cluster_info("MemberList").await?;
         Ok(Response::new(pb::MemberListResponse { header: self.header(), members: members_to_proto(response) }))
     }
 

@@ -33,9 +33,9 @@ impl Maintenance for MaintenanceService {
     async fn status(&self, request: Request<pb::StatusRequest>) -> Result<Response<pb::StatusResponse>, Status> {
         let ctx = &CallerContext::for_request(&self.0, &request);
         ctx.admit(request.metadata(), VoterRequirement::AnyMember)?;
-        ctx.require(PermissionQuery::Authenticated).await?;
+        ctx.require_cluster_info("Status").await?;
         let startup = ctx.status.startup();
-        let KeyspaceResponse::Status(machine) = ctx.read(Query::Status, true).await? else {
+        let KeyspaceResponse::Status(machine) = self.0.read(Query::Status, true).await? else {
             return Err(unexpected_response(&KeyspaceResponse::Done));
         };
         let status = ctx.status.status();
@@ -68,8 +68,11 @@ impl Maintenance for MaintenanceService {
         let ctx = &CallerContext::for_request(&self.0, &request);
         ctx.admit(request.metadata(), VoterRequirement::Voter)?;
         let request = alarm_request(request.get_ref())?;
-        ctx.require(if request.action == AlarmAction::Get { PermissionQuery::Authenticated } else { PermissionQuery::Root })
-            .await?;
+        if request.action == AlarmAction::Get {
+            ctx.require_cluster_info("Alarm").await?;
+        } else {
+            ctx.require(PermissionQuery::Root).await?;
+        }
         let KeyspaceResponse::Alarm(alarms) = ctx.submit(Operation::Write(Command::Alarm(request))).await? else {
             return Err(unexpected_response(&KeyspaceResponse::Done));
         };
