@@ -125,7 +125,7 @@ fn etcd_metrics_match_reference() {
         let types = text.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split_once(' '));
         exported = types.map(|(name, kind)| (name.to_owned(), kind.to_owned())).collect();
         documented.iter().all(|row| {
-            ["loss", "failure", "snapshot", "TLS"].iter().any(|condition| row[3].ends_with(condition))
+            ["alarm", "loss", "failure", "snapshot", "TLS"].iter().any(|condition| row[3].ends_with(condition))
                 || exported.contains_key(&row[0])
         })
     });

@@ -4,6 +4,7 @@
 //! between steps, as does the protocol if it shares the thread.
 
 use crate::{Codec, DecodedEntry, Effect, Effects, ProtocolCommand, Replica, RequestId};
+use alloc::boxed::Box;
 use alloc::collections::VecDeque;
 use alloc::format;
 use alloc::vec::Vec;
@@ -11,6 +12,14 @@ use consensus::{Entry, EntryKind, Position, Role, StateMachine};
 
 /// Bytes of entries and responses after which the replica yields to the driver.
 const APPLY_BYTES_PER_YIELD: usize = 4 << 20;
+
+/// Lets a driver measure each command, since the replica has no clock.
+pub trait ApplyObserver<M: StateMachine>: Send {
+    /// Called before the first step of a command.
+    fn on_begin(&mut self, command: &M::Command);
+    /// Called after its last step.
+    fn on_end(&mut self, response: &M::Response);
+}
 
 /// The queue of entries to apply.
 pub(crate) struct ApplyQueue<Event> {
@@ -46,6 +55,11 @@ impl<Event> ApplyQueue<Event> {
 }
 
 impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
+    /// Reports all further commands to `observer`.
+    pub fn set_apply_observer(&mut self, observer: Box<dyn ApplyObserver<M>>) {
+        self.apply_observer = Some(observer);
+    }
+
     pub(crate) fn on_apply(&mut self, entries: Vec<Entry>, effects: &mut Effects<M>) {
         self.applied_bytes += entries.iter().map(|entry| entry.data.len()).sum::<usize>();
         self.applying.entries.extend(entries);
@@ -103,6 +117,9 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         match command {
             None => self.machine.skip(position),
             Some(command) => {
+                if let Some(observer) = &mut self.apply_observer {
+                    observer.on_begin(&command);
+                }
                 let mut events = Vec::new();
                 let response = self.machine.begin_apply(position, command, &mut events);
                 self.finish(UnfinishedCommand { id, position, events }, response, effects);
@@ -126,6 +143,9 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
             self.applying.unfinished = Some(applied);
             return false;
         };
+        if let Some(observer) = &mut self.apply_observer {
+            observer.on_end(&response);
+        }
         let UnfinishedCommand { id, position, events } = applied;
         self.applied_bytes += M::response_weight(&response);
         if !events.is_empty() {

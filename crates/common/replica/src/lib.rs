@@ -43,6 +43,7 @@ mod stall;
 mod timers;
 mod transfer;
 
+pub use apply::ApplyObserver;
 pub use codec::{Codec, DecodedEntry, RequestId, Undecodable};
 pub use event::{Effect, Event, Rejection, RequestResult, RequestToken};
 pub use messages::{EncodedRequest, ProtocolCommand, ProtocolReport, ProtocolState};
@@ -51,6 +52,7 @@ pub use priority::{LeaderPriority, PriorityAnnouncement, PriorityTransfer, Prior
 pub use protocol::ProtocolRunner;
 pub use protocol_effect::{ProtocolEffect, ProtocolEffects};
 
+use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use apply::ApplyQueue;
@@ -208,6 +210,7 @@ pub struct Replica<M: StateMachine, K: Codec<Machine = M>> {
     since_snapshot: snapshot::SinceSnapshot,
 
     applying: ApplyQueue<M::Event>,
+    apply_observer: Option<Box<dyn ApplyObserver<M>>>,
     /// Applied, but reported only with the next event, so that other work runs while the machine catches up.
     unreported_applied: Option<Position>,
     /// Bytes applied since the last deferred report.
@@ -257,6 +260,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
             saving_snapshot: None,
             since_snapshot: snapshot::SinceSnapshot::default(),
             applying: ApplyQueue::default(),
+            apply_observer: None,
             unreported_applied: None,
             applied_bytes: 0,
             stopped: false,

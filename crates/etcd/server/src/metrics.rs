@@ -11,26 +11,35 @@ mod certificates;
 mod classic;
 mod clients;
 mod disk;
+mod durations;
 mod health;
 mod leases;
+mod maintenance;
 mod mvcc;
 mod peers;
 mod process;
 mod quota;
+mod request_type;
 mod rpcs;
 mod sharded;
+mod sharded_histogram;
 mod watches;
 
+pub(crate) use durations::{ApplyTimer, RequestTimer};
+pub(crate) use request_type::RequestType;
 pub(crate) use rpcs::{RpcCounters, RpcMethodLabels};
 pub(crate) use sharded::ShardedCounter;
+pub(crate) use watches::WatchSendKind;
 
 use certificates::CertificateExpiry;
 use clients::ClientRequestCounters;
 use consensus::{NodeId, Role};
 use disk::DiskMetrics;
+use durations::DurationMetrics;
 use etcd_wire::version::SERVER;
 use health::HealthMetrics;
 use leases::LeaseMetrics;
+use maintenance::MaintenanceMetrics;
 use mvcc::MvccMetrics;
 use peers::PeerMetrics;
 use prometheus_client::encoding::text::encode;
@@ -75,6 +84,8 @@ pub(crate) struct Metrics {
     health: HealthMetrics,
     mvcc: MvccMetrics,
     disk: DiskMetrics,
+    durations: DurationMetrics,
+    maintenance: MaintenanceMetrics,
     peers: PeerMetrics,
     rpcs: RpcMetrics,
     clients: ClientRequestCounters,
@@ -125,6 +136,8 @@ impl Metrics {
             health: HealthMetrics::new(r),
             mvcc: MvccMetrics::new(r),
             disk: DiskMetrics::new(r),
+            durations: DurationMetrics::new(r),
+            maintenance: MaintenanceMetrics::new(r),
             peers: PeerMetrics::new(r),
             rpcs: RpcMetrics::new(r),
             clients: ClientRequestCounters::new(r),

@@ -14,6 +14,7 @@ mod limits;
 mod lock_port;
 mod long_range;
 mod membership;
+mod metrics;
 mod peer_port;
 mod pings;
 mod pipelining;

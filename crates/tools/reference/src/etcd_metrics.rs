@@ -3,7 +3,7 @@
 use super::table::{code, table};
 
 /// Name, type, description, and when the metric first appears (empty if at startup).
-const METRICS: [(&str, &str, &str, &str); 73] = [
+const METRICS: &[(&str, &str, &str, &str)] = &[
     ("etcd_server_has_leader", "gauge", "1 if this member has a leader", ""),
     ("etcd_server_is_leader", "gauge", "1 on the leader", ""),
     ("etcd_server_is_learner", "gauge", "1 on a learner", ""),
@@ -39,6 +39,14 @@ const METRICS: [(&str, &str, &str, &str); 73] = [
         "requests, by type and client API version; after 64 nonstandard versions, new ones are counted as `unknown`",
         "the first request",
     ),
+    ("etcd_server_request_duration_seconds", "histogram", "latency of client requests, by type and success", "the first request"),
+    ("etcd_server_apply_duration_seconds", "histogram", "time to apply a log entry, by type and success", "the first entry"),
+    (
+        "etcd_server_range_duration_seconds",
+        "histogram",
+        "time to read a range (its first 8 MiB), without the read index",
+        "the first range",
+    ),
     ("etcd_server_quota_backend_bytes", "gauge", "storage quota", "startup, with `--quota-backend-bytes`"),
     ("etcd_server_version", "gauge", "always 1, labeled with the server version", ""),
     ("etcd_server_id", "gauge", "always 1, labeled with the member id", ""),
@@ -59,6 +67,9 @@ const METRICS: [(&str, &str, &str, &str); 73] = [
     ("etcd_disk_wal_fsync_duration_seconds", "histogram", "WAL fsync latency", ""),
     ("etcd_disk_wal_write_bytes_total", "gauge", "bytes of entries written to the WAL", ""),
     ("etcd_disk_backend_commit_duration_seconds", "histogram", "data file commit latency; does not block clients", ""),
+    ("etcd_disk_defrag_inflight", "gauge", "`Defragment` calls in flight; they block no request", ""),
+    ("etcd_disk_backend_defrag_duration_seconds", "histogram", "latency of `Defragment` calls", ""),
+    ("etcd_network_known_peers", "gauge", "1 for each current member, 0 for each removed one", ""),
     ("etcd_network_active_peers", "gauge", "1 for each peer that is connected", "the first connection"),
     ("etcd_network_disconnected_peers_total", "counter", "connections lost, by peer", "the first connection loss"),
     ("etcd_network_peer_sent_bytes_total", "counter", "bytes sent, by peer", "the first message"),
@@ -66,8 +77,13 @@ const METRICS: [(&str, &str, &str, &str); 73] = [
     ("etcd_network_peer_sent_failures_total", "counter", "messages that could not be sent, by peer", "the first failure"),
     ("etcd_network_peer_received_failures_total", "counter", "messages that could not be read, by peer", "the first failure"),
     ("etcd_network_peer_round_trip_time_seconds", "histogram", "round-trip time, by peer", "the first response"),
-    ("etcd_network_snapshot_send_success_total", "counter", "snapshots delivered, by peer", "the first snapshot"),
-    ("etcd_network_snapshot_send_failures_total", "counter", "failed snapshot transfers, by peer", "the first failure"),
+    ("etcd_network_snapshot_send_success", "gauge", "snapshots delivered, by peer; a counter in etcd", "the first snapshot"),
+    (
+        "etcd_network_snapshot_send_failures",
+        "gauge",
+        "failed snapshot transfers, by peer; a counter in etcd",
+        "the first failure",
+    ),
     ("etcd_network_client_grpc_received_bytes_total", "counter", "request bytes received", ""),
     ("etcd_network_client_grpc_sent_bytes_total", "counter", "response bytes sent", ""),
     ("grpc_server_started_total", "counter", "RPCs started, by method", ""),
@@ -84,6 +100,21 @@ const METRICS: [(&str, &str, &str, &str); 73] = [
     ("etcd_debugging_mvcc_slow_watcher_total", "gauge", "unsynced watchers", ""),
     ("etcd_debugging_mvcc_events_total", "counter", "events sent to watchers", ""),
     ("etcd_debugging_mvcc_pending_events_total", "gauge", "events queued for clients", ""),
+    (
+        "etcd_debugging_server_watch_send_loop_watch_stream_duration_seconds",
+        "histogram",
+        "time to send a watch response with events",
+        "",
+    ),
+    ("etcd_debugging_server_watch_send_loop_watch_stream_duration_per_event_seconds", "histogram", "the same, per event", ""),
+    (
+        "etcd_debugging_server_watch_send_loop_control_stream_duration_seconds",
+        "histogram",
+        "time to send a create or cancel response",
+        "",
+    ),
+    ("etcd_debugging_server_watch_send_loop_progress_duration_seconds", "histogram", "time to send a progress notification", ""),
+    ("etcd_debugging_server_alarms", "gauge", "1 for each active alarm, by member and type", "the first alarm"),
     ("etcd_debugging_lease_granted_total", "counter", "leases granted", ""),
     ("etcd_debugging_lease_revoked_total", "counter", "leases revoked or expired", ""),
     ("etcd_debugging_lease_renewed_total", "counter", "keep-alives handled as leader", ""),
@@ -100,8 +131,9 @@ const METRICS: [(&str, &str, &str, &str); 73] = [
 ];
 
 pub(super) fn page() -> String {
-    let rows =
-        METRICS.map(|(name, kind, description, since)| [code(name), kind.to_owned(), description.to_owned(), since.to_owned()]);
+    let rows = METRICS
+        .iter()
+        .map(|&(name, kind, description, since)| [code(name), kind.to_owned(), description.to_owned(), since.to_owned()]);
     format!(
         "# etcd metrics\n\nEach member exports these metrics at `/metrics`, under etcd's names. etcd's alert rules and \
          dashboard work unchanged. Metrics for the Go runtime, bbolt, the v2 store and some internal steps are not exported. \

@@ -7,7 +7,7 @@ use crate::cluster::membership::MembershipChangeHandle;
 use crate::cluster::version::ClusterVersionHandle;
 use crate::config::Config;
 use crate::disk::SnapshotTransfers;
-use crate::metrics::Metrics;
+use crate::metrics::{Metrics, RequestTimer, RequestType};
 use crate::peer::rejected::RejectedPeers;
 use crate::shared::handle::{NoResponse, Operation, ReplicaHandle};
 use crate::shared::quota::{self, Quota};
@@ -212,11 +212,23 @@ impl ClientServiceContext {
     /// Like [`Self::submit`], and also returns the response's memory reservation.
     pub(super) async fn submit_reserved(&self, operation: Operation) -> Result<(KeyspaceResponse, ResponseReservation), Status> {
         let read = matches!(operation, Operation::Read(_) | Operation::LocalRead(_));
-        match self.handle.request_with_reservation(operation).await {
+        let timer = self.time_write(&operation);
+        let outcome = self.handle.request_with_reservation(operation).await;
+        if let Some(timer) = timer {
+            // As in etcd, a write succeeds once it is applied, whatever its result.
+            timer.finish(outcome.is_ok());
+        }
+        match outcome {
             Ok((Ok(response), reservation)) => Ok((response, reservation)),
             Ok((Err(error), _)) => Err(keyspace_error_status(error)),
             Err(reason) => Err(replica_error_status(reason, read)),
         }
+    }
+
+    /// Starts measuring an operation if it goes through the log.
+    pub(super) fn time_write(&self, operation: &Operation) -> Option<RequestTimer<'_>> {
+        let (Operation::Write(command) | Operation::DeferrableWrite(command, _)) = operation else { return None };
+        Some(self.metrics.time_request(RequestType::of(command)?))
     }
 
     /// Waits until a quorum-confirmed read index is applied, which makes subsequent local reads linearizable. `bytes` is the size

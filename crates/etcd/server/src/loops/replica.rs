@@ -14,7 +14,7 @@ use crate::auth::Authenticator;
 use crate::decision_log::DecisionLogger;
 use crate::disk::{DataCommand, DataEvent, DiskThreadsEvent, ReadCommand, SnapshotTransfers};
 use crate::error::FatalError;
-use crate::metrics::Metrics;
+use crate::metrics::{ApplyTimer, Metrics};
 use crate::peer::member_list::StoredMemberList;
 use crate::shared::handle::{Operation, ReplicaRequest};
 use crate::shared::quota::Quota;
@@ -110,6 +110,7 @@ impl ReplicaLoop {
         let members = configuration.voters.into_iter().chain(configuration.learners);
         let peer_kinds = PeerKinds::new(members.filter(|&member| member != outputs.me));
         replica.machine_mut().set_lease_checkpoints(peer_kinds.all_run_quorate());
+        replica.set_apply_observer(Box::new(ApplyTimer::new(outputs.metrics.clone())));
         let replica_loop = ReplicaLoop {
             replica,
             housekeeping,
@@ -393,6 +394,7 @@ impl ReplicaLoop {
             return;
         }
         let me = self.outputs.me;
+        self.outputs.metrics.set_known_peers(me, &members, &removed);
         let others: Vec<NodeId> = members.iter().map(|member| NodeId(member.id)).filter(|&member| member != me).collect();
         let removed: Vec<NodeId> = removed.into_iter().map(NodeId).collect();
         self.send_to_protocol(MessageFromReplica::Members {

@@ -2,6 +2,7 @@
 
 use super::{Histograms, IntegerGauge, Metrics, histograms, metric};
 use consensus::NodeId;
+use keyspace::Member;
 use prometheus_client::encoding::{EncodeLabelSet, LabelSetEncoder};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -11,6 +12,7 @@ use std::fmt;
 use std::time::Duration;
 
 pub(super) struct PeerMetrics {
+    known: Family<PeerPairLabels, IntegerGauge>,
     active: Family<PeerPairLabels, IntegerGauge>,
     disconnected: Family<PeerPairLabels, Counter>,
     sent: Family<PeerLabel<ToLabelMarker>, Counter>,
@@ -26,6 +28,7 @@ pub(super) struct PeerMetrics {
 impl PeerMetrics {
     pub(super) fn new(r: &mut Registry) -> PeerMetrics {
         PeerMetrics {
+            known: metric(r, "etcd_network_known_peers", "1 for each current member, 0 for each removed one"),
             active: metric(r, "etcd_network_active_peers", "Active peer connections"),
             disconnected: metric(r, "etcd_network_disconnected_peers", "Peer disconnections"),
             sent: metric(r, "etcd_network_peer_sent_bytes", "Bytes sent to peers"),
@@ -50,6 +53,12 @@ impl Metrics {
     /// Exports the peer's failure counter at zero, so that `rate()` has a baseline.
     pub(crate) fn register_peer(&self, to: NodeId) {
         drop(self.peers.send_failures.get_or_create(&PeerLabel::new(to)));
+    }
+
+    pub(crate) fn set_known_peers(&self, me: NodeId, members: &[Member], removed: &[u64]) {
+        for (id, value) in members.iter().map(|member| (member.id, 1)).chain(removed.iter().map(|&id| (id, 0))) {
+            self.peers.known.get_or_create(&PeerPairLabels::of(me, NodeId(id))).set(value);
+        }
     }
 
     pub(crate) fn peer_connected(&self, me: NodeId, peer: NodeId) {

@@ -5,7 +5,7 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 /// With more threads than this, some share a shard.
-const SHARDS: usize = 32;
+pub(super) const SHARDS: usize = 32;
 
 /// `inc` and `inc_by` return the previous value of the calling thread's shard only.
 pub(crate) type ShardedCounter = Counter<u64, Shards>;
@@ -25,13 +25,18 @@ thread_local! {
     static THREAD_SHARD: usize = NEXT_SHARD.fetch_add(1, Ordering::Relaxed) % SHARDS;
 }
 
+/// The index of the calling thread's shard.
+pub(super) fn thread_shard() -> usize {
+    THREAD_SHARD.with(|index| *index)
+}
+
 impl Atomic<u64> for Shards {
     fn inc(&self) -> u64 {
         self.inc_by(1)
     }
 
     fn inc_by(&self, amount: u64) -> u64 {
-        self.0.get_or_init(Box::default)[THREAD_SHARD.with(|index| *index)].0.fetch_add(amount, Ordering::Relaxed)
+        self.0.get_or_init(Box::default)[thread_shard()].0.fetch_add(amount, Ordering::Relaxed)
     }
 
     fn get(&self) -> u64 {

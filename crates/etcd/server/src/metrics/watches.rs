@@ -1,9 +1,12 @@
 //! Watch metrics, under etcd's names.
 
+use super::metric;
+use super::sharded_histogram::CoarseHistogram;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 use std::sync::atomic::AtomicU64;
+use std::time::Duration;
 
 #[derive(Debug)]
 pub(crate) struct WatchMetrics {
@@ -12,16 +15,34 @@ pub(crate) struct WatchMetrics {
     slow_watchers: Gauge<u64, AtomicU64>,
     events: Counter,
     pending: Gauge,
+    events_seconds: CoarseHistogram,
+    per_event_seconds: CoarseHistogram,
+    control_seconds: CoarseHistogram,
+    progress_seconds: CoarseHistogram,
+}
+
+/// The kinds of watch responses whose send times are recorded separately.
+#[derive(Clone, Copy)]
+pub(crate) enum WatchSendKind {
+    /// A response with this number of events.
+    Events(usize),
+    Control,
+    Progress,
 }
 
 impl WatchMetrics {
     pub(crate) fn new(registry: &mut Registry) -> WatchMetrics {
+        let mut seconds = |name, help| metric(registry, &format!("etcd_debugging_server_watch_send_loop_{name}_seconds"), help);
         let metrics = WatchMetrics {
             streams: Gauge::default(),
             watchers: Gauge::default(),
             slow_watchers: Gauge::default(),
             events: Counter::default(),
             pending: Gauge::default(),
+            events_seconds: seconds("watch_stream_duration", "Time to send a response with events"),
+            per_event_seconds: seconds("watch_stream_duration_per_event", "Time to send a response, divided by its events"),
+            control_seconds: seconds("control_stream_duration", "Time to send a create or cancel response"),
+            progress_seconds: seconds("progress_duration", "Time to send a progress notification"),
         };
         let name = |name: &str| format!("etcd_debugging_mvcc_{name}");
         registry.register(name("watch_stream_total"), "Open watch streams", metrics.streams.clone());
@@ -36,6 +57,18 @@ impl WatchMetrics {
         self.streams.set(streams as u64);
         self.watchers.set(watchers as u64);
         self.slow_watchers.set(slow_watchers as u64);
+    }
+
+    /// Records the time to encode a response and to add it to a batch. A full batch also waits for flow control.
+    pub(crate) fn record_send(&self, kind: WatchSendKind, elapsed: Duration) {
+        match kind {
+            WatchSendKind::Events(count) => {
+                self.events_seconds.observe(elapsed);
+                self.per_event_seconds.observe(elapsed / u32::try_from(count.max(1)).unwrap_or(u32::MAX));
+            }
+            WatchSendKind::Control => self.control_seconds.observe(elapsed),
+            WatchSendKind::Progress => self.progress_seconds.observe(elapsed),
+        }
     }
 
     /// Records events queued for a client.

@@ -12,6 +12,7 @@ use etcd_wire::kv;
 use etcd_wire::pb::etcdserverpb as pb;
 use futures_util::stream::{self, StreamExt};
 use keyspace::{KeyspaceResponse, Query, RangeRequest, RangeResult, SortOrder, SortTarget};
+use std::time::Instant;
 use tonic::Status;
 use tonic::codegen::BoxStream;
 
@@ -71,7 +72,10 @@ impl RangeStream {
         }
         self.ctx.budgets.permit(false).await?;
         let query = Query::Range(RangeRequest { limit: self.remaining, ..self.request.clone() });
-        let (response, reservation, rest) = streamed::begin(&self.ctx, query, CHUNK_BYTES).await?;
+        let started = Instant::now();
+        let read = streamed::begin(&self.ctx, query, CHUNK_BYTES).await;
+        self.ctx.metrics.record_range_duration(started.elapsed(), read.is_ok());
+        let (response, reservation, rest) = read?;
         let is_last = rest.is_none();
         self.reservation = rest.map_or(reservation, |rest| rest.reservation);
         let KeyspaceResponse::Range(RangeResult { revision, kvs, more, count }) = response else {

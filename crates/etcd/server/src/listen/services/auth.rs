@@ -74,7 +74,12 @@ async fn retry_on_leader_change(ctx: &ClientServiceContext, step: impl Fn() -> O
     loop {
         let operation = step();
         let is_read = matches!(operation, Operation::Read(_));
-        match ctx.handle.request(operation).await {
+        let timer = ctx.time_write(&operation);
+        let outcome = ctx.handle.request(operation).await;
+        if let Some(timer) = timer {
+            timer.finish(outcome.is_ok());
+        }
+        match outcome {
             Err(NoResponse::Rejected(Rejection::LeaderChanged | Rejection::ConnectionLost)) if Instant::now() < deadline => {}
             outcome => return outcome.map_err(|error| replica_error_status(error, is_read))?.map_err(keyspace_error_status),
         }

@@ -8,6 +8,7 @@ use crate::listen::limits::responses::{ResponsePermit, is_large, is_large_txn};
 use crate::listen::reads::reply::Reply;
 use crate::listen::reads::streamed::{self, FIRST_BYTES, StartedResponse};
 use crate::listen::reads::{deferred, range_stream};
+use crate::metrics::RequestType;
 use crate::shared::handle::Operation;
 use crate::shared::quota;
 use etcd_wire::error::KnownError;
@@ -23,6 +24,7 @@ use keyspace::{
 use prost::Message;
 use prost::encoding::encoded_len_varint;
 use std::sync::Arc;
+use std::time::Instant;
 use tonic::codegen::BoxStream;
 use tonic::{Request, Response, Status};
 
@@ -37,11 +39,15 @@ pub(super) async fn range(ctx: &Arc<ClientServiceContext>, request: Request<pb::
     ctx.admit(request.metadata(), if serializable { VoterRequirement::AnyMember } else { VoterRequirement::Voter })?;
     let request = validated_range(request.into_inner())?;
     ctx.metrics.range();
+    let timer = ctx.metrics.time_request(RequestType::Range);
     if !serializable {
         ctx.wait_read_index(request.bytes()).await?;
     }
-    let large = is_large(&request);
-    let (response, permit) = read_local(ctx, Query::Range(request), large).await?;
+    let (large, started) = (is_large(&request), Instant::now());
+    let record = |success| ctx.metrics.record_range_duration(started.elapsed(), success);
+    let (response, permit) = read_local(ctx, Query::Range(request), large).await.inspect_err(|_| record(false))?;
+    record(true);
+    timer.finish(true);
     Reply::with_keys(ctx, response, permit).await
 }
 
@@ -121,6 +127,7 @@ pub(super) async fn txn(ctx: &Arc<ClientServiceContext>, request: Request<pb::Tx
         check_size(ctx, size)?;
     }
     let (large, serializable) = (is_large_txn(&request), is_read_only && request.is_serializable());
+    let timer = is_read_only.then(|| ctx.metrics.time_request(RequestType::ReadonlyTxn));
     // Wait for the read index before taking the permit: the wait can be long, and a permit holder blocks other requests.
     if (large || is_read_only) && !serializable {
         ctx.wait_read_index(size).await?;
@@ -131,6 +138,9 @@ pub(super) async fn txn(ctx: &Arc<ClientServiceContext>, request: Request<pb::Tx
         return Reply::with_keys(ctx, response, permit).await;
     }
     let (response, permit) = read_local(ctx, Query::Txn(request), large).await?;
+    if let Some(timer) = timer {
+        timer.finish(true);
+    }
     Reply::with_keys(ctx, response, permit).await
 }
 

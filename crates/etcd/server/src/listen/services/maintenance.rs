@@ -104,6 +104,7 @@ impl Maintenance for MaintenanceService {
         let ctx = &CallerContext::for_request(&self.0, &request);
         ctx.admit(request.metadata(), VoterRequirement::Voter)?;
         ctx.require(PermissionQuery::Root).await?;
+        let _timer = ctx.metrics.time_defrag();
         ctx.handle.wait_for_sweep().await;
         Ok(Response::new(pb::DefragmentResponse::default()))
     }

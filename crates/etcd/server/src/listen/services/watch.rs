@@ -10,6 +10,7 @@ use super::methods::message_bytes_max;
 use crate::listen::caller::CallerContext;
 use crate::listen::context::{ClientServiceContext, known_error};
 use crate::listen::limits::streams::{StreamBudget, StreamReservation, WATCHER_BYTES};
+use crate::metrics::WatchSendKind;
 use crate::shared::watch::{MessageToWatchStream, WatchCommand, WatchHandle};
 use etcd_member::WatchStreamRequest;
 use etcd_wire::error::KnownError;
@@ -23,6 +24,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use std::time::Instant;
 use tokio::sync::mpsc;
 use tonic::codegen::BoxStream;
 use tonic::codegen::tokio_stream::Stream;
@@ -53,6 +55,7 @@ impl Watch for WatchService {
             responses,
             memory: WatcherMemory { reservation, pending: VecDeque::new(), watchers: BTreeMap::new() },
             fragments: None,
+            sending: None,
             unreported_weight: 0,
             report_threshold: WatchServerSettings::default().buffer_bytes_min / 4,
             ended: false,
@@ -72,6 +75,8 @@ struct WatchStream {
     memory: WatcherMemory,
     /// The remaining fragments of a split response.
     fragments: Option<Box<dyn Iterator<Item = pb::WatchResponse> + Send>>,
+    /// The last response and its start time. It counts as sent when the transport polls for the next.
+    sending: Option<(WatchSendKind, Instant)>,
     /// Weight of the responses sent since the last report to the watch server. Reports are batched.
     unreported_weight: usize,
     report_threshold: usize,
@@ -156,6 +161,12 @@ impl WatchStream {
 
     /// Converts a response to a message. If it is fragmented, returns the first fragment and queues the rest.
     fn message(&mut self, response: WatchResponse) -> pb::WatchResponse {
+        let kind = match &response.payload {
+            WatchPayload::Events { events, .. } => WatchSendKind::Events(events.len()),
+            WatchPayload::Progress => WatchSendKind::Progress,
+            _ => WatchSendKind::Control,
+        };
+        self.sending = Some((kind, Instant::now()));
         self.memory.release_if_ended(&response);
         self.unreported_weight += response.weight();
         if self.unreported_weight >= self.report_threshold {
@@ -192,6 +203,9 @@ impl Stream for WatchStream {
             return Poll::Ready(Some(Ok(fragment)));
         }
         this.fragments = None;
+        if let Some((kind, started)) = this.sending.take() {
+            this.ctx.metrics.watches.record_send(kind, started.elapsed());
+        }
         loop {
             if let Err(status) = this.forward_requests(cx) {
                 return this.end(status);

@@ -3,10 +3,12 @@
 use super::health::{HealthCheck, LIVE, READY, check_health, peer_rejection_hints};
 use super::page;
 use crate::listen::context::ClientServiceContext;
+use crate::listen::services::maintenance;
 use crate::metrics::Metrics;
 use crate::peer::link_report::PeerLinkReport;
 use crate::shared::handle::Operation;
 use bytes::Bytes;
+use consensus::NodeId;
 use core::time::Duration;
 use etcd_storage::layout::MEMBER;
 use etcd_wire::health::{self, CheckOutcome};
@@ -160,7 +162,11 @@ async fn metrics(ctx: &ClientServiceContext, is_openmetrics: bool) -> Response<B
     }
     ctx.metrics.auth_revision(ctx.authenticator.revision());
     match ctx.handle.machine_status().await {
-        Some(machine) => text(StatusCode::OK, content_type, ctx.metrics.text(&ctx.status.status(), &machine, is_openmetrics)),
+        Some(machine) => {
+            ctx.metrics
+                .set_alarms(machine.alarms.iter().map(|alarm| (NodeId(alarm.member), maintenance::name(alarm.alarm))).collect());
+            text(StatusCode::OK, content_type, ctx.metrics.text(&ctx.status.status(), &machine, is_openmetrics))
+        }
         None => text(StatusCode::SERVICE_UNAVAILABLE, TEXT, "etcdserver: server stopped\n".to_owned()),
     }
 }

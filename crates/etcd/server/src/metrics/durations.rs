@@ -1,0 +1,119 @@
+//! The durations of requests, of applying commands, and of reading ranges.
+
+use super::sharded_histogram::{CoarseHistogram, FineHistogram};
+use super::{Metrics, RequestType, metric};
+use etcd_storage::Machine;
+use keyspace::{Command, KeyspaceError, KeyspaceResult};
+use prometheus_client::encoding::EncodeLabelSet;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::registry::Registry;
+use replica::ApplyObserver;
+use std::hash::Hash;
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
+
+pub(super) struct DurationMetrics {
+    requests: CachedFamily<RequestLabels, CoarseHistogram>,
+    applies: CachedFamily<ApplyLabels, FineHistogram>,
+    ranges: CachedFamily<RangeLabels, FineHistogram>,
+}
+
+impl DurationMetrics {
+    pub(super) fn new(r: &mut Registry) -> DurationMetrics {
+        DurationMetrics {
+            requests: CachedFamily::new(metric(r, "etcd_server_request_duration_seconds", "Latency of requests, by type")),
+            applies: CachedFamily::new(metric(r, "etcd_server_apply_duration_seconds", "Time to apply a log entry, by type")),
+            ranges: CachedFamily::new(metric(r, "etcd_server_range_duration_seconds", "Time to read a range from local state")),
+        }
+    }
+}
+
+impl Metrics {
+    pub(crate) fn time_request(&self, request_type: RequestType) -> RequestTimer<'_> {
+        RequestTimer { metrics: &self.durations, request_type, started: Instant::now(), success: false }
+    }
+
+    pub(crate) fn record_range_duration(&self, elapsed: Duration, success: bool) {
+        self.durations.ranges.get(RequestType::Range, success, RangeLabels { success }).observe(elapsed);
+    }
+}
+
+/// Records the duration of a request on drop, so that a canceled request counts as failed.
+pub(crate) struct RequestTimer<'a> {
+    metrics: &'a DurationMetrics,
+    request_type: RequestType,
+    started: Instant,
+    success: bool,
+}
+
+impl RequestTimer<'_> {
+    pub(crate) fn finish(mut self, success: bool) {
+        self.success = success;
+    }
+}
+
+impl Drop for RequestTimer<'_> {
+    fn drop(&mut self) {
+        let labels = RequestLabels { success: self.success, r#type: self.request_type };
+        self.metrics.requests.get(self.request_type, self.success, labels).observe(self.started.elapsed());
+    }
+}
+
+/// Measures each command from its first step to its last.
+pub(crate) struct ApplyTimer {
+    metrics: Arc<Metrics>,
+    current: Option<(RequestType, Instant)>,
+}
+
+impl ApplyTimer {
+    pub(crate) fn new(metrics: Arc<Metrics>) -> ApplyTimer {
+        ApplyTimer { metrics, current: None }
+    }
+}
+
+impl ApplyObserver<Machine> for ApplyTimer {
+    fn on_begin(&mut self, command: &Command) {
+        self.current = RequestType::of(command).map(|op| (op, Instant::now()));
+    }
+
+    fn on_end(&mut self, response: &KeyspaceResult) {
+        let Some((op, started)) = self.current.take() else { return };
+        // As in etcd, a compacted revision is not a failure.
+        let success = matches!(response, Ok(_) | Err(KeyspaceError::Compacted));
+        self.metrics.durations.applies.get(op, success, ApplyLabels { op, success, version: "v3" }).observe(started.elapsed());
+    }
+}
+
+/// Histograms by request type and success. Only the first use of each takes the family's lock.
+struct CachedFamily<L, H> {
+    family: Family<L, H>,
+    cache: [[OnceLock<H>; 2]; RequestType::COUNT],
+}
+
+impl<L: Clone + Eq + Hash, H: Clone> CachedFamily<L, H> {
+    fn new(family: Family<L, H>) -> Self {
+        CachedFamily { family, cache: std::array::from_fn(|_| Default::default()) }
+    }
+
+    fn get(&self, request_type: RequestType, success: bool, labels: L) -> &H {
+        self.cache[request_type as usize][usize::from(success)].get_or_init(|| self.family.get_or_create(&labels).clone())
+    }
+}
+
+#[derive(Clone, PartialEq, Eq, Hash, Debug, EncodeLabelSet)]
+struct RequestLabels {
+    success: bool,
+    r#type: RequestType,
+}
+
+#[derive(Clone, PartialEq, Eq, Hash, Debug, EncodeLabelSet)]
+struct ApplyLabels {
+    op: RequestType,
+    success: bool,
+    version: &'static str,
+}
+
+#[derive(Clone, PartialEq, Eq, Hash, Debug, EncodeLabelSet)]
+struct RangeLabels {
+    success: bool,
+}
