@@ -8,12 +8,14 @@
 //! | Recover from quorum loss | [`recover`] |
 //! | Inspect a data directory or a snapshot | [`data_dir`], [`snapshot_status`] |
 //! | Read and write etcd's database file | [`backend`], [`export`] and [`excerpt`], on top of [`bolt`] |
+//! | Hash, defragment or change the storage version of a database file | [`database`] |
 
 #![forbid(unsafe_code)]
 
 pub mod backend;
 pub mod bolt;
 pub mod data_dir;
+pub mod database;
 pub mod excerpt;
 pub mod export;
 pub mod import;
