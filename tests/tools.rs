@@ -5,6 +5,7 @@ pub mod check;
 pub mod command_line;
 pub mod dev;
 pub mod dev_page;
+pub mod etcdctl;
 pub mod host_failover;
 pub mod incidents;
 pub mod lab;

@@ -43,14 +43,15 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
     tls::ignore_system_configuration();
-    // Lossy conversion is enough: a non-UTF-8 argument is rejected later as an invalid flag.
-    let arguments: Vec<String> = std::env::args_os().map(|argument| argument.to_string_lossy().into_owned()).collect();
+    let raw_arguments: Vec<_> = std::env::args_os().collect();
+    // Only etcd's keys and values need the exact bytes.
+    let arguments: Vec<String> = raw_arguments.iter().map(|argument| argument.to_string_lossy().into_owned()).collect();
     let program_name = arguments.first().and_then(|path| Path::new(path).file_name()).and_then(|name| name.to_str());
     match (program_name, arguments.get(1).map(String::as_str)) {
         // Drop-in mode: invoked as `etcd`, the binary accepts only etcd's flags.
         (Some("etcd"), _) => serve(|| etcd_server::command::run(&arguments[1..])),
-        (Some("etcdctl"), _) => etcd_client::etcdctl(&arguments[1..]),
-        (Some("etcdutl"), _) => etcd_client::etcdutl(&arguments[1..]),
+        (Some("etcdctl"), _) => etcd_client::etcdctl(&raw_arguments[1..]),
+        (Some("etcdutl"), _) => etcd_client::etcdutl(&raw_arguments[1..]),
         (_, Some("etcd")) => serve(|| etcd_server::command::run(&arguments[2..])),
         (Some("zookeeper"), _) => serve(|| zookeeper_server::command::run(&arguments[1..])),
         (Some("zkServer" | "zkServer.sh"), _) => serve(|| zookeeper_server::command::run_script(&arguments[0], &arguments[1..])),

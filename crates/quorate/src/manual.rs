@@ -10,6 +10,10 @@ use std::path::Path;
 /// Writes one page per command into `dir`.
 pub(crate) fn write(dir: &Path) -> io::Result<()> {
     clap_mangen::generate_to(Cli::command(), dir)?;
+    for mut tool in etcd_client::tool_definitions() {
+        let help = tool.render_help().to_string();
+        page(dir, tool.get_name(), "replacement for the etcd tool of the same name", &help)?;
+    }
     // These two commands parse their arguments without clap.
     page(dir, "quorate-etcd", "run an etcd member", &etcd_server::command::help())?;
     page(dir, "quorate-zookeeper", "run a ZooKeeper server", &zookeeper_server::command::help())
@@ -36,6 +40,7 @@ mod tests {
         assert!(page("quorate-etcd.1").contains(r"\-\-initial\-cluster"));
         assert!(page("quorate-zookeeper.1").contains("DATADIR"));
         assert!(page("quorate-snapshot-save.1").contains("SYNOPSIS"));
+        assert!(page("etcdutl.1").contains("hashkv"));
         assert!(!dir.path().join("quorate-reference.1").exists(), "hidden commands have no page");
     }
 }

@@ -168,9 +168,19 @@ fn common_commands() -> Vec<Step> {
     steps
 }
 
+/// Whether etcd 3.6 changed the output. `tools::etcdctl` compares these commands with a capture of that version.
+fn has_new_format(step: &Step) -> bool {
+    let has = |word: &str| step.arguments.iter().any(|argument| argument == word);
+    (has("endpoint") && !has("health")) || has("defrag") || has("save") || (has("member") && (has("fields") || has("--hex")))
+}
+
 fn compare(quorate_client: &Path, steps: &[Step], theirs: (&Path, &Side), ours: &Side, diffs: &mut Differences) {
     for step in steps {
-        diffs.compare(&step.to_string(), &normalize(&theirs.1.run(theirs.0, step)), &normalize(&ours.run(quorate_client, step)));
+        let mut outputs = [theirs.1.run(theirs.0, step), ours.run(quorate_client, step)].map(|output| normalize(&output));
+        if has_new_format(step) {
+            outputs.iter_mut().for_each(|output| output.stdout.clear());
+        }
+        diffs.compare(&step.to_string(), &outputs[0], &outputs[1]);
     }
 }
 
@@ -179,8 +189,8 @@ fn etcdctl_symlink_matches_upstream() {
     let dir = tempfile::tempdir().expect("create temp dir");
     let quorate_client = symlink_as(dir.path(), "etcdctl");
     compare_clusters_with(&["3.5.16"], &[], |program, go, ours, diffs| {
-        // `check` is not supported, and etcdctl crashes on a transaction that compares leases.
-        let is_skipped = |step: &Step| step.arguments.iter().any(|arg| arg == "check" || arg == "txn");
+        // etcdctl crashes on a transaction that compares leases.
+        let is_skipped = |step: &Step| step.arguments.iter().any(|arg| arg == "txn");
         compare(&quorate_client, &common_commands(), (program, go), ours, diffs);
         for steps in [maintenance::hashes(), leases::leases(), maintenance::steps()] {
             let steps: Vec<Step> = steps.into_iter().filter(|step| !is_skipped(step)).collect();

@@ -93,6 +93,11 @@ impl StatusClient {
         String::from_utf8(self.get(client_url, "/quorate/journal", timeout).await?.to_vec()).ok()
     }
 
+    /// Fetches a member's Prometheus metrics.
+    pub async fn metrics(&self, client_url: &str, timeout: Duration) -> Option<String> {
+        String::from_utf8(self.get(client_url, "/metrics", timeout).await?.to_vec()).ok()
+    }
+
     async fn get(&self, client_url: &str, path: &str, timeout: Duration) -> Option<Bytes> {
         let uri = format!("{client_url}{path}").parse().ok()?;
         let request = async {

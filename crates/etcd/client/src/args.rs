@@ -2,11 +2,16 @@
 
 pub(crate) mod auth;
 pub(crate) mod cluster;
+pub(crate) mod etcdctl;
+pub(crate) mod etcdutl;
+pub(crate) mod go_flags;
 pub(crate) mod kv;
 pub(crate) mod options;
 pub(crate) mod snapshot;
+pub(crate) mod words;
 
-use clap::{Args, Subcommand};
+use clap::{Args, Parser, Subcommand};
+use std::path::PathBuf;
 
 /// The commands of both front ends.
 #[derive(Subcommand)]
@@ -21,9 +26,11 @@ pub(crate) enum SharedCommand {
     #[command(after_help = "The input has three sections, separated by empty lines: comparisons, requests on success, \
                             requests on failure.\n\n\
                             Example: printf 'mod(\"k\") = \"0\"\\n\\nput k first\\n\\nget k\\n' | quorate txn")]
-    Txn,
-    /// Watch a key or a range of keys for changes
-    Watch(kv::WatchArgs),
+    Txn {
+        /// Prompt for each section
+        #[arg(short, long)]
+        interactive: bool,
+    },
     /// Manage leases
     #[command(subcommand)]
     Lease(kv::LeaseCommand),
@@ -51,6 +58,8 @@ pub(crate) enum SharedCommand {
 pub(crate) enum QuorateCommand {
     #[command(flatten)]
     Shared(SharedCommand),
+    /// Watch a key or a range of keys for changes
+    Watch(kv::WatchArgs),
     /// Show the status of each endpoint
     Status,
     /// Restore a cluster from a snapshot or from copies of data directories
@@ -62,23 +71,65 @@ pub(crate) enum QuorateCommand {
     ToEtcd(snapshot::DataDirArgs),
 }
 
+#[derive(Parser)]
+pub(crate) struct Etcdctl {
+    #[command(subcommand)]
+    pub(crate) command: EtcdctlCommand,
+    #[command(flatten)]
+    pub(crate) options: options::EtcdctlOptions,
+}
+
 #[derive(Subcommand)]
 pub(crate) enum EtcdctlCommand {
     #[command(flatten)]
     Shared(SharedCommand),
+    /// Watch a key or a range of keys for changes
+    Watch(etcdctl::WatchCommandArgs),
+    /// Hold a named lock until interrupted, or while a command runs
+    Lock(etcdctl::LockArgs),
+    /// Campaign in a leader election, or observe it
+    Elect(etcdctl::ElectArgs),
+    /// Copy keys to another cluster, and keep them up to date
+    MakeMirror(Box<etcdctl::MirrorArgs>),
+    /// Run a test workload against the cluster
+    #[command(subcommand)]
+    Check(etcdctl::CheckCommand),
+    /// Lower the cluster version
+    #[command(subcommand)]
+    Downgrade(etcdctl::DowngradeCommand),
     /// List and disarm alarms
     #[command(subcommand)]
     Alarm(cluster::AlarmCommand),
     /// Defragment members (Quorate members reclaim space automatically)
-    Defrag(cluster::ScopeArgs),
+    Defrag {
+        #[command(flatten)]
+        scope: cluster::ScopeArgs,
+        /// Defragment this data directory of a stopped member instead, like `etcdutl defrag`
+        #[arg(long, conflicts_with = "cluster")]
+        data_dir: Option<PathBuf>,
+    },
     /// Query individual endpoints
     #[command(subcommand)]
     Endpoint(cluster::EndpointCommand),
     /// Transfer leadership; the endpoints must include the current leader
     MoveLeader {
         /// Hexadecimal ID of the new leader
-        #[arg(value_parser = cluster::member_id)]
+        #[arg(value_name = "MEMBER", value_parser = cluster::member_id)]
         id: u64,
+    },
+    /// List the options that every command accepts
+    Options,
+    #[command(flatten)]
+    Tool(ToolCommand),
+}
+
+/// The commands of both `etcdctl` and `etcdutl`.
+#[derive(Subcommand)]
+pub(crate) enum ToolCommand {
+    /// Print a shell completion script
+    Completion {
+        /// Shell to generate the script for
+        shell: clap_complete::Shell,
     },
     /// Print the version
     Version,

@@ -9,23 +9,33 @@ pub(crate) type Result<T = (), E = Error> = std::result::Result<T, E>;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum ErrorKind {
     Failed,
-    /// No endpoint could serve the request; a later attempt may succeed.
-    Unavailable,
     /// etcdctl's `ExitBadConnection`, which covers failed authentication and failed lease queries.
     BadConnection,
+    /// Invalid standard input.
+    InvalidInput,
     Unsupported,
+    /// A stream ended early.
+    Interrupted,
     Usage,
+    /// The reader of standard output has exited.
+    BrokenPipe,
+    /// The user's command failed with this exit code.
+    Child(u8),
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Error {
     pub(crate) kind: ErrorKind,
     pub(crate) message: String,
+    /// Details for a separate line, if scripts expect the exact message.
+    pub(crate) cause: Option<String>,
+    /// Whether no endpoint was available, and the request is safe to send again.
+    pub(crate) is_retryable: bool,
 }
 
 impl Error {
     pub(crate) fn new(kind: ErrorKind, message: impl fmt::Display) -> Error {
-        Error { kind, message: message.to_string() }
+        Error { kind, message: message.to_string(), cause: None, is_retryable: false }
     }
 
     pub(crate) fn failed(message: impl fmt::Display) -> Error {
@@ -44,12 +54,45 @@ impl Error {
         Error { kind: ErrorKind::BadConnection, ..self }
     }
 
-    pub(crate) fn exit_code(&self, dialect: Dialect) -> ExitCode {
-        ExitCode::from(match (dialect, self.kind) {
-            (Dialect::Quorate, _) | (_, ErrorKind::Failed | ErrorKind::Unavailable) => 1,
+    pub(crate) fn invalid_input(message: impl fmt::Display) -> Error {
+        Error::new(ErrorKind::InvalidInput, message)
+    }
+
+    /// A failure that the command has already printed.
+    pub(crate) fn reported() -> Error {
+        Error::failed("")
+    }
+
+    pub(crate) fn reword(self, reword: impl FnOnce(String) -> String) -> Error {
+        Error { message: reword(self.message), ..self }
+    }
+
+    /// Prints the cause, if any, and returns the error without it.
+    pub(crate) fn report_cause(self) -> Error {
+        if let Some(cause) = &self.cause {
+            eprintln!("Warning: {cause}");
+        }
+        Error { cause: None, ..self }
+    }
+
+    /// Prints the error, and returns the exit code.
+    pub(crate) fn report(self, dialect: Dialect) -> ExitCode {
+        let Error { kind, message, .. } = self.report_cause();
+        match dialect {
+            Dialect::Quorate => eprintln!("quorate: {message}"),
+            Dialect::Etcdctl if message.is_empty() || kind == ErrorKind::BrokenPipe => {}
+            Dialect::Etcdctl => eprintln!("Error: {message}"),
+        }
+        ExitCode::from(match (dialect, kind) {
+            (Dialect::Quorate, _) | (_, ErrorKind::Failed) => 1,
             (_, ErrorKind::BadConnection) => 2,
+            (_, ErrorKind::InvalidInput) => 3,
             (_, ErrorKind::Unsupported) => 4,
+            (_, ErrorKind::Interrupted) => 5,
             (_, ErrorKind::Usage) => 128,
+            // A shell reports SIGPIPE with this code.
+            (_, ErrorKind::BrokenPipe) => 141,
+            (_, ErrorKind::Child(code)) => code,
         })
     }
 }

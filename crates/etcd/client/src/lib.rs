@@ -26,5 +26,7 @@ mod password;
 pub use args::options::TlsArgs;
 pub use blocking::{add_member, remove_member, write_key};
 pub use connection::endpoint::{Endpoint, http_connector};
-pub use frontend::etcdctl::{etcdctl, etcdutl};
+pub use frontend::etcdctl::etcdctl;
+pub use frontend::etcdutl::etcdutl;
 pub use frontend::quorate::Command;
+pub use frontend::tool_definitions;

@@ -3,11 +3,12 @@
 mod auth;
 mod endpoint;
 mod fields;
-mod go;
+pub(crate) mod go;
 mod json;
 mod kv;
 mod lease;
 mod member;
+mod snapshot;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -18,7 +19,7 @@ pub(crate) use json::Response;
 pub(crate) use kv::Selection;
 
 use crate::dialect::Dialect;
-use crate::error::{Error, Result};
+use crate::error::{Error, ErrorKind, Result};
 use fields::Fields;
 use std::cell::RefCell;
 
@@ -54,7 +55,7 @@ impl Printer {
     }
 
     /// Prints `text` in the human-readable formats, and the encoded response in the others.
-    pub(crate) fn text(&self, response: &impl Response, text: &str) -> Result {
+    pub(crate) fn text(&self, response: &impl Response, text: &(impl AsRef<[u8]> + ?Sized)) -> Result {
         match self.format {
             Format::Simple | Format::Columns => self.print(text),
             _ => self.encoded(response),
@@ -62,10 +63,10 @@ impl Printer {
     }
 
     /// Prints the outcome of a request whose response has only a header.
-    pub(crate) fn confirmation(&self, response: &impl Response, line: &str) -> Result {
+    pub(crate) fn confirmation(&self, response: &impl Response, line: &(impl AsRef<[u8]> + ?Sized)) -> Result {
         match self.format {
-            Format::Fields => self.print(Fields::header(response)),
-            _ => self.text(response, &format!("{line}\n")),
+            Format::Fields => self.print(self.fields(response)),
+            _ => self.text(response, &[line.as_ref(), b"\n"].concat()),
         }
     }
 
@@ -84,6 +85,11 @@ impl Printer {
             Format::Protobuf => self.print(response.encode_to_vec()),
             format => Err(format.unsupported()),
         }
+    }
+
+    /// Starts the `fields` format with the response's header.
+    fn fields(&self, response: &impl Response) -> Fields {
+        Fields::header(response, self.hex)
     }
 
     fn json(&self, json: String) -> Result {
@@ -126,7 +132,10 @@ impl Printer {
 
 /// Writes to standard output and flushes it.
 pub(crate) fn write(bytes: impl AsRef<[u8]>) -> Result {
-    cli::text::write_stdout(bytes.as_ref()).map_err(|error| Error::failed(format!("cannot print: {error}")))
+    cli::text::write_stdout(bytes.as_ref()).map_err(|error| {
+        let kind = if error.kind() == std::io::ErrorKind::BrokenPipe { ErrorKind::BrokenPipe } else { ErrorKind::Failed };
+        Error::new(kind, format!("cannot print: {error}"))
+    })
 }
 
 fn lines(items: impl IntoIterator<Item = impl AsRef<str>>) -> String {

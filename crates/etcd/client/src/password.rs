@@ -5,8 +5,8 @@ use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 use std::io::{self, IsTerminal};
 
 /// Reads an existing password.
-pub(crate) fn read() -> Result<String> {
-    prompt("Password: ", io::stdin().is_terminal())
+pub(crate) fn read(text: &str) -> Result<String> {
+    prompt(text, io::stdin().is_terminal())
 }
 
 /// Reads a new password. On a terminal, the user has to confirm it.
@@ -32,10 +32,10 @@ fn read_without_echo(prompt: &str) -> io::Result<String> {
     let original = tcgetattr(&stdin)?;
     let mut silent = original.clone();
     silent.local_modes.remove(LocalModes::ECHO);
-    tcsetattr(&stdin, OptionalActions::Flush, &silent)?;
+    tcsetattr(&stdin, OptionalActions::Now, &silent)?;
     eprint!("{prompt}");
     let line = read_line();
-    tcsetattr(&stdin, OptionalActions::Flush, &original)?;
+    tcsetattr(&stdin, OptionalActions::Now, &original)?;
     eprintln!();
     line
 }

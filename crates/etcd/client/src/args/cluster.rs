@@ -5,7 +5,11 @@ use clap::{Args, Subcommand};
 #[derive(Subcommand)]
 pub(crate) enum MemberCommand {
     /// List all members
-    List,
+    List {
+        /// Linearizable (l), or serializable and possibly stale (s), which works without a quorum
+        #[arg(long, default_value = "l", value_parser = ["l", "s"])]
+        consistency: String,
+    },
     /// Add a member and print how to start it
     #[command(after_help = "Example: quorate member add m4 --peer-urls http://10.0.0.4:2380")]
     Add {
@@ -73,5 +77,6 @@ pub(crate) struct ScopeArgs {
 }
 
 pub(crate) fn member_id(text: &str) -> Result<u64, String> {
-    u64::from_str_radix(text, 16).map_err(|_| format!("bad member ID arg ({text:?}), expecting ID in Hex"))
+    u64::from_str_radix(text, 16)
+        .map_err(|_| format!("bad member ID arg (strconv.ParseUint: parsing {text:?}: invalid syntax), expecting ID in Hex"))
 }

@@ -1,14 +1,18 @@
 //! Arguments of the key and lease commands.
 
 use bytes::Bytes;
+use clap::builder::{OsStringValueParser, TypedValueParser};
 use clap::{Args, Subcommand, ValueEnum, value_parser};
+use std::os::unix::ffi::OsStringExt;
 
 #[derive(Args)]
 pub(crate) struct KeyRangeArgs {
     /// Key, or start of the range
-    pub(crate) key: String,
+    #[arg(value_parser = raw_bytes())]
+    pub(crate) key: Bytes,
     /// End of the range (exclusive)
-    pub(crate) range_end: Option<String>,
+    #[arg(value_parser = raw_bytes())]
+    pub(crate) range_end: Option<Bytes>,
     /// Select all keys with the prefix KEY
     #[arg(long, conflicts_with_all = ["range_end", "from_key"])]
     pub(crate) prefix: bool,
@@ -18,17 +22,26 @@ pub(crate) struct KeyRangeArgs {
 }
 
 impl KeyRangeArgs {
+    pub(crate) fn of_prefix(prefix: &Bytes) -> KeyRangeArgs {
+        KeyRangeArgs { key: prefix.clone(), range_end: None, prefix: true, from_key: false }
+    }
+
     /// Returns a request's `key` and `range_end`. A single zero byte leaves that side of the range unbounded.
     pub(crate) fn bounds(&self) -> (Bytes, Bytes) {
         let end = match &self.range_end {
             Some(end) => end.clone().into(),
             None if self.from_key => vec![0],
-            None if self.prefix => prefix_end(self.key.as_bytes()),
+            None if self.prefix => prefix_end(&self.key),
             None => Vec::new(),
         };
         let start = if (self.prefix || self.from_key) && self.key.is_empty() { vec![0] } else { self.key.clone().into() };
         (start.into(), end.into())
     }
+}
+
+/// Parses an argument that need not be UTF-8.
+pub(super) fn raw_bytes() -> impl TypedValueParser<Value = Bytes> {
+    OsStringValueParser::new().map(|argument| Bytes::from(argument.into_vec()))
 }
 
 /// Returns the exclusive end of the range of keys with this prefix.
@@ -68,6 +81,21 @@ pub(crate) struct GetArgs {
     /// Linearizable (l), or serializable and possibly stale (s)
     #[arg(long, default_value = "l", value_parser = ["l", "s"])]
     pub(crate) consistency: String,
+    /// Omit keys that were created before this revision
+    #[arg(long, value_name = "REV", default_value_t = 0, hide_default_value = true)]
+    pub(crate) min_create_rev: i64,
+    /// Omit keys that were created after this revision
+    #[arg(long, value_name = "REV", default_value_t = 0, hide_default_value = true)]
+    pub(crate) max_create_rev: i64,
+    /// Omit keys that were last modified before this revision
+    #[arg(long, value_name = "REV", default_value_t = 0, hide_default_value = true)]
+    pub(crate) min_mod_rev: i64,
+    /// Omit keys that were last modified after this revision
+    #[arg(long, value_name = "REV", default_value_t = 0, hide_default_value = true)]
+    pub(crate) max_mod_rev: i64,
+    /// Receive the keys in chunks, with the RangeStream RPC of etcd 3.7
+    #[arg(long)]
+    pub(crate) stream: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -89,10 +117,11 @@ pub(crate) enum SortBy {
 #[command(after_help = "Example: quorate put lock/a holder-1 --lease 694d9f2a81c0b313")]
 pub(crate) struct PutArgs {
     /// Key to set
-    pub(crate) key: String,
+    #[arg(value_parser = raw_bytes())]
+    pub(crate) key: Bytes,
     /// New value; read from standard input if omitted
-    #[arg(conflicts_with = "ignore_value")]
-    pub(crate) value: Option<String>,
+    #[arg(conflicts_with = "ignore_value", value_parser = raw_bytes())]
+    pub(crate) value: Option<Bytes>,
     /// Hexadecimal ID of the lease to attach the key to
     #[arg(long, value_name = "ID", default_value = "0", hide_default_value = true, value_parser = lease_id)]
     pub(crate) lease: i64,
@@ -112,6 +141,9 @@ pub(crate) struct PutArgs {
 pub(crate) struct DelArgs {
     #[command(flatten)]
     pub(crate) keys: KeyRangeArgs,
+    /// Confirm that RANGE_END is intended; without this flag, etcdctl warns and waits for two seconds
+    #[arg(long)]
+    pub(crate) range: bool,
     /// Print the deleted key-value pairs
     #[arg(long)]
     pub(crate) prev_kv: bool,
@@ -219,7 +251,7 @@ mod tests {
             ("k", None, false, true, ("k", "\0")),
             ("k", Some("m"), false, false, ("k", "m")),
         ] {
-            let args = KeyRangeArgs { key: key.to_owned(), range_end: end.map(str::to_owned), prefix, from_key };
+            let args = KeyRangeArgs { key: key.into(), range_end: end.map(Bytes::from), prefix, from_key };
             assert_eq!(args.bounds(), (expected.0.into(), expected.1.into()));
         }
     }

@@ -21,6 +21,14 @@ pub(crate) struct ConnectionArgs {
     pub(crate) password: Option<String>,
     #[command(flatten)]
     pub(crate) tls: TlsArgs,
+    /// An auth token to send instead of authenticating.
+    #[arg(skip)]
+    pub(crate) token: Option<String>,
+    /// The name that server certificates must have, instead of the endpoint's host.
+    #[arg(skip)]
+    pub(crate) server_name: Option<String>,
+    #[arg(skip)]
+    pub(crate) password_prompt: Option<&'static str>,
 }
 
 /// Client TLS options, with etcdctl's flags and environment variables.
@@ -72,15 +80,42 @@ pub(crate) struct EtcdctlOptions {
     /// Output format
     #[arg(short, long, value_name = "FORMAT", default_value = "simple")]
     pub(crate) write_out: Format,
-    /// Print keys and values in hexadecimal
+    /// Print keys and values in hexadecimal; with -w fields and `member list -w json`, print IDs in hexadecimal
     #[arg(long)]
     pub(crate) hex: bool,
-    /// Request timeout, including retries
-    #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = go_duration)]
-    pub(crate) command_timeout: Duration,
+    /// Request timeout, including retries [default: 5s, and none for the transfer of a snapshot]
+    #[arg(long, value_name = "DURATION", value_parser = go_duration)]
+    pub(crate) command_timeout: Option<Duration>,
     /// Connection timeout
     #[arg(long, value_name = "DURATION", default_value = "2s", value_parser = go_duration)]
     pub(crate) dial_timeout: Duration,
+    /// Idle time before a connection is checked with a ping; raised to 6s, because members reject frequent pings. 0 disables pings
+    #[arg(long, value_name = "DURATION", default_value = "2s", value_parser = go_duration)]
+    pub(crate) keepalive_time: Duration,
+    /// Timeout for the response to a ping
+    #[arg(long, value_name = "DURATION", default_value = "6s", value_parser = go_duration)]
+    pub(crate) keepalive_timeout: Duration,
+    /// Maximum size of a request; 0 leaves the limit to the member
+    #[arg(long, value_name = "BYTES", default_value_t = 0)]
+    pub(crate) max_request_bytes: usize,
+    /// Maximum size of a response; 0 means no limit
+    #[arg(long, value_name = "BYTES", default_value_t = 0)]
+    pub(crate) max_recv_bytes: usize,
+    /// Find the endpoints in the DNS SRV records of this domain
+    #[arg(short, long, value_name = "DOMAIN")]
+    pub(crate) discovery_srv: Option<String>,
+    /// Suffix of the service name in the SRV records
+    #[arg(long, value_name = "NAME")]
+    pub(crate) discovery_srv_name: Option<String>,
+    /// Accept discovered endpoints without TLS; if false, certificates must be valid for the domain
+    #[arg(long, optional_bool = "true")]
+    pub(crate) insecure_discovery: bool,
+    /// Authenticate with this token instead of --user
+    #[arg(long, value_name = "TOKEN")]
+    pub(crate) auth_jwt_token: Option<String>,
+    /// Print the settings and the connection attempts to standard error
+    #[arg(long)]
+    pub(crate) debug: bool,
     #[command(flatten)]
     pub(crate) connection: ConnectionArgs,
 }

@@ -10,6 +10,12 @@ pub(crate) enum SnapshotCommand {
         /// Output file; an existing file is replaced only after the snapshot is complete
         file: PathBuf,
     },
+    #[command(flatten)]
+    File(SnapshotFileCommand),
+}
+
+#[derive(Subcommand)]
+pub(crate) enum SnapshotFileCommand {
     /// Verify a snapshot and print its hash, revision and size
     Status {
         /// Snapshot file

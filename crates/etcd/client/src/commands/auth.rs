@@ -16,7 +16,11 @@ const NO_ROOT_ROLE: &str = "etcdserver: root user does not have root role";
 const ROLE_EXISTS: &str = "etcdserver: role name already exists";
 
 /// Sends a write and prints a confirmation.
-async fn change<T: Response>(ctx: &Context, request: impl AsyncFn(Session) -> RpcResult<T>, confirmation: &str) -> Result {
+async fn change<T: Response>(
+    ctx: &Context,
+    request: impl AsyncFn(Session) -> RpcResult<T>,
+    confirmation: &(impl AsRef<[u8]> + ?Sized),
+) -> Result {
     ctx.printer.confirmation(&ctx.client()?.write(request).await?, confirmation)
 }
 
@@ -124,7 +128,8 @@ pub(super) async fn role(ctx: &Context, command: RoleCommand) -> Result {
         RoleCommand::RevokePermission { role, keys } => {
             let (key, range_end) = permission_bounds(ctx, &keys);
             let noun = if range_end.is_empty() { "key" } else { "range" };
-            let confirmation = format!("Permission of {noun} {} is revoked from role {role}", key_range(&keys.key, &range_end));
+            let (subject, outcome) = (format!("Permission of {noun} "), format!(" is revoked from role {role}"));
+            let confirmation = [subject.into_bytes(), key_range(&keys.key, &range_end), outcome.into_bytes()].concat();
             let request = pb::AuthRoleRevokePermissionRequest { role, key, range_end };
             change(ctx, async |rpc| rpc.auth().role_revoke_permission(request.clone()).await, &confirmation).await
         }

@@ -2,10 +2,10 @@
 
 use super::{Context, maintenance, member};
 use crate::args::cluster::{EndpointCommand, ScopeArgs};
-use crate::args::options::ConnectionArgs;
 use crate::connection::Client;
+use crate::connection::endpoint::Endpoint;
 use crate::error::{Error, Result};
-use crate::output::{self, Health};
+use crate::output::{self, Health, go};
 use etcd_wire::pb::etcdserverpb::{DefragmentRequest, HashKvRequest, RangeRequest};
 use std::time::{Duration, Instant};
 use tokio::task::LocalSet;
@@ -19,7 +19,7 @@ pub(crate) async fn run(ctx: &Context, command: EndpointCommand) -> Result {
         EndpointCommand::Status(scope) => {
             let (statuses, outcome) = query_each(clients(ctx, scope).await?, "status", maintenance::status).await;
             ctx.printer.statuses(&statuses)?;
-            outcome.map_err(|_| Error::failed("the status of some endpoints is unavailable"))
+            outcome.map_err(|error| Error { kind: error.kind, ..Error::reported() })
         }
         EndpointCommand::Hashkv { scope, rev } => {
             let request = HashKvRequest { revision: rev };
@@ -53,11 +53,14 @@ pub(crate) async fn overview(ctx: &Context) -> Result {
 pub(crate) async fn defragment(ctx: &Context, scope: ScopeArgs) -> Result {
     let mut outcome = Ok(());
     for (endpoint, client) in clients(ctx, scope).await? {
-        match client.write(async |rpc| rpc.maintenance().defragment(DefragmentRequest {}).await).await {
-            Ok(_) => output::write(format!("Finished defragmenting etcd member[{endpoint}]\n"))?,
+        let start = Instant::now();
+        let result = client.write(async |rpc| rpc.maintenance().defragment(DefragmentRequest {}).await).await;
+        let took = go::duration(start.elapsed());
+        match result.map_err(Error::report_cause) {
+            Ok(_) => output::write(format!("Finished defragmenting etcd member[{endpoint}]. took {took}\n"))?,
             Err(error) => {
-                eprintln!("Failed to defragment etcd member[{endpoint}] ({error})");
-                outcome = Err(Error::failed("some members were not defragmented"));
+                eprintln!("Failed to defragment etcd member[{endpoint}]. took {took}. ({error})");
+                outcome = Err(Error { kind: error.kind, ..Error::reported() });
             }
         }
     }
@@ -66,16 +69,16 @@ pub(crate) async fn defragment(ctx: &Context, scope: ScopeArgs) -> Result {
 
 /// Returns a client for each endpoint in scope, along with the endpoint as the user or the member list spells it.
 async fn clients(ctx: &Context, scope: ScopeArgs) -> Result<Vec<(String, Client)>> {
-    let mut args = ctx.connection.clone();
+    let (mut client, mut args) = (ctx.client()?, ctx.connection.clone());
     if scope.cluster {
-        // etcdctl 3.5 lists the members without credentials.
-        let anonymous = Client::new(&ConnectionArgs { user: None, ..args.clone() }, ctx.policy)?;
-        let failed = |error| Error::failed(format!("failed to fetch endpoints from etcd cluster member list: {error}"));
-        let members = member::list(&anonymous).await.map_err(failed)?.members;
+        let failed = |error: Error| {
+            Error::failed(format!("failed to fetch endpoints from etcd cluster member list: {}", error.report_cause()))
+        };
+        let members = member::list(&client).await.map_err(failed)?.members;
         args.endpoints = members.into_iter().flat_map(|member| member.client_ur_ls).collect();
+        client.endpoints = Endpoint::parse_leniently(&args).map_err(Error::usage)?;
     }
-    let clients = Client::new(&args, ctx.policy)?.split();
-    Ok(args.endpoints.into_iter().zip(clients).collect())
+    Ok(args.endpoints.into_iter().zip(client.split()).collect())
 }
 
 /// Returns the successful responses and the last error. Reports each error on standard error.
@@ -86,7 +89,7 @@ async fn query_each<T>(
 ) -> (Vec<(String, T)>, Result) {
     let (mut responses, mut outcome) = (Vec::new(), Ok(()));
     for (endpoint, client) in clients {
-        match query(&client).await {
+        match query(&client).await.map_err(Error::report_cause) {
             Ok(response) => responses.push((endpoint, response)),
             Err(error) => {
                 eprintln!("Failed to get the {subject} of endpoint {endpoint} ({error})");
@@ -116,7 +119,7 @@ async fn check_health(endpoint: String, client: Client) -> Health {
     let took = start.elapsed();
     let error = match read {
         // A permission error also proves that the member reached a quorum.
-        Err(error) if !error.message.contains("permission denied") => error.message,
+        Err(error) if !error.message.contains("permission denied") => error.report_cause().message,
         _ => match maintenance::list_alarms(&client).await {
             Ok(response) if response.alarms.is_empty() => String::new(),
             Ok(response) => {

@@ -9,10 +9,16 @@ use std::time::{Duration, Instant};
 use tonic::codegen::tokio_stream;
 use tonic::{Response, Status};
 
+pub(super) const NOT_FOUND: &str = "etcdserver: requested lease not found";
+
 pub(super) async fn run(ctx: &Context, command: LeaseCommand) -> Result {
     let client = ctx.client()?;
     let failed_to = |action: &str, error: Error| {
-        if ctx.is_etcdctl() { Error::new(error.kind, format!("failed to {action} lease ({error})")) } else { error }
+        if ctx.is_etcdctl() && error.kind == ErrorKind::Failed {
+            error.reword(|message| format!("failed to {action} lease ({message})"))
+        } else {
+            error
+        }
     };
     match command {
         LeaseCommand::Grant { ttl } => {
@@ -32,42 +38,73 @@ pub(super) async fn run(ctx: &Context, command: LeaseCommand) -> Result {
             let result = client.read(async |rpc| rpc.lease().lease_leases(pb::LeaseLeasesRequest {}).await).await;
             ctx.printer.leases(&result.map_err(Error::into_bad_connection)?)
         }
-        LeaseCommand::KeepAlive { id, once: true } => match renew(&client, id).await.map_err(Error::into_bad_connection)? {
-            response if response.ttl > 0 => ctx.printer.lease_renewed(&response, true),
-            _ => Err(Error::new(ErrorKind::BadConnection, "etcdserver: requested lease not found")),
-        },
-        LeaseCommand::KeepAlive { id, once: false } => keep_alive(ctx, client, id).await,
-    }
-}
-
-/// Renews the lease every third of its TTL, as etcd's client does. Retries a renewal until the lease must have expired.
-async fn keep_alive(ctx: &Context, mut client: Client, id: i64) -> Result {
-    let mut expiry: Option<Instant> = None;
-    loop {
-        if let Some(expiry) = expiry {
-            client.policy.timeout = expiry.saturating_duration_since(Instant::now());
-        }
-        let has_time = || expiry.is_some_and(|expiry| Instant::now() + client.policy.retry_delay < expiry);
-        let delay = match renew(&client, id).await {
-            Err(error) if error.kind == ErrorKind::Unavailable && has_time() => client.policy.retry_delay,
-            Err(error) => return Err(error),
-            Ok(response) if response.ttl <= 0 => return ctx.printer.lease_expired(id),
-            Ok(response) => {
-                let ttl = Duration::from_secs(response.ttl.unsigned_abs());
-                let is_first = expiry.replace(Instant::now() + ttl).is_none();
-                ctx.printer.lease_renewed(&response, is_first)?;
-                ttl / 3
+        LeaseCommand::KeepAlive { id, once: true } => {
+            match renew(&client, id, Duration::MAX).await.map_err(Error::into_bad_connection)? {
+                (response, _) if response.ttl > 0 => ctx.printer.lease_renewed(&response, true),
+                _ => Err(Error::new(ErrorKind::BadConnection, NOT_FOUND)),
             }
-        };
-        tokio::time::sleep(delay).await;
+        }
+        LeaseCommand::KeepAlive { id, once: false } => {
+            let mut is_first = true;
+            keep_alive(&client, id, None, |response| ctx.printer.lease_renewed(response, std::mem::take(&mut is_first))).await?;
+            ctx.printer.lease_expired(id)
+        }
     }
 }
 
-async fn renew(client: &Client, id: i64) -> Result<pb::LeaseKeepAliveResponse> {
+/// The period in which a lease cannot expire. It starts when the grant or renewal is sent, not when the response arrives.
+#[derive(Clone, Copy)]
+pub(super) struct Validity {
+    sent: Instant,
+    ttl: Duration,
+}
+
+impl Validity {
+    pub(super) fn new(sent: Instant, ttl_seconds: i64) -> Validity {
+        Validity { sent, ttl: Duration::from_secs(ttl_seconds.unsigned_abs()) }
+    }
+
+    fn remaining(self) -> Duration {
+        self.ttl.saturating_sub(self.sent.elapsed())
+    }
+}
+
+/// Renews a lease every third of its TTL, as etcd's client does. Returns when the lease is gone, and fails once it may have
+/// expired without a renewal.
+pub(super) async fn keep_alive(
+    client: &Client,
+    id: i64,
+    mut validity: Option<Validity>,
+    mut on_renewal: impl FnMut(&pb::LeaseKeepAliveResponse) -> Result,
+) -> Result {
+    let mut client = client.clone();
+    loop {
+        let mut attempt_timeout = Duration::MAX;
+        if let Some(validity) = validity {
+            tokio::time::sleep((validity.ttl / 3).saturating_sub(validity.sent.elapsed())).await;
+            client.policy.timeout = validity.remaining();
+            client.policy.retry_unreachable = true;
+            // Leave time for another endpoint if this one hangs.
+            attempt_timeout = client.step_timeout(validity.ttl / 4);
+        }
+        let (response, sent) = renew(&client, id, attempt_timeout).await?;
+        if response.ttl <= 0 {
+            return Ok(());
+        }
+        validity = Some(Validity::new(sent, response.ttl));
+        on_renewal(&response)?;
+    }
+}
+
+/// Returns the response, and the time at which its request was sent.
+async fn renew(client: &Client, id: i64, attempt_timeout: Duration) -> Result<(pb::LeaseKeepAliveResponse, Instant)> {
     let renewal = client.read(async |rpc| {
-        let mut responses =
-            rpc.lease().lease_keep_alive(tokio_stream::once(pb::LeaseKeepAliveRequest { id })).await?.into_inner();
-        responses.message().await?.map(Response::new).ok_or_else(|| Status::unavailable("the stream ended without a response"))
+        let (requests, sent) = (tokio_stream::once(pb::LeaseKeepAliveRequest { id }), Instant::now());
+        let exchange = async { rpc.lease().lease_keep_alive(requests).await?.into_inner().message().await };
+        let response = tokio::time::timeout(attempt_timeout, exchange).await.unwrap_or(Ok(None))?;
+        response
+            .map(|response| Response::new((response, sent)))
+            .ok_or_else(|| Status::unavailable("the renewal received no response"))
     });
     renewal.await
 }

@@ -17,7 +17,11 @@ pub(super) async fn run(ctx: &Context, command: MemberCommand) -> Result {
     let resolve =
         async |member: &str| if ctx.is_etcdctl() { member_id(member).map_err(Error::usage) } else { find(client, member).await };
     match command {
-        MemberCommand::List => ctx.printer.members(&list(client).await?),
+        MemberCommand::List { consistency } => {
+            let (mut client, request) = (client.clone(), pb::MemberListRequest { linearizable: consistency == "l" });
+            client.policy.check_leader &= request.linearizable;
+            ctx.printer.members(&client.read(async |rpc| rpc.cluster().member_list(request).await).await?)
+        }
         MemberCommand::Add { name, peer_urls, learner } => {
             if !ctx.is_etcdctl() {
                 check_new_member(client, &name, &peer_urls).await?;

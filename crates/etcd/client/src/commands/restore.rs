@@ -1,17 +1,37 @@
 //! `restore`: creates a member of a new cluster from a snapshot or from copies of data directories.
 
 use crate::args::snapshot::RestoreArgs;
+use crate::dialect::Dialect;
 use crate::error::{Error, Result};
+use etcd_migrate::backend::GoFileError;
 use etcd_migrate::data_dir::resolve_wal_dir;
-use etcd_migrate::restore::{RestoreOptions, RestoreReport, RestoreTarget, RestoredFrom, restore};
+use etcd_migrate::restore::{RestoreError, RestoreOptions, RestoreReport, RestoreTarget, RestoredFrom, restore};
 use etcd_wire::bootstrap::parse_initial_cluster;
 use etcd_wire::url::Url;
 use std::path::PathBuf;
 
-pub(crate) fn run(args: &RestoreArgs) -> Result {
+pub(crate) fn run(args: &RestoreArgs, dialect: Dialect) -> Result {
+    if dialect == Dialect::Etcdctl && args.mark_compacted != (args.bump_revision > 0) {
+        return Err(Error::usage(
+            "--mark-compacted required if --revision-bump > 0\nUse --bump-revision and --mark-compacted together.",
+        ));
+    }
     let options = restore_options(args).map_err(Error::failed)?;
-    print_report(&options, &restore(&options).map_err(Error::failed)?);
+    print_report(&options, &restore(&options).map_err(|error| describe(&error, dialect))?);
     Ok(())
+}
+
+/// Starts with etcdutl's message for the errors that scripts match.
+fn describe(error: &RestoreError, dialect: Dialect) -> Error {
+    Error::failed(match error {
+        _ if dialect == Dialect::Quorate => error.to_string(),
+        RestoreError::Exists(path) => format!("data-dir {path:?} not empty or could not be read\n{error}"),
+        RestoreError::Snapshot(GoFileError::MissingChecksum(_)) => {
+            format!("snapshot missing hash but --skip-hash-check=false\n{error}")
+        }
+        RestoreError::Snapshot(GoFileError::ChecksumMismatch(_)) => format!("expected sha256 does not match\n{error}"),
+        _ => error.to_string(),
+    })
 }
 
 fn restore_options(args: &RestoreArgs) -> Result<RestoreOptions, String> {

@@ -2,46 +2,54 @@
 
 use super::Context;
 use crate::connection::endpoint::DEFAULT_ENDPOINT;
-use crate::connection::{Client, Policy, Session, describe};
-use crate::error::{Error, Result};
+use crate::connection::{Client, DEADLINE_EXCEEDED, Session, describe};
+use crate::error::{Error, ErrorKind, Result};
 use crate::output;
 use bytes::Bytes;
 use cli::dev_endpoints::{Product, endpoints_file_path, read_dev};
 use etcd_migrate::snapshot_status::snapshot_status;
-use etcd_wire::pb::etcdserverpb::SnapshotRequest;
+use etcd_wire::grpc::Streaming;
+use etcd_wire::pb::etcdserverpb::{SnapshotRequest, SnapshotResponse};
 use ring::digest;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::net::TcpStream;
 use std::os::unix::fs::OpenOptionsExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
+
+/// Timeout for the start of the transfer.
+const PREPARE_TIMEOUT: Duration = Duration::from_secs(3600);
 
 pub(super) fn status(ctx: &Context, path: &Path) -> Result {
     ctx.printer.snapshot_status(&snapshot_status(path).map_err(Error::failed)?)
 }
 
-/// Saves a snapshot from the first member that responds, even if it has no leader. The transfer has no timeout.
+/// Saves a snapshot from the first member that responds, even if it has no leader.
 pub(super) async fn save(ctx: &Context, path: &Path) -> Result {
     let mut args = ctx.connection.clone();
     // Backups run unattended, so a development cluster must not take the place of a real member.
-    if args.endpoints.iter().all(String::is_empty) && dev_cluster_shadows_default_endpoint() {
+    if !ctx.is_etcdctl() && args.endpoints.iter().all(String::is_empty) && dev_cluster_shadows_default_endpoint() {
         args.endpoints = vec![DEFAULT_ENDPOINT.to_owned()];
     }
-    let client = Client::new(&args, Policy { keep_alive: true, ..ctx.policy })?;
-    let mut failures = Vec::new();
-    for endpoint in &client.endpoints {
-        match client.probe(endpoint, ctx.policy.timeout).await {
-            Ok((session, _)) => {
-                save_atomically(&session, path)
-                    .await
-                    .map_err(|error| Error::failed(format!("cannot save a snapshot to {}: {error}", path.display())))?;
-                return output::write(format!("Snapshot saved at {}\n", path.display()));
-            }
-            Err(failure) => failures.push(failure),
-        }
-    }
-    Err(ctx.policy.unavailable(&failures))
+    let mut client = Client::new(&args, ctx.policy.for_streams())?;
+    client.policy.check_leader = false;
+    let saved = tokio::time::timeout(ctx.policy.transfer_timeout.unwrap_or(Duration::MAX), transfer(client, path)).await;
+    let saved = saved.unwrap_or_else(|_| Err(Error::failed(DEADLINE_EXCEEDED)));
+    let version = saved.map_err(|error| Error { kind: ErrorKind::Interrupted, ..error })?;
+    let version = if ctx.is_etcdctl() && !version.is_empty() { format!("Server version {version}\n") } else { String::new() };
+    output::write([b"Snapshot saved at ", path.as_os_str().as_encoded_bytes(), b"\n", version.as_bytes()].concat())
+}
+
+/// Returns the storage version of the snapshot.
+async fn transfer(mut client: Client, path: &Path) -> Result<String> {
+    client.connect().await?;
+    // A member may take long to prepare a large snapshot.
+    client.policy.timeout = client.policy.timeout.max(PREPARE_TIMEOUT);
+    client.policy.retry_unreachable = false;
+    let chunks = client.read(async |rpc: Session| rpc.maintenance().snapshot(SnapshotRequest {}).await).await?;
+    let saved = save_atomically(chunks, path).await;
+    saved.map_err(|error| Error::failed(format!("cannot save a snapshot to {}: {error}", path.display())))
 }
 
 fn dev_cluster_shadows_default_endpoint() -> bool {
@@ -49,28 +57,39 @@ fn dev_cluster_shadows_default_endpoint() -> bool {
         && DEFAULT_ENDPOINT.parse().is_ok_and(|address| TcpStream::connect_timeout(&address, Duration::from_secs(1)).is_ok())
 }
 
-async fn save_atomically(session: &Session, path: &Path) -> io::Result<()> {
+async fn save_atomically(chunks: Streaming<SnapshotResponse>, path: &Path) -> io::Result<String> {
     let mut partial = path.as_os_str().to_owned();
     partial.push(".part");
     let file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&partial)?;
-    download(session, file).await.and_then(|()| fs::rename(&partial, path)).inspect_err(|_| drop(fs::remove_file(&partial)))?;
+    let partial = PartialFile(partial.into());
+    let version = download(chunks, file).await?;
+    fs::rename(&partial.0, path)?;
     let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    File::open(directory)?.sync_all()
+    File::open(directory)?.sync_all().map(|()| version)
+}
+
+/// Deletes the file of a transfer that failed or timed out.
+struct PartialFile(PathBuf);
+
+impl Drop for PartialFile {
+    fn drop(&mut self) {
+        let _ = fs::remove_file(&self.0);
+    }
 }
 
 /// Writes, verifies and syncs the snapshot. Its last chunk is the SHA-256 of all previous chunks.
-async fn download(session: &Session, mut file: File) -> io::Result<()> {
+async fn download(mut chunks: Streaming<SnapshotResponse>, mut file: File) -> io::Result<String> {
     let interrupted = |status| io::Error::other(format!("the snapshot transfer failed: {}", describe(&status)));
-    let mut chunks = session.maintenance().snapshot(SnapshotRequest {}).await.map_err(interrupted)?.into_inner();
+    let mut version = String::new();
     let mut checksum = digest::Context::new(&digest::SHA256);
     let mut last = Bytes::new();
     while let Some(chunk) = chunks.message().await.map_err(interrupted)? {
         checksum.update(&last);
-        last = chunk.blob;
+        (last, version) = (chunk.blob, chunk.version);
         file.write_all(&last)?;
     }
     if checksum.finish().as_ref() != &last[..] {
         return Err(io::Error::other("the snapshot does not match its checksum; try again"));
     }
-    file.sync_all()
+    file.sync_all().map(|()| version)
 }

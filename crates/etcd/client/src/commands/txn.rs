@@ -10,74 +10,93 @@
 //! ```
 
 use super::Context;
-use super::kv::{delete_request, put_request, range_request};
-use crate::args::arguments_of;
+use super::kv::{delete_request, put_request, range_request, warn_about_range};
 use crate::args::kv::{DelArgs, GetArgs, PutArgs, lease_id};
 use crate::args::options::QuorateOptions;
+use crate::args::words::{self, quoted, split_once};
+use crate::args::{arguments_of, go_flags};
+use crate::dialect::Dialect;
 use crate::error::{Error, Result};
-use clap::Parser;
+use clap::{CommandFactory, FromArgMatches, Parser};
 use etcd_wire::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use etcd_wire::pb::etcdserverpb::request_op::Request;
 use etcd_wire::pb::etcdserverpb::{Compare, RequestOp, TxnRequest};
+use std::io::{BufRead, IsTerminal};
 
-pub(super) async fn run(ctx: &Context) -> Result {
-    let input = std::io::read_to_string(std::io::stdin());
-    let input = input.map_err(|error| Error::usage(format!("cannot read the transaction from standard input: {error}")))?;
-    let request = parse(&input).map_err(Error::usage)?;
-    ctx.printer.txn(&ctx.client()?.write(async |rpc| rpc.kv().txn(request.clone()).await).await?)
+const PROMPTS: [&str; 3] = ["compares:", "success requests (get, put, del):", "failure requests (get, put, del):"];
+
+pub(super) async fn run(ctx: &Context, interactive: bool) -> Result {
+    let (client, stdin) = (ctx.client()?, std::io::stdin());
+    // On a terminal, Ctrl-D cancels the transaction.
+    let must_be_complete = stdin.is_terminal() && (interactive || ctx.is_etcdctl());
+    let request = read(stdin.lock(), ctx.policy.dialect, interactive, must_be_complete).map_err(Error::invalid_input)?;
+    ctx.printer.txn(&client.write(async |rpc| rpc.kv().txn(request.clone()).await).await?)
 }
 
-/// Parses three sections separated by empty lines. Trailing sections may be omitted.
-fn parse(input: &str) -> Result<TxnRequest, String> {
-    let mut sections = input.lines().map(str::trim).collect::<Vec<_>>();
-    while sections.last().is_some_and(|line| line.is_empty()) {
-        sections.pop();
+/// Reads three sections, each ended by an empty line. Trailing sections may be omitted, unless `must_be_complete`.
+fn read(input: impl BufRead, dialect: Dialect, interactive: bool, must_be_complete: bool) -> Result<TxnRequest, String> {
+    let mut lines = input.split(b'\n').map(|line| line.map_err(|error| format!("cannot read the transaction: {error}")));
+    let mut request = TxnRequest::default();
+    for (section, prompt) in PROMPTS.into_iter().enumerate() {
+        if interactive {
+            println!("{prompt}");
+        }
+        loop {
+            let line = lines.next().transpose()?;
+            match (line.as_deref().map(<[u8]>::trim_ascii), section) {
+                (None, _) if must_be_complete || (dialect == Dialect::Etcdctl && request == TxnRequest::default()) => {
+                    return Err("EOF".to_owned());
+                }
+                (None, _) => return Ok(request),
+                (Some([]), _) => break,
+                (Some(line), 0) => request.compare.push(comparison(line)?),
+                (Some(line), 1) => request.success.push(operation(line, dialect)?),
+                (Some(line), _) => request.failure.push(operation(line, dialect)?),
+            }
+        }
     }
-    let mut sections = sections.split(|line| line.is_empty());
-    let mut section = || sections.next().unwrap_or_default().iter();
-    let compare = section().map(|line| comparison(line)).collect::<Result<_, _>>()?;
-    let success = section().map(|line| operation(line)).collect::<Result<_, _>>()?;
-    let failure = section().map(|line| operation(line)).collect::<Result<_, _>>()?;
-    match section().next() {
-        Some(line) => Err(format!("{line:?} follows the third section; a transaction has three: comparisons, success, failure")),
-        None => Ok(TxnRequest { compare, success, failure }),
+    // etcdctl commits without waiting for the end of its input.
+    if dialect == Dialect::Quorate
+        && !interactive
+        && let Some(line) = lines.map_while(Result::ok).find(|line| !line.trim_ascii().is_empty())
+    {
+        let line = String::from_utf8_lossy(&line);
+        return Err(format!("{line:?} follows the third section; a transaction has three: comparisons, success, failure"));
     }
+    Ok(request)
 }
 
 /// Parses a line such as `mod("k") > "5"`.
-fn comparison(line: &str) -> Result<Compare, String> {
+fn comparison(line: &[u8]) -> Result<Compare, String> {
+    let text = String::from_utf8_lossy(line);
     let invalid =
-        || format!("invalid comparison {line:?}: expected a form such as mod(\"key\") > \"5\" or value(\"key\") = \"text\"");
-    let (target, rest) = line.split_once('(').ok_or_else(invalid)?;
-    let (key, rest) = quoted(rest).ok_or_else(invalid)?;
-    let rest = rest.strip_prefix(')').ok_or_else(invalid)?.trim_start();
-    let (operator, rest) = rest.split_once(char::is_whitespace).ok_or_else(invalid)?;
-    let (value, rest) = quoted(rest.trim_start()).ok_or_else(invalid)?;
-    let result = match operator {
-        "=" => CompareResult::Equal,
-        "!=" => CompareResult::NotEqual,
-        ">" => CompareResult::Greater,
-        "<" => CompareResult::Less,
+        || format!(r#"malformed comparison: {text}; expected a form such as mod("key") > "5" or value("key") = "text""#);
+    let (target, rest) = split_once(line, b'(').ok_or_else(invalid)?;
+    let (key, rest) = quoted(rest.trim_ascii_start()).ok_or_else(invalid)?;
+    let (result, rest) = match rest.strip_prefix(b")").ok_or_else(invalid)?.trim_ascii_start() {
+        [b'=', rest @ ..] => (CompareResult::Equal, rest),
+        [b'!', b'=', rest @ ..] => (CompareResult::NotEqual, rest),
+        [b'>', rest @ ..] => (CompareResult::Greater, rest),
+        [b'<', rest @ ..] => (CompareResult::Less, rest),
         _ => return Err(invalid()),
     };
-    let number = || value.parse::<i64>().map_err(|_| format!("{line:?}: {value:?} is not an integer"));
+    let Some((value, [])) = quoted(rest.trim_ascii_start()) else { return Err(invalid()) };
+    let digits = String::from_utf8_lossy(&value);
+    let number =
+        || digits.parse::<i64>().map_err(|_| format!("invalid txn compare request: {text} ({digits:?} is not an integer)"));
     let (target, union) = match target {
-        "ver" | "version" => (CompareTarget::Version, TargetUnion::Version(number()?)),
-        "c" | "create" => (CompareTarget::Create, TargetUnion::CreateRevision(number()?)),
-        "m" | "mod" => (CompareTarget::Mod, TargetUnion::ModRevision(number()?)),
-        "val" | "value" => (CompareTarget::Value, TargetUnion::Value(value.clone().into())),
-        "lease" => (CompareTarget::Lease, TargetUnion::Lease(lease_id(&value)?)),
+        b"ver" | b"version" => (CompareTarget::Version, TargetUnion::Version(number()?)),
+        b"c" | b"create" => (CompareTarget::Create, TargetUnion::CreateRevision(number()?)),
+        b"m" | b"mod" => (CompareTarget::Mod, TargetUnion::ModRevision(number()?)),
+        b"val" | b"value" => (CompareTarget::Value, TargetUnion::Value(value.clone().into())),
+        b"lease" => (CompareTarget::Lease, TargetUnion::Lease(lease_id(&digits)?)),
         _ => return Err(invalid()),
     };
-    if !rest.trim().is_empty() {
-        return Err(invalid());
-    }
     Ok(Compare { result: result.into(), target: target.into(), key: key.into(), target_union: Some(union), ..Default::default() })
 }
 
-/// A request within a transaction. Connection and output options are accepted and ignored.
+/// A request within a transaction.
 #[derive(Parser)]
-#[command(args = arguments_of::<QuorateOptions>().into_iter().map(|arg| arg.global(true)))]
 enum Operation {
     Put(PutArgs),
     Get(GetArgs),
@@ -85,73 +104,54 @@ enum Operation {
 }
 
 /// Parses a line such as `put k v`, which has the syntax of the command of that name.
-fn operation(line: &str) -> Result<RequestOp, String> {
-    let words = words(line).ok_or_else(|| format!("{line:?} has an unterminated quote"))?;
-    let parsed = Operation::try_parse_from(std::iter::once("quorate".to_owned()).chain(words));
-    let request = match parsed {
-        Ok(Operation::Put(PutArgs { value: None, ignore_value: false, .. })) => {
-            return Err(format!("{line:?} has no value"));
+fn operation(line: &[u8], dialect: Dialect) -> Result<RequestOp, String> {
+    let invalid = |reason: &str| {
+        format!(
+            "invalid txn request: {} ({reason}); expected put, get or del with their arguments",
+            String::from_utf8_lossy(line)
+        )
+    };
+    let words = words::split(line).map_err(invalid)?;
+    let parsed = match dialect {
+        Dialect::Etcdctl => go_flags::parse_line(&words),
+        Dialect::Quorate => {
+            // A line may be a complete `quorate` command, with connection and output options.
+            let options = arguments_of::<QuorateOptions>().into_iter().map(|arg| arg.global(true));
+            let matches = Operation::command().no_binary_name(true).args(options).try_get_matches_from(words);
+            matches.and_then(|matches| Operation::from_arg_matches(&matches)).map_err(|error| go_flags::summary(&error))
         }
-        Ok(Operation::Put(options)) => Request::RequestPut(put_request(&options)),
-        Ok(Operation::Get(options)) => Request::RequestRange(range_request(&options)),
-        Ok(Operation::Del(options)) => Request::RequestDeleteRange(delete_request(&options)),
-        Err(error) => {
-            let message = error.to_string();
-            let first = message.lines().next().unwrap_or_default().trim_start_matches("error: ").to_owned();
-            return Err(format!("{line:?} is not a valid request ({first}); expected put, get or del with their arguments"));
+    };
+    let request = match parsed.map_err(|reason| invalid(&reason))? {
+        Operation::Put(PutArgs { value: None, ignore_value: false, .. }) => return Err(invalid("the put has no value")),
+        Operation::Put(args) => Request::RequestPut(put_request(&args)),
+        Operation::Get(args) => {
+            if args.print_value_only || args.stream {
+                eprintln!("Warning: --print-value-only and --stream have no effect in a transaction");
+            }
+            Request::RequestRange(range_request(&args).map_err(|error| error.message)?)
+        }
+        Operation::Del(args) => {
+            if dialect == Dialect::Etcdctl {
+                warn_about_range(&args);
+            }
+            Request::RequestDeleteRange(delete_request(&args))
         }
     };
     Ok(RequestOp { request: Some(request) })
 }
 
-/// Splits at whitespace outside quotes. Backslash escapes apply only within double quotes.
-fn words(line: &str) -> Option<Vec<String>> {
-    let mut words = Vec::new();
-    let mut word: Option<String> = None;
-    let mut rest = line;
-    while let Some(first) = rest.chars().next() {
-        if first == '"' {
-            let (text, remainder) = quoted(rest)?;
-            word.get_or_insert_default().push_str(&text);
-            rest = remainder;
-            continue;
-        }
-        rest = &rest[first.len_utf8()..];
-        match first {
-            '\'' => {
-                let (text, remainder) = rest.split_once('\'')?;
-                word.get_or_insert_default().push_str(text);
-                rest = remainder;
-            }
-            _ if first.is_whitespace() => words.extend(word.take()),
-            _ => word.get_or_insert_default().push(first),
-        }
-    }
-    words.extend(word);
-    Some(words)
-}
-
-/// Parses a leading double-quoted string, and returns it with the remaining text.
-fn quoted(text: &str) -> Option<(String, &str)> {
-    let mut inner = String::new();
-    let mut chars = text.strip_prefix('"')?.char_indices();
-    while let Some((at, char)) = chars.next() {
-        match char {
-            '"' => return Some((inner, &text[at + 2..])),
-            '\\' => inner.push(match chars.next()?.1 {
-                'n' => '\n',
-                't' => '\t',
-                other => other,
-            }),
-            _ => inner.push(char),
-        }
-    }
-    None
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn parse(input: &str) -> Result<TxnRequest, String> {
+        read(input.as_bytes(), Dialect::Quorate, false, false)
+    }
+
+    #[test]
+    fn ending_the_input_on_a_terminal_cancels_the_transaction() {
+        assert_eq!(read(&b"\nput k v\n\n"[..], Dialect::Etcdctl, false, true), Err("EOF".to_owned()));
+    }
 
     #[test]
     fn parses_all_three_sections() {
@@ -173,12 +173,12 @@ mod tests {
     #[test]
     fn errors_describe_the_invalid_line() {
         for (input, message) in [
-            ("mod(k) = \"5\"", "invalid comparison"),
+            ("mod(k) = \"5\"", "malformed comparison"),
             ("mod(\"k\") = \"x\"", "\"x\" is not an integer"),
             ("\nput k", "has no value"),
-            ("\nput \"k v", "has an unterminated quote"),
+            ("\nput \"k v", "unterminated quote"),
             ("\nstatus", "expected put, get or del"),
-            ("\npot k v", "is not a valid request (unrecognized subcommand 'pot')"),
+            ("\npot k v", "(unrecognized subcommand 'pot')"),
             ("\n\n\nput k v", "follows the third section"),
         ] {
             let error = parse(input).expect_err(input);

@@ -1,149 +1,160 @@
-//! `watch`, which resumes on another endpoint when its member fails.
-//!
-//! The watch does not request fragments, so all events of a revision arrive in one response. Resuming at the first revision
-//! that has not been printed therefore neither loses nor repeats an event.
+//! `quorate watch` and `etcdctl watch`.
 
-use super::Context;
-use crate::args::kv::WatchArgs;
-use crate::connection::{RpcResult, Session, describe};
+use super::{Context, child};
+use crate::args::etcdctl::WatchCommandArgs;
+use crate::args::kv::{KeyRangeArgs, WatchArgs};
+use crate::args::{go_flags, words};
+use crate::connection::watcher::{Watcher, cancel_reason};
 use crate::error::{Error, ErrorKind, Result};
-use crate::output::{Format, Response};
-use etcd_wire::grpc::Streaming;
+use crate::output::{self, Format, Response, go};
+use bytes::Bytes;
 use etcd_wire::pb::etcdserverpb::watch_create_request::FilterType;
-use etcd_wire::pb::etcdserverpb::watch_request::RequestUnion;
-use etcd_wire::pb::etcdserverpb::{WatchCreateRequest, WatchRequest, WatchResponse};
-use std::time::Duration;
+use etcd_wire::pb::etcdserverpb::{WatchCreateRequest, WatchResponse};
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use std::ffi::OsString;
+use std::io::BufRead;
+use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use tokio::sync::mpsc;
-use tonic::codegen::tokio_stream::wrappers::ReceiverStream;
-use tonic::metadata::MetadataValue;
-use tonic::{Request, Status};
 
-/// Timeout for a member to confirm a new watch.
-const CREATE_TIMEOUT: Duration = Duration::from_secs(2);
+pub(crate) const RANGE_VARIABLES: [&str; 2] = ["ETCDCTL_WATCH_KEY", "ETCDCTL_WATCH_RANGE_END"];
 
-pub(super) async fn run(ctx: &Context, args: &WatchArgs) -> Result {
-    let mut client = ctx.client()?;
-    client.policy.keep_alive = true;
-    // Even with a short timeout, leave time to try every endpoint.
-    client.policy.auth_timeout = client.policy.auth_timeout.min(client.policy.timeout);
-    let per_endpoint = 2 * client.policy.connect_timeout + client.policy.auth_timeout + CREATE_TIMEOUT;
-    let other_endpoints = per_endpoint * (client.endpoints.len() as u32).saturating_sub(1);
-    client.policy.timeout = client.policy.timeout.max(other_endpoints + client.policy.connect_timeout);
-    let mut watch = Watch { ctx, args, next_revision: args.rev, printed: 0 };
-    let mut was_established = false;
+pub(crate) async fn quorate(ctx: &Context, args: &WatchArgs) -> Result {
+    let filters = [(args.deletes_only, FilterType::Noput), (args.puts_only, FilterType::Nodelete)];
+    let filters = filters.into_iter().filter(|(enabled, _)| *enabled).map(|(_, filter)| filter.into()).collect();
+    let (key, range_end) = args.keys.bounds();
+    let &WatchArgs { rev: start_revision, progress_notify, prev_kv, .. } = args;
+    let request = WatchCreateRequest { key, range_end, start_revision, progress_notify, filters, prev_kv, ..Default::default() };
+    let mut watcher = Watcher::open(&ctx.streaming_client()?, request).await?;
+    let (limit, mut printed) = (args.limit.unwrap_or(usize::MAX), 0);
+    while printed < limit {
+        let mut response = watcher.next().await?;
+        response.events.truncate(limit - printed);
+        if !response.canceled || ctx.printer.format == Format::Json {
+            ctx.printer.watch(&response, printed == 0)?;
+        }
+        if response.canceled {
+            let next = watcher.next_revision();
+            return Err(Error::failed(match response.compact_revision {
+                0 => cancel_reason(&response).to_owned(),
+                oldest if next == args.rev => {
+                    format!("revision {next} has been compacted; the oldest available is --rev {oldest}")
+                }
+                oldest => format!(
+                    "cannot resume at revision {next}: events before revision {oldest} have been compacted; \
+                     read the keys again, then watch from the revision of that response + 1"
+                ),
+            }));
+        }
+        printed += response.events.len();
+    }
+    Ok(())
+}
+
+pub(crate) async fn etcdctl(ctx: &Context, args: WatchCommandArgs) -> Result {
+    if args.interactive {
+        if args.prefix || args.prev_kv || args.progress_notify || args.rev != 0 || args.range.len() + args.command.len() > 0 {
+            eprintln!("Warning: with --interactive, the key, command and flags of a watch apply only on its input line");
+        }
+        return interactive(ctx).await;
+    }
+    let request = create_request(&args)?;
+    follow(ctx, Watcher::open(&ctx.client()?, request).await?, args.command).await?;
+    Err(Error::new(ErrorKind::Interrupted, "watch is canceled by the server"))
+}
+
+async fn interactive(ctx: &Context) -> Result {
+    let client = ctx.client()?;
+    let (sender, mut lines) = mpsc::channel(1);
+    std::thread::spawn(move || std::io::stdin().lock().split(b'\n').try_for_each(|line| sender.blocking_send(line)));
+    let unreadable = |reason: String| Error::invalid_input(format!("error reading watch request line: {reason}"));
+    let (mut watches, mut progress) = (FuturesUnordered::new(), Vec::new());
     loop {
-        match client.read(async |rpc| watch.open(rpc).await).await {
-            Ok(stream) => {
-                was_established = true;
-                let Some(reason) = watch.follow(stream).await? else { return Ok(()) };
-                eprintln!("quorate: watch interrupted ({reason}); resuming at revision {}", watch.next_revision);
-            }
-            // An established watch waits indefinitely for the cluster to return.
-            Err(error) if was_established && error.kind == ErrorKind::Unavailable => {
-                tokio::time::sleep(client.policy.retry_delay).await
-            }
-            Err(error) => return Err(error),
-        }
-        client.endpoints.rotate_left(1);
-    }
-}
-
-struct Watch<'a> {
-    ctx: &'a Context,
-    args: &'a WatchArgs,
-    /// The first revision that has not been printed, or 0 until a member reports its current revision.
-    next_revision: i64,
-    printed: usize,
-}
-
-struct Stream {
-    created: WatchResponse,
-    responses: Streaming<WatchResponse>,
-    /// The connection and the request stream must stay open for the lifetime of the watch.
-    _guards: (Session, mpsc::Sender<WatchRequest>),
-}
-
-impl Watch<'_> {
-    async fn open(&self, rpc: Session) -> RpcResult<Stream> {
-        let (sender, receiver) = mpsc::channel(1);
-        sender.send(self.create_request()).await.expect("the receiver is in scope");
-        let mut request = Request::new(ReceiverStream::new(receiver));
-        // Ask the member to end the stream if it loses its leader (clientv3's `WithRequireLeader`).
-        request.metadata_mut().insert("hasleader", MetadataValue::from_static("true"));
-        let create = async {
-            let mut responses = rpc.watch().watch(request).await?.into_inner();
-            let created = responses.message().await?.ok_or_else(|| Status::unavailable("the stream ended without a response"))?;
-            Ok(tonic::Response::new(Stream { created, responses, _guards: (rpc, sender) }))
+        let line = tokio::select! {
+            line = lines.recv() => line.ok_or_else(|| unreadable("EOF".to_owned()))?.map_err(|error| unreadable(error.to_string()))?,
+            Some(result) = watches.next() => match result {
+                Ok(()) => continue,
+                Err(error) => return Err(error),
+            },
         };
-        tokio::time::timeout(CREATE_TIMEOUT, create).await.map_err(|_| Status::unavailable("creating the watch timed out"))?
+        let text = String::from_utf8_lossy(&line);
+        match words::split(&line).map_err(Error::invalid_input)?.split_first() {
+            Some((verb, words)) if verb == "watch" => {
+                let args: WatchCommandArgs = go_flags::parse_line(words).map_err(Error::usage)?;
+                match create_request(&args) {
+                    Ok(request) => {
+                        let watcher = Watcher::open(&client, request).await?;
+                        progress.push(watcher.progress.clone());
+                        watches.push(follow(ctx, watcher, args.command));
+                    }
+                    Err(error) => eprintln!("Invalid command {text} ({error})"),
+                }
+            }
+            Some((verb, _)) if verb == "progress" => progress.iter().for_each(|progress| progress.notify_one()),
+            Some(_) => eprintln!("Invalid command {text} (only support watch)"),
+            None => eprintln!("Invalid command: {text} (watch and progress supported)"),
+        }
     }
+}
 
-    fn create_request(&self) -> WatchRequest {
-        let filters = [(self.args.deletes_only, FilterType::Noput), (self.args.puts_only, FilterType::Nodelete)];
-        let (key, range_end) = self.args.keys.bounds();
-        let create = WatchCreateRequest {
-            key,
-            range_end,
-            start_revision: self.next_revision,
-            progress_notify: self.args.progress_notify,
-            filters: filters.into_iter().filter(|(enabled, _)| *enabled).map(|(_, filter)| filter.into()).collect(),
-            prev_kv: self.args.prev_kv,
-            ..Default::default()
+fn create_request(args: &WatchCommandArgs) -> Result<WatchCreateRequest> {
+    let variable = |name| std::env::var_os(name).filter(|value| !value.is_empty()).map(|value| Bytes::from(value.into_vec()));
+    let (key, range_end) = match (&args.range[..], RANGE_VARIABLES.map(variable)) {
+        (_, [None, Some(end)]) => {
+            return Err(Error::usage(format!("ETCDCTL_WATCH_KEY is empty but got ETCDCTL_WATCH_RANGE_END={}", go::quote(&end))));
+        }
+        ([], [Some(key), end]) => (key, end),
+        (_, [Some(_), _]) => return Err(Error::usage("bad number of arguments (found conflicting environment key)")),
+        ([], _) => return Err(Error::usage("bad number of arguments")),
+        ([key], _) => (key.clone(), None),
+        ([key, end], _) => (key.clone(), Some(end.clone())),
+        _ => return Err(Error::usage("bad number of arguments (expected KEY [RANGE_END] [-- COMMAND])")),
+    };
+    let &WatchCommandArgs { prefix, rev: start_revision, progress_notify, prev_kv, .. } = args;
+    if prefix && range_end.is_some() {
+        return Err(Error::usage("`range_end` and `--prefix` are mutually exclusive"));
+    }
+    let (key, range_end) = KeyRangeArgs { key, range_end, prefix, from_key: false }.bounds();
+    Ok(WatchCreateRequest { key, range_end, start_revision, progress_notify, prev_kv, ..Default::default() })
+}
+
+/// Prints events and runs the command for each, until the watch is canceled.
+async fn follow(ctx: &Context, mut watcher: Watcher, command: Vec<OsString>) -> Result {
+    loop {
+        let canceled = |cancel_reason| WatchResponse { canceled: true, cancel_reason, ..Default::default() };
+        let response = match watcher.next().await {
+            Ok(response) if response.created => canceled(response.cancel_reason),
+            Ok(response) => response,
+            Err(error) => canceled(error.message),
         };
-        WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) }
+        if response.canceled {
+            eprintln!("watch was canceled ({})", cancel_reason(&response));
+            return ctx.printer.watch(&response, false);
+        }
+        if response.events.is_empty() {
+            output::write(format!("progress notify: {}\n", response.header().revision))?;
+        }
+        ctx.printer.watch(&response, false)?;
+        if !command.is_empty() {
+            run_for_each_event(&command, &response).await?;
+        }
     }
+}
 
-    /// Prints events. Returns why the stream was interrupted, or `None` when `--limit` is reached.
-    async fn follow(&mut self, mut stream: Stream) -> Result<Option<String>> {
-        if stream.created.canceled {
-            return self.canceled(&stream.created);
-        }
-        if self.next_revision == 0 {
-            self.next_revision = stream.created.header().revision + 1;
-        }
-        let limit = self.args.limit.unwrap_or(usize::MAX);
-        loop {
-            let mut response = match stream.responses.message().await {
-                Ok(Some(response)) => response,
-                Ok(None) => return Ok(Some("the member closed the stream".to_owned())),
-                Err(status) if self.ctx.policy.is_transient(&status) => return Ok(Some(describe(&status))),
-                Err(status) => return Err(self.ctx.policy.rejected(&status)),
-            };
-            if response.canceled {
-                let lost_leader = response.compact_revision == 0 && response.cancel_reason.contains("no leader");
-                return if lost_leader { Ok(Some(response.cancel_reason)) } else { self.canceled(&response) };
-            }
-            response.events.retain(|event| event.kv.as_ref().is_some_and(|kv| kv.mod_revision >= self.next_revision));
-            response.events.truncate(limit - self.printed);
-            self.ctx.printer.watch(&response, self.printed == 0)?;
-            self.printed += response.events.len();
-            if self.printed >= limit {
-                return Ok(None);
-            }
-            self.next_revision = match response.events.last().and_then(|event| event.kv.as_ref()) {
-                Some(kv) => kv.mod_revision + 1,
-                // A progress notification: all events up to this revision have been delivered.
-                None => self.next_revision.max(response.header().revision + 1),
-            };
+async fn run_for_each_event(command: &[OsString], response: &WatchResponse) -> Result {
+    for event in &response.events {
+        let kv = event.kv.clone().unwrap_or_default();
+        let variables = [
+            ("ETCD_WATCH_REVISION", response.header().revision.to_string().into()),
+            ("ETCD_WATCH_EVENT_TYPE", go::quote(event.r#type().as_str_name().as_bytes()).into()),
+            ("ETCD_WATCH_KEY", go::quote(&kv.key).into()),
+            ("ETCD_WATCH_VALUE", go::quote(&kv.value).into()),
+        ];
+        if let Err(error) = child::run(command, &variables).await {
+            let words: Vec<_> = command.iter().map(|word| go::quote(word.as_bytes())).collect();
+            eprintln!("command [{}] error ({error})", words.join(" "));
+            return Err(Error::reported());
         }
     }
-
-    /// Fails with the reason for a cancellation.
-    fn canceled<T>(&self, response: &WatchResponse) -> Result<T> {
-        if self.ctx.printer.format == Format::Json {
-            self.ctx.printer.watch(response, false)?;
-        }
-        let next = self.next_revision;
-        Err(Error::failed(match response.compact_revision {
-            0 if response.cancel_reason.is_empty() => "the member canceled the watch without a reason".to_owned(),
-            0 => response.cancel_reason.clone(),
-            oldest if next == self.args.rev => {
-                format!("revision {next} has been compacted; the oldest available is --rev {oldest}")
-            }
-            oldest => format!(
-                "cannot resume at revision {next}: events before revision {oldest} have been compacted; \
-                 read the keys again, then watch from the revision of that response + 1"
-            ),
-        }))
-    }
+    Ok(())
 }

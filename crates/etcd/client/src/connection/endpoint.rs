@@ -1,26 +1,27 @@
 //! Endpoint URLs, TLS settings and transport connections.
 
+use super::policy::{KeepAlive, Policy};
 use super::session::{Session, root_cause};
-use crate::args::options::TlsArgs;
+use crate::args::options::{ConnectionArgs, TlsArgs};
 use cli::dev_endpoints::{DevEndpointsFile, Product, select_dev};
 use etcd_wire::pb::etcdserverpb::StatusResponse;
+use hyper_util::client::legacy::connect::HttpConnector;
+use hyper_util::rt::TokioIo;
 use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
-use tls::{CertificateAndKeyPaths, Connector, HttpConnector, Settings};
-use tonic::transport::{self, Channel};
+use tls::{CertificateAndKeyPaths, Connector, Settings, Stream, connect_unix};
+use tonic::codegen::StdError;
+use tonic::transport::{self, Channel, Uri};
+use tower::ServiceExt;
 
 pub(crate) const DEFAULT_ENDPOINT: &str = "127.0.0.1:2379";
-
-/// etcd closes connections that ping more often than every 5 s (`embed.DefaultGRPCKeepAliveMinTime`).
-const PING_INTERVAL: Duration = Duration::from_secs(6);
-const PING_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The client URL of a member.
 #[derive(Clone, Debug)]
 pub struct Endpoint {
     pub url: String,
-    /// Present for `https` URLs.
+    /// Present for `https` and `unixs` URLs.
     pub tls: Option<Connector>,
 }
 
@@ -39,8 +40,18 @@ impl Endpoint {
     /// Parses addresses of the form `[scheme://]host:port`. TLS files are read once, and only if they are needed.
     pub fn parse_all(addresses: &[String], args: &TlsArgs) -> Result<Vec<Endpoint>, String> {
         let urls = addresses.iter().map(|address| parse_url(address, args)).collect::<Result<Vec<_>, _>>()?;
-        let is_secure = |url: &String| url.starts_with("https://");
-        let tls = urls.iter().any(is_secure).then(|| connector(args, &["h2"])).transpose()?;
+        Endpoint::with_tls(urls, args, None)
+    }
+
+    /// Like [`Endpoint::parse_all`], but an invalid address fails only when it is dialed, so the others remain usable.
+    pub(crate) fn parse_leniently(args: &ConnectionArgs) -> Result<Vec<Endpoint>, String> {
+        let urls = args.endpoints.iter().map(|address| parse_url(address, &args.tls).unwrap_or_else(|_| address.clone()));
+        Endpoint::with_tls(urls.collect(), &args.tls, args.server_name.as_ref())
+    }
+
+    fn with_tls(urls: Vec<String>, args: &TlsArgs, server_name: Option<&String>) -> Result<Vec<Endpoint>, String> {
+        let is_secure = |url: &String| url.starts_with("https://") || url.starts_with("unixs://");
+        let tls = urls.iter().any(is_secure).then(|| connector(args, server_name.cloned(), &["h2"])).transpose()?;
         Ok(urls.into_iter().map(|url| Endpoint { tls: tls.clone().filter(|_| is_secure(&url)), url }).collect())
     }
 
@@ -61,31 +72,49 @@ impl Endpoint {
 
     /// Opens an unauthenticated gRPC channel.
     pub async fn connect(&self, timeout: Duration) -> Result<Channel, String> {
-        self.dial(timeout, false).await
+        self.dial(timeout, None).await
     }
 
     /// Requests the member's status without authenticating. The timeout applies to each step.
     pub async fn status(&self, timeout: Duration) -> Result<StatusResponse, String> {
-        Session::anonymous(self.connect(timeout).await?).status(timeout).await
+        Session::anonymous(self.connect(timeout).await?, &Policy::QUORATE).status(timeout).await
     }
 
-    pub(super) async fn dial(&self, timeout: Duration, keep_alive: bool) -> Result<Channel, String> {
-        let mut builder =
-            transport::Endpoint::from_shared(self.url.clone()).map_err(|error| error.to_string())?.connect_timeout(timeout);
-        if keep_alive {
-            builder =
-                builder.http2_keep_alive_interval(PING_INTERVAL).keep_alive_timeout(PING_TIMEOUT).keep_alive_while_idle(true);
-        }
-        let connect = async {
-            match &self.tls {
-                None => builder.connect().await,
-                Some(tls) => builder.connect_with_connector(HttpConnector::new(tls.clone(), timeout)).await,
-            }
+    pub(super) async fn dial(&self, timeout: Duration, keep_alive: Option<KeepAlive>) -> Result<Channel, String> {
+        let origin = match socket_path(&self.url) {
+            // As in clientv3, the file name serves as the host.
+            Some(path) => Some(format!("http://{}", path.rsplit('/').next().unwrap_or(path)))
+                .filter(|origin| origin.parse::<Uri>().is_ok())
+                .unwrap_or_else(|| "http://localhost".to_owned()),
+            None => parse_url(&self.url, &TlsArgs::default())?,
         };
+        let mut builder = transport::Endpoint::from_shared(origin).map_err(|error| root_cause(&error))?;
+        if let Some(KeepAlive { interval, timeout }) = keep_alive {
+            builder = builder.http2_keep_alive_interval(interval).keep_alive_timeout(timeout);
+        }
+        let endpoint = self.clone();
+        let connect = builder.connect_with_connector(tower::service_fn(move |uri| endpoint.clone().open_stream(uri, timeout)));
         match tokio::time::timeout(timeout, connect).await {
             Ok(result) => result.map_err(|error| root_cause(&error)),
             Err(_) => Err(format!("connection timed out after {} ms", timeout.as_millis())),
         }
+    }
+
+    async fn open_stream(self, uri: Uri, timeout: Duration) -> Result<TokioIo<Stream>, StdError> {
+        let socket = match socket_path(&self.url) {
+            Some(path) => connect_unix(path).await?,
+            None => {
+                let mut tcp = HttpConnector::new();
+                tcp.enforce_http(false);
+                tcp.set_nodelay(true);
+                tcp.set_connect_timeout(Some(timeout));
+                tcp.oneshot(uri.clone()).await?.into_inner()
+            }
+        };
+        Ok(TokioIo::new(match &self.tls {
+            Some(tls) => tls.connect(socket, uri.host().unwrap_or_default()).await?,
+            None => Stream::plain(socket),
+        }))
     }
 
     /// Improves the reason for a failure with the server's TLS alert, or with a hint about a missing `https://`.
@@ -102,10 +131,14 @@ impl Endpoint {
 
 /// Creates a TLS connector for a member's HTTP/1.1 routes.
 pub fn http_connector(args: &TlsArgs) -> Result<Connector, String> {
-    connector(args, &["http/1.1"])
+    connector(args, None, &["http/1.1"])
 }
 
-fn connector(args: &TlsArgs, application_protocols: &'static [&'static str]) -> Result<Connector, String> {
+fn connector(
+    args: &TlsArgs,
+    server_name: Option<String>,
+    application_protocols: &'static [&'static str],
+) -> Result<Connector, String> {
     let own = match (path(&args.cert), path(&args.key)) {
         (Some(certificate), Some(key)) => Some(CertificateAndKeyPaths { certificate, key }),
         (None, None) => None,
@@ -118,6 +151,7 @@ fn connector(args: &TlsArgs, application_protocols: &'static [&'static str]) -> 
         ca_file: authorities,
         insecure_skip_verify: trust_any_server,
         application_protocols,
+        server_name,
         ..Settings::default()
     };
     Connector::new(settings, None).map_err(|error| error.to_string())
@@ -127,14 +161,22 @@ fn path(file: &Option<String>) -> Option<PathBuf> {
     file.as_ref().filter(|file| !file.is_empty()).map(PathBuf::from)
 }
 
+fn socket_path(address: &str) -> Option<&str> {
+    ["unix://", "unixs://", "unix:", "unixs:"].into_iter().find_map(|scheme| address.strip_prefix(scheme))
+}
+
 fn parse_url(address: &str, args: &TlsArgs) -> Result<String, String> {
     let wants_tls =
         !args.insecure_transport || [&args.cacert, &args.cert, &args.key].into_iter().any(|file| path(file).is_some());
+    if let Some(path) = socket_path(address) {
+        return Ok(format!("{}://{path}", if wants_tls || address.starts_with("unixs:") { "unixs" } else { "unix" }));
+    }
     let (scheme, authority) = address.split_once("://").unwrap_or((if wants_tls { "https" } else { "http" }, address));
-    let authority = authority.trim_end_matches('/');
-    match (scheme, authority.rsplit_once(':')) {
-        ("http" | "https", Some((host, port))) if !host.is_empty() && port.parse::<u16>().is_ok() => {
-            Ok(format!("{scheme}://{authority}"))
+    // clientv3 uses only the host and port of a URL.
+    let authority = authority.split(['/', '?']).next().and_then(|authority| authority.rsplit('@').next()).unwrap_or_default();
+    match (scheme.to_lowercase().as_str(), authority.rsplit_once(':')) {
+        (scheme @ ("http" | "https"), Some((host, port))) if port.parse::<u16>().is_ok() => {
+            Ok(format!("{scheme}://{}:{port}", if host.is_empty() { "localhost" } else { host }))
         }
         _ => Err(format!("invalid endpoint {address:?}: expected host:port, such as {DEFAULT_ENDPOINT}")),
     }
@@ -151,12 +193,15 @@ mod tests {
             ("127.0.0.1:2379", &plain, "http://127.0.0.1:2379"),
             ("[::1]:2379", &plain, "http://[::1]:2379"),
             ("https://a:1", &plain, "https://a:1"),
+            (":2379", &plain, "http://localhost:2379"),
+            ("unix:a.sock", &plain, "unix://a.sock"),
+            ("unix:///run/a", &with_ca, "unixs:///run/a"),
             ("a:1", &with_ca, "https://a:1"),
             ("http://a:1/", &with_ca, "http://a:1"),
         ] {
             assert_eq!(parse_url(address, args).as_deref(), Ok(url));
         }
-        for invalid in ["localhost", "unix:///x", "a:b", ":2379"] {
+        for invalid in ["localhost", "ftp://a:1", "a:b"] {
             assert!(parse_url(invalid, &plain).is_err_and(|error| error.contains("expected host:port")), "{invalid}");
         }
     }

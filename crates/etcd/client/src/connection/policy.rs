@@ -1,16 +1,40 @@
 //! The timeouts, retry rules and connection error messages of each dialect.
 
-use super::session::CONNECTION_REFUSED;
+use super::session::{CONNECTION_REFUSED, describe};
 use crate::dialect::Dialect;
-use crate::error::{Error, ErrorKind};
+use crate::error::Error;
 use std::error::Error as _;
 use std::time::Duration;
 use tonic::{Code, Status};
 
 pub(super) const NO_LEADER: &str = "etcdserver: no leader";
+pub(super) const LEARNER: &str = "etcdserver: rpc not supported for learner";
+pub(super) const USER_EMPTY: &str = "etcdserver: user name is empty";
+
+/// Errors that a new token resolves. The rejected request had no effect.
+pub(super) const STALE_TOKEN: [&str; 3] =
+    ["etcdserver: invalid auth token", "etcdserver: revision of auth store is old", USER_EMPTY];
 
 /// Go's timeout message, which scripts search for.
-pub(super) const DEADLINE_EXCEEDED: &str = "context deadline exceeded";
+pub(crate) const DEADLINE_EXCEEDED: &str = "context deadline exceeded";
+
+/// HTTP/2 pings, which detect a dead member on an idle stream.
+#[derive(Clone, Copy)]
+pub(crate) struct KeepAlive {
+    pub(super) interval: Duration,
+    pub(super) timeout: Duration,
+}
+
+impl KeepAlive {
+    /// etcd closes connections that ping more often than every 5 s (`embed.DefaultGRPCKeepAliveMinTime`).
+    const DEFAULT: KeepAlive = KeepAlive { interval: Duration::from_secs(6), timeout: Duration::from_secs(3) };
+
+    /// As in gRPC, a zero interval disables pings, and a zero timeout means 20 s.
+    pub(crate) fn new(interval: Duration, timeout: Duration) -> Option<KeepAlive> {
+        let timeout = if timeout.is_zero() { Duration::from_secs(20) } else { timeout };
+        (!interval.is_zero()).then(|| KeepAlive { interval: interval.max(KeepAlive::DEFAULT.interval), timeout })
+    }
+}
 
 #[derive(Clone, Copy)]
 pub(crate) struct Policy {
@@ -21,9 +45,16 @@ pub(crate) struct Policy {
     pub(crate) auth_timeout: Duration,
     /// Delay between two passes over the endpoints.
     pub(crate) retry_delay: Duration,
-    /// Whether to send HTTP/2 pings, which detect a dead member on an idle stream.
-    pub(crate) keep_alive: bool,
-    /// Whether to check that a member responds and has a leader before sending it the request.
+    /// Time to wait for an endpoint before also connecting to the next one.
+    pub(crate) stagger: Duration,
+    /// Timeout for saving a snapshot.
+    pub(crate) transfer_timeout: Option<Duration>,
+    pub(crate) keep_alive: Option<KeepAlive>,
+    pub(crate) request_bytes_max: Option<usize>,
+    pub(crate) response_bytes_max: Option<usize>,
+    /// Whether to print connection attempts.
+    pub(crate) debug: bool,
+    /// Whether to send requests only to a member that has a leader.
     pub(crate) check_leader: bool,
     /// Whether to retry until the timeout even if there is no sign of an election.
     pub(crate) retry_unreachable: bool,
@@ -43,16 +74,16 @@ impl Policy {
         // Password hashing is slow by design.
         auth_timeout: Duration::from_secs(3),
         retry_delay: Duration::from_millis(50),
-        keep_alive: false,
+        stagger: Duration::from_secs(1),
+        transfer_timeout: None,
+        keep_alive: None,
+        request_bytes_max: None,
+        response_bytes_max: None,
+        debug: false,
         check_leader: true,
         retry_unreachable: false,
         transient_codes: &[Code::Unavailable, Code::DeadlineExceeded, Code::Cancelled, Code::Unknown, Code::ResourceExhausted],
-        retry_writes_after: &[
-            NO_LEADER,
-            "etcdserver: too many requests",
-            "etcdserver: server stopped",
-            "etcdserver: rpc not supported for learner",
-        ],
+        retry_writes_after: &[NO_LEADER, "etcdserver: too many requests"],
         // etcd considers a cluster unhealthy until its peers have been connected for five seconds.
         reconfigure_timeout: Duration::from_secs(10),
     };
@@ -61,37 +92,47 @@ impl Policy {
         dialect: Dialect::Etcdctl,
         timeout: Duration::from_secs(5),
         connect_timeout: Duration::from_secs(2),
-        auth_timeout: Duration::MAX,
         retry_delay: Duration::from_millis(100),
-        keep_alive: false,
+        stagger: Duration::from_millis(200),
         check_leader: false,
         retry_unreachable: true,
-        transient_codes: &[Code::Unavailable],
-        retry_writes_after: &[],
+        transient_codes: &[Code::Unavailable, Code::DeadlineExceeded, Code::Cancelled],
+        retry_writes_after: &[NO_LEADER],
         reconfigure_timeout: Duration::ZERO,
+        ..Policy::QUORATE
     };
 
+    /// Enables pings, unless the user controls them.
+    pub(crate) fn for_streams(self) -> Policy {
+        if self.dialect == Dialect::Quorate { Policy { keep_alive: Some(KeepAlive::DEFAULT), ..self } } else { self }
+    }
+
+    /// Whether another attempt may succeed. A status with a source is a transport error.
     pub(crate) fn is_transient(&self, status: &Status) -> bool {
-        self.transient_codes.contains(&status.code())
+        self.transient_codes.contains(&status.code()) || status.source().is_some()
     }
 
     /// The error for a request that is not retried. Like clientv3, etcdctl adds the code unless the error is etcd's own.
     pub(crate) fn rejected(&self, status: &Status) -> Error {
         let message = status.message();
-        if self.dialect == Dialect::Quorate || (status.source().is_none() && message.starts_with("etcdserver")) {
+        if self.dialect == Dialect::Quorate
+            || (status.source().is_none() && message.starts_with("etcdserver"))
+            || message == DEADLINE_EXCEEDED
+        {
             return Error::failed(message);
         }
-        Error::failed(format!("rpc error: code = {:?} desc = {message}", status.code()))
+        let code = if status.source().is_some() { Code::Unavailable } else { status.code() };
+        Error::failed(format!("rpc error: code = {code:?} desc = {}", describe(status)))
     }
 
     /// The error for a request that no endpoint served. `failures` has one "URL: reason" entry per endpoint.
     pub(crate) fn unavailable(&self, failures: &[String]) -> Error {
         let all_refused = failures.iter().all(|failure| failure.ends_with(CONNECTION_REFUSED));
         let hint = if all_refused { "\nIs the cluster running? Start one with `quorate dev`, or set --endpoints." } else { "" };
-        let message = match self.dialect {
-            Dialect::Quorate => format!("no member is available\n  {}{hint}", failures.join("\n  ")),
-            Dialect::Etcdctl => format!("{DEADLINE_EXCEEDED} ({})", failures.join("; ")),
+        let (message, cause) = match self.dialect {
+            Dialect::Quorate => (format!("no member is available\n  {}{hint}", failures.join("\n  ")), None),
+            Dialect::Etcdctl => (DEADLINE_EXCEEDED.to_owned(), Some(failures.join("; "))),
         };
-        Error::new(ErrorKind::Unavailable, message)
+        Error { cause, is_retryable: true, ..Error::failed(message) }
     }
 }

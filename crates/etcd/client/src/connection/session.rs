@@ -1,5 +1,7 @@
 //! An authenticated connection to one member.
 
+use super::policy::Policy;
+use super::transport::Transport;
 use crate::args::options::ConnectionArgs;
 use crate::error::Result;
 use crate::password;
@@ -7,51 +9,54 @@ use etcd_wire::pb::etcdserverpb::{self as pb, AuthenticateRequest, StatusRequest
 use std::error::Error;
 use std::io;
 use std::time::Duration;
-use tonic::metadata::AsciiMetadataValue;
-use tonic::service::Interceptor;
-use tonic::service::interceptor::InterceptedService;
+use tonic::metadata::MetadataValue;
 use tonic::transport::Channel;
 use tonic::{Request, Status};
 
 const AUTH_NOT_ENABLED: &str = "etcdserver: authentication is not enabled";
 pub(super) const CONNECTION_REFUSED: &str = "connection refused";
 
-/// Returns the credentials from `--user` and `--password`, and prompts if the password is missing.
-pub(super) fn credentials(args: &ConnectionArgs) -> Result<Option<AuthenticateRequest>> {
+#[derive(Clone)]
+pub(super) enum Credentials {
+    Password(AuthenticateRequest),
+    Token(String),
+}
+
+/// Returns the credentials from the command line, and prompts if the password is missing.
+pub(super) fn credentials(args: &ConnectionArgs) -> Result<Option<Credentials>> {
+    if let Some(token) = &args.token {
+        return Ok(Some(Credentials::Token(token.clone())));
+    }
     let user = args.user.as_deref().unwrap_or_default();
     let (name, password) = match (args.password.as_deref().unwrap_or_default(), user.split_once(':')) {
         _ if user.is_empty() => return Ok(None),
-        ("", None) => (user, password::read()?),
+        ("", None) => (user, password::read(args.password_prompt.unwrap_or("Password: "))?),
         ("", Some((name, password))) => (name, password.to_owned()),
         (password, _) => (user, password.to_owned()),
     };
-    Ok(Some(AuthenticateRequest { name: name.to_owned(), password }))
+    // As in clientv3, `--user root:$UNSET` is anonymous.
+    Ok((!name.is_empty() && !password.is_empty())
+        .then(|| Credentials::Password(AuthenticateRequest { name: name.to_owned(), password })))
 }
 
-/// Adds the auth token to each request.
+/// Asks the member to reject the request, or end the stream, if it has no leader (clientv3's `WithRequireLeader`).
+pub(super) fn require_leader<T>(message: T) -> Request<T> {
+    let mut request = Request::new(message);
+    request.metadata_mut().insert("hasleader", MetadataValue::from_static("true"));
+    request
+}
+
 #[derive(Clone)]
-pub(crate) struct Token(Option<AsciiMetadataValue>);
-
-impl Interceptor for Token {
-    fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
-        if let Some(token) = &self.0 {
-            request.metadata_mut().insert("token", token.clone());
-        }
-        Ok(request)
-    }
-}
-
 pub(crate) struct Session {
-    channel: Channel,
-    token: Token,
+    transport: Transport,
+    response_bytes_max: usize,
 }
 
-/// Defines an accessor for each gRPC service. As in etcd's client, the response size is unlimited.
+/// Defines an accessor for each gRPC service.
 macro_rules! services {
     ($($name:ident: $module:ident::$client:ident,)*) => {$(
-        pub(crate) fn $name(&self) -> pb::$module::$client<InterceptedService<Channel, Token>> {
-            let service = InterceptedService::new(self.channel.clone(), self.token.clone());
-            pb::$module::$client::new(service).max_decoding_message_size(usize::MAX)
+        pub(crate) fn $name(&self) -> pb::$module::$client<Transport> {
+            pb::$module::$client::new(self.transport.clone()).max_decoding_message_size(self.response_bytes_max)
         }
     )*};
 }
@@ -66,19 +71,28 @@ impl Session {
         watch: watch_client::WatchClient,
     }
 
-    pub(super) fn anonymous(channel: Channel) -> Session {
-        Session { channel, token: Token(None) }
+    pub(super) fn anonymous(channel: Channel, policy: &Policy) -> Session {
+        let transport = Transport { channel, token: None, request_bytes_max: policy.request_bytes_max };
+        Session { transport, response_bytes_max: policy.response_bytes_max.unwrap_or(usize::MAX) }
+    }
+
+    pub(super) fn has_token(&self) -> bool {
+        self.transport.token.is_some()
     }
 
     /// Obtains a token. The session stays anonymous if the cluster has authentication disabled.
-    pub(super) async fn authenticate(&mut self, credentials: AuthenticateRequest, timeout: Duration) -> Result<(), Status> {
-        let token = match tokio::time::timeout(timeout, self.auth().authenticate(credentials)).await {
-            Ok(Ok(response)) => response.into_inner().token,
-            Ok(Err(status)) if status.message() == AUTH_NOT_ENABLED => return Ok(()),
-            Ok(Err(status)) => return Err(status),
-            Err(_) => return Err(Status::unavailable(format!("authentication timed out after {} ms", timeout.as_millis()))),
+    pub(super) async fn authenticate(&mut self, credentials: Credentials, timeout: Duration) -> Result<(), Status> {
+        let token = match credentials {
+            Credentials::Token(token) => token,
+            Credentials::Password(request) => match tokio::time::timeout(timeout, self.auth().authenticate(request)).await {
+                Ok(Ok(response)) => response.into_inner().token,
+                Ok(Err(status)) if status.message() == AUTH_NOT_ENABLED => return Ok(()),
+                Ok(Err(status)) => return Err(status),
+                Err(_) => return Err(Status::unavailable(format!("authentication timed out after {} ms", timeout.as_millis()))),
+            },
         };
-        self.token = Token(Some(token.parse().map_err(|_| Status::internal("the member returned an invalid auth token"))?));
+        self.transport.token =
+            Some(token.parse().map_err(|_| Status::invalid_argument("the auth token has invalid characters"))?);
         Ok(())
     }
 

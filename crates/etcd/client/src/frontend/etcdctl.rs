@@ -1,82 +1,115 @@
-//! `etcdctl` and `etcdutl`, with the flags, output and exit codes of etcd 3.5.
+//! `etcdctl`, with the flags, output and exit codes of etcd 3.6.
 
-mod syntax;
-#[cfg(test)]
-mod tests;
-
-use crate::args::kv::{LeaseCommand, Order, SortBy};
-use crate::args::options::EtcdctlOptions;
+use super::syntax::{self, Parsed};
+use super::{exit_code, run_tool_command};
+use crate::args::options::{ConnectionArgs, EtcdctlOptions};
 use crate::args::snapshot::SnapshotCommand;
-use crate::args::{EtcdctlCommand, SharedCommand};
-use crate::commands::{self, Context, block_on, endpoint, maintenance};
-use crate::connection::Policy;
-use crate::dialect::Dialect;
-use crate::error::Result;
-use crate::output::{self, Format};
+use crate::args::{Etcdctl, EtcdctlCommand, SharedCommand};
+use crate::commands::{self, Context, block_on, check, concurrency, endpoint, maintenance, mirror, offline, watch};
+use crate::connection::{KeepAlive, Policy};
+use crate::error::{Error, Result};
+use crate::output;
+use clap::{Command, CommandFactory};
+use cli::signals::Signals;
+use runtime::srv;
+use std::ffi::OsString;
 use std::process::ExitCode;
-use syntax::Parsed;
+use std::time::Duration;
 
 /// Runs `etcdctl` with the arguments that follow the program name.
-pub fn etcdctl(arguments: &[String]) -> ExitCode {
-    run("etcdctl", arguments)
+pub fn etcdctl(arguments: &[OsString]) -> ExitCode {
+    let variables = std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value)));
+    let variables = variables.filter(|(name, value)| name.starts_with("ETCDCTL_") && !value.is_empty()).collect();
+    exit_code(syntax::parse(&definition(), arguments, &variables).and_then(|parsed| match parsed {
+        Parsed::Help(text) => output::write(text),
+        Parsed::Command(line) => execute(line),
+    }))
 }
 
-/// Runs `etcdutl`, which has only the commands that need no running cluster.
-pub fn etcdutl(arguments: &[String]) -> ExitCode {
-    run("etcdutl", arguments)
+pub(super) fn definition() -> Command {
+    syntax::define("etcdctl", Etcdctl::command())
+        .after_help("Each option above can also be set in the environment, for example --endpoints as ETCDCTL_ENDPOINTS.")
 }
 
-fn run(program: &'static str, arguments: &[String]) -> ExitCode {
-    let env = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
-    let result = syntax::parse(program, arguments, env).and_then(|parsed| match parsed {
-        Parsed::Help(text) => output::write(text).map(|()| ExitCode::SUCCESS),
-        Parsed::Command(command, options) => context(&command, *options).map(|ctx| ctx.finish("Error", execute(&ctx, command))),
-    });
-    result.unwrap_or_else(|error| {
-        eprintln!("Error: {error}");
-        error.exit_code(Dialect::Etcdctl)
-    })
-}
-
-fn context(command: &EtcdctlCommand, options: EtcdctlOptions) -> Result<Context> {
-    let EtcdctlOptions { write_out: format, hex, command_timeout: timeout, dial_timeout, mut connection } = options;
-    for endpoint in &mut connection.endpoints {
-        *endpoint = endpoint.trim().to_owned();
+fn execute(Etcdctl { command, options }: Etcdctl) -> Result {
+    let is_offline = matches!(
+        command,
+        EtcdctlCommand::Tool(_)
+            | EtcdctlCommand::Options
+            | EtcdctlCommand::Defrag { data_dir: Some(_), .. }
+            | EtcdctlCommand::Shared(SharedCommand::Snapshot(SnapshotCommand::File(_)))
+    );
+    let connection = if is_offline { ConnectionArgs::default() } else { connection(&options)? };
+    let ctx = &Context::new(connection, policy(&options), options.write_out, options.hex);
+    if !matches!(command, EtcdctlCommand::Lock(_) | EtcdctlCommand::Elect(_) | EtcdctlCommand::Check(_)) {
+        exit_on_signal_as_init();
     }
     match command {
-        // These commands follow the `quorate` dialect under both names.
-        EtcdctlCommand::Shared(
-            SharedCommand::Txn
-            | SharedCommand::Watch(_)
-            | SharedCommand::Lease(LeaseCommand::KeepAlive { once: false, .. })
-            | SharedCommand::Snapshot(SnapshotCommand::Save { .. }),
-        ) => match format {
-            Format::Simple | Format::Json => Ok(Context::new(connection, Policy { timeout, ..Policy::QUORATE }, format, false)),
-            _ => Err(format.unsupported()),
-        },
-        _ => Ok(Context::new(connection, Policy { timeout, connect_timeout: dial_timeout, ..Policy::ETCDCTL }, format, hex)),
-    }
-}
-
-fn execute(ctx: &Context, command: EtcdctlCommand) -> Result {
-    match command {
-        EtcdctlCommand::Shared(SharedCommand::Get(mut args)) => {
-            // As in clientv3: keys are already in ascending order, and every other sort target defaults to ascending.
-            args.order = match args.sort_by {
-                None | Some(SortBy::Key) => args.order.filter(|order| *order == Order::Descend),
-                Some(_) => args.order.or(Some(Order::Ascend)),
-            };
-            args.rev = args.rev.max(0);
-            commands::run(ctx, SharedCommand::Get(args))
-        }
         EtcdctlCommand::Shared(command) => commands::run(ctx, command),
+        EtcdctlCommand::Watch(args) => block_on(watch::etcdctl(ctx, args)),
+        EtcdctlCommand::Lock(args) => block_on(concurrency::lock(ctx, &args)),
+        EtcdctlCommand::Elect(args) => block_on(concurrency::elect(ctx, args)),
+        EtcdctlCommand::MakeMirror(args) => block_on(mirror::run(ctx, *args)),
+        EtcdctlCommand::Check(command) => block_on(check::run(ctx, command)),
         EtcdctlCommand::Alarm(command) => block_on(maintenance::alarm(ctx, command)),
-        EtcdctlCommand::Defrag(scope) => block_on(endpoint::defragment(ctx, scope)),
+        EtcdctlCommand::Defrag { data_dir: Some(data_dir), .. } => offline::defragment(&data_dir, policy(&options).timeout),
+        EtcdctlCommand::Defrag { scope, .. } => block_on(endpoint::defragment(ctx, scope)),
+        EtcdctlCommand::Downgrade(command) => block_on(maintenance::downgrade(ctx, command)),
         EtcdctlCommand::Endpoint(command) => block_on(endpoint::run(ctx, command)),
         EtcdctlCommand::MoveLeader { id } => block_on(maintenance::move_leader(ctx, id)),
-        EtcdctlCommand::Version => {
-            let (etcd, quorate) = (etcd_wire::version::SERVER, cli::version::version());
-            output::write(format!("etcdctl version: {etcd}\nAPI version: 3.5\nquorate {quorate}\n"))
+        EtcdctlCommand::Options => {
+            let template = "The following options can be passed to any command:\n\n{options}";
+            output::write(definition().help_template(template).render_help().to_string())
         }
+        EtcdctlCommand::Tool(command) => run_tool_command(definition(), command),
+    }
+}
+
+fn policy(options: &EtcdctlOptions) -> Policy {
+    let limit = |bytes: usize| (bytes > 0).then_some(bytes);
+    let connect_timeout = if options.dial_timeout.is_zero() { Duration::MAX } else { options.dial_timeout };
+    Policy {
+        timeout: options.command_timeout.unwrap_or(Policy::ETCDCTL.timeout),
+        transfer_timeout: options.command_timeout,
+        connect_timeout,
+        auth_timeout: connect_timeout.max(Policy::ETCDCTL.auth_timeout),
+        keep_alive: KeepAlive::new(options.keepalive_time, options.keepalive_timeout),
+        request_bytes_max: limit(options.max_request_bytes),
+        response_bytes_max: limit(options.max_recv_bytes),
+        debug: options.debug,
+        ..Policy::ETCDCTL
+    }
+}
+
+fn connection(options: &EtcdctlOptions) -> Result<ConnectionArgs> {
+    let mut connection = ConnectionArgs { token: options.auth_jwt_token.clone(), ..options.connection.clone() };
+    // Go reads the list as CSV, so quotes that an environment file leaves in the value are removed.
+    let endpoints = connection.endpoints.iter().map(|endpoint| endpoint.trim().trim_matches('"'));
+    connection.endpoints = endpoints.filter(|endpoint| !endpoint.is_empty()).map(str::to_owned).collect();
+    connection.tls.insecure_transport &= !connection.tls.insecure_skip_tls_verify;
+    if let Some(domain) = &options.discovery_srv {
+        let lookup = srv::lookup(srv::ETCD_CLIENT, options.discovery_srv_name.as_deref().unwrap_or_default(), domain);
+        connection.endpoints = block_on(async { lookup.await.map_err(Error::failed) })?.iter().map(srv::Record::url).collect();
+        if !options.insecure_discovery {
+            for endpoint in connection.endpoints.extract_if(.., |endpoint| endpoint.starts_with("http://")) {
+                eprintln!("ignoring discovered insecure endpoint {endpoint:?}");
+            }
+            // DNS responses can be forged, so the certificate must be valid for the domain that the user named.
+            connection.server_name = Some(domain.clone());
+        }
+    }
+    Ok(connection)
+}
+
+/// Exits on SIGTERM and SIGINT as the first process of a container, for which these signals have no default action.
+fn exit_on_signal_as_init() {
+    if std::process::id() == 1 {
+        std::thread::spawn(|| {
+            block_on::<()>(async {
+                Signals::listen().wait_for_shutdown().await;
+                // The Go runtime exits with this code in the same situation.
+                std::process::exit(2)
+            })
+        });
     }
 }

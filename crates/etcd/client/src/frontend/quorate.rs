@@ -3,8 +3,9 @@
 use crate::args::cluster::MemberCommand;
 use crate::args::options::QuorateOptions;
 use crate::args::{QuorateCommand, SharedCommand, arguments_of};
-use crate::commands::{self, Context, block_on, endpoint, recover, restore};
+use crate::commands::{self, Context, block_on, endpoint, recover, restore, watch};
 use crate::connection::Policy;
+use crate::dialect::Dialect;
 use crate::output::Format;
 use clap::{ArgMatches, FromArgMatches, Subcommand};
 use std::process::ExitCode;
@@ -20,20 +21,19 @@ impl Command {
     pub fn run(self) -> ExitCode {
         let QuorateOptions { write_out, timeout, connection } = self.options;
         let format = write_out.unwrap_or(match *self.command {
-            QuorateCommand::Status | QuorateCommand::Shared(SharedCommand::Member(MemberCommand::List)) => Format::Columns,
+            QuorateCommand::Status | QuorateCommand::Shared(SharedCommand::Member(MemberCommand::List { .. })) => Format::Columns,
             _ => Format::Simple,
         });
         let ctx = Context::new(connection, Policy { timeout, ..Policy::QUORATE }, format, false);
-        ctx.finish(
-            "quorate",
-            match *self.command {
-                QuorateCommand::Shared(command) => commands::run(&ctx, command),
-                QuorateCommand::Status => block_on(endpoint::overview(&ctx)),
-                QuorateCommand::Restore(args) => restore::run(&args),
-                QuorateCommand::Recover(args) => recover::run(&args),
-                QuorateCommand::ToEtcd(args) => recover::to_etcd(&args),
-            },
-        )
+        let result = match *self.command {
+            QuorateCommand::Shared(command) => commands::run(&ctx, command),
+            QuorateCommand::Status => block_on(endpoint::overview(&ctx)),
+            QuorateCommand::Restore(args) => restore::run(&args, Dialect::Quorate),
+            QuorateCommand::Watch(args) => block_on(watch::quorate(&ctx, &args)),
+            QuorateCommand::Recover(args) => recover::run(&args),
+            QuorateCommand::ToEtcd(args) => recover::to_etcd(&args),
+        };
+        result.map_or_else(|error| error.report(Dialect::Quorate), |()| ExitCode::SUCCESS)
     }
 }
 

@@ -1,6 +1,6 @@
 //! Users, roles and permissions.
 
-use super::{Fields, Format, Printer, go, lines};
+use super::{Format, Printer, go, lines};
 use crate::args::kv::prefix_end;
 use crate::dialect::Dialect;
 use crate::error::Result;
@@ -34,37 +34,40 @@ impl Printer {
     pub(crate) fn roles(&self, response: &pb::AuthRoleListResponse) -> Result {
         if self.format == Format::Fields {
             let roles: String = response.roles.iter().map(|role| format!(" {}", go::quote(role.as_bytes()))).collect();
-            return self.print(Fields::header(response).line(&format!("\"Roles\" :{roles}")));
+            return self.print(self.fields(response).line(&format!("\"Roles\" :{roles}")));
         }
         self.text(response, &lines(&response.roles))
     }
 
     pub(crate) fn role(&self, name: &str, response: &pb::AuthRoleGetResponse) -> Result {
         if self.format == Format::Fields {
-            return self.print(Fields::header(response).each(&response.perm, |fields, permission| {
+            return self.print(self.fields(response).each(&response.perm, |fields, permission| {
                 // etcdctl prints an extra space here.
                 let fields = fields.plain("PermType", format!(" {}", permission.perm_type().as_str_name()));
                 fields.quoted("Key", &permission.key).quoted("RangeEnd", &permission.range_end)
             }));
         }
         let [read, write] = [Type::Read, Type::Write].map(|access| {
+            if name == "root" && response.perm.is_empty() && self.dialect == Dialect::Etcdctl {
+                return b"\t[, <open ended>\n".to_vec();
+            }
             let granted = response.perm.iter().filter(|permission| [access, Type::Readwrite].contains(&permission.perm_type()));
-            lines(granted.map(permission_line))
+            granted.flat_map(permission_line).collect()
         });
-        self.text(response, &format!("Role {name}\nKV Read:\n{read}KV Write:\n{write}"))
+        self.text(response, &[format!("Role {name}\nKV Read:\n").as_bytes(), &read, b"KV Write:\n", &write].concat())
     }
 }
 
-fn permission_line(permission: &Permission) -> String {
-    let key = String::from_utf8_lossy(&permission.key);
-    let prefix = if prefix_end(&permission.key) == permission.range_end { format!(" (prefix {key})") } else { String::new() };
-    format!("\t{}{prefix}", key_range(&key, &permission.range_end))
+fn permission_line(Permission { key, range_end, .. }: &Permission) -> Vec<u8> {
+    let is_prefix = !key.is_empty() && prefix_end(key) == *range_end;
+    let prefix = if is_prefix { [b" (prefix ", &key[..], b")"].concat() } else { Vec::new() };
+    [&b"\t"[..], &key_range(key, range_end), &prefix, b"\n"].concat()
 }
 
-pub(crate) fn key_range(key: &str, range_end: &[u8]) -> String {
+pub(crate) fn key_range(key: &[u8], range_end: &[u8]) -> Vec<u8> {
     match range_end {
-        b"" => key.to_owned(),
-        b"\0" => format!("[{key}, <open ended>"),
-        end => format!("[{key}, {})", String::from_utf8_lossy(end)),
+        b"" => key.to_vec(),
+        b"\0" => [b"[", key, b", <open ended>"].concat(),
+        end => [b"[", key, b", ", end, b")"].concat(),
     }
 }

@@ -1,9 +1,8 @@
-//! Health, status, hashes, alarms and snapshot summaries.
+//! Health, status, hashes and alarms.
 
 use super::{Fields, Format, Printer, Response, go, json, lines};
 use crate::error::Result;
 use cli::units::size;
-use etcd_migrate::snapshot_status::SnapshotStatus;
 use etcd_wire::pb::etcdserverpb::{AlarmResponse, HashKvResponse, StatusResponse};
 use std::time::Duration;
 
@@ -52,10 +51,14 @@ impl Printer {
         match self.format {
             Format::Json => self.json(json_by_endpoint("Status", statuses)),
             Format::Fields => self.print(Fields::default().each(statuses, |fields, (endpoint, status)| {
+                let downgrade = status.downgrade_info.clone().unwrap_or_default();
                 fields
-                    .append(Fields::header(status))
+                    .append(self.fields(status))
                     .quoted("Version", &status.version)
+                    .quoted("StorageVersion", &status.storage_version)
                     .plain("DBSize", status.db_size)
+                    .plain("DBSizeInUse", status.db_size_in_use)
+                    .plain("DBSizeQuota", status.db_size_quota)
                     .plain("Leader", status.leader)
                     .plain("IsLearner", status.is_learner)
                     .plain("RaftIndex", status.raft_index)
@@ -63,26 +66,57 @@ impl Printer {
                     .plain("RaftAppliedIndex", status.raft_applied_index)
                     .plain("Errors", format!("[{}]", status.errors.join(" ")))
                     .quoted("Endpoint", endpoint)
+                    .quoted("DowngradeTargetVersion", downgrade.target_version)
+                    .plain("DowngradeEnabled", downgrade.enabled)
                     .line("")
             })),
             _ => {
                 let rows = statuses.iter().map(|(endpoint, status)| {
                     let [id, version, term, index, applied] = status_cells(status);
                     let [leader, learner] = [is_leader(status), status.is_learner].map(|flag| flag.to_string());
-                    let size = size(status.db_size.unsigned_abs());
-                    [endpoint.clone(), id, version, size, leader, learner, term, index, applied, status.errors.join(", ")]
+                    let [total, used, quota] =
+                        [status.db_size, status.db_size_in_use, status.db_size_quota].map(|bytes| size(bytes.unsigned_abs()));
+                    let unused = format!(
+                        "{}%",
+                        100 - status.db_size_in_use.saturating_mul(100).checked_div(status.db_size).unwrap_or(100)
+                    );
+                    let downgrade = status.downgrade_info.clone().unwrap_or_default();
+                    [
+                        endpoint.clone(),
+                        id,
+                        version,
+                        status.storage_version.clone(),
+                        total,
+                        used,
+                        unused,
+                        quota,
+                        leader,
+                        learner,
+                        term,
+                        index,
+                        applied,
+                        status.errors.join(", "),
+                        downgrade.target_version,
+                        downgrade.enabled.to_string(),
+                    ]
                 });
                 let headings = [
                     "endpoint",
                     "ID",
                     "version",
+                    "storage version",
                     "db size",
+                    "in use",
+                    "percentage not in use",
+                    "quota",
                     "is leader",
                     "is learner",
                     "raft term",
                     "raft index",
                     "raft applied index",
                     "errors",
+                    "downgrade target version",
+                    "downgrade enabled",
                 ];
                 self.rows(headings, rows)
             }
@@ -113,9 +147,19 @@ impl Printer {
         match self.format {
             Format::Json => self.json(json_by_endpoint("HashKV", hashes)),
             Format::Fields => self.print(Fields::default().each(hashes, |fields, (endpoint, response)| {
-                fields.append(Fields::header(response)).quoted("Endpoint", endpoint).plain("Hash", response.hash).line("")
+                fields
+                    .append(self.fields(response))
+                    .quoted("Endpoint", endpoint)
+                    .plain("Hash", response.hash)
+                    .plain("HashRevision", response.hash_revision)
+                    .line("")
             })),
-            _ => self.rows(["endpoint", "hash"], hashes.iter().map(|(name, response)| [name.clone(), response.hash.to_string()])),
+            _ => self.rows(
+                ["endpoint", "hash", "hash revision"],
+                hashes
+                    .iter()
+                    .map(|(name, response)| [name.clone(), response.hash.to_string(), response.hash_revision.to_string()]),
+            ),
         }
     }
 
@@ -123,27 +167,18 @@ impl Printer {
         let alarms = response.alarms.iter().map(|alarm| (alarm.member_id, alarm.alarm().as_str_name()));
         match self.format {
             Format::Fields => self.print(
-                Fields::header(response)
-                    .each(alarms, |fields, (id, alarm)| fields.plain("MemberID", id).plain("AlarmType", alarm).line("")),
+                self.fields(response)
+                    .each(alarms, |fields, (id, alarm)| fields.id("MemberID", id).plain("AlarmType", alarm).line("")),
             ),
             _ => self.text(response, &lines(alarms.map(|(id, alarm)| format!("memberID:{id} alarm:{alarm} ")))),
-        }
-    }
-
-    pub(crate) fn snapshot_status(&self, &SnapshotStatus { hash, revision, rows, bytes }: &SnapshotStatus) -> Result {
-        let headings = ["hash", "revision", "total keys", "total size"];
-        let row = [format!("{hash:x}"), revision.to_string(), rows.to_string(), size(bytes)];
-        match self.format {
-            Format::Json => {
-                self.json(format!(r#"{{"hash":{hash},"revision":{revision},"totalKey":{rows},"totalSize":{bytes}}}"#))
-            }
-            Format::Table => self.print(super::table::columns(headings, [row])),
-            _ => self.rows(headings, [row]),
         }
     }
 }
 
 fn json_by_endpoint(field: &str, responses: &[(String, impl Response)]) -> String {
+    if responses.is_empty() {
+        return "null".to_owned();
+    }
     json::array(responses, |(endpoint, response)| {
         format!(r#"{{"Endpoint":{},"{field}":{}}}"#, json::string(endpoint), json::response(response))
     })

@@ -5,21 +5,36 @@ use etcd_wire::pb::mvccpb::KeyValue;
 use std::fmt::Display;
 
 #[derive(Default)]
-pub(super) struct Fields(String);
+pub(super) struct Fields {
+    text: String,
+    /// Whether IDs are hexadecimal.
+    hex: bool,
+}
 
 impl Fields {
-    pub(super) fn header(response: &impl Response) -> Fields {
+    pub(super) fn header(response: &impl Response, hex: bool) -> Fields {
         let header = response.header();
-        let ids = Fields::default().plain("ClusterID", header.cluster_id).plain("MemberID", header.member_id);
-        ids.plain("Revision", header.revision).plain("RaftTerm", header.raft_term)
+        Fields { text: String::new(), hex }
+            .id("ClusterID", header.cluster_id)
+            .id("MemberID", header.member_id)
+            .each((header.revision > 0).then_some(header.revision), |fields, revision| fields.plain("Revision", revision))
+            .plain("RaftTerm", header.raft_term)
     }
 
     pub(super) fn append(self, other: Fields) -> Fields {
-        Fields(self.0 + &other.0)
+        Fields { text: self.text + &other.text, ..self }
     }
 
     pub(super) fn line(self, line: &str) -> Fields {
-        Fields(self.0 + line + "\n")
+        Fields { text: self.text + line + "\n", ..self }
+    }
+
+    pub(super) fn id(self, name: &str, id: u64) -> Fields {
+        if self.hex { self.plain(name, format!("{id:x}")) } else { self.plain(name, id) }
+    }
+
+    pub(super) fn lease(self, name: &str, id: i64) -> Fields {
+        if self.hex { self.plain(name, go::lease_id(id)) } else { self.plain(name, id) }
     }
 
     pub(super) fn plain(self, name: &str, value: impl Display) -> Fields {
@@ -44,13 +59,13 @@ impl Fields {
                 .plain(&name("ModRevision"), kv.mod_revision)
                 .plain(&name("Version"), kv.version)
                 .quoted(&name("Value"), &kv.value)
-                .plain(&name("Lease"), kv.lease)
+                .lease(&name("Lease"), kv.lease)
         })
     }
 }
 
 impl AsRef<[u8]> for Fields {
     fn as_ref(&self) -> &[u8] {
-        self.0.as_bytes()
+        self.text.as_bytes()
     }
 }

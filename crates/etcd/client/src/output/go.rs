@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 /// `%q`: a double-quoted string with unprintable characters escaped.
-pub(super) fn quote(bytes: &[u8]) -> String {
+pub(crate) fn quote(bytes: &[u8]) -> String {
     let mut text = String::from("\"");
     for chunk in bytes.utf8_chunks() {
         for character in chunk.valid().chars() {
@@ -18,8 +18,9 @@ pub(super) fn quote(bytes: &[u8]) -> String {
                 '\t' => text += "\\t",
                 '\u{b}' => text += "\\v",
                 character if character < ' ' || character == '\u{7f}' => text += &format!("\\x{:02x}", u32::from(character)),
-                character if character.is_control() => text += &format!("\\u{:04x}", u32::from(character)),
-                character => text.push(character),
+                character if character.is_ascii() || is_printable(character) => text.push(character),
+                ..='\u{ffff}' => text += &format!("\\u{:04x}", u32::from(character)),
+                _ => text += &format!("\\U{:08x}", u32::from(character)),
             }
         }
         for byte in chunk.invalid() {
@@ -30,8 +31,18 @@ pub(super) fn quote(bytes: &[u8]) -> String {
     text
 }
 
-/// `time.Duration`, for durations of less than a minute: `1.5s`, `17.874352ms`.
-pub(super) fn duration(duration: Duration) -> String {
+/// Rust escapes the same Unicode categories as Go, provided that a combining mark does not start the string.
+fn is_printable(character: char) -> bool {
+    format!("a{character}").escape_debug().count() == 2
+}
+
+/// `%016x`, which prints a negative number with a sign.
+pub(super) fn lease_id(id: i64) -> String {
+    if id < 0 { format!("-{:015x}", id.unsigned_abs()) } else { format!("{id:016x}") }
+}
+
+/// `time.Duration`, with seconds as the largest unit: `1.5s`, `17.874352ms`.
+pub(crate) fn duration(duration: Duration) -> String {
     let nanoseconds = duration.as_nanos();
     let (unit, name) = match nanoseconds {
         0 => return "0s".to_owned(),

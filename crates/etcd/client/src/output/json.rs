@@ -30,6 +30,7 @@ responses! {
     RangeResponse PutResponse DeleteRangeResponse TxnResponse CompactionResponse WatchResponse
     LeaseGrantResponse LeaseRevokeResponse LeaseKeepAliveResponse LeaseTimeToLiveResponse LeaseLeasesResponse
     MemberListResponse MemberAddResponse MemberRemoveResponse MemberUpdateResponse MemberPromoteResponse
+    DowngradeResponse
     AlarmResponse StatusResponse MoveLeaderResponse AuthEnableResponse AuthDisableResponse AuthStatusResponse
     AuthUserAddResponse AuthUserDeleteResponse AuthUserGetResponse AuthUserListResponse AuthUserChangePasswordResponse
     AuthUserGrantRoleResponse AuthUserRevokeRoleResponse AuthRoleAddResponse AuthRoleDeleteResponse AuthRoleGetResponse

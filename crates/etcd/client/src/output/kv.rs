@@ -1,7 +1,8 @@
 //! Keys, transactions and watch events.
 
 use super::table::{cell, columns};
-use super::{Fields, Format, Printer, Response, json, lines};
+use super::{Format, Printer, Response, json, lines};
+use crate::dialect::Dialect;
 use crate::error::Result;
 use etcd_wire::pb::etcdserverpb::{DeleteRangeResponse, PutResponse, RangeResponse, TxnResponse, WatchResponse, response_op};
 use etcd_wire::pb::mvccpb::{Event, KeyValue};
@@ -29,7 +30,7 @@ impl Printer {
                 omitted @ 1.. => self.print(format!("{}{omitted} more\n", key_table(kvs))),
                 _ => self.print(key_table(kvs)),
             },
-            Format::Fields => self.print(Fields::header(response).pairs("", kvs).plain("More", more).plain("Count", count)),
+            Format::Fields => self.print(self.fields(response).pairs("", kvs).plain("More", more).plain("Count", count)),
             _ => self.encoded(response),
         }
     }
@@ -39,7 +40,7 @@ impl Printer {
         match self.format {
             Format::Simple => self.print(self.pairs("OK\n", previous)),
             Format::Columns => self.print(write_summary("written", response, previous)),
-            Format::Fields => self.print(Fields::header(response).pairs("Prev", previous)),
+            Format::Fields => self.print(self.fields(response).pairs("Prev", previous)),
             _ => self.encoded(response),
         }
     }
@@ -50,19 +51,21 @@ impl Printer {
         match self.format {
             Format::Simple => self.print(self.pairs(&format!("{deleted}\n"), prev_kvs)),
             Format::Columns => self.print(write_summary(&format!("{deleted} {noun} deleted"), response, prev_kvs)),
-            Format::Fields => self.print(Fields::header(response).plain("Deleted", deleted).pairs("Prev", prev_kvs)),
+            Format::Fields => self.print(self.fields(response).plain("Deleted", deleted).pairs("Prev", prev_kvs)),
             _ => self.encoded(response),
         }
     }
 
     pub(crate) fn txn(&self, response: &TxnResponse) -> Result {
-        if !matches!(self.format, Format::Simple | Format::Columns) {
-            return self.encoded(response);
-        }
+        let (heading, separator) = match self.format {
+            Format::Simple | Format::Columns => (if response.succeeded { b"SUCCESS\n" } else { b"FAILURE\n" }.to_vec(), "\n"),
+            Format::Fields => (self.fields(response).plain("Succeeded", response.succeeded).as_ref().to_vec(), ""),
+            _ => return self.encoded(response),
+        };
         self.batch(|printer| {
-            printer.print(if response.succeeded { "SUCCESS\n" } else { "FAILURE\n" })?;
+            printer.print(heading)?;
             response.responses.iter().filter_map(|op| op.response.as_ref()).try_for_each(|op| {
-                printer.print("\n")?;
+                printer.print(separator)?;
                 match op {
                     response_op::Response::ResponseRange(range) => printer.range(range, Selection::Pairs),
                     response_op::Response::ResponsePut(put) => printer.put(put),
@@ -81,7 +84,16 @@ impl Printer {
                 let state = format!(r#""CompactRevision":{compact_revision},"Canceled":{canceled},"Created":{created}"#);
                 self.json(format!(r#"{{"Header":{},"Events":{events},{state}}}"#, json::header(response)))
             }
-            _ if events.is_empty() => self.print(format!("progress notify: {}\n", response.header().revision)),
+            Format::Fields => self.print(self.fields(response).each(events, |fields, event| {
+                fields
+                    .plain("Type", event.r#type().as_str_name())
+                    .pairs("Prev", event.prev_kv.as_slice())
+                    .pairs("", event.kv.as_slice())
+            })),
+            Format::Protobuf => self.encoded(&WatchResponse { watch_id: 0, cancel_reason: String::new(), ..response.clone() }),
+            _ if events.is_empty() && self.dialect == Dialect::Quorate => {
+                self.print(format!("progress notify: {}\n", response.header().revision))
+            }
             Format::Simple => {
                 let format =
                     |event: &Event| self.pairs(&lines([event.r#type().as_str_name()]), event.prev_kv.iter().chain(&event.kv));

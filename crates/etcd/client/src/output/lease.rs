@@ -1,7 +1,7 @@
 //! Leases.
 
 use super::table::{cell, columns};
-use super::{Fields, Format, Printer, json, lines};
+use super::{Format, Printer, go, json, lines};
 use crate::error::Result;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -15,7 +15,7 @@ impl Printer {
             Format::Columns => self.print(ttl_table(*id, *ttl)),
             Format::Json => self
                 .json(json::with_embedded_header(response, &format!(r#""ID":{id},"TTL":{ttl},"Error":{}"#, json::string(error)))),
-            Format::Fields => self.print(Fields::header(response).plain("ID", id).plain("TTL", ttl)),
+            Format::Fields => self.print(self.fields(response).lease("ID", *id).plain("TTL", ttl)),
             format => Err(format.unsupported()),
         }
     }
@@ -26,7 +26,7 @@ impl Printer {
             Format::Simple => self.print(format!("lease {id:016x} keepalived with TTL({ttl})\n")),
             Format::Columns => self.print(lines(ttl_table(id, ttl).lines().skip(usize::from(!with_headings)))),
             Format::Json => self.json(json::with_embedded_header(response, &format!(r#""ID":{id},"TTL":{ttl}"#))),
-            Format::Fields => self.print(Fields::header(response).plain("ID", id).plain("TTL", ttl)),
+            Format::Fields => self.print(self.fields(response).lease("ID", id).plain("TTL", ttl)),
             format => Err(format.unsupported()),
         }
     }
@@ -60,7 +60,7 @@ impl Printer {
                 self.json(json::with_embedded_header(response, &fields))
             }
             Format::Fields => {
-                let fields = Fields::header(response).plain("ID", id).plain("TTL", ttl).plain("GrantedTTL", granted_ttl);
+                let fields = self.fields(response).lease("ID", *id).plain("TTL", ttl).plain("GrantedTTL", granted_ttl);
                 self.print(fields.each(keys, |fields, key| fields.quoted("Key", key)))
             }
             format => Err(format.unsupported()),
@@ -69,7 +69,7 @@ impl Printer {
 
     pub(crate) fn leases(&self, response: &LeaseLeasesResponse) -> Result {
         let ids = response.leases.iter().map(|lease| lease.id);
-        let hex_ids = ids.clone().map(|id| format!("{id:016x}"));
+        let hex_ids = ids.clone().map(go::lease_id);
         match self.format {
             Format::Simple => self.print(format!("found {} leases\n{}", ids.len(), lines(hex_ids))),
             Format::Columns => self.rows(["lease"], hex_ids.map(|id| [id])),
@@ -77,7 +77,7 @@ impl Printer {
                 let leases = json::array(ids, |id| format!(r#"{{"id":{id}}}"#));
                 self.json(json::with_embedded_header(response, &format!(r#""leases":{leases}"#)))
             }
-            Format::Fields => self.print(Fields::header(response).each(ids, |fields, id| fields.plain("ID", id))),
+            Format::Fields => self.print(self.fields(response).each(ids, |fields, id| fields.lease("ID", id))),
             format => Err(format.unsupported()),
         }
     }

@@ -1,10 +1,12 @@
 //! Member lists and membership changes.
 
-use super::{Fields, Format, Printer, Response, json};
+use super::{Format, Printer, Response, json};
 use crate::dialect::Dialect;
 use crate::error::{Error, Result};
 use etcd_wire::pb::etcdserverpb::{Member, MemberAddRequest, MemberAddResponse, MemberListResponse, ResponseHeader};
 use etcd_wire::url::{Address, Url};
+use std::collections::BTreeSet;
+use std::net::IpAddr;
 
 impl Printer {
     pub(crate) fn members(&self, response: &MemberListResponse) -> Result {
@@ -25,9 +27,9 @@ impl Printer {
                 });
                 self.rows(["member", "ID", "peers", "clients", "votes"], rows)
             }
-            Format::Fields => self.print(Fields::header(response).each(members, |fields, member| {
+            Format::Fields => self.print(self.fields(response).each(members, |fields, member| {
                 fields
-                    .plain("ID", member.id)
+                    .id("ID", member.id)
                     .quoted("Name", &member.name)
                     .each(&member.peer_ur_ls, |fields, url| fields.quoted("PeerURL", url))
                     .each(&member.client_ur_ls, |fields, url| fields.quoted("ClientURL", url))
@@ -46,7 +48,8 @@ impl Printer {
     /// Prints how to start the new member: etcdctl's environment variables, or a `quorate etcd` command line.
     pub(crate) fn member_added(&self, name: &str, request: &MemberAddRequest, response: &MemberAddResponse) -> Result {
         let added = response.member.as_ref().ok_or_else(|| Error::failed("the response does not contain the new member"))?;
-        let summary = self.change_summary(added.id, "added to", response);
+        let change = if request.is_learner && self.dialect == Dialect::Etcdctl { "added as learner to" } else { "added to" };
+        let summary = self.change_summary(added.id, change, response);
         let members = &response.members;
         if self.dialect == Dialect::Etcdctl {
             let name_of = |member: &Member| if member.id == added.id { name } else { &member.name }.to_owned();
@@ -78,9 +81,14 @@ impl Printer {
 
 fn json_with_hex_ids(response: &MemberListResponse) -> String {
     let members = json::array(&response.members, |member| {
-        let [peers, clients] = [&member.peer_ur_ls, &member.client_ur_ls].map(|urls| json::array(urls, json::string));
-        // The spelling `clientURLS` is etcdctl's.
-        format!(r#"{{"ID":"{:x}","name":{},"peerURLs":{peers},"clientURLS":{clients}}}"#, member.id, json::string(&member.name))
+        let [peers, clients] = [&member.peer_ur_ls, &member.client_ur_ls]
+            .map(|urls| if urls.is_empty() { "null".to_owned() } else { json::array(urls, json::string) });
+        // Scripts for etcdctl 3.5 read `clientURLS`.
+        format!(
+            r#"{{"ID":"{:x}","name":{},"peerURLs":{peers},"clientURLs":{clients},"clientURLS":{clients}}}"#,
+            member.id,
+            json::string(&member.name)
+        )
     });
     let ResponseHeader { cluster_id, member_id, raft_term, .. } = response.header();
     let header = format!(r#"{{"cluster_id":"{cluster_id:x}","member_id":"{member_id:x}","raft_term":{raft_term}}}"#);
@@ -110,6 +118,9 @@ pub(super) fn start_command(name: &str, added: &Member, members: &[Member]) -> S
         Some(format!("{scheme}://{host}:{}", port.saturating_sub(1).max(1)))
     };
     let clients = added.peer_ur_ls.iter().filter_map(client_url).collect::<Vec<_>>().join(",");
+    let (listen_peers, listen_clients) = (listen_urls(&peers), listen_urls(&clients));
+    let listen_hint =
+        if listen_peers == peers { "" } else { "\n\nTo listen on only one interface, replace 0.0.0.0 with its address." };
     let tls_hint = if uses_tls || peers.contains("https://") {
         "\n\nAdd the same TLS flags as on the other members: --cert-file, --key-file, --peer-cert-file, …"
     } else {
@@ -118,7 +129,21 @@ pub(super) fn start_command(name: &str, added: &Member, members: &[Member]) -> S
     format!(
         r"  quorate etcd --name {name} --data-dir {name} --initial-cluster-state existing \
     --initial-cluster {cluster} \
-    --initial-advertise-peer-urls {peers} --listen-peer-urls {peers} \
-    --advertise-client-urls {clients} --listen-client-urls {clients}{tls_hint}"
+    --initial-advertise-peer-urls {peers} --listen-peer-urls {listen_peers} \
+    --advertise-client-urls {clients} --listen-client-urls {listen_clients}{listen_hint}{tls_hint}"
     )
+}
+
+/// Returns the URLs to listen on. A member cannot bind a DNS name, and only its own host knows the right address.
+fn listen_urls(advertised: &str) -> String {
+    let urls = Url::parse_list(advertised).unwrap_or_default();
+    let is_name = |host: &str| host != "localhost" && host.parse::<IpAddr>().is_err();
+    if !urls.iter().any(|url| matches!(url.address(), Address::Tcp { host, .. } if is_name(host))) {
+        return advertised.to_owned();
+    }
+    let wildcard = |url: &Url| match url.address() {
+        Address::Tcp { port, .. } => format!("{}://0.0.0.0:{port}", if url.is_secure() { "https" } else { "http" }),
+        _ => url.to_string(),
+    };
+    Vec::from_iter(urls.iter().map(wildcard).collect::<BTreeSet<_>>()).join(",")
 }

@@ -85,3 +85,11 @@ fn the_start_command_lists_all_members_and_derives_the_client_port() {
     assert!(command.contains("--initial-cluster m1=http://a:2380,2=http://b:2480,m3=http://[::1]:2580 "), "{command}");
     assert!(command.contains("--listen-client-urls http://[::1]:2579"), "{command}");
 }
+
+#[test]
+fn the_start_command_does_not_listen_on_a_dns_name() {
+    let members = [member(1, "", "http://m2.example:2380")];
+    let command = member::start_command("m2", &members[0], &members);
+    assert!(command.contains("-peer-urls http://m2.example:2380 --listen-peer-urls http://0.0.0.0:2380 "), "{command}");
+    assert!(command.contains("-client-urls http://m2.example:2379 --listen-client-urls http://0.0.0.0:2379\n"), "{command}");
+}
