@@ -188,7 +188,9 @@ expect disabled systemctl is-enabled etcd
 expect disabled systemctl is-enabled zookeeper
 start as_unit etcd
 retry quorate put greeting hello
+expect hello /usr/bin/etcdctl get --print-value-only greeting
 stop
+/usr/bin/etcdutl defrag --data-dir /var/lib/etcd/default
 start as_unit zookeeper
 retry quorate zk create /greeting hello
 stop
