@@ -108,6 +108,25 @@ async fn cluster_grows_from_one_to_three_without_downtime() {
 }
 
 #[tokio::test]
+async fn new_voter_never_responds_as_a_learner() {
+    let mut cluster = Cluster::start(1, |config| config.strict_reconfig_check = false).await;
+    for _ in 0..3 {
+        let new = configure_joiner(&mut cluster);
+        cluster.configs[new].threads = 4.try_into().unwrap();
+        add(&cluster.client(0), &url(&cluster, new), false).await.unwrap();
+        cluster.run(new).await;
+        // The request is delayed until the moment of the promotion.
+        let mut health = HealthClient::new(cluster.client(new).channel);
+        until("new member does not serve", async || {
+            let result = health.check(HealthCheckRequest::default()).await;
+            result.inspect_err(|error| assert!(error.message().contains("is starting"), "{error}")).is_ok()
+        })
+        .await;
+        assert!(list(&cluster.client(0)).await.iter().all(|member| !member.is_learner));
+    }
+}
+
+#[tokio::test]
 async fn a_member_that_lost_its_disk_is_replaced() {
     let mut cluster = Cluster::start(3, |_| {}).await;
     let lost = (cluster.leader().await + 1) % 3;

@@ -410,11 +410,11 @@ impl ReplicaLoop {
         let revision = self.replica.machine().revision();
         self.outputs.quota.set_used(self.replica.machine().bytes());
         let mut status = self.replica.status();
-        if let Role::Follower { leader } = status.role
-            && !self.replica.configuration().voters.contains(&self.outputs.me)
-        {
-            // This member is joining and has not yet reached the log entry that adds it.
-            status.role = Role::Learner { leader };
+        // Clients see the role in the applied membership. The protocol learns of a promotion only after startup has released the
+        // delayed requests, and counts a joining member as a follower until the entry that adds it.
+        if let Role::Follower { leader } | Role::Learner { leader } = status.role {
+            let is_voter = self.replica.configuration().voters.contains(&self.outputs.me);
+            status.role = if is_voter { Role::Follower { leader } } else { Role::Learner { leader } };
         }
         if self.outputs.status.update(status, revision) {
             self.outputs.metrics.leader_changed();
