@@ -143,6 +143,8 @@ pub(crate) struct Peer {
     pub(crate) link: Arc<Link>,
     /// Background tasks that run until the peer is removed.
     tasks: OnceLock<Vec<AbortHandle>>,
+    /// The member was removed. Its open streams last for the grace period, but its address may belong to a replacement.
+    is_removed: AtomicBool,
     appends: Arc<Outbox>,
     messages: Arc<Outbox>,
     posts: HttpPostQueue,
@@ -253,6 +255,7 @@ fn start_peer(
         urls,
         link,
         tasks: OnceLock::new(),
+        is_removed: AtomicBool::new(false),
         appends: Arc::default(),
         messages: Arc::default(),
         posts,

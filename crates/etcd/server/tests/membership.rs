@@ -12,6 +12,8 @@ use etcd_wire::pb::health::HealthCheckRequest;
 use etcd_wire::pb::health::health_client::HealthClient;
 use etcd_wire::url::Url;
 use std::time::{Duration, Instant};
+use tokio::io::{AsyncBufReadExt, BufReader};
+use tokio::net::TcpListener;
 use tonic::{Code, Status};
 
 pub(crate) async fn list(client: &Client) -> Vec<Member> {
@@ -148,6 +150,31 @@ async fn a_member_that_lost_its_disk_is_replaced() {
     cluster.run(lost).await;
     until("replacement member was not promoted", async || cluster.client(lost).get("a").await.is_ok()).await;
     assert_eq!(cluster.client(lost).value("a").await, "1");
+}
+
+#[tokio::test]
+async fn removed_member_is_not_redialed() {
+    let cluster = Cluster::start(1, |_| {}).await;
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let next_stream = async || loop {
+        let mut lines = BufReader::new(listener.accept().await.unwrap().0).lines();
+        if lines.next_line().await.is_ok_and(|line| line.is_some_and(|line| line.contains("/raft/stream/"))) {
+            return lines;
+        }
+    };
+    let client = cluster.client(0);
+    let added = add(&client, &format!("http://{}", listener.local_addr().unwrap()), true).await.unwrap();
+    let unanswered = [next_stream().await, next_stream().await];
+    remove(&client, added.id).await.unwrap();
+    client.put("after", "1").await.unwrap();
+    drop(unanswered);
+    // On a slow machine, each stream may have been redialed once before the removal.
+    let redials = async {
+        for _ in 0..3 {
+            drop(next_stream().await);
+        }
+    };
+    assert!(tokio::time::timeout(Duration::from_secs(1), redials).await.is_err());
 }
 
 #[tokio::test]

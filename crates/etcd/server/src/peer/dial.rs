@@ -21,6 +21,7 @@ use replica::Undecodable;
 use std::io::ErrorKind;
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tls::Stream;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
@@ -81,11 +82,11 @@ impl DialError {
     }
 }
 
-/// Reads one stream from `peer`, redialing indefinitely.
+/// Reads one stream from `peer`, redialing until it is removed.
 pub(crate) async fn read_loop(shared: Arc<TransportState>, peer: Arc<Peer>, kind: StreamType) {
     let mut last_error = String::new();
     let mut rejections = 0;
-    for attempt in 0.. {
+    for attempt in (0..).take_while(|_| !peer.is_removed.load(Ordering::Relaxed)) {
         let Some(url) = peer.urls.nth(attempt) else { return };
         let url = &url;
         let next_dial =

@@ -32,10 +32,9 @@ use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 use tokio::sync::futures::Notified;
 
-/// Delays before re-probing a peer that still accepts connections. An exiting process may close its listener after its other
-/// sockets.
-const REPROBE_DELAYS: [Duration; 4] =
-    [Duration::from_millis(1), Duration::from_millis(4), Duration::from_millis(20), Duration::from_millis(60)];
+/// Delay before re-probing a peer that still accepts connections. An exiting process may close its listener after its other
+/// sockets. One repetition is enough: each probe stays open for a while, and a refused dial starts another.
+const REPROBE_DELAY: Duration = Duration::from_millis(20);
 
 /// The link to one peer.
 #[derive(Debug)]
@@ -220,7 +219,7 @@ impl Link {
     }
 
     async fn run_probes(self: Arc<Link>) {
-        for pause in [Duration::ZERO].into_iter().chain(REPROBE_DELAYS) {
+        for pause in [Duration::ZERO, REPROBE_DELAY] {
             if !pause.is_zero() {
                 tokio::time::sleep(pause).await;
             }
@@ -394,7 +393,7 @@ mod tests {
 
     #[tokio::test]
     async fn link_stays_up_while_one_stream_is_open() {
-        let (_listener, port) = listener().await;
+        let (listener, port) = listener().await;
         let (link, mut events) = link_to(port).await;
         let remaining = link.open_stream(1);
         link.open_stream(1).end(StreamEnd::Closed);
@@ -404,6 +403,7 @@ mod tests {
         assert!(matches!(events.try_recv(), Ok(PeerEvent::Connected { incarnation: 1, .. })));
         assert!(events.try_recv().is_err(), "the link must stay up");
         assert!(!remaining.is_stale());
+        assert!(listener.into_std().unwrap().incoming().map_while(Result::ok).count() <= 2, "too many probes");
     }
 
     #[tokio::test]

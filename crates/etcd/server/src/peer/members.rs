@@ -13,6 +13,7 @@ use consensus::{NodeId, SmallMap, SmallSet};
 use etcd_wire::url::Url;
 use hyper::header::HeaderMap;
 use runtime::task::spawn;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, RwLockReadGuard, RwLockWriteGuard};
 use std::time::Duration;
 use tokio::time::sleep;
@@ -59,6 +60,7 @@ impl Transport {
         let departed: Vec<Arc<Peer>> = removed.iter().filter_map(|id| peers.remove(id)).collect();
         for departed in departed {
             info!(removed_remote_peer_id = %departed.id, "removed member");
+            departed.is_removed.store(true, Ordering::Relaxed);
             let grace_period = self.shared.removal_grace_period();
             spawn(async move {
                 sleep(grace_period).await;
