@@ -1,5 +1,9 @@
 //! The configuration of a member.
 
+mod discovery;
+
+pub use discovery::{Discovery, DiscoveryCredentials, DiscoveryService};
+
 use crate::auth::TokenKind;
 use etcd_wire::bootstrap::MemberSpec;
 use etcd_wire::url::{Address, Url};
@@ -38,6 +42,8 @@ pub struct Config {
     pub advertise_client_urls: Vec<Url>,
     /// Names and peer URLs of all initial members, including this one.
     pub initial_cluster: Vec<MemberSpec>,
+    /// The source of `initial_cluster` at the first start, if the members are not known in advance.
+    pub discovery: Option<Discovery>,
     /// Hashed into the IDs, to keep clusters on the same hosts distinct.
     pub initial_cluster_token: String,
     /// Whether to bootstrap or join a cluster.
@@ -150,6 +156,7 @@ impl Config {
             initial_advertise_peer_urls: peer.clone(),
             advertise_client_urls: client,
             initial_cluster: vec![MemberSpec { name: name.to_owned(), peer_urls: peer }],
+            discovery: None,
             initial_cluster_token: "etcd-cluster".to_owned(),
             initial_cluster_state: ClusterState::New,
             rebootstrap: false,

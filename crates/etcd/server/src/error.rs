@@ -16,6 +16,9 @@ pub enum StartError {
     /// The cluster to join is unreachable or does not list this member.
     #[error("--initial-cluster-state: {0}")]
     Joining(String),
+    /// The initial members could not be discovered.
+    #[error("discovery failed: {0}")]
+    Discovery(String),
     /// An HTTPS URL has no certificate.
     #[error("TLS key/cert ({flags}) must be provided for {url} with HTTPS scheme")]
     NoCertificate {
@@ -106,6 +109,8 @@ impl StartError {
             | StartError::AlreadyBootstrapped { .. }
             | StartError::UnsafeRebootstrap { .. }
             | StartError::Recover(FatalError::Log(_)) => true,
+            // DNS records and the keys of the discovery service may appear later.
+            StartError::Discovery(_) => false,
             // A port in use may be released, and a missing address may be assigned later.
             StartError::Listen { source, .. } => source.kind() == std::io::ErrorKind::PermissionDenied,
             StartError::Import(ImportError::Open(error)) | StartError::Open(error) => is_permanent(error),

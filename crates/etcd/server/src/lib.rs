@@ -47,7 +47,7 @@ mod shared;
 mod startup;
 
 pub use auth::{JwtKeys, TokenKind, TokenOptionError};
-pub use config::{ClusterState, Config, Retention};
+pub use config::{ClusterState, Config, Discovery, DiscoveryCredentials, DiscoveryService, Retention};
 pub use error::{FatalError, StartError, StartOrFatalError};
 pub use server::Server;
 pub use startup::versions::check_versions;

@@ -1,5 +1,6 @@
 //! Builds the server's configuration from the flag values, with the checks that etcd makes before it starts.
 
+mod discovery;
 mod gates;
 mod tls;
 mod tokens;
@@ -8,7 +9,7 @@ use super::error::{ConfigError, invalid};
 use super::flags;
 use super::sources::FlagValues;
 use super::value::{FlagKind, ParsedFlagValue};
-use crate::config::Retention;
+use crate::config::{Discovery, Retention};
 use crate::{ClusterState, Config};
 use etcd_migrate::data_dir::{DirContents, contents, resolve_wal_dir};
 use etcd_migrate::initial_cluster::{unresolved_host, urls_match};
@@ -59,13 +60,22 @@ pub(super) fn config(values: &FlagValues, warnings: &mut Vec<String>) -> Result<
         "" => None,
         dir => resolve_wal_dir(&data_dir, Path::new(dir)).map_err(ConfigError::Invalid)?,
     };
-    let initial_cluster = initial_cluster(values, &name, &advertise_peer)?;
+    let is_first_start = matches!(contents(&data_dir), DirContents::Empty | DirContents::Unrelated(_));
+    let discovery = discovery::read(values, is_first_start, warnings)?;
+    let initial_cluster = match initial_cluster(values, &name, &advertise_peer) {
+        _ if discovery.is_some() || values.is_changed("discovery") => Vec::new(),
+        Err(error) if !is_first_start => {
+            warnings.push(format!("{error}; the flag has no effect, because this member has data"));
+            Vec::new()
+        }
+        parsed => parsed?,
+    };
     // RKE2 gives a joining member its peer URL only in the initial cluster.
     let advertise_peer = match initial_cluster.iter().find(|member| member.name == name) {
-        Some(listed) if is_joining(values) && !values.is_set("initial-advertise-peer-urls") => listed.peer_urls.clone(),
+        Some(listed) if is_joining(values) && !values.is_changed("initial-advertise-peer-urls") => listed.peer_urls.clone(),
         _ => advertise_peer,
     };
-    if matches!(contents(&data_dir), DirContents::Empty | DirContents::Unrelated(_)) {
+    if is_first_start && discovery.is_none() {
         check_initial_cluster(&name, &advertise_peer, &initial_cluster)?;
     }
     let catchup = ["snapshot-catchup-entries", "experimental-snapshot-catchup-entries"];
@@ -83,7 +93,14 @@ pub(super) fn config(values: &FlagValues, warnings: &mut Vec<String>) -> Result<
             Duration::ZERO => WATCH_PROGRESS,
             interval => interval.max(WATCH_PROGRESS_MIN),
         };
-    let tls = tls::read(values, warnings)?;
+    let mut tls = tls::read(values, warnings)?;
+    // A forged SRV record can name any host with a publicly trusted certificate, so etcd requires one for the domain.
+    if let Some(Discovery::Dns { domain, .. }) = &discovery
+        && is_first_start
+        && tls.peers.ca_file.is_none()
+    {
+        tls.peers.server_name = Some(domain.clone());
+    }
     let gates = FeatureGates::read(&values.list("feature-gates"), warnings)?;
     let tokens = tokens::read(values, warnings)?;
     let clamp = |number: u64| usize::try_from(number).unwrap_or(usize::MAX);
@@ -98,6 +115,7 @@ pub(super) fn config(values: &FlagValues, warnings: &mut Vec<String>) -> Result<
         initial_advertise_peer_urls: advertise_peer,
         advertise_client_urls: advertise_client,
         initial_cluster,
+        discovery,
         initial_cluster_token: values.text("initial-cluster-token").to_owned(),
         initial_cluster_state: match values.text("initial-cluster-state") {
             "existing" => ClusterState::Existing,
@@ -261,7 +279,7 @@ fn default_route_address() -> Option<IpAddr> {
 
 /// Parses `name=url,name=url,…`. A name may be repeated.
 fn initial_cluster(values: &FlagValues, name: &str, advertised: &[Url]) -> Result<Vec<MemberSpec>, ConfigError> {
-    if !values.is_set("initial-cluster") && name != "default" {
+    if !values.is_changed("initial-cluster") && name != "default" {
         return Ok(vec![MemberSpec { name: name.to_owned(), peer_urls: advertised.to_vec() }]);
     }
     // Installers copy the member list, in which other unstarted members have no name. A joining member does not need them.

@@ -3,7 +3,7 @@
 use super::data_dir;
 use super::error::ConfigError;
 use super::sources::{self, CommandLine, FlagValues};
-use crate::{ClusterState, Config};
+use crate::{ClusterState, Config, Discovery};
 use cli::check::{CheckReport, StartupFailure, directories, ports};
 use etcd_migrate::data_dir::{DirContents, contents};
 use etcd_storage::layout::{Contents, Layout};
@@ -109,7 +109,15 @@ fn describe_data(config: &Config, is_first_start: bool) -> String {
 
 fn describe_cluster(config: &Config) -> String {
     let names: Vec<&str> = config.initial_cluster.iter().map(|member| member.name.as_str()).collect();
-    let names = names.join(", ");
+    let (names, token) = match &config.discovery {
+        None => (names.join(", "), &config.initial_cluster_token),
+        Some(Discovery::Dns { domain, .. }) => {
+            (format!("the members in the SRV records of {domain}"), &config.initial_cluster_token)
+        }
+        Some(Discovery::Service(service)) => {
+            (format!("the members that register at {}", join_urls(&service.endpoints)), &service.token)
+        }
+    };
     match config.initial_cluster_state {
         _ if config.force_new_cluster => {
             "removes all other members and keeps this member's data, unless a quorum is running or the previous start also \
@@ -117,7 +125,7 @@ fn describe_cluster(config: &Config) -> String {
                 .to_owned()
         }
         ClusterState::Existing => format!("joins the existing cluster of {names}; requires a prior `member add`"),
-        ClusterState::New => format!("bootstraps a new cluster of {names} with token {}", config.initial_cluster_token),
+        ClusterState::New => format!("bootstraps a new cluster of {names} with token {token}"),
     }
 }
 

@@ -6,6 +6,7 @@
 
 mod basics;
 mod cluster;
+mod discovery;
 mod observe;
 mod obsolete;
 mod security;
@@ -100,9 +101,10 @@ const fn flag(name: &'static str, kind: FlagKind, default: &'static str, help: &
 }
 
 /// The table's sections, each with its heading.
-pub(super) const SECTIONS: [(&str, &[Flag]); 6] = [
+pub(super) const SECTIONS: [(&str, &[Flag]); 7] = [
     ("Member", basics::FLAGS),
     ("Clustering", cluster::FLAGS),
+    ("Discovery", discovery::FLAGS),
     ("Security", security::FLAGS),
     ("Logging, metrics, profiling and tracing", observe::FLAGS),
     ("Tuning", tuning::FLAGS),

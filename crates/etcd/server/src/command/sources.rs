@@ -161,6 +161,11 @@ impl FlagValues {
         self.values.contains_key(name)
     }
 
+    /// Whether the flag's value differs from its default.
+    pub(super) fn is_changed(&self, name: &str) -> bool {
+        self.value(name) != flags::find(name).expect("the flag is in the table").default_value()
+    }
+
     fn value(&self, name: &str) -> ParsedFlagValue {
         match self.values.get(name) {
             Some((value, _)) => value.clone(),

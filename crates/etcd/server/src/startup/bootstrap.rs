@@ -38,6 +38,7 @@ pub(crate) async fn bootstrap_member(
     client: &HttpClient,
     gate: &StartGate,
 ) -> Result<OpenedMemberDir, StartError> {
+    let config = &super::discovery::discover(config).await?;
     let bootstrap = bootstrap(&config.initial_cluster, &config.initial_cluster_token);
     check_member(&config.initial_cluster, &config.name, &config.initial_advertise_peer_urls)?;
     let me = bootstrap.ids[&config.name];

@@ -33,6 +33,7 @@ pub(crate) async fn join(
     config: &Config,
     client: &HttpClient,
 ) -> Result<(OpenedMemberDir, StoredMemberList), StartError> {
+    let config = &super::discovery::discover(config).await?;
     let ClusterInfo { cluster, members, me } = fetch_cluster_info(config, client).await?;
     let identity = Identity::of(cluster, me);
     info!(%identity, members = members.len(), "joining a cluster");

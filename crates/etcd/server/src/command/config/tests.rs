@@ -87,6 +87,9 @@ fn initial_cluster_is_not_checked_if_data_exists() {
     std::fs::write(dir.path().join("quorate"), "").expect("write marker");
     let config = valid_config(&format!("--name a --data-dir {} --initial-cluster b=http://localhost:2381", dir.path().display()));
     assert_eq!(config.name, "a");
+    for flag in ["--initial-cluster=malformed", "--discovery=http://a.test/t"] {
+        assert_eq!(valid_config(&format!("--data-dir {} {flag}", dir.path().display())).initial_cluster, []);
+    }
 }
 
 #[test]
@@ -162,4 +165,34 @@ fn stable_flag_overrides_experimental_flag() {
     assert_eq!(valid_config("--experimental-corrupt-check-time=1h").corrupt_check_time, Some(Duration::from_secs(3600)));
     assert_eq!(valid_config("").corrupt_check_time, None);
     assert!(config_error("--experimental-compact-hash-check-time=0").contains("must be >0"));
+}
+
+#[test]
+fn discovery_flags_are_validated() {
+    for (line, expected) in [
+        ("--discovery-srv=a.test --initial-cluster=a=http://a:1", "multiple discovery or bootstrap flags are set"),
+        ("--discovery-token=t", "both --discovery-token and --discovery-endpoints must be set"),
+        ("--discovery-token=t --discovery-endpoints=a:1,", "must not contain empty endpoints"),
+        ("--discovery-token=t --discovery-endpoints=a:1 --initial-cluster-state=existing", "only bootstraps"),
+        ("--discovery=http://a.test/t", "would bootstrap its own cluster"),
+    ] {
+        assert!(config_error(line).contains(expected), "{line}");
+    }
+    for (flag, expected) in [("", false), ("--discovery-cacert=ca.pem", true), ("--discovery-insecure-transport=false", true)] {
+        let config = valid_config(&format!("--discovery-token=t --discovery-endpoints=a:1 {flag}"));
+        assert!(matches!(config.discovery, Some(Discovery::Service(service)) if service.endpoints[0].is_secure() == expected));
+    }
+}
+
+#[test]
+fn srv_domain_is_the_tls_server_name_unless_a_ca_is_set() {
+    assert_eq!(valid_config("--discovery-srv=a.test").peer_tls.server_name.as_deref(), Some("a.test"));
+    assert_eq!(valid_config("--discovery-srv=a.test --peer-trusted-ca-file=ca.pem").peer_tls.server_name, None);
+}
+
+#[test]
+fn initial_cluster_and_peer_urls_default_to_each_other() {
+    assert_eq!(valid_config("--name=a --initial-cluster=default=http://localhost:2380").initial_cluster[0].name, "a");
+    let joiner = valid_config("--name=a --initial-cluster-state=existing --initial-cluster=a=http://127.0.0.1:1");
+    assert_eq!(joiner.initial_advertise_peer_urls[0].as_str(), "http://127.0.0.1:1");
 }

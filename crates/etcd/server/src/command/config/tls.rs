@@ -137,11 +137,11 @@ fn read_settings(
     }
 }
 
-fn path(values: &FlagValues, flag: &'static str) -> Option<PathBuf> {
+pub(super) fn path(values: &FlagValues, flag: &'static str) -> Option<PathBuf> {
     Some(values.text(flag)).filter(|path| !path.is_empty()).map(PathBuf::from)
 }
 
-fn key_pair(
+pub(super) fn key_pair(
     values: &FlagValues,
     certificate: &'static str,
     key: &'static str,

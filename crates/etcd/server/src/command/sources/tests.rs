@@ -73,9 +73,7 @@ fn invalid_value_error_names_key_and_expected_form() {
 
 #[test]
 fn unsafe_unsupported_flags_are_rejected() {
-    for line in ["--discovery-srv example.com", "--proxy on"] {
-        assert!(parse_error(line, &[]).contains("is not supported and cannot be safely ignored"), "{line}");
-    }
+    assert!(parse_error("--proxy on", &[]).contains("is not supported and cannot be safely ignored"));
     assert!(parse_error("", &[("ETCD_PROXY", "on")]).starts_with("ETCD_PROXY is not supported"));
 }
 
