@@ -41,7 +41,7 @@ pub struct Settings {
 impl Settings {
     /// Whether any output is a file.
     pub fn writes_files(&self) -> bool {
-        self.outputs.iter().any(|output| !["default", "stderr", "stdout"].contains(&output.as_str()))
+        self.outputs.iter().any(|output| !["default", "stderr", "stdout", "systemd/journal"].contains(&output.as_str()))
     }
 }
 
@@ -58,13 +58,21 @@ pub enum LogFormat {
 
 /// Installs the global logger.
 pub fn start(settings: &Settings) -> Result<(), String> {
+    start_with(settings, &append)
+}
+
+/// A log file.
+pub type LogFile = Box<dyn Write + Send>;
+
+/// Like [`start`], but opens each file with `open`.
+pub fn start_with(settings: &Settings, open: &dyn Fn(&str) -> std::io::Result<LogFile>) -> Result<(), String> {
     let level = match settings.level.as_str() {
         "debug" => LevelFilter::DEBUG,
         "info" => LevelFilter::INFO,
-        "warn" => LevelFilter::WARN,
+        "warn" | "warning" => LevelFilter::WARN,
         _ => LevelFilter::ERROR,
     };
-    let outputs = settings.outputs.iter().map(|output| Output::open(output)).collect::<Result<Vec<_>, _>>()?;
+    let outputs = settings.outputs.iter().map(|output| Output::open(output, open)).collect::<Result<Vec<_>, _>>()?;
     let subscriber = tracing_subscriber::fmt()
         .with_max_level(level)
         .with_writer(Outputs(Mutex::new(outputs)))
@@ -73,24 +81,23 @@ pub fn start(settings: &Settings) -> Result<(), String> {
     tracing::subscriber::set_global_default(subscriber).map_err(|error| error.to_string())
 }
 
+fn append(path: &str) -> std::io::Result<LogFile> {
+    Ok(Box::new(OpenOptions::new().create(true).append(true).open(path)?))
+}
+
 enum Output {
     Stdout,
     Stderr,
-    File(std::fs::File),
+    File(LogFile),
 }
 
 impl Output {
-    fn open(name: &str) -> Result<Output, String> {
+    fn open(name: &str, open: &dyn Fn(&str) -> std::io::Result<LogFile>) -> Result<Output, String> {
         match name {
             "stdout" => Ok(Output::Stdout),
             // Under systemd, etcd's default is the journal, which is where standard error goes.
             "default" | "stderr" | "systemd/journal" => Ok(Output::Stderr),
-            path => OpenOptions::new()
-                .create(true)
-                .append(true)
-                .open(path)
-                .map(Output::File)
-                .map_err(|error| format!("cannot open log file {path:?}: {error}")),
+            path => open(path).map(Output::File).map_err(|error| format!("cannot open log file {path:?}: {error}")),
         }
     }
 }
@@ -262,7 +269,7 @@ mod tests {
     fn capture(format: LogFormat, log: impl FnOnce()) -> String {
         let dir = tempfile::tempdir().expect("create temp dir");
         let path = dir.path().join("log");
-        let output = Output::open(path.to_str().expect("path is UTF-8")).expect("open log file");
+        let output = Output::open(path.to_str().expect("path is UTF-8"), &append).expect("open log file");
         let subscriber =
             tracing_subscriber::fmt().with_writer(Outputs(Mutex::new(vec![output]))).event_format(LineFormatter(format)).finish();
         tracing::subscriber::with_default(subscriber, log);

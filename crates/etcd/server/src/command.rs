@@ -9,14 +9,15 @@ mod exit;
 mod file;
 mod flags;
 mod help;
+mod log;
 mod sources;
 mod systemd;
 mod value;
 
 use crate::{Config, Server, StartOrFatalError};
+use cli::exit_code;
 use cli::signals;
 use cli::signals::Signals;
-use cli::{exit_code, logging};
 use error::ConfigError;
 use sources::{CommandLine, FlagValues};
 use std::process::ExitCode;
@@ -62,21 +63,17 @@ fn report_error(error: &ConfigError) -> ExitCode {
 }
 
 fn start(mut values: FlagValues) -> Result<ExitCode, ConfigError> {
-    let settings = logging::Settings {
-        level: values.text("log-level").to_owned(),
-        format: if values.text("log-format") == "console" { logging::LogFormat::Console } else { logging::LogFormat::Json },
-        outputs: values.list("log-outputs"),
-    };
     let mut warnings = std::mem::take(&mut values.warnings);
+    let settings = log::LogSettings::read(&values, &mut warnings)?;
     let checked = config::config(&values, &mut warnings).and_then(|config| data_dir::check(&config.data_dir).map(|()| config));
     let mut config = checked.inspect_err(|error| {
         // An operator who logs to a file expects to find the error there.
-        if settings.writes_files() && logging::start(&settings).is_ok() {
+        if settings.writes_files() && settings.start().is_ok() {
             tracing::error!("cannot start: {error}");
         }
     })?;
     config.test_disk = storage::Disk::test_override();
-    logging::start(&settings).map_err(ConfigError::Invalid)?;
+    settings.start().map_err(ConfigError::Invalid)?;
     for warning in warnings {
         tracing::warn!("{warning}");
     }

@@ -28,6 +28,7 @@ pub fn dry_run(arguments: &[String], environment: Vec<(String, String)>) -> Resu
 
 fn check_member(mut values: FlagValues) -> Result<CheckReport, ConfigError> {
     let mut warnings = std::mem::take(&mut values.warnings);
+    super::log::LogSettings::read(&values, &mut warnings)?;
     let config = super::config::config(&values, &mut warnings)?;
     data_dir::check(&config.data_dir)?;
     for (side, settings, listen_urls, is_auto) in [

@@ -13,21 +13,19 @@ pub(super) const FLAGS: &[Flag] = &[
     flag("logger", FlagKind::OneOf(&["zap"]), "zap", "Logger whose output format to use. Only etcd's zap is available."),
     flag(
         "log-level",
-        FlagKind::OneOf(&["debug", "info", "warn", "error", "dpanic", "panic", "fatal"]),
+        FlagKind::OneOf(&["debug", "info", "warn", "warning", "error", "dpanic", "panic", "fatal"]),
         "info",
         "Minimum log level: debug, info, warn, error, dpanic, panic or fatal.",
     ),
     flag("log-format", FlagKind::OneOf(&["json", "console"]), "json", "Log format: json or console.").new_in_36(),
     flag("log-outputs", FlagKind::List, "default", "Comma-separated log targets: default, stderr, stdout or file paths."),
-    flag("enable-log-rotation", FlagKind::Bool, "false", "Rotate the log file by size.")
-        .ignored("Quorate does not rotate log files; use logrotate with copytruncate"),
+    flag("enable-log-rotation", FlagKind::Bool, "false", "Rotate the log file by size."),
     flag(
         "log-rotation-config-json",
         FlagKind::Text,
         r#"{"maxsize": 100, "maxage": 0, "maxbackups": 0, "localtime": false, "compress": false}"#,
         "Log rotation settings, as JSON.",
-    )
-    .ignored("Quorate does not rotate log files"),
+    ),
     flag("enable-pprof", FlagKind::Bool, "false", "Serve Go pprof profiles.").ignored("Quorate has no Go runtime to profile"),
     flag(
         "metrics",

@@ -1,0 +1,263 @@
+//! Log rotation with the settings and file names of etcd's library, lumberjack:
+//!
+//! ```text
+//!   etcd.log ──▶ etcd-2026-11-21T21-13-06.875.log ──▶ etcd-2026-11-21T21-13-06.875.log.gz ──▶ deleted
+//! ```
+//!
+//! A thread that logs only renames the file. The other steps run in the background: `file-rotate` would run them inline, and
+//! compressing 100 MiB takes longer than an election timeout.
+
+use file_rotate::compression::Compression;
+use file_rotate::suffix::{Representation, SuffixScheme};
+use file_rotate::{ContentLimit, FileRotate};
+use flate2::write::GzEncoder;
+use jiff::civil::DateTime;
+use jiff::tz::TimeZone;
+use jiff::{SignedDuration, Timestamp};
+use serde_json::{Map, Value};
+use std::collections::BTreeSet;
+use std::fmt;
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, Write};
+use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::{SyncSender, sync_channel};
+
+const TIME_FORMAT: &str = "%Y-%m-%dT%H-%M-%S%.3f";
+
+/// The value of `--log-rotation-config-json`.
+#[derive(Clone, Debug)]
+pub(super) struct Rotation {
+    bytes_max: usize,
+    days_max: Option<usize>,
+    backups_max: Option<usize>,
+    zone: TimeZone,
+    compress: bool,
+}
+
+impl Rotation {
+    pub(super) fn parse(json: &str, warnings: &mut Vec<String>) -> Result<Rotation, String> {
+        let fields: Map<String, Value> =
+            serde_json::from_str(json).map_err(|error| format!("improperly formatted log rotation config: {error}"))?;
+        let mut rotation =
+            Rotation { bytes_max: 100 << 20, days_max: None, backups_max: None, zone: TimeZone::UTC, compress: false };
+        for (key, value) in fields.iter().filter(|(_, value)| !value.is_null()) {
+            let expected = |form: &str| format!("invalid log rotation config: {key} must be {form}");
+            let switch = value.as_bool().ok_or_else(|| expected("true or false"));
+            let limit = value.as_i64().ok_or_else(|| expected("an integer"));
+            let limit = limit.map(|limit| usize::try_from(limit).ok().filter(|&limit| limit > 0));
+            match key.to_lowercase().as_str() {
+                "maxsize" => rotation.bytes_max = limit?.map_or(rotation.bytes_max, |size| size.saturating_mul(1 << 20)),
+                "maxage" => rotation.days_max = limit?,
+                "maxbackups" => rotation.backups_max = limit?,
+                "localtime" => rotation.zone = if switch? { TimeZone::system() } else { TimeZone::UTC },
+                "compress" => rotation.compress = switch?,
+                _ => warnings.push(format!(
+                    "--log-rotation-config-json: {key:?} has no effect; the keys are maxsize, maxage, maxbackups, localtime and compress"
+                )),
+            }
+        }
+        Ok(rotation)
+    }
+
+    /// Deletes and compresses the backups of `log`.
+    fn clean_up(&self, log: &Path) -> io::Result<()> {
+        let now = self.zone.to_datetime(Timestamp::now());
+        for (position, backup) in Backup::list(log)?.into_iter().rev().enumerate() {
+            let days = usize::try_from(now.duration_since(backup.0).as_hours() / 24).unwrap_or(0);
+            let [plain, compressed] = backup.paths(log);
+            if self.backups_max.is_some_and(|max| position >= max) || self.days_max.is_some_and(|max| days >= max) {
+                [plain, compressed].iter().filter(|path| path.exists()).try_for_each(fs::remove_file)?;
+            } else if self.compress && plain.exists() {
+                let output = options_like(&plain).write(true).truncate(true).open(compressed)?;
+                let mut encoder = GzEncoder::new(output, flate2::Compression::default());
+                io::copy(&mut File::open(&plain)?, &mut encoder)?;
+                encoder.finish()?.sync_all()?;
+                fs::remove_file(plain)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// A log file that is rotated between writes.
+pub(super) struct RotatingFile {
+    file: FileRotate<BackupNames>,
+    path: PathBuf,
+    needs_cleanup: Arc<AtomicBool>,
+    cleaner: SyncSender<()>,
+}
+
+impl RotatingFile {
+    pub(super) fn open(path: &Path, rotation: &Rotation) -> io::Result<RotatingFile> {
+        let path = std::path::absolute(path)?;
+        let mut options = options_like(&path);
+        // The library ignores these errors, or panics on them.
+        fs::create_dir_all(directory(&path))?;
+        fs::read_dir(directory(&path))?;
+        if !options.append(true).open(&path)?.metadata()?.is_file() {
+            return Err(io::Error::other("--enable-log-rotation requires a regular file"));
+        }
+        let needs_cleanup = Arc::new(AtomicBool::new(true));
+        let names = BackupNames { zone: rotation.zone.clone(), last: None, needs_cleanup: needs_cleanup.clone() };
+        let file =
+            FileRotate::new(&path, names, ContentLimit::BytesSurpassed(rotation.bytes_max), Compression::None, Some(options));
+        let ((cleaner, requests), rotation, log) = (sync_channel(1), rotation.clone(), path.clone());
+        std::thread::Builder::new().name("log rotation".to_owned()).spawn(move || {
+            for error in requests.iter().filter_map(|()| rotation.clean_up(&log).err()) {
+                tracing::warn!(%error, "cannot compress or delete the backups of {}", log.display());
+            }
+        })?;
+        Ok(RotatingFile { file, path, needs_cleanup, cleaner })
+    }
+}
+
+impl Write for RotatingFile {
+    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+        // The library panics if the directory was deleted and cannot be created.
+        fs::create_dir_all(directory(&self.path))?;
+        let written = self.file.write(line);
+        if self.needs_cleanup.swap(false, Ordering::Relaxed) {
+            let _ = self.cleaner.try_send(());
+        }
+        written
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.file.flush()
+    }
+}
+
+/// Options that create a file with the permissions of `path`, or else for its owner only.
+fn options_like(path: &Path) -> OpenOptions {
+    let mut options = OpenOptions::new();
+    options.create(true).mode(fs::metadata(path).map_or(0o600, |metadata| metadata.permissions().mode()));
+    options
+}
+
+fn directory(log: &Path) -> &Path {
+    log.parent().unwrap_or(log)
+}
+
+/// A rotated file, identified by the time in its name.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+struct Backup(DateTime);
+
+impl Backup {
+    fn list(log: &Path) -> io::Result<BTreeSet<Backup>> {
+        let (prefix, extension) = name_parts(log);
+        let parse = |name: &str| {
+            let time = name.strip_suffix(".gz").unwrap_or(name).strip_prefix(&prefix)?.strip_suffix(&extension)?;
+            DateTime::strptime(TIME_FORMAT, time).ok().map(Backup)
+        };
+        Ok(fs::read_dir(directory(log))?.flatten().filter_map(|entry| parse(entry.file_name().to_str()?)).collect())
+    }
+
+    /// The paths before and after compression.
+    fn paths(self, log: &Path) -> [PathBuf; 2] {
+        let (prefix, extension) = name_parts(log);
+        ["", ".gz"].map(|gz| log.with_file_name(format!("{prefix}{self}{extension}{gz}")))
+    }
+}
+
+/// The text before and after the time in a backup's name.
+fn name_parts(log: &Path) -> (String, String) {
+    let extension = log.extension().map(|extension| format!(".{}", extension.display()));
+    (format!("{}-", log.file_stem().unwrap_or_default().display()), extension.unwrap_or_default())
+}
+
+impl fmt::Display for Backup {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.0.strftime(TIME_FORMAT))
+    }
+}
+
+impl Representation for Backup {
+    fn to_path(&self, log: &Path) -> PathBuf {
+        let [plain, _] = self.paths(log);
+        plain
+    }
+}
+
+/// Names new backups. Existing ones are left to [`Rotation::clean_up`].
+struct BackupNames {
+    zone: TimeZone,
+    last: Option<Backup>,
+    needs_cleanup: Arc<AtomicBool>,
+}
+
+impl SuffixScheme for BackupNames {
+    type Repr = Backup;
+
+    fn rotate_file(&mut self, log: &Path, _: Option<&Backup>, _: &Option<Backup>) -> io::Result<Backup> {
+        // The library asserts that the log exists and that the name is unused.
+        fs::metadata(log)?;
+        let now = Backup(self.zone.to_datetime(Timestamp::now()));
+        let mut backup = now.max(self.last.unwrap_or(now));
+        while self.last == Some(backup) || backup.paths(log).iter().any(|path| path.exists()) {
+            backup.0 += SignedDuration::from_millis(1);
+        }
+        self.last = Some(backup);
+        self.needs_cleanup.store(true, Ordering::Relaxed);
+        Ok(backup)
+    }
+
+    fn parse(&self, _: &str) -> Option<Backup> {
+        None
+    }
+
+    fn too_old(&self, _: &Backup, _: usize) -> bool {
+        false
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn rotation(json: &str) -> Rotation {
+        Rotation::parse(json, &mut Vec::new()).unwrap()
+    }
+
+    #[test]
+    fn rotation_keeps_every_line_whole_and_in_order() {
+        let dir = tempfile::tempdir().unwrap();
+        let log = dir.path().join("new/etcd.log");
+        let mut file = RotatingFile::open(&log, &Rotation { bytes_max: 3, ..rotation("{}") }).unwrap();
+        for number in 1..=7 {
+            file.write_all(format!("{number}\n").as_bytes()).unwrap();
+        }
+        let paths = Backup::list(&log).unwrap().into_iter().map(|backup| backup.to_path(&log)).chain([log.clone()]);
+        assert_eq!(
+            paths.map(|path| fs::read_to_string(path).unwrap()).collect::<Vec<_>>(),
+            ["1\n2\n", "3\n4\n", "5\n6\n", "7\n"]
+        );
+    }
+
+    #[test]
+    fn backups_of_go_etcd_are_compressed_and_deleted() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = |year: u32, extension: &str| dir.path().join(format!("etcd-{year}-01-02T03-04-05.060.{extension}"));
+        let files = [path(2001, "log.gz"), path(2002, "log"), path(9000, "log.gz"), path(2001, "txt"), path(2002, "log.gz")];
+        files[..4].iter().for_each(|path| fs::write(path, "line").unwrap());
+        let remaining_after = |json| {
+            rotation(json).clean_up(&dir.path().join("etcd.log")).unwrap();
+            files.each_ref().map(|path| path.exists())
+        };
+        assert_eq!(remaining_after(r#"{"maxbackups": 0, "maxage": 0}"#), [true, true, true, true, false]);
+        assert_eq!(remaining_after(r#"{"MaxBackups": 2, "compress": true}"#), [false, false, true, true, true]);
+        assert_eq!(io::read_to_string(flate2::read::GzDecoder::new(File::open(&files[4]).unwrap())).unwrap(), "line");
+        assert_eq!(remaining_after(r#"{"maxage": 7}"#), [false, false, true, true, false]);
+    }
+
+    #[test]
+    fn invalid_settings_are_reported() {
+        let mut warnings = Vec::new();
+        assert!(Rotation::parse("{", &mut warnings).unwrap_err().starts_with("improperly formatted"));
+        assert!(Rotation::parse(r#"{"maxsize": "1"}"#, &mut warnings).unwrap_err().ends_with("maxsize must be an integer"));
+        assert_eq!(Rotation::parse(r#"{"maxsize": 0, "max_age": 1}"#, &mut warnings).unwrap().bytes_max, 100 << 20);
+        assert_eq!(warnings.len(), 1);
+    }
+}
