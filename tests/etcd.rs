@@ -10,6 +10,7 @@ pub mod originals;
 pub mod priority;
 pub mod recovery;
 pub mod restore;
+pub mod tcp_gateway;
 pub mod threads;
 pub mod under_load;
 pub mod wal_dir;

@@ -23,7 +23,7 @@ fn invalid_flags_report_cause_and_use_etcd_exit_codes() {
         ),
         (&["--proxy", "on"], 1, "--proxy is not supported and cannot be safely ignored"),
         (&["--cert-file", "c.pem"], 1, "--cert-file requires --key-file"),
-        (&["gateway", "start"], 2, "gateway is not supported; use Go's `etcd gateway`, which works with Quorate members"),
+        (&["gateway", "start", "--listen-addr=23790"], 1, "cannot listen on --listen-addr=23790"),
         (&["grpc-proxy", "start"], 2, "grpc-proxy is not supported"),
         (&["--config-file", "/nowhere.yml"], 1, "cannot use the configuration file /nowhere.yml"),
     ] {

@@ -8,6 +8,7 @@ mod error;
 mod exit;
 mod file;
 mod flags;
+mod gateway;
 mod help;
 mod log;
 mod sources;
@@ -33,9 +34,13 @@ pub fn help() -> String {
 /// Runs a member until a signal stops it. `arguments` are those after the program's name (or after `etcd`).
 pub fn run(arguments: &[String]) -> ExitCode {
     let environment = std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
-    if let Some(proxy) = arguments.first().filter(|word| matches!(word.as_str(), "gateway" | "grpc-proxy")) {
-        eprintln!("quorate: {proxy} is not supported; use Go's `etcd {proxy}`, which works with Quorate members");
-        return ExitCode::from(2);
+    match arguments.first().map(String::as_str) {
+        Some("gateway") => return gateway::run(arguments),
+        Some("grpc-proxy") => {
+            eprintln!("quorate: grpc-proxy is not supported; use Go's `etcd grpc-proxy`, which works with Quorate members");
+            return ExitCode::from(2);
+        }
+        _ => {}
     }
     match sources::read(arguments, environment) {
         Ok(CommandLine::Help) => {

@@ -16,6 +16,9 @@ Usage:
   quorate etcd --config-file path
     Start with a YAML file; flags and ETCD_* variables are then ignored.
 
+  quorate etcd gateway start [flags]
+    Run a TCP proxy in front of a cluster.
+
 Flags take the forms --name value and --name=value; a bool is turned off with --name=false. Each can also be given as a
 variable: --data-dir is ETCD_DATA_DIR.
 ";

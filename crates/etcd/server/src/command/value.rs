@@ -87,7 +87,7 @@ fn parse_uint(text: &str) -> Option<u64> {
 }
 
 /// Matches Go's `time.ParseDuration`. Returns nanoseconds.
-fn parse_duration(text: &str) -> Option<i64> {
+pub(super) fn parse_duration(text: &str) -> Option<i64> {
     let (sign, mut rest) = match text.as_bytes().first()? {
         b'-' => (-1.0, &text[1..]),
         b'+' => (1.0, &text[1..]),
