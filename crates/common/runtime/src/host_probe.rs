@@ -1,12 +1,12 @@
 //! Executes the probes of the [failure detector](consensus::FailureDetector).
 
 use crate::cuts;
+use crate::peer_socket::connect_once;
 use consensus::ProbeOutcome;
 use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::time::{Duration, Instant};
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tracing::debug;
 
@@ -18,7 +18,7 @@ pub async fn probe_host(address: SocketAddr, probe_timeout: Duration, report: im
     let started = Instant::now();
     let mut connect = pin!(async {
         cuts::wait_until_reachable(address).await;
-        TcpStream::connect(address).await
+        connect_once(address).await
     });
     match timeout(probe_timeout, &mut connect).await {
         Ok(Ok(_)) => report(ProbeOutcome::Accepted(started.elapsed())),

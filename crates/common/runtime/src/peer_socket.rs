@@ -9,9 +9,10 @@ mod retransmission;
 
 use crate::cuts;
 use std::io::{ErrorKind, Result};
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::OnceLock;
 use std::time::{Duration, Instant};
-use tokio::net::TcpStream;
+use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::{sleep, timeout};
 
 /// Interval between additional connection attempts while the first is unanswered.
@@ -19,13 +20,25 @@ const ATTEMPT_INTERVAL: Duration = Duration::from_millis(200);
 /// Time for a proxy to find that its backend refuses connections.
 const PROXY_CLOSE_TIMEOUT: Duration = Duration::from_millis(50);
 
+static SOURCE_ADDRESS: OnceLock<IpAddr> = OnceLock::new();
+
+/// Sets the source address of this process's peer connections and probes. Only the first call has an effect.
+pub fn set_source_address(address: IpAddr) {
+    let _ = SOURCE_ADDRESS.set(address);
+}
+
+/// The source address of peer connections, unless the kernel chooses it.
+pub fn source_address() -> Option<IpAddr> {
+    SOURCE_ADDRESS.get().copied()
+}
+
 /// Connects to a peer. The caller applies a timeout.
 pub async fn connect(address: SocketAddr) -> Result<TcpStream> {
     cuts::wait_until_reachable(address).await;
     let further_attempts = async {
         sleep(ATTEMPT_INTERVAL).await;
         loop {
-            if let Ok(result) = timeout(ATTEMPT_INTERVAL, TcpStream::connect(address)).await {
+            if let Ok(result) = timeout(ATTEMPT_INTERVAL, connect_once(address)).await {
                 return result;
             }
         }
@@ -33,11 +46,24 @@ pub async fn connect(address: SocketAddr) -> Result<TcpStream> {
     // The first attempt stays open, because the round trip may exceed the interval.
     let socket = tokio::select! {
         biased;
-        result = TcpStream::connect(address) => result,
+        result = connect_once(address) => result,
         result = further_attempts => result,
     }?;
     configure(&socket);
     Ok(socket)
+}
+
+/// Makes one connection attempt from the source address.
+pub(crate) async fn connect_once(address: SocketAddr) -> Result<TcpStream> {
+    connect_from(source_address(), address).await
+}
+
+async fn connect_from(source: Option<IpAddr>, address: SocketAddr) -> Result<TcpStream> {
+    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+    if let Some(source) = source.filter(|source| source.is_ipv4() == address.is_ipv4()) {
+        socket.bind((source, 0).into())?;
+    }
+    socket.connect(address).await
 }
 
 /// Sets the options of a peer connection, as far as the kernel and the socket type support them.
@@ -64,7 +90,14 @@ pub async fn is_refused(attempt: impl Future<Output = Result<TcpStream>>) -> boo
 #[cfg(test)]
 mod tests {
     use super::*;
-    use tokio::net::TcpSocket;
+
+    #[cfg(target_os = "linux")]
+    #[tokio::test]
+    async fn peer_sees_the_source_address() {
+        let (listener, source) = (tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap(), IpAddr::from([127, 0, 0, 9]));
+        let _socket = connect_from(Some(source), listener.local_addr().unwrap()).await.unwrap();
+        assert_eq!(listener.accept().await.unwrap().1.ip(), source);
+    }
 
     #[tokio::test]
     async fn closed_port_and_proxy_without_backend_count_as_refused() {

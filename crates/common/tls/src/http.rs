@@ -29,6 +29,12 @@ impl HttpConnector {
         tcp.set_keepalive(Some(Duration::from_secs(30)));
         HttpConnector { tcp, tls }
     }
+
+    /// Sets the source address of TCP connections.
+    pub fn with_source_address(mut self, address: Option<std::net::IpAddr>) -> HttpConnector {
+        self.tcp.set_local_address(address);
+        self
+    }
 }
 
 type ConnectError = Box<dyn Error + Send + Sync>;

@@ -14,7 +14,7 @@
 //!
 //! The generated commands are valid only in the current term: the replica proposes them, or drops them when the term ends.
 //!
-//! A cluster with Go members has no checkpoints, so a leader change resets its leases to their full TTL.
+//! By default, a cluster with Go members has no checkpoints, so a leader change resets its leases to their full TTL.
 
 use crate::leases::{Leases, StoredLeaseTtl};
 use crate::{Command, LeaseCheckpoint};

@@ -11,6 +11,7 @@ mod options;
 mod passwords;
 mod tokens;
 
+pub(crate) use error::JWT_OPTIONS;
 pub use error::TokenOptionError;
 pub use jwt::JwtKeys;
 pub use options::TokenKind;

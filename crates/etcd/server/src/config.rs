@@ -9,7 +9,7 @@ use etcd_wire::bootstrap::MemberSpec;
 use etcd_wire::url::{Address, Url};
 use etcd_wire::version::Version;
 use replica::LeaderPriority;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -36,6 +36,10 @@ pub struct Config {
     pub listen_client_http_urls: Vec<Url>,
     /// Additional URLs that serve only `/metrics` and `/health`.
     pub listen_metrics_urls: Vec<Url>,
+    /// Set SO_REUSEPORT on all listeners.
+    pub reuse_port: bool,
+    /// Source address of connections to peers. It applies to the whole process, and only the first one takes effect.
+    pub peer_source_address: Option<IpAddr>,
     /// URLs advertised to peers. Hashed into the member ID.
     pub initial_advertise_peer_urls: Vec<Url>,
     /// URLs advertised to clients.
@@ -70,6 +74,8 @@ pub struct Config {
     pub target_cluster_version: Option<Version>,
     /// Interval at which the leader checks whether a downgrade is complete. Zero disables the check.
     pub downgrade_check_time: Duration,
+    /// Whether the leader checkpoints remaining lease TTLs. By default, it does once all members run Quorate.
+    pub lease_checkpoints: Option<bool>,
     /// Maximum number of applied entries between log compactions.
     pub snapshot_count: u64,
     /// Number of entries retained after log compaction for lagging followers.
@@ -153,6 +159,8 @@ impl Config {
             listen_client_urls: client.clone(),
             listen_client_http_urls: Vec::new(),
             listen_metrics_urls: Vec::new(),
+            reuse_port: false,
+            peer_source_address: None,
             initial_advertise_peer_urls: peer.clone(),
             advertise_client_urls: client,
             initial_cluster: vec![MemberSpec { name: name.to_owned(), peer_urls: peer }],
@@ -170,6 +178,7 @@ impl Config {
             leader_priority: LeaderPriority::default(),
             target_cluster_version: None,
             downgrade_check_time: Duration::from_secs(5),
+            lease_checkpoints: None,
             snapshot_count: 100_000,
             snapshot_catchup_entries: 5_000,
             max_request_bytes: 1_572_864,

@@ -78,10 +78,13 @@ impl Listeners {
             (&config.listen_client_http_urls, ClientPortApis::HttpOnly),
             (&config.listen_metrics_urls, ClientPortApis::MetricsOnly),
         ];
-        let peers = listen_all(&config.listen_peer_urls).await?;
+        if let Some(address) = config.peer_source_address {
+            runtime::peer_socket::set_source_address(address);
+        }
+        let peers = listen_all(&config.listen_peer_urls, config.reuse_port).await?;
         let mut clients = Vec::new();
         for (urls, apis) in url_groups {
-            let listeners = listen_all(urls).await?;
+            let listeners = listen_all(urls, config.reuse_port).await?;
             clients.extend(listeners.into_iter().map(|(listener, schemes)| ClientPortListener { listener, apis, schemes }));
         }
         let TlsAcceptorsAndConnector { clients: acceptor, peers: peer_acceptor, connector } =
@@ -166,7 +169,7 @@ impl Listeners {
 }
 
 /// Binds all `urls`. An address listed with both http:// and https:// accepts both.
-async fn listen_all(urls: &[Url]) -> Result<Vec<(Listener, Schemes)>, StartError> {
+async fn listen_all(urls: &[Url], reuse_port: bool) -> Result<Vec<(Listener, Schemes)>, StartError> {
     let mut listeners = Vec::new();
     for (index, url) in urls.iter().enumerate() {
         let same = |other: &&Url| other.address() == url.address();
@@ -174,7 +177,7 @@ async fn listen_all(urls: &[Url]) -> Result<Vec<(Listener, Schemes)>, StartError
             continue;
         }
         let schemes = urls.iter().filter(same).map(Schemes::of).fold(Schemes::of(url), Schemes::merge);
-        listeners.extend(listen(url).await?.into_iter().map(|listener| (listener, schemes)));
+        listeners.extend(listen(url, reuse_port).await?.into_iter().map(|listener| (listener, schemes)));
     }
     Ok(listeners)
 }

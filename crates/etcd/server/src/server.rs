@@ -455,6 +455,7 @@ fn connect(config: &Arc<Config>, parts: UnconnectedMemberParts, listeners: Liste
     let protocol = (ProtocolLoop::new(protocol, clock, outputs), ProtocolInputs { peers, disk, replica: from_replica });
     let outputs = ReplicaOutputs {
         me,
+        lease_checkpoints: config.lease_checkpoints,
         protocol: to_protocol,
         data: data.commands,
         reads: reads.commands,

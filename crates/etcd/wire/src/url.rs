@@ -84,7 +84,7 @@ impl Url {
             Scheme::Unix | Scheme::Unixs if rest.is_empty() => return Err(UrlError::Socket(text.into())),
             Scheme::Unix | Scheme::Unixs => Address::Unix(rest.into()),
         };
-        Ok(Url { text: format!("{scheme}://{rest}"), scheme, address })
+        Ok(Url { text: format!("{scheme}{}", &text[scheme.as_str().len()..]), scheme, address })
     }
 
     /// Parses a comma-separated list and sorts it lexicographically, as etcd does.
@@ -116,11 +116,13 @@ impl Url {
 }
 
 fn scheme(text: &str) -> Option<(Scheme, &str)> {
-    let (scheme, rest) = text.split_once("://")?;
+    let (scheme, rest) = text.split_once(':')?;
     let scheme = [Scheme::Http, Scheme::Https, Scheme::Unix, Scheme::Unixs]
         .into_iter()
         .find(|known| known.as_str().eq_ignore_ascii_case(scheme))?;
-    Some((scheme, rest))
+    // A socket may also be written as `unix:/path`.
+    let is_path = matches!(scheme, Scheme::Unix | Scheme::Unixs) && rest.starts_with('/');
+    Some((scheme, rest.strip_prefix("//").or(is_path.then_some(rest))?))
 }
 
 fn tcp(text: &str, rest: &str) -> Result<Address, UrlError> {

@@ -19,14 +19,14 @@ const GENERATED_NOTICE: &str =
 
 const FLAGS: &str = "# etcd flags
 
-All flags of etcd 3.5 and 3.6. Each can also be set as an environment variable (`ETCD_DATA_DIR` for `--data-dir`), and most in the YAML file.
+All flags of etcd 3.5, 3.6 and 3.7. Each can also be set as an environment variable (`ETCD_DATA_DIR` for `--data-dir`), and most in the YAML file.
 
 - **supported**: works as in etcd, apart from [minor differences](../../COMPATIBILITY.md#flags).
 - **Quorate only**: etcd does not have this flag.
 - **ignored**: not supported. With a non-default value, the member logs a warning and starts.
 - **rejected**: with a non-default value, startup fails, because ignoring the flag could put data or security at risk.
 
-An unknown flag or key fails startup, and the error suggests the closest match.
+An unknown flag fails startup, and an unknown key logs a warning. Both suggest the closest match.
 ";
 
 const KEYS: &str = "# zoo.cfg keys

@@ -5,12 +5,12 @@
 
 use super::half_open;
 use crate::cuts;
+use crate::peer_socket::connect_once;
 use consensus::NodeId;
 use journal::{Event, ProbeResult};
 use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::time::Duration;
-use tokio::net::TcpStream;
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{sleep, timeout};
 
@@ -62,7 +62,7 @@ async fn attempt(address: SocketAddr, delay: Duration) -> Option<ProbeResult> {
     sleep(delay).await;
     let connect = async {
         cuts::wait_until_reachable(address).await;
-        TcpStream::connect(address).await.map_err(|error| error.kind())
+        connect_once(address).await.map_err(|error| error.kind())
     };
     match timeout(ATTEMPT_TIMEOUT, connect).await {
         Ok(Ok(socket)) => match timeout(ATTEMPT_TIMEOUT, socket.peek(&mut [0])).await {

@@ -1,6 +1,6 @@
 //! The table of flags for docs/reference/.
 
-use super::flags::{EtcdVersions, FlagSupport, SECTIONS};
+use super::flags::{FlagSupport, SECTIONS};
 use std::fmt::Write;
 
 /// Returns one Markdown table per section.
@@ -10,15 +10,13 @@ pub fn flag_table() -> String {
         write!(text, "\n## {heading}\n\n| flag | etcd | default | support |\n|---|---|---|---|\n")
             .expect("writing to a String cannot fail");
         for flag in flags {
-            let versions = match flag.versions {
-                EtcdVersions::Both => "3.5, 3.6",
-                EtcdVersions::Since36 => "3.6",
-                EtcdVersions::Until35 => "3.5",
-                EtcdVersions::QuorateOnly => "–",
+            let versions = match flag.versions() {
+                Some((first, last)) => (first..=last).map(|minor| format!("3.{minor}")).collect::<Vec<_>>().join(", "),
+                None => "–".to_owned(),
             };
             let default = if flag.default.is_empty() { String::new() } else { format!("`{}`", flag.default) };
             let support = match flag.support {
-                FlagSupport::Supported if flag.versions == EtcdVersions::QuorateOnly => {
+                FlagSupport::Supported if flag.versions().is_none() => {
                     format!("Quorate only: {}", flag.help.trim_end_matches('.'))
                 }
                 FlagSupport::Supported => "supported".to_owned(),

@@ -40,11 +40,6 @@ pub(super) fn config(values: &FlagValues, warnings: &mut Vec<String>) -> Result<
     if values.is_set("listen-client-urls") && !values.is_set("advertise-client-urls") && !values.is_from_file() {
         return invalid("--advertise-client-urls is required when --listen-client-urls is set explicitly");
     }
-    if values.list("log-outputs").len() > 1 && values.list("log-outputs").iter().any(|output| output == "default") {
-        return invalid(
-            "multi logoutput for \"default\" is not supported yet: use \"stderr\" instead of \"default\" in --log-outputs",
-        );
-    }
 
     let name = values.text("name").to_owned();
     if name == "default" {
@@ -101,9 +96,15 @@ pub(super) fn config(values: &FlagValues, warnings: &mut Vec<String>) -> Result<
     {
         tls.peers.server_name = Some(domain.clone());
     }
-    let gates = FeatureGates::read(&values.list("feature-gates"), warnings)?;
+    let gates = FeatureGates::read(values, warnings)?;
     let tokens = tokens::read(values, warnings)?;
-    let clamp = |number: u64| usize::try_from(number).unwrap_or(usize::MAX);
+    let peer_source_address =
+        if gates.get("SetMemberLocalAddr") == Some(true) { source_address(&advertise_peer, warnings) } else { None };
+    let metrics = values.text("metrics").to_lowercase();
+    if !["", "basic", "extensive"].contains(&metrics.as_str()) {
+        warnings.push(format!("--metrics={metrics} has no effect: expected basic or extensive"));
+    }
+    let clamp = |number: u64| u32::try_from(number).unwrap_or(u32::MAX) as usize;
     let defaults = Config::new(&name, data_dir);
     Ok(Config {
         threads: NonZeroUsize::new(clamp(values.number("threads"))).unwrap_or(defaults.threads),
@@ -129,22 +130,25 @@ pub(super) fn config(values: &FlagValues, warnings: &mut Vec<String>) -> Result<
         pre_vote: values.bool("pre-vote"),
         failure_detector: values.bool("failure-detector"),
         leader_priority: LeaderPriority::new(values.number("leader-priority")).expect("the flag's range was checked"),
-        snapshot_count: values.number("snapshot-count"),
-        snapshot_catchup_entries: values.number(catchup),
+        snapshot_count: values.nonzero("snapshot-count"),
+        snapshot_catchup_entries: values.nonzero(catchup),
         max_request_bytes: clamp(values.number("max-request-bytes")),
         max_txn_ops: clamp(values.number("max-txn-ops")),
         cors: values.list("cors"),
         host_whitelist: values.list("host-whitelist"),
         json_gateway: values.bool("enable-grpc-gateway"),
-        max_concurrent_streams: u32::try_from(values.number("max-concurrent-streams")).unwrap_or(u32::MAX),
+        max_concurrent_streams: u32::try_from(values.nonzero("max-concurrent-streams")).unwrap_or(u32::MAX),
         grpc_keepalive_interval: values.duration("grpc-keepalive-interval"),
         grpc_keepalive_timeout: values.duration("grpc-keepalive-timeout"),
         quota_backend_bytes: u64::try_from(values.signed("quota-backend-bytes")).ok().filter(|&bytes| bytes > 0),
-        auto_compaction: retention(values)?,
-        initial_corrupt_check: gates.initial_corrupt_check.unwrap_or_else(|| values.bool("experimental-initial-corrupt-check")),
+        auto_compaction: retention(values, warnings)?,
+        initial_corrupt_check: gates.get("InitialCorruptCheck") == Some(true),
+        lease_checkpoints: gates.get("LeaseCheckpoint"),
+        peer_source_address,
+        reuse_port: values.bool("socket-reuse-port"),
         corrupt_check_time: Some(corrupt_check).filter(|time| !time.is_zero()),
         compact_hash_check_time: values.duration(compact_check),
-        extensive_metrics: values.text("metrics") == "extensive",
+        extensive_metrics: metrics == "extensive",
         watch_progress_notify_interval: watch_progress,
         client_tls: tls.clients,
         peer_tls: tls.peers,
@@ -159,16 +163,24 @@ pub(super) fn config(values: &FlagValues, warnings: &mut Vec<String>) -> Result<
 }
 
 /// Parses the retention. A bare number means hours or revisions, depending on the mode. Zero or empty disables auto-compaction.
-fn retention(values: &FlagValues) -> Result<Option<Retention>, ConfigError> {
+fn retention(values: &FlagValues, warnings: &mut Vec<String>) -> Result<Option<Retention>, ConfigError> {
     let text = values.text("auto-compaction-retention");
     let revisions = values.text("auto-compaction-mode") == "revision";
     let retention = match (text.parse::<u64>(), ParsedFlagValue::parse(FlagKind::Duration, text)) {
         (Ok(number), _) if revisions => Retention::Revisions(number),
         (Ok(hours), _) => Retention::Period(Duration::from_secs(hours.saturating_mul(3600))),
         (_, _) if text.is_empty() => return Ok(None),
-        (_, Ok(ParsedFlagValue::Duration(nanoseconds))) if !revisions => {
-            Retention::Period(Duration::from_nanos(u64::try_from(nanoseconds).unwrap_or(0)))
+        _ if text.starts_with('-') => {
+            return invalid(format!("--auto-compaction-retention={text} must not be negative; 0 disables auto-compaction"));
         }
+        (_, Ok(ParsedFlagValue::Duration(nanoseconds))) if revisions => {
+            warnings.push(format!(
+                "--auto-compaction-retention={text} retains {nanoseconds} revisions, as in etcd; set a number of revisions, or \
+                 --auto-compaction-mode=periodic"
+            ));
+            Retention::Revisions(nanoseconds.unsigned_abs())
+        }
+        (_, Ok(ParsedFlagValue::Duration(nanoseconds))) => Retention::Period(Duration::from_nanos(nanoseconds.unsigned_abs())),
         _ if revisions => {
             return invalid(format!("--auto-compaction-retention={text} must be a number of revisions, such as 1000"));
         }
@@ -182,23 +194,27 @@ fn retention(values: &FlagValues) -> Result<Option<Retention>, ConfigError> {
     Ok(Some(retention).filter(|_| !is_disabled))
 }
 
+/// Returns the first advertised IP address that is neither loopback nor a wildcard (etcd's InferLocalAddr).
+fn source_address(advertised: &[Url], warnings: &mut Vec<String>) -> Option<IpAddr> {
+    let mut addresses = advertised.iter().filter_map(|url| host_port(url).0.parse::<IpAddr>().ok());
+    let address = addresses.find(|address| !address.is_loopback() && !address.is_unspecified());
+    if address.is_none() {
+        warnings
+            .push("SetMemberLocalAddr has no effect: --initial-advertise-peer-urls has no non-loopback IP address".to_owned());
+    }
+    address
+}
+
 /// Listen URLs must use IP addresses rather than host names.
 fn check_listeners(values: &FlagValues) -> Result<(), ConfigError> {
     for flag in ["listen-peer-urls", "listen-client-urls", "listen-client-http-urls", "listen-metrics-urls"] {
-        let urls = values.urls(flag);
-        for url in &urls {
+        for url in &values.urls(flag) {
             let (host, _) = host_port(url);
             if host != "localhost" && !host.is_empty() && host.parse::<IpAddr>().is_err() {
                 return invalid(format!(
                     "expected IP in URL for binding ({url}): --{flag} takes http://IP:port or http://localhost:port"
                 ));
             }
-        }
-        if urls.is_empty() && matches!(flag, "listen-peer-urls" | "listen-client-urls") {
-            return invalid(format!(
-                "--{flag} requires at least one URL, such as {}",
-                flags::find(flag).map_or("", |f| f.default)
-            ));
         }
     }
     Ok(())
@@ -207,18 +223,10 @@ fn check_listeners(values: &FlagValues) -> Result<(), ConfigError> {
 /// Advertised URLs must have a host.
 fn check_advertised(values: &FlagValues) -> Result<(), ConfigError> {
     for flag in ["initial-advertise-peer-urls", "advertise-client-urls"] {
-        let urls = values.urls(flag);
-        for url in &urls {
+        for url in &values.urls(flag) {
             if matches!(url.address(), Address::Tcp { host, .. } if host.is_empty()) {
                 return invalid(format!("--{flag} \"{url}\" must be \"host:port\" (unexpected empty host ({url}))"));
             }
-        }
-        // Like Go etcd, allow an empty list of advertised client URLs.
-        if urls.is_empty() && flag == "initial-advertise-peer-urls" {
-            return invalid(format!(
-                "--{flag} requires at least one URL, such as {}",
-                flags::find(flag).map_or("", |f| f.default)
-            ));
         }
     }
     Ok(())

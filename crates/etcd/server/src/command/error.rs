@@ -60,13 +60,6 @@ pub(super) enum ConfigError {
         path: String,
         reason: String,
     },
-    /// The configuration file has an unknown key.
-    UnknownKey {
-        path: String,
-        key: String,
-        /// The most similar known key.
-        nearest: Option<&'static str>,
-    },
     /// A host name does not resolve yet. Holds the full message.
     UnresolvedHost(String),
     /// A validation error. Uses etcd's message where one exists.
@@ -87,14 +80,11 @@ impl ConfigError {
 
 impl fmt::Display for ConfigError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let suggestion = |nearest: &Option<&str>, dashes: &str| match nearest {
-            Some(name) => format!("; did you mean {dashes}{name}?"),
-            None => String::new(),
-        };
         match self {
             ConfigError::NotAFlag { argument } => write!(f, "'{argument}' is not a valid flag"),
             ConfigError::UnknownFlag { name, nearest } => {
-                write!(f, "flag provided but not defined: -{name}{}", suggestion(nearest, "--"))
+                let suggestion = nearest.map(|nearest| format!("; did you mean --{nearest}?")).unwrap_or_default();
+                write!(f, "flag provided but not defined: -{name}{suggestion}")
             }
             ConfigError::MissingValue { flag } => write!(f, "flag needs an argument: -{flag}"),
             ConfigError::InvalidValue { flag, value, source, expected } => {
@@ -109,9 +99,6 @@ impl fmt::Display for ConfigError {
                 write!(f, "{} is not supported and cannot be safely ignored: {reason}", source.name_of(flag_of(flag)))
             }
             ConfigError::File { path, reason } => write!(f, "cannot use the configuration file {path}: {reason}"),
-            ConfigError::UnknownKey { path, key, nearest } => {
-                write!(f, "unknown key {key:?} in the configuration file {path}{}", suggestion(nearest, ""))
-            }
             ConfigError::UnresolvedHost(message) | ConfigError::Invalid(message) => f.write_str(message),
         }
     }

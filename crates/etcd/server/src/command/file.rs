@@ -1,79 +1,129 @@
-//! Parses etcd's YAML configuration file. Keys match the flag names, except in the TLS and socket sections.
+//! Parses etcd's YAML configuration file. Keys match the flag names, except in the TLS, socket and discovery sections.
+//!
+//! A file on which etcd starts is accepted. Each part of it that has no effect causes a warning.
 
 use super::error::{ConfigError, Source};
-use super::flags::{self, Flag};
+use super::flags::{self, Flag, FlagSupport};
 use super::value::{ExpectedValue, FlagKind, ParsedFlagValue};
 use cli::nearest::nearest;
 use cli::text;
-use saphyr::{Scalar, ScanError, Yaml, YamlLoader};
+use saphyr::{Mapping, Scalar, Yaml, YamlLoader};
 use saphyr_parser::Parser;
 use std::collections::BTreeMap;
 use std::path::Path;
 
-/// Logging keys from older sample files. etcd ignores them, like all unknown keys.
-const OBSOLETE_KEYS: [&str; 3] = ["debug", "log-package-levels", "log-output"];
+/// Parts of a key that suggest a security setting.
+const SECURITY_WORDS: [&str; 14] = [
+    "allowed",
+    "auth",
+    "ca-file",
+    "ca_file",
+    "cert",
+    "cipher",
+    "cors",
+    "crl",
+    "key",
+    "password",
+    "secur",
+    "ssl",
+    "tls",
+    "whitelist",
+];
+
+/// Access restrictions that etcd also reads under the names of its Go fields, each with the documented setting.
+const GO_TLS_FIELDS: [(&str, &str); 4] = [
+    ("tlsinfo.allowedcn", "allowed-cn"),
+    ("tlsinfo.allowedhostname", "allowed-hostname"),
+    ("tlsinfo.servername", "allowed-hostname"),
+    ("tlsinfo.ciphersuites", "cipher-suites"),
+];
 
 type Values = BTreeMap<&'static str, (ParsedFlagValue, Source)>;
 
 /// Reads a file into a map from flag name to value.
-pub(super) fn read(path: &str) -> Result<Values, ConfigError> {
+pub(super) fn read(path: &str, warnings: &mut Vec<String>) -> Result<Values, ConfigError> {
     let file_error = |reason: String| ConfigError::File { path: path.to_owned(), reason };
     let bytes = text::read(Path::new(path)).map_err(|error| file_error(error.to_string()))?;
     // Invalid UTF-8 is allowed only in comments.
     let text = String::from_utf8_lossy(&bytes);
-    let documents = documents(&text).map_err(|error| file_error(error.to_string()))?;
-    let mut reader = YamlConfigReader { path, values: Values::new() };
-    match documents.first() {
-        None | Some(Yaml::Value(Scalar::Null)) => {}
-        Some(Yaml::Mapping(entries)) => {
-            for (key, node) in entries {
-                reader.entry("", key, node)?;
-            }
-        }
-        Some(_) => return Err(file_error("expected a mapping of `key: value` pairs".to_owned())),
+    let mut loader = YamlLoader::<Yaml<'_>>::default();
+    // The last value wins, as in etcd.
+    loader.allow_duplicate_keys(true);
+    let error = Parser::new_from_str(&text).load(&mut loader, true).err().or_else(|| loader.error().cloned());
+    let documents = loader.into_documents();
+    let mut reader = YamlConfigReader { path, values: Values::new(), warnings };
+    match (documents.first(), &error) {
+        (Some(Yaml::Mapping(entries)), _) => reader.mapping("", entries)?,
+        (_, Some(error)) => return Err(file_error(error.to_string())),
+        (document, None) if document.is_none_or(is_empty) => {}
+        _ => return Err(file_error("expected a mapping of `key: value` pairs".to_owned())),
+    }
+    if error.is_some() || !documents.iter().skip(1).all(is_empty) {
+        reader.warnings.push(format!(
+            "all settings after the first YAML document of {path} have no effect, as in etcd; check for `---` and for an indented \
+             first key"
+        ));
     }
     Ok(reader.values)
-}
-
-/// For duplicate keys the last value wins, as in etcd.
-fn documents(text: &str) -> Result<Vec<Yaml<'_>>, ScanError> {
-    let mut loader = YamlLoader::default();
-    loader.allow_duplicate_keys(true);
-    Parser::new_from_str(text).load(&mut loader, true)?;
-    match loader.error() {
-        Some(error) => Err(error.clone()),
-        None => Ok(loader.into_documents()),
-    }
 }
 
 struct YamlConfigReader<'a> {
     path: &'a str,
     values: Values,
+    warnings: &'a mut Vec<String>,
 }
 
 impl YamlConfigReader<'_> {
-    fn entry(&mut self, section: &str, key: &Yaml<'_>, node: &Yaml<'_>) -> Result<(), ConfigError> {
-        let key = format!("{section}{}", scalar(key).unwrap_or_default());
-        if let (Yaml::Mapping(entries), true) = (node, is_section(&key)) {
-            let section = format!("{key}.");
-            return entries.iter().try_for_each(|(key, node)| self.entry(&section, key, node));
-        }
-        if OBSOLETE_KEYS.contains(&key.as_str()) {
-            return Ok(());
-        }
-        if matches!(node, Yaml::Value(Scalar::Null)) && (is_section(&key) || find(&key).is_some()) {
+    fn mapping(&mut self, section: &str, entries: &Mapping<'_>) -> Result<(), ConfigError> {
+        merge(entries)
+            .iter()
+            .try_for_each(|(key, node)| self.entry(&format!("{section}{}", scalar(key).unwrap_or_default()), node))
+    }
+
+    fn entry(&mut self, key: &str, node: &Yaml<'_>) -> Result<(), ConfigError> {
+        match (find(key), node) {
             // A key without a value keeps the default, as in etcd's sample file.
-            return Ok(());
+            (Some(_), Yaml::Value(Scalar::Null)) => Ok(()),
+            (Some(flag), _) => match self.set(flag, node) {
+                Err(error) if tolerates_invalid_value(flag) => {
+                    self.warnings.push(format!("{error}; the key has no effect"));
+                    Ok(())
+                }
+                result => result,
+            },
+            (None, _) if !is_section(key) => self.unknown_key(key, node),
+            (None, Yaml::Mapping(entries)) => self.mapping(&format!("{key}."), entries),
+            (None, _) if is_empty(node) => Ok(()),
+            (None, _) => Err(self.error(format!("{key} must contain indented `key: value` pairs"))),
         }
-        let flag = find(&key).ok_or_else(|| ConfigError::UnknownKey {
-            path: self.path.to_owned(),
-            // TLS flags have nested keys in the file, so suggest those first.
-            nearest: flags::find(&key)
-                .and_then(|flag| flag.key)
-                .or_else(|| nearest(&key, flags::all().filter_map(|flag| flag.key))),
-            key: key.clone(),
-        })?;
+    }
+
+    fn unknown_key(&mut self, key: &str, node: &Yaml<'_>) -> Result<(), ConfigError> {
+        let lowercase = key.to_lowercase();
+        if let Some((_, setting)) = GO_TLS_FIELDS.iter().find(|(field, _)| lowercase.ends_with(field) && !is_empty(node)) {
+            return Err(self.error(format!("{key} is not supported, and ignoring it would weaken TLS; use {setting}")));
+        }
+        let is_security = SECURITY_WORDS.iter().any(|word| lowercase.contains(word));
+        let remark = if is_security { ", although it looks like a SECURITY setting" } else { "" };
+        let suggestion = suggest(&lowercase).map(|known| format!("; did you mean {known}?")).unwrap_or_default();
+        self.warnings
+            .push(format!("unknown key {key:?} in the configuration file {} has no effect{remark}{suggestion}", self.path));
+        Ok(())
+    }
+
+    fn error(&self, reason: String) -> ConfigError {
+        ConfigError::File { path: self.path.to_owned(), reason }
+    }
+
+    fn set(&mut self, flag: &'static Flag, node: &Yaml<'_>) -> Result<(), ConfigError> {
         let text = match node {
+            // A common name may contain a comma.
+            Yaml::Sequence(items) if flag.name.ends_with("allowed-cn") => {
+                let names = items.iter().map(scalar).collect::<Option<_>>();
+                let names = names.ok_or_else(|| self.error("allowed-cn must be a list of names".to_owned()))?;
+                self.values.insert(flag.name, (ParsedFlagValue::List(names), Source::File));
+                return Ok(());
+            }
             Yaml::Sequence(items) if matches!(flag.kind, FlagKind::List) => {
                 Some(items.iter().filter_map(scalar).collect::<Vec<_>>().join(","))
             }
@@ -93,6 +143,8 @@ impl YamlConfigReader<'_> {
             // YAML 1.1 booleans, which etcd's parser accepts.
             (Some(text), FlagKind::Bool) if is_one_of(text, &["yes", "on", "y"]) => Ok(ParsedFlagValue::Bool(true)),
             (Some(text), FlagKind::Bool) if is_one_of(text, &["no", "off", "n"]) => Ok(ParsedFlagValue::Bool(false)),
+            // YAML 1.1 tools rewrite `off` as `false`.
+            (Some(text), _) if flag.name == "proxy" && is_one_of(text, &["false", "no"]) => return Ok(()),
             // etcd accepts only nanoseconds here. The flag syntax is unambiguous, so accept it too.
             (Some(text), FlagKind::Duration) => match text.parse() {
                 Ok(nanoseconds) => Ok(ParsedFlagValue::Duration(nanoseconds)),
@@ -107,6 +159,40 @@ impl YamlConfigReader<'_> {
     }
 }
 
+/// Expands YAML's merge key, `<<`. As in etcd, later entries replace earlier ones, and the first mapping in a list wins.
+fn merge<'a>(entries: &Mapping<'a>) -> Mapping<'a> {
+    let mut merged = Mapping::new();
+    for (key, node) in entries {
+        match (key.as_str(), node) {
+            (Some("<<"), Yaml::Mapping(base)) => merged.extend(merge(base)),
+            (Some("<<"), Yaml::Sequence(bases)) => merged.extend(bases.iter().rev().filter_map(Yaml::as_mapping).flat_map(merge)),
+            _ => merged.extend([(key.clone(), node.clone())]),
+        }
+    }
+    merged
+}
+
+/// Whether the key has no effect here, or none in the newest etcd.
+fn tolerates_invalid_value(flag: &Flag) -> bool {
+    matches!(flag.support, FlagSupport::Ignored(_)) && flag.name != "discovery" || flag.name.starts_with("experimental-")
+}
+
+/// Finds the intended key for a misspelling, a flag or variable name, or a key in the wrong section.
+fn suggest(key: &str) -> Option<&'static str> {
+    let key = key.trim_start_matches("etcd_").trim_start_matches('-').replace('_', "-");
+    let keys = || flags::all().filter_map(|flag| flag.key);
+    let (section, name) = key.rsplit_once('.').unwrap_or(("", &key));
+    let by_flag = |name: &str| flags::find(name).and_then(|flag| flag.key);
+    let longer = || keys().find(|known| !section.is_empty() && known.starts_with(section) && known.ends_with(name));
+    let sections = keys().filter_map(|known| Some(known.rsplit_once('.')?.0));
+    let similar_flag = || by_flag(nearest(name, flags::all().map(|flag| flag.name))?);
+    by_flag(name).or_else(longer).or_else(|| nearest(&key, keys().chain(sections))).or_else(similar_flag)
+}
+
+fn is_empty(node: &Yaml<'_>) -> bool {
+    scalar(node).is_some_and(|text| text.is_empty()) || node.as_sequence().is_some_and(Vec::is_empty)
+}
+
 fn is_one_of(text: &str, words: &[&str]) -> bool {
     words.iter().any(|word| word.eq_ignore_ascii_case(text))
 }
@@ -116,7 +202,8 @@ fn find(key: &str) -> Option<&'static Flag> {
 }
 
 fn is_section(key: &str) -> bool {
-    flags::all().any(|flag| flag.key.is_some_and(|known| known.strip_prefix(key).is_some_and(|rest| rest.starts_with('.'))))
+    let prefix = format!("{}.", key.to_lowercase());
+    flags::all().any(|flag| flag.key.is_some_and(|known| known.to_lowercase().starts_with(&prefix)))
 }
 
 fn scalar(node: &Yaml<'_>) -> Option<String> {

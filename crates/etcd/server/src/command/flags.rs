@@ -1,4 +1,4 @@
-//! The table of all etcd 3.5, etcd 3.6 and Quorate-only flags. It drives parsing of the command line, environment and
+//! The table of all etcd 3.5, 3.6, 3.7 and Quorate-only flags. It drives parsing of the command line, environment and
 //! configuration file, and generates the help text and docs/reference/.
 //!
 //! Each flag has a [`FlagSupport`] level. An unsupported flag causes a warning or an error only if its value differs from etcd's
@@ -24,7 +24,7 @@ pub(super) struct Flag {
     pub support: FlagSupport,
     /// The YAML key, with a dot between section and name. `None` if the flag cannot be set in the file.
     pub key: Option<&'static str>,
-    pub versions: EtcdVersions,
+    versions: EtcdVersions,
     pub help: &'static str,
 }
 
@@ -39,21 +39,18 @@ pub(super) enum FlagSupport {
     Rejected(&'static str),
 }
 
-/// The etcd versions that have a flag.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum EtcdVersions {
-    /// 3.5 and 3.6.
-    Both,
-    Since36,
-    /// Removed in 3.6, or accepted but ignored by etcd.
-    Until35,
-    QuorateOnly,
-}
+/// The first and the last minor version of etcd 3 that have a flag, or `None` if only Quorate has it.
+pub(super) type EtcdVersions = Option<(u8, u8)>;
 
 impl Flag {
     /// Returns the name of the flag's environment variable.
     pub(super) fn env_var(&self) -> String {
         format!("ETCD_{}", self.name.to_uppercase().replace('-', "_"))
+    }
+
+    pub(super) fn versions(&self) -> EtcdVersions {
+        // etcd 3.7 removed all experimental flags.
+        self.versions.map(|(first, last)| (first, if self.name.starts_with("experimental-") { last.min(6) } else { last }))
     }
 
     pub(super) fn default_value(&self) -> ParsedFlagValue {
@@ -81,23 +78,30 @@ impl Flag {
     }
 
     const fn new_in_36(mut self) -> Flag {
-        self.versions = EtcdVersions::Since36;
+        self.versions = Some((6, 7));
         self
     }
 
     const fn quorate_only(mut self) -> Flag {
-        self.versions = EtcdVersions::QuorateOnly;
+        self.versions = None;
+        self
+    }
+
+    const fn removed_in_37(mut self) -> Flag {
+        if let Some((_, last)) = &mut self.versions {
+            *last = 6;
+        }
         self
     }
 
     const fn removed_in_36(mut self) -> Flag {
-        self.versions = EtcdVersions::Until35;
+        self.versions = Some((5, 5));
         self
     }
 }
 
 const fn flag(name: &'static str, kind: FlagKind, default: &'static str, help: &'static str) -> Flag {
-    Flag { name, kind, default, support: FlagSupport::Supported, key: Some(name), versions: EtcdVersions::Both, help }
+    Flag { name, kind, default, support: FlagSupport::Supported, key: Some(name), versions: Some((5, 7)), help }
 }
 
 /// The table's sections, each with its heading.
@@ -123,6 +127,42 @@ pub(super) fn find(name: &str) -> Option<&'static Flag> {
 mod tests {
     use super::*;
     use std::collections::BTreeSet;
+
+    /// Returns the columns of the captured rows of one kind.
+    fn captured(kind: &str) -> impl Iterator<Item = Vec<&'static str>> {
+        let rows = include_str!("flags/captured.txt").lines().map(|line| line.splitn(4, ' ').collect::<Vec<_>>());
+        rows.filter(move |row| row[0] == kind)
+    }
+
+    #[test]
+    fn table_has_the_flags_of_each_etcd_version() {
+        let theirs: BTreeSet<_> = captured("flag").map(|row| (row[1], row[2].to_owned())).collect();
+        let ours = all().filter_map(|flag| flag.versions().map(|(first, last)| (flag.name, format!("3.{first}-3.{last}"))));
+        let ours: BTreeSet<_> = ours.collect();
+        assert!(ours == theirs, "{:?}", ours.symmetric_difference(&theirs).collect::<Vec<_>>());
+    }
+
+    #[test]
+    fn defaults_match_etcds_help() {
+        let differs = |row: &Vec<&str>| {
+            let flag = find(row[1]).unwrap();
+            row.get(3).is_some_and(|default| ParsedFlagValue::parse(flag.kind, default) != Ok(flag.default_value()))
+        };
+        // etcd 3.6 lowered this default, because it keeps the log in memory.
+        assert_eq!(captured("flag").filter(differs).map(|row| row[1]).collect::<Vec<_>>(), ["snapshot-count"]);
+    }
+
+    #[test]
+    fn table_has_every_yaml_key_of_etcd() {
+        let missing = captured("key").map(|row| row[1]).filter(|key| all().all(|flag| flag.key != Some(*key)));
+        let without_effect = [
+            "client-transport-security.skip-client-san-verification",
+            "discovery-config.client.max-recv-bytes",
+            "discovery-config.client.max-request-bytes",
+            "grpc-additional-server-options",
+        ];
+        assert_eq!(missing.collect::<Vec<_>>(), without_effect);
+    }
 
     #[test]
     fn every_default_parses() {

@@ -15,10 +15,18 @@ pub(super) struct LogSettings {
 
 impl LogSettings {
     pub(super) fn read(values: &FlagValues, warnings: &mut Vec<String>) -> Result<LogSettings, ConfigError> {
+        let mut outputs = values.list("log-outputs");
+        outputs.sort();
+        outputs.dedup();
+        if outputs.len() > 1 && outputs.iter().any(|output| output == "default") {
+            return super::error::invalid(
+                "multi logoutput for \"default\" is not supported yet: use \"stderr\" instead of \"default\" in --log-outputs",
+            );
+        }
         let settings = logging::Settings {
             level: values.text("log-level").to_owned(),
             format: if values.text("log-format") == "console" { LogFormat::Console } else { LogFormat::Json },
-            outputs: values.list("log-outputs"),
+            outputs,
         };
         let mut rotation = None;
         if values.bool("enable-log-rotation") {

@@ -57,7 +57,8 @@ pub(super) fn read(
         // This Quorate-only flag is passed deliberately for a single start, so it applies even with a configuration file.
         let rebootstrap = flag_values.values.remove_entry("found-anew");
         let has_other_settings = flag_values.values.keys().any(|name| *name != "config-file") || !environment.is_empty();
-        flag_values = FlagValues { values: file::read(&path)?, warnings: Vec::new() };
+        flag_values = FlagValues::default();
+        flag_values.values = file::read(&path, &mut flag_values.warnings)?;
         flag_values.values.extend(rebootstrap);
         if has_other_settings {
             flag_values
@@ -72,7 +73,7 @@ pub(super) fn read(
 impl FlagValues {
     /// Parses Go's flag syntax: `-name value`, `--name=value`, `--bool`. Returns whether help was requested.
     fn read_arguments(&mut self, arguments: &[String]) -> Result<bool, ConfigError> {
-        let mut rest = arguments.iter();
+        let mut rest = arguments.iter().peekable();
         while let Some(argument) = rest.next() {
             if argument == "--" {
                 return match rest.next() {
@@ -99,6 +100,9 @@ impl FlagValues {
                 Some(value) => value,
                 // As in Go, only a boolean flag may omit its value, and setting it to false requires `=`.
                 None if flag.kind == FlagKind::Bool => "true",
+                None if flag.kind == FlagKind::OptionalText => {
+                    rest.next_if(|next| !next.starts_with('-')).map_or("true", String::as_str)
+                }
                 None => rest.next().ok_or(ConfigError::MissingValue { flag: flag.name })?,
             };
             self.set(flag, value, Source::Flag)?;
@@ -128,12 +132,27 @@ impl FlagValues {
     }
 
     fn set(&mut self, flag: &'static Flag, text: &str, source: Source) -> Result<(), ConfigError> {
+        let is_unspecified = text.is_empty() && ["log-level", "log-format", "auto-compaction-mode"].contains(&flag.name);
+        let text = if is_unspecified { flag.default } else { text };
         let value = ParsedFlagValue::parse(flag.kind, text).map_err(|expected| ConfigError::InvalidValue {
             flag: flag.name,
             value: text.to_owned(),
             source,
             expected,
         })?;
+        // The last value wins, with the exceptions that etcd's flag types make.
+        let value = match (self.value(flag.name), value) {
+            (ParsedFlagValue::List(earlier), ParsedFlagValue::List(later)) if flag.name == "feature-gates" => {
+                ParsedFlagValue::List([earlier, later].concat())
+            }
+            (ParsedFlagValue::Urls(earlier), _) if text.is_empty() || earlier.iter().any(|url| url.as_str() == text) => {
+                ParsedFlagValue::Urls(earlier)
+            }
+            (ParsedFlagValue::List(earlier), _) if flag.name == "cors" && earlier.iter().any(|origin| origin == text) => {
+                ParsedFlagValue::List(earlier)
+            }
+            (_, later) => later,
+        };
         self.values.insert(flag.name, (value, source));
         Ok(())
     }
@@ -142,7 +161,7 @@ impl FlagValues {
     fn check_support(&mut self) -> Result<(), ConfigError> {
         for (name, (value, source)) in &self.values {
             let flag = flags::find(name).expect("the flag is in the table");
-            if *value == flag.default_value() || is_disabled(flag, value) {
+            if *value == flag.default_value() || *value == ParsedFlagValue::Text(String::new()) {
                 continue;
             }
             match flag.support {
@@ -187,6 +206,14 @@ impl FlagValues {
         }
     }
 
+    /// Returns a number for which 0 selects the default.
+    pub(super) fn nonzero(&self, name: &str) -> u64 {
+        match self.number(name) {
+            0 => FlagValues::default().number(name),
+            number => number,
+        }
+    }
+
     pub(super) fn bool(&self, name: &str) -> bool {
         self.value(name) == ParsedFlagValue::Bool(true)
     }
@@ -223,19 +250,6 @@ impl FlagValues {
             ParsedFlagValue::List(list) => list,
             other => unreachable!("--{name}: expected a list, got {other:?}"),
         }
-    }
-}
-
-/// Whether a non-default value also leaves the feature disabled.
-fn is_disabled(flag: &Flag, value: &ParsedFlagValue) -> bool {
-    match (flag.name, value) {
-        // etcd treats an empty list as "allow all".
-        ("host-whitelist" | "cors", ParsedFlagValue::List(list)) => {
-            list.iter().all(String::is_empty) || list.iter().any(|w| w == "*")
-        }
-        ("auto-compaction-retention", ParsedFlagValue::Text(text)) => matches!(text.as_str(), "" | "0" | "0s" | "0m" | "0h"),
-        (_, ParsedFlagValue::Text(text)) => text.is_empty(),
-        _ => false,
     }
 }
 

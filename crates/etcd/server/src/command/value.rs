@@ -25,7 +25,7 @@ impl ParsedFlagValue {
     /// Reads `text` as a value of `kind`.
     pub(super) fn parse(kind: FlagKind, text: &str) -> Result<ParsedFlagValue, ExpectedValue> {
         match kind {
-            FlagKind::Text => Ok(ParsedFlagValue::Text(text.to_owned())),
+            FlagKind::Text | FlagKind::OptionalText => Ok(ParsedFlagValue::Text(text.to_owned())),
             FlagKind::Bool => parse_bool(text).map(ParsedFlagValue::Bool).ok_or_else(|| expected("true or false")),
             FlagKind::Number(max) => match parse_uint(text) {
                 Some(number) if number <= max => Ok(ParsedFlagValue::Number(number)),
@@ -33,7 +33,8 @@ impl ParsedFlagValue {
                 _ => Err(ExpectedValue(format!("an integer from 0 to {max}"))),
             },
             FlagKind::Signed => {
-                let (negative, digits) = text.strip_prefix('-').map_or((false, text), |rest| (true, rest));
+                let (negative, digits) =
+                    text.strip_prefix('-').map_or((false, text.strip_prefix('+').unwrap_or(text)), |rest| (true, rest));
                 let number = parse_uint(digits).and_then(|number| i64::try_from(number).ok());
                 number.map(|n| ParsedFlagValue::Signed(if negative { -n } else { n })).ok_or_else(|| expected("an integer"))
             }
@@ -64,7 +65,7 @@ pub(super) fn urls(text: &str) -> Result<Vec<Url>, ExpectedValue> {
 }
 
 /// Matches Go's `strconv.ParseBool`.
-fn parse_bool(text: &str) -> Option<bool> {
+pub(super) fn parse_bool(text: &str) -> Option<bool> {
     match text {
         "1" | "t" | "T" | "true" | "TRUE" | "True" => Some(true),
         "0" | "f" | "F" | "false" | "FALSE" | "False" => Some(false),
@@ -129,6 +130,8 @@ fn expected(description: &str) -> ExpectedValue {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum FlagKind {
     Text,
+    /// Text that may be omitted.
+    OptionalText,
     /// The flag without a value means true.
     Bool,
     /// An unsigned integer with this inclusive maximum.

@@ -52,6 +52,8 @@ pub(crate) struct ReplicaInputs {
 
 pub(crate) struct ReplicaOutputs {
     pub(crate) me: NodeId,
+    /// The LeaseCheckpoint feature gate, if it is set.
+    pub(crate) lease_checkpoints: Option<bool>,
     pub(crate) protocol: mpsc::UnboundedSender<MessageFromReplica>,
     pub(crate) data: Sender<DataCommand>,
     pub(crate) reads: Sender<ReadCommand>,
@@ -109,8 +111,8 @@ impl ReplicaLoop {
         let configuration = replica.snapshot_metadata().configuration;
         let members = configuration.voters.into_iter().chain(configuration.learners);
         let peer_kinds = PeerKinds::new(members.filter(|&member| member != outputs.me));
-        replica.machine_mut().set_lease_checkpoints(peer_kinds.all_run_quorate());
         replica.set_apply_observer(Box::new(ApplyTimer::new(outputs.metrics.clone())));
+        replica.machine_mut().set_lease_checkpoints(outputs.lease_checkpoints.unwrap_or(peer_kinds.all_run_quorate()));
         let replica_loop = ReplicaLoop {
             replica,
             housekeeping,
@@ -130,6 +132,11 @@ impl ReplicaLoop {
         // Publish before serving clients, so that a joining member is not mistaken for a voter.
         replica_loop.publish_status();
         replica_loop
+    }
+
+    fn update_lease_checkpoints(&mut self) {
+        let is_enabled = self.outputs.lease_checkpoints.unwrap_or(self.peer_kinds.all_run_quorate());
+        self.replica.machine_mut().set_lease_checkpoints(is_enabled);
     }
 
     /// Runs until the data file fails or a log entry cannot be decoded.
@@ -260,7 +267,7 @@ impl ReplicaLoop {
             MessageFromProtocol::Data(event) => self.on_data(event)?,
             MessageFromProtocol::Connected { peer, incarnation } => {
                 self.peer_kinds.on_connected(peer, incarnation);
-                self.replica.machine_mut().set_lease_checkpoints(self.peer_kinds.all_run_quorate());
+                self.update_lease_checkpoints();
             }
         }
         Ok(())
@@ -403,7 +410,7 @@ impl ReplicaLoop {
             index: machine.applied().index,
         });
         self.peer_kinds.set_members(others);
-        self.replica.machine_mut().set_lease_checkpoints(self.peer_kinds.all_run_quorate());
+        self.update_lease_checkpoints();
     }
 
     fn publish_status(&self) {

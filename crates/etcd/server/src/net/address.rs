@@ -108,11 +108,11 @@ pub(crate) async fn connect(url: &Url) -> Result<TcpStream> {
 }
 
 /// Listens on a URL's addresses. An error names the URL.
-pub(crate) async fn listen(url: &Url) -> std::result::Result<Vec<Listener>, StartError> {
+pub(crate) async fn listen(url: &Url, reuse_port: bool) -> std::result::Result<Vec<Listener>, StartError> {
     let listen_error = |source| StartError::Listen { url: url.to_string(), source };
     let addresses = match url.address() {
         // Wildcard host: bind dual-stack if IPv6 is available, as Go does.
-        Address::Tcp { host, port } if host.is_empty() => match bind(SocketAddr::from(([0_u16; 8], *port))) {
+        Address::Tcp { host, port } if host.is_empty() => match bind(SocketAddr::from(([0_u16; 8], *port)), reuse_port) {
             Ok(listener) => return Ok(vec![Listener::Tcp(listener)]),
             Err(error) if error.kind() == ErrorKind::AddrInUse => return Err(listen_error(error)),
             Err(_) => vec![SocketAddr::from(([0; 4], *port))],
@@ -127,7 +127,7 @@ pub(crate) async fn listen(url: &Url) -> std::result::Result<Vec<Listener>, Star
     let mut listeners = Vec::new();
     let mut last_error = None;
     for address in addresses {
-        match bind(address) {
+        match bind(address, reuse_port) {
             Ok(listener) => listeners.push(Listener::Tcp(listener)),
             Err(error) if error.kind() == ErrorKind::AddrNotAvailable => last_error = Some(error),
             Err(error) => return Err(listen_error(error)),
@@ -148,10 +148,11 @@ async fn bind_unix(path: &Path) -> Result<UnixSocketListener> {
     Ok(UnixSocketListener { listener: UnixListener::bind(path)?, path: path.to_owned() })
 }
 
-fn bind(address: SocketAddr) -> Result<TcpListener> {
+fn bind(address: SocketAddr, reuse_port: bool) -> Result<TcpListener> {
     let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
     // Allow a restart while the previous process's connections are in TIME_WAIT.
     socket.set_reuseaddr(true)?;
+    socket.set_reuseport(reuse_port)?;
     // Accepted connections inherit keepalive, which eventually detects dead peers.
     socket.set_keepalive(true)?;
     socket.bind(address)?;
@@ -164,13 +165,19 @@ mod tests {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
     #[tokio::test]
+    async fn port_is_shared_only_with_reuse_port() {
+        let first = bind(([127, 0, 0, 1], 0).into(), true).unwrap();
+        assert_eq!([false, true].map(|reuse_port| bind(first.local_addr().unwrap(), reuse_port).is_ok()), [false, true]);
+    }
+
+    #[tokio::test]
     async fn only_stale_unix_sockets_are_replaced() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("socket");
         let url = Url::parse(&format!("unix://{}", path.display())).unwrap();
         drop(UnixListener::bind(&path).unwrap());
-        let listeners = listen(&url).await.unwrap();
-        assert!(matches!(listen(&url).await, Err(StartError::Listen { .. })));
+        let listeners = listen(&url, false).await.unwrap();
+        assert!(matches!(listen(&url, false).await, Err(StartError::Listen { .. })));
 
         let mut client = UnixStream::connect(&path).await.unwrap();
         // The first connection came from the second listener, which checked whether the socket is in use.
@@ -184,7 +191,7 @@ mod tests {
         assert!(!path.exists());
 
         std::fs::write(&path, "somebody's text").unwrap();
-        assert!(listen(&url).await.is_err());
+        assert!(listen(&url, false).await.is_err());
         assert_eq!(std::fs::read(&path).unwrap(), b"somebody's text");
     }
 }

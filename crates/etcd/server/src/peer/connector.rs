@@ -3,6 +3,7 @@
 use hyper::Uri;
 use hyper_util::rt::TokioIo;
 use runtime::cuts::{CutSwitch, switch};
+use runtime::peer_socket::source_address;
 use std::error::Error;
 use std::io::ErrorKind;
 use std::pin::Pin;
@@ -22,7 +23,7 @@ pub(crate) struct PeerConnector {
 impl PeerConnector {
     /// See [`HttpConnector::new`].
     pub(crate) fn new(tls: Connector, dial_timeout: Duration) -> PeerConnector {
-        PeerConnector { inner: HttpConnector::new(tls, dial_timeout), dial_timeout }
+        PeerConnector { inner: HttpConnector::new(tls, dial_timeout).with_source_address(source_address()), dial_timeout }
     }
 }
 

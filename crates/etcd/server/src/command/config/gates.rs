@@ -1,75 +1,71 @@
-//! `--feature-gates` of etcd 3.6.
+//! `--feature-gates` of etcd 3.6 and 3.7.
 
 use super::ConfigError;
 use crate::command::error::invalid;
+use crate::command::sources::FlagValues;
+use crate::command::value::parse_bool;
+use std::collections::BTreeMap;
 
-/// The feature gates of etcd 3.6, each with the reason why it is ignored, or `None` if it is supported.
-const GATES: [(&str, Option<&str>); 9] = [
-    ("InitialCorruptCheck", None),
-    ("CompactHashCheck", None),
-    ("StopGRPCServiceOnDefrag", Some("Quorate does not need defragmentation")),
-    ("TxnModeWriteWithSharedBuffer", Some("Quorate does not use bbolt")),
-    ("LeaseCheckpoint", Some("lease checkpointing is always enabled once all members run Quorate")),
-    ("LeaseCheckpointPersist", Some("lease checkpointing is always enabled once all members run Quorate")),
-    ("SetMemberLocalAddr", Some("the operating system chooses the source address of peer connections")),
-    ("AllAlpha", Some("gates must be set individually")),
-    ("AllBeta", Some("gates must be set individually")),
-];
+const ALPHA: &str = "AllAlpha";
+const BETA: &str = "AllBeta";
 
-/// The checks that feature gates switched on or off.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(super) struct FeatureGates {
-    pub(super) initial_corrupt_check: Option<bool>,
+enum GateSupport {
+    Supported,
+    /// Quorate always behaves as if the gate had this value, for this reason.
+    Fixed(bool, &'static str),
 }
 
+/// Each gate, with the gate that sets its whole stage.
+const GATES: [(&str, &str, GateSupport); 9] = [
+    ("CompactHashCheck", ALPHA, GateSupport::Fixed(true, "compaction hashes are always compared")),
+    ("FastLeaseKeepAlive", BETA, GateSupport::Fixed(true, "Quorate has only one way to renew a lease")),
+    ("InitialCorruptCheck", ALPHA, GateSupport::Supported),
+    ("LeaseCheckpoint", ALPHA, GateSupport::Supported),
+    ("LeaseCheckpointPersist", ALPHA, GateSupport::Fixed(true, "lease checkpoints are always persisted")),
+    ("PriorityRequest", ALPHA, GateSupport::Fixed(false, "the overload limits are the same for all client writes")),
+    ("SetMemberLocalAddr", ALPHA, GateSupport::Supported),
+    ("StopGRPCServiceOnDefrag", ALPHA, GateSupport::Fixed(false, "Quorate does not need defragmentation")),
+    ("TxnModeWriteWithSharedBuffer", BETA, GateSupport::Fixed(true, "Quorate does not use bbolt")),
+];
+
+/// The flags of etcd 3.5 that became supported gates.
+const LEGACY_FLAGS: [(&str, &str); 2] =
+    [("experimental-initial-corrupt-check", "InitialCorruptCheck"), ("experimental-enable-lease-checkpoint", "LeaseCheckpoint")];
+
+/// The gates that are set.
+pub(super) struct FeatureGates(BTreeMap<&'static str, bool>);
+
 impl FeatureGates {
-    /// Parses `name=true` and `name=false` items. Adds a warning for each gate that has no effect.
-    pub(super) fn read(items: &[String], warnings: &mut Vec<String>) -> Result<FeatureGates, ConfigError> {
-        let mut gates = FeatureGates::default();
-        for item in items {
+    /// Adds a warning for each gate that has no effect.
+    pub(super) fn read(values: &FlagValues, warnings: &mut Vec<String>) -> Result<FeatureGates, ConfigError> {
+        let legacy = LEGACY_FLAGS.into_iter().filter(|(flag, _)| values.is_set(flag));
+        let mut gates: BTreeMap<_, _> = legacy.map(|(flag, gate)| (gate, values.bool(flag))).collect();
+        let known: Vec<&'static str> = [ALPHA, BETA].into_iter().chain(GATES.map(|(name, ..)| name)).collect();
+        for item in values.list("feature-gates").iter().filter(|item| !item.is_empty()) {
             let (name, value) = item.split_once('=').unwrap_or((item, ""));
-            let Ok(enabled) = value.trim().to_lowercase().parse::<bool>() else {
+            let Some(enabled) = parse_bool(&value.trim().to_lowercase()) else {
                 return invalid(format!(
                     "--feature-gates: invalid item {item}: expected name=true or name=false, such as InitialCorruptCheck=true"
                 ));
             };
-            let Some((name, reason)) = GATES.iter().find(|(known, _)| *known == name.trim()) else {
-                let known: Vec<&str> = GATES.iter().map(|(name, _)| *name).collect();
-                return invalid(format!("--feature-gates: unknown gate {name}; etcd 3.6 has {}", known.join(", ")));
+            let Some(&name) = known.iter().find(|known| **known == name.trim()) else {
+                return invalid(format!("--feature-gates: unrecognized feature gate: {name}; etcd has {}", known.join(", ")));
             };
-            match (*name, reason) {
-                ("InitialCorruptCheck", _) => gates.initial_corrupt_check = Some(enabled),
-                ("CompactHashCheck", _) if !enabled => {
-                    warnings.push(
-                        "--feature-gates: CompactHashCheck=false has no effect: compaction hashes are always compared".to_owned(),
-                    );
-                }
-                (name, Some(reason)) => warnings.push(format!("--feature-gates: {name} has no effect: {reason}")),
-                _ => {}
+            gates.insert(name, enabled);
+        }
+        for (name, stage, support) in GATES {
+            let Some(&enabled) = gates.get(name).or(gates.get(stage)) else { continue };
+            gates.insert(name, enabled);
+            if let GateSupport::Fixed(value, reason) = support
+                && value != enabled
+            {
+                warnings.push(format!("--feature-gates: {name}={enabled} has no effect: {reason}"));
             }
         }
-        Ok(gates)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn read(items: &[&str]) -> (Result<FeatureGates, ConfigError>, Vec<String>) {
-        let items: Vec<String> = items.iter().map(|item| (*item).to_owned()).collect();
-        let mut warnings = Vec::new();
-        (FeatureGates::read(&items, &mut warnings), warnings)
+        Ok(FeatureGates(gates))
     }
 
-    #[test]
-    fn supported_gates_apply_and_others_warn() {
-        let (gates, warnings) = read(&["InitialCorruptCheck=true", "CompactHashCheck=True"]);
-        assert_eq!((gates.unwrap().initial_corrupt_check, warnings.len()), (Some(true), 0));
-        let (gates, warnings) = read(&["LeaseCheckpoint=true", "CompactHashCheck=false"]);
-        assert_eq!((gates.unwrap(), warnings.len()), (FeatureGates::default(), 2));
-        for invalid in ["InitialCorruptCheck", "InitialCorruptCheck=maybe", "NoSuchGate=true"] {
-            assert!(read(&[invalid]).0.unwrap_err().to_string().contains("--feature-gates"), "{invalid}");
-        }
+    pub(super) fn get(&self, name: &str) -> Option<bool> {
+        self.0.get(name).copied()
     }
 }

@@ -119,7 +119,10 @@ fn retention_accepts_hours_durations_and_revisions() {
         assert_eq!(valid_config(line).auto_compaction, expected, "{line}");
     }
     assert!(config_error("--auto-compaction-retention=soon").contains("number of hours or a duration"));
-    assert!(config_error("--auto-compaction-mode=revision --auto-compaction-retention=1h").contains("number of revisions"));
+    assert!(config_error("--auto-compaction-mode=revision --auto-compaction-retention=all").contains("number of revisions"));
+    for negative in ["-1", "-1h"] {
+        assert!(config_error(&format!("--auto-compaction-retention={negative}")).contains("must not be negative"));
+    }
 }
 
 #[test]
@@ -195,4 +198,45 @@ fn initial_cluster_and_peer_urls_default_to_each_other() {
     assert_eq!(valid_config("--name=a --initial-cluster=default=http://localhost:2380").initial_cluster[0].name, "a");
     let joiner = valid_config("--name=a --initial-cluster-state=existing --initial-cluster=a=http://127.0.0.1:1");
     assert_eq!(joiner.initial_advertise_peer_urls[0].as_str(), "http://127.0.0.1:1");
+}
+
+#[test]
+fn zero_selects_the_default_where_etcd_does() {
+    let config = valid_config("--snapshot-count=0 --snapshot-catchup-entries=0 --max-concurrent-streams=0");
+    assert_eq!(
+        (config.snapshot_count, config.snapshot_catchup_entries, config.max_concurrent_streams),
+        (100_000, 5000, u32::MAX)
+    );
+}
+
+#[test]
+fn feature_gates_apply_or_warn() {
+    for gate in include_str!("../flags/captured.txt").lines().filter_map(|line| line.strip_prefix("gate ")) {
+        valid_config(&format!("--feature-gates={gate}=1,"));
+    }
+    let mut warnings = Vec::new();
+    let line = "--name=a --initial-advertise-peer-urls=http://127.0.0.1:1,http://192.0.2.1:1 \
+                --feature-gates=InitialCorruptCheck=f --feature-gates=AllAlpha=true";
+    let alpha = config(&flag_values(line), &mut warnings).unwrap();
+    assert_eq!((alpha.initial_corrupt_check, alpha.lease_checkpoints), (false, Some(true)));
+    assert_eq!(alpha.peer_source_address, Some([192, 0, 2, 1].into()));
+    assert_eq!(warnings.len(), 2, "{warnings:?}");
+    assert_eq!(valid_config("--experimental-enable-lease-checkpoint").lease_checkpoints, Some(true));
+    for invalid in ["InitialCorruptCheck", "InitialCorruptCheck=maybe", "NoSuchGate=true"] {
+        assert!(config_error(&format!("--feature-gates={invalid}")).contains("--feature-gates"), "{invalid}");
+    }
+}
+
+#[test]
+fn tls_settings_that_etcd_ignores_in_a_file_only_warn() {
+    for text in [
+        "client-transport-security: {cert-file: /absent.pem}",
+        "peer-transport-security: {allowed-cn: [a]}",
+        "peer-transport-security: {auto-tls: true, client-cert-auth: true}\nself-signed-cert-validity: 0",
+    ] {
+        let (file, mut warnings) = (tempfile::NamedTempFile::new().unwrap(), Vec::new());
+        std::fs::write(&file, text).unwrap();
+        let config = config(&flag_values(&format!("--config-file={}", file.path().display())), &mut warnings).expect(text);
+        assert!(!config.peer_tls.requests_client_certificate() && warnings.concat().contains("SECURITY"), "{text}: {warnings:?}");
+    }
 }

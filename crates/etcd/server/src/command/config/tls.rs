@@ -2,6 +2,7 @@
 
 use super::{ConfigError, FlagValues};
 use crate::command::error::invalid;
+use crate::command::flags;
 use std::path::PathBuf;
 use std::time::Duration;
 use tls::{AllowedNames, CertificateAndKeyPaths, ProtocolSettings, Settings};
@@ -69,7 +70,18 @@ pub(super) fn read(values: &FlagValues, warnings: &mut Vec<String>) -> Result<Tl
         warnings,
     );
     let protocol = protocol.map_err(|error| ConfigError::Invalid(error.to_string()))?;
-    let (clients, client_auto) = read_settings(values, &CLIENTS, &protocol, warnings)?;
+    let client_urls = CLIENTS.listen.iter().chain(&["listen-metrics-urls"]).flat_map(|flag| values.urls(flag));
+    // etcd does not read the files of this section unless a URL needs them.
+    let (clients, client_auto) = if values.is_from_file() && client_urls.into_iter().all(|url| !url.is_secure()) {
+        let mut section = flags::all().filter(|flag| flag.key.is_some_and(|key| key.to_lowercase().starts_with("client")));
+        if section.any(|flag| values.is_changed(flag.name)) {
+            warnings
+                .push("the SECURITY settings in client-transport-security have no effect: no client URL uses https".to_owned());
+        }
+        (Settings::default(), None)
+    } else {
+        read_settings(values, &CLIENTS, &protocol, warnings)?
+    };
     let (mut peers, peer_auto) = read_settings(values, &PEERS, &protocol, warnings)?;
     let certificates = [&clients.identity, &clients.client_identity, &peers.identity, &peers.client_identity];
     if certificates.into_iter().any(Option::is_some) || client_auto.or(peer_auto).is_some() {
@@ -88,7 +100,7 @@ fn read_settings(
 ) -> Result<(Settings, Option<Duration>), ConfigError> {
     let TlsFlagNames { certificate, key, trusted_ca, cert_auth, crl, common_names, hosts, auto, .. } = *flags;
     let identity = key_pair(given, certificate, key)?;
-    let settings = Settings {
+    let mut settings = Settings {
         client_identity: key_pair(given, flags.client_certificate, flags.client_key)?,
         ca_file: path(given, trusted_ca),
         require_client_certificate: given.bool(cert_auth),
@@ -104,9 +116,10 @@ fn read_settings(
     let restrictions = restrictions.into_iter().chain([(hosts, !given.list(hosts).is_empty())]);
     if let Some((restriction, _)) = restrictions.into_iter().find(|(_, given)| *given && !settings.requests_client_certificate())
     {
-        return invalid(format!(
+        let problem = format!(
             "--{restriction} has no effect without client certificate authentication; also set --{cert_auth} and --{trusted_ca}"
-        ));
+        );
+        report_ineffective(given, problem, warnings)?;
     }
     for url in flags.listen.iter().flat_map(|flag| given.urls(flag)).filter(|url| !url.is_secure()) {
         if settings.identity.is_some() {
@@ -125,16 +138,31 @@ fn read_settings(
         return Ok((settings, None));
     }
     if settings.requests_client_certificate() {
-        return invalid(format!(
+        let problem = format!(
             "--{auto} generates a self-signed certificate and cannot be combined with --{cert_auth} or --{trusted_ca}; use \
              --{certificate} and --{key} instead"
-        ));
+        );
+        report_ineffective(given, problem, warnings)?;
+    }
+    if given.is_from_file() {
+        // As in etcd, the generated certificate replaces the whole section.
+        settings = Settings { protocol: protocol.clone(), ..Settings::default() };
     }
     let years = u32::try_from(given.number("self-signed-cert-validity")).unwrap_or(u32::MAX);
     match years {
+        0 if given.is_from_file() => Ok((settings, Some(365 * DAY))),
         0 => invalid("--self-signed-cert-validity must be >0 (set to 0 years)"),
         years => Ok((settings, Some(365 * DAY * years))),
     }
+}
+
+/// Reports a restriction that etcd silently ignores: as a warning for a file, and as an error for flags and variables.
+fn report_ineffective(values: &FlagValues, problem: String, warnings: &mut Vec<String>) -> Result<(), ConfigError> {
+    if !values.is_from_file() {
+        return invalid(problem);
+    }
+    warnings.push(format!("a SECURITY setting has no effect, and connections without a certificate are accepted: {problem}"));
+    Ok(())
 }
 
 pub(super) fn path(values: &FlagValues, flag: &'static str) -> Option<PathBuf> {

@@ -37,7 +37,6 @@ pub(super) const FLAGS: &[Flag] = &[
     ),
     flag("listen-metrics-urls", FlagKind::Urls, "", "Additional URLs on which to serve /metrics and /health."),
     flag("max-snapshots", FlagKind::Number(u32::MAX as u64), "5", "Maximum number of snapshot files to retain.")
-        .removed_in_36()
         .ignored("Quorate stores the keyspace in one data file and keeps no snapshot files"),
     flag("max-wals", FlagKind::Number(u32::MAX as u64), "5", "Maximum number of WAL files to retain.")
         .ignored("WAL files are deleted once their entries are in the data file and no follower needs them"),

@@ -50,8 +50,9 @@ pub(super) const FLAGS: &[Flag] = &[
         .key("discovery-config.client.secure.server-name")
         .quorate_only(),
     flag("discovery", FlagKind::Text, "", "URL of the v2 discovery service.")
+        .removed_in_37()
         .ignored("v2 discovery is not implemented, so only a member that has data starts with this flag"),
     flag("discovery-fallback", FlagKind::OneOf(&["exit", "proxy"]), "exit", "Behavior when the discovered cluster is full.")
         .ignored(V2),
-    flag("discovery-proxy", FlagKind::Text, "", "HTTP proxy for the v2 discovery service.").ignored(V2),
+    flag("discovery-proxy", FlagKind::Text, "", "HTTP proxy for the v2 discovery service.").removed_in_37().ignored(V2),
 ];

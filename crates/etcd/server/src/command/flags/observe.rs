@@ -27,12 +27,7 @@ pub(super) const FLAGS: &[Flag] = &[
         "Log rotation settings, as JSON.",
     ),
     flag("enable-pprof", FlagKind::Bool, "false", "Serve Go pprof profiles.").ignored("Quorate has no Go runtime to profile"),
-    flag(
-        "metrics",
-        FlagKind::OneOf(&["basic", "extensive"]),
-        "basic",
-        "Metrics detail: basic, or extensive to include gRPC histograms.",
-    ),
+    flag("metrics", FlagKind::Text, "basic", "Metrics detail: basic, or extensive to include gRPC histograms."),
     flag("enable-distributed-tracing", FlagKind::Bool, "false", "Export traces with OpenTelemetry.").new_in_36().ignored(TRACING),
     tracing("distributed-tracing-address", FlagKind::Text, "localhost:4317").new_in_36(),
     tracing("distributed-tracing-service-name", FlagKind::Text, "etcd").new_in_36(),

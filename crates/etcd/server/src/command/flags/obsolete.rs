@@ -1,4 +1,4 @@
-//! Obsolete flags that etcd 3.5 still accepts.
+//! Obsolete flags that etcd still accepts.
 
 use super::{Flag, flag};
 use crate::command::value::FlagKind;
@@ -12,7 +12,7 @@ const fn proxy(name: &'static str, default: &'static str) -> Flag {
 }
 
 const fn obsolete(name: &'static str) -> Flag {
-    flag(name, FlagKind::Text, "", "Obsolete.").removed_in_36().not_in_file().ignored(IGNORED)
+    flag(name, FlagKind::OptionalText, "", "Obsolete.").not_in_file().ignored(IGNORED)
 }
 
 pub(super) const FLAGS: &[Flag] = &[
@@ -20,11 +20,10 @@ pub(super) const FLAGS: &[Flag] = &[
     flag("experimental-enable-v2v3", FlagKind::Text, "", "Emulate the v2 API on the v3 store.").removed_in_36().ignored(V2),
     flag(
         "v2-deprecation",
-        FlagKind::OneOf(&["not-yet", "write-only", "write-only-drop-data", "gone"]),
-        "not-yet",
+        FlagKind::OneOf(&["not-yet", "write-only", "write-only-skip-check", "write-only-drop-data", "gone"]),
+        "write-only",
         "Deprecation stage of the v2 store.",
     )
-    .removed_in_36()
     .ignored(V2),
     flag("proxy", FlagKind::OneOf(&["off", "readonly", "on"]), "off", "Run as a v2 proxy instead of a member.")
         .removed_in_36()

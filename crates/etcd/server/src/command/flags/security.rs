@@ -35,7 +35,7 @@ pub(super) const FLAGS: &[Flag] = &[
         "client-transport-security.client-cert-auth",
         "Require clients to present a certificate.",
     ),
-    flag("client-crl-file", FlagKind::Text, "", "Revocation list (CRL) for client certificates.").not_in_file(),
+    flag("client-crl-file", FlagKind::Text, "", "Revocation list (CRL) for client certificates.").key("ClientTLSInfo.CRLFile"),
     tls(
         "client-cert-allowed-hostname",
         FlagKind::List,
@@ -103,7 +103,7 @@ pub(super) const FLAGS: &[Flag] = &[
         "peer-transport-security.auto-tls",
         "Generate a self-signed certificate for peer connections.",
     ),
-    flag("peer-crl-file", FlagKind::Text, "", "Revocation list (CRL) for peer certificates.").not_in_file(),
+    flag("peer-crl-file", FlagKind::Text, "", "Revocation list (CRL) for peer certificates.").key("PeerTLSInfo.CRLFile"),
     tls(
         "peer-cert-allowed-cn",
         FlagKind::List,
@@ -126,8 +126,7 @@ pub(super) const FLAGS: &[Flag] = &[
         FlagKind::Bool,
         "false",
         "Older name of --peer-skip-client-san-verification.",
-    )
-    .not_in_file(),
+    ),
     flag(
         "self-signed-cert-validity",
         FlagKind::Number(u32::MAX as u64),
@@ -148,5 +147,5 @@ pub(super) const FLAGS: &[Flag] = &[
     )
     .quorate_only(),
     flag("bcrypt-cost", FlagKind::Number(u32::MAX as u64), "10", "bcrypt cost for hashing passwords, from 4 to 31."),
-    flag("auth-token-ttl", FlagKind::Number(u32::MAX as u64), "300", "Lifetime of an idle simple token, in seconds."),
+    flag("auth-token-ttl", FlagKind::Number(u64::MAX), "300", "Lifetime of an idle simple token, in seconds."),
 ];

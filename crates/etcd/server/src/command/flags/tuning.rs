@@ -4,10 +4,8 @@ use super::{Flag, flag};
 use crate::command::value::FlagKind;
 
 const NO_BBOLT: &str = "Quorate does not use bbolt";
-const KEEPALIVE: &str = "the gRPC library's defaults apply, and dead connections are still detected";
-const SOCKET: &str = "listeners always bind exclusively, and can bind an address in TIME_WAIT";
+const PEER_TIMEOUT: &str = "a stalled peer connection is always closed after five seconds";
 const COMPACTION_STEPS: &str = "compaction always runs in small batches, interleaved with other work";
-const CHECKPOINTS: &str = "lease checkpointing is always enabled once all members run Quorate";
 const NO_DEFRAG: &str = "free space is reused automatically, so defragmentation is not needed";
 const NO_DOWNGRADE: &str = "Quorate does not implement downgrades, and rejects requests to start one";
 
@@ -30,13 +28,8 @@ pub(super) const FLAGS: &[Flag] = &[
         "0",
         "Reject writes once the key history reaches this size in bytes. 0 or less means no limit.",
     ),
-    flag(
-        "max-txn-ops",
-        FlagKind::Number(u32::MAX as u64),
-        "128",
-        "Maximum number of operations per nesting level of a transaction.",
-    ),
-    flag("max-request-bytes", FlagKind::Number(u32::MAX as u64), "1572864", "Maximum size of a client request, in bytes."),
+    flag("max-txn-ops", FlagKind::Number(u64::MAX), "128", "Maximum number of operations per nesting level of a transaction."),
+    flag("max-request-bytes", FlagKind::Number(u64::MAX), "1572864", "Maximum size of a client request, in bytes."),
     flag(
         "max-concurrent-streams",
         FlagKind::Number(u32::MAX as u64),
@@ -57,26 +50,32 @@ pub(super) const FLAGS: &[Flag] = &[
     ),
     flag("backend-batch-interval", FlagKind::Duration, "0s", "Maximum time between backend commits.").ignored(NO_BBOLT),
     flag("backend-batch-limit", FlagKind::Signed, "0", "Maximum number of operations between backend commits.").ignored(NO_BBOLT),
-    flag("backend-bbolt-freelist-type", FlagKind::Text, "", "Type of bbolt's freelist.").ignored(NO_BBOLT),
-    flag("grpc-keepalive-min-time", FlagKind::Duration, "5s", "Minimum interval between pings from a client.").ignored(KEEPALIVE),
+    flag("backend-bbolt-freelist-type", FlagKind::Text, "map", "Type of bbolt's freelist.").ignored(NO_BBOLT),
+    flag("grpc-keepalive-min-time", FlagKind::Duration, "5s", "Minimum interval between pings from a client.")
+        .ignored("clients are not disconnected for frequent pings"),
     flag("grpc-keepalive-interval", FlagKind::Duration, "2h0m0s", "Interval between keepalive pings to clients."),
     flag("grpc-keepalive-timeout", FlagKind::Duration, "20s", "Timeout for the response to a keepalive ping."),
     flag("enable-grpc-gateway", FlagKind::Bool, "true", "Serve gRPC as JSON over HTTP."),
     flag("socket-reuse-port", FlagKind::Bool, "false", "Set SO_REUSEPORT, so that several processes can listen on one port.")
-        .key("socket-options.reuse-port")
-        .ignored(SOCKET),
-    flag("socket-reuse-address", FlagKind::Bool, "false", "Set SO_REUSEADDR, to allow binding an address in TIME_WAIT.")
-        .key("socket-options.reuse-address")
-        .ignored(SOCKET),
-    flag("raft-read-timeout", FlagKind::Duration, "5s", "Read timeout for peer connections.").not_in_file().ignored(KEEPALIVE),
-    flag("raft-write-timeout", FlagKind::Duration, "5s", "Write timeout for peer connections.").not_in_file().ignored(KEEPALIVE),
+        .key("socket-options.reuse-port"),
+    flag(
+        "socket-reuse-address",
+        FlagKind::Bool,
+        "false",
+        "Set SO_REUSEADDR, to allow binding an address in TIME_WAIT. Always set.",
+    )
+    .key("socket-options.reuse-address"),
+    flag("raft-read-timeout", FlagKind::Duration, "5s", "Read timeout for peer connections.").not_in_file().ignored(PEER_TIMEOUT),
+    flag("raft-write-timeout", FlagKind::Duration, "5s", "Write timeout for peer connections.")
+        .not_in_file()
+        .ignored(PEER_TIMEOUT),
     flag("unsafe-no-fsync", FlagKind::Bool, "false", "Disable fsync, at the risk of data loss.")
         .ignored("Quorate always syncs writes to disk"),
     flag(
         "feature-gates",
         FlagKind::List,
         "",
-        "etcd 3.6 feature gates. InitialCorruptCheck=true checks for corruption before serving.",
+        "Comma-separated name=true|false pairs, such as InitialCorruptCheck, LeaseCheckpoint and SetMemberLocalAddr.",
     )
     .new_in_36(),
     flag(
@@ -87,16 +86,16 @@ pub(super) const FLAGS: &[Flag] = &[
     )
     .new_in_36(),
     flag("compact-hash-check-time", FlagKind::Duration, "1m0s", "Interval between compaction hash checks.").new_in_36(),
-    flag("compaction-batch-limit", FlagKind::Signed, "0", "Maximum number of revisions deleted per compaction batch.")
+    flag("compaction-batch-limit", FlagKind::Signed, "1000", "Maximum number of revisions deleted per compaction batch.")
         .new_in_36()
         .ignored(COMPACTION_STEPS),
-    flag("compaction-sleep-interval", FlagKind::Duration, "0s", "Delay between compaction batches.")
+    flag("compaction-sleep-interval", FlagKind::Duration, "10ms", "Delay between compaction batches.")
         .new_in_36()
         .ignored(COMPACTION_STEPS),
     flag(
         "watch-progress-notify-interval",
         FlagKind::Duration,
-        "0s",
+        "10m",
         "Interval between progress notifications to idle watches that request them. 0 means 10 minutes.",
     )
     .new_in_36(),
@@ -135,14 +134,19 @@ pub(super) const FLAGS: &[Flag] = &[
         "Compare compaction hashes between members. Always enabled in Quorate.",
     ),
     flag("experimental-compact-hash-check-time", FlagKind::Duration, "1m0s", "Older name of --compact-hash-check-time."),
-    experimental("experimental-enable-lease-checkpoint", FlagKind::Bool, "false", CHECKPOINTS),
-    experimental("experimental-enable-lease-checkpoint-persist", FlagKind::Bool, "false", CHECKPOINTS),
-    experimental("experimental-compaction-batch-limit", FlagKind::Signed, "0", COMPACTION_STEPS),
-    experimental("experimental-compaction-sleep-interval", FlagKind::Duration, "0s", COMPACTION_STEPS),
+    flag("experimental-enable-lease-checkpoint", FlagKind::Bool, "false", "Older form of the LeaseCheckpoint feature gate."),
+    flag(
+        "experimental-enable-lease-checkpoint-persist",
+        FlagKind::Bool,
+        "false",
+        "Persist lease checkpoints. Always enabled in Quorate.",
+    ),
+    experimental("experimental-compaction-batch-limit", FlagKind::Signed, "1000", COMPACTION_STEPS),
+    experimental("experimental-compaction-sleep-interval", FlagKind::Duration, "10ms", COMPACTION_STEPS),
     flag(
         "experimental-watch-progress-notify-interval",
         FlagKind::Duration,
-        "0s",
+        "10m",
         "Older name of --watch-progress-notify-interval.",
     ),
     experimental("experimental-downgrade-check-time", FlagKind::Duration, "5s", NO_DOWNGRADE),

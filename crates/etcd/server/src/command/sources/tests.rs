@@ -101,8 +101,6 @@ fn file_accepts_yaml_booleans_duplicates_and_other_encodings() {
             expected
         );
     }
-    let (_file, path) = file("cert-file: a.pem\n");
-    assert!(parse_error(&format!("--config-file {path}"), &[]).contains("did you mean client-transport-security.cert-file?"));
     let (_file, path) =
         file("name: a\nclient-transport-security: {cert-file: a}\nname: b\nclient-transport-security: {cert-file: b}\n");
     let duplicated = parse(&format!("--config-file {path}"), &[]).expect("duplicate keys are allowed");
@@ -167,20 +165,57 @@ fn file_sections_and_durations_match_etcd() {
     assert_eq!(values.duration("grpc-keepalive-timeout"), Duration::from_secs(5));
 }
 
+fn parse_file(text: &str) -> Result<FlagValues, ConfigError> {
+    let (_file, path) = file(text);
+    parse(&format!("--config-file {path}"), &[])
+}
+
 #[test]
-fn obsolete_keys_are_ignored() {
-    let (_file, path) = file("debug: false\nlog-package-levels:\nlog-output: default\nname: m1\n");
-    assert_eq!(parse(&format!("--config-file {path}"), &[]).expect("valid").text("name"), "m1");
+fn ineffective_parts_of_a_file_only_warn() {
+    for (text, expected) in [
+        ("heartbeat-intervall: 100", "has no effect; did you mean heartbeat-interval?"),
+        ("ETCD_DATA_DIR: /d", "did you mean data-dir?"),
+        ("debug: false", "unknown key \"debug\""),
+        ("cert-file: a.pem", "SECURITY setting; did you mean client-transport-security.cert-file?"),
+        ("peer-transport-security: {ca-file: a}", "SECURITY setting; did you mean peer-transport-security.trusted-ca-file?"),
+        ("peer-transport-securty: {auto-tls: true}", "SECURITY setting; did you mean peer-transport-security?"),
+        ("proxy-dial-timeout: soon", "the key has no effect"),
+        ("---\nname: m2", "after the first YAML document"),
+    ] {
+        let values = parse_file(&format!("name: m1\nproxy: false\ndiscovery-config: {{}}\n{text}\n")).expect(text);
+        assert_eq!(values.text("name"), "m1");
+        assert!(matches!(&values.warnings[..], [warning] if warning.contains(expected)), "{text}: {:?}", values.warnings);
+    }
+}
+
+#[test]
+fn restrictions_that_etcd_honors_are_never_dropped() {
+    let values = parse_file(
+        "Client-Transport-Security: &tls {client-cert-auth: true, cert-file: a, allowed-cn: ['A, Inc.']}\n\
+         peer-transport-security: {<<: *tls, cert-file: b}\nclienttlsinfo: {crlfile: r.pem}\n",
+    )
+    .unwrap();
+    assert!(values.bool("client-cert-auth") && values.bool("peer-client-cert-auth"));
+    assert_eq!((values.text("peer-cert-file"), values.text("client-crl-file")), ("b", "r.pem"));
+    assert_eq!(values.list("peer-cert-allowed-cn"), ["A, Inc."]);
+    for text in ["PeerTLSInfo: {AllowedCN: a}", "peer-transport-security: [auto-tls: true]", "proxy: 'on'"] {
+        assert!(parse_file(text).is_err(), "{text}");
+    }
+}
+
+#[test]
+fn repeated_flags_combine_as_in_etcd() {
+    let values = parse("--feature-gates=A=1 --force --feature-gates=B=0 --cipher-suites=a --cipher-suites=b -v 2", &[]).unwrap();
+    assert_eq!(values.list("feature-gates"), ["A=1", "B=0"]);
+    assert_eq!(values.list("cipher-suites"), ["b"]);
+    for (last, count) in [("", 2), ("http://a:1", 2), ("http://c:1", 1), ("unix:/run/etcd", 1)] {
+        let values = parse(&format!("--listen-peer-urls=http://a:1,http://b:1 --listen-peer-urls={last}"), &[]).unwrap();
+        assert_eq!(values.urls("listen-peer-urls").len(), count, "{last}");
+    }
 }
 
 #[test]
 fn file_errors_name_the_key() {
-    let (_file, path) = file("heartbeat-intervall: 100\n");
-    let message = parse_error(&format!("--config-file {path}"), &[]);
-    assert!(
-        message.contains("unknown key \"heartbeat-intervall\"") && message.ends_with("did you mean heartbeat-interval?"),
-        "{message}"
-    );
     let (_file, path) = file("election-timeout: soon\n");
     let message = parse_error(&format!("--config-file {path}"), &[]);
     assert_eq!(message, "invalid value \"soon\" for key election-timeout: expected an integer from 0 to 4294967295");
