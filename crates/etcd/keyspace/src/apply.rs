@@ -156,7 +156,7 @@ impl<V: ValueStore> Keyspace<V> {
                 KeyspaceResponse::Alarm(alarms)
             }
             Command::Member(change) => {
-                self.members.change(change)?;
+                self.members.change(change, self.learner_limit())?;
                 KeyspaceResponse::Members(self.members.list())
             }
             Command::MemberAttributes { id, name, client_urls } => {

@@ -147,6 +147,13 @@ impl DowngradeState {
 pub enum MemberChange {
     /// AddNode or AddLearnerNode.
     Add(Member),
+    /// AddLearnerNode with the proposer's learner limit, which applies instead of each member's own setting.
+    AddLearner {
+        /// The new learner.
+        member: Member,
+        /// Maximum number of learners, including this one.
+        learners_max: usize,
+    },
     /// AddNode with `isPromote`: a learner becomes a voter.
     Promote {
         /// The member id.
@@ -172,7 +179,7 @@ impl MemberChange {
     /// The id of the affected member.
     pub fn member(&self) -> u64 {
         match self {
-            MemberChange::Add(member) => member.id,
+            MemberChange::Add(member) | MemberChange::AddLearner { member, .. } => member.id,
             MemberChange::Promote { id } | MemberChange::Update { id, .. } | MemberChange::Remove { id } => *id,
         }
     }

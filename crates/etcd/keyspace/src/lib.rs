@@ -83,7 +83,7 @@ pub use flush::FlushBatch;
 use hash::CompactionHash;
 pub use hash::{HashInProgress, etcd_row};
 pub use leases::StoredLeaseTtl as LeaseTerms;
-pub use members::Member;
+pub use members::{Member, has_configurable_learner_limit};
 pub use range::KeyRange;
 pub use read_view::{RangeCursor, ReadView};
 pub use request::{
@@ -140,6 +140,8 @@ pub struct Keyspace<V = MemoryValues> {
     leases: Leases,
     expiry: LeaseExpiryTracker,
     members: Members,
+    /// See [`Keyspace::set_learners_max`].
+    learners_max: usize,
     alarms: Alarms,
     cluster_version: Option<String>,
     downgrade: DowngradeState,
@@ -201,6 +203,7 @@ impl<V: ValueStore> Keyspace<V> {
             leases,
             expiry: LeaseExpiryTracker::default(),
             members: Members::default(),
+            learners_max: 1,
             alarms: Alarms::default(),
             cluster_version: None,
             downgrade: DowngradeState::default(),
@@ -234,6 +237,7 @@ impl<V: ValueStore> Keyspace<V> {
             leases: self.leases,
             expiry: self.expiry,
             members: self.members,
+            learners_max: self.learners_max,
             alarms: self.alarms,
             cluster_version: self.cluster_version,
             downgrade: self.downgrade,
@@ -311,6 +315,7 @@ impl<V: ValueStore> Keyspace<V> {
         self.leases.min_ttl = previous.leases.min_ttl;
         self.expiry.settings = previous.expiry.settings;
         self.expiry.counts = previous.expiry.counts;
+        self.learners_max = previous.learners_max;
         self.counts = previous.counts;
         self.keys_per_step = previous.keys_per_step;
         self.inline_read_keys_max = previous.inline_read_keys_max;
@@ -339,7 +344,16 @@ impl<V: ValueStore> Keyspace<V> {
 
     /// Validates a membership change as [`StateMachine::apply`] would.
     pub fn check_member_change(&self, change: &MemberChange) -> Result<(), KeyspaceError> {
-        self.members.validate(change)
+        self.members.validate(change, self.learner_limit())
+    }
+
+    /// Sets the learner limit for entries that carry none. As in etcd, it is not replicated, and must match that of Go members.
+    pub fn set_learners_max(&mut self, learners_max: usize) {
+        self.learners_max = learners_max;
+    }
+
+    fn learner_limit(&self) -> usize {
+        if has_configurable_learner_limit(self.cluster_version.as_deref()) { self.learners_max } else { 1 }
     }
 
     /// The id and granted TTL, in seconds, of each lease.

@@ -22,8 +22,10 @@ pub struct Member {
     pub becomes_voter: bool,
 }
 
-/// Maximum number of learners (etcd 3.5's maxLearners).
-const MAX_LEARNERS: usize = 1;
+/// Whether `--max-learners` applies at a cluster version. Members before etcd 3.6 always allow exactly one learner.
+pub fn has_configurable_learner_limit(cluster_version: Option<&str>) -> bool {
+    !cluster_version.is_some_and(|version| version.starts_with("3.4.") || version.starts_with("3.5."))
+}
 
 /// The table of members.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -57,10 +59,10 @@ impl Members {
 
     /// Validates and applies a change. All members, including Go members, must agree or their configurations diverge, so the
     /// checks and their order follow etcd 3.5's ValidateConfigurationChange.
-    pub(crate) fn change(&mut self, change: MemberChange) -> Result<(), KeyspaceError> {
-        self.validate(&change)?;
+    pub(crate) fn change(&mut self, change: MemberChange, learners_max: usize) -> Result<(), KeyspaceError> {
+        self.validate(&change, learners_max)?;
         match change {
-            MemberChange::Add(member) => {
+            MemberChange::Add(member) | MemberChange::AddLearner { member, .. } => {
                 self.current.insert(member.id, member);
             }
             MemberChange::Promote { id } => {
@@ -83,19 +85,20 @@ impl Members {
         Ok(())
     }
 
-    pub(crate) fn validate(&self, change: &MemberChange) -> Result<(), KeyspaceError> {
+    pub(crate) fn validate(&self, change: &MemberChange, learners_max: usize) -> Result<(), KeyspaceError> {
         let id = change.member();
         if self.removed.contains(&id) {
             return Err(KeyspaceError::MemberNotFound);
         }
         match (change, self.current.get(&id)) {
-            (MemberChange::Add(_), Some(_)) => Err(KeyspaceError::MemberExists),
-            (MemberChange::Add(member), None) => {
+            (MemberChange::Add(_) | MemberChange::AddLearner { .. }, Some(_)) => Err(KeyspaceError::MemberExists),
+            (MemberChange::Add(member) | MemberChange::AddLearner { member, .. }, None) => {
                 if self.has_peer_url(&member.peer_urls, id) {
                     return Err(KeyspaceError::PeerUrlExists);
                 }
                 let learners = self.current().filter(|member| member.is_learner).count();
-                if member.is_learner && learners >= MAX_LEARNERS {
+                let limit = if let MemberChange::AddLearner { learners_max, .. } = change { *learners_max } else { learners_max };
+                if member.is_learner && learners >= limit {
                     return Err(KeyspaceError::TooManyLearners);
                 }
                 Ok(())

@@ -110,3 +110,25 @@ fn downgrade_target_is_retained_until_the_version_rises() {
     machine.apply(Command::ClusterVersion("3.6.0".into())).unwrap();
     assert_eq!(machine.keyspace.status().downgrade, DowngradeState::default());
 }
+
+#[test]
+fn learner_limit_comes_from_the_entry_or_else_follows_etcd() {
+    let learner = |id, url| Member { is_learner: true, ..member(id, url) };
+    for (version, setting, in_entry, is_accepted) in [
+        ("3.6.0", 1, Some(2), true),
+        ("3.6.0", 2, Some(1), false),
+        ("3.6.0", 2, None, true),
+        ("3.6.0", 1, None, false),
+        ("3.5.0", 2, None, false),
+    ] {
+        let mut machine = Machine::default();
+        machine.keyspace.set_learners_max(setting);
+        machine.apply(Command::ClusterVersion(version.into())).unwrap();
+        change(&mut machine, MemberChange::Add(learner(1, "http://a"))).unwrap();
+        let second = match in_entry {
+            Some(learners_max) => MemberChange::AddLearner { member: learner(2, "http://b"), learners_max },
+            None => MemberChange::Add(learner(2, "http://b")),
+        };
+        assert_eq!(change(&mut machine, second).is_ok(), is_accepted, "{version} {setting} {in_entry:?}");
+    }
+}

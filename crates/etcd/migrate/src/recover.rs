@@ -94,7 +94,7 @@ pub fn summarize(store: &OpenedMemberDir) -> Result<StoppedMemberSummary, Recove
     for_each_unapplied_change(store, |index, change| {
         last_change = index;
         match change {
-            MemberChange::Add(member) => {
+            MemberChange::Add(member) | MemberChange::AddLearner { member, .. } => {
                 members.get_or_insert_with(member.id, || member);
             }
             MemberChange::Remove { id } => {

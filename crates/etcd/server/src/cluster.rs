@@ -3,6 +3,7 @@
 pub(crate) mod announce;
 pub(crate) mod compactor;
 pub(crate) mod corruption;
+mod learner_limit;
 pub(crate) mod lessor;
 pub(crate) mod membership;
 pub(crate) mod promotion;

@@ -58,6 +58,8 @@ pub struct Config {
     pub force_new_cluster: bool,
     /// Reject membership changes that would cause quorum loss.
     pub strict_reconfig_check: bool,
+    /// Maximum number of learners. It must match the setting of any Go members.
+    pub max_learners: usize,
     /// Interval between leader heartbeats.
     pub heartbeat_interval: Duration,
     /// A follower campaigns after one to two times this duration without hearing from a leader.
@@ -170,6 +172,7 @@ impl Config {
             rebootstrap: false,
             force_new_cluster: false,
             strict_reconfig_check: true,
+            max_learners: 1,
             heartbeat_interval: Duration::from_millis(100),
             election_timeout: Duration::from_millis(1000),
             pre_vote: true,

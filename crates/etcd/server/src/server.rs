@@ -378,6 +378,7 @@ fn connect(config: &Arc<Config>, parts: UnconnectedMemberParts, listeners: Liste
         handle: handle.clone(),
         shared_status: status.clone(),
         transport: transport.clone(),
+        learners_max: config.max_learners,
         strict: config.strict_reconfig_check,
         request_timeout: config.request_timeout(),
     };

@@ -36,6 +36,7 @@ impl ConfChange {
         let context = context(&self.change);
         let kind = match &self.change {
             MemberChange::Add(member) if member.is_learner => ADD_LEARNER_NODE,
+            MemberChange::AddLearner { .. } => ADD_LEARNER_NODE,
             MemberChange::Add(_) | MemberChange::Promote { .. } => ADD_NODE,
             MemberChange::Update { .. } => UPDATE_NODE,
             MemberChange::Remove { .. } => REMOVE_NODE,
@@ -84,15 +85,19 @@ struct DecodedChangeContext {
     is_promote: bool,
     #[serde(rename = "becomesVoter", default)]
     becomes_voter: bool,
+    #[serde(rename = "maxLearners")]
+    learners_max: Option<usize>,
 }
 
-/// The context of an addition. `becomesVoter` is a Quorate extension that Go members ignore.
+/// The context of an addition. `becomesVoter` and `maxLearners` are Quorate extensions that Go members ignore.
 #[derive(Serialize)]
 struct AdditionContext {
     #[serde(flatten)]
     member: Member,
     #[serde(rename = "becomesVoter", skip_serializing_if = "std::ops::Not::not")]
     becomes_voter: bool,
+    #[serde(rename = "maxLearners", skip_serializing_if = "Option::is_none")]
+    learners_max: Option<usize>,
 }
 
 impl DecodedChangeContext {
@@ -102,7 +107,13 @@ impl DecodedChangeContext {
         match kind {
             UPDATE_NODE => MemberChange::Update { id, peer_urls, is_learner },
             _ if self.is_promote => MemberChange::Promote { id },
-            _ => MemberChange::Add(keyspace::Member { id, name, peer_urls, client_urls, is_learner, becomes_voter }),
+            _ => {
+                let member = keyspace::Member { id, name, peer_urls, client_urls, is_learner, becomes_voter };
+                match self.learners_max {
+                    Some(learners_max) if is_learner => MemberChange::AddLearner { member, learners_max },
+                    _ => MemberChange::Add(member),
+                }
+            }
         }
     }
 }
@@ -118,10 +129,12 @@ struct PromotionContext {
 }
 
 fn context(change: &MemberChange) -> String {
+    let addition = |member: &keyspace::Member, learners_max| {
+        json::to_string(&AdditionContext { becomes_voter: member.becomes_voter, member: member.clone().into(), learners_max })
+    };
     match change {
-        MemberChange::Add(member) => {
-            json::to_string(&AdditionContext { becomes_voter: member.becomes_voter, member: member.clone().into() })
-        }
+        MemberChange::Add(member) => addition(member, None),
+        MemberChange::AddLearner { member, learners_max } => addition(member, Some(*learners_max)),
         MemberChange::Promote { id } => json::to_string(&PromotionContext { id: *id, peer_urls: None, is_promote: true }),
         MemberChange::Update { id, peer_urls, is_learner } => {
             json::to_string(&Member { id: *id, peer_urls: peer_urls.clone(), is_learner: *is_learner, ..Member::default() })
@@ -145,6 +158,7 @@ mod tests {
             MemberChange::Add(member(false)),
             MemberChange::Add(member(true)),
             MemberChange::Add(keyspace::Member { becomes_voter: true, ..member(true) }),
+            MemberChange::AddLearner { member: member(true), learners_max: 3 },
             MemberChange::Promote { id: 7 },
             MemberChange::Update { id: 7, peer_urls: vec!["http://b:1".into()], is_learner: false },
             MemberChange::Remove { id: 7 },

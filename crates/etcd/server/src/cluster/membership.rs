@@ -3,6 +3,7 @@
 //! Unlike in etcd, a new voter starts as a learner and is promoted automatically once it has caught up ([`super::promotion`]). A
 //! member that never starts therefore cannot cause quorum loss, even in a single-member cluster.
 
+use super::learner_limit::LearnerLimit;
 use crate::peer::Transport;
 use crate::peer::http::{empty, read_response, request};
 use crate::shared::handle::{NoResponse, Operation, ReplicaHandle};
@@ -19,7 +20,7 @@ use runtime::clock::wall;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
-use tracing::info;
+use tracing::{info, warn};
 
 /// Minimum time that a peer must be connected to count as healthy (etcd's HealthInterval).
 const HEALTH_INTERVAL: Duration = Duration::from_secs(5);
@@ -53,6 +54,8 @@ pub(crate) struct MembershipChangeHandle {
     pub(crate) transport: Arc<Transport>,
     /// Whether to reject changes that would cause quorum loss (`--strict-reconfig-check`).
     pub(crate) strict: bool,
+    /// `--max-learners`.
+    pub(crate) learners_max: usize,
     pub(crate) request_timeout: Duration,
 }
 
@@ -95,21 +98,32 @@ impl MembershipChangeHandle {
 
     async fn try_add(&self, peer_urls: &[String], is_learner: bool) -> Result<(u64, MembersResult), MembershipRejection> {
         let peer_urls = urls(peer_urls)?;
-        let members = self.members().await?;
-        // All members, including Go members, allow only one learner at a time.
-        if members.iter().any(|member| member.becomes_voter) {
+        let members = if is_learner { self.linearizable_members().await?.members } else { self.members().await? };
+        // Only one voter catches up at a time.
+        if !is_learner && members.iter().any(|member| member.becomes_voter) {
             return Err(KnownError::TooManyLearners.into());
         }
-        // If the cluster already has a learner, a new voter counts toward the quorum immediately, as in etcd.
-        let has_learner = members.iter().any(|member| member.is_learner);
+        let version = self.handle.cluster_version().await;
+        let limit = LearnerLimit::new(self.learners_max, version.as_deref(), &members, &self.transport).await;
+        let limit = if is_learner { limit } else { limit.for_voter() };
+        let is_at_limit = members.iter().filter(|member| member.is_learner).count() >= limit.learners_max;
         if !is_learner {
-            self.check_addition(&members, has_learner)?;
+            // At the limit, a new voter counts toward the quorum immediately, as in etcd.
+            self.check_addition(&members, is_at_limit)?;
+        } else if is_at_limit {
+            if limit.learners_max < self.learners_max {
+                warn!(
+                    "rejected a further learner: --max-learners applies only at cluster version 3.6, while all started members are \
+                     connected and run Quorate. In a mixed cluster, send the request to a Go member"
+                );
+            }
+            return Err(KnownError::TooManyLearners.into());
         }
-        let auto_promote = !is_learner && !has_learner;
+        let auto_promote = !is_learner && !is_at_limit;
         let id = member_id(peer_urls.iter().map(String::as_str), "", Some(wall().0.as_secs())).0;
         let member =
             Member { id, peer_urls, is_learner: is_learner || auto_promote, becomes_voter: auto_promote, ..Member::default() };
-        Ok((id, self.change(MemberChange::Add(member)).await?))
+        Ok((id, self.change(limit.addition(member)).await?))
     }
 
     async fn try_remove(&self, id: u64) -> Result<MembersResult, MembershipRejection> {

@@ -125,6 +125,7 @@ pub(super) fn config(values: &FlagValues, warnings: &mut Vec<String>) -> Result<
         rebootstrap: values.bool("found-anew"),
         force_new_cluster: values.bool("force-new-cluster"),
         strict_reconfig_check: values.bool("strict-reconfig-check"),
+        max_learners: clamp(values.number("max-learners")),
         heartbeat_interval: Duration::from_millis(values.number("heartbeat-interval")),
         election_timeout: Duration::from_millis(values.number("election-timeout")),
         pre_vote: values.bool("pre-vote"),

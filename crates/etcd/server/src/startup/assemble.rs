@@ -77,6 +77,7 @@ pub(crate) fn member(
     let configuration = cluster.configuration();
     machine.set_min_lease_ttl(min_lease_ttl(config.heartbeat_interval, config.election_timeout));
     machine.set_lease_settings(LeaseFailoverSettings { extension: config.election_timeout, ..LeaseFailoverSettings::default() });
+    machine.set_learners_max(config.max_learners);
     machine.defer_reads_above(UNDEFERRED_KEYS_MAX);
     let recovered = raft::Recovered {
         promise: log.hard_state,

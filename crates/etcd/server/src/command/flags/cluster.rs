@@ -47,9 +47,7 @@ pub(super) const FLAGS: &[Flag] = &[
         "Preference for this member as leader, from 0 to 100. Leadership moves to the healthy voter with the highest value.",
     )
     .quorate_only(),
-    flag("max-learners", FlagKind::Number(u32::MAX as u64), "1", "Maximum number of learners in the cluster.")
-        .new_in_36()
-        .ignored("the limit is always one learner, as in etcd 3.5"),
+    flag("max-learners", FlagKind::Number(u32::MAX as u64), "1", "Maximum number of learners in the cluster.").new_in_36(),
     flag(
         "force-new-cluster",
         FlagKind::Bool,
