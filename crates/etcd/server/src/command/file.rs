@@ -2,6 +2,8 @@
 //!
 //! A file on which etcd starts is accepted. Each part of it that has no effect causes a warning.
 
+mod whitespace;
+
 use super::error::{ConfigError, Source};
 use super::flags::{self, Flag, FlagSupport};
 use super::value::{ExpectedValue, FlagKind, ParsedFlagValue};
@@ -45,7 +47,7 @@ pub(super) fn read(path: &str, warnings: &mut Vec<String>) -> Result<Values, Con
     let file_error = |reason: String| ConfigError::File { path: path.to_owned(), reason };
     let bytes = text::read(Path::new(path)).map_err(|error| file_error(error.to_string()))?;
     // Invalid UTF-8 is allowed only in comments.
-    let text = String::from_utf8_lossy(&bytes);
+    let text = whitespace::repair(String::from_utf8_lossy(&bytes).into_owned());
     let mut loader = YamlLoader::<Yaml<'_>>::default();
     // The last value wins, as in etcd.
     loader.allow_duplicate_keys(true);

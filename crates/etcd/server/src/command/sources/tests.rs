@@ -221,3 +221,15 @@ fn file_errors_name_the_key() {
     assert_eq!(message, "invalid value \"soon\" for key election-timeout: expected an integer from 0 to 4294967295");
     assert!(parse_error("--config-file /nowhere.yml", &[]).contains("cannot use the configuration file /nowhere.yml"));
 }
+
+#[test]
+fn file_needs_no_more_whitespace_than_in_etcd() {
+    let text = "# für\nname:\tm1\ndata-dir: 'é:\ta#'#comment\ninitial-cluster: \"a\\\",\nb\"\n\
+                peer-transport-security:\n  allowed-cn: [\na,\n  b\n]\n  auto-tls: true\n";
+    let values = parse_file(text).unwrap();
+    assert_eq!(["name", "data-dir", "initial-cluster"].map(|flag| values.text(flag)), ["m1", "é:\ta#", "a\", b"]);
+    assert!(values.list("peer-cert-allowed-cn") == ["a", "b"] && values.bool("peer-auto-tls"));
+    for unclosed in ["name: 'm1\ndata-dir: d\n", "log-outputs: [stderr\nname: m1\n"] {
+        assert!(parse_file(unclosed).is_err(), "{unclosed}");
+    }
+}
