@@ -110,6 +110,10 @@ pub struct Config {
     pub compact_hash_check_time: Duration,
     /// Record a latency histogram for each RPC.
     pub extensive_metrics: bool,
+    /// Requests that take longer are logged.
+    pub warning_request_duration: Duration,
+    /// Commands that take longer to apply are logged.
+    pub warning_apply_duration: Duration,
     /// Type of token issued to authenticated users.
     pub auth_token: TokenKind,
     /// Idle time after which a simple token expires.
@@ -198,6 +202,8 @@ impl Config {
             corrupt_check_time: None,
             compact_hash_check_time: Duration::from_secs(60),
             extensive_metrics: false,
+            warning_request_duration: Duration::from_millis(300),
+            warning_apply_duration: Duration::from_millis(100),
             auth_token: TokenKind::Simple,
             auth_token_ttl: Duration::from_secs(300),
             bcrypt_cost: 10,

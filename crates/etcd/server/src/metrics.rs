@@ -23,6 +23,7 @@ mod request_type;
 mod rpcs;
 mod sharded;
 mod sharded_histogram;
+mod slow_log;
 mod watches;
 
 pub(crate) use durations::{ApplyTimer, RequestTimer};

@@ -149,6 +149,13 @@ pub(super) fn config(values: &FlagValues, warnings: &mut Vec<String>) -> Result<
         reuse_port: values.bool("socket-reuse-port"),
         corrupt_check_time: Some(corrupt_check).filter(|time| !time.is_zero()),
         compact_hash_check_time: values.duration(compact_check),
+        warning_request_duration: match values
+            .duration(effective_flag("warning-unary-request-duration", "experimental-warning-unary-request-duration"))
+        {
+            Duration::ZERO => defaults.warning_request_duration,
+            duration => duration,
+        },
+        warning_apply_duration: values.duration(effective_flag("warning-apply-duration", "experimental-warning-apply-duration")),
         extensive_metrics: metrics == "extensive",
         watch_progress_notify_interval: watch_progress,
         client_tls: tls.clients,

@@ -1,6 +1,7 @@
 //! The durations of requests, of applying commands, and of reading ranges.
 
 use super::sharded_histogram::{CoarseHistogram, FineHistogram};
+use super::slow_log::SlowLog;
 use super::{Metrics, RequestType, metric};
 use etcd_storage::Machine;
 use keyspace::{Command, KeyspaceError, KeyspaceResult};
@@ -11,8 +12,11 @@ use replica::ApplyObserver;
 use std::hash::Hash;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
+use tracing::warn;
 
 pub(super) struct DurationMetrics {
+    slow_requests: SlowLog,
+    slow_applies: SlowLog,
     requests: CachedFamily<RequestLabels, CoarseHistogram>,
     applies: CachedFamily<ApplyLabels, FineHistogram>,
     ranges: CachedFamily<RangeLabels, FineHistogram>,
@@ -21,6 +25,8 @@ pub(super) struct DurationMetrics {
 impl DurationMetrics {
     pub(super) fn new(r: &mut Registry) -> DurationMetrics {
         DurationMetrics {
+            slow_requests: SlowLog::new(Duration::MAX),
+            slow_applies: SlowLog::new(Duration::MAX),
             requests: CachedFamily::new(metric(r, "etcd_server_request_duration_seconds", "Latency of requests, by type")),
             applies: CachedFamily::new(metric(r, "etcd_server_apply_duration_seconds", "Time to apply a log entry, by type")),
             ranges: CachedFamily::new(metric(r, "etcd_server_range_duration_seconds", "Time to read a range from local state")),
@@ -29,6 +35,12 @@ impl DurationMetrics {
 }
 
 impl Metrics {
+    /// Logs the requests and the commands that take longer than these durations.
+    pub(crate) fn with_slow_warnings(mut self, request: Duration, apply: Duration) -> Metrics {
+        (self.durations.slow_requests, self.durations.slow_applies) = (SlowLog::new(request), SlowLog::new(apply));
+        self
+    }
+
     pub(crate) fn time_request(&self, request_type: RequestType) -> RequestTimer<'_> {
         RequestTimer { metrics: &self.durations, request_type, started: Instant::now(), success: false }
     }
@@ -54,8 +66,12 @@ impl RequestTimer<'_> {
 
 impl Drop for RequestTimer<'_> {
     fn drop(&mut self) {
+        let took = self.started.elapsed();
         let labels = RequestLabels { success: self.success, r#type: self.request_type };
-        self.metrics.requests.get(self.request_type, self.success, labels).observe(self.started.elapsed());
+        self.metrics.requests.get(self.request_type, self.success, labels).observe(took);
+        if self.metrics.slow_requests.admits(self.started, took) {
+            warn!(request = ?self.request_type, "time spent" = ?took, success = self.success, "request stats");
+        }
     }
 }
 
@@ -78,9 +94,13 @@ impl ApplyObserver<Machine> for ApplyTimer {
 
     fn on_end(&mut self, response: &KeyspaceResult) {
         let Some((op, started)) = self.current.take() else { return };
+        let (took, slow) = (started.elapsed(), &self.metrics.durations.slow_applies);
         // As in etcd, a compacted revision is not a failure.
         let success = matches!(response, Ok(_) | Err(KeyspaceError::Compacted));
-        self.metrics.durations.applies.get(op, success, ApplyLabels { op, success, version: "v3" }).observe(started.elapsed());
+        self.metrics.durations.applies.get(op, success, ApplyLabels { op, success, version: "v3" }).observe(took);
+        if slow.admits(started, took) {
+            warn!(request = ?op, ?took, expected_duration = ?slow.threshold, "apply request took too long");
+        }
     }
 }
 

@@ -38,20 +38,15 @@ pub(super) const FLAGS: &[Flag] = &[
     tracing("experimental-distributed-tracing-service-name", FlagKind::Text, "etcd"),
     tracing("experimental-distributed-tracing-instance-id", FlagKind::Text, ""),
     tracing("experimental-distributed-tracing-sampling-rate", FlagKind::Signed, "0"),
-    flag("warning-apply-duration", FlagKind::Duration, "100ms", "Log requests that take longer than this to apply.")
-        .new_in_36()
-        .ignored("slow applies are not logged"),
-    flag("experimental-warning-apply-duration", FlagKind::Duration, "100ms", "Older name of --warning-apply-duration.")
-        .ignored("slow applies are not logged"),
+    flag("warning-apply-duration", FlagKind::Duration, "100ms", "Log requests that take longer than this to apply.").new_in_36(),
+    flag("experimental-warning-apply-duration", FlagKind::Duration, "100ms", "Older name of --warning-apply-duration."),
     flag("warning-unary-request-duration", FlagKind::Duration, "300ms", "Log unary requests that take longer than this.")
-        .new_in_36()
-        .ignored("slow requests are not logged individually"),
+        .new_in_36(),
     flag(
         "experimental-warning-unary-request-duration",
         FlagKind::Duration,
         "300ms",
         "Older name of --warning-unary-request-duration.",
     )
-    .new_in_36()
-    .ignored("slow requests are not logged individually"),
+    .new_in_36(),
 ];
