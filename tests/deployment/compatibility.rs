@@ -62,23 +62,16 @@ async fn call(channel: Channel, name: &str) -> Result<(), tonic::Status> {
 }
 
 #[test]
-fn only_unsupported_rpcs_return_unimplemented() {
+fn every_documented_rpc_is_implemented() {
     let cluster = Cluster::start(&[Kind::Quorate]);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("build runtime");
     runtime.block_on(async {
         let endpoint = Channel::from_shared(cluster.members[0].client.clone()).expect("valid URL");
         let channel = endpoint.connect().await.expect("connect to member");
-        for (name, support) in methods() {
+        for (name, _) in methods() {
             let response = call(channel.clone(), &name).await;
             let unimplemented = response.as_ref().is_err_and(|status| status.code() == Code::Unimplemented);
-            assert_eq!(
-                unimplemented,
-                support.starts_with("not supported"),
-                "{name} is documented as {support:?}, but returned {response:?}"
-            );
-            if let (true, Err(status)) = (unimplemented, response) {
-                assert!(status.message().contains("COMPATIBILITY.md"), "{name}: {}", status.message());
-            }
+            assert!(!unimplemented, "{name} returned {response:?}");
         }
     });
 }

@@ -21,5 +21,6 @@ pub mod snapshots;
 pub mod takeover;
 pub mod tls;
 pub mod unix_sockets;
+pub mod versions;
 pub mod watches;
 pub mod websockets;

@@ -8,6 +8,7 @@ pub(crate) mod go_flags;
 pub(crate) mod kv;
 pub(crate) mod options;
 pub(crate) mod snapshot;
+pub(crate) mod version;
 pub(crate) mod words;
 
 use clap::{Args, Parser, Subcommand};
@@ -62,12 +63,15 @@ pub(crate) enum QuorateCommand {
     Watch(kv::WatchArgs),
     /// Show the status of each endpoint
     Status,
+    /// Show, upgrade or downgrade the etcd cluster version
+    #[command(subcommand)]
+    ClusterVersion(version::ClusterVersionCommand),
     /// Restore a cluster from a snapshot or from copies of data directories
     Restore(snapshot::RestoreArgs),
     /// Recover from quorum loss by making one stopped member the only member
     Recover(snapshot::RecoverArgs),
     /// Convert a stopped member's data directory for Go etcd
-    #[command(after_help = "Start Go etcd 3.5 with the same flags afterwards. Quorate's files are kept in a subdirectory.")]
+    #[command(after_help = "Start Go etcd with the same flags afterwards. Quorate's files are kept in a subdirectory.")]
     ToEtcd(snapshot::DataDirArgs),
 }
 

@@ -15,6 +15,7 @@ pub(crate) mod recover;
 pub(crate) mod restore;
 mod snapshot;
 mod txn;
+pub(crate) mod version;
 pub(crate) mod watch;
 
 use crate::args::SharedCommand;

@@ -2,78 +2,65 @@
 
 use super::table::{code, table};
 
-/// Whether a gRPC method is implemented.
-#[derive(Clone, Copy)]
-enum RpcSupport {
-    /// Behaves like etcd, including error codes and messages.
-    Supported,
-    /// Returns `Unimplemented`.
-    Unsupported,
-}
-
-use RpcSupport::{Supported, Unsupported};
-
-/// Name, support level and notes, in the order of the .proto files.
-const METHODS: [(&str, RpcSupport, &str); 51] = [
-    ("KV.Range", Supported, ""),
-    ("KV.Put", Supported, ""),
-    ("KV.DeleteRange", Supported, ""),
-    ("KV.Txn", Supported, "[differences](../../COMPATIBILITY.md#transactions)"),
-    ("KV.Compact", Supported, "[differences](../../COMPATIBILITY.md#storage-and-alarms)"),
-    ("KV.RangeStream", Supported, "as in etcd 3.7: key order only, no revision filters"),
-    ("Watch.Watch", Supported, "[differences](../../COMPATIBILITY.md#watches)"),
-    ("Lease.LeaseGrant", Supported, "[differences](../../COMPATIBILITY.md#leases)"),
-    ("Lease.LeaseRevoke", Supported, ""),
-    ("Lease.LeaseKeepAlive", Supported, ""),
-    ("Lease.LeaseTimeToLive", Supported, "keys are sorted"),
-    ("Lease.LeaseLeases", Supported, ""),
-    ("Lock.Lock", Supported, ""),
-    ("Lock.Unlock", Supported, ""),
-    ("Election.Campaign", Supported, ""),
-    ("Election.Proclaim", Supported, ""),
-    ("Election.Leader", Supported, ""),
-    ("Election.Observe", Supported, ""),
-    ("Election.Resign", Supported, ""),
-    ("Cluster.MemberList", Supported, ""),
-    ("Cluster.MemberAdd", Supported, "[differences](../../COMPATIBILITY.md#members)"),
-    ("Cluster.MemberRemove", Supported, "[differences](../../COMPATIBILITY.md#members)"),
-    ("Cluster.MemberUpdate", Supported, "[differences](../../COMPATIBILITY.md#members)"),
-    ("Cluster.MemberPromote", Supported, "[differences](../../COMPATIBILITY.md#members)"),
-    ("Maintenance.Status", Supported, "`dbSize` is the size of the retained history, not a file size"),
-    ("Maintenance.Alarm", Supported, "[differences](../../COMPATIBILITY.md#storage-and-alarms)"),
-    ("Maintenance.HashKV", Supported, "equal to Go etcd's checksum for the same history"),
+/// Name and notes, in the order of the .proto files.
+const METHODS: [(&str, &str); 51] = [
+    ("KV.Range", ""),
+    ("KV.Put", ""),
+    ("KV.DeleteRange", ""),
+    ("KV.Txn", "[differences](../../COMPATIBILITY.md#transactions)"),
+    ("KV.Compact", "[differences](../../COMPATIBILITY.md#storage-and-alarms)"),
+    ("KV.RangeStream", "as in etcd 3.7: key order only, no revision filters"),
+    ("Watch.Watch", "[differences](../../COMPATIBILITY.md#watches)"),
+    ("Lease.LeaseGrant", "[differences](../../COMPATIBILITY.md#leases)"),
+    ("Lease.LeaseRevoke", ""),
+    ("Lease.LeaseKeepAlive", ""),
+    ("Lease.LeaseTimeToLive", "keys are sorted"),
+    ("Lease.LeaseLeases", ""),
+    ("Lock.Lock", ""),
+    ("Lock.Unlock", ""),
+    ("Election.Campaign", ""),
+    ("Election.Proclaim", ""),
+    ("Election.Leader", ""),
+    ("Election.Observe", ""),
+    ("Election.Resign", ""),
+    ("Cluster.MemberList", ""),
+    ("Cluster.MemberAdd", "[differences](../../COMPATIBILITY.md#members)"),
+    ("Cluster.MemberRemove", "[differences](../../COMPATIBILITY.md#members)"),
+    ("Cluster.MemberUpdate", "[differences](../../COMPATIBILITY.md#members)"),
+    ("Cluster.MemberPromote", "[differences](../../COMPATIBILITY.md#members)"),
+    ("Maintenance.Status", "`dbSize` is the size of the retained history, not a file size"),
+    ("Maintenance.Alarm", "[differences](../../COMPATIBILITY.md#storage-and-alarms)"),
+    ("Maintenance.HashKV", "equal to Go etcd's checksum for the same history"),
     (
         "Maintenance.Hash",
-        Supported,
         "equal to Go etcd 3.5's if users and members were never changed and no compaction is in progress; to compare members, use `HashKV`",
     ),
-    ("Maintenance.MoveLeader", Supported, ""),
+    ("Maintenance.MoveLeader", ""),
     (
         "Maintenance.Defragment",
-        Supported,
         "returns once the space from earlier compactions is freed; that space is reused even without this call",
     ),
-    ("Maintenance.Snapshot", Supported, "the file is compatible with Go etcd and its tools"),
-    ("Maintenance.Downgrade", Supported, "to 3.6 and 3.5; `enable` lowers the cluster version before it responds"),
-    ("Auth.Authenticate", Supported, ""),
-    ("Auth.AuthEnable", Supported, ""),
-    ("Auth.AuthDisable", Supported, ""),
-    ("Auth.AuthStatus", Supported, ""),
-    ("Auth.UserAdd", Supported, ""),
-    ("Auth.UserGet", Supported, ""),
-    ("Auth.UserList", Supported, ""),
-    ("Auth.UserDelete", Supported, ""),
-    ("Auth.UserChangePassword", Supported, ""),
-    ("Auth.UserGrantRole", Supported, ""),
-    ("Auth.UserRevokeRole", Supported, ""),
-    ("Auth.RoleAdd", Supported, ""),
-    ("Auth.RoleGet", Supported, ""),
-    ("Auth.RoleList", Supported, ""),
-    ("Auth.RoleDelete", Supported, ""),
-    ("Auth.RoleGrantPermission", Supported, ""),
-    ("Auth.RoleRevokePermission", Supported, ""),
-    ("Health.Check", Supported, "the standard `grpc.health.v1` service"),
-    ("Health.Watch", Supported, ""),
+    ("Maintenance.Snapshot", "the file is compatible with Go etcd and its tools"),
+    ("Maintenance.Downgrade", "to 3.6 and 3.5; `enable` lowers the cluster version before it responds"),
+    ("Auth.Authenticate", ""),
+    ("Auth.AuthEnable", ""),
+    ("Auth.AuthDisable", ""),
+    ("Auth.AuthStatus", ""),
+    ("Auth.UserAdd", ""),
+    ("Auth.UserGet", ""),
+    ("Auth.UserList", ""),
+    ("Auth.UserDelete", ""),
+    ("Auth.UserChangePassword", ""),
+    ("Auth.UserGrantRole", ""),
+    ("Auth.UserRevokeRole", ""),
+    ("Auth.RoleAdd", ""),
+    ("Auth.RoleGet", ""),
+    ("Auth.RoleList", ""),
+    ("Auth.RoleDelete", ""),
+    ("Auth.RoleGrantPermission", ""),
+    ("Auth.RoleRevokePermission", ""),
+    ("Health.Check", "the standard `grpc.health.v1` service"),
+    ("Health.Watch", ""),
 ];
 
 /// Paths, support level and notes.
@@ -101,17 +88,10 @@ const PATHS: [[&str; 3]; 8] = [
 ];
 
 pub(super) fn page() -> String {
-    let methods = METHODS.map(|(name, support, notes)| {
-        let support = match support {
-            Supported => "supported",
-            Unsupported => "not supported",
-        };
-        [code(name), support.to_owned(), notes.to_owned()]
-    });
+    let methods = METHODS.map(|(name, notes)| [code(name), "supported".to_owned(), notes.to_owned()]);
     let paths = PATHS.map(|row| row.map(str::to_owned));
     format!(
-        "# etcd RPCs and HTTP paths\n\n- **supported**: same responses, error codes and error messages as etcd 3.5.16.\n- \
-         **not supported**: returns `Unimplemented` with an explanation.\n\n{}\ngRPC reflection is not served, as in \
+        "# etcd RPCs and HTTP paths\n\n- **supported**: same responses, error codes and error messages as etcd 3.6.14.\n\n{}\ngRPC reflection is not served, as in \
          etcd.\n\n## HTTP\n\n{}",
         table(["method", "support", "notes"], methods),
         table(["path", "support", "notes"], paths)

@@ -3,9 +3,11 @@
 use crate::args::snapshot::{DataDirArgs, RecoverArgs};
 use crate::error::{Error, Result};
 use etcd_migrate::data_dir::resolve_wal_dir;
+use etcd_migrate::import::required_version;
 use etcd_migrate::recover::{StoppedMemberSummary, inspect_last_member, recover_last_member};
 use etcd_migrate::to_etcd::convert_to_etcd;
 use etcd_wire::json::rfc3339;
+use etcd_wire::version::Version;
 use std::fs;
 use std::path::Path;
 use std::time::{Duration, UNIX_EPOCH};
@@ -24,6 +26,13 @@ fn convert(DataDirArgs { data_dir, wal_dir }: &DataDirArgs) -> Result<String, St
     let wal_dir = wal_dir.as_deref().map_or(Ok(None), |directory| resolve_wal_dir(data_dir, directory))?;
     let backup = convert_to_etcd(data_dir, wal_dir.as_deref()).map_err(|error| error.to_string())?;
     let directory = data_dir.display();
+    let version = required_version(data_dir).map_err(|error| format!("cannot read the converted data: {error}"))?;
+    let downgrade_note = if version > Version::V3_5 {
+        " For an older Go etcd, first start Quorate again and run `quorate cluster-version downgrade`."
+    } else {
+        ""
+    };
+    let version = version.release_name();
     let wal_note = wal_dir.map_or_else(String::new, |wal_dir| {
         format!(", but without --wal-dir={}: the WAL is now in {directory}/member/wal", wal_dir.display())
     });
@@ -31,7 +40,8 @@ fn convert(DataDirArgs { data_dir, wal_dir }: &DataDirArgs) -> Result<String, St
         format!(" Go etcd rejects writes above its default quota of 2 GiB, so also pass --quota-backend-bytes={bytes}.")
     });
     Ok(format!(
-        "Converted {directory} for Go etcd. Start Go etcd with the same flags{wal_note}.{quota_note}\nQuorate's files are kept in {}. \
+        "Converted {directory} for Go etcd. Start Go etcd {version} with the same flags{wal_note}.{quota_note}{downgrade_note}\n\
+         Quorate's files are kept in {}. \
          They become stale once Go etcd starts; delete them after verifying that the member is healthy.",
         backup.display()
     ))

@@ -28,6 +28,7 @@ impl Command {
         let result = match *self.command {
             QuorateCommand::Shared(command) => commands::run(&ctx, command),
             QuorateCommand::Status => block_on(endpoint::overview(&ctx)),
+            QuorateCommand::ClusterVersion(command) => block_on(commands::version::run(&ctx, command)),
             QuorateCommand::Restore(args) => restore::run(&args, Dialect::Quorate),
             QuorateCommand::Watch(args) => block_on(watch::quorate(&ctx, &args)),
             QuorateCommand::Recover(args) => recover::run(&args),

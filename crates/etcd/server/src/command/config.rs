@@ -15,6 +15,7 @@ use etcd_migrate::data_dir::{DirContents, contents, resolve_wal_dir};
 use etcd_migrate::initial_cluster::{unresolved_host, urls_match};
 use etcd_wire::bootstrap::{InitialClusterError, MemberSpec, parse_initial_cluster};
 use etcd_wire::url::{Address, Url};
+use etcd_wire::version::Version;
 use gates::FeatureGates;
 use replica::LeaderPriority;
 use std::net::{IpAddr, UdpSocket};
@@ -130,6 +131,8 @@ pub(super) fn config(values: &FlagValues, warnings: &mut Vec<String>) -> Result<
         election_timeout: Duration::from_millis(values.number("election-timeout")),
         pre_vote: values.bool("pre-vote"),
         failure_detector: values.bool("failure-detector"),
+        target_cluster_version: Version::parse_cluster(values.text("target-cluster-version")),
+        downgrade_check_time: values.duration(effective_flag("downgrade-check-time", "experimental-downgrade-check-time")),
         leader_priority: LeaderPriority::new(values.number("leader-priority")).expect("the flag's range was checked"),
         snapshot_count: values.nonzero("snapshot-count"),
         snapshot_catchup_entries: values.nonzero(catchup),

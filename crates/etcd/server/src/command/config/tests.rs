@@ -171,6 +171,13 @@ fn stable_flag_overrides_experimental_flag() {
 }
 
 #[test]
+fn cluster_version_flags_reach_the_configuration() {
+    let config = valid_config("--target-cluster-version=3.7 --experimental-downgrade-check-time=1s");
+    assert_eq!((config.target_cluster_version, config.downgrade_check_time), (Some(Version::V3_7), Duration::from_secs(1)));
+    assert_eq!(valid_config("").target_cluster_version, None);
+}
+
+#[test]
 fn discovery_flags_are_validated() {
     for (line, expected) in [
         ("--discovery-srv=a.test --initial-cluster=a=http://a:1", "multiple discovery or bootstrap flags are set"),

@@ -41,6 +41,13 @@ pub(super) const FLAGS: &[Flag] = &[
     )
     .quorate_only(),
     flag(
+        "target-cluster-version",
+        FlagKind::OneOf(&["keep", "3.5", "3.6", "3.7"]),
+        "keep",
+        "Cluster version to upgrade to once all members support it. Rolling back to an older etcd then requires a downgrade.",
+    )
+    .quorate_only(),
+    flag(
         "leader-priority",
         FlagKind::Number(replica::LeaderPriority::MAX as u64),
         "50",

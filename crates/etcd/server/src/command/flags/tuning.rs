@@ -7,8 +7,6 @@ const NO_BBOLT: &str = "Quorate does not use bbolt";
 const PEER_TIMEOUT: &str = "a stalled peer connection is always closed after five seconds";
 const COMPACTION_STEPS: &str = "compaction always runs in small batches, interleaved with other work";
 const NO_DEFRAG: &str = "free space is reused automatically, so defragmentation is not needed";
-const NO_DOWNGRADE: &str = "Quorate does not implement downgrades, and rejects requests to start one";
-
 const fn experimental(name: &'static str, kind: FlagKind, default: &'static str, reason: &'static str) -> Flag {
     flag(name, kind, default, "Experimental form of the etcd 3.6 flag or feature gate.").ignored(reason)
 }
@@ -117,9 +115,7 @@ pub(super) const FLAGS: &[Flag] = &[
         "Number of entries to retain for slow followers after Raft log compaction.",
     )
     .new_in_36(),
-    flag("downgrade-check-time", FlagKind::Duration, "5s", "Interval between downgrade status checks.")
-        .new_in_36()
-        .ignored(NO_DOWNGRADE),
+    flag("downgrade-check-time", FlagKind::Duration, "5s", "Interval between downgrade status checks.").new_in_36(),
     flag(
         "experimental-initial-corrupt-check",
         FlagKind::Bool,
@@ -149,7 +145,7 @@ pub(super) const FLAGS: &[Flag] = &[
         "10m",
         "Older name of --watch-progress-notify-interval.",
     ),
-    experimental("experimental-downgrade-check-time", FlagKind::Duration, "5s", NO_DOWNGRADE),
+    flag("experimental-downgrade-check-time", FlagKind::Duration, "5s", "Older name of --downgrade-check-time."),
     experimental("experimental-memory-mlock", FlagKind::Bool, "false", "memory is not locked, so pages may be swapped out"),
     experimental("experimental-txn-mode-write-with-shared-buffer", FlagKind::Bool, "true", NO_BBOLT),
     experimental("experimental-stop-grpc-service-on-defrag", FlagKind::Bool, "false", NO_DEFRAG),
