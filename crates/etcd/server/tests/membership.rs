@@ -233,6 +233,7 @@ async fn a_learner_is_promoted_once_it_is_in_sync() {
     assert!(cluster.members[new].as_ref().unwrap().ready().await);
     let (status, body) = cluster.http(new, "/readyz?verbose").await;
     assert!(status == 503 && body.contains("[-]non_learner failed"), "{status} {body}");
+    assert_eq!(cluster.http(new, "/readyz/non_learner?exclude=non_learner").await.0, 503);
     let error = cluster.client(new).get("0").await.unwrap_err();
     assert_eq!(error.message(), "etcdserver: rpc not supported for learner");
     assert_eq!(error.code(), Code::Unavailable);

@@ -133,7 +133,8 @@ fn checks(path: &str) -> Option<(&'static str, Vec<HealthCheck>)> {
 
 async fn run_checks(ctx: &ClientServiceContext, path: &str, query: &QueryParameters<'_>) -> Response<Body> {
     let Some((kind, checks)) = checks(path) else { return not_found() };
-    let excluded = query.all("exclude");
+    // As in etcd, a check that the path names cannot be excluded.
+    let excluded = if path.ends_with(kind) { query.all("exclude") } else { Vec::new() };
     let mut results = Vec::new();
     for check in checks {
         let name = check.name();
