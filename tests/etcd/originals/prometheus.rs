@@ -1,7 +1,7 @@
 //! Prometheus scrapes three members and evaluates etcd's alert rules. Every metric used by etcd's dashboard must exist.
 
 use crate::support::compare::{command, etcdctl};
-use crate::support::{Cluster, Kind, free_ports, peer, wait};
+use crate::support::{Cluster, Kind, free_ports, http_get, peer, wait};
 use std::fs;
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -167,5 +167,17 @@ fn etcd_alerts_fire_only_on_unhealthy_cluster() {
     wait("etcdNoLeader to fire", || prometheus.firing_alerts().contains(&"etcdNoLeader".to_owned()));
     for rule in prometheus.rules() {
         assert_eq!(rule["health"], "ok", "{rule}");
+    }
+}
+
+#[test]
+fn feature_gate_metric_reports_effective_values() {
+    let flags = ["--feature-gates=InitialCorruptCheck=true,LeaseCheckpoint=false,FastLeaseKeepAlive=false"];
+    let cluster = Cluster::start_with(&[Kind::Quorate], &flags, &[]);
+    let text = http_get(&cluster.members[0].client, "/metrics").expect("GET /metrics");
+    for (name, stage, value) in
+        [("InitialCorruptCheck", "ALPHA", 1), ("LeaseCheckpoint", "ALPHA", 0), ("FastLeaseKeepAlive", "BETA", 1)]
+    {
+        assert!(text.contains(&format!(r#"etcd_server_feature_enabled{{name="{name}",stage="{stage}"}} {value}"#)), "{name}");
     }
 }

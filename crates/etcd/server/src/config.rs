@@ -122,6 +122,8 @@ pub struct Config {
     pub bcrypt_cost: u32,
     /// Whether unauthenticated clients may read the member list, the status and the alarms.
     pub anonymous_cluster_info: bool,
+    /// The name, stage and effective value of each feature gate. Used only for `etcd_server_feature_enabled`.
+    pub reported_feature_gates: Vec<(&'static str, &'static str, bool)>,
     /// Interval between progress notifications to idle watches that request them.
     pub watch_progress_notify_interval: Duration,
     /// Limit on the total size of unsent responses. At the limit no more large responses are built, and at twice the limit none
@@ -208,6 +210,7 @@ impl Config {
             auth_token_ttl: Duration::from_secs(300),
             bcrypt_cost: 10,
             anonymous_cluster_info: false,
+            reported_feature_gates: Vec::new(),
             watch_progress_notify_interval: Duration::from_secs(10 * 60),
             unsent_bytes_max: UNSENT_BYTES_MAX,
             threads: runtime::threads::default_count(),

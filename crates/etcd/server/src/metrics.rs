@@ -81,6 +81,7 @@ pub(crate) struct Metrics {
     slow_read_indexes: Counter,
     slow_applies: Counter,
     cluster_version: Family<Label, IntegerGauge>,
+    features: Family<[(&'static str, &'static str); 2], IntegerGauge>,
     quota: QuotaBytes,
     health: HealthMetrics,
     mvcc: MvccMetrics,
@@ -133,6 +134,7 @@ impl Metrics {
             slow_read_indexes: metric(r, "etcd_server_slow_read_indexes", "Linearizable reads that were not confirmed in time"),
             slow_applies: metric(r, "etcd_server_slow_apply", "Batches of entries that took more than 100 ms to apply"),
             cluster_version: metric(r, "etcd_cluster_version", "The cluster version, supported by all members"),
+            features: metric(r, "etcd_server_feature_enabled", "Whether a feature gate is enabled"),
             quota,
             health: HealthMetrics::new(r),
             mvcc: MvccMetrics::new(r),
@@ -202,6 +204,12 @@ impl Metrics {
     pub(crate) fn applied(&self, elapsed: Duration) {
         if elapsed > SLOW_APPLY_THRESHOLD {
             self.slow_applies.inc();
+        }
+    }
+
+    pub(crate) fn set_feature_gates(&self, gates: &[(&'static str, &'static str, bool)]) {
+        for &(name, stage, enabled) in gates {
+            self.features.get_or_create(&[("name", name), ("stage", stage)]).set(enabled.into());
         }
     }
 

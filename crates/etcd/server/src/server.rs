@@ -292,6 +292,7 @@ async fn initialize(config: &Arc<Config>) -> Result<RunningMemberParts, StartErr
     let clock = Clock::new();
     let me = identity.member();
     let metrics = Arc::new(Metrics::new(me).with_slow_warnings(config.warning_request_duration, config.warning_apply_duration));
+    metrics.set_feature_gates(&config.reported_feature_gates);
     let rejected_peers = RejectedPeers::default();
     let (file, dir_ids) = DirIdsFile::open(&disk, me, DirId::new(random_u64()).expect("random value is nonzero"))?;
     let shared = Arc::new(TransportState {

@@ -49,6 +49,7 @@ const METRICS: &[(&str, &str, &str, &str)] = &[
     ),
     ("etcd_server_quota_backend_bytes", "gauge", "storage quota", "startup, with `--quota-backend-bytes`"),
     ("etcd_server_version", "gauge", "always 1, labeled with the server version", ""),
+    ("etcd_server_feature_enabled", "gauge", "1 for each feature gate that is in effect, by name and stage", ""),
     ("etcd_server_id", "gauge", "always 1, labeled with the member id", ""),
     ("etcd_cluster_version", "gauge", "always 1, labeled with the cluster version", "the first election"),
     ("etcd_server_health_success", "gauge", "health checks that succeeded; a counter in etcd", ""),

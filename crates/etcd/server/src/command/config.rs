@@ -147,6 +147,7 @@ pub(super) fn config(values: &FlagValues, warnings: &mut Vec<String>) -> Result<
         quota_backend_bytes: u64::try_from(values.signed("quota-backend-bytes")).ok().filter(|&bytes| bytes > 0),
         auto_compaction: retention(values, warnings)?,
         initial_corrupt_check: gates.get("InitialCorruptCheck") == Some(true),
+        reported_feature_gates: gates.effective(),
         lease_checkpoints: gates.get("LeaseCheckpoint"),
         peer_source_address,
         reuse_port: values.bool("socket-reuse-port"),

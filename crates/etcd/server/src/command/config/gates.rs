@@ -65,6 +65,20 @@ impl FeatureGates {
         Ok(FeatureGates(gates))
     }
 
+    /// The name, stage and effective value of each gate.
+    pub(super) fn effective(&self) -> Vec<(&'static str, &'static str, bool)> {
+        let gates = [ALPHA, BETA].map(|stage| (stage, stage, GateSupport::Supported)).into_iter().chain(GATES);
+        let effective = gates.map(|(name, stage, support)| {
+            let enabled = match support {
+                GateSupport::Fixed(value, _) => value,
+                // Lease checkpoints are on by default.
+                GateSupport::Supported => self.get(name).unwrap_or(name == "LeaseCheckpoint"),
+            };
+            (name, if stage == ALPHA { "ALPHA" } else { "BETA" }, enabled)
+        });
+        effective.collect()
+    }
+
     pub(super) fn get(&self, name: &str) -> Option<bool> {
         self.0.get(name).copied()
     }
