@@ -91,6 +91,7 @@ fn normalize(response: Value) -> Value {
             };
             Value::Object(kept.filter(|(_, value)| !is_default(value)).collect())
         }
+        Value::String(version) if version == "3.5.16" => etcd_wire::version::SERVER.into(),
         Value::Array(values) => values.into_iter().map(normalize).collect(),
         other => other,
     }
