@@ -64,7 +64,11 @@ impl MembershipChangeHandle {
     pub(crate) async fn add(&self, peer_urls: &[String], is_learner: bool) -> Result<(u64, MembersResult), MembershipRejection> {
         let added = self.retry_while_busy(|| self.try_add(peer_urls, is_learner)).await;
         // Installers repeat an addition, and treat "Peer URLs already exists" as success. The list must therefore be current.
-        if matches!(added, Err(MembershipRejection::Known(KnownError::TooManyLearners))) {
+        if matches!(
+            added,
+            Err(MembershipRejection::Known(KnownError::TooManyLearners)
+                | MembershipRejection::Invalid(KeyspaceError::MemberExists))
+        ) {
             let (peer_urls, members) = (urls(peer_urls)?, self.linearizable_members().await?.members);
             if members.iter().flat_map(|member| &member.peer_urls).any(|url| peer_urls.contains(url)) {
                 return Err(KnownError::PeerUrlExists.into());
