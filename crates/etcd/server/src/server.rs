@@ -575,7 +575,8 @@ impl RunningMemberParts {
         };
         protocol.abort();
         drop(replica);
-        if let (Some(rke2), Err(FatalError::Removed)) = (&rke2, &stopped) {
+        // RKE2 may stop a removed member before it exits by itself.
+        if let Some(rke2) = rke2.filter(|_| transport.is_removed(me) || matches!(stopped, Err(FatalError::Removed))) {
             rke2.write_tombstone();
         }
         if let Err(error) = &stopped {

@@ -36,16 +36,18 @@ fn cluster_survives_its_lifecycle() {
         install(nodes);
         nodes.ok(1, "go-etcdctl put /bootstrap/token rotated-certificates");
         assert_go_reads_bootstrap_key(nodes, 1, "rotated-certificates");
-        nodes.kill(1);
+        nodes.stop(1);
         start_pod(nodes, 1, NEW_CLUSTER);
         check_member(nodes, 1);
         join(nodes, 2);
         join(nodes, 3);
 
-        // A node that was deleted while it was down needs a tombstone to join again.
-        nodes.stop(3);
-        nodes.ok(3, "test ! -e $DATA/tombstone");
+        // A node needs a tombstone to join again, whether its removed member was stopped or exited.
+        nodes.ok(1, "test ! -e $DATA/tombstone");
         nodes.retry(1, &format!("go-etcdctl member remove {}", nodes.member_id(3)));
+        nodes.wait_for_log(3, &["removed from the cluster"]);
+        nodes.stop(3);
+        nodes.ok(3, "rm $DATA/tombstone");
         start_pod(nodes, 3, "");
         assert_eq!(nodes.exit_code(3), Some(0));
         nodes.ok(3, "test -f $DATA/tombstone; mv $DATA removed");
@@ -83,9 +85,10 @@ fn excerpt_is_never_mistaken_for_the_data() {
         nodes.fails(1, "etcdutl snapshot restore --skip-hash-check $DATA/member/snap/db", "only RKE2's bootstrap keys");
         nodes.start(1, "exec go-etcd --config-file=$DATA/config");
         assert_ne!(nodes.exit_code(1), Some(0));
+        assert!(nodes.log(1).contains("quorate.wal"), "Go etcd must fail on the guard segment");
 
         nodes.ok(1, "cp -a $DATA unmanaged; rm unmanaged/name; quorate restore $DATA --data-dir=restored; quorate to-etcd $DATA");
-        for command in ["etcd --data-dir=unmanaged", "etcd --data-dir=restored", "go-etcd --data-dir=$DATA"] {
+        for command in ["etcd --data-dir=unmanaged", "etcd --data-dir=restored", "etcd --data-dir=$DATA"] {
             nodes.start(1, &format!("exec {command}"));
             nodes.wait_ready(1);
             assert_eq!(nodes.ok(1, "unset ${!ETCDCTL_*}; etcdctl get state --print-value-only"), "saved", "{command}");

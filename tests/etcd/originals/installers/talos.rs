@@ -2,6 +2,7 @@
 
 use super::nodes::{self, Nodes, TLS_FLAGS, initial_cluster, peer_url};
 use crate::support::certificates::ECDSA;
+use crate::support::wait;
 
 #[test]
 fn cluster_survives_its_lifecycle() {
@@ -18,7 +19,11 @@ fn cluster_survives_its_lifecycle() {
         nodes.assert_cluster(3, "saved");
 
         // A node leaves through its own member, and empties the directory while the member is still running.
-        nodes.retry(3, &format!("go-etcdctl member remove {}", nodes.member_id(3)));
+        let id = nodes.member_id(3);
+        wait("n3 to leave", || {
+            nodes.output(3, &format!("go-etcdctl member remove {id}")).status.success()
+                || !nodes.ok(1, "etcdctl member list").contains(&id)
+        });
         nodes.ok(3, "rm -r $DATA/*");
         nodes.stop(3);
         assert_eq!(nodes.ok(3, "ls -A $DATA"), "", "Talos joins only with an empty directory");
