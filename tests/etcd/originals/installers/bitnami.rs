@@ -32,6 +32,8 @@ fn cluster_survives_its_lifecycle() {
         );
         nodes.retry(2, "etcdctl auth status | grep 'Authentication Status: true'; etcdctl put state saved");
 
+        // If this fails, a new pod bootstraps a second cluster.
+        nodes.retry(3, &format!("{ETCDCTL} endpoint status --cluster"));
         // The third pod is interrupted after it has added itself. The trial run does not load the saved variables.
         add_self(nodes, 3);
         assert_eq!(trial_run(nodes, 3), Some(FATAL));
