@@ -25,7 +25,9 @@ fn offline_commands_preserve_the_data_of_both_formats() {
     assert_eq!(offline(), hash);
 
     shell.run("quorate to-etcd d && chmod 640 d/member/snap/db");
-    let files = || shell.run("stat -c '%n %a %s' d/member/snap/*");
+    // Only root can choose any group. Other users take their last supplementary group.
+    shell.run("chgrp 1 d/member/snap/db || chgrp $(id -G | grep -o '[0-9]*$') d/member/snap/db");
+    let files = || shell.run("stat -c '%n %g %a %s' d/member/snap/*");
     let dense = files();
     shell.assert_fails("flock d/member/snap/db etcdutl --timeout 1ms defrag --data-dir d", "in use");
     shell.run("truncate -s +1M d/member/snap/db && etcdutl defrag --data-dir d");

@@ -51,8 +51,10 @@ impl Buckets<'_> {
         // No member may start on the copy before the rename is durable.
         file.lock().map_err(failed)?;
         // The member must still be able to open the file if root runs this command.
+        let chown = fchown(file, Some(original.uid()), Some(original.gid()));
+        // An owner outside the file's group cannot keep that group, but may still rewrite the file.
         if file.metadata().map_err(failed)?.uid() != original.uid() {
-            fchown(file, Some(original.uid()), Some(original.gid())).map_err(failed)?;
+            chown.map_err(failed)?;
         }
         file.set_permissions(original.permissions()).map_err(failed)?;
         let mut writer = Writer::new(file).map_err(failed)?;
