@@ -385,7 +385,8 @@ fn connect(config: &Arc<Config>, parts: UnconnectedMemberParts, listeners: Liste
     };
     // A restored member has keys, but only the bootstrap entries.
     let is_new = !transport.shared.has_data && replica.machine().revision() == 1;
-    let policy = VersionPolicy { target: config.target_cluster_version, is_new };
+    let is_joining = config.initial_cluster_state == ClusterState::Existing;
+    let policy = VersionPolicy { target: config.target_cluster_version, is_new, is_joining };
     let version =
         ClusterVersionHandle { handle: handle.clone(), status: status.clone(), shared: transport.shared.clone(), policy };
     let peer_port = PeerPortState::new(

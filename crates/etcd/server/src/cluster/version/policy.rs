@@ -32,6 +32,8 @@ pub(crate) struct VersionPolicy {
     pub(crate) target: Option<Version>,
     /// Whether this process started without data.
     pub(crate) is_new: bool,
+    /// Whether `--initial-cluster-state` is `existing`.
+    pub(crate) is_joining: bool,
 }
 
 /// A peer's response to `/version`.
@@ -91,7 +93,9 @@ impl VersionState {
 impl VersionPolicy {
     /// The version that this member reports to its peers.
     pub(super) fn offer(self, state: VersionState) -> Version {
-        let Some(cluster) = state.negotiated() else { return self.target.unwrap_or(Version::V3_6) };
+        // Until its snapshot arrives, a joining member does not know whether the cluster is still at 3.5.
+        let initial = if self.is_joining && state.cluster.is_none() { Version::V3_5 } else { Version::V3_6 };
+        let Some(cluster) = state.negotiated() else { return self.target.unwrap_or(initial) };
         let floor = match state.downgrade {
             Downgrade::None => Version::V3_5,
             // A downgrade to 3.5 lasts until this member, which implements 3.6, is replaced.
@@ -139,7 +143,7 @@ mod tests {
     const GO_3_6: &str = r#"{"etcdserver":"3.6.14","etcdcluster":"3.6.0","storage":"3.6.0"}"#;
     const GO_3_7: &str = r#"{"etcdserver":"3.7.1","etcdcluster":"3.7.0","storage":"3.7.0"}"#;
     const UNREACHABLE: &str = "";
-    const RESTARTED: VersionPolicy = VersionPolicy { target: None, is_new: false };
+    const RESTARTED: VersionPolicy = VersionPolicy { target: None, is_new: false, is_joining: false };
 
     fn peers(responses: &[&str]) -> Vec<Option<PeerVersion>> {
         responses.iter().map(|response| PeerVersion::parse(serde_json::from_str(response).ok()?)).collect()
@@ -179,6 +183,13 @@ mod tests {
             let next = policy.next_version(state(cluster, downgrade), &peers(responses));
             assert_eq!(next, Version::parse_cluster(expected), "{policy:?} {cluster} {downgrade:?} {responses:?}");
         }
+    }
+
+    #[test]
+    fn joining_member_offers_no_upgrade_before_it_knows_the_version() {
+        let joining = VersionPolicy { is_new: true, is_joining: true, ..RESTARTED };
+        let offers = ["", "3.5", "3.6"].map(|cluster| joining.offer(state(cluster, Downgrade::None)));
+        assert_eq!(offers, [Version::V3_5, Version::V3_5, Version::V3_6]);
     }
 
     #[test]
