@@ -90,6 +90,17 @@ async fn members_with_different_learner_limits_agree_on_the_membership() {
 }
 
 #[tokio::test]
+async fn learner_limit_of_zero_applies_to_a_voter_while_a_member_is_down() {
+    let mut cluster = Cluster::start(4, |config| (config.max_learners, config.strict_reconfig_check) = (0, false)).await;
+    let leader = cluster.leader().await;
+    // The stopped member could be a Go member, which would reject a learner.
+    cluster.stop((leader + 1) % 4).await;
+    let client = cluster.client(leader);
+    add(&client, local(free_port()).as_str(), false).await.unwrap();
+    assert_eq!(list(&client).await.iter().filter(|member| !member.is_learner).count(), 5);
+}
+
+#[tokio::test]
 async fn cluster_grows_from_one_to_three_without_downtime() {
     let mut cluster = Cluster::start(1, |_| {}).await;
     let client = cluster.client(0);
