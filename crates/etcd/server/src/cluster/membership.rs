@@ -11,9 +11,9 @@ use crate::shared::status::{LearnerProgress, SharedStatus};
 use consensus::NodeId;
 use etcd_wire::bootstrap::member_id;
 use etcd_wire::error::KnownError;
-use etcd_wire::peer::http::{DOWNGRADE_ENABLED, promote_path};
+use etcd_wire::peer::http::{CLUSTER_ID, DOWNGRADE_ENABLED, parse_id, promote_path};
 use etcd_wire::url::Url;
-use hyper::{Method, StatusCode};
+use hyper::{Method, Response, StatusCode};
 use keyspace::{Command, KeyspaceError, KeyspaceResponse, Member, MemberChange, MembersResult};
 use replica::Rejection;
 use runtime::clock::wall;
@@ -198,7 +198,7 @@ impl MembershipChangeHandle {
         let mut is_in_sync = id == self.local_id().0;
         for url in learner.iter().flat_map(|learner| learner.urls.all()) {
             let read = shared.client.get(&url, DOWNGRADE_ENABLED, shared.election_timeout);
-            is_in_sync = is_in_sync || read.await.is_ok_and(|(head, _)| head.status() == StatusCode::OK);
+            is_in_sync = is_in_sync || read.await.is_ok_and(|(head, _)| is_linearizable_response(&head, shared.identity.cluster));
         }
         self.promote_if(id, || is_in_sync).await
     }
@@ -328,6 +328,12 @@ impl MembershipChangeHandle {
     }
 }
 
+/// Whether a member of `cluster` served `/downgrade/enabled`. Earlier releases respond without a read, and without a cluster id.
+fn is_linearizable_response(head: &Response<()>, cluster: u64) -> bool {
+    let responder = head.headers().get(CLUSTER_ID).and_then(|id| id.to_str().ok()).and_then(parse_id);
+    head.status() == StatusCode::OK && responder == Some(NodeId(cluster))
+}
+
 /// Validates and sorts peer URLs, giving the form in which they are compared and hashed.
 fn urls(urls: &[String]) -> Result<Vec<String>, KnownError> {
     let mut urls: Vec<Url> =
@@ -346,4 +352,18 @@ fn started_voters(members: &[Member]) -> usize {
 
 fn quorum(voters: usize) -> usize {
     voters / 2 + 1
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_read_in_this_cluster_proves_that_a_learner_is_in_sync() {
+        let response = |status: StatusCode, id: &str| Response::builder().status(status).header(CLUSTER_ID, id).body(()).unwrap();
+        assert!(is_linearizable_response(&response(StatusCode::OK, "ab"), 0xab));
+        for head in [response(StatusCode::OK, "cd"), response(StatusCode::INTERNAL_SERVER_ERROR, "ab"), Response::new(())] {
+            assert!(!is_linearizable_response(&head, 0xab), "{head:?}");
+        }
+    }
 }
