@@ -110,6 +110,7 @@ fn settings_without_effect_are_reported() {
         ("ETCDCTL_CA_FILE=x etcdctl version", "unrecognized environment variable ETCDCTL_CA_FILE"),
         ("etcdctl version --command-timeout 1s", "ETCDCTL_COMMAND_TIMEOUT is shadowed"),
         ("etcdctl version --password x", "--password has no effect without --user"),
+        ("ETCDCTL_DIAL_TIMEOUT=3 etcdctl version", "ignoring ETCDCTL_DIAL_TIMEOUT"),
         ("etcdctl version surplus", "ignoring 1 more"),
         ("etcdutl version --hex", "--hex has no effect"),
         ("etcdctl version --debug --user a:secret", "ETCDCTL_USER=(hidden)"),

@@ -22,7 +22,7 @@ use endpoint::Endpoint;
 use etcd_wire::pb::etcdserverpb::{StatusRequest, StatusResponse};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use policy::{LEARNER, NO_LEADER, STALE_TOKEN, USER_EMPTY};
+use policy::{LEARNER, NO_LEADER, OLD_AUTH_REVISION, STALE_TOKEN, USER_EMPTY};
 use session::{Credentials, require_leader};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -33,7 +33,7 @@ use tokio::time::{sleep, timeout};
 use tonic::{Code, ConnectError, Response, Status};
 
 /// Maximum number of new tokens for one request.
-const TOKEN_RENEWALS_MAX: u32 = 3;
+const TOKEN_RENEWALS_MAX: u32 = 20;
 
 pub(crate) type RpcResult<T> = Result<Response<T>, Status>;
 
@@ -160,7 +160,13 @@ impl Client {
                     Err(_) if self.policy.dialect == Dialect::Etcdctl => Status::deadline_exceeded(DEADLINE_EXCEEDED),
                     Err(_) => Status::deadline_exceeded("request timed out"),
                 };
-                if has_password && STALE_TOKEN.contains(&status.message()) && token_renewals < TOKEN_RENEWALS_MAX {
+                let can_renew = match &self.credentials {
+                    Some(Credentials::Password(_)) => STALE_TOKEN.contains(&status.message()),
+                    Some(Credentials::Token(_)) => false,
+                    // The member derives a new identity from the client certificate.
+                    None => status.message() == OLD_AUTH_REVISION,
+                };
+                if can_renew && token_renewals < TOKEN_RENEWALS_MAX {
                     token_renewals += 1;
                     self.current.borrow_mut().session = None;
                     continue;
@@ -356,6 +362,15 @@ mod tests {
         assert!(!is_retried(RequestKind::Read, &Status::invalid_argument("etcdserver: key is not provided")));
         assert!(!is_retried(RequestKind::Read, &Status::unimplemented("no")));
         assert!(is_retried(RequestKind::Read, &Status::unavailable("etcdserver: request timed out")));
+    }
+
+    #[tokio::test]
+    async fn a_concurrent_auth_change_is_retried_without_a_password() {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
+        let url = format!("http://{}", listener.local_addr().expect("a bound address"));
+        let client = Client { policy: Policy::ETCDCTL, ..client(&url) };
+        let rejection = RefCell::new(Some(Status::invalid_argument(OLD_AUTH_REVISION)));
+        assert_eq!(client.read(async |_| rejection.take().map_or(Ok(Response::new(())), Err)).await, Ok(()));
     }
 
     #[tokio::test]

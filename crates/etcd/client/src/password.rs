@@ -1,5 +1,6 @@
 //! Reads passwords from the terminal, without echo, or from standard input.
 
+use crate::dialect::Dialect;
 use crate::error::{Error, Result};
 use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 use std::io::{self, IsTerminal};
@@ -9,15 +10,20 @@ pub(crate) fn read(text: &str) -> Result<String> {
     prompt(text, io::stdin().is_terminal())
 }
 
-/// Reads a new password. On a terminal, the user has to confirm it.
-pub(crate) fn read_new(user: &str, interactive: bool) -> Result<String> {
-    let interactive = interactive && io::stdin().is_terminal();
-    let password = prompt(&format!("Password of {user}: "), interactive)?;
-    if password.is_empty() {
+/// Reads a new password. On a terminal, the user has to confirm it. For etcdctl, a pipe may also have the confirmation.
+pub(crate) fn read_new(user: &str, interactive: bool, dialect: Dialect) -> Result<String> {
+    let on_terminal = interactive && io::stdin().is_terminal();
+    let password = prompt(&format!("Password of {user}: "), on_terminal)?;
+    if password.is_empty() && !interactive && dialect == Dialect::Etcdctl {
+        eprintln!("Warning: the password of {user} is empty; use `user add --no-password` for a user with only a certificate");
+    } else if password.is_empty() {
         return Err(Error::usage("empty password"));
     }
-    if interactive && prompt(&format!("Type password of {user} again for confirmation: "), true)? != password {
-        return Err(Error::usage("given passwords are different"));
+    if on_terminal || (interactive && dialect == Dialect::Etcdctl) {
+        let confirmation = prompt(&format!("Type password of {user} again for confirmation: "), on_terminal)?;
+        if confirmation != password && (on_terminal || !confirmation.is_empty()) {
+            return Err(Error::usage("given passwords are different"));
+        }
     }
     Ok(password)
 }

@@ -143,6 +143,7 @@ fn quorate_format() -> impl TypedValueParser<Value = Format> {
 }
 
 pub(crate) fn go_duration(text: &str) -> Result<Duration, &'static str> {
+    let text = if text.starts_with('.') { &format!("0{text}") } else { text };
     let duration = if text == "0" { Some(SignedDuration::ZERO) } else { text.parse().ok() };
     duration.and_then(|duration| duration.try_into().ok()).ok_or("expected a duration such as 500ms, 5s or 1m30s")
 }

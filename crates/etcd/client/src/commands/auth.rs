@@ -61,7 +61,7 @@ pub(super) async fn user(ctx: &Context, command: UserCommand) -> Result {
                 (Some(password), _) => (name.as_str(), password),
                 (None, Some(("", _))) => return Err(Error::usage("empty user name is not allowed")),
                 (None, Some((name, password))) => (name, password.to_owned()),
-                (None, None) => (name.as_str(), password::read_new(&name, interactive)?),
+                (None, None) => (name.as_str(), password::read_new(&name, interactive, ctx.policy.dialect)?),
             };
             let options = Some(UserAddOptions { no_password });
             let request = pb::AuthUserAddRequest { name: name.to_owned(), password, options, ..Default::default() };
@@ -87,7 +87,7 @@ pub(super) async fn user(ctx: &Context, command: UserCommand) -> Result {
             ctx.printer.users(&ctx.client()?.read(async |rpc| rpc.auth().user_list(pb::AuthUserListRequest {}).await).await?)
         }
         UserCommand::Passwd { name, interactive } => {
-            let password = password::read_new(&name, interactive)?;
+            let password = password::read_new(&name, interactive, ctx.policy.dialect)?;
             let request = pb::AuthUserChangePasswordRequest { name, password, ..Default::default() };
             change(ctx, async |rpc| rpc.auth().user_change_password(request.clone()).await, "Password updated").await
         }

@@ -9,7 +9,12 @@ use tokio::process::Command;
 pub(super) async fn run(command: &[OsString], variables: &[(&str, OsString)]) -> Result {
     let (program, arguments) = command.split_first().expect("the command is not empty");
     let status = Command::new(program).args(arguments).envs(variables.iter().cloned()).stdin(Stdio::null()).status().await;
-    let status = status.map_err(|error| Error::failed(format!("exec: {program:?}: {error}")))?;
+    let status = status.map_err(|error| match error.kind() {
+        std::io::ErrorKind::NotFound if !program.as_encoded_bytes().contains(&b'/') => {
+            Error::failed(format!("exec: {program:?}: executable file not found in $PATH"))
+        }
+        _ => Error::failed(format!("fork/exec {}: {error}", program.display())),
+    })?;
     match status.code() {
         Some(0) => Ok(()),
         Some(code) => Err(Error::new(ErrorKind::Child(code as u8), format!("exit status {code}"))),

@@ -34,6 +34,9 @@ pub(super) async fn save(ctx: &Context, path: &Path) -> Result {
     }
     let mut client = Client::new(&args, ctx.policy.for_streams())?;
     client.policy.check_leader = false;
+    if ctx.is_etcdctl() {
+        client.policy.timeout = client.policy.timeout.max(client.policy.connect_timeout);
+    }
     let saved = tokio::time::timeout(ctx.policy.transfer_timeout.unwrap_or(Duration::MAX), transfer(client, path)).await;
     let saved = saved.unwrap_or_else(|_| Err(Error::failed(DEADLINE_EXCEEDED)));
     let version = saved.map_err(|error| Error { kind: ErrorKind::Interrupted, ..error })?;

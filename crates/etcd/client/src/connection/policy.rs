@@ -9,11 +9,12 @@ use tonic::{Code, Status};
 
 pub(super) const NO_LEADER: &str = "etcdserver: no leader";
 pub(super) const LEARNER: &str = "etcdserver: rpc not supported for learner";
+/// A user or role changed while the request was in flight.
+pub(super) const OLD_AUTH_REVISION: &str = "etcdserver: revision of auth store is old";
 pub(super) const USER_EMPTY: &str = "etcdserver: user name is empty";
 
 /// Errors that a new token resolves. The rejected request had no effect.
-pub(super) const STALE_TOKEN: [&str; 3] =
-    ["etcdserver: invalid auth token", "etcdserver: revision of auth store is old", USER_EMPTY];
+pub(super) const STALE_TOKEN: [&str; 3] = ["etcdserver: invalid auth token", OLD_AUTH_REVISION, USER_EMPTY];
 
 /// Go's timeout message, which scripts search for.
 pub(crate) const DEADLINE_EXCEEDED: &str = "context deadline exceeded";
@@ -120,6 +121,11 @@ impl Policy {
             || message == DEADLINE_EXCEEDED
         {
             return Error::failed(message);
+        }
+        if let Some(sizes) = message.strip_prefix("Error, decoded message length too large: found ") {
+            // Translate tonic's error for --max-recv-bytes.
+            let sizes = sizes.replace(" bytes", "").replace(", the limit is:", " vs.");
+            return self.rejected(&Status::resource_exhausted(format!("grpc: received message larger than max ({sizes})")));
         }
         let code = if status.source().is_some() { Code::Unavailable } else { status.code() };
         Error::failed(format!("rpc error: code = {code:?} desc = {}", describe(status)))

@@ -2,13 +2,16 @@
 
 use super::usage_errors;
 use crate::args::go_flags::CommandLine;
+use crate::args::options::go_duration;
 use crate::commands::watch::RANGE_VARIABLES;
 use crate::connection::endpoint::DEFAULT_ENDPOINT;
 use crate::error::Result;
 use clap::builder::Resettable::Reset;
 use clap::{Arg, ArgAction, Command, FromArgMatches, value_parser};
+use std::any::TypeId;
 use std::collections::BTreeMap;
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
+use std::time::Duration;
 
 /// Commands that accept surplus positional arguments, as Go's do.
 const LENIENT_COMMANDS: [&str; 15] = [
@@ -112,6 +115,9 @@ fn apply_variables<'a>(
     for (name, value) in variables {
         match root.get_arguments().chain(cluster).find(|flag| variable_name(flag) == *name) {
             Some(flag) => match line.given.get(flag.get_long().unwrap_or_default()) {
+                None if is_invalid_duration(flag, value) => {
+                    warnings.push(format!("ignoring {name}={value:?}: expected a duration such as 5s"));
+                }
                 None => line.set(flag, value.clone()).map_err(|error| error.reword(|message| format!("{name}: {message}")))?,
                 Some(given) if given == value => {}
                 Some(_) => {
@@ -124,6 +130,11 @@ fn apply_variables<'a>(
         }
     }
     Ok(warnings)
+}
+
+/// Go's etcdctl runs despite such a variable, so working scripts contain them.
+fn is_invalid_duration(flag: &Arg, value: &OsStr) -> bool {
+    flag.get_value_parser().type_id() == TypeId::of::<Duration>() && go_duration(&value.to_string_lossy()).is_err()
 }
 
 /// Removes surplus arguments. Returns a warning for them, and for each flag without effect.

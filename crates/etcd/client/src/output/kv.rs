@@ -81,6 +81,8 @@ impl Printer {
         match self.format {
             Format::Json => {
                 let events = json::array(events, |event| json::message("mvccpb.Event", event));
+                // clientv3 reports a rejected watch without a header or events.
+                let events = if response.header.is_none() { "null" } else { &events };
                 let state = format!(r#""CompactRevision":{compact_revision},"Canceled":{canceled},"Created":{created}"#);
                 self.json(format!(r#"{{"Header":{},"Events":{events},{state}}}"#, json::header(response)))
             }

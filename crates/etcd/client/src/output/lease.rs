@@ -16,7 +16,7 @@ impl Printer {
             Format::Json => self
                 .json(json::with_embedded_header(response, &format!(r#""ID":{id},"TTL":{ttl},"Error":{}"#, json::string(error)))),
             Format::Fields => self.print(self.fields(response).lease("ID", *id).plain("TTL", ttl)),
-            format => Err(format.unsupported()),
+            _ => self.encoded(response),
         }
     }
 
@@ -27,7 +27,7 @@ impl Printer {
             Format::Columns => self.print(lines(ttl_table(id, ttl).lines().skip(usize::from(!with_headings)))),
             Format::Json => self.json(json::with_embedded_header(response, &format!(r#""ID":{id},"TTL":{ttl}"#))),
             Format::Fields => self.print(self.fields(response).lease("ID", id).plain("TTL", ttl)),
-            format => Err(format.unsupported()),
+            _ => self.encoded(response),
         }
     }
 
@@ -63,7 +63,7 @@ impl Printer {
                 let fields = self.fields(response).lease("ID", *id).plain("TTL", ttl).plain("GrantedTTL", granted_ttl);
                 self.print(fields.each(keys, |fields, key| fields.quoted("Key", key)))
             }
-            format => Err(format.unsupported()),
+            _ => self.encoded(response),
         }
     }
 
@@ -78,7 +78,7 @@ impl Printer {
                 self.json(json::with_embedded_header(response, &format!(r#""leases":{leases}"#)))
             }
             Format::Fields => self.print(self.fields(response).each(ids, |fields, id| fields.lease("ID", id))),
-            format => Err(format.unsupported()),
+            _ => self.encoded(response),
         }
     }
 }
