@@ -133,7 +133,7 @@ impl YamlConfigReader<'_> {
         };
         let invalid_value = |expected| ConfigError::InvalidValue {
             flag: flag.name,
-            value: text.clone().unwrap_or_else(|| "a list".to_owned()),
+            value: text.clone().unwrap_or_else(|| if node.is_mapping() { "a mapping" } else { "a list" }.to_owned()),
             source: Source::File,
             expected,
         };

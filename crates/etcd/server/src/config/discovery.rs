@@ -39,17 +39,22 @@ pub struct DiscoveryService {
     pub credentials: Option<DiscoveryCredentials>,
 }
 
-/// A user of the discovery service.
+/// Credentials for the discovery service. `Debug` omits them.
 #[derive(Clone)]
-pub struct DiscoveryCredentials {
-    /// The user name.
-    pub user: String,
-    /// The password, which `Debug` omits.
-    pub password: String,
+pub enum DiscoveryCredentials {
+    /// A user name and password.
+    Password {
+        /// The user name.
+        user: String,
+        /// The password.
+        password: String,
+    },
+    /// An auth token that was issued in advance.
+    Token(String),
 }
 
 impl fmt::Debug for DiscoveryCredentials {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("DiscoveryCredentials").field("user", &self.user).finish_non_exhaustive()
+        f.debug_struct("DiscoveryCredentials").finish_non_exhaustive()
     }
 }

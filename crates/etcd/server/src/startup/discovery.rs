@@ -22,6 +22,12 @@ pub(super) async fn discover(config: &Config) -> Result<Config, StartError> {
         }
     };
     info!(cluster = format_members(&config.initial_cluster), "discovered the initial members");
+    if let Some(domain) = &config.peer_tls.server_name
+        && config.initial_advertise_peer_urls.iter().any(|url| url.is_secure())
+        && config.peer_auto_tls.is_none()
+    {
+        info!("peer certificates must be valid for {domain}, because --peer-trusted-ca-file is not set");
+    }
     Ok(config)
 }
 

@@ -74,6 +74,14 @@ fn service(values: &FlagValues) -> Result<DiscoveryService, ConfigError> {
         (user, "") => Some(user.split_once(':').unwrap_or((user, ""))),
         pair => Some(pair),
     };
+    let credentials = match (credentials, values.text("discovery-auth-token")) {
+        (None, "") => None,
+        (None, token) => Some(DiscoveryCredentials::Token(token.to_owned())),
+        (Some((user, password)), "") => {
+            Some(DiscoveryCredentials::Password { user: user.to_owned(), password: password.to_owned() })
+        }
+        (Some(_), _) => return invalid("--discovery-user and --discovery-auth-token are mutually exclusive"),
+    };
     if values.duration("discovery-request-timeout").is_zero() {
         return invalid("--discovery-request-timeout must be >0, such as 5s");
     }
@@ -85,7 +93,6 @@ fn service(values: &FlagValues) -> Result<DiscoveryService, ConfigError> {
         keepalive_time: values.duration("discovery-keepalive-time"),
         keepalive_timeout: values.duration("discovery-keepalive-timeout"),
         tls,
-        credentials: credentials
-            .map(|(user, password)| DiscoveryCredentials { user: user.to_owned(), password: password.to_owned() }),
+        credentials,
     })
 }

@@ -45,7 +45,10 @@ pub(super) const FLAGS: &[Flag] = &[
     flag("discovery-password", FlagKind::Text, "", "Password for --discovery-user.")
         .key("discovery-config.client.auth.password")
         .new_in_36(),
-    // etcd accepts this setting only in the configuration file.
+    // etcd accepts these two settings only in the configuration file.
+    flag("discovery-auth-token", FlagKind::Text, "", "Auth token for the discovery service, instead of a user and password.")
+        .key("discovery-config.client.auth.token")
+        .quorate_only(),
     flag("discovery-server-name", FlagKind::Text, "", "Name that the discovery service's certificate must match.")
         .key("discovery-config.client.secure.server-name")
         .quorate_only(),

@@ -59,14 +59,19 @@ impl Client {
         });
         let channel =
             endpoint.connect_with_connector(dial).await.map_err(|error| ServiceError::Unavailable(with_causes(&error)))?;
-        let mut token = None;
-        if let Some(DiscoveryCredentials { user: name, password }) = service.credentials.clone() {
-            match AuthClient::new(channel.clone()).authenticate(AuthenticateRequest { name, password }).await {
-                Ok(response) => token = response.into_inner().token.parse().ok(),
-                Err(status) if status.message() == "etcdserver: authentication is not enabled" => {}
-                Err(status) => return Err(status.into()),
+        let token = match service.credentials.clone() {
+            None => None,
+            Some(DiscoveryCredentials::Token(token)) => Some(token),
+            Some(DiscoveryCredentials::Password { user: name, password }) => {
+                match AuthClient::new(channel.clone()).authenticate(AuthenticateRequest { name, password }).await {
+                    Ok(response) => Some(response.into_inner().token),
+                    Err(status) if status.message() == "etcdserver: authentication is not enabled" => None,
+                    Err(status) => return Err(status.into()),
+                }
             }
-        }
+        };
+        let token = token.map(|token| token.trim().parse()).transpose();
+        let token = token.map_err(|_| ServiceError::Rejected("invalid auth token: expected printable ASCII".to_owned()))?;
         Ok(Client { channel, token })
     }
 
