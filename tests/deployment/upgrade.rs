@@ -209,7 +209,7 @@ fn etcd_data_survives_upgrade() {
     cluster.members[0].spawn();
     cluster.wait_healthy();
     // The hash that the old release computed over all revisions since the compaction.
-    assert!(run_as("etcdctl", &["--endpoints", &client, "endpoint", "hashkv"]).ends_with(", 2614499211\n"));
+    assert!(run_as("etcdctl", &["--endpoints", &client, "endpoint", "hashkv"]).contains(", 2614499211, "));
     assert_eq!(run_as("etcdctl", &["--endpoints", &client, "get", "greeting", "--rev=3"]), "greeting\nhello again\n");
     assert_eq!(run_as("etcdctl", &["--endpoints", &client, "get", "last"]), "last\nbefore the power went\n");
     let leases = run_as("etcdctl", &["--endpoints", &client, "lease", "list"]);
