@@ -80,7 +80,7 @@ fn log_condemns_only_unusable_data() {
         nodes.assert_cluster(3, "");
         nodes.stop(3);
         for mistake in
-            ["ETCD_LISTEN_PEER_URLS=http://192.0.2.1:2380", "ETCD_LISTEN_CLIENT_URLS=https://0.0.0.0:2379", "ETCD_METRICS=x"]
+            ["ETCD_LISTEN_PEER_URLS=http://192.0.2.1:2380", "ETCD_LISTEN_CLIENT_URLS=https://0.0.0.0:2379", "ETCD_MAX_TXN_OPS=x"]
         {
             start(nodes, 3, mistake);
             assert_eq!((nodes.exit_code(3), reason_to_delete(nodes, 3)), (Some(1), None), "{mistake}");
