@@ -28,8 +28,12 @@ impl<V: ValueStore> Keyspace<V> {
     }
 
     pub(crate) fn alarm_rules(&self) -> AlarmRules {
+        if self.is_cluster_at_least([3, 6]) { AlarmRules::Since36 } else { AlarmRules::Until35 }
+    }
+
+    pub(crate) fn is_cluster_at_least(&self, release: [u64; 2]) -> bool {
         let numbers =
             self.cluster_version.iter().flat_map(|version| version.split('.')).map_while(|part| part.parse::<u64>().ok());
-        if numbers.ge([3, 6]) { AlarmRules::Since36 } else { AlarmRules::Until35 }
+        numbers.ge(release)
     }
 }

@@ -313,3 +313,20 @@ fn incremental_read_is_authorized_at_start() {
     assert!(matches!(machine.keyspace.begin_attend(query("alice")), Ok(Ok(KeyspaceResponse::Range(_)))));
     assert!(matches!(machine.keyspace.begin_attend(query("bob")), Ok(response) if response == DENIED));
 }
+
+/// Expected results are from Go etcd 3.6.14 and 3.7.1.
+#[test]
+fn permission_for_a_reversed_range_follows_the_cluster_version() {
+    for (version, is_denied) in [("3.6.0", true), ("3.7.0", false)] {
+        let mut machine = Machine::default();
+        machine.apply(Command::ClusterVersion(version.into())).unwrap();
+        for (role, key, range_end) in [("1", "c", "f"), ("2", "c", "d"), ("3", "x", "y")] {
+            add_role(&mut machine, role, &[permission(PermissionKind::Write, key, range_end)]);
+        }
+        add_user(&mut machine, "root", &["root"]);
+        add_user(&mut machine, "alice", &["1", "2", "3"]);
+        apply_auth(&mut machine, AuthRequest::Enable).unwrap();
+        let result = apply_as(&mut machine, "alice", Command::DeleteRange(delete("e", "b")));
+        assert_eq!(result == DENIED, is_denied, "{version}: {result:?}");
+    }
+}

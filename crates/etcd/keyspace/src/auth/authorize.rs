@@ -15,7 +15,7 @@
 //! member checks nothing while an alarm raised since its startup is active (server/etcdserver/apply.go, Alarm). To prevent
 //! divergence, the receiving server checks [`PermissionQuery::Write`] before proposing such a command.
 
-use super::reversed_range::PermissionTree;
+use super::reversed_range::{PermissionTree, TieBreak};
 use super::spans::{SpanEnd, cover};
 use super::{AuthError, AuthRequest, AuthStore, Caller, PermissionQuery, ROOT, User};
 use crate::leases::Leases;
@@ -35,6 +35,7 @@ struct Authorizer<'a> {
     store: &'a AuthStore,
     leases: &'a Leases,
     caller: &'a Caller,
+    tie_break: TieBreak,
 }
 
 impl<V: ValueStore> Keyspace<V> {
@@ -62,7 +63,8 @@ impl<V: ValueStore> Keyspace<V> {
     }
 
     fn authorizer<'a>(&'a self, caller: &'a Caller) -> Authorizer<'a> {
-        Authorizer { store: &self.auth.store, leases: &self.leases, caller }
+        let tie_break = if self.is_cluster_at_least([3, 7]) { TieBreak::EndKey } else { TieBreak::Insertion };
+        Authorizer { store: &self.auth.store, leases: &self.leases, caller, tie_break }
     }
 }
 
@@ -79,7 +81,8 @@ impl AuthStore {
             return Ok(());
         }
         let caller = Caller { user: user.clone(), revision: revision.unwrap_or(self.revision) };
-        let authorizer = Authorizer { store: self, leases, caller: &caller };
+        // A query changes nothing, so members need not agree on the tie-break.
+        let authorizer = Authorizer { store: self, leases, caller: &caller, tie_break: TieBreak::Insertion };
         match query {
             Query::Range(range) => authorizer.range(Access::Read, &range.key, &range.range_end)?,
             Query::Txn(txn) => authorizer.txn(txn)?,
@@ -133,7 +136,7 @@ impl Authorizer<'_> {
         let roles = user.roles.iter().filter_map(|role| self.store.roles.get(role));
         let is_write = access == Access::Write;
         if !range_end.is_empty() && range_end[..] != *b"\0" && range_end <= key {
-            return PermissionTree::from_permissions(roles.flat_map(|role| role.permissions_for(is_write)))
+            return PermissionTree::from_permissions(roles.flat_map(|role| role.permissions_for(is_write)), self.tie_break)
                 .covers(key, range_end);
         }
         cover(roles.map(|role| role.spans(is_write)), key, range_end)

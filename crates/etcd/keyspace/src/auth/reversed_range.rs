@@ -14,6 +14,15 @@ use bytes::Bytes;
 /// Index of the black sentinel node.
 const NIL: usize = 0;
 
+/// The order of permissions with the same start key.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum TieBreak {
+    /// Up to etcd 3.6.
+    Insertion,
+    /// Since etcd 3.7.
+    EndKey,
+}
+
 /// A red-black tree of permissions, ordered by start key.
 pub(super) struct PermissionTree {
     nodes: Vec<Node>,
@@ -25,17 +34,17 @@ struct Node {
     start: SpanEnd,
     end: SpanEnd,
     parent: usize,
-    /// Left and right child. Equal start keys go right.
+    /// Left and right child.
     children: [usize; 2],
     is_red: bool,
 }
 
 impl PermissionTree {
-    pub(super) fn from_permissions<'a>(permissions: impl Iterator<Item = &'a Permission>) -> PermissionTree {
+    pub(super) fn from_permissions<'a>(permissions: impl Iterator<Item = &'a Permission>, tie_break: TieBreak) -> PermissionTree {
         let sentinel =
             Node { start: SpanEnd::Unbounded, end: SpanEnd::Unbounded, parent: NIL, children: [NIL; 2], is_red: false };
         let mut tree = PermissionTree { nodes: Vec::from([sentinel]), root: NIL };
-        permissions.for_each(|permission| tree.insert(bound(&permission.key), end(permission)));
+        permissions.for_each(|permission| tree.insert(bound(&permission.key), end(permission), tie_break));
         tree
     }
 
@@ -57,10 +66,14 @@ impl PermissionTree {
             || start < range_end && (self.subtree_covers(*left, key, range_end) || self.subtree_covers(*right, key, range_end))
     }
 
-    fn insert(&mut self, start: SpanEnd, end: SpanEnd) {
+    fn insert(&mut self, start: SpanEnd, end: SpanEnd, tie_break: TieBreak) {
         let (mut parent, mut side, mut node) = (NIL, 0, self.root);
         while node != NIL {
-            side = usize::from(start >= self.nodes[node].start);
+            let other = &self.nodes[node];
+            side = usize::from(match tie_break {
+                TieBreak::Insertion => start >= other.start,
+                TieBreak::EndKey => (&start, &end) >= (&other.start, &other.end),
+            });
             (parent, node) = (node, self.nodes[node].children[side]);
         }
         let new = self.nodes.len();
@@ -133,7 +146,7 @@ mod tests {
             range_end: range_end.into(),
         };
         let permissions: Vec<Permission> = ranges.iter().map(permission).collect();
-        PermissionTree::from_permissions(permissions.iter()).covers(&key.into(), &range_end.into())
+        PermissionTree::from_permissions(permissions.iter(), TieBreak::Insertion).covers(&key.into(), &range_end.into())
     }
 
     /// Expected results are from Go etcd 3.5.16.
@@ -152,7 +165,7 @@ mod tests {
             let key = |n: u8| Bytes::copy_from_slice(&[n.wrapping_mul(37).max(1)]);
             let permissions: Vec<Permission> =
                 (0..count).map(|n| Permission { kind: PermissionKind::Read, key: key(n), range_end: Bytes::new() }).collect();
-            let tree = PermissionTree::from_permissions(permissions.iter());
+            let tree = PermissionTree::from_permissions(permissions.iter(), TieBreak::Insertion);
             let mut found = Vec::new();
             tree.check_subtree(tree.root, &mut found);
             assert!(found.len() == usize::from(count) && found.is_sorted());
