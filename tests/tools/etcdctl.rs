@@ -197,3 +197,11 @@ fn interrupted_check_deletes_its_keys() {
         assert_eq!(shell.run("etcdctl get / --prefix"), "");
     }
 }
+
+#[test]
+fn skipping_verification_does_not_enable_tls() {
+    let cluster = Cluster::start_with(&[Kind::Quorate], &[], &[]);
+    let shell = Shell::new(&[cluster.endpoints()[0].replace("http://", "")]);
+    let printed = shell.run("etcdctl --insecure-skip-tls-verify put a 1 2>&1");
+    assert!(printed.contains("does not enable TLS") && printed.ends_with("OK\n"), "{printed}");
+}
