@@ -78,6 +78,12 @@ pub(crate) fn member(
     machine.set_min_lease_ttl(min_lease_ttl(config.heartbeat_interval, config.election_timeout));
     machine.set_lease_settings(LeaseFailoverSettings { extension: config.election_timeout, ..LeaseFailoverSettings::default() });
     machine.set_learners_max(config.max_learners);
+    if config.max_learners > 1 && !keyspace::has_configurable_learner_limit(machine.status().cluster_version.as_deref()) {
+        tracing::warn!(
+            "--max-learners has no effect below cluster version 3.6; do not add a second learner through a Go member, or the \
+             memberships diverge"
+        );
+    }
     machine.defer_reads_above(UNDEFERRED_KEYS_MAX);
     let recovered = raft::Recovered {
         promise: log.hard_state,
