@@ -266,10 +266,11 @@ async fn nospace_alarm_clears_after_delay() {
     }
 }
 
-/// In etcd, disarming NOSPACE also lifts the CORRUPT restrictions, but there it is always an operator's decision.
+/// In etcd 3.5, disarming NOSPACE also lifts the CORRUPT restrictions, but there it is always an operator's decision.
 #[tokio::test]
 async fn clearing_nospace_does_not_lift_corrupt_alarm() {
     let cluster = Cluster::start(1, |config| {
+        config.target_cluster_version = Some(etcd_wire::version::Version::V3_5);
         (config.quota_backend_bytes, config.alarm_clear_delay) = (Some(1 << 20), Duration::ZERO);
     })
     .await;
