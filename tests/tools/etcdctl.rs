@@ -205,3 +205,12 @@ fn skipping_verification_does_not_enable_tls() {
     let printed = shell.run("etcdctl --insecure-skip-tls-verify put a 1 2>&1");
     assert!(printed.contains("does not enable TLS") && printed.ends_with("OK\n"), "{printed}");
 }
+
+#[test]
+fn empty_number_or_duration_is_rejected() {
+    let shell = Shell::new(&[]);
+    for flag in ["--command-timeout", "--dial-timeout", "--limit"] {
+        shell.assert_fails(&format!("etcdctl get a {flag}="), &format!("invalid argument \"\" for \"{flag}\""));
+    }
+    shell.run("ETCDCTL_COMMAND_TIMEOUT= etcdctl version");
+}

@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
 use std::iter::once;
 use std::os::unix::ffi::OsStrExt;
+use std::time::Duration;
 
 /// Parses a request from standard input.
 pub(crate) fn parse_line<T: Parser>(words: &[OsString]) -> Result<T, String> {
@@ -124,6 +125,11 @@ impl<'a> CommandLine<'a> {
         let value = match (name, value.to_string_lossy().as_ref(), self.flags.get(name)) {
             ("cert" | "key" | "cacert", "", _) => return Err(Error::usage(format!("empty string is passed to --{name} option"))),
             ("endpoints", _, Some(Some(earlier))) => [earlier.as_os_str(), &value].join(OsStr::new(",")),
+            (_, "", _) if is_integer || value_type == TypeId::of::<Duration>() => {
+                return Err(Error::failed(format!(
+                    "invalid argument \"\" for \"--{name}\" flag: give a value, or omit the flag"
+                )));
+            }
             (_, text, _) if is_integer => integer(text).map_or_else(|| value.clone(), |number| number.to_string().into()),
             _ if !is_bool(flag) => value.clone(),
             (_, "1" | "t" | "T" | "true" | "TRUE" | "True", _) => "true".into(),
