@@ -7,30 +7,12 @@ mod whitespace;
 use super::error::{ConfigError, Source};
 use super::flags::{self, Flag, FlagSupport};
 use super::value::{ExpectedValue, FlagKind, ParsedFlagValue};
-use cli::nearest::nearest;
+use cli::nearest::{nearest, no_effect_message};
 use cli::text;
 use saphyr::{Mapping, Scalar, Yaml, YamlLoader};
 use saphyr_parser::Parser;
 use std::collections::BTreeMap;
 use std::path::Path;
-
-/// Parts of a key that suggest a security setting.
-const SECURITY_WORDS: [&str; 14] = [
-    "allowed",
-    "auth",
-    "ca-file",
-    "ca_file",
-    "cert",
-    "cipher",
-    "cors",
-    "crl",
-    "key",
-    "password",
-    "secur",
-    "ssl",
-    "tls",
-    "whitelist",
-];
 
 /// Access restrictions that etcd also reads under the names of its Go fields, each with the documented setting.
 const GO_TLS_FIELDS: [(&str, &str); 4] = [
@@ -105,11 +87,8 @@ impl YamlConfigReader<'_> {
         if let Some((_, setting)) = GO_TLS_FIELDS.iter().find(|(field, _)| lowercase.ends_with(field) && !is_empty(node)) {
             return Err(self.error(format!("{key} is not supported, and ignoring it would weaken TLS; use {setting}")));
         }
-        let is_security = SECURITY_WORDS.iter().any(|word| lowercase.contains(word));
-        let remark = if is_security { ", although it looks like a SECURITY setting" } else { "" };
-        let suggestion = suggest(&lowercase).map(|known| format!("; did you mean {known}?")).unwrap_or_default();
-        self.warnings
-            .push(format!("unknown key {key:?} in the configuration file {} has no effect{remark}{suggestion}", self.path));
+        let message = no_effect_message(key, suggest(&lowercase));
+        self.warnings.push(format!("unknown key {key:?} in the configuration file {} {message}", self.path));
         Ok(())
     }
 
