@@ -91,3 +91,22 @@ fn check_warns_of_conflicts_without_side_effects() {
     assert!(zoo.contains(&format!("warning: {address} is in use by processes")), "{zoo}");
     assert_eq!(fs::read_dir(&dir).expect("list directory").count(), 2);
 }
+
+#[test]
+fn strict_check_fails_only_on_warnings() {
+    let root = tempfile::tempdir().expect("create temp dir");
+    let data = root.path().join("data").display().to_string();
+    let urls =
+        "listen-peer-urls: http://127.0.0.1:0\nlisten-client-urls: http://127.0.0.1:0\nadvertise-client-urls: http://127.0.0.1:1";
+    for (name, text) in [
+        ("zoo.cfg", format!("dataDir={data}\nclientPort=0\nadmin.enableServer=false\n")),
+        ("etcd.yml", format!("name: m1\ndata-dir: {data}\n{urls}\n")),
+    ] {
+        let file = write_file(root.path(), name, &text);
+        let output = check(&["--strict", &file], &[]);
+        assert!(output.status.success(), "{output:?}");
+        write_file(root.path(), name, &format!("{text}require-login: true\n"));
+        assert!(stdout(&check(&[&file], &[])).contains("has no effect, although it looks like a SECURITY setting"));
+        assert_eq!(check(&["--strict", &file], &[]).status.code(), Some(1));
+    }
+}

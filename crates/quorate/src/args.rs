@@ -95,6 +95,9 @@ impl Cli {
 pub(crate) struct CheckArgs {
     /// An etcd.yml, a zoo.cfg, or a file of ETCD_* variables such as /etc/default/etcd [default: the current environment]
     pub(crate) file: Option<PathBuf>,
+    /// Exit with status 1 if there are warnings
+    #[arg(long)]
+    pub(crate) strict: bool,
     /// etcd flags, after --
     #[arg(last = true)]
     pub(crate) flags: Vec<String>,

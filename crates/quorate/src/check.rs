@@ -25,6 +25,10 @@ pub(crate) fn run(options: &args::CheckArgs) -> ExitCode {
             let output: String = facts.chain(warnings.iter().map(|warning| format!("warning: {warning}\n"))).collect();
             // Ignore write errors: the reader may close the pipe early.
             let _ = cli::text::write_stdout(output.as_bytes());
+            if options.strict && !warnings.is_empty() {
+                eprintln!("quorate: check failed: --strict treats warnings as errors (found {})", warnings.len());
+                return ExitCode::FAILURE;
+            }
             ExitCode::SUCCESS
         }
         Err(StartupFailure { reason, code }) => {
@@ -99,7 +103,7 @@ fn detect_format(path: &Path, content: &str) -> ConfigFormat {
     // YAML has `name: m1`, whereas ZooKeeper keys are usually followed by `=`.
     let is_property = |line: &str| line.find('=').is_some_and(|at| !line[..at].contains([':', '"', '\'', '-']));
     match extension {
-        "cfg" => ConfigFormat::ZooCfg,
+        "cfg" | "properties" => ConfigFormat::ZooCfg,
         "yml" | "yaml" => ConfigFormat::Yaml,
         _ if content_lines(content).next().is_some_and(is_property) => ConfigFormat::ZooCfg,
         _ => ConfigFormat::Yaml,
