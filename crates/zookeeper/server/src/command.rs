@@ -9,18 +9,12 @@ mod data_directory;
 mod dry_run;
 mod dump;
 mod encryption;
-mod error;
-mod flags;
-mod jaas;
 mod kerberos_auth;
 mod keys;
 mod members;
-mod process;
-mod properties;
 mod sources;
 mod status;
 mod stored_membership;
-mod system_properties;
 mod value;
 
 use crate::{Config, FatalError, Server, StartError};
@@ -32,6 +26,7 @@ use sources::ConfiguredValues;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::ExitCode;
+use zookeeper_config::{error, flags, jaas, process, properties, system_properties};
 
 pub use compatibility::key_table;
 pub use container::EntrypointFiles;

@@ -1,7 +1,7 @@
 //! SASL settings for clients and other servers: which logins are accepted, and whether a login is required.
 
 use super::error::ConfigError;
-use super::jaas::{self, JaasConfig, LoginModule, PROPERTY as JAAS};
+use super::jaas::{JaasConfig, LoginModule, PROPERTY as JAAS};
 use super::kerberos_auth;
 use super::keys::SASL_PROVIDER;
 use super::sources::ConfiguredValues;
@@ -53,7 +53,7 @@ pub(super) fn logins(
 
 /// Java: `ServerCnxnFactory.configureSaslLogin`.
 fn client_mechanism(values: &ConfiguredValues, warnings: &mut Vec<String>) -> Result<Option<SaslMechanism>, ConfigError> {
-    let jaas = match jaas::read(values) {
+    let jaas = match values.jaas() {
         // Java also starts if a file that it found by default is invalid.
         Err(error) if !values.is_set(JAAS) && !values.is_set("sasl.serverconfig") => {
             warnings.push(format!("SASL is disabled for clients: {error}"));
@@ -83,7 +83,7 @@ pub(super) fn peer_logins(values: &ConfiguredValues, warnings: &mut Vec<String>)
     if !values.is_true(ENABLED) {
         return Ok(None);
     }
-    let Some(jaas) = jaas::read(values)? else {
+    let Some(jaas) = values.jaas()? else {
         let hint = format!("requires -D{JAAS}=FILE in JVMFLAGS or java.env to define the peer credentials");
         return Err(values.invalid(ENABLED, &hint));
     };

@@ -4,8 +4,9 @@ use super::error::ConfigError;
 use super::keys;
 use super::sources::ConfiguredValues;
 use crate::{ClientTls, PeerTls, PeerTlsOptions};
-use std::path::{Path, PathBuf};
-use tls::{CertificateAndKeyPaths, PasswordSource, Policy, ProtocolSettings, Settings, StoreFormatAndPassword, StoreKind};
+use std::path::PathBuf;
+use tls::{CertificateAndKeyPaths, Policy, Settings};
+use zookeeper_config::tls_keys::{KeyLookup, protocol, store};
 
 /// The prefix of the TLS keys, for clients or between servers.
 #[derive(Clone, Copy)]
@@ -75,7 +76,7 @@ fn settings(
     warnings: &mut Vec<String>,
 ) -> Result<Settings, ConfigError> {
     let missing = |key: &str, contents: &str| values.invalid(enabling_key, &format!("requires {key}=FILE with {contents}"));
-    let (key_store_path, key_store) = store(values, side, "keyStore")?
+    let (key_store_path, key_store) = store(values, side.0, "keyStore")?
         .ok_or_else(|| missing(side.key("keyStore.location"), "the server's certificate and private key"))?;
     let auth = side.key("clientAuth");
     let (requests_certificate, is_optional) = match values.text(auth).to_ascii_lowercase().as_str() {
@@ -84,7 +85,7 @@ fn settings(
         "none" => (false, true),
         _ => return Err(values.invalid(auth, "must be none, want or need")),
     };
-    let trusted = store(values, side, "trustStore")?;
+    let trusted = store(values, side.0, "trustStore")?;
     if trusted.is_none() && (requests_certificate || side.0 == SERVERS.0) {
         return Err(missing(side.key("trustStore.location"), "the trusted CA certificates"));
     }
@@ -106,80 +107,19 @@ fn settings(
         check_server_revocation: true,
         require_client_certificate: requests_certificate,
         is_client_certificate_optional: is_optional,
-        protocol: protocol(values, side, warnings)?,
+        protocol: protocol(values, side.0, warnings)?,
         ..Settings::default()
     };
     warnings.extend(tls::expiry_warnings(&settings));
     Ok(settings)
 }
 
-/// The path, format and password of a key store or trust store.
-fn store(
-    values: &ConfiguredValues,
-    side: TlsKeyPrefix,
-    store_name: &str,
-) -> Result<Option<(PathBuf, StoreFormatAndPassword)>, ConfigError> {
-    let key = |name: &str| side.key(&format!("{store_name}.{name}"));
-    let location = key("location");
-    if !values.is_set(location) {
-        return Ok(None);
+impl KeyLookup for ConfiguredValues {
+    fn text(&self, key: &str) -> &str {
+        self.text(keys::find(key).expect("key is in the table").name)
     }
-    let path = PathBuf::from(values.text(location));
-    let kind = match values.text(key("type")) {
-        "" => store_kind_from_extension(&path).ok_or_else(|| {
-            let problem = format!("must end in .pem, .jks or .p12, unless {} is set to PEM, JKS or PKCS12", key("type"));
-            values.invalid(location, &problem)
-        })?,
-        kind => parse_store_kind(kind).ok_or_else(|| values.invalid(key("type"), "must be PEM, JKS or PKCS12"))?,
-    };
-    let password = match (values.text(key("passwordPath")), values.text(key("password"))) {
-        ("", "") => PasswordSource::None,
-        ("", password) => PasswordSource::Text(password.to_owned()),
-        (path, _) => PasswordSource::File(path.into()),
-    };
-    Ok(Some((path, StoreFormatAndPassword { kind, password })))
-}
 
-fn parse_store_kind(kind: &str) -> Option<StoreKind> {
-    let kinds = [("pem", StoreKind::Pem), ("jks", StoreKind::Binary), ("pkcs12", StoreKind::Binary)];
-    kinds.into_iter().find(|(name, _)| kind.eq_ignore_ascii_case(name)).map(|(_, kind)| kind)
-}
-
-/// Infers the format from the file extension, as Java does.
-fn store_kind_from_extension(path: &Path) -> Option<StoreKind> {
-    match path.extension()?.to_str()?.to_ascii_lowercase().as_str() {
-        "p12" | "pfx" => Some(StoreKind::Binary),
-        extension => parse_store_kind(extension),
+    fn invalid(&self, key: &str, problem: &str) -> ConfigError {
+        self.invalid(keys::find(key).expect("key is in the table").name, problem)
     }
-}
-
-/// TLS versions and cipher suites. Java's legacy ones are not supported.
-fn protocol(values: &ConfiguredValues, side: TlsKeyPrefix, warnings: &mut Vec<String>) -> Result<ProtocolSettings, ConfigError> {
-    let (protocol_key, enabled_key) = (side.key("protocol"), side.key("enabledProtocols"));
-    let key = if values.is_set(enabled_key) { enabled_key } else { protocol_key };
-    let list = |key: &'static str| values.text(key).split(',').map(|name| name.trim().to_owned()).filter(|name| !name.is_empty());
-    let versions: Vec<String> = list(key).collect();
-    const LEGACY: [&str; 4] = ["SSLv2Hello", "SSLv3", "TLSv1", "TLSv1.1"];
-    let is_supported = |name: &str| matches!(name, "TLSv1.2" | "TLSv1.3") || name == "TLS" && key == protocol_key;
-    if versions.iter().any(|name| !is_supported(name) && !LEGACY.contains(&name.as_str())) {
-        return Err(values.invalid(key, "must list TLSv1.2, TLSv1.3 or both"));
-    }
-    let legacy: Vec<&str> = versions.iter().map(String::as_str).filter(|name| !is_supported(name)).collect();
-    if !legacy.is_empty() {
-        warnings.push(format!("{key}: ignoring insecure, unsupported protocols: {}", legacy.join(", ")));
-    }
-    // As in Java, `protocol` does not restrict the versions of incoming connections.
-    let is_enabled = |version: &str| versions.is_empty() || key == protocol_key || versions.iter().any(|name| name == version);
-    let (tls12, tls13) = (is_enabled("TLSv1.2"), is_enabled("TLSv1.3"));
-    if !tls12 && !tls13 {
-        return Err(values.invalid(key, "must list TLSv1.2, TLSv1.3 or both"));
-    }
-    let ciphers = side.key("ciphersuites");
-    let names: Vec<String> = list(ciphers).collect();
-    let (protocol, unsupported) = ProtocolSettings::for_java(tls12, tls13, &names.iter().map(String::as_str).collect::<Vec<_>>())
-        .map_err(|error| values.invalid(ciphers, &format!("cannot be used: {error}")))?;
-    if !unsupported.is_empty() {
-        warnings.push(format!("{ciphers}: ignoring unsupported cipher suites: {}", unsupported.join(", ")));
-    }
-    Ok(protocol)
 }

@@ -4,25 +4,15 @@ use super::error::ConfigError;
 use super::jaas::LoginModule;
 use super::sources::ConfiguredValues;
 use crate::{AcceptedPeerCredentials, ClientKerberosSettings, Config, LocalPeerCredentials, PeerInitiator};
-use kerberos::{Acceptor, Initiator, KeytabPathAndPrincipal, NameRules};
-use std::os::unix::process::CommandExt;
-use std::path::Path;
+use kerberos::{Acceptor, NameRules};
+pub(super) use zookeeper_config::krb5_module::MODULE;
+use zookeeper_config::krb5_module::{self, KRB5_CONF, keys};
 
-pub(super) const MODULE: &str = "com.sun.security.auth.module.Krb5LoginModule";
-const KRB5_CONF: &str = "java.security.krb5.conf";
 const SERVICE: &str = "quorum.auth.kerberos.servicePrincipal";
 
-/// Makes the library read the krb5.conf that is configured for Java. The library takes the path only from the environment, which a process
-/// with threads cannot change safely. So this process executes itself again with the variable set.
+/// Makes the library read the krb5.conf that is configured for Java.
 pub(super) fn use_krb5_conf(values: &ConfiguredValues) -> Result<(), ConfigError> {
-    const VARIABLE: &str = "KRB5_CONFIG";
-    let file = values.text(KRB5_CONF);
-    if !values.is_set(KRB5_CONF) || std::env::var_os(VARIABLE).is_some_and(|current| current == file) {
-        return Ok(());
-    }
-    let error = super::process::current_command().map_or_else(|error| error, |mut program| program.env(VARIABLE, file).exec());
-    Err(values
-        .invalid(KRB5_CONF, &format!("requires {VARIABLE}={file} in the environment, and re-executing with it failed: {error}")))
+    krb5_module::use_krb5_conf(values.text(KRB5_CONF)).map_err(|problem| values.invalid(KRB5_CONF, &problem))
 }
 
 /// The Kerberos library would silently ignore a missing file.
@@ -37,7 +27,7 @@ pub(super) fn check_krb5_conf(values: &ConfiguredValues) -> Result<(), ConfigErr
 pub(super) fn client_settings(values: &ConfiguredValues, module: &LoginModule) -> Result<ClientKerberosSettings, ConfigError> {
     const RULES: &str = "security.auth_to_local";
     let acceptor = acceptor(module)?;
-    let realm = kerberos::default_realm().map_err(|error| module_error(module, error))?;
+    let realm = kerberos::default_realm().map_err(|error| module.error(error))?;
     Ok(ClientKerberosSettings {
         acceptor,
         rules: NameRules::parse(values.text(RULES), realm).map_err(|problem| values.invalid(RULES, &problem))?,
@@ -51,7 +41,7 @@ pub(super) fn client_settings(values: &ConfiguredValues, module: &LoginModule) -
 pub(super) fn acceptor(module: &LoginModule) -> Result<Acceptor, ConfigError> {
     let problem =
         "Krb5LoginModule requires useKeyTab=true, keyTab=\"…\" and principal=\"…\": tickets are verified with the service key";
-    keys(module)?.map(Acceptor).ok_or_else(|| module_error(module, problem))
+    keys(module)?.map(Acceptor).ok_or_else(|| module.error(problem))
 }
 
 /// Builds the initiator with which this server authenticates to its peers.
@@ -60,12 +50,7 @@ pub(super) fn peer_initiator(
     module: &LoginModule,
     warnings: &mut Vec<String>,
 ) -> Result<PeerInitiator, ConfigError> {
-    let initiator = match (is_enabled(module, "useTicketCache"), keys(module)?) {
-        (true, keys) => Initiator::with_cache(module.option("ticketCache"), module.option("principal"), keys)
-            .map_err(|error| module_error(module, error))?,
-        (false, Some(keys)) => Initiator::with_keytab(keys),
-        (false, None) => return Err(module_error(module, "Krb5LoginModule requires useKeyTab=true or useTicketCache=true")),
-    };
+    let initiator = krb5_module::initiator(module)?;
     // Only warn: a ticket may be obtained later.
     warnings.extend(
         initiator.credential_error().map(|error| format!("{}: cannot currently authenticate to peers: {error}", module.location)),
@@ -96,24 +81,4 @@ pub(super) fn facts(config: &Config) -> Vec<(&'static str, String)> {
         }
     }
     facts.into_iter().map(|fact| ("Kerberos", fact)).collect()
-}
-
-/// Returns `None` unless `useKeyTab` is set.
-fn keys(module: &LoginModule) -> Result<Option<KeytabPathAndPrincipal>, ConfigError> {
-    if !is_enabled(module, "useKeyTab") {
-        return Ok(None);
-    }
-    let (Some(keytab), Some(principal)) = (module.option("keyTab"), module.option("principal")) else {
-        return Err(module_error(module, "useKeyTab=true requires keyTab=\"FILE\" and principal=\"NAME/HOST@REALM\""));
-    };
-    let path = ["FILE:", "file:"].iter().find_map(|kind| keytab.strip_prefix(kind)).unwrap_or(keytab);
-    KeytabPathAndPrincipal::find(Path::new(path), principal).map(Some).map_err(|error| module_error(module, error))
-}
-
-fn is_enabled(module: &LoginModule, option: &str) -> bool {
-    module.option(option).is_some_and(|value| value.eq_ignore_ascii_case("true"))
-}
-
-fn module_error(module: &LoginModule, message: impl ToString) -> ConfigError {
-    ConfigError::InvalidSetting { location: module.location.clone(), message: message.to_string() }
 }

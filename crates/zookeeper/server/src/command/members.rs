@@ -2,8 +2,8 @@
 //! (Java: `QuorumPeerConfig.parseDynamicConfig`).
 
 use super::error::{ConfigError, KeySource};
-use super::properties::Property;
-use super::sources::{ConfiguredValues, load};
+use super::properties::{Property, load};
+use super::sources::ConfiguredValues;
 use crate::ReconfigSettings;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

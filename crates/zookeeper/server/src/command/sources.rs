@@ -3,12 +3,12 @@
 use super::container::EntrypointFiles;
 use super::error::{ConfigError, KeySource};
 use super::flags::{SystemPropertyFlag, SystemPropertyFlags};
+use super::jaas::{self, JaasConfig};
 use super::keys::{self, BUILT_IN_PROVIDERS, JavaKeyLookup, KeySupport, ZooCfgKey};
 use super::properties::{self, Property};
 use super::system_properties::SystemProperties;
 use super::value::{parse_bool, parse_integer};
 use cli::nearest::nearest;
-use cli::text;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
@@ -49,7 +49,7 @@ impl ConfiguredValues {
     /// Reads the keys from a file, and adds the JVM flags that Java's server would get.
     pub(super) fn read(path: &Path, flags: SystemPropertyFlags) -> Result<ConfiguredValues, ConfigError> {
         let values = ConfiguredValues { file: Some(path.to_owned()), ..ConfiguredValues::default() };
-        values.with_properties(load(path)?)?.with_flags(flags)
+        values.with_properties(properties::load(path)?)?.with_flags(flags)
     }
 
     /// Takes the keys from command-line arguments, and adds the JVM flags that Java's server would get.
@@ -60,7 +60,7 @@ impl ConfiguredValues {
     /// Takes the keys from the container's `ZOO_*` variables instead of a file.
     pub(super) fn from_container(files: &EntrypointFiles, flags: SystemPropertyFlags) -> Result<ConfiguredValues, ConfigError> {
         let path = PathBuf::from("zoo.cfg generated from ZOO_* variables");
-        let properties = parse(&path, files.text.as_bytes())?;
+        let properties = properties::parse_file(&path, files.text.as_bytes())?;
         let values = ConfiguredValues { file: Some(path), ..ConfiguredValues::default() }.with_properties(properties)?;
         ConfiguredValues { file: None, ..values }.with_flags(flags)
     }
@@ -116,6 +116,11 @@ impl ConfiguredValues {
             KeySupport::Rejected(reason) => return Err(entry.unsupported_error(reason)),
         }
         Ok(())
+    }
+
+    /// Reads the JAAS files that Java's server would read.
+    pub(super) fn jaas(&self) -> Result<Option<JaasConfig>, ConfigError> {
+        jaas::read(self.is_set(jaas::PROPERTY).then(|| self.text(jaas::PROPERTY)), &self.system_properties)
     }
 
     pub(super) fn file(&self) -> Option<&Path> {
@@ -222,19 +227,6 @@ impl LocatedValue {
         let secret = self.key.to_ascii_lowercase().contains("passw");
         format!("{}={}", self.key, if secret { "…" } else { &self.value })
     }
-}
-
-/// Reads and parses a properties file.
-pub(super) fn load(path: &Path) -> Result<Vec<Property>, ConfigError> {
-    let bytes = text::read(path).map_err(|error| ConfigError::File { path: path.to_owned(), reason: error.to_string() })?;
-    parse(path, &bytes)
-}
-
-fn parse(path: &Path, bytes: &[u8]) -> Result<Vec<Property>, ConfigError> {
-    properties::parse(bytes).map_err(|bad| ConfigError::InvalidSetting {
-        location: KeySource::Line(path.to_owned(), bad.line),
-        message: "\\u must be followed by four hexadecimal digits".to_owned(),
-    })
 }
 
 fn unknown_key_message(key: &str) -> String {

@@ -1,6 +1,5 @@
 //! Merges the JVM flags with the keys from the file.
 
-use super::super::flags::UNKNOWN;
 use super::{
     ConfigError, ConfiguredValues, JavaKeyLookup, KeySource, LocatedValue, SystemPropertyFlag, SystemPropertyFlags, ZooCfgKey,
     keys,
@@ -22,9 +21,7 @@ impl ConfiguredValues {
             latest.insert(flag.name.clone(), flag);
         }
         for flag in latest.values() {
-            let value = unresolvable_reason(flag)
-                .map_or_else(|| Ok(flag.value.clone()), |reason| Err(format!("{}: {reason}", flag.location)));
-            self.system_properties.define_default(&flag.name, value);
+            self.system_properties.define_default(&flag.name, flag.resolved_value());
         }
         self.system_properties.define_jvm_defaults(flags.java_home);
         let mut applied: BTreeMap<String, Vec<&'static str>> = BTreeMap::new();
@@ -39,7 +36,7 @@ impl ConfiguredValues {
                 self.notes.push(format!("{location_name}: -D{} is overridden by {name} in zoo.cfg, as in Java", flag.name));
                 continue;
             }
-            if let Some(message) = unresolvable_reason(&flag) {
+            if let Some(message) = flag.unresolvable_reason() {
                 return Err(ConfigError::InvalidSetting { location, message });
             }
             let entry = LocatedValue { key: format!("-D{}", flag.name), value: flag.value, location };
@@ -80,17 +77,5 @@ fn key_for_flag(flag: &str) -> Option<(&'static ZooCfgKey, &str)> {
     match flag.strip_prefix("zookeeper.") {
         Some(name) => keys::find(name).filter(|key| !is_flag_only(key)).map(|key| (key, name)),
         None => keys::find(flag).filter(is_flag_only).map(|key| (key, flag)),
-    }
-}
-
-/// Returns an error message if the flag's value cannot be determined without running its script.
-fn unresolvable_reason(flag: &SystemPropertyFlag) -> Option<String> {
-    let name = &flag.name;
-    if flag.value.contains(UNKNOWN) {
-        Some(format!("-D{name} gets its value from a command, but this file is parsed, not executed: use a literal value"))
-    } else if flag.conditional {
-        Some(format!("-D{name} depends on a condition, but this file is parsed, not executed: set it unconditionally"))
-    } else {
-        None
     }
 }

@@ -1,4 +1,4 @@
-//! The system properties on the Java server's command line: `-Dzookeeper.KEY=VALUE`, as the JDK and the start scripts assemble
+//! The system properties on the JVM's command line: `-Dzookeeper.KEY=VALUE`, as the JDK and the start scripts assemble
 //! them.
 //!
 //! ```text
@@ -11,7 +11,7 @@ mod script;
 
 use super::error::{ConfigError, KeySource};
 use cli::text;
-pub(super) use script::UNKNOWN;
+pub use script::UNKNOWN;
 use script::{ShellVariables, VariableValueWord};
 use std::path::{Path, PathBuf};
 
@@ -34,6 +34,14 @@ const VARIABLES: [(&str, Syntax); 13] = [
     ("JVMFLAGS", Syntax::Shell),
     ("_JAVA_OPTIONS", Syntax::Jdk),
 ];
+/// Like [`VARIABLES`], for zkCli.sh.
+const CLIENT_VARIABLES: [(&str, Syntax); 5] = [
+    ("JAVA_TOOL_OPTIONS", Syntax::Jdk),
+    ("JDK_JAVA_OPTIONS", Syntax::Jdk),
+    ("CLIENT_JVMFLAGS", Syntax::Shell),
+    ("JVMFLAGS", Syntax::Shell),
+    ("_JAVA_OPTIONS", Syntax::Jdk),
+];
 /// Maximum nesting of option files: an argument file may name a VM options file.
 const FILE_DEPTH_MAX: usize = 2;
 /// The scripts that zkEnv.sh reads, in its order.
@@ -52,25 +60,38 @@ enum Syntax {
 
 /// `-DNAME=VALUE`.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct SystemPropertyFlag {
-    pub(super) name: String,
-    pub(super) value: String,
-    pub(super) location: KeySource,
+pub struct SystemPropertyFlag {
+    pub name: String,
+    pub value: String,
+    pub location: KeySource,
     /// Whether the flag is set in a conditionally executed part of a script.
-    pub(super) conditional: bool,
+    pub conditional: bool,
 }
 
 /// All flags, in Java's order, and warnings about their sources.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(super) struct SystemPropertyFlags {
-    pub(super) flags: Vec<SystemPropertyFlag>,
-    pub(super) warnings: Vec<String>,
+pub struct SystemPropertyFlags {
+    pub flags: Vec<SystemPropertyFlag>,
+    pub warnings: Vec<String>,
     /// The value of `JAVA_HOME`.
-    pub(super) java_home: Option<String>,
+    pub java_home: Option<String>,
 }
 
 /// Collects the flags that zkServer.sh would pass for a zoo.cfg in `dir`. `env_var` looks up environment variables.
-pub(super) fn read(dir: Option<&Path>, env_var: &dyn Fn(&str) -> Option<String>) -> Result<SystemPropertyFlags, ConfigError> {
+pub fn read(dir: Option<&Path>, env_var: &dyn Fn(&str) -> Option<String>) -> Result<SystemPropertyFlags, ConfigError> {
+    collect(&VARIABLES, dir, env_var)
+}
+
+/// Like [`read`], for zkCli.sh.
+pub fn read_for_client(dir: Option<&Path>, env_var: &dyn Fn(&str) -> Option<String>) -> Result<SystemPropertyFlags, ConfigError> {
+    collect(&CLIENT_VARIABLES, dir, env_var)
+}
+
+fn collect(
+    variables: &[(&str, Syntax)],
+    dir: Option<&Path>,
+    env_var: &dyn Fn(&str) -> Option<String>,
+) -> Result<SystemPropertyFlags, ConfigError> {
     let dir = env_var("ZOOCFGDIR").map(PathBuf::from).or_else(|| dir.map(Path::to_owned));
     let mut script = ShellVariables::new(env_var);
     for path in dir.iter().flat_map(|dir| SCRIPTS.map(|name| dir.join(name))).filter(|path| path.is_file()) {
@@ -84,7 +105,7 @@ pub(super) fn read(dir: Option<&Path>, env_var: &dyn Fn(&str) -> Option<String>)
     }
     let java_home = script.words("JAVA_HOME").pop().map(|word| word.text).filter(|path| !path.contains(UNKNOWN));
     let mut found = SystemPropertyFlags { flags, warnings: std::mem::take(&mut script.warnings), java_home };
-    for (name, syntax) in VARIABLES {
+    for &(name, syntax) in variables {
         let words = match syntax {
             Syntax::Shell => script.words(name).into_iter().map(without_stray_quotes).collect(),
             Syntax::Jdk => script.jdk_options(name)?,
@@ -99,6 +120,25 @@ fn without_stray_quotes(word: VariableValueWord) -> VariableValueWord {
     const QUOTES: [char; 2] = ['"', '\''];
     let parts: Vec<&str> = word.text.splitn(2, '=').map(|part| part.trim_matches(QUOTES)).collect();
     VariableValueWord { text: parts.join("="), ..word }
+}
+
+impl SystemPropertyFlag {
+    /// The value, or an error message with the flag's location.
+    pub fn resolved_value(&self) -> Result<String, String> {
+        self.unresolvable_reason().map_or_else(|| Ok(self.value.clone()), |reason| Err(format!("{}: {reason}", self.location)))
+    }
+
+    /// Returns an error message if the flag's value cannot be determined without running its script.
+    pub fn unresolvable_reason(&self) -> Option<String> {
+        let name = &self.name;
+        if self.value.contains(UNKNOWN) {
+            Some(format!("-D{name} gets its value from a command, but this file is parsed, not executed: use a literal value"))
+        } else if self.conditional {
+            Some(format!("-D{name} depends on a condition, but this file is parsed, not executed: set it unconditionally"))
+        } else {
+            None
+        }
+    }
 }
 
 impl SystemPropertyFlags {

@@ -10,25 +10,42 @@
 //!
 //! As in Java, the input is decoded as ISO 8859-1, so non-ASCII characters should be written as `\uXXXX`.
 
+use super::error::{ConfigError, KeySource};
+use cli::text;
 use std::iter::Peekable;
+use std::path::Path;
 use std::str::Chars;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Property {
-    pub(super) key: String,
-    pub(super) value: String,
+pub struct Property {
+    pub key: String,
+    pub value: String,
     /// The 1-based line number at which the property starts.
-    pub(super) line: usize,
+    pub line: usize,
 }
 
 /// A line with an invalid escape, which Java rejects too.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct BadEscape {
-    pub(super) line: usize,
+struct BadEscape {
+    line: usize,
+}
+
+/// Reads and parses a properties file.
+pub fn load(path: &Path) -> Result<Vec<Property>, ConfigError> {
+    let bytes = text::read(path).map_err(|error| ConfigError::File { path: path.to_owned(), reason: error.to_string() })?;
+    parse_file(path, &bytes)
+}
+
+/// Parses the content of the file at `path`.
+pub fn parse_file(path: &Path, bytes: &[u8]) -> Result<Vec<Property>, ConfigError> {
+    parse(bytes).map_err(|bad| ConfigError::InvalidSetting {
+        location: KeySource::Line(path.to_owned(), bad.line),
+        message: "\\u must be followed by four hexadecimal digits".to_owned(),
+    })
 }
 
 /// Returns all properties in file order, including duplicates. Keys and values are trimmed, as in ZooKeeper.
-pub(super) fn parse(bytes: &[u8]) -> Result<Vec<Property>, BadEscape> {
+fn parse(bytes: &[u8]) -> Result<Vec<Property>, BadEscape> {
     let text: String = bytes.iter().map(|&byte| byte as char).collect();
     let mut properties = Vec::new();
     for (line, text) in logical_lines(&text) {

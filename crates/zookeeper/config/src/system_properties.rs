@@ -4,20 +4,20 @@ use std::collections::BTreeMap;
 
 /// Values by name. An error explains why a value cannot be determined without running a script.
 #[derive(Clone, Debug, Default)]
-pub(super) struct SystemProperties(BTreeMap<String, Result<String, String>>);
+pub struct SystemProperties(BTreeMap<String, Result<String, String>>);
 
 impl SystemProperties {
-    pub(super) fn define(&mut self, name: String, value: Result<String, String>) {
+    pub fn define(&mut self, name: String, value: Result<String, String>) {
         self.0.insert(name, value);
     }
 
     /// Defines a property unless it already has a value.
-    pub(super) fn define_default(&mut self, name: &str, value: Result<String, String>) {
+    pub fn define_default(&mut self, name: &str, value: Result<String, String>) {
         self.0.entry(name.to_owned()).or_insert(value);
     }
 
     /// Adds the properties that the JVM defines itself. It takes the user from the user database, not from the environment.
-    pub(super) fn define_jvm_defaults(&mut self, java_home: Option<String>) {
+    pub fn define_jvm_defaults(&mut self, java_home: Option<String>) {
         let (users, uid) = (std::fs::read_to_string("/etc/passwd").unwrap_or_default(), rustix::process::getuid().as_raw());
         let user = users.lines().find(|line| line.split(':').nth(2).is_some_and(|id| id.parse() == Ok(uid)));
         let field = |index, fallback| {
@@ -39,12 +39,12 @@ impl SystemProperties {
         }
     }
 
-    pub(super) fn get(&self, name: &str) -> Result<Option<String>, String> {
+    pub fn get(&self, name: &str) -> Result<Option<String>, String> {
         self.0.get(name).cloned().transpose()
     }
 
     /// Replaces `${name}` and `${/}`, without recursion. `${{…}}` and an unclosed `${` stay as they are.
-    pub(super) fn expand(&self, mut text: &str) -> Result<String, String> {
+    pub fn expand(&self, mut text: &str) -> Result<String, String> {
         let mut expanded = String::new();
         while let Some((before, after)) = text.split_once("${") {
             let is_literal = after.starts_with('{');

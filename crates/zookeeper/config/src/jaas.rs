@@ -11,48 +11,56 @@
 mod locate;
 
 use super::error::{ConfigError, KeySource};
-use super::sources::ConfiguredValues;
 use super::system_properties::SystemProperties;
 use cli::text;
 use std::path::{Path, PathBuf};
 
 /// The system property that names the file.
-pub(super) const PROPERTY: &str = "java.security.auth.login.config";
+pub const PROPERTY: &str = "java.security.auth.login.config";
 
 /// The merged content of all JAAS files.
-pub(super) struct JaasConfig {
+pub struct JaasConfig {
     /// The first file, for messages.
-    pub(super) path: PathBuf,
-    pub(super) sections: Vec<Section>,
+    pub path: PathBuf,
+    pub sections: Vec<Section>,
 }
 
 /// A named section of the file.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Section {
-    pub(super) name: String,
-    pub(super) modules: Vec<LoginModule>,
+pub struct Section {
+    pub name: String,
+    pub modules: Vec<LoginModule>,
 }
 
 /// A login module and its options.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct LoginModule {
+pub struct LoginModule {
     /// The Java class name.
-    pub(super) class: String,
-    pub(super) options: Vec<(String, String)>,
-    pub(super) location: KeySource,
+    pub class: String,
+    pub options: Vec<(String, String)>,
+    pub location: KeySource,
 }
 
 impl LoginModule {
     /// Returns an option's value. The last duplicate wins.
-    pub(super) fn option(&self, name: &str) -> Option<&str> {
+    pub fn option(&self, name: &str) -> Option<&str> {
         self.options.iter().rfind(|(key, _)| key == name).map(|(_, value)| value.as_str())
+    }
+
+    pub fn is_enabled(&self, option: &str) -> bool {
+        self.option(option).is_some_and(|value| value.eq_ignore_ascii_case("true"))
+    }
+
+    /// Builds an error that is located at this module.
+    pub fn error(&self, message: impl ToString) -> ConfigError {
+        ConfigError::InvalidSetting { location: self.location.clone(), message: message.to_string() }
     }
 }
 
-/// Reads the files that the JDK would read. Returns `None` if there are none.
-pub(super) fn read(values: &ConfiguredValues) -> Result<Option<JaasConfig>, ConfigError> {
-    let files = locate::locate(values)?;
-    let properties = files.expands_properties.then_some(&values.system_properties);
+/// Reads the files that the JDK would read if [`PROPERTY`] is `location`. Returns `None` if there are none.
+pub fn read(location: Option<&str>, system: &SystemProperties) -> Result<Option<JaasConfig>, ConfigError> {
+    let files = locate::locate(location, system)?;
+    let properties = files.expands_properties.then_some(system);
     let mut sections: Vec<Section> = Vec::new();
     for path in &files.paths {
         let error = |reason| ConfigError::File { path: path.clone(), reason };
@@ -69,10 +77,19 @@ pub(super) fn read(values: &ConfiguredValues) -> Result<Option<JaasConfig>, Conf
 
 fn parse(path: &Path, text: &str, properties: Option<&SystemProperties>) -> Result<Vec<Section>, ConfigError> {
     let text = text.replace("\r\n", "\n").replace('\r', "\n");
-    let mut reader = Reader { path, properties, rest: &text, line: 1 };
+    let parse = |has_quirks| sections(Reader { path, properties, rest: &text, line: 1, has_quirks });
+    // The quirks hide the cause of a syntax error, so the first attempt provides the message.
+    parse(false).or_else(|error| parse(true).map_err(|_| error))
+}
+
+fn sections(mut reader: Reader<'_>) -> Result<Vec<Section>, ConfigError> {
     let mut sections = Vec::new();
     while let Some(word) = reader.next()? {
-        let Token::Word(name) = word else { return Err(reader.expected("a section name")) };
+        let name = match word {
+            Token::Word(name) => name,
+            Token::Symbol(symbol) if reader.has_quirks => symbol.to_string(),
+            Token::Symbol(_) => return Err(reader.expected("a section name")),
+        };
         reader.symbol('{', &format!("{{ after {name}"))?;
         let mut modules = Vec::new();
         loop {
@@ -101,23 +118,26 @@ struct Reader<'a> {
     properties: Option<&'a SystemProperties>,
     rest: &'a str,
     line: usize,
+    /// As in Java, the end of a line closes a quote, non-ASCII spaces are letters, and any token can name a section.
+    has_quirks: bool,
 }
 
 impl Reader<'_> {
-    /// Parses the control flag and options that follow a module's class name.
+    /// Parses the control flag and options that follow a module's class name. Syntax errors quote no input, which may be
+    /// part of a password.
     fn module(&mut self, class: String) -> Result<LoginModule, ConfigError> {
         const FLAGS: [&str; 4] = ["required", "requisite", "sufficient", "optional"];
         let location = self.location();
         match self.next()? {
             Some(Token::Word(flag)) if FLAGS.iter().any(|known| flag.eq_ignore_ascii_case(known)) => {}
-            _ => return Err(self.expected(&format!("required, requisite, sufficient or optional after {class}"))),
+            _ => return Err(self.expected("required, requisite, sufficient or optional after the login module")),
         }
         let mut options = Vec::new();
         loop {
             match self.next()? {
                 Some(Token::Symbol(';')) => return Ok(LoginModule { class, options, location }),
                 Some(Token::Word(key)) => {
-                    self.symbol('=', &format!("= after {key}"))?;
+                    self.symbol('=', "= after the option name; values with spaces or symbols need quotes")?;
                     let Some(Token::Word(value)) = self.next()? else {
                         return Err(self.expected(&format!("a quoted value for {key}")));
                     };
@@ -155,8 +175,8 @@ impl Reader<'_> {
         let Some(first) = self.rest.chars().next() else { return Ok(None) };
         match first {
             '"' | '\'' => self.quoted(first).map(|word| Some(Token::Word(word))),
-            _ if is_word_char(first) => {
-                let end = self.rest.find(|ch| !is_word_char(ch)).unwrap_or(self.rest.len());
+            _ if self.is_word_char(first) => {
+                let end = self.rest.find(|ch| !self.is_word_char(ch)).unwrap_or(self.rest.len());
                 let (word, rest) = self.rest.split_at(end);
                 self.rest = rest;
                 Ok(Some(Token::Word(word.to_owned())))
@@ -171,7 +191,7 @@ impl Reader<'_> {
     /// Skips whitespace and comments.
     fn skip(&mut self) {
         loop {
-            let text = self.rest.trim_start_matches(|c: char| c <= ' ' || c.is_whitespace());
+            let text = self.rest.trim_start_matches(|ch| self.is_space(ch));
             let end = if let Some(comment) = text.strip_prefix("/*") {
                 comment.find("*/").map_or(text.len(), |end| end + 4)
             } else if text.starts_with('/') {
@@ -196,6 +216,10 @@ impl Reader<'_> {
         let mut chars = self.rest[1..].char_indices().peekable();
         while let Some((at, ch)) = chars.next() {
             match ch {
+                '\n' if self.has_quirks => {
+                    self.rest = &self.rest[at + 1..];
+                    return Ok(word);
+                }
                 '\n' => break,
                 '\\' => match chars.next() {
                     Some((_, 'n')) => word.push('\n'),
@@ -226,10 +250,14 @@ impl Reader<'_> {
         }
         Err(self.expected(&format!("a closing {quote} before the end of the line")))
     }
-}
 
-fn is_word_char(ch: char) -> bool {
-    ch.is_alphanumeric() || (ch > '\u{a0}' && !ch.is_whitespace()) || "_-$*.".contains(ch)
+    fn is_space(&self, ch: char) -> bool {
+        ch <= ' ' || (ch.is_whitespace() && !self.has_quirks)
+    }
+
+    fn is_word_char(&self, ch: char) -> bool {
+        ch.is_alphanumeric() || (ch >= '\u{a0}' && !self.is_space(ch)) || "_-$*.".contains(ch)
+    }
 }
 
 #[cfg(test)]
@@ -261,7 +289,7 @@ mod tests {
             ("Server\n  X required;\n};", "jaas.conf, line 2: expected { after Server"),
             (
                 "Server {\n  X\n  user_a=\"b\";\n};",
-                "jaas.conf, line 3: expected required, requisite, sufficient or optional after X",
+                "jaas.conf, line 3: expected required, requisite, sufficient or optional after the login module",
             ),
             (
                 "Server {\n X required\n user_a=\"b\"\n};",
@@ -274,6 +302,20 @@ mod tests {
             ("{", "jaas.conf, line 1: expected a section name"),
         ] {
             assert_eq!(parsed(text), Err(error.to_owned()), "{text}");
+        }
+    }
+
+    #[test]
+    fn accepts_quirks_of_java_tokenizer() {
+        let sections = parsed("# { }; S { X required a=\"open\n b=c\u{a0}d; };").unwrap();
+        let module = &sections[1].modules[0];
+        assert_eq!((module.option("a"), module.option("b")), (Some("open"), Some("c\u{a0}d")));
+    }
+
+    #[test]
+    fn syntax_error_does_not_reveal_password() {
+        for password in ["a secret", "a;secret", "\"a\"secret"] {
+            assert!(!parsed(&format!("S {{ X required password={password}; }};")).unwrap_err().contains("secret"));
         }
     }
 

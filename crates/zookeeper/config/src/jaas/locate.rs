@@ -5,7 +5,7 @@
 //! 3. `${user.home}/.java.login.config`, if neither names a file.
 
 use super::super::error::ConfigError;
-use super::super::sources::{ConfiguredValues, load};
+use super::super::properties::load;
 use super::super::system_properties::SystemProperties;
 use super::PROPERTY;
 use std::collections::BTreeMap;
@@ -20,16 +20,16 @@ pub(super) struct JaasFiles {
     pub(super) expands_properties: bool,
 }
 
-pub(super) fn locate(values: &ConfiguredValues) -> Result<JaasFiles, ConfigError> {
-    let system = &values.system_properties;
+pub(super) fn locate(location: Option<&str>, system: &SystemProperties) -> Result<JaasFiles, ConfigError> {
     let security = security_properties(system)?;
     if let Some(class) = security.get("login.configuration.provider").filter(|class| !PROVIDERS.contains(&class.as_str())) {
         return Err(ConfigError::Validation(format!("login.configuration.provider={class} is not supported: use a JAAS file")));
     }
     let expands_properties = security.get("policy.expandProperties").is_none_or(|value| value != "false");
     let mut paths = Vec::new();
-    if values.is_set(PROPERTY) && is_enabled(&security, "policy.allowSystemProperty") {
-        let location = values.text(PROPERTY);
+    if let Some(location) = location
+        && is_enabled(&security, "policy.allowSystemProperty")
+    {
         let exclusive = location.strip_prefix('=');
         paths.push(resolve(PROPERTY, exclusive.unwrap_or(location), system)?);
         if exclusive.is_some() {

@@ -3,12 +3,12 @@
 use std::fmt;
 use std::path::PathBuf;
 
-pub(super) const USAGE: &str = "usage: quorate zookeeper ZOO.CFG
+pub const USAGE: &str = "usage: quorate zookeeper ZOO.CFG
        quorate zookeeper PORT DATADIR [TICKTIME] [MAXCLIENTCNXNS]";
 
 /// Where a key and its value came from.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) enum KeySource {
+pub enum KeySource {
     /// A file and line number.
     Line(PathBuf, usize),
     /// An environment variable.
@@ -17,9 +17,9 @@ pub(super) enum KeySource {
     Argument(usize),
 }
 
-/// An error that keeps a server from starting.
+/// An error that keeps a server or client from starting.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) enum ConfigError {
+pub enum ConfigError {
     /// Invalid command line.
     Usage(String),
     /// A file cannot be read.
@@ -38,7 +38,7 @@ pub(super) enum ConfigError {
 
 impl ConfigError {
     /// Java's exit code: 2 for invalid arguments or configuration, 3 for the data directory.
-    pub(super) fn exit_code(&self) -> u8 {
+    pub fn exit_code(&self) -> u8 {
         match self {
             ConfigError::DataDir(_) => 3,
             _ => 2,

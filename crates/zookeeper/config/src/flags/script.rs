@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 /// Placeholder for a value that cannot be determined without running the script.
-pub(in super::super) const UNKNOWN: char = '\u{fffd}';
+pub const UNKNOWN: char = '\u{fffd}';
 
 /// A character, and the index of its source location.
 type CharWithOrigin = (char, usize);
