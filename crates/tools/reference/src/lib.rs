@@ -38,7 +38,7 @@ All keys of ZooKeeper 3.9. A trailing `.*` matches all keys with that prefix.
 - **ignored**: not supported. With a non-default value, the server logs a warning and starts.
 - **rejected**: not supported. With a non-default value, startup fails, because ignoring the key could put data or security at risk.
 
-An unknown key fails startup, and the error suggests the closest match. (Java ignores unknown keys.)
+An unknown key logs a warning with the closest match. A rejected key only warns while its feature is disabled.
 ";
 
 /// Returns the file name and content of each page.

@@ -48,6 +48,18 @@ const FILE_DEPTH_MAX: usize = 2;
 const SCRIPTS: [&str; 2] = ["zookeeper-env.sh", "java.env"];
 /// zkServer.sh translates this variable into a flag.
 const NO_AUTOCREATE: &str = "ZOO_DATADIR_AUTOCREATE_DISABLE";
+/// The variables that zkServer.sh and Kafka's scripts translate into JMX flags.
+const JMX_VARIABLES: [&str; 9] = [
+    "JMXPORT",
+    "JMXHOSTNAME",
+    "JMXAUTH",
+    "JMXSSL",
+    "JMXLOCALONLY",
+    "JMXLOG4J",
+    "JMX_PORT",
+    "KAFKA_JMX_PORT",
+    "KAFKA_JMX_HOSTNAME",
+];
 
 /// How a variable is split into options.
 #[derive(Clone, Copy)]
@@ -75,6 +87,10 @@ pub struct SystemPropertyFlags {
     pub warnings: Vec<String>,
     /// The value of `JAVA_HOME`.
     pub java_home: Option<String>,
+    /// The `-javaagent` options, without their arguments, which may contain credentials.
+    pub agents: Vec<String>,
+    /// The names of the JMX variables that are set.
+    pub jmx_variables: Vec<&'static str>,
 }
 
 /// Collects the flags that zkServer.sh would pass for a zoo.cfg in `dir`. `env_var` looks up environment variables.
@@ -104,7 +120,11 @@ fn collect(
         flags.push(SystemPropertyFlag { name, value, location: word.location, conditional: word.conditional });
     }
     let java_home = script.words("JAVA_HOME").pop().map(|word| word.text).filter(|path| !path.contains(UNKNOWN));
-    let mut found = SystemPropertyFlags { flags, warnings: std::mem::take(&mut script.warnings), java_home };
+    let mut found =
+        SystemPropertyFlags { flags, warnings: std::mem::take(&mut script.warnings), java_home, ..Default::default() };
+    if script.words("JMXDISABLE").iter().all(|word| word.text == "false") {
+        found.jmx_variables.extend(JMX_VARIABLES.into_iter().filter(|name| !script.words(name).is_empty()));
+    }
     for &(name, syntax) in variables {
         let words = match syntax {
             Syntax::Shell => script.words(name).into_iter().map(without_stray_quotes).collect(),
@@ -167,6 +187,8 @@ impl SystemPropertyFlags {
             for (at, text) in options {
                 self.add(VariableValueWord { text, location: source(at), conditional }, depth + 1)?;
             }
+        } else if text.starts_with("-javaagent:") {
+            self.agents.extend(text.split('=').next().map(|agent| agent.replace(UNKNOWN, "…")));
         } else if text.starts_with(UNKNOWN) {
             self.warnings
                 .push(format!("{location}: JVM flags from a command's output are ignored, because this file is not executed"));

@@ -60,7 +60,7 @@ pub fn protocol(values: &impl KeyLookup, prefix: &str, warnings: &mut Vec<String
     let list = |key: &str| values.text(key).split(',').map(|name| name.trim().to_owned()).filter(|name| !name.is_empty());
     let versions: Vec<String> = list(key).collect();
     const LEGACY: [&str; 4] = ["SSLv2Hello", "SSLv3", "TLSv1", "TLSv1.1"];
-    let is_supported = |name: &str| matches!(name, "TLSv1.2" | "TLSv1.3") || name == "TLS" && key == protocol_key;
+    let is_supported = |name: &str| matches!(name, "TLSv1.2" | "TLSv1.3") || matches!(name, "TLS" | "SSL") && key == protocol_key;
     if versions.iter().any(|name| !is_supported(name) && !LEGACY.contains(&name.as_str())) {
         return Err(values.invalid(key, "must list TLSv1.2, TLSv1.3 or both"));
     }

@@ -3,14 +3,17 @@
 use super::error::ConfigError;
 use super::jaas::{JaasConfig, LoginModule, PROPERTY as JAAS};
 use super::kerberos_auth;
-use super::keys::SASL_PROVIDER;
+use super::keys::{SASL_PROVIDER, X509_PROVIDER};
 use super::sources::ConfiguredValues;
 use crate::{AcceptedPeerCredentials, ClientKerberosSettings, LocalPeerCredentials, LoginSettings, PeerAcceptor, PeerAuth};
 use std::collections::BTreeMap;
 
-/// Kafka's distribution often uses this module in place of [`DIGEST_MODULE`]. Both only hold their options.
-const KAFKA_PLAIN_MODULE: &str = "org.apache.kafka.common.security.plain.PlainLoginModule";
-const DIGEST_MODULE: &str = "org.apache.zookeeper.server.auth.DigestLoginModule";
+/// Login modules that only hold their options. Kafka's guides use Kafka's modules in place of ZooKeeper's.
+const PASSWORD_MODULES: [&str; 3] = [
+    "org.apache.zookeeper.server.auth.DigestLoginModule",
+    "org.apache.kafka.common.security.plain.PlainLoginModule",
+    "org.apache.kafka.common.security.scram.ScramLoginModule",
+];
 
 /// The SASL mechanism that a section of jaas.conf configures.
 enum SaslMechanism {
@@ -18,6 +21,16 @@ enum SaslMechanism {
     Passwords(Vec<(String, String)>),
     /// Kerberos, configured by this login module.
     Kerberos(LoginModule),
+}
+
+/// Java ignores a JAAS file that zoo.cfg names, so an unusable one must not prevent startup.
+pub(super) fn discard_unusable_jaas_key(values: &mut ConfiguredValues, warnings: &mut Vec<String>) {
+    if values.is_from_file(JAAS)
+        && !values.is_true("quorum.auth.enableSasl")
+        && let Err(error) = logins(values, &mut Vec::new())
+    {
+        warnings.extend(values.discard(JAAS, &error.to_string()));
+    }
 }
 
 /// Builds the client authentication settings from the keys and jaas.conf.
@@ -63,15 +76,25 @@ fn client_mechanism(values: &ConfiguredValues, warnings: &mut Vec<String>) -> Re
     };
     let Some(jaas) = jaas else { return Ok(None) };
     let name = values.text("sasl.serverconfig");
-    let Some(mechanism) = section_mechanism(values, &jaas, name)? else {
+    let Some(mechanism) = section_mechanism(values, &jaas, name, warnings)? else {
         warnings.push(format!("{} has no section {name}: SASL is disabled for clients", jaas.path.display()));
         return Ok(None);
     };
+    if matches!(&mechanism, SaslMechanism::Passwords(options) if passwords(options.clone()).is_empty()) {
+        warnings.push(format!(
+            "section {name} of {} defines no user, so every SASL authentication fails, as in Java: add user_NAME=\"PASSWORD\"",
+            jaas.path.display()
+        ));
+    }
     Ok(Some(mechanism))
 }
 
 /// Builds the peer authentication settings (Java: `QuorumPeer.initialize`).
-pub(super) fn peer_logins(values: &ConfiguredValues, warnings: &mut Vec<String>) -> Result<Option<PeerAuth>, ConfigError> {
+pub(super) fn peer_logins(
+    values: &ConfiguredValues,
+    is_distributed: bool,
+    warnings: &mut Vec<String>,
+) -> Result<Option<PeerAuth>, ConfigError> {
     const ENABLED: &str = "quorum.auth.enableSasl";
     const LEARNER_REQUIRED: &str = "quorum.auth.learnerRequireSasl";
     const SERVER_REQUIRED: &str = "quorum.auth.serverRequireSasl";
@@ -83,13 +106,17 @@ pub(super) fn peer_logins(values: &ConfiguredValues, warnings: &mut Vec<String>)
     if !values.is_true(ENABLED) {
         return Ok(None);
     }
+    if !is_distributed {
+        warnings.push(format!("{ENABLED}=true has no effect in standalone mode"));
+        return Ok(None);
+    }
     let Some(jaas) = values.jaas()? else {
         let hint = format!("requires -D{JAAS}=FILE in JVMFLAGS or java.env to define the peer credentials");
         return Err(values.invalid(ENABLED, &hint));
     };
-    let section = |key: &'static str| {
+    let mut section = |key: &'static str| {
         let name = values.text(key);
-        section_mechanism(values, &jaas, name)?
+        section_mechanism(values, &jaas, name, warnings)?
             .ok_or_else(|| ConfigError::File { path: jaas.path.clone(), reason: format!("missing section {name}") })
     };
     let accepted = match section("quorum.auth.server.saslLoginContext")? {
@@ -123,16 +150,27 @@ fn learner_password(
 }
 
 /// The mechanism that a section of jaas.conf configures, or `None` if the section is missing.
-fn section_mechanism(values: &ConfiguredValues, jaas: &JaasConfig, name: &str) -> Result<Option<SaslMechanism>, ConfigError> {
+fn section_mechanism(
+    values: &ConfiguredValues,
+    jaas: &JaasConfig,
+    name: &str,
+    warnings: &mut Vec<String>,
+) -> Result<Option<SaslMechanism>, ConfigError> {
     let section = jaas.sections.iter().find(|section| section.name == name && !section.modules.is_empty());
     let Some(section) = section else { return Ok(None) };
-    if let Some(module) = section
-        .modules
-        .iter()
-        .find(|module| ![DIGEST_MODULE, KAFKA_PLAIN_MODULE, kerberos_auth::MODULE].contains(&module.class.as_str()))
-    {
-        let message = format!("unsupported login module {}: expected {DIGEST_MODULE} or {}", module.class, kerberos_auth::MODULE);
-        return Err(ConfigError::InvalidSetting { location: module.location.clone(), message });
+    // Java never lets a module verify a client. It reads the users from the options, unless the module provides a principal.
+    for module in &section.modules {
+        let LoginModule { class, location, .. } = module;
+        if class == kerberos_auth::MODULE || PASSWORD_MODULES.contains(&class.as_str()) {
+            continue;
+        }
+        if class.contains("Krb5") || module.option("principal").is_some() {
+            let message = format!("unsupported login module {class}: for Kerberos, use {}", kerberos_auth::MODULE);
+            return Err(ConfigError::InvalidSetting { location: location.clone(), message });
+        }
+        warnings.push(format!(
+            "{location}: login module {class} is not executed: its options are read as those of DigestLoginModule"
+        ));
     }
     // Kerberos takes precedence over passwords (Java: `SecurityUtils.createSaslServer`).
     Ok(Some(match section.modules.iter().find(|module| module.class == kerberos_auth::MODULE) {
@@ -168,7 +206,7 @@ fn required_schemes(values: &ConfiguredValues) -> Result<Vec<String>, ConfigErro
     let has_tls = values.is_set("secureClientPort") || values.is_true("client.portUnification");
     let is_available = |scheme: &str| match scheme {
         "sasl" => has_sasl,
-        "x509" => has_tls,
+        "x509" => has_tls || values.has_provider(X509_PROVIDER),
         scheme => matches!(scheme, "ip" | "digest"),
     };
     match schemes.iter().find(|scheme| !is_available(scheme)) {

@@ -1,9 +1,9 @@
 //! Builds a server's settings from the keys, with Java's rules for valid combinations.
 
-use super::auth::{logins, peer_logins};
+use super::auth::{discard_unusable_jaas_key, logins, peer_logins};
 use super::encryption::{client_tls, peer_tls};
 use super::error::ConfigError;
-use super::keys::{SASL_PROVIDER, X509_PROVIDER};
+use super::keys::{PROMETHEUS_PROVIDER, SASL_PROVIDER, X509_PROVIDER};
 use super::sources::ConfiguredValues;
 use super::{data_directory, members, stored_membership};
 use crate::Config;
@@ -20,7 +20,6 @@ use zookeeper_wire::words::FourLetterWord;
 
 const DEFAULT_METRICS: &str = "org.apache.zookeeper.metrics.impl.DefaultMetricsProvider";
 const NO_METRICS: &str = "org.apache.zookeeper.metrics.impl.NullMetricsProvider";
-const PROMETHEUS: &str = "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider";
 
 /// Validates `values` and builds the server configuration.
 pub(super) fn config(values: &mut ConfiguredValues, warnings: &mut Vec<String>) -> Result<Config, ConfigError> {
@@ -40,12 +39,15 @@ pub(super) fn config(values: &mut ConfiguredValues, warnings: &mut Vec<String>) 
     if distributed {
         values.discard_flag_only_keys(warnings);
     }
-    let values = &*values;
     let id = data_directory::myid(&config.data_dir)?;
     if distributed {
         config.id = member_id(values, id, &ensemble, &config)?;
     }
     config.client_address = client_address(values, id, &ensemble)?;
+    values.check_rejected(distributed.then_some(&ensemble), warnings)?;
+    values.discard_incomplete_tls(config.client_address.is_some(), warnings);
+    discard_unusable_jaas_key(values, warnings);
+    let values = &*values;
     config.secure_client_address = secure_client_address(values)?;
     if config.client_address.is_none() && config.secure_client_address.is_none() {
         warnings.push("clientPort is not set: this server will not accept client connections".to_owned());
@@ -75,7 +77,7 @@ pub(super) fn config(values: &mut ConfiguredValues, warnings: &mut Vec<String>) 
     config.super_digest =
         Some(values.text("DigestAuthenticationProvider.superDigest").to_owned()).filter(|text| !text.is_empty());
     (config.logins, config.client_kerberos) = logins(values, warnings)?;
-    config.peer_logins = peer_logins(values, warnings)?.filter(|_| distributed).map(Arc::new);
+    config.peer_logins = peer_logins(values, distributed, warnings)?.map(Arc::new);
     config.client_tls = client_tls(values, warnings)?;
     config.peer_tls = if distributed { peer_tls(values, warnings)? } else { None };
     config.x509_in_acls = config.client_tls.is_some() || values.has_provider(X509_PROVIDER);
@@ -117,7 +119,7 @@ fn member_id(values: &ConfiguredValues, id: Option<u64>, ensemble: &Ensemble, co
     for limit in ["initLimit", "syncLimit"] {
         if !values.is_set(limit) {
             return Err(ConfigError::Validation(format!(
-                "{limit} is not set: specify a number of ticks (typically initLimit=10 and syncLimit=5)"
+                "{limit} is not set: specify a positive number of ticks (typically initLimit=10 and syncLimit=5)"
             )));
         }
     }
@@ -286,16 +288,22 @@ fn apply_admin_settings(values: &ConfiguredValues, config: &mut Config, warnings
     if values.is_true("admin.enableServer") {
         let host = values.text("admin.serverAddress");
         let host_port = HostPort { host: host.to_owned(), port: values.number("admin.serverPort") as u16 };
-        config.admin_address = Some(resolve(&host_port, values, "admin.serverAddress")?);
+        match resolve(&host_port, values, "admin.serverAddress") {
+            // Java ensemble members also continue without the admin server.
+            Err(error) if !config.is_standalone() => warnings.push(format!("admin server disabled: {error}")),
+            result => config.admin_address = Some(result?),
+        }
     }
     match values.text("metricsProvider.className") {
-        PROMETHEUS => {
+        PROMETHEUS_PROVIDER => {
             let host = values.text("metricsProvider.httpHost").to_owned();
-            let host_port = HostPort { host, port: values.number("metricsProvider.httpPort") as u16 };
+            const PORT: &str = "metricsProvider.httpPort";
+            let port = values.text(PORT).parse().map_err(|_| values.invalid(PORT, "must be an integer from 0 to 65535"))?;
+            let host_port = HostPort { host, port };
             config.metrics_address = Some(resolve(&host_port, values, "metricsProvider.httpHost")?);
         }
         DEFAULT_METRICS | NO_METRICS => {}
-        other => warnings.push(format!("metricsProvider.className={other} is not supported: use {PROMETHEUS}")),
+        other => warnings.push(format!("metricsProvider.className={other} is not supported: use {PROMETHEUS_PROVIDER}")),
     }
     Ok(())
 }

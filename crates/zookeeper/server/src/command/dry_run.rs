@@ -22,6 +22,7 @@ fn inspect(path: &Path) -> Result<CheckReport, ConfigError> {
     kerberos_auth::use_krb5_conf(&values)?;
     let mut warnings = std::mem::take(&mut values.warnings);
     let config = config::config(&mut values, &mut warnings)?;
+    super::log_settings(&values, &config)?;
     // An unreadable directory is only a warning in a dry run.
     if let Err(OpenError::Foreign { .. }) = reject_foreign(&Disk::real(&config.data_dir)) {
         return Err(ConfigError::DataDir(format!("dataDir={} contains the data of an etcd member", config.data_dir.display())));

@@ -4,7 +4,8 @@
 //! - A *supported* key behaves as in Java.
 //! - An *ignored* key is not supported, and ignoring it cannot harm data, access control or other servers, including Java ones.
 //!   It logs one warning.
-//! - A *rejected* key is not supported, and ignoring it could cause such harm. The server fails to start.
+//! - A *rejected* key is not supported, and ignoring it could cause such harm. The server fails to start, unless the
+//!   feature that the key belongs to is disabled.
 //!
 //! Warnings and rejections apply only to values that differ from Java's default.
 
@@ -19,6 +20,7 @@ mod tls;
 mod tuning;
 
 use super::value::ValueKind;
+pub(super) use observe::PROMETHEUS_PROVIDER;
 pub(super) use security::{BUILT_IN_PROVIDERS, SASL_PROVIDER, X509_PROVIDER};
 
 /// A key, or a family of keys with a common prefix.
@@ -88,16 +90,29 @@ impl ZooCfgKey {
         self
     }
 
-    /// Whether Java falls back to the default on an invalid value. It does for numeric system properties. It also compares yes/no
-    /// keys and `admin.enableServer` only against the non-default value, so anything else means the default.
-    pub(super) fn defaults_if_invalid(&self) -> bool {
-        // Java sets no precedent for Quorate's own keys. The exception keeps existing configurations working.
-        let is_strict = self.name.starts_with("quorate.") && self.name != "quorate.admin.restore.maxBytes";
-        !is_strict
-            && self.lookup != JavaKeyLookup::File
-            && (matches!(self.kind, ValueKind::Number(..) | ValueKind::Float | ValueKind::YesNo)
-                || self.name == "admin.enableServer")
-            && matches!(self.support, KeySupport::Supported | KeySupport::Partial(_) | KeySupport::Ignored(_))
+    /// Whether an invalid `value` means the default. In Java, it does for numeric system properties. Java also compares yes/no keys
+    /// and `admin.enableServer` only against the non-default value, and does not check the range of most counts.
+    pub(super) fn defaults_if_invalid(&self, value: &str) -> bool {
+        match self.name {
+            "admin.enableServer" | "quorate.admin.restore.maxBytes" => true,
+            "clientPort" | "secureClientPort" | "tickTime" | "electionAlg" => false,
+            _ if matches!(self.support, KeySupport::Ignored(_)) => true,
+            _ if self.lookup == JavaKeyLookup::File => {
+                matches!(self.kind, ValueKind::Number(min, _) if value.parse::<i64>().is_ok_and(|number| number < min))
+            }
+            _ => self.is_system_property() && self.kind != ValueKind::Bool,
+        }
+    }
+
+    /// Whether the lenient parsing of Java's system properties applies. Java sets no precedent for Quorate's own keys.
+    pub(super) fn is_system_property(&self) -> bool {
+        self.lookup != JavaKeyLookup::File && !self.name.starts_with("quorate.")
+    }
+
+    /// Whether using the default instead of the configured value endangers neither data nor access.
+    pub(super) fn is_tuning(&self) -> bool {
+        matches!(self.support, KeySupport::Ignored(_))
+            || matches!(self.kind, ValueKind::Number(..)) && self.lookup == JavaKeyLookup::Both && !self.name.starts_with("jute.")
     }
 
     /// The common prefix of a key family.
@@ -193,7 +208,7 @@ mod tests {
     #[test]
     fn key_family_requires_nonempty_suffix() {
         assert_eq!(find("server.1").map(|key| key.name), Some("server.*"));
-        assert_eq!(find("ssl.quorum.frob").map(|key| key.name), Some("ssl.*"));
+        assert_eq!(find("nio.frob").map(|key| key.name), Some("nio.*"));
         assert!(find("server.").is_none() && find("frobnicate").is_none());
     }
 }

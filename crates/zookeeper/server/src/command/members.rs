@@ -3,16 +3,15 @@
 
 use super::error::{ConfigError, KeySource};
 use super::properties::{Property, load};
-use super::sources::ConfiguredValues;
+use super::sources::{ConfiguredValues, without_duplicates};
 use crate::ReconfigSettings;
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use zookeeper_wire::config::Ensemble;
 
 /// Reads and validates the membership. An empty one means standalone mode.
 pub(super) fn ensemble(values: &ConfiguredValues, warnings: &mut Vec<String>) -> Result<Ensemble, ConfigError> {
     let ensemble = match dynamic_file(values)? {
-        Some(path) => from_dynamic_file(&path)?,
+        Some(path) => from_dynamic_file(&path, warnings)?,
         None => from_static_file(values)?,
     };
     if !values.is_true("multiAddress.enabled")
@@ -113,9 +112,9 @@ fn from_static_file(values: &ConfiguredValues) -> Result<Ensemble, ConfigError> 
     collect(&properties, |line, message| values.error_at(line, message))
 }
 
-fn from_dynamic_file(path: &Path) -> Result<Ensemble, ConfigError> {
+fn from_dynamic_file(path: &Path, warnings: &mut Vec<String>) -> Result<Ensemble, ConfigError> {
     let error_at = |line, message| ConfigError::InvalidSetting { location: KeySource::Line(path.to_owned(), line), message };
-    let properties = load(path)?;
+    let properties = without_duplicates(load(path)?, warnings);
     if let Some(version) = properties.iter().find(|property| property.key == "version") {
         return Err(error_at(
             version.line,
@@ -131,12 +130,15 @@ fn from_dynamic_file(path: &Path) -> Result<Ensemble, ConfigError> {
 
 fn collect(properties: &[Property], error_at: impl Fn(usize, String) -> ConfigError) -> Result<Ensemble, ConfigError> {
     let mut ensemble = Ensemble::default();
-    let mut lines: BTreeMap<&str, usize> = BTreeMap::new();
     for Property { key, value, line } in properties {
-        if let Some(earlier) = lines.insert(key, *line) {
-            return Err(error_at(*line, format!("duplicate key {key}, first set on line {earlier}")));
-        }
-        ensemble.add_line(key, value).map_err(|reason| error_at(*line, format!("{key}: {reason}")))?;
+        // Java checks only the start of these names, and its `String.split` drops trailing separators.
+        let rule = ["group", "weight"].into_iter().find(|prefix| key.starts_with(prefix)).zip(key.split_once('.'));
+        let name = rule.map_or_else(|| key.clone(), |(prefix, (_, id))| format!("{prefix}.{id}"));
+        let parts = value.trim_end_matches(';').split(';').map(|part| part.trim_end_matches(['|', ':']));
+        // Java resolves an empty host name to the loopback address.
+        let parts: Vec<String> =
+            parts.map(|part| if part.starts_with(':') { format!("localhost{part}") } else { part.to_owned() }).collect();
+        ensemble.add_line(&name, &parts.join(";")).map_err(|reason| error_at(*line, format!("{key}: {reason}")))?;
     }
     ensemble.check().map_err(ConfigError::Validation)?;
     Ok(ensemble)

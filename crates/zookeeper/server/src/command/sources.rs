@@ -7,12 +7,14 @@ use super::jaas::{self, JaasConfig};
 use super::keys::{self, BUILT_IN_PROVIDERS, JavaKeyLookup, KeySupport, ZooCfgKey};
 use super::properties::{self, Property};
 use super::system_properties::SystemProperties;
-use super::value::{parse_bool, parse_integer};
-use cli::nearest::nearest;
+use super::value::{ValueKind, parse_bool, parse_integer};
+use cli::nearest::is_security_setting;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 mod from_flags;
+mod inactive;
+mod unknown;
 
 /// Values by key. Absent keys have their defaults.
 #[derive(Clone, Debug, Default)]
@@ -26,6 +28,8 @@ pub(super) struct ConfiguredValues {
     members: Vec<Property>,
     /// Class names of the configured authentication providers.
     providers: BTreeSet<String>,
+    /// The rejected keys that are set, each with its name in the table and the danger of ignoring it.
+    rejected: Vec<(&'static str, LocatedValue, &'static str)>,
     /// User names by `superUser.N` key.
     super_users: BTreeMap<String, String>,
     /// The system properties that Java's server would have.
@@ -66,36 +70,39 @@ impl ConfiguredValues {
     }
 
     fn with_properties(mut self, properties: Vec<Property>) -> Result<ConfiguredValues, ConfigError> {
-        for property in properties {
-            let key =
-                keys::find(&property.key).ok_or_else(|| self.error_at(property.line, unknown_key_message(&property.key)))?;
-            let Property { key: name, value, line } = property.clone();
-            let entry = LocatedValue { key: name, value, location: self.location(line) };
-            if !entry.validate(key, &mut self.warnings)? {
-                continue;
-            }
-            if matches!(key.name, "server.*" | "group.*" | "weight.*") {
+        for property in without_duplicates(properties, &mut self.warnings) {
+            // Java takes any key with these prefixes for a quorum rule, so a misspelled one must not be skipped.
+            if ["server.", "group", "weight"].iter().any(|prefix| property.key.starts_with(prefix)) {
                 self.members.push(property);
                 continue;
             }
-            self.check_support(key, &entry)?;
-            if key.lookup != JavaKeyLookup::File {
-                self.system_properties.define(format!("zookeeper.{}", property.key), Ok(property.value));
+            let Property { key: name, value, line } = property;
+            let (key, location) = (keys::find(&name), self.location(line));
+            if key.is_none_or(|key| key.lookup != JavaKeyLookup::File) {
+                self.system_properties.define(format!("zookeeper.{name}"), Ok(value.clone()));
             }
-            self.in_file.insert(property.key);
-            if let Some(earlier) = self.values.insert(key.name, entry)
-                && !key.name.ends_with('*')
-                && let KeySource::Line(_, earlier) | KeySource::Argument(earlier) = earlier.location
-            {
-                let warning = format!("{} is set twice, on lines {earlier} and {line}: using the last value", key.name);
-                self.warnings.push(warning);
-            }
+            let Some(key) = key else {
+                self.warnings.push(format!("{location}: {}", unknown::key_warning(&name)));
+                continue;
+            };
+            self.in_file.insert(name.clone());
+            self.set(key, LocatedValue { key: name, value, location })?;
         }
         Ok(self)
     }
 
-    /// Rejects an unsupported key if ignoring it is unsafe, and otherwise warns about it.
-    fn check_support(&mut self, key: &ZooCfgKey, entry: &LocatedValue) -> Result<(), ConfigError> {
+    /// Validates and stores a value. Returns false if the default applies instead.
+    fn set(&mut self, key: &ZooCfgKey, mut entry: LocatedValue) -> Result<bool, ConfigError> {
+        let is_usable = entry.validate(key, &mut self.warnings)?;
+        if is_usable {
+            self.check_support(key, &entry);
+            self.values.insert(key.name, entry);
+        }
+        Ok(is_usable)
+    }
+
+    /// Warns about an unsupported key, or records it for [`Self::check_rejected`] if ignoring it may be unsafe.
+    fn check_support(&mut self, key: &ZooCfgKey, entry: &LocatedValue) {
         let is_built_in = key.name == "authProvider.*" && BUILT_IN_PROVIDERS.contains(&entry.value.as_str());
         if is_built_in {
             self.providers.insert(entry.value.clone());
@@ -103,8 +110,14 @@ impl ConfiguredValues {
         if key.name == "superUser.*" {
             self.super_users.insert(entry.key.clone(), entry.value.clone());
         }
-        if entry.value.is_empty() || key.kind.is_same(&entry.value, key.default) || is_built_in {
-            return Ok(());
+        // Java's TLS requires the Netty factory, so a warning would make every such file fail a strict check.
+        let is_standard_factory = key.name == "serverCnxnFactory"
+            && matches!(
+                entry.value.strip_prefix("org.apache.zookeeper.server."),
+                Some("NettyServerCnxnFactory" | "NIOServerCnxnFactory")
+            );
+        if entry.value.is_empty() || key.kind.is_same(&entry.value, key.default) || is_built_in || is_standard_factory {
+            return;
         }
         let redacted = entry.redacted();
         match key.support {
@@ -113,9 +126,8 @@ impl ConfiguredValues {
                 self.warnings.push(format!("{redacted} is only partially supported: {description}"))
             }
             KeySupport::Ignored(reason) => self.warnings.push(format!("{redacted} has no effect: {reason}")),
-            KeySupport::Rejected(reason) => return Err(entry.unsupported_error(reason)),
+            KeySupport::Rejected(reason) => self.rejected.push((key.name, entry.clone(), reason)),
         }
-        Ok(())
     }
 
     /// Reads the JAAS files that Java's server would read.
@@ -158,6 +170,11 @@ impl ConfiguredValues {
         self.values.get(name).is_some_and(|entry| !entry.value.is_empty())
     }
 
+    /// Whether the key's value comes from zoo.cfg and not from a flag.
+    pub(super) fn is_from_file(&self, name: &'static str) -> bool {
+        self.values.get(name).is_some_and(|entry| entry.key == name)
+    }
+
     /// The key's value or default. Empty if it has neither.
     pub(super) fn text(&self, name: &'static str) -> &str {
         match self.values.get(name) {
@@ -196,22 +213,32 @@ impl ConfiguredValues {
 }
 
 impl LocatedValue {
-    /// Rejects an invalid value. If Java would fall back to the default, warns and returns false instead.
-    fn validate(&self, key: &ZooCfgKey, warnings: &mut Vec<String>) -> Result<bool, ConfigError> {
+    /// Rejects an invalid value, or warns if Java tolerates it. Returns false if the default applies.
+    fn validate(&mut self, key: &ZooCfgKey, warnings: &mut Vec<String>) -> Result<bool, ConfigError> {
         let Some(expected) =
             key.kind.validation_error(&self.value).filter(|_| !(self.value.is_empty() && key.default.is_empty()))
         else {
             return Ok(true);
         };
-        if key.defaults_if_invalid() {
+        if key.defaults_if_invalid(&self.value) {
             let default = if key.default.is_empty() { "none" } else { key.default };
-            warnings.push(format!("{} must be {expected}: ignored as in Java (default: {default})", self.redacted()));
+            warnings.push(format!("{} must be {expected}: ignored (default: {default})", self.redacted()));
             return Ok(false);
+        }
+        if key.kind == ValueKind::Bool && key.is_system_property() {
+            let subject = if is_security_setting(key.name) { "this SECURITY setting" } else { "the setting" };
+            warnings.push(format!("{} must be {expected}: {subject} is false, as in Java", self.redacted()));
+            self.value = "false".to_owned();
+            return Ok(true);
         }
         Err(ConfigError::InvalidSetting {
             location: self.location.clone(),
             message: format!("{}={} must be {expected}", self.key, self.value),
         })
+    }
+
+    fn no_effect_warning(&self, reason: &str) -> String {
+        format!("{}: {} has no effect, as in Java: {reason}", self.location, self.redacted())
     }
 
     fn unsupported_error(&self, reason: &str) -> ConfigError {
@@ -229,14 +256,14 @@ impl LocatedValue {
     }
 }
 
-fn unknown_key_message(key: &str) -> String {
-    let known = |name: &str| keys::find(name).is_some();
-    if let Some(name) = key.strip_prefix("zookeeper.").filter(|name| known(name)) {
-        return format!("unknown key {key}, which Java also ignores: in zoo.cfg, use {name}");
+/// Keeps the last value of each key. Java never sees the earlier values, so they need not be valid.
+pub(super) fn without_duplicates(mut properties: Vec<Property>, warnings: &mut Vec<String>) -> Vec<Property> {
+    let mut last_lines = BTreeMap::new();
+    for Property { key, line, .. } in &properties {
+        if let Some(earlier) = last_lines.insert(key.clone(), *line) {
+            warnings.push(format!("{} is set twice, on lines {earlier} and {line}: using the last value", key.escape_debug()));
+        }
     }
-    let names = keys::all().map(|key| key.name);
-    match nearest(key, names) {
-        Some(suggestion) => format!("unknown key {key}; did you mean {suggestion}?"),
-        None => format!("unknown key {key}; see docs/reference/zookeeper-keys.md"),
-    }
+    properties.retain(|property| last_lines[&property.key] == property.line);
+    properties
 }

@@ -1,6 +1,7 @@
 //! Tests that read whole configuration files.
 
 mod jaas_files;
+mod tolerance;
 
 use super::config::config;
 use super::error::ConfigError;
@@ -102,25 +103,11 @@ fn arguments_replace_config_file() {
     assert_eq!(error, "argument 1: clientPort=http must be an integer from 0 to 65535");
 }
 
-/// A commonly copied sample configuration has `server.2` twice.
-#[test]
-fn duplicate_server_line_is_rejected() {
-    let text = THREE_SERVERS.replace("server.3", "server.2");
-    let error = ConfigDir::new(Some("1")).read(&text).unwrap_err();
-    assert_eq!(error, "zoo.cfg, line 7: duplicate key server.2, first set on line 6");
-}
-
 #[test]
 fn errors_report_problem_and_line() {
     let id = Some("1");
     for (id, text, expected) in [
         (id, "tickTime=soon", "zoo.cfg, line 1: tickTime=soon must be an integer from 1 to 2147483647"),
-        (id, "# a comment\ntikTime=1", "zoo.cfg, line 2: unknown key tikTime; did you mean tickTime?"),
-        (
-            id,
-            "zookeeper.snapCount=1",
-            "zoo.cfg, line 1: unknown key zookeeper.snapCount, which Java also ignores: in zoo.cfg, use snapCount",
-        ),
         (id, "a=\\u00zz", "zoo.cfg, line 1: \\u must be followed by four hexadecimal digits"),
         (id, "reconfigEnabled=yes", "zoo.cfg, line 1: reconfigEnabled=yes must be true or false"),
         (id, "electionAlg=1", "zoo.cfg, line 1: electionAlg=1 must be an integer from 3 to 3"),
@@ -153,11 +140,11 @@ fn errors_report_problem_and_line() {
 fn unsafe_unsupported_keys_are_rejected() {
     for line in [
         "ssl.ocsp=true",
-        "ssl.quorum.context.supplier.class=org.example.Certificates",
+        "ssl.context.supplier.class=org.example.Certificates",
         "authProvider.1=org.apache.zookeeper.server.auth.KeyAuthenticationProvider",
         "DigestAuthenticationProvider.digestAlg=SHA-256",
     ] {
-        let error = ConfigDir::new(None).read(&format!("clientPort=0\n{line}")).unwrap_err();
+        let error = ConfigDir::new(None).read(&format!("secureClientPort=0\n{line}")).unwrap_err();
         assert!(error.starts_with(&format!("zoo.cfg, line 2: {line} is not supported")), "{error}");
     }
 }
@@ -170,7 +157,7 @@ fn harmless_unsupported_keys_warn() {
     let prefixes: Vec<&str> = warnings.iter().map(|warning| warning.split(':').next().unwrap_or_default()).collect();
     assert_eq!(
         prefixes,
-        ["forceSync=no has no effect", "ssl.sslProvider=OPENSSL has no effect", "tickTime is set twice, on lines 5 and 6",]
+        ["tickTime is set twice, on lines 5 and 6", "forceSync=no has no effect", "ssl.sslProvider=OPENSSL has no effect"]
     );
 }
 
@@ -337,9 +324,6 @@ fn unsupported_security_flags_are_rejected_from_any_source() {
     );
     fs::write(dir.path("java.env"), "[ -f x ] && JVMFLAGS=-Dzookeeper.skipACL=yes").expect("write java.env");
     assert!(dir.read("clientPort=0").unwrap_err().contains("depends on a condition"));
-    fs::write(dir.path("java.env"), "JVMFLAGS=-Dzookeeper.extendedTypesEnabled=maybe").expect("write java.env");
-    let error = dir.read("clientPort=0").unwrap_err();
-    assert_eq!(error, "java.env, line 1: -Dzookeeper.extendedTypesEnabled=maybe must be true or false");
 }
 
 /// Java servers read these keys only from flags. If we honored zoo.cfg, one large write could make them drop out of the ensemble.
@@ -414,7 +398,7 @@ fn reads_client_users_from_jaas_conf() {
     );
     let kerberos = super::kerberos_auth::MODULE;
     for (module, options, expected) in [
-        ("com.example.Login", "", "DigestLoginModule or com.sun.security.auth.module.Krb5LoginModule"),
+        ("com.example.Login", "principal=zk", "for Kerberos, use com.sun.security.auth.module.Krb5LoginModule"),
         (kerberos, "useKeyTab=true", "requires keyTab="),
         (kerberos, "useTicketCache=true", "requires useKeyTab=true"),
     ] {

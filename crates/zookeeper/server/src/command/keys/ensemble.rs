@@ -45,5 +45,5 @@ pub(super) const KEYS: &[ZooCfgKey] = &[
     key("leaderConnectDelayDuringRetryMs", COUNT, "100")
         .ignored("learners retry the connection to the leader at a fixed interval"),
     key("testingonly.initialZxid", ValueKind::Text, "")
-        .rejected("the key overrides the initial zxid and is intended only for Java's tests"),
+        .ignored("the key overrides the initial zxid and is intended only for Java's tests"),
 ];

@@ -7,7 +7,8 @@ const JVM: &str = "Quorate does not run on a JVM";
 
 pub(super) const KEYS: &[ZooCfgKey] = &[
     file_key("jvm.pause.*", ValueKind::Text, "").ignored(JVM),
-    key("jmx.*", ValueKind::Text, "").ignored(JVM),
+    key("jmx.*", ValueKind::Text, "").ignored("JMX is not available; use the Prometheus endpoint (metricsProvider.className)"),
+    key("client.secure", ValueKind::Text, "").ignored("applies only to Java clients; a server enables TLS with secureClientPort"),
     key("traceFile", ValueKind::Text, "").ignored("a Java logging setting that servers do not read"),
     key("clientCnxnSocket", ValueKind::Text, "").ignored("applies only to Java clients"),
     key("serverCnxnSocket", ValueKind::Text, "")

@@ -11,7 +11,7 @@ pub(super) const KEYS: &[ZooCfgKey] = &[
     file_key("maxSessionTimeout", OPTIONAL_COUNT, "-1"),
     file_key("localSessionsEnabled", ValueKind::Bool, "false"),
     file_key("localSessionsUpgradingEnabled", ValueKind::Bool, "false"),
-    file_key("maxClientCnxns", OPTIONAL_COUNT, "60"),
+    file_key("maxClientCnxns", ValueKind::Number(i32::MIN as i64, i32::MAX as i64), "60"),
     key("maxCnxns", COUNT, "0"),
     key("globalOutstandingLimit", POSITIVE, "1000"),
     key("jute.maxbuffer", ValueKind::Number(1024, i32::MAX as i64), "1048575").with_lookup(JavaKeyLookup::EnsembleWideFlags),

@@ -6,6 +6,8 @@ use super::{ZooCfgKey, file_key, key};
 const ADMIN_TLS: &str = "the admin server does not support TLS, so requests would be unencrypted";
 const PROMETHEUS: &str = "metrics use neither worker threads nor a JVM";
 const AUDIT: &str = "audit logging is not supported";
+/// The value of `metricsProvider.className` that enables the Prometheus endpoint.
+pub(in crate::command) const PROMETHEUS_PROVIDER: &str = "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider";
 
 pub(super) const KEYS: &[ZooCfgKey] = &[
     key("quorate.log.format", ValueKind::Text, "zookeeper"),
@@ -28,12 +30,12 @@ pub(super) const KEYS: &[ZooCfgKey] = &[
     key("admin.rateLimiterIntervalInMS", COUNT, "300000"),
     file_key("metricsProvider.className", ValueKind::Text, "org.apache.zookeeper.metrics.impl.DefaultMetricsProvider"),
     file_key("metricsProvider.httpHost", ValueKind::Text, "0.0.0.0"),
-    file_key("metricsProvider.httpPort", PORT, "7000"),
+    // Parsed only if the endpoint is enabled, as in Java.
+    file_key("metricsProvider.httpPort", ValueKind::Text, "7000"),
     file_key("metricsProvider.exportJvmInfo", ValueKind::Bool, "true").ignored(PROMETHEUS),
     file_key("metricsProvider.numWorkerThreads", COUNT, "1").ignored(PROMETHEUS),
     file_key("metricsProvider.maxQueueSize", COUNT, "1000000").ignored(PROMETHEUS),
     file_key("metricsProvider.workerShutdownTimeoutMs", COUNT, "1000").ignored(PROMETHEUS),
-    file_key("metricsProvider.*", ValueKind::Text, "").ignored("applies to a metrics provider that exists only in Java"),
     key("audit.enable", ValueKind::Bool, "false").ignored(AUDIT),
     key("audit.impl.class", ValueKind::Text, "").ignored(AUDIT),
     key("pathStats.*", ValueKind::Text, "")

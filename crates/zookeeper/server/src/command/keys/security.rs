@@ -3,6 +3,7 @@
 use super::super::value::ValueKind;
 use super::{JavaKeyLookup, ZooCfgKey, file_key, key};
 
+const ON_DEMAND: &str = "the system Kerberos library obtains tickets on demand, without kinit";
 const IN_KRB5_CONF: &str = "the realm and its KDCs are read from krb5.conf";
 const PROVIDER: &str = "only the built-in `digest`, `ip`, `sasl` and `x509` providers are supported, so ACLs with other schemes would match no \
      client or be rejected";
@@ -41,13 +42,18 @@ pub(super) const KEYS: &[ZooCfgKey] = &[
     key("allowSaslFailedClients", ValueKind::Bool, "false"),
     key("letAnySaslUserDoX", ValueKind::Text, ""),
     key("SASLAuthenticationProvider.superPassword", ValueKind::Text, ""),
-    key("sasl.*", ValueKind::Text, "").ignored("applies only to Java clients"),
+    key("sasl.client", ValueKind::Text, "").ignored("applies only to Java clients"),
+    key("sasl.client*", ValueKind::Text, "").ignored("applies only to Java clients"),
     key("java.security.krb5.conf", ValueKind::Text, "").with_lookup(JavaKeyLookup::Flags),
     key("java.security.krb5.realm", ValueKind::Text, "").with_lookup(JavaKeyLookup::Flags).ignored(IN_KRB5_CONF),
     key("java.security.krb5.kdc", ValueKind::Text, "").with_lookup(JavaKeyLookup::Flags).ignored(IN_KRB5_CONF),
     key("kerberos.removeHostFromPrincipal", ValueKind::Bool, "false"),
     key("kerberos.removeRealmFromPrincipal", ValueKind::Bool, "false"),
-    key("kerberos.*", ValueKind::Text, "").ignored("the system Kerberos library obtains tickets on demand, without kinit"),
+    key("kerberos.canonicalizeHostNames", ValueKind::Bool, "false")
+        .ignored("peer principals use the host names in server.N, so write the canonical names there"),
+    key("kerberos.minReLoginTimeMs", ValueKind::Text, "").ignored(ON_DEMAND),
+    key("kinit", ValueKind::Text, "").ignored(ON_DEMAND),
+    key("requireKerberosConfig", ValueKind::Bool, "false").ignored("krb5.conf is read only if a JAAS section uses Kerberos"),
     key("security.auth_to_local", ValueKind::Text, "DEFAULT"),
     file_key("quorum.auth.enableSasl", ValueKind::Bool, "false"),
     file_key("quorum.auth.learnerRequireSasl", ValueKind::Bool, "false"),

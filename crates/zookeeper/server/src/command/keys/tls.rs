@@ -9,7 +9,7 @@ const OCSP: &str = "OCSP responders are not queried, so revoked certificates wou
 const FIXED_TIMEOUT: &str = "the handshake detection timeout is fixed at 10 seconds";
 
 macro_rules! keys {
-    ($prefix:literal, $more:expr) => {
+    ($prefix:literal $(, $more:expr)*) => {
         &[
             key(concat!($prefix, "keyStore.location"), ValueKind::Text, ""),
             key(concat!($prefix, "keyStore.password"), ValueKind::Text, ""),
@@ -31,16 +31,14 @@ macro_rules! keys {
             key(concat!("quorate.", $prefix, "crl.file"), ValueKind::Text, ""),
             key(concat!($prefix, "ocsp"), ValueKind::Bool, "false").rejected(OCSP),
             key(concat!($prefix, "handshakeDetectionTimeoutMillis"), POSITIVE, "5000").ignored(FIXED_TIMEOUT),
-            $more,
+            $($more,)*
         ]
     };
 }
 
 pub(super) const CLIENT_KEYS: &[ZooCfgKey] = keys!(
     "ssl.",
-    key("ssl.authProvider", ValueKind::Text, "x509").rejected("clients are identified only by their certificate subject")
+    key("ssl.authProvider", ValueKind::Text, "x509").rejected("clients are identified only by their certificate subject"),
+    key("ssl.sslProvider", ValueKind::Text, "JDK").ignored("TLS always uses OpenSSL")
 );
-pub(super) const PEER_KEYS: &[ZooCfgKey] = keys!(
-    "ssl.quorum.",
-    key("ssl.*", ValueKind::Text, "").ignored("the key is specific to Netty, or unknown to Java servers as well")
-);
+pub(super) const PEER_KEYS: &[ZooCfgKey] = keys!("ssl.quorum.");

@@ -1,14 +1,14 @@
 //! Merges the JVM flags with the keys from the file.
 
 use super::{
-    ConfigError, ConfiguredValues, JavaKeyLookup, KeySource, LocatedValue, SystemPropertyFlag, SystemPropertyFlags, ZooCfgKey,
-    keys,
+    ConfigError, ConfiguredValues, JavaKeyLookup, LocatedValue, SystemPropertyFlag, SystemPropertyFlags, ZooCfgKey, keys, unknown,
 };
 use std::collections::BTreeMap;
 
 impl ConfiguredValues {
-    /// Applies the flags that Java would honor. Unknown and JVM-only flags are skipped.
+    /// Applies the flags that Java would honor. Warns about other flags that are meant for the server.
     pub(super) fn with_flags(mut self, flags: SystemPropertyFlags) -> Result<ConfiguredValues, ConfigError> {
+        self.warnings.extend(unknown::jmx_and_agent_warnings(&flags));
         self.warnings.extend(flags.warnings);
         // The last duplicate wins.
         let mut latest: BTreeMap<String, SystemPropertyFlag> = BTreeMap::new();
@@ -25,8 +25,11 @@ impl ConfiguredValues {
         }
         self.system_properties.define_jvm_defaults(flags.java_home);
         let mut applied: BTreeMap<String, Vec<&'static str>> = BTreeMap::new();
-        for flag in latest.into_values() {
-            let Some((key, name)) = key_for_flag(&flag.name) else { continue };
+        for flag in latest.into_values().filter(|flag| !unknown::is_jmx_flag(&flag.name)) {
+            let Some((key, name)) = key_for_flag(&flag.name) else {
+                self.warnings.extend(unknown::flag_warning(&flag.name).map(|warning| format!("{}: {warning}", flag.location)));
+                continue;
+            };
             let (location, location_name) = (flag.location.clone(), flag.location.to_string());
             if key.lookup == JavaKeyLookup::File {
                 self.warnings.push(format!("{location_name}: -D{} has no effect, as in Java: set {name} in zoo.cfg", flag.name));
@@ -37,30 +40,48 @@ impl ConfiguredValues {
                 continue;
             }
             if let Some(message) = flag.unresolvable_reason() {
+                if key.is_tuning() {
+                    self.warnings.push(format!("{location}: {message}; the flag has no effect"));
+                    continue;
+                }
                 return Err(ConfigError::InvalidSetting { location, message });
             }
             let entry = LocatedValue { key: format!("-D{}", flag.name), value: flag.value, location };
-            if !entry.validate(key, &mut self.warnings)? {
-                continue;
+            if self.set(key, entry)? {
+                applied.entry(location_name).or_default().push(key.name);
             }
-            self.check_support(key, &entry)?;
-            self.values.insert(key.name, entry);
-            applied.entry(location_name).or_default().push(key.name);
         }
         self.notes.extend(applied.into_iter().map(|(location, names)| format!("settings from {location}: {}", names.join(", "))));
+        self.discard_harmful_file_values();
         Ok(self)
+    }
+
+    /// Java ignores these keys in zoo.cfg, so they must neither fail requests nor prevent startup.
+    fn discard_harmful_file_values(&mut self) {
+        const BUFFER: &str = "jute.maxbuffer";
+        const KRB5_CONF: &str = "java.security.krb5.conf";
+        let is_lower = self.number(BUFFER) < ConfiguredValues::default().number(BUFFER);
+        for (name, is_harmful, reason) in [
+            (BUFFER, is_lower, "only -Djute.maxbuffer lowers the limit"),
+            (KRB5_CONF, std::fs::File::open(self.text(KRB5_CONF)).is_err(), "the file is not readable"),
+        ] {
+            if is_harmful
+                && self.is_from_file(name)
+                && let Some(warning) = self.discard(name, reason)
+            {
+                self.warnings.push(warning);
+            }
+        }
     }
 
     /// Discards the zoo.cfg values of keys that must match across the ensemble and that Java servers read only from flags.
     pub(in super::super) fn discard_flag_only_keys(&mut self, warnings: &mut Vec<String>) {
         for key in keys::all().filter(|key| key.lookup == JavaKeyLookup::EnsembleWideFlags) {
-            let in_file = |entry: &LocatedValue| {
-                matches!(entry.location, KeySource::Line(..) | KeySource::Argument(_)) && entry.key == key.name
-            };
-            let Some(entry) = self.values.remove(key.name) else { continue };
-            if !in_file(&entry) {
-                self.values.insert(key.name, entry);
-            } else if !entry.value.is_empty() && !key.kind.is_same(&entry.value, key.default) {
+            if self.is_from_file(key.name)
+                && let Some(entry) = self.values.remove(key.name)
+                && !entry.value.is_empty()
+                && !key.kind.is_same(&entry.value, key.default)
+            {
                 let (location, redacted) = (&entry.location, entry.redacted());
                 warnings.push(format!(
                     "{location}: {redacted} has no effect in an ensemble, because Java servers ignore it in zoo.cfg: set \
