@@ -1,5 +1,6 @@
 //! Tests that need the original servers or third-party clients.
 
+pub mod applications;
 pub mod backup;
 pub mod clients;
 pub mod commands;

@@ -36,9 +36,9 @@ usage: cargo xtask <command>
            run all pre-merge checks: lints, all tests (including those against upstream servers and clients),
            and half a minute of simulation
   prove    run `test --all` with an hour of simulation, plus the Rust client tests, per-sector corruption tests,
-           Kubernetes, libFuzzer and the failover benchmarks
-  prove kubernetes
-           run only Kubernetes on Quorate, with stacked and with external etcd; needs root and micromamba
+           Kubernetes, ClickHouse, Flink, libFuzzer and the failover benchmarks
+  prove [kubernetes | clickhouse | flink]…
+           run only these applications on Quorate; needs root, and micromamba for Kubernetes
   incidents [SEED]
            inject realistic failures into real clusters and show how `quorate why` diagnoses them; SEED varies
            the members and durations, and adds load

@@ -16,13 +16,15 @@
 //!
 //! Each Java program's directory has a `classpath` file with one relative jar path per line. Small drivers for client libraries
 //! are also built here: for Curator and, for `prove`, the Rust crates etcd-client and zookeeper-client. Only `prove` fetches
-//! [`kubernetes`].
+//! [`kubernetes`], [`clickhouse`] and [`flink`].
 
 mod apt;
 mod archive;
 mod chromium;
+pub(crate) mod clickhouse;
 pub(crate) mod client;
 mod etcd;
+pub(crate) mod flink;
 mod java;
 mod kerberos;
 pub(crate) mod kubernetes;
@@ -38,7 +40,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Fetches one test dependency.
-type Fetcher = fn() -> Result<(), String>;
+pub(crate) type Fetcher = fn() -> Result<(), String>;
 
 /// Fetches all missing dependencies, continuing after failures.
 pub(crate) fn fetch() -> Result<(), String> {

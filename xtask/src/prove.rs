@@ -25,14 +25,33 @@ const ON_HOSTS: [&str; 2] = ["--hosts", "--peer=quorate,quorate-zookeeper"];
 /// Conditions that must cause no election in ten minutes. CPU saturation runs alone, because it affects the whole machine.
 const IMPAIRMENTS: [&str; 2] = ["--scenario=loss,delay,snapshot", "--scenario=cpu"];
 
-/// Runs all release checks, or only the one that `arguments` names.
+const APPLICATIONS: [Application; 3] = [
+    Application { name: "kubernetes", fetch: peers::kubernetes::fetch, tests: "originals::kubernetes::" },
+    Application { name: "clickhouse", fetch: peers::clickhouse::fetch, tests: "originals::applications::clickhouse_" },
+    Application { name: "flink", fetch: peers::flink::fetch, tests: "originals::applications::flink_" },
+];
+
+/// A third-party application that runs on Quorate.
+struct Application {
+    /// The name of the stage, and the argument that selects it.
+    name: &'static str,
+    fetch: peers::Fetcher,
+    /// Filter for the ignored process tests.
+    tests: &'static str,
+}
+
+/// Runs all release checks, or only the applications that `arguments` names.
 pub(crate) fn prove(arguments: &[String]) -> Result<(), String> {
-    let mut stages = match arguments {
-        [] => release_checks(),
-        [only] if only == "kubernetes" => Stages::default(),
-        _ => return Err(format!("unexpected arguments {arguments:?}: expected `prove` or `prove kubernetes`")),
-    };
-    stages.run("Kubernetes", kubernetes);
+    let names = APPLICATIONS.map(|application| application.name);
+    if let Some(unknown) = arguments.iter().find(|argument| !names.contains(&argument.as_str())) {
+        return Err(format!("unknown application {unknown:?}: expected any of {}, or no argument", names.join(", ")));
+    }
+    let mut stages = if arguments.is_empty() { release_checks() } else { Stages::default() };
+    for application in &APPLICATIONS {
+        if arguments.is_empty() || arguments.iter().any(|argument| argument == application.name) {
+            stages.run(application.name, || test_application(application));
+        }
+    }
     stages.report()
 }
 
@@ -60,9 +79,9 @@ fn release_checks() -> Stages {
     stages
 }
 
-fn kubernetes() -> Result<TestResults, String> {
-    peers::kubernetes::fetch()?;
-    let filter = ["--ignored", "--test-threads=1", "originals::kubernetes::"];
+fn test_application(application: &Application) -> Result<TestResults, String> {
+    (application.fetch)()?;
+    let filter = ["--ignored", "--test-threads=1", application.tests];
     // Without `CI`, the tests would be skipped where network namespaces are unavailable.
     cargo_test(&["--workspace", "--test", "processes"], &filter, &[("CI", "true")])
 }

@@ -14,8 +14,10 @@ pub(crate) struct Library {
     pub(crate) packages: &'static [&'static str],
 }
 
+pub(super) const KAZOO: Library = Library { name: "kazoo", marker: "kazoo/client.py", packages: &["kazoo==2.11.0"] };
+
 const LIBRARIES: [Library; 5] = [
-    Library { name: "kazoo", marker: "kazoo/client.py", packages: &["kazoo==2.11.0"] },
+    KAZOO,
     Library {
         name: "python-etcd3",
         marker: "etcd3/client.py",
