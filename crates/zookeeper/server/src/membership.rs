@@ -27,6 +27,7 @@ pub(crate) struct Memberships {
     reported: Vec<Ensemble>,
     /// The current membership that each peer last reported.
     by_peer: SmallMap<NodeId, Ensemble>,
+    was_standalone: bool,
 }
 
 impl Memberships {
@@ -40,6 +41,7 @@ impl Memberships {
         reconfig_enabled: bool,
     ) -> Result<Memberships, StartError> {
         let stored = read(&disk)?;
+        let was_standalone = stored.is_empty() && read_servers(&disk)?.is_some();
         let configuration = current.configuration();
         let mut previous: Vec<Ensemble> = Vec::new();
         // A standalone server has diverged from any previous ensemble.
@@ -69,7 +71,7 @@ impl Memberships {
         }
         // The file may have the only copy of a pending membership.
         previous.extend(stored.into_iter().skip(1).filter(|membership| reconfig_enabled && membership.version > current.version));
-        let memberships = Memberships { disk, current, previous, reported: Vec::new(), by_peer: SmallMap::new() };
+        let memberships = Memberships { disk, current, previous, reported: Vec::new(), by_peer: SmallMap::new(), was_standalone };
         write_servers(&memberships.disk, memberships.text().as_bytes())?;
         for previous in memberships.previous.iter().filter(|_| !reconfig_enabled) {
             warn!(
@@ -83,6 +85,22 @@ impl Memberships {
         Ok(memberships)
     }
 
+    /// Whether a standalone server was the last to use the data directory.
+    pub(crate) fn was_standalone(&self) -> bool {
+        self.was_standalone
+    }
+
+    /// Counts a voter that ran standalone as a previous membership of one. Every quorum then includes it, until a quorum of the
+    /// current membership has its data.
+    pub(crate) fn require_former_standalone(&mut self, id: NodeId) -> Result<(), StartError> {
+        let configuration = self.current.configuration();
+        if configuration.voters.len() > 1 && configuration.voters.contains(&id) {
+            self.previous.push(Ensemble { servers: [(id, self.current.servers[&id].clone())].into(), ..Ensemble::default() });
+            write_servers(&self.disk, self.text().as_bytes())?;
+        }
+        Ok(())
+    }
+
     /// A single membership without a backing file.
     #[cfg(test)]
     pub(crate) fn only(current: &Ensemble) -> Memberships {
@@ -92,6 +110,7 @@ impl Memberships {
             previous: Vec::new(),
             reported: Vec::new(),
             by_peer: SmallMap::new(),
+            was_standalone: false,
         }
     }
 

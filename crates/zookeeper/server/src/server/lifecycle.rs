@@ -6,6 +6,7 @@
 //! ```
 
 use super::ports::Ports;
+use super::standalone_peers;
 use crate::assemble::{self, storage_options, tree_settings};
 use crate::clients::Clients;
 use crate::config::Config;
@@ -118,7 +119,15 @@ async fn start_and_serve(
         warn!("{warning}");
     }
     let has_history = store.recovered.last > Position::ZERO || store.recovered.hard_state.epoch > 0;
-    let memberships = Memberships::open(data_disk, config.ensemble.clone(), has_history, config.reconfig.is_some())?;
+    let mut memberships = Memberships::open(data_disk, config.ensemble.clone(), has_history, config.reconfig.is_some())?;
+    if config.reconfig.is_none() && !has_history {
+        for id in standalone_peers::find(&config).await {
+            warn!("server {} runs standalone: to keep its data, no leader is elected until it restarts as a member", id.0);
+            memberships.require_former_standalone(id)?;
+        }
+    } else if config.reconfig.is_none() && memberships.was_standalone() {
+        memberships.require_former_standalone(config.me())?;
+    }
     let RunningServerParts { core, replica_loop, protocol, clients, client_addresses, threads } =
         assemble(&config, memberships, factory, store, ports, ready, reports)?;
     let _ = started.send(client_addresses);
