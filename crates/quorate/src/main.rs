@@ -6,6 +6,7 @@
 //!     zookeeper or zkServer
 //!   a link named etcdctl, etcdutl or zkCli.sh   drop-in replacements for those tools
 //!   a link named docker-entrypoint.sh           the container entrypoint
+//!   a link named zookeeper-server-start.sh      a ZooKeeper server, in place of Kafka's script
 //!   quorate dev                                 a local three-member cluster
 //!   quorate lab                                 elections, step by step in a browser
 //!   quorate check                               configuration validation
@@ -57,6 +58,9 @@ fn main() -> ExitCode {
         (Some("zkServer" | "zkServer.sh"), _) => serve(|| zookeeper_server::command::run_script(&arguments[0], &arguments[1..])),
         (Some("zkCli" | "zkCli.sh"), _) => zookeeper_client::run_script(&arguments[1..]),
         (Some("docker-entrypoint.sh"), _) => container::entrypoint(&arguments[1..]),
+        (Some("zookeeper-server-start" | "zookeeper-server-start.sh"), _) => {
+            serve(|| zookeeper_server::command::run_kafka_script(&arguments[1..]))
+        }
         (_, Some("zookeeper")) => serve(|| zookeeper_server::command::run(&arguments[2..])),
         (_, Some(processes::SUPERVISED_SUBCOMMAND)) => processes::exec_supervised(&arguments[2..]),
         _ if version::is_requested(&arguments[1..]) => version::print_verbose(),

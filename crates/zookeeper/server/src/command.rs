@@ -9,6 +9,7 @@ mod data_directory;
 mod dry_run;
 mod dump;
 mod encryption;
+mod kafka_script;
 mod kerberos_auth;
 mod keys;
 mod members;
@@ -50,6 +51,11 @@ pub fn run_script(program: &str, arguments: &[String]) -> ExitCode {
 /// The files described by the `ZOO_*` variables, if the environment is that of the official ZooKeeper image.
 pub fn container_files() -> Option<EntrypointFiles> {
     EntrypointFiles::from_env(&env_var)
+}
+
+/// Like [`run`], but with the command line of Kafka's zookeeper-server-start.sh.
+pub fn run_kafka_script(arguments: &[String]) -> ExitCode {
+    execute(kafka_script::read(arguments))
 }
 
 /// Loads the configuration from `path`, or from the container's variables if the file is missing.
