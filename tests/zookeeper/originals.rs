@@ -13,6 +13,7 @@ pub mod kerberos;
 pub mod membership;
 pub mod mixed;
 pub mod observers;
+pub mod operators;
 pub mod priority;
 pub mod reconfig;
 pub mod sasl;
