@@ -1,10 +1,12 @@
 //! `quorate zk copy` between Java and Quorate ensembles, in both directions.
 
+use crate::support::zookeeper::client::{Client, create};
 use crate::support::zookeeper::{Ensemble, Kind, Setup, Workload, peers, run_python};
 use crate::support::{signal, stderr_text};
 use rustix::process::Signal;
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Output, Stdio};
+use znodes::CreateMode;
 
 fn copy(from: &str, to: &str, options: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
@@ -134,6 +136,22 @@ fn overwrite_and_delete_require_flags() {
         let rejected = run(&from, &to, &[]);
         assert!(!rejected.status.success() && stderr_text(&rejected).contains(expected), "{}", stderr_text(&rejected));
     }
+}
+
+#[test]
+fn delete_keeps_ephemeral_descendants() {
+    let [source, target] = [Kind::Quorate; 2].map(|kind| Ensemble::start(&[kind]));
+    let (from, to) = (source.hosts(), target.hosts());
+    for path in ["/app/locks", "/app/lock"] {
+        stdout(&zk(&to, &["create", "-p", path]));
+    }
+    let mut owner = Client::new(&target.servers[0]);
+    owner.write(create("/app/locks/held", 0, CreateMode::Ephemeral { sequential: false }));
+    let plan = stdout(&run(&from, &to, &["--delete", "--dry-run"]));
+    assert_eq!(plan.lines().filter(|line| line.starts_with("delete")).collect::<Vec<_>>(), ["delete /app/lock"]);
+    let report = stdout(&run(&from, &to, &["--delete"]));
+    assert!(report.contains("ephemeral descendants: 1 node: /app"), "{report}");
+    assert_eq!(stdout(&zk(&to, &["ls", "-R", "/app"])), "/app\n/app/locks\n/app/locks/held\n");
 }
 
 /// A target with a lower size limit than the source rejects a node by closing the connection.

@@ -35,15 +35,24 @@ impl Connection {
 
     /// Returns the paths of the subtree in pre-order.
     pub(super) async fn tree(&mut self, path: &str) -> Result<Vec<String>, ClientError> {
-        let mut paths = Vec::new();
+        Ok(self.tree_with_stats(path, false).await?.into_iter().map(|(path, _)| path).collect())
+    }
+
+    /// Returns the nodes of the subtree in pre-order, without descendants that are deleted meanwhile. With `watch`, sets a child
+    /// watch on each.
+    pub(super) async fn tree_with_stats(&mut self, path: &str, watch: bool) -> Result<Vec<(String, Stat)>, ClientError> {
+        let mut nodes = Vec::new();
         let mut pending = vec![path.to_owned()];
         while let Some(path) = pending.pop() {
-            let (children, _) = self.children(&path, false).await?;
+            let (children, stat) = match self.children(&path, watch).await {
+                Err(ClientError::Rejected(code)) if code == ErrorCode::NoNode.number() && !nodes.is_empty() => continue,
+                result => result?,
+            };
             let prefix = if path == "/" { "" } else { &path };
             pending.extend(children.iter().rev().map(|name| format!("{prefix}/{name}")));
-            paths.push(path);
+            nodes.push((path, stat));
         }
-        Ok(paths)
+        Ok(nodes)
     }
 
     pub(super) async fn acl(&mut self, path: &str) -> Result<(Vec<Acl>, Stat), ClientError> {

@@ -14,7 +14,7 @@ pub struct CopyArgs {
     /// Overwrite the data and ACLs of target nodes that differ from the source
     #[arg(long)]
     pub(crate) overwrite: bool,
-    /// Permanently delete target nodes that do not exist on the source
+    /// Permanently delete target nodes that do not exist on the source, except ephemeral nodes and their ancestors
     #[arg(long)]
     pub delete: bool,
     /// Keep copying changes until Ctrl-C

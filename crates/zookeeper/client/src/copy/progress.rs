@@ -68,6 +68,8 @@ pub(super) struct CopyProgress {
     pub(super) stale: u64,
     type_mismatches: NodeCountWithExamples,
     target_only: NodeCountWithExamples,
+    /// Nodes that `--delete` spared because they have ephemeral descendants.
+    kept: NodeCountWithExamples,
     differing: NodeCountWithExamples,
     failed: NodeCountWithExamples,
 }
@@ -95,6 +97,7 @@ impl CopyProgress {
             stale: 0,
             type_mismatches: NodeCountWithExamples::default(),
             target_only: NodeCountWithExamples::default(),
+            kept: NodeCountWithExamples::default(),
             differing: NodeCountWithExamples::default(),
             failed: NodeCountWithExamples::default(),
         }
@@ -104,7 +107,7 @@ impl CopyProgress {
     pub(super) fn begin_pass(&mut self) {
         self.pass_started = Instant::now();
         (self.compared, self.ephemeral, self.written, self.stale) = (0, 0, 0, 0);
-        for nodes in [&mut self.type_mismatches, &mut self.target_only, &mut self.differing, &mut self.failed] {
+        for nodes in [&mut self.type_mismatches, &mut self.target_only, &mut self.kept, &mut self.differing, &mut self.failed] {
             *nodes = NodeCountWithExamples::default();
         }
     }
@@ -160,6 +163,10 @@ impl CopyProgress {
 
     pub(super) fn target_only(&mut self, path: &str) {
         self.target_only.add(path);
+    }
+
+    pub(super) fn record_kept(&mut self, path: &str) {
+        self.kept.add(path);
     }
 
     /// Records a node that could not be copied.
@@ -228,6 +235,9 @@ impl CopyProgress {
             let nodes = self.type_mismatches.line("node", "nodes");
             text += &format!("different node type on the target (persistent, container or TTL): {nodes}\n");
         }
+        if self.kept.count > 0 {
+            text += &format!("not deleted because of ephemeral descendants: {}\n", self.kept.line("node", "nodes"));
+        }
         if self.target_only.count > 0 {
             text += &format!("only on the target (use --delete to remove): {}\n", self.target_only.line("node", "nodes"));
         }
@@ -245,7 +255,7 @@ impl CopyProgress {
             "compared": self.compared,
             "ephemeral": self.ephemeral,
             "other_kind": self.type_mismatches.count,
-            "only_at_target": self.target_only.count,
+            "only_at_target": self.target_only.count + self.kept.count,
             "failed": self.failed.count,
         })
     }

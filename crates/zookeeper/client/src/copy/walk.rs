@@ -5,7 +5,7 @@ use super::{Copier, PassMode};
 use std::collections::{BTreeSet, HashSet};
 use std::{mem, vec};
 use tokio::try_join;
-use znodes::{ErrorCode, OpResponse, QueryOp, WriteOp};
+use znodes::{ErrorCode, OpResponse, QueryOp, Stat, WriteOp};
 use zookeeper_wire::client::{ReplyBody, RequestWithHeader};
 
 /// Maximum number of nodes per batch.
@@ -101,8 +101,12 @@ impl Copier {
                 continue;
             }
             let target_path = self.target.absolute_path(&path);
-            let found = self.target.connection().await?.tree(&target_path).await;
-            let paths = found.map_err(|error| crate::actions::Failure::Client(error, target_path).message())?;
+            let found = self.target.connection().await?.tree_with_stats(&target_path, false).await;
+            let nodes = found.map_err(|error| crate::actions::Failure::Client(error, target_path).message())?;
+            let paths = deletable_paths(&nodes);
+            if paths.len() < nodes.len() {
+                self.progress.record_kept(&path);
+            }
             self.delete(paths, true).await?;
         }
         Ok(())
@@ -162,6 +166,16 @@ impl Copier {
         self.retry_paths = BTreeSet::new();
         Ok(())
     }
+}
+
+/// The paths of `nodes`, without ephemeral nodes and their ancestors.
+fn deletable_paths(nodes: &[(String, Stat)]) -> Vec<String> {
+    let mut kept = HashSet::new();
+    for (path, _) in nodes.iter().filter(|(_, stat)| is_ephemeral(stat)) {
+        kept.insert(path.as_str());
+        kept.extend(path.match_indices('/').map(|(end, _)| &path[..end]));
+    }
+    nodes.iter().map(|(path, _)| path).filter(|path| !kept.contains(path.as_str())).cloned().collect()
 }
 
 /// Pops the next batch of parents to list. It is empty unless the next step is a `List`.
