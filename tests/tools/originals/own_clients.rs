@@ -280,6 +280,16 @@ removewatches /s
 get -w /s
 removewatches /s -c
 removewatches /s -d
+stat /r
+addWatch /r
+removewatches /r
+create /r
+create /r/a
+create /r/a/x
+create /r/b
+ls -R -w /r
+set /r data
+create /r/a/y
 setquota -n 5 /s
 setquota -B 100 /s
 listquota /s

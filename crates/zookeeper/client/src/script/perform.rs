@@ -73,15 +73,15 @@ pub(super) async fn perform(client: &mut Client, command: &Command) -> Result<Co
     let watches = command.has("w");
     let stat_of = |stat: &Stat| if command.has("s") { show::stat(stat) } else { String::new() };
     let result = match command.name {
-        "ls" if command.has("R") => {
-            connection.tree(&path).await.map(|paths| paths.iter().map(|path| format!("{}\n", client.client_path(path))).collect())
-        }
+        "ls" if command.has("R") => return list_recursively(client, client_path, watches).await,
         "ls" => connection.children(&path, watches).await.map(|(children, stat)| show::names(&children) + &stat_of(&stat)),
         "get" => connection.data(&path, watches).await.map(|(data, stat)| format_data(data, command) + &stat_of(&stat)),
         "stat" => match connection.exists(&path, watches).await {
             Ok(Some(stat)) => Ok(show::stat(&stat)),
             Ok(None) => {
-                client.watches.add_exist(&path);
+                if watches {
+                    client.watches.add_exist(&path);
+                }
                 return Err(Failure::new(show::error(ErrorCode::NoNode.number(), client_path)));
             }
             Err(error) => Err(error),
@@ -184,6 +184,24 @@ pub(super) async fn perform(client: &mut Client, command: &Command) -> Result<Co
         }
     }
     Ok(CommandOutput::new(text))
+}
+
+/// Java: `ZKUtil.visitSubTreeDFS`.
+async fn list_recursively(client: &mut Client, client_path: &str, watches: bool) -> Result<CommandOutput, Failure> {
+    let root = client.server_path(client_path);
+    if watches {
+        let read = client.connection(client_path).await?.data(&root, true).await;
+        read.map_err(|error| client.failure(error, client_path))?;
+        client.watches.add_data(&root);
+    }
+    let nodes = client.connection(client_path).await?.tree_with_stats(&root, watches).await;
+    let mut nodes = nodes.map_err(|error| client.failure(error, client_path))?;
+    if watches {
+        nodes.iter().for_each(|(path, _)| client.watches.add_child(path));
+    }
+    // Java prints all children of a node before their descendants.
+    nodes.sort_by(|(one, _), (other, _)| Path::new(one).parent().cmp(&Path::new(other).parent()));
+    Ok(CommandOutput::new(nodes.iter().map(|(path, _)| format!("{}\n", client.client_path(path))).collect()))
 }
 
 fn format_data(data: Option<Bytes>, command: &Command) -> String {
