@@ -17,6 +17,7 @@ pub mod operators;
 pub mod priority;
 pub mod reconfig;
 pub mod sasl;
+pub mod secure_clients;
 pub mod settings;
 pub mod sync;
 pub mod tls;

@@ -56,7 +56,7 @@ fn main() -> ExitCode {
         (_, Some("etcd")) => serve(|| etcd_server::command::run(&arguments[2..])),
         (Some("zookeeper"), _) => serve(|| zookeeper_server::command::run(&arguments[1..])),
         (Some("zkServer" | "zkServer.sh"), _) => serve(|| zookeeper_server::command::run_script(&arguments[0], &arguments[1..])),
-        (Some("zkCli" | "zkCli.sh"), _) => zookeeper_client::run_script(&arguments[1..]),
+        (Some("zkCli" | "zkCli.sh"), _) => zookeeper_client::run_script(&arguments[0], &arguments[1..]),
         (Some("docker-entrypoint.sh"), _) => container::entrypoint(&arguments[1..]),
         (Some("zookeeper-server-start" | "zookeeper-server-start.sh"), _) => {
             serve(|| zookeeper_server::command::run_kafka_script(&arguments[1..]))

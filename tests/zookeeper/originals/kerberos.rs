@@ -23,7 +23,7 @@ const QUORUM_AUTH: [&str; 4] = [
     "quorum.auth.kerberos.servicePrincipal=zk/_HOST",
 ];
 
-fn client_realm() -> Option<Realm> {
+pub(super) fn client_realm() -> Option<Realm> {
     let realm = Realm::start(&[&USERS[..], &[SERVICE]].concat(), "1h").filter(|_| peers())?;
     for user in USERS {
         realm.kinit(user);
@@ -31,7 +31,7 @@ fn client_realm() -> Option<Realm> {
     Some(realm)
 }
 
-fn standalone(realm: &Realm, kind: Kind, settings: &[&str]) -> Ensemble {
+pub(super) fn standalone(realm: &Realm, kind: Kind, settings: &[&str]) -> Ensemble {
     let mut ensemble = Ensemble::prepare(&[kind], &Setup { settings: &[settings, &[PROVIDER]].concat(), ..Setup::default() });
     ensemble.servers[0].environment = realm.environment("server", &realm.section("Server", SERVICE));
     ensemble.respawn_all();

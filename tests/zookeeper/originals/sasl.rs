@@ -30,7 +30,7 @@ Client {
 ";
 
 /// Calls `test` with an ensemble configured with jaas.conf, and the JVM flag that points to that file.
-fn with_sasl<T>(kinds: &[Kind], settings: &[&str], test: impl FnOnce(Ensemble, &str) -> T) -> T {
+pub(super) fn with_sasl<T>(kinds: &[Kind], settings: &[&str], test: impl FnOnce(Ensemble, &str) -> T) -> T {
     let dir = tempfile::tempdir().expect("create temp dir");
     let file = dir.path().join("jaas.conf");
     fs::write(&file, JAAS).expect("write jaas.conf");

@@ -66,15 +66,27 @@ impl Connector {
 
     /// Runs the TLS handshake and verifies the server against `host`, a DNS name or IP address.
     pub async fn connect(&self, socket: TcpStream, host: &str) -> Result<Stream> {
-        let host = self.settings.server_name.as_deref().unwrap_or(host);
-        let (session, socket, _) = self.handshake(socket, Some(host.trim_matches(['[', ']']))).await?;
+        let host = Some(self.settings.server_name.as_deref().unwrap_or(host).trim_matches(['[', ']']));
+        let (session, socket, _) = self.handshake(socket, host, host).await?;
         Ok(Stream::secure(session, socket, self.last_alert.clone()))
     }
 
     /// Like `connect`, for ZooKeeper's servers, which use non-blocking writes. With `hosts`, the certificate must be for one of
     /// them or for the socket's address (`ZKTrustManager`).
     pub async fn secure(&self, socket: TcpStream, hosts: Option<&[&str]>) -> Result<EncryptedSocket> {
-        let (session, socket, server) = self.handshake(socket, None).await?;
+        let (session, socket, server) = self.handshake(socket, None, None).await?;
+        self.check_hosts(&socket, server, hosts).await?;
+        Ok(EncryptedSocket::new(socket, session))
+    }
+
+    /// Like `connect`, but verifies `hosts` as `secure` does. `server_name` is only sent as SNI.
+    pub async fn connect_to_any(&self, socket: TcpStream, server_name: &str, hosts: Option<&[&str]>) -> Result<Stream> {
+        let (session, socket, server) = self.handshake(socket, Some(server_name), None).await?;
+        self.check_hosts(&socket, server, hosts).await?;
+        Ok(Stream::secure(session, socket, self.last_alert.clone()))
+    }
+
+    async fn check_hosts(&self, socket: &TcpStream, server: Option<Certificate>, hosts: Option<&[&str]>) -> Result<()> {
         if let (Some(hosts), Some(server)) = (hosts, server) {
             let policy = self.settings.policy;
             let is_match = hosts.iter().any(|host| policy.matches_host(&server, host))
@@ -95,10 +107,15 @@ impl Connector {
                 return Err(Error::new(ErrorKind::PermissionDenied, reason));
             }
         }
-        Ok(EncryptedSocket::new(socket, session))
+        Ok(())
     }
 
-    async fn handshake(&self, socket: TcpStream, host: Option<&str>) -> Result<(Session, TcpStream, Option<Certificate>)> {
+    async fn handshake(
+        &self,
+        socket: TcpStream,
+        server_name: Option<&str>,
+        host: Option<&str>,
+    ) -> Result<(Session, TcpStream, Option<Certificate>)> {
         let config = match &self.thread {
             Some(thread) => {
                 let this = self.clone();
@@ -113,7 +130,7 @@ impl Connector {
         let is_name = |name: &&str| {
             !name.is_empty() && name.parse::<IpAddr>().is_err() && Policy::Java.accepts_server_name(name.as_bytes())
         };
-        if let Some(name) = host.map(|host| host.trim_end_matches('.')).filter(is_name) {
+        if let Some(name) = server_name.map(|name| name.trim_end_matches('.')).filter(is_name) {
             ssl.set_hostname(name)?;
         }
         let result = timeout(HANDSHAKE_TIMEOUT, Session::handshake(ssl, verification, socket)).await;

@@ -49,6 +49,11 @@ impl fmt::Display for ConnectString {
     }
 }
 
+/// The host of "host:port", without the brackets of an IPv6 address.
+pub(super) fn host(address: &str) -> &str {
+    address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']'])
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -1,6 +1,6 @@
 //! A connection to one ZooKeeper server, and a session over it.
 
-use super::encryption::ZkTlsArgs;
+use super::encryption::{Transport, ZkTlsArgs};
 use bytes::{Bytes, BytesMut};
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -24,6 +24,30 @@ pub enum ClientError {
     Rejected(i32),
     /// The connection failed or was lost, so the outcome of the request is unknown. Another server may be available.
     Connection(String),
+}
+
+/// A failure to open an authenticated session.
+#[derive(Debug)]
+pub(crate) enum ConnectError {
+    Unavailable(String),
+    /// Retrying with the same credentials does not help.
+    AuthFailed(String),
+}
+
+impl ConnectError {
+    pub(crate) fn message(self) -> String {
+        let (ConnectError::Unavailable(message) | ConnectError::AuthFailed(message)) = self;
+        message
+    }
+}
+
+impl From<ClientError> for ConnectError {
+    fn from(error: ClientError) -> ConnectError {
+        match error {
+            ClientError::Connection(reason) => ConnectError::Unavailable(reason),
+            ClientError::Rejected(code) => ConnectError::AuthFailed(super::show::error(code)),
+        }
+    }
 }
 
 /// Session credentials, valid on any server of the ensemble. The default value requests a new session.
@@ -73,8 +97,19 @@ impl Connection {
         session_timeout: Duration,
         last_zxid: i64,
     ) -> Result<Connection, ClientError> {
+        let transport = encryption.transport().map_err(ClientError::Connection)?;
+        Connection::handshake_over(address, &transport, session, session_timeout, last_zxid).await
+    }
+
+    pub(crate) async fn handshake_over(
+        address: &str,
+        transport: &Transport,
+        session: &Session,
+        session_timeout: Duration,
+        last_zxid: i64,
+    ) -> Result<Connection, ClientError> {
         let connection_error = |error: std::io::Error| ClientError::Connection(format!("{address}: {error}"));
-        let stream = encryption.connect(address).await.map_err(connection_error)?;
+        let stream = transport.connect(address).await.map_err(connection_error)?;
         let mut connection = Connection {
             stream,
             received: BytesMut::new(),

@@ -18,12 +18,10 @@ mod walk;
 pub(crate) use options::CopyArgs;
 
 use super::actions::{self, print};
-use super::encryption::ZkTlsArgs;
 use super::options::ConnectionArgs;
 use super::tree::TreeClient;
 use bytes::Bytes;
 use cli::signals::Signals;
-use options::CopySide;
 use progress::CopyProgress;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -89,10 +87,9 @@ pub(super) async fn run(options: &CopyArgs, connection_args: &ConnectionArgs) ->
     if overlaps && options.from.shares_server(&options.to) {
         return into_itself();
     }
-    let plaintext = ConnectionArgs { encryption: ZkTlsArgs::default(), ..connection_args.clone() };
-    let args_for = |side| if options.plain == Some(side) { &plaintext } else { connection_args };
-    let source = TreeClient::open(&options.from, args_for(CopySide::From)).await?;
-    let target = TreeClient::open(&options.to, args_for(CopySide::To)).await?;
+    let [source_args, target_args] = options.connection_args(connection_args)?;
+    let source = TreeClient::open(&options.from, &source_args).await?;
+    let target = TreeClient::open(&options.to, &target_args).await?;
     let mut copier = Copier {
         source,
         target,

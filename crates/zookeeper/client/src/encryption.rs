@@ -1,5 +1,6 @@
 //! Connects to a server in plaintext or with TLS.
 
+use super::connect_string::host;
 use clap::Args;
 use cli::dev_endpoints::DevTlsFiles;
 use std::io;
@@ -12,7 +13,7 @@ use tokio::net::TcpStream;
 pub struct ZkTlsArgs {
     /// Use TLS, as required by a secureClientPort. Implied by --cacert and --cert
     #[arg(long, global = true, help_heading = "TLS")]
-    tls: bool,
+    pub(super) tls: bool,
     /// CA bundle for verifying server certificates [default: the system trust store]
     #[arg(long, value_name = "FILE", global = true, help_heading = "TLS")]
     cacert: Option<PathBuf>,
@@ -30,25 +31,50 @@ impl ZkTlsArgs {
         ZkTlsArgs { tls: true, cacert: Some(cacert.into()), cert: Some(cert.into()), key: Some(key.into()) }
     }
 
-    /// Loads the TLS files. Returns `None` if TLS is disabled.
-    pub(super) fn connector(&self) -> Result<Option<Connector>, String> {
+    /// Loads the TLS files.
+    pub(super) fn transport(&self) -> Result<Transport, String> {
         let identity = match (self.cert.clone(), self.key.clone()) {
             (Some(certificate), Some(key)) => Some(CertificateAndKeyPaths { certificate, key }),
-            (None, None) if !self.tls && self.cacert.is_none() => return Ok(None),
+            (None, None) if !self.tls && self.cacert.is_none() => return Ok(Transport::Plaintext),
             (None, None) => None,
             _ => return Err("--cert and --key must be specified together".to_owned()),
         };
         let settings = Settings { identity, ca_file: self.cacert.clone(), ..Settings::default() };
-        Connector::new(settings, None).map(Some).map_err(|error| error.to_string())
+        Ok(Transport::Tls(Connector::new(settings, None).map_err(|error| error.to_string())?, HostCheck::DialedHost))
     }
 
-    /// Connects to "host:port". With TLS, the server's certificate must be valid for that host.
+    pub(super) fn has_files(&self) -> bool {
+        self.cacert.is_some() || self.cert.is_some() || self.key.is_some()
+    }
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) enum Transport {
+    #[default]
+    Plaintext,
+    Tls(Connector, HostCheck),
+}
+
+/// The host for which the server's certificate must be valid.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum HostCheck {
+    DialedHost,
+    /// The dialed host, its address, or the name of a dialed address (Java: `ZKTrustManager`).
+    NameOrAddress,
+    Disabled,
+}
+
+impl Transport {
+    /// Connects to "host:port".
     pub(super) async fn connect(&self, address: &str) -> io::Result<Stream> {
         let socket = TcpStream::connect(address).await?;
         socket.set_nodelay(true)?;
-        match self.connector().map_err(io::Error::other)? {
-            Some(connector) => connector.connect(socket, address.rsplit_once(':').map_or(address, |(host, _)| host)).await,
-            None => Ok(Stream::plain(socket)),
+        let Transport::Tls(connector, check) = self else { return Ok(Stream::plain(socket)) };
+        let host = host(address);
+        match check {
+            HostCheck::DialedHost => connector.connect(socket, host).await,
+            HostCheck::NameOrAddress => connector.connect_to_any(socket, host, Some(&[host])).await,
+            HostCheck::Disabled => connector.connect_to_any(socket, host, None).await,
         }
     }
 }

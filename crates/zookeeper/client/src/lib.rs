@@ -15,7 +15,9 @@ mod encryption;
 mod options;
 mod quota;
 mod reconfig;
+mod sasl;
 mod script;
+mod security;
 mod show;
 mod status;
 mod tree;
@@ -32,6 +34,7 @@ pub use writes::write_node;
 
 use bytes::Bytes;
 use cli::dev_endpoints::{Product, select_dev};
+use connection::ConnectError;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
@@ -58,12 +61,14 @@ pub fn run(connection_args: &ConnectionArgs, action: &ZkSubcommand) -> ExitCode 
 }
 
 async fn execute(connection_args: &ConnectionArgs, action: &ZkSubcommand) -> Result<(), String> {
-    // Fail early on invalid TLS files: retrying would not help.
-    connection_args.encryption.connector()?;
+    if let ZkSubcommand::Copy(options) = action {
+        return copy::run(options, connection_args).await;
+    }
+    let security = connection_args.security_args.load(&connection_args.encryption)?;
+    let connection_args = &ConnectionArgs { security, ..connection_args.clone() };
     match action {
         // Needs no session, so it also works on servers that are not serving clients.
         ZkSubcommand::Status => return status::status(&servers(connection_args), connection_args).await,
-        ZkSubcommand::Copy(options) => return copy::run(options, connection_args).await,
         ZkSubcommand::Watch { path, recursive } => {
             return watch::watch(connection_args, path, *recursive).await.map_err(actions::Failure::message);
         }
@@ -90,8 +95,8 @@ async fn execute(connection_args: &ConnectionArgs, action: &ZkSubcommand) -> Res
 /// Opens a session on the first available server, retrying until the timeout.
 async fn connect(connection_args: &ConnectionArgs) -> Result<Connection, String> {
     connect_after(connection_args, SESSION_TIMEOUT, &Session::default(), 0).await.map_err(|error| match error {
-        ClientError::Rejected(code) => show::error(code),
-        ClientError::Connection(reason) => {
+        ConnectError::AuthFailed(reason) => reason,
+        ConnectError::Unavailable(reason) => {
             format!("{reason}\nis the ensemble running? Start a local one with `quorate dev --zookeeper`, or set --servers")
         }
     })
@@ -103,25 +108,33 @@ async fn connect_after(
     session_timeout: Duration,
     session: &Session,
     last_zxid: i64,
-) -> Result<Connection, ClientError> {
+) -> Result<Connection, ConnectError> {
     let servers = servers(connection_args);
     let deadline = Instant::now() + connection_args.timeout;
+    let culprits =
+        if matches!(connection_args.security.sasl, Some(sasl::Sasl::Kerberos(_))) { " from the server or the KDC" } else { "" };
     let mut last_error = String::new();
     loop {
+        // During a rolling change of credentials, another server may accept them.
+        let mut auth_error = None;
         for (server, untried) in servers.iter().zip((0..servers.len() as u32).rev()) {
             // Split the remaining time, so that an unresponsive server cannot use it all.
             let attempt_timeout = deadline.saturating_duration_since(Instant::now()) / (untried + 1);
             match tokio::time::timeout(attempt_timeout, open(server, connection_args, session_timeout, session, last_zxid)).await
             {
-                Ok(Err(ClientError::Connection(reason))) => last_error = reason,
-                Ok(result) => return result,
-                Err(_) if last_error.is_empty() => last_error = format!("{server}: no response"),
+                Ok(Err(ConnectError::Unavailable(reason))) => last_error = reason,
+                Ok(Err(ConnectError::AuthFailed(reason))) => auth_error = Some(format!("{server}: {reason}")),
+                Ok(Ok(connection)) => return Ok(connection),
+                Err(_) if last_error.is_empty() => last_error = format!("{server}: no response{culprits}"),
                 Err(_) => {}
             }
         }
+        if let Some(reason) = auth_error {
+            return Err(ConnectError::AuthFailed(reason));
+        }
         if Instant::now() + RETRY_DELAY >= deadline {
             let timeout_secs = connection_args.timeout.as_secs_f64();
-            return Err(ClientError::Connection(format!(
+            return Err(ConnectError::Unavailable(format!(
                 "no server available within {timeout_secs} s; last error: {last_error}"
             )));
         }
@@ -129,14 +142,19 @@ async fn connect_after(
     }
 }
 
+/// Identities belong to a connection, so a resumed session authenticates again.
 async fn open(
     server: &str,
     connection_args: &ConnectionArgs,
     session_timeout: Duration,
     session: &Session,
     last_zxid: i64,
-) -> Result<Connection, ClientError> {
-    let mut connection = Connection::handshake(server, &connection_args.encryption, session, session_timeout, last_zxid).await?;
+) -> Result<Connection, ConnectError> {
+    let mut connection =
+        Connection::handshake_over(server, &connection_args.security.transport, session, session_timeout, last_zxid).await?;
+    if let Some(sasl) = &connection_args.security.sasl {
+        sasl.authenticate(&mut connection, server).await?;
+    }
     if let Some(digest) = &connection_args.digest {
         connection.authenticate("digest", Some(Bytes::copy_from_slice(digest.as_bytes()))).await?;
     }

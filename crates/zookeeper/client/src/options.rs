@@ -6,11 +6,12 @@ pub(crate) use subcommands::{AclAction, ConfigArgs, MultiOperation, QuotaAction,
 
 use super::copy::CopyArgs;
 use super::encryption::ZkTlsArgs;
+use super::security::{Security, SecurityArgs};
 use clap::{Args, Subcommand};
 use std::time::Duration;
 
 /// Connection and output options.
-#[derive(Args, Clone, Debug)]
+#[derive(Args, Clone, Debug, Default)]
 pub struct ConnectionArgs {
     /// Comma-separated servers [default: those of a running `quorate dev --zookeeper`, otherwise 127.0.0.1:2181]
     #[arg(long, value_delimiter = ',', global = true)]
@@ -29,6 +30,11 @@ pub struct ConnectionArgs {
     pub timeout: Duration,
     #[command(flatten)]
     pub encryption: ZkTlsArgs,
+    #[command(flatten)]
+    pub(crate) security_args: SecurityArgs,
+    /// Loaded from the options above before the first connection.
+    #[arg(skip)]
+    pub(crate) security: Security,
 }
 
 /// A client's auth scheme and credentials.
@@ -120,7 +126,7 @@ pub enum ZkSubcommand {
     /// Change the ensemble membership (requires reconfigEnabled=true)
     Reconfig(ReconfigArgs),
     /// Copy a subtree to another ensemble while both are running
-    Copy(CopyArgs),
+    Copy(Box<CopyArgs>),
     /// Show the status of each server
     Status,
 }
@@ -163,7 +169,7 @@ fn path(text: &str) -> Result<String, String> {
     }
 }
 
-fn identity(text: &str) -> Result<AuthCredentials, String> {
+pub(crate) fn identity(text: &str) -> Result<AuthCredentials, String> {
     match text.split_once(':') {
         Some((scheme, credentials)) if !scheme.is_empty() => {
             Ok(AuthCredentials { scheme: scheme.to_owned(), credentials: credentials.to_owned() })

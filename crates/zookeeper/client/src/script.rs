@@ -9,6 +9,7 @@
 
 mod client;
 mod command;
+mod environment;
 mod interactive;
 mod perform;
 mod quotas;
@@ -20,6 +21,7 @@ pub(super) use command::words;
 use super::connect_string::ConnectString;
 use client::Client;
 use command::Command;
+use std::path::Path;
 use std::process::ExitCode;
 
 /// A failed command: its error message and exit code.
@@ -36,11 +38,11 @@ impl Failure {
 }
 
 /// Runs zkCli.sh. `arguments` excludes the program name.
-pub fn run(arguments: &[String]) -> ExitCode {
-    let result = parse_options(arguments).and_then(|(connect_string, args)| {
+pub fn run(program: &str, arguments: &[String]) -> ExitCode {
+    let result = parse_options(program, arguments).and_then(|(client, args)| {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let runtime = runtime.map_err(|error| Failure::new(format!("cannot start the async runtime: {error}")))?;
-        runtime.block_on(run_session(connect_string, args))
+        runtime.block_on(run_session(client, args))
     });
     match result {
         Ok(code) => code,
@@ -51,9 +53,10 @@ pub fn run(arguments: &[String]) -> ExitCode {
     }
 }
 
-/// Parses the global options. Returns the connect string and the remaining arguments.
-fn parse_options(arguments: &[String]) -> Result<(ConnectString, &[String]), Failure> {
+/// Parses the global options. Returns the configured client and the remaining arguments.
+fn parse_options<'a>(program: &str, arguments: &'a [String]) -> Result<(Client, &'a [String]), Failure> {
     let mut connect_string = ConnectString::parse("localhost").map_err(Failure::new)?;
+    let (mut config_dir, mut file) = (None, None);
     let mut rest = arguments;
     while let [option, others @ ..] = rest
         && let Some(name) = option.strip_prefix('-')
@@ -66,26 +69,24 @@ fn parse_options(arguments: &[String]) -> Result<(ConnectString, &[String]), Fai
             // `CONNECT_TIMEOUT`.
             "timeout" => _ = value?,
             "r" | "readonly" | "waitforconnection" => rest = others,
-            "client-configuration" => {
-                return Err(Failure::new(
-                    "-client-configuration is not supported: this client does not implement TLS or SASL yet",
-                ));
-            }
+            "client-configuration" => file = Some(Path::new(value?)),
+            "-config" => config_dir = Some(Path::new(value?)),
             "h" | "help" | "-help" => return Err(Failure { message: command::usage(), code: 0 }),
             _ => {
                 return Err(Failure::new(format!(
-                    "unknown option {option}: expected -server host:port, -timeout or -r\n{}",
+                    "unknown option {option}: expected -server host:port, -client-configuration FILE, -timeout or -r\n{}",
                     command::usage()
                 )));
             }
         }
     }
-    Ok((connect_string, rest))
+    let security = environment::security(program, config_dir, file)
+        .map_err(|error| Failure { message: error.to_string(), code: error.exit_code() })?;
+    Ok((Client::new(connect_string, security), rest))
 }
 
-async fn run_session(connect_string: ConnectString, args: &[String]) -> Result<ExitCode, Failure> {
-    print_stdout(&format!("Connecting to {connect_string}\n"))?;
-    let mut client = Client::new(connect_string);
+async fn run_session(mut client: Client, args: &[String]) -> Result<ExitCode, Failure> {
+    print_stdout(&format!("Connecting to {}\n", client.connect_string))?;
     if args.is_empty() {
         return interactive::run_repl(client).await;
     }

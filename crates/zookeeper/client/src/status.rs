@@ -1,6 +1,6 @@
 //! Server status from `srvr`, the four-letter command that every ZooKeeper server supports.
 
-use super::encryption::ZkTlsArgs;
+use super::encryption::Transport;
 use super::options::ConnectionArgs;
 use cli::table::Table;
 use serde_json::{Value, json};
@@ -26,7 +26,7 @@ pub(super) async fn status(servers: &[String], connection_args: &ConnectionArgs)
     let timeout = connection_args.timeout.min(Duration::from_secs(2));
     let mut responses = Vec::new();
     for server in servers {
-        responses.push((server, query(server, &connection_args.encryption, timeout).await));
+        responses.push((server, query(server, &connection_args.security.transport, timeout).await));
     }
     print!("{}", if connection_args.json { format_json(&responses) } else { format_table(&responses) });
     let failures: Vec<String> =
@@ -44,12 +44,12 @@ pub(super) async fn status(servers: &[String], connection_args: &ConnectionArgs)
 
 /// Queries one server without TLS.
 pub async fn srvr(server: &str, timeout: Duration) -> Result<SrvrOutput, String> {
-    query(server, &ZkTlsArgs::default(), timeout).await
+    query(server, &Transport::Plaintext, timeout).await
 }
 
-async fn query(server: &str, encryption: &ZkTlsArgs, timeout: Duration) -> Result<SrvrOutput, String> {
+async fn query(server: &str, transport: &Transport, timeout: Duration) -> Result<SrvrOutput, String> {
     let exchange = async {
-        let mut stream = encryption.connect(server).await?;
+        let mut stream = transport.connect(server).await?;
         stream.write_all(b"srvr").await?;
         let mut response = String::new();
         stream.read_to_string(&mut response).await?;

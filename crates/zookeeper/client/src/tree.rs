@@ -86,10 +86,7 @@ impl TreeClient {
     pub(super) async fn connection(&mut self) -> Result<&mut Connection, String> {
         if self.connection.is_none() {
             let connected = connect_after(&self.connection_args, SESSION_TIMEOUT, &Session::default(), self.last_zxid).await;
-            self.connection = Some(connected.map_err(|error| match error {
-                ClientError::Rejected(code) => format!("{}: {}", self.connect_string, show::error(code)),
-                ClientError::Connection(reason) => format!("{}: {reason}", self.connect_string),
-            })?);
+            self.connection = Some(connected.map_err(|error| format!("{}: {}", self.connect_string, error.message()))?);
             self.connection_count += 1;
         }
         Ok(self.connection.as_mut().expect("connected above"))

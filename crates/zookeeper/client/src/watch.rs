@@ -4,7 +4,7 @@
 //! czxid, mzxid and pzxid.
 
 use super::actions::{Failure, print};
-use super::connection::{ClientError, Connection, Session};
+use super::connection::{ClientError, ConnectError, Connection, Session};
 use super::options::ConnectionArgs;
 use super::{SESSION_TIMEOUT, connect, connect_after, show};
 use std::collections::VecDeque;
@@ -73,8 +73,8 @@ async fn resume_watch(
         // Retry without a time limit: the user wants to see the events that follow.
         let mut connection = match connect_after(connection_args, SESSION_TIMEOUT, &Session::default(), last_zxid).await {
             Ok(connection) => connection,
-            Err(ClientError::Connection(_)) => continue,
-            Err(error) => return Err(Failure::Client(error, path.to_owned())),
+            Err(ConnectError::Unavailable(_)) => continue,
+            Err(ConnectError::AuthFailed(reason)) => return Err(Failure::Message(reason)),
         };
         let found = match add_watch(&mut connection, path, recursive).await {
             Ok((_, None)) => Ok(if *root_exists { vec![(WatchEventKind::Deleted, path.to_owned())] } else { Vec::new() }),

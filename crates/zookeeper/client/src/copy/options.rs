@@ -1,7 +1,10 @@
 //! The command line of `quorate zk copy`.
 
 use crate::connect_string::ConnectString;
+use crate::options::{AuthCredentials, ConnectionArgs, identity};
+use crate::security::{ClientProperties, SecurityArgs, use_krb5_conf};
 use clap::{Args, ValueEnum};
+use std::path::PathBuf;
 
 #[derive(Args, Clone, Debug)]
 pub struct CopyArgs {
@@ -32,6 +35,59 @@ pub struct CopyArgs {
     /// Connect to this side without TLS
     #[arg(long, value_name = "SIDE", help_heading = "TLS")]
     pub plain: Option<CopySide>,
+    /// Like --client-configuration, for the source only
+    #[arg(long, value_name = "FILE", help_heading = "Source")]
+    from_configuration: Option<PathBuf>,
+    /// Like --jaas, for the source only
+    #[arg(long, value_name = "FILE", help_heading = "Source")]
+    from_jaas: Option<PathBuf>,
+    /// Like --sasl, for the source only
+    #[arg(long, value_name = "USER:PASSWORD", conflicts_with = "from_jaas", help_heading = "Source")]
+    from_sasl: Option<String>,
+    /// Like --auth, for the source only
+    #[arg(long, value_name = "SCHEME:CREDENTIALS", value_parser = identity, help_heading = "Source")]
+    from_auth: Vec<AuthCredentials>,
+    /// Like --client-configuration, for the target only
+    #[arg(long, value_name = "FILE", help_heading = "Target")]
+    to_configuration: Option<PathBuf>,
+    /// Like --jaas, for the target only
+    #[arg(long, value_name = "FILE", help_heading = "Target")]
+    to_jaas: Option<PathBuf>,
+    /// Like --sasl, for the target only
+    #[arg(long, value_name = "USER:PASSWORD", conflicts_with = "to_jaas", help_heading = "Target")]
+    to_sasl: Option<String>,
+    /// Like --auth, for the target only
+    #[arg(long, value_name = "SCHEME:CREDENTIALS", value_parser = identity, help_heading = "Target")]
+    to_auth: Vec<AuthCredentials>,
+}
+
+impl CopyArgs {
+    /// Loads the settings for the source and the target. An option for one side replaces the shared options of its kind.
+    pub(super) fn connection_args(&self, shared: &ConnectionArgs) -> Result<[ConnectionArgs; 2], String> {
+        let from = SecurityArgs {
+            client_configuration: self.from_configuration.clone(),
+            jaas: self.from_jaas.clone(),
+            sasl: self.from_sasl.clone(),
+        };
+        let to = SecurityArgs {
+            client_configuration: self.to_configuration.clone(),
+            jaas: self.to_jaas.clone(),
+            sasl: self.to_sasl.clone(),
+        };
+        let shared_properties = shared.security_args.properties(&ClientProperties::default())?;
+        let (from_properties, to_properties) = (from.properties(&shared_properties)?, to.properties(&shared_properties)?);
+        use_krb5_conf(&[&from_properties, &to_properties]).map_err(|error| error.to_string())?;
+        let load = |side, own: &SecurityArgs, properties, auth: &[AuthCredentials]| -> Result<ConnectionArgs, String> {
+            let tls = (self.plain != Some(side)).then_some(&shared.encryption);
+            let security = own.load_side(&shared.security_args, tls, properties)?;
+            let args = ConnectionArgs { security, ..shared.clone() };
+            Ok(if auth.is_empty() { args } else { ConnectionArgs { digest: None, auth: auth.to_vec(), ..args } })
+        };
+        Ok([
+            load(CopySide::From, &from, from_properties, &self.from_auth)?,
+            load(CopySide::To, &to, to_properties, &self.to_auth)?,
+        ])
+    }
 }
 
 /// One of the two ensembles.

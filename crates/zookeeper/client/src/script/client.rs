@@ -3,12 +3,13 @@
 use super::watches::Watches;
 use super::{Failure, print_stdout, show};
 use crate::connect_string::ConnectString;
-use crate::connection::{ClientError, Connection, Session, WatchNotification};
-use crate::encryption::ZkTlsArgs;
+use crate::connection::{ClientError, ConnectError, Connection, Session, WatchNotification};
 use crate::options::{AuthCredentials, ConnectionArgs};
-use crate::{SESSION_TIMEOUT, connect, connect_after};
+use crate::security::Security;
+use crate::{SESSION_TIMEOUT, connect_after};
 use std::future::pending;
 use std::time::Duration;
+use znodes::ErrorCode;
 use zookeeper_wire::client::RequestBody;
 use zookeeper_wire::opcode;
 
@@ -30,24 +31,21 @@ pub(super) struct Client {
 }
 
 impl Client {
-    pub(super) fn new(connect_string: ConnectString) -> Client {
+    pub(super) fn new(connect_string: ConnectString, security: Security) -> Client {
         let servers = connect_string.servers.clone();
         Client {
             connect_string,
-            connection_args: ConnectionArgs {
-                servers,
-                digest: None,
-                auth: Vec::new(),
-                json: false,
-                timeout: CONNECT_TIMEOUT,
-                encryption: ZkTlsArgs::default(),
-            },
+            connection_args: ConnectionArgs { servers, security, timeout: CONNECT_TIMEOUT, ..ConnectionArgs::default() },
             connection: None,
             session: Session::default(),
             last_zxid: 0,
             watches: Watches::default(),
             prints_events: true,
         }
+    }
+
+    pub(super) fn security(&self) -> &Security {
+        &self.connection_args.security
     }
 
     /// Prepends the chroot.
@@ -70,28 +68,37 @@ impl Client {
     /// Returns the connection, connecting first if needed. `path` is only used in the error message.
     pub(super) async fn connection(&mut self, path: &str) -> Result<&mut Connection, Failure> {
         if self.connection.is_none() {
-            let connection =
-                self.reconnect().await.map_err(|reason| Failure::new(format!("{CONNECTION_LOSS} for {path}: {reason}")))?;
+            let connection = match self.reconnect().await {
+                Ok(connection) => connection,
+                Err(ConnectError::Unavailable(reason)) => {
+                    return Err(Failure::new(format!("{CONNECTION_LOSS} for {path}: {reason}")));
+                }
+                Err(ConnectError::AuthFailed(reason)) => {
+                    self.print_state("AuthFailed")?;
+                    return Err(Failure::new(format!("{}: {reason}", show::error(ErrorCode::AuthFailed.number(), path))));
+                }
+            };
             self.session = connection.session();
             self.connection = Some(connection);
             self.print_state("SyncConnected")?;
+            if self.security().sasl.is_some() {
+                self.print_state("SaslAuthenticated")?;
+            }
         }
         Ok(self.connection.as_mut().expect("connected above"))
     }
 
-    async fn reconnect(&mut self) -> Result<Connection, String> {
-        let mut connection = if self.session == Session::default() {
-            connect(&self.connection_args).await?
-        } else {
-            match connect_after(&self.connection_args, SESSION_TIMEOUT, &self.session, self.last_zxid).await {
-                Ok(connection) => connection,
-                // The session may have expired.
-                Err(_) => connect(&self.connection_args).await?,
+    async fn reconnect(&mut self) -> Result<Connection, ConnectError> {
+        let mut connection = match connect_after(&self.connection_args, SESSION_TIMEOUT, &self.session, self.last_zxid).await {
+            // The session may have expired.
+            Err(ConnectError::Unavailable(_)) if self.session != Session::default() => {
+                connect_after(&self.connection_args, SESSION_TIMEOUT, &Session::default(), 0).await?
             }
+            result => result?,
         };
         if let Some(renewal) = self.watches.renewal(self.last_zxid) {
             let renewed = connection.request(opcode::SET_WATCHES2, RequestBody::SetWatches(renewal)).await;
-            renewed.map_err(|_| "cannot restore watches after reconnecting".to_owned())?;
+            renewed.map_err(|_| ConnectError::Unavailable("cannot restore watches after reconnecting".to_owned()))?;
         }
         Ok(connection)
     }

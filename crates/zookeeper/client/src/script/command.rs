@@ -158,7 +158,7 @@ fn options_in(word: &str, syntax: &CommandSyntax) -> Option<Result<Vec<&'static 
 /// Returns the usage text of all commands.
 pub(super) fn usage() -> String {
     let lines: String = COMMANDS.iter().map(|syntax| format!("\t{}\n", syntax.usage)).collect();
-    format!("ZooKeeper -server host:port cmd args\n{lines}")
+    format!("ZooKeeper -server host:port -client-configuration properties-file cmd args\n{lines}")
 }
 
 /// Splits a line at whitespace. A word that starts with a single or double quote extends to the matching quote. Elsewhere quotes

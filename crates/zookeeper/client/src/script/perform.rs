@@ -59,7 +59,7 @@ pub(super) async fn perform(client: &mut Client, command: &Command) -> Result<Co
             let connect_string =
                 command.args.first().map_or_else(|| Ok(client.connect_string.clone()), |text| ConnectString::parse(text));
             client.close().await;
-            *client = Client::new(connect_string.map_err(Failure::new)?);
+            *client = Client::new(connect_string.map_err(Failure::new)?, client.security().clone());
             client.connection("/").await?;
             return Ok(CommandOutput::default());
         }

@@ -99,6 +99,9 @@ pub(super) fn error(code: i32, path: &str) -> String {
             let message = match known {
                 Some(ErrorCode::AuthFailed) => "AuthFailed".to_owned(),
                 Some(ErrorCode::SessionExpired) => "Session expired".to_owned(),
+                Some(ErrorCode::SessionClosedRequireSaslAuth) => {
+                    "Session closed because client failed to authenticate".to_owned()
+                }
                 Some(ErrorCode::SessionMoved) => "Session moved".to_owned(),
                 Some(ErrorCode::EphemeralOnLocalSession) => "Ephemeral node on local session".to_owned(),
                 Some(ErrorCode::NoWatcher) => "No such watcher".to_owned(),

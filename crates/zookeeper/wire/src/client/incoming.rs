@@ -102,7 +102,8 @@ fn response(op: i32, reader: &mut Reader<'_>) -> Result<Option<OpResponse>, Malf
 }
 
 fn client_info(reader: &mut Reader<'_>) -> Result<ClientInfo, Malformed> {
-    Ok(ClientInfo { scheme: reader.required_string("a scheme")?, user: reader.required_string("a user")? })
+    // Java sends a null user if the scheme has no provider.
+    Ok(ClientInfo { scheme: reader.required_string("a scheme")?, user: reader.string_or_empty()? })
 }
 
 fn multi(reader: &mut Reader<'_>) -> Result<Vec<MultiOpResult>, Malformed> {

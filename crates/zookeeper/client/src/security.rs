@@ -1,0 +1,120 @@
+//! A client's TLS and SASL settings, from the options of `quorate zk` or the properties of Java's client.
+
+mod credentials;
+mod properties;
+mod stores;
+
+pub(super) use credentials::use_krb5_conf;
+pub(super) use properties::ClientProperties;
+
+use super::encryption::{Transport, ZkTlsArgs};
+use super::sasl::Sasl;
+use clap::Args;
+use properties::{SASL_ENABLED, SASL_SECTION, SECURE};
+use std::path::PathBuf;
+use zookeeper_config::error::ConfigError;
+use zookeeper_config::jaas;
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Security {
+    pub(super) transport: Transport,
+    pub(super) sasl: Option<Sasl>,
+}
+
+#[derive(Args, Clone, Debug, Default)]
+pub(crate) struct SecurityArgs {
+    /// Properties of Java's client, as for zkCli.sh: TLS with PEM, JKS or PKCS12 stores, and SASL settings
+    #[arg(long, value_name = "FILE", global = true, help_heading = "TLS")]
+    pub(super) client_configuration: Option<PathBuf>,
+    /// Authenticate with the Client section of a JAAS file: DIGEST-MD5 or Kerberos
+    #[arg(long, value_name = "FILE", global = true, help_heading = "SASL")]
+    pub(super) jaas: Option<PathBuf>,
+    /// Authenticate with DIGEST-MD5. Unlike --jaas, this exposes the password in the process list
+    #[arg(long, value_name = "USER:PASSWORD", global = true, help_heading = "SASL")]
+    pub(super) sasl: Option<String>,
+}
+
+impl Security {
+    /// The settings of zkCli.sh. May re-execute the process: see [`use_krb5_conf`].
+    pub(super) fn from_properties(properties: &ClientProperties) -> Result<Security, ConfigError> {
+        use_krb5_conf(&[properties])?;
+        properties.print_warnings();
+        Ok(Security { transport: stores::transport(properties)?, sasl: credentials::sasl(properties)? })
+    }
+}
+
+impl SecurityArgs {
+    /// The settings of `quorate zk`. May re-execute the process: see [`use_krb5_conf`].
+    pub(super) fn load(&self, tls: &ZkTlsArgs) -> Result<Security, String> {
+        let properties = self.properties(&ClientProperties::default())?;
+        use_krb5_conf(&[&properties]).map_err(|error| error.to_string())?;
+        SecurityArgs::default().load_side(self, Some(tls), properties)
+    }
+
+    /// Reads the configuration file, or returns `fallback` if there is none.
+    pub(super) fn properties(&self, fallback: &ClientProperties) -> Result<ClientProperties, String> {
+        let Some(path) = &self.client_configuration else { return Ok(fallback.clone()) };
+        ClientProperties::default().with_file(path).map_err(|error| error.to_string())
+    }
+
+    /// The settings for one ensemble, whose own options take precedence over `shared` and `tls`. `None` disables TLS.
+    pub(super) fn load_side(
+        &self,
+        shared: &SecurityArgs,
+        tls: Option<&ZkTlsArgs>,
+        mut properties: ClientProperties,
+    ) -> Result<Security, String> {
+        properties.print_warnings();
+        let in_own_file = |key| self.client_configuration.is_some() && properties.get(key).is_some();
+        let has_own_sasl = self.sasl.is_some()
+            || self.jaas.is_some()
+            || in_own_file(jaas::PROPERTY)
+            || (in_own_file(SASL_ENABLED) && properties.is_false(SASL_ENABLED));
+        let transport = match tls {
+            None => Transport::Plaintext,
+            Some(_) if in_own_file(SECURE) => stores::transport(&properties).map_err(|error| error.to_string())?,
+            Some(tls) => transport(tls, &mut properties)?,
+        };
+        let options = if has_own_sasl { self } else { shared };
+        Ok(Security { transport, sasl: options.credentials(properties)? })
+    }
+
+    fn credentials(&self, mut properties: ClientProperties) -> Result<Option<Sasl>, String> {
+        match (&self.sasl, &self.jaas) {
+            (Some(_), Some(_)) => return Err("--sasl and --jaas cannot be used together".to_owned()),
+            // Parsed here, because clap would quote an invalid value.
+            (Some(text), None) => {
+                let (user, password) = text.split_once(':').ok_or("invalid SASL credentials: expected USER:PASSWORD")?;
+                return Ok(Some(Sasl::Digest { user: user.to_owned(), password: password.to_owned() }));
+            }
+            (None, Some(path)) => {
+                properties.set(jaas::PROPERTY, &path.to_string_lossy(), "--jaas");
+                properties.set(SASL_ENABLED, "true", "--jaas");
+            }
+            (None, None) if properties.get(jaas::PROPERTY).or(properties.get(SASL_SECTION)).is_none() => return Ok(None),
+            (None, None) => {}
+        }
+        // Naming the section makes its absence an error.
+        if properties.get(SASL_SECTION).is_none() {
+            properties.set(SASL_SECTION, credentials::DEFAULT_SECTION, "--jaas");
+        }
+        credentials::sasl(&properties).map_err(|error| error.to_string())
+    }
+}
+
+fn transport(tls: &ZkTlsArgs, properties: &mut ClientProperties) -> Result<Transport, String> {
+    if !properties.has_tls_keys() && (tls.tls || tls.has_files()) {
+        return tls.transport();
+    }
+    if tls.has_files() {
+        return Err("--cacert, --cert and --key conflict with zookeeper.ssl.* in the configuration file; use only one".to_owned());
+    }
+    if tls.tls {
+        properties.set(SECURE, "true", "--tls");
+    }
+    stores::transport(properties).map_err(|error| error.to_string())
+}
+
+fn warn(message: &str) {
+    eprintln!("warning: {message}");
+}
