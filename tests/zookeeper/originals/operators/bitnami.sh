@@ -63,7 +63,6 @@ protect_root() {
     done
     "$PWD/bin/zkServer.sh" stop
     trap - EXIT
-    mv logs/zookeeper.out logs/zookeeper.out.firstboot
 }
 
 # The service also publishes unready pods.
