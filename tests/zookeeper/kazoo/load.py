@@ -1,4 +1,4 @@
-"""A steady load that knows what it was promised: writes, sequential nodes, ephemerals, a lock and watches.
+"""A steady load that knows what it was promised: writes, sequential nodes, ephemerals, a lock, watches, multi and ACLs.
 
     load.py HOSTS        prints "running" once everything is in motion; ends and checks when its input ends
 
@@ -13,9 +13,10 @@ import threading
 import time
 
 from kazoo.client import KazooClient
-from kazoo.exceptions import ConnectionLoss, NoNodeError, NodeExistsError, OperationTimeoutError, SessionExpiredError
+from kazoo.exceptions import ConnectionLoss, NoAuthError, NoNodeError, NodeExistsError, OperationTimeoutError, SessionExpiredError
 from kazoo.handlers.threading import KazooTimeoutError
 from kazoo.recipe.lock import Lock
+from kazoo.security import make_acl, make_digest_acl
 
 WRITERS = 4
 KEYS = 5
@@ -174,12 +175,58 @@ class Watcher(Client):
             fail("watcher: its reader lost its session")
 
 
+class Transactor(Client):
+    """Advances a counter and renames its only child in one multi. Also sends multis that must fail, and changes an ACL."""
+
+    def __init__(self, hosts: str, anonymous: KazooClient) -> None:
+        super().__init__(hosts, "transactor")
+        self.anonymous = anonymous
+        self.acl = [make_digest_acl("load", "secret", all=True), make_acl("world", "anyone", read=True)]
+        self.zk.add_auth("digest", "load:secret")
+        self.path = self.zk.create("/load/multi-", b"0", acl=self.acl, sequence=True)
+        self.zk.create(f"{self.path}/0")
+        self.acked, self.acked_acl = 0, 0
+
+    def read(self) -> int:
+        data, stat = self.zk.get(self.path)
+        if not (self.acked <= int(data) == stat.version and stat.numChildren == 1 and self.acked_acl <= stat.aversion):
+            fail(f"{self.path} is {data!r}, {stat}; version {self.acked} and ACL version {self.acked_acl} were acknowledged")
+        return stat.version
+
+    def step(self) -> None:
+        version = self.read()
+        for must_fail in (True, False):
+            multi = self.zk.transaction()
+            multi.set_data(self.path, str(version + 1).encode(), version)
+            multi.create(f"{self.path}/{version + 1}", acl=self.acl)
+            multi.delete(f"{self.path}/{version}")
+            multi.check(self.path, version if must_fail else version + 1)
+            if not any(isinstance(result, Exception) for result in multi.commit()):
+                self.acked = version + 1
+                if must_fail:
+                    fail(f"{self.path}: a multi succeeded although its check failed")
+        self.acked_acl = self.zk.set_acls(self.path, [*self.acl, make_digest_acl(f"user{version % 5}", "x", read=True)]).aversion
+        time.sleep(0.1)
+
+    def check(self) -> None:
+        self.settle()
+        version, children = self.read(), self.zk.get_children(self.path)
+        if children != [str(version)]:
+            fail(f"{self.path} has the children {children} at version {version}")
+        try:
+            self.anonymous.retry(self.anonymous.set, self.path, b"0")
+            fail(f"{self.path}: the ACL is not enforced")
+        except NoAuthError:
+            pass
+
+
 def main():
     hosts = sys.argv[1]
     first = KazooClient(hosts, timeout=20)
     first.start(timeout=30)
     first.ensure_path("/load")
     clients = [Writer(hosts, n) for n in range(WRITERS)] + [Locker(hosts, n) for n in range(2)] + [Watcher(hosts)]
+    clients.append(Transactor(hosts, first))
     for client in clients:
         client.thread.start()
     acknowledged[0].wait(30)
@@ -203,6 +250,7 @@ def main():
                 "nodes": sum(len(writer.nodes) for writer in writers),
                 "locked": sum(client.rounds for client in clients if isinstance(client, Locker)),
                 "watched": next(client.events for client in clients if isinstance(client, Watcher)),
+                "multis": next(client.acked for client in clients if isinstance(client, Transactor)),
                 "sessions": len(clients) + 2,
             }
         )
