@@ -17,6 +17,8 @@ pub enum Kind {
     Java393,
     /// Java ZooKeeper 3.8.0.
     Java380,
+    /// The Java ZooKeeper in `$ZOOKEEPER_CLASSPATH`.
+    JavaFromClasspath,
 }
 
 impl Kind {
@@ -98,6 +100,13 @@ impl Server {
                 command
             }
             Kind::Java393 => java("zookeeper-3.9.3", &[], "org.apache.zookeeper.server.quorum.QuorumPeerMain"),
+            Kind::JavaFromClasspath => {
+                let classpath = std::env::var_os("ZOOKEEPER_CLASSPATH").expect("ZOOKEEPER_CLASSPATH is set");
+                let mut command = Command::new(peer("java/bin/java").expect("Java is available"));
+                command.args(["-Xmx128m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Dzookeeper.admin.enableServer=false"]);
+                command.arg("-cp").arg(classpath).arg("org.apache.zookeeper.server.quorum.QuorumPeerMain");
+                command
+            }
             Kind::Java380 => java("zookeeper-3.8.0", &[], "org.apache.zookeeper.server.quorum.QuorumPeerMain"),
         };
         let log = File::options().create(true).append(true).open(&self.log).expect("open log file");

@@ -16,6 +16,8 @@ from kazoo.exceptions import NoNodeError
 
 logging.disable(logging.CRITICAL)
 NO_CONFIG = sys.argv[1] == "--no-config"
+# Paths that are not compared, because a 3.4 server has no configuration node.
+IGNORED: set[str] = set()
 
 
 def tree(address):
@@ -38,6 +40,8 @@ def tree(address):
             acl = sorted((entry.perms, entry.id.scheme, entry.id.id) for entry in acl)
             nodes[path] = (data, tuple(stat), acl)
             paths.extend(f"{path.rstrip('/')}/{name}" for name in names)
+    if "/zookeeper/config" not in nodes and "version: 3.4." in zk.command(b"srvr"):
+        IGNORED.update(["/zookeeper", "/zookeeper/config"])
     zk.stop()
     zk.close()
     return nodes
@@ -49,7 +53,7 @@ def differences(addresses):
         f"{path}: {addresses[0]} has {first.get(path)}, {address} has {other.get(path)}"
         for address, other in zip(addresses[1:], others)
         for path in sorted(first.keys() | other.keys())
-        if first.get(path) != other.get(path)
+        if path not in IGNORED and first.get(path) != other.get(path)
     ]
     return different, len(first)
 

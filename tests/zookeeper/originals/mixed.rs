@@ -43,6 +43,45 @@ fn rolling_migration_and_rollback_lose_nothing() {
     assert_equal_trees(&ensemble);
 }
 
+/// Each implementation leads the other, synchronizes it by DIFF and by SNAP, and takes over after it crashes.
+#[test]
+#[ignore = "needs the jars of a ZooKeeper release in ZOOKEEPER_CLASSPATH"]
+fn given_release_migrates_and_rolls_back() {
+    if !peers() {
+        return;
+    }
+    // A 3.4 server may have no snapshot yet.
+    let setup = Setup { settings: &["snapCount=500", "syncLimit=50", "snapshot.trust.empty=true"], ..Setup::default() };
+    let mut ensemble = Ensemble::start_with(&[Kind::JavaFromClasspath; 3], &setup);
+    let mut load = Workload::start(&ensemble);
+    let mut restart = |ensemble: &mut Ensemble, index: usize, kind: Kind| {
+        ensemble.servers[index].restart_as(kind);
+        ensemble.wait_serving();
+        (0..100).for_each(|_| load.wait_progress());
+    };
+    for (old, new) in [(Kind::JavaFromClasspath, Kind::Quorate), (Kind::Quorate, Kind::JavaFromClasspath)] {
+        let leader = ensemble.leader();
+        let [first, second] = [1, 2].map(|offset| (leader + offset) % 3);
+        restart(&mut ensemble, first, new);
+        // A server without data needs a snapshot.
+        ensemble.servers[first].kill();
+        std::fs::remove_dir_all(ensemble.servers[first].dir.join("version-2")).expect("remove data");
+        let quorate = if new == Kind::Quorate { first } else { leader };
+        let log_offset = ensemble.servers[quorate].log().len();
+        restart(&mut ensemble, first, new);
+        assert!(ensemble.servers[quorate].log()[log_offset..].contains("SNAP"), "{old:?} sent no snapshot");
+        restart(&mut ensemble, second, new);
+        ensemble.servers[leader].kill();
+        ensemble.wait_serving();
+        restart(&mut ensemble, leader, old);
+        restart(&mut ensemble, leader, new);
+    }
+    let follower = (ensemble.leader() + 1) % 3;
+    restart(&mut ensemble, follower, Kind::Quorate);
+    load.finish();
+    assert_equal_trees(&ensemble);
+}
+
 /// Java 3.8.0 fails if a proposal comes before NEWLEADER and its COMMIT after it (ZOOKEEPER-4394).
 #[test]
 fn java_3_8_joins_loaded_quorate_leader_on_first_attempt() {
