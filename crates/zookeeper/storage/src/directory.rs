@@ -101,6 +101,14 @@ pub(crate) fn remove(disk: &Disk, path: &str) -> Result<(), DiskError> {
     disk.remove(path).map_err(disk_error(disk, DiskOperation::Remove, path))
 }
 
+/// Like [`remove`], for a file that may be missing, for example because zkCleanup.sh runs concurrently.
+pub(crate) fn remove_if_present(disk: &Disk, path: &str) -> Result<(), DiskError> {
+    match remove(disk, path) {
+        Err(error) if error.source.kind() == io::ErrorKind::NotFound => Ok(()),
+        removed => removed,
+    }
+}
+
 /// Makes earlier creates, renames and removes in [`VERSION_DIR`] durable.
 pub(crate) fn sync_version_dir(disk: &Disk) -> Result<(), DiskError> {
     disk.sync_dir(VERSION_DIR).map_err(disk_error(disk, DiskOperation::Sync, VERSION_DIR))
@@ -108,12 +116,7 @@ pub(crate) fn sync_version_dir(disk: &Disk) -> Result<(), DiskError> {
 
 /// Creates an empty file, replacing any existing one.
 pub(crate) fn recreate_file(disk: &Disk, path: &str) -> Result<File, DiskError> {
-    match disk.remove(path) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => {
-            return Err(disk_error(disk, DiskOperation::Remove, path)(error));
-        }
-        _ => {}
-    }
+    remove_if_present(disk, path)?;
     disk.create(path).map_err(disk_error(disk, DiskOperation::Create, path))
 }
 

@@ -47,11 +47,11 @@ mod store;
 
 pub use error::{LogError, OpenError, Warning};
 pub use install::{MergeError, merge};
-pub use log::{Log, LogReader, SetAsideData};
+pub use log::{Log, LogReader, SetAsideData, purge_unlocked};
 pub use membership::{read_servers, servers_file, write_servers};
 pub use options::Options;
 pub use snapshot::{
     PublishedSnapshot, ReceiveProgress, SnapshotBackupReader, SnapshotError, SnapshotReader, SnapshotReceiver, SnapshotWriter,
     Snapshots, SyncedTemporarySnapshot, UploadedSnapshot,
 };
-pub use store::{Lock, OpenedStoreParts, Recovered, journal_add, journal_tail, my_id, open, reject_foreign};
+pub use store::{Lock, OpenedStoreParts, Recovered, journal_add, journal_tail, lock_if_used, my_id, open, reject_foreign};

@@ -24,6 +24,7 @@ mod set_aside;
 mod tail_scan;
 mod truncate;
 
+pub use purge::purge_unlocked;
 pub use reader::LogReader;
 pub(crate) use recovery::has_log_files;
 pub use set_aside::SetAsideData;
@@ -317,7 +318,7 @@ impl Log {
         let last = zxids.pop();
         for zxids in [Vec::from_iter(last), zxids] {
             for &number in zxids.iter().rev() {
-                directory::remove(&self.disk, &log_path(number))?;
+                directory::remove_if_present(&self.disk, &log_path(number))?;
             }
             if !zxids.is_empty() {
                 sync_version_dir(&self.disk)?;

@@ -167,6 +167,11 @@ pub fn open(data: Disk, log: Disk, options: Options, empty: impl FnOnce() -> Vec
     Ok(OpenedStoreParts { recovered, log, newest, snapshots, journal, warnings, lock })
 }
 
+/// Locks a directory that a Quorate server has used, without creating any file. Fails if the server is running.
+pub fn lock_if_used(disk: &Disk) -> Result<Option<storage::Lock>, OpenError> {
+    list_dir(disk, "")?.unwrap_or_default().iter().any(|name| name == LOCK).then(|| take_lock(disk)).transpose()
+}
+
 /// Fails if the directory contains etcd data. As in Java, unrelated files such as zoo.cfg are allowed.
 pub fn reject_foreign(disk: &Disk) -> Result<(), OpenError> {
     let names = list_dir(disk, "")?.unwrap_or_default();

@@ -4,7 +4,7 @@ use crate::ledger::{SMALL, TxnId, entry, history, open, persist, stream, txn_id,
 use crate::memory::MemoryDisk;
 use consensus::{Append, HardState, Position, Rng};
 use storage::FileSystem;
-use zookeeper_storage::{OpenedStoreParts, Options};
+use zookeeper_storage::{OpenedStoreParts, Options, purge_unlocked};
 
 /// The large `tail_bytes` makes recovery read every file.
 const OPTIONS: Options = Options { snapshot_retain_count: Some(3), tail_bytes: 1 << 20, ..SMALL };
@@ -77,6 +77,30 @@ fn purge_keeps_last_valid_snapshot_and_its_log() {
     while store.log.purge().unwrap().is_some() {}
     drop(store);
     assert_eq!(names(&disk, "snapshot"), ["300000003", "400000003", "600000003", "800000003", "a00000003"]);
+    assert_eq!(history(&open(&disk.disk(), OPTIONS).unwrap()), txns);
+}
+
+#[test]
+fn open_log_closes_files_that_another_process_purged() {
+    let (disk, txns) = server_with_epochs(10);
+    let mut store = open(&disk.disk(), OPTIONS).unwrap();
+    purge_unlocked(&disk.disk(), &disk.disk(), 3, |_| {}).unwrap();
+    assert_eq!(names(&disk, "snapshot"), ["600000003", "800000003", "a00000003"]);
+    assert_eq!(names(&disk, "log")[0], "600000001");
+    store.log.close_removed_files();
+    assert_eq!(store.log.base(), Position::new(6, 0));
+    drop(store);
+    assert_eq!(history(&open(&disk.disk(), OPTIONS).unwrap()), txns);
+}
+
+#[test]
+fn unlocked_purge_keeps_last_valid_snapshot_and_its_log() {
+    let (disk, txns) = server_with_epochs(10);
+    for path in ["snapshot.600000003", "snapshot.800000003", "snapshot.a00000003"] {
+        disk.corrupt(&format!("version-2/{path}"), |bytes| bytes[40] ^= 1);
+    }
+    purge_unlocked(&disk.disk(), &disk.disk(), 3, |_| {}).unwrap();
+    assert_eq!(names(&disk, "snapshot")[0], "400000003");
     assert_eq!(history(&open(&disk.disk(), OPTIONS).unwrap()), txns);
 }
 

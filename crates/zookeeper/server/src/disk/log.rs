@@ -13,6 +13,9 @@ use tokio::time::sleep;
 use tracing::{error, info, warn};
 use zookeeper_storage::{Lock, Log, PublishedSnapshot, SetAsideData, SyncedTemporarySnapshot};
 
+/// Interval between checks for log files that another process has removed.
+pub(crate) const CLOSE_REMOVED_INTERVAL: Duration = Duration::from_secs(5);
+
 /// A command for the log thread. Commands run in order.
 pub(crate) enum LogCommand {
     /// Write and sync a batch.
@@ -21,6 +24,8 @@ pub(crate) enum LogCommand {
     Roll(PublishedSnapshot),
     /// Remove obsolete files one at a time while no writes are pending.
     Purge,
+    /// Close the files that zkCleanup.sh has removed.
+    CloseRemoved,
     /// Replace the log with a snapshot of `tree`. It contains the local log up to `last_common`, and may lack later entries.
     Install { sealed: SyncedTemporarySnapshot, tree: Box<Tree>, last_common: Position },
 }
@@ -39,9 +44,9 @@ pub(crate) fn start(log: Log, lock: Lock, events: UnboundedSender<DiskEvent>) ->
     })
 }
 
-/// Requests a purge now and after every `interval` (Java: `DatadirCleanupManager`).
-pub(crate) async fn purge_periodically(commands: Sender<LogCommand>, interval: Duration) {
-    while commands.send(LogCommand::Purge).is_ok() {
+/// Sends a command now and after every `interval`.
+pub(crate) async fn send_periodically(commands: Sender<LogCommand>, command: fn() -> LogCommand, interval: Duration) {
+    while commands.send(command()).is_ok() {
         sleep(interval).await;
     }
 }
@@ -77,6 +82,10 @@ impl LogWriter for LogWorker {
             LogCommand::Roll(snapshot) => self.log.roll(&snapshot),
             LogCommand::Purge => {
                 self.purge_pending = true;
+                Ok(())
+            }
+            LogCommand::CloseRemoved => {
+                self.log.close_removed_files();
                 Ok(())
             }
             LogCommand::Install { sealed, tree, last_common } => {

@@ -192,8 +192,12 @@ fn assemble(
     let (disk_events, disk) = mpsc::unbounded_channel();
     let reader = log.reader();
     let log = disk::log::start(log, lock, disk_events.clone()).map_err(StartError::Thread)?;
+    let schedule = |command: fn() -> disk::log::LogCommand, interval| {
+        spawn_local(core.panic_watch.task(disk::log::send_periodically(log.commands.clone(), command, interval)));
+    };
+    schedule(|| disk::log::LogCommand::CloseRemoved, disk::log::CLOSE_REMOVED_INTERVAL);
     if let Some(interval) = config.purge_interval {
-        spawn_local(core.panic_watch.task(disk::log::purge_periodically(log.commands.clone(), interval)));
+        schedule(|| disk::log::LogCommand::Purge, interval);
     }
     let data =
         disk::data::start(reader, snapshots.clone(), journal, log.commands.clone(), disk_events).map_err(StartError::Thread)?;

@@ -5,10 +5,39 @@
 //! removed before log files, because they show where a leader's snapshot covered a gap in the log.
 
 use super::{Log, LogFile, file_zxids};
-use crate::directory::{log_path, sync_version_dir};
+use crate::directory::{log_path, remove_if_present, sync_version_dir};
+use crate::snapshot::{SnapshotError, Snapshots};
 use consensus::Position;
-use std::io;
-use storage::{Disk, DiskError, DiskOperation, disk_error};
+use storage::{Disk, DiskError};
+
+/// Purges the directories of a server that may be running, and calls `on_remove` with each path before removing the file.
+///
+/// # Errors
+///
+/// Removes nothing if all snapshots are corrupt. Stops at the first file that cannot be removed, so that no gap results.
+pub fn purge_unlocked(
+    data: &Disk,
+    log: &Disk,
+    retain_count: usize,
+    mut on_remove: impl FnMut(&str),
+) -> Result<(), SnapshotError> {
+    let snapshots = Snapshots::new(data);
+    // List the files first: the server may meanwhile install a leader's history, whose zxids can be lower.
+    let (zxids, snapshot_files) = (file_zxids(log)?, snapshots.files()?);
+    let Some(&(first, _)) = snapshot_files.first() else { return Ok(()) };
+    let retained = snapshots.oldest_retained(retain_count, &[])?.unwrap_or(first);
+    // The trailer check can miss corruption, so also retain the snapshot that a restart would load.
+    let Some(verified) = snapshots.newest()? else { return Ok(()) };
+    let oldest = retained.min(verified.position());
+    let old_snapshots = snapshot_files.into_iter().filter(|(position, _)| *position < oldest).map(|(_, path)| (data, path));
+    let old_logs = zxids[..first_needed(&zxids, oldest)].iter().map(|&zxid| (log, log_path(zxid)));
+    for (disk, path) in old_snapshots.chain(old_logs) {
+        on_remove(&disk.describe(&path));
+        remove_if_present(disk, &path)?;
+        sync_version_dir(disk)?;
+    }
+    Ok(())
+}
 
 impl Log {
     /// Durably removes the oldest obsolete file and returns its path. Returns `None` if there is none or purging is disabled.
@@ -23,13 +52,23 @@ impl Log {
             return self.remove_old(&self.snapshots.disk().clone(), &path).map(Some);
         }
         let zxids = file_zxids(&self.disk)?;
-        // The last file that starts at or before the snapshot may contain later transactions.
-        let needed = zxids.iter().rposition(|&number| Position::from_zxid(number) <= oldest).unwrap_or(0);
+        let needed = first_needed(&zxids, oldest);
         if needed == 0 {
             return Ok(None);
         }
         self.drop_files_before(zxids[needed]);
         self.remove_old(&self.disk.clone(), &log_path(zxids[0])).map(Some)
+    }
+
+    /// Closes the files that another process has purged. Their disk space is not freed while they are open.
+    pub fn close_removed_files(&mut self) {
+        // During a restore, operators move all files away. Keep reading those that no snapshot covers.
+        if let Some(&first) = file_zxids(&self.disk).unwrap_or_default().first()
+            && Position::from_zxid(first) <= self.valid_snapshot
+            && self.files.iter().skip(1).any(|file| file.number == first)
+        {
+            self.drop_files_before(first);
+        }
     }
 
     /// Stops serving reads from the files before `number`.
@@ -43,12 +82,13 @@ impl Log {
     }
 
     fn remove_old(&mut self, disk: &Disk, path: &str) -> Result<String, DiskError> {
-        match disk.remove(path) {
-            // ZooKeeper's zkCleanup.sh may have removed it already.
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-            removed => removed.map_err(disk_error(disk, DiskOperation::Remove, path))?,
-        }
+        remove_if_present(disk, path)?;
         self.unless_failed(|_| sync_version_dir(disk))?;
         Ok(disk.describe(path))
     }
+}
+
+/// The index of the last log file that starts at or before `snapshot`. That file may contain later transactions.
+fn first_needed(zxids: &[u64], snapshot: Position) -> usize {
+    zxids.iter().rposition(|&number| Position::from_zxid(number) <= snapshot).unwrap_or(0)
 }

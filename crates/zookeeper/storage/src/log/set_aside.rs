@@ -70,7 +70,11 @@ impl Log {
                 // Temporary files are not part of the history.
                 if !name.starts_with("quorate") {
                     let (from, to) = (directory::path(&name), format!("{dir}/{}", directory::path(&name)));
-                    disk.link(&from, &to).map_err(disk_error(disk, DiskOperation::Create, &to))?;
+                    match disk.link(&from, &to) {
+                        // zkCleanup.sh has just purged the file.
+                        Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                        linked => linked.map_err(disk_error(disk, DiskOperation::Create, &to))?,
+                    }
                 }
             }
             commit_dir(disk, &dir, README_FULL_STATE)?;

@@ -131,6 +131,11 @@ impl Snapshots {
         Ok(self.list()?.iter().rev().map(|entry| entry.position).collect())
     }
 
+    /// Like [`Snapshots::positions`], with the paths.
+    pub(crate) fn files(&self) -> Result<Vec<(Position, String)>, DiskError> {
+        Ok(self.list()?.into_iter().rev().map(|entry| (entry.position, entry.path)).collect())
+    }
+
     /// All snapshots, newest first.
     fn list(&self) -> Result<Vec<CatalogEntry>, DiskError> {
         let names = self.disk.list(VERSION_DIR).map_err(disk_error(&self.disk, DiskOperation::List, VERSION_DIR))?;
