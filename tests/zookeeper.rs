@@ -10,6 +10,7 @@ pub mod originals;
 pub mod priority;
 pub mod reconfig;
 pub mod restore;
+pub mod scripts;
 pub mod secure;
 pub mod sessions;
 pub mod threads;

@@ -111,9 +111,6 @@ fn zkserver_symlink_is_drop_in_replacement() {
     assert_eq!(down.status.code(), Some(1));
     assert!(stderr_text(&down).contains("It is probably not running."), "{}", stderr_text(&down));
 
-    let stop = Command::new(&link).arg("stop").output().expect("run zkServer.sh");
-    assert_eq!(stop.status.code(), Some(2));
-    assert!(stderr_text(&stop).contains("stop is not supported: use start-foreground or status"), "{}", stderr_text(&stop));
     let plain = dir.path().join("zookeeper");
     symlink(QUORATE, &plain).expect("create symlink");
     let help = Command::new(&plain).arg("--help").output().expect("run zookeeper symlink");

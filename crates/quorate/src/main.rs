@@ -4,7 +4,7 @@
 //!   quorate etcd, or a link named etcd          an etcd member
 //!   quorate zookeeper, or a link named          a ZooKeeper server
 //!     zookeeper or zkServer
-//!   a link named etcdctl, etcdutl or zkCli.sh   drop-in replacements for those tools
+//!   a link named etcdctl, etcdutl or zk*.sh     drop-in replacements for those tools
 //!   a link named docker-entrypoint.sh           the container entrypoint
 //!   a link named zookeeper-server-start.sh      a ZooKeeper server, in place of Kafka's script
 //!   quorate dev                                 a local three-member cluster
@@ -57,6 +57,8 @@ fn main() -> ExitCode {
         (Some("zookeeper"), _) => serve(|| zookeeper_server::command::run(&arguments[1..])),
         (Some("zkServer" | "zkServer.sh"), _) => serve(|| zookeeper_server::command::run_script(&arguments[0], &arguments[1..])),
         (Some("zkCli" | "zkCli.sh"), _) => zookeeper_client::run_script(&arguments[0], &arguments[1..]),
+        (Some("zkCleanup" | "zkCleanup.sh"), _) => zookeeper_server::command::run_cleanup_script(&arguments[0], &arguments[1..]),
+        (Some("zkServer-initialize.sh"), _) => zookeeper_server::command::run_initialize_script(&arguments[0], &arguments[1..]),
         (Some("docker-entrypoint.sh"), _) => container::entrypoint(&arguments[1..]),
         (Some("zookeeper-server-start" | "zookeeper-server-start.sh"), _) => {
             serve(|| zookeeper_server::command::run_kafka_script(&arguments[1..]))

@@ -8,7 +8,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// Symlink names under which the binary acts as the corresponding etcd or ZooKeeper tool.
-const LINKS: [&str; 6] = ["etcd", "etcdctl", "etcdutl", "zookeeper", "zkCli.sh", "zkServer.sh"];
+const LINKS: [&str; 8] =
+    ["etcd", "etcdctl", "etcdutl", "zookeeper", "zkCli.sh", "zkServer.sh", "zkCleanup.sh", "zkServer-initialize.sh"];
 
 /// The documentation, every file that it links to, and example configurations.
 const DOCUMENTS: [&str; 10] = [

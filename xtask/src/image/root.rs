@@ -34,7 +34,7 @@ const MERGED_USR_DIRS: [&str; 4] = ["bin", "sbin", "lib", "lib64"];
 /// Hard links to the binary. Kubespray extracts etcd's tools with `docker cp`, which does not follow a symbolic link.
 const HARD_LINKS: [&str; 3] = ["etcd", "etcdctl", "etcdutl"];
 /// Symbolic links to the binary.
-const LINKS: [&str; 3] = ["zookeeper", "zkCli.sh", "zkServer.sh"];
+const LINKS: [&str; 5] = ["zookeeper", "zkCli.sh", "zkServer.sh", "zkCleanup.sh", "zkServer-initialize.sh"];
 
 /// Directories owned by the `zookeeper` user, as in the official image.
 pub(super) const ZOOKEEPER_DIRS: [&str; 4] = ["conf", "data", "datalog", "logs"];

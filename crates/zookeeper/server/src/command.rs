@@ -13,8 +13,8 @@ mod kafka_script;
 mod kerberos_auth;
 mod keys;
 mod members;
+mod scripts;
 mod sources;
-mod status;
 mod stored_membership;
 mod value;
 
@@ -23,6 +23,8 @@ use arguments::CommandLine;
 use cli::{exit_code, logging, signals};
 use error::ConfigError;
 use process::{current_command, env_var};
+use scripts::daemon;
+use scripts::environment::server_flags;
 use sources::ConfiguredValues;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
@@ -32,6 +34,7 @@ use zookeeper_config::{error, flags, jaas, process, properties, system_propertie
 pub use compatibility::key_table;
 pub use container::EntrypointFiles;
 pub use dry_run::dry_run;
+pub use scripts::{run_cleanup_script, run_initialize_script, run_script};
 
 /// The `--help` text.
 pub fn help() -> String {
@@ -41,11 +44,6 @@ pub fn help() -> String {
 /// Runs a server until a signal stops it. `arguments` are those after the program's name (or after `zookeeper`).
 pub fn run(arguments: &[String]) -> ExitCode {
     execute(arguments::read(arguments))
-}
-
-/// Like [`run`], but with the command line of zkServer.sh.
-pub fn run_script(program: &str, arguments: &[String]) -> ExitCode {
-    execute(arguments::read_script(Path::new(program), arguments, env_var))
 }
 
 /// The files described by the `ZOO_*` variables, if the environment is that of the official ZooKeeper image.
@@ -60,7 +58,7 @@ pub fn run_kafka_script(arguments: &[String]) -> ExitCode {
 
 /// Loads the configuration from `path`, or from the container's variables if the file is missing.
 fn load_values(path: &Path) -> Result<ConfiguredValues, ConfigError> {
-    let flags = flags::read(path.parent(), &env_var)?;
+    let flags = server_flags(path.parent())?;
     match container_files().filter(|_| !path.exists()) {
         Some(files) => ConfiguredValues::from_container(&files, flags),
         None => ConfiguredValues::read(path, flags),
@@ -82,9 +80,8 @@ fn execute(command_line: Result<CommandLine, ConfigError>) -> ExitCode {
             let id = container_files().filter(|_| !path.exists()).map_or(Ok(()), |files| files.write_id());
             id.map_err(ConfigError::Validation).and_then(|()| load_values(&path)).and_then(start)
         }
-        Ok(CommandLine::Status(path)) => load_values(&path).and_then(|values| status::status(&path, values)),
         Ok(CommandLine::Keys(keys)) => {
-            flags::read(None, &env_var).and_then(|flags| ConfiguredValues::from_arguments(keys, flags)).and_then(start)
+            server_flags(None).and_then(|flags| ConfiguredValues::from_arguments(keys, flags)).and_then(start)
         }
         Err(error) => Err(error),
     };
@@ -171,6 +168,7 @@ fn serve(config: Config) -> ExitCode {
 /// Runs the server until it fails or the process receives SIGTERM or SIGINT.
 async fn run_until_signal(config: Config) -> Result<Result<(), FatalError>, StartError> {
     let mut signals = signals::Signals::listen();
+    daemon::detach();
     let mut server = tokio::select! {
         biased;
         started = Server::start_with_diagnostics(config, dump::listen()) => started?,
@@ -179,6 +177,7 @@ async fn run_until_signal(config: Config) -> Result<Result<(), FatalError>, Star
             return Ok(Ok(()));
         }
     };
+    daemon::report_started(&server).await;
     tokio::select! {
         result = server.stopped() => Ok(result),
         () = signals.wait_for_shutdown() => Ok(server.stop().await),

@@ -1,14 +1,13 @@
-//! Parses the command lines of Java's main classes and scripts.
+//! Parses the command lines of Java's main classes.
 //!
 //! ```text
 //!   zoo.cfg                                        QuorumPeerMain
 //!   port dataDir [tickTime] [maxClientCnxns]       ZooKeeperServerMain
-//!   start-foreground [zoo.cfg]                     zkServer.sh, which also reads ZOOCFGDIR and ZOOCFG
 //! ```
 
 use super::error::{ConfigError, USAGE};
 use super::properties::Property;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 const HELP: &str = "Run a ZooKeeper server.
 
@@ -20,7 +19,8 @@ As with zkServer.sh, -Dzookeeper.KEY=VALUE flags are read from JVMFLAGS, SERVER_
 The variables of the JDK and of other start scripts also apply, such as JAVA_TOOL_OPTIONS, JAVA_OPTS and KAFKA_OPTS.
 
 The binary can also be invoked through a link named zookeeper or zkServer. As zkServer it additionally accepts
-start-foreground [ZOO.CFG] and status [ZOO.CFG]; status exits with 0 if the server is serving.
+start-foreground [ZOO.CFG], and likewise start, stop, restart, print-cmd and status; status exits with 0 if the server is serving.
+As zkCleanup.sh it purges old snapshots and logs, and as zkServer-initialize.sh it creates the data directories.
 Stop the server with SIGTERM or SIGINT.";
 
 /// The parsed command line.
@@ -28,8 +28,6 @@ Stop the server with SIGTERM or SIGINT.";
 pub(super) enum CommandLine {
     /// Run a server with this configuration file.
     File(PathBuf),
-    /// Print the status of the server that this file configures.
-    Status(PathBuf),
     /// Run a standalone server with these keys.
     Keys(Vec<Property>),
     Help,
@@ -61,45 +59,6 @@ pub(super) fn read(arguments: &[String]) -> Result<CommandLine, ConfigError> {
     }
 }
 
-/// Reads the arguments of zkServer.sh. `env_var` looks up environment variables, and `program` is `argv[0]`.
-pub(super) fn read_script(
-    program: &Path,
-    arguments: &[String],
-    env_var: impl Fn(&str) -> Option<String>,
-) -> Result<CommandLine, ConfigError> {
-    let (dir, arguments) = match arguments {
-        [argument, dir, rest @ ..] if argument == "--config" => (Some(dir.clone()), rest),
-        _ => (env_var("ZOOCFGDIR"), arguments),
-    };
-    match arguments {
-        [argument, rest @ ..] if matches!(argument.as_str(), "start-foreground" | "status") => {
-            let dir = dir.map_or_else(|| default_config_dir(program), PathBuf::from);
-            let file = match rest {
-                [] => dir.join(env_var("ZOOCFG").unwrap_or_else(|| "zoo.cfg".to_owned())),
-                // Like the script, resolve a bare file name in the configuration directory.
-                [file] if !file.contains('/') && dir.join(file).is_file() => dir.join(file),
-                [file] => PathBuf::from(file),
-                _ => return Err(ConfigError::Usage(format!("{argument} takes at most one configuration file"))),
-            };
-            Ok(if argument == "status" { CommandLine::Status(file) } else { CommandLine::File(file) })
-        }
-        [argument, ..] if matches!(argument.as_str(), "start" | "stop" | "restart" | "upgrade" | "print-cmd") => {
-            Err(ConfigError::Usage(format!(
-                "{argument} is not supported: use start-foreground or status, and a service manager to start and stop the server"
-            )))
-        }
-        _ => read(arguments),
-    }
-}
-
-/// Searches for zoo.cfg in `./conf`, in `../conf` relative to the script, then in the directories used by distribution packages.
-fn default_config_dir(program: &Path) -> PathBuf {
-    let script_relative = program.parent().filter(|dir| !dir.as_os_str().is_empty()).map(|dir| dir.join("../conf"));
-    let packaged = ["/etc/zookeeper/conf", "/etc/zookeeper"].map(PathBuf::from);
-    let mut candidates = [PathBuf::from("conf")].into_iter().chain(script_relative).chain(packaged);
-    candidates.find(|dir| dir.join("zoo.cfg").is_file()).unwrap_or_else(|| "conf".into())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -118,28 +77,5 @@ mod tests {
         for invalid in ["", "1 2 3 4 5", "-Dzookeeper.snapCount=3 zoo.cfg"] {
             assert!(matches!(read(&split_args(invalid)), Err(ConfigError::Usage(_))), "{invalid}");
         }
-    }
-
-    #[test]
-    fn accepts_zkserver_subcommands() {
-        let root = tempfile::tempdir().expect("create temp dir");
-        let (conf, program) = (root.path().join("conf"), root.path().join("bin/zkServer.sh"));
-        for dir in [&conf, &root.path().join("bin")] {
-            std::fs::create_dir(dir).expect("create directory");
-        }
-        for file in ["zoo.cfg", "zoo2.cfg"] {
-            std::fs::write(conf.join(file), "").expect("write file");
-        }
-        let env_var = |name: &str| (name == "ZOOCFGDIR").then(|| "/conf".to_owned());
-        let read = |line: &str| read_script(&program, &split_args(line), env_var);
-        assert_eq!(read("start-foreground"), Ok(CommandLine::File("/conf/zoo.cfg".into())));
-        assert_eq!(read("start-foreground a.cfg"), Ok(CommandLine::File("a.cfg".into())));
-        assert_eq!(read("a.cfg"), Ok(CommandLine::File("a.cfg".into())));
-        assert_eq!(read("status"), Ok(CommandLine::Status("/conf/zoo.cfg".into())));
-        assert!(matches!(read("stop"), Err(ConfigError::Usage(_))));
-        let conf_dir = conf.display();
-        assert_eq!(read(&format!("--config {conf_dir} status zoo2.cfg")), Ok(CommandLine::Status(conf.join("zoo2.cfg"))));
-        let script_relative = root.path().join("bin/../conf/zoo.cfg");
-        assert_eq!(read_script(&program, &split_args("status"), |_| None), Ok(CommandLine::Status(script_relative)));
     }
 }
