@@ -14,7 +14,6 @@ use flate2::write::GzEncoder;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp};
-use serde_json::{Map, Value};
 use std::collections::BTreeSet;
 use std::fmt;
 use std::fs::{self, File, OpenOptions};
@@ -27,41 +26,28 @@ use std::sync::mpsc::{SyncSender, sync_channel};
 
 const TIME_FORMAT: &str = "%Y-%m-%dT%H-%M-%S%.3f";
 
-/// The value of `--log-rotation-config-json`.
+/// When a file is rotated, and which backups are kept.
 #[derive(Clone, Debug)]
-pub(super) struct Rotation {
-    bytes_max: usize,
-    days_max: Option<usize>,
-    backups_max: Option<usize>,
-    zone: TimeZone,
-    compress: bool,
+pub struct Rotation {
+    /// Size above which the file is rotated. Must not be zero.
+    pub bytes_max: usize,
+    /// Maximum age of a backup.
+    pub days_max: Option<usize>,
+    /// Maximum number of backups.
+    pub backups_max: Option<usize>,
+    /// The time zone of the backups' names.
+    pub zone: TimeZone,
+    /// Whether backups are compressed with gzip.
+    pub compress: bool,
+}
+
+impl Default for Rotation {
+    fn default() -> Rotation {
+        Rotation { bytes_max: 100 << 20, days_max: None, backups_max: None, zone: TimeZone::UTC, compress: false }
+    }
 }
 
 impl Rotation {
-    pub(super) fn parse(json: &str, warnings: &mut Vec<String>) -> Result<Rotation, String> {
-        let fields: Map<String, Value> =
-            serde_json::from_str(json).map_err(|error| format!("improperly formatted log rotation config: {error}"))?;
-        let mut rotation =
-            Rotation { bytes_max: 100 << 20, days_max: None, backups_max: None, zone: TimeZone::UTC, compress: false };
-        for (key, value) in fields.iter().filter(|(_, value)| !value.is_null()) {
-            let expected = |form: &str| format!("invalid log rotation config: {key} must be {form}");
-            let switch = value.as_bool().ok_or_else(|| expected("true or false"));
-            let limit = value.as_i64().ok_or_else(|| expected("an integer"));
-            let limit = limit.map(|limit| usize::try_from(limit).ok().filter(|&limit| limit > 0));
-            match key.to_lowercase().as_str() {
-                "maxsize" => rotation.bytes_max = limit?.map_or(rotation.bytes_max, |size| size.saturating_mul(1 << 20)),
-                "maxage" => rotation.days_max = limit?,
-                "maxbackups" => rotation.backups_max = limit?,
-                "localtime" => rotation.zone = if switch? { TimeZone::system() } else { TimeZone::UTC },
-                "compress" => rotation.compress = switch?,
-                _ => warnings.push(format!(
-                    "--log-rotation-config-json: {key:?} has no effect; the keys are maxsize, maxage, maxbackups, localtime and compress"
-                )),
-            }
-        }
-        Ok(rotation)
-    }
-
     /// Deletes and compresses the backups of `log`.
     fn clean_up(&self, log: &Path) -> io::Result<()> {
         let now = self.zone.to_datetime(Timestamp::now());
@@ -83,7 +69,7 @@ impl Rotation {
 }
 
 /// A log file that is rotated between writes.
-pub(super) struct RotatingFile {
+pub struct RotatingFile {
     file: FileRotate<BackupNames>,
     path: PathBuf,
     needs_cleanup: Arc<AtomicBool>,
@@ -91,14 +77,15 @@ pub(super) struct RotatingFile {
 }
 
 impl RotatingFile {
-    pub(super) fn open(path: &Path, rotation: &Rotation) -> io::Result<RotatingFile> {
+    /// Opens `path` for appending, and creates it and its directory if necessary.
+    pub fn open(path: &Path, rotation: &Rotation) -> io::Result<RotatingFile> {
         let path = std::path::absolute(path)?;
         let mut options = options_like(&path);
         // The library ignores these errors, or panics on them.
         fs::create_dir_all(directory(&path))?;
         fs::read_dir(directory(&path))?;
         if !options.append(true).open(&path)?.metadata()?.is_file() {
-            return Err(io::Error::other("--enable-log-rotation requires a regular file"));
+            return Err(io::Error::other("log rotation requires a regular file"));
         }
         let needs_cleanup = Arc::new(AtomicBool::new(true));
         let names = BackupNames { zone: rotation.zone.clone(), last: None, needs_cleanup: needs_cleanup.clone() };
@@ -126,6 +113,8 @@ impl Write for RotatingFile {
     }
 
     fn flush(&mut self) -> io::Result<()> {
+        // The library discards lines without an error while it cannot open the file.
+        OpenOptions::new().append(true).open(&self.path)?;
         self.file.flush()
     }
 }
@@ -217,15 +206,11 @@ impl SuffixScheme for BackupNames {
 mod tests {
     use super::*;
 
-    fn rotation(json: &str) -> Rotation {
-        Rotation::parse(json, &mut Vec::new()).unwrap()
-    }
-
     #[test]
     fn rotation_keeps_every_line_whole_and_in_order() {
         let dir = tempfile::tempdir().unwrap();
         let log = dir.path().join("new/etcd.log");
-        let mut file = RotatingFile::open(&log, &Rotation { bytes_max: 3, ..rotation("{}") }).unwrap();
+        let mut file = RotatingFile::open(&log, &Rotation { bytes_max: 3, ..Rotation::default() }).unwrap();
         for number in 1..=7 {
             file.write_all(format!("{number}\n").as_bytes()).unwrap();
         }
@@ -242,22 +227,16 @@ mod tests {
         let path = |year: u32, extension: &str| dir.path().join(format!("etcd-{year}-01-02T03-04-05.060.{extension}"));
         let files = [path(2001, "log.gz"), path(2002, "log"), path(9000, "log.gz"), path(2001, "txt"), path(2002, "log.gz")];
         files[..4].iter().for_each(|path| fs::write(path, "line").unwrap());
-        let remaining_after = |json| {
-            rotation(json).clean_up(&dir.path().join("etcd.log")).unwrap();
+        let remaining_after = |rotation: Rotation| {
+            rotation.clean_up(&dir.path().join("etcd.log")).unwrap();
             files.each_ref().map(|path| path.exists())
         };
-        assert_eq!(remaining_after(r#"{"maxbackups": 0, "maxage": 0}"#), [true, true, true, true, false]);
-        assert_eq!(remaining_after(r#"{"MaxBackups": 2, "compress": true}"#), [false, false, true, true, true]);
+        assert_eq!(remaining_after(Rotation::default()), [true, true, true, true, false]);
+        assert_eq!(
+            remaining_after(Rotation { backups_max: Some(2), compress: true, ..Rotation::default() }),
+            [false, false, true, true, true]
+        );
         assert_eq!(io::read_to_string(flate2::read::GzDecoder::new(File::open(&files[4]).unwrap())).unwrap(), "line");
-        assert_eq!(remaining_after(r#"{"maxage": 7}"#), [false, false, true, true, false]);
-    }
-
-    #[test]
-    fn invalid_settings_are_reported() {
-        let mut warnings = Vec::new();
-        assert!(Rotation::parse("{", &mut warnings).unwrap_err().starts_with("improperly formatted"));
-        assert!(Rotation::parse(r#"{"maxsize": "1"}"#, &mut warnings).unwrap_err().ends_with("maxsize must be an integer"));
-        assert_eq!(Rotation::parse(r#"{"maxsize": 0, "max_age": 1}"#, &mut warnings).unwrap().bytes_max, 100 << 20);
-        assert_eq!(warnings.len(), 1);
+        assert_eq!(remaining_after(Rotation { days_max: Some(7), ..Rotation::default() }), [false, false, true, true, false]);
     }
 }
