@@ -1,6 +1,7 @@
 //! The server side of TLS.
 
 use super::certificate::Certificate;
+use super::client_trust::ClientTrust;
 use super::context::TlsContext;
 use super::encrypted_socket::EncryptedSocket;
 use super::error::TlsSetupError;
@@ -69,6 +70,19 @@ impl Acceptor {
         let (session, socket, client) = self.thread.run(handshake(self.context.clone(), socket.into_std()?, peer_ip)).await??;
         let stream = Stream::secure(session, wrap_socket(TcpStream::from_std(socket)?), LastAlert::default());
         Ok((stream, ClientCertificateIdentity { common_name: client.and_then(|client| client.common_name()) }))
+    }
+
+    /// Like `accept`, but returns the client's certificate, and only if `trust` accepts it too.
+    pub async fn accept_with_trust(
+        &self,
+        socket: TcpStream,
+        peer_ip: IpAddr,
+        trust: Option<ClientTrust>,
+    ) -> Result<(Stream, Option<VerifiedPeerCertificate>)> {
+        let (session, socket, _) = self.thread.run(handshake(self.context.clone(), socket.into_std()?, peer_ip)).await??;
+        let chain = session.client_chain();
+        let client = self.thread.run(async move { trust?.verify(chain) }).await?;
+        Ok((Stream::secure(session, TcpStream::from_std(socket)?, LastAlert::default()), client))
     }
 
     /// Like `accept`, for callers that use non-blocking writes. Also returns the client's certificate.

@@ -20,6 +20,7 @@ mod acceptor;
 mod algorithms;
 mod certificate;
 mod ciphers;
+mod client_trust;
 mod connector;
 mod context;
 mod encrypted_socket;
@@ -49,6 +50,7 @@ mod verifier;
 
 pub use acceptor::{Acceptor, ClientCertificateIdentity};
 pub use ciphers::ProtocolSettings;
+pub use client_trust::ClientTrust;
 pub use connector::Connector;
 pub use encrypted_socket::EncryptedSocket;
 pub use error::TlsSetupError;

@@ -10,6 +10,7 @@ use super::stream::Socket;
 use super::verifier::VerificationResult;
 use openssl::error::ErrorStack;
 use openssl::ssl::{ErrorCode, Ssl, SslStream};
+use openssl::x509::X509;
 use std::io::{Error, ErrorKind, IoSlice, Read, Result, Write};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -103,6 +104,12 @@ impl Session {
         session.attach(Transport::Detached);
         let socket = Arc::into_inner(socket).expect("the session has released the socket");
         Ok((session, socket, verification.get().cloned().and_then(std::result::Result::ok)))
+    }
+
+    /// The certificates that the client presented, leaf first.
+    pub(crate) fn client_chain(&self) -> Vec<X509> {
+        let ssl = self.ssl.ssl();
+        ssl.peer_certificate().into_iter().chain(ssl.peer_cert_chain().into_iter().flatten().map(ToOwned::to_owned)).collect()
     }
 
     pub(crate) fn attach(&mut self, transport: Transport) {

@@ -55,7 +55,7 @@ impl Verifier {
         verification
     }
 
-    fn verify(&self, presented: Vec<X509>, host: Option<&str>) -> Result<Certificate, Rejection> {
+    pub(crate) fn verify(&self, presented: Vec<X509>, host: Option<&str>) -> Result<Certificate, Rejection> {
         let presented: Option<Vec<Certificate>> = presented.into_iter().map(Certificate::new).collect();
         let mut presented = presented.ok_or_else(|| Rejection::new("peer certificate is malformed".to_owned()))?;
         self.trust.validate(&presented, self.usage)?;

@@ -28,7 +28,8 @@ pub(super) fn fetch(urls: &[&str], tls: &etcd_client::TlsArgs) -> Result<Vec<(St
         let report = runtime.block_on(client.status(base, REQUEST_TIMEOUT)).ok_or_else(|| {
             format!(
                 "cannot get the status of {url}; use an etcd client URL or a ZooKeeper AdminServer URL, or the data \
-                 directory if the member is down"
+                 directory if the member is down. For a port with TLS, use https:// and --cacert, and add --cert and --key if it \
+                 requires a client certificate"
             )
         })?;
         reports.push((url.to_owned(), report));

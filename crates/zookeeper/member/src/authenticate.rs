@@ -16,14 +16,10 @@ impl Connections {
     /// Adds the identity of a client that presented a valid certificate for `subject`, before its first request (Java:
     /// `X509AuthenticationProvider`).
     pub fn authenticate_x509(&mut self, id: ConnectionId, subject: String) {
-        const SCHEME: &str = "x509";
-        let is_super = self.settings.tree.schemes.x509_super.as_ref() == Some(&subject);
-        self.log_event(id, ConnectionEventKind::Authenticated { scheme: SCHEME.to_owned() });
+        let ids = self.settings.tree.x509_ids(subject);
+        self.log_event(id, ConnectionEventKind::Authenticated { scheme: "x509".to_owned() });
         if let Some(connection) = self.get_mut(id) {
-            if is_super {
-                connection.add_id(Id { scheme: "super".to_owned(), id: subject.clone() });
-            }
-            connection.add_id(Id { scheme: SCHEME.to_owned(), id: subject });
+            ids.into_iter().for_each(|id| connection.add_id(id));
         }
     }
 

@@ -26,10 +26,12 @@ mod view;
 use crate::clients::Clients;
 use crate::four_letter_words::with_metrics;
 use crate::metrics;
-use backup::{BackupCommand, LastRuns};
+use crate::net::encryption::is_port_probe;
+use backup::{BackupCommand, Caller, LastRuns};
 use body::{ResponseBody, text_response};
 use commands::{HttpMethod, base_path, command_name};
 use hyper::body::Incoming;
+use hyper::header::{HeaderValue, STRICT_TRANSPORT_SECURITY};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
@@ -39,6 +41,7 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
+use tls::Stream;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tracing::info;
@@ -48,6 +51,8 @@ use zookeeper_storage::journal_tail;
 const CONNECTIONS_MAX: usize = 64;
 /// Timeout for reading the request headers.
 const HEADER_READ_TIMEOUT: Duration = Duration::from_secs(10);
+/// The `Strict-Transport-Security` header of Java's `JettyAdminServer`.
+const HSTS_POLICY: &str = "max-age=86400; includeSubDomains";
 /// Delay after a failed `accept`.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
@@ -87,26 +92,48 @@ async fn serve_connection(
     kind: HttpServiceKind,
     last_runs: &Rc<LastRuns>,
 ) {
-    let response = service_fn(|request| {
-        let clients = &clients;
-        async move {
-            clients.count_relayed();
-            if kind == HttpServiceKind::Commands
-                && let Some(command) = BackupCommand::from_request(clients, &request)
-            {
-                return Ok(command.run(clients, request, from, last_runs).await);
-            }
-            Ok::<_, Infallible>(match view::response(clients, &request).await {
-                Some(response) => response,
-                None if kind == HttpServiceKind::Commands && request.uri().path() == "/quorate/journal" => journal(clients).await,
-                None => route(clients, &request, kind),
-            })
+    let accepted = match &clients.core().config().admin_tls {
+        Some(tls) if kind == HttpServiceKind::Commands => tls.accept(stream, from).await,
+        _ => Ok((Stream::plain(stream), None)),
+    };
+    let (stream, certificate) = match accepted {
+        Ok(accepted) => accepted,
+        Err(error) if is_port_probe(&error) => return,
+        Err(error) => return info!(%from, "rejected admin connection: {error}"),
+    };
+    let caller = Caller { address: from, subject: certificate.map(|certificate| certificate.subject()) };
+    let (clients, caller, is_secure) = (&clients, &caller, stream.is_secure());
+    let response = service_fn(|request| async move {
+        let mut response = respond(clients, request, caller, kind, last_runs).await;
+        if is_secure {
+            response.headers_mut().insert(STRICT_TRANSPORT_SECURITY, HeaderValue::from_static(HSTS_POLICY));
         }
+        Ok::<_, Infallible>(response)
     });
     let mut http = http1::Builder::new();
     http.timer(TokioTimer::new()).header_read_timeout(HEADER_READ_TIMEOUT);
     // Ignore connection errors: they affect only this client.
     let _ = http.serve_connection(TokioIo::new(stream), response).await;
+}
+
+async fn respond(
+    clients: &Rc<Clients>,
+    request: Request<Incoming>,
+    caller: &Caller,
+    kind: HttpServiceKind,
+    last_runs: &Rc<LastRuns>,
+) -> Response<ResponseBody> {
+    clients.count_relayed();
+    if kind == HttpServiceKind::Commands
+        && let Some(command) = BackupCommand::from_request(clients, &request)
+    {
+        return command.run(clients, request, caller.clone(), last_runs).await;
+    }
+    match view::response(clients, &request).await {
+        Some(response) => response,
+        None if kind == HttpServiceKind::Commands && request.uri().path() == "/quorate/journal" => journal(clients).await,
+        None => route(clients, &request, kind),
+    }
 }
 
 fn route(clients: &Rc<Clients>, request: &Request<Incoming>, kind: HttpServiceKind) -> Response<ResponseBody> {

@@ -24,6 +24,7 @@ mod threads;
 pub(crate) use listen::serve;
 
 use crate::metrics::MemberCounters;
+use crate::net::encryption::is_port_probe;
 use crate::replica_state::{Mode, ReplicaThreadState};
 use crate::status::lock;
 use consensus::{Instant, Role};
@@ -304,9 +305,7 @@ impl Clients {
 
     /// Records a failed TLS handshake or an invalid client certificate.
     fn on_handshake_failed(&self, address: SocketAddr, error: &std::io::Error) {
-        use std::io::ErrorKind::{ConnectionReset, TimedOut, UnexpectedEof};
-        if matches!(error.kind(), ConnectionReset | TimedOut | UnexpectedEof) {
-            // A port probe connects and sends nothing.
+        if is_port_probe(error) {
             return debug!(%address, "connection closed during the TLS handshake: {error}");
         }
         info!(%address, "rejected client connection: {error}");

@@ -1,6 +1,6 @@
 //! Server configuration.
 
-use crate::net::encryption::{ClientTls, PeerTls};
+use crate::net::encryption::{AdminTls, ClientTls, PeerTls};
 use crate::peer_auth::PeerAuth;
 use consensus::{Configuration, NodeId};
 use kerberos::{Acceptor, NameRules};
@@ -78,6 +78,8 @@ pub struct Config {
     pub four_letter_words: Vec<String>,
     /// `admin.serverAddress` and `admin.serverPort`. `None` disables the admin server (`admin.enableServer=false`).
     pub admin_address: Option<SocketAddr>,
+    /// `admin.forceHttps` and `admin.portUnification`. With `None`, the admin server accepts only plaintext.
+    pub admin_tls: Option<AdminTls>,
     /// `admin.commandURL`.
     pub admin_path: String,
     /// `admin.snapshot.enabled`: operators may download snapshots over HTTP.
@@ -195,6 +197,7 @@ impl Config {
             read_only_mode: false,
             four_letter_words: vec!["srvr".to_owned()],
             admin_address: None,
+            admin_tls: None,
             admin_path: "/commands".to_owned(),
             admin_snapshot: true,
             admin_restore: true,

@@ -51,7 +51,7 @@ mod status;
 
 pub use config::{ClientKerberosSettings, Config, ReconfigSettings};
 pub use error::{FatalError, StartError};
-pub use net::encryption::{ClientTls, PeerTls, PeerTlsOptions};
+pub use net::encryption::{AdminTls, ClientTls, PeerTls, PeerTlsOptions};
 pub use peer_auth::{AcceptedPeerCredentials, LocalPeerCredentials, PeerAcceptor, PeerAuth, PeerInitiator};
 pub use server::Server;
 pub use zookeeper_member::LoginSettings;

@@ -94,6 +94,16 @@ impl Settings {
         requested.max(millis(self.session_timeout_min)).min(millis(self.session_timeout_max))
     }
 
+    /// Returns the identities of a client with a valid certificate for `subject` (Java: `X509AuthenticationProvider`).
+    pub fn x509_ids(&self, subject: String) -> Vec<Id> {
+        let mut ids = Vec::new();
+        if self.schemes.x509_super.as_ref() == Some(&subject) {
+            ids.push(Id { scheme: "super".into(), id: subject.clone() });
+        }
+        ids.push(Id { scheme: "x509".into(), id: subject });
+        ids
+    }
+
     /// Returns the identities of a client authenticated as `digest` (`user:base64(sha1(user:password))`). Java:
     /// `DigestAuthenticationProvider.handleAuthentication`.
     pub fn digest_ids(&self, digest: String) -> Vec<Id> {

@@ -37,6 +37,14 @@ pub(super) enum BackupCommand {
 const COMMANDS: [(BackupCommand, [&str; 2], Method); 2] =
     [(BackupCommand::Snapshot, ["snapshot", "snap"], Method::GET), (BackupCommand::Restore, ["restore", "rest"], Method::POST)];
 
+/// The other end of an admin connection.
+#[derive(Clone)]
+pub(super) struct Caller {
+    pub(super) address: SocketAddr,
+    /// The subject of a certificate that the clients' trust store accepts.
+    pub(super) subject: Option<String>,
+}
+
 /// When each command was last started.
 #[derive(Default)]
 pub(super) struct LastRuns {
@@ -61,14 +69,15 @@ impl BackupCommand {
         COMMANDS.iter().find(|(command, ..)| *command == self).map_or("", |(_, names, _)| names[0])
     }
 
-    /// Runs the command for the caller at `from`. It runs to completion even if the caller disconnects.
+    /// Runs the command for `caller`. It runs to completion even if the caller disconnects.
     pub(super) async fn run(
         self,
         clients: &Rc<Clients>,
         request: Request<Incoming>,
-        from: SocketAddr,
+        caller: Caller,
         last_runs: &Rc<LastRuns>,
     ) -> Response<ResponseBody> {
+        let from = caller.address;
         let (sender, receiver) = oneshot::channel();
         let requested_name = command_name(clients, request.uri().path()).unwrap_or_default().to_owned();
         let (task_clients, last_runs) = (clients.clone(), last_runs.clone());
@@ -78,7 +87,7 @@ impl BackupCommand {
             wait_until(task_clients.core().config().tick, || self == BackupCommand::Snapshot || task_clients.core().serving())
                 .await;
             let result = match self
-                .check(&task_clients, &head.headers, from)
+                .check(&task_clients, &head.headers, &caller)
                 .and_then(|()| self.check_rate_limit(&task_clients, &last_runs))
             {
                 Err(rejection) => Err(rejection),
@@ -105,7 +114,7 @@ impl BackupCommand {
     }
 
     /// Checks the preconditions in the same order as Java (`Commands.runCommand`).
-    fn check(self, clients: &Clients, headers: &HeaderMap, from: SocketAddr) -> Result<(), Rejection> {
+    fn check(self, clients: &Clients, headers: &HeaderMap, caller: &Caller) -> Result<(), Rejection> {
         let reject = |status, reason: &str| Err((status, reason.to_owned()));
         if !clients.core().serving() {
             return reject(StatusCode::OK, NOT_SERVING);
@@ -113,7 +122,7 @@ impl BackupCommand {
         let Some(credentials) = headers.get(AUTHORIZATION) else {
             return reject(StatusCode::UNAUTHORIZED, "Auth info is missing for the command");
         };
-        let ids = identify(clients, from, credentials);
+        let ids = identify(clients, caller, credentials);
         if ids.is_empty() {
             return reject(StatusCode::UNAUTHORIZED, "Not authenticated");
         }
@@ -149,14 +158,24 @@ impl BackupCommand {
 
 /// The caller's identities, from `Authorization: SCHEME CREDENTIALS`. The schemes are those of ZooKeeper's clients
 /// (`Commands.handleAuthentication`).
-fn identify(clients: &Clients, from: SocketAddr, credentials: &HeaderValue) -> Vec<Id> {
+fn identify(clients: &Clients, caller: &Caller, credentials: &HeaderValue) -> Vec<Id> {
     let Ok(credentials) = std::str::from_utf8(credentials.as_bytes()) else { return Vec::new() };
     let mut parts = credentials.split(' ');
     let (scheme, credentials) = (parts.next().unwrap_or_default(), parts.next());
     if parts.next().is_some() {
         return Vec::new();
     }
-    clients.connections().identify(from, scheme, credentials.map(str::as_bytes))
+    match (scheme, &caller.subject) {
+        ("x509", Some(subject)) => clients.core().tree().settings().x509_ids(subject.clone()),
+        ("x509", None) => {
+            warn!(
+                "x509 authentication of admin commands requires HTTPS, admin.needClientAuth=true, the x509 provider, \
+                 and a certificate that ssl.trustStore.location trusts"
+            );
+            Vec::new()
+        }
+        _ => clients.connections().identify(caller.address, scheme, credentials.map(str::as_bytes)),
+    }
 }
 
 /// Requires every permission on the root node. Java also checks for `ALL`, but accepts any one permission

@@ -1,7 +1,7 @@
 //! Builds a server's settings from the keys, with Java's rules for valid combinations.
 
 use super::auth::{discard_unusable_jaas_key, logins, peer_logins};
-use super::encryption::{client_tls, peer_tls};
+use super::encryption::{apply_admin_tls, client_tls, peer_tls};
 use super::error::ConfigError;
 use super::keys::{PROMETHEUS_PROVIDER, SASL_PROVIDER, X509_PROVIDER};
 use super::sources::ConfiguredValues;
@@ -84,6 +84,7 @@ pub(super) fn config(values: &mut ConfiguredValues, warnings: &mut Vec<String>) 
     config.x509_super = Some(values.text("X509AuthenticationProvider.superUser").to_owned()).filter(|text| !text.is_empty());
     config.sasl_in_acls = values.has_provider(SASL_PROVIDER);
     config.sasl_wildcard_user = Some(values.text("letAnySaslUserDoX").to_owned()).filter(|text| !text.is_empty());
+    apply_admin_tls(values, &mut config, warnings);
     Ok(config)
 }
 

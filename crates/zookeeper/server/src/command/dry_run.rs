@@ -44,6 +44,9 @@ fn inspect(path: &Path) -> Result<CheckReport, ConfigError> {
     }
     facts.extend(kerberos_auth::facts(&config));
     facts.push(("admin", format_address(config.admin_address)));
+    if let Some(tls) = &config.admin_tls {
+        facts.push(("admin TLS", if tls.is_optional { "optional" } else { "required" }.to_owned()));
+    }
     facts.push(("metrics", format_address(config.metrics_address)));
     let (min, max) = (config.min_session_timeout.as_millis(), config.max_session_timeout.as_millis());
     facts.push(("sessions", format!("time out after {min} to {max} ms, as requested by the client")));

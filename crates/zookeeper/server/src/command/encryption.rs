@@ -1,5 +1,9 @@
 //! TLS, from the keys `ssl.*` (for clients) and `ssl.quorum.*` (between servers). Java: `X509Util`.
 
+mod admin;
+
+pub(super) use admin::apply_admin_tls;
+
 use super::error::ConfigError;
 use super::keys;
 use super::sources::ConfiguredValues;

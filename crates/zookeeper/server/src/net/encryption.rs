@@ -1,4 +1,4 @@
-//! TLS for client and peer connections.
+//! TLS for client, peer and admin connections.
 //!
 //! A port can accept both TLS and plaintext, so that TLS can be enabled without downtime (Java: port unification). The first byte
 //! identifies a TLS handshake unambiguously.
@@ -7,7 +7,9 @@ use crate::net::socket::ClientOrPeerSocket;
 use std::io::{Error, ErrorKind, Result};
 use std::net::SocketAddr;
 use std::time::Duration;
-use tls::{Acceptor, Connector, EncryptedSocket, HandshakeThread, Settings, TlsSetupError, VerifiedPeerCertificate};
+use tls::{
+    Acceptor, ClientTrust, Connector, EncryptedSocket, HandshakeThread, Settings, Stream, TlsSetupError, VerifiedPeerCertificate,
+};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use zookeeper_wire::config::HostPort;
@@ -48,6 +50,15 @@ pub struct ClientTls {
     acceptor: Acceptor,
     /// `client.portUnification`: also accept TLS on the plaintext port.
     pub port_unification: bool,
+}
+
+/// TLS settings for the admin server.
+#[derive(Clone, Debug)]
+pub struct AdminTls {
+    acceptor: Acceptor,
+    x509_trust: Option<ClientTrust>,
+    /// `admin.portUnification` without `admin.forceHttps`: also accept plaintext.
+    pub is_optional: bool,
 }
 
 impl PeerTls {
@@ -111,6 +122,38 @@ impl ClientTls {
         };
         timeout(HANDSHAKE_TIMEOUT, accept).await.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into()))
     }
+}
+
+impl AdminTls {
+    /// Loads the certificates. A caller has an `x509` identity only if `x509_trust` also accepts its certificate.
+    pub fn new(
+        settings: Settings,
+        x509_trust: Option<ClientTrust>,
+        is_optional: bool,
+    ) -> std::result::Result<AdminTls, TlsSetupError> {
+        Ok(AdminTls { acceptor: Acceptor::new(settings, start_handshake_thread("tls-admin")?)?, x509_trust, is_optional })
+    }
+
+    /// Expiry time of this server's certificate, in Unix seconds.
+    pub(crate) fn expires_at(&self) -> i64 {
+        self.acceptor.expiry().expires_at()
+    }
+
+    /// Performs the TLS handshake, or accepts plaintext if allowed. Also returns the certificate that identifies the caller.
+    pub(crate) async fn accept(&self, socket: TcpStream, from: SocketAddr) -> Result<(Stream, Option<VerifiedPeerCertificate>)> {
+        let accept = async {
+            if self.is_optional && !is_tls_handshake(&socket).await? {
+                return Ok((Stream::plain(socket), None));
+            }
+            self.acceptor.accept_with_trust(socket, from.ip(), self.x509_trust.clone()).await
+        };
+        timeout(HANDSHAKE_TIMEOUT, accept).await.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into()))
+    }
+}
+
+/// Whether a failed handshake looks like a port probe, which connects and sends nothing.
+pub(crate) fn is_port_probe(error: &Error) -> bool {
+    matches!(error.kind(), ErrorKind::ConnectionReset | ErrorKind::TimedOut | ErrorKind::UnexpectedEof)
 }
 
 fn start_handshake_thread(name: &str) -> std::result::Result<HandshakeThread, TlsSetupError> {

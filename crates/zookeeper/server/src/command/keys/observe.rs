@@ -3,7 +3,6 @@
 use super::super::value::{COUNT, LONG, PORT, ValueKind};
 use super::{ZooCfgKey, file_key, key};
 
-const ADMIN_TLS: &str = "the admin server does not support TLS, so requests would be unencrypted";
 const PROMETHEUS: &str = "metrics use neither worker threads nor a JVM";
 const AUDIT: &str = "audit logging is not supported";
 /// The value of `metricsProvider.className` that enables the Prometheus endpoint.
@@ -21,9 +20,9 @@ pub(super) const KEYS: &[ZooCfgKey] = &[
     key("admin.commandURL", ValueKind::Text, "/commands"),
     key("admin.idleTimeout", LONG, "30000").ignored("idle admin connections are closed after a fixed timeout"),
     key("admin.httpVersion", COUNT, "11").ignored("the admin server always uses HTTP/1.1, which is the default"),
-    key("admin.needClientAuth", ValueKind::Bool, "false").rejected(ADMIN_TLS),
-    key("admin.forceHttps", ValueKind::Bool, "false").rejected(ADMIN_TLS),
-    key("admin.portUnification", ValueKind::Bool, "false").rejected(ADMIN_TLS),
+    key("admin.needClientAuth", ValueKind::Bool, "false"),
+    key("admin.forceHttps", ValueKind::Bool, "false"),
+    key("admin.portUnification", ValueKind::Bool, "false"),
     key("admin.snapshot.enabled", ValueKind::Bool, "true"),
     key("admin.restore.enabled", ValueKind::Bool, "true"),
     key("quorate.admin.restore.maxBytes", ValueKind::Number(1, i64::MAX), "2147483648"),
