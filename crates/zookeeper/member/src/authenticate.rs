@@ -4,13 +4,16 @@ use crate::connection::host;
 use crate::{ConnectionEventKind, ConnectionId, Connections, ServerView};
 use alloc::borrow::ToOwned;
 use alloc::string::String;
-use alloc::{format, vec, vec::Vec};
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
+use alloc::{vec, vec::Vec};
 use core::net::SocketAddr;
-use sha1::{Digest, Sha1};
+use core::time::Duration;
 use znodes::{ErrorCode, Id};
 use zookeeper_wire::client::encode_header;
+
+/// Minimum interval between two warnings about a wrong ensemble name.
+const ENSEMBLE_WARNING_INTERVAL: Duration = Duration::from_secs(1);
+/// Maximum length of a wrong ensemble name in the log.
+const LOGGED_NAME_BYTES_MAX: usize = 256;
 
 impl Connections {
     /// Adds the identity of a client that presented a valid certificate for `subject`, before its first request (Java:
@@ -33,7 +36,7 @@ impl Connections {
     pub fn identify(&self, address: SocketAddr, scheme: &str, credentials: Option<&[u8]>) -> Vec<Id> {
         match (scheme, credentials) {
             ("digest", Some(credentials)) if self.settings.tree.schemes.digest => {
-                self.settings.tree.digest_ids(digest(&String::from_utf8_lossy(credentials)))
+                self.settings.tree.digest_ids(self.settings.logins.digest_algorithm.digest(&String::from_utf8_lossy(credentials)))
             }
             ("ip", _) => vec![Id { scheme: "ip".to_owned(), id: host(address) }],
             _ => Vec::new(),
@@ -50,6 +53,9 @@ impl Connections {
         scheme: &str,
         credentials: Option<&[u8]>,
     ) {
+        if scheme == "ensemble" && self.settings.logins.ensemble_names.is_some() {
+            return self.check_ensemble_name(view, id, xid, credentials.unwrap_or_default());
+        }
         let Some(connection) = self.get(id) else { return };
         let address = connection.address;
         let ids = self.identify(address, scheme, credentials);
@@ -75,21 +81,24 @@ impl Connections {
         }
         self.reply_in_order(view, id, false, |out| encode_header(xid, 0, 0, out));
     }
-}
 
-/// `user:base64(sha1(user:password))`.
-fn digest(user_and_password: &str) -> String {
-    let user = user_and_password.split(':').next().unwrap_or_default();
-    format!("{user}:{}", STANDARD.encode(Sha1::digest(user_and_password.as_bytes())))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn digest_matches_java() {
-        // From ZooKeeper's administrator's guide.
-        assert_eq!(digest("super:superpw"), "super:g9oN2HttPfn8MMWJZ2r45Np/LIA=");
+    /// Disconnects a client that expects another ensemble. It gets no error, so it tries its next server (Java:
+    /// `EnsembleAuthenticationProvider`).
+    fn check_ensemble_name(&mut self, view: &ServerView<'_>, id: ConnectionId, xid: i32, name: &[u8]) {
+        let names = self.settings.logins.ensemble_names.as_deref().unwrap_or_default();
+        if name.is_empty() || names.is_empty() {
+            self.counters.ensemble_auth_skip += 1;
+        } else if names.iter().any(|known| known.as_bytes() == name) {
+            self.counters.ensemble_auth_success += 1;
+        } else {
+            self.counters.ensemble_auth_fail += 1;
+            if view.now >= self.next_ensemble_warning {
+                self.next_ensemble_warning = view.now + ENSEMBLE_WARNING_INTERVAL;
+                let name = String::from_utf8_lossy(&name[..name.len().min(LOGGED_NAME_BYTES_MAX)]).into_owned();
+                self.log_event(id, ConnectionEventKind::UnexpectedEnsemble { name });
+            }
+            return self.close(id);
+        }
+        self.reply_in_order(view, id, false, |out| encode_header(xid, 0, 0, out));
     }
 }

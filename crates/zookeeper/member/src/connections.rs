@@ -94,6 +94,8 @@ pub struct Connections {
     pub(crate) tokens: Vec<(ConnectionId, bytes::Bytes)>,
     pub(crate) requests: QueuedReplicaRequests,
     pub(crate) events: Vec<ConnectionEvent>,
+    /// Earliest time for the next warning about a wrong ensemble name.
+    pub(crate) next_ensemble_warning: Instant,
     pub(crate) is_draining: bool,
     pub(crate) hold: ElectionHold,
     pub(crate) confirmations: Confirmations,
@@ -164,6 +166,7 @@ impl Connections {
             tokens: Vec::new(),
             requests: QueuedReplicaRequests::default(),
             events: Vec::new(),
+            next_ensemble_warning: Instant::ZERO,
             is_draining: false,
             hold: ElectionHold::default(),
             confirmations: Confirmations::NONE,

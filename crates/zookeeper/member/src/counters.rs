@@ -25,6 +25,12 @@ pub struct MntrCounters {
     pub cnxn_closed_without_zk_server_running: u64,
     /// Requests rejected as malformed or oversized.
     pub large_requests_rejected: u64,
+    /// Ensemble names that matched.
+    pub ensemble_auth_success: u64,
+    /// Connections closed because of a wrong ensemble name.
+    pub ensemble_auth_fail: u64,
+    /// Ensemble checks in which the client or the server had no name.
+    pub ensemble_auth_skip: u64,
     /// Watchers notified per node creation.
     pub node_created_watch_count: Distribution,
     /// Watchers notified per node deletion.

@@ -63,6 +63,11 @@ pub enum ConnectionEventKind {
         /// The cause of the failure.
         reason: String,
     },
+    /// The client expects another ensemble.
+    UnexpectedEnsemble {
+        /// The name that the client sent.
+        name: String,
+    },
     /// The client sent a request without the required authentication.
     AuthenticationRequired,
     /// The frame length is negative or too large.
@@ -128,6 +133,7 @@ impl ConnectionEventKind {
             | ConnectionEventKind::TooManyFromAddress { .. }
             | ConnectionEventKind::IncorrectPassword
             | ConnectionEventKind::AuthenticationFailed { .. }
+            | ConnectionEventKind::UnexpectedEnsemble { .. }
             | ConnectionEventKind::AuthenticationRequired
             | ConnectionEventKind::FrameLength { .. }
             | ConnectionEventKind::Malformed(_)
@@ -174,6 +180,9 @@ impl fmt::Display for ConnectionEvent {
             }
             ConnectionEventKind::Authenticated { .. } => f.write_str("auth success"),
             ConnectionEventKind::AuthenticationFailed { reason: error, .. } => write!(f, "Authentication failed: {error}"),
+            ConnectionEventKind::UnexpectedEnsemble { name } => {
+                write!(f, "Unexpected ensemble name: ensemble name: {name} client ip: {}", address.ip())
+            }
             ConnectionEventKind::AuthenticationRequired => f.write_str(
                 "closing connection: the client sent a request without the authentication required by enforce.auth.schemes \
                  or sessionRequireClientSASLAuth",

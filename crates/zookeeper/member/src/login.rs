@@ -4,7 +4,7 @@
 //! [`KerberosOutcome`].
 
 use crate::connection::{Connection, ConnectionStage};
-use crate::{ConnectionEventKind, ConnectionId, Connections, ServerView};
+use crate::{ConnectionEventKind, ConnectionId, Connections, DigestAlgorithm, ServerView};
 use alloc::borrow::ToOwned;
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -33,6 +33,10 @@ pub struct LoginSettings {
     pub required: Vec<String>,
     /// allowSaslFailedClients: a client that fails SASL stays connected, unauthenticated.
     pub allow_failed_clients: bool,
+    /// DigestAuthenticationProvider.digestAlg.
+    pub digest_algorithm: DigestAlgorithm,
+    /// ensembleAuthName: the names that clients may expect. An empty list accepts any name. `None` disables the `ensemble` scheme.
+    pub ensemble_names: Option<Vec<String>>,
     /// Unpredictable secret from which challenge nonces are derived.
     pub secret: [u8; 16],
 }

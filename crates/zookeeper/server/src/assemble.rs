@@ -47,7 +47,7 @@ pub(crate) fn tree_settings(config: &Config) -> Settings {
             sasl_anyone: config.sasl_wildcard_user.clone(),
             x509: config.x509_in_acls,
             x509_super: config.x509_super.clone(),
-            ..Settings::default().schemes
+            digest: config.digest_scheme,
         },
     }
 }

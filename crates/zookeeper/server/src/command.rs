@@ -2,6 +2,7 @@
 
 mod arguments;
 mod auth;
+mod auth_schemes;
 mod compatibility;
 mod config;
 mod container;

@@ -100,6 +100,8 @@ pub struct Config {
     pub local_sessions: bool,
     /// `localSessionsUpgradingEnabled`: a local session may create ephemeral nodes, which upgrades it to a global session.
     pub upgrade_local_sessions: bool,
+    /// `DigestAuthenticationProvider.enabled`: whether clients and ACLs may use the `digest` scheme.
+    pub digest_scheme: bool,
     /// `DigestAuthenticationProvider.superDigest`: the superuser's credentials, as `user:hash`.
     pub super_digest: Option<String>,
     /// Client SASL settings, and whether authentication is required.
@@ -208,6 +210,7 @@ impl Config {
             extended_types: false,
             local_sessions: false,
             upgrade_local_sessions: false,
+            digest_scheme: true,
             super_digest: None,
             logins: LoginSettings::default(),
             client_kerberos: None,

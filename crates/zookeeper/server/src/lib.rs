@@ -54,4 +54,4 @@ pub use error::{FatalError, StartError};
 pub use net::encryption::{AdminTls, ClientTls, PeerTls, PeerTlsOptions};
 pub use peer_auth::{AcceptedPeerCredentials, LocalPeerCredentials, PeerAcceptor, PeerAuth, PeerInitiator};
 pub use server::Server;
-pub use zookeeper_member::LoginSettings;
+pub use zookeeper_member::{DigestAlgorithm, LoginSettings};

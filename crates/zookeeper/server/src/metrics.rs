@@ -90,6 +90,7 @@ impl MetricsInput<'_> {
         each!(sink, Counter of clients => sessionless_connections_expired, cnxn_closed_without_zk_server_running);
         sink("throttled_ops", MetricValueByType::Counter(0));
         each!(sink, Counter of clients => large_requests_rejected);
+        each!(sink, Counter of clients => ensemble_auth_success, ensemble_auth_fail, ensemble_auth_skip);
         each!(sink, Counter of member => looking_count, snap_count, commit_count, proposal_count);
         each!(sink, Counter of member => learner_proposal_received_count, learner_commit_received_count);
         each!(sink, Counter of member => snapshot_error_count, snapshot_rate_limited_count);

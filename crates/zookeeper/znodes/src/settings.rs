@@ -21,7 +21,7 @@ pub struct Settings {
     pub enforce_quota: bool,
     /// skipACL: disables all ACL checks.
     pub skip_acl: bool,
-    /// DigestAuthenticationProvider.superDigest, `user:base64(sha1(user:password))`: a client with this password has all permissions.
+    /// DigestAuthenticationProvider.superDigest, `user:base64(hash(user:password))`: a client with this password has all permissions.
     pub super_digest: Option<String>,
     /// Authentication schemes enabled in addition to `world`, `ip` and `auth`.
     pub schemes: AuthSchemes,
@@ -104,7 +104,7 @@ impl Settings {
         ids
     }
 
-    /// Returns the identities of a client authenticated as `digest` (`user:base64(sha1(user:password))`). Java:
+    /// Returns the identities of a client authenticated as `digest` (`user:base64(hash(user:password))`). Java:
     /// `DigestAuthenticationProvider.handleAuthentication`.
     pub fn digest_ids(&self, digest: String) -> Vec<Id> {
         let mut ids = Vec::new();

@@ -5,7 +5,7 @@ use super::encryption::{apply_admin_tls, client_tls, peer_tls};
 use super::error::ConfigError;
 use super::keys::{PROMETHEUS_PROVIDER, SASL_PROVIDER, X509_PROVIDER};
 use super::sources::ConfiguredValues;
-use super::{data_directory, members, stored_membership};
+use super::{auth_schemes, data_directory, members, stored_membership};
 use crate::Config;
 use cli::paths::resolved;
 use consensus::NodeId;
@@ -85,6 +85,7 @@ pub(super) fn config(values: &mut ConfiguredValues, warnings: &mut Vec<String>) 
     config.sasl_in_acls = values.has_provider(SASL_PROVIDER);
     config.sasl_wildcard_user = Some(values.text("letAnySaslUserDoX").to_owned()).filter(|text| !text.is_empty());
     apply_admin_tls(values, &mut config, warnings);
+    auth_schemes::apply(values, &mut config, warnings)?;
     Ok(config)
 }
 

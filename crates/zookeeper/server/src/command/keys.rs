@@ -21,7 +21,7 @@ mod tuning;
 
 use super::value::ValueKind;
 pub(super) use observe::PROMETHEUS_PROVIDER;
-pub(super) use security::{BUILT_IN_PROVIDERS, SASL_PROVIDER, X509_PROVIDER};
+pub(super) use security::{BUILT_IN_PROVIDERS, DIGEST_PROVIDER, ENSEMBLE_PROVIDER, SASL_PROVIDER, X509_PROVIDER};
 
 /// A key, or a family of keys with a common prefix.
 #[derive(Clone, Copy, Debug)]

@@ -142,7 +142,7 @@ fn unsafe_unsupported_keys_are_rejected() {
         "ssl.ocsp=true",
         "ssl.context.supplier.class=org.example.Certificates",
         "authProvider.1=org.apache.zookeeper.server.auth.KeyAuthenticationProvider",
-        "DigestAuthenticationProvider.digestAlg=SHA-256",
+        "DigestAuthenticationProvider.digestAlg=SM3",
     ] {
         let error = ConfigDir::new(None).read(&format!("secureClientPort=0\n{line}")).unwrap_err();
         assert!(error.starts_with(&format!("zoo.cfg, line 2: {line} is not supported")), "{error}");
@@ -180,7 +180,7 @@ fn ssl_crl_requires_crl_file() {
 #[test]
 fn system_property_keys_apply_from_file() {
     let text = "clientPort=0\nsnapCount=1\nsnapSizeLimitInKb=-1\npreAllocSize=64\nleaderServes=no\nskipACL=yes\nextendedTypesEnabled=true
-4lw.commands.whitelist=stat, ruok, frob\nDigestAuthenticationProvider.superDigest=super:xyz=\nautopurge.purgeInterval=2
+4lw.commands.whitelist=stat, ruok, frob\nDigestAuthenticationProvider.superDigest=super:g9oN2HttPfn8MMWJZ2r45Np/LIA=\nautopurge.purgeInterval=2
 autopurge.snapRetainCount=1\nmetricsProvider.className=org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider
 metricsProvider.httpHost=127.0.0.1\nmetricsProvider.httpPort=7001\nmaxCnxns=9\nglobalOutstandingLimit=5";
     let (config, warnings) = ConfigDir::new(None).read(text).unwrap();
@@ -188,7 +188,7 @@ metricsProvider.httpHost=127.0.0.1\nmetricsProvider.httpPort=7001\nmaxCnxns=9\ng
     assert!(!config.leader_serves && config.skip_acl && config.extended_types);
     assert_eq!(
         (config.four_letter_words, config.super_digest.as_deref()),
-        (vec!["stat".into(), "ruok".into(), "frob".into()], Some("super:xyz="))
+        (vec!["stat".into(), "ruok".into(), "frob".into()], Some("super:g9oN2HttPfn8MMWJZ2r45Np/LIA="))
     );
     assert_eq!((config.purge_interval, config.snapshots_kept), (Some(Duration::from_secs(7200)), 3));
     assert_eq!(config.metrics_address, Some("127.0.0.1:7001".parse().unwrap()));
@@ -309,11 +309,11 @@ fn unsupported_security_flags_are_rejected_from_any_source() {
     assert!(error.starts_with(&format!("JVMFLAGS: {other} is not supported")), "{error}");
     fs::write(
         dir.path("java.env"),
-        "# ours\nexport JVMFLAGS=\"-Dzookeeper.sslQuorum=true -Dzookeeper.ensembleAuthName=us $JVMFLAGS\"\n",
+        "# ours\nexport JVMFLAGS=\"-Dzookeeper.sslQuorum=true -Dzookeeper.ssl.ocsp=true $JVMFLAGS\"\n",
     )
     .expect("write java.env");
     let error = dir.read("clientPort=0").unwrap_err();
-    assert!(error.starts_with("java.env, line 2: -Dzookeeper.ensembleAuthName=us is not supported"), "{error}");
+    assert!(error.starts_with("java.env, line 2: -Dzookeeper.ssl.ocsp=true is not supported"), "{error}");
     // Values that cannot be determined without running the script.
     fs::write(dir.path("java.env"), "JVMFLAGS=-Dzookeeper.DigestAuthenticationProvider.superDigest=$(cat s)")
         .expect("write java.env");

@@ -5,33 +5,36 @@ use super::{JavaKeyLookup, ZooCfgKey, file_key, key};
 
 const ON_DEMAND: &str = "the system Kerberos library obtains tickets on demand, without kinit";
 const IN_KRB5_CONF: &str = "the realm and its KDCs are read from krb5.conf";
-const PROVIDER: &str = "only the built-in `digest`, `ip`, `sasl` and `x509` providers are supported, so ACLs with other schemes would match no \
+const PROVIDER: &str = "only the `digest`, `ensemble`, `ip`, `sasl` and `x509` providers are supported, so ACLs with other schemes would match no \
      client or be rejected";
 /// Enables the `sasl` scheme in ACLs.
 pub(in crate::command) const SASL_PROVIDER: &str = "org.apache.zookeeper.server.auth.SASLAuthenticationProvider";
 /// Enables the `x509` scheme in ACLs.
 pub(in crate::command) const X509_PROVIDER: &str = "org.apache.zookeeper.server.auth.X509AuthenticationProvider";
+/// Enables the `digest` scheme, regardless of `DigestAuthenticationProvider.enabled`.
+pub(in crate::command) const DIGEST_PROVIDER: &str = "org.apache.zookeeper.server.auth.DigestAuthenticationProvider";
+/// Enables the `ensemble` scheme.
+pub(in crate::command) const ENSEMBLE_PROVIDER: &str = "org.apache.zookeeper.server.auth.EnsembleAuthenticationProvider";
 /// The accepted values of `authProvider.N`.
-pub(in crate::command) const BUILT_IN_PROVIDERS: [&str; 4] = [
+pub(in crate::command) const BUILT_IN_PROVIDERS: [&str; 5] = [
     SASL_PROVIDER,
     X509_PROVIDER,
-    "org.apache.zookeeper.server.auth.DigestAuthenticationProvider",
+    DIGEST_PROVIDER,
+    ENSEMBLE_PROVIDER,
     "org.apache.zookeeper.server.auth.IPAuthenticationProvider",
 ];
-const DIGEST: &str = "client digests would not match those stored in ACLs";
 
 pub(super) const KEYS: &[ZooCfgKey] = &[
     key("skipACL", ValueKind::YesNo, "no"),
     key("DigestAuthenticationProvider.superDigest", ValueKind::Text, ""),
-    key("DigestAuthenticationProvider.enabled", ValueKind::Bool, "true")
-        .rejected("clients could still authenticate with a digest"),
-    key("DigestAuthenticationProvider.digestAlg", ValueKind::Text, "SHA1").rejected(DIGEST),
+    key("DigestAuthenticationProvider.enabled", ValueKind::Bool, "true"),
+    key("DigestAuthenticationProvider.digestAlg", ValueKind::Text, "SHA1"),
     key("IPAuthenticationProvider.usexforwardedfor", ValueKind::Bool, "false")
         .rejected("admin requests through a proxy would be authenticated by the proxy's address instead of the caller's"),
     key("authProvider.*", ValueKind::Text, "").rejected(PROVIDER),
     key("enforce.auth.enabled", ValueKind::Bool, "false"),
     key("enforce.auth.schemes", ValueKind::Text, ""),
-    key("ensembleAuthName", ValueKind::Text, "").rejected("clients that expect a different ensemble would be accepted"),
+    key("ensembleAuthName", ValueKind::Text, ""),
     key("enableEagerACLCheck", ValueKind::Bool, "false").ignored("ACLs are checked on the leader, which is Java's default"),
     key("java.security.auth.login.config", ValueKind::Text, "").with_lookup(JavaKeyLookup::Flags),
     key("sasl.serverconfig", ValueKind::Text, "Server"),

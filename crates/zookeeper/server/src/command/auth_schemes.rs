@@ -1,0 +1,45 @@
+//! Settings of the `digest` and `ensemble` authentication schemes.
+
+use super::error::ConfigError;
+use super::keys::{DIGEST_PROVIDER, ENSEMBLE_PROVIDER};
+use super::sources::ConfiguredValues;
+use crate::{Config, DigestAlgorithm};
+
+const ENABLED: &str = "DigestAuthenticationProvider.enabled";
+const ALGORITHM: &str = "DigestAuthenticationProvider.digestAlg";
+const SUPER_DIGEST: &str = "DigestAuthenticationProvider.superDigest";
+const ENSEMBLE_NAME: &str = "ensembleAuthName";
+
+/// Completes `config.logins`, and checks the superuser's digest.
+pub(super) fn apply(values: &ConfiguredValues, config: &mut Config, warnings: &mut Vec<String>) -> Result<(), ConfigError> {
+    let algorithm = DigestAlgorithm::from_name(values.text(ALGORITHM)).ok_or_else(|| {
+        let names = DigestAlgorithm::ALL.map(|algorithm| algorithm.name).join(", ");
+        values.invalid(ALGORITHM, &format!("is not supported: expected one of {names}"))
+    })?;
+    config.logins.digest_algorithm = algorithm;
+    config.logins.ensemble_names = ensemble_names(values, warnings);
+    config.digest_scheme = values.is_true(ENABLED) || values.has_provider(DIGEST_PROVIDER);
+    if config.digest_scheme && !values.is_true(ENABLED) {
+        warnings.push(format!("{ENABLED}=false has no effect, as in Java: remove the authProvider key for {DIGEST_PROVIDER}"));
+    }
+    if !config.digest_scheme && config.logins.required.iter().any(|scheme| scheme == "digest") {
+        return Err(values.invalid("enforce.auth.schemes", &format!("requires {ENABLED}=true")));
+    }
+    match &config.super_digest {
+        Some(_) if !config.digest_scheme => warnings.push(format!("{SUPER_DIGEST} has no effect with {ENABLED}=false")),
+        Some(digest) if !algorithm.can_produce(digest) => warnings.push(format!(
+            "{SUPER_DIGEST} matches no password: expected USER:HASH, with the base64 {} hash of USER:PASSWORD",
+            algorithm.name
+        )),
+        _ => {}
+    }
+    Ok(())
+}
+
+fn ensemble_names(values: &ConfiguredValues, warnings: &mut Vec<String>) -> Option<Vec<String>> {
+    let is_enabled = values.has_provider(ENSEMBLE_PROVIDER);
+    if !is_enabled && values.is_set(ENSEMBLE_NAME) {
+        warnings.push(format!("{ENSEMBLE_NAME} has no effect, as in Java: add authProvider.ensemble={ENSEMBLE_PROVIDER}"));
+    }
+    is_enabled.then(|| values.text(ENSEMBLE_NAME).split_terminator(',').map(|name| name.trim().to_owned()).collect())
+}
