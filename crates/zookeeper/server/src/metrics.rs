@@ -4,11 +4,14 @@
 //! exported, with the same meaning.
 
 mod process;
+mod quotas;
 mod text;
 mod transitions;
 
 pub(crate) use process::process;
+pub(crate) use quotas::{QuotaGauges, QuotaWarnings};
 
+use quotas::ByNamespace;
 use text::MetricValueByType;
 pub(crate) use transitions::MetricsTransitionTracker;
 use zookeeper_member::{Distribution, MntrCounters, PacketSizes};
@@ -36,6 +39,10 @@ pub(crate) struct MemberCounters {
     pub(crate) restore_error_count: u64,
     /// Rate-limited `restore` commands.
     pub(crate) restore_rate_limited_count: u64,
+    /// Writes that this leader rejected because of a quota.
+    pub(crate) quota_exceeded_error_per_namespace: ByNamespace,
+    /// Quota violations that this leader allowed.
+    pub(crate) quorate_quota_exceeded_warning_per_namespace: ByNamespace,
     /// Restore duration, in milliseconds.
     pub(crate) restore_time: Distribution,
     /// Transaction log fsync latency, in milliseconds.
@@ -74,6 +81,7 @@ pub(crate) enum GaugeNumber {
 /// All values that go into one metrics report.
 pub(crate) struct MetricsInput<'a> {
     pub(crate) gauges: Gauges,
+    pub(crate) quotas: QuotaGauges,
     pub(crate) client_counters: &'a MntrCounters,
     pub(crate) member_counters: &'a MemberCounters,
 }
@@ -95,6 +103,9 @@ impl MetricsInput<'_> {
         each!(sink, Counter of member => learner_proposal_received_count, learner_commit_received_count);
         each!(sink, Counter of member => snapshot_error_count, snapshot_rate_limited_count);
         each!(sink, Counter of member => restore_error_count, restore_rate_limited_count);
+        each!(sink, GaugeSet of self.quotas => quota_count_limit_per_namespace, quota_bytes_limit_per_namespace);
+        each!(sink, GaugeSet of self.quotas => quota_count_usage_per_namespace, quota_bytes_usage_per_namespace);
+        each!(sink, CounterSet of member => quota_exceeded_error_per_namespace, quorate_quota_exceeded_warning_per_namespace);
         // Java's `BASIC` detail level.
         each!(sink, Summary of member => fsynctime, snapshottime, restore_time, election_time, unavailable_time);
         each!(sink, Summary of clients => node_created_watch_count, node_deleted_watch_count, node_changed_watch_count);

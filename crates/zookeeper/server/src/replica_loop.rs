@@ -11,7 +11,7 @@ use crate::engine::{Effect, Event};
 use crate::error::FatalError;
 use crate::journal::DecisionLog;
 use crate::messages::{MessageFromProtocol, MessageFromReplica};
-use crate::metrics::MetricsTransitionTracker;
+use crate::metrics::{MetricsTransitionTracker, QuotaWarnings};
 use crate::replica_state::{CommandsFromClients, ReplicaThreadState};
 use crate::status::lock;
 use admin_requests::AdminRequests;
@@ -51,6 +51,7 @@ pub(crate) struct ReplicaLoop {
     ready: watch::Sender<bool>,
     ttl_detector: UnsupportedTtlNodeDetector,
     metrics_tracker: MetricsTransitionTracker,
+    quota_warnings: QuotaWarnings,
     /// See [`MessageFromProtocol::MembershipChanged`].
     moved_by: Option<Position>,
 }
@@ -84,6 +85,7 @@ impl ReplicaLoop {
             ready,
             ttl_detector: UnsupportedTtlNodeDetector::default(),
             metrics_tracker: MetricsTransitionTracker::default(),
+            quota_warnings: QuotaWarnings::default(),
             moved_by: None,
         }
     }
@@ -141,6 +143,11 @@ impl ReplicaLoop {
         }
         for (session, timeout) in self.core.replica.borrow_mut().machine_mut().take_expired() {
             info!("Expiring session 0x{session:x}, timeout of {timeout}ms exceeded");
+        }
+        let violations = self.core.replica.borrow_mut().machine_mut().take_quota_violations();
+        if !violations.is_empty() {
+            self.quota_warnings.warn(&violations, self.now);
+            self.core.metrics().count_quota_violations(&violations);
         }
         self.on_admin_requests();
         self.execute_effects()?;

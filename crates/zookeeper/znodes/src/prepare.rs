@@ -8,7 +8,6 @@ use crate::owner::{EphemeralOwner, TTL_MAX};
 use crate::path::{self, CONFIG};
 use crate::paths::{self, PathSet};
 use crate::pending::PendingNode;
-use crate::quota::{self, QuotaValues};
 use crate::sizes::{MULTI_OP_OVERHEAD_BYTES, TXN_OVERHEAD_BYTES};
 use crate::{
     Acl, Change, ClientWriteRequest, CreateMode, ErrorCode, Header, Id, Permissions, Reconfig, Tree, TreeDigest, Txn, TxnOpCode,
@@ -313,22 +312,6 @@ impl Tree {
 
     fn check_global_session(&mut self, ctx: &RequestContext) -> Result<(), ErrorCode> {
         self.leader_state().tracker.check(ctx.session, ctx.from)
-    }
-
-    /// Checks against the applied usage. As in Java, pending changes are not counted.
-    fn check_quota(&self, path: &str, count: i64, bytes: i64) -> Result<(), ErrorCode> {
-        if !self.settings.enforce_quota {
-            return Ok(());
-        }
-        let Some(quota_path) = self.quotas.longest_prefix(path) else { return Ok(()) };
-        let text = |path: String| self.nodes.find(&path).map(|slot| self.nodes.get(slot).data.as_deref().unwrap_or(&[]));
-        let (Some(limits), Some(stats)) = (text(quota::limits_of(quota_path)), text(quota::stats_of(quota_path))) else {
-            return Ok(());
-        };
-        match QuotaValues::parse(limits).is_exceeded(&QuotaValues::parse(stats), count, bytes) {
-            true => Err(ErrorCode::QuotaExceeded),
-            false => Ok(()),
-        }
     }
 
     /// Every server must be able to read a logged transaction. A follower that cannot will disconnect, which costs the leader its

@@ -113,13 +113,6 @@ impl QuotaValues {
         self
     }
 
-    /// Whether adding `count` nodes and `bytes` bytes to `usage` would exceed a hard limit in `self` (Java:
-    /// `ZooKeeperServer.checkQuota`). A zero delta is not checked.
-    pub(crate) fn is_exceeded(&self, usage: &QuotaValues, count: i64, bytes: i64) -> bool {
-        let exceeds = |hard: i64, used: i64, delta: i64| delta != 0 && hard > -1 && used.saturating_add(delta) > hard;
-        exceeds(self.get("countHardLimit"), usage.count(), count) || exceeds(self.get("byteHardLimit"), usage.bytes(), bytes)
-    }
-
     /// Returns `count`, `bytes`, `countHardLimit` or `byteHardLimit`, or −1 if it is unset.
     pub fn get(&self, key: &str) -> i64 {
         self.values.get(key).copied().unwrap_or(-1)
@@ -183,16 +176,5 @@ mod tests {
         assert_eq!(usage.plus(-1, 2).to_string(), "count=3,bytes=7=;byteHardLimit=9;countHardLimit=10");
         assert_eq!(QuotaValues::parse(b"").plus(1, 1).to_string(), "count=0,bytes=0");
         assert_eq!(QuotaValues::parse(b"nonsense,count=x").to_string(), "count=-1,bytes=-1");
-    }
-
-    #[test]
-    fn only_growth_past_hard_limit_is_rejected() {
-        let usage = QuotaValues::new(4, 100);
-        assert!(!QuotaValues::parse(b"count=4,bytes=100").is_exceeded(&usage, 1, 1));
-        let hard = QuotaValues::parse(b"count=-1,bytes=-1=;countHardLimit=4;byteHardLimit=100");
-        assert!(hard.is_exceeded(&usage, 1, 0));
-        assert!(hard.is_exceeded(&usage, 0, 1));
-        assert!(!hard.is_exceeded(&usage, 0, -1));
-        assert!(!hard.is_exceeded(&usage, 0, 0));
     }
 }

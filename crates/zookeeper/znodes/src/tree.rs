@@ -12,7 +12,7 @@ use crate::quota::PathsWithQuota;
 use crate::sweep::ContainerSweep;
 use crate::tracker::SessionTracker;
 use crate::verify::DigestCheck;
-use crate::{EnsembleState, Permissions, Settings, Stat};
+use crate::{EnsembleState, Permissions, QuotaViolations, Settings, Stat};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec;
 use alloc::vec::Vec;
@@ -42,6 +42,7 @@ pub struct Tree {
     pub(crate) verify: DigestCheck,
 
     pub(crate) pending: PendingChanges,
+    pub(crate) quota_violations: QuotaViolations,
     pub(crate) leader_state: Option<LeaderExpiryState>,
     /// The ensemble state, supplied by the leader's server.
     pub(crate) ensemble: Option<EnsembleState>,
@@ -94,6 +95,7 @@ impl Tree {
             data_size: 1, // the root's path
             verify: DigestCheck::default(),
             pending: PendingChanges::new(seed),
+            quota_violations: QuotaViolations::new(),
             leader_state: None,
             ensemble: None,
             prepared_reconfig: Position::ZERO,

@@ -1,7 +1,7 @@
 //! Information about this server, for four-letter words, the AdminServer and Prometheus.
 
 use crate::clients::Clients;
-use crate::metrics::{GaugeNumber, Gauges, MetricsInput};
+use crate::metrics::{GaugeNumber, Gauges, MetricsInput, QuotaGauges};
 use crate::replica_state::Mode;
 use runtime::process_usage::open_files;
 use rustix::process::{Resource, getrlimit};
@@ -131,6 +131,7 @@ pub(crate) fn dir_size(dir: &Path) -> u64 {
 /// Calls `render` with the server's current gauges and counters.
 pub(crate) fn with_metrics<T>(clients: &Clients, render: impl FnOnce(&MetricsInput<'_>) -> T) -> T {
     let gauges = gauges(clients);
+    let quotas = QuotaGauges::sample(&clients.core().tree());
     let (connections, member_counters) = (clients.connections(), clients.core().metrics());
-    render(&MetricsInput { gauges, client_counters: connections.counters(), member_counters: &member_counters })
+    render(&MetricsInput { gauges, quotas, client_counters: connections.counters(), member_counters: &member_counters })
 }

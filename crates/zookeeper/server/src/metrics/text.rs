@@ -1,6 +1,6 @@
 //! Text formats for metrics.
 
-use super::{GaugeNumber, MetricsInput};
+use super::{ByNamespace, GaugeNumber, MetricsInput};
 use std::fmt::{self, Write};
 use zookeeper_member::Distribution;
 
@@ -8,6 +8,8 @@ use zookeeper_member::Distribution;
 pub(super) enum MetricValueByType<'a> {
     Gauge(GaugeNumber),
     Counter(u64),
+    GaugeSet(&'a ByNamespace),
+    CounterSet(&'a ByNamespace),
     /// Count, sum, mean, minimum and maximum.
     Summary(&'a Distribution),
     /// A summary with percentiles.
@@ -25,6 +27,9 @@ pub(super) fn flatten(name: &str, value: MetricValueByType<'_>, lines: &mut Vec<
     match value {
         MetricValueByType::Gauge(gauge) => lines.push((name.to_owned(), gauge)),
         MetricValueByType::Counter(count) => lines.push((name.to_owned(), integer(count))),
+        MetricValueByType::GaugeSet(values) | MetricValueByType::CounterSet(values) => {
+            lines.extend(values.iter().map(|(key, &value)| (format!("{key}_{name}"), GaugeNumber::Integer(value))));
+        }
         MetricValueByType::Summary(distribution) => {
             let summary = distribution.summary();
             lines.push((format!("avg_{name}"), GaugeNumber::Float(summary.mean())));
@@ -52,10 +57,20 @@ pub(super) fn prometheus(metrics: &MetricsInput<'_>) -> String {
     metrics.for_each(&mut |name, value| match value {
         MetricValueByType::Gauge(gauge) => put(&mut text, format_args!("# TYPE {name} gauge\n{name} {gauge}\n")),
         MetricValueByType::Counter(count) => put(&mut text, format_args!("# TYPE {name} counter\n{name} {count}\n")),
+        MetricValueByType::GaugeSet(values) => labeled(&mut text, name, "gauge", values),
+        MetricValueByType::CounterSet(values) => labeled(&mut text, name, "counter", values),
         MetricValueByType::Summary(distribution) => summary(&mut text, name, distribution, BASIC_QUANTILES),
         MetricValueByType::Distribution(distribution) => summary(&mut text, name, distribution, ADVANCED_QUANTILES),
     });
     text
+}
+
+fn labeled(text: &mut String, name: &str, kind: &str, values: &ByNamespace) {
+    put(text, format_args!("# TYPE {name} {kind}\n"));
+    for (key, value) in values {
+        let key = key.replace('\\', r"\\").replace('"', "\\\"");
+        put(text, format_args!("{name}{{key=\"{key}\"}} {value}\n"));
+    }
 }
 
 fn summary(text: &mut String, name: &str, distribution: &Distribution, quantiles: &[f64]) {
@@ -85,9 +100,13 @@ impl fmt::Display for GaugeNumber {
 
 #[cfg(test)]
 mod tests {
-    use super::super::MemberCounters;
+    use super::super::{Gauges, MemberCounters, QuotaGauges};
     use super::*;
     use zookeeper_member::MntrCounters;
+
+    fn input<'a>(gauges: Gauges, client_counters: &'a MntrCounters, member_counters: &'a MemberCounters) -> MetricsInput<'a> {
+        MetricsInput { gauges, quotas: QuotaGauges::default(), client_counters, member_counters }
+    }
 
     #[test]
     fn mntr_output_matches_java_format() {
@@ -96,7 +115,7 @@ mod tests {
         member_counters.fsynctime.add(2);
         member_counters.fsynctime.add(3);
         let gauges = vec![("znode_count", GaugeNumber::Integer(5)), ("avg_latency", GaugeNumber::Float(0.0))];
-        let lines = MetricsInput { gauges, client_counters: &client_counters, member_counters: &member_counters }.flat();
+        let lines = input(gauges, &client_counters, &member_counters).flat();
         let value = |key: &str| lines.iter().find(|(name, _)| name == key).map(|(_, value)| value.to_string());
         assert_eq!(value("znode_count").as_deref(), Some("5"));
         assert_eq!(value("avg_latency").as_deref(), Some("0.0"));
@@ -111,7 +130,7 @@ mod tests {
         client_counters.readlatency.add(1);
         let member_counters = MemberCounters { commit_count: 7, ..MemberCounters::default() };
         let gauges = vec![("watch_count", GaugeNumber::Integer(2))];
-        let text = MetricsInput { gauges, client_counters: &client_counters, member_counters: &member_counters }.prometheus();
+        let text = input(gauges, &client_counters, &member_counters).prometheus();
         for line in [
             "# TYPE commit_count counter\ncommit_count 7\n",
             "watch_count 2\n",
@@ -126,9 +145,7 @@ mod tests {
     fn summary_quantiles_match_java() {
         let mut member_counters = MemberCounters::default();
         (1..=100).for_each(|millis| member_counters.fsynctime.add(millis));
-        let text =
-            MetricsInput { gauges: Vec::new(), client_counters: &MntrCounters::default(), member_counters: &member_counters }
-                .prometheus();
+        let text = input(Vec::new(), &MntrCounters::default(), &member_counters).prometheus();
         let quantiles = |name: &str| -> Vec<&str> {
             let prefix = format!("{name}{{quantile=\"");
             text.lines().filter_map(|line| line.strip_prefix(&prefix)).collect()
