@@ -79,7 +79,7 @@ impl fmt::Display for AuditOutput {
 }
 
 /// Numbers of records since the writer started.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct AuditCounts {
     pub written: u64,
     /// Records that did not fit in the queue.

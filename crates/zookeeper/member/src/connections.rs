@@ -1,5 +1,6 @@
 //! The connection table and the state shared between connections.
 
+use crate::audit::AuditTrail;
 use crate::connection::{Connection, ConnectionStage};
 use crate::hold::ElectionHold;
 use crate::iteration::IterationOutput;
@@ -96,6 +97,8 @@ pub struct Connections {
     pub(crate) events: Vec<ConnectionEvent>,
     /// Earliest time for the next warning about a wrong ensemble name.
     pub(crate) next_ensemble_warning: Instant,
+    /// `None` without an audit log.
+    pub(crate) audit: Option<AuditTrail>,
     pub(crate) is_draining: bool,
     pub(crate) hold: ElectionHold,
     pub(crate) confirmations: Confirmations,
@@ -167,6 +170,7 @@ impl Connections {
             requests: QueuedReplicaRequests::default(),
             events: Vec::new(),
             next_ensemble_warning: Instant::ZERO,
+            audit: None,
             is_draining: false,
             hold: ElectionHold::default(),
             confirmations: Confirmations::NONE,

@@ -160,6 +160,7 @@ impl Connections {
         self.submitted.insert(token, RequestAwaitingReplica { connection: id, write_id: Some(write_id), sync: None, bytes });
         self.in_flight.insert(write_id);
         self.enqueue(id, WaitingRequest::Submitted { token, xid: request.cxid, op, received_at: view.now, outcome: None });
+        self.audit_submitted(id, token, &request.op);
         self.requests.writes.push((token, request));
     }
 

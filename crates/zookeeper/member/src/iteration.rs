@@ -109,11 +109,17 @@ impl Connections {
 
     /// Buffers the events of an applied transaction: node changes and closed sessions.
     pub fn on_applied(&mut self, position: Position, events: Vec<znodes::Event>) {
+        if let Some(audit) = &mut self.audit {
+            audit.on_applied(position, &events);
+        }
         self.outputs.push(IterationOutput::Applied(position, events));
     }
 
     /// Buffers the outcome of request `token`.
     pub fn on_response(&mut self, token: RequestToken, outcome: Outcome) {
+        if let Some(audit) = &mut self.audit {
+            audit.on_outcome(token, &outcome);
+        }
         self.outputs.push(IterationOutput::Response(token, outcome));
     }
 

@@ -32,6 +32,7 @@ extern crate alloc;
 #[cfg(test)]
 extern crate std;
 
+mod audit;
 mod authenticate;
 mod connection;
 mod connections;
@@ -64,6 +65,7 @@ mod window;
 #[cfg(test)]
 mod tests;
 
+pub use audit::{AuditEvent, AuditResult, AuditedClient};
 pub use connection::ConnectionId;
 pub use connections::{ConnectionSummary, Connections, Settings};
 pub use counters::{MntrCounters, SrvrTrafficStats};

@@ -52,6 +52,7 @@ impl Connections {
             return LocalWriteAction::Forward;
         }
         if !self.settings.tree.upgrade_local_sessions {
+            self.audit_rejected(id, write);
             let rejection = rejection(write);
             self.reply_in_order(view, id, false, |out| encode_reply(xid, view.zxid, op, &rejection, out));
             return LocalWriteAction::Replied;

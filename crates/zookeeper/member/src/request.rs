@@ -87,7 +87,8 @@ impl Connections {
             RequestBody::Auth { scheme, auth } => self.authenticate(view, id, xid, &scheme, auth.as_deref()),
             RequestBody::Sasl { token } => self.on_sasl(view, id, xid, &token),
             // Java: PrepRequestProcessor, without reconfigEnabled.
-            RequestBody::Reconfig(_) => {
+            RequestBody::Reconfig(reconfig) => {
+                self.audit_rejected(id, &WriteOp::Reconfig(reconfig));
                 let error = ErrorCode::ReconfigDisabled.number();
                 self.reply_in_order(view, id, false, |out| encode_header(xid, view.zxid, error, out));
             }

@@ -1,5 +1,6 @@
 //! Test harness that runs connections against a tree, without sockets.
 
+mod audit;
 mod elections;
 mod hostile;
 mod local;

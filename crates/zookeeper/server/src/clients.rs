@@ -23,16 +23,17 @@ mod threads;
 
 pub(crate) use listen::serve;
 
+use crate::audit::AuditLog;
 use crate::metrics::MemberCounters;
 use crate::net::encryption::is_port_probe;
 use crate::replica_state::{Mode, ReplicaThreadState};
 use crate::status::lock;
-use consensus::{Instant, Role};
+use consensus::{Instant, Position, Role};
 use replica::RequestToken;
 use runtime::clock::{random_u64, wall};
 use socket_task::SocketWriter;
 use sockets::ClientSockets;
-use std::cell::{Cell, Ref, RefCell};
+use std::cell::{Cell, OnceCell, Ref, RefCell};
 use std::collections::{HashMap, HashSet};
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -84,6 +85,7 @@ pub(crate) struct Clients {
     stopping: watch::Sender<bool>,
     /// Whether the replica loop has stopped.
     is_aborted: Cell<bool>,
+    audit: OnceCell<Rc<AuditLog>>,
 }
 
 impl Clients {
@@ -126,6 +128,7 @@ impl Clients {
             serving_since: Cell::default(),
             stopping: watch::Sender::new(false),
             is_aborted: Cell::new(false),
+            audit: OnceCell::new(),
             core,
         };
         Rc::new(clients)
@@ -133,6 +136,16 @@ impl Clients {
 
     pub(crate) fn core(&self) -> &Rc<ReplicaThreadState> {
         &self.core
+    }
+
+    /// Sends audit events to `log`, except those of the transactions up to `replayed`.
+    pub(crate) fn enable_audit(&self, log: &Rc<AuditLog>, replayed: Position) {
+        self.audit.get_or_init(|| log.clone());
+        self.connections.borrow_mut().enable_audit(replayed);
+    }
+
+    pub(crate) fn audit(&self) -> Option<&Rc<AuditLog>> {
+        self.audit.get()
     }
 
     pub(crate) fn connections(&self) -> Ref<'_, Connections> {
@@ -263,6 +276,9 @@ impl Clients {
     /// Sends the connections' replies, submits their requests and logs their events.
     fn process_outputs(&self) {
         let mut connections = self.connections.borrow_mut();
+        if let Some(audit) = self.audit() {
+            audit.record(connections.take_audit_events());
+        }
         connections.flush(&mut *self.sockets.borrow_mut());
         let requests = connections.take_requests();
         if !requests.is_empty() {

@@ -1,6 +1,7 @@
 //! `quorate zookeeper`: runs one server from ZooKeeper's configuration files.
 
 mod arguments;
+mod audit;
 mod auth;
 mod auth_schemes;
 mod compatibility;
@@ -95,7 +96,7 @@ fn execute(command_line: Result<CommandLine, ConfigError>) -> ExitCode {
 fn start(mut values: ConfiguredValues) -> Result<ExitCode, ConfigError> {
     kerberos_auth::use_krb5_conf(&values)?;
     let mut warnings = std::mem::take(&mut values.warnings);
-    let mut config = config::config(&mut values, &mut warnings)?;
+    let mut config = config::config(&mut values, &mut warnings).inspect_err(|_| audit::record_failed_start(&values))?;
     config.test_disk = storage::Disk::test_override();
     logging::start(&log_settings(&values, &config)?).map_err(ConfigError::Validation)?;
     for note in &values.notes {

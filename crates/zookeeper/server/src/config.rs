@@ -1,5 +1,6 @@
 //! Server configuration.
 
+use crate::audit::AuditSettings;
 use crate::net::encryption::{AdminTls, ClientTls, PeerTls};
 use crate::peer_auth::PeerAuth;
 use consensus::{Configuration, NodeId};
@@ -92,6 +93,8 @@ pub struct Config {
     pub admin_interval: Duration,
     /// `metricsProvider.httpHost` and `metricsProvider.httpPort`. `None` disables the Prometheus endpoint.
     pub metrics_address: Option<SocketAddr>,
+    /// `audit.enable`. `None` disables the audit log.
+    pub audit: Option<AuditSettings>,
     /// `enforceQuota`: whether writes that exceed a hard quota are rejected.
     pub enforce_quota: bool,
     /// `extendedTypesEnabled`: whether TTL nodes are allowed.
@@ -206,6 +209,7 @@ impl Config {
             admin_restore_bytes_max: 2 << 30,
             admin_interval: Duration::from_secs(300),
             metrics_address: None,
+            audit: None,
             enforce_quota: false,
             extended_types: false,
             local_sessions: false,

@@ -38,6 +38,14 @@ pub enum StartError {
     /// A disk I/O error.
     #[error(transparent)]
     Disk(#[from] DiskError),
+    /// The audit log could not be opened.
+    #[error("cannot open the audit log {output}: {source}; set quorate.audit.file to a writable file")]
+    AuditLog {
+        /// The file's path.
+        output: String,
+        /// The I/O error.
+        source: std::io::Error,
+    },
     /// A thread or runtime could not be created.
     #[error("cannot start a thread: {0}")]
     Thread(std::io::Error),
@@ -54,6 +62,7 @@ impl StartError {
             StartError::Disk(error) => error.is_permanent(),
             // A port in use may be released, and a missing local address may be assigned later.
             StartError::Listen { source, .. } => source.kind() == std::io::ErrorKind::PermissionDenied,
+            StartError::AuditLog { source, .. } => source.kind() == std::io::ErrorKind::PermissionDenied,
             StartError::Resolve { .. } | StartError::InUse(_) | StartError::Thread(_) | StartError::Panicked => false,
         }
     }

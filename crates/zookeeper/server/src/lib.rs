@@ -16,6 +16,7 @@
 //!   disk                         the transaction log and snapshot threads
 //!   peer                         the election and quorum ports
 //!   config                       validated settings
+//!   audit                        the audit log
 //!   peer_auth                    SASL between servers
 //!   membership, net              the stored membership; addresses, sockets and TLS
 //! ```
@@ -27,6 +28,7 @@ extern crate cli;
 
 mod admin;
 mod assemble;
+mod audit;
 mod blocking_pool;
 mod clients;
 pub mod command;
@@ -49,8 +51,10 @@ mod replica_state;
 mod server;
 mod status;
 
+pub use audit::{AuditLayout, AuditSettings};
 pub use config::{ClientKerberosSettings, Config, ReconfigSettings};
 pub use error::{FatalError, StartError};
+pub use logfile::{AuditOutput, Rotation};
 pub use net::encryption::{AdminTls, ClientTls, PeerTls, PeerTlsOptions};
 pub use peer_auth::{AcceptedPeerCredentials, LocalPeerCredentials, PeerAcceptor, PeerAuth, PeerInitiator};
 pub use server::Server;

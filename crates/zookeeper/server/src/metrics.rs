@@ -11,6 +11,7 @@ mod transitions;
 pub(crate) use process::process;
 pub(crate) use quotas::{QuotaGauges, QuotaWarnings};
 
+use logfile::AuditCounts;
 use quotas::ByNamespace;
 use text::MetricValueByType;
 pub(crate) use transitions::MetricsTransitionTracker;
@@ -82,6 +83,7 @@ pub(crate) enum GaugeNumber {
 pub(crate) struct MetricsInput<'a> {
     pub(crate) gauges: Gauges,
     pub(crate) quotas: QuotaGauges,
+    pub(crate) audit: AuditCounts,
     pub(crate) client_counters: &'a MntrCounters,
     pub(crate) member_counters: &'a MemberCounters,
 }
@@ -106,6 +108,9 @@ impl MetricsInput<'_> {
         each!(sink, GaugeSet of self.quotas => quota_count_limit_per_namespace, quota_bytes_limit_per_namespace);
         each!(sink, GaugeSet of self.quotas => quota_count_usage_per_namespace, quota_bytes_usage_per_namespace);
         each!(sink, CounterSet of member => quota_exceeded_error_per_namespace, quorate_quota_exceeded_warning_per_namespace);
+        sink("quorate_audit_records_written", MetricValueByType::Counter(self.audit.written));
+        sink("quorate_audit_records_dropped", MetricValueByType::Counter(self.audit.dropped));
+        sink("quorate_audit_records_failed", MetricValueByType::Counter(self.audit.failed));
         // Java's `BASIC` detail level.
         each!(sink, Summary of member => fsynctime, snapshottime, restore_time, election_time, unavailable_time);
         each!(sink, Summary of clients => node_created_watch_count, node_deleted_watch_count, node_changed_watch_count);

@@ -57,7 +57,7 @@ impl Settings {
     }
 
     /// The user name that whoAmI reports for an identity. For `digest` it is the user without the hash (Java: `AuthUtil.getClientInfos`).
-    pub(crate) fn user<'a>(&self, id: &'a Id) -> &'a str {
+    pub fn user<'a>(&self, id: &'a Id) -> &'a str {
         match id.scheme.as_str() {
             scheme if !self.has_scheme(scheme) => "",
             "digest" => id.id.split(':').next().unwrap_or(""),

@@ -5,7 +5,7 @@ use super::encryption::{apply_admin_tls, client_tls, peer_tls};
 use super::error::ConfigError;
 use super::keys::{PROMETHEUS_PROVIDER, SASL_PROVIDER, X509_PROVIDER};
 use super::sources::ConfiguredValues;
-use super::{auth_schemes, data_directory, members, stored_membership};
+use super::{audit, auth_schemes, data_directory, members, stored_membership};
 use crate::Config;
 use cli::paths::resolved;
 use consensus::NodeId;
@@ -86,6 +86,7 @@ pub(super) fn config(values: &mut ConfiguredValues, warnings: &mut Vec<String>) 
     config.sasl_wildcard_user = Some(values.text("letAnySaslUserDoX").to_owned()).filter(|text| !text.is_empty());
     apply_admin_tls(values, &mut config, warnings);
     auth_schemes::apply(values, &mut config, warnings)?;
+    config.audit = audit::settings(values, Some(&config), warnings);
     Ok(config)
 }
 

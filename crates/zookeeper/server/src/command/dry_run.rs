@@ -33,6 +33,9 @@ fn inspect(path: &Path) -> Result<CheckReport, ConfigError> {
         facts.push(("log", config.data_log_dir.display().to_string()));
         warnings.extend(directories::warnings(&config.data_log_dir, LOCK_FILE));
     }
+    if let Some(dir) = config.audit.as_ref().and_then(|audit| audit.output.path().filter(|path| !path.exists())?.parent()) {
+        warnings.extend(directories::warnings(dir, LOCK_FILE));
+    }
     warnings.extend(ports::warnings(listen_addresses(&config)));
     let format_address = |address: Option<std::net::SocketAddr>| address.map_or("none".to_owned(), |address| address.to_string());
     facts.push(("clients", format_address(config.client_address)));
@@ -48,6 +51,7 @@ fn inspect(path: &Path) -> Result<CheckReport, ConfigError> {
         facts.push(("admin TLS", if tls.is_optional { "optional" } else { "required" }.to_owned()));
     }
     facts.push(("metrics", format_address(config.metrics_address)));
+    facts.extend(config.audit.as_ref().map(|audit| ("audit log", audit.output.to_string())));
     let (min, max) = (config.min_session_timeout.as_millis(), config.max_session_timeout.as_millis());
     facts.push(("sessions", format!("time out after {min} to {max} ms, as requested by the client")));
     Ok(CheckReport { facts, warnings })

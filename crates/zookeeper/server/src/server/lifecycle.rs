@@ -8,6 +8,7 @@
 use super::ports::Ports;
 use super::standalone_peers;
 use crate::assemble::{self, storage_options, tree_settings};
+use crate::audit::AuditLog;
 use crate::clients::Clients;
 use crate::config::Config;
 use crate::disk::{self, SnapshotTransfers, TreeFactory, UploadedSnapshotImporter};
@@ -39,6 +40,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::LocalSet;
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
+use zookeeper_member::{AuditResult, Connections};
 use zookeeper_storage::{OpenedStoreParts, journal_add, open};
 
 /// Timeout for the leadership transfer during shutdown.
@@ -76,11 +78,15 @@ pub(super) async fn run(config: Config, control: Control) -> Exit {
     // Use one `Disk` per directory, because a `Disk` may keep state beyond the files.
     let log = if config.data_log_dir == config.data_dir { data.clone() } else { disk(&config.data_log_dir) };
     let (data_disk, id) = (data.clone(), config.id);
+    let audit = config.audit.as_ref().map(AuditLog::open).transpose()?.map(Rc::new);
     let local = LocalSet::new();
-    let result = local.run_until(start_and_serve(data, log, config, control)).await;
+    let result = local.run_until(start_and_serve(data, log, config, control, audit.as_ref())).await;
     // Closes all sockets and drops the disk threads' senders, which makes those threads exit.
     drop(local);
     let (stopped, threads) = result.inspect_err(|error| {
+        if let Some(audit) = &audit {
+            audit.record_start(AuditResult::Failure);
+        }
         // Record the error in the journal, alongside the other causes of outages.
         let (source, event) = (Source::Server(id.to_string()), Event::StartFailed { error: error.to_string() });
         let text = journal::encode(&source, &event, &format!("{source} failed to start: {error}"));
@@ -100,6 +106,7 @@ async fn start_and_serve(
     log: Disk,
     mut config: Config,
     control: Control,
+    audit: Option<&Rc<AuditLog>>,
 ) -> Result<StopResultAndThreads, StartError> {
     let Control { mut started, ready, stop, reports } = control;
     // Bind the ports first: if two servers are configured with the same ports, the conflict shows before either touches its data.
@@ -128,8 +135,14 @@ async fn start_and_serve(
     } else if config.reconfig.is_none() && memberships.was_standalone() {
         memberships.require_former_standalone(config.me())?;
     }
+    let replayed = store.recovered.last;
     let RunningServerParts { core, replica_loop, protocol, clients, client_addresses, threads } =
         assemble(&config, memberships, factory, store, ports, ready, reports)?;
+    if let Some(audit) = audit {
+        info!("ZooKeeper audit is enabled.");
+        audit.record_start(AuditResult::Success);
+        clients.enable_audit(audit, replayed);
+    }
     let _ = started.send(client_addresses);
     let mut replica_loop = tokio::task::spawn_local(replica_loop);
     let stopped = tokio::select! {
@@ -150,6 +163,10 @@ async fn start_and_serve(
         replica_loop.abort();
         // Wait for the task to drop its senders to the disk threads.
         let _ = replica_loop.await;
+    }
+    if let Some(audit) = audit {
+        audit.record(clients.update_connections(Connections::finish_audit));
+        audit.record_stop();
     }
     Ok((stopped, threads))
 }

@@ -4,7 +4,6 @@ use super::super::value::{COUNT, LONG, PORT, ValueKind};
 use super::{ZooCfgKey, file_key, key};
 
 const PROMETHEUS: &str = "metrics use neither worker threads nor a JVM";
-const AUDIT: &str = "audit logging is not supported";
 /// The value of `metricsProvider.className` that enables the Prometheus endpoint.
 pub(in crate::command) const PROMETHEUS_PROVIDER: &str = "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider";
 
@@ -35,8 +34,13 @@ pub(super) const KEYS: &[ZooCfgKey] = &[
     file_key("metricsProvider.numWorkerThreads", COUNT, "1").ignored(PROMETHEUS),
     file_key("metricsProvider.maxQueueSize", COUNT, "1000000").ignored(PROMETHEUS),
     file_key("metricsProvider.workerShutdownTimeoutMs", COUNT, "1000").ignored(PROMETHEUS),
-    key("audit.enable", ValueKind::Bool, "false").ignored(AUDIT),
-    key("audit.impl.class", ValueKind::Text, "").ignored(AUDIT),
+    key("audit.enable", ValueKind::Bool, "false"),
+    key("audit.impl.class", ValueKind::Text, "org.apache.zookeeper.audit.Slf4jAuditLogger")
+        .ignored("Java classes cannot be loaded, so audit events go to quorate.audit.file or the server's log"),
+    key("quorate.audit.file", ValueKind::Text, "").extension("a separate, rotated file for the audit log, or stdout or stderr"),
+    key("quorate.audit.maxFileBytes", ValueKind::Number(1, i64::MAX), "10485760")
+        .extension("size above which the audit file is rotated"),
+    key("quorate.audit.maxBackups", COUNT, "10").extension("number of rotated audit files to keep; 0 keeps all"),
     key("pathStats.*", ValueKind::Text, "")
         .ignored("per-path request statistics, which Java writes to its log, are not collected"),
     key("messageTracker.*", ValueKind::Text, "")

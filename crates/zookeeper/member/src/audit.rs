@@ -1,0 +1,208 @@
+//! Collects the events of the audit log (Java: `AuditHelper`).
+//!
+//! A write is reported by the server that received it, even if the client has disconnected since. The deletion of a closed
+//! session's ephemeral nodes is reported by every server.
+
+use crate::connection::host;
+use crate::{ConnectionId, Connections, Outcome};
+use alloc::collections::BTreeMap;
+use alloc::string::String;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use consensus::Position;
+use replica::RequestToken;
+use znodes::{Acl, CreateMode, Event, Id, MultiOpResult, OpResponse, WriteOp};
+use zookeeper_wire::opcode;
+
+/// An audited operation.
+#[derive(Clone, Debug)]
+pub struct AuditEvent {
+    /// The session that requested the operation, or that owned the ephemeral node.
+    pub session: Option<i64>,
+    /// `None` if the server itself acted.
+    pub client: Option<Arc<AuditedClient>>,
+    /// Java's name for the operation.
+    pub operation: &'static str,
+    /// The node's path.
+    pub path: Option<Arc<str>>,
+    /// The type of a created node.
+    pub mode: Option<CreateMode>,
+    /// The requested ACL of a `setAcl`.
+    pub acl: Option<Vec<Acl>>,
+    /// The outcome.
+    pub result: AuditResult,
+}
+
+/// A client at the time of its request.
+#[derive(Debug)]
+pub struct AuditedClient {
+    /// The comma-separated user names of its identities.
+    pub users: String,
+    /// Its IP address.
+    pub ip: String,
+}
+
+/// The outcome of an audited operation.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum AuditResult {
+    /// The operation took effect.
+    Success,
+    /// The operation had no effect.
+    Failure,
+    /// The operation began, and this server does not know its outcome.
+    Invoked,
+}
+
+impl AuditEvent {
+    /// An event without the optional fields.
+    pub fn new(operation: &'static str, result: AuditResult) -> AuditEvent {
+        AuditEvent { session: None, client: None, operation, path: None, mode: None, acl: None, result }
+    }
+}
+
+pub(crate) struct AuditTrail {
+    replayed: Position,
+    pending: BTreeMap<RequestToken, PendingWrite>,
+    events: Vec<AuditEvent>,
+}
+
+struct PendingWrite {
+    event: AuditEvent,
+    /// The operations of a multi, with `None` for a check.
+    parts: Option<Vec<Option<AuditEvent>>>,
+}
+
+impl Connections {
+    /// Starts collecting audit events. Transactions up to `replayed` belong to an earlier run, and are not reported again.
+    pub fn enable_audit(&mut self, replayed: Position) {
+        self.audit = Some(AuditTrail { replayed, pending: BTreeMap::new(), events: Vec::new() });
+    }
+
+    /// Takes the collected audit events.
+    pub fn take_audit_events(&mut self) -> Vec<AuditEvent> {
+        self.audit.as_mut().map(|audit| core::mem::take(&mut audit.events)).unwrap_or_default()
+    }
+
+    /// Stops collecting audit events, and returns the remaining ones, including those of writes in flight.
+    pub fn finish_audit(&mut self) -> Vec<AuditEvent> {
+        let Some(mut audit) = self.audit.take() else { return Vec::new() };
+        core::mem::take(&mut audit.pending).into_values().for_each(|write| audit.report_unknown(write));
+        audit.events
+    }
+
+    /// Remembers a write until its outcome is known.
+    pub(crate) fn audit_submitted(&mut self, id: ConnectionId, token: RequestToken, write: &WriteOp) {
+        if let (Some(write), Some(audit)) = (self.describe_write(id, write), &mut self.audit) {
+            audit.pending.insert(token, write);
+        }
+    }
+
+    /// Reports a write that this server rejects without the leader.
+    pub(crate) fn audit_rejected(&mut self, id: ConnectionId, write: &WriteOp) {
+        if let (Some(write), Some(audit)) = (self.describe_write(id, write), &mut self.audit) {
+            audit.report_failure(write);
+        }
+    }
+
+    fn describe_write(&self, id: ConnectionId, write: &WriteOp) -> Option<PendingWrite> {
+        self.audit.as_ref()?;
+        let connection = self.get(id)?;
+        let mut ids: Vec<&Id> = connection.ids.iter().collect();
+        ids.sort_by_cached_key(|id| java_bucket(id));
+        let users: Vec<&str> =
+            ids.into_iter().map(|id| self.settings.tree.user(id)).filter(|user| !user.trim().is_empty()).collect();
+        let client = Arc::new(AuditedClient { users: users.join(","), ip: host(connection.address) });
+        let event = |write: &WriteOp| {
+            Some(AuditEvent { session: Some(connection.session), client: Some(client.clone()), ..describe(write)? })
+        };
+        let parts = if let WriteOp::Multi(writes) = write { Some(writes.iter().map(event).collect()) } else { None };
+        Some(PendingWrite { event: event(write)?, parts })
+    }
+}
+
+impl AuditTrail {
+    pub(crate) fn on_outcome(&mut self, token: RequestToken, outcome: &Outcome) {
+        let Some(write) = self.pending.remove(&token) else { return };
+        match outcome {
+            Outcome::Applied(_, Ok(OpResponse::Multi(results))) => {
+                if results.iter().any(|result| matches!(result, MultiOpResult::Failed { .. })) {
+                    return self.report_failure(write);
+                }
+                for part in write.parts.into_iter().flatten().zip(results) {
+                    if let (Some(event), MultiOpResult::Done { response, .. }) = part {
+                        self.report_success(event, response);
+                    }
+                }
+            }
+            Outcome::Applied(_, Ok(response)) => self.report_success(write.event, response),
+            Outcome::Applied(_, Err(_)) => self.report_failure(write),
+            Outcome::Rejected(_) | Outcome::Read(..) | Outcome::Transferred => self.report_unknown(write),
+        }
+    }
+
+    /// Reports the deleted nodes if the transaction closed a session.
+    pub(crate) fn on_applied(&mut self, position: Position, events: &[Event]) {
+        let Some(&Event::SessionClosed(session)) = events.last().filter(|_| position > self.replayed) else { return };
+        for event in events {
+            if let Event::Node { path, .. } = event {
+                let deletion = AuditEvent::new("ephemeralZNodeDeletionOnSessionCloseOrExpire", AuditResult::Success);
+                self.events.push(AuditEvent { session: Some(session), path: Some(path.clone()), ..deletion });
+            }
+        }
+    }
+
+    fn report_success(&mut self, event: AuditEvent, response: &OpResponse) {
+        let path = match response {
+            // The path now has its sequence number.
+            OpResponse::Created { path, .. } => Some(path.as_str().into()),
+            // The only write that returns data is reconfig.
+            OpResponse::Data { .. } => Some("/zookeeper/config".into()),
+            _ => event.path,
+        };
+        self.events.push(AuditEvent { path, result: AuditResult::Success, ..event });
+    }
+
+    fn report_failure(&mut self, write: PendingWrite) {
+        self.events.push(AuditEvent { result: AuditResult::Failure, ..write.event });
+    }
+
+    fn report_unknown(&mut self, write: PendingWrite) {
+        match write.parts {
+            Some(parts) => self.events.extend(parts.into_iter().flatten()),
+            None => self.events.push(write.event),
+        }
+    }
+}
+
+/// Returns `None` for an operation that is not audited.
+fn describe(write: &WriteOp) -> Option<AuditEvent> {
+    let event = |operation| AuditEvent::new(operation, AuditResult::Invoked);
+    let at = |operation, path: &str| AuditEvent { path: Some(path.into()), ..event(operation) };
+    Some(match write {
+        WriteOp::Create { path, mode, .. } => AuditEvent { mode: Some(*mode), ..at("create", path) },
+        WriteOp::Delete { path, .. } => at("delete", path),
+        WriteOp::SetData { path, .. } => at("setData", path),
+        WriteOp::SetAcl { path, acl, .. } => AuditEvent { acl: Some(acl.clone()), ..at("setAcl", path) },
+        WriteOp::Reconfig(_) => event("reconfig"),
+        WriteOp::Multi(_) => event("multiOperation"),
+        WriteOp::Rejected { op, .. } => event(match *op {
+            opcode::CREATE | opcode::CREATE2 | opcode::CREATE_CONTAINER | opcode::CREATE_TTL => "create",
+            opcode::DELETE => "delete",
+            opcode::SET_DATA => "setData",
+            opcode::SET_ACL => "setAcl",
+            opcode::MULTI => "multiOperation",
+            _ => return None,
+        }),
+        WriteOp::CreateSession { .. } | WriteOp::CloseSession | WriteOp::DeleteContainer { .. } | WriteOp::Check { .. } => {
+            return None;
+        }
+    })
+}
+
+/// An identity's bucket in Java's hash set of up to 11 identities. This order gives a client the same `user` field on Java and
+/// Quorate servers, so that reports can group by it.
+fn java_bucket(id: &Id) -> u32 {
+    let string_hash = |text: &str| text.encode_utf16().fold(0_u32, |hash, unit| hash.wrapping_mul(31).wrapping_add(unit.into()));
+    let hash = [&id.scheme, &id.id].into_iter().fold(17_u32, |hash, text| hash.wrapping_mul(37).wrapping_add(string_hash(text)));
+    (hash ^ (hash >> 16)) % 16
+}
