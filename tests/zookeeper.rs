@@ -1,5 +1,8 @@
 //! Tests of ZooKeeper servers.
 
+pub mod admin_tls;
+pub mod audit;
+pub mod auth_schemes;
 pub mod command;
 pub mod consistency;
 pub mod dump;
@@ -8,6 +11,7 @@ pub mod failover;
 pub mod membership;
 pub mod originals;
 pub mod priority;
+pub mod quotas;
 pub mod reconfig;
 pub mod restore;
 pub mod scripts;

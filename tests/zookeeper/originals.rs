@@ -18,6 +18,7 @@ pub mod priority;
 pub mod reconfig;
 pub mod sasl;
 pub mod secure_clients;
+pub mod security;
 pub mod settings;
 pub mod sync;
 pub mod tls;

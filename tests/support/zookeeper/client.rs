@@ -9,7 +9,7 @@ use tokio::net::TcpStream;
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::timeout;
 use znodes::{Acl, CreateMode, Id, OpResponse, Permissions, QueryOp, WriteOp};
-use zookeeper_wire::client::{ConnectRequest, FrameFromServer, ReplyBody, RequestWithHeader, decode, frame};
+use zookeeper_wire::client::{ConnectRequest, FrameFromServer, ReplyBody, RequestBody, RequestWithHeader, decode, frame};
 use zookeeper_wire::opcode;
 
 pub const CLIENT_TIMEOUT: Duration = Duration::from_secs(60);
@@ -103,6 +103,17 @@ impl Client {
 
     pub fn write(&mut self, op: WriteOp) {
         self.request(RequestWithHeader::write(1, op)).expect("receive reply").expect("write succeeds");
+    }
+
+    /// Sends an auth packet. Returns `None` if the server disconnects without a reply.
+    pub fn authenticate(&mut self, scheme: &str, credentials: &str) -> Option<Result<(), i32>> {
+        let request = RequestBody::Auth { scheme: scheme.to_owned(), auth: Some(credentials.to_owned().into()) };
+        self.request(RequestWithHeader { xid: -4, op: opcode::AUTH, request }).map(|reply| reply.map(drop))
+    }
+
+    /// Returns the error code of a write, or 0.
+    pub fn try_write(&mut self, op: WriteOp) -> i32 {
+        self.request(RequestWithHeader::write(1, op)).expect("receive reply").err().unwrap_or(0)
     }
 
     pub fn version(&mut self, path: &str) -> Option<i32> {

@@ -1,0 +1,108 @@
+//! TLS on the admin server.
+
+use crate::support::certificates::{CLIENT, ECDSA, MEMBER, Pki};
+use crate::support::stderr_text;
+use crate::support::zookeeper::client::{Client, acl};
+use crate::support::zookeeper::{Ensemble, Kind, Setup};
+use std::fs;
+use std::net::TcpStream;
+use std::process::Command;
+use znodes::WriteOp;
+
+#[test]
+fn admin_commands_are_authorized_by_certificate() {
+    check_client_certificates(Kind::Quorate);
+}
+
+#[test]
+fn unified_admin_port_serves_http_and_https() {
+    check_port_unification(Kind::Quorate);
+}
+
+#[test]
+fn missing_key_store_disables_the_admin_server() {
+    let ensemble = Ensemble::start_with(&[Kind::Quorate], &Setup { settings: &["admin.forceHttps=true"], ..Setup::default() });
+    assert!(ensemble.servers[0].log().contains("requires ssl.quorum.keyStore.location"));
+    assert!(TcpStream::connect(("127.0.0.1", ensemble.servers[0].admin)).is_err());
+}
+
+pub fn check_client_certificates(kind: Kind) {
+    let admin = AdminServer::start(kind, "admin.forceHttps=true\nadmin.portUnification=true\nadmin.needClientAuth=true");
+    let server = &admin.ensemble.servers[0];
+    Client::new(server).write(WriteOp::SetAcl { path: "/".to_owned(), acl: acl("x509", "CN=alice"), version: -1 });
+    assert_eq!([admin.get("http", "ruok", None), admin.get("https", "ruok", None)], ["", ""]);
+    assert_eq!(admin.get("https", "ruok", Some((&Pki::new("unknown", ECDSA), "alice"))), "");
+    for (ca, name, status) in [
+        (&admin.clients, "alice", 200),
+        (&admin.clients, "root", 200),
+        (&admin.clients, "bob", 403),
+        // The servers' CA admits a connection, but cannot vouch for a client's name.
+        (&admin.servers, "alice", 401),
+    ] {
+        let response = admin.get("https", "snapshot?streaming=false", Some((ca, name)));
+        assert!(response.starts_with(&format!("http/1.1 {status}")), "{name}: {response}");
+    }
+    if !kind.is_java() {
+        let mut why = Command::new(env!("CARGO_BIN_EXE_quorate"));
+        why.args(["why", &format!("https://127.0.0.1:{}", server.admin)]).current_dir(admin.servers.path(""));
+        assert!(stderr_text(&why.output().expect("run quorate")).contains("--cacert"));
+        let output = why.args(["--cacert=ca.crt", "--cert=alice.crt", "--key=alice.key"]).output().expect("run quorate");
+        assert!(output.status.success(), "{}", stderr_text(&output));
+    }
+}
+
+pub fn check_port_unification(kind: Kind) {
+    let admin = AdminServer::start(kind, "admin.portUnification=true");
+    for scheme in ["http", "https"] {
+        let response = admin.get(scheme, "ruok", None);
+        assert!(response.starts_with("http/1.1 200"), "{scheme}: {response}");
+        assert_eq!(response.contains("strict-transport-security: max-age=86400; includesubdomains"), scheme == "https");
+    }
+    // The server does not request the certificate.
+    assert!(admin.get("https", "snapshot", Some((&admin.clients, "root"))).starts_with("http/1.1 401"));
+}
+
+/// A server whose `ssl.quorum.` trust store has both CAs, and whose `ssl.` trust store has only the clients' CA.
+struct AdminServer {
+    ensemble: Ensemble,
+    servers: Pki,
+    clients: Pki,
+}
+
+impl AdminServer {
+    fn start(kind: Kind, settings: &str) -> AdminServer {
+        let (servers, clients) = (Pki::new("servers", ECDSA), Pki::new("clients", ECDSA));
+        servers.issue("server", "server", MEMBER, "90");
+        let stores = [
+            ("ssl.quorum.keyStore", vec![servers.path("server.key"), servers.path("server.crt")]),
+            ("ssl.quorum.trustStore", vec![servers.path("ca.crt"), clients.path("ca.crt")]),
+            ("ssl.trustStore", vec![clients.path("ca.crt")]),
+        ];
+        let stores = stores.map(|(store, parts)| {
+            let pem: String = parts.iter().map(|part| fs::read_to_string(part).expect("read PEM")).collect();
+            let path = servers.path(&format!("{store}.pem"));
+            fs::write(&path, pem).expect("write store");
+            format!("{store}.location={}", path.display())
+        });
+        let settings = &[
+            settings,
+            &stores.join("\n"),
+            "authProvider.x509=org.apache.zookeeper.server.auth.X509AuthenticationProvider",
+            "X509AuthenticationProvider.superUser=CN=root",
+            "admin.rateLimiterIntervalInMS=0",
+        ];
+        AdminServer { ensemble: Ensemble::start_with(&[kind], &Setup { settings, ..Setup::default() }), servers, clients }
+    }
+
+    /// Runs a command, optionally with a new certificate. Returns the response in lower case, or nothing if the connection fails.
+    fn get(&self, scheme: &str, command: &str, certificate: Option<(&Pki, &str)>) -> String {
+        let mut curl = Command::new("curl");
+        curl.args(["-si", "--noproxy", "*", "-H", "Authorization: x509", "--cacert"]).arg(self.servers.path("ca.crt"));
+        if let Some((ca, name)) = certificate {
+            ca.issue(name, name, CLIENT, "90");
+            curl.arg("--cert").arg(ca.path(&format!("{name}.crt"))).arg("--key").arg(ca.path(&format!("{name}.key")));
+        }
+        curl.arg(format!("{scheme}://127.0.0.1:{}/commands/{command}", self.ensemble.servers[0].admin));
+        String::from_utf8_lossy(&curl.output().expect("run curl").stdout).to_lowercase()
+    }
+}
