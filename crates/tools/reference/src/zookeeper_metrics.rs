@@ -3,7 +3,7 @@
 use super::table::{code, table};
 
 /// Name, type and description.
-const METRICS: [(&str, &str, &str); 71] = [
+const METRICS: [(&str, &str, &str); 83] = [
     ("avg_latency", "gauge", "average request latency, in ms"),
     ("max_latency", "gauge", "maximum request latency, in ms"),
     ("min_latency", "gauge", "minimum request latency, in ms"),
@@ -26,7 +26,7 @@ const METRICS: [(&str, &str, &str); 71] = [
     (
         "quorate_peer_certificate_expiry_timestamp_seconds",
         "gauge",
-        "with TLS: expiry time of the certificate chain presented to peers. Not in Java",
+        "with TLS: expiry time of the certificate chain presented to peers and admin clients. Not in Java",
     ),
     ("open_file_descriptor_count", "gauge", "open file descriptors"),
     ("max_file_descriptor_count", "gauge", "file descriptor limit"),
@@ -61,6 +61,18 @@ const METRICS: [(&str, &str, &str); 71] = [
     ("cnxn_closed_without_zk_server_running", "counter", "connections closed while this server was not serving"),
     ("throttled_ops", "counter", "always 0: under overload, requests are queued instead of rejected"),
     ("large_requests_rejected", "counter", "oversized or malformed requests"),
+    ("ensemble_auth_success", "counter", "clients that sent a name in `ensembleAuthName`"),
+    ("ensemble_auth_fail", "counter", "connections closed because of a wrong ensemble name"),
+    ("ensemble_auth_skip", "counter", "ensemble checks in which the client or the server had no name"),
+    ("quota_count_limit_per_namespace", "gauge", "with quotas: node limit, hard if set or else soft"),
+    ("quota_bytes_limit_per_namespace", "gauge", "with quotas: byte limit, hard if set or else soft"),
+    ("quota_count_usage_per_namespace", "gauge", "with quotas: nodes in use"),
+    ("quota_bytes_usage_per_namespace", "gauge", "with quotas: bytes in use"),
+    ("quota_exceeded_error_per_namespace", "counter", "with quotas: writes that this leader rejected"),
+    ("quorate_quota_exceeded_warning_per_namespace", "counter", "with quotas: violations that this leader allowed. Not in Java"),
+    ("quorate_audit_records_written", "counter", "audit records written. Not in Java"),
+    ("quorate_audit_records_dropped", "counter", "audit records lost to a full queue. Not in Java"),
+    ("quorate_audit_records_failed", "counter", "audit records in failed writes. Not in Java"),
     ("looking_count", "counter", "transitions to the LOOKING state"),
     ("snap_count", "counter", "full snapshots sent to followers and observers"),
     ("commit_count", "counter", "transactions committed as the leader"),
@@ -89,7 +101,7 @@ pub(super) fn page() -> String {
     let rows = METRICS.map(|(name, kind, description)| [code(name), kind.to_owned(), description.to_owned()]);
     format!(
         "# ZooKeeper metrics\n\nNames and semantics match ZooKeeper. Java's metrics for internal queues, threads, \
-         processing stages, quotas and `jvm_*` are not exported. The same values are available from:\n\n- `/metrics` on \
+         processing stages and `jvm_*` are not exported. The same values are available from:\n\n- `/metrics` on \
          `metricsProvider.httpPort`, for Prometheus. See [how to enable it](../zookeeper/setup.md#configure)\n- the \
          four-letter word `mntr`, which prefixes names with `zk_` and expands a summary to several lines: \
          `zk_avg_fsynctime`, `zk_min_fsynctime`, `zk_max_fsynctime`, `zk_cnt_fsynctime`, `zk_sum_fsynctime`\n- the admin \
