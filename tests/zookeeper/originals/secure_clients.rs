@@ -90,6 +90,7 @@ fn zkcli_reads_every_source_and_never_falls_back_silently() {
         assert_output(&mut overridden, 0, "sasl: boss");
         assert_output(&mut home.zk(&format!("whoami --servers {server} --jaas kafka")), 1, "has no section Client");
         assert_output(&mut home.zk(&format!("whoami --servers {server} --sasl {WRONG_PASSWORD}")), 1, "USER:PASSWORD");
+        assert_output(&mut home.zk(&format!("status --servers {server} --tls")), 1, "is this a secureClientPort?");
         let without_sasl = Ensemble::start(&[Kind::Quorate]);
         assert_output(&mut home.zk_cli(&without_sasl.hosts(), "", "whoami"), 1, "does not offer DIGEST-MD5");
     });

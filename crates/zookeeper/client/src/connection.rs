@@ -131,8 +131,9 @@ impl Connection {
         let mut out = BytesMut::new();
         request.encode(&mut out);
         connection.send(&out).await?;
+        let hint = if connection.stream.is_secure() { "" } else { " (the server is not ready, or this port requires TLS)" };
         let frame = connection.frame().await.map_err(|error| match error {
-            ClientError::Connection(reason) => ClientError::Connection(format!("{address}: {reason}")),
+            ClientError::Connection(reason) => ClientError::Connection(format!("{address}: {reason}{hint}")),
             rejected @ ClientError::Rejected(_) => rejected,
         })?;
         let response = ConnectResponse::decode(&frame).map_err(|error| ClientError::Connection(format!("{address}: {error}")))?;

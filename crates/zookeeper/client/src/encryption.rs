@@ -71,10 +71,16 @@ impl Transport {
         socket.set_nodelay(true)?;
         let Transport::Tls(connector, check) = self else { return Ok(Stream::plain(socket)) };
         let host = host(address);
-        match check {
+        let stream = match check {
             HostCheck::DialedHost => connector.connect(socket, host).await,
             HostCheck::NameOrAddress => connector.connect_to_any(socket, host, Some(&[host])).await,
             HostCheck::Disabled => connector.connect_to_any(socket, host, None).await,
-        }
+        };
+        stream.map_err(|error| match error.kind() {
+            kind @ (io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset) => {
+                io::Error::new(kind, format!("{error} during the TLS handshake; is this a secureClientPort?"))
+            }
+            _ => error,
+        })
     }
 }
