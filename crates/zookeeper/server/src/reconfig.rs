@@ -106,7 +106,7 @@ impl DynamicConfigFiles {
         let has_client = ensemble.servers.get(&self.me).is_some_and(|server| server.client.is_some());
         let is_superseded = |line: &[u8]| {
             let key = key(line);
-            let moved: &[&[u8]] = &[b"server.", b"group.", b"weight.", b"dynamicConfigFile", b"peerType", b"version"];
+            let moved: &[&[u8]] = &[b"server.", b"group", b"weight", b"dynamicConfigFile", b"peerType", b"version"];
             moved.iter().any(|moved| key.starts_with(moved))
                 || has_client && key.starts_with(b"clientPort") && key != b"clientPortListenBacklog"
         };
@@ -189,7 +189,7 @@ mod tests {
     fn rewrite_points_to_active_membership_and_preserves_other_lines() {
         let dir = tempfile::tempdir().unwrap();
         let zoo_cfg = dir.path().join("zoo.cfg");
-        let before = "# ours\ntickTime=2000\nclientPort=2181\npeerType = observer\nserver.1=a:1:2\\\n  ;3\n  server.2 = b:1:2\nsyncLimit=5";
+        let before = "# ours\ntickTime=2000\nclientPort=2181\npeerType = observer\nserver.1=a:1:2\\\n  ;3\n  server.2 = b:1:2\ngroups.1=1:2\nsyncLimit=5";
         fs::write(&zoo_cfg, before).unwrap();
         let local = Server::parse("a:1:2;3").unwrap();
         let mut files = DynamicConfigFiles { zoo_cfg: zoo_cfg.clone(), me: NodeId(1), local, version: 0, pending: None };

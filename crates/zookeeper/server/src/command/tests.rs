@@ -144,7 +144,7 @@ fn unsafe_unsupported_keys_are_rejected() {
         "authProvider.1=org.apache.zookeeper.server.auth.KeyAuthenticationProvider",
         "DigestAuthenticationProvider.digestAlg=SM3",
     ] {
-        let error = ConfigDir::new(None).read(&format!("secureClientPort=0\n{line}")).unwrap_err();
+        let error = ConfigDir::new(None).read(&format!("clientPort=0\n{line}\nsecureClientPort=0")).unwrap_err();
         assert!(error.starts_with(&format!("zoo.cfg, line 2: {line} is not supported")), "{error}");
     }
 }
@@ -312,7 +312,7 @@ fn unsupported_security_flags_are_rejected_from_any_source() {
         "# ours\nexport JVMFLAGS=\"-Dzookeeper.sslQuorum=true -Dzookeeper.ssl.ocsp=true $JVMFLAGS\"\n",
     )
     .expect("write java.env");
-    let error = dir.read("clientPort=0").unwrap_err();
+    let error = dir.read("secureClientPort=0").unwrap_err();
     assert!(error.starts_with("java.env, line 2: -Dzookeeper.ssl.ocsp=true is not supported"), "{error}");
     // Values that cannot be determined without running the script.
     fs::write(dir.path("java.env"), "JVMFLAGS=-Dzookeeper.DigestAuthenticationProvider.superDigest=$(cat s)")
