@@ -77,7 +77,7 @@ impl ConfiguredValues {
     }
 }
 
-/// Whether Java might load `class` as a provider. It skips a value with a comment or quotes, a misspelling and a login module.
+/// Whether Java might load `class` as a provider. It skips comments, quotes, a scheme name, a misspelling and a login module.
 fn may_be_provider(class: &str) -> bool {
     let is_misspelling_of = |known: &&str| {
         let is_same = |(left, right): &(u8, u8)| left.eq_ignore_ascii_case(right);
@@ -86,6 +86,7 @@ fn may_be_provider(class: &str) -> bool {
         known.ends_with(class) || class.len().abs_diff(known.len()) <= 1 && prefix + suffix + 1 >= class.len().max(known.len())
     };
     class.chars().all(|c| c.is_alphanumeric() || "._$".contains(c))
+        && class.contains(|c: char| c == '.' || c.is_uppercase())
         && !class.ends_with("LoginModule")
         && !BUILT_IN_PROVIDERS.iter().any(is_misspelling_of)
 }

@@ -53,6 +53,7 @@ fn inactive_settings_only_warn() {
         "client.portUnification=true",
         "portUnification=true",
         "java.security.auth.login.config=/absent",
+        "authProvider.1=sasl",
         "authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider # comment",
         "authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticatonProvider",
     ] {
