@@ -13,6 +13,8 @@ use zookeeper_wire::config::HostPort;
 
 /// Delay after a failed `accept`, for example when file descriptors are exhausted.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
+/// Time for which a peer's preferred endpoints are tried alone.
+const FALLBACK_DELAY: Duration = Duration::from_millis(500);
 
 /// Tries the endpoints in order and returns the first connection. Names are resolved on every call, because a server may have
 /// moved.
@@ -45,6 +47,21 @@ pub(crate) async fn connect(endpoints: &[HostPort], connect_timeout: Duration) -
         }
     }
     if endpoints.is_empty() { Err(LinkLoss::Lost) } else { Err(loss) }
+}
+
+/// Like [`connect`], but also tries the last endpoint while the others are silent. A recreated pod's name may resolve to its
+/// former address for a while, although its source address is already known.
+pub(crate) async fn connect_with_fallback(endpoints: &[HostPort], connect_timeout: Duration) -> Result<TcpStream, LinkLoss> {
+    let fallback = async {
+        let [_, .., last] = endpoints else { return None };
+        sleep(FALLBACK_DELAY).await;
+        connect(std::slice::from_ref(last), connect_timeout).await.ok()
+    };
+    tokio::select! {
+        biased;
+        result = connect(endpoints, connect_timeout) => result,
+        Some(stream) = fallback => Ok(stream),
+    }
 }
 
 /// The addresses at which to try a peer: those in the membership, then the one that it connected from. A wildcard leads to this machine, so it is
@@ -178,6 +195,20 @@ mod tests {
         let _listeners = listen(bound).expect("listen");
         assert!(connect(&endpoints, Duration::from_secs(10)).await.is_ok());
         assert!(bind(&endpoints, false).await.is_err(), "port is in use");
+    }
+
+    #[tokio::test]
+    async fn silent_endpoint_does_not_block_the_fallback() {
+        let listeners = [1, 8].map(|backlog| ReservedPort::new(([127, 0, 0, 1], 0).into()).unwrap().listen(backlog).unwrap());
+        let [silent, fallback] = listeners.each_ref().map(|listener| listener.local_addr().unwrap());
+        // A listener with a full backlog drops further connection requests.
+        let mut queued = Vec::new();
+        while let Ok(stream) = std::net::TcpStream::connect_timeout(&silent, Duration::from_millis(300)) {
+            queued.push(stream);
+        }
+        let endpoints = [silent, fallback].map(|address| HostPort { host: address.ip().to_string(), port: address.port() });
+        let connected = timeout(Duration::from_secs(30), connect_with_fallback(&endpoints, Duration::from_secs(3600))).await;
+        assert_eq!(connected.expect("fallback is tried").unwrap().peer_addr().unwrap(), fallback);
     }
 
     #[tokio::test]
