@@ -38,6 +38,17 @@ fn strimzi_lifecycle_keeps_acknowledged_writes() {
     });
 }
 
+/// Unlike in the lifecycle, the first leader knows itself only by a wildcard address.
+#[test]
+fn strimzi_installs_three_servers_at_once() {
+    pods::run("strimzi", 12181, |pods| {
+        pods.replicas = 3;
+        pods.create(&[1, 2, 3]);
+        pods.retry(1, "initialize; reconcile_members 3");
+        pods.verify("installation");
+    });
+}
+
 #[test]
 fn bitnami_lifecycle_keeps_acknowledged_writes() {
     pods::run("bitnami", 2181, |pods| {

@@ -32,15 +32,17 @@ http_get() { send "$1" "$2" "GET $3 HTTP/1.1\r\nHost: $1\r\nConnection: close\r\
 keytool() { "$KEYTOOL" -J-XX:TieredStopAtLevel=1 -J-XX:+UseSerialGC "$@" -noprompt; }
 
 send() (
-    exec 3<>"/dev/tcp/$1/$2"
+    exec 3<>"/dev/tcp/$1/$2" || exit
     printf %b "$3" >&3
     timeout 10 cat <&3
 )
 
 create_ca() { openssl req -x509 -newkey rsa:2048 -nodes -subj "$1" -keyout ca.key -out ca.crt 2>/dev/null; }
 
-# Arguments: file name, subject, extensions.
+# Arguments: file name, subject, extensions. The certificates share a key, because RSA keys are slow to generate.
 issue() {
-    openssl req -new -newkey rsa:2048 -nodes -subj "$2" -keyout "$1.key" 2>/dev/null |
+    [[ -f shared.key ]] || openssl genrsa -out shared.key 2048
+    cp shared.key "$1.key"
+    openssl req -new -subj "$2" -key "$1.key" |
         openssl x509 -req -CA ca.crt -CAkey ca.key -CAcreateserial -extfile <(echo "$3") -out "$1.crt"
 }

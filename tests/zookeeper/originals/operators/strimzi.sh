@@ -25,6 +25,8 @@ start() {
 create_secrets() (
     mkdir -p "$SECRETS"
     cd "$SECRETS" || exit
+    exec 9>lock
+    flock 9
     if [[ ! -f ca.crt ]]; then
         create_ca '/O=io.strimzi/CN=cluster-ca v0'
         issue operator /O=io.strimzi/CN=cluster-operator basicConstraints=CA:false
