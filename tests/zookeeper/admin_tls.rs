@@ -89,6 +89,7 @@ impl AdminServer {
             &stores.join("\n"),
             "authProvider.x509=org.apache.zookeeper.server.auth.X509AuthenticationProvider",
             "X509AuthenticationProvider.superUser=CN=root",
+            "admin.enableServer=true",
             "admin.rateLimiterIntervalInMS=0",
         ];
         AdminServer { ensemble: Ensemble::start_with(&[kind], &Setup { settings, ..Setup::default() }), servers, clients }
