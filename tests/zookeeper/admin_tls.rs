@@ -1,9 +1,9 @@
 //! TLS on the admin server.
 
 use crate::support::certificates::{CLIENT, ECDSA, MEMBER, Pki};
-use crate::support::stderr_text;
 use crate::support::zookeeper::client::{Client, acl};
 use crate::support::zookeeper::{Ensemble, Kind, Setup};
+use crate::support::{free_ports, stderr_text};
 use std::fs;
 use std::net::TcpStream;
 use std::process::Command;
@@ -24,6 +24,19 @@ fn missing_key_store_disables_the_admin_server() {
     let ensemble = Ensemble::start_with(&[Kind::Quorate], &Setup { settings: &["admin.forceHttps=true"], ..Setup::default() });
     assert!(ensemble.servers[0].log().contains("requires ssl.quorum.keyStore.location"));
     assert!(TcpStream::connect(("127.0.0.1", ensemble.servers[0].admin)).is_err());
+}
+
+#[test]
+fn metrics_port_has_no_status_page_if_https_is_required() {
+    let port = free_ports(1)[0];
+    let provider = "metricsProvider.className=org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider";
+    let address = format!("metricsProvider.httpHost=127.0.0.1\nmetricsProvider.httpPort={port}");
+    let _admin = AdminServer::start(Kind::Quorate, &format!("admin.forceHttps=true\n{provider}\n{address}"));
+    for (path, status) in [("metrics", "200"), ("quorate/", "404")] {
+        let mut curl = Command::new("curl");
+        curl.args(["-s", "--noproxy", "*", "-o", "/dev/null", "-w", "%{http_code}", &format!("http://127.0.0.1:{port}/{path}")]);
+        assert_eq!(String::from_utf8_lossy(&curl.output().expect("run curl").stdout), status, "{path}");
+    }
 }
 
 pub fn check_client_certificates(kind: Kind) {

@@ -129,6 +129,9 @@ async fn respond(
     {
         return command.run(clients, request, caller.clone(), last_runs).await;
     }
+    if kind == HttpServiceKind::Metrics && !clients.core().config().status_page_on_metrics_port {
+        return route(clients, &request, kind);
+    }
     match view::response(clients, &request).await {
         Some(response) => response,
         None if kind == HttpServiceKind::Commands && request.uri().path() == "/quorate/journal" => journal(clients).await,

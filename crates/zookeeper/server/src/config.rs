@@ -81,6 +81,8 @@ pub struct Config {
     pub admin_address: Option<SocketAddr>,
     /// `admin.forceHttps` and `admin.portUnification`. With `None`, the admin server accepts only plaintext.
     pub admin_tls: Option<AdminTls>,
+    /// Whether the metrics port, which has no TLS, also serves the status page.
+    pub status_page_on_metrics_port: bool,
     /// `admin.commandURL`.
     pub admin_path: String,
     /// `admin.snapshot.enabled`: operators may download snapshots over HTTP.
@@ -203,6 +205,7 @@ impl Config {
             four_letter_words: vec!["srvr".to_owned()],
             admin_address: None,
             admin_tls: None,
+            status_page_on_metrics_port: true,
             admin_path: "/commands".to_owned(),
             admin_snapshot: true,
             admin_restore: true,

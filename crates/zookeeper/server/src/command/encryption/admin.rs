@@ -10,6 +10,7 @@ const CLIENT_AUTH: &str = "admin.needClientAuth";
 
 /// Sets `config.admin_tls`. If the stores are unusable, the server runs without an admin server, as in Java.
 pub(in crate::command) fn apply_admin_tls(values: &ConfiguredValues, config: &mut Config, warnings: &mut Vec<String>) {
+    config.status_page_on_metrics_port = !values.is_true(FORCE_HTTPS);
     if config.admin_address.is_none() {
         return;
     }
