@@ -14,6 +14,10 @@ use replica::RequestToken;
 use znodes::{Acl, CreateMode, Event, Id, MultiOpResult, OpResponse, WriteOp};
 use zookeeper_wire::opcode;
 
+/// Maximum total length of the `digest` user names in a record. A client chooses them freely, and each write of a multi repeats
+/// them, so one request could otherwise overflow the audit queue.
+const DIGEST_USERS_BYTES_MAX: usize = 256;
+
 /// An audited operation.
 #[derive(Clone, Debug)]
 pub struct AuditEvent {
@@ -107,16 +111,32 @@ impl Connections {
     fn describe_write(&self, id: ConnectionId, write: &WriteOp) -> Option<PendingWrite> {
         self.audit.as_ref()?;
         let connection = self.get(id)?;
-        let mut ids: Vec<&Id> = connection.ids.iter().collect();
-        ids.sort_by_cached_key(|id| java_bucket(id));
-        let users: Vec<&str> =
-            ids.into_iter().map(|id| self.settings.tree.user(id)).filter(|user| !user.trim().is_empty()).collect();
-        let client = Arc::new(AuditedClient { users: users.join(","), ip: host(connection.address) });
+        let client =
+            Arc::new(AuditedClient { users: self.user_names(connection.ids.iter().collect()), ip: host(connection.address) });
         let event = |write: &WriteOp| {
             Some(AuditEvent { session: Some(connection.session), client: Some(client.clone()), ..describe(write)? })
         };
         let parts = if let WriteOp::Multi(writes) = write { Some(writes.iter().map(event).collect()) } else { None };
         Some(PendingWrite { event: event(write)?, parts })
+    }
+
+    fn user_names(&self, mut ids: Vec<&Id>) -> String {
+        ids.sort_by_cached_key(|id| java_bucket(id));
+        let mut remaining_bytes = DIGEST_USERS_BYTES_MAX;
+        let mut users: Vec<&str> = Vec::new();
+        for id in ids {
+            let mut user = self.settings.tree.user(id);
+            if id.scheme == "digest" {
+                match remaining_bytes.checked_sub(user.len()) {
+                    Some(bytes) => remaining_bytes = bytes,
+                    None => user = "...",
+                }
+            }
+            if !user.trim().is_empty() {
+                users.push(user);
+            }
+        }
+        users.join(",")
     }
 }
 
