@@ -1,6 +1,6 @@
 //! Finds the settings that have no effect in Java in this configuration. They only warn, even if they are unsupported or incomplete.
 
-use super::super::keys::BUILT_IN_PROVIDERS;
+use super::super::keys::{BUILT_IN_PROVIDERS, X509_PROVIDER};
 use super::{ConfigError, ConfiguredValues, LocatedValue};
 use zookeeper_wire::config::Ensemble;
 
@@ -49,6 +49,10 @@ impl ConfiguredValues {
         let needs_certificate = self.text("ssl.clientAuth").eq_ignore_ascii_case("need");
         let missing = [KEY_STORE].into_iter().chain(needs_certificate.then_some(TRUST_STORE)).find(|key| !self.is_set(key));
         if let Some(missing) = missing.filter(|_| has_plaintext_port) {
+            // Java still registers the provider. A leader needs it to check the writes of other servers' TLS clients.
+            if self.is_set("secureClientPort") && self.number("secureClientPort") != 0 || self.is_true("client.portUnification") {
+                self.providers.insert(X509_PROVIDER.to_owned());
+            }
             let reason = format!("no client can connect with TLS, because {missing} is not set");
             warnings.extend(
                 ["secureClientPort", "secureClientPortAddress"].map(|key| self.discard(key, &reason)).into_iter().flatten(),

@@ -63,6 +63,14 @@ fn inactive_settings_only_warn() {
 }
 
 #[test]
+fn incomplete_client_tls_keeps_the_x509_scheme() {
+    for line in ["secureClientPort=2281", "client.portUnification=true"] {
+        assert!(warns(line, "", "has no effect").x509_in_acls, "{line}");
+    }
+    assert!(!warns("portUnification=true", "", "has no effect").x509_in_acls);
+}
+
+#[test]
 fn active_settings_that_cannot_be_honored_are_rejected() {
     for (lines, expected) in [
         ("sslQuorum=true\nssl.quorum.ocsp=true", "not supported"),
