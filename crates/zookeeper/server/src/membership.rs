@@ -31,7 +31,7 @@ pub(crate) struct Memberships {
 }
 
 impl Memberships {
-    /// Loads the stored memberships and prepends `current`. A server without history is not bound by previous memberships.
+    /// Loads the stored memberships and prepends `current`. A server without history is bound only by former standalone servers.
     ///
     /// With reconfig enabled, the log determines which ones apply (see `reconfig`).
     pub(crate) fn open(
@@ -55,7 +55,16 @@ impl Memberships {
             )));
         }
         let is_candidate = |membership: &Ensemble| !reconfig_enabled || membership.version == current.version;
-        for membership in stored.iter().filter(|membership| is_bound && is_candidate(membership)) {
+        // A standalone peer may be down during this start, so it cannot always be detected again.
+        let is_former_standalone = |membership: &Ensemble| {
+            !reconfig_enabled
+                && stored.first() != Some(membership)
+                && membership.servers.len() == 1
+                && membership.servers.keys().all(|id| configuration.voters.contains(id))
+        };
+        for membership in
+            stored.iter().filter(|membership| (is_bound && is_candidate(membership)) || is_former_standalone(membership))
+        {
             let quorum = membership.configuration();
             let same_quorum = |config: &Configuration| (&config.voters, &config.hierarchy) == (&quorum.voters, &quorum.hierarchy);
             if !same_quorum(&configuration) && !previous.iter().any(|previous| same_quorum(&previous.configuration())) {
@@ -94,7 +103,8 @@ impl Memberships {
     /// current membership has its data.
     pub(crate) fn require_former_standalone(&mut self, id: NodeId) -> Result<(), StartError> {
         let configuration = self.current.configuration();
-        if configuration.voters.len() > 1 && configuration.voters.contains(&id) {
+        let is_required = self.previous.iter().any(|previous| previous.servers.keys().eq([&id]));
+        if !is_required && configuration.voters.len() > 1 && configuration.voters.contains(&id) {
             self.previous.push(Ensemble { servers: [(id, self.current.servers[&id].clone())].into(), ..Ensemble::default() });
             write_servers(&self.disk, self.text().as_bytes())?;
         }
@@ -291,6 +301,19 @@ mod tests {
         assert!(memberships.set_previous(&[]).unwrap());
         assert!(open(&[1, 2, 4]).previous().is_empty());
         assert!(Memberships::open(disk.clone(), ensemble(&[5, 6, 7]), false, false).unwrap().previous().is_empty());
+    }
+
+    #[test]
+    fn empty_server_still_requires_standalone_peer_after_restart() {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::create_dir(dir.path().join("version-2")).unwrap();
+        let open = |ids: &[u64]| Memberships::open(Disk::real(dir.path()), ensemble(ids), false, false).unwrap();
+        open(&[1, 2, 3]).require_former_standalone(NodeId(1)).unwrap();
+        let mut restarted = open(&[1, 2, 3]);
+        assert_eq!(restarted.previous(), [ensemble(&[1]).configuration()]);
+        restarted.require_former_standalone(NodeId(1)).unwrap();
+        assert_eq!(restarted.previous().len(), 1);
+        assert!(open(&[2, 3, 4]).previous().is_empty(), "the peer is no longer configured");
     }
 
     #[test]
