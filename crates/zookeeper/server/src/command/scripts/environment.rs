@@ -163,8 +163,8 @@ fn bin_dir(program: &str) -> PathBuf {
 /// Searches the installation's directories, then `./conf`, then the directories of distribution packages.
 fn default_config_dir(bin_dir: &Path, config: &Path) -> PathBuf {
     let installed = ["../conf", "../etc/zookeeper"].map(|dir| bin_dir.join(dir));
-    // An installation with several servers has files such as zoo1.cfg, and no zoo.cfg.
-    let mut files = installed[0].read_dir().into_iter().flatten().flatten();
+    // An installation with several servers has files such as zoo1.cfg, and no zoo.cfg. Every installation has the sample.
+    let mut files = installed[0].read_dir().into_iter().flatten().flatten().filter(|file| file.file_name() != "zoo_sample.cfg");
     if files.any(|file| file.path().extension().is_some_and(|extension| extension == "cfg")) {
         return installed[0].clone();
     }
