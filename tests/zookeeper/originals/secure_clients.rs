@@ -72,6 +72,9 @@ fn zkcli_reads_every_source_and_never_falls_back_silently() {
         for variable in ["CLIENT_JVMFLAGS", "JVMFLAGS", "JAVA_TOOL_OPTIONS"] {
             assert_output(home.zk_cli(&server, "", "whoami").env(variable, format!("-D{JAAS}=jaas")), 0, "sasl: boss");
         }
+        home.write("../bin/zkEnv.sh", &format!("CLIENT_JVMFLAGS=-D{JAAS}=$(echo jaas)"));
+        assert_output(&mut home.zk_cli(&server, "", "whoami"), 0, "sasl: boss");
+        home.write("../bin/zkEnv.sh", "");
         home.write("java.env", &format!("CLIENT_JVMFLAGS=\"-D{JAAS}=$ZOOCFGDIR/jaas $CLIENT_JVMFLAGS\""));
         for (flags, code, expected) in [
             ("", 0, "state:SaslAuthenticated"),

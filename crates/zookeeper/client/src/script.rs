@@ -80,7 +80,7 @@ fn parse_options<'a>(program: &str, arguments: &'a [String]) -> Result<(Client, 
             }
         }
     }
-    let security = environment::security(program, config_dir, file)
+    let security = environment::security(program, arguments, config_dir, file)
         .map_err(|error| Failure { message: error.to_string(), code: error.exit_code() })?;
     Ok((Client::new(connect_string, security), rest))
 }

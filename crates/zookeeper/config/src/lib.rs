@@ -1,7 +1,7 @@
 //! Reads the sources from which Java's ZooKeeper server and client take their configuration.
 //!
 //! ```text
-//!   variables, java.env ──▶ flags ──▶ system_properties ──▶ jaas ──▶ krb5_module
+//!   variables, java.env ──▶ zk_env ──▶ flags ──▶ system_properties ──▶ jaas ──▶ krb5_module
 //!   zoo.cfg, a client's configuration file ──▶ properties ──▶ tls_keys
 //! ```
 
@@ -15,3 +15,4 @@ pub mod process;
 pub mod properties;
 pub mod system_properties;
 pub mod tls_keys;
+pub mod zk_env;

@@ -26,11 +26,11 @@ use cli::{exit_code, logging, signals};
 use error::ConfigError;
 use process::{current_command, env_var};
 use scripts::daemon;
-use scripts::environment::server_flags;
 use sources::ConfiguredValues;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::ExitCode;
+use zookeeper_config::zk_env::server_flags;
 use zookeeper_config::{error, flags, jaas, process, properties, system_properties};
 
 pub use compatibility::key_table;

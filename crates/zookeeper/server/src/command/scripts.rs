@@ -2,7 +2,7 @@
 
 mod cleanup;
 pub(super) mod daemon;
-pub(super) mod environment;
+mod environment;
 mod initialize;
 mod pid_file;
 mod status;

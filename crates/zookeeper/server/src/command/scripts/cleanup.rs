@@ -1,9 +1,10 @@
 //! `zkCleanup.sh` (Java: `PurgeTxnLog`).
 
-use super::environment::{DataDirs, Environment, is_same_dir};
+use super::environment::{DataDirs, Environment};
 use std::path::Path;
 use std::process::ExitCode;
 use storage::Disk;
+use zookeeper_config::zk_env::is_same_dir;
 
 const USAGE: &str = "Usage:
 zkCleanup.sh [--config <conf-dir>] [dataLogDir [snapDir]] -n count

@@ -1,24 +1,14 @@
 //! Locates the configuration and loads the environment, as `zkEnv.sh` does.
-//!
-//! Environment files are shell code: they compute paths, source other files and call `ulimit`. If there are any, the process
-//! executes bash, which sources them and executes this binary again under the same pid.
 
 use super::super::container_files;
-use super::super::error::ConfigError;
-use super::super::flags::{self, SystemPropertyFlags};
 use super::super::process::env_var;
 use super::super::properties::{self, Property};
-use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use zookeeper_config::zk_env::{DEBIAN_CONFIG_DIR, SOURCED, bin_dir, source_files};
 
-/// Set once the files have been sourced: to [`EXPLICIT`] if the operator named the configuration directory, else to `default`.
-const SOURCED: &str = "QUORATE_ZOOCFGDIR_SOURCED";
-const EXPLICIT: &str = "explicit";
 /// The variables through which the script configures the server.
 pub(super) const SERVER_VARIABLES: [&str; 6] =
     [SOURCED, "ZOOCFGDIR", "ZOO_DATADIR_AUTOCREATE_DISABLE", "JAVA_OPTS", "SERVER_JVMFLAGS", "JVMFLAGS"];
-const DEBIAN_CONFIG_DIR: &str = "/etc/zookeeper/conf";
 /// Script directories that are not part of a ZooKeeper installation directory.
 const SYSTEM_BIN_DIRS: [&str; 4] = ["/bin", "/usr/bin", "/usr/local/bin", "/usr/share/zookeeper/bin"];
 
@@ -49,36 +39,9 @@ impl Environment {
         let environment = Environment { bin_dir, config: config_dir.join(config), config_dir };
         // Never run code merely because it is below the working directory.
         if is_explicit || environment.config_dir.is_absolute() {
-            environment.source_files(program, is_explicit, arguments)?;
+            source_files(program, &environment.config_dir, is_explicit, arguments)?;
         }
         Ok(environment)
-    }
-
-    /// Returns only if there are no files, or bash cannot run.
-    fn source_files(&self, program: &str, is_explicit: bool, arguments: &[String]) -> Result<(), String> {
-        let debian =
-            (!is_explicit && self.config_dir == Path::new(DEBIAN_CONFIG_DIR)).then(|| self.config_dir.join("environment"));
-        let installed = ["../libexec/zkEnv.sh", "zkEnv.sh"].map(|name| self.bin_dir.join(name));
-        let zk_env = installed.into_iter().chain(debian).find(|path| path.is_file());
-        if zk_env.is_none() && !["zookeeper-env.sh", "java.env"].iter().any(|name| self.config_dir.join(name).is_file()) {
-            return Ok(());
-        }
-        let error = Command::new(if Path::new("/bin/bash").exists() { "/bin/bash" } else { "bash" })
-            .args(["--norc", "-c", include_str!("environment.bash"), program])
-            .arg(cli::processes::current_executable())
-            .args(arguments)
-            .env("ZOOBINDIR", &self.bin_dir)
-            .env("ZOOCFGDIR", &self.config_dir)
-            .env("QUORATE_ZK_ENV", zk_env.unwrap_or_default())
-            .env(SOURCED, if is_explicit { EXPLICIT } else { "default" })
-            .exec();
-        if error.kind() != std::io::ErrorKind::NotFound {
-            return Err(format!("cannot run bash to source the environment files: {error}"));
-        }
-        eprintln!(
-            "quorate: bash is not installed: ignoring zkEnv.sh, and reading only JVM flags from zookeeper-env.sh and java.env"
-        );
-        Ok(())
     }
 
     /// Selects a file from the command line. A bare name is looked up in the configuration directory first.
@@ -120,44 +83,9 @@ impl DataDirs {
     }
 }
 
-/// The server's JVM flags for a zoo.cfg in `dir`. Files that bash has sourced are not parsed again.
-pub(in super::super) fn server_flags(dir: Option<&Path>) -> Result<SystemPropertyFlags, ConfigError> {
-    flags::read(unsourced(dir), &flag_variable)
-}
-
-/// Like [`server_flags`], for a client.
-pub(super) fn client_flags(dir: Option<&Path>) -> Result<SystemPropertyFlags, ConfigError> {
-    flags::read_for_client(unsourced(dir), &flag_variable)
-}
-
-fn unsourced(dir: Option<&Path>) -> Option<&Path> {
-    let Some((origin, sourced)) = env_var(SOURCED).zip(env_var("ZOOCFGDIR")) else { return dir };
-    dir.filter(|dir| origin != EXPLICIT && !is_same_dir(&dir.join("."), Path::new(&sourced)))
-}
-
-fn flag_variable(name: &str) -> Option<String> {
-    env_var(name).filter(|_| name != "ZOOCFGDIR" || env_var(SOURCED).is_none())
-}
-
 /// The last value of `key`, unless it is empty.
 pub(super) fn value<'a>(properties: &'a [Property], key: &str) -> Option<&'a str> {
     properties.iter().rfind(|property| property.key == key).map(|property| property.value.trim()).filter(|text| !text.is_empty())
-}
-
-pub(super) fn is_same_dir(first: &Path, second: &Path) -> bool {
-    first.canonicalize().is_ok_and(|first| second.canonicalize().is_ok_and(|second| first == second))
-}
-
-/// The directory of the link through which this binary was invoked.
-fn bin_dir(program: &str) -> PathBuf {
-    let link = if program.contains('/') {
-        Some(PathBuf::from(program))
-    } else {
-        std::env::split_paths(&env_var("PATH").unwrap_or_default()).map(|dir| dir.join(program)).find(|path| path.is_file())
-    };
-    let mut path = link.and_then(|link| std::path::absolute(link).ok()).unwrap_or_else(cli::processes::current_executable);
-    path.pop();
-    path
 }
 
 /// Searches the installation's directories, then `./conf`, then the directories of distribution packages.

@@ -1,12 +1,13 @@
 //! `zkServer-initialize.sh`: creates empty data directories.
 
 use super::cannot;
-use super::environment::{DataDirs, Environment, is_same_dir};
+use super::environment::{DataDirs, Environment};
 use super::pid_file::PidFile;
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::process::ExitCode;
 use storage::Disk;
+use zookeeper_config::zk_env::is_same_dir;
 
 const USAGE: &str = "usage: zkServer-initialize.sh <parameters>
   Optional parameters:

@@ -2,13 +2,14 @@
 
 use super::super::process::env_var;
 use super::cannot;
-use super::environment::{DataDirs, Environment, is_same_dir};
+use super::environment::{DataDirs, Environment};
 use rustix::io::Errno;
 use rustix::process::{Pid, getpid, test_kill_process};
 use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use zookeeper_config::zk_env::is_same_dir;
 
 pub(super) struct PidFile {
     pub(super) path: PathBuf,

@@ -90,7 +90,7 @@ fn query_mode(path: &Path, endpoint: &Endpoint) -> Result<String, String> {
 
 /// Uses the stores in the client's flags. If they name none, presents the server's own certificate.
 fn connector(path: &Path) -> Result<Connector, ConfigError> {
-    let flags = environment::client_flags(path.parent())?.flags.into_iter();
+    let flags = zookeeper_config::zk_env::client_flags(path.parent())?.flags.into_iter();
     let keys =
         ClientKeys(flags.filter_map(|flag| Some((flag.name.strip_prefix("zookeeper.")?.to_owned(), flag.value))).collect());
     let (ca_file, trust_store) = tls_keys::store(&keys, "ssl.", "trustStore")?.unzip();
