@@ -3,7 +3,7 @@
 use super::kerberos::{client_realm, standalone};
 use super::sasl::with_sasl;
 use super::tls::{store_settings, stores};
-use crate::support::certificates::Pki;
+use crate::support::certificates::{Pki, secure_client_port};
 use crate::support::realm::section;
 use crate::support::zookeeper::{Ensemble, Kind, peers};
 use crate::support::{free_ports, stderr_text, wait};
@@ -160,6 +160,31 @@ fn clients_use_key_stores_and_digest() {
             assert_output(&mut home.zk(&format!("{copy} --sasl bob:bob's --from-sasl jürg:gehäim")), 0, "set    /to");
         });
     }
+}
+
+#[test]
+fn side_of_copy_inherits_shared_tls() {
+    let (home, port) = (Installation::new(), free_ports(1)[0]);
+    let (pki, settings) = secure_client_port(port);
+    let [ca, identity] = ["ca.pem", "server.pem"].map(|name| pki.path(name).display().to_string());
+    let stores = format!("zookeeper.ssl.trustStore.location={ca}\nzookeeper.ssl.keyStore.location={identity}");
+    home.write("tls", &format!("zookeeper.client.secure=true\n{stores}"));
+    with_sasl(&[Kind::Quorate], &[&settings], |ensemble, _| {
+        let (plain, secure) = (ensemble.hosts(), format!("127.0.0.1:{port}"));
+        assert_output(&mut home.zk(&format!("create /from --servers {plain}")), 0, "/from");
+        let (file, options) = ("--client-configuration tls", format!("--cacert {ca} --cert {identity} --key {identity}"));
+        for (shared, own, target) in [
+            (file, format!("{JAAS}=jaas").as_str(), &secure),
+            (file, stores.as_str(), &secure),
+            (file, "zookeeper.client.secure=true", &secure),
+            (options.as_str(), "zookeeper.client.secure=true", &secure),
+            (file, "zookeeper.client.secure=false", &plain),
+        ] {
+            home.write("side", own);
+            let copy = format!("copy {secure}/from {target}/to --dry-run {shared} --to-configuration side");
+            assert_output(&mut home.zk(&copy), 0, "/to");
+        }
+    });
 }
 
 fn pem_flags(pki: &Pki) -> String {

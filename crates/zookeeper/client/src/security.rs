@@ -10,7 +10,7 @@ pub(super) use properties::ClientProperties;
 use super::encryption::{Transport, ZkTlsArgs};
 use super::sasl::Sasl;
 use clap::Args;
-use properties::{SASL_ENABLED, SASL_SECTION, SECURE};
+use properties::{SASL_ENABLED, SASL_SECTION, SECURE, is_tls_setting};
 use std::path::PathBuf;
 use zookeeper_config::error::ConfigError;
 use zookeeper_config::jaas;
@@ -51,10 +51,10 @@ impl SecurityArgs {
         SecurityArgs::default().load_side(self, Some(tls), properties)
     }
 
-    /// Reads the configuration file, or returns `fallback` if there is none.
+    /// Reads the configuration file, or returns `fallback` if there is none. A file inherits TLS from `fallback`.
     pub(super) fn properties(&self, fallback: &ClientProperties) -> Result<ClientProperties, String> {
         let Some(path) = &self.client_configuration else { return Ok(fallback.clone()) };
-        ClientProperties::default().with_file(path).map_err(|error| error.to_string())
+        ClientProperties::default().with_file(path).map(|own| own.inherit_tls(fallback)).map_err(|error| error.to_string())
     }
 
     /// The settings for one ensemble, whose own options take precedence over `shared` and `tls`. `None` disables TLS.
@@ -65,14 +65,18 @@ impl SecurityArgs {
         mut properties: ClientProperties,
     ) -> Result<Security, String> {
         properties.print_warnings();
-        let in_own_file = |key| self.client_configuration.is_some() && properties.get(key).is_some();
+        let own_file = self.client_configuration.as_deref();
+        let in_own_file = |key: &str| own_file.is_some_and(|path| properties.is_in_file(path, |name| name == key));
+        let has_own_tls = in_own_file(SECURE)
+            && (properties.boolean(SECURE, false) != Ok(true)
+                || own_file.is_some_and(|path| properties.is_in_file(path, is_tls_setting)));
         let has_own_sasl = self.sasl.is_some()
             || self.jaas.is_some()
             || in_own_file(jaas::PROPERTY)
             || (in_own_file(SASL_ENABLED) && properties.is_false(SASL_ENABLED));
         let transport = match tls {
             None => Transport::Plaintext,
-            Some(_) if in_own_file(SECURE) => stores::transport(&properties).map_err(|error| error.to_string())?,
+            Some(_) if has_own_tls => stores::transport(&properties).map_err(|error| error.to_string())?,
             Some(tls) => transport(tls, &mut properties)?,
         };
         let options = if has_own_sasl { self } else { shared };

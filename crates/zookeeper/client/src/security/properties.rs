@@ -131,6 +131,24 @@ impl ClientProperties {
         KEYS.iter().any(|key| key.starts_with(TLS_PREFIX) && self.get(key).is_some())
     }
 
+    /// Whether the file at `path` sets a selected key.
+    pub(super) fn is_in_file(&self, path: &Path, is_selected: impl Fn(&str) -> bool) -> bool {
+        let mut keys = KEYS.iter().filter(|key| is_selected(key) && self.get(key).is_some());
+        keys.any(|key| matches!(&self.values[*key].location, KeySource::Line(file, _) if **file == *path))
+    }
+
+    /// Takes the TLS switch from `shared` if it is unset, and the TLS settings if there are none.
+    pub(super) fn inherit_tls(mut self, shared: &ClientProperties) -> ClientProperties {
+        let has_settings = KEYS.iter().any(|key| is_tls_setting(key) && self.get(key).is_some());
+        for (key, flag) in &shared.values {
+            let is_inherited = key == SECURE || (!has_settings && (is_tls_setting(key) || key == "zookeeper.fips-mode"));
+            if is_inherited && self.get(key).is_none() {
+                self.values.insert(key.clone(), flag.clone());
+            }
+        }
+        self
+    }
+
     /// Fails if the value of a selected key depends on running java.env.
     pub(super) fn check_resolved(&self, is_selected: impl Fn(&str) -> bool) -> Result<(), ConfigError> {
         let mut flags = KEYS.iter().filter(|key| is_selected(key)).filter_map(|key| self.values.get(*key));
@@ -144,6 +162,10 @@ impl ClientProperties {
         system.define_jvm_defaults(self.java_home.clone());
         system
     }
+}
+
+pub(super) fn is_tls_setting(key: &str) -> bool {
+    key.contains(".ssl.")
 }
 
 impl KeyLookup for ClientProperties {

@@ -1,6 +1,6 @@
 //! TLS from the keys `zookeeper.ssl.*` (Java: `ClientX509Util`).
 
-use super::properties::{ClientProperties, SECURE, TLS_PREFIX};
+use super::properties::{ClientProperties, SECURE, TLS_PREFIX, is_tls_setting};
 use super::warn;
 use crate::encryption::{HostCheck, Transport};
 use std::path::PathBuf;
@@ -17,7 +17,7 @@ pub(super) fn transport(properties: &ClientProperties) -> Result<Transport, Conf
         }
         return Ok(Transport::Plaintext);
     }
-    properties.check_resolved(|key| key.contains(".ssl."))?;
+    properties.check_resolved(is_tls_setting)?;
     check_support(properties)?;
     let (key_path, key_store) = store(properties, TLS_PREFIX, "keyStore")?.unzip();
     let (ca_file, trust_store) = store(properties, TLS_PREFIX, "trustStore")?.or_else(|| jvm_trust_store(properties)).unzip();
