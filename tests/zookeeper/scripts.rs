@@ -116,15 +116,29 @@ fn stale_pid_file_neither_blocks_start_nor_stops_another_process() {
 }
 
 #[test]
-fn sample_file_does_not_hide_configuration_elsewhere() {
+fn working_directory_precedes_installation() {
     let home = Installation::new("");
     fs::create_dir(home.path("data/conf")).expect("create directory");
     home.write("data/conf/zoo.cfg", "");
-    fs::rename(home.path("conf/zoo.cfg"), home.path("conf/zoo_sample.cfg")).expect("rename file");
     let output = home.command("zkServer.sh version").current_dir(home.path("data")).output().expect("run script");
+    assert!(stderr_text(&output).contains("Using config: conf/zoo.cfg"), "{}", stderr_text(&output));
+}
+
+#[test]
+fn sample_file_does_not_hide_configuration_elsewhere() {
+    let home = Installation::new("");
+    fs::create_dir(home.path("data/conf")).expect("create directory");
+    home.write("data/conf/other.cfg", "");
+    fs::rename(home.path("conf/zoo.cfg"), home.path("conf/zoo_sample.cfg")).expect("rename file");
+    let output = home
+        .command("zkServer.sh version")
+        .env("ZOOCFG", "other.cfg")
+        .current_dir(home.path("data"))
+        .output()
+        .expect("run script");
     // Otherwise the final `stop` could select a system-wide installation.
     home.configure("");
-    assert!(stderr_text(&output).contains("Using config: conf/zoo.cfg"), "{}", stderr_text(&output));
+    assert!(stderr_text(&output).contains("Using config: conf/other.cfg"), "{}", stderr_text(&output));
 }
 
 #[test]

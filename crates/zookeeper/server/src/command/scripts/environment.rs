@@ -4,7 +4,7 @@ use super::super::container_files;
 use super::super::process::env_var;
 use super::super::properties::{self, Property};
 use std::path::{Path, PathBuf};
-use zookeeper_config::zk_env::{DEBIAN_CONFIG_DIR, SOURCED, bin_dir, source_files};
+use zookeeper_config::zk_env::{DEBIAN_CONFIG_DIR, SOURCED, bin_dir, is_same_dir, source_files};
 
 /// The variables through which the script configures the server.
 pub(super) const SERVER_VARIABLES: [&str; 6] =
@@ -88,15 +88,21 @@ pub(super) fn value<'a>(properties: &'a [Property], key: &str) -> Option<&'a str
     properties.iter().rfind(|property| property.key == key).map(|property| property.value.trim()).filter(|text| !text.is_empty())
 }
 
-/// Searches the installation's directories, then `./conf`, then the directories of distribution packages.
+/// Searches `./conf`, the installation's `conf`, then the directories of packages. Changing the order could select another
+/// `dataDir` after an upgrade.
 fn default_config_dir(bin_dir: &Path, config: &Path) -> PathBuf {
-    let installed = ["../conf", "../etc/zookeeper"].map(|dir| bin_dir.join(dir));
-    // An installation with several servers has files such as zoo1.cfg, and no zoo.cfg. Every installation has the sample.
-    let mut files = installed[0].read_dir().into_iter().flatten().flatten().filter(|file| file.file_name() != "zoo_sample.cfg");
-    if files.any(|file| file.path().extension().is_some_and(|extension| extension == "cfg")) {
-        return installed[0].clone();
+    let candidates = ["../conf", DEBIAN_CONFIG_DIR, "/etc/zookeeper", "../etc/zookeeper"].map(|dir| bin_dir.join(dir));
+    let (local, installed) = (PathBuf::from("conf"), &candidates[0]);
+    // Environment files are sourced only under a candidate's absolute path.
+    let local = candidates.iter().find(|dir| is_same_dir(dir, &local)).unwrap_or(&local);
+    if local.join("zoo.cfg").is_file() {
+        return local.clone();
     }
-    let candidates = [&installed[..], &["conf", DEBIAN_CONFIG_DIR, "/etc/zookeeper"].map(PathBuf::from)].concat();
+    // An installation with several servers has files such as zoo1.cfg, and no zoo.cfg. Every installation has the sample.
+    let mut files = installed.read_dir().into_iter().flatten().flatten().filter(|file| file.file_name() != "zoo_sample.cfg");
+    if files.any(|file| file.path().extension().is_some_and(|extension| extension == "cfg")) {
+        return installed.clone();
+    }
     let has_config = |dir: &&PathBuf| dir.is_dir() && dir.join(config).is_file();
-    candidates.iter().find(has_config).unwrap_or(&installed[0]).clone()
+    candidates.iter().chain([local]).find(has_config).unwrap_or(installed).clone()
 }
