@@ -38,6 +38,8 @@ pub(super) fn config(values: &mut ConfiguredValues, warnings: &mut Vec<String>) 
     let distributed = members::is_distributed(values, &ensemble);
     if distributed {
         values.discard_flag_only_keys(warnings);
+    } else {
+        warnings.extend(values.lower_buffer_warning());
     }
     let id = data_directory::myid(&config.data_dir)?;
     if distributed {

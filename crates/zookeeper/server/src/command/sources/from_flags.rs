@@ -4,6 +4,7 @@ use super::{
     ConfigError, ConfiguredValues, JavaKeyLookup, LocatedValue, SystemPropertyFlag, SystemPropertyFlags, ZooCfgKey, keys, unknown,
 };
 use std::collections::BTreeMap;
+use zookeeper_config::krb5_module::KRB5_CONF;
 
 impl ConfiguredValues {
     /// Applies the flags that Java would honor. Warns about other flags that are meant for the server.
@@ -52,26 +53,31 @@ impl ConfiguredValues {
             }
         }
         self.notes.extend(applied.into_iter().map(|(location, names)| format!("settings from {location}: {}", names.join(", "))));
-        self.discard_harmful_file_values();
+        self.discard_unreadable_krb5_conf();
         Ok(self)
     }
 
-    /// Java ignores these keys in zoo.cfg, so they must neither fail requests nor prevent startup.
-    fn discard_harmful_file_values(&mut self) {
-        const BUFFER: &str = "jute.maxbuffer";
-        const KRB5_CONF: &str = "java.security.krb5.conf";
-        let is_lower = self.number(BUFFER) < ConfiguredValues::default().number(BUFFER);
-        for (name, is_harmful, reason) in [
-            (BUFFER, is_lower, "only -Djute.maxbuffer lowers the limit"),
-            (KRB5_CONF, std::fs::File::open(self.text(KRB5_CONF)).is_err(), "the file is not readable"),
-        ] {
-            if is_harmful
-                && self.is_from_file(name)
-                && let Some(warning) = self.discard(name, reason)
-            {
-                self.warnings.push(warning);
-            }
+    /// Java ignores this key in zoo.cfg, so it must not prevent startup.
+    fn discard_unreadable_krb5_conf(&mut self) {
+        if self.is_from_file(KRB5_CONF)
+            && std::fs::File::open(self.text(KRB5_CONF)).is_err()
+            && let Some(warning) = self.discard(KRB5_CONF, "the file is not readable")
+        {
+            self.warnings.push(warning);
         }
+    }
+
+    /// A standalone server honors `jute.maxbuffer` in zoo.cfg, so it may reject requests that Java accepts.
+    pub(in super::super) fn lower_buffer_warning(&self) -> Option<String> {
+        const BUFFER: &str = "jute.maxbuffer";
+        let entry = self.values.get(BUFFER).filter(|_| self.is_from_file(BUFFER))?;
+        let (location, setting) = (&entry.location, entry.redacted());
+        (self.number(BUFFER) < ConfiguredValues::default().number(BUFFER)).then(|| {
+            format!(
+                "{location}: {setting} lowers the request size limit, although Java ignores it in zoo.cfg: remove it, or set \
+                 -D{setting} in JVMFLAGS"
+            )
+        })
     }
 
     /// Discards the zoo.cfg values of keys that must match across the ensemble and that Java servers read only from flags.

@@ -37,7 +37,7 @@ fn tolerated_values_mean_the_same_as_in_java() {
     assert_eq!(warns("snapCount=many", "-Dzookeeper.snapCount=7", "ignored").snap_count, 100_000);
     assert_eq!(warns("autopurge.snapRetainCount=-1", "", "ignored").snapshots_kept, 3);
     assert_eq!(warns("tickTime=soon\ntickTime=7", "", "set twice").tick.as_millis(), 7);
-    assert_eq!(warns("jute.maxbuffer=4096", "", "no effect").jute_max, 0xf_ffff);
+    assert_eq!(warns("jute.maxbuffer=4096", "", "Java ignores it").jute_max, 4096);
     assert_eq!(ConfigDir::new(None).read("maxClientCnxns=-5").unwrap().0.max_client_connections, 0);
 }
 
