@@ -38,14 +38,13 @@ is_ready() {
     *participant*) ;;
     *observer*)
         ensemble reconfig --remove "$ID"
-        # The image sleeps for a second instead.
-        for _ in {1..300}; do
-            if word srvr | grep 'Mode: follower'; then break; fi
-            sleep 0.1
-        done
+        false
+        ;;
+    *)
+        # The image does this in the same probe, a second after the removal.
+        word srvr | grep 'Mode: follower'
         ensemble reconfig --add "$(own_line participant)"
         ;;
-    *) false ;;
     esac
 }
 
