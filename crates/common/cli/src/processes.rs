@@ -25,6 +25,14 @@ pub fn current_executable() -> PathBuf {
         .unwrap_or_else(|| PathBuf::from("/proc/self/exe"))
 }
 
+/// Re-executes this process with the same arguments and process id. Returns only on failure.
+pub fn restart() -> ExitCode {
+    let mut arguments = std::env::args_os();
+    let error = Command::new(current_executable()).arg0(arguments.next().unwrap_or_default()).args(arguments).exec();
+    tracing::error!("failed to restart: {error}");
+    ExitCode::FAILURE
+}
+
 /// A command that runs `program` and does not outlive this process. On Linux the kernel kills it when the spawning thread exits.
 /// On other systems a watchdog process kills it when this process exits.
 ///

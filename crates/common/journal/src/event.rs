@@ -29,6 +29,15 @@ pub enum Event {
     /// A follower applies nothing although committed entries are pending.
     ApplyStalled { elapsed_ms: u64 },
 
+    /// Found a corrupt file while running, and restarts to repair it.
+    CorruptionFound { component: String, file: String, detail: String },
+    /// Began or resumed a repair. The component is `data_file`, `snapshot`, `log` or `metadata`.
+    RepairStarted { component: String, file: String, detail: String },
+    /// Completed a repair.
+    RepairFinished { component: String, file: String },
+    /// The scrub completed a pass over all files.
+    ScrubFinished { bytes: u64, elapsed_ms: u64 },
+
     /// Won a Raft election, or established a Zab epoch.
     Leading { term: u64, votes: usize, voters: usize },
     /// Became a follower of a known leader.

@@ -8,6 +8,7 @@ pub mod contacts;
 pub mod cuts;
 pub mod disk_thread;
 pub mod host_probe;
+pub mod integrity;
 pub mod journal_queue;
 pub mod page;
 pub mod panic_watch;

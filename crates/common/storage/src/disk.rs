@@ -181,6 +181,9 @@ pub trait DiskFile: Send + Sync + 'static {
         Ok(offset.min(length)..length)
     }
 
+    /// Drops the unmodified pages of a range from the OS cache, where possible, so that the next read reaches the device.
+    fn evict(&self, _range: Range<u64>) {}
+
     /// Deallocates a byte range without changing the file length. The caller must not read the range until it is rewritten. The
     /// default implementation writes zeros.
     fn punch_hole(&self, range: Range<u64>) -> io::Result<()> {

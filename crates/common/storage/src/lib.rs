@@ -3,6 +3,7 @@
 //! - [`Disk`] is a directory on any [`FileSystem`]. All persistent state goes through it.
 //! - [`Log`] is the WAL. One thread writes it, in the order that a [`LogSchedule`] decides; a [`LogReader`] reads it from any
 //!   thread.
+//! - [`repair`] records repairs and sets corrupt files aside.
 //! - [`paced`] makes a long read yield the CPU.
 //!
 //! This crate starts no threads, so the simulator runs the same code on a simulated disk.
@@ -18,6 +19,7 @@ mod error;
 mod escape;
 mod identity;
 mod pacing;
+pub mod repair;
 mod wal;
 
 pub use disk::{

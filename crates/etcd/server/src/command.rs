@@ -15,7 +15,7 @@ mod sources;
 mod systemd;
 mod value;
 
-use crate::{Config, Server, StartOrFatalError};
+use crate::{Config, FatalError, Server, StartOrFatalError};
 use cli::exit_code;
 use cli::signals;
 use cli::signals::Signals;
@@ -96,6 +96,10 @@ fn serve(config: Config) -> ExitCode {
     };
     match runtime.block_on(run_until_signal(config)) {
         Ok(()) => ExitCode::SUCCESS,
+        Err(StartOrFatalError::Stop(FatalError::Damaged(damage))) => {
+            tracing::error!("restarting for a repair: {damage}");
+            cli::processes::restart()
+        }
         Err(failure) => exit::report(&failure),
     }
 }
@@ -122,7 +126,10 @@ async fn run_until_signal(config: Config) -> Result<(), StartOrFatalError> {
         Some(result) => Ok(result?),
         None => {
             tracing::info!("closing etcd server");
-            member.stop().await?;
+            match member.stop().await {
+                Err(FatalError::Damaged(damage)) => tracing::error!("the next start will attempt a repair: {damage}"),
+                stopped => stopped?,
+            }
             tracing::info!("closed etcd server");
             Ok(())
         }

@@ -6,6 +6,7 @@ use etcd_migrate::initial_cluster::NotInCluster;
 use etcd_storage::{DataError, OpenError};
 use etcd_wire::version::UnsupportedVersion;
 use storage::DiskError;
+use storage::repair::Damage;
 
 /// An error that prevents a member from starting.
 #[derive(Debug, thiserror::Error)]
@@ -140,6 +141,12 @@ pub enum FatalError {
     /// The data file is corrupt, or could not be read or written.
     #[error(transparent)]
     Data(#[from] DataError),
+    /// A file is corrupt. The damage is recorded, and the next start repairs it where that is safe.
+    #[error(transparent)]
+    Damaged(#[from] Damage),
+    /// A file is corrupt, and a restart would not repair it.
+    #[error("{0}")]
+    Unrepaired(String),
     /// This version cannot decode a log entry, or a snapshot cannot be restored.
     #[error("{0}")]
     Log(String),

@@ -51,6 +51,7 @@ use journal::{Journal, Source};
 use keyspace::{WatchDispatcher, WatchServerSettings};
 use replica::Rejection;
 use runtime::clock::{Clock, format_timestamp, random_u64, wall};
+use runtime::integrity;
 use runtime::panic_watch::PanicWatch;
 use runtime::second_loop::{SpawnedLoopHandle, loops_have_own_threads};
 use runtime::task::spawn;
@@ -59,7 +60,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
-use storage::{Disk, Lock, Log};
+use storage::{Disk, Lock, Log, repair};
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tracing::{info, warn};
 
@@ -205,12 +206,15 @@ impl MemberRunner {
             // Closes all sockets and drops the disk threads' senders, which makes those threads exit.
             runtime.shutdown_background();
             let panicked = threads.into_iter().filter_map(|thread| thread.join().err()).count() > 0;
+            // Corruption can also make the database panic.
+            let panicked = panicked && !matches!(stopped, Err(FatalError::Damaged(_)));
             let _ = exited.send(if panicked { Err(FatalError::Panicked) } else { stopped });
         })
     }
 
     async fn run(self) -> (Result<(), FatalError>, DiskThreads) {
         let MemberRunner { config, mut started, ready, commands } = self;
+        let repairs = repair::history(&Layout::of(&config.data_dir).disk(Disk::private));
         let initialized = tokio::select! {
             initialized = initialize(&config) => initialized,
             // The caller cancelled the start.
@@ -223,6 +227,8 @@ impl MemberRunner {
                     cluster: parts.cluster,
                     client_addresses: parts.client_addresses.clone(),
                 }));
+                let (integrity, journal) = (parts.status.integrity().clone(), parts.journal.clone());
+                spawn(integrity.monitor(parts.root.clone(), repairs, move |event, text| journal.warn(event, text)));
                 parts.run(config, ready, commands).await
             }
             Err(error) => {
@@ -264,6 +270,7 @@ struct RunningMemberParts {
     quota: Arc<Quota>,
     journal: DecisionLogger,
     rke2: Option<Rke2Dir>,
+    root: Disk,
 }
 
 /// Runs all startup steps that precede participation in the cluster.
@@ -324,8 +331,13 @@ async fn initialize(config: &Arc<Config>) -> Result<RunningMemberParts, StartErr
         checked?;
     }
     let codec = EtcdCodec::new(me, wall().0, shared.has_legacy_peer.clone());
-    let disk =
-        StorageWithoutKeyspace { log, snapshots: SnapshotTransfers::new(dir, machine.values().file().clone()), journal, lock };
+    let disk = StorageWithoutKeyspace {
+        log,
+        snapshots: SnapshotTransfers::new(dir, machine.values().file().clone()),
+        journal,
+        lock,
+        root: disk,
+    };
     let (protocol, replica) = assemble::member(config, &recovered, machine, &configuration, codec, random_u64(), clock);
     let status = SharedStatus::new(replica.status(), replica.machine().revision());
     let cluster_id = identity.cluster();
@@ -350,6 +362,7 @@ struct StorageWithoutKeyspace {
     snapshots: SnapshotTransfers,
     journal: Journal,
     lock: Lock,
+    root: Disk,
 }
 
 /// Wires the parts together, starts their threads and opens the listeners.
@@ -364,7 +377,7 @@ fn connect(config: &Arc<Config>, parts: UnconnectedMemberParts, listeners: Liste
     let handle = ReplicaHandle::new(requests_tx);
     let (watches, watch_commands) = WatchHandle::new();
 
-    let StorageWithoutKeyspace { log, snapshots, journal, lock } = on_disk;
+    let StorageWithoutKeyspace { log, snapshots, journal, lock, root } = on_disk;
     let lock = Arc::new(lock);
     let reads = disk::reads::start(&config.name, log.reader(), disk_events.clone()).map_err(StartError::Thread)?;
     let data = disk::data::start(&config.name, journal, lock.clone(), disk_events.clone(), metrics.clone())
@@ -502,6 +515,7 @@ fn connect(config: &Arc<Config>, parts: UnconnectedMemberParts, listeners: Liste
         quota,
         journal,
         rke2,
+        root,
     })
 }
 
@@ -530,6 +544,7 @@ impl RunningMemberParts {
             quota,
             journal,
             rke2,
+            root,
         } = self;
         info!(local_member_id = %me, cluster_id = format_args!("{cluster:x}"), name = config.name, "starting etcd server");
         info!(local_member_id = %me, "now serving peer/client/metrics");
@@ -560,6 +575,17 @@ impl RunningMemberParts {
             () = duplicate_cluster(&config, &handle, &shared.rejected_peers) => Err(FatalError::DuplicateCluster),
             Some(error) = async { Some(rke2.as_ref()?.maintain_excerpt(&handle).await) } => Err(error),
             () = panic_watch.panicked() => Err(FatalError::Panicked),
+            damage = status.integrity().damaged() => {
+                let (event, text) = integrity::found(&damage);
+                journal.warn(event, text);
+                announcing.abort();
+                tokio::select! {
+                    _ = &mut protocol => {}
+                    _ = &mut replica_stopped => {}
+                    () = transfer_and_drain(&handle, &watches, &status, &listeners) => {}
+                }
+                Err(damage.into())
+            }
             command = commands.recv() => match command {
                 Some(MemberCommand::Stop) => {
                     journal.record(journal::Event::StopRequested, "received a shutdown request".to_owned());
@@ -583,6 +609,11 @@ impl RunningMemberParts {
         if let Err(error) = &stopped {
             journal.record(journal::Event::Failed { error: error.to_string() }, format!("stopped on a fatal error: {error}"));
         }
+        if let Err(FatalError::Damaged(damage)) = &stopped
+            && let Err(reason) = integrity::prepare_restart(&root, damage)
+        {
+            return (Err(FatalError::Unrepaired(reason)), threads);
+        }
         (stopped, threads)
     }
 }
@@ -605,8 +636,16 @@ async fn announce(
     ready.send_replace(true);
 }
 
-/// Transfers leadership and drains in-flight responses before the member exits.
 async fn shut_down_gracefully(handle: &ReplicaHandle, watches: &WatchHandle, status: &SharedStatus, listeners: &Listeners) {
+    transfer_and_drain(handle, watches, status, listeners).await;
+    // The WAL already has everything, but flushing the data file speeds up the next start.
+    if tokio::time::timeout(FLUSH_TIMEOUT, handle.flush()).await.is_err() {
+        info!("timed out flushing the data file; it lags behind the log");
+    }
+}
+
+/// Transfers leadership and drains in-flight responses before the member exits.
+async fn transfer_and_drain(handle: &ReplicaHandle, watches: &WatchHandle, status: &SharedStatus, listeners: &Listeners) {
     if status.status().role == Role::Leader {
         tokio::select! {
             result = handle.transfer(None) => match result {
@@ -623,10 +662,6 @@ async fn shut_down_gracefully(handle: &ReplicaHandle, watches: &WatchHandle, sta
     watches.send(WatchCommand::Stop);
     if tokio::time::timeout(DRAIN_TIMEOUT, listeners.drained()).await.is_err() {
         info!("some clients were still connected");
-    }
-    // The WAL already has everything, but flushing the data file speeds up the next start.
-    if tokio::time::timeout(FLUSH_TIMEOUT, handle.flush()).await.is_err() {
-        info!("timed out flushing the data file; it lags behind the log");
     }
 }
 

@@ -24,10 +24,9 @@ use crate::{Config, FatalError, Server, StartError};
 use arguments::CommandLine;
 use cli::{exit_code, logging, signals};
 use error::ConfigError;
-use process::{current_command, env_var};
+use process::env_var;
 use scripts::daemon;
 use sources::ConfiguredValues;
-use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::ExitCode;
 use zookeeper_config::zk_env::server_flags;
@@ -158,7 +157,11 @@ fn serve(config: Config) -> ExitCode {
         }
         Ok(Err(FatalError::AddressChanged)) => {
             tracing::info!("restarting: a reconfig changed this server's addresses");
-            restart()
+            cli::processes::restart()
+        }
+        Ok(Err(FatalError::Damaged(damage))) => {
+            tracing::error!("restarting for a repair: {damage}");
+            cli::processes::restart()
         }
         Ok(Err(error)) => {
             tracing::error!("stopped: {error}");
@@ -182,15 +185,14 @@ async fn run_until_signal(config: Config) -> Result<Result<(), FatalError>, Star
     daemon::report_started(&server).await;
     tokio::select! {
         result = server.stopped() => Ok(result),
-        () = signals.wait_for_shutdown() => Ok(server.stop().await),
+        () = signals.wait_for_shutdown() => match server.stop().await {
+            Err(FatalError::Damaged(damage)) => {
+                tracing::error!("the next start will attempt a repair: {damage}");
+                Ok(Ok(()))
+            }
+            stopped => Ok(stopped),
+        },
     }
-}
-
-/// Re-executes the process, which reloads zoo.cfg.
-fn restart() -> ExitCode {
-    let error = current_command().map_or_else(|error| error, |mut program| program.exec());
-    tracing::error!("failed to restart: {error}");
-    ExitCode::FAILURE
 }
 
 #[cfg(test)]

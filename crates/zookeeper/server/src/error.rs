@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 use storage::DiskError;
+use storage::repair::Damage;
 use zookeeper_storage::{LogError, OpenError, SnapshotError};
 
 /// An error that prevents a server from starting.
@@ -86,6 +87,12 @@ pub enum FatalError {
     /// A disk I/O error, after which the state on disk cannot be trusted.
     #[error(transparent)]
     Disk(#[from] DiskError),
+    /// A file is corrupt. The damage is recorded, and the next start repairs it where that is safe.
+    #[error(transparent)]
+    Damaged(#[from] Damage),
+    /// A file is corrupt, and a restart would not repair it.
+    #[error("{0}")]
+    Unrepaired(String),
     /// This version cannot decode the data on disk or in the log.
     #[error("{0}")]
     Data(String),

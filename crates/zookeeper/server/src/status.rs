@@ -16,6 +16,7 @@ use consensus::{Instant, NodeId, Position};
 use journal::StatusEvent;
 use links::LinkStates;
 use peer_infos::PeerImplementationTable;
+use runtime::integrity::Integrity;
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
@@ -37,6 +38,7 @@ pub(crate) struct SharedStatus {
     pub(crate) peer_infos: PeerImplementationTable,
     /// Whether a restore is in progress.
     pub(crate) is_restoring: AtomicBool,
+    integrity: Integrity,
 }
 
 impl SharedStatus {
@@ -44,6 +46,10 @@ impl SharedStatus {
         let status = SharedStatus { servers: Mutex::new(Arc::new(servers)), ..SharedStatus::default() };
         lock(&status.protocol).update(protocol);
         status
+    }
+
+    pub(crate) fn integrity(&self) -> &Integrity {
+        &self.integrity
     }
 
     /// A copy of the protocol's status.

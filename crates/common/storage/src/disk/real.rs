@@ -218,6 +218,14 @@ impl DiskFile for File {
     }
 
     #[cfg(target_os = "linux")]
+    fn evict(&self, range: Range<u64>) {
+        if let Some(length) = std::num::NonZeroU64::new(range.end.saturating_sub(range.start)) {
+            // The advice is optional, and a failed read reports any real problem.
+            let _ = rustix::fs::fadvise(self, range.start, Some(length), rustix::fs::Advice::DontNeed);
+        }
+    }
+
+    #[cfg(target_os = "linux")]
     fn punch_hole(&self, range: Range<u64>) -> io::Result<()> {
         use rustix::fs::{FallocateFlags, fallocate};
         Ok(fallocate(self, FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE, range.start, range.end - range.start)?)

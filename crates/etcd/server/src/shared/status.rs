@@ -4,6 +4,7 @@ use arc_swap::ArcSwap;
 use consensus::{NodeId, Role, SmallMap};
 use etcd_member::StartupState;
 use journal::StatusEvent;
+use runtime::integrity::Integrity;
 use runtime::page::{LeaderHistory, LeaderPeriod, wall_ms};
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -28,6 +29,7 @@ pub(crate) struct SharedStatus {
     is_serving: Arc<AtomicBool>,
     /// Set when a reader has requested each member's last log index.
     last_indexes_requested: Arc<AtomicBool>,
+    integrity: Integrity,
 }
 
 /// The part of the status that seldom changes.
@@ -96,7 +98,12 @@ impl SharedStatus {
             startup: watch::Sender::new(StartupState::Replaying),
             is_serving: Arc::default(),
             last_indexes_requested: Arc::default(),
+            integrity: Integrity::default(),
         }
+    }
+
+    pub(crate) fn integrity(&self) -> &Integrity {
+        &self.integrity
     }
 
     /// Updates the status. Returns true if the leader changed.

@@ -26,6 +26,7 @@ use consensus::{Position, Role};
 use journal::{Event, Source};
 use runtime::busy::log_if_slow;
 use runtime::clock::{Clock, format_timestamp, wall};
+use runtime::integrity;
 use runtime::second_loop::{SpawnedLoopHandle, loops_have_own_threads};
 use runtime::task::spawn_local;
 use std::future::Future;
@@ -34,7 +35,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
-use storage::Disk;
+use storage::{Disk, repair};
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::LocalSet;
@@ -119,6 +120,7 @@ async fn start_and_serve(
     let config = Rc::new(config);
     let factory = TreeFactory::new(&config, tree_settings(&config));
     let data_disk = data.clone();
+    let repairs = repair::history(&data);
     let activity = format!("reading the log in {}", config.data_log_dir.display());
     let store = log_if_slow(activity, || open(data, log, storage_options(&config), || factory.initial_snapshot()));
     let store = store?;
@@ -126,7 +128,7 @@ async fn start_and_serve(
         warn!("{warning}");
     }
     let has_history = store.recovered.last > Position::ZERO || store.recovered.hard_state.epoch > 0;
-    let mut memberships = Memberships::open(data_disk, config.ensemble.clone(), has_history, config.reconfig.is_some())?;
+    let mut memberships = Memberships::open(data_disk.clone(), config.ensemble.clone(), has_history, config.reconfig.is_some())?;
     if config.reconfig.is_none() && !has_history {
         for id in standalone_peers::find(&config).await {
             warn!("server {} runs standalone: to keep its data, no leader is elected until it restarts as a member", id.0);
@@ -136,7 +138,7 @@ async fn start_and_serve(
         memberships.require_former_standalone(config.me())?;
     }
     let replayed = store.recovered.last;
-    let RunningServerParts { core, replica_loop, protocol, clients, client_addresses, threads } =
+    let RunningServerParts { core, replica_loop, protocol, clients, client_addresses, threads, journal } =
         assemble(&config, memberships, factory, store, ports, ready, reports)?;
     if let Some(audit) = audit {
         info!("ZooKeeper audit is enabled.");
@@ -144,10 +146,24 @@ async fn start_and_serve(
         clients.enable_audit(audit, replayed);
     }
     let _ = started.send(client_addresses);
+    let record = move |event, text| {
+        warn!("{text}");
+        journal.record(event, text);
+    };
+    spawn_local(core.shared.integrity().clone().monitor(data_disk.clone(), repairs, record.clone()));
     let mut replica_loop = tokio::task::spawn_local(replica_loop);
     let stopped = tokio::select! {
         stopped = &mut replica_loop => Err(stopped.unwrap_or(FatalError::Panicked)),
         () = core.panic_watch.panicked() => Err(FatalError::Panicked),
+        damage = core.shared.integrity().damaged() => {
+            let (event, text) = integrity::found(&damage);
+            record(event, text);
+            tokio::select! {
+                _ = &mut replica_loop => {}
+                () = shut_down_gracefully(&core, &clients) => {}
+            }
+            Err(damage.into())
+        }
         request = stop => if request.is_err() {
             Ok(())
         } else {
@@ -168,6 +184,11 @@ async fn start_and_serve(
         audit.record(clients.update_connections(Connections::finish_audit));
         audit.record_stop();
     }
+    if let Err(FatalError::Damaged(damage)) = &stopped
+        && let Err(reason) = integrity::prepare_restart(&data_disk, damage)
+    {
+        return Ok((Err(FatalError::Unrepaired(reason)), threads));
+    }
     Ok((stopped, threads))
 }
 
@@ -179,6 +200,7 @@ struct RunningServerParts<T> {
     clients: Rc<Clients>,
     client_addresses: Vec<SocketAddr>,
     threads: Vec<JoinHandle<()>>,
+    journal: DecisionLog,
 }
 
 /// Wires the components together and opens the ports.
@@ -254,8 +276,16 @@ fn assemble(
     } else {
         SpawnedLoopHandle::from_task(&spawn_local(run(parts)))
     };
-    let replica_loop = ReplicaLoop::new(core.clone(), clients.clone(), to_protocol, journal, ready).run(from_protocol);
-    Ok(RunningServerParts { core, replica_loop, protocol, clients, client_addresses, threads: vec![log.handle, data.handle] })
+    let replica_loop = ReplicaLoop::new(core.clone(), clients.clone(), to_protocol, journal.clone(), ready).run(from_protocol);
+    Ok(RunningServerParts {
+        core,
+        replica_loop,
+        protocol,
+        clients,
+        client_addresses,
+        threads: vec![log.handle, data.handle],
+        journal,
+    })
 }
 
 async fn serve_activity_reports(clients: Rc<Clients>, mut requests: ActivityReportRequests) {

@@ -1,0 +1,125 @@
+//! The state of a running member's storage: new damage, repairs, and the progress of the scrub.
+
+use crate::clock::wall;
+use journal::Event;
+use serde::{Deserialize, Serialize};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use storage::Disk;
+use storage::repair::{self, Damage, Record, State};
+use tokio::sync::watch;
+
+/// Interval between reads of the repair history.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A handle that all threads of a member share.
+#[derive(Clone, Default, Debug)]
+pub struct Integrity {
+    damage: watch::Sender<Option<Damage>>,
+    status: Arc<Mutex<StorageStatus>>,
+}
+
+/// The `storage` object of `/quorate/status`.
+#[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(default)]
+pub struct StorageStatus {
+    /// Whether a repair is in progress.
+    pub repairing: bool,
+    /// Number of repairs in the lifetime of the data directory.
+    pub repairs_total: u64,
+    /// The unfinished repairs and those of the last 24 hours, oldest first.
+    pub repairs: Vec<RepairStatus>,
+}
+
+/// A repair in a [`StorageStatus`].
+#[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RepairStatus {
+    pub started_unix_seconds: u64,
+    pub component: String,
+    pub file: String,
+    pub detail: String,
+    pub finished: bool,
+}
+
+impl Integrity {
+    /// Makes the member transfer leadership and restart, so that startup repairs the damage. Only the first report applies.
+    pub fn report(&self, damage: Damage) {
+        self.damage.send_modify(|first| {
+            first.get_or_insert(damage);
+        });
+    }
+
+    /// Waits for a report.
+    pub async fn damaged(&self) -> Damage {
+        let mut receiver = self.damage.subscribe();
+        let damage = receiver.wait_for(Option::is_some).await.expect("self holds a sender");
+        damage.clone().expect("waited for a report")
+    }
+
+    pub fn status(&self) -> StorageStatus {
+        self.lock().clone()
+    }
+
+    /// Publishes the repair history, and passes its changes to `record`. `known` is the history before startup.
+    pub async fn monitor(self, disk: Disk, mut known: Vec<Record>, record: impl Fn(Event, String)) {
+        // Every process announces the repairs that it resumes.
+        known.retain(|repair| repair.state == State::Repaired);
+        loop {
+            let disk = disk.clone();
+            let Ok(mut history) = tokio::task::spawn_blocking(move || repair::history(&disk)).await else { return };
+            history.retain(|repair| repair.state != State::Reported);
+            for repair in history.iter().filter(|repair| !known.contains(repair)) {
+                let Damage { component, file, detail } = repair.damage.clone();
+                let component = component.name().to_owned();
+                if !known.contains(&Record { state: State::Repairing, ..repair.clone() }) {
+                    let event = Event::RepairStarted { component: component.clone(), file: file.clone(), detail };
+                    record(event, format!("is repairing its {}", repair.damage));
+                }
+                if repair.state == State::Repaired {
+                    let text = format!("repaired its {} ({file}); check the disk", component.replace('_', " "));
+                    record(Event::RepairFinished { component, file }, text);
+                }
+            }
+            self.publish(&history);
+            known = history;
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    fn publish(&self, history: &[Record]) {
+        let now = wall().0;
+        let shown = history.iter().filter(|repair| repair.state == State::Repairing || repair.is_recent_repair(now));
+        let mut status = self.lock();
+        status.repairing = history.iter().any(|repair| repair.state == State::Repairing);
+        status.repairs_total = history.last().map_or(0, |repair| repair.number);
+        status.repairs = shown.map(RepairStatus::of).collect();
+    }
+
+    pub(crate) fn lock(&self) -> MutexGuard<'_, StorageStatus> {
+        self.status.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl RepairStatus {
+    fn of(repair: &Record) -> RepairStatus {
+        let Damage { component, file, detail } = repair.damage.clone();
+        let (component, finished) = (component.name().to_owned(), repair.state == State::Repaired);
+        RepairStatus { started_unix_seconds: repair.unix_seconds, component, file, detail, finished }
+    }
+}
+
+/// The journal entry of a member that is about to restart because of `damage`.
+pub fn found(damage: &Damage) -> (Event, String) {
+    let Damage { component, file, detail } = damage.clone();
+    (Event::CorruptionFound { component: component.name().to_owned(), file, detail }, format!("restarts to repair its {damage}"))
+}
+
+/// Records the damage that stopped a member for its next startup. The error explains why a restart would not help.
+pub fn prepare_restart(disk: &Disk, damage: &Damage) -> Result<(), String> {
+    match repair::report(disk, damage, wall().0) {
+        Ok(true) => Ok(()),
+        Ok(false) => Err(format!("{damage}. A restart did not repair it: check the disk, and replace this member")),
+        Err(error) => Err(format!("{damage}. Cannot schedule the repair: {error}; check the disk, and restart this member")),
+    }
+}
