@@ -2,6 +2,7 @@
 
 pub mod certificate_expiry;
 pub mod compatibility;
+pub mod corruption;
 pub mod dead_host;
 pub mod examples;
 pub mod manual;

@@ -41,6 +41,11 @@ pub enum Kind {
     OldGo,
 }
 
+/// The binary that Quorate members run.
+pub fn quorate_binary() -> PathBuf {
+    std::env::var_os("QUORATE_TEST_BINARY").map_or_else(|| env!("CARGO_BIN_EXE_quorate").into(), PathBuf::from)
+}
+
 /// Version and path of both etcdctl binaries.
 pub fn etcdctls() -> Option<[(&'static str, PathBuf); 2]> {
     Some([("3.5.16", peer("etcdctl-3.5.16/etcdctl")?), ("3.4.23", peer("etcdctl-3.4.23/etcdctl")?)])
@@ -252,7 +257,7 @@ impl Member {
 
     pub fn spawn(&mut self) {
         let program = match self.kind {
-            Kind::Quorate => PathBuf::from(env!("CARGO_BIN_EXE_quorate")),
+            Kind::Quorate => quorate_binary(),
             Kind::Go => std::env::var_os("QUORATE_GO_ETCD")
                 .map(PathBuf::from)
                 .or_else(|| peer("etcd-3.5.16/etcd"))

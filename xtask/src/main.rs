@@ -4,6 +4,7 @@
 
 mod bench;
 mod compiler;
+mod corruption;
 mod deny;
 mod dist;
 mod fuzz;
@@ -39,6 +40,9 @@ usage: cargo xtask <command>
            Kubernetes, ClickHouse, Flink, libFuzzer and the failover benchmarks
   prove [kubernetes | clickhouse | flink]…
            run only these applications on Quorate; needs root, and micromamba for Kubernetes
+  prove corruption [--trials 200] [--seed 1] [--jobs 4] [--servers etcd,zookeeper] [--binary FILE]
+           damage the files of real clusters under load and tabulate the outcomes; --servers also accepts
+           go-etcd and java-zookeeper
   incidents [SEED]
            inject realistic failures into real clusters and show how `quorate why` diagnoses them; SEED varies
            the members and durations, and adds load

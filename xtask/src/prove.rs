@@ -1,5 +1,6 @@
 //! Release qualification.
 
+use crate::corruption;
 use crate::fuzz::fuzz;
 use crate::incidents::incidents;
 use crate::peers;
@@ -40,11 +41,19 @@ struct Application {
     tests: &'static str,
 }
 
-/// Runs all release checks, or only the applications that `arguments` names.
+/// Runs all release checks, or only the corruption trials or the applications that `arguments` names.
 pub(crate) fn prove(arguments: &[String]) -> Result<(), String> {
+    if arguments.first().is_some_and(|argument| argument == "corruption") {
+        let mut stages = Stages::default();
+        stages.run("corruption trials", || corruption::trials(&arguments[1..]));
+        return stages.report();
+    }
     let names = APPLICATIONS.map(|application| application.name);
     if let Some(unknown) = arguments.iter().find(|argument| !names.contains(&argument.as_str())) {
-        return Err(format!("unknown application {unknown:?}: expected any of {}, or no argument", names.join(", ")));
+        return Err(format!(
+            "unknown application {unknown:?}: expected any of {}, or corruption, or no argument",
+            names.join(", ")
+        ));
     }
     let mut stages = if arguments.is_empty() { release_checks() } else { Stages::default() };
     for application in &APPLICATIONS {
@@ -69,6 +78,7 @@ fn release_checks() -> Stages {
     stages.run("randomized incidents", || incidents(Some(&seed)));
     let storage = ["--workspace", "--test", "storage"];
     stages.run("per-sector corruption", || cargo_test(&storage, &["--ignored", "--nocapture"], &[]));
+    stages.run("corruption trials", || corruption::trials(&[]));
     stages.run("libFuzzer", fuzz);
     stages.run("failover benchmarks", || FAILOVERS.iter().try_for_each(|args| bench_failover(args)));
     let on_hosts = |args: &[&str]| bench_failover(&[&ON_HOSTS, args].concat());

@@ -95,7 +95,7 @@ impl Server {
         self.starts += 1;
         let command = match self.kind {
             Kind::Quorate => {
-                let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
+                let mut command = Command::new(support::quorate_binary());
                 command.arg("zookeeper");
                 command
             }
@@ -144,6 +144,11 @@ impl Server {
 
     pub fn is_running(&self) -> bool {
         self.child.is_some()
+    }
+
+    pub fn has_exited(&mut self) -> bool {
+        self.child.take_if(|child| child.try_wait().expect("poll child process").is_some());
+        self.child.is_none()
     }
 
     pub fn pid(&self) -> u32 {
