@@ -9,10 +9,24 @@ use std::time::{Duration, Instant};
 
 #[tokio::test]
 async fn large_compaction_punches_holes_automatically() {
-    let cluster = Cluster::start(1, |_| {}).await;
+    space_is_released(64, async |_| {}).await;
+}
+
+#[tokio::test]
+async fn restart_releases_space_of_earlier_compaction() {
+    space_is_released(30, async |cluster| {
+        cluster.stop(0).await;
+        cluster.run(0).await;
+        cluster.leader().await;
+    })
+    .await;
+}
+
+async fn space_is_released(written_megabytes: u64, after_compaction: impl AsyncFnOnce(&mut Cluster)) {
+    let mut cluster = Cluster::start(1, |_| {}).await;
     let client = cluster.client(0);
     let file = cluster.configs[0].data_dir.join("member/snap/db");
-    let wait_until = async |condition: fn(u64) -> bool| {
+    let wait_until = async |condition: &dyn Fn(u64) -> bool| {
         let (start, megabytes) = (Instant::now(), || (file.metadata().unwrap().blocks() * 512) >> 20);
         while !condition(megabytes()) {
             assert!(start.elapsed() < Duration::from_secs(60), "data file occupies {} MiB", megabytes());
@@ -22,12 +36,13 @@ async fn large_compaction_punches_holes_automatically() {
     // Random hex, which a compressing file system can shrink by at most half.
     let noise: String =
         (0..62_500_u32).map(|number| format!("{:016x}", BuildHasherDefault::<DefaultHasher>::new().hash_one(number))).collect();
-    for _ in 0..64 {
+    for _ in 0..written_megabytes {
         client.put("key", &noise).await.unwrap();
     }
     let revision = client.put("key", "last").await.unwrap().header.unwrap().revision;
-    wait_until(|megabytes| megabytes >= 30).await;
+    wait_until(&|megabytes| megabytes >= written_megabytes * 2 / 5).await;
     KvClient::new(client.channel.clone()).compact(CompactionRequest { revision, physical: true }).await.unwrap();
-    wait_until(|megabytes| megabytes < 15).await;
-    assert_eq!(client.value("key").await, "last");
+    after_compaction(&mut cluster).await;
+    wait_until(&|megabytes| megabytes < written_megabytes / 4).await;
+    assert_eq!(cluster.client(0).value("key").await, "last");
 }

@@ -21,6 +21,8 @@ use tokio::sync::mpsc::UnboundedSender;
 pub(crate) enum DataCommand {
     /// Write the state machine's changes to the data file.
     Flush { file: DataFileId, data: DataFile, flush: FlushBatch },
+    /// Return the data file's free space to the file system.
+    ReleaseSpace(DataFile),
     /// Append a line to the journal.
     Journal(JournalEntry),
 }
@@ -41,7 +43,7 @@ pub(crate) fn start(
             failure_reporter(events)(Some(error));
             journal.drain_after_failure(commands, |command| match command {
                 DataCommand::Journal(record) => Some(record),
-                DataCommand::Flush { .. } => None,
+                DataCommand::Flush { .. } | DataCommand::ReleaseSpace(_) => None,
             });
         }
         Ok::<(), FatalError>(())
@@ -66,8 +68,9 @@ fn run(
                 drop(flush.changes);
                 // The replica may have stopped.
                 let _ = events.send(DiskThreadsEvent::Data(DataEvent::Flushed(file, durable)));
-                release.on_flushed(file, data, !flush.removed.is_empty());
+                release.on_flushed(data, !flush.removed.is_empty());
             }
+            Ok(DataCommand::ReleaseSpace(data)) => release.schedule(data),
             Ok(DataCommand::Journal(record)) => journal.write(record),
             Err(RecvTimeoutError::Timeout) => release.step(commands, &mut pending)?,
             Err(RecvTimeoutError::Disconnected) => return Ok(()),

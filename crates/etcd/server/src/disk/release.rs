@@ -1,7 +1,6 @@
 //! Schedules the data thread's scans for free space in the data file, and rate-limits returning that space to the file system.
 
 use crate::error::FatalError;
-use etcd_member::DataFileId;
 use etcd_storage::DataFile;
 use std::collections::VecDeque;
 use std::sync::mpsc::{Receiver, TryRecvError};
@@ -24,7 +23,7 @@ const PAUSE_TO_WORK_RATIO: u32 = 9;
 #[derive(Default)]
 pub(super) struct SpaceRelease {
     /// Set only while work is pending, because the handle keeps a replaced file on disk.
-    file: Option<(DataFileId, DataFile)>,
+    file: Option<DataFile>,
     scan_at: Option<Instant>,
     punch_at: Option<Instant>,
     punched_bytes: u64,
@@ -36,14 +35,19 @@ impl SpaceRelease {
         self.scan_at.into_iter().chain(self.punch_at).min()
     }
 
-    pub(super) fn on_flushed(&mut self, id: DataFileId, data: DataFile, has_removed: bool) {
-        if self.file.as_ref().is_some_and(|(current, _)| *current != id) {
+    pub(super) fn on_flushed(&mut self, data: DataFile, has_removed: bool) {
+        if self.file.as_ref().is_some_and(|current| !current.is_same(&data)) {
             *self = SpaceRelease::default();
         }
         if has_removed && data.has_space_to_release() {
-            self.file = Some((id, data));
-            self.scan_at = Some(Instant::now() + SCAN_DELAY);
+            self.schedule(data);
         }
+    }
+
+    /// Schedules a scan, which is skipped if it could free little.
+    pub(super) fn schedule(&mut self, data: DataFile) {
+        self.file = Some(data);
+        self.scan_at = Some(Instant::now() + SCAN_DELAY);
     }
 
     /// Scans for free space or punches one hole. Commands that arrive meanwhile are queued in `waiting`.
@@ -52,9 +56,11 @@ impl SpaceRelease {
         commands: &Receiver<Command>,
         waiting: &mut VecDeque<Command>,
     ) -> Result<(), FatalError> {
-        let Some((_, data)) = self.file.clone() else { return Ok(()) };
+        let Some(data) = self.file.clone() else { return Ok(()) };
         if self.scan_at.is_none_or(|at| at > Instant::now()) {
             self.punch(&data);
+        } else if !data.has_space_to_release() && !data.is_oversized() {
+            self.scan_at = None;
         } else if data.is_space_held() {
             self.scan_at = Some(Instant::now() + SCAN_DELAY);
         } else {

@@ -143,6 +143,8 @@ impl ReplicaLoop {
     pub(crate) async fn run(mut self, mut inputs: ReplicaInputs) -> FatalError {
         self.publish_membership();
         self.publish();
+        // The previous process may have stopped before it released the space of a compaction.
+        self.release_space();
         let (mut timer, mut idle_wakeup) = (LoopTimer::new(self.clock), self.now);
         let mut batch = ReplicaInputBatch::default();
         loop {
@@ -169,6 +171,10 @@ impl ReplicaLoop {
                 return error;
             }
         }
+    }
+
+    fn release_space(&self) {
+        let _ = self.outputs.data.send(DataCommand::ReleaseSpace(self.replica.machine().values().file().clone()));
     }
 
     fn run_iteration(&mut self, batch: &mut ReplicaInputBatch) -> Result<(), FatalError> {
@@ -346,6 +352,10 @@ impl ReplicaLoop {
                     self.housekeeping.wait_durable(self.replica.machine().applied().index, token);
                 }
                 Operation::WaitForSweep => self.housekeeping.sweep_all(register(RequestKindForMetrics::Member)),
+                Operation::Defragment => {
+                    self.housekeeping.sweep_all(register(RequestKindForMetrics::Member));
+                    self.release_space();
+                }
                 Operation::Checksum(target) => {
                     let token = register(RequestKindForMetrics::Checksum(std::time::Instant::now()));
                     if !self.housekeeping.checksum(target, token) {

@@ -59,6 +59,8 @@ pub(crate) enum Operation {
     Flush,
     /// Responds once all compacted revisions are removed from memory and from the data file.
     WaitForSweep,
+    /// Like `WaitForSweep`, and then returns free space to the file system in the background.
+    Defragment,
     /// Computes a checksum. May be slow, but blocks no other request.
     Checksum(ChecksumScope),
 }
@@ -167,6 +169,10 @@ impl ReplicaHandle {
         let _ = self.outcome(Operation::WaitForSweep).await;
     }
 
+    pub(crate) async fn defragment(&self) {
+        let _ = self.outcome(Operation::Defragment).await;
+    }
+
     /// Flushes all applied entries to the data file.
     pub(crate) async fn flush(&self) {
         let _ = self.outcome(Operation::Flush).await;
@@ -229,6 +235,7 @@ impl ReplicaHandle {
             | Operation::Transfer(_)
             | Operation::Flush
             | Operation::WaitForSweep
+            | Operation::Defragment
             | Operation::Checksum(_) => self.queued.force_reserve(0),
         };
         let (response_tx, response_rx) = oneshot::channel();

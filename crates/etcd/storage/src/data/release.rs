@@ -19,8 +19,22 @@ const FILLER: TableDefinition<'static, u128, &'static [u8]> = TableDefinition::n
 /// Minimum removed bytes before probing for free space. A probe's cost grows with the file size, so the removed bytes must also
 /// reach a quarter of the remaining data.
 const REMOVED_BYTES_MIN: u64 = 32 << 20;
+/// Minimum unused bytes before probing a file whose removed bytes are unknown.
+const UNUSED_BYTES_MIN: u64 = 8 << 20;
 
 impl DataFile {
+    /// Whether the file occupies much more disk space than its data needs. Unlike [`DataFile::has_space_to_release`], this covers
+    /// data that an earlier process removed.
+    pub fn is_oversized(&self) -> bool {
+        let used = self.totals().bytes;
+        self.pages().allocated_bytes().is_ok_and(|allocated| allocated >= used + UNUSED_BYTES_MIN.max(used / 4))
+    }
+
+    /// Whether both handles refer to the same open file.
+    pub fn is_same(&self, other: &DataFile) -> bool {
+        std::ptr::eq(self.database(), other.database())
+    }
+
     /// Whether enough data was removed to justify another [`DataFile::find_free_space`].
     pub fn has_space_to_release(&self) -> bool {
         self.removed_bytes() >= REMOVED_BYTES_MIN.max(self.totals().bytes / 4)

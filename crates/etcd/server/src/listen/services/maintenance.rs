@@ -98,14 +98,14 @@ impl Maintenance for MaintenanceService {
         }))
     }
 
-    /// Only waits for pending compaction, since freed space is reused automatically. etcd's guide says to compact, defragment and
+    /// Waits for pending compaction, and starts releasing the free space. etcd's guide says to compact, defragment and
     /// disarm the alarm; the space must be free by then, or the alarm would be raised again.
     async fn defragment(&self, request: Request<pb::DefragmentRequest>) -> Result<Response<pb::DefragmentResponse>, Status> {
         let ctx = &CallerContext::for_request(&self.0, &request);
         ctx.admit(request.metadata(), VoterRequirement::Voter)?;
         ctx.require(PermissionQuery::Root).await?;
         let _timer = ctx.metrics.time_defrag();
-        ctx.handle.wait_for_sweep().await;
+        ctx.handle.defragment().await;
         Ok(Response::new(pb::DefragmentResponse::default()))
     }
 

@@ -32,6 +32,16 @@ impl CheckedPages {
         Ok(())
     }
 
+    /// The size of the file, excluding holes.
+    pub(in super::super) fn allocated_bytes(&self) -> io::Result<u64> {
+        let (mut bytes, mut range) = (0, self.0.file.next_data_range(0)?);
+        while !range.is_empty() {
+            bytes += range.end - range.start;
+            range = self.0.file.next_data_range(range.end)?;
+        }
+        Ok(bytes)
+    }
+
     /// Punches one hole of at most `bytes_max` and returns its size, or 0 if the queue is empty. An error clears the queue.
     pub(in super::super) fn punch(&self, bytes_max: u64) -> io::Result<u64> {
         // All page writes go through the batch, so holding its lock excludes them while the hole is punched.
