@@ -16,6 +16,7 @@ impl<P: SystemUnderTest> World<P> {
         let fault_interval = self.plan.fault_interval;
         let delay = self.rng.between(fault_interval / 10, fault_interval * 2);
         self.schedule_after(delay, SimEvent::Chaos);
+        self.load_pacer.on_fault(self.now + delay);
     }
 
     /// Injects one random fault.

@@ -1,5 +1,6 @@
 //! Delivery and timeouts of the register clients' calls.
 
+use crate::pacing::PACED_THINK_TIME_MAX;
 use crate::registers::RegisterMachine;
 use crate::system_under_test::{Machine, SystemUnderTest};
 use crate::workload::ClientCall;
@@ -21,7 +22,17 @@ impl<P: SystemUnderTest> World<P> {
             return self.schedule_after(delay, SimEvent::ClientActs { client });
         }
         let calls = self.workload.burst(client, self.now);
+        self.load_pacer.on_operations(calls.len(), self.checker.borrow().leader_changes);
         self.call(member, calls);
+    }
+
+    /// Draws the time between a client's last response and its next call.
+    pub(crate) fn think_time(&mut self) -> Duration {
+        let think_time = self.workload.think_time();
+        match self.load_pacer.idle_time_max(self.now).filter(|_| P::HAS_DATA_FILE) {
+            Some(idle_time_max) => think_time.max(self.rng.between(Duration::ZERO, PACED_THINK_TIME_MAX).min(idle_time_max)),
+            None => think_time,
+        }
     }
 
     /// Sends calls to a member and schedules a timeout for each.

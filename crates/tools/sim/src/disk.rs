@@ -181,6 +181,12 @@ impl SimDisk {
         self.state().disk_fault = Some(disk_fault);
     }
 
+    /// Whether an upcoming write or sync will fail.
+    pub(crate) fn has_pending_write_fault(&self) -> bool {
+        let state = self.state();
+        state.countdown.is_some() || matches!(state.disk_fault, Some(DiskFault::Sync | DiskFault::Write))
+    }
+
     /// Removes the injected faults.
     pub(crate) fn clear_faults(&self) {
         let mut state = self.state();

@@ -175,7 +175,7 @@ impl<P: SystemUnderTest> World<P> {
         }
         let idle_client = self.workload.on_response(member, self.now, token, &response, &mut self.checker.borrow_mut());
         if let Some(client) = idle_client {
-            let think_time = self.workload.think_time();
+            let think_time = self.think_time();
             self.schedule_after(think_time, SimEvent::ClientActs { client });
         }
     }

@@ -57,6 +57,7 @@ mod network;
 mod on_raft;
 mod on_zab;
 mod options;
+mod pacing;
 mod plan;
 mod priority;
 mod recording;

@@ -11,6 +11,7 @@ use crate::member_copy::{CopyEvent, MemberCopyInjector};
 use crate::member_queues::{MemberThread, thread_delay_rng};
 use crate::network::Network;
 use crate::options::{SimOptions, is_past_deadline};
+use crate::pacing::LoadPacer;
 use crate::plan::Plan;
 use crate::priority::Priorities;
 use crate::recording::Recording;
@@ -42,6 +43,7 @@ pub(crate) struct World<P: SystemUnderTest> {
     pub(crate) clients: P::Clients,
     pub(crate) checker: SharedChecker<P>,
     pub(crate) workload: Workload,
+    pub(crate) load_pacer: LoadPacer,
     pub(crate) trace: Trace,
     /// A recording of the end of the run, if requested.
     pub(crate) recording: Option<Recording>,
@@ -143,6 +145,7 @@ impl<P: SystemUnderTest> World<P> {
             clients: P::Clients::default(),
             checker,
             workload,
+            load_pacer: LoadPacer::default(),
             trace: Trace::new(options.trace),
             recording: options.record_after.map(Recording::after),
             faults: FaultCounts::default(),

@@ -12,6 +12,9 @@ use keyspace::FlushBatch;
 use replica::Event;
 use std::time::Duration;
 
+/// Maximum number of entries by which pacing lets the data file lag, so that the log is still compacted under load.
+const PACED_ENTRIES_MAX: u64 = 50;
+
 pub(super) struct PendingFlush {
     pub(super) file: DataFileId,
     pub(super) data: DataFile,
@@ -21,13 +24,33 @@ pub(super) struct PendingFlush {
 impl EtcdWorld {
     pub(super) fn begin_flush(&mut self, member: usize, pending: PendingFlush) {
         self.resume_hung_flush(member, true);
+        if let Some(obsolete) = self.clients.servers[member].paced_flush.replace(pending) {
+            self.schedule_flush(member, obsolete);
+        }
+        self.resume_paced_flush(member);
+    }
+
+    /// Starts the waiting flush if [`crate::pacing`] allows it. A flush that a disk fault can hit never waits.
+    pub(super) fn resume_paced_flush(&mut self, member: usize) {
+        let applied = self.process(member).replica.machine().applied();
+        let server = &mut self.clients.servers[member];
+        let may_start = |pending: &mut PendingFlush| {
+            server.flush_pacer.try_acquire(self.now)
+                || applied.index >= pending.flush.applied.index + PACED_ENTRIES_MAX
+                || self.members[member].disk.has_pending_write_fault()
+        };
+        if let Some(pending) = server.paced_flush.take_if(may_start) {
+            self.schedule_flush(member, pending);
+        }
+    }
+
+    fn schedule_flush(&mut self, member: usize, pending: PendingFlush) {
         let latency = self.sync_latency(member) + self.flush_latency();
         self.schedule(latency, EtcdEvent::Flush { member, incarnation: self.members[member].incarnation, pending });
     }
 
-    /// Extra latency of a flush over a log sync, since a flush writes scattered pages. Without it, a busy member on a fast disk
-    /// would flush after nearly every entry and dominate the run time. Sometimes zero, to expose flushes that do not wait for the
-    /// log.
+    /// Extra latency of a flush over a log sync, since a flush writes scattered pages. Sometimes zero, to expose flushes that do
+    /// not wait for the log.
     fn flush_latency(&mut self) -> Duration {
         let rng = &mut self.clients.rng;
         if rng.one_in(1, 4) { Duration::ZERO } else { rng.between(Duration::from_millis(1), Duration::from_millis(20)) }
@@ -80,7 +103,7 @@ impl EtcdWorld {
         }
         let flush = self.corrupt_flush(member, flush);
         // After large removals, the server scans for free space between two flushes, and punches holes between later ones.
-        let should_scan = !flush.removed.is_empty() && self.clients.rng.one_in(1, 40);
+        let should_scan = !flush.removed.is_empty() && self.clients.rng.one_in(1, 15);
         let scanned = if should_scan { data.find_free_space(&mut || false) } else { Ok(()) };
         if scanned.is_ok() && matches!(data.punch_hole(64 << 10), Ok(1..)) {
             self.clients.keyspace_checker.borrow_mut().count("holes punched");

@@ -8,6 +8,7 @@ use super::{EtcdStack, EtcdWorld};
 use crate::invariant::Invariant;
 use crate::member::{LogJob, Process};
 use crate::on_raft::Raft;
+use crate::pacing::{FLUSH_INTERVAL, FlushPacer};
 use crate::system_under_test::SystemUnderTest;
 use consensus::{Instant, Position, SmallMap};
 use etcd_member::{DataFileId, HashJob, Housekeeping, HousekeepingEffect, HousekeepingExecutor, Options, Publisher};
@@ -131,6 +132,8 @@ pub(super) struct SimEtcdServer {
     /// Whether flushes hang while this process lags behind the others.
     pub(super) flushes_hang: bool,
     pub(super) hung_flush: Option<PendingFlush>,
+    pub(super) flush_pacer: FlushPacer,
+    pub(super) paced_flush: Option<PendingFlush>,
     /// Changes that the mutant writes one flush too late.
     #[cfg(feature = "mutants")]
     pub(super) late_changes: Vec<(keyspace::Revision, keyspace::KeyChange)>,
@@ -168,6 +171,8 @@ impl SimEtcdServer {
             leaderless_since: None,
             flushes_hang: false,
             hung_flush: None,
+            flush_pacer: FlushPacer::default(),
+            paced_flush: None,
             #[cfg(feature = "mutants")]
             late_changes: Vec::new(),
         }
@@ -257,6 +262,7 @@ impl EtcdWorld {
         let server = &mut self.clients.servers[member];
         if server.file_number != number {
             server.file_number = number;
+            server.flush_pacer = FlushPacer::default();
             server.housekeeping.on_installed(applied_at_open);
         }
         if installing {
@@ -295,6 +301,7 @@ impl EtcdWorld {
         }
         if self.check_machine(member) {
             self.resume_hung_flush(member, false);
+            self.resume_paced_flush(member);
             self.publish_view(member);
             self.advance_startup(member);
             self.close_leaderless_streams(member, now);
@@ -379,6 +386,7 @@ impl EtcdWorld {
         } else {
             self.members[member].clock.sim_time_at(deadline).map(|when| when.max(self.now + Duration::from_micros(100)))
         };
+        let when = when.into_iter().chain(server.paced_flush.as_ref().map(|_| self.now + FLUSH_INTERVAL)).min();
         if let Some(when) = when.filter(|&when| when < server.tick_at) {
             server.tick_at = when;
             let incarnation = server.incarnation;
