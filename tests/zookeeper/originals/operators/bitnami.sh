@@ -63,6 +63,7 @@ protect_root() {
     done
     "$PWD/bin/zkServer.sh" stop
     trap - EXIT
+    mv "$ZOO_LOG_DIR/zookeeper.out"{,.firstboot}
 }
 
 # The service also publishes unready pods.

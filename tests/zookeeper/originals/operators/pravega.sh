@@ -26,8 +26,7 @@ start() {
         tickTime=2000 initLimit=10 syncLimit=2 minSessionTimeout=4000 maxSessionTimeout=40000 \
         globalOutstandingLimit=1000 maxCnxns=0 maxClientCnxns=60 preAllocSize=65536 snapCount=10000 commitLogCount=500 \
         snapSizeLimitInKb=4194304 autopurge.{snapRetainCount=3,purgeInterval=1} "$last_line"
-    # The last argument is the manual's addition.
-    ZOOCFGDIR=$VOLUME/conf exec zkServer.sh --config "$VOLUME/conf" start-foreground zoo.cfg
+    ZOOCFGDIR=$VOLUME/conf exec zkServer.sh --config "$VOLUME/conf" start-foreground
 }
 
 is_ready() {

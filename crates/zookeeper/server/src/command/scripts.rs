@@ -10,8 +10,9 @@ mod status;
 use super::arguments::{self, CommandLine};
 use super::execute;
 use environment::Environment;
+use std::os::unix::process::CommandExt;
 use std::path::Path;
-use std::process::ExitCode;
+use std::process::{Command, ExitCode};
 
 const USAGE: &str = "[--config <conf-dir>] {start|start-foreground|stop|version|restart|status|print-cmd}";
 
@@ -73,8 +74,20 @@ fn server(program: &str, mut environment: Environment, arguments: &[String]) -> 
     // In the foreground, standard error is the server's log, which may be JSON.
     if name != "start-foreground" {
         eprintln!("Using config: {}", environment.config.display());
+    } else if rest.is_empty() {
+        add_config_to_command_line(program, &environment.config);
     }
     action(&environment)
+}
+
+/// Executes this binary again with `config` as its last argument, because hooks search the process list for `zoo.cfg`.
+/// Returns on failure, which does not prevent serving.
+fn add_config_to_command_line(program: &str, config: &Path) {
+    // The executed path determines the process name.
+    let link = zookeeper_config::zk_env::bin_dir(program).join(Path::new(program).file_name().unwrap_or_default());
+    let executable = cli::processes::current_executable();
+    let path = if link.canonicalize().is_ok_and(|target| target == executable) { link } else { executable };
+    let _ = Command::new(path).arg0(program).args(std::env::args_os().skip(1)).arg(config).exec();
 }
 
 fn print_version() -> ExitCode {

@@ -184,6 +184,10 @@ fn log_dir(environment: &Environment) -> PathBuf {
 }
 
 fn output_name() -> String {
+    // Bitnami's image names the output this way. Elsewhere the variable names a log4j file, which must not be truncated.
+    if let Some(file) = env_var("ZOO_LOG_FILE").filter(|file| file.ends_with(".out")) {
+        return file;
+    }
     let host = env_var("HOSTNAME").or_else(|| dns_lookup::get_hostname().ok());
     format!("zookeeper-{}-server-{}.out", env_var("USER").unwrap_or_default(), host.unwrap_or_default())
 }
