@@ -42,9 +42,9 @@ pub(crate) enum Command {
     /// Read and write a ZooKeeper tree
     Zk {
         #[command(flatten)]
-        reach: zookeeper_client::ConnectionArgs,
+        reach: Box<zookeeper_client::ConnectionArgs>,
         #[command(subcommand)]
-        action: zookeeper_client::ZkSubcommand,
+        action: Box<zookeeper_client::ZkSubcommand>,
     },
     /// Explain why the leader changed, from the members' journals
     Why(WhyArgs),
