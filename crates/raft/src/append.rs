@@ -71,7 +71,7 @@ impl Raft {
     /// A leader that is no longer a member always gets this response (§5.1), because its successor never contacts it.
     pub(crate) fn on_stale_leader(&mut self, leader: NodeId, leader_term: u64) {
         let is_member = self.members.is_voter(leader) || self.members.all().learners.contains(&leader);
-        if self.config.notifies_stale_leaders() || !is_member {
+        if self.config.notifies_stale_leaders() || !is_member || self.lost.is_some() {
             self.explain(Decision::ToldOfTerm { leader, theirs: leader_term, mine: self.term });
             self.send(leader, Body::Appended { upto: 0 });
         }

@@ -301,9 +301,9 @@ impl Raft {
         if self.is_promotable() { self.now + delay } else { Instant::NEVER }
     }
 
-    /// Whether this member may campaign: it is a voter in its own configuration and is not abstaining.
+    /// Whether this member may campaign: it is a voter in its own configuration and has lost no data.
     pub(crate) fn is_promotable(&self) -> bool {
-        self.members.is_voter(self.id()) && !self.abstains()
+        self.members.is_voter(self.id()) && self.lost.is_none() && !self.abstains()
     }
 
     pub(crate) fn is_learner(&self) -> bool {
@@ -311,7 +311,7 @@ impl Raft {
     }
 
     pub(crate) fn is_sole_voter(&self) -> bool {
-        self.members.is_sole_voter(self.id()) && !self.abstains()
+        self.members.is_sole_voter(self.id()) && self.lost.is_none() && !self.abstains()
     }
 
     /// Whether Check Quorum is enabled.

@@ -85,7 +85,7 @@
 //! | `lease` | vote leases and read leases |
 //! | `replicate`, `progress` | the leader's side of replication; per-follower progress |
 //! | `append` | the follower's side of replication |
-//! | `abstain` | rejoining after the disk has lost votes or entries |
+//! | `lost_entries`, `abstain` | rejoining after the disk has lost entries, or also votes |
 //! | `pause`, `slow_disk` | handling of process pauses and slow disks |
 //! | `commit` | committing and applying entries |
 //! | `read` | linearizable reads |
@@ -119,6 +119,7 @@ mod former_names;
 mod history;
 mod invariant;
 mod lease;
+mod lost_entries;
 mod members;
 mod message;
 mod mutant;
@@ -199,6 +200,8 @@ pub struct Raft {
     /// With lease reads, this member grants no vote before this time.
     vote_lease_until: Instant,
     abstention: Option<Abstention>,
+    /// Upper bound on the entries that the log has lost.
+    lost: Option<Position>,
     /// Target and deadline of a transfer request that was forwarded to the leader.
     forwarded_transfer: Option<(NodeId, Instant)>,
 
@@ -273,6 +276,7 @@ impl Raft {
             leader_seen_at: now,
             incarnations: SmallMap::new(),
             abstention: config.abstains.then(|| Abstention::new(now)),
+            lost: None,
             config,
             forwarded_transfer: None,
             committed,
@@ -581,6 +585,7 @@ impl Raft {
         self.leave_joint();
         self.advance_reads();
         self.advance_abstention();
+        self.check_lost_entries();
         let current = (self.term, self.role.public());
         if current != self.reported_role {
             self.reported_role = current;

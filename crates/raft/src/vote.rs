@@ -118,7 +118,7 @@ impl Raft {
     /// Whether a log that ends at `last` is at least as up to date as ours (§5.4.1). The ordering of `Position` implements this
     /// rule.
     pub(crate) fn is_up_to_date(&self, last: Position) -> bool {
-        let local = self.history.last();
+        let local = self.voting_position();
         if self.config.has_mutation(Mutant::VoteComparesIndexBeforeTerm) {
             return (last.index, last.epoch) >= (local.index, local.epoch);
         }
@@ -140,7 +140,7 @@ impl Raft {
         }
         let unchecked = kind == VoteKind::Pre && self.config.has_mutation(Mutant::PreVoteWithoutLogCheck);
         if !self.is_up_to_date(last) && !unchecked {
-            return Some(VoteRejection::LogBehind { theirs: last, mine: self.history.last() });
+            return Some(VoteRejection::LogBehind { theirs: last, mine: self.voting_position() });
         }
         // Concurrent pre-candidates that granted each other's requests would split the vote, so only the higher-ranked one
         // proceeds.

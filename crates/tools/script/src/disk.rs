@@ -42,6 +42,8 @@ pub struct DiskImage {
     /// Position just before the first entry.
     pub(crate) base: Position,
     pub(crate) entries: Vec<Entry>,
+    /// Upper bound on the entries that a Raft log lost to corruption.
+    pub(crate) lost: Option<Position>,
 }
 
 impl Disk {
@@ -78,7 +80,7 @@ impl Disk {
         self.sync(usize::MAX);
         let base = snapshot.metadata.position;
         self.snapshot = Some(snapshot);
-        self.synced = DiskImage { hard_state: self.written.hard_state, base, entries: Vec::new() };
+        self.synced = DiskImage { hard_state: self.written.hard_state, base, entries: Vec::new(), lost: self.written.lost };
         self.written = self.synced.clone();
     }
 }

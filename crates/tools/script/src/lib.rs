@@ -60,6 +60,7 @@
 //! | `suspect 2 3` | reports to 2 and 3, as their failure detectors would, that their leader has failed |
 //! | `crash 1` | simulates power loss, discarding unsynced writes. No member is notified |
 //! | `kill 1` | kills the process; every member that can reach its address gets "connection refused" |
+//! | `corrupt 1 after=2 [bound=off]` | Raft: the stopped member 1 loses its entries after index 2, and optionally their last position |
 //! | `wipe 1` | erases the disk, so that 1 restarts with no state |
 //! | `restart 1 [timer=…] [key=value…]` | restarts 1 from its disk, optionally with new settings |
 //! | `pause 1` / `resume 1` | pauses or resumes the process; messages to a paused member are queued |

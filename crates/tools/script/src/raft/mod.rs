@@ -1,5 +1,6 @@
 //! The script [`Protocol`] implementation for Raft.
 
+mod corrupt;
 mod display;
 mod settings;
 mod table;
@@ -61,6 +62,9 @@ impl Protocol for Raft {
         };
         let mut core = raft::Raft::new(settings.config_for(state.id, state.timer), recovered, state.id.0, state.now);
         Raft::resume(&mut core, state.members);
+        if let Some(bound) = log.lost {
+            core.recover_lost_entries(bound);
+        }
         core
     }
 
@@ -105,6 +109,7 @@ impl Protocol for Raft {
 
     fn command(world: &mut World<Raft>, name: &str, args: &mut Args<'_>) -> Result<bool, Box<dyn Error>> {
         match name {
+            "corrupt" => corrupt::corrupt(world, args)?,
             "table" => table::table(world, args)?,
             _ => return Ok(false),
         }
