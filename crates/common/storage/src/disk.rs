@@ -149,6 +149,11 @@ pub trait FileSystem: Send + Sync + 'static {
     fn inode(&self, dir: &str) -> io::Result<String> {
         Ok(self.describe(dir))
     }
+
+    /// Returns a nonzero id that changes whenever unsynced writes may have been lost, or `None` if that cannot be detected.
+    fn boot_id(&self) -> Option<u64> {
+        None
+    }
 }
 
 /// An open file. Dropping it closes the file without syncing.
@@ -228,17 +233,26 @@ pub fn disk_error(disk: &Disk, operation: DiskOperation, path: &str) -> impl FnO
 
 /// Atomically and durably creates or replaces the file `name`, via the temporary file `temp_name`.
 pub fn replace_file(disk: &Disk, temp_name: &str, name: &str, bytes: &[u8]) -> Result<(), DiskError> {
-    match disk.remove(temp_name) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => {
-            return Err(disk_error(disk, DiskOperation::Remove, temp_name)(error));
-        }
-        _ => {}
-    }
+    remove_if_exists(disk, temp_name)?;
     let file = disk.create(temp_name).map_err(disk_error(disk, DiskOperation::Create, temp_name))?;
     file.write_at(0, bytes).map_err(disk_error(disk, DiskOperation::Write, temp_name))?;
     file.sync().map_err(disk_error(disk, DiskOperation::Sync, temp_name))?;
     disk.rename(temp_name, name).map_err(disk_error(disk, DiskOperation::Rename, temp_name))?;
     disk.sync_dir("").map_err(disk_error(disk, DiskOperation::Sync, ""))
+}
+
+/// Whether a read failed because of a bad block (`EIO`), as opposed to the state of the process or the system.
+pub fn is_unreadable(error: &io::Error) -> bool {
+    const EIO: i32 = 5;
+    error.raw_os_error() == Some(EIO)
+}
+
+/// Removes a file without syncing its directory. Returns whether it existed.
+pub(crate) fn remove_if_exists(disk: &Disk, path: &str) -> Result<bool, DiskError> {
+    match disk.remove(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
+        result => result.map(|()| true).map_err(disk_error(disk, DiskOperation::Remove, path)),
+    }
 }
 
 /// Lists a directory. Returns `None` if it does not exist or is a file.

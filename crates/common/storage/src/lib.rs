@@ -23,13 +23,14 @@ pub mod repair;
 mod wal;
 
 pub use disk::{
-    Disk, DiskFile, File, FileLock, FileSystem, Lock, ReadBuffer, copy_unsynced, disk_error, list_dir, make_private,
-    replace_file, rewrite_range, write_zeros,
+    Disk, DiskFile, File, FileLock, FileSystem, Lock, ReadBuffer, copy_unsynced, disk_error, is_unreadable, list_dir,
+    make_private, replace_file, rewrite_range, write_zeros,
 };
 pub use error::{DiskError, DiskOperation};
 pub use escape::{escape_controls, needs_escape};
 pub use identity::Identity;
 pub use pacing::{pace, paced};
 pub use wal::{
-    DurablePosition, Log, LogOptions, LogReader, LogSchedule, LogStep, RecoveredLogMetadata, RecoveryError, remove_segments,
+    DurablePosition, LOG_SUMMARY, Log, LogOptions, LogReader, LogRepair, LogSchedule, LogStep, RecoveredLogMetadata,
+    RecoveryError, remove_segments,
 };

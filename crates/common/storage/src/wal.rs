@@ -16,24 +16,31 @@
 //! Each record stores the number of the last record that was durable when it was written. Recovery uses this to distinguish a
 //! torn tail, which it truncates, from corruption, which is an error ([`recovery`], [`tail_scan`]). [`Log::write`] coalesces a
 //! batch of [`Persist`]s into one write, and [`Log::sync`] makes all earlier writes durable.
+//!
+//! A [`summary`] repeats the hard state and the end of the log, so that a corrupt log can be replaced safely ([`rebuild`]).
 
 mod compaction;
 mod header;
 mod history;
 mod index;
 mod reader;
+mod rebuild;
 mod record;
 mod recovery;
 mod relocation;
+mod remains;
 mod schedule;
 mod segment;
+mod summary;
 mod tail_scan;
 
 pub use compaction::DurablePosition;
 pub use reader::LogReader;
+pub use rebuild::LogRepair;
 pub use recovery::RecoveryError;
 pub use relocation::remove_segments;
 pub use schedule::{LogSchedule, LogStep};
+pub use summary::LOG_SUMMARY;
 
 use crate::disk::{Disk, Lock, disk_error};
 use crate::error::{DiskError, DiskOperation};
@@ -49,6 +56,7 @@ use segment::{DIR, Segment};
 use std::collections::VecDeque;
 use std::io;
 use std::sync::{Arc, Mutex};
+use summary::{StoredSummary, Summary, SummaryFile};
 
 /// Space reserved after the last record for a sync mark.
 const MARK_RESERVE_BYTES: u64 = 2 * SECTOR as u64;
@@ -90,6 +98,8 @@ pub struct RecoveredLogMetadata {
     pub terms: Vec<(u64, u64)>,
     /// Index of the last entry; `base.index` if there is none.
     pub last: u64,
+    /// See [`Log::lost`].
+    pub lost: Option<Position>,
 }
 
 /// A member's WAL. A single thread alternates between writing and syncing it.
@@ -118,6 +128,10 @@ pub struct Log {
     /// Whether a segment was created since the last sync.
     created: bool,
     failed: bool,
+    lost: Option<Position>,
+    /// `None` until the first sync if there was no valid summary: the caller may yet find that the log has lost its end.
+    summary: Option<SummaryFile>,
+    boot_id: Option<u64>,
     /// The lock on a separate WAL directory.
     _lock: Option<Lock>,
 }
@@ -164,6 +178,9 @@ impl Log {
             dirty: Vec::new(),
             created: false,
             failed: false,
+            lost: None,
+            summary: None,
+            boot_id: disk.boot_id(),
             _lock: None,
         };
         log.begin_segment(true)?;
@@ -174,7 +191,8 @@ impl Log {
 
     /// Opens the log and truncates any torn tail.
     pub fn open(disk: &Disk, options: LogOptions, identity: Identity) -> Result<Log, RecoveryError> {
-        let recovered = recover(disk, identity)?;
+        let stored = StoredSummary::read(disk, identity)?.valid();
+        let recovered = recover(disk, identity, stored)?;
         let mut log = Log {
             disk: disk.clone(),
             options,
@@ -191,8 +209,16 @@ impl Log {
             dirty: Vec::new(),
             created: false,
             failed: false,
+            lost: recovered.lost,
+            summary: None,
+            boot_id: disk.boot_id(),
             _lock: None,
         };
+        log.clear_reached_bound()?;
+        if let Some(stored) = stored {
+            // Recovery may have kept a vote that the summary lacks.
+            log.summary = Some(SummaryFile::open(disk, identity, log.summarize(stored.is_closed))?);
+        }
         log.write_mark()?;
         Ok(log)
     }
@@ -221,6 +247,8 @@ impl Log {
                 log.disk.sync_dir(DIR).map_err(disk_error(&log.disk, DiskOperation::Sync, DIR))?;
             }
             log.synced = log.next_record - 1;
+            log.clear_reached_bound()?;
+            log.write_summary(false)?;
             log.write_mark()
         })
     }
@@ -248,10 +276,11 @@ impl Log {
         self.unless_failed(|log| log.reset(covered))
     }
 
-    /// Closes the log cleanly: syncs all records and then the final sync mark.
+    /// Closes the log cleanly: syncs all records and then the summary and the final sync mark.
     pub fn close(mut self) -> Result<(), DiskError> {
         self.sync()?;
         self.unless_failed(|log| {
+            log.write_summary(true)?;
             let Segment { number, file, .. } = log.last_segment();
             file.sync().map_err(disk_error(&log.disk, DiskOperation::Sync, &segment::path(*number)))
         })
@@ -265,6 +294,7 @@ impl Log {
             base: self.history.base(),
             terms: self.history.runs().to_vec(),
             last: self.history.last().index,
+            lost: self.lost,
         }
     }
 
@@ -381,8 +411,17 @@ impl Log {
         self.allocated = 0;
         self.pending.offset = 0;
         let (identity, hard_state) = (self.identity, self.hard_state);
-        Header { identity, segment: number, first: self.next_record, synced: self.synced, base, hard_state, is_reset }
-            .encode(self.pending.bytes.own());
+        Header {
+            identity,
+            segment: number,
+            first: self.next_record,
+            synced: self.synced,
+            base,
+            hard_state,
+            is_reset,
+            lost: self.lost,
+        }
+        .encode(self.pending.bytes.own());
         Ok(())
     }
 
@@ -417,6 +456,21 @@ impl Log {
         self.pending.offset = end;
         self.pending.bytes.clear(BUFFER_RETAINED_BYTES_MAX);
         Ok(())
+    }
+
+    /// Records the state of the log, which must be synced.
+    fn write_summary(&mut self, is_closed: bool) -> Result<(), DiskError> {
+        let summary = self.summarize(is_closed);
+        match &mut self.summary {
+            Some(file) => file.write(&self.disk, summary)?,
+            None => self.summary = Some(SummaryFile::create(&self.disk, self.identity, summary)?),
+        }
+        Ok(())
+    }
+
+    fn summarize(&self, is_closed: bool) -> Summary {
+        let Log { next_record: next, lost, hard_state, boot_id, .. } = *self;
+        Summary { segment: self.last_segment().number, next, last: self.last(), lost, hard_state, boot_id, is_closed }
     }
 
     /// Writes a sync mark to the next sector, recording that all preceding records are durable. It prevents corruption of the

@@ -4,6 +4,7 @@ mod compaction;
 mod corruption;
 mod lossy;
 mod wal;
+mod wal_repair;
 
 // Test support.
 mod memory;

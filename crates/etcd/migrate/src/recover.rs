@@ -145,6 +145,7 @@ fn for_each_unapplied_change(store: &OpenedMemberDir, mut visit: impl FnMut(u64,
 
 /// Removes all other members. Safe to repeat after a crash.
 pub fn remove_other_members(summary: &StoppedMemberSummary, store: &mut OpenedMemberDir, disk: &Disk) -> Result<(), OpenError> {
+    store.ensure_wal_complete()?;
     let member_id = summary.identity.member();
     let new_dir_id = || DirId::new(random_u64()).expect("the random ID is nonzero");
     // Change the data directory ID first, so that the old peers are rejected even if a later step fails. Keep their IDs, so that

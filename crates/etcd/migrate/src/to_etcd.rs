@@ -55,6 +55,7 @@ pub fn convert_to_etcd(data_dir: &Path, wal_dir: Option<&Path>) -> Result<PathBu
         migrate(data_dir)?;
         (store, _) = offline::open(data_dir, wal_dir)?;
     }
+    store.ensure_wal_complete()?;
     staging.clear()?;
     let converted = staging.path.join(MEMBER);
     write_member_dir(&store, &converted).inspect_err(|_| {

@@ -382,7 +382,8 @@ fn connect(config: &Arc<Config>, parts: UnconnectedMemberParts, listeners: Liste
     let reads = disk::reads::start(&config.name, log.reader(), disk_events.clone()).map_err(StartError::Thread)?;
     let data = disk::data::start(&config.name, journal, lock.clone(), disk_events.clone(), metrics.clone())
         .map_err(StartError::Thread)?;
-    let log = disk::log::start(&config.name, log, lock, disk_events.clone(), metrics.clone()).map_err(StartError::Thread)?;
+    let log = disk::log::start(&config.name, log, root.clone(), lock, disk_events.clone(), metrics.clone())
+        .map_err(StartError::Thread)?;
 
     shared.known_members.set_writer(log.commands.clone());
     let transport = Transport::start(shared, cluster.others(me), &peer_events);

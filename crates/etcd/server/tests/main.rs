@@ -27,4 +27,5 @@ mod standalone;
 mod startup;
 mod support;
 mod versions;
+mod wal_repair;
 mod watch_port;

@@ -9,9 +9,9 @@
 //! The file is created at startup if the directory predates it. Updates replace it atomically and only add ids.
 
 use crate::error::OpenError;
-use crate::marker::{self, with_checksum};
+use crate::marker::{self, replace_with_copy, with_checksum};
 use consensus::{DirId, DirIds, NodeId};
-use storage::{Disk, DiskError, replace_file};
+use storage::{Disk, DiskError};
 
 /// Name of the file that stores the data directory ids.
 pub const FILE: &str = "births";
@@ -44,7 +44,7 @@ impl DirIdsFile {
 
     /// Durably replaces the stored ids.
     pub fn save(&self, dir_ids: &DirIds) -> Result<(), DiskError> {
-        replace_file(&self.disk, TEMP_FILE, FILE, encode(dir_ids).as_bytes())
+        replace_with_copy(&self.disk, TEMP_FILE, FILE, encode(dir_ids).as_bytes())
     }
 
     /// Reads the stored ids. Returns `None` if the file does not exist.

@@ -2,6 +2,7 @@
 
 use crate::data::DataError;
 use crate::file_names::MARKER;
+use crate::wal_repair::WalRepairError;
 use storage::{DiskError, Identity, RecoveryError};
 
 /// An error from opening a data directory.
@@ -33,7 +34,10 @@ pub enum OpenError {
         name: String,
     },
     /// A marker file is corrupt.
-    #[error("{file} is corrupt")]
+    #[error(
+        "{file} is corrupt. A member restores it at startup if its `.copy` file is intact. Otherwise replace the member with \
+         `quorate member remove` and `quorate member add`, or run `quorate salvage` if it is the only one"
+    )]
     BadMarker {
         /// The file's path.
         file: String,
@@ -135,6 +139,9 @@ pub enum OpenError {
     /// WAL recovery failed.
     #[error(transparent)]
     Log(#[from] RecoveryError),
+    /// The WAL is corrupt or incomplete.
+    #[error(transparent)]
+    WalRepair(#[from] WalRepairError),
     /// Loading the data file failed.
     #[error(transparent)]
     Data(#[from] DataError),

@@ -241,4 +241,8 @@ impl FileSystem for EtcdNames {
     fn inode(&self, directory: &str) -> io::Result<String> {
         self.root.inode(&etcd_name(directory))
     }
+
+    fn boot_id(&self) -> Option<u64> {
+        self.root.boot_id()
+    }
 }

@@ -3,6 +3,8 @@
 //! ```text
 //!   quorate                       identifies the member; completed last when a member is created
 //!   births                        the data directory ids of known members
+//!   quorate.copy, births.copy     second copies, for repairs
+//!   wal-summary                   a second copy of the WAL's hard state and end
 //!   lock                          held by the process that has the directory open
 //!   log/0000000000000001.log …    the WAL: hard state and entries
 //!   data/keyspace.data            the keyspace as of some entry: redb over checksummed pages
@@ -32,9 +34,11 @@ mod file_names;
 pub mod layout;
 mod lock;
 mod marker;
+mod metadata_repair;
 mod open;
 mod permissions;
 mod wal_directory;
+mod wal_repair;
 
 pub use copy::{duplicate, duplicate_data_file, duplicate_without_log, is_wal_dir};
 pub use data::{
@@ -45,6 +49,8 @@ pub use dir_ids::{DirIdsFile, FILE as DIR_IDS_FILE};
 pub use directory::BlankDir;
 pub use error::OpenError;
 pub use file_names::{LOG_MARKER, MARKER};
+pub use metadata_repair::repair_metadata;
 pub use open::{OpenOutcome, OpenedMemberDir, open_keyspace};
 pub use permissions::{LoosePermissions, restrict_permissions};
 pub use wal_directory::{ConfiguredWalDir, MemberDirs};
+pub use wal_repair::{CorruptWal, WalRepairError, with_wal_repair};

@@ -29,7 +29,7 @@ pub(crate) const TEMP_FILE: &str = "quorate.tmp";
 const FORMAT: u32 = 2;
 const TITLE: &str = "quorate data folder, format ";
 /// Maximum file size: enough for the longest path, or for the data directory ids of a thousand members.
-const BYTES_MAX: usize = 64 << 10;
+pub(crate) const BYTES_MAX: usize = 64 << 10;
 
 /// The content of the marker file.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -72,7 +72,9 @@ impl MarkerFile {
 
     /// Atomically and durably replaces the file.
     pub(crate) fn write(&self, disk: &Disk) -> Result<(), DiskError> {
-        replace_file(disk, TEMP_FILE, MARKER, self.encode().as_bytes())
+        // A restored `unborn` marker would discard the member's files, so it has no copy.
+        let replace = if self.initialized { replace_with_copy } else { replace_file };
+        replace(disk, TEMP_FILE, MARKER, self.encode().as_bytes())
     }
 
     fn encode(&self) -> String {
@@ -123,6 +125,16 @@ impl RecordedWalDir {
         let ids = fields.next()?.split(',').map(|id| u64::from_str_radix(id, 16).ok()).collect::<Option<_>>()?;
         Some(RecordedWalDir { stage, ids, dir: fields.next()?.to_owned() })
     }
+}
+
+/// Like [`replace_file`], and first replaces the copy for [`crate::repair_metadata`].
+pub(crate) fn replace_with_copy(disk: &Disk, temp_name: &str, name: &str, bytes: &[u8]) -> Result<(), DiskError> {
+    replace_file(disk, temp_name, &copy_name(name), bytes)?;
+    replace_file(disk, temp_name, name, bytes)
+}
+
+pub(crate) fn copy_name(name: &str) -> String {
+    format!("{name}.copy")
 }
 
 /// Appends the checksum line.

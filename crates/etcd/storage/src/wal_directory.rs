@@ -35,16 +35,17 @@ mod owner;
 use crate::error::OpenError;
 use crate::file_names::{LOCK, LOG_MARKER, RESERVED_NAMES};
 use crate::lock::lock;
-use crate::marker::{MarkerFile, RecordedWalDir, WalMoveStage};
+use crate::marker::{MarkerFile, RecordedWalDir, WalMoveStage, copy_name};
 use std::io;
 use storage::{
-    Disk, DiskError, DiskOperation, Identity, Lock, Log, LogOptions, RecoveryError, disk_error, list_dir, remove_segments,
+    Disk, DiskError, DiskOperation, Identity, LOG_SUMMARY, Lock, Log, LogOptions, RecoveryError, disk_error, list_dir,
+    remove_segments,
 };
 
 pub(crate) use owner::WalOwner;
 
 /// The configured directories of a member.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct MemberDirs {
     /// The data directory.
     pub data: Disk,
@@ -59,7 +60,7 @@ impl From<Disk> for MemberDirs {
 }
 
 /// A separate WAL directory, dedicated to one member.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct ConfiguredWalDir {
     /// The directory, which need not exist before its first use.
     pub disk: Disk,
@@ -127,8 +128,13 @@ impl WalLocation {
 
     /// Opens the authoritative copy of the WAL.
     pub(crate) fn open(&self, data: &Disk, options: LogOptions, identity: Identity) -> Result<Log, RecoveryError> {
+        Log::open(self.disk(data), options, identity)
+    }
+
+    /// The directory with the authoritative copy of the WAL.
+    pub(crate) fn disk<'a>(&'a self, data: &'a Disk) -> &'a Disk {
         let active = self.separate.as_ref().filter(|separate| separate.stage != WalMoveStage::Moving);
-        Log::open(active.map_or(data, |separate| &separate.disk), options, identity)
+        active.map_or(data, |separate| &separate.disk)
     }
 
     /// Completes any move of an initialized member's WAL and rotates the id. The member must not vote or acknowledge anything
@@ -221,6 +227,8 @@ fn ensure_unused(data: &Disk, disk: &Disk, own_ids: &[u64]) -> Result<Option<u64
         let harmless = match name.as_str() {
             // Left by an earlier start or, for `lost+found`, by mkfs.
             LOCK | LOG_MARKER | owner::TEMP_FILE | "lost+found" => true,
+            name if name == copy_name(LOG_MARKER) => true,
+            LOG_SUMMARY => owner.is_some(),
             "log" if owner.is_some() => !is_same_log_dir(data, disk)?,
             "log" => list_dir(disk, "log")?.is_none_or(|names| names.is_empty()),
             hidden => hidden.starts_with('.') && !RESERVED_NAMES.contains(&hidden),

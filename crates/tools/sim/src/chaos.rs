@@ -231,27 +231,15 @@ impl<P: SystemUnderTest> World<P> {
 
     fn corrupt_one(&mut self) {
         let Some(member) = self.pick_data_loss_victim() else { return };
-        self.crash(member, true);
         if P::HAS_DATA_FILE && self.rng.one_in(1, 2) {
+            self.crash(member, true);
             if self.members[member].disk.corrupt_in("data/") {
                 self.fault(Fault::CorruptLog, || format!("m{}, in the data file", member + 1));
                 self.members[member].silently_corrupt = true;
             }
             return;
         }
-        if self.rng.one_in(1, 2) {
-            // Silent corruption: the member must either detect it or still have all synced data.
-            if self.members[member].disk.corrupt_before_last_sync() {
-                self.fault(Fault::CorruptLog, || format!("m{}, silent corruption", member + 1));
-                self.members[member].silently_corrupt = true;
-            }
-            return;
-        }
-        if self.members[member].disk.corrupt_log() {
-            self.fault(Fault::CorruptLog, || format!("m{}", member + 1));
-            self.members[member].corrupt = true;
-            self.checker.borrow_mut().on_corrupted(member);
-        }
+        self.corrupt_wal(member);
     }
 
     fn inject_disk_fault(&mut self, disk_fault: DiskFault) {

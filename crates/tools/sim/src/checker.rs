@@ -129,7 +129,7 @@ impl<P: SystemUnderTest> MemberRecord<P> {
 
     /// Whether the entry is synced, or was synced before the disk was corrupted.
     pub(crate) fn may_have_acknowledged(&self, ordinal: u64, logged: EntryRecord) -> bool {
-        if self.corrupt { self.lost_entries.get(ordinal as usize - 1) == Some(&logged) } else { self.has_synced(ordinal, logged) }
+        self.lost_entries.get(ordinal as usize - 1) == Some(&logged) || !self.corrupt && self.has_synced(ordinal, logged)
     }
 }
 

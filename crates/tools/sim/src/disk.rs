@@ -70,6 +70,8 @@ struct DiskState {
     /// Number of operations until the power fails.
     countdown: Option<u64>,
     power_is_cut: bool,
+    /// Incremented by each power failure.
+    boot_id: u64,
     disk_fault: Option<DiskFault>,
     /// The injected fault that has fired.
     failed_on: Option<DiskFault>,
@@ -135,6 +137,7 @@ impl SimDisk {
             locks: SmallSet::new(),
             countdown: None,
             power_is_cut: false,
+            boot_id: 1,
             disk_fault: None,
             failed_on: None,
             dir_syncs: 0,
@@ -206,6 +209,7 @@ impl SimDisk {
         if !power_loss {
             return CrashLosses::default();
         }
+        state.boot_id += 1;
         let mut losses = CrashLosses::default();
         let loss = UnsyncedLoss::random(&mut state.rng);
         for file in state.files.iter_mut().filter(|file| file.is_dirty()) {
@@ -350,6 +354,10 @@ impl DiskState {
 }
 
 impl FileSystem for SimDisk {
+    fn boot_id(&self) -> Option<u64> {
+        Some(self.state().boot_id)
+    }
+
     fn open(&self, path: &str) -> io::Result<storage::File> {
         let state = self.begin()?;
         let inode = *state.names.get(path).ok_or(io::ErrorKind::NotFound)?;

@@ -70,6 +70,7 @@ mod tcp;
 mod topology;
 mod trace;
 mod trials;
+mod wal_corruption;
 mod workload;
 mod world;
 

@@ -114,6 +114,8 @@ pub enum Mutant {
     DeliversOverLostLinks,
     /// All compacted log files are removed at once, before the next write.
     RemovesLogFilesAtOnce,
+    /// A member votes as if it had never acknowledged the entries that its WAL lost.
+    ForgetsLostEntries,
     /// ZooKeeper: the newest link wins, so that a copy replaces the link of the server itself.
     NewestLinkWins,
     /// ZooKeeper: an overloaded server drops writes, as an etcd member does.

@@ -21,6 +21,7 @@ fn options(mutant: Mutant) -> SimOptions {
         Mutant::Raft(_)
         | Mutant::ForwardTwice
         | Mutant::ProbesNeverTimeOut
+        | Mutant::ForgetsLostEntries
         | Mutant::ReusesDirId
         | Mutant::AcceptsCopyOfDownMember
         | Mutant::DeliversOverLostLinks
@@ -76,6 +77,12 @@ fn detects_outage_in_partial_partition() {
 #[test]
 fn detects_vote_granted_before_sync() {
     assert_detected(Mutant::Raft(raft::Mutant::VoteBeforeSync));
+}
+
+#[test]
+fn detects_vote_that_ignores_lost_entries() {
+    let options = aimed(Mutant::ForgetsLostEntries, 3, &[Fault::CorruptLog, Fault::Kill]);
+    assert_violates(Invariant::AbstainAfterDataLoss, &options);
 }
 
 #[test]

@@ -15,7 +15,9 @@
 //!      │ hard_state.current │ hard_state.committed │
 //!   96 ├────────────────────┼──────────────────────┤
 //!      │ hard_state.vote    │ flags                │   1: vote is set   2: earlier segments are obsolete
-//!  112 ├────────────────────┴──────────────────────┤
+//!  112 ├────────────────────┼──────────────────────┤
+//!      │ lost.epoch         │ lost.index           │   format 2, used only during a repair; zeros in format 1
+//!  128 ├────────────────────┴──────────────────────┤
 //!      │ zeros                                     │
 //!  512 └───────────────────────────────────────────┘   integers are little-endian
 //! ```
@@ -32,8 +34,8 @@ pub(super) const SECTOR: usize = 512;
 /// Size of the segment header, and thus the offset of the first record.
 pub(super) const HEADER_BYTES: u64 = SECTOR as u64;
 
-/// The current format version.
-pub(super) const FORMAT: u32 = 1;
+/// The highest format version.
+pub(super) const FORMAT: u32 = 2;
 
 const MAGIC: [u8; 8] = *b"QUORLOG\n";
 const VOTED: u64 = 1;
@@ -56,6 +58,8 @@ pub(super) struct Header {
     pub(super) hard_state: HardState,
     /// Whether the log was reset at this segment, making all earlier segments obsolete.
     pub(super) is_reset: bool,
+    /// See [`super::Log::lost`].
+    pub(super) lost: Option<Position>,
 }
 
 /// The result of parsing a file's first sector.
@@ -73,7 +77,7 @@ impl Header {
     pub(super) fn encode(&self, buffer: &mut Vec<u8>) {
         let start = buffer.len();
         buffer.put_slice(&MAGIC);
-        buffer.put_u32_le(FORMAT);
+        buffer.put_u32_le(if self.lost.is_some() { FORMAT } else { 1 });
         buffer.put_u32_le(0);
         buffer.put_slice(&self.identity.0);
         for number in [
@@ -87,6 +91,8 @@ impl Header {
             self.hard_state.committed,
             self.hard_state.vote.map_or(0, |vote| vote.0),
             if self.hard_state.vote.is_some() { VOTED } else { 0 } | if self.is_reset { RESET } else { 0 },
+            self.lost.map_or(0, |lost| lost.epoch),
+            self.lost.map_or(0, |lost| lost.index),
         ] {
             buffer.put_u64_le(number);
         }
@@ -105,7 +111,7 @@ impl Header {
         if rest.get_u32_le() != checksum(sector) {
             return FirstSector::Invalid;
         }
-        if format != FORMAT {
+        if !(1..=FORMAT).contains(&format) {
             return FirstSector::UnsupportedFormat(format);
         }
         let mut identity = Identity([0; 16]);
@@ -117,7 +123,8 @@ impl Header {
         let (vote, flags) = (number(), number());
         let vote = (flags & VOTED != 0).then_some(NodeId(vote));
         let hard_state = HardState { epoch, current, vote, committed };
-        FirstSector::Header(Header { identity, segment, first, synced, base, hard_state, is_reset: flags & RESET != 0 })
+        let lost = (format == FORMAT).then(|| Position { epoch: number(), index: number() });
+        FirstSector::Header(Header { identity, segment, first, synced, base, hard_state, is_reset: flags & RESET != 0, lost })
     }
 }
 
@@ -133,7 +140,16 @@ mod tests {
     fn header_round_trips_and_detects_bit_flips() {
         let hard_state = HardState { epoch: 7, current: 3, vote: Some(NodeId(9)), committed: 12 };
         let base = Position::new(6, 40);
-        let header = Header { identity: Identity([5; 16]), segment: 2, first: 17, synced: 15, base, hard_state, is_reset: true };
+        let header = Header {
+            identity: Identity([5; 16]),
+            segment: 2,
+            first: 17,
+            synced: 15,
+            base,
+            hard_state,
+            is_reset: true,
+            lost: Some(Position::new(6, 50)),
+        };
         let mut sector = Vec::new();
         header.encode(&mut sector);
         assert!(matches!(Header::decode(&sector), FirstSector::Header(decoded) if decoded == header));

@@ -3,7 +3,7 @@
 //! ```text
 //!   1. read all segment headers; the log starts at the last reset segment, or else at the first segment
 //!   2. replay records in sequence until one is missing or invalid
-//!   3. scan the tail; if that record was ever durable, report corruption and modify nothing
+//!   3. scan the tail and the summary; if that record was ever durable, report corruption and modify nothing
 //!   4. truncate the torn tail: remove later segments and zero the rest of the current one
 //!   5. rewrite and sync the records that are not proven durable
 //! ```
@@ -17,6 +17,7 @@ use super::history::EpochHistory;
 use super::index::Index;
 use super::record::{ChecksumSeed, Payload, RECORD_HEADER, RecordHeader};
 use super::segment::{self, Segment, SegmentFile};
+use super::summary::Summary;
 use super::tail_scan::scan_tail;
 use crate::disk::{Disk, ReadBuffer, disk_error, rewrite_range, write_zeros};
 use crate::error::{DiskError, DiskOperation};
@@ -88,10 +89,12 @@ pub(super) struct RecoveredLog {
     pub(super) allocated: u64,
     /// The next record's number.
     pub(super) next: u64,
+    /// See [`super::Log::lost`].
+    pub(super) lost: Option<Position>,
 }
 
 /// Replays the log and repairs the effects of a crash.
-pub(super) fn recover(disk: &Disk, identity: Identity) -> Result<RecoveredLog, RecoveryError> {
+pub(super) fn recover(disk: &Disk, identity: Identity, summary: Option<Summary>) -> Result<RecoveredLog, RecoveryError> {
     let mut obsolete = segment::list(disk)?;
     for segment_file in &obsolete {
         check_identity_and_format(disk, segment_file, identity)?;
@@ -102,11 +105,15 @@ pub(super) fn recover(disk: &Disk, identity: Identity) -> Result<RecoveredLog, R
     let mut scanner = LogScanner::new(disk, identity, &live)?;
     scanner.read_all()?;
     let end = scanner.verify_tail()?;
+    if let Some(summary) = summary {
+        scanner.verify_reaches(summary)?;
+    }
+    let lost = live.iter().filter_map(|segment_file| segment_file.header()?.lost).max();
     scanner.repair(end, obsolete)?;
     let LogScanner { history, hard_state, mut index, next, scanned, .. } = scanner;
 
     let mut recovery =
-        RecoveredLog { segments: Vec::new(), history, hard_state, index: Index::after(0), tail: 0, allocated: 0, next };
+        RecoveredLog { segments: Vec::new(), history, hard_state, index: Index::after(0), tail: 0, allocated: 0, next, lost };
     for (segment_file, (base, end)) in live.into_iter().zip(scanned) {
         let file = Arc::new(segment_file.file);
         index.add_segment(segment_file.number, Arc::clone(&file));
@@ -297,6 +304,18 @@ impl<'a> LogScanner<'a> {
         }
         self.advance_synced(proven_synced);
         Ok(zero_end)
+    }
+
+    /// Verifies that the log has the segments and records that `summary` proves durable.
+    fn verify_reaches(&self, summary: Summary) -> Result<(), RecoveryError> {
+        let last = self.scanned.len() - 1;
+        if self.live.iter().all(|segment_file| segment_file.number < summary.segment) {
+            Err(RecoveryError::Missing { segment: self.disk.describe(&segment::path(summary.segment)) })
+        } else if self.live[last].number < summary.segment || self.next < summary.next {
+            Err(self.corruption_error(last))
+        } else {
+            Ok(())
+        }
     }
 
     /// Builds the error for the corruption that stopped the scan in segment `last`.

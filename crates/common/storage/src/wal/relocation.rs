@@ -2,7 +2,8 @@
 
 use super::Log;
 use super::segment::{self, DIR};
-use crate::disk::{Disk, Lock, copy_across, disk_error};
+use super::summary::LOG_SUMMARY;
+use crate::disk::{Disk, Lock, copy_across, disk_error, remove_if_exists};
 use crate::error::{DiskError, DiskOperation};
 use std::io;
 
@@ -34,8 +35,11 @@ impl Log {
     }
 }
 
-/// Durably removes all segment files, leaving other files untouched.
+/// Durably removes all segment files and their summary, leaving other files untouched.
 pub fn remove_segments(disk: &Disk) -> Result<(), DiskError> {
+    if remove_if_exists(disk, LOG_SUMMARY)? {
+        disk.sync_dir("").map_err(disk_error(disk, DiskOperation::Sync, ""))?;
+    }
     let paths = segment::paths(disk)?;
     if paths.is_empty() {
         return Ok(());

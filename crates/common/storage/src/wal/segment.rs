@@ -48,16 +48,20 @@ impl SegmentFile {
 
 /// Opens all segments in order. Other files are ignored.
 pub(super) fn list(disk: &Disk) -> Result<Vec<SegmentFile>, DiskError> {
-    let names = disk.list(DIR).map_err(disk_error(disk, DiskOperation::List, DIR))?;
-    let mut numbers: Vec<u64> = names.iter().filter_map(|name| number(name)).collect();
-    numbers.sort_unstable();
-    numbers.into_iter().map(|number| open(disk, number)).collect()
+    // A missing directory may be a link to a disk that is not mounted, so it does not count as missing segments.
+    disk.list(DIR).map_err(disk_error(disk, DiskOperation::List, DIR))?;
+    numbers(disk)?.into_iter().map(|number| open(disk, number)).collect()
+}
+
+/// Returns the numbers of all segments in order, or an empty list if there is no log.
+pub(super) fn numbers(disk: &Disk) -> Result<Vec<u64>, DiskError> {
+    let names = list_dir(disk, DIR)?.unwrap_or_default();
+    Ok(names.iter().filter_map(|name| number(name)).collect())
 }
 
 /// Returns the paths of all segments, or an empty list if there is no log.
 pub(super) fn paths(disk: &Disk) -> Result<Vec<String>, DiskError> {
-    let names = list_dir(disk, DIR)?.unwrap_or_default();
-    Ok(names.iter().filter_map(|name| number(name)).map(path).collect())
+    Ok(numbers(disk)?.into_iter().map(path).collect())
 }
 
 fn open(disk: &Disk, number: u64) -> Result<SegmentFile, DiskError> {

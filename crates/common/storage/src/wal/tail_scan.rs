@@ -12,8 +12,8 @@
 //! Recovery therefore scans the rest of the log for valid records, sync marks and headers. A sync mark is written to the next
 //! sector after each sync, so even the last records of an idle log have a proof of durability outside their own sector.
 //!
-//! Limitation: corruption of the last synced records looks like a torn tail if power failed before the next batch or the sync
-//! mark reached the disk.
+//! Limitation: corruption of the last synced entries looks like a torn tail if power failed before the [`super::summary`] reached
+//! the disk, and no later record or sync mark survives.
 
 use super::record::{ALIGN, ChecksumSeed, RECORD_HEADER, RecordHeader};
 use crate::disk::{File, ReadBuffer};

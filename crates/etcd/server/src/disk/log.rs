@@ -8,7 +8,8 @@ use etcd_storage::{DirIdsFile, SealedData};
 use runtime::disk_thread::{DiskThread, LogWriter, write_log};
 use std::sync::Arc;
 use std::time::Instant;
-use storage::{DiskError, DurablePosition, Lock, Log};
+use storage::repair::{self, Component};
+use storage::{Disk, DiskError, DurablePosition, Lock, Log};
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::oneshot;
 
@@ -28,6 +29,7 @@ pub(crate) enum LogCommand {
 pub(crate) fn start(
     name: &str,
     log: Log,
+    root: Disk,
     lock: Arc<Lock>,
     events: UnboundedSender<DiskThreadsEvent>,
     metrics: Arc<Metrics>,
@@ -35,11 +37,15 @@ pub(crate) fn start(
     let on_failure = failure_reporter(events.clone());
     DiskThread::start(format!("{name}-log"), on_failure, move |commands| {
         let _lock = lock;
-        write_log(&mut LogWorker { log, events, metrics }, commands).map_err(FatalError::from)
+        let mut worker = LogWorker { repairing: log.lost().map(|_| root), log, events, metrics };
+        write_log(&mut worker, commands)?;
+        worker.log.close().map_err(FatalError::from)
     })
 }
 
 struct LogWorker {
+    /// The data directory, while the WAL lacks entries that it lost.
+    repairing: Option<Disk>,
     log: Log,
     events: UnboundedSender<DiskThreadsEvent>,
     metrics: Arc<Metrics>,
@@ -63,7 +69,7 @@ impl LogWriter for LogWorker {
         if let Some(last) = batch.last() {
             self.notify_persisted(last.ticket);
         }
-        Ok(())
+        self.finish_repair()
     }
 
     fn execute(&mut self, command: LogCommand) -> Result<(), DiskError> {
@@ -73,7 +79,7 @@ impl LogWriter for LogWorker {
             LogCommand::Install { snapshot, sealed } => {
                 let machine = Box::new(sealed.install(&mut self.log)?);
                 let _ = self.events.send(DiskThreadsEvent::Data(DataEvent::Installed { snapshot, machine }));
-                Ok(())
+                self.finish_repair()
             }
             LogCommand::StoreDirIds { file, dir_ids, done } => {
                 file.save(&dir_ids)?;
@@ -91,6 +97,10 @@ impl LogWriter for LogWorker {
 }
 
 impl LogWorker {
+    fn finish_repair(&mut self) -> Result<(), DiskError> {
+        self.repairing.take_if(|_| self.log.lost().is_none()).map_or(Ok(()), |root| repair::finish(&root, Component::Log))
+    }
+
     fn notify_persisted(&self, ticket: Ticket) {
         // The protocol loop may have stopped.
         let _ = self.events.send(DiskThreadsEvent::Persisted(ticket));
@@ -111,7 +121,7 @@ mod tests {
     use keyspace::{Command, PutRequest};
     use runtime::disk_thread::step;
     use std::sync::mpsc::channel;
-    use storage::{Disk, Identity, LogOptions, LogSchedule};
+    use storage::{Identity, LogOptions, LogSchedule};
     use tokio::sync::mpsc::unbounded_channel;
 
     const ENTRIES: u64 = 40;
@@ -135,7 +145,7 @@ mod tests {
         let segments = || std::fs::read_dir(dir.path().join("log")).unwrap().count();
 
         let (events, mut event_rx) = unbounded_channel();
-        let mut writer = LogWorker { log: store.log, events, metrics: Arc::new(Metrics::new(NodeId(2))) };
+        let mut writer = LogWorker { repairing: None, log: store.log, events, metrics: Arc::new(Metrics::new(NodeId(2))) };
         let (commands, command_rx) = channel();
         let mut schedule = LogSchedule::default();
         let mut step = |writer: &mut LogWorker| step(writer, &mut schedule, &command_rx).unwrap();

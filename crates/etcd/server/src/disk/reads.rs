@@ -9,7 +9,9 @@ use etcd_member::DataFileId;
 use etcd_storage::HistoryReader;
 use keyspace::PageRequest;
 use runtime::disk_thread::DiskThread;
-use storage::LogReader;
+use std::io::ErrorKind;
+use storage::repair::{Component, Damage};
+use storage::{DiskError, LogReader, is_unreadable};
 use tokio::sync::mpsc::UnboundedSender;
 
 /// A command for the read thread. Commands run in order.
@@ -39,8 +41,17 @@ pub(crate) fn start(
 fn execute(log: &LogReader, command: ReadCommand) -> Result<DiskThreadsEvent, FatalError> {
     Ok(match command {
         ReadCommand::Fetch(Fetch { reader, first, last, budget }) => {
-            DiskThreadsEvent::Fetched { reader, entries: log.read(first, last, budget)? }
+            DiskThreadsEvent::Fetched { reader, entries: log.read(first, last, budget).map_err(read_failure)? }
         }
         ReadCommand::Page { file, reader, request } => DiskThreadsEvent::Data(DataEvent::Page(file, reader.read(request)?)),
     })
+}
+
+/// Corruption restarts the member, which then repairs its WAL.
+fn read_failure(error: DiskError) -> FatalError {
+    if error.source.kind() == ErrorKind::InvalidData || is_unreadable(&error.source) {
+        Damage::new(Component::Log, error.path.as_str(), error.source).into()
+    } else {
+        error.into()
+    }
 }

@@ -114,7 +114,17 @@ pub(crate) fn member(
         entries_kept: config.snapshot_catchup_entries,
         ..Options::default()
     };
-    let protocol = ProtocolRunner::new(me, Protocol::new(settings, recovered, seed, clock.now()), options.clone());
+    let mut raft = Protocol::new(settings, recovered, seed, clock.now());
+    if let Some(bound) = log.lost {
+        tracing::warn!(
+            "the WAL lost entries after index {}; this member recovers them from the leader. Until then it does not campaign, and \
+             votes only for a member that provably has them. If no leader is elected although all members run, stop them and run \
+             `quorate recover` on an intact member, or `quorate salvage` if there is none",
+            log.last
+        );
+        raft.recover_lost_entries(bound);
+    }
+    let protocol = ProtocolRunner::new(me, raft, options.clone());
     let replica = Replica::new(me, protocol.state(), machine, codec, configuration, options);
     (protocol, replica)
 }

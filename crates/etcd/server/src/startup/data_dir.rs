@@ -5,10 +5,13 @@ use crate::config::Config;
 use crate::error::StartError;
 use etcd_migrate::data_dir::{clear_staging, inspect_data_dir};
 use etcd_migrate::import;
-use etcd_storage::layout::{Contents, Layout, MEMBER, migrate};
-use etcd_storage::{ConfiguredWalDir, DataFileCacheSizes, MemberDirs, OpenOutcome, open_keyspace, restrict_permissions};
+use etcd_storage::layout::{Contents, Layout, LayoutError, MEMBER, migrate};
+use etcd_storage::{
+    ConfiguredWalDir, DataFileCacheSizes, MemberDirs, OpenOutcome, open_keyspace, repair_metadata, restrict_permissions,
+    with_wal_repair,
+};
 use runtime::busy::log_if_slow;
-use runtime::clock::random_u64;
+use runtime::clock::{random_u64, wall};
 use storage::{Disk, LogOptions};
 use tracing::{info, warn};
 
@@ -17,6 +20,15 @@ pub(crate) fn open(config: &Config) -> Result<(OpenOutcome, Disk), StartError> {
     // The path must be absolute: it is recorded in the WAL directory, and may be read from any working directory.
     let data_dir = std::path::absolute(&config.data_dir).unwrap_or_else(|_| config.data_dir.clone());
     import::resume(&data_dir)?;
+    let new_disk = config.test_disk.unwrap_or(Disk::private);
+    let layout = Layout::current(&data_dir);
+    let member_dirs = || MemberDirs {
+        data: layout.disk(new_disk),
+        log: config.wal_dir.as_deref().map(|directory| ConfiguredWalDir { disk: new_disk(directory), generate_id: random_u64 }),
+    };
+    if matches!(Contents::of(&data_dir), Ok(Contents::Current) | Err(LayoutError::Incomplete(_))) {
+        repair_metadata(&member_dirs(), wall().0)?;
+    }
     match inspect_data_dir(&data_dir)? {
         Contents::GoEtcd => log_if_slow(format!("importing the etcd data in {}", data_dir.display()), || {
             import::import_data_dir(&config.data_dir, config.wal_dir.as_deref())
@@ -31,13 +43,11 @@ pub(crate) fn open(config: &Config) -> Result<(OpenOutcome, Disk), StartError> {
     if config.test_disk.is_some() {
         warn!("using a test disk: unsynced data is discarded when this process exits");
     }
-    let new_disk = config.test_disk.unwrap_or(Disk::private);
-    let layout = Layout::current(&data_dir);
-    let disk = layout.disk(new_disk);
-    let log = config.wal_dir.as_deref().map(|directory| ConfiguredWalDir { disk: new_disk(directory), generate_id: random_u64 });
     let reading = format!("reading the log in {}", config.wal_dir.as_ref().unwrap_or(&config.data_dir).display());
-    let directories = MemberDirs { data: disk.clone(), log };
-    let opened = log_if_slow(reading, || open_keyspace(directories, LogOptions::default(), DataFileCacheSizes::default()))?;
+    let directories = member_dirs();
+    let disk = directories.data.clone();
+    let open = |directories| open_keyspace(directories, LogOptions::default(), DataFileCacheSizes::default());
+    let opened = log_if_slow(reading, || with_wal_repair(&directories, wall().0, open))?;
     // Any output of an unfinished conversion is now stale.
     clear_staging(&data_dir)?;
     // Restrict permissions only now that the directories are known to belong to a member.

@@ -24,16 +24,19 @@ enum Step {
     RenameDataFile,
 }
 
-const STEPS: [Step; 11] = [
+const STEPS: [Step; 14] = [
     Step::RemovePlaceholder,
     Step::CreateMember,
     Step::Move(data::DIR),
     Step::RenameDataFile,
     Step::Move("log"),
+    Step::Move(storage::LOG_SUMMARY),
     Step::Move(dir_ids::FILE),
+    Step::Move("births.copy"),
     Step::Move(RECOVERY_FLAG),
     Step::Move("journal.old"),
     Step::Move("journal"),
+    Step::Move("quorate.copy"),
     Step::Move(LOCK),
     Step::Move(MARKER),
 ];

@@ -10,9 +10,9 @@
 
 use crate::error::OpenError;
 use crate::file_names::LOG_MARKER;
-use crate::marker::{RecordedWalDir, read, with_checksum};
+use crate::marker::{RecordedWalDir, read, replace_with_copy, with_checksum};
 use std::fmt;
-use storage::{Disk, DiskError, Identity, replace_file};
+use storage::{Disk, DiskError, Identity};
 
 pub(super) const TEMP_FILE: &str = "quorate-log.tmp";
 
@@ -37,7 +37,7 @@ impl WalOwner {
 
     /// Atomically and durably replaces the file.
     pub(super) fn write(&self, disk: &Disk) -> Result<(), DiskError> {
-        replace_file(disk, TEMP_FILE, LOG_MARKER, self.encode().as_bytes())
+        replace_with_copy(disk, TEMP_FILE, LOG_MARKER, self.encode().as_bytes())
     }
 
     fn encode(&self) -> String {

@@ -54,7 +54,7 @@ pub enum Invariant {
     NoCrash,
     /// No proposal is applied twice.
     AppliedOnce,
-    /// A wiped or corrupt member neither votes nor counts toward a quorum until a leader has confirmed a commit index to it.
+    /// A member that lost synced data does not vote as if it had never acknowledged that data.
     AbstainAfterDataLoss,
     /// Each operation takes effect atomically between its invocation and its response.
     Linearizability,

@@ -254,7 +254,7 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
         world: &mut World<Raft<S>>,
         member: usize,
         state: &RecoveredState,
-        _store: &mut RaftStore<S::MachineStorage>,
+        store: &mut RaftStore<S::MachineStorage>,
         configuration: &Configuration,
         now: Instant,
     ) -> raft::Raft {
@@ -267,10 +267,18 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
             configuration: configuration.clone(),
         };
         let node = &mut world.members[member];
-        // Corruption at the end of a log looks like a torn write, so the operator who repairs the disk configures the member to
-        // abstain.
-        let config = raft::Config { id: id(member), abstains: node.corrupt, ..world.plan.config.clone() };
-        raft::Raft::new(config, recovered, node.rng.draw(), now)
+        let config = raft::Config { id: id(member), ..world.plan.config.clone() };
+        let mut core = raft::Raft::new(config, recovered, node.rng.draw(), now);
+        let lost = store.lost();
+        #[cfg(feature = "mutants")]
+        let lost = match world.plan.mutant {
+            Some(crate::options::Mutant::ForgetsLostEntries) => None,
+            _ => lost,
+        };
+        if let Some(bound) = lost {
+            core.recover_lost_entries(bound);
+        }
+        core
     }
 
     fn describe_start(state: &RecoveredState) -> String {
@@ -298,7 +306,7 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
     }
 
     fn abstains(core: &raft::Raft) -> bool {
-        core.abstains()
+        core.lost_entries().is_some()
     }
 
     fn install(

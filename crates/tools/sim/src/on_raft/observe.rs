@@ -59,9 +59,7 @@ impl<S: Stack> Checker<Raft<S>> {
             self.on_heartbeat_ack(member, from, context);
         }
         self.check_commit(member, raft.committed());
-        if self.members[member].corrupt {
-            self.check_abstention(member, raft.abstains());
-        }
+        self.update_lost_entries(member);
         if self.members[member].is_leader() {
             self.check_quorum_contact(member, now);
             if matches!(input_record, InputSummary::Received { .. }) {
@@ -109,18 +107,8 @@ impl<S: Stack> Checker<Raft<S>> {
                 format!("member {} sent a message to itself or to an unknown member ({to})", member + 1),
             );
         };
-        let participates = matches!(
-            message.body,
-            Body::Vote { granted: true }
-                | Body::PreVote { granted: true }
-                | Body::RequestVote { .. }
-                | Body::RequestPreVote { .. }
-        );
-        if participates && self.members[member].corrupt {
-            self.violate(
-                Invariant::AbstainAfterDataLoss,
-                format!("member {} took part in an election after losing synced data", member + 1),
-            );
+        if let Body::RequestVote { last, .. } | Body::RequestPreVote { last } = message.body {
+            self.check_vote_after_loss(member, last);
         }
         match &message.body {
             Body::Append { previous, entries, .. } => self.check_append_sent(member, message.term, *previous, entries),

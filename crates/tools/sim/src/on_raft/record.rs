@@ -44,6 +44,8 @@ pub(crate) struct SettingsForInvariants {
 /// Per-member state.
 #[derive(Debug)]
 pub(crate) struct RaftMemberCheckerState {
+    /// The last synced entry before the WAL lost entries, until the log has reached it again.
+    pub(super) lost: Option<Position>,
     /// Highest applied ordinal reported to the protocol.
     pub(super) reported_applied: u64,
     /// The member's term if it was leader at the start of this step, otherwise 0.
@@ -167,6 +169,7 @@ impl RaftMemberCheckerState {
             exited_incarnations: vec![0; members],
             received_incarnations: vec![0; members],
             before_snapshot: None,
+            lost: None,
             transfer_term: 0,
             vote_requests: vec![[(0, Position::ZERO); 2]; members],
         }

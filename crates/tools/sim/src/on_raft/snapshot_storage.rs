@@ -10,9 +10,10 @@ use crate::on_raft::machine_storage::{MachineStorage, OpenedDir, OutgoingSnapsho
 use crate::on_raft::store::CLUSTER_ID;
 use bytes::{Buf, BufMut, Bytes};
 use consensus::{Configuration, HardState, NodeId, Position, Restore, Snapshot};
-use etcd_storage::OpenError;
+use etcd_storage::{CorruptWal, OpenError};
 use std::io;
 use std::marker::PhantomData;
+use std::time::Duration;
 use storage::{Disk, DiskError, DiskOperation, DurablePosition, Identity, Log, LogOptions};
 
 const CREATED_MARKER: &str = "created";
@@ -51,12 +52,16 @@ impl<M: Restore + 'static> MachineStorage for SnapshotStorage<M> {
             create(&disk, options, identity)?;
         }
         let newest = find_newest(&disk)?;
-        let mut log = Log::open(&disk, options, identity)?;
         let position = newest.as_ref().map_or(Position::ZERO, |newest| newest.snapshot.position);
+        let open = || match Log::open(&disk, options, identity)? {
+            log if log.contains(position) || position.index > log.base().index => Ok(log),
+            log => Err(OpenError::Gap { base: log.base().index, snapshot: position.index }),
+        };
+        let mut log = open().or_else(|error| {
+            CorruptWal { root: &disk, wal: &disk, identity, covered: position, has_peers: true }.repair(error, Duration::ZERO)?;
+            open()
+        })?;
         if !log.contains(position) {
-            if position.index <= log.base().index {
-                return Err(OpenError::Gap { base: log.base().index, snapshot: position.index });
-            }
             // Either a crash preceded the log reset, or the snapshot includes entries that were durable on other members but not
             // yet in the local log.
             log.reset_to(position)?;

@@ -10,7 +10,7 @@ use crate::system_under_test::Store;
 use crate::world::{World, id};
 use bytes::Bytes;
 use consensus::{Entry, Fetch, Persist, Position, SmallMap, Snapshot, StateMachine};
-use etcd_storage::OpenError;
+use etcd_storage::{OpenError, WalRepairError};
 use storage::{DiskError, Log, LogReader, RecoveredLogMetadata, RecoveryError};
 
 /// The id of the simulated cluster.
@@ -24,6 +24,13 @@ pub(crate) struct RaftStore<K: MachineStorage> {
     pub(super) receiving: SmallMap<usize, (u64, K::Writing)>,
     /// Held while the process runs.
     _lock: storage::Lock,
+}
+
+impl<K: MachineStorage> RaftStore<K> {
+    /// See [`Log::lost`].
+    pub(super) fn lost(&self) -> Option<Position> {
+        self.log.lost()
+    }
 }
 
 impl<K: MachineStorage> Store for RaftStore<K> {
@@ -83,6 +90,9 @@ pub(super) fn open<S: Stack>(
         }
     };
     let OpenedDir { recovered, log, machine_storage, lock, configuration } = opened;
+    if world.members[member].corrupt {
+        world.checker.borrow_mut().on_corrupt_wal_opened(member, &recovered);
+    }
     let state = RecoveredState {
         hard_state: recovered.hard_state,
         base: recovered.base,
@@ -138,9 +148,7 @@ fn open_failed<S: Stack>(world: &mut World<Raft<S>>, member: usize, error: &Open
         OpenError::Disk(disk_error) | OpenError::Log(RecoveryError::Disk(disk_error)) => world.start_failed(member, disk_error),
         OpenError::Data(error) if failed => world.start_failed(member, error),
         // The member reports the corrupt file and stays down until it is repaired.
-        OpenError::Log(_) | OpenError::EntriesLost { .. } if node.corrupt || node.silently_corrupt => {
-            stay_down(world, member, error)
-        }
+        OpenError::WalRepair(WalRepairError::NoPeers { .. }) if node.corrupt => stay_down(world, member, error),
         OpenError::Data(_) if node.silently_corrupt => stay_down(world, member, error),
         // No synced data was corrupted, so recovery must succeed.
         other => world.violate(Invariant::SyncBeforeAck, format!("member {} cannot start: {other}", member + 1)),

@@ -37,7 +37,8 @@ impl MachineStorage for DataFileStorage {
         id: NodeId,
         may_create: bool,
     ) -> Result<Option<OpenedDir<Self>>, OpenError> {
-        let store = match etcd_storage::open_keyspace(disk, options, SMALL_CACHES)? {
+        let open = |dirs| etcd_storage::open_keyspace(dirs, options, SMALL_CACHES);
+        let store = match etcd_storage::with_wal_repair(&disk.into(), std::time::Duration::ZERO, open)? {
             OpenOutcome::Member(store) => *store,
             OpenOutcome::Blank(_) if !may_create => return Ok(None),
             OpenOutcome::Blank(blank) => {

@@ -32,13 +32,9 @@ impl<S: Stack> Checker<Raft<S>> {
             self.violate(Invariant::OneVotePerTerm, detail);
         }
         let Some(candidate) = self.member_of(candidate).filter(|&index| index != member) else { return };
-        // A member that lost its persisted vote may vote for the candidate that has already won.
-        let won = self.leaders.get(&term).is_some_and(|&(leader, _)| self.member_of(leader) == Some(candidate));
-        if self.members[member].corrupt && won {
-            return;
-        }
         // The candidate's log must be at least as up-to-date as the voter's (§5.4.1).
         let (requested, last) = self.members[member].protocol.vote_requests[candidate][0];
+        self.check_vote_after_loss(member, last);
         let voter_last = self.voting_position(member);
         if requested != term || last < voter_last {
             let detail =

@@ -3,6 +3,7 @@
 mod append;
 mod election;
 mod lease;
+mod lost_entries;
 mod members;
 mod progress;
 mod read;

@@ -1,0 +1,127 @@
+//! Decides at startup whether a corrupt WAL can be repaired. [`LogRepair`] rewrites it, and Raft recovers the lost entries.
+
+use crate::data::{DataFileCacheSizes, DataFileDir};
+use crate::directory::{LockedDir, lock_dirs};
+use crate::error::OpenError;
+use crate::open::{OpenOutcome, OpenedMemberDir};
+use crate::wal_directory::MemberDirs;
+use consensus::{Position, StateMachine};
+use std::time::Duration;
+use storage::repair::{self, Component, Damage, RepairError};
+use storage::{Disk, DiskOperation, Identity, LogOptions, LogRepair, RecoveryError, is_unreadable};
+
+/// The reason that a WAL cannot be repaired or used.
+#[derive(Debug, thiserror::Error)]
+pub enum WalRepairError {
+    #[error("{cause}. The member's latest vote is lost, so it cannot rejoin under its id. {}", replacement(*.identity))]
+    VoteLost { cause: String, identity: Identity },
+    #[error("{cause}. The data file lacks the lost entries, and lists no other voter to recover them from. {}", replacement(*.identity))]
+    NoPeers { cause: String, identity: Identity },
+    #[error("{cause}. The data file is unusable too. {}", replacement(*.identity))]
+    NoDataFile { cause: String, identity: Identity },
+    #[error(
+        "{0} has not yet recovered the entries that its corrupt WAL lost. Start it and let it catch up with a leader, or use \
+         another member. If no member is intact, run `quorate salvage`"
+    )]
+    Unfinished(Identity),
+    #[error(transparent)]
+    Limit(RepairError),
+}
+
+fn replacement(identity: Identity) -> String {
+    format!(
+        "If the other members have a quorum, run `quorate member remove {}` and `quorate member add`, and start this member on \
+         an empty directory. Otherwise run `quorate salvage` or restore a snapshot",
+        identity.member()
+    )
+}
+
+/// Opens a member with `open`, and repairs its WAL if that fails on corruption. `now` is the wall clock.
+pub fn with_wal_repair(
+    dirs: &MemberDirs,
+    now: Duration,
+    open: impl Fn(MemberDirs) -> Result<OpenOutcome, OpenError>,
+) -> Result<OpenOutcome, OpenError> {
+    let opened = open(dirs.clone()).or_else(|error| {
+        repair_member(dirs, error, now)?;
+        open(dirs.clone())
+    })?;
+    if matches!(&opened, OpenOutcome::Member(member) if member.recovered.lost.is_none()) {
+        repair::finish(&dirs.data, Component::Log)?;
+    }
+    Ok(opened)
+}
+
+fn repair_member(dirs: &MemberDirs, error: OpenError, now: Duration) -> Result<(), OpenError> {
+    if wal_damage(&error).is_none() {
+        return Err(error);
+    }
+    let LockedDir::Member(member) = lock_dirs(dirs.clone(), LogOptions::default())? else { return Err(error) };
+    let (root, identity) = (&member.disk, member.identity);
+    let machine = match DataFileDir::open(root, identity, DataFileCacheSizes::default())?.load() {
+        Ok(Some(machine)) => machine,
+        Err(failure @ crate::DataError::Disk(_)) => return Err(failure.into()),
+        Ok(None) | Err(_) => return Err(WalRepairError::NoDataFile { cause: error.to_string(), identity }.into()),
+    };
+    let has_peers = machine.members().any(|peer| peer.id != identity.member().0 && !peer.is_learner);
+    CorruptWal { root, wal: member.wal_location.disk(root), identity, covered: machine.applied(), has_peers }.repair(error, now)
+}
+
+/// The WAL of a locked member that failed to open.
+pub struct CorruptWal<'a> {
+    /// The data directory.
+    pub root: &'a Disk,
+    /// The directory that contains the WAL.
+    pub wal: &'a Disk,
+    pub identity: Identity,
+    /// The state machine's durable position.
+    pub covered: Position,
+    /// Whether there is another voter as of `covered`.
+    pub has_peers: bool,
+}
+
+impl CorruptWal<'_> {
+    /// Repairs the WAL where that is safe. Returns `error`, the failure to open it, if that is not corruption.
+    pub fn repair(self, error: OpenError, now: Duration) -> Result<(), OpenError> {
+        let Some(damage) = wal_damage(&error) else { return Err(error) };
+        let (cause, identity) = (error.to_string(), self.identity);
+        let is_end_lost = matches!(error, OpenError::EntriesLost { .. });
+        let Some(plan) = LogRepair::plan(self.wal, identity, self.covered, is_end_lost)? else {
+            return Err(WalRepairError::VoteLost { cause, identity }.into());
+        };
+        if plan.lost().is_some() && !self.has_peers {
+            return Err(WalRepairError::NoPeers { cause, identity }.into());
+        }
+        begin_repair(self.root, &damage, now)?;
+        Ok(plan.execute()?)
+    }
+}
+
+pub(crate) fn begin_repair(root: &Disk, damage: &Damage, now: Duration) -> Result<(), OpenError> {
+    repair::begin(root, damage, now).map_err(|error| match error {
+        RepairError::Disk(error) => error.into(),
+        limit => WalRepairError::Limit(limit).into(),
+    })
+}
+
+fn wal_damage(error: &OpenError) -> Option<Damage> {
+    let (file, detail) = match error {
+        OpenError::Log(RecoveryError::Corrupt { segment, offset }) => {
+            (segment.as_str(), format!("invalid data at byte {offset}"))
+        }
+        OpenError::Log(RecoveryError::Missing { segment }) => (segment.as_str(), "the file is missing".to_owned()),
+        OpenError::Log(RecoveryError::Disk(error)) if error.operation == DiskOperation::Read && is_unreadable(&error.source) => {
+            (error.path.as_str(), error.source.to_string())
+        }
+        OpenError::EntriesLost { .. } | OpenError::Gap { .. } => ("log", error.to_string()),
+        _ => return None,
+    };
+    Some(Damage::new(Component::Log, file, detail))
+}
+
+impl OpenedMemberDir {
+    /// Fails while the WAL lacks entries that the member may have acknowledged.
+    pub fn ensure_wal_complete(&self) -> Result<(), OpenError> {
+        self.recovered.lost.map_or(Ok(()), |_| Err(WalRepairError::Unfinished(self.identity).into()))
+    }
+}

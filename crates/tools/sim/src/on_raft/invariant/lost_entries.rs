@@ -1,0 +1,43 @@
+//! Invariant 22: a member whose WAL lost entries votes as if it still had them.
+
+use crate::checker::Checker;
+use crate::invariant::Invariant;
+use crate::on_raft::{Raft, Stack};
+use consensus::Position;
+use storage::RecoveredLogMetadata;
+
+impl<S: Stack> Checker<Raft<S>> {
+    /// Permits the changes of a repair. A member that reports no loss must still have all synced entries.
+    pub(crate) fn on_corrupt_wal_opened(&mut self, member: usize, recovered: &RecoveredLogMetadata) {
+        let record = &mut self.members[member];
+        if recovered.lost.is_none() {
+            return;
+        }
+        record.hard_state_synced.committed = 0;
+        if recovered.hard_state.epoch > record.hard_state_synced.epoch {
+            record.hard_state_synced = recovered.hard_state;
+        }
+        let synced = &record.log[..std::mem::take(&mut record.synced) as usize];
+        if let Some(last) = synced.last().filter(|last| Some(last.position) > record.protocol.lost) {
+            record.protocol.lost = Some(last.position);
+            record.lost_entries = synced.to_vec();
+        }
+    }
+
+    /// Checks a member's vote, also for itself, for a log that ends at `last`.
+    pub(crate) fn check_vote_after_loss(&mut self, member: usize, last: Position) {
+        if let Some(lost) = self.members[member].protocol.lost.filter(|&lost| last < lost) {
+            let detail = format!("member {} lost entries up to {lost}, but supports a log that ends at {last}", member + 1);
+            self.violate(Invariant::AbstainAfterDataLoss, detail);
+        }
+    }
+
+    /// Lifts the restriction once the member has synced as much as it lost.
+    pub(crate) fn update_lost_entries(&mut self, member: usize) {
+        let record = &mut self.members[member];
+        record
+            .protocol
+            .lost
+            .take_if(|lost| record.log[..record.synced as usize].last().is_some_and(|last| last.position >= *lost));
+    }
+}
