@@ -26,6 +26,9 @@ impl Zab {
     pub(crate) fn on_diff(&mut self, upto: Position) {
         let last = self.history.last();
         if let Some(leader) = self.begin_catching_up(last) {
+            if self.needs_snapshot() {
+                return self.request_snapshot(Position::ZERO);
+            }
             self.explain(Decision::IsBroughtUpToDate { leader, from: last, sync: SyncMode::Diff { upto } });
         }
     }
@@ -34,6 +37,9 @@ impl Zab {
     pub(crate) fn on_truncate(&mut self, to: Position) {
         let last = self.history.last();
         let Some(leader) = self.begin_catching_up(to) else { return };
+        if self.needs_snapshot() {
+            return self.request_snapshot(Position::ZERO);
+        }
         if to > last {
             return self.stop_following(LeaveReason::Nonsense { what: "TRUNC is past the end of the local log" });
         }
@@ -251,7 +257,7 @@ impl Zab {
         }
         // Decreases only if the old snapshot was ahead of the leader's; the excess was never committed.
         self.committed = self.committed.min(position);
-        self.trusted = true;
+        self.trusted = !self.is_repairing();
         let RoleState::Following(following) = &mut self.role else { return };
         if following.stage != Stage::Installing {
             return;
@@ -269,6 +275,7 @@ impl Zab {
         let RoleState::Following(following) = &mut self.role else { return };
         let (leader, epoch) = (following.leader, following.epoch);
         self.current = epoch;
+        self.trusted |= self.repair_bound.take().is_some();
         self.disk.on_hard_state_changed();
         if self.config.has_mutation(Mutant::NewLeaderAckedBeforeSync) {
             following.stage = Stage::Acked;

@@ -118,11 +118,11 @@ pub enum Decision {
         /// The synchronization mode.
         sync: SyncMode,
     },
-    /// This server requested a snapshot, because TRUNC would remove applied transactions.
+    /// This server requested a snapshot, because TRUNC would remove applied transactions, or because its history is corrupt.
     WantsSnapshot {
         /// The leader.
         leader: NodeId,
-        /// The last transaction that TRUNC would keep.
+        /// The last transaction that TRUNC would keep; zero if the history is corrupt.
         cut: Position,
         /// The last transaction that its state machine has applied.
         applied: Position,
@@ -205,6 +205,9 @@ impl fmt::Display for Decision {
             }
             Decision::IsBroughtUpToDate { leader: NodeId(leader), from, sync } => {
                 write!(f, "syncing with leader {leader} from {}: {sync}", ZxidDisplay(*from))
+            }
+            Decision::WantsSnapshot { leader: NodeId(leader), cut: Position::ZERO, .. } => {
+                write!(f, "requesting a snapshot from leader {leader}: no local data is usable")
             }
             Decision::WantsSnapshot { leader: NodeId(leader), cut, applied } => {
                 let (cut, applied) = (ZxidDisplay(*cut), ZxidDisplay(*applied));

@@ -162,7 +162,7 @@ impl Zab {
 
     /// A voter initially votes for itself, and an observer abstains (`getInitId`, `getInitLastLoggedZxid`, `getPeerEpoch`).
     fn initial_vote(&mut self) -> Vote {
-        if !self.is_voter {
+        if !self.is_voter || self.is_repairing() {
             return Vote::NONE;
         }
         // After a leadership transfer, vote for the successor in one election.
@@ -369,8 +369,16 @@ impl Zab {
         if (!self.is_voter || election.is_withdrawn) && !self.is_up_to_date(notification.vote) {
             return;
         }
+        // A vote for this server predates the damage. Completing its quorum makes the peers try to connect, fail, and vote again.
+        if self.is_repairing() && !self.is_up_to_date(notification.vote) && notification.vote.leader != self.id().0 as i64 {
+            return;
+        }
         let round = notification.round;
         if round < self.round {
+            // Java ignores a vote without a candidate, so only a vote for a peer brings it into this round.
+            if self.is_repairing() && proposal == Vote::NONE && notification.vote.leader == from.0 as i64 && self.may_lead(from) {
+                self.change_vote(notification.vote);
+            }
             return;
         }
         let is_later_round = round > self.round;

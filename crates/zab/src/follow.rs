@@ -233,7 +233,7 @@ impl Zab {
         let RoleState::Following(following) = &mut self.role else { return };
         let leader = following.leader;
         if following.wants_snapshot {
-            return self.stop_following(LeaveReason::Nonsense { what: "received TRUNC after reporting an empty log" });
+            return self.stop_following(LeaveReason::Nonsense { what: "received DIFF or TRUNC after reporting an empty log" });
         }
         following.wants_snapshot = true;
         following.since = self.now;
@@ -276,6 +276,7 @@ impl Zab {
             self.current = epoch;
             self.disk.on_hard_state_changed();
         }
-        self.send_after(self.disk.latest_ticket(), leader, Packet::AckEpoch { current, last });
+        let ack = if self.is_repairing() { self.repair_ack_epoch(epoch > accepted) } else { Packet::AckEpoch { current, last } };
+        self.send_after(self.disk.latest_ticket(), leader, ack);
     }
 }

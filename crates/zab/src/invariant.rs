@@ -24,6 +24,7 @@ impl Zab {
         match &self.role {
             RoleState::Leading(leading) => {
                 assert!(self.is_voter, "leader is not a voter");
+                assert!(!self.is_repairing(), "leader has lost its history");
                 assert!(self.installing.is_none(), "leader is installing a snapshot");
                 if leading.is_established() {
                     let epoch = leading.epoch.expect("established leader has an epoch");

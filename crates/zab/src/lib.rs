@@ -105,6 +105,7 @@
 //! | `history`, `disk` | the in-memory log tail; pending writes and withheld messages |
 //! | `lists` | quorums during a membership change by rolling restart |
 //! | `memberships` | quorums and leadership transfer during dynamic reconfiguration |
+//! | `repair` | voting and recovery after the loss of the history |
 //! | `transfer` | leadership transfer on request |
 //! | `decision`, `reason` | decision events and their reasons |
 //! | `invariant` | single-server invariants |
@@ -147,6 +148,7 @@ mod read;
 mod read_only;
 mod reason;
 mod rejection;
+mod repair;
 mod role;
 mod status;
 mod suspicion;
@@ -227,6 +229,8 @@ pub struct Zab {
     disk: PersistTracker,
     /// False if the database may have lost data.
     trusted: bool,
+    /// An upper bound of the lost history; see `repair`.
+    repair_bound: Option<Position>,
     /// The newest durable snapshot.
     snapshot: Position,
 
@@ -294,11 +298,15 @@ impl Zab {
     ///
     /// Panics if `recovered` is inconsistent: `tail` must end at `last`, and `snapshot` must not exceed `last`.
     pub fn new(config: Config, recovered: Recovered, seed: u64, now: Instant) -> Zab {
+        Zab::start(config, recovered, None, seed, now)
+    }
+
+    fn start(config: Config, recovered: Recovered, repair_bound: Option<Position>, seed: u64, now: Instant) -> Zab {
         let Recovered { promise, snapshot, last, tail, before, trusted } = recovered;
         let memberships = config
             .reconfiguration
             .as_ref()
-            .map(|reconfiguration| Memberships::new(reconfiguration, promise.current, last, &tail));
+            .map(|reconfiguration| Memberships::new(reconfiguration, promise.current, repair_bound.unwrap_or(last), &tail));
         let history = LogTail::new(before, tail);
         assert_eq!(history.last(), last, "recovered tail must end at the last log position");
         assert!(snapshot <= last, "snapshot {snapshot} is past the last position {last}");
@@ -325,6 +333,7 @@ impl Zab {
             disk: PersistTracker::new(last),
             history,
             trusted,
+            repair_bound,
             snapshot,
             role: RoleState::Looking(Looking::new(now)),
             round: 0,
@@ -548,7 +557,7 @@ impl Zab {
 
     /// Whether this server may soon lead: a peer that treats it as leader may have newer information.
     fn may_lead_soon(&self) -> bool {
-        self.is_voter && (self.memberships.is_some() || matches!(self.role, RoleState::Looking(_)))
+        self.is_voter && !self.is_repairing() && (self.memberships.is_some() || matches!(self.role, RoleState::Looking(_)))
     }
 
     fn on_connected(&mut self, peer: NodeId, link: LinkKind) {

@@ -21,6 +21,10 @@ pub enum Mutant {
     PendingListDoesNotCount,
     /// A local process pause is treated as a peer timeout.
     BlamesOthersForAbsence,
+    /// A server with a corrupt history votes as if it had never acknowledged anything.
+    RepairForgetsAcknowledgements,
+    /// A server with a corrupt history accepts a DIFF that continues it.
+    RepairAcceptsDiff,
 }
 
 impl Config {

@@ -64,6 +64,7 @@ impl Zab {
         self.round = round;
         self.polls.reset(self.now + self.config.poll_interval());
         match u64::try_from(vote.leader).map(NodeId) {
+            Ok(leader) if leader == self.id() && self.is_repairing() => self.become_looking(self.now + self.config.finalize_wait),
             Ok(leader) if leader == self.id() => self.become_leader(),
             Ok(leader) => {
                 // Disconnect peers that expected this server to win.

@@ -44,6 +44,8 @@ pub struct DiskImage {
     pub(crate) entries: Vec<Entry>,
     /// Upper bound on the entries that a Raft log lost to corruption.
     pub(crate) lost: Option<Position>,
+    /// Zab: an upper bound of a corrupt history, until NEWLEADER is written.
+    pub(crate) repair_bound: Option<Position>,
 }
 
 impl Disk {
@@ -80,7 +82,7 @@ impl Disk {
         self.sync(usize::MAX);
         let base = snapshot.metadata.position;
         self.snapshot = Some(snapshot);
-        self.synced = DiskImage { hard_state: self.written.hard_state, base, entries: Vec::new(), lost: self.written.lost };
+        self.synced = DiskImage { base, entries: Vec::new(), ..self.written };
         self.written = self.synced.clone();
     }
 }
@@ -113,6 +115,7 @@ impl DiskImage {
     fn apply(&mut self, persist: &Persist) {
         if let Some(hard_state) = persist.promise {
             self.hard_state = hard_state;
+            self.repair_bound.take_if(|_| hard_state.current == hard_state.epoch);
         }
         if let Some(append) = &persist.append {
             assert!(append.after == self.base || self.contains(append.after), "log gap before {:?}", append.after);

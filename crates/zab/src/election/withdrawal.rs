@@ -21,8 +21,9 @@ impl Zab {
     }
 
     /// Whether the candidate's history is at least as recent as this server's.
-    pub(super) fn is_up_to_date(&self, vote: Vote) -> bool {
-        (vote.epoch, vote.zxid) >= (self.current as i64, self.history.last().zxid() as i64)
+    pub(crate) fn is_up_to_date(&self, vote: Vote) -> bool {
+        let (current, last) = self.required_history();
+        (vote.epoch, vote.zxid) >= (current as i64, last.zxid() as i64)
     }
 
     /// Withdraws if this server is isolated and its vote can spread, or else ends a withdrawal.

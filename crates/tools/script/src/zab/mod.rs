@@ -1,5 +1,6 @@
 //! The script [`Protocol`] implementation for Zab and Fast Leader Election.
 
+mod corrupt;
 mod display;
 pub(crate) mod memberships;
 mod settings;
@@ -85,8 +86,12 @@ impl Protocol for Zab {
             before: log.base,
             trusted: true,
         };
-        zab::Zab::new(settings.config_for(state.id, &state.members.new, state.extra_state), recovered, state.id.0, state.now)
-            .with_observing(settings.observer_config)
+        let config = settings.config_for(state.id, &state.members.new, state.extra_state);
+        let core = match log.repair_bound {
+            Some(bound) => zab::Zab::repairing(config, log.hard_state, bound, state.id.0, state.now),
+            None => zab::Zab::new(config, recovered, state.id.0, state.now),
+        };
+        core.with_observing(settings.observer_config)
     }
 
     fn attachment(core: &zab::Zab, message: &Message) -> ReconfigInfo {
@@ -124,6 +129,9 @@ impl Protocol for Zab {
 
     /// `reconfig 3 1 2 4`: a client of member 3 sets the voters to 1, 2 and 4.
     fn command(world: &mut World<Zab>, name: &str, args: &mut Args<'_>) -> Result<bool, Box<dyn Error>> {
+        if name == "corrupt" {
+            return corrupt::run(world, args).map(|()| true);
+        }
         if name != "reconfig" {
             return Ok(false);
         }
