@@ -13,6 +13,7 @@ pub mod originals;
 pub mod priority;
 pub mod quotas;
 pub mod reconfig;
+pub mod repair;
 pub mod restore;
 pub mod scripts;
 pub mod secure;

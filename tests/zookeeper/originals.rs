@@ -16,6 +16,7 @@ pub mod observers;
 pub mod operators;
 pub mod priority;
 pub mod reconfig;
+pub mod repair;
 pub mod sasl;
 pub mod secure_clients;
 pub mod security;

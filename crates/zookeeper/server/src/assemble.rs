@@ -9,10 +9,10 @@ use crate::membership::Memberships;
 use crate::reconfig::reconfiguration;
 use consensus::Rng;
 use replica::{Options, OverloadPolicy};
-use runtime::clock::{Clock, random_u64};
+use runtime::clock::{Clock, random_u64, wall};
 use std::time::Duration;
 use znodes::{AuthSchemes, Settings};
-use zookeeper_storage::{OpenedStoreParts, Recovered};
+use zookeeper_storage::{OpenedStoreParts, Recovered, RepairPolicy};
 
 /// Retry interval for connecting to the leader, which may not know yet that it was elected. A Java leader listens only once it
 /// does, and Java learners try five times, 100 ms apart (`Learner.connectToLeader`). More attempts in the same period connect
@@ -63,6 +63,14 @@ pub(crate) fn storage_options(config: &Config) -> zookeeper_storage::Options {
     }
 }
 
+pub(crate) fn repair_policy(config: &Config) -> RepairPolicy {
+    let configuration = config.configuration();
+    RepairPolicy {
+        has_peers: configuration.voters.iter().any(|&id| id != config.me() && configuration.weight(id) > 0),
+        now: wall().0,
+    }
+}
+
 /// Loads the tree from the newest snapshot, or creates an empty one.
 pub(crate) fn load_tree(store: &OpenedStoreParts, factory: &TreeFactory) -> Result<Tree, FatalError> {
     match &store.newest {
@@ -96,6 +104,7 @@ pub(crate) fn member(
         goes_on: recovered.can_resume_epoch,
         ..zab::Config::new(config.me(), configuration.clone())
     };
+    let repair_bound = recovered.repair_bound;
     let recovered = zab::Recovered {
         promise: recovered.hard_state,
         snapshot: recovered.snapshot,
@@ -123,7 +132,11 @@ pub(crate) fn member(
     let mut observer_config = zab::ObserverConfig::default();
     (observer_config.masters, observer_config.reconnect_delay) =
         (config.observer_master_port.is_some(), config.observer_reconnect_delay);
-    let protocol = Protocol::new(zab_config, recovered, random_u64(), clock.now())
+    let protocol = match repair_bound {
+        Some(bound) => Protocol::repairing(zab_config, recovered.promise, bound, random_u64(), clock.now()),
+        None => Protocol::new(zab_config, recovered, random_u64(), clock.now()),
+    };
+    let protocol = protocol
         .with_observing(observer_config)
         .with_client_drain()
         .with_read_only_after(config.read_only_mode.then(|| config.tick.max(READ_ONLY_DELAY_MIN)));

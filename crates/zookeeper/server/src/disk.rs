@@ -13,6 +13,7 @@ pub(crate) mod data;
 mod event;
 pub(crate) mod log;
 mod restore;
+mod rewrites;
 mod transfer;
 mod upload;
 
@@ -20,5 +21,6 @@ pub(crate) use data::SnapshotAndFetchCommand;
 pub(crate) use event::DiskEvent;
 pub(crate) use log::LogCommand;
 pub(crate) use restore::TreeFactory;
+pub(crate) use rewrites::RewriteQueue;
 pub(crate) use transfer::{ReceivedSnapshot, SnapshotTransfers};
 pub(crate) use upload::{UploadedSnapshotImporter, UploadedTree};

@@ -72,6 +72,10 @@ impl StartError {
 impl From<OpenError> for StartError {
     fn from(error: OpenError) -> StartError {
         match error {
+            _ if error.damage().is_some() => StartError::Data(format!(
+                "{error}. No leader can repair this server: restore a backup, or copy the readable data to a new directory with \
+                 quorate salvage"
+            )),
             OpenError::Disk(error) | OpenError::Log(LogError::Disk(error)) | OpenError::Snapshot(SnapshotError::Disk(error)) => {
                 StartError::Disk(error)
             }

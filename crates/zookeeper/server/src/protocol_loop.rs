@@ -274,6 +274,7 @@ impl ProtocolLoop {
             DiskEvent::Installed { position, tree } => {
                 self.replica_outbox.push(MessageFromProtocol::Installed { position, tree })
             }
+            DiskEvent::Damaged(damage) => self.status.rewrites.push(damage),
             DiskEvent::Failed(error) => return Err(error),
         }
         Ok(())
@@ -424,7 +425,7 @@ impl ProtocolLoop {
         let Message::Packet(packet @ Packet::Snapshot { position }) = message else {
             unreachable!("SendSnapshot carries a Snapshot packet");
         };
-        let snapshot = self.snapshot_transfers.send(*position);
+        let snapshot = self.snapshot_transfers.send(*position, self.status.rewrites.clone());
         self.quorum.send_snapshot(to, packet, snapshot);
     }
 

@@ -2,6 +2,7 @@
 
 mod lifecycle;
 mod ports;
+mod rewrite;
 mod standalone_peers;
 
 pub(crate) use lifecycle::ActivityReportRequest;

@@ -9,6 +9,7 @@ mod peer_infos;
 
 pub(crate) use mutex::lock;
 
+use crate::disk::RewriteQueue;
 use crate::engine::Protocol;
 use crate::metrics::MemberCounters;
 use crate::peer::quorum::LinkStats;
@@ -38,6 +39,7 @@ pub(crate) struct SharedStatus {
     pub(crate) peer_infos: PeerImplementationTable,
     /// Whether a restore is in progress.
     pub(crate) is_restoring: AtomicBool,
+    pub(crate) rewrites: RewriteQueue,
     integrity: Integrity,
 }
 

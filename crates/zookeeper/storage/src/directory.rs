@@ -12,6 +12,12 @@ pub(crate) const LOCK: &str = "quorate.lock";
 
 pub(crate) const JOURNAL: &str = "quorate.journal";
 
+/// Created by the operator to trust an empty directory once.
+pub(crate) const INITIALIZE: &str = "initialize";
+
+/// Created by the operator to start once with the remaining data, although synced data is missing.
+pub(crate) const ACCEPT_LOSS: &str = "quorate.accept-loss";
+
 /// Stores the epoch that a standalone server uses exclusively.
 pub(crate) const STANDALONE_EPOCH: &str = "quorate.alone";
 
@@ -118,6 +124,21 @@ pub(crate) fn sync_version_dir(disk: &Disk) -> Result<(), DiskError> {
 pub(crate) fn recreate_file(disk: &Disk, path: &str) -> Result<File, DiskError> {
     remove_if_present(disk, path)?;
     disk.create(path).map_err(disk_error(disk, DiskOperation::Create, path))
+}
+
+/// Atomically replaces `name` in [`VERSION_DIR`]. The change is durable after [`sync_version_dir`].
+pub(crate) fn replace_unsynced(disk: &Disk, name: &str, bytes: &[u8]) -> Result<File, DiskError> {
+    let temp = temp_path(name);
+    let file = recreate_file(disk, &temp)?;
+    file.write_at(0, bytes).map_err(disk_error(disk, DiskOperation::Write, &temp))?;
+    file.sync().map_err(disk_error(disk, DiskOperation::Sync, &temp))?;
+    disk.rename(&temp, &path(name)).map_err(disk_error(disk, DiskOperation::Rename, &temp))?;
+    Ok(file)
+}
+
+/// The last component of a path.
+pub(crate) fn file_name(path: &str) -> &str {
+    path.rsplit('/').next().unwrap_or(path)
 }
 
 /// Reads up to `bytes_max` bytes of a file. Returns `None` if it does not exist.

@@ -15,10 +15,15 @@
 //! durable before the first one is logged. After a crash, both Java and Quorate complete the update. This is safe because a
 //! server that has a transaction also has all earlier ones, including the epoch's entire initial history.
 
-use crate::directory::{path, read_small, recreate_file, remove, sync_version_dir, temp_path};
+mod repair;
+
+pub(crate) use repair::{RepairMarker, StoredEpochs};
+
+use crate::directory::{path, read_small, remove, replace_unsynced, sync_version_dir};
 use crate::error::OpenError;
 use consensus::HardState;
-use storage::{Disk, DiskError, DiskOperation, disk_error};
+use std::fmt::Display;
+use storage::{Disk, DiskError};
 
 const ACCEPTED: &str = "acceptedEpoch";
 const CURRENT: &str = "currentEpoch";
@@ -31,6 +36,8 @@ pub(crate) struct Epochs {
     current: u64,
     /// The value of currentEpoch.tmp, if it exists.
     pending: Option<u64>,
+    /// The contents of currentEpoch during a repair. `current` then changes only in memory.
+    marker: Option<RepairMarker>,
 }
 
 impl Epochs {
@@ -38,7 +45,9 @@ impl Epochs {
     /// update (QuorumPeer.loadDataBase). In `standalone` mode the log takes precedence: standalone Java servers neither read nor
     /// write these files, so their zxids may have advanced past them.
     pub(crate) fn open(disk: &Disk, last: u64, standalone: bool) -> Result<Epochs, OpenError> {
-        let (mut accepted, mut current) = (read(disk, ACCEPTED)?, read(disk, CURRENT)?);
+        let marker = RepairMarker::read(disk)?;
+        let mut accepted = read(disk, ACCEPTED)?;
+        let mut current = if let Some(marker) = marker { Some(marker.current) } else { read(disk, CURRENT)? };
         if standalone {
             current = current.filter(|current| *current >= last);
             accepted = accepted.filter(|accepted| *accepted >= current.unwrap_or(last));
@@ -50,7 +59,7 @@ impl Epochs {
             current_epoch = last;
         }
         let accepted_epoch = accepted.unwrap_or(if standalone { current_epoch } else { last });
-        let mut epochs = Epochs { disk: disk.clone(), accepted: accepted_epoch, current: current_epoch, pending };
+        let mut epochs = Epochs { disk: disk.clone(), accepted: accepted_epoch, current: current_epoch, pending, marker };
         if last > current_epoch || epochs.accepted < current_epoch {
             return Err(OpenError::Epochs { last, current: current_epoch, accepted: epochs.accepted });
         }
@@ -75,8 +84,11 @@ impl Epochs {
 
     /// Makes `epoch` current. The epoch's initial history must already be durable.
     pub(crate) fn set_current(&mut self, epoch: u64) -> Result<(), DiskError> {
-        self.replace(CURRENT, epoch)?;
         self.current = epoch;
+        if self.marker.is_some() {
+            return Ok(());
+        }
+        self.replace(CURRENT, epoch)?;
         if self.pending.take().is_some() {
             remove(&self.disk, &path(PENDING))?;
         }
@@ -106,12 +118,8 @@ impl Epochs {
         self.set_current(hard_state.current.max(last))
     }
 
-    fn replace(&mut self, name: &str, epoch: u64) -> Result<(), DiskError> {
-        let temp = temp_path("epoch");
-        let file = recreate_file(&self.disk, &temp)?;
-        file.write_at(0, epoch.to_string().as_bytes()).map_err(disk_error(&self.disk, DiskOperation::Write, &temp))?;
-        file.sync().map_err(disk_error(&self.disk, DiskOperation::Sync, &temp))?;
-        self.disk.rename(&temp, &path(name)).map_err(disk_error(&self.disk, DiskOperation::Rename, &temp))?;
+    fn replace(&mut self, name: &str, value: impl Display) -> Result<(), DiskError> {
+        replace_unsynced(&self.disk, name, value.to_string().as_bytes())?;
         sync_version_dir(&self.disk)
     }
 }

@@ -4,6 +4,7 @@ use crate::snapshot::SnapshotError;
 use consensus::Position;
 use std::fmt;
 use storage::DiskError;
+use storage::repair::RepairError;
 
 /// An error from opening a server's directories.
 #[derive(Debug, thiserror::Error)]
@@ -72,11 +73,41 @@ pub enum OpenError {
         marker: String,
     },
     /// `myid` or an epoch file is malformed.
-    #[error("{file} does not contain a valid number")]
+    #[error(
+        "{file} does not contain a valid number. On a standalone server, remove the file. In an ensemble whose majority is \
+         serving, move version-2 out of dataDir and dataLogDir, and start this server again"
+    )]
     NotANumber {
         /// The file's path.
         file: String,
     },
+    /// acceptedEpoch is damaged.
+    #[error(
+        "{file} is corrupt or missing, so this server may break a promise to a leader. While a majority of the other servers is \
+         serving, move version-2 out of dataDir and dataLogDir, keep myid, and start this server again. If you changed the file \
+         on purpose, create {marker} instead"
+    )]
+    LostVote {
+        /// The file's path.
+        file: String,
+        /// The file that permits one start.
+        marker: String,
+    },
+    /// currentEpoch is damaged.
+    #[error("{file} is missing or does not contain the epoch that this server wrote")]
+    LostEpoch {
+        /// The file's path.
+        file: String,
+    },
+    /// Only a leader can complete the directory.
+    #[error("{file} records an unfinished repair, which needs the leader of this server's ensemble")]
+    RepairUnfinished {
+        /// The path of `currentEpoch`.
+        file: String,
+    },
+    /// A repair may not begin.
+    #[error(transparent)]
+    Repair(RepairError),
     /// The epoch files are inconsistent with each other or with the log.
     #[error("inconsistent epochs: the last transaction has epoch {last}, currentEpoch is {current}, acceptedEpoch is {accepted}")]
     Epochs {
@@ -87,6 +118,12 @@ pub enum OpenError {
         /// The value of `acceptedEpoch`.
         accepted: u64,
     },
+}
+
+impl From<RepairError> for OpenError {
+    fn from(error: RepairError) -> OpenError {
+        if let RepairError::Disk(error) = error { OpenError::Disk(error) } else { OpenError::Repair(error) }
+    }
 }
 
 /// An error from transaction log recovery.
@@ -113,6 +150,21 @@ pub enum LogError {
         /// The first transaction after the gap.
         after: Position,
     },
+    /// The end of the history is lost. The log was not modified.
+    #[error(
+        "{file}: the data ends at zxid {:#x}, but this server had synced up to {:#x}; the log was not modified. If you replaced \
+         the files on purpose, create quorate.accept-loss in dataDir and restart",
+        last.zxid(),
+        synced.zxid()
+    )]
+    Truncated {
+        /// The last log file, or the one that should exist.
+        file: String,
+        /// The last readable transaction.
+        last: Position,
+        /// A transaction that was durable.
+        synced: Position,
+    },
     /// A file was written by a newer ZooKeeper or Quorate release. The log was not modified.
     #[error("{file} has log format version {version}, but only version 2 is supported; the log was not modified")]
     Version {
@@ -134,6 +186,13 @@ pub enum LogError {
 /// A non-fatal anomaly found during recovery.
 #[derive(Debug)]
 pub enum Warning {
+    /// The server has no usable history, and waits for a leader's.
+    Repairing {
+        /// An upper bound of the lost history.
+        bound: Position,
+    },
+    /// `quorate.accept-loss` took effect.
+    LossAccepted,
     /// `snapshot.trust.empty` took effect.
     MissingSnapshotTrusted,
     /// `snapshot.trust.empty` is set, but was not needed.
@@ -142,7 +201,7 @@ pub enum Warning {
     SnapshotSkipped(SnapshotError),
     /// A partially received snapshot was removed. This server never acknowledged it to the leader.
     SnapshotRemoved(SnapshotError),
-    /// An unreadable log file was skipped, because the newest snapshot covers it.
+    /// An unreadable log file or its start was skipped, because the newest snapshot covers it.
     LogSkipped(LogError),
     /// The last log file was removed, because a crash left it empty.
     LogRemoved {
@@ -175,11 +234,20 @@ impl fmt::Display for Warning {
             Warning::MissingSnapshotTrusted => f.write_str(
                 "snapshot.trust.empty=true: found no snapshot, and assumed that the transaction log is complete. Remove the setting now",
             ),
+            Warning::Repairing { bound } => write!(
+                f,
+                "the local data is corrupt: this server serves no clients until a leader has sent it a snapshot, and votes only \
+                 for a server that has reached zxid {:#x}. If no leader is elected although all servers run, acknowledged writes \
+                 may exist only in corrupt files: stop all servers, salvage the most recent data directory (quorate salvage), \
+                 and give every server a copy of the result",
+                bound.zxid()
+            ),
+            Warning::LossAccepted => f.write_str("found quorate.accept-loss: did not check for missing transactions, and removed it"),
             Warning::TrustEmptyUnused => f.write_str("snapshot.trust.empty=true is not needed, and can hide lost snapshots: remove it"),
             Warning::SnapshotSkipped(error) => write!(f, "skipped an unreadable snapshot: {error}"),
             Warning::SnapshotRemoved(error) => write!(f, "removed a partially received snapshot: {error}"),
             Warning::LogSkipped(error) => {
-                write!(f, "skipped an old log file that a snapshot covers: {error}")
+                write!(f, "skipped corrupt transactions that a snapshot covers: {error}")
             }
             Warning::LogRemoved { file } => write!(f, "removed empty log file {file}"),
             Warning::LogSetAside { file, bytes, dir } => {

@@ -4,6 +4,7 @@
 //!   dataDir/
 //!     myid                          the server id
 //!     initialize                    created by the operator to allow an empty start (needed only if autocreate is off)
+//!     quorate.accept-loss           created by the operator to start once although synced data is missing
 //!     quorate.lock                  held by the process that has the directory open
 //!     quorate.journal, ….old        recent events
 //!     quorate.set-aside.<hex zxid>/ local data that a leader's history replaced
@@ -13,9 +14,10 @@
 //!       acceptedEpoch               the highest epoch that this server has accepted
 //!       currentEpoch                the epoch of the last leader that it synchronized with
 //!       currentEpoch.tmp            the pending currentEpoch, whose entries may already be in the log
-//!       quorate.servers             the current and previous memberships
+//!       quorate.servers, ….copy     the current and previous memberships
 //!   dataLogDir/version-2/           (defaults to dataDir/version-2)
 //!       log.<hex zxid>              transactions starting at that zxid
+//!       quorate.synced              evidence of what was durable
 //! ```
 //!
 //! [`open`] recovers these files and returns [`OpenedStoreParts`] for the caller to distribute: the [`Log`] to the writer thread,
@@ -32,8 +34,10 @@
 //!   write, sync, log truncation, rename, directory sync, removal of old log files. A crash leaves the old state or the new one,
 //!   and never
 //!   loses acknowledged data.
-//! - The log must cover the range from the newest valid snapshot to the newest snapshot, or startup fails.
+//! - The log must cover the range from the newest valid snapshot to the newest snapshot, or [`open`] fails.
+//!   [`open_and_repair`] then waits for a leader's history.
 
+mod damage;
 mod directory;
 mod epochs;
 mod error;
@@ -43,8 +47,11 @@ mod membership;
 mod options;
 mod snapshot;
 mod standalone;
+mod startup;
 mod store;
+mod witness;
 
+pub use damage::read_damage;
 pub use error::{LogError, OpenError, Warning};
 pub use install::{MergeError, merge};
 pub use log::{Log, LogReader, SetAsideData, purge_unlocked};
@@ -54,4 +61,7 @@ pub use snapshot::{
     PublishedSnapshot, ReceiveProgress, SnapshotBackupReader, SnapshotError, SnapshotReader, SnapshotReceiver, SnapshotWriter,
     Snapshots, SyncedTemporarySnapshot, UploadedSnapshot,
 };
-pub use store::{Lock, OpenedStoreParts, Recovered, journal_add, journal_tail, lock_if_used, my_id, open, reject_foreign};
+pub use startup::RepairPolicy;
+pub use store::{
+    Lock, OpenedStoreParts, Recovered, journal_add, journal_tail, lock_if_used, my_id, open, open_and_repair, reject_foreign,
+};

@@ -14,16 +14,20 @@
 //! entries, then the epochs. An append at an earlier position first truncates the log durably ([`truncate`]).
 
 mod appender;
+mod bound;
+mod covered;
 mod index;
 mod mark;
 mod purge;
 mod reader;
 mod record;
 mod recovery;
+mod replace;
 mod set_aside;
 mod tail_scan;
 mod truncate;
 
+pub(crate) use bound::upper_bound;
 pub use purge::purge_unlocked;
 pub use reader::LogReader;
 pub(crate) use recovery::has_log_files;
@@ -34,10 +38,12 @@ use crate::epochs::Epochs;
 use crate::error::{OpenError, Warning};
 use crate::options::Options;
 use crate::snapshot::{PublishedSnapshot, Snapshots, SyncedTemporarySnapshot};
+use crate::witness::{Evidence, Head, Links, Witness};
 use appender::Appender;
 use consensus::{Append, Entry, HardState, Persist, Position};
 use index::Index;
 use recovery::{RecoveredLog, file_zxids, recover};
+use replace::RepairStage;
 use std::io;
 use std::sync::{Arc, Mutex};
 use storage::{Disk, DiskError, DiskOperation, File, disk_error};
@@ -46,13 +52,14 @@ struct LogFile {
     /// The zxid in the file name.
     number: u64,
     file: Arc<File>,
+    /// The offset of `first`. Earlier bytes may be corrupt.
+    start: u64,
     first: Position,
     last: Position,
 }
 
 /// The recovered contents of the log.
 pub(crate) struct RecoveredContents {
-    pub(crate) base: Position,
     pub(crate) last: Position,
     pub(crate) before: Position,
     pub(crate) tail: Vec<Entry>,
@@ -79,6 +86,9 @@ pub struct Log {
     pub(crate) corrupt_snapshots: Vec<Position>,
     current: Option<Appender>,
     set_aside: Vec<SetAsideData>,
+    /// `None` until the history is known to be complete.
+    witness: Option<Witness>,
+    repair: Option<RepairStage>,
     failed: bool,
 }
 
@@ -90,10 +100,23 @@ impl Log {
         options: Options,
         snapshots: Snapshots,
         snapshot: Position,
+        evidence: &Evidence,
     ) -> Result<(Log, RecoveredContents), OpenError> {
-        let recovery = recover(disk, &snapshots.positions()?, snapshot, options.batch_bytes as u64, options.tail_bytes)?;
+        let recovery =
+            recover(disk, &snapshots.positions()?, snapshot, options.batch_bytes as u64, options.tail_bytes, evidence)?;
+        let epochs = Epochs::open(data, recovery.last.epoch, options.standalone)?;
+        Ok(Log::new(disk, options, snapshots, epochs, snapshot, recovery))
+    }
+
+    fn new(
+        disk: &Disk,
+        options: Options,
+        snapshots: Snapshots,
+        epochs: Epochs,
+        snapshot: Position,
+        recovery: RecoveredLog,
+    ) -> (Log, RecoveredContents) {
         let RecoveredLog { files, index, base, last, before, tail, warnings } = recovery;
-        let epochs = Epochs::open(data, last.epoch, options.standalone)?;
         let log = Log {
             disk: disk.clone(),
             options,
@@ -108,9 +131,25 @@ impl Log {
             corrupt_snapshots: Vec::new(),
             current: None,
             set_aside: Vec::new(),
+            witness: None,
+            repair: None,
             failed: false,
         };
-        Ok((log, RecoveredContents { base, last, before, tail, warnings }))
+        (log, RecoveredContents { last, before, tail, warnings })
+    }
+
+    /// Records that the recovered history is complete. `links` are those of the previous witness.
+    pub(crate) fn confirm_recovery(&mut self, mut links: Links) -> Result<(), DiskError> {
+        let numbers = file_zxids(&self.disk)?;
+        links.retain(|first, _| numbers.binary_search(&first.zxid()).is_ok());
+        let mut preceding = Some(self.base).filter(|&base| base == self.valid_snapshot);
+        for file in &self.files {
+            if let Some(preceding) = preceding.replace(file.last).filter(|_| file.first.index == 1) {
+                links.insert(file.first, preceding);
+            }
+        }
+        self.witness = Some(Witness::create(&self.disk, self.head(), &links)?);
+        self.epochs.end_repair()
     }
 
     /// Writes `batch` in order. It is durable once the next [`Log::sync`] returns. An append at an earlier position first sets
@@ -123,6 +162,7 @@ impl Log {
                 }
                 if let Some(hard_state) = hard_state {
                     log.hard_state = *hard_state;
+                    log.track_repair(*hard_state);
                 }
             }
             log.flush()
@@ -133,8 +173,17 @@ impl Log {
     pub fn sync(&mut self) -> Result<(), DiskError> {
         self.unless_failed(|log| {
             log.sync_entries()?;
-            log.epochs.persist(&log.hard_state, log.last.epoch)
+            let current = log.hard_state.current;
+            log.with_witness(|witness| witness.announce(current))?;
+            log.epochs.persist(&log.hard_state, log.last.epoch)?;
+            log.finish_repair()?;
+            log.record_head()
         })
+    }
+
+    /// Syncs the evidence of earlier syncs. Until then, a power failure can make damage to their transactions look like a torn write.
+    pub fn sync_witness(&mut self) -> Result<(), DiskError> {
+        self.unless_failed(|log| log.with_witness(Witness::sync))
     }
 
     /// Records that a local snapshot is durable and, as in Java, rolls the log: the next entry starts a new file.
@@ -153,6 +202,7 @@ impl Log {
         self.sync()?;
         self.unless_failed(|log| {
             let position = sealed.position();
+            log.begin_replacing(position)?;
             log.close_file()?;
             // Transactions before the log's base exist only in snapshots.
             let in_log = shared > Position::ZERO && shared >= log.base;
@@ -172,6 +222,8 @@ impl Log {
             log.files.clear();
             *log.index.lock().expect("index lock poisoned") = Index::new(position);
             (log.base, log.last, log.valid_snapshot) = (position, position, position);
+            log.corrupt_snapshots.retain(|&corrupt| corrupt < position);
+            log.witness = Some(Witness::create(&log.disk, log.head(), &Links::new())?);
             Ok(durable)
         })
     }
@@ -184,7 +236,8 @@ impl Log {
     /// Syncs and closes the log.
     pub fn close(mut self) -> Result<(), DiskError> {
         self.sync()?;
-        self.unless_failed(Log::close_file)
+        self.unless_failed(Log::close_file)?;
+        self.sync_witness()
     }
 
     /// The latest hard state, which may not be synced yet.
@@ -217,6 +270,22 @@ impl Log {
         result
     }
 
+    fn with_witness(&mut self, work: impl FnOnce(&mut Witness) -> Result<(), DiskError>) -> Result<(), DiskError> {
+        self.witness.as_mut().map_or(Ok(()), work)
+    }
+
+    /// All entries must be durable.
+    fn record_head(&mut self) -> Result<(), DiskError> {
+        let head = self.head();
+        self.with_witness(|witness| witness.record(head))
+    }
+
+    fn head(&self) -> Head {
+        let HardState { epoch: accepted, current, .. } = self.epochs.hard_state();
+        let open_file = self.current.as_ref().map(|appender| (appender.number(), appender.synced()));
+        Head { last: self.last, open_file, accepted, current, next_current: current.max(self.last.epoch) }
+    }
+
     fn append(&mut self, append: &Append) -> Result<(), DiskError> {
         let Append { after, entries } = append;
         assert!(self.base <= *after, "log starts after {} and cannot be truncated to {after}", self.base);
@@ -237,6 +306,7 @@ impl Log {
 
     /// Records `epoch` as pending, because its transactions may become durable before currentEpoch is updated.
     fn prepare_epoch(&mut self, epoch: u64) -> Result<(), DiskError> {
+        self.with_witness(|witness| witness.announce(epoch))?;
         let last = self.last.epoch;
         if last > self.epochs.current() && epoch > last {
             // Only one epoch can be pending, so make the previous one current.
@@ -251,10 +321,12 @@ impl Log {
             self.sync_entries()?;
         }
         if self.current.is_none() {
+            let preceding = self.last;
+            self.with_witness(|witness| witness.link(entry.position, preceding))?;
             let current = Appender::create(&self.disk, self.options, entry.position)?;
             self.index.lock().expect("index lock poisoned").add_file(current.number(), current.file());
             let (number, file, position) = (current.number(), current.file(), entry.position);
-            self.files.push(LogFile { number, file, first: position, last: position });
+            self.files.push(LogFile { number, file, start: record::FILE_HEADER_BYTES, first: position, last: position });
             self.current = Some(current);
         }
         let current = self.current.as_mut().expect("appender was created above");
@@ -283,7 +355,9 @@ impl Log {
     /// Syncs and closes the current file. Recovery treats the existence of a later file as proof that earlier ones were durable.
     fn close_file(&mut self) -> Result<(), DiskError> {
         self.sync_entries()?;
-        self.current.take().map_or(Ok(()), Appender::close)
+        let Some(current) = self.current.take() else { return Ok(()) };
+        current.close()?;
+        self.record_head()
     }
 
     /// Durably discards the entries following `after`.
@@ -292,6 +366,7 @@ impl Log {
             return Ok(());
         }
         self.close_file()?;
+        self.with_witness(Witness::retract)?;
         while let Some(LogFile { number, .. }) = self.files.pop_if(|file| file.first > after) {
             directory::remove(&self.disk, &log_path(number))?;
             // Sync each removal, or a crash could leave a gap between files that no snapshot covers.

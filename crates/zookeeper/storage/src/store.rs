@@ -1,13 +1,13 @@
 //! Opens and recovers a server's directories.
 
-use crate::directory::{self, JOURNAL, LOCK, VERSION_DIR};
+use crate::directory::{self, ACCEPT_LOSS, INITIALIZE, JOURNAL, LOCK, VERSION_DIR};
 use crate::epochs::parse_number;
-use crate::error::{LogError, OpenError, Warning};
-use crate::log::{Log, RecoveredContents, has_log_files};
-use crate::membership::read_servers;
+use crate::error::{OpenError, Warning};
+use crate::log::{Log, RecoveredContents};
 use crate::options::Options;
-use crate::snapshot::{PublishedSnapshot, SnapshotSearch, Snapshots};
+use crate::snapshot::{PublishedSnapshot, Snapshots};
 use crate::standalone;
+use crate::startup::{RecoveredStore, RepairPolicy, Startup};
 use bytes::Bytes;
 use consensus::{Entry, HardState, Position};
 use journal::{Journal, JournalLine};
@@ -17,7 +17,6 @@ use storage::{Disk, DiskError, DiskOperation, disk_error, list_dir};
 /// The marker file of an etcd data directory in formats 1 and 2.
 const ETCD_MARKER: &str = "quorate";
 const MY_ID: &str = "myid";
-const INITIALIZE: &str = "initialize";
 
 /// The recovered state of a server. All of it is synced.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -37,6 +36,8 @@ pub struct Recovered {
     /// False if the directory is empty and neither autocreate nor `initialize` allows that. Such a server may have lost
     /// acknowledged data, so it cannot vote for itself (Java gives it zxid −1).
     pub trusted: bool,
+    /// Set if the history is damaged, and a leader must replace it: an upper bound of its last transaction. The state is then empty.
+    pub repair_bound: Option<Position>,
     /// Whether the server is standalone and may continue in its epoch, because no other server has written in it.
     pub can_resume_epoch: bool,
 }
@@ -94,6 +95,27 @@ pub fn journal_add(data: &Disk, time: &str, text: &str) -> Result<(), DiskError>
 ///
 /// Rejected directories are not modified, except that a torn log tail may have been truncated.
 pub fn open(data: Disk, log: Disk, options: Options, empty: impl FnOnce() -> Vec<Bytes>) -> Result<OpenedStoreParts, OpenError> {
+    open_with(data, log, options, None, empty)
+}
+
+/// Like [`open`], but also repairs damage where that is safe, and records it in the repair history.
+pub fn open_and_repair(
+    data: Disk,
+    log: Disk,
+    options: Options,
+    policy: RepairPolicy,
+    empty: impl FnOnce() -> Vec<Bytes>,
+) -> Result<OpenedStoreParts, OpenError> {
+    open_with(data, log, options, Some(policy), empty)
+}
+
+fn open_with(
+    data: Disk,
+    log: Disk,
+    options: Options,
+    policy: Option<RepairPolicy>,
+    empty: impl FnOnce() -> Vec<Bytes>,
+) -> Result<OpenedStoreParts, OpenError> {
     let separate_log_dir = data.describe("") != log.describe("");
     // Check before creating any file, because the directory may belong to another program.
     reject_foreign(&data)?;
@@ -114,55 +136,18 @@ pub fn open(data: Disk, log: Disk, options: Options, empty: impl FnOnce() -> Vec
     }
 
     let snapshots = Snapshots::new(&data);
-    let SnapshotSearch { mut newest, mut invalid } = snapshots.search()?;
-    // `snapshot.0` is empty, so its corruption loses nothing.
-    invalid.retain(|(position, _)| *position > Position::ZERO);
-    let mut trusted = true;
-    let mut trust_warning = options.trust_empty_snapshot.then_some(Warning::TrustEmptyUnused);
-    if newest.is_none() {
-        if let Some((_, error)) = invalid.into_iter().next() {
-            return Err(error.into());
-        }
-        invalid = Vec::new();
-        if !has_log_files(&log)? {
-            trusted = options.autocreate || options.standalone || directory::read_small(&data, INITIALIZE, 0)?.is_some();
-        } else if !options.trust_empty_snapshot {
-            return Err(OpenError::NoSnapshot { dir: data.describe(VERSION_DIR) });
-        } else if read_servers(&data)?.is_some() && directory::read_small(&data, INITIALIZE, 0)?.is_none() {
-            // An earlier start wrote a snapshot, so the setting is left over, and the log may have been purged since.
-            return Err(OpenError::SnapshotsLost { dir: data.describe(VERSION_DIR), marker: data.describe(INITIALIZE) });
-        } else {
-            trust_warning = Some(Warning::MissingSnapshotTrusted);
-        }
-    }
-    let snapshot = newest.as_ref().map_or(Position::ZERO, PublishedSnapshot::position);
-    let (mut log, contents) = match Log::open(&data, &log, options, snapshots.clone(), snapshot) {
-        // The unreadable snapshot may have covered the gap, so report it as the cause.
-        Err(OpenError::Log(LogError::Missing { .. })) if !invalid.is_empty() => return Err(invalid.swap_remove(0).1.into()),
-        opened => opened?,
-    };
-    log.corrupt_snapshots = invalid.iter().map(|(position, _)| *position).collect();
-    let RecoveredContents { base, last, before, tail, warnings: log_warnings } = contents;
-    let hard_state = log.hard_state();
-    // An invalid snapshot beyond the log is fatal, unless the server never entered its epoch and thus never acknowledged it.
-    if let Some(newer) = invalid.iter().position(|(position, _)| *position > last && position.epoch <= hard_state.current) {
-        return Err(invalid.swap_remove(newer).1.into());
-    }
-    if invalid.iter().any(|(position, _)| *position > last) {
-        snapshots.remove_newer(last)?;
-    }
-    if newest.is_none() && trusted {
-        // With this snapshot, the next start no longer needs `snapshot.trust.empty`.
-        newest = Some(write_initial_snapshot(&snapshots, empty())?);
-    }
-    remove_initialize(&data)?;
+    let startup = Startup::read(&data, &log, options, &snapshots)?;
+    let RecoveredStore { log, newest, contents, trusted, repair_bound } = startup.recover(policy, empty)?;
+    let RecoveredContents { last, before, tail, warnings } = contents;
+    let mut hard_state = log.hard_state();
+    // As in any recovery, a transaction implies its epoch.
+    hard_state.current = hard_state.current.max(repair_bound.map_or(0, |bound| bound.epoch));
+    remove_marker(&data, INITIALIZE)?;
+    remove_marker(&data, ACCEPT_LOSS)?;
     let can_resume_epoch = standalone::resolve_epoch(&data, options.standalone, hard_state)?;
     let journal = Journal::open_as(&data, JOURNAL)?;
-    let recovered = Recovered { hard_state, last, snapshot, base, before, tail, trusted, can_resume_epoch };
-    let snapshot_warning = |(position, error)| {
-        if position > last { Warning::SnapshotRemoved(error) } else { Warning::SnapshotSkipped(error) }
-    };
-    let warnings = invalid.into_iter().map(snapshot_warning).chain(log_warnings).chain(trust_warning).collect();
+    let (snapshot, base) = (newest.as_ref().map_or(Position::ZERO, PublishedSnapshot::position), log.base());
+    let recovered = Recovered { hard_state, last, snapshot, base, before, tail, trusted, repair_bound, can_resume_epoch };
     let lock = Lock { _data: data_lock, _log: log_lock };
     Ok(OpenedStoreParts { recovered, log, newest, snapshots, journal, warnings, lock })
 }
@@ -221,20 +206,12 @@ fn take_lock(disk: &Disk) -> Result<storage::Lock, OpenError> {
     }
 }
 
-fn write_initial_snapshot(snapshots: &Snapshots, chunks: Vec<Bytes>) -> Result<PublishedSnapshot, DiskError> {
-    let mut writer = snapshots.take(Position::ZERO)?;
-    for chunk in chunks {
-        writer.write(&chunk)?;
-    }
-    writer.finish()?.publish()
-}
-
-/// The `initialize` file is valid for one start only (FileTxnSnapLog.restore).
-fn remove_initialize(data: &Disk) -> Result<(), DiskError> {
-    match data.remove(INITIALIZE) {
+/// An operator's marker file is valid for one start only (FileTxnSnapLog.restore).
+fn remove_marker(data: &Disk, name: &str) -> Result<(), DiskError> {
+    match data.remove(name) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         removed => {
-            removed.map_err(disk_error(data, DiskOperation::Remove, INITIALIZE))?;
+            removed.map_err(disk_error(data, DiskOperation::Remove, name))?;
             data.sync_dir("").map_err(disk_error(data, DiskOperation::Sync, ""))
         }
     }

@@ -73,7 +73,11 @@ fn recovery_detects(disk: &MemoryDisk, txns: &[TxnId], path: &str, sector: usize
             false
         }
         Err(OpenError::Log(
-            LogError::Corrupt { .. } | LogError::Inconsistent { .. } | LogError::Missing { .. } | LogError::Version { .. },
+            LogError::Corrupt { .. }
+            | LogError::Inconsistent { .. }
+            | LogError::Missing { .. }
+            | LogError::Version { .. }
+            | LogError::Truncated { .. },
         )) => {
             let names = corrupted.files("version-2");
             assert_eq!(names, disk.files("version-2"), "{path}, sector {sector}: failed recovery removed files");
@@ -158,6 +162,7 @@ fn reads_never_return_corrupt_entries() {
 
 /// Rewrites the log files as Java would have written them: dbid 0 and no sync marks.
 fn convert_to_java(disk: &MemoryDisk) {
+    disk.remove("version-2/quorate.synced").unwrap();
     for path in logs(disk) {
         disk.corrupt(&path, |bytes| {
             bytes[8..16].fill(0);
@@ -305,9 +310,12 @@ fn missing_file_is_detected_or_harmless() {
                 let logged = log_txns(&store, 500);
                 let contiguous = logged.is_empty() || txns.windows(logged.len()).any(|part| part == logged);
                 assert!(contiguous, "{path}: recovered log has a gap");
-                assert!(store.recovered.last == txns.last().unwrap().0 || files.last() == Some(path), "{path}");
+                assert!(store.recovered.last == txns.last().unwrap().0, "{path}");
             }
-            Err(error) => assert!(matches!(&error, OpenError::Log(LogError::Missing { .. })), "{path}: {error}"),
+            Err(error) => assert!(
+                matches!(&error, OpenError::Log(LogError::Missing { .. } | LogError::Truncated { .. })),
+                "{path}: {error}"
+            ),
         }
     }
 }

@@ -5,6 +5,7 @@ mod crash;
 mod install;
 mod originals;
 mod purge;
+mod repair;
 mod set_aside;
 mod store;
 

@@ -8,7 +8,7 @@ use storage::FileSystem;
 use zookeeper_storage::{LogError, OpenError, OpenedStoreParts, Options, SnapshotError};
 
 /// Writes and syncs transactions at the given `(epoch, index)` positions.
-fn write(store: &mut OpenedStoreParts, positions: &[(u64, u64)]) -> Vec<TxnId> {
+pub(crate) fn write(store: &mut OpenedStoreParts, positions: &[(u64, u64)]) -> Vec<TxnId> {
     let entries: Vec<_> =
         positions.iter().map(|&(epoch, index)| entry(Position::new(epoch, index), epoch * 100 + index, 50)).collect();
     let epoch = entries.last().unwrap().position.epoch;
@@ -19,7 +19,7 @@ fn write(store: &mut OpenedStoreParts, positions: &[(u64, u64)]) -> Vec<TxnId> {
     txns
 }
 
-fn snapshot(store: &mut OpenedStoreParts, txns: &[TxnId]) {
+pub(crate) fn snapshot(store: &mut OpenedStoreParts, txns: &[TxnId]) {
     let position = txns.last().unwrap().0;
     let writer = store.snapshots.take(position).unwrap();
     let durable = write_chunks(writer, &stream(position, txns)).unwrap().finish().unwrap().publish().unwrap();
@@ -31,7 +31,7 @@ fn purge(store: &mut OpenedStoreParts) {
 }
 
 fn names(disk: &MemoryDisk) -> Vec<String> {
-    let names = disk.files("version-2").into_iter();
+    let names = disk.files("version-2").into_iter().filter(|path| !path.ends_with("quorate.synced"));
     names.map(|path| path.trim_start_matches("version-2/").to_owned()).collect()
 }
 

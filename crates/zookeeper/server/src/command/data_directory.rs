@@ -18,7 +18,8 @@ pub(super) fn myid(dir: &Path) -> Result<Option<u64>, ConfigError> {
     match line.parse::<u64>().ok().filter(|&myid| i64::try_from(myid).is_ok()) {
         Some(myid) => Ok(Some(myid)),
         None => Err(ConfigError::Validation(format!(
-            "{} contains the invalid id {line:?}: expected the number N of this server's server.N line",
+            "{} contains the invalid id {line:?}: expected the number N of this server's server.N line. If the file is corrupt, \
+             write that number into it and restart",
             path.display()
         ))),
     }

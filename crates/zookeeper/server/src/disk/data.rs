@@ -107,9 +107,10 @@ impl SnapshotAndFetchWorker {
 
     fn execute(&mut self, command: SnapshotAndFetchCommand) -> Result<Option<DiskEvent>, FatalError> {
         match command {
-            SnapshotAndFetchCommand::Fetch(Fetch { reader, first, last, budget }) => {
-                let entries = self.reader.read(first, last, budget)?;
-                Ok(Some(DiskEvent::Fetched { reader, entries }))
+            SnapshotAndFetchCommand::Fetch(fetch) => {
+                let (entries, damage) = self.reader.fetch(&fetch)?;
+                self.report(damage.map(DiskEvent::Damaged));
+                Ok(Some(DiskEvent::Fetched { reader: fetch.reader, entries }))
             }
             SnapshotAndFetchCommand::Save { position, chunks } => {
                 self.active_snapshot = Some((chunks, self.snapshots.take(position)?));

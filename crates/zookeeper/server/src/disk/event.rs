@@ -4,8 +4,9 @@ use crate::engine::Tree;
 use crate::error::FatalError;
 use consensus::{Entry, FetchRecipient, Position, Ticket};
 use std::time::Duration;
+use storage::repair::Damage;
 use tokio::sync::mpsc::UnboundedSender;
-use zookeeper_storage::PublishedSnapshot;
+use zookeeper_storage::{PublishedSnapshot, read_damage};
 
 /// An event from the disk threads to the member.
 pub(crate) enum DiskEvent {
@@ -20,6 +21,8 @@ pub(crate) enum DiskEvent {
     },
     /// Entries read from the log.
     Fetched { reader: FetchRecipient, entries: Vec<Entry> },
+    /// A read for a learner found damage.
+    Damaged(Damage),
     /// The snapshot being taken is durable.
     Saved(PublishedSnapshot),
     /// The received snapshot and the entries after it are installed, resulting in `tree`.
@@ -31,6 +34,10 @@ pub(crate) enum DiskEvent {
 /// Returns a callback that reports a disk thread's error or panic to the protocol loop.
 pub(super) fn failure_reporter(events: UnboundedSender<DiskEvent>) -> impl Fn(Option<FatalError>) + Send {
     move |error| {
-        let _ = events.send(DiskEvent::Failed(error.unwrap_or(FatalError::Panicked)));
+        let error = match error {
+            Some(FatalError::Disk(error)) => read_damage(&error).map_or(FatalError::Disk(error), FatalError::Damaged),
+            error => error.unwrap_or(FatalError::Panicked),
+        };
+        let _ = events.send(DiskEvent::Failed(error));
     }
 }

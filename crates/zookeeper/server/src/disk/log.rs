@@ -4,17 +4,20 @@ use super::event::{DiskEvent, failure_reporter};
 use crate::engine::Tree;
 use crate::error::FatalError;
 use consensus::{Persist, Position};
+use runtime::clock::wall;
 use runtime::disk_thread::{DiskThread, LogWriter, write_log};
 use std::sync::mpsc::Sender;
 use std::time::{Duration, Instant};
+use storage::repair::Damage;
 use storage::{DiskError, DiskOperation};
 use tokio::sync::mpsc::UnboundedSender;
+use tokio::sync::oneshot;
 use tokio::time::sleep;
 use tracing::{error, info, warn};
 use zookeeper_storage::{Lock, Log, PublishedSnapshot, SetAsideData, SyncedTemporarySnapshot};
 
-/// Interval between checks for log files that another process has removed.
-pub(crate) const CLOSE_REMOVED_INTERVAL: Duration = Duration::from_secs(5);
+/// Interval between two [`LogCommand::Maintain`] commands.
+pub(crate) const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A command for the log thread. Commands run in order.
 pub(crate) enum LogCommand {
@@ -24,8 +27,10 @@ pub(crate) enum LogCommand {
     Roll(PublishedSnapshot),
     /// Remove obsolete files one at a time while no writes are pending.
     Purge,
-    /// Close the files that zkCleanup.sh has removed.
-    CloseRemoved,
+    /// Close the files that zkCleanup.sh has removed, and sync the log's witness.
+    Maintain,
+    /// Set a damaged file aside if `snapshot` covers it, and reply whether it does.
+    DiscardDamaged { damage: Damage, snapshot: PublishedSnapshot, reply: oneshot::Sender<bool> },
     /// Replace the log with a snapshot of `tree`. It contains the local log up to `last_common`, and may lack later entries.
     Install { sealed: SyncedTemporarySnapshot, tree: Box<Tree>, last_common: Position },
 }
@@ -84,8 +89,12 @@ impl LogWriter for LogWorker {
                 self.purge_pending = true;
                 Ok(())
             }
-            LogCommand::CloseRemoved => {
+            LogCommand::Maintain => {
                 self.log.close_removed_files();
+                self.log.sync_witness()
+            }
+            LogCommand::DiscardDamaged { damage, snapshot, reply } => {
+                let _ = reply.send(self.log.repair_from_snapshot(&damage, &snapshot, wall().0)?);
                 Ok(())
             }
             LogCommand::Install { sealed, tree, last_common } => {

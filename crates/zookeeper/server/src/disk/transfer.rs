@@ -1,6 +1,6 @@
 //! Snapshot transfers between the disk and other servers.
 
-use super::TreeFactory;
+use super::{RewriteQueue, TreeFactory};
 use crate::engine::Tree;
 use crate::error::FatalError;
 use crate::peer::quorum::{BeginSnapshot, IncomingSnapshot, OutgoingSnapshot};
@@ -9,7 +9,7 @@ use consensus::Position;
 use std::sync::{Arc, Mutex};
 use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;
-use zookeeper_storage::{ReceiveProgress, SnapshotReceiver, Snapshots, SyncedTemporarySnapshot};
+use zookeeper_storage::{ReceiveProgress, SnapshotError, SnapshotReceiver, Snapshots, SyncedTemporarySnapshot};
 use zookeeper_wire::quorum::snapshot::signature;
 
 /// Maximum number of chunks buffered between the network and the disk.
@@ -55,21 +55,24 @@ impl SnapshotTransfers {
     }
 
     /// Streams the snapshot at `position` to a learner, followed by the signature.
-    pub(crate) fn send(&self, position: Position) -> OutgoingSnapshot {
+    pub(crate) fn send(&self, position: Position, rewrites: RewriteQueue) -> OutgoingSnapshot {
         let (sender, chunks) = mpsc::channel(BUFFERED_CHUNKS_MAX);
         let snapshots = self.snapshots.clone();
         spawn_blocking(move || {
-            if let Err(reason) = read(&snapshots, position, &sender) {
-                let _ = sender.blocking_send(Err(reason));
+            if let Err(error) = read(&snapshots, position, &sender) {
+                if let Some(damage) = error.damage() {
+                    rewrites.push(damage);
+                }
+                let _ = sender.blocking_send(Err(error.to_string()));
             }
         });
         OutgoingSnapshot { chunks }
     }
 }
 
-fn read(snapshots: &Snapshots, position: Position, sender: &mpsc::Sender<Result<Bytes, String>>) -> Result<(), String> {
-    let mut reader = snapshots.open_for_sending(position).map_err(|error| error.to_string())?;
-    while let Some(chunk) = reader.next_chunk().map_err(|error| error.to_string())? {
+fn read(snapshots: &Snapshots, position: Position, sender: &mpsc::Sender<Result<Bytes, String>>) -> Result<(), SnapshotError> {
+    let mut reader = snapshots.open_for_sending(position)?;
+    while let Some(chunk) = reader.next_chunk()? {
         if sender.blocking_send(Ok(chunk)).is_err() {
             return Ok(());
         }

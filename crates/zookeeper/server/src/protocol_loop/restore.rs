@@ -151,6 +151,7 @@ impl ProtocolLoop {
             before: at,
             tail: Vec::new(),
             trusted: true,
+            repair_bound: None,
             can_resume_epoch: false,
         };
         // A reconfig may have changed the membership since startup.

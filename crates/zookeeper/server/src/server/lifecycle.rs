@@ -6,8 +6,9 @@
 //! ```
 
 use super::ports::Ports;
+use super::rewrite;
 use super::standalone_peers;
-use crate::assemble::{self, storage_options, tree_settings};
+use crate::assemble::{self, repair_policy, storage_options, tree_settings};
 use crate::audit::AuditLog;
 use crate::clients::Clients;
 use crate::config::Config;
@@ -42,7 +43,7 @@ use tokio::task::LocalSet;
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 use zookeeper_member::{AuditResult, Connections};
-use zookeeper_storage::{OpenedStoreParts, journal_add, open};
+use zookeeper_storage::{OpenedStoreParts, journal_add, open_and_repair};
 
 /// Timeout for the leadership transfer during shutdown.
 const LEADERSHIP_TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -122,12 +123,15 @@ async fn start_and_serve(
     let data_disk = data.clone();
     let repairs = repair::history(&data);
     let activity = format!("reading the log in {}", config.data_log_dir.display());
-    let store = log_if_slow(activity, || open(data, log, storage_options(&config), || factory.initial_snapshot()));
+    let store = log_if_slow(activity, || {
+        open_and_repair(data, log, storage_options(&config), repair_policy(&config), || factory.initial_snapshot())
+    });
     let store = store?;
     for warning in &store.warnings {
         warn!("{warning}");
     }
-    let has_history = store.recovered.last > Position::ZERO || store.recovered.hard_state.epoch > 0;
+    let has_history =
+        store.recovered.repair_bound.unwrap_or(store.recovered.last) > Position::ZERO || store.recovered.hard_state.epoch > 0;
     let mut memberships = Memberships::open(data_disk.clone(), config.ensemble.clone(), has_history, config.reconfig.is_some())?;
     if config.reconfig.is_none() && !has_history {
         for id in standalone_peers::find(&config).await {
@@ -234,7 +238,8 @@ fn assemble(
     let schedule = |command: fn() -> disk::log::LogCommand, interval| {
         spawn_local(core.panic_watch.task(disk::log::send_periodically(log.commands.clone(), command, interval)));
     };
-    schedule(|| disk::log::LogCommand::CloseRemoved, disk::log::CLOSE_REMOVED_INTERVAL);
+    schedule(|| disk::log::LogCommand::Maintain, disk::log::MAINTENANCE_INTERVAL);
+    spawn_local(core.panic_watch.task(rewrite::run(core.clone(), log.commands.clone())));
     if let Some(interval) = config.purge_interval {
         schedule(|| disk::log::LogCommand::Purge, interval);
     }

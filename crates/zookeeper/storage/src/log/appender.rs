@@ -76,6 +76,11 @@ impl Appender {
         self.number
     }
 
+    /// The end offset of the durable records.
+    pub(super) fn synced(&self) -> u64 {
+        self.synced
+    }
+
     pub(super) fn file(&self) -> Arc<File> {
         Arc::clone(&self.file)
     }

@@ -82,6 +82,15 @@ impl<F> Index<F> {
         }
     }
 
+    /// Adds an index that ends directly before this one.
+    pub(super) fn prepend(&mut self, mut earlier: Index<F>) {
+        earlier.points.append(&mut self.points);
+        self.points = earlier.points;
+        for (&number, FileWithWrittenEnd { file, end }) in &earlier.files {
+            self.files.insert(number, FileWithWrittenEnd { file: Arc::clone(file), end: *end });
+        }
+    }
+
     /// Drops file `number` and all later files.
     pub(super) fn truncate(&mut self, number: u64) {
         self.files.retain(|&other, _| other < number);

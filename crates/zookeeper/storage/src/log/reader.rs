@@ -2,11 +2,13 @@
 
 use super::index::{Index, LogFileRange, POINT_BYTES};
 use super::record;
+use crate::damage::read_damage;
 use crate::directory::log_path;
 use bytes::Bytes;
-use consensus::{Entry, EntryKind, Position};
+use consensus::{Entry, EntryKind, Fetch, FetchRecipient, Position};
 use std::io;
 use std::sync::{Arc, Mutex};
+use storage::repair::Damage;
 use storage::{Disk, DiskError, DiskOperation, ReadBuffer};
 
 /// Read buffer size, enough to cover the distance between two index points.
@@ -35,6 +37,15 @@ impl LogReader {
     /// The position preceding the first entry.
     pub fn base(&self) -> Position {
         self.index.lock().expect("index lock poisoned").base()
+    }
+
+    /// Executes a fetch. If the entries for a learner are damaged, returns none of them, so that the learner gets a snapshot.
+    pub fn fetch(&self, fetch: &Fetch) -> Result<(Vec<Entry>, Option<Damage>), DiskError> {
+        let read = self.read(fetch.first, fetch.last, fetch.budget);
+        match (fetch.reader, read.as_ref().err().and_then(read_damage)) {
+            (FetchRecipient::Peer(_), Some(damage)) => Ok((Vec::new(), Some(damage))),
+            _ => Ok((read?, None)),
+        }
     }
 
     /// Reads the entries from zxid `first` to zxid `last`, as [`consensus::Fetch`] requires.
@@ -92,8 +103,11 @@ impl EntryCollector {
         let mut offset = range.offset;
         while offset < range.end && !self.full {
             let record = record::read_at(&mut window, offset, range.end, Position::ZERO)?;
-            let record =
-                record.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, format!("corrupt record at byte {offset}")))?;
+            // A misplaced block can contain valid records.
+            let leaves_gap = |position| self.newest.is_some_and(|newest| newest < position && !newest.precedes_zxid(position));
+            let record = record
+                .filter(|record| !leaves_gap(record.position))
+                .ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, format!("corrupt record at byte {offset}")))?;
             offset += record.size();
             self.push(record.position, record.payload);
         }

@@ -25,7 +25,7 @@ pub(super) const OVERHEAD: usize = 13;
 pub(super) const RECORD_HEADER_BYTES: usize = 12;
 
 /// The record terminator.
-const TERMINATOR: u8 = b'B';
+pub(super) const TERMINATOR: u8 = b'B';
 
 /// Size above which a record's terminator is checked before the record is read.
 const LARGE_RECORD_BYTES: u64 = 64 << 10;

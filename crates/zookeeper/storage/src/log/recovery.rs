@@ -3,8 +3,8 @@
 //! ```text
 //!   1. read the files in zxid order, each up to its first invalid record; skip files older than the newest snapshot, except for the
 //!      most recent ones, which lagging followers may need
-//!   2. scan each tail; if a record there was ever durable, report corruption and modify nothing, or skip the file if the newest
-//!      snapshot covers it
+//!   2. scan each tail; if a record there was ever durable, report corruption and modify nothing, or skip the part of the file
+//!      that the newest snapshot covers
 //!   3. check that zxids are contiguous; a gap is allowed only if the newest snapshot covers it, and the log then starts after it
 //!   4. truncate the torn tail: zero the rest of the last file; remove trailing files without a record and set aside their contents
 //!   5. rewrite and sync the records that are not proven durable
@@ -20,6 +20,7 @@
 //!
 //! The format has per-record checksums but does not record which records were durable. An invalid record counts as corruption if:
 //!
+//! - the witness ([`crate::witness`]) names a later transaction;
 //! - a later sync mark ([`super::mark`]) covers it;
 //! - the next file does not continue at the next zxid, since zxids are contiguous within an epoch;
 //! - in a Quorate file, a valid record starts more than [`Options::batch_bytes`] later, the limit on unsynced data;
@@ -33,12 +34,14 @@
 //!
 //! - in a Java file, corruption that destroys the last record's terminator, if the file is the last one or the next starts a new
 //!   epoch;
-//! - in a Quorate file, corruption of the last batch, if power failed before its sync mark reached the disk, or after the next
-//!   batch overwrote the mark and before a new one reached the disk.
+//! - in a Quorate file, corruption of the last transactions, if power failed before the witness reached the disk, and their sync
+//!   mark is lost too.
 //!
 //! [`Options::batch_bytes`]: crate::Options::batch_bytes
 
 use super::LogFile;
+use super::bound::upper_bound;
+use super::covered::suffix_start;
 use super::index::Index;
 use super::mark::{self, MARK_BYTES};
 use super::reader::{LogReader, entry};
@@ -47,6 +50,7 @@ use super::set_aside::set_unreadable_aside;
 use super::tail_scan::{TailScan, scan_tail};
 use crate::directory::{self, VERSION_DIR, log_path};
 use crate::error::{LogError, Warning};
+use crate::witness::{Evidence, Links};
 use consensus::{Entry, Position};
 use std::collections::VecDeque;
 use std::io;
@@ -71,10 +75,19 @@ pub(super) struct RecoveredLog {
     pub(super) warnings: Vec<Warning>,
 }
 
+impl RecoveredLog {
+    pub(super) fn empty() -> RecoveredLog {
+        let (zero, index) = (Position::ZERO, Arc::new(Mutex::new(Index::new(Position::ZERO))));
+        RecoveredLog { files: Vec::new(), index, base: zero, last: zero, before: zero, tail: Vec::new(), warnings: Vec::new() }
+    }
+}
+
 /// A log file before recovery.
 struct SegmentFile {
     number: u64,
     file: Arc<File>,
+    /// The offset of the first record to read.
+    start: u64,
     length: u64,
     written_by: Option<WrittenBy>,
     /// The header's format version, if it is unsupported.
@@ -98,31 +111,57 @@ pub(super) fn recover(
     newest: Position,
     batch_bytes: u64,
     tail_bytes: usize,
+    evidence: &Evidence,
 ) -> Result<RecoveredLog, LogError> {
     let segments = list(disk)?;
     let first = first_file_to_read(disk, &segments, newest, tail_bytes as u64)?;
-    let mut scanner = LogScanner::new(disk, snapshots, newest, tail_bytes);
+    let mut scanner = LogScanner::new(disk, snapshots, &evidence.links, newest, tail_bytes);
     let (mut ends, mut warnings) = (Vec::new(), Vec::new());
     ends.resize_with(first, || None);
     for (number, file) in segments.iter().enumerate().skip(first) {
         let later = &segments[number + 1..];
-        match read(&mut scanner, file, later, batch_bytes) {
-            Ok(end) => ends.push(Some(end)),
-            Err(error @ LogError::Disk(_)) => return Err(error),
-            // The next file starts no later than the first transaction after the snapshot, so the snapshot covers this file. Java
-            // does not even open it (FileTxnIterator.init).
-            Err(error) if later.first().is_some_and(|next| next.number <= newest.zxid() + 1) => {
-                scanner.restart(newest);
-                ends.push(None);
-                warnings.push(Warning::LogSkipped(error));
+        let error = match read(&mut scanner, file, later, batch_bytes) {
+            Ok(end) => {
+                ends.push(Some(end));
+                continue;
             }
-            Err(error) => return Err(error),
+            Err(error) if error.damage().is_none() => return Err(error),
+            Err(error) => error,
+        };
+        scanner.restart(newest);
+        if is_covered(disk, later.first(), newest, evidence)? {
+            ends.push(None);
+        } else {
+            let start = suffix_start(&file.file, file.number, newest);
+            let start = start.map_err(disk_error(disk, DiskOperation::Read, &log_path(file.number)))?;
+            let Some(start) = start.filter(|_| file.version.is_none() || evidence.head.is_some()) else { return Err(error) };
+            let written_by = file.written_by.or(Some(WrittenBy::Other));
+            let suffix = SegmentFile { file: Arc::clone(&file.file), start, written_by, version: None, ..*file };
+            ends.push(Some(read(&mut scanner, &suffix, later, batch_bytes)?));
         }
+        warnings.push(Warning::LogSkipped(error));
     }
     scanner.finish();
+    let last = scanner.last.unwrap_or(newest);
+    let ends_at_mark = matches!(ends.last(), Some(Some(end)) if end.scan.synced_end == end.offset);
+    if let Some(head) = evidence.head.filter(|head| head.last > last && !(evidence.is_live_copy && ends_at_mark)) {
+        let number = segments.last().filter(|_| !ends_at_mark).map_or(last.zxid() + 1, |file| file.number);
+        return Err(LogError::Truncated { file: disk.describe(&log_path(number)), last, synced: head.last });
+    }
     repair(disk, &segments, &ends, &mut warnings)?;
     let LogScanner { files, index, base, last, before, tail, .. } = scanner;
     Ok(RecoveredLog { files, index, base, last: last.unwrap_or(base), before, tail: tail.into(), warnings })
+}
+
+/// Whether `snapshot` covers all of the file before `next`, or of the last file.
+fn is_covered(disk: &Disk, next: Option<&SegmentFile>, snapshot: Position, evidence: &Evidence) -> Result<bool, DiskError> {
+    let last = match next {
+        // Java does not even open such a file (FileTxnIterator.init).
+        Some(next) if next.number <= snapshot.zxid() + 1 => return Ok(true),
+        Some(next) => evidence.links.get(&Position::from_zxid(next.number)).copied(),
+        None => upper_bound(disk, evidence.head)?,
+    };
+    Ok(last.is_some_and(|last| last <= snapshot))
 }
 
 /// Returns the index of the first file to read. Files covered by the newest snapshot are needed only by lagging followers, and a
@@ -193,7 +232,7 @@ fn list(disk: &Disk) -> Result<Vec<SegmentFile>, DiskError> {
         let mut header = [0; FILE_HEADER_BYTES as usize];
         let count = file.read_at(0, &mut header).map_err(disk_error(disk, DiskOperation::Read, &path))?;
         let (written_by, version) = (record::written_by(&header[..count]), record::unsupported_version(&header[..count]));
-        Ok(SegmentFile { number, file: Arc::new(file), length, written_by, version })
+        Ok(SegmentFile { number, file: Arc::new(file), start: FILE_HEADER_BYTES, length, written_by, version })
     };
     file_zxids(disk)?.into_iter().map(open).collect()
 }
@@ -251,6 +290,7 @@ struct LogScanner<'a> {
     disk: &'a Disk,
     /// All snapshots, valid or not, in ascending order.
     snapshots: &'a [Position],
+    links: &'a Links,
     /// The newest valid snapshot.
     newest: Position,
     files: Vec<LogFile>,
@@ -265,10 +305,11 @@ struct LogScanner<'a> {
 }
 
 impl<'a> LogScanner<'a> {
-    fn new(disk: &'a Disk, snapshots: &'a [Position], newest: Position, tail_bytes: usize) -> LogScanner<'a> {
+    fn new(disk: &'a Disk, snapshots: &'a [Position], links: &'a Links, newest: Position, tail_bytes: usize) -> LogScanner<'a> {
         LogScanner {
             disk,
             snapshots,
+            links,
             newest,
             files: Vec::new(),
             index: Arc::new(Mutex::new(Index::new(newest))),
@@ -289,7 +330,7 @@ impl<'a> LogScanner<'a> {
         }
         let path = log_path(*number);
         let mut window = ReadBuffer::with_capacity(file, WINDOW);
-        let mut offset = FILE_HEADER_BYTES;
+        let mut offset = segment.start;
         while let Some(record) = record::read_at(&mut window, offset, *length, Position::ZERO).map_err(disk_error(
             self.disk,
             DiskOperation::Read,
@@ -320,7 +361,10 @@ impl<'a> LogScanner<'a> {
         // transactions that were never logged here.
         let prior_snapshot = self.snapshots.partition_point(|snapshot| *snapshot < position).checked_sub(1);
         let prior_snapshot = prior_snapshot.map(|number| self.snapshots[number]);
+        let lost = self.links.get(&position).copied().filter(|&linked| Some(linked) > self.last);
         match self.last {
+            last if lost > Some(self.newest) => return missing(last.unwrap_or(self.newest)),
+            _ if lost.is_some() => self.restart(if self.newest < position { self.newest } else { preceding }),
             // Java may log a transaction twice, and logs an error with the previous zxid for a request that it cannot parse
             // (PrepRequestProcessor.pRequestHelper). It only warns about this, both at run time and at startup.
             Some(last) if position <= last => {
@@ -358,7 +402,7 @@ impl<'a> LogScanner<'a> {
             _ => {
                 let file = Arc::clone(&segment.file);
                 index.add_file(segment.number, Arc::clone(&file));
-                self.files.push(LogFile { number: segment.number, file, first: position, last: position });
+                self.files.push(LogFile { number: segment.number, file, start: offset, first: position, last: position });
             }
         }
         if self.last.is_some_and(|last| position <= last) {
@@ -463,7 +507,7 @@ fn repair(
 }
 
 /// Whether `from..end` is all zeros. The range is shorter than two sectors.
-fn is_zeroed(file: &File, from: u64, end: u64) -> io::Result<bool> {
+pub(super) fn is_zeroed(file: &File, from: u64, end: u64) -> io::Result<bool> {
     let mut bytes = vec![0; (end - from) as usize];
     let count = file.read_at(from, &mut bytes)?;
     Ok(bytes[..count].iter().all(|&byte| byte == 0))

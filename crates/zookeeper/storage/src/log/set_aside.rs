@@ -89,7 +89,7 @@ impl Log {
         let dir = unused_dir_name(&disk, self.last)?;
         prepare_dir(&disk, &dir)?;
         for file in self.files.iter().filter(|file| file.last > after) {
-            let from = if file.first > after { FILE_HEADER_BYTES } else { truncate::find_point(&disk, file, after)?.end };
+            let from = if file.first > after { file.start } else { truncate::find_point(&disk, file, after)?.end };
             copy_records(&disk, file, from, &dir)?;
         }
         commit_dir(&disk, &dir, README_TRUNCATED)?;
@@ -167,7 +167,7 @@ fn copy_records(disk: &Disk, file: &LogFile, from: u64, dir: &str) -> Result<(),
 }
 
 /// Copies `range` of a log file to `target_offset` in another file.
-fn copy_bytes(
+pub(super) fn copy_bytes(
     disk: &Disk,
     (number, file): (u64, &File),
     range: Range<u64>,

@@ -19,6 +19,8 @@ pub(super) struct TailScan {
     pub(super) synced_end: u64,
     /// Offset of the last valid record in the tail, or 0 if there is none.
     pub(super) last_record: u64,
+    /// The highest position among the valid records, and the end offset of that record.
+    pub(super) newest: Option<(Position, u64)>,
     /// End offset of the last nonzero byte, or the scan's start if there is none.
     pub(super) data_end: u64,
 }
@@ -69,6 +71,7 @@ pub(super) fn scan_tail(
                     && let Some(record) = record::read_at(&mut records, candidate, length, floor)?
                 {
                     scan.last_record = candidate;
+                    scan.newest = scan.newest.max(Some((record.position, candidate + record.size())));
                     if candidate >= proof_offset {
                         return Ok(scan);
                     }

@@ -4,7 +4,7 @@
 //! renamed into place, so a crash leaves the old file or the new one. Zeroing in place could tear and leave valid records after a
 //! gap, which recovery treats as corruption.
 
-use super::record::{self, FILE_HEADER_BYTES};
+use super::record;
 use super::{LogFile, mark};
 use crate::directory::{log_path, recreate_file, sync_version_dir, temp_path};
 use consensus::Position;
@@ -24,13 +24,16 @@ pub(super) fn find_point(disk: &Disk, file: &LogFile, after: Position) -> Result
     let read_error = |error: io::Error| disk_error(disk, DiskOperation::Read, &path)(error);
     let length = file.file.len().map_err(read_error)?;
     let mut window = ReadBuffer::new(&file.file, length);
-    let mut point = TruncationPoint { end: FILE_HEADER_BYTES, last: Position::ZERO };
+    let mut point = TruncationPoint { end: file.start, last: Position::ZERO };
     while let Some(record) = record::read_at(&mut window, point.end, length, Position::ZERO).map_err(read_error)? {
         if record.position > after {
-            break;
+            return Ok(point);
         }
         point.last = point.last.max(record.position);
         point.end += record.size();
+    }
+    if point.last < file.last {
+        return Err(read_error(io::Error::new(io::ErrorKind::InvalidData, format!("corrupt record at byte {}", point.end))));
     }
     Ok(point)
 }

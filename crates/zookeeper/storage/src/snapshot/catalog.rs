@@ -9,6 +9,7 @@
 use super::reader::ReadPurpose;
 use super::seal::SEAL_END;
 use super::{SnapshotError, SnapshotReader, SnapshotReceiver, SnapshotWriter};
+use crate::damage::is_damage;
 use crate::directory::{self, SnapshotCompression, VERSION_DIR};
 use consensus::{NodeId, Position};
 use std::sync::Arc;
@@ -83,7 +84,7 @@ impl Snapshots {
                     result.newest = Some(PublishedSnapshot { entry });
                     break;
                 }
-                Err(SnapshotError::Disk(error)) => return Err(error),
+                Err(SnapshotError::Disk(error)) if !is_damage(&error) => return Err(error),
                 Err(error) => result.invalid.push((position, error)),
             }
         }
@@ -233,6 +234,10 @@ pub struct PublishedSnapshot {
 }
 
 impl PublishedSnapshot {
+    pub(crate) fn path(&self) -> &str {
+        &self.entry.path
+    }
+
     pub(super) fn entry(&self) -> &CatalogEntry {
         &self.entry
     }
