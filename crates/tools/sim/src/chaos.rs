@@ -51,7 +51,7 @@ impl<P: SystemUnderTest> World<P> {
             Fault::Pause => self.pause_one(),
             Fault::Wipe => self.wipe_one(),
             Fault::ServerListChange => P::change_membership(self),
-            Fault::CorruptLog => self.corrupt_one(),
+            Fault::CorruptLog => P::damage_storage(self),
             Fault::FailedSync => self.inject_disk_fault(DiskFault::Sync),
             Fault::FailedWrite => self.inject_disk_fault(DiskFault::Write),
             Fault::FailedRead => self.inject_disk_fault(DiskFault::Read),
@@ -229,7 +229,7 @@ impl<P: SystemUnderTest> World<P> {
         Some(member)
     }
 
-    fn corrupt_one(&mut self) {
+    pub(crate) fn corrupt_one(&mut self) {
         let Some(member) = self.pick_data_loss_victim() else { return };
         if P::HAS_DATA_FILE && self.rng.one_in(1, 2) {
             self.crash(member, true);

@@ -201,6 +201,7 @@ impl<P: SystemUnderTest> World<P> {
             Some(crate::disk::FailureCause::Read) => self.fault(Fault::FailedRead, line),
             // The member reports the corrupt file and stays down until it is repaired.
             None if self.members[member].silently_corrupt => self.members[member].restart_policy = RestartPolicy::StayDown,
+            None if P::restarts_for_repair(self, member) => {}
             None => {
                 return self
                     .violate(Invariant::NoCrash, format!("member {} stopped without an injected fault: {error}", member + 1));

@@ -243,6 +243,15 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
         Vec::new()
     }
 
+    /// Injects [`Fault::CorruptLog`].
+    fn damage_storage(world: &mut World<Self>) {
+        world.corrupt_one();
+    }
+    /// Whether injected damage explains a storage error, after which the member restarts.
+    fn restarts_for_repair(_world: &World<Self>, _member: usize) -> bool {
+        false
+    }
+
     /// Called at the end of the chaos phase. Returns true if another scenario replaced the rest of the run.
     fn interrupts_run(_world: &mut World<Self>, _options: &SimOptions) -> bool {
         false

@@ -146,9 +146,8 @@ fn search_past_deadline_completes_first_seed() {
 #[test]
 #[ignore = "takes a minute; use an optimized build"]
 fn seeds_cover_every_fault() {
-    // TCP does not drop, duplicate or reorder data, and ZooKeeper's log cannot detect a corrupt tail. ZooKeeper clusters are not
-    // recreated.
-    let zab_excluded = [Fault::Drop, Fault::Duplicate, Fault::Reorder, Fault::CorruptLog, Fault::ClusterRecreated];
+    // TCP does not drop, duplicate or reorder data. ZooKeeper clusters are not recreated.
+    let zab_excluded = [Fault::Drop, Fault::Duplicate, Fault::Reorder, Fault::ClusterRecreated];
     for (protocol, excluded) in [(SimTarget::Raft, &[][..]), (SimTarget::Zab, &zab_excluded)] {
         let summary = search(1..=200, &SimOptions { protocol, ..SimOptions::new(1) }, 2, |_| true);
         println!("{summary}");

@@ -19,10 +19,8 @@ pub(crate) struct EnsembleSettings {
     pub(super) reconfigures: bool,
 }
 
-/// Faults that do not apply to Zab. TCP never drops, duplicates or reorders data; it only loses entire connections. ZooKeeper's
-/// log format cannot distinguish a corrupt tail from a torn write, and neither Quorate nor Java ZooKeeper can abstain afterward,
-/// so corruption of synced data is left to the storage tests.
-const IMPOSSIBLE_FAULTS: [Fault; 4] = [Fault::Drop, Fault::Duplicate, Fault::Reorder, Fault::CorruptLog];
+/// Faults that do not apply to Zab. TCP never drops, duplicates or reorders data; it only loses entire connections.
+const IMPOSSIBLE_FAULTS: [Fault; 3] = [Fault::Drop, Fault::Duplicate, Fault::Reorder];
 
 /// Disabled in runs with disk wipes. A wiped server may rejoin only once every possible leader has noticed that it is down, which
 /// requires reliable clocks.
@@ -74,6 +72,8 @@ pub(super) fn generate(options: &SimOptions, rng: &mut Rng) -> EnsembleSettings 
 pub(super) fn supports_fault(config: &EnsembleSettings, fault: Fault) -> bool {
     match fault {
         Fault::Wipe => config.may_wipe_disks,
+        // A repair relies on the promises of the other servers.
+        Fault::CorruptLog => !config.may_wipe_disks,
         // A membership change needs every server in order to complete.
         Fault::ServerListChange => !config.may_wipe_disks,
         fault if CLOCK_FAULTS.contains(&fault) => !config.may_wipe_disks,

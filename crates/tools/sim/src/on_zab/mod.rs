@@ -6,6 +6,7 @@ mod client_threads;
 mod config;
 mod connections;
 mod copies;
+mod damage;
 mod describe;
 mod input_record;
 mod invariant;
@@ -243,7 +244,11 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
     }
 
     fn check_counts(world: &World<Zab<S>>) -> SmallMap<&'static str, u64> {
-        S::check_counts(world)
+        let (mut counts, repairs) = (S::check_counts(world), world.checker.borrow().protocol.repairs);
+        if repairs > 0 {
+            counts.insert("repairs from a leader", repairs);
+        }
+        counts
     }
 
     fn open(world: &mut World<Zab<S>>, member: usize) -> Option<(ZabStore, RecoveredState)> {
@@ -251,7 +256,21 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
     }
 
     fn restore(world: &mut World<Zab<S>>, member: usize, store: &mut ZabStore) -> Option<S::Machine> {
-        store::restore(world, member, store)
+        let machine = store::restore(world, member, store)?;
+        world.checker.borrow_mut().on_recovered(member, store.recovered.as_ref().and_then(|recovered| recovered.repair_bound));
+        Some(machine)
+    }
+
+    fn damage_storage(world: &mut World<Zab<S>>) {
+        world.damage_file();
+    }
+
+    fn restarts_for_repair(world: &World<Zab<S>>, member: usize) -> bool {
+        world.is_damaged(member)
+    }
+
+    fn interrupts_run(world: &mut World<Zab<S>>, _options: &SimOptions) -> bool {
+        !world.reveal_damage()
     }
 
     fn new_core(
@@ -263,6 +282,7 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
         now: Instant,
     ) -> zab::Zab {
         let recovered = store.recovered.take().expect("the store was just opened");
+        let repair_bound = recovered.repair_bound;
         let recovered = zab::Recovered {
             promise: recovered.hard_state,
             snapshot: recovered.snapshot,
@@ -275,7 +295,11 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
         let reconfiguration = world.reconfiguration(member);
         let config = zab::Config { id: id(member), configuration, earlier, reconfiguration, ..world.plan.config.zab.clone() };
         let seed = world.members[member].rng.draw();
-        let core = zab::Zab::new(config, recovered, seed, now).with_observing(world.plan.config.observer_config);
+        let core = match repair_bound {
+            Some(bound) => zab::Zab::repairing(config, recovered.promise, bound, seed, now),
+            None => zab::Zab::new(config, recovered, seed, now),
+        };
+        let core = core.with_observing(world.plan.config.observer_config);
         if S::DRAINS_CLIENTS { core.with_client_drain() } else { core }
     }
 
@@ -422,11 +446,13 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
     }
 
     fn is_changing(world: &World<Zab<S>>) -> bool {
-        world.is_changing_membership()
+        // A repair may need all servers, too.
+        world.is_changing_membership() || (0..world.members.len()).any(|member| world.is_damaged(member))
     }
 
     fn after_event(world: &mut World<Zab<S>>, member: usize) {
         S::after_event(world, member);
+        store::request_rewrite(world, member);
     }
 
     fn check_clients_in_calm(world: &mut World<Zab<S>>, core: &[usize]) {

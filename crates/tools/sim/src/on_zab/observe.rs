@@ -41,7 +41,9 @@ impl<S: Stack> Checker<Zab<S>> {
             }
         }
         self.check_commit_of(member, zab.committed());
-        if self.members[member].corrupt {
+        if let Some(&lost) = self.protocol.lost.get(&member) {
+            self.check_repair(member, lost, zab);
+        } else if self.members[member].corrupt {
             self.check_abstention(member, !zab.is_trusted());
         }
     }
@@ -76,6 +78,7 @@ impl<S: Stack> Checker<Zab<S>> {
             | Packet::SyncRequest
             | Packet::Request(_) => {
                 self.check_learner_packet(member, to, packet);
+                self.check_repair_packet(member, packet);
             }
             Packet::LeaderInfo { .. }
             | Packet::Diff { .. }

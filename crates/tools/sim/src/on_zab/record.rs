@@ -1,7 +1,8 @@
 //! Zab-specific checker state.
 
 use crate::history::EntryRecord;
-use consensus::{Configuration, NodeId, Position, SmallMap};
+use crate::on_zab::damage::LostHistory;
+use consensus::{Configuration, NodeId, Position, SmallMap, SmallSet};
 use std::collections::{HashMap, HashSet};
 
 /// Cluster-wide state.
@@ -13,6 +14,12 @@ pub(crate) struct ZabCheckerState {
     pub(super) acknowledged: HashSet<(u64, NodeId, NodeId)>,
     /// Number of epochs that ran out of zxids.
     pub(super) epochs_exhausted: u64,
+    /// The servers with damage that no startup has examined yet.
+    pub(super) damaged: SmallSet<usize>,
+    /// The servers that wait for a leader's history.
+    pub(super) lost: SmallMap<usize, LostHistory>,
+    /// Number of completed repairs from a leader.
+    pub(super) repairs: u64,
     /// The latest committed membership, if `reconfig` is enabled.
     pub(super) active_membership: Option<Configuration>,
     /// Every membership that any server has used, by version.

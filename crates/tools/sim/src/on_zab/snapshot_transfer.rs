@@ -25,7 +25,11 @@ impl<S: Stack> World<Zab<S>> {
         let incarnation = self.members[from].incarnation;
         let bytes = match self.process(from).store.read_for_sending(position) {
             Ok(bytes) => bytes,
-            Err(SnapshotError::NotFound { .. }) => {
+            Err(error)
+                if matches!(error, SnapshotError::NotFound { .. }) || self.is_damaged(from) && error.damage().is_some() =>
+            {
+                let damage = error.damage().filter(|_| self.is_damaged(from));
+                self.process(from).store.report(damage);
                 let sent = LinkOrClientEvent::SnapshotSent { conn, end, member: from, incarnation, delivered: false };
                 return self.schedule_after(Duration::from_millis(1), SimEvent::Link(sent));
             }

@@ -8,19 +8,21 @@ use crate::registers::{InMemoryMachine, RegisterMachine};
 use crate::system_under_test::Store;
 use crate::world::World;
 use bytes::Bytes;
-use consensus::{Entry, Fetch, NodeId, Persist, Position, Restore, Snapshot, StateMachine};
+use consensus::{Entry, Fetch, Instant, NodeId, Persist, Position, Restore, Snapshot, StateMachine};
 use replica::{Codec, Undecodable};
-use storage::{DiskError, FileSystem};
+use std::time::Duration;
+use storage::repair::Damage;
+use storage::{DiskError, DiskOperation, FileSystem};
 use zookeeper_storage::{
-    Lock, Log, LogError, LogReader, MergeError, OpenError, PublishedSnapshot, Recovered, SnapshotError, SnapshotReceiver,
-    SnapshotWriter, Snapshots, SyncedTemporarySnapshot,
+    Lock, Log, LogError, LogReader, MergeError, OpenError, PublishedSnapshot, Recovered, RepairPolicy, SnapshotError,
+    SnapshotReceiver, SnapshotWriter, Snapshots, SyncedTemporarySnapshot,
 };
 
 /// Marker file with which an operator declares an empty data directory to be a new server.
 const INITIALIZE: &str = "initialize";
 
 pub(crate) struct ZabStore {
-    log: Log,
+    pub(super) log: Log,
     reader: LogReader,
     snapshots: Snapshots,
     newest: Option<PublishedSnapshot>,
@@ -28,11 +30,19 @@ pub(crate) struct ZabStore {
     receiving: Option<SnapshotReceiver>,
     /// The recovered state, until the protocol takes it.
     pub(super) recovered: Option<Recovered>,
+    /// Damage that a read for a learner found, and whether a snapshot was requested to replace it.
+    rewrite: Option<(Damage, bool)>,
+    /// The time for the repair history.
+    now: Duration,
     /// Held while the process runs.
     _lock: Lock,
 }
 
 impl ZabStore {
+    pub(super) fn report(&mut self, damage: Option<Damage>) {
+        self.rewrite = self.rewrite.take().or(damage.map(|damage| (damage, false)));
+    }
+
     /// Reads the entire snapshot at `position` for sending to a learner.
     pub(super) fn read_for_sending(&mut self, position: Position) -> Result<Bytes, SnapshotError> {
         let mut reader = self.snapshots.open_for_sending(position)?;
@@ -76,10 +86,17 @@ impl Store for ZabStore {
     }
 
     fn compact(&mut self, _upto: u64) -> Result<(), DiskError> {
-        match &self.newest {
-            Some(newest) => self.log.roll(newest),
-            None => Ok(()),
+        let Some(newest) = &self.newest else { return Ok(()) };
+        if let Some((damage, _)) = self.rewrite.take_if(|(_, is_requested)| *is_requested)
+            && !self.log.repair_from_snapshot(&damage, newest, self.now)?
+        {
+            return Err(DiskError {
+                operation: DiskOperation::Read,
+                path: damage.file,
+                source: std::io::Error::other(damage.detail),
+            });
         }
+        self.log.roll(newest)
     }
 
     fn remove_next(&mut self) -> Result<bool, DiskError> {
@@ -87,7 +104,9 @@ impl Store for ZabStore {
     }
 
     fn fetch(&mut self, fetch: &Fetch) -> Result<Vec<Entry>, DiskError> {
-        self.reader.read(fetch.first, fetch.last, fetch.budget)
+        let (entries, damage) = self.reader.fetch(fetch)?;
+        self.report(damage);
+        Ok(entries)
     }
 
     fn write_chunk(&mut self, snapshot: &Snapshot, chunk: &Bytes) -> Result<(), DiskError> {
@@ -113,6 +132,18 @@ impl Store for ZabStore {
     }
 }
 
+/// Starts the snapshot that replaces a damaged file.
+pub(super) fn request_rewrite<S: Stack>(world: &mut World<Zab<S>>, member: usize) {
+    if let Some(process) = &mut world.members[member].process
+        && let Some((_, is_requested @ false)) = &mut process.store.rewrite
+        && process.replica.serving()
+        && !process.replica.is_snapshotting()
+    {
+        *is_requested = true;
+        world.feed(member, replica::Event::TakeSnapshot);
+    }
+}
+
 fn read_all(durable: &PublishedSnapshot) -> Result<Vec<Bytes>, SnapshotError> {
     let mut reader = durable.read()?;
     let mut chunks = Vec::new();
@@ -135,11 +166,14 @@ pub(super) fn open<S: Stack>(world: &mut World<Zab<S>>, member: usize) -> Option
             return None;
         }
     }
-    let opened = zookeeper_storage::open(disk.disk(), disk.disk(), options, || {
-        let mut empty = S::Machine::empty();
-        let mut cursor = empty.begin_snapshot();
-        std::iter::from_fn(|| empty.snapshot_chunk(&mut cursor, 1 << 10)).collect()
-    });
+    // A millisecond counts as a day, so that the limit on repairs stops no server.
+    let now = world.now.since(Instant::ZERO) * 86_400_000;
+    let opened =
+        zookeeper_storage::open_and_repair(disk.disk(), disk.disk(), options, RepairPolicy { has_peers: true, now }, || {
+            let mut empty = S::Machine::empty();
+            let mut cursor = empty.begin_snapshot();
+            std::iter::from_fn(|| empty.snapshot_chunk(&mut cursor, 1 << 10)).collect()
+        });
     let store = match opened {
         Ok(store) => store,
         Err(error) => {
@@ -170,7 +204,21 @@ pub(super) fn open<S: Stack>(world: &mut World<Zab<S>>, member: usize) -> Option
         configuration: None,
     };
     let recovered = Some(recovered);
-    Some((ZabStore { log, reader, snapshots, newest, in_progress: None, receiving: None, recovered, _lock: lock }, state))
+    Some((
+        ZabStore {
+            log,
+            reader,
+            snapshots,
+            newest,
+            in_progress: None,
+            receiving: None,
+            recovered,
+            rewrite: None,
+            now,
+            _lock: lock,
+        },
+        state,
+    ))
 }
 
 /// (first position, length) of each run of entries of one epoch, in order.
@@ -190,7 +238,7 @@ fn open_failed<S: Stack>(world: &mut World<Zab<S>>, member: usize, error: &OpenE
         OpenError::Disk(disk_error)
         | OpenError::Log(LogError::Disk(disk_error))
         | OpenError::Snapshot(SnapshotError::Disk(disk_error)) => world.start_failed(member, disk_error),
-        // No synced data was corrupted, so recovery must succeed.
+        // acceptedEpoch is never damaged, so the server must start.
         other => world.violate(Invariant::SyncBeforeAck, format!("member {} cannot start: {other}", member + 1)),
     }
 }
