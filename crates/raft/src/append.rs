@@ -14,6 +14,9 @@ impl Raft {
             // The log is about to be replaced. The leader will retry.
             return;
         }
+        if self.rejects_for_snapshot(leader, previous) {
+            return;
+        }
         if let Err(what) = validate_entries(previous, &entries, self.term) {
             self.explain(Decision::Nonsense { from: leader, what });
             return;
@@ -54,6 +57,7 @@ impl Raft {
     /// Handles a heartbeat from the current leader.
     pub(crate) fn on_heartbeat(&mut self, leader: NodeId, commit: u64, context: Bytes) {
         self.follow(leader);
+        self.on_witness_heartbeat();
         if commit > self.history.last().index {
             self.explain(Decision::Nonsense { from: leader, what: "commit index is beyond the end of the local log" });
         } else if self.installing.is_none() && !self.config.has_mutation(Mutant::MissesLastCommit) {

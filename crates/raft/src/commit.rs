@@ -59,14 +59,14 @@ impl Raft {
     /// Whether entries are ready to apply and no apply, fetch or snapshot installation is in flight.
     pub(crate) fn is_apply_ready(&self) -> bool {
         let busy = self.applying.is_some() || self.installing.is_some() || self.fetches.contains_key(&FetchRecipient::Machine);
-        !busy && self.applied < self.committed.min(self.disk.synced())
+        !busy && !self.is_witness() && self.applied < self.committed.min(self.disk.synced())
     }
 
     /// Passes the next entries to the state machine. They must be committed and synced locally, so that the state machine never
     /// gets ahead of the durable log.
     pub(crate) fn advance_apply(&mut self) {
         let upto = self.committed.min(self.disk.synced());
-        if self.applying.is_some() || self.installing.is_some() || self.applied >= upto {
+        if self.applying.is_some() || self.installing.is_some() || self.applied >= upto || self.is_witness() {
             return;
         }
         let first = self.applied + 1;
@@ -122,7 +122,7 @@ impl Raft {
 
     /// Evicts applied and synced entries while the cache is over its limits.
     pub(crate) fn shrink_cache(&mut self) {
-        let evictable_upto = self.applied.min(self.disk.synced());
+        let evictable_upto = if self.is_witness() { self.disk.synced() } else { self.applied.min(self.disk.synced()) };
         self.cache.shrink(self.config.cache_bytes_max, evictable_upto);
         let followers = self.role.leading().into_iter().flat_map(|leading| leading.progress.values());
         self.cache

@@ -26,6 +26,7 @@ const LEADERLESS_TIMEOUTS: u32 = 4;
 impl Raft {
     /// Sends the commit position to `to` if the election appears to be stuck.
     pub(crate) fn share_commit(&mut self, to: NodeId) {
+        self.share_base(to);
         let stuck = self.now.since(self.leader_seen_at) > self.config.election_timeout * LEADERLESS_TIMEOUTS;
         let committed = self.committed();
         if committed.index > 0 && (stuck || !self.members.is_voter(self.id())) {

@@ -303,7 +303,7 @@ impl Raft {
 
     /// Whether this member may campaign: it is a voter in its own configuration and has lost no data.
     pub(crate) fn is_promotable(&self) -> bool {
-        self.members.is_voter(self.id()) && self.lost.is_none() && !self.abstains()
+        self.members.is_voter(self.id()) && self.lost.is_none() && !self.abstains() && !self.is_witness()
     }
 
     pub(crate) fn is_learner(&self) -> bool {

@@ -87,6 +87,7 @@
 //! | `append` | the follower's side of replication |
 //! | `lost_entries`, `abstain` | rejoining after the disk has lost entries, or also votes |
 //! | `pause`, `slow_disk` | handling of process pauses and slow disks |
+//! | `witness` | voting after the state machine was lost |
 //! | `commit` | committing and applying entries |
 //! | `read` | linearizable reads |
 //! | `members`, `change` | quorums; membership changes |
@@ -134,6 +135,7 @@ mod snapshot;
 mod status;
 mod transfer;
 mod vote;
+mod witness;
 
 pub use config::{Config, Recovered};
 pub use decision::{CampaignReason, Decision, Ineligibility, StepDownReason, VoteKind, VoteRejection};
@@ -161,6 +163,7 @@ use read::PendingLocalReads;
 use retention::SnapshotLogPin;
 use role::{FollowerState, Role};
 use vote::VoteRequest;
+use witness::Witness;
 
 type RaftOutput = Output<Message, Decision>;
 
@@ -204,6 +207,7 @@ pub struct Raft {
     lost: Option<Position>,
     /// Target and deadline of a transfer request that was forwarded to the leader.
     forwarded_transfer: Option<(NodeId, Instant)>,
+    witness: Option<Witness>,
 
     committed: u64,
     applied: u64,
@@ -279,6 +283,7 @@ impl Raft {
             lost: None,
             config,
             forwarded_transfer: None,
+            witness: None,
             committed,
             applied: applied.index,
             applying: None,
@@ -343,6 +348,10 @@ impl Consensus for Raft {
     fn is_sure(&self) -> bool {
         // Clients could not get through during the pause either. They retry within this time.
         self.resumed_at == Instant::ZERO || self.now.since(self.resumed_at) >= self.config.election_timeout
+    }
+
+    fn serving(&self) -> bool {
+        !self.is_witness()
     }
 
     fn epoch(&self) -> u64 {

@@ -150,7 +150,7 @@ impl ReadIndexRounds {
 impl Raft {
     /// Handles a local read request.
     pub(crate) fn on_read(&mut self, id: ReadId) {
-        if self.reads.count >= READS_MAX {
+        if self.reads.count >= READS_MAX || self.is_witness() {
             self.drop_request(Dropped::Read(id), DropReason::Busy);
             return;
         }

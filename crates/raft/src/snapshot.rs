@@ -59,7 +59,7 @@ impl Raft {
     /// Installs a snapshot from a current or former leader, unless it is stale or invalid.
     pub(crate) fn install_snapshot(&mut self, from: NodeId, snapshot: Snapshot) {
         let position = snapshot.position;
-        if self.installing.is_some() {
+        if self.installing.is_some() || self.is_witness() {
             self.drop_snapshot(DropReason::Busy);
             return;
         }

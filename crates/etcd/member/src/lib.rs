@@ -25,6 +25,7 @@ mod options;
 mod peers;
 mod promotion;
 mod publisher;
+mod snapshot_search;
 mod startup;
 mod sweeper;
 #[cfg(test)]
@@ -38,6 +39,7 @@ pub use options::Options;
 pub use peers::PeerKinds;
 pub use promotion::CatchUp;
 pub use publisher::Publisher;
+pub use snapshot_search::{SearchAction, SnapshotSearch};
 pub use startup::{Startup, StartupState};
 pub use sweeper::{ChecksumScope, HashJob};
 pub use watchers::WatchStreamRequest;

@@ -15,6 +15,8 @@ use keyspace::{Keyspace, ValueStore};
 /// The phase of a member's startup. Phases only advance.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum StartupState {
+    /// Waiting for a snapshot that replaces a corrupt data file. Only a restart ends this phase.
+    Repairing,
     /// Applying the committed entries of the local log.
     Replaying,
     /// Waiting for a leader, catching up, or waiting for its promotion.
@@ -27,6 +29,7 @@ impl StartupState {
     /// The name shown in status output.
     pub fn name(self) -> &'static str {
         match self {
+            StartupState::Repairing => "repairing",
             StartupState::Replaying => "replaying",
             StartupState::Joining => "joining",
             StartupState::Serving => "serving",
@@ -36,6 +39,7 @@ impl StartupState {
     /// Returns the reason why the member is not serving clients yet.
     pub fn not_ready_reason(self) -> Option<&'static str> {
         match self {
+            StartupState::Repairing => Some("this member is repairing its data file: it is waiting for a snapshot from a peer"),
             StartupState::Replaying => Some("this member is starting: it is replaying its log"),
             StartupState::Joining => {
                 Some("this member is starting: it has not caught up with a leader yet, which needs a running quorum")
@@ -59,6 +63,11 @@ impl Startup {
     pub fn new(me: NodeId, committed: u64, options: &Options) -> Startup {
         let is_announced = options.has_mutation(Mutant::ServesBeforeJoining);
         Startup { me, state: StartupState::Replaying, replay_until: committed, is_announced }
+    }
+
+    /// Creates the state for a member without a usable data file.
+    pub fn repairing(me: NodeId) -> Startup {
+        Startup { me, state: StartupState::Repairing, replay_until: 0, is_announced: false }
     }
 
     /// Records that this process has applied its own announcement.

@@ -100,6 +100,10 @@ fn serve(config: Config) -> ExitCode {
             tracing::error!("restarting for a repair: {damage}");
             cli::processes::restart()
         }
+        Err(StartOrFatalError::Stop(reason @ FatalError::DataFileReplaced)) => {
+            tracing::info!("restarting: {reason}");
+            cli::processes::restart()
+        }
         Err(failure) => exit::report(&failure),
     }
 }
@@ -128,6 +132,7 @@ async fn run_until_signal(config: Config) -> Result<(), StartOrFatalError> {
             tracing::info!("closing etcd server");
             match member.stop().await {
                 Err(FatalError::Damaged(damage)) => tracing::error!("the next start will attempt a repair: {damage}"),
+                Err(FatalError::DataFileReplaced) => {}
                 stopped => stopped?,
             }
             tracing::info!("closed etcd server");

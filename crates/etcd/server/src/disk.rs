@@ -24,7 +24,7 @@ pub(crate) use bolt_snapshot::BoltSnapshotReader;
 pub(crate) use data::DataCommand;
 pub(crate) use log::LogCommand;
 pub(crate) use reads::ReadCommand;
-pub(crate) use transfer::SnapshotTransfers;
+pub(crate) use transfer::{RepairSnapshot, SnapshotTransfers};
 
 use crate::error::FatalError;
 use consensus::{Entry, FetchRecipient, Snapshot, Ticket};

@@ -138,12 +138,15 @@ pub enum FatalError {
     /// The disk failed, so it is unsafe to continue.
     #[error(transparent)]
     Storage(#[from] DiskError),
-    /// The data file is corrupt, or could not be read or written.
+    /// The data file could not be written.
     #[error(transparent)]
-    Data(#[from] DataError),
+    Data(DataError),
     /// A file is corrupt. The damage is recorded, and the next start repairs it where that is safe.
     #[error(transparent)]
     Damaged(#[from] Damage),
+    /// A peer's snapshot has replaced the corrupt data file. Start the member again.
+    #[error("a snapshot from a peer has replaced the corrupt data file")]
+    DataFileReplaced,
     /// A file is corrupt, and a restart would not repair it.
     #[error("{0}")]
     Unrepaired(String),
@@ -163,6 +166,12 @@ pub enum FatalError {
     /// A thread panicked. The panic message is on stderr.
     #[error("a thread of this member panicked")]
     Panicked,
+}
+
+impl From<DataError> for FatalError {
+    fn from(error: DataError) -> FatalError {
+        error.damage().map_or(FatalError::Data(error), FatalError::Damaged)
+    }
 }
 
 /// An error during or after startup.

@@ -36,6 +36,7 @@ mod priority;
 mod probe;
 pub(crate) mod rejected;
 pub(crate) mod snapshot;
+pub(crate) mod snapshot_request;
 pub(crate) mod stream;
 mod stream_reader;
 mod urls;
@@ -149,6 +150,8 @@ pub(crate) struct Peer {
     messages: Arc<Outbox>,
     posts: HttpPostQueue,
     address_check: AddressCheck,
+    /// Held while a snapshot that the peer requested is being sent.
+    snapshot_request: tokio::sync::Mutex<()>,
 }
 
 impl Peer {
@@ -191,6 +194,11 @@ impl Transport {
         let Some(address) = self.peer(probe.peer).and_then(|peer| peer.link.probe_address()) else { return };
         let events = self.events.clone();
         spawn(probe_host(address, probe.timeout, move |outcome| drop(events.send(PeerEvent::HostProbed(probe, outcome)))));
+    }
+
+    /// See [`PeerEvent::SolicitSnapshot`].
+    pub(crate) fn solicit_snapshot(&self, enabled: bool, transfer_to: Option<NodeId>) {
+        let _ = self.events.send(PeerEvent::SolicitSnapshot { enabled, transfer_to });
     }
 
     /// Resolves a peer's URLs to TCP addresses.
@@ -260,6 +268,7 @@ fn start_peer(
         messages: Arc::default(),
         posts,
         address_check: AddressCheck::default(),
+        snapshot_request: tokio::sync::Mutex::default(),
     });
     let reading = StreamType::ALL.map(|kind| {
         let reading = dial::read_loop(shared.clone(), peer.clone(), kind);

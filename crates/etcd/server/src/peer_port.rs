@@ -18,16 +18,17 @@ use crate::peer::chunks::Chunks;
 use crate::peer::identity::{advertised_urls, incarnation};
 use crate::peer::stream::StreamBody;
 use crate::peer::watchdog::{WatchdogStream, WriteTimedOutFlag};
-use crate::peer::{Transport, caller, hash, snapshot, validate};
+use crate::peer::{Transport, caller, hash, snapshot, snapshot_request, validate};
 use crate::shared::status::SharedStatus;
 use bytes::Bytes;
 use consensus::NodeId;
+use etcd_member::StartupState;
 use etcd_wire::bootstrap::FIRST_TERM;
 use etcd_wire::error::KnownError;
 use etcd_wire::json::{self, Member, PeerProbeResponse};
 use etcd_wire::peer::http::{
     CLUSTER_ID, DOWNGRADE_ENABLED, HAS_DATA, HASH_KV, IS_EMPTY, LEASES, LEASES_INTERNAL, MEMBERS, NO_CONTENT, PROBING, PROMOTE,
-    PROTOBUF, RAFT, RAFT_TO, Rejection, SNAPSHOT, STARTING, StreamType, VERSION, parse_id,
+    PROTOBUF, RAFT, RAFT_TO, Rejection, SNAPSHOT, SNAPSHOT_REQUEST, STARTING, StreamType, VERSION, parse_id,
 };
 use etcd_wire::peer::{ReceivedMessage, message};
 use etcd_wire::url::Url;
@@ -38,7 +39,7 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
-use keyspace::KeyspaceError;
+use keyspace::{AlarmKind, KeyspaceError};
 use runtime::clock::wall;
 use runtime::peer_socket;
 use runtime::task::spawn;
@@ -215,6 +216,14 @@ async fn reply(request: Request<Incoming>, ctx: &PeerPortState, timed_out: Write
     match (path, method) {
         (RAFT, &Method::POST) => with_identity(ctx, false, post(request, ctx).await),
         (SNAPSHOT, &Method::POST) => with_identity(ctx, false, snapshot_post(request, ctx).await),
+        (SNAPSHOT_REQUEST | MEMBERS | VERSION | HASH_KV | DOWNGRADE_ENABLED, _)
+            if ctx.status.startup() == StartupState::Repairing =>
+        {
+            let mut response = text(StatusCode::SERVICE_UNAVAILABLE, "its data file is corrupt\n".to_owned());
+            response.headers_mut().insert(HAS_DATA, HeaderValue::from_static("true"));
+            with_identity(ctx, false, response)
+        }
+        (SNAPSHOT_REQUEST, &Method::POST) => with_identity(ctx, false, send_snapshot(request.headers(), ctx).await),
         (PROBING, _) => {
             ctx.transport.receive_priority(request.headers());
             json_response(json::to_string(&PeerProbeResponse { ok: true, now: json::rfc3339(wall().0) }) + "\n")
@@ -231,7 +240,7 @@ async fn reply(request: Request<Incoming>, ctx: &PeerPortState, timed_out: Write
             Method::POST => with_identity(ctx, false, promote(path.trim_start_matches(PROMOTE), ctx).await),
             _ => wrong_method("POST"),
         },
-        (RAFT | SNAPSHOT | LEASES | LEASES_INTERNAL, _) => wrong_method("POST"),
+        (RAFT | SNAPSHOT | SNAPSHOT_REQUEST | LEASES | LEASES_INTERNAL, _) => wrong_method("POST"),
         (MEMBERS | VERSION | HASH_KV | DOWNGRADE_ENABLED, _) => wrong_method("GET"),
         _ if path.starts_with("/raft/stream/") => match *method {
             Method::GET => {
@@ -310,6 +319,24 @@ async fn snapshot_post(request: Request<Incoming>, ctx: &PeerPortState) -> PeerR
             warn!(%rejection, "rejected a snapshot from a peer");
             text(rejection.status(), format!("{rejection}\n"))
         }
+    }
+}
+
+/// Handles the request of a member whose data file is corrupt.
+async fn send_snapshot(headers: &HeaderMap, ctx: &PeerPortState) -> PeerResponse {
+    let identity = &ctx.transport.shared.identity;
+    if let Err(rejection) = identity.check(headers) {
+        return reject(rejection);
+    }
+    let Some(machine) = ctx.membership.handle.machine_status().await else {
+        return text(StatusCode::SERVICE_UNAVAILABLE, "etcdserver: too many requests\n".to_owned());
+    };
+    if machine.alarms.iter().any(|alarm| alarm.alarm == AlarmKind::Corrupt && alarm.member == identity.me.0) {
+        return text(StatusCode::SERVICE_UNAVAILABLE, "it has a CORRUPT alarm\n".to_owned());
+    }
+    match snapshot_request::serve(headers, &ctx.transport, &ctx.snapshots).await {
+        Ok(()) => accepted(),
+        Err((status, reason)) => text(status, reason + "\n"),
     }
 }
 

@@ -9,6 +9,7 @@ use crate::auth::Authenticator;
 use crate::cluster::announce::publish;
 use crate::cluster::compactor;
 use crate::cluster::corruption::{self, CheckSchedule};
+use crate::cluster::data_repair::DataRepair;
 use crate::cluster::lessor::LeaseQueryForwarder;
 use crate::cluster::membership::MembershipChangeHandle;
 use crate::cluster::promotion::run_auto_promotion;
@@ -43,12 +44,12 @@ use crate::startup::join::join;
 use crate::startup::rke2::Rke2Dir;
 use crate::startup::{assemble, data_dir, recovery_flags, versions};
 use consensus::{DirId, NodeId, Role, StateMachine};
-use etcd_member::{Housekeeping, Publisher, Startup};
+use etcd_member::{Housekeeping, Publisher, Startup, StartupState};
 use etcd_storage::layout::Layout;
-use etcd_storage::{DirIdsFile, OpenOutcome, OpenedMemberDir};
+use etcd_storage::{AwaitedSnapshot, DirIdsFile, MembershipFile, OpenOutcome, OpenedMemberDir};
 use etcd_wire::bootstrap::FIRST_TERM;
 use journal::{Journal, Source};
-use keyspace::{WatchDispatcher, WatchServerSettings};
+use keyspace::{ReadValues, WatchDispatcher, WatchServerSettings};
 use replica::Rejection;
 use runtime::clock::{Clock, format_timestamp, random_u64, wall};
 use runtime::integrity;
@@ -270,6 +271,7 @@ struct RunningMemberParts {
     quota: Arc<Quota>,
     journal: DecisionLogger,
     rke2: Option<Rke2Dir>,
+    data_repair: Option<tokio::task::JoinHandle<FatalError>>,
     root: Disk,
 }
 
@@ -293,9 +295,11 @@ async fn initialize(config: &Arc<Config>) -> Result<RunningMemberParts, StartErr
         OpenOutcome::Blank(blank) => (bootstrap_member(blank, config, &client, listeners.start_gate()).await?, None),
     };
     recovery_flags::record(config, &disk)?;
-    let configuration = assemble::recover(&store)?;
+    // An empty keyspace does not know the current peers yet.
+    let member_list = MembershipFile::read(&disk).filter(|_| store.machine.members().len() == 0);
+    let configuration = assemble::recover(&store, member_list.as_ref())?;
     let cluster = joined.unwrap_or_else(|| configuration.clone());
-    let OpenedMemberDir { identity, recovered, log, mut machine, data_file_dir: dir, journal, lock } = store;
+    let OpenedMemberDir { identity, recovered, log, machine, awaited_snapshot, data_file_dir: dir, journal, lock } = store;
     let clock = Clock::new();
     let me = identity.member();
     let metrics = Arc::new(Metrics::new(me).with_slow_warnings(config.warning_request_duration, config.warning_apply_duration));
@@ -326,9 +330,10 @@ async fn initialize(config: &Arc<Config>) -> Result<RunningMemberParts, StartErr
     if config.initial_corrupt_check && machine.revision() > 1 {
         let members: Vec<_> = machine.members().cloned().collect();
         let checked = corruption::check_at_start(&machine, &members, &shared, config.request_timeout()).await;
-        // Report a read error first, since it would also cause a hash mismatch.
-        machine.values_mut().take_error().map_or(Ok(()), |io_error| Err(FatalError::from(io_error)))?;
-        checked?;
+        // A read error also causes a hash mismatch. The replica reports it before serving, which starts a repair.
+        if machine.values().is_intact() {
+            checked?;
+        }
     }
     let codec = EtcdCodec::new(me, wall().0, shared.has_legacy_peer.clone());
     let disk = StorageWithoutKeyspace {
@@ -337,6 +342,8 @@ async fn initialize(config: &Arc<Config>) -> Result<RunningMemberParts, StartErr
         journal,
         lock,
         root: disk,
+        awaited_snapshot,
+        member_list,
     };
     let (protocol, replica) = assemble::member(config, &recovered, machine, &configuration, codec, random_u64(), clock);
     let status = SharedStatus::new(replica.status(), replica.machine().revision());
@@ -363,12 +370,14 @@ struct StorageWithoutKeyspace {
     journal: Journal,
     lock: Lock,
     root: Disk,
+    awaited_snapshot: Option<AwaitedSnapshot>,
+    member_list: Option<MembershipFile>,
 }
 
 /// Wires the parts together, starts their threads and opens the listeners.
 fn connect(config: &Arc<Config>, parts: UnconnectedMemberParts, listeners: Listeners) -> Result<RunningMemberParts, StartError> {
     let UnconnectedMemberParts { disk: on_disk, cluster_id, protocol, replica, cluster, clock, status, shared } = parts;
-    let rke2 = Rke2Dir::prepare(config)?;
+    let rke2 = if on_disk.awaited_snapshot.is_some() { None } else { Rke2Dir::prepare(config)? };
     let metrics = shared.metrics.clone();
     let me = shared.identity.me;
     let (peer_events, peers) = mpsc::unbounded_channel();
@@ -377,17 +386,24 @@ fn connect(config: &Arc<Config>, parts: UnconnectedMemberParts, listeners: Liste
     let handle = ReplicaHandle::new(requests_tx);
     let (watches, watch_commands) = WatchHandle::new();
 
-    let StorageWithoutKeyspace { log, snapshots, journal, lock, root } = on_disk;
+    let StorageWithoutKeyspace { log, snapshots, journal, lock, root, awaited_snapshot, member_list } = on_disk;
     let lock = Arc::new(lock);
     let reads = disk::reads::start(&config.name, log.reader(), disk_events.clone()).map_err(StartError::Thread)?;
     let data = disk::data::start(&config.name, journal, lock.clone(), disk_events.clone(), metrics.clone())
         .map_err(StartError::Thread)?;
-    let log = disk::log::start(&config.name, log, root.clone(), lock, disk_events.clone(), metrics.clone())
+    let log = disk::log::start(&config.name, log, root.clone(), lock.clone(), disk_events.clone(), metrics.clone())
         .map_err(StartError::Thread)?;
 
     shared.known_members.set_writer(log.commands.clone());
     let transport = Transport::start(shared, cluster.others(me), &peer_events);
+    if let Some(MembershipFile { position, members, removed }) = member_list {
+        transport.set_membership(&StoredMemberList::of(members), removed.into_iter().map(NodeId), position.index);
+    }
     let snapshots = Arc::new(snapshots);
+    let data_repair = awaited_snapshot.map(|awaited| {
+        let (transport, snapshots, status) = (transport.clone(), snapshots.clone(), status.clone());
+        DataRepair { awaited, voters: cluster.configuration().voters, transport, snapshots, status, lock }.start()
+    });
     let lessor = LeaseQueryForwarder::new(handle.clone(), status.clone(), transport.clone(), config.request_timeout());
     let membership = MembershipChangeHandle {
         handle: handle.clone(),
@@ -452,7 +468,8 @@ fn connect(config: &Arc<Config>, parts: UnconnectedMemberParts, listeners: Liste
         idle_flush_delay: Some(IDLE_FLUSH_DELAY),
         ..etcd_member::Options::default()
     };
-    let startup = Startup::new(me, replica.status().committed.index, &options);
+    let startup =
+        if data_repair.is_some() { Startup::repairing(me) } else { Startup::new(me, replica.status().committed.index, &options) };
     let publisher = Publisher::new(&options);
     let housekeeping = Housekeeping::new(dispatcher, replica.machine().applied(), options);
     let streams = Streams::new(watch_commands, metrics.clone());
@@ -475,6 +492,7 @@ fn connect(config: &Arc<Config>, parts: UnconnectedMemberParts, listeners: Liste
         lease_checkpoints: config.lease_checkpoints,
         protocol: to_protocol,
         data: data.commands,
+        root: root.clone(),
         reads: reads.commands,
         snapshots,
         disk: disk_events,
@@ -516,6 +534,7 @@ fn connect(config: &Arc<Config>, parts: UnconnectedMemberParts, listeners: Liste
         quota,
         journal,
         rke2,
+        data_repair,
         root,
     })
 }
@@ -545,6 +564,7 @@ impl RunningMemberParts {
             quota,
             journal,
             rke2,
+            data_repair,
             root,
         } = self;
         info!(local_member_id = %me, cluster_id = format_args!("{cluster:x}"), name = config.name, "starting etcd server");
@@ -574,7 +594,8 @@ impl RunningMemberParts {
             stopped = &mut replica_stopped => Err(stopped.unwrap_or(FatalError::Panicked)),
             () = shared.removed.notified() => Err(FatalError::Removed),
             () = duplicate_cluster(&config, &handle, &shared.rejected_peers) => Err(FatalError::DuplicateCluster),
-            Some(error) = async { Some(rke2.as_ref()?.maintain_excerpt(&handle).await) } => Err(error),
+            Some(error) = async { Some(rke2.as_ref()?.maintain_excerpt(&handle, &status).await) } => Err(error),
+            Some(stopped) = async { Some(data_repair?.await) } => Err(stopped.unwrap_or(FatalError::Panicked)),
             () = panic_watch.panicked() => Err(FatalError::Panicked),
             damage = status.integrity().damaged() => {
                 let (event, text) = integrity::found(&damage);
@@ -607,7 +628,9 @@ impl RunningMemberParts {
         if let Some(rke2) = rke2.filter(|_| transport.is_removed(me) || matches!(stopped, Err(FatalError::Removed))) {
             rke2.write_tombstone();
         }
-        if let Err(error) = &stopped {
+        if let Err(reason @ FatalError::DataFileReplaced) = &stopped {
+            journal.record(journal::Event::StopRequested, format!("restarts: {reason}"));
+        } else if let Err(error) = &stopped {
             journal.record(journal::Event::Failed { error: error.to_string() }, format!("stopped on a fatal error: {error}"));
         }
         if let Err(FatalError::Damaged(damage)) = &stopped
@@ -627,6 +650,9 @@ async fn announce(
     config: Arc<Config>,
     ready: watch::Sender<bool>,
 ) {
+    if status.startup() == StartupState::Repairing {
+        return std::future::pending().await;
+    }
     publish(handle, shared, config.clone()).await;
     status.serving().await;
     for url in &config.listen_client_urls {

@@ -17,7 +17,7 @@
 //!
 //! - Changes are flushed only after their entries are synced to the WAL.
 //! - The WAL is compacted only up to the last durable flush ([`storage::DurablePosition`]).
-//! - Every page is verified on read ([`pages`]). Corruption is reported and stops the member.
+//! - Every page is verified on read ([`pages`]). Corruption restarts the member for a repair ([`crate::data_repair`]).
 //!
 //! Neither this module nor redb uses threads or clocks, and the order of redb's caches depends only on their keys.
 //! Single-threaded use therefore produces deterministic disk operations.

@@ -3,6 +3,7 @@
 use crate::data::DataError;
 use crate::file_names::MARKER;
 use crate::wal_repair::WalRepairError;
+use storage::repair::{Damage, RepairError};
 use storage::{DiskError, Identity, RecoveryError};
 
 /// An error from opening a data directory.
@@ -145,6 +146,15 @@ pub enum OpenError {
     /// Loading the data file failed.
     #[error(transparent)]
     Data(#[from] DataError),
+    /// A repair may not begin.
+    #[error(transparent)]
+    Repair(RepairError),
+    /// The data file is corrupt, and neither the WAL nor a peer has its content.
+    #[error(
+        "{0}. This is the only member, so there is no intact copy, and the file is unchanged. Restore a backup, or run `quorate \
+         salvage` to copy the readable data to a new directory"
+    )]
+    OnlyCopyCorrupt(Damage),
     /// The WAL ends or diverges before the data file's applied entry. Later entries that were acknowledged to peers or clients
     /// may be lost.
     #[error(
@@ -165,4 +175,13 @@ pub enum OpenError {
         /// The data file's applied index, or 0 if there is no data file.
         snapshot: u64,
     },
+}
+
+impl From<RepairError> for OpenError {
+    fn from(error: RepairError) -> OpenError {
+        match error {
+            RepairError::Disk(error) => OpenError::Disk(error),
+            error => OpenError::Repair(error),
+        }
+    }
 }

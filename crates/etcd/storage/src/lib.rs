@@ -5,6 +5,7 @@
 //!   births                        the data directory ids of known members
 //!   quorate.copy, births.copy     second copies, for repairs
 //!   wal-summary                   a second copy of the WAL's hard state and end
+//!   membership                    a second copy of the member list, for repairs
 //!   lock                          held by the process that has the directory open
 //!   log/0000000000000001.log …    the WAL: hard state and entries
 //!   data/keyspace.data            the keyspace as of some entry: redb over checksummed pages
@@ -22,11 +23,12 @@
 //! - The WAL is compacted only up to the [`storage::DurablePosition`] that [`DataFile::write`] returned.
 //! - A peer's snapshot is installed in this order: write, sync, rename, directory sync, WAL reset ([`SealedData::install`]). A
 //!   crash leaves the old state, or the next start completes the new one.
-//! - A gap between the data file and the start of the WAL is an error.
+//! - A gap between the data file and the start of the WAL is an error, which only [`open_and_repair`] repairs.
 //! - Reads return the data that was written, or report corruption.
 
 mod copy;
 mod data;
+mod data_repair;
 mod dir_ids;
 mod directory;
 mod error;
@@ -34,6 +36,7 @@ mod file_names;
 pub mod layout;
 mod lock;
 mod marker;
+mod membership;
 mod metadata_repair;
 mod open;
 mod permissions;
@@ -45,12 +48,14 @@ pub use data::{
     AnonymousTempFile, DataError, DataFile, DataFileCacheSizes, DataFileDir, DataFileExportReader, DataValues, FrozenValues,
     HistoryReader, Machine, ReceiveError, SealedData, SnapshotStream, is_data_file,
 };
+pub use data_repair::{AwaitedSnapshot, RepairContext};
 pub use dir_ids::{DirIdsFile, FILE as DIR_IDS_FILE};
 pub use directory::BlankDir;
 pub use error::OpenError;
 pub use file_names::{LOG_MARKER, MARKER};
+pub use membership::MembershipFile;
 pub use metadata_repair::repair_metadata;
-pub use open::{OpenOutcome, OpenedMemberDir, open_keyspace};
+pub use open::{OpenOutcome, OpenedMemberDir, open_and_repair, open_keyspace};
 pub use permissions::{LoosePermissions, restrict_permissions};
 pub use wal_directory::{ConfiguredWalDir, MemberDirs};
 pub use wal_repair::{CorruptWal, WalRepairError, with_wal_repair};

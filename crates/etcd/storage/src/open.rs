@@ -1,6 +1,7 @@
 //! Opens, recovers and initializes a member's WAL and data file.
 
 use crate::data::{DataError, DataFileCacheSizes, DataFileDir, Machine, ReceiveError};
+use crate::data_repair::{self, AwaitedSnapshot, RepairContext};
 use crate::directory::{BlankDir, LockedDir, LockedMemberDirs, lock_dirs};
 use crate::error::OpenError;
 use crate::wal_directory::MemberDirs;
@@ -27,6 +28,8 @@ pub struct OpenedMemberDir {
     pub log: Log,
     /// The state machine loaded from the data file. Later entries are in the WAL.
     pub machine: Machine,
+    /// Set if the data file is corrupt and `machine` is only a placeholder.
+    pub awaited_snapshot: Option<AwaitedSnapshot>,
     /// Receives snapshots from peers.
     pub data_file_dir: DataFileDir,
     /// The event journal.
@@ -46,37 +49,76 @@ pub fn open_keyspace(
     options: LogOptions,
     data_options: DataFileCacheSizes,
 ) -> Result<OpenOutcome, OpenError> {
-    match lock_dirs(dirs.into(), options)? {
+    open(dirs.into(), options, data_options, None)
+}
+
+/// Like [`open_keyspace`], for a member that is about to run: also repairs corruption where that is safe.
+pub fn open_and_repair(
+    dirs: impl Into<MemberDirs>,
+    options: LogOptions,
+    data_options: DataFileCacheSizes,
+    repair: RepairContext,
+) -> Result<OpenOutcome, OpenError> {
+    open(dirs.into(), options, data_options, Some(repair))
+}
+
+fn open(
+    dirs: MemberDirs,
+    options: LogOptions,
+    data_options: DataFileCacheSizes,
+    repair: Option<RepairContext>,
+) -> Result<OpenOutcome, OpenError> {
+    match lock_dirs(dirs, options)? {
         LockedDir::Blank(blank) => Ok(OpenOutcome::Blank(blank)),
-        LockedDir::Member(member) => Ok(OpenOutcome::Member(Box::new(reopen(member, options, data_options)?))),
+        LockedDir::Member(member) => Ok(OpenOutcome::Member(Box::new(reopen(member, options, data_options, repair)?))),
     }
 }
 
-fn reopen(member: LockedMemberDirs, options: LogOptions, data_options: DataFileCacheSizes) -> Result<OpenedMemberDir, OpenError> {
+fn reopen(
+    member: LockedMemberDirs,
+    options: LogOptions,
+    data_options: DataFileCacheSizes,
+    repair: Option<RepairContext>,
+) -> Result<OpenedMemberDir, OpenError> {
     let LockedMemberDirs { disk, lock, identity, wal_location } = member;
     let mut log = wal_location.open(&disk, options, identity)?;
     let data_file_dir = DataFileDir::open(&disk, identity, data_options)?;
-    let loaded = data_file_dir.load()?;
-    let applied = loaded.as_ref().map_or(Position::ZERO, StateMachine::applied);
-    if !log.contains(applied) {
-        // The member may have crashed between publishing a peer's snapshot and resetting the WAL.
-        if applied.index <= log.base().index {
-            return Err(OpenError::Gap { base: log.base().index, snapshot: applied.index });
+    let (machine, awaited_snapshot) = if let Some(context) = repair {
+        let mut loaded = data_repair::load(&disk, &data_file_dir)?;
+        if let Ok(machine) = &loaded {
+            match align_log(&mut log, Some(machine)) {
+                Err(gap @ OpenError::Gap { .. }) => loaded = Err(data_repair::damage(&disk, &format!("is outdated: {gap}"))),
+                aligned => aligned?,
+            }
         }
-        if !is_received_snapshot(loaded.as_ref())? {
-            return Err(OpenError::EntriesLost { last: log.last().index, data: applied.index });
+        data_repair::recover(&disk, &data_file_dir, &mut log, loaded, context)?
+    } else {
+        let loaded = data_file_dir.load()?;
+        align_log(&mut log, loaded.as_ref())?;
+        match loaded {
+            Some(machine) => (machine, None),
+            None => (data_file_dir.create_empty()?.publish()?, None),
         }
-    }
-    let machine = match loaded {
-        Some(machine) => machine,
-        None => data_file_dir.create_empty()?.publish()?,
     };
-    if !log.contains(applied) {
-        log.reset_to(applied)?;
-    }
     let log = wal_location.activate(&disk, log)?;
     let journal = Journal::open(&disk)?;
-    Ok(OpenedMemberDir { identity, recovered: log.metadata(), log, machine, data_file_dir, journal, lock })
+    Ok(OpenedMemberDir { identity, recovered: log.metadata(), log, machine, awaited_snapshot, data_file_dir, journal, lock })
+}
+
+/// Ensures that the WAL continues from the data file.
+fn align_log(log: &mut Log, machine: Option<&Machine>) -> Result<(), OpenError> {
+    let applied = machine.map_or(Position::ZERO, StateMachine::applied);
+    if log.contains(applied) {
+        return Ok(());
+    }
+    if applied.index <= log.base().index {
+        return Err(OpenError::Gap { base: log.base().index, snapshot: applied.index });
+    }
+    if !is_received_snapshot(machine)? {
+        return Err(OpenError::EntriesLost { last: log.last().index, data: applied.index });
+    }
+    // A peer's snapshot was published, but the WAL was not reset yet.
+    Ok(log.reset_to(applied)?)
 }
 
 /// Whether the data file is a received snapshot with no later flush. Only then may it be ahead of the WAL, because flushes follow
@@ -105,7 +147,16 @@ impl BlankDir {
         let journal = Journal::open(&disk)?;
         let machine = machine.expect("set by the populate callback");
         let data_file_dir = data_file_dir.expect("set by the populate callback");
-        Ok(OpenedMemberDir { identity, recovered: log.metadata(), log, machine, data_file_dir, journal, lock })
+        Ok(OpenedMemberDir {
+            identity,
+            recovered: log.metadata(),
+            log,
+            machine,
+            awaited_snapshot: None,
+            data_file_dir,
+            journal,
+            lock,
+        })
     }
 
     /// Durably creates a member from snapshot chunks. Its WAL starts after the snapshot.

@@ -5,7 +5,7 @@
 
 use crate::{FatalError, StartError, StartOrFatalError};
 use cli::{exit_code, logging};
-use etcd_storage::{DataError, OpenError};
+use etcd_storage::OpenError;
 use std::process::ExitCode;
 use storage::RecoveryError;
 use tracing::{error, warn};
@@ -31,24 +31,13 @@ pub(super) fn report(failure: &StartOrFatalError) -> ExitCode {
 }
 
 fn lacks_usable_data(failure: &StartOrFatalError) -> bool {
-    use StartOrFatalError::{Start, Stop};
+    use StartOrFatalError::Start;
     match failure {
         Start(StartError::Joining(_) | StartError::AlreadyBootstrapped { .. }) => true,
-        Start(StartError::Open(OpenError::Data(error)) | StartError::Recover(FatalError::Data(error)))
-        | Stop(FatalError::Data(error)) => is_corrupt(error),
         Start(StartError::Open(error)) => matches!(
             error,
-            OpenError::Log(RecoveryError::Corrupt { .. } | RecoveryError::Missing { .. })
-                | OpenError::EntriesLost { .. }
-                | OpenError::Gap { .. }
+            OpenError::Log(RecoveryError::Corrupt { .. } | RecoveryError::Missing { .. }) | OpenError::EntriesLost { .. }
         ),
         _ => false,
-    }
-}
-
-fn is_corrupt(error: &DataError) -> bool {
-    match error {
-        DataError::Unreadable { source, .. } => is_corrupt(source),
-        other => matches!(other, DataError::Corrupt { .. }),
     }
 }

@@ -5,7 +5,7 @@ use super::{DataEvent, DiskThreadsEvent, failure_reporter};
 use crate::error::FatalError;
 use crate::metrics::Metrics;
 use etcd_member::DataFileId;
-use etcd_storage::DataFile;
+use etcd_storage::{DataFile, MembershipFile};
 use journal::Journal;
 use keyspace::FlushBatch;
 use runtime::disk_thread::DiskThread;
@@ -14,7 +14,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Instant;
-use storage::Lock;
+use storage::{Disk, Lock};
 use tokio::sync::mpsc::UnboundedSender;
 
 /// A command for the data thread. Commands run in order.
@@ -23,6 +23,8 @@ pub(crate) enum DataCommand {
     Flush { file: DataFileId, data: DataFile, flush: FlushBatch },
     /// Return the data file's free space to the file system.
     ReleaseSpace(DataFile),
+    /// Update the second copy of the member list.
+    Membership(Disk, MembershipFile),
     /// Append a line to the journal.
     Journal(JournalEntry),
 }
@@ -43,7 +45,7 @@ pub(crate) fn start(
             failure_reporter(events)(Some(error));
             journal.drain_after_failure(commands, |command| match command {
                 DataCommand::Journal(record) => Some(record),
-                DataCommand::Flush { .. } | DataCommand::ReleaseSpace(_) => None,
+                DataCommand::Flush { .. } | DataCommand::ReleaseSpace(_) | DataCommand::Membership(..) => None,
             });
         }
         Ok::<(), FatalError>(())
@@ -71,6 +73,7 @@ fn run(
                 release.on_flushed(data, !flush.removed.is_empty());
             }
             Ok(DataCommand::ReleaseSpace(data)) => release.schedule(data),
+            Ok(DataCommand::Membership(disk, membership)) => membership.update(&disk)?,
             Ok(DataCommand::Journal(record)) => journal.write(record),
             Err(RecvTimeoutError::Timeout) => release.step(commands, &mut pending)?,
             Err(RecvTimeoutError::Disconnected) => return Ok(()),

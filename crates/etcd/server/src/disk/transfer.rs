@@ -10,7 +10,7 @@ use etcd_storage::{DataFile, DataFileDir, Machine, SealedData};
 use etcd_wire::v2_store::Membership;
 use keyspace::Member;
 use runtime::task::spawn;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 use tokio::task::spawn_blocking;
@@ -37,10 +37,15 @@ pub(crate) struct SnapshotTransfers {
     sender: Mutex<(u64, watch::Sender<bool>)>,
     /// Serializes the size computation of snapshots in etcd's format.
     exporting: Arc<Semaphore>,
+    /// Set while the data file is a placeholder. Received snapshots then go to the repair instead of the protocol.
+    repair: OnceLock<mpsc::UnboundedSender<RepairSnapshot>>,
 }
 
 /// A completely received snapshot: its declared metadata, and the data file built from it.
 type ReceivedSnapshot = (Snapshot, SealedData);
+
+/// A snapshot that may replace a corrupt data file.
+pub(crate) type RepairSnapshot = (SealedData, IncomingSnapshotPermit);
 
 impl SnapshotTransfers {
     pub(crate) fn new(dir: DataFileDir, file: DataFile) -> SnapshotTransfers {
@@ -52,11 +57,30 @@ impl SnapshotTransfers {
             receiving,
             sender: Mutex::new((0, watch::Sender::new(false))),
             exporting,
+            repair: OnceLock::new(),
         }
     }
 
     pub(crate) fn take_received(&self) -> Option<ReceivedSnapshot> {
         self.received.lock().expect("lock poisoned").take()
+    }
+
+    /// Diverts all received snapshots to the returned channel. Their permits bound its length.
+    pub(crate) fn divert_to_repair(&self) -> mpsc::UnboundedReceiver<RepairSnapshot> {
+        let (sender, receiver) = mpsc::unbounded_channel();
+        assert!(self.repair.set(sender).is_ok(), "there is only one repair");
+        receiver
+    }
+
+    /// Passes the received snapshot to the repair. Returns the permit if there is no repair.
+    pub(crate) fn offer_for_repair(&self, permit: IncomingSnapshotPermit) -> Option<IncomingSnapshotPermit> {
+        let Some(repair) = self.repair.get() else { return Some(permit) };
+        let _ = repair.send((self.take_received()?.1, permit));
+        None
+    }
+
+    pub(crate) fn is_receiving(&self) -> bool {
+        self.receiving.available_permits() == 0
     }
 
     /// Replaces the data file that snapshots are read from.
@@ -176,6 +200,13 @@ impl SnapshotTransfers {
         let file = self.file();
         let known = move || file.stream().is_ok_and(|stream| stream.head().members.iter().any(|known| known.id == member.0));
         spawn_blocking(known).await.unwrap_or(false)
+    }
+
+    /// Returns the index of a snapshot taken now.
+    pub(crate) async fn applied_index(&self) -> Result<u64, String> {
+        let file = self.file();
+        let read = move || file.stream().map(|stream| stream.head().applied.index).map_err(|error| error.to_string());
+        spawn_blocking(read).await.map_err(|error| error.to_string())?
     }
 
     /// Opens the latest snapshot for sending.

@@ -181,6 +181,14 @@ impl ProtocolLoop {
                 self.outputs.metrics.snapshot_sent(to, delivered);
                 self.handle(Input::SnapshotSent { to, delivered });
             }
+            PeerEvent::SolicitSnapshot { enabled, transfer_to } => {
+                self.protocol.consensus_mut().solicit_snapshot(enabled);
+                if let Some(to) = transfer_to {
+                    let text = format!("requests a leadership transfer to {to}, because only a new leader sends it a snapshot");
+                    self.outputs.journal.record(Event::TransferRequested { to: to.to_string() }, text);
+                    self.handle(Input::TransferLeadership { to: Some(to) });
+                }
+            }
             PeerEvent::SnapshotArrived { from, message, permit } => {
                 self.snapshot_permit = Some(permit);
                 self.handle(Input::SnapshotArrived { from, message });

@@ -25,7 +25,7 @@ use crate::shared::watch::MessageToWatchStream;
 use crate::shared::workers::Workers;
 use consensus::{Instant, NodeId, Role, StateMachine, WallTime};
 use etcd_member::{Housekeeping, HousekeepingEffect, HousekeepingExecutor, PeerKinds, Publisher, Startup};
-use etcd_storage::{DataValues, Machine};
+use etcd_storage::{DataValues, Machine, MembershipFile};
 use keyspace::{KeyspaceResponse, MembersResult, PermissionQuery, Query};
 use replica::{ProtocolReport, Rejection, RequestToken};
 use runtime::clock::{Clock, wall};
@@ -38,7 +38,7 @@ use std::sync::atomic::Ordering;
 use std::sync::mpsc::Sender;
 use std::task::Poll;
 use std::time::Duration;
-use storage::DurablePosition;
+use storage::{Disk, DurablePosition};
 use tokio::sync::mpsc;
 use tracing::{error, info};
 
@@ -56,6 +56,8 @@ pub(crate) struct ReplicaOutputs {
     pub(crate) lease_checkpoints: Option<bool>,
     pub(crate) protocol: mpsc::UnboundedSender<MessageFromReplica>,
     pub(crate) data: Sender<DataCommand>,
+    /// The member's directory.
+    pub(crate) root: Disk,
     pub(crate) reads: Sender<ReadCommand>,
     pub(crate) snapshots: Arc<SnapshotTransfers>,
     /// Used by tasks that this loop spawns to report their results.
@@ -150,6 +152,10 @@ impl ReplicaLoop {
         loop {
             if idle_wakeup <= self.now {
                 idle_wakeup = self.now + IDLE_WAKEUP_INTERVAL;
+                // Snapshot transfers read the file directly.
+                if let Some(damage) = self.replica.machine().values().file().poll_error().and_then(|error| error.damage()) {
+                    self.outputs.status.integrity().report(damage);
+                }
             }
             let deadline = self.replica.deadline().min(self.housekeeping.deadline()).min(idle_wakeup);
             if deadline == Instant::ZERO {
@@ -412,6 +418,8 @@ impl ReplicaLoop {
         }
         let me = self.outputs.me;
         self.outputs.metrics.set_known_peers(me, &members, &removed);
+        let copy = MembershipFile { position: machine.applied(), members: members.clone(), removed: removed.clone() };
+        let _ = self.outputs.data.send(DataCommand::Membership(self.outputs.root.clone(), copy));
         let others: Vec<NodeId> = members.iter().map(|member| NodeId(member.id)).filter(|&member| member != me).collect();
         let removed: Vec<NodeId> = removed.into_iter().map(NodeId).collect();
         self.send_to_protocol(MessageFromReplica::Members {

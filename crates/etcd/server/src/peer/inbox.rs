@@ -36,6 +36,11 @@ pub(crate) enum PeerEvent {
         message: Message,
         permit: IncomingSnapshotPermit,
     },
+    /// Starts or ends [`etcd_member::SearchAction::Solicit`].
+    SolicitSnapshot {
+        enabled: bool,
+        transfer_to: Option<NodeId>,
+    },
     /// The round-trip time to a peer may be too high for the election timeout.
     HighLatency {
         peer: NodeId,

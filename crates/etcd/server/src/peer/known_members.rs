@@ -65,6 +65,8 @@ impl DirIdRegistry {
         known: DirIds,
         rejected_peers: RejectedPeers,
     ) -> DirIdRegistry {
+        // A member that lost its member list must still detect another history.
+        let names = if names.is_empty() { known.iter().map(|(id, _)| (id, format!("member {id}"))).collect() } else { names };
         DirIdRegistry {
             names: RwLock::new(names),
             known: Mutex::new(known),

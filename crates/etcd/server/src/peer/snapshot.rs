@@ -96,7 +96,12 @@ pub(crate) async fn send(transport: Arc<Transport>, to: NodeId, message: Message
     }
 }
 
-async fn try_send(transport: &Transport, peer: &Peer, term: u64, source: &SnapshotTransfers) -> Result<Snapshot, String> {
+pub(super) async fn try_send(
+    transport: &Transport,
+    peer: &Peer,
+    term: u64,
+    source: &SnapshotTransfers,
+) -> Result<Snapshot, String> {
     // Wait until the data file lists the peer. Otherwise the peer would reject the snapshot, after a transfer that may take
     // minutes.
     let started = Instant::now();
@@ -206,7 +211,9 @@ pub(crate) async fn receive(
         Err(_) => return Err(SnapshotRejection::Disk("the member is stopping".to_owned())),
     };
     info!(from = %envelope.from, index = snapshot.position.index, "received a snapshot");
-    peer.link.snapshot_arrived(envelope, permit);
+    if let Some(permit) = receiver.offer_for_repair(permit) {
+        peer.link.snapshot_arrived(envelope, permit);
+    }
     Ok(())
 }
 

@@ -134,6 +134,11 @@ impl SharedStatus {
         self.startup.send_replace(state);
     }
 
+    /// Waits until the committed entries of the local log are applied.
+    pub(crate) async fn replayed(&self) {
+        let _ = self.startup.subscribe().wait_for(|state| matches!(state, StartupState::Joining | StartupState::Serving)).await;
+    }
+
     pub(crate) fn startup(&self) -> StartupState {
         *self.startup.borrow()
     }

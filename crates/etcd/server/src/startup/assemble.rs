@@ -6,7 +6,7 @@ use crate::loops::codec::EtcdCodec;
 use crate::loops::types::{Protocol, ProtocolRunner, Replica};
 use crate::peer::member_list::StoredMemberList;
 use consensus::{EntryKind, SmallMap, StateMachine};
-use etcd_storage::{Machine, OpenedMemberDir};
+use etcd_storage::{Machine, MembershipFile, OpenedMemberDir};
 use etcd_wire::conf_change::ConfChange;
 use keyspace::{LeaseFailoverSettings, Member, MemberChange};
 use replica::Options;
@@ -21,8 +21,12 @@ const READ_BYTES: usize = 1 << 20;
 const UNDEFERRED_KEYS_MAX: usize = 16;
 
 /// Recovers the membership.
-pub(crate) fn recover(store: &OpenedMemberDir) -> Result<StoredMemberList, FatalError> {
+pub(crate) fn recover(store: &OpenedMemberDir, copy: Option<&MembershipFile>) -> Result<StoredMemberList, FatalError> {
     let mut members: SmallMap<u64, Member> = store.machine.members().map(|member| (member.id, member.clone())).collect();
+    if store.awaited_snapshot.is_some() {
+        // A witness counts no votes, so its membership need not match a position in the log.
+        return Ok(StoredMemberList::of(copy.into_iter().flat_map(|copy| copy.members.clone())));
+    }
     if members.is_empty() {
         members = initial_members(store)?;
     }
@@ -85,12 +89,14 @@ pub(crate) fn member(
         );
     }
     machine.defer_reads_above(UNDEFERRED_KEYS_MAX);
+    // Only the placeholder for a corrupt data file is behind the start of the log.
+    let is_witness = machine.applied().index < log.base.index;
     let recovered = raft::Recovered {
         promise: log.hard_state,
         base: log.base,
         terms: log.terms.clone(),
         last: log.last,
-        applied: machine.applied(),
+        applied: if is_witness { log.base } else { machine.applied() },
         configuration: configuration.clone(),
     };
     let settings = raft::Config {
@@ -123,6 +129,9 @@ pub(crate) fn member(
             log.last
         );
         raft.recover_lost_entries(bound);
+    }
+    if is_witness {
+        raft.become_witness();
     }
     let protocol = ProtocolRunner::new(me, raft, options.clone());
     let replica = Replica::new(me, protocol.state(), machine, codec, configuration, options);

@@ -1,14 +1,14 @@
 //! Opens the data directory at startup, after migrating an earlier format or importing Go etcd's data.
 
 use super::recovery_flags;
-use crate::config::Config;
+use crate::config::{ClusterState, Config};
 use crate::error::StartError;
 use etcd_migrate::data_dir::{clear_staging, inspect_data_dir};
 use etcd_migrate::import;
 use etcd_storage::layout::{Contents, Layout, LayoutError, MEMBER, migrate};
 use etcd_storage::{
-    ConfiguredWalDir, DataFileCacheSizes, MemberDirs, OpenOutcome, open_keyspace, repair_metadata, restrict_permissions,
-    with_wal_repair,
+    ConfiguredWalDir, DataFileCacheSizes, MemberDirs, OpenOutcome, RepairContext, open_and_repair, repair_metadata,
+    restrict_permissions, with_wal_repair,
 };
 use runtime::busy::log_if_slow;
 use runtime::clock::{random_u64, wall};
@@ -46,7 +46,9 @@ pub(crate) fn open(config: &Config) -> Result<(OpenOutcome, Disk), StartError> {
     let reading = format!("reading the log in {}", config.wal_dir.as_ref().unwrap_or(&config.data_dir).display());
     let directories = member_dirs();
     let disk = directories.data.clone();
-    let open = |directories| open_keyspace(directories, LogOptions::default(), DataFileCacheSizes::default());
+    let has_configured_peers = config.initial_cluster.len() > 1 || config.initial_cluster_state == ClusterState::Existing;
+    let repair = RepairContext { now: wall().0, has_configured_peers };
+    let open = |directories| open_and_repair(directories, LogOptions::default(), DataFileCacheSizes::default(), repair);
     let opened = log_if_slow(reading, || with_wal_repair(&directories, wall().0, open))?;
     // Any output of an unfinished conversion is now stale.
     clear_staging(&data_dir)?;

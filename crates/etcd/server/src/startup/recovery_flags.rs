@@ -40,6 +40,10 @@ pub(crate) async fn apply(
         ignore("it was also set at the previous start");
         return Ok(());
     }
+    if let Some(awaited) = &store.awaited_snapshot {
+        let advice = "Remove the flag to repair the file from a peer, recover from another member, or run `quorate salvage`";
+        return Err(FatalError::Log(format!("--force-new-cluster: {}. {advice}", awaited.damage())).into());
+    }
     let summary = match recover::summarize(store) {
         Ok(summary) => summary,
         Err(RecoverError::Disk(error)) => return Err(error.into()),

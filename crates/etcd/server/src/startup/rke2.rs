@@ -7,6 +7,7 @@
 use crate::config::Config;
 use crate::error::FatalError;
 use crate::shared::handle::{Operation, ReplicaHandle};
+use crate::shared::status::SharedStatus;
 use etcd_migrate::excerpt;
 use etcd_storage::layout::Layout;
 use keyspace::{KeyValue, KeyspaceResponse, Query, RangeRequest};
@@ -38,10 +39,12 @@ impl Rke2Dir {
     }
 
     /// Keeps the excerpt current. Returns only if the disk fails.
-    pub(crate) async fn maintain_excerpt(&self, handle: &ReplicaHandle) -> FatalError {
+    pub(crate) async fn maintain_excerpt(&self, handle: &ReplicaHandle, status: &SharedStatus) -> FatalError {
         info!(
             "RKE2 manages this data directory: the data file is member/snap/quorate.db, and member/snap/db has only the /bootstrap keys"
         );
+        // A data file that is being rebuilt lacks the keys.
+        status.replayed().await;
         let mut written = None;
         loop {
             if let Some(keys) = bootstrap_keys(handle).await.filter(|keys| written.as_ref() != Some(keys)) {

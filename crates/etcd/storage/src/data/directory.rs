@@ -191,6 +191,11 @@ impl SealedData {
         Ok(self.machine)
     }
 
+    /// Returns the state machine without publishing the file, which the next startup removes.
+    pub(crate) fn into_placeholder(self) -> Machine {
+        self.machine
+    }
+
     /// Removes the file.
     pub fn discard(self) -> Result<(), DiskError> {
         let file = self.machine.values().file();

@@ -3,7 +3,8 @@
 use super::pages::PageError;
 use keyspace::{Revision, RowError};
 use std::io;
-use storage::DiskError;
+use storage::repair::{Component, Damage};
+use storage::{DiskError, DiskOperation};
 
 /// A fatal error from reading or writing a data file.
 #[derive(Debug, thiserror::Error)]
@@ -64,6 +65,19 @@ pub enum DataError {
 }
 
 impl DataError {
+    /// Returns the damage if a new copy of the file would fix this error.
+    pub fn damage(&self) -> Option<Damage> {
+        let is_damage = match self {
+            DataError::Disk(error) => error.operation == DiskOperation::Read && !error.is_permanent(),
+            DataError::Unreadable { source, .. } => source.damage().is_some(),
+            DataError::Version { .. } => false,
+            DataError::Corrupt { .. } | DataError::Missing { .. } | DataError::InvalidRow { .. } | DataError::Engine { .. } => {
+                true
+            }
+        };
+        is_damage.then(|| Damage::new(Component::DataFile, super::FILE, self))
+    }
+
     /// Converts an error from the page layer below redb.
     pub(super) fn from_page_error(file: String, failure: PageError) -> DataError {
         match failure {

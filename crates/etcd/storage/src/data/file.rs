@@ -222,6 +222,11 @@ impl DataFile {
         *self.0.totals.lock().expect("totals lock poisoned")
     }
 
+    /// Polls for the first error of any reader or writer, such as a snapshot transfer. Never blocks.
+    pub fn poll_error(&self) -> Option<DataError> {
+        self.0.pages.poll_failure().map(|failure| DataError::from_page_error(self.describe(), failure))
+    }
+
     /// Whether a reader still pins pages that contain removed changes. Those pages cannot be freed until it is dropped.
     pub fn is_space_held(&self) -> bool {
         self.0.readers.lock().expect("readers lock poisoned").1.iter().any(|readers| readers.strong_count() > 0)

@@ -186,6 +186,11 @@ impl CheckedPages {
         self.state().failure.clone()
     }
 
+    /// Like [`Self::failure`], but returns `None` instead of waiting for another thread's I/O.
+    pub(super) fn poll_failure(&self) -> Option<PageError> {
+        self.0.state.try_lock().ok()?.failure.clone()
+    }
+
     fn state(&self) -> MutexGuard<'_, State> {
         self.0.state.lock().expect("page state lock poisoned")
     }

@@ -11,6 +11,8 @@ use consensus::NodeId;
 pub const RAFT: &str = "/raft";
 /// POST: a framed message, followed by the snapshot data up to the end of the body.
 pub const SNAPSHOT: &str = "/raft/snapshot";
+/// Quorate extension, POST: requests that the peer POST a snapshot to the sender.
+pub const SNAPSHOT_REQUEST: &str = "/raft/snapshot/request";
 /// Returns [`crate::json::PeerProbeResponse`] and a newline.
 pub const PROBING: &str = "/raft/probing";
 /// GET: a JSON array of [`crate::json::Member`], sorted by id, and a newline.
@@ -42,6 +44,8 @@ pub const PEER_URLS: &str = "x-peerurls";
 /// On streams: the intended recipient's member id, in hex.
 pub const RAFT_TO: &str = "x-raft-to";
 
+/// Quorate extension, on a [`SNAPSHOT_REQUEST`]: the minimum index of the snapshot, in decimal.
+pub const SNAPSHOT_INDEX_MIN: &str = "x-quorate-index-min";
 /// Quorate extension: the data directory ids that the sender knows.
 pub const DIR_IDS: &str = "x-quorate-births";
 /// Quorate extension, on a [`MEMBERS`] response that failed for lack of a quorum: the member has data.

@@ -1,0 +1,168 @@
+//! Repairs a corrupt or missing data file at startup. The hard state and the WAL are kept.
+//!
+//! ```text
+//!   the WAL starts at index 1 ──▶ set the file aside, and replay the WAL into a new one
+//!   there are other members   ──▶ run as a witness ──▶ snapshot ──▶ set the file aside, publish the snapshot, restart
+//!   otherwise                 ──▶ stop, and change nothing
+//! ```
+//!
+//! A witness leaves the corrupt file in place, because it is needed for a salvage if no peer is intact. It does not compact its WAL
+//! either, so the directory stays valid for earlier releases: they stop at the corrupt page, or at the gap if the file is missing.
+
+use crate::data::{self, DataFileDir, Machine, SealedData};
+use crate::dir_ids::DirIdsFile;
+use crate::error::OpenError;
+use crate::membership::MembershipFile;
+use consensus::{HardState, Persist, Position, StateMachine, Ticket};
+use std::time::Duration;
+use storage::repair::{self, Component, Damage};
+use storage::{Disk, DiskError, DiskOperation, Log, disk_error, list_dir, replace_file};
+
+/// An empty file that exists while a snapshot is awaited. Startup reads few pages, so it might not find the damage again.
+const AWAITING: &str = "awaiting-snapshot";
+const AWAITING_TEMP: &str = "awaiting-snapshot.tmp";
+/// Chunk size for reading a whole data file.
+const READ_BYTES: usize = 1 << 20;
+
+/// The inputs of a repair that are not on the disk.
+#[derive(Clone, Copy, Debug)]
+pub struct RepairContext {
+    /// The time since the Unix epoch.
+    pub now: Duration,
+    /// Whether the member's settings name other members. Used only if the directory does not tell.
+    pub has_configured_peers: bool,
+}
+
+/// A repair that needs a peer's snapshot. Until then the keyspace is an empty placeholder, and the member must run as a witness.
+#[derive(Clone, Debug)]
+pub struct AwaitedSnapshot {
+    disk: Disk,
+    base: Position,
+    damage: Damage,
+}
+
+impl AwaitedSnapshot {
+    /// The lowest index from which the WAL can continue.
+    pub fn index_min(&self) -> u64 {
+        self.base.index
+    }
+
+    /// The reason for the repair.
+    pub fn damage(&self) -> &Damage {
+        &self.damage
+    }
+
+    /// Durably makes a snapshot the data file, after which the member must restart. Returns false if the snapshot is too old.
+    ///
+    /// The WAL is not touched. Startup keeps it if it contains the snapshot's last entry. Otherwise each of its entries is in the
+    /// snapshot or conflicts with a committed one, and startup resets it (Raft §7).
+    pub fn install(&self, snapshot: SealedData) -> Result<bool, DiskError> {
+        if snapshot.position().index <= self.base.index && snapshot.position() != self.base {
+            return snapshot.discard().map(|()| false);
+        }
+        set_aside(&self.disk)?;
+        snapshot.publish().map(|_| true)
+    }
+}
+
+/// Loads the data file, or returns the damage that prevents it.
+pub(crate) fn load(disk: &Disk, dir: &DataFileDir) -> Result<Result<Machine, Damage>, OpenError> {
+    match dir.load() {
+        Ok(machine) => Ok(machine.ok_or_else(|| damage(disk, "is missing"))),
+        Err(error) => Ok(Err(error.damage().ok_or(error)?)),
+    }
+}
+
+pub(crate) fn damage(disk: &Disk, detail: &str) -> Damage {
+    Damage::new(Component::DataFile, data::FILE, format_args!("{} {detail}", disk.describe(data::FILE)))
+}
+
+/// Returns the keyspace to start with. If the data file was `loaded`, `log` contains its applied position.
+pub(crate) fn recover(
+    disk: &Disk,
+    dir: &DataFileDir,
+    log: &mut Log,
+    loaded: Result<Machine, Damage>,
+    context: RepairContext,
+) -> Result<(Machine, Option<AwaitedSnapshot>), OpenError> {
+    let (machine, damage) = match (loaded, known_damage(disk)?) {
+        (Ok(machine), None) => {
+            repair::finish(disk, Component::DataFile)?;
+            return Ok((machine, None));
+        }
+        (Ok(machine), Some(damage)) => (Some(machine), damage),
+        (Err(damage), _) => (None, damage),
+    };
+    let membership = MembershipFile::read(disk);
+    let can_replay = log.base() == Position::ZERO;
+    if !can_replay && !has_peers(disk, log, membership.as_ref(), context) {
+        // A read error may have been temporary, or an operator may have restored the file.
+        let Some(machine) = machine.filter(is_readable) else { return Err(OpenError::OnlyCopyCorrupt(damage)) };
+        repair::begin(disk, &damage, context.now)?;
+        stop_awaiting(disk)?;
+        repair::finish(disk, Component::DataFile)?;
+        return Ok((machine, None));
+    }
+    repair::begin(disk, &damage, context.now)?;
+    let applied = machine.map(|machine| machine.applied()).max(membership.map(|membership| membership.position));
+    preserve_commit(log, applied.unwrap_or(Position::ZERO))?;
+    let empty = dir.create_empty()?;
+    if can_replay {
+        set_aside(disk)?;
+        let machine = empty.publish()?;
+        repair::finish(disk, Component::DataFile)?;
+        return Ok((machine, None));
+    }
+    replace_file(disk, AWAITING_TEMP, AWAITING, &[])?;
+    Ok((empty.into_placeholder(), Some(AwaitedSnapshot { disk: disk.clone(), base: log.base(), damage })))
+}
+
+/// Returns the unrepaired damage that an earlier process found.
+fn known_damage(disk: &Disk) -> Result<Option<Damage>, DiskError> {
+    let is_data_file = |damage: &Damage| damage.component == Component::DataFile;
+    if !is_awaiting(disk)? {
+        return Ok(repair::reported(disk).into_iter().find(is_data_file));
+    }
+    let recorded = repair::history(disk).into_iter().map(|record| record.damage).rfind(is_data_file);
+    Ok(Some(recorded.unwrap_or_else(|| damage(disk, "is corrupt"))))
+}
+
+fn has_peers(disk: &Disk, log: &Log, membership: Option<&MembershipFile>, context: RepairContext) -> bool {
+    match membership {
+        Some(membership) => membership.members.iter().any(|member| member.id != log.identity().member().0),
+        None => context.has_configured_peers || DirIdsFile::read(disk).ok().flatten().is_some_and(|ids| ids.iter().count() > 1),
+    }
+}
+
+fn is_readable(machine: &Machine) -> bool {
+    let Ok(mut stream) = machine.values().file().stream() else { return false };
+    std::iter::from_fn(|| stream.next_chunk(READ_BYTES).transpose()).all(|chunk| chunk.is_ok())
+}
+
+/// Records that an applied entry is committed. The WAL's commit index may lag, and a member that forgot a removal could wait
+/// forever for the vote of the removed member.
+fn preserve_commit(log: &mut Log, applied: Position) -> Result<(), DiskError> {
+    if applied.index <= log.hard_state().committed || !log.contains(applied) {
+        return Ok(());
+    }
+    let hard_state = HardState { committed: applied.index, ..log.hard_state() };
+    log.write(&[Persist { ticket: Ticket(0), promise: Some(hard_state), append: None }])?;
+    log.sync()
+}
+
+/// After a crash from here on, the missing data file resumes the repair.
+fn set_aside(disk: &Disk) -> Result<(), DiskError> {
+    repair::set_aside(disk, data::FILE)?;
+    stop_awaiting(disk)
+}
+
+fn stop_awaiting(disk: &Disk) -> Result<(), DiskError> {
+    if is_awaiting(disk)? {
+        disk.remove(AWAITING).map_err(disk_error(disk, DiskOperation::Remove, AWAITING))?;
+    }
+    disk.sync_dir("").map_err(disk_error(disk, DiskOperation::Sync, ""))
+}
+
+fn is_awaiting(disk: &Disk) -> Result<bool, DiskError> {
+    Ok(list_dir(disk, "")?.is_some_and(|names| names.iter().any(|name| name == AWAITING)))
+}
