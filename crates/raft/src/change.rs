@@ -23,7 +23,7 @@
 //! The crate also supports joint consensus, for embedders.
 
 use crate::members::Members;
-use crate::mutant::Mutant;
+use crate::mutant::{MembershipMutant, Mutant};
 use crate::role::{DeferredCandidacy, Role};
 use crate::{CampaignReason, Decision, Ineligibility, Joint, Progress, Raft, RaftOutput, StepDownReason};
 use alloc::boxed::Box;
@@ -122,11 +122,16 @@ impl Raft {
     pub(crate) fn acceptable_entry_count(&self, entries: &[Entry], known: usize) -> usize {
         let truncates = entries.get(known).is_some_and(|first| first.position.index <= self.history.last().index);
         let second = entries.iter().enumerate().skip(known).filter(|(_, entry)| is_change(entry)).nth(1);
-        second.filter(|_| truncates).map_or(entries.len(), |(at, _)| at)
+        second
+            .filter(|_| truncates && !self.has_mutation(MembershipMutant::TruncatesWithTwoChanges))
+            .map_or(entries.len(), |(at, _)| at)
     }
 
     /// Whether a committed change may still be unapplied, which prevents campaigning (rule 3).
     pub(crate) fn has_unapplied_change(&self) -> bool {
+        if self.has_mutation(MembershipMutant::ForgetsRecoveredChanges) {
+            return self.changes.has_change_in(self.applied, self.committed);
+        }
         self.changes.may_have_change_in(self.applied, self.committed) && !self.config.has_mutation(Mutant::StandsBeforeChange)
     }
 

@@ -1,7 +1,7 @@
 //! Commits entries and passes them to the state machine (Raft §5.3, §5.4.2).
 
 use crate::Raft;
-use crate::mutant::Mutant;
+use crate::mutant::{MembershipMutant, Mutant};
 use alloc::vec::Vec;
 use consensus::{Configuration, Entry, Fetch, FetchRecipient, NodeId, Output, Position};
 
@@ -23,6 +23,8 @@ impl Raft {
         };
         let matched = if self.config.has_mutation(Mutant::CountsLearners) {
             Configuration::of(self.configuration().members()).reached(matched)
+        } else if self.has_mutation(MembershipMutant::RemovedLeaderCountsItself) {
+            Configuration::of(self.members.voters().into_iter().chain([id])).reached(matched)
         } else {
             self.members.reached(matched)
         };

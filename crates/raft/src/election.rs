@@ -11,7 +11,7 @@
 //! A leader steps down after an election timeout without contact with a quorum. If a follower then responds after all, the
 //! former leader campaigns at once: see [`crate::lease`].
 
-use crate::mutant::Mutant;
+use crate::mutant::{MembershipMutant, Mutant};
 use crate::role::{Candidacy, FollowerState, LeaderState, PreCandidacy, Role, UncommittedBytes};
 use crate::vote::VoteRequest;
 use crate::{Body, CampaignReason, Decision, Ineligibility, Progress, Raft, StepDownReason, VoteKind};
@@ -170,7 +170,7 @@ impl Raft {
             Role::Follower(following) if following.leader == Some(leader) => {
                 if !self.is_promotable() {
                     self.explain(Decision::DidNotStand(Ineligibility::NotAVoter));
-                } else if self.has_unapplied_change() {
+                } else if !self.has_mutation(MembershipMutant::TransferIgnoresUnappliedChange) && self.has_unapplied_change() {
                     self.defer_campaign(CampaignReason::Transfer { leader }, true);
                 } else if self.check_eligibility() {
                     self.become_candidate(CampaignReason::Transfer { leader }, true);
@@ -326,7 +326,9 @@ impl Raft {
 
     /// Whether a quorum was active within an election timeout before `time`. Runs on every step, so it avoids sorting.
     fn has_quorum_at(&self, leading: &LeaderState, time: Instant) -> bool {
-        self.members.is_quorum(|id| time.since(self.last_contact(leading, id)) <= self.config.election_timeout)
+        let is_active = |id| time.since(self.last_contact(leading, id)) <= self.config.election_timeout;
+        self.members.is_quorum(is_active)
+            || self.has_mutation(MembershipMutant::LearnerSustainsLeader) && self.members.is_majority_with_learners(is_active)
     }
 
     fn last_contact(&self, leading: &LeaderState, id: NodeId) -> Instant {
@@ -457,7 +459,7 @@ impl Raft {
             lease_revoked: false,
             stalled_write_index: None,
             uncommitted: UncommittedBytes::default(),
-            pending_conf_index: last + 1,
+            pending_conf_index: if self.has_mutation(MembershipMutant::ChangesBeforeFirstCommit) { 0 } else { last + 1 },
             reported_conf_index: 0,
             last_transfer_target: None,
         }));

@@ -143,7 +143,7 @@ pub use former_names::{Ballot, Downfall, Pace, Refusal, Unfit, Why};
 pub use members::Joint;
 pub use message::{Body, Message};
 #[cfg(feature = "mutants")]
-pub use mutant::Mutant;
+pub use mutant::{MembershipMutant, Mutant};
 pub use progress::{Progress, ReplicationMode};
 
 use abstain::Abstention;
@@ -179,6 +179,7 @@ const TERM_JUMP_MAX: u64 = 1 << 32;
 #[derive(Clone, Debug)]
 pub struct Raft {
     config: Config,
+    mutant: Option<mutant::MembershipMutant>,
     rng: Rng,
     /// Time of the last step.
     now: Instant,
@@ -282,6 +283,7 @@ impl Raft {
             abstention: config.abstains.then(|| Abstention::new(now)),
             lost: None,
             config,
+            mutant: None,
             forwarded_transfer: None,
             witness: None,
             committed,

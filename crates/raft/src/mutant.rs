@@ -1,6 +1,6 @@
 //! Known bugs that can be injected one at a time, to verify that the tests detect them.
 
-use crate::Config;
+use crate::{Config, Raft};
 
 /// A known bug. Each changes one line, where its rule is implemented.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -48,6 +48,43 @@ pub enum Mutant {
     LeavesJointEarly,
     /// A member campaigns with a committed but unapplied membership change (omits etcd's hasUnappliedConfChanges).
     StandsBeforeChange,
+}
+
+/// A known bug in membership changes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(not(feature = "mutants"), expect(unreachable_pub, reason = "exported only for mutation testing"))]
+#[non_exhaustive]
+pub enum MembershipMutant {
+    /// A new leader accepts a change before it has committed an entry of its term (the bug that Ongaro reported in 2015).
+    ChangesBeforeFirstCommit,
+    /// The check for unapplied changes ignores the entries that were recovered from disk.
+    ForgetsRecoveredChanges,
+    /// The target of a leadership transfer campaigns with an unapplied change.
+    TransferIgnoresUnappliedChange,
+    /// A truncating write may contain two changes, so a crash can lose the fact that the first is committed.
+    TruncatesWithTwoChanges,
+    /// A learner's heartbeat response confirms a read.
+    LearnerConfirmsReads,
+    /// A learner counts for Check Quorum.
+    LearnerSustainsLeader,
+    /// A removed leader counts itself toward the commit quorum (violates thesis §4.2.2).
+    RemovedLeaderCountsItself,
+    /// A member keeps its membership when it installs a snapshot.
+    IgnoresSnapshotMembership,
+}
+
+impl Raft {
+    /// Injects a bug, for mutation testing.
+    #[cfg(feature = "mutants")]
+    #[must_use]
+    pub fn with_mutant(self, mutant: MembershipMutant) -> Raft {
+        Raft { mutant: Some(mutant), ..self }
+    }
+
+    /// Whether `mutant` is enabled. Always false without the `mutants` feature.
+    pub(crate) fn has_mutation(&self, mutant: MembershipMutant) -> bool {
+        cfg!(feature = "mutants") && self.mutant == Some(mutant)
+    }
 }
 
 impl Config {

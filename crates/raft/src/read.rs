@@ -14,7 +14,7 @@
 //!
 //! Lease reads skip the round while a quorum is known to reject votes: see [`crate::lease`].
 
-use crate::mutant::Mutant;
+use crate::mutant::{MembershipMutant, Mutant};
 use crate::{Body, Decision, Raft};
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
@@ -288,9 +288,12 @@ impl Raft {
     pub(crate) fn try_complete_round(&mut self) -> bool {
         let leased = self.lease_until().is_some_and(|until| self.now < until);
         let id = self.id();
+        let mutated = self.has_mutation(MembershipMutant::LearnerConfirmsReads);
         let Some(leading) = self.role.leading_mut() else { return true };
         let Some(round) = leading.rounds.current.take() else { return true };
-        if !leased && !self.members.is_quorum(|member| member == id || round.acks.contains(&member)) {
+        let has_acked = |member| member == id || round.acks.contains(&member);
+        let is_confirmed = self.members.is_quorum(has_acked) || mutated && self.members.is_majority_with_learners(has_acked);
+        if !leased && !is_confirmed {
             leading.rounds.current = Some(round);
             return false;
         }

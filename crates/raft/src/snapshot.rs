@@ -6,6 +6,7 @@
 //! ```
 
 use crate::members::Members;
+use crate::mutant::MembershipMutant;
 use crate::retention::SnapshotLogPin;
 use crate::{Body, Decision, Message, Raft};
 use alloc::vec::Vec;
@@ -103,7 +104,9 @@ impl Raft {
         }
         assert!(position.index > self.committed, "installed snapshot {position} is not ahead of the commit index");
         // The snapshot's configuration replaces the entire membership.
-        self.members = Members::Simple(snapshot.configuration.clone());
+        if !self.has_mutation(MembershipMutant::IgnoresSnapshotMembership) {
+            self.members = Members::Simple(snapshot.configuration.clone());
+        }
         self.snapshot = snapshot;
         self.history.reset(position);
         self.changes = crate::change::ConfChangeIndexes::new(position.index);

@@ -3,6 +3,7 @@
 
 use crate::learner::Stage;
 use crate::memberships::Memberships;
+use crate::mutant::MembershipMutant;
 use crate::role::RoleState;
 use crate::{DropLearnerReason, Packet, Zab};
 use alloc::vec::Vec;
@@ -112,7 +113,13 @@ impl Zab {
             return None;
         }
         let local = self.disk.synced();
-        let committable = self.lists.reached(|id| if id == me { local } else { leading.acked(id) });
+        let acked = |id| if id == me { local } else { leading.acked(id) };
+        let mut committable = self.lists.reached(acked);
+        if self.has_mutation(MembershipMutant::CountsRemovedFollowers) {
+            let removed = leading.peers().into_iter().filter(|&id| !self.config.configuration.contains(id));
+            let counted = consensus::Configuration::of(self.lists.voters().chain(removed));
+            committable = committable.max(counted.reached(acked).unwrap_or(Position::ZERO));
+        }
         Some(committable.min(self.history.last())).filter(|&committable| committable > self.committed)
     }
 

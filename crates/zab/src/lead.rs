@@ -13,7 +13,7 @@
 
 use crate::confirm::Revalidations;
 use crate::learner::{Learner, Stage};
-use crate::mutant::Mutant;
+use crate::mutant::{MembershipMutant, Mutant};
 use crate::read::PendingSync;
 use crate::role::RoleState;
 use crate::transfer::Transfer;
@@ -249,6 +249,7 @@ impl Zab {
 
     /// Once a quorum has accepted the epoch, makes the leader's history the epoch's initial history (Zab paper, step l.1.2).
     fn count_epoch_acks(&mut self) {
+        let mutated = self.has_mutation(MembershipMutant::DiscoversWithOldQuorum);
         let me = self.id();
         let RoleState::Leading(leading) = &mut self.role else { return };
         let Some(epoch) = leading.epoch.filter(|_| leading.phase == Some(EpochPhase::AckEpoch)) else { return };
@@ -256,7 +257,9 @@ impl Zab {
             leading.electing.insert(me);
         }
         let electing = &leading.electing;
-        if !electing.contains(&me) || !self.lists.is_quorum(|id| electing.contains(&id)) {
+        let has_accepted = |id| electing.contains(&id);
+        let is_quorum = self.lists.is_quorum(has_accepted) || mutated && self.config.configuration.is_quorum(has_accepted);
+        if !has_accepted(me) || !is_quorum {
             return;
         }
         leading.phase = Some(EpochPhase::NewLeader);
@@ -294,7 +297,9 @@ impl Zab {
         }
         let (epoch_start, local) = (leading.epoch_start(), self.local_ack(leading));
         let is_synced = |id: NodeId| if id == me { local >= epoch_start } else { leading.has_history(id) };
-        if local < epoch_start || !self.lists.is_quorum(is_synced) {
+        let is_quorum = self.lists.is_quorum(is_synced)
+            || self.has_mutation(MembershipMutant::EstablishesWithOldQuorum) && self.config.configuration.is_quorum(is_synced);
+        if local < epoch_start || !is_quorum {
             return;
         }
         let have = self.config.configuration.voters.iter().filter(|&&id| is_synced(id)).count();

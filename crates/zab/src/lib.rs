@@ -162,7 +162,7 @@ pub use former_names::{Believed, Beside, Dismissal, Downfall, ElectionEndReason,
 pub use memberships::{Membership, ReconfigInfo, ReconfigSetup};
 pub use message::{Message, Notification, Packet, State};
 #[cfg(feature = "mutants")]
-pub use mutant::Mutant;
+pub use mutant::{MembershipMutant, Mutant};
 pub use observe::ObserverConfig;
 pub use reason::{DropLearnerReason, EpochPhase, FinalizeWaitEndReason, LeaveReason, StepDownReason, SyncMode};
 pub use status::LearnerStatus;
@@ -205,6 +205,7 @@ const TIMER_PASSES_MAX: usize = 16;
 #[derive(Clone, Debug)]
 pub struct Zab {
     config: Config,
+    mutant: Option<mutant::MembershipMutant>,
     observer_config: ObserverConfig,
     read_only: ReadOnlyMode,
     lists: ServerLists,
@@ -321,6 +322,7 @@ impl Zab {
             lists,
             memberships,
             config,
+            mutant: None,
             observer_config: ObserverConfig::default(),
             read_only: ReadOnlyMode::disabled(now),
             rng: Rng::new(seed),

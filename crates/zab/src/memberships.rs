@@ -14,6 +14,7 @@
 //! The core takes its memberships from the log. Java also attaches them to notifications and NEWLEADER, and the successor to a
 //! commit; [`ReconfigInfo`] carries those.
 
+use crate::mutant::MembershipMutant;
 use crate::role::RoleState;
 use crate::{Decision, EPOCH_JUMP_MAX, LeaveReason, Message, Packet, Vote, Zab};
 use alloc::vec::Vec;
@@ -202,6 +203,9 @@ impl Zab {
 
     /// Discards the reconfigs logged after `to`. Truncated entries were never committed.
     pub(crate) fn truncate_reconfigs(&mut self, to: Position) {
+        if self.has_mutation(MembershipMutant::KeepsTruncatedReconfig) {
+            return;
+        }
         let Some(memberships) = &mut self.memberships else { return };
         memberships.pending.retain(|pending| !pending.is_logged || pending.membership.version <= to);
         self.update_quorum_config();
@@ -221,6 +225,9 @@ impl Zab {
     /// so the snapshot contains no newer one. This cannot wait for UPTODATE: if the leader fails first, this server might lead
     /// and activate the reconfig.
     pub(crate) fn discard_replaced_reconfigs(&mut self, epoch: u64) {
+        if self.has_mutation(MembershipMutant::KeepsReplacedReconfig) {
+            return;
+        }
         let Some(memberships) = self.memberships.as_mut().filter(|memberships| memberships.announced != Position::ZERO) else {
             return;
         };
@@ -250,6 +257,8 @@ impl Zab {
         let present = memberships.present.configuration.clone();
         self.config.configuration_version = memberships.present.version.zxid();
         self.config.configuration = present.clone();
+        let present =
+            if self.has_mutation(MembershipMutant::OnlyNewQuorum) { memberships.latest().configuration.clone() } else { present };
         let include_pending = !self.config.has_mutation(crate::mutant::Mutant::PendingListDoesNotCount);
         let pending = memberships.pending.iter().filter(|_| include_pending);
         self.lists.replace(present, pending.map(|pending| pending.membership.configuration.clone()).collect());
@@ -313,11 +322,15 @@ impl Zab {
 
     /// Records the membership announced in NEWLEADER.
     pub(crate) fn record_announced_membership(&mut self) {
+        let mutated = self.has_mutation(MembershipMutant::IgnoresAnnouncedMembership);
         let Some(memberships) = &mut self.memberships else { return };
         memberships.announced = Position::ZERO;
         let Some(membership) = memberships.received.membership.take() else { return };
         memberships.announced = membership.version;
         memberships.announced_in = self.accepted;
+        if mutated && membership.version.index > 0 {
+            return;
+        }
         if !membership.configuration.voters.is_empty() && memberships.add(membership, false) {
             self.update_quorum_config();
         }

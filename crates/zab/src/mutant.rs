@@ -1,6 +1,6 @@
 //! Injectable bugs for mutation testing of the checkers.
 
-use crate::Config;
+use crate::{Config, Zab};
 
 /// A known bug. Each changes one line, where its rule is implemented.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -25,6 +25,41 @@ pub enum Mutant {
     RepairForgetsAcknowledgements,
     /// A server with a corrupt history accepts a DIFF that continues it.
     RepairAcceptsDiff,
+}
+
+/// A known bug in membership changes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(not(feature = "mutants"), expect(unreachable_pub, reason = "exported only for mutation testing"))]
+#[non_exhaustive]
+pub enum MembershipMutant {
+    /// Quorums use only the new membership while a reconfig is pending.
+    OnlyNewQuorum,
+    /// Discovery ends without a quorum of the pending membership.
+    DiscoversWithOldQuorum,
+    /// An epoch is established without a quorum of the pending membership.
+    EstablishesWithOldQuorum,
+    /// The ACK of a follower that is not a voter counts toward the commit quorum.
+    CountsRemovedFollowers,
+    /// A reconfig stays pending after TRUNC has removed it.
+    KeepsTruncatedReconfig,
+    /// A reconfig stays pending after a snapshot has replaced it.
+    KeepsReplacedReconfig,
+    /// A learner ignores the membership in NEWLEADER, and so misses a reconfig that is in a snapshot.
+    IgnoresAnnouncedMembership,
+}
+
+impl Zab {
+    /// Injects a bug, for mutation testing.
+    #[cfg(feature = "mutants")]
+    #[must_use]
+    pub fn with_mutant(self, mutant: MembershipMutant) -> Zab {
+        Zab { mutant: Some(mutant), ..self }
+    }
+
+    /// Whether `mutant` is enabled. Always false without the `mutants` feature.
+    pub(crate) fn has_mutation(&self, mutant: MembershipMutant) -> bool {
+        cfg!(feature = "mutants") && self.mutant == Some(mutant)
+    }
 }
 
 impl Config {
