@@ -59,7 +59,7 @@ impl Zab {
             self.history.truncate(to);
             self.disk.on_truncate(to);
             self.read_only.on_truncate(to);
-            self.truncate_reconfigs(to);
+            self.truncate_reconfigs(to, last);
         }
     }
 
@@ -235,8 +235,10 @@ impl Zab {
         // safe even if the old log survives: a transaction proves that its epoch was established, so a log with an earlier
         // reconfig that the epoch lacks can never pass discovery again.
         if end.index > 0 {
-            self.discard_replaced_reconfigs(end.epoch);
+            self.discard_replaced_reconfigs(end.epoch, Position::ZERO);
         }
+        // Otherwise a surviving log may still be used, but then recovery finds its reconfigs again.
+        self.discard_replaced_reconfigs(epoch, self.snapshot);
         let snapshot = Snapshot { position, configuration: self.config.configuration.clone() };
         self.out.push(Output::InstallSnapshot { snapshot, entries });
     }
@@ -247,7 +249,7 @@ impl Zab {
         self.history.reset(position);
         self.disk.on_installed(position);
         self.read_only.on_truncate(position);
-        self.discard_replaced_reconfigs(self.accepted);
+        self.discard_replaced_reconfigs(self.accepted, Position::ZERO);
         self.mark_all_reconfigs_unlogged();
         self.snapshot = position;
         self.applied = position;
@@ -296,6 +298,7 @@ impl Zab {
             self.trusted = true;
             let position = Position::new(following.epoch, 0);
             self.outbox.push(packet_to(following.leader, Packet::Ack { position }));
+            self.discard_unlogged_reconfigs(position.epoch);
         }
         self.acknowledge();
     }

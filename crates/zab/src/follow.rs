@@ -228,7 +228,7 @@ impl Zab {
 
     /// Reconnects in order to request a snapshot.
     pub(crate) fn request_snapshot(&mut self, truncate_to: Position) {
-        self.mark_buffered_reconfigs_unlogged();
+        self.abandon_buffered_reconfigs();
         let applied = self.applied_or_applying();
         let RoleState::Following(following) = &mut self.role else { return };
         let leader = following.leader;

@@ -307,7 +307,7 @@ impl Zab {
         let memberships = config
             .reconfiguration
             .as_ref()
-            .map(|reconfiguration| Memberships::new(reconfiguration, promise.current, repair_bound.unwrap_or(last), &tail));
+            .map(|reconfiguration| Memberships::new(reconfiguration, promise, repair_bound.unwrap_or(last), &tail));
         let history = LogTail::new(before, tail);
         assert_eq!(history.last(), last, "recovered tail must end at the last log position");
         assert!(snapshot <= last, "snapshot {snapshot} is past the last position {last}");

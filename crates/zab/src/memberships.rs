@@ -19,7 +19,7 @@ use crate::role::RoleState;
 use crate::{Decision, EPOCH_JUMP_MAX, LeaveReason, Message, Packet, Vote, Zab};
 use alloc::vec::Vec;
 use bytes::Bytes;
-use consensus::{Configuration, Entry, NodeId, Position, SmallMap};
+use consensus::{Configuration, Entry, HardState, NodeId, Position, SmallMap};
 
 /// The members of the ensemble from a given transaction on.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -83,8 +83,8 @@ struct PendingReconfig {
 }
 
 impl Memberships {
-    /// Restores the state of a server whose log ends at `last` and whose currentEpoch is `current`.
-    pub(crate) fn new(reconfiguration: &ReconfigSetup, current: u64, last: Position, tail: &[Entry]) -> Memberships {
+    /// Restores the state of a server whose log ends at `last`.
+    pub(crate) fn new(reconfiguration: &ReconfigSetup, epochs: HardState, last: Position, tail: &[Entry]) -> Memberships {
         let ReconfigSetup { read, present, pending } = reconfiguration.clone();
         let (received, announced) = (ReconfigInfo::default(), Position::ZERO);
         let mut memberships = Memberships {
@@ -97,9 +97,7 @@ impl Memberships {
             peer_pending: SmallMap::new(),
             designated: None,
         };
-        // A membership that was persisted without its transaction was never acknowledged, so it can be dropped.
-        let is_lost = |version: Position| version.index > 0 && version.epoch == current && version > last;
-        for membership in pending.into_iter().filter(|pending| !is_lost(pending.version)) {
+        for membership in pending.into_iter().filter(|pending| !is_lost(pending.version, last, epochs.current, epochs.epoch)) {
             memberships.add(membership, false);
         }
         for entry in tail {
@@ -139,6 +137,12 @@ impl Memberships {
     pub(crate) fn next_change(&self) -> Option<Position> {
         self.pending.iter().find(|pending| pending.is_logged).map(|pending| pending.membership.version)
     }
+}
+
+/// Whether a reconfig was received but never logged, and so never acknowledged. One from before currentEpoch may have been
+/// acknowledged with NEWLEADER, where Java can announce a membership that is in no log.
+fn is_lost(version: Position, last: Position, current: u64, accepted: u64) -> bool {
+    version.index > 0 && version > last && (current..=accepted.max(current)).contains(&version.epoch)
 }
 
 impl Zab {
@@ -201,30 +205,48 @@ impl Zab {
         }
     }
 
-    /// Discards the reconfigs logged after `to`. Truncated entries were never committed.
-    pub(crate) fn truncate_reconfigs(&mut self, to: Position) {
+    /// Discards the reconfigs in `(to, last]`. Truncated entries were never committed.
+    pub(crate) fn truncate_reconfigs(&mut self, to: Position, last: Position) {
         if self.has_mutation(MembershipMutant::KeepsTruncatedReconfig) {
             return;
         }
         let Some(memberships) = &mut self.memberships else { return };
-        memberships.pending.retain(|pending| !pending.is_logged || pending.membership.version <= to);
+        memberships.pending.retain(|pending| {
+            let version = pending.membership.version;
+            version <= to || !pending.is_logged && (version > last || version.index == 0)
+        });
         self.update_quorum_config();
     }
 
-    /// Marks reconfigs as unlogged if they were buffered behind an abandoned snapshot.
-    pub(crate) fn mark_buffered_reconfigs_unlogged(&mut self) {
+    /// Discards the reconfigs that were buffered behind an abandoned snapshot. One that this server may have known before is only
+    /// marked as unlogged.
+    pub(crate) fn abandon_buffered_reconfigs(&mut self) {
         let (Some(memberships), RoleState::Following(following)) = (&mut self.memberships, &self.role) else { return };
         let is_buffered = |version: Position| following.pending.iter().any(|entry| entry.position == version);
         for pending in memberships.pending.iter_mut().filter(|pending| is_buffered(pending.membership.version)) {
             pending.is_logged = false;
         }
+        let (last, current, accepted) = (self.repair_bound.unwrap_or(self.history.last()), self.current, self.accepted);
+        memberships.pending.retain(|pending| {
+            let version = pending.membership.version;
+            !is_buffered(version) || !is_lost(version, last, current, accepted)
+        });
+        self.update_quorum_config();
     }
 
-    /// Discards the reconfigs of epochs before `epoch` that the leader's snapshot replaces, as a truncation would. NEWLEADER
-    /// announces a version at least as new as every reconfig of an earlier epoch in the leader's history (`LearnerHandler.run`),
-    /// so the snapshot contains no newer one. This cannot wait for UPTODATE: if the leader fails first, this server might lead
-    /// and activate the reconfig.
-    pub(crate) fn discard_replaced_reconfigs(&mut self, epoch: u64) {
+    /// Discards the reconfigs between `after` and the start of `epoch` that the leader's history lacks. NEWLEADER announces a
+    /// version at least as new as every reconfig of an earlier epoch in that history (`LearnerHandler.run`). This cannot wait for
+    /// UPTODATE: if the leader fails first, this server might lead and activate the reconfig.
+    pub(crate) fn discard_replaced_reconfigs(&mut self, epoch: u64, after: Position) {
+        self.discard_unannounced(epoch, |pending| pending.membership.version > after);
+    }
+
+    /// The same for reconfigs that a crash or an abandoned synchronization has left without their transaction.
+    pub(crate) fn discard_unlogged_reconfigs(&mut self, epoch: u64) {
+        self.discard_unannounced(epoch, |pending| !pending.is_logged);
+    }
+
+    fn discard_unannounced(&mut self, epoch: u64, is_selected: impl Fn(&PendingReconfig) -> bool) {
         if self.has_mutation(MembershipMutant::KeepsReplacedReconfig) {
             return;
         }
@@ -233,7 +255,7 @@ impl Zab {
         };
         let (announced, epoch) = (memberships.announced, epoch.min(memberships.announced_in));
         let is_replaced = |version: Position| version.index > 0 && version > announced && version.epoch < epoch;
-        memberships.pending.retain(|pending| !is_replaced(pending.membership.version));
+        memberships.pending.retain(|pending| !is_replaced(pending.membership.version) || !is_selected(pending));
         self.update_quorum_config();
     }
 

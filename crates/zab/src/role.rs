@@ -107,7 +107,7 @@ impl Zab {
 
     /// Disconnects from the leader. The caller must set the next role.
     pub(crate) fn detach_from_leader(&mut self, reason: LeaveReason) {
-        self.mark_buffered_reconfigs_unlogged();
+        self.abandon_buffered_reconfigs();
         self.disconnect_observers();
         self.end_master_attempt();
         let RoleState::Following(following) = &mut self.role else { return };

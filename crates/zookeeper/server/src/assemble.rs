@@ -99,7 +99,7 @@ pub(crate) fn member(
         // Java servers do not follow a leader whose configuration version is older than theirs.
         configuration_version: config.ensemble.version,
         earlier: if config.reconfig.is_none() { memberships.previous() } else { Vec::new() },
-        reconfiguration: reconfiguration(config),
+        reconfiguration: reconfiguration(config, &recovered.reconfigs),
         connect_attempts: CONNECT_ATTEMPTS,
         goes_on: recovered.can_resume_epoch,
         ..zab::Config::new(config.me(), configuration.clone())

@@ -14,7 +14,7 @@
 //! wildcard hosts.
 
 use crate::config::{Config, ReconfigSettings};
-use consensus::NodeId;
+use consensus::{Entry, NodeId};
 use std::fs::{File, canonicalize, remove_file, rename};
 use std::io::{self, ErrorKind, Write as _};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, fchown};
@@ -24,9 +24,10 @@ use zab::ReconfigSetup;
 use zookeeper_wire::config::{Ensemble, Server, membership, read_membership};
 
 /// The protocol's initial reconfig state.
-pub(crate) fn reconfiguration(config: &Config) -> Option<ReconfigSetup> {
+pub(crate) fn reconfiguration(config: &Config, logged: &[Entry]) -> Option<ReconfigSetup> {
     let reconfig = config.reconfig.as_ref()?;
-    let pending = reconfig.pending.iter().map(membership).collect();
+    let mut pending: Vec<_> = reconfig.pending.iter().map(membership).chain(logged.iter().filter_map(read_membership)).collect();
+    pending.sort_by_key(|membership| membership.version);
     Some(ReconfigSetup { read: read_membership, present: membership(&config.ensemble), pending })
 }
 

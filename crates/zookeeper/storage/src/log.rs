@@ -63,6 +63,7 @@ pub(crate) struct RecoveredContents {
     pub(crate) last: Position,
     pub(crate) before: Position,
     pub(crate) tail: Vec<Entry>,
+    pub(crate) reconfigs: Vec<Entry>,
     /// Files that were skipped, removed or truncated.
     pub(crate) warnings: Vec<Warning>,
 }
@@ -116,7 +117,7 @@ impl Log {
         snapshot: Position,
         recovery: RecoveredLog,
     ) -> (Log, RecoveredContents) {
-        let RecoveredLog { files, index, base, last, before, tail, warnings } = recovery;
+        let RecoveredLog { files, index, base, last, before, tail, reconfigs, warnings } = recovery;
         let log = Log {
             disk: disk.clone(),
             options,
@@ -135,7 +136,7 @@ impl Log {
             repair: None,
             failed: false,
         };
-        (log, RecoveredContents { last, before, tail, warnings })
+        (log, RecoveredContents { last, before, tail, reconfigs, warnings })
     }
 
     /// Records that the recovered history is complete. `links` are those of the previous witness.

@@ -195,7 +195,8 @@ impl<'a> Startup<'a> {
         repair::begin(self.data, &damage, now)?;
         let log = Log::awaiting_leader(self.log_disk, self.options, self.snapshots.clone(), epochs, damage);
         let warnings = vec![Warning::Repairing { bound: marker.bound }];
-        let contents = RecoveredContents { last: Position::ZERO, before: Position::ZERO, tail: Vec::new(), warnings };
+        let contents =
+            RecoveredContents { last: Position::ZERO, before: Position::ZERO, tail: Vec::new(), reconfigs: Vec::new(), warnings };
         Ok(RecoveredStore { log, newest: None, contents, trusted: false, repair_bound: Some(marker.bound) })
     }
 

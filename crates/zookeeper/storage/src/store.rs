@@ -33,6 +33,9 @@ pub struct Recovered {
     pub before: Position,
     /// The newest entries of the log.
     pub tail: Vec<Entry>,
+    /// The reconfig transactions between the snapshot and `tail`. After a crash during a truncation, the stored memberships may
+    /// lack them.
+    pub reconfigs: Vec<Entry>,
     /// False if the directory is empty and neither autocreate nor `initialize` allows that. Such a server may have lost
     /// acknowledged data, so it cannot vote for itself (Java gives it zxid −1).
     pub trusted: bool,
@@ -138,7 +141,7 @@ fn open_with(
     let snapshots = Snapshots::new(&data);
     let startup = Startup::read(&data, &log, options, &snapshots)?;
     let RecoveredStore { log, newest, contents, trusted, repair_bound } = startup.recover(policy, empty)?;
-    let RecoveredContents { last, before, tail, warnings } = contents;
+    let RecoveredContents { last, before, tail, reconfigs, warnings } = contents;
     let mut hard_state = log.hard_state();
     // As in any recovery, a transaction implies its epoch.
     hard_state.current = hard_state.current.max(repair_bound.map_or(0, |bound| bound.epoch));
@@ -147,7 +150,8 @@ fn open_with(
     let can_resume_epoch = standalone::resolve_epoch(&data, options.standalone, hard_state)?;
     let journal = Journal::open_as(&data, JOURNAL)?;
     let (snapshot, base) = (newest.as_ref().map_or(Position::ZERO, PublishedSnapshot::position), log.base());
-    let recovered = Recovered { hard_state, last, snapshot, base, before, tail, trusted, repair_bound, can_resume_epoch };
+    let recovered =
+        Recovered { hard_state, last, snapshot, base, before, tail, reconfigs, trusted, repair_bound, can_resume_epoch };
     let lock = Lock { _data: data_lock, _log: log_lock };
     Ok(OpenedStoreParts { recovered, log, newest, snapshots, journal, warnings, lock })
 }

@@ -425,3 +425,18 @@ fn truncation_spans_multiple_files() {
     let store = open(&disk.after_the_worst_power_failure().disk(), SMALL).unwrap();
     assert_eq!(history(&store), written[..3]);
 }
+
+#[test]
+fn recovery_reports_a_reconfig_that_precedes_the_tail() {
+    let disk = MemoryDisk::new();
+    let mut store = open(&disk.disk(), SMALL).unwrap();
+    let mut entries: Vec<_> = (1..=30).map(|index| entry(Position::new(1, index), index, 50)).collect();
+    let mut reconfig = entries[1].data.to_vec();
+    reconfig[28..32].copy_from_slice(&16i32.to_be_bytes());
+    entries[1].data = reconfig.into();
+    let hard_state = HardState { epoch: 1, current: 1, ..HardState::default() };
+    store.log.write(&[persist(1, Some(hard_state), Some(Append { after: Position::ZERO, entries: entries.clone() }))]).unwrap();
+    store.log.sync().unwrap();
+    drop(store);
+    assert_eq!(open(&disk.disk(), SMALL).unwrap().recovered.reconfigs, entries[1..2]);
+}

@@ -150,6 +150,7 @@ impl ProtocolLoop {
             base: at,
             before: at,
             tail: Vec::new(),
+            reconfigs: Vec::new(),
             trusted: true,
             repair_bound: None,
             can_resume_epoch: false,

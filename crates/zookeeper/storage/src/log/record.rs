@@ -155,6 +155,11 @@ fn plausible_size(header: &[u8], floor: Position) -> Option<u64> {
     (possible && Position::from_zxid(zxid) > floor).then_some((OVERHEAD + length) as u64)
 }
 
+/// Whether the type in a transaction's header is `OpCode.reconfig`.
+pub(super) fn is_reconfig(payload: &[u8]) -> bool {
+    payload.get(28..PAYLOAD_MIN) == Some(&16i32.to_be_bytes())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -71,6 +71,7 @@ pub(super) struct RecoveredLog {
     /// The position preceding `tail`.
     pub(super) before: Position,
     pub(super) tail: Vec<Entry>,
+    pub(super) reconfigs: Vec<Entry>,
     /// Files that were skipped, removed or truncated.
     pub(super) warnings: Vec<Warning>,
 }
@@ -78,7 +79,16 @@ pub(super) struct RecoveredLog {
 impl RecoveredLog {
     pub(super) fn empty() -> RecoveredLog {
         let (zero, index) = (Position::ZERO, Arc::new(Mutex::new(Index::new(Position::ZERO))));
-        RecoveredLog { files: Vec::new(), index, base: zero, last: zero, before: zero, tail: Vec::new(), warnings: Vec::new() }
+        RecoveredLog {
+            files: Vec::new(),
+            index,
+            base: zero,
+            last: zero,
+            before: zero,
+            tail: Vec::new(),
+            reconfigs: Vec::new(),
+            warnings: Vec::new(),
+        }
     }
 }
 
@@ -149,8 +159,8 @@ pub(super) fn recover(
         return Err(LogError::Truncated { file: disk.describe(&log_path(number)), last, synced: head.last });
     }
     repair(disk, &segments, &ends, &mut warnings)?;
-    let LogScanner { files, index, base, last, before, tail, .. } = scanner;
-    Ok(RecoveredLog { files, index, base, last: last.unwrap_or(base), before, tail: tail.into(), warnings })
+    let LogScanner { files, index, base, last, before, tail, reconfigs, .. } = scanner;
+    Ok(RecoveredLog { files, index, base, last: last.unwrap_or(base), before, tail: tail.into(), reconfigs, warnings })
 }
 
 /// Whether `snapshot` covers all of the file before `next`, or of the last file.
@@ -299,6 +309,8 @@ struct LogScanner<'a> {
     last: Option<Position>,
     before: Position,
     tail: VecDeque<Entry>,
+    /// The reconfigs between the newest snapshot and `tail`.
+    reconfigs: Vec<Entry>,
     /// Maximum size of `tail`; `bytes` is its current size.
     tail_bytes: usize,
     bytes: usize,
@@ -317,6 +329,7 @@ impl<'a> LogScanner<'a> {
             last: None,
             before: newest,
             tail: VecDeque::new(),
+            reconfigs: Vec::new(),
             tail_bytes,
             bytes: 0,
         }
@@ -417,6 +430,9 @@ impl<'a> LogScanner<'a> {
             let Some(evicted) = self.tail.pop_front() else { break };
             self.bytes -= evicted.data.len();
             self.before = evicted.position;
+            if evicted.position > self.newest && record::is_reconfig(&evicted.data) {
+                self.reconfigs.push(evicted);
+            }
         }
     }
 
@@ -431,6 +447,7 @@ impl<'a> LogScanner<'a> {
         self.files.clear();
         *self.index.lock().expect("index lock poisoned") = Index::new(base);
         self.tail.clear();
+        self.reconfigs.clear();
         self.bytes = 0;
         (self.base, self.before, self.last) = (base, base, None);
     }
