@@ -8,6 +8,8 @@ use std::process::Command;
 pub(crate) struct Effort {
     /// Time spent simulating each cluster configuration.
     cluster_seconds: u32,
+    /// Whether a fault must hit each of the simulator's rare states.
+    requires_coverage: bool,
     /// Environment variables that raise the tests' effort above the defaults.
     pub(crate) variables: [(&'static str, &'static str); 5],
 }
@@ -15,6 +17,7 @@ pub(crate) struct Effort {
 impl Effort {
     pub(crate) const CI: Effort = Effort {
         cluster_seconds: 6,
+        requires_coverage: false,
         variables: [
             ("QUORATE_NOISE_SECONDS", "1"),
             ("QUORATE_KILLS", "3"),
@@ -27,6 +30,7 @@ impl Effort {
     /// The effort for release qualification.
     pub(crate) const RELEASE: Effort = Effort {
         cluster_seconds: 600,
+        requires_coverage: true,
         variables: [
             ("QUORATE_NOISE_SECONDS", "60"),
             ("QUORATE_KILLS", "20"),
@@ -52,9 +56,11 @@ const CLUSTERS: [&[&str]; 6] = [
 pub(crate) fn search(effort: &Effort) -> Result<(), String> {
     let quorate = built("quorate")?;
     let seconds = effort.cluster_seconds.to_string();
+    let coverage = effort.requires_coverage.then_some("--require-coverage");
     // Run at low priority, so as not to disturb the leaders of the real clusters in concurrent tests.
-    let runs =
-        CLUSTERS.iter().map(|cluster| run(Command::new("nice").arg(&quorate).args(["sim", "--for", &seconds]).args(*cluster)));
+    let runs = CLUSTERS
+        .iter()
+        .map(|cluster| run(Command::new("nice").arg(&quorate).args(["sim", "--for", &seconds]).args(*cluster).args(coverage)));
     let failed: Vec<String> = runs.filter_map(Result::err).collect();
     if failed.is_empty() { Ok(()) } else { Err(failed.join("\n    ")) }
 }

@@ -27,6 +27,9 @@ pub struct SimArgs {
     /// Stop starting new seeds after this many seconds; without --seeds, count up from seed 1
     #[arg(long = "for", value_name = "SECONDS", value_parser = seconds, conflicts_with = "seed")]
     pub(crate) time_limit: Option<Duration>,
+    /// Fail unless every rare state, such as a pending membership change, was reached and hit by a fault
+    #[arg(long, conflicts_with = "seed")]
+    pub(crate) require_coverage: bool,
     /// Run a single seed
     #[arg(long)]
     pub(crate) seed: Option<u64>,

@@ -21,7 +21,7 @@ pub fn run(options: &args::SimArgs) -> ExitCode {
                 Err(reason) => usage_error(&reason),
             },
         },
-        Ok((seeds, settings)) => sim::cli::run_many(seeds, options.time_limit, &settings),
+        Ok((seeds, settings)) => sim::cli::run_many(seeds, options.time_limit, options.require_coverage, &settings),
         Err(reason) => usage_error(&reason),
     }
 }

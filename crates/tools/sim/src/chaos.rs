@@ -87,7 +87,7 @@ impl<P: SystemUnderTest> World<P> {
     }
 
     fn random_duration(&mut self, low: u64, high: u64) -> Duration {
-        self.rng.between(Duration::from_millis(low), Duration::from_millis(high))
+        self.rng.between(Duration::from_millis(low), Duration::from_millis(high).min(self.plan.fault_duration_max))
     }
 
     fn degrade_network(&mut self, fault: Fault) {
@@ -306,12 +306,16 @@ impl<P: SystemUnderTest> World<P> {
             Some(previous_leader) if self.rng.one_in(1, 2) => Some(previous_leader),
             _ => (random_member < self.members.len()).then(|| id(random_member)),
         };
+        self.transfer_to(to);
+    }
+
+    pub(crate) fn transfer_to(&mut self, to: Option<consensus::NodeId>) {
+        let Some(member) = self.leader().filter(|&leader| !self.members[leader].paused) else { return };
         let token = RequestToken(self.next_transfer_token);
         self.next_transfer_token -= 1;
         let target = to.map_or("the most up-to-date member".to_owned(), |to| format!("m{to}"));
         self.fault(Fault::Transfer, || format!("from m{} to {target}", member + 1));
         self.feed(member, Event::TransferLeadership { token, to });
-        self.disrupt_transfer(member);
     }
 
     /// Ends a fault. Does nothing after the chaos phase, when the cluster has already been healed.

@@ -38,11 +38,13 @@ impl<P: SystemUnderTest> Consensus for CheckedCore<P> {
 
     fn step(&mut self, now: Instant, input: Input<Message<P>>, out: &mut Vec<CoreOutput<P>>) {
         let input_record = P::input_record(&input);
+        self.checker.borrow_mut().members[self.member].track_input(&input);
         let before = out.len();
         self.inner.step(now, input, out);
         let mut checker = self.checker.borrow_mut();
         checker.count_step(self.member, out.len() - before);
         P::after_step(&mut checker, self.member, now, input_record, &out[before..], &self.inner);
+        checker.track_states(self.member, &out[before..], &self.inner);
         drop(checker);
         if std::mem::take(&mut self.suspects_after_step) {
             self.suspect_leader(now, out);
@@ -56,6 +58,7 @@ impl<P: SystemUnderTest> Consensus for CheckedCore<P> {
         checker.count_step(self.member, out.len() - before);
         P::on_reconfigured(&mut checker, self.member, now);
         P::after_step(&mut checker, self.member, now, P::input_record(&Input::Timeout), &out[before..], &self.inner);
+        checker.track_states(self.member, &out[before..], &self.inner);
     }
 
     fn enable_failure_detector(&mut self) {
@@ -72,6 +75,7 @@ impl<P: SystemUnderTest> Consensus for CheckedCore<P> {
         let mut checker = self.checker.borrow_mut();
         checker.count_step(self.member, out.len() - before);
         P::after_step(&mut checker, self.member, now, P::input_record(&Input::Timeout), &out[before..], &self.inner);
+        checker.track_states(self.member, &out[before..], &self.inner);
     }
 
     fn deadline(&self) -> Instant {

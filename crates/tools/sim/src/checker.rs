@@ -6,6 +6,7 @@
 use crate::history::{EntriesByEpoch, EntryRecord};
 use crate::invariant::{Invariant, Violation};
 use crate::plan::Plan;
+use crate::rare_state::{Coverage, MemberStates, RareState};
 use crate::registers::ApplyListener;
 use crate::system_under_test::SystemUnderTest;
 use crate::world::id;
@@ -40,6 +41,9 @@ pub(crate) struct Checker<P: SystemUnderTest> {
     /// The ordinal at which each operation was committed, or 0 if uncommitted.
     pub(crate) operations: Vec<u64>,
     pub(crate) violation: Option<Violation>,
+    pub(crate) coverage: Coverage,
+    /// The rare states that members entered during the current event.
+    pub(crate) entered_states: Vec<(usize, RareState)>,
     /// Protocol-specific state.
     pub(crate) protocol: P::ProtocolRecord,
 }
@@ -52,6 +56,7 @@ pub(crate) struct MemberRecord<P: SystemUnderTest> {
     pub(crate) alive: bool,
     pub(crate) term: u64,
     pub(crate) role: Role,
+    pub(crate) states: MemberStates,
     /// Highest ordinal that the member knows to be committed.
     pub(crate) commit: u64,
     /// Highest ordinal applied to the state machine.
@@ -96,6 +101,7 @@ impl<P: SystemUnderTest> MemberRecord<P> {
             alive: false,
             term: 0,
             role: Role::Follower { leader: None },
+            states: MemberStates::default(),
             commit: 0,
             applied: 0,
             log: Vec::new(),
@@ -149,6 +155,8 @@ impl<P: SystemUnderTest> Checker<P> {
             leader_changes: 0,
             operations: Vec::new(),
             violation: None,
+            coverage: Coverage::default(),
+            entered_states: Vec::new(),
             protocol: P::protocol_record(plan),
         }
     }

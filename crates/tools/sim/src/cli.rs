@@ -21,8 +21,14 @@ pub fn report(outcome: &Outcome) -> ExitCode {
     let _ = match &outcome.violation {
         None => writeln!(
             out,
-            "seed {}: no violations; {} steps, {} leader changes, {} operations checked, trace hash {:016x}, faults: {}",
-            outcome.seed, outcome.steps, outcome.leader_changes, outcome.operations, outcome.hash, outcome.faults
+            "seed {}: no violations; {} steps, {} leader changes, {} operations checked, trace hash {:016x}, faults: {}; {}",
+            outcome.seed,
+            outcome.steps,
+            outcome.leader_changes,
+            outcome.operations,
+            outcome.hash,
+            outcome.faults,
+            outcome.coverage
         ),
         Some(violation) => writeln!(out, "{violation} (trace hash {:016x})", outcome.hash),
     };
@@ -30,8 +36,14 @@ pub fn report(outcome: &Outcome) -> ExitCode {
 }
 
 /// Runs a range of seeds and prints the violations and a summary. Fails if an invariant was violated. No seed starts after
-/// `time_limit`; after twice that time, all running seeds except the first are aborted.
-pub fn run_many(seeds: RangeInclusive<u64>, time_limit: Option<Duration>, options: &SimOptions) -> ExitCode {
+/// `time_limit`; after twice that time, all running seeds except the first are aborted. With `requires_coverage`, also fails if
+/// no fault hit one of the rare states.
+pub fn run_many(
+    seeds: RangeInclusive<u64>,
+    time_limit: Option<Duration>,
+    requires_coverage: bool,
+    options: &SimOptions,
+) -> ExitCode {
     let started = Instant::now();
     let threads = std::thread::available_parallelism().map_or(1, |cores| cores.get());
     let total_suffix = if time_limit.is_some() { String::new() } else { format!(" of {}", seeds.clone().count()) };
@@ -53,5 +65,13 @@ pub fn run_many(seeds: RangeInclusive<u64>, time_limit: Option<Duration>, option
         eprintln!();
     }
     println!("{summary}");
+    let missing: Vec<&str> = summary.coverage.missing().into_iter().map(|state| state.name()).collect();
+    if requires_coverage && !missing.is_empty() {
+        eprintln!(
+            "quorate sim: no fault hit these rare states: {}. Run more seeds, with at least three members",
+            missing.join(", ")
+        );
+        return ExitCode::FAILURE;
+    }
     if summary.violations.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }

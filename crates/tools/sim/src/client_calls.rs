@@ -28,7 +28,7 @@ impl<P: SystemUnderTest> World<P> {
 
     /// Draws the time between a client's last response and its next call.
     pub(crate) fn think_time(&mut self) -> Duration {
-        let think_time = self.workload.think_time();
+        let think_time = self.workload.think_time(self.now);
         match self.load_pacer.idle_time_max(self.now).filter(|_| P::HAS_DATA_FILE) {
             Some(idle_time_max) => think_time.max(self.rng.between(Duration::ZERO, PACED_THINK_TIME_MAX).min(idle_time_max)),
             None => think_time,
@@ -101,7 +101,7 @@ impl<P: SystemUnderTest> World<P> {
     pub(crate) fn on_client_timeout(&mut self, op: u64) {
         if let Some(client) = self.workload.time_out(op) {
             self.workload.choose_other_member(client, self.members.len());
-            let think_time = self.workload.think_time();
+            let think_time = self.workload.think_time(self.now);
             self.schedule_after(think_time, SimEvent::ClientActs { client });
         }
     }

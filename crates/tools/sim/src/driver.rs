@@ -149,7 +149,8 @@ impl<P: SystemUnderTest> World<P> {
         match self.process(member).store.fetch(fetch) {
             Ok(entries) => {
                 self.checker.borrow_mut().check_fetched(member, &entries);
-                let latency = self.rng.between(Duration::from_micros(20), self.plan.read_latency_max);
+                let latency = self.rng.between(Duration::from_micros(20), self.plan.read_latency_max)
+                    + std::mem::take(&mut self.members[member].next_read_delay);
                 self.schedule_disk_event(member, latency, DiskEvent::Fetched(fetch.reader, entries));
             }
             Err(error) => self.disk_failed(member, &error),

@@ -29,6 +29,7 @@
 
 #![forbid(unsafe_code)]
 
+mod aimed_faults;
 mod chaos;
 mod checked_core;
 mod checker;
@@ -60,6 +61,7 @@ mod options;
 mod pacing;
 mod plan;
 mod priority;
+mod rare_state;
 mod recording;
 mod recovery;
 mod registers;
@@ -79,6 +81,7 @@ pub use invariant::{Invariant, Violation};
 #[cfg(feature = "mutants")]
 pub use options::Mutant;
 pub use options::{Scenario, SimOptions, SimTarget, SwitchableMechanism, UnknownName};
+pub use rare_state::{Coverage, RareState};
 pub use recording::record;
 pub use run::{Outcome, run};
 pub use search::{Summary, search};

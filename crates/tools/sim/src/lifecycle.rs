@@ -47,6 +47,8 @@ impl<P: SystemUnderTest> World<P> {
         recovered.applied = machine.applied();
         self.checker.borrow_mut().on_started(member, &recovered);
         let stored = machine.configuration().or_else(|| recovered.configuration.clone());
+        #[cfg(feature = "mutants")]
+        let stored = stored.filter(|_| self.plan.mutant != Some(crate::Mutant::RestartsWithInitialMembership));
         let configuration = stored.unwrap_or_else(|| self.plan.configuration());
         machine.set_members(&configuration);
         let now = self.members[member].clock.read(self.now);
@@ -106,6 +108,7 @@ impl<P: SystemUnderTest> World<P> {
     pub(crate) fn crash(&mut self, member: usize, power_loss: bool) {
         self.update_corrupt(member);
         let was_running = self.members[member].process.take().is_some();
+        self.checker.borrow_mut().count_hit(member);
         self.checker.borrow_mut().on_exit(member);
         let losses = self.members[member].disk.crash(power_loss);
         if losses.sectors > 0 {
@@ -152,7 +155,7 @@ impl<P: SystemUnderTest> World<P> {
     fn downtime(&mut self, member: usize) -> Duration {
         let quick = self.members[member].crash_loop > 0 || matches!(self.phase, crate::world::Phase::Calm { .. });
         let millis_max = if quick { 100 } else { [50, 2_000, 15_000][self.rng.below(3) as usize] };
-        self.rng.between(Duration::from_millis(5), Duration::from_millis(millis_max))
+        self.rng.between(Duration::from_millis(5), Duration::from_millis(millis_max).min(self.plan.fault_duration_max))
     }
 
     pub(crate) fn on_crash(&mut self, member: usize, incarnation: u64, power_loss: bool) {

@@ -362,6 +362,7 @@ impl<P: SystemUnderTest> World<P> {
         node.crash_loop = 0;
         node.interrupt_recovery = false;
         node.next_sync_delay = Duration::ZERO;
+        node.next_read_delay = Duration::ZERO;
         node.sync_latency = sync;
         node.disk.clear_faults();
         self.restore_clock(member);

@@ -31,6 +31,8 @@ pub(crate) struct Member<P: SystemUnderTest> {
     pub(crate) sync_latency: (Duration, Duration),
     /// Extra latency of the next sync.
     pub(crate) next_sync_delay: Duration,
+    /// Extra latency of the next log read.
+    pub(crate) next_read_delay: Duration,
     /// Remaining crashes in the current crash loop.
     pub(crate) crash_loop: u32,
     /// Whether to crash during the next recovery.

@@ -1,6 +1,6 @@
 //! The two queues between a member's protocol and its replica.
 //!
-//! Most runs deliver messages immediately, as on a single thread. The others simulate one thread for each side: messages are
+//! Half of the runs deliver messages immediately, as on a single thread. The others simulate one thread for each side: messages are
 //! delayed, and a queue occasionally stalls for longer than an election takes.
 
 use crate::fault::Fault;
@@ -28,6 +28,8 @@ pub(crate) enum MemberThread {
 pub(crate) struct MemberQueues {
     pub(crate) commands: VecDeque<ProtocolCommand>,
     pub(crate) reports: VecDeque<ProtocolReport>,
+    /// End of an injected stall. Applies only with separate threads.
+    pub(crate) replica_stalled_until: Option<Instant>,
     /// Whether a wakeup is scheduled, indexed by `MemberThread`.
     wake_scheduled: [bool; 2],
 }
@@ -35,7 +37,7 @@ pub(crate) struct MemberQueues {
 /// Decides whether protocol and replica run on separate threads. If so, returns the RNG for their delays.
 pub(crate) fn thread_delay_rng(seed: u64, requested: Option<bool>) -> Option<Rng> {
     let mut rng = Rng::new(seed ^ 0x0074_7265_6164);
-    let drawn = rng.one_in(1, 3);
+    let drawn = rng.one_in(1, 2);
     requested.unwrap_or(drawn).then_some(rng)
 }
 
@@ -102,6 +104,8 @@ impl<P: SystemUnderTest> World<P> {
         if !self.is_running(member, incarnation) {
             return;
         }
+        let injected = self.process(member).queues.replica_stalled_until.filter(|_| matches!(thread, MemberThread::Replica));
+        let stalled_until = stalled_until.max(injected.unwrap_or(Instant::ZERO));
         if self.now < stalled_until && self.phase == Phase::Chaos {
             let duration = stalled_until.since(self.now).min(STALL_POLL_INTERVAL);
             return self.schedule_after(duration, SimEvent::ThreadWakes { member, incarnation, half: thread, stalled_until });

@@ -20,7 +20,7 @@ pub struct SimOptions {
     pub seconds: u64,
     /// The scenario to run. If `None`, both run.
     pub scenario: Option<Scenario>,
-    /// The kinds of faults in the chaos phase. If empty, the seed decides.
+    /// The kinds of faults in the chaos phase. If empty, the seed decides, and also aims faults at rare states.
     pub faults: Vec<Fault>,
     /// Mechanisms to disable, to demonstrate the failures that they prevent.
     pub disabled: Vec<SwitchableMechanism>,
@@ -86,6 +86,10 @@ pub(crate) fn is_past_deadline(deadline: Option<std::time::Instant>) -> bool {
 pub enum Mutant {
     /// A bug in Raft.
     Raft(raft::Mutant),
+    /// A bug in Raft's membership changes.
+    RaftMembership(raft::MembershipMutant),
+    /// A bug in Zab's `reconfig`.
+    ZabMembership(zab::MembershipMutant),
     /// A bug in Zab.
     Zab(zab::Mutant),
     /// A bug in a ZooKeeper server's client handling.
@@ -118,6 +122,12 @@ pub enum Mutant {
     ForgetsLostEntries,
     /// ZooKeeper: the newest link wins, so that a copy replaces the link of the server itself.
     NewestLinkWins,
+    /// Raft: a restarted member ignores the membership in its snapshot.
+    RestartsWithInitialMembership,
+    /// Zab: a restarted server ignores the pending memberships that it has stored or logged before its log's tail.
+    ForgetsPendingReconfig,
+    /// ZooKeeper: a leader accepts a reconfig while another is pending.
+    TakesSecondReconfig,
     /// ZooKeeper: an overloaded server drops writes, as an etcd member does.
     ShedsWrites,
 }

@@ -26,6 +26,8 @@ pub(crate) struct Plan<P: SystemUnderTest> {
     pub(crate) enabled: Vec<Fault>,
     /// Typical interval between faults. The maximum is twice this.
     pub(crate) fault_interval: Duration,
+    /// Maximum duration of a random fault.
+    pub(crate) fault_duration_max: Duration,
     /// Whether these settings are expected to let a partitioned member depose the leader. False if the user disabled a mechanism,
     /// so that the resulting disruption is reported.
     pub(crate) isolated_members_disrupt: bool,
@@ -48,6 +50,23 @@ pub(crate) struct Plan<P: SystemUnderTest> {
     pub(crate) mutant: Option<crate::options::Mutant>,
 }
 
+/// What a seed concentrates on. Consecutive seeds take turns, so that even a short search covers each.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Focus {
+    /// Frequent membership changes, with faults aimed at them.
+    Membership,
+    /// Leadership transfers, with faults aimed at elections and synchronization.
+    RareStates,
+    /// Many kinds of random, long and overlapping faults.
+    RandomFaults,
+}
+
+impl Focus {
+    pub(crate) fn of(seed: u64) -> Focus {
+        [Focus::RandomFaults, Focus::Membership, Focus::RareStates][(seed % 3) as usize]
+    }
+}
+
 /// Workload of the register clients.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct WorkloadOptions {
@@ -56,6 +75,8 @@ pub(crate) struct WorkloadOptions {
     pub(crate) burst: u64,
     /// Maximum time between a response and the next call.
     pub(crate) think_time: Duration,
+    /// Average rate above which clients slow down. Most operations between two faults cost time and test nothing new.
+    pub(crate) operations_per_second_max: u64,
     pub(crate) keys: u64,
     /// Whether clients use compare-and-swap.
     pub(crate) swaps: bool,
@@ -86,6 +107,16 @@ impl<P: SystemUnderTest> Plan<P> {
         let mut host_rng = Rng::new(options.seed ^ 0x686f_7374);
         let mut enabled = swarm::<P>(&config, rng);
         enabled.extend(HOST_FAULTS.into_iter().filter(|_| host_rng.one_in(1, 3)));
+        let focus = Focus::of(options.seed);
+        // Rare states need a cluster that makes progress.
+        let (fault_intervals, fault_seconds_max) = match focus {
+            Focus::RandomFaults => ([150, 300, 1_000, 3_000], 60),
+            Focus::Membership | Focus::RareStates => ([700, 1_000, 2_000, 3_000], 4),
+        };
+        if focus == Focus::RareStates {
+            enabled.retain(|&fault| matches!(fault, Fault::Delay | Fault::ServerListChange) || rng.one_in(1, 3));
+            enabled.push(Fault::Transfer);
+        }
         if options.measures_recovery() {
             enabled.clear();
         } else if !options.faults.is_empty() {
@@ -99,7 +130,8 @@ impl<P: SystemUnderTest> Plan<P> {
             chaos_until: Instant::ZERO + Duration::from_secs(options.seconds),
             enabled,
             hosts: HostPlan::new(options, &mut host_rng),
-            fault_interval: Duration::from_millis([150, 300, 1_000, 3_000][rng.below(4) as usize]),
+            fault_interval: Duration::from_millis(fault_intervals[rng.below(4) as usize]),
+            fault_duration_max: Duration::from_secs(fault_seconds_max),
             isolated_members_disrupt: !P::tolerates_isolated_members(&config) && options.disabled.is_empty(),
             healthy_conditions,
             sync_latency: [(50, 200), (500, 3_000), (5_000, 20_000)]
@@ -124,10 +156,15 @@ impl<P: SystemUnderTest> Plan<P> {
                 // In some seeds clients send nothing for seconds, and then many requests at once.
                 burst: 1 + rng.below([6, 6, 100][bursts as usize]),
                 think_time: Duration::from_millis([5, 40, 200, 3_000][if bursts == 2 { 3 } else { rng.below(3) as usize }]),
+                operations_per_second_max: if options.seed.is_multiple_of(25) {
+                    100_000
+                } else {
+                    [20, 50, 120][rng.below(3) as usize]
+                },
                 keys: 1 + rng.below(30),
-                swaps: <P::Machine as RegisterMachine>::SUPPORTS_SWAP,
-                read_percent: [10, 50, 80][rng.below(3) as usize],
-                local_read_percent: if P::SESSIONS { 50 } else { 0 },
+                swaps: <P::Machine as RegisterMachine>::SUPPORTS_SWAP && rng.one_in(3, 4),
+                read_percent: [0, 10, 50, 50, 80][rng.below(5) as usize],
+                local_read_percent: if P::SESSIONS { [0, 50, 50, 100][rng.below(4) as usize] } else { 0 },
                 padding,
                 // Allow for the round trips from follower to leader and from leader to quorum.
                 request_timeout: Duration::from_millis(500 + rng.below(9_500)) + healthy_conditions.delay.1 * 10,

@@ -5,6 +5,8 @@ use crate::invariant::{Invariant, Violation};
 use crate::on_raft::{self, EtcdStack, Raft};
 use crate::on_zab::{Zab, ZabRegisterStack, ZooKeeperStack};
 use crate::options::{Scenario, SimOptions, SimTarget};
+use crate::plan::Focus;
+use crate::rare_state::Coverage;
 use crate::registers::mix;
 use crate::system_under_test::SystemUnderTest;
 use crate::world::World;
@@ -25,6 +27,8 @@ pub struct Outcome {
     pub steps: u64,
     /// The counts of faults.
     pub faults: FaultCounts,
+    /// The counts of rare states.
+    pub coverage: Coverage,
     /// Number of leaders elected.
     pub leader_changes: u64,
     /// Number of operations checked for linearizability.
@@ -60,7 +64,11 @@ pub fn run(options: &SimOptions) -> Outcome {
 }
 
 fn run_scenario(options: &SimOptions) -> Outcome {
-    let member_changes = if options.measures_recovery() { Some(false) } else { options.member_changes };
+    let member_changes = if options.measures_recovery() {
+        Some(false)
+    } else {
+        options.member_changes.or((Focus::of(options.seed) == Focus::Membership).then_some(true))
+    };
     let options = &SimOptions { members: options.voter_count(), member_changes, ..options.clone() };
     match options.protocol {
         SimTarget::Raft => run_system::<Raft<on_raft::RaftRegisterStack>>(options),
@@ -103,12 +111,15 @@ fn run_system<P: SystemUnderTest>(options: &SimOptions) -> Outcome {
     if let Some(violation) = &violation {
         world.trace.record(now, 19, || violation.to_string());
     }
+    let mut coverage = checker.coverage.clone();
+    coverage.target = Some(options.protocol);
     Outcome {
         seed: options.seed,
         violation,
         hash: world.trace.hash(),
         steps: checker.steps,
         faults: world.faults.clone(),
+        coverage,
         leader_changes: checker.leader_changes,
         operations,
         checks,

@@ -3,6 +3,7 @@
 use crate::fault::{Fault, FaultCounts};
 use crate::invariant::Violation;
 use crate::options::{SimOptions, is_past_deadline};
+use crate::rare_state::Coverage;
 use crate::run::{Outcome, run};
 use consensus::SmallMap;
 use std::fmt;
@@ -27,6 +28,8 @@ pub struct Summary {
     pub seeds_with_fault: Vec<u64>,
     /// The number of faults of each seed, sorted.
     pub faults_per_seed: Vec<u64>,
+    /// The counts of rare states.
+    pub coverage: Coverage,
     /// Number of leaders elected.
     pub leader_changes: u64,
     /// Number of operations checked for linearizability.
@@ -42,6 +45,7 @@ impl Summary {
         self.seeds += 1;
         self.steps += outcome.steps;
         self.cpu_time += elapsed;
+        self.coverage.add(&outcome.coverage);
         self.faults.add(&outcome.faults);
         self.seeds_with_fault.resize(Fault::ALL.len(), 0);
         for (seed_count, &fault) in self.seeds_with_fault.iter_mut().zip(Fault::ALL) {
@@ -83,7 +87,7 @@ impl fmt::Display for Summary {
             let checks: Vec<String> = self.checks.iter().map(|(name, count)| format!("{name} {count}")).collect();
             write!(f, "; checks: {}", checks.join(", "))?;
         }
-        Ok(())
+        write!(f, "; {}", self.coverage)
     }
 }
 

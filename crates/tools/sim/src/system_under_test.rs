@@ -10,6 +10,7 @@ use crate::invariant::durable::RecoveredState;
 use crate::linear::ClientOperationRecord;
 use crate::options::SimOptions;
 use crate::plan::Plan;
+use crate::rare_state::StateSet;
 use crate::registers::RegisterMachine;
 use crate::world::World;
 use bytes::Bytes;
@@ -196,6 +197,8 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
     }
     /// Starts a random membership change.
     fn change_membership(_world: &mut World<Self>) {}
+    /// Requests a membership change through the log, if the run has such changes, even if the leader is not ready for it.
+    fn request_change(world: &mut World<Self>, leader: usize);
     /// Whether a membership change is in progress, in which case all members are needed.
     fn is_changing(_world: &World<Self>) -> bool {
         false
@@ -280,6 +283,14 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
         input_record: Self::InputSummary,
         outputs: &[CoreOutput<Self>],
         core: &Self::Core,
+    );
+    /// Updates a member's protocol-specific rare states after a step.
+    fn track_states(
+        checker: &Checker<Self>,
+        member: usize,
+        outputs: &[CoreOutput<Self>],
+        core: &Self::Core,
+        states: &mut StateSet,
     );
     /// Called when a member requests to persist a new hard state.
     fn on_hard_state(checker: &mut Checker<Self>, member: usize, before: HardState, hard_state: HardState);

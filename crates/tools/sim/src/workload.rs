@@ -187,8 +187,12 @@ impl Workload {
         self.member[client] = self.rng.below(members as u64) as usize;
     }
 
-    /// Draws the time until a client's next call.
-    pub(crate) fn think_time(&mut self) -> std::time::Duration {
+    /// Draws the time until a client's next call. Clients that are ahead of the rate limit wait longer.
+    pub(crate) fn think_time(&mut self, now: Instant) -> std::time::Duration {
+        let seconds = now.since(Instant::ZERO).as_secs() + 1;
+        if self.operations.len() as u64 > seconds * self.options.operations_per_second_max {
+            return self.rng.between(self.options.think_time, self.options.think_time * 2 + std::time::Duration::from_secs(1));
+        }
         self.rng.between(std::time::Duration::from_micros(100), self.options.think_time)
     }
 

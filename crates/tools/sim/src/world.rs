@@ -1,8 +1,8 @@
 //! The simulated world: members, network, clients and time.
 
+use crate::aimed_faults::{AimPlan, AimedFault};
 use crate::checked_core::CheckedCore;
 use crate::checker::{Checker, SharedChecker};
-use crate::compound_faults::FollowUpFault;
 use crate::event_queue::EventQueue;
 use crate::fault::{Fault, FaultCounts};
 use crate::invariant::{Invariant, Violation};
@@ -35,6 +35,7 @@ pub(crate) struct World<P: SystemUnderTest> {
     /// Number of events handled.
     pub(crate) events: u64,
     pub(crate) plan: Plan<P>,
+    pub(crate) aim: AimPlan,
     pub(crate) now: Instant,
     pub(crate) event_queue: EventQueue<SimEvent<P>>,
     pub(crate) members: Vec<Member<P>>,
@@ -99,8 +100,8 @@ pub(crate) enum SimEvent<P: SystemUnderTest> {
     Copy { incarnation: u64, event: CopyEvent<P> },
     /// The next fault is injected.
     Chaos,
-    /// A follow-up fault is injected during another one.
-    CompoundFault(FollowUpFault),
+    /// A fault is injected at a member that has entered a rare state.
+    AimedFault { member: usize, fault: AimedFault },
     /// A fault ends.
     FaultEnds(FaultEnd),
     /// A paused process resumes.
@@ -137,6 +138,7 @@ impl<P: SystemUnderTest> World<P> {
         let mut world = World {
             deadline: options.deadline,
             events: 0,
+            aim: AimPlan::new(options),
             now: Instant::ZERO,
             event_queue: EventQueue::new(),
             members,
@@ -199,6 +201,9 @@ impl<P: SystemUnderTest> World<P> {
             self.now = time;
             self.checker.borrow_mut().now = time;
             self.handle(event);
+            if !self.checker.borrow().entered_states.is_empty() {
+                self.aim_faults();
+            }
             self.events += 1;
             if self.recording.is_some() {
                 self.record_event(self.events);
@@ -237,7 +242,7 @@ impl<P: SystemUnderTest> World<P> {
             SimEvent::ClientTimeout { op } => self.on_client_timeout(op),
             SimEvent::Copy { incarnation, event } => self.on_copy(incarnation, event),
             SimEvent::Chaos => self.on_chaos(),
-            SimEvent::CompoundFault(compound_fault) => self.on_compound_fault(compound_fault),
+            SimEvent::AimedFault { member, fault } => self.inject_aimed(member, fault),
             SimEvent::FaultEnds(fault_end) => self.on_fault_ends(fault_end),
             // Stale event from an earlier pause that ended early.
             SimEvent::Resume { member } if self.now < self.members[member].paused_until => {}
@@ -305,7 +310,7 @@ impl<P: SystemUnderTest> SimEvent<P> {
             | SimEvent::ClientActs { .. }
             | SimEvent::ClientTimeout { .. }
             | SimEvent::Chaos
-            | SimEvent::CompoundFault(_)
+            | SimEvent::AimedFault { .. }
             | SimEvent::FaultEnds(_)
             | SimEvent::Resume { .. }
             | SimEvent::Crash { .. } => None,
@@ -337,6 +342,7 @@ fn new_member<P: SystemUnderTest>(plan: &Plan<P>, rng: &mut Rng) -> Member<P> {
         wake_at: Instant::NEVER,
         sync_latency: plan.sync_latency,
         next_sync_delay: Duration::ZERO,
+        next_read_delay: Duration::ZERO,
         crash_loop: 0,
         interrupt_recovery: false,
         rng: rng.fork(),

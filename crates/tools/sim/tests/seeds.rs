@@ -1,6 +1,7 @@
 //! Runs a few seeds. `cargo xtask prove` runs thousands.
 
-use sim::{Fault, Scenario, SimOptions, SimTarget, run, search};
+use sim::{Coverage, Fault, Scenario, SimOptions, SimTarget, SwitchableMechanism, run, search};
+use std::process::ExitCode;
 
 fn short(seed: u64) -> SimOptions {
     SimOptions { seconds: 15, ..SimOptions::new(seed) }
@@ -59,32 +60,32 @@ fn ensembles_of_any_size_survive() {
     }
 }
 
-/// A server's clock stalls. The last acknowledgement that it needs to become leader comes from a server that has since moved to a
-/// later epoch.
 #[test]
-fn leader_established_by_late_ack_counts_as_stale() {
-    let options = SimOptions { members: 3, observers: 2, protocol: SimTarget::Zab, ..SimOptions::new(556) };
-    assert_eq!(run(&options).violation, None);
+fn faults_hit_every_rare_state() {
+    for protocol in [SimTarget::Raft, SimTarget::Zab] {
+        let mut coverage = Coverage::default();
+        let summary = search(1..=100, &SimOptions { protocol, ..SimOptions::new(1) }, 1, |outcome| {
+            coverage.add(&outcome.coverage);
+            !coverage.missing().is_empty()
+        });
+        assert_eq!((summary.violations, summary.coverage.missing()), (vec![], vec![]), "{protocol:?}");
+    }
 }
 
-/// The only member of the core that has accepted an isolated server's epoch crashes before it syncs that epoch.
 #[test]
-fn server_with_an_epoch_that_the_core_lost_stays_isolated() {
-    let options = SimOptions { protocol: SimTarget::Zab, scenario: Some(Scenario::Chaos), ..SimOptions::new(844) };
-    assert_eq!(run(&options).violation, None);
+fn search_fails_if_required_coverage_is_missing() {
+    let options = SimOptions { members: 1, seconds: 1, ..zab(1) };
+    assert_eq!(sim::cli::run_many(1..=1, None, false, &options), ExitCode::SUCCESS);
+    assert_eq!(sim::cli::run_many(1..=1, None, true, &options), ExitCode::FAILURE);
 }
 
-/// A reconfig waits for a stalled protocol thread until the chaos phase ends.
+/// A leader without a quorum keeps its last follower from voting.
 #[test]
-fn core_includes_the_voters_of_a_queued_reconfig() {
-    let options = SimOptions { protocol: SimTarget::Zab, scenario: Some(Scenario::Chaos), ..SimOptions::new(1313) };
-    assert_eq!(run(&options).violation, None);
-}
-
-/// A snapshot's sender dies while the receiver is syncing it. The receiver must stop waiting for that leader.
-#[test]
-fn receiver_does_not_wait_for_dead_snapshot_sender() {
-    assert_eq!(run(&SimOptions::new(1081)).violation, None);
+fn partial_partition_causes_an_outage_without_check_quorum() {
+    let disabled = vec![SwitchableMechanism::CheckQuorum];
+    let options = SimOptions { scenario: Some(Scenario::Recovery), disabled, ..SimOptions::new(1) };
+    let mut violations = (1..=1_000).filter_map(|seed| run(&SimOptions { seed, ..options.clone() }).violation);
+    assert!(violations.any(|violation| violation.detail.contains("partial partition")));
 }
 
 #[test]
@@ -129,12 +130,6 @@ fn runs_are_deterministic() {
         assert_eq!(untraced.hash, first.hash, "tracing must not affect the run");
         assert_ne!(run(&SimOptions { seed: 3, ..options }).hash, first.hash);
     }
-}
-
-#[test]
-fn checker_sees_leader_commit_its_initial_snapshot() {
-    let outcome = run(&SimOptions { protocol: SimTarget::Zab, ..SimOptions::new(921) });
-    assert!(outcome.violation.is_none(), "{:?}", outcome.violation);
 }
 
 #[test]

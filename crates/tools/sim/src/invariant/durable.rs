@@ -60,6 +60,7 @@ impl<P: SystemUnderTest> Checker<P> {
     pub(crate) fn on_exit(&mut self, member: usize) {
         let record = &mut self.members[member];
         record.alive = false;
+        record.states = Default::default();
         record.role = Role::Follower { leader: None };
     }
 

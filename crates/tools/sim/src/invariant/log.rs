@@ -8,6 +8,9 @@ use consensus::{Append, Entry, Persist, Position};
 
 impl<P: SystemUnderTest> Checker<P> {
     pub(crate) fn on_persist(&mut self, member: usize, persist: &Persist) {
+        if persist.append.as_ref().is_some_and(|append| append.after < self.members[member].last()) {
+            self.members[member].states.truncation = Some(persist.ticket);
+        }
         let upto = persist.append.as_ref().map_or(0, |append| self.on_append(member, append));
         if let Some(hard_state) = persist.promise {
             self.on_hard_state(member, hard_state);

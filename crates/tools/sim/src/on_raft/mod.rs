@@ -10,6 +10,7 @@ mod links;
 mod machine_storage;
 mod observe;
 mod operator;
+mod rare_states;
 mod record;
 mod recreated_cluster;
 mod send;
@@ -26,6 +27,7 @@ use crate::invariant::durable::RecoveredState;
 use crate::linear::ClientOperationRecord;
 use crate::options::SimOptions;
 use crate::plan::Plan;
+use crate::rare_state::StateSet;
 use crate::registers::{PlainFormat, RegisterMachine, RegisterMap};
 use crate::system_under_test::{CoreOutput, ResponseOf, SystemUnderTest};
 use crate::world::{SimEvent, World, id};
@@ -278,6 +280,11 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
         if let Some(bound) = lost {
             core.recover_lost_entries(bound);
         }
+        #[cfg(feature = "mutants")]
+        let core = match world.plan.mutant {
+            Some(crate::Mutant::RaftMembership(mutant)) => core.with_mutant(mutant),
+            _ => core,
+        };
         core
     }
 
@@ -380,6 +387,10 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
         operator::joins_max(options)
     }
 
+    fn request_change(world: &mut World<Self>, leader: usize) {
+        world.request_change(leader);
+    }
+
     fn can_lose(world: &World<Raft<S>>, member: usize) -> bool {
         world.can_lose_one(member)
     }
@@ -441,6 +452,16 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
             core.check();
         }
         checker.on_step(member, now, input_record, outputs, core);
+    }
+
+    fn track_states(
+        checker: &Checker<Self>,
+        member: usize,
+        _outputs: &[CoreOutput<Self>],
+        core: &Self::Core,
+        states: &mut StateSet,
+    ) {
+        checker.track_raft_states(member, core, states);
     }
 
     fn on_hard_state(checker: &mut Checker<Raft<S>>, member: usize, before: HardState, hard_state: HardState) {

@@ -28,10 +28,15 @@ impl<S: Stack> Checker<Raft<S>> {
         }
         record.protocol.leader_term = if record.is_leader() { record.term } else { 0 };
         self.on_input(member, now, input_record);
+        self.check_reads_confirmed(member, input_record, outputs);
         self.check_learner(member, input_record, outputs);
         for output in outputs {
             match output {
-                Output::Persist(persist) => self.on_persist(member, persist),
+                Output::Persist(persist) => {
+                    self.on_persist(member, persist);
+                    self.check_appended_changes(member, persist);
+                }
+                Output::Explain(Decision::Stood { .. }) => self.check_changes_applied(member),
                 Output::Send { to, message } => self.on_send(member, *to, message),
                 Output::ChangeRole { epoch, role } => self.on_role(member, now, *epoch, *role),
                 Output::ReadReady { id } if matches!(input_record, InputSummary::Read(requested) if requested == *id) => {
@@ -41,7 +46,10 @@ impl<S: Stack> Checker<Raft<S>> {
                     self.members[member].protocol.before_snapshot = Some(self.members[member].last());
                     self.on_install(member, snapshot.position);
                 }
-                Output::SendSnapshot { to, message } => self.on_send(member, *to, message),
+                Output::SendSnapshot { to, message } => {
+                    self.on_send(member, *to, message);
+                    self.check_log_retained(member, message, raft);
+                }
                 Output::Explain(Decision::Voted { candidate, ballot: VoteKind::Pre, term }) => {
                     self.check_pre_vote(member, *term, *candidate)
                 }
@@ -60,6 +68,9 @@ impl<S: Stack> Checker<Raft<S>> {
         }
         self.check_commit(member, raft.committed());
         self.update_lost_entries(member);
+        if !self.protocol.change_positions.is_empty() && !matches!(input_record, InputSummary::Received { .. }) {
+            self.check_configuration(member, raft);
+        }
         if self.members[member].is_leader() {
             self.check_quorum_contact(member, now);
             if matches!(input_record, InputSummary::Received { .. }) {

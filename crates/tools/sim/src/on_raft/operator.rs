@@ -47,9 +47,9 @@ pub(crate) struct Operator {
     is_done: bool,
 }
 
-/// Maximum number of members that may join in this run. Zero for most seeds, including those that re-bootstrap the cluster.
+/// Maximum number of members that may join in this run. A run in which none may join can re-bootstrap the cluster instead.
 pub(super) fn joins_max(options: &SimOptions) -> usize {
-    let drawn = !recreated_cluster::is_enabled(options.seed) && Rng::new(options.seed ^ 0x3e3b_e125).one_in(1, 2);
+    let drawn = !recreated_cluster::is_enabled(options.seed) && Rng::new(options.seed ^ 0x3e3b_e125).one_in(1, 3);
     let enabled = options.member_changes.unwrap_or(drawn);
     if enabled { JOINS_MAX.min(64 - options.members - options.observers) } else { 0 }
 }
@@ -57,7 +57,7 @@ pub(super) fn joins_max(options: &SimOptions) -> usize {
 impl Operator {
     pub(super) fn new<S: Stack>(plan: &Plan<Raft<S>>) -> Operator {
         let mut rng = Rng::new(plan.seed ^ 0x09e2_a702);
-        let interval = Duration::from_millis([300, 1_000, 3_000][rng.below(3) as usize]);
+        let interval = Duration::from_millis([300, 700, 2_000][rng.below(3) as usize]);
         let initial_members = plan.configuration().voters.into_iter().filter(|_| S::REGISTERS_INITIAL_MEMBERS);
         Operator { rng, interval, pending: Vec::new(), unregistered: initial_members.map(|id| (id, 0)).collect(), is_done: false }
     }
@@ -86,6 +86,17 @@ impl<S: Stack> World<Raft<S>> {
         }
     }
 
+    /// See [`crate::system_under_test::SystemUnderTest::request_change`].
+    pub(super) fn request_change(&mut self, leader: usize) {
+        let Operator { is_done, unregistered, .. } = &self.links.operator;
+        if self.plan.joins_max == 0 || *is_done || !unregistered.is_empty() {
+            return;
+        }
+        if let Some(change) = self.choose_change() {
+            self.propose_change_through(leader, change);
+        }
+    }
+
     /// Registers the initial members in the state machine, whose membership takes effect only once it has all of them. Returns
     /// true when done.
     fn register_initial_members(&mut self) -> bool {
@@ -108,7 +119,7 @@ impl<S: Stack> World<Raft<S>> {
             let contains_member = |configuration: &Configuration| configuration.contains(id(member));
             if node.out_of_service && !node.has_started && contains_member(&newest) {
                 (node.out_of_service, node.restart_policy) = (false, RestartPolicy::Restart);
-                let millis_max = [100, 2_000, 10_000][self.links.operator.rng.below(3) as usize];
+                let millis_max = [100, 100, 2_000, 10_000][self.links.operator.rng.below(4) as usize];
                 let after = self.links.operator.rng.between(Duration::ZERO, Duration::from_millis(millis_max));
                 self.schedule_after(after, SimEvent::Start { member });
             } else if !node.out_of_service && !live.iter().any(contains_member) && self.links.operator.rng.one_in(1, 3) {
@@ -185,13 +196,20 @@ impl<S: Stack> World<Raft<S>> {
         let lost = newest.members().find(|&member| !self.is_intact_member(member_index(member)));
         let ready = newest.learners.iter().copied().find(|&learner| self.has_caught_up(member_index(learner)));
         let leader = self.leader().map(id).filter(|leader| newest.contains(*leader));
+        let is_ready = self.leader().is_some_and(|leader| {
+            let checker = self.checker.borrow();
+            checker.changes_after(leader, checker.members[leader].applied).count() == 0
+        });
         let rng = &mut self.links.operator.rng;
         let change = match (lost, ready) {
             (Some(lost), _) if rng.one_in(1, 2) => MemberChange::Remove(lost),
             (_, Some(ready)) if rng.one_in(2, 3) => MemberChange::Promote(ready),
             _ if newest.learners.is_empty() && rng.one_in(1, if newest.voters.len() > self.plan.members { 4 } else { 2 }) => {
-                return self.create_learner();
+                // The number of ids is limited, so spend few on requests that will probably fail.
+                return if is_ready || rng.one_in(1, 8) { self.create_learner() } else { None };
             }
+            // Most bugs need several voters.
+            _ if newest.voters.len() <= self.plan.members.min(3) && rng.one_in(9, 10) => return None,
             _ => {
                 let members: Vec<NodeId> = newest.members().collect();
                 let random_member = members[rng.below(members.len() as u64) as usize];
@@ -240,6 +258,10 @@ impl<S: Stack> World<Raft<S>> {
         let random_member = available[rng.below(available.len() as u64) as usize];
         let prefer_leader = rng.one_in(1, 2);
         let member = self.leader().filter(|leader| prefer_leader && available.contains(leader)).unwrap_or(random_member);
+        self.propose_change_through(member, change)
+    }
+
+    fn propose_change_through(&mut self, member: usize, change: MemberChange) -> u64 {
         let op = self.workload.operator_op_id();
         self.checker.borrow_mut().protocol.changes.insert(op, change);
         let token = RequestToken(self.next_transfer_token);

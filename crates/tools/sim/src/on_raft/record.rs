@@ -15,6 +15,8 @@ pub(crate) struct RaftCheckerState {
     pub(super) settings: SettingsForInvariants,
     /// Membership changes by operation number.
     pub(super) changes: HashMap<u64, MemberChange>,
+    /// The position of every membership change that was ever appended, ordered by index.
+    pub(super) change_positions: Vec<Position>,
     /// Each configuration with the ordinal at which it takes effect. The first is the plan's, at 0.
     configurations: Vec<(u64, Configuration)>,
     /// The term and the number of committed entries at each successful election.
@@ -92,6 +94,7 @@ impl RaftCheckerState {
                 heartbeat_interval,
             },
             changes: HashMap::new(),
+            change_positions: Vec::new(),
             elections: Vec::new(),
             configurations: vec![(0, plan.configuration())],
             votes: HashMap::new(),

@@ -39,6 +39,7 @@ impl Stack for ZooKeeperStack {
     type Clients = SessionClientsAndPorts;
 
     const DRAINS_CLIENTS: bool = true;
+    const VALIDATES_RECONFIGS: bool = true;
 
     fn codec() -> TreeCodec {
         TreeCodec

@@ -50,7 +50,7 @@ pub(super) fn generate(options: &SimOptions, rng: &mut Rng) -> EnsembleSettings 
     }
     // A wiped server knows only the initial membership.
     let may_wipe_disks = rng.one_in(1, 3) && options.member_changes != Some(true);
-    let drawn = Rng::new(options.seed ^ 0x2ec0_4f16).one_in(1, 2);
+    let drawn = Rng::new(options.seed ^ 0x2ec0_4f16).one_in(1, 3);
     let reconfigures = !may_wipe_disks && options.member_changes.unwrap_or(drawn);
     let storage = Options {
         autocreate: !may_wipe_disks,

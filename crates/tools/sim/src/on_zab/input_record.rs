@@ -10,6 +10,10 @@ pub(crate) enum InputSummary {
     QuorumLinkChanged(usize),
     /// LEARNERINFO from this peer, and whether it is an observer.
     LearnerInfo(usize, bool),
+    /// ACKEPOCH from this peer.
+    AckEpoch(usize),
+    /// The ACK of NEWLEADER from this peer.
+    AckNewLeader(usize),
     /// The leader has sent a transaction or a snapshot: the learner's history now ends here.
     Extended(Position),
     /// The leader has truncated the learner's history.
@@ -28,6 +32,8 @@ pub(super) fn input_record(input: &Input<Message>) -> InputSummary {
         }
         Input::Receive { from, message: Message::Packet(packet) } => match packet {
             Packet::LearnerInfo { observer, .. } => InputSummary::LearnerInfo(member_index(*from), *observer),
+            Packet::AckEpoch { .. } => InputSummary::AckEpoch(member_index(*from)),
+            Packet::Ack { position } if position.index == 0 => InputSummary::AckNewLeader(member_index(*from)),
             Packet::Proposal { entry } => InputSummary::Extended(entry.position),
             Packet::Inform { entry } => InputSummary::Extended(entry.position),
             Packet::Truncate { to } => InputSummary::Truncated(*to),

@@ -12,6 +12,7 @@ mod input_record;
 mod invariant;
 mod links;
 mod observe;
+mod rare_states;
 mod reconfigure;
 mod record;
 mod rollout;
@@ -31,6 +32,7 @@ use crate::history::EntryRecord;
 use crate::invariant::durable::RecoveredState;
 use crate::options::SimOptions;
 use crate::plan::Plan;
+use crate::rare_state::StateSet;
 use crate::registers::{InMemoryMachine, RegisterMap};
 use crate::system_under_test::{CoreOutput, MachineEventOf, ResponseOf, SystemUnderTest};
 use crate::world::{World, id};
@@ -63,6 +65,8 @@ pub(crate) trait Stack: Sized + 'static {
 
     /// Whether leadership transfers wait for the stack's clients.
     const DRAINS_CLIENTS: bool = false;
+    /// Whether the state machine rejects a reconfig while another is pending. Otherwise the operator waits.
+    const VALIDATES_RECONFIGS: bool = false;
 
     fn codec() -> Self::Codec;
     /// The entry's operation number, or 0 if it has none.
@@ -283,6 +287,7 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
     ) -> zab::Zab {
         let recovered = store.recovered.take().expect("the store was just opened");
         let repair_bound = recovered.repair_bound;
+        let reconfiguration = world.reconfiguration(member, &recovered.reconfigs);
         let recovered = zab::Recovered {
             promise: recovered.hard_state,
             snapshot: recovered.snapshot,
@@ -292,7 +297,6 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
             trusted: recovered.trusted,
         };
         let (configuration, earlier) = world.links.rollout.memberships_of(member);
-        let reconfiguration = world.reconfiguration(member);
         let config = zab::Config { id: id(member), configuration, earlier, reconfiguration, ..world.plan.config.zab.clone() };
         let seed = world.members[member].rng.draw();
         let core = match repair_bound {
@@ -300,6 +304,11 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
             None => zab::Zab::new(config, recovered, seed, now),
         };
         let core = core.with_observing(world.plan.config.observer_config);
+        #[cfg(feature = "mutants")]
+        let core = match world.plan.mutant {
+            Some(crate::Mutant::ZabMembership(mutant)) => core.with_mutant(mutant),
+            _ => core,
+        };
         if S::DRAINS_CLIENTS { core.with_client_drain() } else { core }
     }
 
@@ -435,6 +444,12 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
         world.memberships_in_use()
     }
 
+    fn request_change(world: &mut World<Self>, leader: usize) {
+        if world.plan.config.reconfigures {
+            world.reconfigure_at(leader);
+        }
+    }
+
     fn change_membership(world: &mut World<Zab<S>>) {
         if world.plan.config.reconfigures { world.reconfigure() } else { world.start_rollout() }
     }
@@ -488,6 +503,16 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
     ) {
         core.check();
         checker.on_step(member, input_record, outputs, core);
+    }
+
+    fn track_states(
+        _checker: &Checker<Self>,
+        _member: usize,
+        outputs: &[CoreOutput<Self>],
+        core: &Self::Core,
+        states: &mut StateSet,
+    ) {
+        rare_states::track(outputs, core, states);
     }
 
     fn on_hard_state(checker: &mut Checker<Zab<S>>, member: usize, before: HardState, hard_state: HardState) {

@@ -41,6 +41,9 @@ impl<S: Stack> Checker<Zab<S>> {
             }
         }
         self.check_commit_of(member, zab.committed());
+        if self.protocol.active_membership.is_some() {
+            self.check_reconfig_rules(member, input_record, outputs, zab);
+        }
         if let Some(&lost) = self.protocol.lost.get(&member) {
             self.check_repair(member, lost, zab);
         } else if self.members[member].corrupt {
@@ -59,7 +62,7 @@ impl<S: Stack> Checker<Zab<S>> {
             InputSummary::Extended(position) | InputSummary::Truncated(position) => protocol.sync.history_end = Some(position),
             InputSummary::NewLeader => protocol.sync.history_at_new_leader = protocol.sync.history_end,
             InputSummary::SnapshotInstalled(position) => self.on_merged(member, position),
-            InputSummary::Other => {}
+            InputSummary::AckEpoch(_) | InputSummary::AckNewLeader(_) | InputSummary::Other => {}
         }
     }
 

@@ -1,8 +1,7 @@
 //! Dynamic reconfiguration (`reconfig`), enabled for some seeds. Any server, including the leader, may become a voter, an
 //! observer or a non-member.
 //!
-//! The operator respects the leader's preconditions: one change at a time, and a quorum of the new membership must already be
-//! following.
+//! The operator chooses a membership of which a quorum is already following.
 
 use crate::fault::Fault;
 use crate::invariant::Invariant;
@@ -11,7 +10,7 @@ use crate::on_zab::rollout::VOTERS_MIN;
 use crate::on_zab::{Stack, Zab};
 use crate::registers::{Change, Command, RegisterMachine, ServerList};
 use crate::world::{Phase, SimEvent, World, member_index};
-use consensus::{Configuration, Position};
+use consensus::{Configuration, Entry, Position};
 use replica::{Event, RequestToken};
 use std::time::Duration;
 use zab::{Membership, ReconfigSetup};
@@ -21,7 +20,7 @@ const CANDIDATE_COUNT: u32 = 8;
 
 impl<S: Stack> World<Zab<S>> {
     /// The memberships with which a server starts.
-    pub(super) fn reconfiguration(&self, member: usize) -> Option<ReconfigSetup> {
+    pub(super) fn reconfiguration(&self, member: usize, logged: &[Entry]) -> Option<ReconfigSetup> {
         if !self.plan.config.reconfigures {
             return None;
         }
@@ -30,7 +29,12 @@ impl<S: Stack> World<Zab<S>> {
             Membership { version: Position::ZERO, text: S::encode_membership(&configuration), configuration }
         };
         let mut stored = self.links.rollout.members[member].memberships.iter().cloned();
-        Some(ReconfigSetup { read: S::read_membership, present: stored.next().unwrap_or_else(first), pending: stored.collect() })
+        let present = stored.next().unwrap_or_else(first);
+        let mut pending: Vec<Membership> = stored.chain(logged.iter().filter_map(S::read_membership)).collect();
+        pending.sort_by_key(|membership| membership.version);
+        #[cfg(feature = "mutants")]
+        pending.retain(|_| self.plan.mutant != Some(crate::Mutant::ForgetsPendingReconfig));
+        Some(ReconfigSetup { read: S::read_membership, present, pending })
     }
 
     /// Persists the memberships before any effect that depends on them is executed.
@@ -46,7 +50,7 @@ impl<S: Stack> World<Zab<S>> {
 
     pub(super) fn schedule_reconfiguration(&mut self) {
         if self.plan.config.reconfigures {
-            let delay = self.rng.between(Duration::from_millis(50), Duration::from_secs(6));
+            let delay = self.rng.between(Duration::from_millis(50), Duration::from_secs(2));
             self.schedule_after(delay, SimEvent::Link(LinkOrClientEvent::ClientReconfigures));
         }
     }
@@ -60,10 +64,16 @@ impl<S: Stack> World<Zab<S>> {
 
     /// Sends a random reconfig request to the leader.
     pub(super) fn reconfigure(&mut self) {
-        let Some(leader) = self.leader() else { return };
+        if let Some(leader) = self.leader() {
+            self.reconfigure_at(leader);
+        }
+    }
+
+    pub(super) fn reconfigure_at(&mut self, leader: usize) {
         let Some(process) = &self.members[leader].process else { return };
         let zab = process.protocol.consensus().core();
-        if zab.established().is_none() || zab.memberships().count() > 1 || self.members[leader].paused {
+        let must_wait = !S::VALIDATES_RECONFIGS && zab.memberships().count() > 1;
+        if zab.established().is_none() || must_wait || self.members[leader].paused {
             return;
         }
         let mut synced_voters: Vec<usize> =

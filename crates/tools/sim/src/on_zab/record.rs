@@ -41,6 +41,11 @@ pub(crate) struct ZabMemberCheckerState {
     pub(super) was_master: bool,
     /// Leader only: the established epoch.
     pub(super) established_epoch: u64,
+    /// Leader only: bitmaps of the learners that have acknowledged its epoch, and NEWLEADER.
+    pub(super) epoch_acks: u64,
+    pub(super) new_leader_acks: u64,
+    /// The active and the pending memberships after the last step.
+    pub(super) memberships: Vec<zab::Membership>,
 }
 
 /// Tracks the packets that a leader has sent to a learner.
@@ -77,6 +82,9 @@ impl ZabMemberCheckerState {
             is_master: false,
             was_master: false,
             established_epoch: 0,
+            epoch_acks: 0,
+            new_leader_acks: 0,
+            memberships: Vec::new(),
         }
     }
 }

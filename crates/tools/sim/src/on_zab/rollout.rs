@@ -8,7 +8,7 @@ use crate::on_zab::connections::LinkOrClientEvent;
 use crate::on_zab::{Stack, Zab};
 use crate::topology::shuffle;
 use crate::trace::TraceLine;
-use crate::world::{Phase, SimEvent, World, id};
+use crate::world::{Phase, SimEvent, World, id, member_index};
 use consensus::Configuration;
 use std::time::Duration;
 use zab::Membership;
@@ -33,13 +33,20 @@ pub(crate) struct MembershipRollout {
 pub(super) struct KnownMemberships {
     current: Configuration,
     earlier: Vec<Configuration>,
+    /// Every membership that the server was ever configured with.
+    configured: Vec<Configuration>,
     /// Memberships from dynamic reconfiguration: see `reconfigure`.
     pub(super) memberships: Vec<Membership>,
 }
 
 impl MembershipRollout {
     pub(super) fn new(members: usize, membership: Configuration) -> MembershipRollout {
-        let known = KnownMemberships { current: membership.clone(), earlier: Vec::new(), memberships: Vec::new() };
+        let known = KnownMemberships {
+            current: membership.clone(),
+            earlier: Vec::new(),
+            configured: vec![membership.clone()],
+            memberships: Vec::new(),
+        };
         MembershipRollout { target: membership, members: vec![known; members], remaining: Vec::new(), late_joiner: None }
     }
 
@@ -64,6 +71,7 @@ impl MembershipRollout {
         let known = &mut self.members[member];
         let changed = known.current != self.target;
         if changed {
+            known.configured.push(self.target.clone());
             let before = std::mem::replace(&mut known.current, self.target.clone());
             if self.late_joiner != Some(member) {
                 known.earlier.insert(0, before);
@@ -172,9 +180,21 @@ impl<S: Stack> World<Zab<S>> {
         let earlier = process.protocol.consensus().core().earlier_lists();
         let stored = &mut self.links.rollout.members[member].earlier;
         if stored.as_slice() != earlier {
-            *stored = earlier.to_vec();
+            let mut dropped = std::mem::replace(stored, earlier.to_vec());
+            dropped.retain(|dropped| earlier.iter().all(|kept| kept.voters != dropped.voters));
             let memberships = describe(earlier);
             self.trace.record(self.now, 23, || format!("m{} retains earlier memberships: {memberships}", member + 1));
+            dropped.iter().for_each(|dropped| self.check_obsolete(member, dropped));
+        }
+    }
+
+    /// A server may drop an earlier membership only after a quorum of it was restarted with the server's current one.
+    fn check_obsolete(&mut self, member: usize, dropped: &Configuration) {
+        let members = &self.links.rollout.members;
+        let is_current = |membership: &Configuration| membership.voters == members[member].current.voters;
+        if !is_current(dropped) && !dropped.is_quorum(|voter| members[member_index(voter)].configured.iter().any(is_current)) {
+            let detail = format!("member {} ignores the voters {:?}, which can still form a quorum", member + 1, dropped.voters);
+            self.violate(crate::Invariant::ConfigurationsOverlap, detail);
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::codec::RegisterMapCodec;
 use crate::registers::Command;
-use crate::registers::{RegisterMap, SnapshotContent, SnapshotFormat, SnapshotWriteCursor, restore_error};
+use crate::registers::{Change, RegisterMap, SnapshotContent, SnapshotFormat, SnapshotWriteCursor, restore_error};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use consensus::{Entry, EntryKind, Position, RestoreError, SmallMap};
 use replica::{Codec, DecodedEntry, RequestId, Undecodable};
@@ -98,6 +98,8 @@ pub(crate) struct RegisterTxnCodec;
 const HEADER_BYTES: usize = 32;
 /// The type of a setData transaction.
 const SET_DATA: u32 = 5;
+/// Recovery looks for this transaction type.
+const RECONFIG: u32 = 16;
 
 impl RegisterTxnCodec {
     fn read(data: &Bytes) -> Result<(Position, Command), Undecodable> {
@@ -142,7 +144,7 @@ impl Codec for RegisterTxnCodec {
         bytes.put_u32(0);
         bytes.put_u64(command.position.zxid());
         bytes.put_u64(0);
-        bytes.put_u32(SET_DATA);
+        bytes.put_u32(if matches!(command.change, Change::Servers(_)) { RECONFIG } else { SET_DATA });
         bytes.extend_from_slice(&request);
         bytes.freeze()
     }
@@ -159,7 +161,7 @@ impl Codec for RegisterTxnCodec {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::registers::{Change, RegisterMachine};
+    use crate::registers::RegisterMachine;
     use consensus::{Restore, StateMachine};
 
     #[test]

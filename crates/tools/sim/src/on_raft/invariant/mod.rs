@@ -1,6 +1,7 @@
 //! Raft-specific invariants.
 
 mod append;
+mod change_rules;
 mod election;
 mod lease;
 mod lost_entries;

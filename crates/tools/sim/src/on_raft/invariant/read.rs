@@ -2,8 +2,10 @@
 
 use crate::checker::Checker;
 use crate::invariant::Invariant;
-use crate::on_raft::input_record::ContextHash;
+use crate::on_raft::input_record::{CheckerMessageSummary, ContextHash, InputSummary};
 use crate::on_raft::{Raft, Stack};
+use consensus::Output;
+use raft::{Body, Decision, Message};
 
 impl<S: Stack> Checker<Raft<S>> {
     /// Checks that a read index context is not reused across restarts. The same process may retry a request, in which case any
@@ -32,6 +34,27 @@ impl<S: Stack> Checker<Raft<S>> {
         protocol.round = Some((context, 1 << member));
         if !self.protocol.rounds.insert(context) {
             let detail = format!("leader {} reused heartbeat context {bytes:02x?} for a new round", member + 1);
+            self.violate(Invariant::ReadsAreFresh, detail);
+        }
+    }
+
+    /// A heartbeat response confirms reads only if it completes a quorum of voters.
+    pub(crate) fn check_reads_confirmed(&mut self, member: usize, input: InputSummary, outputs: &[Output<Message, Decision>]) {
+        let InputSummary::Received { from, message: CheckerMessageSummary::HeartbeatAck(context), .. } = input else { return };
+        let record = &self.members[member];
+        let Some((current, acks)) = record.protocol.round.filter(|_| record.is_leader()) else { return };
+        let acks = acks | u64::from(current == context) << from;
+        let confirms = |output: &Output<Message, Decision>| {
+            matches!(
+                output,
+                Output::ReadReady { .. } | Output::Send { message: Message { body: Body::ReadIndexReady { .. }, .. }, .. }
+            )
+        };
+        if !self.protocol.settings.lease_reads
+            && outputs.iter().any(confirms)
+            && !self.configuration_of(member).is_quorum(|id| acks >> (id.0 - 1) & 1 == 1)
+        {
+            let detail = format!("leader {} confirmed a read without a quorum (bitmap {acks:b})", member + 1);
             self.violate(Invariant::ReadsAreFresh, detail);
         }
     }

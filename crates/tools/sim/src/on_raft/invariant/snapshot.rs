@@ -4,9 +4,20 @@ use crate::checker::Checker;
 use crate::invariant::Invariant;
 use crate::on_raft::{Raft, Stack};
 use consensus::{Consensus, Output, Position, Role};
-use raft::{Decision, Message};
+use raft::{Body, Decision, Message};
 
 impl<S: Stack> Checker<Raft<S>> {
+    /// The sender of a snapshot retains the entries after it, or the receiver would need another one.
+    pub(crate) fn check_log_retained(&mut self, member: usize, message: &Message, raft: &raft::Raft) {
+        if let Body::InstallSnapshot { snapshot } = &message.body
+            && raft.log_held_after() > snapshot.position.index.max(raft.base().index)
+        {
+            let detail =
+                format!("leader {} sends the snapshot at {} without retaining the log after it", member + 1, snapshot.position);
+            self.violate(Invariant::Liveness, detail);
+        }
+    }
+
     /// Checks the step in which a member received a snapshot.
     pub(crate) fn check_snapshot_accepted(
         &mut self,

@@ -4,3 +4,4 @@ mod epoch;
 mod history;
 mod membership;
 mod messages;
+mod reconfig_rules;

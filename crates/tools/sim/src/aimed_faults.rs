@@ -1,0 +1,251 @@
+//! Injects faults and requests when a member enters a [`RareState`].
+//!
+//! Most of these states last for a round trip or a sync, while random faults come about once a second. Each seed selects some
+//! states and some kinds of faults. The faults are short, so that the cluster soon reaches the next such state.
+
+use crate::chaos::format_paths;
+use crate::fault::Fault;
+use crate::options::SimOptions;
+use crate::plan::Focus;
+use crate::rare_state::{RareState, StateSet};
+use crate::system_under_test::SystemUnderTest;
+use crate::topology::{self, BlockedPaths, shuffle};
+use crate::trace::TraceLine;
+use crate::world::{Phase, SimEvent, World, id, member_index};
+use consensus::{Configuration, Instant, Rng};
+use std::time::Duration;
+
+/// Maximum interval between two faults for the same state, in election timeouts.
+const INTERVAL_TIMEOUTS_MAX: u32 = 12;
+/// Maximum duration of a fault, in election timeouts.
+const DURATION_TIMEOUTS_MAX: u32 = 4;
+/// Number of random partitions that are tried to find one on which the configurations disagree.
+const SPLIT_ATTEMPTS: u32 = 16;
+
+/// A fault at one member, the target.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum AimedFault {
+    /// The target is killed or loses power. Its first log read after the restart may be slow.
+    Crash,
+    /// The target loses power within its next few disk operations.
+    CrashInWrite,
+    /// A quorum that includes the target crashes.
+    CrashQuorum,
+    /// The target's leader is killed.
+    KillLeader,
+    /// The target is isolated. The next leader may fail just as it returns.
+    Isolate,
+    /// The target is left with a set of members that is almost a quorum.
+    Split,
+    /// The target's connections are reset.
+    Reset,
+    Pause,
+    /// Leadership is transferred to the target, or away from it.
+    Transfer,
+    /// The target's disk and state machine stall, and the leader changes meanwhile.
+    Stall,
+    /// Any member's storage is corrupted, and the leader is killed before it can repair that member.
+    Corrupt,
+}
+
+impl AimedFault {
+    const ALL: [AimedFault; 11] = {
+        use AimedFault::*;
+        [Crash, CrashInWrite, CrashQuorum, KillLeader, Isolate, Split, Reset, Pause, Transfer, Stall, Corrupt]
+    };
+
+    /// The faults that test the rules of a state most directly. They make up half of its faults.
+    fn preferred(state: RareState) -> &'static [AimedFault] {
+        use AimedFault::*;
+        match state {
+            RareState::PendingChange => &[Isolate, Split, Crash],
+            RareState::InheritedChange | RareState::RemovedLeader | RareState::Learner => &[Split],
+            RareState::FollowerChange => &[KillLeader, Stall, Crash],
+            RareState::UnappliedChange => &[Stall, Transfer],
+            RareState::NewLeader | RareState::Transfer => &[Isolate],
+            RareState::SnapshotSend => &[Transfer],
+            RareState::SnapshotInstall | RareState::Truncation => &[CrashInWrite, KillLeader],
+            _ => &[Crash, KillLeader],
+        }
+    }
+}
+
+/// The states and faults that a seed has selected.
+#[derive(Debug)]
+pub(crate) struct AimPlan {
+    faults: Vec<AimedFault>,
+    /// Earliest time of the next fault for each state. `NEVER` if the state is not selected.
+    due: Vec<Instant>,
+}
+
+impl AimPlan {
+    pub(crate) fn new(options: &SimOptions) -> AimPlan {
+        let mut rng = Rng::new(options.seed ^ 0x0061_696d);
+        let due = RareState::ALL.iter().map(|&state| {
+            let eighths = match Focus::of(options.seed) {
+                _ if !options.faults.is_empty() => 0,
+                Focus::Membership if StateSet::MEMBERSHIP.contains(state) => 7,
+                Focus::RareStates if !StateSet::ZAB_SYNC.contains(state) => 6,
+                Focus::Membership | Focus::RareStates => 3,
+                Focus::RandomFaults => 1,
+            };
+            if rng.one_in(eighths, 8) { Instant::ZERO } else { Instant::NEVER }
+        });
+        let due = due.collect();
+        let mut faults = AimedFault::ALL.to_vec();
+        shuffle(&mut faults, &mut rng);
+        faults.truncate(3 + rng.below(6) as usize);
+        AimPlan { faults, due }
+    }
+}
+
+impl<P: SystemUnderTest> World<P> {
+    /// Reacts to the states that members entered during the last event.
+    pub(crate) fn aim_faults(&mut self) {
+        let entered = std::mem::take(&mut self.checker.borrow_mut().entered_states);
+        for (member, state) in entered {
+            let holds = self.checker.borrow().members[member].states.current.contains(state);
+            if self.phase != Phase::Chaos || !holds || self.members[member].paused {
+                continue;
+            }
+            if matches!(state, RareState::NewLeader | RareState::PendingChange | RareState::RemovedLeader) {
+                self.send_untimely_requests(member);
+            }
+            if self.aim.due[state as usize] <= self.now && self.rng.one_in(1, 2) {
+                self.aim_at(member, state);
+            }
+        }
+    }
+
+    /// Sends requests that a leader must reject or delay in its present state.
+    fn send_untimely_requests(&mut self, leader: usize) {
+        if self.rng.one_in(1, 3) {
+            P::request_change(self, leader);
+        }
+        if self.rng.one_in(1, 2) {
+            self.probe_core(&[leader]);
+        }
+    }
+
+    fn aim_at(&mut self, member: usize, state: RareState) {
+        self.aim.due[state as usize] = self.now + self.random_timeouts(INTERVAL_TIMEOUTS_MAX);
+        let faults = if self.rng.one_in(1, 2) { AimedFault::preferred(state) } else { &self.aim.faults };
+        let fault = faults[self.rng.below(faults.len() as u64) as usize];
+        self.trace.record(self.now, 43, || TraceLine::Fault(format!("aiming at m{}: {}", member + 1, state.name())));
+        if self.rng.one_in(2, 3) {
+            return self.inject_aimed(member, fault);
+        }
+        // Let some of the state's messages and writes complete.
+        let delay = self.rng.between(Duration::ZERO, self.plan.healthy_conditions.delay.1 * 2 + self.plan.sync_latency.1);
+        self.schedule_after(delay, SimEvent::AimedFault { member, fault });
+    }
+
+    pub(crate) fn inject_aimed(&mut self, member: usize, fault: AimedFault) {
+        if self.phase != Phase::Chaos || self.members[member].process.is_none() {
+            return;
+        }
+        // A crash is counted when it happens, and a transfer is not a failure.
+        if !matches!(fault, AimedFault::CrashInWrite | AimedFault::Transfer) {
+            self.checker.borrow_mut().count_hit(member);
+        }
+        let mut others: Vec<usize> =
+            (0..self.members.len()).filter(|&other| other != member && self.members[other].process.is_some()).collect();
+        // Requests are in flight during every fault.
+        self.probe_core(&others);
+        let duration = self.random_timeouts(DURATION_TIMEOUTS_MAX);
+        match fault {
+            AimedFault::Crash => self.crash_aimed(member),
+            AimedFault::CrashInWrite => self.members[member].disk.crash_after(1 + self.rng.below(16)),
+            AimedFault::CrashQuorum => {
+                shuffle(&mut others, &mut self.rng);
+                others.truncate(others.len().div_ceil(2));
+                others.into_iter().chain([member]).for_each(|member| self.crash_aimed(member));
+            }
+            AimedFault::KillLeader | AimedFault::Corrupt => {
+                if fault == AimedFault::Corrupt && P::supports_fault(&self.plan.config, Fault::CorruptLog) {
+                    P::damage_storage(self);
+                }
+                let leader = self.leader().unwrap_or(member);
+                self.on_crash(leader, self.members[leader].incarnation, false);
+            }
+            AimedFault::Isolate => {
+                let paths = topology::isolate(self.members.len(), member, &mut self.rng);
+                self.partition_aimed(member, paths, duration);
+            }
+            AimedFault::Split => {
+                let side = self.almost_a_quorum(member);
+                let paths = topology::matching(self.members.len(), |from, to| side[from] != side[to]);
+                self.partition_aimed(member, paths, duration);
+            }
+            AimedFault::Reset => {
+                self.fault(Fault::Reset, || format!("all connections of m{}", member + 1));
+                others.into_iter().for_each(|other| P::reset(self, member, other));
+            }
+            AimedFault::Pause => {
+                self.fault(Fault::Pause, || format!("m{} pauses for {} ms", member + 1, duration.as_millis()));
+                self.pause(member, duration);
+            }
+            AimedFault::Transfer => self.transfer_to((self.leader() != Some(member)).then(|| id(member))),
+            AimedFault::Stall => self.stall(member, duration),
+        }
+    }
+
+    fn crash_aimed(&mut self, member: usize) {
+        let power_loss = self.rng.one_in(2, 3);
+        self.on_crash(member, self.members[member].incarnation, power_loss);
+        if self.rng.one_in(1, 2) {
+            self.members[member].next_read_delay = self.random_timeouts(DURATION_TIMEOUTS_MAX);
+        }
+    }
+
+    fn partition_aimed(&mut self, member: usize, paths: BlockedPaths, duration: Duration) {
+        self.fault(Fault::Partition, || format!("blocked {}", format_paths(&paths)));
+        let duration = duration + P::election_timeout(&self.plan.config) / 2;
+        self.block_for(paths, duration, duration + Duration::from_millis(1));
+        // A partitioned leader's log diverges, and may grow longer than its successor's.
+        let writes = [1, 100][self.rng.below(2) as usize];
+        self.probe_core(&vec![member; writes]);
+        if self.rng.one_in(1, 3) {
+            self.schedule_after(duration, SimEvent::AimedFault { member, fault: AimedFault::KillLeader });
+        }
+    }
+
+    /// Selects `member` and others that form a quorum of only some configurations, or else only if non-voters are counted.
+    fn almost_a_quorum(&mut self, member: usize) -> Vec<bool> {
+        let configurations = P::configurations_in_use(self);
+        let is_quorum = |configuration: &Configuration, side: &[bool]| configuration.is_quorum(|voter| side[member_index(voter)]);
+        let mut members: Vec<usize> = (0..self.members.len()).collect();
+        for _ in 0..SPLIT_ATTEMPTS {
+            let side: Vec<bool> = members.iter().map(|&other| other == member || self.rng.one_in(1, 2)).collect();
+            let quorums = configurations.iter().filter(|configuration| is_quorum(configuration, &side)).count();
+            if quorums > 0 && quorums < configurations.len() {
+                return side;
+            }
+        }
+        let mut side: Vec<bool> = members.iter().map(|&other| other == member).collect();
+        shuffle(&mut members, &mut self.rng);
+        for other in members.into_iter().filter(|&other| other != member) {
+            side[other] = true;
+            side[other] = !is_quorum(&configurations[0], &side);
+        }
+        side
+    }
+
+    fn stall(&mut self, member: usize, duration: Duration) {
+        self.fault(Fault::StuckSync, || {
+            format!("m{}'s disk and state machine stall for {} ms", member + 1, duration.as_millis())
+        });
+        self.process(member).queues.replica_stalled_until = Some(self.now + duration);
+        if self.thread_delays.is_none() || self.rng.one_in(1, 3) {
+            self.members[member].next_sync_delay = duration;
+        }
+        let fault = if self.rng.one_in(1, 2) { AimedFault::Transfer } else { AimedFault::KillLeader };
+        let delay = self.rng.between(Duration::ZERO, duration / 4);
+        self.schedule_after(delay, SimEvent::AimedFault { member, fault });
+    }
+
+    fn random_timeouts(&mut self, timeouts_max: u32) -> Duration {
+        let timeout = P::election_timeout(&self.plan.config);
+        self.rng.between(timeout / 10, timeout * timeouts_max)
+    }
+}
