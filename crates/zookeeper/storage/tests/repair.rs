@@ -180,7 +180,7 @@ fn running_server_sends_no_gap_and_replaces_the_file() {
     let mut store = start(&disk, true).unwrap();
     // One valid record overwrites the next.
     disk.open(FIRST_LOG).unwrap().write_at(16 + 103, &disk.bytes(FIRST_LOG)[16..16 + 103]).unwrap();
-    let fetch = |reader| store.log.reader().fetch(&Fetch { reader, first: 0, last: u64::MAX, budget: usize::MAX });
+    let fetch = |reader| store.log.reader().fetch(&Fetch { reader, first: 0x1_0000_0001, last: u64::MAX, budget: usize::MAX });
     assert!(fetch(FetchRecipient::Machine).is_err());
     let (entries, damage) = fetch(FetchRecipient::Peer(NodeId(2))).unwrap();
     assert!(entries.is_empty());

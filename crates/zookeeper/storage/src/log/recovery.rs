@@ -287,7 +287,7 @@ fn was_durable(
         // The next file continues without a gap, so nothing is lost.
         (Some(last), Some(next)) if next.zxid() <= last.zxid() + 1 => false,
         // The process that started the next file marked the end of this one. A torn write may lie between the end and the mark.
-        (_, Some(_)) if scan.synced_end == end && scan.last_record < mark::offset_after(end) => false,
+        (_, Some(_)) if end > 0 && scan.synced_end == end && scan.last_record < mark::offset_after(end) => false,
         (_, Some(_)) => scan.last_record > 0,
         // Quorate syncs the header before the first record. Java also rejects a file without a header.
         (_, None) if file.written_by.is_none() => scan.data_end > 0,
