@@ -426,3 +426,13 @@ fn detects_proposal_prepared_under_earlier_leadership() {
         violation.detail.contains("transaction zxid does not match the entry position")
     });
 }
+
+#[test]
+fn detects_corrupt_server_forgetting_its_acknowledgements() {
+    assert_detected(Zab, Mutant::Zab(zab::Mutant::RepairForgetsAcknowledgements));
+}
+
+#[test]
+fn detects_corrupt_server_accepting_diff() {
+    assert_detected(Zab, Mutant::Zab(zab::Mutant::RepairAcceptsDiff));
+}
