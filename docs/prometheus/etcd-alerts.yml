@@ -157,3 +157,30 @@ groups:
           summary: The etcd database is growing rapidly.
           description: 'Cluster "{{ $labels.job }}": usage grew by {{ $value }}% of the quota in four hours on {{ $labels.instance }}.'
           runbook_url: docs/etcd/troubleshooting.md#rapid-database-growth
+
+      # Only Quorate exports the metrics of the remaining rules.
+      - alert: etcdStorageRepaired
+        expr: quorate_storage_recent_repairs{job=~".*etcd.*"} > 0
+        labels: { severity: warning }
+        annotations:
+          summary: An etcd member found corrupt storage in the last 24 hours.
+          description: 'Cluster "{{ $labels.job }}": {{ $labels.instance }} found corrupt storage in the last 24 hours.'
+          runbook_url: docs/etcd/monitoring.md#storage-alerts
+
+      - alert: etcdStorageRepairStuck
+        expr: quorate_storage_repairing{job=~".*etcd.*"} > 0
+        for: 15m
+        labels: { severity: critical }
+        annotations:
+          summary: An etcd member has not finished a repair in 15 minutes.
+          description: 'Cluster "{{ $labels.job }}": {{ $labels.instance }} has not finished a repair in 15 minutes.'
+          runbook_url: docs/etcd/monitoring.md#storage-alerts
+
+      - alert: etcdScrubFailing
+        expr: quorate_scrub_failing{job=~".*etcd.*"} > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: An etcd member cannot complete its scrub.
+          description: 'Cluster "{{ $labels.job }}": {{ $labels.instance }} cannot complete its scrub.'
+          runbook_url: docs/etcd/monitoring.md#storage-alerts

@@ -82,3 +82,30 @@ groups:
           summary: A ZooKeeper server's data differs from the leader's.
           description: 'Ensemble "{{ $labels.job }}": {{ $labels.instance }} reported a digest mismatch.'
           runbook_url: docs/zookeeper/troubleshooting.md#digest-mismatch
+
+      # Only Quorate exports the metrics of the remaining rules.
+      - alert: ZooKeeperStorageRepaired
+        expr: quorate_storage_recent_repairs{job=~".*zookeeper.*"} > 0
+        labels: { severity: warning }
+        annotations:
+          summary: A ZooKeeper server found corrupt storage in the last 24 hours.
+          description: 'Ensemble "{{ $labels.job }}": {{ $labels.instance }} found corrupt storage in the last 24 hours.'
+          runbook_url: docs/zookeeper/monitoring.md#storage-alerts
+
+      - alert: ZooKeeperStorageRepairStuck
+        expr: quorate_storage_repairing{job=~".*zookeeper.*"} > 0
+        for: 15m
+        labels: { severity: critical }
+        annotations:
+          summary: A ZooKeeper server has not finished a repair in 15 minutes.
+          description: 'Ensemble "{{ $labels.job }}": {{ $labels.instance }} has not finished a repair in 15 minutes.'
+          runbook_url: docs/zookeeper/monitoring.md#storage-alerts
+
+      - alert: ZooKeeperScrubFailing
+        expr: quorate_scrub_failing{job=~".*zookeeper.*"} > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: A ZooKeeper server cannot complete its scrub.
+          description: 'Ensemble "{{ $labels.job }}": {{ $labels.instance }} cannot complete its scrub.'
+          runbook_url: docs/zookeeper/monitoring.md#storage-alerts

@@ -224,7 +224,7 @@ impl Event {
 
     /// Whether the event accompanies any Raft election without explaining it. The status page dims these.
     pub fn is_routine(&self) -> bool {
-        self.is_reaction() || matches!(self, Event::VoteDeferred { .. } | Event::Started { .. })
+        self.is_reaction() || matches!(self, Event::VoteDeferred { .. } | Event::Started { .. } | Event::ScrubFinished { .. })
     }
 
     /// Replaces every reference to a member, for example an id with a name.

@@ -3,20 +3,39 @@
 use crate::clock::wall;
 use journal::Event;
 use serde::{Deserialize, Serialize};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 use storage::Disk;
-use storage::repair::{self, Damage, Record, State};
+use storage::repair::{self, Damage, Record, RepairError, State};
+use storage::scrub::ScrubError;
 use tokio::sync::watch;
 
 /// Interval between reads of the repair history.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A metric's name, type, description and value.
+pub type Metric = (&'static str, &'static str, &'static str, fn(&StorageStatus) -> u64);
+
+/// The metrics that both products export.
+pub const METRICS: [Metric; 7] = [
+    ("quorate_storage_repairs_total", "counter", "repairs in the lifetime of the data directory", |status| status.repairs_total),
+    ("quorate_storage_recent_repairs", "gauge", "repairs in the last 24 hours", |status| status.repairs.len() as u64),
+    ("quorate_storage_repairing", "gauge", "1 while a repair is in progress", |status| status.repairing.into()),
+    ("quorate_scrub_passes_total", "counter", "complete passes of the scrub", |status| status.scrub.passes),
+    ("quorate_scrub_bytes_total", "counter", "bytes that count toward the scrub's rate limit", |status| status.scrub.bytes),
+    ("quorate_scrub_failing", "gauge", "1 if the last pass was incomplete", |status| status.scrub.error.is_some().into()),
+    ("quorate_scrub_last_pass_timestamp_seconds", "gauge", "end of the last complete pass, or 0", |status| {
+        status.scrub.last_pass_unix_seconds.unwrap_or(0)
+    }),
+];
 
 /// A handle that all threads of a member share.
 #[derive(Clone, Default, Debug)]
 pub struct Integrity {
     damage: watch::Sender<Option<Damage>>,
     status: Arc<Mutex<StorageStatus>>,
+    /// The error, if the member stops because it needed too many repairs.
+    exhausted: Arc<OnceLock<String>>,
 }
 
 /// The `storage` object of `/quorate/status`.
@@ -29,6 +48,21 @@ pub struct StorageStatus {
     pub repairs_total: u64,
     /// The unfinished repairs and those of the last 24 hours, oldest first.
     pub repairs: Vec<RepairStatus>,
+    pub scrub: ScrubStatus,
+}
+
+/// The progress of the scrub since the process started.
+#[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ScrubStatus {
+    pub enabled: bool,
+    pub passes: u64,
+    pub bytes: u64,
+    /// `None` between passes.
+    pub current_pass_bytes: Option<u64>,
+    pub last_pass_unix_seconds: Option<u64>,
+    /// The reason that the last pass was incomplete.
+    pub error: Option<String>,
 }
 
 /// A repair in a [`StorageStatus`].
@@ -55,6 +89,30 @@ impl Integrity {
         let mut receiver = self.damage.subscribe();
         let damage = receiver.wait_for(Option::is_some).await.expect("self holds a sender");
         damage.clone().expect("waited for a report")
+    }
+
+    /// Records a file that was rewritten from memory. Stops the member if it has needed too many repairs.
+    pub fn record_rewrite(&self, disk: &Disk, damage: &Damage) -> Result<(), ScrubError> {
+        match repair::rewritten(disk, damage, wall().0) {
+            Ok(()) => Ok(()),
+            Err(RepairError::Disk(error)) => Err(error.into()),
+            Err(error @ RepairError::TooMany { .. }) => {
+                let _ = self.exhausted.set(error.to_string());
+                Err(damage.clone().into())
+            }
+        }
+    }
+
+    /// Records the damage that stopped a member for its next startup. The error explains why a restart would not help.
+    pub fn prepare_restart(&self, disk: &Disk, damage: &Damage) -> Result<(), String> {
+        if let Some(error) = self.exhausted.get() {
+            return Err(error.clone());
+        }
+        match repair::report(disk, damage, wall().0) {
+            Ok(true) => Ok(()),
+            Ok(false) => Err(format!("{damage}. A restart did not repair it: check the disk, and replace this member")),
+            Err(error) => Err(format!("{damage}. Cannot schedule the repair: {error}; check the disk, and restart this member")),
+        }
     }
 
     pub fn status(&self) -> StorageStatus {
@@ -101,6 +159,24 @@ impl Integrity {
     }
 }
 
+impl StorageStatus {
+    /// A few words for a table cell.
+    pub fn summary(&self) -> String {
+        let state = match self.scrub {
+            _ if self.repairing => "repairing".to_owned(),
+            ScrubStatus { enabled: false, .. } => "scrub off".to_owned(),
+            ScrubStatus { error: Some(_), .. } => "scrub failing".to_owned(),
+            ScrubStatus { current_pass_bytes: Some(bytes), .. } => format!("scrubbing, {} MiB read", bytes >> 20),
+            ScrubStatus { passes: 0, .. } => "scrub pending".to_owned(),
+            ScrubStatus { .. } => "scrubbed".to_owned(),
+        };
+        match self.repairs.iter().filter(|repair| repair.finished).count() {
+            0 => state,
+            count => format!("{state}; {count} repaired in 24 h"),
+        }
+    }
+}
+
 impl RepairStatus {
     fn of(repair: &Record) -> RepairStatus {
         let Damage { component, file, detail } = repair.damage.clone();
@@ -112,14 +188,8 @@ impl RepairStatus {
 /// The journal entry of a member that is about to restart because of `damage`.
 pub fn found(damage: &Damage) -> (Event, String) {
     let Damage { component, file, detail } = damage.clone();
-    (Event::CorruptionFound { component: component.name().to_owned(), file, detail }, format!("restarts to repair its {damage}"))
-}
-
-/// Records the damage that stopped a member for its next startup. The error explains why a restart would not help.
-pub fn prepare_restart(disk: &Disk, damage: &Damage) -> Result<(), String> {
-    match repair::report(disk, damage, wall().0) {
-        Ok(true) => Ok(()),
-        Ok(false) => Err(format!("{damage}. A restart did not repair it: check the disk, and replace this member")),
-        Err(error) => Err(format!("{damage}. Cannot schedule the repair: {error}; check the disk, and restart this member")),
-    }
+    (
+        Event::CorruptionFound { component: component.name().to_owned(), file, detail },
+        format!("shuts down because of its {damage}"),
+    )
 }

@@ -16,6 +16,7 @@ pub mod peer_socket;
 pub mod process_usage;
 pub mod protocol_queues;
 pub mod runtime_thread;
+pub mod scrub;
 pub mod second_loop;
 pub mod srv;
 pub mod status_client;

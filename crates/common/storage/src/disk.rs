@@ -21,6 +21,8 @@
 //! Paths are `/`-separated and relative to the member's directory, whose own path is `""`.
 
 mod access;
+#[cfg(target_os = "linux")]
+mod direct;
 #[cfg(feature = "test-hooks")]
 mod lossy;
 mod overwrite;
@@ -184,6 +186,11 @@ pub trait DiskFile: Send + Sync + 'static {
     fn next_data_range(&self, offset: u64) -> io::Result<Range<u64>> {
         let length = self.len()?;
         Ok(offset.min(length)..length)
+    }
+
+    /// Like [`DiskFile::read_at`], but bypasses the OS cache where possible. No other thread may use this handle.
+    fn read_uncached(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
+        self.read_at(offset, buffer)
     }
 
     /// Drops the unmodified pages of a range from the OS cache, where possible, so that the next read reaches the device.

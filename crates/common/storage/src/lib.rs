@@ -3,7 +3,7 @@
 //! - [`Disk`] is a directory on any [`FileSystem`]. All persistent state goes through it.
 //! - [`Log`] is the WAL. One thread writes it, in the order that a [`LogSchedule`] decides; a [`LogReader`] reads it from any
 //!   thread.
-//! - [`repair`] records repairs and sets corrupt files aside.
+//! - [`repair`] records repairs and sets corrupt files aside. [`scrub`] finds them while a member runs.
 //! - [`paced`] makes a long read yield the CPU.
 //!
 //! This crate starts no threads, so the simulator runs the same code on a simulated disk.
@@ -20,6 +20,7 @@ mod escape;
 mod identity;
 mod pacing;
 pub mod repair;
+pub mod scrub;
 mod wal;
 
 pub use disk::{
@@ -31,6 +32,6 @@ pub use escape::{escape_controls, needs_escape};
 pub use identity::Identity;
 pub use pacing::{pace, paced};
 pub use wal::{
-    DurablePosition, LOG_SUMMARY, Log, LogOptions, LogReader, LogRepair, LogSchedule, LogStep, RecoveredLogMetadata,
+    DurablePosition, LOG_SUMMARY, Log, LogOptions, LogReader, LogRepair, LogSchedule, LogScrub, LogStep, RecoveredLogMetadata,
     RecoveryError, remove_segments,
 };

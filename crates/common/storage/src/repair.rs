@@ -66,14 +66,23 @@ pub fn begin(disk: &Disk, damage: &Damage, now: Duration) -> Result<(), RepairEr
         if has(State::Repairing) && !has(State::Reported) {
             return Ok(());
         }
-        if records.iter().filter(|record| record.is_recent_repair(now)).count() >= REPAIRS_MAX {
-            return Err(RepairError::TooMany { damage: damage.clone(), history: disk.describe(FILE) });
-        }
         records.retain(|record| !record.is(damage.component, State::Reported));
-        let number = records.iter().map(|record| record.number).max().unwrap_or(0).saturating_add(1);
-        records.push(Record { number, unix_seconds: now.as_secs(), state: State::Repairing, damage: damage.clone() });
-        Ok(())
+        add(disk, records, damage, State::Repairing, now)
     })
+}
+
+/// Records a repair that a running member has completed from memory. It counts toward the limit.
+pub fn rewritten(disk: &Disk, damage: &Damage, now: Duration) -> Result<(), RepairError> {
+    update(disk, |records| add(disk, records, damage, State::Repaired, now))
+}
+
+fn add(disk: &Disk, records: &mut Vec<Record>, damage: &Damage, state: State, now: Duration) -> Result<(), RepairError> {
+    if records.iter().filter(|record| record.is_recent_repair(now)).count() >= REPAIRS_MAX {
+        return Err(RepairError::TooMany { damage: damage.clone(), history: disk.describe(FILE) });
+    }
+    let number = records.iter().map(|record| record.number).max().unwrap_or(0).saturating_add(1);
+    records.push(Record { number, unix_seconds: now.as_secs(), state, damage: damage.clone() });
+    Ok(())
 }
 
 /// Records that a component is intact: its repair is complete, and its reports are obsolete.

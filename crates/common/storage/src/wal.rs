@@ -30,6 +30,7 @@ mod recovery;
 mod relocation;
 mod remains;
 mod schedule;
+mod scrub;
 mod segment;
 mod summary;
 mod tail_scan;
@@ -40,6 +41,7 @@ pub use rebuild::LogRepair;
 pub use recovery::RecoveryError;
 pub use relocation::remove_segments;
 pub use schedule::{LogSchedule, LogStep};
+pub use scrub::LogScrub;
 pub use summary::LOG_SUMMARY;
 
 use crate::disk::{Disk, Lock, disk_error};

@@ -3,6 +3,8 @@
 mod compaction;
 mod corruption;
 mod lossy;
+mod repair;
+mod scrub;
 mod wal;
 mod wal_repair;
 

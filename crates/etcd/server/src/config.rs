@@ -9,6 +9,7 @@ use etcd_wire::bootstrap::MemberSpec;
 use etcd_wire::url::{Address, Url};
 use etcd_wire::version::Version;
 use replica::LeaderPriority;
+use runtime::scrub::ScrubSettings;
 use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
@@ -72,6 +73,8 @@ pub struct Config {
     pub failure_detector: bool,
     /// Leadership moves to the healthy voter with the highest priority.
     pub leader_priority: LeaderPriority,
+    /// The schedule of the background scrub.
+    pub scrub: ScrubSettings,
     /// The version of a new cluster, and the version to which an older cluster may rise without a further request.
     pub target_cluster_version: Option<Version>,
     /// Interval at which the leader checks whether a downgrade is complete. Zero disables the check.
@@ -185,6 +188,7 @@ impl Config {
             early_election: true,
             failure_detector: true,
             leader_priority: LeaderPriority::default(),
+            scrub: ScrubSettings::default(),
             target_cluster_version: None,
             downgrade_check_time: Duration::from_secs(5),
             lease_checkpoints: None,

@@ -17,6 +17,7 @@ mod go_snapshot;
 pub(crate) mod log;
 pub(crate) mod reads;
 mod release;
+pub(crate) mod scrub;
 pub(crate) mod snapshot;
 mod transfer;
 

@@ -49,5 +49,6 @@ mod startup;
 pub use auth::{JwtKeys, TokenKind, TokenOptionError};
 pub use config::{ClusterState, Config, Discovery, DiscoveryCredentials, DiscoveryService, Retention};
 pub use error::{FatalError, StartError, StartOrFatalError};
+pub use runtime::scrub::ScrubSettings;
 pub use server::Server;
 pub use startup::versions::check_versions;

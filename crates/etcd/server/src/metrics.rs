@@ -13,6 +13,7 @@ mod clients;
 mod disk;
 mod durations;
 mod health;
+mod integrity;
 mod leases;
 mod maintenance;
 mod mvcc;
@@ -53,6 +54,7 @@ use prometheus_client::registry::{Metric, Registry};
 use quota::QuotaBytes;
 use replica::Status;
 use rpcs::RpcMetrics;
+use runtime::integrity::StorageStatus;
 use std::fmt;
 use std::hash::Hash;
 use std::sync::atomic::AtomicU64;
@@ -161,7 +163,13 @@ impl Metrics {
     }
 
     /// Updates the gauges derived from the status, then renders `/metrics` as OpenMetrics or in the classic Prometheus format.
-    pub(crate) fn text(&self, status: &Status, machine: &keyspace::Status, open_metrics: bool) -> String {
+    pub(crate) fn text(
+        &self,
+        status: &Status,
+        machine: &keyspace::Status,
+        storage: &StorageStatus,
+        open_metrics: bool,
+    ) -> String {
         self.has_leader.set(status.leader.is_some().into());
         self.is_leader.set((status.role == Role::Leader).into());
         self.is_learner.set(matches!(status.role, Role::Learner { .. }).into());
@@ -175,7 +183,7 @@ impl Metrics {
             let minor = version.rsplitn(2, '.').last().unwrap_or(version);
             self.cluster_version.get_or_create(&Label("cluster_version", minor.to_owned())).set(1);
         }
-        let mut text = String::new();
+        let mut text = integrity::text(storage);
         encode(&mut text, &self.registry).expect("writing to a String cannot fail");
         if open_metrics { text } else { classic::classic(&text) }
     }

@@ -16,6 +16,7 @@ use crate::cluster::promotion::run_auto_promotion;
 use crate::cluster::version::{ClusterVersionHandle, VersionPolicy};
 use crate::config::{ClusterState, Config};
 use crate::decision_log::DecisionLogger;
+use crate::disk::scrub::MemberFiles;
 use crate::disk::{self, SnapshotTransfers};
 use crate::error::{FatalError, StartError};
 use crate::listen::{ClientServiceContext, ClientServiceDependencies, Listeners};
@@ -54,6 +55,7 @@ use replica::Rejection;
 use runtime::clock::{Clock, format_timestamp, random_u64, wall};
 use runtime::integrity;
 use runtime::panic_watch::PanicWatch;
+use runtime::scrub::ScrubHandle;
 use runtime::second_loop::{SpawnedLoopHandle, loops_have_own_threads};
 use runtime::task::spawn;
 use std::io;
@@ -61,6 +63,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
+use storage::repair::Component;
+use storage::scrub::Mirror;
 use storage::{Disk, Lock, Log, repair};
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tracing::{info, warn};
@@ -272,6 +276,7 @@ struct RunningMemberParts {
     journal: DecisionLogger,
     rke2: Option<Rke2Dir>,
     data_repair: Option<tokio::task::JoinHandle<FatalError>>,
+    scrub: ScrubHandle,
     root: Disk,
 }
 
@@ -282,7 +287,7 @@ async fn initialize(config: &Arc<Config>) -> Result<RunningMemberParts, StartErr
     let listeners = Listeners::bind(config, &panic_watch).await?;
     let client = HttpClient::new(listeners.connector(), config.dial_timeout());
     versions::check_first_start(config, &client).await?;
-    let (opened, disk) = data_dir::open(config)?;
+    let (opened, disk, mirrors) = data_dir::open(config)?;
     let (store, joined) = match opened {
         OpenOutcome::Member(mut store) => {
             recovery_flags::apply(config, &mut store, &disk, &client).await?;
@@ -335,6 +340,7 @@ async fn initialize(config: &Arc<Config>) -> Result<RunningMemberParts, StartErr
             checked?;
         }
     }
+    mirrors.iter().for_each(Mirror::load);
     let codec = EtcdCodec::new(me, wall().0, shared.has_legacy_peer.clone());
     let disk = StorageWithoutKeyspace {
         log,
@@ -344,6 +350,7 @@ async fn initialize(config: &Arc<Config>) -> Result<RunningMemberParts, StartErr
         root: disk,
         awaited_snapshot,
         member_list,
+        mirrors,
     };
     let (protocol, replica) = assemble::member(config, &recovered, machine, &configuration, codec, random_u64(), clock);
     let status = SharedStatus::new(replica.status(), replica.machine().revision());
@@ -369,6 +376,7 @@ struct StorageWithoutKeyspace {
     snapshots: SnapshotTransfers,
     journal: Journal,
     lock: Lock,
+    mirrors: Vec<Mirror>,
     root: Disk,
     awaited_snapshot: Option<AwaitedSnapshot>,
     member_list: Option<MembershipFile>,
@@ -386,7 +394,7 @@ fn connect(config: &Arc<Config>, parts: UnconnectedMemberParts, listeners: Liste
     let handle = ReplicaHandle::new(requests_tx);
     let (watches, watch_commands) = WatchHandle::new();
 
-    let StorageWithoutKeyspace { log, snapshots, journal, lock, root, awaited_snapshot, member_list } = on_disk;
+    let StorageWithoutKeyspace { log, snapshots, journal, lock, root, awaited_snapshot, member_list, mirrors } = on_disk;
     let lock = Arc::new(lock);
     let reads = disk::reads::start(&config.name, log.reader(), disk_events.clone()).map_err(StartError::Thread)?;
     let data = disk::data::start(&config.name, journal, lock.clone(), disk_events.clone(), metrics.clone())
@@ -462,6 +470,9 @@ fn connect(config: &Arc<Config>, parts: UnconnectedMemberParts, listeners: Liste
     };
     let journal = DecisionLogger::new(me, status.clone(), transport.clone(), data.commands.clone());
     journal.record_start(cluster_id, config.election_timeout);
+    let integrity = status.integrity().clone();
+    let files = MemberFiles { root: root.clone(), mirrors, snapshots: snapshots.clone(), log: log.commands.clone(), integrity };
+    let scrub = start_scrub(config, files, transport.shared.clone(), journal.clone()).map_err(StartError::Thread)?;
     let options = etcd_member::Options {
         compact_log_entries: config.snapshot_count,
         jitter_seed: Some(random_u64()),
@@ -536,6 +547,19 @@ fn connect(config: &Arc<Config>, parts: UnconnectedMemberParts, listeners: Liste
         rke2,
         data_repair,
         root,
+        scrub,
+    })
+}
+
+fn start_scrub(
+    config: &Config,
+    files: MemberFiles,
+    shared: Arc<TransportState>,
+    journal: DecisionLogger,
+) -> io::Result<ScrubHandle> {
+    let (integrity, record) = (files.integrity.clone(), move |event, text| journal.record(event, text));
+    runtime::scrub::start(config.scrub, integrity, record, move |scrubber| {
+        files.scrub(scrubber, shared.known_members.member_count() == 1)
     })
 }
 
@@ -566,6 +590,7 @@ impl RunningMemberParts {
             rke2,
             data_repair,
             root,
+            scrub: _scrub,
         } = self;
         info!(local_member_id = %me, cluster_id = format_args!("{cluster:x}"), name = config.name, "starting etcd server");
         info!(local_member_id = %me, "now serving peer/client/metrics");
@@ -604,7 +629,9 @@ impl RunningMemberParts {
                 tokio::select! {
                     _ = &mut protocol => {}
                     _ = &mut replica_stopped => {}
-                    () = transfer_and_drain(&handle, &watches, &status, &listeners) => {}
+                    // A corrupt entry is harmless once the data file covers it.
+                    () = shut_down_gracefully(&handle, &watches, &status, &listeners), if damage.component == Component::Log => {}
+                    () = transfer_and_drain(&handle, &watches, &status, &listeners), if damage.component != Component::Log => {}
                 }
                 Err(damage.into())
             }
@@ -634,7 +661,7 @@ impl RunningMemberParts {
             journal.record(journal::Event::Failed { error: error.to_string() }, format!("stopped on a fatal error: {error}"));
         }
         if let Err(FatalError::Damaged(damage)) = &stopped
-            && let Err(reason) = integrity::prepare_restart(&root, damage)
+            && let Err(reason) = status.integrity().prepare_restart(&root, damage)
         {
             return (Err(FatalError::Unrepaired(reason)), threads);
         }

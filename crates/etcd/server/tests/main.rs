@@ -23,6 +23,7 @@ mod probes;
 mod range_stream;
 mod recovery_flags;
 mod rejected_peers;
+mod scrub;
 mod standalone;
 mod startup;
 mod support;

@@ -6,6 +6,7 @@ mod directory;
 mod large;
 mod real_disk;
 mod release;
+mod scrub;
 mod wal_directory;
 mod wal_directory_real_disk;
 

@@ -12,7 +12,7 @@ use storage::Disk;
 
 const SMALL_CACHES: DataFileCacheSizes = DataFileCacheSizes { cache_bytes: 256 << 10, memory_bytes: 0 };
 
-fn open(disk: &Disk) -> OpenedMemberDir {
+pub(crate) fn open(disk: &Disk) -> OpenedMemberDir {
     match open_keyspace(disk.clone(), SMALL, SMALL_CACHES).unwrap() {
         OpenOutcome::Blank(blank) => blank.create_keyspace(IDENTITY, HardState::default(), Vec::new(), SMALL_CACHES).unwrap(),
         OpenOutcome::Member(store) => *store,
@@ -32,7 +32,7 @@ fn flush(store: &mut OpenedMemberDir) {
 }
 
 /// Repeatedly overwrites a few keys. One put in fifty uses a unique key and survives compaction.
-fn fill(store: &mut OpenedMemberDir, rng: &mut Rng, puts: u64) {
+pub(crate) fn fill(store: &mut OpenedMemberDir, rng: &mut Rng, puts: u64) {
     for number in 1..=puts {
         let key = if rng.one_in(1, 50) { rng.draw() } else { rng.below(5) };
         // All-zero values resemble filler blocks.
@@ -45,14 +45,14 @@ fn fill(store: &mut OpenedMemberDir, rng: &mut Rng, puts: u64) {
     }
 }
 
-fn compact(store: &mut OpenedMemberDir) {
+pub(crate) fn compact(store: &mut OpenedMemberDir) {
     let revision = store.machine.revision();
     apply(&mut store.machine, Command::Compact(CompactRequest { revision, physical: false })).unwrap();
     while store.machine.sweep(1_000) {}
     flush(store);
 }
 
-fn release(store: &OpenedMemberDir) -> u64 {
+pub(crate) fn release(store: &OpenedMemberDir) -> u64 {
     try_release(store).unwrap().unwrap()
 }
 

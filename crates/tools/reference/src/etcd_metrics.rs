@@ -132,8 +132,10 @@ const METRICS: &[(&str, &str, &str, &str)] = &[
 ];
 
 pub(super) fn page() -> String {
+    let shared = runtime::integrity::METRICS.map(|(name, kind, description, _)| (name, kind, description, "not in etcd"));
     let rows = METRICS
         .iter()
+        .chain(&shared)
         .map(|&(name, kind, description, since)| [code(name), kind.to_owned(), description.to_owned(), since.to_owned()]);
     format!(
         "# etcd metrics\n\nEach member exports these metrics at `/metrics`, under etcd's names. etcd's alert rules and \

@@ -99,6 +99,8 @@ const METRICS: [(&str, &str, &str); 83] = [
 
 pub(super) fn page() -> String {
     let rows = METRICS.map(|(name, kind, description)| [code(name), kind.to_owned(), description.to_owned()]);
+    let shared =
+        runtime::integrity::METRICS.map(|(name, kind, help, _)| [code(name), kind.to_owned(), format!("{help}. Not in Java")]);
     format!(
         "# ZooKeeper metrics\n\nNames and semantics match ZooKeeper. Java's metrics for internal queues, threads, \
          processing stages and `jvm_*` are not exported. The same values are available from:\n\n- `/metrics` on \
@@ -106,6 +108,6 @@ pub(super) fn page() -> String {
          four-letter word `mntr`, which prefixes names with `zk_` and expands a summary to several lines: \
          `zk_avg_fsynctime`, `zk_min_fsynctime`, `zk_max_fsynctime`, `zk_cnt_fsynctime`, `zk_sum_fsynctime`\n- the admin \
          command `monitor`, which uses the `mntr` names without `zk_`\n\n{}",
-        table(["metric", "type", "meaning"], rows)
+        table(["metric", "type", "meaning"], rows.into_iter().chain(shared))
     )
 }

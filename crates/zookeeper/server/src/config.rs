@@ -6,6 +6,7 @@ use crate::peer_auth::PeerAuth;
 use consensus::{Configuration, NodeId};
 use kerberos::{Acceptor, NameRules};
 use replica::LeaderPriority;
+use runtime::scrub::ScrubSettings;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
@@ -59,6 +60,8 @@ pub struct Config {
     pub election_hold: Duration,
     /// Leadership moves to the healthy voter with the highest priority.
     pub leader_priority: LeaderPriority,
+    /// The schedule of the background scrub.
+    pub scrub: ScrubSettings,
     /// `minSessionTimeout`; two ticks unless set.
     pub min_session_timeout: Duration,
     /// `maxSessionTimeout`; twenty ticks unless set.
@@ -193,6 +196,7 @@ impl Config {
             failure_detector: true,
             election_hold: Duration::from_secs(1),
             leader_priority: LeaderPriority::default(),
+            scrub: ScrubSettings::default(),
             sync_limit: 5,
             min_session_timeout: 2 * tick,
             max_session_timeout: 20 * tick,

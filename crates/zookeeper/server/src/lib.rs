@@ -57,5 +57,6 @@ pub use error::{FatalError, StartError};
 pub use logfile::{AuditOutput, Rotation};
 pub use net::encryption::{AdminTls, ClientTls, PeerTls, PeerTlsOptions};
 pub use peer_auth::{AcceptedPeerCredentials, LocalPeerCredentials, PeerAcceptor, PeerAuth, PeerInitiator};
+pub use runtime::scrub::ScrubSettings;
 pub use server::Server;
 pub use zookeeper_member::{DigestAlgorithm, LoginSettings};

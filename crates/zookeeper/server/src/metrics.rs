@@ -13,6 +13,7 @@ pub(crate) use quotas::{QuotaGauges, QuotaWarnings};
 
 use logfile::AuditCounts;
 use quotas::ByNamespace;
+use runtime::integrity::{self, StorageStatus};
 use text::MetricValueByType;
 pub(crate) use transitions::MetricsTransitionTracker;
 use zookeeper_member::{Distribution, MntrCounters, PacketSizes};
@@ -84,6 +85,7 @@ pub(crate) struct MetricsInput<'a> {
     pub(crate) gauges: Gauges,
     pub(crate) quotas: QuotaGauges,
     pub(crate) audit: AuditCounts,
+    pub(crate) storage: StorageStatus,
     pub(crate) client_counters: &'a MntrCounters,
     pub(crate) member_counters: &'a MemberCounters,
 }
@@ -111,6 +113,12 @@ impl MetricsInput<'_> {
         sink("quorate_audit_records_written", MetricValueByType::Counter(self.audit.written));
         sink("quorate_audit_records_dropped", MetricValueByType::Counter(self.audit.dropped));
         sink("quorate_audit_records_failed", MetricValueByType::Counter(self.audit.failed));
+        for (name, kind, _, value) in integrity::METRICS {
+            match (kind, value(&self.storage)) {
+                ("counter", value) => sink(name, MetricValueByType::Counter(value)),
+                (_, value) => sink(name, MetricValueByType::Gauge(GaugeNumber::Integer(value.cast_signed()))),
+            }
+        }
         // Java's `BASIC` detail level.
         each!(sink, Summary of member => fsynctime, snapshottime, restore_time, election_time, unavailable_time);
         each!(sink, Summary of clients => node_created_watch_count, node_deleted_watch_count, node_changed_watch_count);

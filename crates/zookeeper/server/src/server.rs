@@ -3,6 +3,7 @@
 mod lifecycle;
 mod ports;
 mod rewrite;
+mod scrub;
 mod standalone_peers;
 
 pub(crate) use lifecycle::ActivityReportRequest;

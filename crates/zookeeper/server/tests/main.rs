@@ -6,6 +6,7 @@ mod embedded;
 mod handle;
 mod long_lists;
 mod purge;
+mod scrub;
 mod slow_reader;
 mod start;
 mod support;

@@ -13,7 +13,7 @@ fn count(dir: &TempDir, prefix: &str) -> usize {
     files.filter(|file| file.file_name().to_string_lossy().starts_with(prefix)).count()
 }
 
-fn wait(description: &str, mut condition: impl FnMut() -> bool) {
+pub(crate) fn wait(description: &str, mut condition: impl FnMut() -> bool) {
     let deadline = Instant::now() + Duration::from_secs(20);
     while !condition() {
         assert!(Instant::now() < deadline, "timed out waiting for {description}");
@@ -22,7 +22,7 @@ fn wait(description: &str, mut condition: impl FnMut() -> bool) {
 }
 
 /// Writes until there are more than `threshold` snapshots.
-fn write(server: &Standalone, dir: &TempDir, threshold: usize) {
+pub(crate) fn write(server: &Standalone, dir: &TempDir, threshold: usize) {
     let mut client = Client::new(server.clients);
     let mut xid = 0;
     wait("enough snapshots", || {

@@ -54,7 +54,7 @@ mod witness;
 pub use damage::read_damage;
 pub use error::{LogError, OpenError, Warning};
 pub use install::{MergeError, merge};
-pub use log::{Log, LogReader, SetAsideData, purge_unlocked};
+pub use log::{Log, LogReader, ScrubTarget, SetAsideData, purge_unlocked};
 pub use membership::{read_servers, servers_file, write_servers};
 pub use options::Options;
 pub use snapshot::{

@@ -23,6 +23,7 @@ mod reader;
 mod record;
 mod recovery;
 mod replace;
+mod scrub;
 mod set_aside;
 mod tail_scan;
 mod truncate;
@@ -31,6 +32,7 @@ pub(crate) use bound::upper_bound;
 pub use purge::purge_unlocked;
 pub use reader::LogReader;
 pub(crate) use recovery::has_log_files;
+pub use scrub::ScrubTarget;
 pub use set_aside::SetAsideData;
 
 use crate::directory::{self, VERSION_DIR, log_path, sync_version_dir};

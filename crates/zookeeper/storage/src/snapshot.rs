@@ -15,6 +15,7 @@ mod catalog;
 mod copy;
 mod reader;
 mod scanner;
+mod scrub;
 mod seal;
 mod source;
 mod writer;
@@ -23,6 +24,7 @@ pub(crate) use catalog::SnapshotSearch;
 pub use catalog::{PublishedSnapshot, Snapshots, SyncedTemporarySnapshot};
 pub use copy::{SnapshotBackupReader, UploadedSnapshot};
 pub use reader::SnapshotReader;
+pub(crate) use scrub::verify_uncached;
 pub use writer::{SnapshotReceiver, SnapshotWriter};
 
 use consensus::Position;

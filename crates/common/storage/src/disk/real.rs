@@ -225,6 +225,17 @@ impl DiskFile for File {
     }
 
     #[cfg(target_os = "linux")]
+    fn read_uncached(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
+        match super::direct::read_at(self, offset, buffer) {
+            Err(Errno::INVAL | Errno::OPNOTSUPP) => {
+                self.evict(offset..offset + buffer.len() as u64);
+                DiskFile::read_at(self, offset, buffer)
+            }
+            read => Ok(read?),
+        }
+    }
+
+    #[cfg(target_os = "linux")]
     fn evict(&self, range: Range<u64>) {
         if let Some(length) = std::num::NonZeroU64::new(range.end.saturating_sub(range.start)) {
             // The advice is optional, and a failed read reports any real problem.

@@ -44,6 +44,10 @@ impl<F> Index<F> {
         self.segments.insert(number, file);
     }
 
+    pub(super) fn has_segment(&self, number: u64) -> bool {
+        self.segments.contains_key(&number)
+    }
+
     /// Indexes a record that truncates the log after index `after` and appends `count` entries.
     pub(super) fn append(&mut self, segment: u64, offset: u64, after: u64, count: u64) {
         if after < self.last {

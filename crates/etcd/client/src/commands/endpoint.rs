@@ -33,9 +33,12 @@ pub(crate) async fn run(ctx: &Context, command: EndpointCommand) -> Result {
 /// `quorate status`: probes each endpoint once, and also lists those that are down.
 pub(crate) async fn overview(ctx: &Context) -> Result {
     let client = ctx.client()?;
-    let (mut statuses, mut failures) = (Vec::new(), Vec::new());
+    let (mut statuses, mut storage, mut failures) = (Vec::new(), Vec::new(), Vec::new());
+    let timeout = ctx.policy.timeout.min(PROBE_TIMEOUT);
     for endpoint in &client.endpoints {
-        let result = client.probe(endpoint, ctx.policy.timeout.min(PROBE_TIMEOUT)).await;
+        let result = client.probe(endpoint, timeout).await;
+        let state = if result.is_ok() { endpoint.storage_status(timeout).await } else { None };
+        storage.push(state.map(|state| state.summary()).unwrap_or_default());
         failures.extend(result.as_ref().err().cloned());
         statuses.push((endpoint.url.clone(), result.ok().map(|(_, status)| status)));
     }
@@ -43,7 +46,7 @@ pub(crate) async fn overview(ctx: &Context) -> Result {
     if down == total {
         return Err(ctx.policy.unavailable(&failures));
     }
-    ctx.printer.overview(statuses)?;
+    ctx.printer.overview(statuses, storage)?;
     if down > 0 {
         return Err(Error::failed(format!("{down} of {total} members did not respond\n  {}", failures.join("\n  "))));
     }

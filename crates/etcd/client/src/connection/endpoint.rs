@@ -5,8 +5,10 @@ use super::session::{Session, root_cause};
 use crate::args::options::{ConnectionArgs, TlsArgs};
 use cli::dev_endpoints::{DevEndpointsFile, Product, select_dev};
 use etcd_wire::pb::etcdserverpb::StatusResponse;
+use http_body_util::{BodyExt, Limited};
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioIo;
+use runtime::integrity::StorageStatus;
 use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -78,6 +80,18 @@ impl Endpoint {
     /// Requests the member's status without authenticating. The timeout applies to each step.
     pub async fn status(&self, timeout: Duration) -> Result<StatusResponse, String> {
         Session::anonymous(self.connect(timeout).await?, &Policy::QUORATE).status(timeout).await
+    }
+
+    /// Requests the state of the member's storage. Go members and earlier releases have none.
+    pub(crate) async fn storage_status(&self, timeout: Duration) -> Option<StorageStatus> {
+        const BODY_BYTES_MAX: usize = 1 << 20;
+        let fetch = async {
+            let request = tonic::codegen::http::Request::get("/quorate/status").body(tonic::body::Body::empty()).ok()?;
+            let response = self.connect(timeout).await.ok()?.oneshot(request).await.ok()?;
+            let body = Limited::new(response.into_body(), BODY_BYTES_MAX).collect().await.ok()?.to_bytes();
+            serde_json::from_value(serde_json::from_slice::<serde_json::Value>(&body).ok()?.get_mut("storage")?.take()).ok()
+        };
+        tokio::time::timeout(timeout, fetch).await.ok().flatten()
     }
 
     pub(super) async fn dial(&self, timeout: Duration, keep_alive: Option<KeepAlive>) -> Result<Channel, String> {

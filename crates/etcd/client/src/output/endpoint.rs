@@ -124,14 +124,15 @@ impl Printer {
     }
 
     /// Prints `quorate status`. Only the table includes the endpoints that are down.
-    pub(crate) fn overview(&self, statuses: Vec<(String, Option<StatusResponse>)>) -> Result {
+    pub(crate) fn overview(&self, statuses: Vec<(String, Option<StatusResponse>)>, storage: Vec<String>) -> Result {
         if self.format == Format::Columns {
-            let rows = statuses.into_iter().map(|(endpoint, status)| {
+            let rows = statuses.into_iter().zip(storage).map(|((endpoint, status), storage)| {
                 let [id, version, term, index, applied] = status.as_ref().map(status_cells).unwrap_or_default();
                 let role = status.as_ref().map_or("down", role).to_owned();
-                [endpoint, id, role, term, index, applied, version, status.unwrap_or_default().errors.join(" ")]
+                [endpoint, id, role, term, index, applied, version, storage, status.unwrap_or_default().errors.join(" ")]
             });
-            return self.rows(["endpoint", "member", "role", "term", "committed", "applied", "version", "errors"], rows);
+            return self
+                .rows(["endpoint", "member", "role", "term", "committed", "applied", "version", "storage", "errors"], rows);
         }
         let up: Vec<_> = statuses.into_iter().filter_map(|(endpoint, status)| Some((endpoint, status?))).collect();
         match self.format {

@@ -18,7 +18,9 @@ use etcd_wire::url::{Address, Url};
 use etcd_wire::version::Version;
 use gates::FeatureGates;
 use replica::LeaderPriority;
+use runtime::scrub::ScrubSettings;
 use std::net::{IpAddr, UdpSocket};
+use std::num::NonZeroU64;
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -134,6 +136,7 @@ pub(super) fn config(values: &FlagValues, warnings: &mut Vec<String>) -> Result<
         target_cluster_version: Version::parse_cluster(values.text("target-cluster-version")),
         downgrade_check_time: values.duration(effective_flag("downgrade-check-time", "experimental-downgrade-check-time")),
         leader_priority: LeaderPriority::new(values.number("leader-priority")).expect("the flag's range was checked"),
+        scrub: scrub(values)?,
         snapshot_count: values.nonzero("snapshot-count"),
         snapshot_catchup_entries: values.nonzero(catchup),
         max_request_bytes: clamp(values.number("max-request-bytes")),
@@ -172,6 +175,20 @@ pub(super) fn config(values: &FlagValues, warnings: &mut Vec<String>) -> Result<
         bcrypt_cost: tokens.bcrypt_cost,
         ..defaults
     })
+}
+
+fn scrub(values: &FlagValues) -> Result<ScrubSettings, ConfigError> {
+    let (text, rate) = (values.text("scrub-interval"), values.number("scrub-bytes-per-second"));
+    let interval = match ParsedFlagValue::parse(FlagKind::Duration, text) {
+        _ if text == "auto" => None,
+        Ok(ParsedFlagValue::Duration(nanoseconds @ 0..)) => Some(Duration::from_nanos(nanoseconds.unsigned_abs())),
+        _ => return invalid(format!("--scrub-interval={text} must be auto, a duration such as 1h, or 0 to disable the scrub")),
+    };
+    let min = ScrubSettings::BYTES_PER_SECOND_MIN;
+    match NonZeroU64::new(rate).filter(|_| rate >= min) {
+        Some(bytes_per_second) => Ok(ScrubSettings { interval, bytes_per_second }),
+        None => invalid(format!("--scrub-bytes-per-second={rate} must be at least {min}; --scrub-interval=0 disables the scrub")),
+    }
 }
 
 /// Parses the retention. A bare number means hours or revisions, depending on the mode. Zero or empty disables auto-compaction.

@@ -21,6 +21,8 @@ pub(crate) enum LogCommand {
     Compact { upto: u64, covered: DurablePosition },
     /// Replace the data file and the WAL with a peer's snapshot.
     Install { snapshot: Snapshot, sealed: Box<SealedData> },
+    /// Run a step of the scrub that needs the log.
+    Scrub(Box<dyn FnOnce(&mut Log) + Send>),
     /// Store the members' known data directory IDs. `done` is signalled once they are durable.
     StoreDirIds { file: Arc<DirIdsFile>, dir_ids: DirIds, done: oneshot::Sender<()> },
 }
@@ -80,6 +82,10 @@ impl LogWriter for LogWorker {
                 let machine = Box::new(sealed.install(&mut self.log)?);
                 let _ = self.events.send(DiskThreadsEvent::Data(DataEvent::Installed { snapshot, machine }));
                 self.finish_repair()
+            }
+            LogCommand::Scrub(step) => {
+                step(&mut self.log);
+                Ok(())
             }
             LogCommand::StoreDirIds { file, dir_ids, done } => {
                 file.save(&dir_ids)?;

@@ -79,6 +79,10 @@ impl SnapshotTransfers {
         None
     }
 
+    pub(crate) fn is_repairing(&self) -> bool {
+        self.repair.get().is_some()
+    }
+
     pub(crate) fn is_receiving(&self) -> bool {
         self.receiving.available_permits() == 0
     }
@@ -88,7 +92,7 @@ impl SnapshotTransfers {
         *self.file.lock().expect("lock poisoned") = file;
     }
 
-    fn file(&self) -> DataFile {
+    pub(crate) fn file(&self) -> DataFile {
         self.file.lock().expect("lock poisoned").clone()
     }
 

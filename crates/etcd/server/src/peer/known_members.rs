@@ -88,7 +88,7 @@ impl DirIdRegistry {
         *self.names.write().expect("lock poisoned") = names;
     }
 
-    pub(super) fn member_count(&self) -> usize {
+    pub(crate) fn member_count(&self) -> usize {
         self.names().len()
     }
 

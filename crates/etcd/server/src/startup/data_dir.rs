@@ -12,11 +12,15 @@ use etcd_storage::{
 };
 use runtime::busy::log_if_slow;
 use runtime::clock::{random_u64, wall};
+use storage::scrub::Mirror;
 use storage::{Disk, LogOptions};
 use tracing::{info, warn};
 
+/// The small files that the scrub rewrites from memory.
+const METADATA: &[&str] = &["quorate", "quorate.copy", "births", "births.copy", "membership", "quorate-log", "quorate-log.copy"];
+
 /// Locks and reads the data directory, in the current format.
-pub(crate) fn open(config: &Config) -> Result<(OpenOutcome, Disk), StartError> {
+pub(crate) fn open(config: &Config) -> Result<(OpenOutcome, Disk, Vec<Mirror>), StartError> {
     // The path must be absolute: it is recorded in the WAL directory, and may be read from any working directory.
     let data_dir = std::path::absolute(&config.data_dir).unwrap_or_else(|_| config.data_dir.clone());
     import::resume(&data_dir)?;
@@ -44,7 +48,12 @@ pub(crate) fn open(config: &Config) -> Result<(OpenOutcome, Disk), StartError> {
         warn!("using a test disk: unsynced data is discarded when this process exits");
     }
     let reading = format!("reading the log in {}", config.wal_dir.as_ref().unwrap_or(&config.data_dir).display());
-    let directories = member_dirs();
+    let (mut directories, mut mirrors) = (member_dirs(), Vec::new());
+    for disk in [&mut directories.data].into_iter().chain(directories.log.as_mut().map(|log| &mut log.disk)) {
+        let mirror = Mirror::new(disk.clone(), METADATA);
+        *disk = mirror.disk();
+        mirrors.push(mirror);
+    }
     let disk = directories.data.clone();
     let has_configured_peers = config.initial_cluster.len() > 1 || config.initial_cluster_state == ClusterState::Existing;
     let repair = RepairContext { now: wall().0, has_configured_peers };
@@ -61,5 +70,5 @@ pub(crate) fn open(config: &Config) -> Result<(OpenOutcome, Disk), StartError> {
     for link in ["log", "data"].map(|name| layout.path(name)).iter().filter(|path| path.is_symlink()) {
         warn!("{} is a symbolic link: a backup of the member directory is complete only if it follows links", link.display());
     }
-    Ok((opened, disk))
+    Ok((opened, disk, mirrors))
 }

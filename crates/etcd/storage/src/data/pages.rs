@@ -21,6 +21,8 @@
 mod batch;
 mod filler;
 mod holes;
+mod live;
+mod scrub;
 
 use filler::ElidedZeroBlocks;
 use rangemap::RangeSet;

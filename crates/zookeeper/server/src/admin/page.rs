@@ -40,6 +40,7 @@ pub(super) fn status(clients: &Clients) -> String {
         "logged": format!("0x{:x}", core.protocol().last.zxid()),
         "committed": format!("0x{:x}", status.committed.zxid()),
         "links": links,
+        "storage": core.shared.integrity().status(),
         "decisions": core.decisions(),
     });
     format!("{page}\n")

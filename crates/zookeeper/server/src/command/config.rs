@@ -10,7 +10,9 @@ use crate::Config;
 use cli::paths::resolved;
 use consensus::NodeId;
 use replica::LeaderPriority;
+use runtime::scrub::ScrubSettings;
 use std::net::{Ipv6Addr, SocketAddr, TcpListener, ToSocketAddrs};
+use std::num::NonZeroU64;
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -69,6 +71,11 @@ pub(super) fn config(values: &mut ConfiguredValues, warnings: &mut Vec<String>) 
     config.quorum_listen_on_all_ips = values.is_true("quorumListenOnAllIPs");
     config.leader_serves = values.is_yes("leaderServes");
     config.read_only_mode = values.is_true("readonlymode.enabled");
+    let scrub_rate = values.number("quorate.scrub.bytesPerSecond").unsigned_abs();
+    config.scrub = ScrubSettings {
+        interval: u64::try_from(values.number("quorate.scrub.intervalMs")).ok().map(Duration::from_millis),
+        bytes_per_second: NonZeroU64::new(scrub_rate).expect("the key's range was checked"),
+    };
     config.failure_detector = values.is_true("quorate.failureDetector");
     config.leader_priority = LeaderPriority::new(values.number("quorate.leaderPriority")).expect("the key's range was checked");
     config.enforce_quota = values.is_true("enforceQuota");

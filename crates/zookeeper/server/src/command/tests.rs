@@ -163,6 +163,8 @@ fn harmless_unsupported_keys_warn() {
 
 #[test]
 fn leader_priority_out_of_range_is_rejected() {
+    let error = ConfigDir::new(None).read("quorate.scrub.bytesPerSecond=8").unwrap_err();
+    assert!(error.contains("must be an integer from 65536"), "{error}");
     let error = ConfigDir::new(None).read("quorate.leaderPriority=101").unwrap_err();
     assert!(error.contains("quorate.leaderPriority=101 must be an integer from 0 to 100"), "{error}");
 }

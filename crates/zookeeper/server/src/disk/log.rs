@@ -31,6 +31,8 @@ pub(crate) enum LogCommand {
     Maintain,
     /// Set a damaged file aside if `snapshot` covers it, and reply whether it does.
     DiscardDamaged { damage: Damage, snapshot: PublishedSnapshot, reply: oneshot::Sender<bool> },
+    /// Run a step of the scrub that needs the log.
+    Scrub(Box<dyn FnOnce(&mut Log) + Send>),
     /// Replace the log with a snapshot of `tree`. It contains the local log up to `last_common`, and may lack later entries.
     Install { sealed: SyncedTemporarySnapshot, tree: Box<Tree>, last_common: Position },
 }
@@ -87,6 +89,10 @@ impl LogWriter for LogWorker {
             LogCommand::Roll(snapshot) => self.log.roll(&snapshot),
             LogCommand::Purge => {
                 self.purge_pending = true;
+                Ok(())
+            }
+            LogCommand::Scrub(step) => {
+                step(&mut self.log);
                 Ok(())
             }
             LogCommand::Maintain => {

@@ -22,6 +22,11 @@ impl RewriteQueue {
         self.0.subscribe().wait_for(|queue| !queue.is_empty()).await.expect("self holds a sender")[0].clone()
     }
 
+    /// Waits until all requests are complete.
+    pub(crate) async fn drained(&self) {
+        self.0.subscribe().wait_for(Vec::is_empty).await.expect("self holds a sender");
+    }
+
     pub(crate) fn complete(&self, damage: &Damage) {
         self.0.send_modify(|queue| queue.retain(|queued| queued != damage));
     }

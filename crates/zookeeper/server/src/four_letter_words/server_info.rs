@@ -132,7 +132,15 @@ pub(crate) fn dir_size(dir: &Path) -> u64 {
 pub(crate) fn with_metrics<T>(clients: &Clients, render: impl FnOnce(&MetricsInput<'_>) -> T) -> T {
     let gauges = gauges(clients);
     let audit = clients.audit().map(|audit| audit.counts()).unwrap_or_default();
+    let storage = clients.core().shared.integrity().status();
     let quotas = QuotaGauges::sample(&clients.core().tree());
     let (connections, member_counters) = (clients.connections(), clients.core().metrics());
-    render(&MetricsInput { gauges, quotas, audit, client_counters: connections.counters(), member_counters: &member_counters })
+    render(&MetricsInput {
+        gauges,
+        quotas,
+        audit,
+        storage,
+        client_counters: connections.counters(),
+        member_counters: &member_counters,
+    })
 }

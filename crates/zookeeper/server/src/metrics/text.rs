@@ -100,12 +100,19 @@ impl fmt::Display for GaugeNumber {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{AuditCounts, Gauges, MemberCounters, QuotaGauges};
+    use super::super::{AuditCounts, Gauges, MemberCounters, QuotaGauges, StorageStatus};
     use super::*;
     use zookeeper_member::MntrCounters;
 
     fn input<'a>(gauges: Gauges, client_counters: &'a MntrCounters, member_counters: &'a MemberCounters) -> MetricsInput<'a> {
-        MetricsInput { gauges, quotas: QuotaGauges::default(), audit: AuditCounts::default(), client_counters, member_counters }
+        MetricsInput {
+            gauges,
+            quotas: QuotaGauges::default(),
+            audit: AuditCounts::default(),
+            storage: StorageStatus::default(),
+            client_counters,
+            member_counters,
+        }
     }
 
     #[test]

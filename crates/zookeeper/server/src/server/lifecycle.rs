@@ -6,8 +6,7 @@
 //! ```
 
 use super::ports::Ports;
-use super::rewrite;
-use super::standalone_peers;
+use super::{rewrite, scrub, standalone_peers};
 use crate::assemble::{self, repair_policy, storage_options, tree_settings};
 use crate::audit::AuditLog;
 use crate::clients::Clients;
@@ -34,8 +33,10 @@ use std::future::Future;
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::sync::mpsc::Sender;
 use std::thread::JoinHandle;
 use std::time::Duration;
+use storage::scrub::Mirror;
 use storage::{Disk, repair};
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -120,7 +121,8 @@ async fn start_and_serve(
     skip_read_only_files(&mut config);
     let config = Rc::new(config);
     let factory = TreeFactory::new(&config, tree_settings(&config));
-    let data_disk = data.clone();
+    let mirror = Mirror::new(data, scrub::METADATA);
+    let (data, data_disk) = (mirror.disk(), mirror.disk());
     let repairs = repair::history(&data);
     let activity = format!("reading the log in {}", config.data_log_dir.display());
     let store = log_if_slow(activity, || {
@@ -141,9 +143,11 @@ async fn start_and_serve(
     } else if config.reconfig.is_none() && memberships.was_standalone() {
         memberships.require_former_standalone(config.me())?;
     }
+    mirror.load();
     let replayed = store.recovered.last;
-    let RunningServerParts { core, replica_loop, protocol, clients, client_addresses, threads, journal } =
+    let RunningServerParts { core, replica_loop, protocol, clients, client_addresses, threads, journal, log_commands } =
         assemble(&config, memberships, factory, store, ports, ready, reports)?;
+    let _scrub = scrub::start(&core, mirror, log_commands, journal.clone()).map_err(StartError::Thread)?;
     if let Some(audit) = audit {
         info!("ZooKeeper audit is enabled.");
         audit.record_start(AuditResult::Success);
@@ -189,7 +193,7 @@ async fn start_and_serve(
         audit.record_stop();
     }
     if let Err(FatalError::Damaged(damage)) = &stopped
-        && let Err(reason) = integrity::prepare_restart(&data_disk, damage)
+        && let Err(reason) = core.shared.integrity().prepare_restart(&data_disk, damage)
     {
         return Ok((Err(FatalError::Unrepaired(reason)), threads));
     }
@@ -205,6 +209,7 @@ struct RunningServerParts<T> {
     client_addresses: Vec<SocketAddr>,
     threads: Vec<JoinHandle<()>>,
     journal: DecisionLog,
+    log_commands: Sender<disk::LogCommand>,
 }
 
 /// Wires the components together and opens the ports.
@@ -267,7 +272,7 @@ fn assemble(
         disk,
         from_replica,
         to_replica,
-        log: log.commands,
+        log: log.commands.clone(),
         data: data.commands,
         snapshot_transfers: SnapshotTransfers::new(snapshots, factory),
         status,
@@ -289,6 +294,7 @@ fn assemble(
         clients,
         client_addresses,
         threads: vec![log.handle, data.handle],
+        log_commands: log.commands,
         journal,
     })
 }

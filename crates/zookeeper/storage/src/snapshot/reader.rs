@@ -7,7 +7,7 @@ use super::seal::{DIGEST_BYTES, HEADER, RunningChecksum, TRAILER_BYTES_MAX};
 use super::source::{DecompressingReader, is_corruption};
 use bytes::Bytes;
 use std::io;
-use storage::{DiskOperation, disk_error};
+use storage::{DiskOperation, File, disk_error};
 
 const CHUNK_BYTES: usize = 256 << 10;
 
@@ -41,13 +41,17 @@ enum State {
 
 impl SnapshotReader {
     pub(super) fn open(entry: CatalogEntry, purpose: ReadPurpose) -> Result<SnapshotReader, SnapshotError> {
-        let CatalogEntry { disk, path, compression, position } = &entry;
+        let CatalogEntry { disk, path, position, .. } = &entry;
         let file = match disk.open(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Err(SnapshotError::NotFound { position: *position }),
             opened => opened.map_err(disk_error(disk, DiskOperation::Open, path))?,
         };
-        let source = DecompressingReader::new(file, *compression);
-        Ok(SnapshotReader {
+        Ok(SnapshotReader::new(file, entry, purpose))
+    }
+
+    pub(super) fn new(file: File, entry: CatalogEntry, purpose: ReadPurpose) -> SnapshotReader {
+        let source = DecompressingReader::new(file, entry.compression);
+        SnapshotReader {
             entry,
             purpose,
             source,
@@ -55,7 +59,7 @@ impl SnapshotReader {
             checksum: RunningChecksum::new(),
             scanner: BodyScanner::new(),
             state: State::Header,
-        })
+        }
     }
 
     /// Returns the next chunk, or `None` after all checksums have been verified.

@@ -26,6 +26,15 @@ pub(super) const FLAGS: &[Flag] = &[
         "0",
         "Reject writes once the key history reaches this size in bytes. 0 or less means no limit.",
     ),
+    flag(
+        "scrub-interval",
+        FlagKind::Text,
+        "auto",
+        "Pause between background checks of the storage. auto scales it with the size of the data; 0 disables them.",
+    )
+    .quorate_only(),
+    flag("scrub-bytes-per-second", FlagKind::Number(u64::MAX), "8388608", "Maximum read rate of the background checks.")
+        .quorate_only(),
     flag("max-txn-ops", FlagKind::Number(u64::MAX), "128", "Maximum number of operations per nesting level of a transaction."),
     flag("max-request-bytes", FlagKind::Number(u64::MAX), "1572864", "Maximum size of a client request, in bytes."),
     flag(

@@ -166,7 +166,11 @@ async fn metrics(ctx: &ClientServiceContext, is_openmetrics: bool) -> Response<B
         Some(machine) => {
             ctx.metrics
                 .set_alarms(machine.alarms.iter().map(|alarm| (NodeId(alarm.member), maintenance::name(alarm.alarm))).collect());
-            text(StatusCode::OK, content_type, ctx.metrics.text(&ctx.status.status(), &machine, is_openmetrics))
+            text(
+                StatusCode::OK,
+                content_type,
+                ctx.metrics.text(&ctx.status.status(), &machine, &ctx.status.integrity().status(), is_openmetrics),
+            )
         }
         None => text(StatusCode::SERVICE_UNAVAILABLE, TEXT, "etcdserver: server stopped\n".to_owned()),
     }
@@ -189,6 +193,7 @@ struct StatusJson {
     startup: &'static str,
     /// The warning about a member that was added as a voter and does not vote yet.
     overdue_promotion: Option<String>,
+    storage: runtime::integrity::StorageStatus,
     role: String,
     term: u64,
     leader: Option<String>,
@@ -244,6 +249,7 @@ fn status(ctx: &ClientServiceContext) -> String {
         version: env!("CARGO_PKG_VERSION"),
         startup: ctx.status.startup().name(),
         overdue_promotion: ctx.status.overdue_promotion(),
+        storage: ctx.status.integrity().status(),
         role: status.role.to_string(),
         term: status.epoch,
         leader: status.leader.map(|leader| leader.to_string()),

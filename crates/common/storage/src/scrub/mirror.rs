@@ -1,0 +1,185 @@
+//! Keeps a directory's small files in memory, so that the scrub can verify and rewrite them. Some have no checksum.
+//!
+//! The member replaces these files by renaming, through [`Mirror::disk`]. One lock covers a rename and the update of the copy, so
+//! the scrub never restores an outdated version.
+
+use super::{ScrubError, Scrubber, is_damage};
+use crate::repair::{Component, Damage};
+use crate::{Disk, DiskOperation, File, FileSystem, Lock, disk_error, replace_file};
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+const TEMP_FILE: &str = "quorate-scrub.tmp";
+/// Maximum size of a mirrored file.
+const FILE_BYTES_MAX: u64 = 1 << 20;
+
+/// A shared handle to the copies.
+#[derive(Clone)]
+pub struct Mirror {
+    disk: Disk,
+    paths: &'static [&'static str],
+    copies: Arc<Mutex<Copies>>,
+}
+
+#[derive(Default)]
+struct Copies {
+    /// The id of the directory.
+    inode: Option<String>,
+    files: BTreeMap<String, Vec<u8>>,
+}
+
+impl Mirror {
+    /// Mirrors `paths`, which must never be modified in place.
+    pub fn new(disk: Disk, paths: &'static [&'static str]) -> Mirror {
+        Mirror { disk, paths, copies: Arc::default() }
+    }
+
+    /// The disk that the member must use for all changes to the files.
+    pub fn disk(&self) -> Disk {
+        Disk::new(self.clone())
+    }
+
+    /// Copies the existing files. Startup must have locked the directory and validated them.
+    pub fn load(&self) {
+        let mut copies = self.copies();
+        copies.inode = self.disk.inode("").ok();
+        for path in self.paths {
+            if let Ok(bytes) = read(self.disk.open(path)) {
+                copies.files.entry((*path).to_owned()).or_insert(bytes);
+            }
+        }
+    }
+
+    /// Rewrites the files that differ from their copies, and returns the first damage. An operator may delete the `optional` files.
+    pub fn scrub(&self, scrubber: &mut Scrubber<'_>, optional: &[&str]) -> Result<Option<Damage>, ScrubError> {
+        let mut first = None;
+        for path in self.paths {
+            self.check_in_place()?;
+            let Some(copy) = self.copies().files.get(*path).cloned() else { continue };
+            let is_intact = match read(scrubber.open(&self.disk, path)) {
+                Ok(bytes) => bytes == copy,
+                Err(error) => error.kind() == io::ErrorKind::NotFound && optional.contains(path),
+            };
+            if !is_intact {
+                first = first.or(self.rewrite(scrubber, path)?);
+            }
+        }
+        Ok(first)
+    }
+
+    /// Fails if the directory was moved or emptied, as restore procedures do. The member must then neither write nor restart.
+    pub fn check_in_place(&self) -> Result<(), ScrubError> {
+        let copies = self.copies();
+        let (inode, paths): (_, Vec<String>) = (copies.inode.clone(), copies.files.keys().cloned().collect());
+        drop(copies);
+        let is_missing = |path: &String| self.disk.open(path).is_err_and(|error| error.kind() == io::ErrorKind::NotFound);
+        if self.disk.inode("").ok() != inode || paths.len() > 1 && paths.iter().all(is_missing) {
+            let dir = self.disk.describe("");
+            return Err(ScrubError::Incomplete(format!(
+                "the files in {dir} were moved or deleted; restore them before a restart"
+            )));
+        }
+        Ok(())
+    }
+
+    /// Compares again under the lock, because the member may just have replaced the file.
+    fn rewrite(&self, scrubber: &Scrubber<'_>, path: &str) -> Result<Option<Damage>, ScrubError> {
+        let copies = self.copies();
+        let Some(copy) = copies.files.get(path) else { return Ok(None) };
+        let detail = match read(scrubber.open(&self.disk, path)) {
+            Ok(bytes) if bytes == *copy => return Ok(None),
+            Ok(_) => format!("{} differs from the data that was written", self.disk.describe(path)),
+            Err(error) if is_damage(&error) => format!("cannot read {}: {error}", self.disk.describe(path)),
+            Err(error) => return Err(disk_error(&self.disk, DiskOperation::Read, path)(error).into()),
+        };
+        let (dir, name) = path.rsplit_once('/').unwrap_or(("", path));
+        replace_file(&self.disk, &format!("{}{TEMP_FILE}", &path[..path.len() - name.len()]), path, copy)?;
+        self.disk.sync_dir(dir).map_err(disk_error(&self.disk, DiskOperation::Sync, dir))?;
+        Ok(Some(Damage::new(Component::Metadata, path, detail)))
+    }
+
+    fn forget(&self, path: &str) {
+        if self.paths.contains(&path) {
+            self.copies().files.remove(path);
+        }
+    }
+
+    fn copies(&self) -> MutexGuard<'_, Copies> {
+        self.copies.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn read(file: io::Result<File>) -> io::Result<Vec<u8>> {
+    let file = file?;
+    let length = Some(file.len()?).filter(|&length| length <= FILE_BYTES_MAX).ok_or(io::ErrorKind::InvalidData)?;
+    let mut bytes = vec![0; length as usize];
+    file.read_at(0, &mut bytes).map(|_| bytes)
+}
+
+#[deny(clippy::missing_trait_methods, reason = "a default method would hide that of the wrapped disk")]
+impl FileSystem for Mirror {
+    fn rename(&self, from: &str, to: &str) -> io::Result<()> {
+        self.forget(from);
+        if !self.paths.contains(&to) {
+            return self.disk.rename(from, to);
+        }
+        let bytes = read(self.disk.open(from));
+        let mut copies = self.copies();
+        copies.files.remove(to);
+        self.disk.rename(from, to)?;
+        copies.files.extend(bytes.map(|bytes| (to.to_owned(), bytes)));
+        Ok(())
+    }
+
+    fn create(&self, path: &str) -> io::Result<File> {
+        self.forget(path);
+        self.disk.create(path)
+    }
+
+    fn remove(&self, path: &str) -> io::Result<()> {
+        self.forget(path);
+        self.disk.remove(path)
+    }
+
+    fn link(&self, from: &str, to: &str) -> io::Result<()> {
+        self.forget(to);
+        self.disk.link(from, to)
+    }
+
+    fn open(&self, path: &str) -> io::Result<File> {
+        self.disk.open(path)
+    }
+
+    fn list(&self, dir: &str) -> io::Result<Vec<String>> {
+        self.disk.list(dir)
+    }
+
+    fn create_dir(&self, path: &str) -> io::Result<()> {
+        self.disk.create_dir(path)
+    }
+
+    fn sync_dir(&self, dir: &str) -> io::Result<()> {
+        self.disk.sync_dir(dir)
+    }
+
+    fn lock(&self, path: &str) -> io::Result<Lock> {
+        self.disk.lock(path)
+    }
+
+    fn describe(&self, path: &str) -> String {
+        self.disk.describe(path)
+    }
+
+    fn open_other(&self, dir: &str) -> Option<Disk> {
+        self.disk.open_other(dir)
+    }
+
+    fn boot_id(&self) -> Option<u64> {
+        self.disk.boot_id()
+    }
+
+    fn inode(&self, dir: &str) -> io::Result<String> {
+        self.disk.inode(dir)
+    }
+}
