@@ -117,6 +117,10 @@ impl<P: SystemUnderTest> Plan<P> {
             enabled.retain(|&fault| matches!(fault, Fault::Delay | Fault::ServerListChange) || rng.one_in(1, 3));
             enabled.push(Fault::Transfer);
         }
+        // A ZooKeeper server can be repaired any number of times, and most damage needs no leader.
+        if P::SESSIONS && options.seed.is_multiple_of(4) && P::supports_fault(&config, Fault::CorruptLog) {
+            enabled.extend(vec![Fault::CorruptLog; enabled.len() / 2 + 1]);
+        }
         if options.measures_recovery() {
             enabled.clear();
         } else if !options.faults.is_empty() {
