@@ -10,4 +10,5 @@ pub mod host_failover;
 pub mod incidents;
 pub mod lab;
 pub mod originals;
+pub mod salvage;
 pub mod why;

@@ -32,6 +32,6 @@ pub use escape::{escape_controls, needs_escape};
 pub use identity::Identity;
 pub use pacing::{pace, paced};
 pub use wal::{
-    DurablePosition, LOG_SUMMARY, Log, LogOptions, LogReader, LogRepair, LogSchedule, LogScrub, LogStep, RecoveredLogMetadata,
-    RecoveryError, remove_segments,
+    DurablePosition, LOG_SUMMARY, Log, LogOptions, LogReader, LogRepair, LogSchedule, LogScrub, LogStep, LogSurvey,
+    RecoveredLogMetadata, RecoveryError, remove_segments,
 };

@@ -33,6 +33,7 @@ mod schedule;
 mod scrub;
 mod segment;
 mod summary;
+mod survey;
 mod tail_scan;
 
 pub use compaction::DurablePosition;
@@ -43,6 +44,7 @@ pub use relocation::remove_segments;
 pub use schedule::{LogSchedule, LogStep};
 pub use scrub::LogScrub;
 pub use summary::LOG_SUMMARY;
+pub use survey::LogSurvey;
 
 use crate::disk::{Disk, Lock, disk_error};
 use crate::error::{DiskError, DiskOperation};

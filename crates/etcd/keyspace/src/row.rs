@@ -92,6 +92,17 @@ pub(crate) fn decode_mark(at: Revision, mut row: &[u8]) -> Option<(KeyRevision, 
     }
 }
 
+/// Decodes an index row into its change, with an empty value.
+pub fn decode_mark_as_change(at: Revision, row: &[u8]) -> Option<KeyChange> {
+    let (mark, lease, key) = decode_mark(at, row)?;
+    let (key, create_revision, version) = (Bytes::copy_from_slice(key), mark.created, mark.version);
+    Some(if mark.is_deletion() {
+        KeyChange::Delete { key }
+    } else {
+        KeyChange::Put(KeyValue { key, create_revision, mod_revision: at.main, version, value: Bytes::new(), lease })
+    })
+}
+
 /// Appends a lease row.
 pub fn encode_lease(lease: StoredLeaseTtl, out: &mut Vec<u8>) {
     out.put_i64_le(lease.ttl);

@@ -1,6 +1,7 @@
 //! Writes a consistent view of the data file as an etcd database file.
 
 use crate::bolt::Writer;
+use crate::salvage_hint;
 use etcd_storage::{DataError, DataFileExportReader};
 use etcd_wire::backend::{EncodedBucket, KEY_BUCKET, after_keys, before_keys};
 use etcd_wire::v2_store::Membership;
@@ -12,7 +13,7 @@ use std::time::Duration;
 #[derive(Debug, thiserror::Error)]
 pub enum ExportError {
     /// The data file cannot be read.
-    #[error(transparent)]
+    #[error("{}{}", .0, salvage_hint::for_data(.0))]
     Data(#[from] DataError),
     /// Writing the file or spawning the export thread failed.
     #[error("cannot write the snapshot: {0}")]

@@ -23,6 +23,7 @@ pub mod initial_cluster;
 pub mod offline;
 pub mod recover;
 pub mod restore;
+mod salvage_hint;
 pub mod snapshot_status;
 mod staging;
 pub mod to_etcd;

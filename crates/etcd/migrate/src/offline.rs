@@ -1,5 +1,6 @@
 //! Opens the data directory of a stopped member for `quorate recover` and `quorate to-etcd`.
 
+use crate::salvage_hint;
 use etcd_storage::layout::{Contents, Layout, LayoutError, migrate};
 use etcd_storage::{
     ConfiguredWalDir, DataFileCacheSizes, LOG_MARKER, MARKER, MemberDirs, OpenError, OpenOutcome, OpenedMemberDir, open_keyspace,
@@ -31,7 +32,7 @@ pub enum OpenStoppedMemberError {
     NoWal(PathBuf),
     #[error("cannot access {}: {source}", .dir.display())]
     Inaccessible { dir: PathBuf, source: io::Error },
-    #[error(transparent)]
+    #[error("{}{}", .0, salvage_hint::for_open(.0))]
     Open(#[from] OpenError),
     /// The data directory is incomplete or ambiguous.
     #[error(transparent)]

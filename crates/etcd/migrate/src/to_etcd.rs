@@ -12,6 +12,7 @@
 use crate::bolt::Writer;
 use crate::export::{ExportError, cluster, write_database};
 use crate::offline::{self, OpenStoppedMemberError};
+use crate::salvage_hint;
 use crate::staging::{self, Staging, sync};
 use consensus::{HardState, Position};
 use etcd_storage::layout::{Contents, MEMBER, migrate};
@@ -34,7 +35,7 @@ pub enum ConversionError {
     /// Reading the WAL or renaming the converted data failed.
     #[error(transparent)]
     Storage(#[from] DiskError),
-    #[error(transparent)]
+    #[error("{}{}", .0, salvage_hint::for_open(.0))]
     Open(#[from] OpenError),
     /// Writing the database file failed.
     #[error(transparent)]

@@ -22,6 +22,7 @@
 //! Neither this module nor redb uses threads or clocks, and the order of redb's caches depends only on their keys.
 //! Single-threaded use therefore produces deterministic disk operations.
 
+mod btree;
 mod directory;
 mod error;
 mod export;
@@ -32,6 +33,7 @@ mod memory;
 mod pages;
 mod release;
 mod stream;
+mod survey;
 mod temp_file;
 mod values;
 
@@ -44,6 +46,7 @@ pub use frozen::FrozenValues;
 pub use pages::is_data_file;
 pub(crate) use pages::recorded_identity;
 pub use stream::SnapshotStream;
+pub use survey::{DataFileSurvey, LostRows, SurveyedCommit};
 pub use temp_file::AnonymousTempFile;
 pub use values::{DataValues, HistoryReader};
 

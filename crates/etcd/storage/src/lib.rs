@@ -40,13 +40,14 @@ mod membership;
 mod metadata_repair;
 mod open;
 mod permissions;
+mod survey;
 mod wal_directory;
 mod wal_repair;
 
 pub use copy::{duplicate, duplicate_data_file, duplicate_without_log, is_wal_dir};
 pub use data::{
-    AnonymousTempFile, DataError, DataFile, DataFileCacheSizes, DataFileDir, DataFileExportReader, DataValues, FrozenValues,
-    HistoryReader, Machine, ReceiveError, SealedData, SnapshotStream, is_data_file,
+    AnonymousTempFile, DataError, DataFile, DataFileCacheSizes, DataFileDir, DataFileExportReader, DataFileSurvey, DataValues,
+    FrozenValues, HistoryReader, LostRows, Machine, ReceiveError, SealedData, SnapshotStream, SurveyedCommit, is_data_file,
 };
 pub use data_repair::{AwaitedSnapshot, RepairContext};
 pub use dir_ids::{DirIdsFile, FILE as DIR_IDS_FILE};
@@ -57,5 +58,6 @@ pub use membership::MembershipFile;
 pub use metadata_repair::repair_metadata;
 pub use open::{OpenOutcome, OpenedMemberDir, open_and_repair, open_keyspace};
 pub use permissions::{LoosePermissions, restrict_permissions};
+pub use survey::SurveyedDirs;
 pub use wal_directory::{ConfiguredWalDir, MemberDirs};
 pub use wal_repair::{CorruptWal, WalRepairError, with_wal_repair};

@@ -84,7 +84,7 @@ impl MarkerFile {
         with_checksum(format!("{TITLE}{format}\nidentity {identity:032x}\nstate {state}\n{log}"))
     }
 
-    fn parse(text: &str) -> Option<MarkerFile> {
+    pub(crate) fn parse(text: &str) -> Option<MarkerFile> {
         // A path may contain newlines.
         let (body, _) = text.rsplit_once("checksum ")?;
         let mut lines = body.splitn(4, '\n').skip(1);

@@ -16,7 +16,7 @@ use consensus::Position;
 use keyspace::Member;
 use storage::{Disk, DiskError, replace_file};
 
-const FILE: &str = "membership";
+pub(crate) const FILE: &str = "membership";
 const TEMP_FILE: &str = "membership.tmp";
 const FORMAT: u32 = 1;
 const TITLE: &str = "quorate membership, format ";

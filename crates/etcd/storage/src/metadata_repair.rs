@@ -56,7 +56,7 @@ fn repair_file(root: &Disk, disk: &Disk, name: &str, now: Duration) -> Result<()
 }
 
 /// Returns the contents of a file if it ends with their checksum.
-fn read_intact(disk: &Disk, name: &str) -> Result<Option<String>, DiskError> {
+pub(crate) fn read_intact(disk: &Disk, name: &str) -> Result<Option<String>, DiskError> {
     let mut bytes = vec![0; BYTES_MAX];
     match disk.open(name).and_then(|file| file.read_at(0, &mut bytes)) {
         Ok(count) => bytes.truncate(count),

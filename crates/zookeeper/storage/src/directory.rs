@@ -21,6 +21,9 @@ pub(crate) const ACCEPT_LOSS: &str = "quorate.accept-loss";
 /// Stores the epoch that a standalone server uses exclusively.
 pub(crate) const STANDALONE_EPOCH: &str = "quorate.alone";
 
+/// Restricts the output of a salvage to standalone mode.
+pub const SALVAGED: &str = "quorate.salvaged";
+
 /// Prefix and suffix of temporary files, which neither Java nor Quorate loads. Java's own scheme, `snapshot.<zxid>.tmp`, is
 /// unsuitable because Java would read such files as snapshots.
 const TEMP_AFFIXES: (&str, &str) = ("quorate-", ".tmp");

@@ -25,8 +25,8 @@ use consensus::HardState;
 use std::fmt::Display;
 use storage::{Disk, DiskError};
 
-const ACCEPTED: &str = "acceptedEpoch";
-const CURRENT: &str = "currentEpoch";
+pub(crate) const ACCEPTED: &str = "acceptedEpoch";
+pub(crate) const CURRENT: &str = "currentEpoch";
 const PENDING: &str = "currentEpoch.tmp";
 
 /// The persisted epochs.
@@ -124,7 +124,7 @@ impl Epochs {
     }
 }
 
-fn read(disk: &Disk, name: &str) -> Result<Option<u64>, OpenError> {
+pub(crate) fn read(disk: &Disk, name: &str) -> Result<Option<u64>, OpenError> {
     let path = path(name);
     let Some(bytes) = read_small(disk, &path, 64)? else { return Ok(None) };
     parse_number(&bytes).map(Some).ok_or_else(|| OpenError::NotANumber { file: disk.describe(&path) })

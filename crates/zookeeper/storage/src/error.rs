@@ -32,6 +32,15 @@ pub enum OpenError {
         /// The misplaced file.
         file: String,
     },
+    /// The output of a salvage is configured as a member of an ensemble.
+    #[error(
+        "this dataDir was salvaged, and could replace more complete data on other servers. Start it without server.N lines. To \
+         form a new ensemble, delete {marker} and restore a copy of the directory on every server"
+    )]
+    Salvaged {
+        /// The file that marks the directory.
+        marker: String,
+    },
     /// dataLogDir is empty, but dataDir contains snapshots.
     #[error(
         "dataLogDir {dir} is empty, but dataDir {data} contains snapshots: check that the transaction log disk is \

@@ -9,6 +9,7 @@
 //!     quorate.journal, ….old        recent events
 //!     quorate.set-aside.<hex zxid>/ local data that a leader's history replaced
 //!     quorate.alone                 the epoch that this server uses exclusively in standalone mode
+//!     quorate.salvaged              restricts the output of a salvage to standalone mode
 //!     version-2/
 //!       snapshot.<hex zxid>         the tree as of that transaction, or slightly later (fuzzy)
 //!       acceptedEpoch               the highest epoch that this server has accepted
@@ -49,19 +50,22 @@ mod snapshot;
 mod standalone;
 mod startup;
 mod store;
+mod survey;
 mod witness;
 
 pub use damage::read_damage;
+pub use directory::SALVAGED;
 pub use error::{LogError, OpenError, Warning};
 pub use install::{MergeError, merge};
-pub use log::{Log, LogReader, ScrubTarget, SetAsideData, purge_unlocked};
+pub use log::{CorruptRange, Log, LogReader, LogSurvey, ScrubTarget, SetAsideData, purge_unlocked};
 pub use membership::{read_servers, servers_file, write_servers};
 pub use options::Options;
 pub use snapshot::{
-    PublishedSnapshot, ReceiveProgress, SnapshotBackupReader, SnapshotError, SnapshotReader, SnapshotReceiver, SnapshotWriter,
-    Snapshots, SyncedTemporarySnapshot, UploadedSnapshot,
+    CorruptSnapshot, PublishedSnapshot, ReceiveProgress, SnapshotBackupReader, SnapshotError, SnapshotReader, SnapshotReceiver,
+    SnapshotWriter, Snapshots, SyncedTemporarySnapshot, UploadedSnapshot,
 };
 pub use startup::RepairPolicy;
 pub use store::{
     Lock, OpenedStoreParts, Recovered, journal_add, journal_tail, lock_if_used, my_id, open, open_and_repair, reject_foreign,
 };
+pub use survey::{Survey, write_salvaged};

@@ -25,6 +25,7 @@ mod recovery;
 mod replace;
 mod scrub;
 mod set_aside;
+mod survey;
 mod tail_scan;
 mod truncate;
 
@@ -34,6 +35,7 @@ pub use reader::LogReader;
 pub(crate) use recovery::has_log_files;
 pub use scrub::ScrubTarget;
 pub use set_aside::SetAsideData;
+pub use survey::{CorruptRange, LogSurvey};
 
 use crate::directory::{self, VERSION_DIR, log_path, sync_version_dir};
 use crate::epochs::Epochs;

@@ -18,6 +18,7 @@ mod scanner;
 mod scrub;
 mod seal;
 mod source;
+mod survey;
 mod writer;
 
 pub(crate) use catalog::SnapshotSearch;
@@ -25,6 +26,7 @@ pub use catalog::{PublishedSnapshot, Snapshots, SyncedTemporarySnapshot};
 pub use copy::{SnapshotBackupReader, UploadedSnapshot};
 pub use reader::SnapshotReader;
 pub(crate) use scrub::verify_uncached;
+pub use survey::CorruptSnapshot;
 pub use writer::{SnapshotReceiver, SnapshotWriter};
 
 use consensus::Position;

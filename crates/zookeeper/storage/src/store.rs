@@ -122,6 +122,9 @@ fn open_with(
     let separate_log_dir = data.describe("") != log.describe("");
     // Check before creating any file, because the directory may belong to another program.
     reject_foreign(&data)?;
+    if !options.standalone && list_dir(&data, "")?.unwrap_or_default().iter().any(|name| name == directory::SALVAGED) {
+        return Err(OpenError::Salvaged { marker: data.describe(directory::SALVAGED) });
+    }
     directory::create_version_dir(&data)?;
     let data_lock = take_lock(&data)?;
     let mut log_lock = None;

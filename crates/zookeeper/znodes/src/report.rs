@@ -2,7 +2,7 @@
 
 use crate::acls::anyone;
 use crate::digest::{self, StoredStat};
-use crate::nodes::Node;
+use crate::nodes::{Node, ROOT};
 use crate::owner::TTL_MARKERS;
 use crate::path::CONFIG;
 use crate::paths::PathSet;
@@ -75,6 +75,12 @@ impl Tree {
     /// Number of distinct ACLs in use.
     pub fn acl_count(&self) -> usize {
         self.acls.len()
+    }
+
+    /// Whether the ACL of any node, except `/zookeeper/config`, restricts access. Scans every node.
+    pub fn has_restricted_nodes(&self) -> bool {
+        let open = anyone(Permissions::ALL);
+        self.nodes.subtree(ROOT).any(|node| &*node.path != CONFIG && !self.acls.get(node.acl).contains(&open))
     }
 
     /// The paths that have a quota.

@@ -37,6 +37,14 @@ pub fn is_set_aside(name: &str) -> bool {
     parse(name).is_some()
 }
 
+/// Returns the original name and the path of each file that was set aside in the subdirectory `dir`, by original name.
+pub fn set_aside_files(disk: &Disk, dir: &str) -> Result<Vec<(String, String)>, DiskError> {
+    let names = list_dir(disk, dir)?.unwrap_or_default();
+    let mut files: Vec<_> = names.iter().filter_map(|name| Some((parse(name)?.1.to_owned(), format!("{dir}/{name}")))).collect();
+    files.sort_unstable();
+    Ok(files)
+}
+
 /// Removes older files to stay within the bound, then passes the new path to `create`.
 fn keep(disk: &Disk, path: &str, create: impl FnOnce(&str) -> Result<(), DiskError>) -> Result<(), DiskError> {
     let (dir, name) = path.rsplit_once('/').unwrap_or(("", path));

@@ -220,7 +220,7 @@ impl Scan {
 }
 
 /// Reads a file, with zeros for unreadable sectors. Also returns the end of the last such sector, or 0.
-fn read_sectors(disk: &Disk, path: &str) -> io::Result<(Vec<u8>, usize)> {
+pub(super) fn read_sectors(disk: &Disk, path: &str) -> io::Result<(Vec<u8>, usize)> {
     let file = disk.open(path)?;
     let mut bytes = vec![0; file.len()? as usize];
     let is_readable = |offset: usize, buffer: &mut [u8]| match file.read_at(offset as u64, buffer) {
@@ -240,7 +240,7 @@ fn read_sectors(disk: &Disk, path: &str) -> io::Result<(Vec<u8>, usize)> {
 }
 
 /// The valid record or sync mark at `offset`, with its payload.
-fn record_at(bytes: &[u8], seed: ChecksumSeed, offset: usize) -> Option<(RecordHeader, &[u8])> {
+pub(super) fn record_at(bytes: &[u8], seed: ChecksumSeed, offset: usize) -> Option<(RecordHeader, &[u8])> {
     let rest = &bytes[offset..];
     let header =
         RecordHeader::decode(rest).filter(|header| header.synced < header.number && header.number < RECORD_NUMBER_MAX)?;

@@ -24,7 +24,7 @@ pub(super) fn path(number: u64) -> String {
     format!("{DIR}/{number:016}{SUFFIX}")
 }
 
-fn number(name: &str) -> Option<u64> {
+pub(super) fn number(name: &str) -> Option<u64> {
     name.strip_suffix(SUFFIX).filter(|digits| digits.len() == 16)?.parse().ok()
 }
 

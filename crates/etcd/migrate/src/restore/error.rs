@@ -3,6 +3,7 @@
 use super::report::InputDirSummary;
 use crate::backend::GoFileError;
 use crate::initial_cluster::NotInCluster;
+use crate::salvage_hint;
 use consensus::{DirIdMismatch, Position};
 use etcd_storage::{DataError, OpenError, ReceiveError};
 use std::path::PathBuf;
@@ -14,7 +15,7 @@ pub enum RestoreError {
     #[error(transparent)]
     Member(#[from] NotInCluster),
     /// A copied data directory cannot be opened.
-    #[error("{}{}", .0, advice(.0))]
+    #[error("{}{}{}", .0, advice(.0), salvage_hint::for_open(.0))]
     Copy(OpenError),
     #[error(transparent)]
     Snapshot(#[from] GoFileError),
@@ -45,7 +46,7 @@ pub enum RestoreError {
     #[error("cannot bump the revision by {0}: the result is out of range")]
     RevisionOverflow(i64),
     /// Reading the copy or writing the new data directory failed.
-    #[error(transparent)]
+    #[error("{}{}", .0, salvage_hint::for_data(.0))]
     Data(#[from] DataError),
     /// The copy's state is inconsistent.
     #[error(transparent)]

@@ -29,13 +29,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 use storage::{Disk, DiskOperation, DurablePosition, Identity, disk_error, pace};
 
-const CHANGES: TableDefinition<'static, u128, &'static [u8]> = TableDefinition::new("changes");
-const MARKS: TableDefinition<'static, u128, &'static [u8]> = TableDefinition::new("marks");
-const LEASES: TableDefinition<'static, i64, &'static [u8]> = TableDefinition::new("leases");
-const META: TableDefinition<'static, &'static str, &'static [u8]> = TableDefinition::new("rest");
-const HEAD: &str = "head";
-const TOTALS: &str = "sums";
-const RECEIVED: &str = "received";
+pub(super) const CHANGES: TableDefinition<'static, u128, &'static [u8]> = TableDefinition::new("changes");
+pub(super) const MARKS: TableDefinition<'static, u128, &'static [u8]> = TableDefinition::new("marks");
+pub(super) const LEASES: TableDefinition<'static, i64, &'static [u8]> = TableDefinition::new("leases");
+pub(super) const META: TableDefinition<'static, &'static str, &'static [u8]> = TableDefinition::new("rest");
+pub(super) const HEAD: &str = "head";
+pub(super) const TOTALS: &str = "sums";
+pub(super) const RECEIVED: &str = "received";
 
 /// A shared handle to a data file, with concurrent readers and a single writer. Closing writes nothing, because unflushed changes
 /// are recovered from the WAL.
@@ -73,7 +73,7 @@ impl DataTotals {
         (u128::from(self.changes) << 64 | u128::from(self.bytes)).to_be_bytes()
     }
 
-    fn decode(bytes: &[u8]) -> Option<DataTotals> {
+    pub(super) fn decode(bytes: &[u8]) -> Option<DataTotals> {
         let packed = u128::from_be_bytes(bytes.try_into().ok()?);
         Some(DataTotals { changes: (packed >> 64) as u64, bytes: packed as u64 })
     }
@@ -499,10 +499,10 @@ pub(super) type Row = (Revision, redb::AccessGuard<'static, &'static [u8]>);
 
 /// Encodes a revision as an order-preserving key. Negative revisions do not exist, but clients may request history from one, so
 /// they are clamped.
-fn revision_key(at: Revision) -> u128 {
+pub(super) fn revision_key(at: Revision) -> u128 {
     u128::from(at.main.max(0) as u64) << 64 | u128::from(at.sub as u64)
 }
 
-fn revision(key: u128) -> Revision {
+pub(super) fn revision(key: u128) -> Revision {
     Revision::new((key >> 64) as i64, key as i64)
 }

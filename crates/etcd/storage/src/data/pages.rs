@@ -22,7 +22,10 @@ mod batch;
 mod filler;
 mod holes;
 mod live;
+mod raw;
 mod scrub;
+
+pub(super) use raw::RawPages;
 
 use filler::ElidedZeroBlocks;
 use rangemap::RangeSet;

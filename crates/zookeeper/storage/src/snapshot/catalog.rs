@@ -138,7 +138,7 @@ impl Snapshots {
     }
 
     /// All snapshots, newest first.
-    fn list(&self) -> Result<Vec<CatalogEntry>, DiskError> {
+    pub(super) fn list(&self) -> Result<Vec<CatalogEntry>, DiskError> {
         let names = self.disk.list(VERSION_DIR).map_err(disk_error(&self.disk, DiskOperation::List, VERSION_DIR))?;
         let entry = |name: &String| {
             let (zxid, compression) = directory::snapshot_zxid(name)?;
@@ -156,7 +156,7 @@ impl Snapshots {
 }
 
 /// Verifies a snapshot by reading it in full.
-fn verify(entry: CatalogEntry) -> Result<(), SnapshotError> {
+pub(super) fn verify(entry: CatalogEntry) -> Result<(), SnapshotError> {
     let mut reader = SnapshotReader::open(entry, ReadPurpose::Learner)?;
     while reader.next_chunk()?.is_some() {}
     Ok(())

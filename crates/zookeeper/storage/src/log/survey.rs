@@ -1,0 +1,121 @@
+//! Reads all valid transactions without modifying the log, including those after corrupt bytes.
+
+use super::mark::MARK_BYTES;
+use super::record::{self, FILE_HEADER_BYTES, RECORD_HEADER_BYTES, WrittenBy};
+use super::recovery::file_zxids;
+use super::tail_scan::scan_tail;
+use crate::directory::{VERSION_DIR, log_path};
+use crate::options::Options;
+use bytes::Bytes;
+use consensus::Position;
+use std::collections::BTreeMap;
+use std::io;
+use storage::{Disk, DiskError, DiskOperation, ReadBuffer, disk_error, list_dir};
+
+/// Maximum number of bytes that are kept of a corrupt range.
+const CORRUPT_BYTES_MAX: u64 = 1 << 20;
+
+/// The readable contents of a log.
+#[derive(Default)]
+pub struct LogSurvey {
+    /// The transactions after the snapshot.
+    pub transactions: BTreeMap<Position, Bytes>,
+    pub corrupt: Vec<CorruptRange>,
+    /// Whether the last file ends with invalid bytes that are not known to have been durable.
+    pub has_invalid_end: bool,
+}
+
+/// Bytes of a log file that were durable, but are not valid records.
+pub struct CorruptRange {
+    pub file: String,
+    pub offset: u64,
+    pub bytes: Bytes,
+    /// The valid transactions around the range.
+    pub after: Position,
+    pub before: Option<Position>,
+}
+
+impl LogSurvey {
+    /// The log is known to have been durable up to `synced`.
+    pub(crate) fn read(disk: &Disk, snapshot: Position, synced: Position) -> Result<LogSurvey, DiskError> {
+        let numbers = if list_dir(disk, VERSION_DIR)?.is_some() { file_zxids(disk)? } else { Vec::new() };
+        let mut reader = Reader { survey: LogSurvey::default(), snapshot, synced, last: Position::ZERO };
+        for (index, &number) in numbers.iter().enumerate() {
+            let read = reader.read_file(disk, number, numbers.get(index + 1).copied().map(Position::from_zxid));
+            read.map_err(disk_error(disk, DiskOperation::Read, &log_path(number)))?;
+        }
+        Ok(reader.survey)
+    }
+}
+
+struct Reader {
+    survey: LogSurvey,
+    snapshot: Position,
+    synced: Position,
+    last: Position,
+}
+
+impl Reader {
+    fn read_file(&mut self, disk: &Disk, number: u64, next_file: Option<Position>) -> io::Result<()> {
+        let file = disk.open(&log_path(number))?;
+        let length = file.len()?;
+        let mut window = ReadBuffer::new(&file, length);
+        let written_by = record::written_by(window.at(0, FILE_HEADER_BYTES as usize)?);
+        let mut offset = if written_by.is_some() { FILE_HEADER_BYTES } else { 0 };
+        loop {
+            while let Some(record) = record::read_at(&mut window, offset, length, Position::ZERO)? {
+                self.add(record.position, record.payload);
+                offset += record.size();
+            }
+            let scan = scan_tail(&file, number, offset, length, Position::ZERO, u64::MAX)?;
+            let is_framed = offset > 0 && record::has_terminator(&file, offset, length)?;
+            let has_records = scan.last_record > 0;
+            // The rules of `super::recovery` for telling a torn write from corruption.
+            let was_durable = scan.synced_end > offset
+                || match (written_by, next_file) {
+                    (None, _) => scan.data_end > 0,
+                    (Some(WrittenBy::Other), _) => has_records || is_framed,
+                    (_, Some(next)) => has_records && self.last.zxid() + 1 < next.zxid(),
+                    (_, None) => {
+                        self.last.max(self.snapshot) < self.synced
+                            || scan.last_record >= offset + Options::default().batch_bytes as u64
+                    }
+                };
+            if !was_durable {
+                self.survey.has_invalid_end = scan.synced_end < offset && scan.data_end > offset + MARK_BYTES as u64;
+                return Ok(());
+            }
+            // Skip a framed record as a whole, because a client's data may look like records.
+            let framed = window.at(offset, RECORD_HEADER_BYTES)?.last_chunk().filter(|_| is_framed);
+            let mut end = offset + 1 + framed.map_or(0, |length| u64::from(u32::from_be_bytes(*length)));
+            while end < scan.last_record && record::read_at(&mut window, end, length, Position::ZERO)?.is_none() {
+                end += 1;
+            }
+            let is_tail = end > scan.last_record;
+            let size = if is_tail { scan.data_end } else { end } - offset;
+            let bytes = Bytes::copy_from_slice(window.at(offset, size.min(CORRUPT_BYTES_MAX) as usize)?);
+            self.survey.corrupt.push(CorruptRange {
+                file: disk.describe(&log_path(number)),
+                offset,
+                bytes,
+                after: self.last,
+                before: None,
+            });
+            if is_tail {
+                return Ok(());
+            }
+            offset = end;
+        }
+    }
+
+    /// Java may log a zxid twice. The first record applies.
+    fn add(&mut self, position: Position, payload: &[u8]) {
+        for range in self.survey.corrupt.iter_mut().rev().take_while(|range| range.before.is_none()) {
+            range.before = Some(position);
+        }
+        self.last = position;
+        if position > self.snapshot {
+            self.survey.transactions.entry(position).or_insert_with(|| Bytes::copy_from_slice(payload));
+        }
+    }
+}
