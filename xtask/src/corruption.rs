@@ -35,10 +35,12 @@ fn variable(option: &str, value: &str) -> Result<(&'static str, String), String>
             Ok(("QUORATE_TRIAL_SERVERS", value.to_owned()))
         }
         "--servers" => Err(invalid(format!("expected any of {}", SERVERS.join(",")))),
+        "--files" if ["all", "data"].contains(&value) => Ok(("QUORATE_TRIAL_FILES", value.to_owned())),
+        "--files" => Err(invalid("expected all or data".to_owned())),
         "--binary" => {
             let path = std::fs::canonicalize(value).map_err(|error| invalid(error.to_string()))?;
             Ok(("QUORATE_TEST_BINARY", path.display().to_string()))
         }
-        _ => Err(format!("unknown option {option:?}: expected --trials, --seed, --jobs, --servers or --binary")),
+        _ => Err(format!("unknown option {option:?}: expected --trials, --seed, --jobs, --servers, --files or --binary")),
     }
 }

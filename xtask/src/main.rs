@@ -40,7 +40,7 @@ usage: cargo xtask <command>
            Kubernetes, ClickHouse, Flink, libFuzzer and the failover benchmarks
   prove [kubernetes | clickhouse | flink]…
            run only these applications on Quorate; needs root, and micromamba for Kubernetes
-  prove corruption [--trials 200] [--seed 1] [--jobs 4] [--servers etcd,zookeeper] [--binary FILE]
+  prove corruption [--trials 200] [--seed 1] [--jobs 4] [--servers etcd,zookeeper] [--files all|data] [--binary FILE]
            damage the files of real clusters under load and tabulate the outcomes; --servers also accepts
            go-etcd and java-zookeeper
   incidents [SEED]

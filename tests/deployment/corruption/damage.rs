@@ -8,6 +8,14 @@ use std::path::{Path, PathBuf};
 
 const BLOCK: usize = 4096;
 
+/// The files that may be damaged.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Files {
+    All,
+    /// Logs, snapshots and data files. They are most of a directory's bytes, but few of its files.
+    Data,
+}
+
 pub struct Damage {
     pub member: usize,
     pub file_name: String,
@@ -15,10 +23,14 @@ pub struct Damage {
 }
 
 /// Picks a file below `dir`, then one of its nonzero blocks, both uniformly.
-pub fn inflict(member: usize, dir: &Path, rng: &mut Rng) -> Damage {
+pub fn inflict(member: usize, dir: &Path, eligible: Files, rng: &mut Rng) -> Damage {
     loop {
         let files = files(dir);
         let path = &files[rng.below(files.len() as u64) as usize];
+        let file_name = path.file_name().expect("file has a name").to_string_lossy().into_owned();
+        if eligible == Files::Data && !file_name.split('.').any(|part| ["db", "log", "wal", "snapshot"].contains(&part)) {
+            continue;
+        }
         // A running member may have removed the file.
         let Ok(mut file) = File::options().read(true).write(true).open(path) else { continue };
         let mut bytes = Vec::new();
@@ -39,7 +51,6 @@ pub fn inflict(member: usize, dir: &Path, rng: &mut Rng) -> Damage {
         };
         let offset = number * BLOCK + offset;
         file.write_all_at(&replacement, offset as u64).expect("damage file");
-        let file_name = path.file_name().expect("file has a name").to_string_lossy().into_owned();
         let last = blocks[blocks.len() - 1].0;
         let description = format!("{kind} in {file_name} at byte {offset} (block {number} of 0..={last})");
         return Damage { member, file_name, description };

@@ -6,7 +6,7 @@
 //!
 //! The restart exposes damage that a cache has hidden. A member that exits is restarted once, as a service manager would.
 
-use super::damage::{self, Damage};
+use super::damage::{self, Damage, Files};
 use super::history::{Contents, History};
 use crate::support::{quorate_binary, wait};
 use consensus::Rng;
@@ -23,8 +23,8 @@ const RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);
 /// Duration of the load after the damage, which covers several scrubs.
 const LOAD_DURATION: Duration = Duration::from_secs(4);
 const WRITE_INTERVAL: Duration = Duration::from_millis(60);
-/// Files that hold only a member's identity or vote.
-const IDENTITY_FILES: [&str; 5] = ["quorate", "births", "myid", "acceptedEpoch", "currentEpoch"];
+/// Files that hold the only copy of a member's identity or vote.
+const IDENTITY_FILES: [&str; 3] = ["myid", "acceptedEpoch", "currentEpoch"];
 
 /// Three members.
 pub trait Members {
@@ -88,12 +88,12 @@ impl fmt::Display for TrialResult {
 }
 
 /// Odd seeds damage one member, and even seeds two.
-pub fn run<M: Members>(members: M, seed: u64) -> TrialResult {
+pub fn run<M: Members>(members: M, seed: u64, files: Files) -> TrialResult {
     let clients = [0, 1, 2].map(|member| members.client(member));
     let mut trial = Trial { members, clients, history: History::default(), damage: Vec::new(), exits: [0; 3] };
     let mut rng = Rng::new(seed);
     trial.populate(&mut rng);
-    let (outcome, detail) = match trial.damage_under_load(2 - seed as usize % 2, &mut rng).and_then(|()| trial.judge()) {
+    let (outcome, detail) = match trial.damage_under_load(2 - seed as usize % 2, files, &mut rng).and_then(|()| trial.judge()) {
         Ok(outcome) => (outcome, String::new()),
         Err(failure) => failure,
     };
@@ -133,7 +133,7 @@ impl<M: Members> Trial<M> {
         }
     }
 
-    fn damage_under_load(&mut self, count: usize, rng: &mut Rng) -> Result<(), Failure> {
+    fn damage_under_load(&mut self, count: usize, files: Files, rng: &mut Rng) -> Result<(), Failure> {
         let Trial { members, clients, history, damage, .. } = self;
         let first = rng.below(3) as usize;
         let victims: Vec<(usize, bool)> = (first..first + count).map(|member| (member % 3, rng.one_in(1, 2))).collect();
@@ -155,7 +155,7 @@ impl<M: Members> Trial<M> {
             sleep(rng.between(WRITE_INTERVAL, 5 * WRITE_INTERVAL));
             stopped().for_each(|member| members.kill(member));
             for &(member, is_stopped) in &victims {
-                let mut inflicted = damage::inflict(member, &members.dir(member), &mut rng.fork());
+                let mut inflicted = damage::inflict(member, &members.dir(member), files, &mut rng.fork());
                 inflicted.description += if is_stopped { ", stopped" } else { ", running" };
                 damage.push(inflicted);
             }
