@@ -12,6 +12,8 @@
 //!
 //! The order matters: watchers must read events before the sweeper frees them. Results of a failed data file read must never
 //! leave the member, so each step checks for read errors before it emits its effects.
+//!
+//! The crate also makes the decisions that precede a request: [`MembershipCheck`], [`AutoPromotion`] and [`SharedReadIndex`].
 
 #![no_std]
 #![forbid(unsafe_code)]
@@ -19,27 +21,33 @@
 extern crate alloc;
 
 mod flusher;
+mod learner_limit;
 mod link;
+mod membership;
 mod mutant;
 mod options;
 mod peers;
 mod promotion;
 mod publisher;
 mod snapshot_search;
+mod read_index;
 mod startup;
 mod sweeper;
 #[cfg(test)]
 mod testing;
 mod watchers;
 
+pub use learner_limit::LearnerLimit;
 pub use link::{LinkState, SinglePeerLinkTracker};
+pub use membership::MembershipCheck;
 #[cfg(feature = "mutants")]
 pub use mutant::Mutant;
 pub use options::Options;
 pub use peers::PeerKinds;
-pub use promotion::CatchUp;
+pub use promotion::{AutoPromotion, LearnerProgress, PendingPromotion, PromotionAction};
 pub use publisher::Publisher;
 pub use snapshot_search::{SearchAction, SnapshotSearch};
+pub use read_index::{ReadIndexRequest, SharedReadIndex};
 pub use startup::{Startup, StartupState};
 pub use sweeper::{ChecksumScope, HashJob};
 pub use watchers::WatchStreamRequest;

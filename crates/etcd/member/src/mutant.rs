@@ -12,6 +12,14 @@ pub enum Mutant {
     CompactsAheadOfFlush,
     /// A flush to a file that a snapshot has replaced is credited to the new file.
     AcceptsStaleFlush,
+    /// A read shares a read index request that the replica has already started.
+    JoinsStartedReadIndex,
+    /// A new member is promoted as soon as it connects.
+    PromotesWithoutCatchUp,
+    /// The check of a removal counts the removed member as healthy.
+    RemovalCountsRemovedMember,
+    /// The check of an addition ignores that the quorum grows.
+    AdditionKeepsOldQuorum,
     /// Watchers get events that were read from an unreadable data file.
     IgnoresReadErrors,
     /// Streams that require a leader are closed as soon as no leader is known.

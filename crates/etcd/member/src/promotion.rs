@@ -6,15 +6,104 @@
 //! The thesis aborts the change after ten rounds. Here the addition has already been acknowledged to the operator, so rounds
 //! continue and the promotion is reported as overdue.
 
-use consensus::Instant;
+use crate::Options;
+use crate::mutant::Mutant;
+use consensus::{Instant, NodeId};
 use core::time::Duration;
+use keyspace::Member;
 
 /// Time, in election timeouts, after which a promotion is overdue.
 const OVERDUE_TIMEOUTS: u32 = 10;
+/// Percentage of the leader's log that a learner needs to count as in sync (etcd's readyPercentThreshold).
+const READY_PERCENT: u64 = 90;
+
+/// A learner's progress, as the leader sees it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct LearnerProgress {
+    /// The learner's id.
+    pub id: NodeId,
+    /// The learner's match index.
+    pub matched: u64,
+    /// The leader's last log index.
+    pub last: u64,
+}
+
+impl LearnerProgress {
+    /// Whether an operator may promote the learner.
+    pub fn is_in_sync(&self) -> bool {
+        self.matched * 100 >= self.last * READY_PERCENT
+    }
+}
+
+/// Promotes the learner that was added as a voter. Runs on every member.
+#[derive(Debug)]
+pub struct AutoPromotion {
+    election_timeout: Duration,
+    pending: Option<(u64, CatchUp)>,
+    skips_catch_up: bool,
+}
+
+/// The state of a learner that was added as a voter.
+#[derive(Clone, Copy, Debug)]
+pub struct PendingPromotion<'a> {
+    /// The learner.
+    pub member: &'a Member,
+    /// Whether the operator should be warned.
+    pub is_overdue: bool,
+    /// The driver's next step.
+    pub action: PromotionAction,
+}
+
+/// The next step of an automatic promotion.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum PromotionAction {
+    /// The learner has not started or caught up yet.
+    Wait,
+    /// This member does not replicate to the learner. A Go leader needs a request, because it promotes nobody automatically.
+    DeferToLeader,
+    /// Propose the promotion.
+    Promote,
+}
+
+impl AutoPromotion {
+    /// Interval between calls of [`AutoPromotion::on_sample`].
+    pub const SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
+
+    /// Creates the state for a new process.
+    pub fn new(election_timeout: Duration, options: &Options) -> AutoPromotion {
+        AutoPromotion { election_timeout, pending: None, skips_catch_up: options.has_mutation(Mutant::PromotesWithoutCatchUp) }
+    }
+
+    /// Takes a sample of the applied membership. `learners` is empty unless this member is the leader.
+    pub fn on_sample<'a>(
+        &mut self,
+        now: Instant,
+        members: &'a [Member],
+        learners: &[LearnerProgress],
+        is_connected: impl FnOnce(NodeId) -> bool,
+    ) -> Option<PendingPromotion<'a>> {
+        let member = members.iter().find(|member| member.becomes_voter)?;
+        self.pending.take_if(|(id, _)| *id != member.id);
+        let (_, catch_up) = self.pending.get_or_insert_with(|| (member.id, CatchUp::new(now, self.election_timeout)));
+        let progress = learners.iter().find(|learner| learner.id.0 == member.id).filter(|learner| is_connected(learner.id));
+        let action = match progress {
+            Some(_) if self.skips_catch_up => PromotionAction::Promote,
+            // The member has not published its attributes yet.
+            _ if member.name.is_empty() => PromotionAction::Wait,
+            None => PromotionAction::DeferToLeader,
+            Some(progress) if catch_up.on_progress(now, progress.matched, progress.last) => PromotionAction::Promote,
+            Some(_) => PromotionAction::Wait,
+        };
+        if action != PromotionAction::Wait {
+            catch_up.interrupt();
+        }
+        Some(PendingPromotion { member, is_overdue: catch_up.is_overdue(now), action })
+    }
+}
 
 /// Catch-up progress of one member.
 #[derive(Debug)]
-pub struct CatchUp {
+struct CatchUp {
     election_timeout: Duration,
     since: Instant,
     round: Option<Round>,
@@ -30,12 +119,12 @@ struct Round {
 
 impl CatchUp {
     /// Starts tracking a member that awaits promotion.
-    pub fn new(now: Instant, election_timeout: Duration) -> CatchUp {
+    fn new(now: Instant, election_timeout: Duration) -> CatchUp {
         CatchUp { election_timeout, since: now, round: None }
     }
 
     /// Takes a sample at the leader, whose log ends at `last`. Returns whether to promote the member.
-    pub fn on_progress(&mut self, now: Instant, matched: u64, last: u64) -> bool {
+    fn on_progress(&mut self, now: Instant, matched: u64, last: u64) -> bool {
         if let Some(round) = self.round.as_mut().filter(|round| matched < round.target) {
             round.is_slow |= now >= round.deadline;
             return false;
@@ -45,12 +134,12 @@ impl CatchUp {
     }
 
     /// Abandons the current round because the member disconnected or leadership changed.
-    pub fn interrupt(&mut self) {
+    fn interrupt(&mut self) {
         self.round = None;
     }
 
     /// Whether the operator should be warned.
-    pub fn is_overdue(&self, now: Instant) -> bool {
+    fn is_overdue(&self, now: Instant) -> bool {
         now.since(self.since) >= self.election_timeout * OVERDUE_TIMEOUTS
     }
 }

@@ -4,7 +4,6 @@ pub(crate) mod announce;
 pub(crate) mod compactor;
 pub(crate) mod corruption;
 pub(crate) mod data_repair;
-mod learner_limit;
 pub(crate) mod lessor;
 pub(crate) mod membership;
 pub(crate) mod promotion;

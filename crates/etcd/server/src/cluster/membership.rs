@@ -1,14 +1,15 @@
-//! Membership changes requested by operators. They are validated as in etcd, then proposed to the log.
+//! Membership changes requested by operators. [`MembershipCheck`] validates them, and this module proposes them.
 //!
 //! Unlike in etcd, a new voter starts as a learner and is promoted automatically once it has caught up ([`super::promotion`]). A
 //! member that never starts therefore cannot cause quorum loss, even in a single-member cluster.
 
-use super::learner_limit::LearnerLimit;
 use crate::peer::Transport;
 use crate::peer::http::{empty, read_response, request};
+use crate::peer::version::member_versions;
 use crate::shared::handle::{NoResponse, Operation, ReplicaHandle};
-use crate::shared::status::{LearnerProgress, SharedStatus};
+use crate::shared::status::SharedStatus;
 use consensus::NodeId;
+use etcd_member::{LearnerLimit, LearnerProgress, MembershipCheck, Options};
 use etcd_wire::bootstrap::member_id;
 use etcd_wire::error::KnownError;
 use etcd_wire::peer::http::{CLUSTER_ID, DOWNGRADE_ENABLED, parse_id, promote_path};
@@ -22,10 +23,6 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{info, warn};
 
-/// Minimum time that a peer must be connected to count as healthy (etcd's HealthInterval).
-const HEALTH_INTERVAL: Duration = Duration::from_secs(5);
-/// Percentage of the leader's log that a learner needs to count as in sync (etcd's readyPercentThreshold).
-const READY_PERCENT: u64 = 90;
 /// Interval between attempts at a membership change.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -103,49 +100,41 @@ impl MembershipChangeHandle {
     async fn try_add(&self, peer_urls: &[String], is_learner: bool) -> Result<(u64, MembersResult), MembershipRejection> {
         let peer_urls = urls(peer_urls)?;
         let members = if is_learner { self.linearizable_members().await?.members } else { self.members().await? };
-        // Only one voter catches up at a time.
-        if !is_learner && members.iter().any(|member| member.becomes_voter) {
-            return Err(KnownError::TooManyLearners.into());
-        }
-        let version = self.handle.cluster_version().await;
-        let limit = LearnerLimit::new(self.learners_max, version.as_deref(), &members, &self.transport).await;
-        let limit = if is_learner { limit } else { limit.for_voter() };
-        let is_at_limit = members.iter().filter(|member| member.is_learner).count() >= limit.learners_max;
-        if !is_learner {
-            // At the limit, a new voter counts toward the quorum immediately, as in etcd.
-            self.check_addition(&members, is_at_limit)?;
-        } else if is_at_limit {
-            if limit.learners_max < self.learners_max {
-                warn!(
-                    "rejected a further learner: --max-learners applies only at cluster version 3.6, while all started members are \
-                     connected and run Quorate. In a mixed cluster, send the request to a Go member"
-                );
-            }
-            return Err(KnownError::TooManyLearners.into());
-        }
-        let auto_promote = !is_learner && !is_at_limit;
+        let limit = self.learner_limit(&members).await;
         let id = member_id(peer_urls.iter().map(String::as_str), "", Some(wall().0.as_secs())).0;
-        let member =
-            Member { id, peer_urls, is_learner: is_learner || auto_promote, becomes_voter: auto_promote, ..Member::default() };
-        Ok((id, self.change(limit.addition(member)).await?))
+        let change = self.check(&members).add(id, peer_urls, is_learner, limit);
+        if is_learner && change.is_err() && limit.learners_max() < self.learners_max {
+            warn!(
+                "rejected a further learner: --max-learners applies only at cluster version 3.6, while all started members are \
+                 connected and run Quorate. In a mixed cluster, send the request to a Go member"
+            );
+        }
+        Ok((id, self.change(change?).await?))
+    }
+
+    async fn learner_limit(&self, members: &[Member]) -> LearnerLimit {
+        let version = self.handle.cluster_version().await;
+        let has_go_peer = self.transport.link_reports().iter().any(|link| link.is_go);
+        let mut all_report_release = LearnerLimit::depends_on_peers(self.learners_max, has_go_peer);
+        for member in members.iter().filter(|member| member.id != self.local_id().0 && !member.name.is_empty()) {
+            all_report_release = all_report_release
+                && member_versions(&self.transport.shared.client, member)
+                    .await
+                    .is_some_and(|versions| versions.quorate.is_some());
+        }
+        LearnerLimit::new(self.learners_max, version.as_deref(), has_go_peer, all_report_release)
     }
 
     async fn try_remove(&self, id: u64) -> Result<MembersResult, MembershipRejection> {
-        let members = self.members().await?;
-        let is_learner = members.iter().any(|member| member.id == id && member.is_learner);
-        // Always check the removal of the last voter, even without the strict check: no change could ever be committed after it.
-        if !is_learner && (self.strict || voters(&members).count() == 1) {
-            self.check_removal(&members, id)?;
-        }
-        self.change(MemberChange::Remove { id }).await
+        let change = self.check(&self.members().await?).remove(id)?;
+        self.change(change).await
     }
 
     /// Updates a member's peer URLs.
     pub(crate) async fn update(&self, id: u64, peer_urls: &[String]) -> Result<MembersResult, MembershipRejection> {
         let peer_urls = urls(peer_urls)?;
-        // Go members before 3.5.31 overwrite the learner flag with the one in the entry.
-        let is_learner = self.members().await?.iter().any(|member| member.id == id && member.is_learner);
-        self.change(MemberChange::Update { id, peer_urls, is_learner }).await
+        let change = self.check(&self.members().await?).update(id, peer_urls);
+        self.change(change).await
     }
 
     /// Promotes a learner that has caught up. Followers forward the request, because only the leader tracks progress.
@@ -158,9 +147,7 @@ impl MembershipChangeHandle {
         loop {
             let leader = leadership.borrow_and_update().leader;
             let result = match leader {
-                Some(leader) if leader == self.local_id() => {
-                    Some(self.promote_local(id, |learner| learner.matched * 100 >= learner.last * READY_PERCENT).await)
-                }
+                Some(leader) if leader == self.local_id() => Some(self.promote_local(id, LearnerProgress::is_in_sync).await),
                 Some(leader) => match self.forward_promote(leader, id).await {
                     Ok(()) => Some(self.linearizable_members().await),
                     Err(reason) => reason.map(|reason| Err(reason.into())),
@@ -205,20 +192,8 @@ impl MembershipChangeHandle {
 
     async fn promote_if(&self, id: u64, is_in_sync: impl FnOnce() -> bool) -> Result<MembersResult, MembershipRejection> {
         let members = self.linearizable_members().await?.members;
-        match members.iter().find(|member| member.id == id) {
-            None => return Err(KnownError::MemberNotFound.into()),
-            Some(member) if !member.is_learner => return Err(KnownError::MemberNotLearner.into()),
-            Some(_) => {}
-        }
-        if !is_in_sync() {
-            return Err(KnownError::LearnerNotReady.into());
-        }
-        // The learner counts as started (etcd's IsReadyToPromoteMember).
-        let started_voters = started_voters(&members) + 1;
-        if self.strict && started_voters < quorum(voters(&members).count() + 1) {
-            return Err(KnownError::MemberNotEnoughStarted.into());
-        }
-        self.change(MemberChange::Promote { id }).await
+        let change = self.check(&members).promote(id, is_in_sync())?;
+        self.change(change).await
     }
 
     /// Forwards a promotion to a Quorate or Go leader. `Err(None)` means that the peer is not the leader or did not respond.
@@ -257,48 +232,9 @@ impl MembershipChangeHandle {
         Err(None)
     }
 
-    /// etcd's mayAddMember. A member that starts as a learner cannot endanger the quorum, so the connectivity check counts the
-    /// new member only if it votes immediately.
-    fn check_addition(&self, members: &[Member], votes_immediately: bool) -> Result<(), KnownError> {
-        let voter_count = voters(members).count();
-        if votes_immediately && voter_count < 3 {
-            return Err(KnownError::TooManyLearners);
-        }
-        if !self.strict {
-            return Ok(());
-        }
-        let started_voters = started_voters(members);
-        if started_voters < quorum(voter_count + 1) && !(started_voters == 1 && voter_count == 1) {
-            return Err(KnownError::MemberNotEnoughStarted);
-        }
-        if voter_count > 1 && self.healthy_voters(members) < quorum(voter_count + usize::from(votes_immediately)) {
-            return Err(KnownError::Unhealthy);
-        }
-        Ok(())
-    }
-
-    /// etcd's mayRemoveMember.
-    fn check_removal(&self, members: &[Member], id: u64) -> Result<(), KnownError> {
-        let voter_count = voters(members).count();
-        let remaining: Vec<Member> = members.iter().filter(|member| member.id != id).cloned().collect();
-        if started_voters(&remaining) < quorum(voters(&remaining).count()) {
-            return Err(KnownError::MemberNotEnoughStarted);
-        }
-        // Removing a member that is down does not shrink the active quorum.
-        let is_down = id != self.local_id().0 && !self.transport.connected().contains_key(&NodeId(id));
-        if !is_down && self.healthy_voters(members).saturating_sub(1) < quorum(voter_count.saturating_sub(1)) {
-            return Err(KnownError::Unhealthy);
-        }
-        Ok(())
-    }
-
-    /// Counts the voters that have been connected for `HEALTH_INTERVAL`, including this member.
-    fn healthy_voters(&self, members: &[Member]) -> usize {
+    fn check<'a>(&self, members: &'a [Member]) -> MembershipCheck<'a> {
         let connected = self.transport.connected();
-        let is_healthy = |member: &&Member| {
-            member.id == self.local_id().0 || connected.get(&NodeId(member.id)).is_some_and(|&uptime| uptime >= HEALTH_INTERVAL)
-        };
-        voters(members).filter(is_healthy).count()
+        MembershipCheck { local_id: self.local_id(), members, connected, strict: self.strict, options: Options::default() }
     }
 
     async fn change(&self, change: MemberChange) -> Result<MembersResult, MembershipRejection> {
@@ -340,18 +276,6 @@ fn urls(urls: &[String]) -> Result<Vec<String>, KnownError> {
         urls.iter().map(|url| Url::parse(url)).collect::<Result<_, _>>().map_err(|_| KnownError::MemberBadUrls)?;
     urls.sort();
     if urls.is_empty() { Err(KnownError::MemberBadUrls) } else { Ok(urls.iter().map(Url::to_string).collect()) }
-}
-
-fn voters(members: &[Member]) -> impl Iterator<Item = &Member> {
-    members.iter().filter(|member| !member.is_learner)
-}
-
-fn started_voters(members: &[Member]) -> usize {
-    voters(members).filter(|member| !member.name.is_empty()).count()
-}
-
-fn quorum(voters: usize) -> usize {
-    voters / 2 + 1
 }
 
 #[cfg(test)]

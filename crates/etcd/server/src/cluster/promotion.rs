@@ -2,8 +2,8 @@
 
 use super::membership::MembershipChangeHandle;
 use crate::decision_log::DecisionLogger;
-use consensus::{Instant, NodeId};
-use etcd_member::CatchUp;
+use consensus::NodeId;
+use etcd_member::{AutoPromotion, Options, PendingPromotion, PromotionAction};
 use journal::Event;
 use keyspace::Member;
 use runtime::clock::Clock;
@@ -11,59 +11,48 @@ use std::time::Duration;
 use tokio::time::sleep;
 use tracing::{info, warn};
 
-/// Interval between samples of the new member's progress.
-const SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
 /// Interval between promotion requests to a Go leader.
 const REQUEST_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs on every member until it stops.
 pub(crate) async fn run_auto_promotion(membership: MembershipChangeHandle, journal: DecisionLogger) {
     let (clock, shared) = (Clock::new(), &membership.transport.shared);
-    let mut pending: Option<(u64, CatchUp)> = None;
+    let mut promotion = AutoPromotion::new(shared.election_timeout, &Options::default());
     loop {
-        sleep(SAMPLE_INTERVAL).await;
+        sleep(AutoPromotion::SAMPLE_INTERVAL).await;
         // An overloaded replica rejects this read, too.
         let Some(response) = membership.handle.members().await else { continue };
-        let mut overdue = None;
-        if let Some(member) = response.members.iter().find(|member| member.becomes_voter) {
-            pending.take_if(|(id, _)| *id != member.id);
-            let (_, catch_up) = pending.get_or_insert_with(|| (member.id, CatchUp::new(clock.now(), shared.election_timeout)));
-            overdue = catch_up.is_overdue(clock.now()).then(|| describe_overdue(member));
-            try_promote(&membership, member, catch_up, clock.now()).await;
+        let learners = membership.shared_status.learners();
+        let is_connected = |id| membership.transport.connected().contains_key(&id);
+        let pending = promotion.on_sample(clock.now(), &response.members, &learners, is_connected);
+        if let Some(pending) = pending {
+            execute(&membership, pending).await;
         }
+        let overdue = pending.filter(|pending| pending.is_overdue).map(|pending| describe_overdue(pending.member));
         shared.metrics.promotion_overdue(overdue.is_some());
         if membership.shared_status.overdue_promotion() != overdue {
             membership.shared_status.set_overdue_promotion(overdue.clone());
-            if let (Some(warning), Some((id, _))) = (overdue, &pending) {
-                journal.warn(Event::PromotionOverdue { peer: NodeId(*id).to_string() }, warning);
+            if let (Some(warning), Some(pending)) = (overdue, pending) {
+                journal.warn(Event::PromotionOverdue { peer: NodeId(pending.member.id).to_string() }, warning);
             }
         }
     }
 }
 
-async fn try_promote(membership: &MembershipChangeHandle, member: &Member, catch_up: &mut CatchUp, now: Instant) {
-    if member.name.is_empty() {
-        // The member has not published its attributes yet.
-        return;
-    }
-    let (id, transport) = (NodeId(member.id), &membership.transport);
-    let progress = membership.shared_status.learners().into_iter().find(|learner| learner.id == id);
-    let Some(progress) = progress.filter(|_| transport.connected().contains_key(&id)) else {
-        catch_up.interrupt();
-        // A Go leader does not know that the member is to become a voter.
-        let leader = membership.shared_status.status().leader;
-        if let Some(leader) = transport.link_reports().into_iter().find(|peer| peer.is_go && leader == Some(peer.id)) {
-            let _ = membership.forward_promote(leader.id, member.id).await;
-            sleep(REQUEST_INTERVAL).await;
+async fn execute(membership: &MembershipChangeHandle, PendingPromotion { member, action, .. }: PendingPromotion<'_>) {
+    match action {
+        PromotionAction::Wait => {}
+        PromotionAction::DeferToLeader => {
+            let (leader, peers) = (membership.shared_status.status().leader, membership.transport.link_reports());
+            if let Some(leader) = peers.into_iter().find(|peer| peer.is_go && leader == Some(peer.id)) {
+                let _ = membership.forward_promote(leader.id, member.id).await;
+                sleep(REQUEST_INTERVAL).await;
+            }
         }
-        return;
-    };
-    if catch_up.on_progress(now, progress.matched, progress.last) {
-        match membership.promote_local(member.id, |_| true).await {
+        PromotionAction::Promote => match membership.promote_local(member.id, |_| true).await {
             Ok(_) => info!(member = member.name, "promoted a caught-up learner to voter"),
             Err(reason) => warn!(member = member.name, ?reason, "failed to promote a caught-up learner"),
-        }
-        catch_up.interrupt();
+        },
     }
 }
 

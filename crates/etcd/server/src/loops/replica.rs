@@ -26,7 +26,7 @@ use crate::shared::workers::Workers;
 use consensus::{Instant, NodeId, Role, StateMachine, WallTime};
 use etcd_member::{Housekeeping, HousekeepingEffect, HousekeepingExecutor, PeerKinds, Publisher, Startup};
 use etcd_storage::{DataValues, Machine, MembershipFile};
-use keyspace::{KeyspaceResponse, MembersResult, PermissionQuery, Query};
+use keyspace::{KeyspaceResponse, MembersResult, Query};
 use replica::{ProtocolReport, Rejection, RequestToken};
 use runtime::clock::{Clock, wall};
 use runtime::panic_watch::PanicWatch;
@@ -34,7 +34,6 @@ use runtime::task::{poll_batch, spawn};
 use runtime::timer::LoopTimer;
 use std::future::poll_fn;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::sync::mpsc::Sender;
 use std::task::Poll;
 use std::time::Duration;
@@ -336,10 +335,7 @@ impl ReplicaLoop {
                     writes.push((token, command));
                 }
                 Operation::Read(query) => reads.push((register(RequestKindForMetrics::Quorum), query)),
-                Operation::ReadIndex(is_taken) => {
-                    is_taken.store(true, Ordering::SeqCst);
-                    reads.push((register(RequestKindForMetrics::Quorum), Query::CheckPermission(PermissionQuery::Authenticated)));
-                }
+                Operation::ReadIndex(request) => reads.push((register(RequestKindForMetrics::Quorum), request.start())),
                 Operation::LocalRead(query) => {
                     let token = register(RequestKindForMetrics::Member);
                     self.handle(Event::LocalQuery(token, query));

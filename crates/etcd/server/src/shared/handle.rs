@@ -7,12 +7,11 @@ use super::unsent::ResponseReservation;
 use super::views::ViewSender;
 use crate::budget::{BudgetReservation, ByteBudget};
 use consensus::{NodeId, StateMachine};
-use etcd_member::ChecksumScope;
+use etcd_member::{ChecksumScope, Options, ReadIndexRequest, SharedReadIndex};
 use futures_util::FutureExt;
 use futures_util::future::Shared;
 use keyspace::{Command, HashKv, Keyspace, KeyspaceError, KeyspaceResponse, KeyspaceResult, MembersResult, Query};
 use replica::Rejection;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use tokio::sync::{mpsc, oneshot};
 
@@ -46,9 +45,8 @@ pub(crate) enum Operation {
     DeferrableWrite(Command, ViewSender),
     /// A linearizable read.
     Read(Query),
-    /// A read index request shared by several readers. The replica sets the flag before contacting the quorum; later reads need a
-    /// new request.
-    ReadIndex(Arc<AtomicBool>),
+    /// A read index request shared by several readers.
+    ReadIndex(ReadIndexRequest),
     /// A serializable read.
     LocalRead(Query),
     /// Reports that this process's announcement was applied. Has no response.
@@ -80,14 +78,7 @@ pub(crate) struct ReplicaHandle {
     requests: mpsc::UnboundedSender<ReplicaRequest>,
     queued: ByteBudget,
     reads: ByteBudget,
-    read_index: Arc<Mutex<Option<SharedReadIndex>>>,
-}
-
-/// The latest read index request, which several readers can share.
-#[derive(Debug)]
-struct SharedReadIndex {
-    is_taken: Arc<AtomicBool>,
-    outcome: Shared<oneshot::Receiver<RequestOutcome>>,
+    read_index: Arc<Mutex<SharedReadIndex<Shared<oneshot::Receiver<RequestOutcome>>>>>,
 }
 
 impl ReplicaHandle {
@@ -96,7 +87,7 @@ impl ReplicaHandle {
             requests,
             queued: ByteBudget::new(QUEUED_BYTES_MAX),
             reads: ByteBudget::new(READ_BYTES_MAX),
-            read_index: Arc::default(),
+            read_index: Arc::new(Mutex::new(SharedReadIndex::new(&Options::default()))),
         }
     }
 
@@ -132,23 +123,13 @@ impl ReplicaHandle {
     /// the replica's next iteration share one request. `bytes` is the size of the query that the caller holds while waiting.
     pub(crate) async fn wait_read_index(&self, bytes: usize) -> Result<(), NoResponse> {
         let _permit = self.read_permit(bytes)?;
-        let outcome = {
-            let mut latest = self.read_index.lock().unwrap_or_else(PoisonError::into_inner);
-            latest.take_if(|latest| latest.is_taken.load(Ordering::SeqCst));
-            let pending = latest.get_or_insert_with(|| {
-                let ((response_tx, response_rx), is_taken) = (oneshot::channel(), Arc::<AtomicBool>::default());
-                let (operation, permit) = (Operation::ReadIndex(is_taken.clone()), self.queued.force_reserve(0));
-                // If the replica has stopped, the response channel closes and reports it.
-                let _ = self.requests.send(ReplicaRequest {
-                    operation,
-                    response_tx,
-                    reservation: ResponseReservation::default(),
-                    permit,
-                });
-                SharedReadIndex { is_taken, outcome: response_rx.shared() }
-            });
-            pending.outcome.clone()
-        };
+        let outcome = self.read_index.lock().unwrap_or_else(PoisonError::into_inner).join(|request| {
+            let ((response_tx, response_rx), reservation) = (oneshot::channel(), ResponseReservation::default());
+            let (operation, permit) = (Operation::ReadIndex(request), self.queued.force_reserve(0));
+            // If the replica has stopped, the response channel closes and reports it.
+            let _ = self.requests.send(ReplicaRequest { operation, response_tx, reservation, permit });
+            response_rx.shared()
+        });
         match outcome.await {
             Ok(RequestOutcome::Read(..)) => Ok(()),
             Ok(RequestOutcome::Rejected(rejection)) => Err(NoResponse::Rejected(rejection)),
@@ -259,11 +240,11 @@ mod tests {
             read
         };
         let early = [begin(), begin()];
-        let ReplicaRequest { operation: Operation::ReadIndex(is_taken), response_tx, .. } = queue.try_recv().unwrap() else {
+        let ReplicaRequest { operation: Operation::ReadIndex(request), response_tx, .. } = queue.try_recv().unwrap() else {
             panic!()
         };
         assert!(queue.is_empty());
-        is_taken.store(true, Ordering::SeqCst);
+        request.start();
         let mut late = begin();
         response_tx.send(RequestOutcome::Read(consensus::Position::ZERO, Ok(KeyspaceResponse::Done))).unwrap();
         assert_eq!(early.map(FutureExt::now_or_never), [Some(Ok(())); 2]);

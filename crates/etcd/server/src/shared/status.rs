@@ -2,7 +2,7 @@
 
 use arc_swap::ArcSwap;
 use consensus::{NodeId, Role, SmallMap};
-use etcd_member::StartupState;
+use etcd_member::{LearnerProgress, StartupState};
 use journal::StatusEvent;
 use runtime::integrity::Integrity;
 use runtime::page::{LeaderHistory, LeaderPeriod, wall_ms};
@@ -231,14 +231,4 @@ impl SharedStatus {
     fn inner(&self) -> MutexGuard<'_, StatusState> {
         self.inner.lock().expect("lock poisoned")
     }
-}
-
-/// A learner's progress, as the leader sees it.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct LearnerProgress {
-    pub(crate) id: NodeId,
-    /// The learner's match index.
-    pub(crate) matched: u64,
-    /// The leader's last log index.
-    pub(crate) last: u64,
 }
