@@ -221,15 +221,19 @@ impl Tree {
         Ok((TxnOpCode::DELETE, Change::Delete { path }))
     }
 
-    /// Prepares a leader-initiated delete. There is no ACL check, but the node must still be an empty container or TTL node.
+    /// Prepares a leader-initiated delete. There is no ACL check, but the node must still be empty and expired.
     fn prepare_delete_container(&mut self, ctx: &RequestContext, path: String) -> PreparedTxn {
         let parent = self.parent_to_delete_from(&path)?;
         let node = self.pending_node(&path)?;
         if node.children > 0 {
             return Err(ErrorCode::NotEmpty);
         }
-        // Java would delete a persistent node that has replaced the container in the meantime.
-        if matches!(self.owner(&node.stat), EphemeralOwner::Session(_) | EphemeralOwner::Persistent) {
+        // A client may have modified or replaced the node since the scan. Java would delete it, and lose that write.
+        let is_expired = self.is_expired(&node.stat);
+        #[cfg(feature = "mutants")]
+        let is_expired = is_expired
+            || self.deletes_renewed_nodes && matches!(self.owner(&node.stat), EphemeralOwner::Container | EphemeralOwner::Ttl(_));
+        if !is_expired {
             return Err(ErrorCode::BadVersion);
         }
         self.stage_delete(ctx, node, parent);

@@ -1,5 +1,6 @@
 //! Deletes empty containers and expired TTL nodes (Java: `ContainerManager`).
 
+use crate::digest::StoredStat;
 use crate::nodes::NodeSlot;
 use crate::owner::EphemeralOwner;
 use crate::{Settings, Tree};
@@ -73,8 +74,9 @@ impl ContainerSweep {
             SweepCursor::Ttls(after) => (&tree.ttls, after),
         };
         let batch = batch(slots, after);
-        self.candidates
-            .extend(batch.iter().filter(|&&slot| tree.is_expired(slot)).map(|&slot| tree.nodes.get(slot).path.to_string()));
+        let expired =
+            batch.iter().map(|&slot| tree.nodes.get(slot)).filter(|node| node.children() == 0 && tree.is_expired(&node.stat));
+        self.candidates.extend(expired.map(|node| node.path.to_string()));
         let last = batch.last().copied().filter(|_| batch.len() == SCAN_BATCH_SIZE);
         self.cursor = match (cursor, last) {
             (SweepCursor::Containers(_), Some(last)) => Some(SweepCursor::Containers(Some(last))),
@@ -92,17 +94,15 @@ fn batch(slots: &BTreeSet<NodeSlot>, after: Option<NodeSlot>) -> Vec<NodeSlot> {
 }
 
 impl Tree {
-    /// Whether the node is childless and is a used container, a container unused for too long, or an expired TTL node.
-    fn is_expired(&self, slot: NodeSlot) -> bool {
-        let node = self.nodes.get(slot);
-        let age = self.wall.saturating_sub(node.stat.mtime);
+    /// Whether a childless node is a used container, a container unused for too long, or an expired TTL node.
+    pub(crate) fn is_expired(&self, stat: &StoredStat) -> bool {
+        let age = self.wall.saturating_sub(stat.mtime);
         let never_used = i64::try_from(self.settings.container_never_used.as_millis()).unwrap_or(i64::MAX);
-        node.children() == 0
-            && match self.owner(&node.stat) {
-                // A newly created container is empty too, but must be kept.
-                EphemeralOwner::Container => node.stat.cversion > 0 || (never_used != 0 && age > never_used),
-                EphemeralOwner::Ttl(ttl) => ttl != 0 && age > ttl,
-                EphemeralOwner::Persistent | EphemeralOwner::Session(_) => false,
-            }
+        match self.owner(stat) {
+            // A newly created container is empty too, but must be kept.
+            EphemeralOwner::Container => stat.cversion > 0 || (never_used != 0 && age > never_used),
+            EphemeralOwner::Ttl(ttl) => ttl != 0 && age > ttl,
+            EphemeralOwner::Persistent | EphemeralOwner::Session(_) => false,
+        }
     }
 }

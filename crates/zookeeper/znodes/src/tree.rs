@@ -23,6 +23,9 @@ use core::fmt;
 /// and `ContainerManager`).
 pub struct Tree {
     pub(crate) settings: Settings,
+    /// A bug for mutation testing: a container or TTL node is deleted even if it was renewed after the scan.
+    #[cfg(feature = "mutants")]
+    pub deletes_renewed_nodes: bool,
     pub(crate) applied: Position,
     pub(crate) now: Instant,
     /// Milliseconds since the Unix epoch.
@@ -100,6 +103,8 @@ impl Tree {
             ensemble: None,
             prepared_reconfig: Position::ZERO,
             internal_requests: 0,
+            #[cfg(feature = "mutants")]
+            deletes_renewed_nodes: false,
             settings,
         }
     }
@@ -107,6 +112,11 @@ impl Tree {
     /// The tree's settings.
     pub fn settings(&self) -> &Settings {
         &self.settings
+    }
+
+    /// Changes the settings of a restored tree before it serves. `extended_types`, `digest` and `hash_seed` must not change.
+    pub fn settings_mut(&mut self) -> &mut Settings {
+        &mut self.settings
     }
 
     /// Returns a node's Stat, as clients see it.

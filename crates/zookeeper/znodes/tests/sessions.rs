@@ -214,6 +214,26 @@ fn ttl_counts_from_last_modification() {
 }
 
 #[test]
+fn ttl_node_that_is_modified_after_the_scan_is_kept() {
+    let container_check_interval = Duration::from_secs(3);
+    let mut leader = Leader::new(Settings {
+        containers_per_minute: 60,
+        container_check_interval,
+        extended_types: true,
+        ..Settings::default()
+    });
+    for path in ["/a", "/b"] {
+        leader.execute(create_as(path, "", ttl(2_000))).unwrap();
+    }
+    leader.advance_clock(3_000);
+    assert_eq!(leader.run_timers(), [Ok(OpResponse::Deleted)]);
+    leader.execute(set("/b", "renewed", -1)).unwrap();
+    leader.advance_clock(1_000);
+    assert_eq!(leader.run_timers(), [Err(ErrorCode::BadVersion)]);
+    assert!(leader.tree.stat("/b").is_some());
+}
+
+#[test]
 fn container_deletions_are_rate_limited() {
     let settings =
         Settings { containers_per_minute: 60, container_check_interval: Duration::from_secs(1), ..Settings::default() };
@@ -236,6 +256,8 @@ fn container_deletions_are_rate_limited() {
 fn container_deletion_emits_event() {
     let mut leader = leader();
     leader.execute(create_as("/c", "", CreateMode::Container)).unwrap();
+    leader.execute(create("/c/x", "")).unwrap();
+    leader.execute(delete("/c/x", -1)).unwrap();
     leader.events.clear();
     leader.execute_as(0, &[], WriteOp::DeleteContainer { path: "/c".into() }).unwrap();
     assert!(matches!(leader.events[..], [Event::Node { kind: NodeEventKind::Deleted, .. }]));
