@@ -80,7 +80,7 @@ pub use send::{SendResult, Sockets};
 pub use session::SessionTouch;
 pub use stats::ConnectionStats;
 pub use summary::{AvgMinMax, Distribution, PacketSizes};
-pub use view::{ServerView, reported_position};
+pub use view::{ServerView, is_read_only, reported_position};
 
 /// A known bug that the simulator must find.
 #[cfg(feature = "mutants")]
@@ -104,6 +104,18 @@ pub enum Mutant {
     HoldsThroughSnapshot,
     /// A connection is held although its session has written through another server.
     HoldsMovedSession,
+    /// A watcher gets events for nodes that it may not read.
+    NotifiesWithoutReadPermission,
+    /// setWatches2 restores no persistent watches.
+    ForgetsPersistentWatches,
+    /// setWatches restores child watches as data watches.
+    RestoresChildWatchesAsDataWatches,
+    /// A local session is not upgraded before it creates an ephemeral node.
+    SkipsSessionUpgrade,
+    /// Read-only connections stay open when read-only mode ends.
+    KeepsReadOnlyConnections,
+    /// A rejection that waits for earlier writes keeps the zxid from before them.
+    RejectsWithOldZxid,
 }
 
 /// The result of a client's request.

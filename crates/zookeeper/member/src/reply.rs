@@ -74,8 +74,15 @@ impl Connections {
     }
 
     fn send_encoded(&mut self, id: ConnectionId, reply: &[u8], then_close: bool) {
+        // The reply may have waited for writes. Clients adopt its zxid, so an older one would let them reconnect to a server that
+        // lacks those writes.
+        let zxid_min = self.get(id).map_or(0, |connection| connection.stats.last_zxid);
+        #[cfg(feature = "mutants")]
+        let zxid_min = if self.mutant == Some(crate::Mutant::RejectsWithOldZxid) { 0 } else { zxid_min };
         let Some(connection) = self.get_mut(id) else { return };
+        let start = connection.output.len();
         connection.output.extend_from_slice(reply);
+        raise_zxid(&mut connection.output[start..], zxid_min);
         connection.stats.sent += 1;
         self.totals.record_sent(reply.len() - 4);
         self.mark_dirty(id);
@@ -121,6 +128,15 @@ impl Connections {
         if op == opcode::CLOSE_SESSION {
             self.close(id);
         }
+    }
+}
+
+/// Raises the zxid of an encoded reply, unless it has none.
+fn raise_zxid(reply: &mut [u8], zxid_min: i64) {
+    // │ length: int │ xid: int │ zxid: long │
+    let zxid = reply[8..].first_chunk_mut().expect("a reply has a header");
+    if (1..zxid_min).contains(&i64::from_be_bytes(*zxid)) {
+        *zxid = zxid_min.to_be_bytes();
     }
 }
 

@@ -57,6 +57,12 @@ impl<'a> ServerView<'a> {
     }
 }
 
+/// Whether to use a [read-only view](ServerView::read_only). The protocol decides that, and the replica must have learned that
+/// there is no leader.
+pub fn is_read_only(status: &Status, serving: bool, protocol_serves_read_only: impl FnOnce() -> bool) -> bool {
+    !serving && status.role == Role::Candidate && protocol_serves_read_only()
+}
+
 /// The last position, as reported to clients. Until the first write of its epoch, an ensemble's leader reports the start of that
 /// epoch, which is not a transaction (Java: `Leader.startZkServer`). Followers report their last applied transaction.
 pub fn reported_position(status: &Status, standalone: bool, serving: bool) -> Position {

@@ -28,7 +28,7 @@ use crate::metrics::MemberCounters;
 use crate::net::encryption::is_port_probe;
 use crate::replica_state::{Mode, ReplicaThreadState};
 use crate::status::lock;
-use consensus::{Instant, Position, Role};
+use consensus::{Instant, Position};
 use replica::RequestToken;
 use runtime::clock::{random_u64, wall};
 use socket_task::SocketWriter;
@@ -215,9 +215,11 @@ impl Clients {
         self.core.serving() && (config.leader_serves || self.core.mode() != Mode::Leader)
     }
 
-    /// Whether read-only clients are served. The protocol decides that, and the replica must have learned that there is no leader.
+    /// Whether read-only clients are served.
     pub(crate) fn is_read_only(&self) -> bool {
-        !self.core.serving() && self.core.status().role == Role::Candidate && lock(&self.core.shared.protocol).serves_read_only
+        zookeeper_member::is_read_only(&self.core.status(), self.core.serving(), || {
+            lock(&self.core.shared.protocol).serves_read_only
+        })
     }
 
     /// Gives mutable access to the connections during an iteration of the replica loop.

@@ -57,6 +57,19 @@ fn local_session_does_not_involve_leader() {
 }
 
 #[test]
+fn rejection_behind_a_write_has_the_zxid_of_that_write() {
+    let mut harness = harness(false);
+    let id = harness.client();
+    harness.call(id, &RequestWithHeader::write(1, create("/a", "")));
+    harness.run_iteration();
+    harness.call(id, &RequestWithHeader::write(2, create("/b", "")));
+    harness.call(id, &RequestWithHeader::write(3, ephemeral("/e")));
+    harness.run_iteration();
+    let (zxid, reply) = (harness.tree.applied().zxid() as i64, Err(znodes::ErrorCode::EphemeralOnLocalSession.number()));
+    assert_eq!(harness.receive(id).pop(), Some(FrameFromServer::Reply { xid: 3, zxid, reply }));
+}
+
+#[test]
 fn session_is_upgraded_before_ephemeral_create() {
     for write in [ephemeral("/e"), WriteOp::Multi(vec![create("/a", ""), ephemeral("/e")])] {
         let mut harness = harness(true);
