@@ -305,6 +305,18 @@ impl<V: ValueStore> Keyspace<V> {
         self.fetches_all = true;
     }
 
+    /// Injects a bug for mutation testing: the stored alarms are not loaded.
+    #[cfg(feature = "mutants")]
+    pub fn inject_alarm_loss(&mut self) {
+        self.alarms = Alarms::default();
+    }
+
+    /// Injects a bug for mutation testing: the failure branch of a transaction needs no permissions.
+    #[cfg(feature = "mutants")]
+    pub fn inject_unchecked_failure_branch(&mut self) {
+        self.auth.skips_failure_branch = true;
+    }
+
     /// Enables or disables lease checkpoints. See [`LeaseFailoverSettings::checkpoints`].
     pub fn set_lease_checkpoints(&mut self, checkpoints: bool) {
         self.expiry.settings.checkpoints = checkpoints;

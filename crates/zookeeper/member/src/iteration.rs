@@ -183,6 +183,10 @@ impl Connections {
     /// Runs `work`, which may read the current server state. No results may be buffered.
     pub(crate) fn with_view(&mut self, view: &ServerView<'_>, work: impl FnOnce(&mut Connections)) {
         assert!(self.outputs.is_empty(), "client request processed before the iteration's results were sent");
+        #[cfg(feature = "mutants")]
+        if self.mutant == Some(crate::Mutant::KeepsReadOnlyConnections) {
+            self.was_read_only = false;
+        }
         if core::mem::replace(&mut self.was_read_only, view.read_only) && !view.read_only {
             // There may be a leader now, so make read-only clients reconnect.
             self.close_all();

@@ -57,6 +57,10 @@ impl Connections {
             self.reply_in_order(view, id, false, |out| encode_reply(xid, view.zxid, op, &rejection, out));
             return LocalWriteAction::Replied;
         }
+        #[cfg(feature = "mutants")]
+        if self.mutant == Some(crate::Mutant::SkipsSessionUpgrade) {
+            return LocalWriteAction::Forward;
+        }
         if !self.poll_write_id(id, (session, UPGRADE_XID)) {
             return LocalWriteAction::Wait;
         }

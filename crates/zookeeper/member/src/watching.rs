@@ -45,6 +45,10 @@ impl Connections {
         let Some(connection) = self.get(watcher).filter(|connection| connection.stage != ConnectionStage::Closing) else {
             return false;
         };
+        #[cfg(feature = "mutants")]
+        if self.mutant == Some(crate::Mutant::NotifiesWithoutReadPermission) {
+            return true;
+        }
         self.settings.tree.allows(acl, Permissions::READ, &connection.ids)
     }
 
@@ -150,6 +154,12 @@ impl Connections {
         mut renewal: SetWatches,
         received_at: Instant,
     ) {
+        #[cfg(feature = "mutants")]
+        match self.mutant {
+            Some(crate::Mutant::ForgetsPersistentWatches) => renewal.persistent.clear(),
+            Some(crate::Mutant::RestoresChildWatchesAsDataWatches) => renewal.data.append(&mut renewal.child),
+            _ => {}
+        }
         let missed = self.watches.restore(view.tree, id, &mut renewal, WATCH_BATCH_SIZE);
         self.notify_watchers(MISSED_EVENT_ZXID, &missed);
         if !renewal.is_empty() {
