@@ -61,6 +61,8 @@ pub(crate) struct MemberRecord<P: SystemUnderTest> {
     pub(crate) commit: u64,
     /// Highest ordinal applied to the state machine.
     pub(crate) applied: u64,
+    /// ZooKeeper: the last entry that was delivered in read-only mode, and may be applied without being committed.
+    pub(crate) read_only_limit: Position,
     /// The log from ordinal 1, including unsynced entries.
     pub(crate) log: Vec<EntryRecord>,
     /// Number of synced log entries.
@@ -104,6 +106,7 @@ impl<P: SystemUnderTest> MemberRecord<P> {
             states: MemberStates::default(),
             commit: 0,
             applied: 0,
+            read_only_limit: Position::ZERO,
             log: Vec::new(),
             synced: 0,
             hard_state: HardState::default(),
@@ -190,6 +193,10 @@ impl<P: SystemUnderTest> Checker<P> {
     /// Whether the members that satisfy `holds` form a quorum in any configuration.
     pub(crate) fn is_quorum(&self, holds: impl Fn(NodeId) -> bool) -> bool {
         self.configurations.iter().any(|configuration| configuration.is_quorum(&holds))
+    }
+
+    pub(crate) fn is_committed(&self, position: Position) -> bool {
+        position == Position::ZERO || self.committed.binary_search_by_key(&position, |entry| entry.position).is_ok()
     }
 
     /// The ordinal at which `op` was committed, if any.

@@ -43,6 +43,7 @@ mod disk;
 mod driver;
 mod event_queue;
 mod fault;
+mod feature;
 mod history;
 mod hosts;
 mod invariant;

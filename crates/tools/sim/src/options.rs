@@ -106,6 +106,20 @@ pub enum Mutant {
     Etcd(etcd_member::Mutant),
     /// Values are read for responses that contain none.
     ReadsUnneededValues,
+    /// etcd: alarms are lost in a restart or a snapshot.
+    ForgetsAlarms,
+    /// etcd: the failure branch of a transaction needs no permissions.
+    SkipsFailureBranchPermissions,
+    /// ZooKeeper: ACLs are not checked.
+    SkipsAclChecks,
+    /// ZooKeeper: a container is deleted before it has had a child.
+    DeletesUnusedContainers,
+    /// ZooKeeper: a container or TTL node is deleted even if it was renewed after the scan.
+    DeletesRenewedNodes,
+    /// ZooKeeper: containers and TTL nodes are never deleted.
+    KeepsExpiredNodes,
+    /// ZooKeeper: read-only mode starts before the log is applied.
+    ReadOnlyBeforeReplay,
     /// A new leader starts each lease with its full time to live.
     RestartsLeasesInFull,
     /// A member created on a new disk reuses the old data directory id.

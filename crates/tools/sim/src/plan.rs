@@ -1,6 +1,7 @@
 //! Derives the plan of a run from its seed: fault kinds, fault rate and member settings.
 
 use crate::fault::Fault;
+use crate::feature::Feature;
 use crate::hosts::{HOST_FAULTS, HostPlan};
 use crate::network::PathConditions;
 use crate::options::{SimOptions, SimTarget};
@@ -24,6 +25,7 @@ pub(crate) struct Plan<P: SystemUnderTest> {
     pub(crate) chaos_until: Instant,
     /// The kinds of faults in this run. (Swarm testing: a random subset each time finds more bugs than all kinds at once.)
     pub(crate) enabled: Vec<Fault>,
+    pub(crate) features: Vec<Feature>,
     /// Typical interval between faults. The maximum is twice this.
     pub(crate) fault_interval: Duration,
     /// Maximum duration of a random fault.
@@ -133,6 +135,7 @@ impl<P: SystemUnderTest> Plan<P> {
             joins_max: P::joins_max(options),
             chaos_until: Instant::ZERO + Duration::from_secs(options.seconds),
             enabled,
+            features: Feature::select(options),
             hosts: HostPlan::new(options, &mut host_rng),
             fault_interval: Duration::from_millis(fault_intervals[rng.below(4) as usize]),
             fault_duration_max: Duration::from_secs(fault_seconds_max),
@@ -194,6 +197,10 @@ impl<P: SystemUnderTest> Plan<P> {
     /// Maximum number of members over the whole run.
     pub(crate) fn members_max(&self) -> usize {
         self.members + self.joins_max
+    }
+
+    pub(crate) fn uses(&self, feature: Feature) -> bool {
+        self.features.contains(&feature)
     }
 
     pub(crate) fn is_enabled(&self, fault: Fault) -> bool {

@@ -40,6 +40,8 @@ struct Operation {
     is_local: bool,
     /// Probes belong to no client session, so they have no earlier observations.
     is_probe: bool,
+    /// The state machine must reject this write, so it has no effect although it is committed.
+    is_void: bool,
     state: OperationState,
 }
 
@@ -54,6 +56,8 @@ enum OperationState {
         ordinal: u64,
     },
     Rejected(Rejection),
+    /// The state machine rejected the write.
+    Failed,
     TimedOut,
 }
 
@@ -86,6 +90,7 @@ impl Workload {
             committed_before: 0,
             is_local: false,
             is_probe: false,
+            is_void: false,
             state: OperationState::TimedOut,
         };
         Workload {
@@ -136,6 +141,11 @@ impl Workload {
         vec![write, ClientCall::Read(op, key)]
     }
 
+    /// Records that the state machine must reject a committed write.
+    pub(crate) fn mark_void(&mut self, op: u64) {
+        self.operations[op as usize].is_void = true;
+    }
+
     /// Allocates an operation id for an operator's request. No client waits for it.
     pub(crate) fn operator_op_id(&mut self) -> u64 {
         self.operations.push(self.operations[0]);
@@ -172,6 +182,7 @@ impl Workload {
             committed_before: 0,
             is_local: false,
             is_probe: false,
+            is_void: false,
             state: OperationState::Pending,
         });
         self.pending[client].push(op);
@@ -241,6 +252,7 @@ impl Workload {
             return None;
         }
         operation.state = match outcome {
+            RequestResult::Applied(..) if operation.is_void => OperationState::Failed,
             RequestResult::Applied(position, response) | RequestResult::Read(position, response) => {
                 self.success_count += 1;
                 let state = to_succeeded(position, response, checker);
@@ -335,6 +347,7 @@ fn completed<P: SystemUnderTest>(op: u64, operation: &Operation, checker: &Check
         called = Instant::ZERO;
     }
     let (returned, register, ordinal) = match (state, change) {
+        _ if operation.is_void => return None,
         (OperationState::Succeeded { register, ordinal, .. }, None) if is_local => (Instant::NEVER, register, ordinal),
         (OperationState::Succeeded { at, register, ordinal }, _) => (at, register, ordinal),
         (_, Some(_)) => (Instant::NEVER, RegisterObservation { value: None, version: None }, checker.committed_at(op)?),

@@ -179,6 +179,9 @@ impl<P: SystemUnderTest> World<P> {
         let line =
             format!("{members} members; {}; {}; {scenario}", P::describe_config(config), self.plan.hosts.describe(*members));
         self.trace.record(self.now, 0, || line);
+        if !self.plan.features.is_empty() {
+            self.trace.record(self.now, 0, || format!("enabled features: {:?}", self.plan.features));
+        }
         for member in 0..self.members.len() {
             let delay = self.rng.between(Duration::ZERO, Duration::from_millis(100));
             self.schedule_after(delay, SimEvent::Start { member });

@@ -9,12 +9,12 @@ use sim::{Invariant, Mutant, SimOptions, SimTarget, Violation, run};
 /// Maximum number of seeds in a search.
 const SEEDS_MAX: u64 = 40;
 
-fn assert_detected(target: SimTarget, mutant: Mutant) {
+pub(crate) fn assert_detected(target: SimTarget, mutant: Mutant) {
     // A crash alone does not count.
     find_violation(target, mutant, |violation| violation.invariant != Invariant::NoCrash);
 }
 
-fn assert_violates(target: SimTarget, mutant: Mutant, invariant: Invariant) {
+pub(crate) fn assert_violates(target: SimTarget, mutant: Mutant, invariant: Invariant) {
     find_violation(target, mutant, |violation| violation.invariant == invariant);
 }
 

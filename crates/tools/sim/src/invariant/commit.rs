@@ -84,6 +84,7 @@ impl<P: SystemUnderTest> Checker<P> {
         let ordinal = record.applied;
         match self.committed.get(ordinal as usize - 1) {
             Some(logged) if logged.position == position && logged.op == op => {}
+            _ if position <= record.read_only_limit && self.histories.ordinal(position) == Some(ordinal) => {}
             logged => {
                 let detail =
                     format!("member {} applied {position} (operation {op}), but the committed entry is {logged:?}", member + 1);

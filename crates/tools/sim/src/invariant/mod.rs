@@ -105,6 +105,20 @@ pub enum Invariant {
     AtomicLeaseRevocation,
     /// A new leader expires each lease after the remaining TTL of its last checkpoint.
     LeaseTtlPreserved,
+    /// A request succeeds only with the required permissions, and is denied only without them.
+    PermissionsAreEnforced,
+    /// An alarm rejects exactly the commands that it restricts, on all members, until it is disarmed (etcd).
+    AlarmsAreEnforced,
+    /// A member accepts no membership change that leaves it without a healthy quorum, and rejects none in a healthy cluster (etcd).
+    ChangesKeepQuorum,
+    /// A learner is promoted automatically if and only if it keeps up with the leader (etcd).
+    PromotionAwaitsCatchUp,
+    /// A container or TTL node is deleted once it is due, and not before (ZooKeeper).
+    NodesExpireWhenDue,
+    /// A local session is valid only on its server, and becomes global exactly for an ephemeral node (ZooKeeper).
+    LocalSessionsStayLocal,
+    /// A read-only session exists only without a leader, cannot write, and sees all that its server has served (ZooKeeper).
+    ReadOnlyModeIsSafe,
     /// The histories of an old and a re-bootstrapped cluster never mix, and data once stored on a quorum remains on some disk.
     HistoriesNeverMix,
     /// After the chaos phase, the healed core has a stable leader, serves all requests, and converges.
@@ -151,6 +165,13 @@ impl Invariant {
             | Invariant::LeasesExpireInLeaderTerm
             | Invariant::AtomicLeaseRevocation
             | Invariant::LeaseTtlPreserved
+            | Invariant::PermissionsAreEnforced
+            | Invariant::AlarmsAreEnforced
+            | Invariant::ChangesKeepQuorum
+            | Invariant::PromotionAwaitsCatchUp
+            | Invariant::NodesExpireWhenDue
+            | Invariant::LocalSessionsStayLocal
+            | Invariant::ReadOnlyModeIsSafe
             | Invariant::HistoriesNeverMix
             | Invariant::Liveness
             | Invariant::RecoveryTime

@@ -25,6 +25,7 @@ use crate::fault::Fault;
 use crate::history::EntryRecord;
 use crate::invariant::durable::RecoveredState;
 use crate::linear::ClientOperationRecord;
+use crate::member_change::MemberChange;
 use crate::options::SimOptions;
 use crate::plan::Plan;
 use crate::rare_state::StateSet;
@@ -69,6 +70,15 @@ pub(crate) trait Stack: Sized + 'static {
     fn op_of(entry: &Entry) -> u64;
     /// Prepares a restored machine for a member's process.
     fn prepare_machine(_world: &World<Raft<Self>>, _member: usize, _machine: &mut Self::Machine) {}
+    /// Whether `member` accepts the operator's change. It may also adjust the request.
+    fn admit_change(
+        _world: &mut World<Raft<Self>>,
+        _member: usize,
+        _change: MemberChange,
+        _request: &mut <Self::Machine as consensus::StateMachine>::Request,
+    ) -> bool {
+        true
+    }
     /// See [`SystemUnderTest::start_clients`].
     fn start_clients(_world: &mut World<Raft<Self>>) {}
     /// See [`SystemUnderTest::respond_to_client`].

@@ -19,7 +19,7 @@ use crate::plan::Plan;
 use crate::registers::{Change, Command, RegisterMachine};
 use crate::trace::TraceLine;
 use crate::world::{Phase, SimEvent, World, id, member_index};
-use consensus::{Configuration, NodeId, Position, Rng};
+use consensus::{Configuration, NodeId, Position, Rng, StateMachine};
 use replica::{Event, RequestToken};
 use std::time::Duration;
 
@@ -216,15 +216,20 @@ impl<S: Stack> World<Raft<S>> {
                 MemberChange::Remove(leader.filter(|_| rng.one_in(1, 3)).unwrap_or(random_member))
             }
         };
+        self.try_add_pending(change).then_some(change)
+    }
+
+    /// Returns false if the change could cause quorum loss.
+    fn try_add_pending(&mut self, change: MemberChange) -> bool {
         if self.links.operator.pending.contains(&change) {
-            return Some(change);
+            return true;
         }
         self.links.operator.pending.push(change);
-        if self.has_quorum(&self.live_configurations(), None) {
-            return Some(change);
+        let is_safe = self.has_quorum(&self.live_configurations(), None);
+        if !is_safe {
+            self.links.operator.pending.pop();
         }
-        self.links.operator.pending.pop();
-        None
+        is_safe
     }
 
     fn has_caught_up(&self, learner: usize) -> bool {
@@ -247,7 +252,7 @@ impl<S: Stack> World<Raft<S>> {
         Some(MemberChange::Add(id(new_member)))
     }
 
-    /// Proposes a change through a random member. Returns the operation number, or 0 if no member is available.
+    /// Proposes a change through a random member. Returns the operation number, or 0 if no member accepts it.
     fn propose_change(&mut self, change: MemberChange) -> u64 {
         let available: Vec<usize> =
             (0..self.members.len()).filter(|&node| self.members[node].process.is_some() && !self.members[node].paused).collect();
@@ -262,14 +267,34 @@ impl<S: Stack> World<Raft<S>> {
     }
 
     fn propose_change_through(&mut self, member: usize, change: MemberChange) -> u64 {
+        let (op, mut request) = self.change_request(member, change);
+        if !S::admit_change(self, member, change, &mut request) {
+            return 0;
+        }
+        self.submit_change(member, change, op, request);
+        op
+    }
+
+    /// Proposes a change that `member` has decided on. It is lost if it conflicts with the operator's guarantees.
+    pub(super) fn propose_automatic_change(&mut self, member: usize, change: MemberChange) {
+        if !self.links.operator.is_done && self.try_add_pending(change) {
+            let (op, request) = self.change_request(member, change);
+            self.submit_change(member, change, op, request);
+        }
+    }
+
+    fn change_request(&mut self, member: usize, change: MemberChange) -> (u64, <S::Machine as StateMachine>::Request) {
         let op = self.workload.operator_op_id();
+        let command = Command { op, key: 0, change: Change::Members(change), padding: 0, position: Position::ZERO };
+        (op, S::Machine::request(member, command))
+    }
+
+    fn submit_change(&mut self, member: usize, change: MemberChange, op: u64, request: <S::Machine as StateMachine>::Request) {
         self.checker.borrow_mut().protocol.changes.insert(op, change);
         let token = RequestToken(self.next_transfer_token);
         self.next_transfer_token -= 1;
         self.fault(Fault::ServerListChange, || format!("{change}, proposed through m{} (operation {op})", member + 1));
-        let command = Command { op, key: 0, change: Change::Members(change), padding: 0, position: Position::ZERO };
-        self.feed(member, Event::Requests(vec![(token, S::Machine::request(member, command))]));
-        op
+        self.feed(member, Event::Requests(vec![(token, request)]));
     }
 
     /// Fixes the membership for the liveness check: heals all members until every change is committed and known, then briefly

@@ -7,6 +7,8 @@ use super::client_ports::ClientPortEvent;
 use super::server_changes::ensemble;
 use super::session_clients::SessionClientsAndPorts;
 use super::snapshot_format::{RegistersAsZnodesFormat, node};
+use super::tree_history::SharedTreeHistory;
+use super::tree_model::is_modeled;
 use super::{Stack, Zab};
 use crate::driver::ReplicaEvent;
 use crate::history::mix_bytes;
@@ -104,7 +106,13 @@ impl Stack for ZooKeeperStack {
     }
 
     fn check_counts(world: &World<Zab<ZooKeeperStack>>) -> SmallMap<&'static str, u64> {
-        world.clients.check_counts.clone()
+        let mut counts = world.clients.check_counts.clone();
+        counts.insert("nodes expired", world.clients.tree_history.borrow().expired_nodes);
+        counts
+    }
+
+    fn check_clients_in_calm(world: &mut World<Zab<ZooKeeperStack>>, core: &[usize]) {
+        world.await_node_expiry(core);
     }
 
     fn on_port(world: &mut World<Zab<ZooKeeperStack>>, member: usize, incarnation: u64, event: ClientPortEvent) {
@@ -119,6 +127,8 @@ pub(super) fn register_session(member: usize) -> i64 {
 
 /// Number of permanent sessions.
 const REGISTER_SESSIONS: usize = 64;
+/// Difference between the wall clocks of consecutive servers.
+const WALL_CLOCK_SKEW: Duration = Duration::from_millis(100);
 /// The number of registers.
 const REGISTERS: u16 = 64;
 
@@ -130,6 +140,7 @@ fn op_of(session: i64, cxid: i32) -> u64 {
 /// A tree with checks around each call.
 pub(crate) struct CheckedTree {
     tree: Tree,
+    pub(super) history: Option<SharedTreeHistory>,
     /// The tree was restored from a fuzzy snapshot, and is consistent from this position on.
     consistent_from: Position,
     /// The fuzzy snapshot that is being written, if there is one.
@@ -145,13 +156,16 @@ pub(crate) struct CheckedTree {
 
 pub(super) fn settings() -> Settings {
     let tick = Duration::from_millis(500);
-    // Skip ACL checks so that any client may reconfigure.
-    Settings { tick, session_timeout_min: tick * 2, session_timeout_max: tick * 20, skip_acl: true, ..Settings::default() }
+    Settings { tick, session_timeout_min: tick * 2, session_timeout_max: tick * 20, extended_types: true, ..Settings::default() }
 }
 
 impl CheckedTree {
     pub(super) fn tree(&self) -> &Tree {
         &self.tree
+    }
+
+    pub(super) fn tree_mut(&mut self) -> &mut Tree {
+        &mut self.tree
     }
 
     /// Provides the ensemble state to the leader's tree.
@@ -162,6 +176,15 @@ impl CheckedTree {
     /// Returns the sessions that have expired since the last call.
     pub(super) fn take_expired(&mut self) -> Vec<i64> {
         std::mem::take(&mut self.expired_sessions)
+    }
+
+    /// TTLs need roughly synchronized wall clocks, whereas the members' monotonic clocks are hours apart.
+    fn wall_time(&self) -> WallTime {
+        WallTime(
+            self.listener.as_ref().map_or(Duration::ZERO, |(member, listener)| {
+                listener.time().since(Instant::ZERO) + WALL_CLOCK_SKEW * *member as u32
+            }),
+        )
     }
 
     fn is_consistent(&self) -> bool {
@@ -299,12 +322,12 @@ impl StateMachine for CheckedTree {
     type Event = znodes::Event;
     type Cursor = znodes::SnapshotCursor;
 
-    fn tell_time(&mut self, now: Instant, wall: WallTime) {
+    fn tell_time(&mut self, now: Instant, _: WallTime) {
         self.now = now;
-        self.tree.tell_time(now, wall);
+        self.tree.tell_time(now, self.wall_time());
     }
 
-    fn prepare(&mut self, next: Position, wall: WallTime, from: NodeId, request: ClientWriteRequest) -> znodes::Txn {
+    fn prepare(&mut self, next: Position, _: WallTime, from: NodeId, request: ClientWriteRequest) -> znodes::Txn {
         match request.op {
             WriteOp::CreateSession { timeout } => drop(self.last_active.insert(request.session, (self.now, millis(timeout)))),
             WriteOp::CloseSession => drop(self.closing.insert(request.session)),
@@ -313,7 +336,12 @@ impl StateMachine for CheckedTree {
         // A leader learns of an observer's new master only when clients reconnect. Register clients never do, so pin their
         // sessions to their server.
         let from = if op_of(request.session, request.cxid) == 0 { from } else { NodeId((request.session >> 56) as u64) };
-        self.tree.prepare(next, wall, from, request)
+        let modeled = is_modeled(&request.op).then(|| request.clone());
+        let txn = self.tree.prepare(next, self.wall_time(), from, request);
+        if let Some(history) = &self.history {
+            history.borrow_mut().on_prepared(self.tree.applied(), modeled, &txn);
+        }
+        txn
     }
 
     fn abandon(&mut self) {
@@ -436,6 +464,7 @@ impl Restore for CheckedTree {
         let (last_active, closing, expired_sessions) = (SmallMap::new(), SmallSet::new(), Vec::new());
         Ok(CheckedTree {
             tree,
+            history: None,
             consistent_from,
             fuzzy_snapshot: Weak::new(),
             listener: None,

@@ -14,6 +14,7 @@ use super::client_threads::{ClientThreadCommand, ClientThreads};
 use super::{LinkOrClientEvent, Zab};
 use crate::driver::ReplicaEvent;
 use crate::invariant::Invariant;
+use crate::plan::Plan;
 use crate::system_under_test::FIRST_CLIENT_TOKEN;
 use crate::world::{SimEvent, World};
 use bytes::{Bytes, BytesMut};
@@ -24,8 +25,8 @@ use std::time::Duration;
 use znodes::{ClientWriteRequest, Response};
 use zookeeper_member::iteration::needs_session_touches;
 use zookeeper_member::{
-    ConnectionId, Connections, LoginSettings, PublishedUpdate, QueuedReplicaRequests, ReadPermit, SendResult, ServerView,
-    Settings, Sockets,
+    ConnectionEventKind, ConnectionId, Connections, LoginSettings, PublishedUpdate, QueuedReplicaRequests, ReadPermit,
+    SendResult, ServerView, Settings, Sockets,
 };
 
 /// The client port of a member's process.
@@ -107,10 +108,10 @@ impl Sockets for SocketOutputCollector {
 impl ClientPort {
     /// The session ids differ from the [permanent ones](super::checked_tree::register_session) and from those of other
     /// incarnations.
-    pub(super) fn new(member: usize, incarnation: u64, reconfigures: bool, has_threads: bool) -> ClientPort {
+    pub(super) fn new(member: usize, incarnation: u64, plan: &Plan<Zab<ZooKeeperStack>>, has_threads: bool) -> ClientPort {
         let settings = Settings {
             frame_bytes_max: zookeeper_wire::client::FRAME_LIMIT,
-            reconfig_enabled: reconfigures,
+            reconfig_enabled: plan.config.reconfigures,
             outstanding_max: 1_000,
             // Half of the processes get a window smaller than a burst.
             window_bytes: if (member as u64 + incarnation).is_multiple_of(2) { 32 << 20 } else { 4 << 10 },
@@ -119,7 +120,7 @@ impl ClientPort {
             connections_max: 1_000,
             connections_per_address_max: 0,
             logins: LoginSettings::default(),
-            tree: super::checked_tree::settings(),
+            tree: super::tree_settings::settings(member, plan),
         };
         let first_session = super::checked_tree::register_session(member) + 1 + ((incarnation as i64) << 24);
         let mut connections = Connections::new(settings, first_session, RequestToken(FIRST_CLIENT_TOKEN));
@@ -151,7 +152,7 @@ impl World<Zab<ZooKeeperStack>> {
         let (incarnation, has_threads) = (self.members[member].incarnation, self.has_client_threads());
         let port = &mut self.clients.ports[member];
         if port.incarnation != incarnation {
-            *port = ClientPort::new(member, incarnation, self.plan.config.reconfigures, has_threads);
+            *port = ClientPort::new(member, incarnation, &self.plan, has_threads);
             #[cfg(feature = "mutants")]
             if let Some(crate::options::Mutant::ZooKeeper(mutant)) = self.plan.mutant {
                 port.connections.inject_mutant(mutant);
@@ -279,6 +280,7 @@ impl World<Zab<ZooKeeperStack>> {
 
     /// Called before the replica handles an event.
     pub(super) fn before_event(&mut self, member: usize, event: &ReplicaEvent<Zab<ZooKeeperStack>>) {
+        self.attach_tree(member);
         // Like the server, submit queued requests before any report. The order matters if the report makes the server stop
         // serving.
         if matches!(event, Event::Report(ProtocolReport::Role { .. })) && self.members[member].process.is_some() {
@@ -300,9 +302,8 @@ impl World<Zab<ZooKeeperStack>> {
     }
 
     pub(super) fn on_tree_events(&mut self, member: usize, position: Position, events: &[znodes::Event]) {
-        self.clients.session_clients.iter_mut().for_each(|client| client.record_changes(position, events));
+        self.record_events(position, events);
         self.check_write_order(member, events);
-        self.check_abandoned_writes(position, events);
         let port = self.port(member);
         if !port.connections.is_empty() {
             port.connections.on_applied(position, events.to_vec());
@@ -323,6 +324,7 @@ impl World<Zab<ZooKeeperStack>> {
     pub(super) fn on_serving(&mut self, member: usize, serving: bool) {
         if serving {
             self.record_serving(member);
+            self.settle_uncommitted_events();
         }
         self.port(member).count_relayed();
         self.port(member).connections.on_serving(serving);
@@ -334,6 +336,10 @@ impl World<Zab<ZooKeeperStack>> {
 
     /// Ends the iteration after an event, either immediately or after a short delay.
     pub(super) fn after_event(&mut self, member: usize) {
+        let violation = self.clients.tree_history.borrow_mut().violation.take();
+        if let Some((invariant, detail)) = violation {
+            self.violate(invariant, detail);
+        }
         let Some(process) = &mut self.members[member].process else { return };
         let expired = process.replica.machine_mut().take_expired();
         expired.into_iter().for_each(|session| self.check_expired(member, session));
@@ -398,10 +404,12 @@ impl World<Zab<ZooKeeperStack>> {
 
     /// Runs `act` on the connections with the current server state, then sends their output.
     fn with_view(&mut self, member: usize, act: impl FnOnce(&mut Connections, &ServerView<'_>)) {
+        let is_read_only = self.check_read_only_mode(member);
         let node = &self.members[member];
         let Some(process) = &node.process else { return };
         let (replica, now) = (&process.replica, node.clock.read(self.now));
         let view = ServerView::new(replica.machine().tree(), &replica.status(), false, replica.serving(), now);
+        let view = if is_read_only { view.read_only() } else { view };
         let port = &mut self.clients.ports[member];
         let (was_holding, incarnation) = (port.connections.is_holding(), port.incarnation);
         act(&mut port.connections, &view);
@@ -426,13 +434,18 @@ impl World<Zab<ZooKeeperStack>> {
         }
         port.requests.append(port.connections.take_requests());
         port.unfinished.append(&mut output.unfinished);
-        for notice in port.connections.take_events() {
+        let notices = port.connections.take_events();
+        for notice in &notices {
             self.trace.record(self.now, (member as u64) << 8 | 18, || {
                 format!("m{}: client {} in session {:x}: {notice}", member + 1, notice.address, notice.session)
             });
         }
         if !port.requests.is_empty() || !port.unfinished.is_empty() {
             self.schedule_iteration_end(member);
+        }
+        for notice in notices.iter().filter(|notice| matches!(notice.reason, ConnectionEventKind::Expired { .. })) {
+            self.count_check("local sessions expired");
+            self.check_expired(member, notice.session);
         }
         for command in &output.commands {
             if let ClientThreadCommand::Deliver(id, bytes, _) = command

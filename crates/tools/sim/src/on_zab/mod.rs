@@ -19,15 +19,22 @@ mod rollout;
 mod server_changes;
 mod session_checks;
 mod session_clients;
+mod session_kinds;
 mod session_safety;
 mod snapshot_format;
 mod snapshot_transfer;
 mod store;
+mod tree_checks;
+mod tree_clients;
+mod tree_history;
+mod tree_model;
+mod tree_settings;
 
 use crate::checked_core::CheckedCore;
 use crate::checker::Checker;
 use crate::driver::ReplicaEvent;
 use crate::fault::Fault;
+use crate::feature::Feature;
 use crate::history::EntryRecord;
 use crate::invariant::durable::RecoveredState;
 use crate::options::SimOptions;
@@ -109,6 +116,8 @@ pub(crate) trait Stack: Sized + 'static {
     fn after_protocol(_world: &mut World<Zab<Self>>, _member: usize) {}
     /// See [`SystemUnderTest::after_event`].
     fn after_event(_world: &mut World<Zab<Self>>, _member: usize) {}
+    /// See [`SystemUnderTest::check_clients_in_calm`].
+    fn check_clients_in_calm(_world: &mut World<Zab<Self>>, _core: &[usize]) {}
     /// See [`SystemUnderTest::check_counts`].
     fn check_counts(_world: &World<Zab<Self>>) -> SmallMap<&'static str, u64> {
         SmallMap::new()
@@ -309,6 +318,7 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
             Some(crate::Mutant::ZabMembership(mutant)) => core.with_mutant(mutant),
             _ => core,
         };
+        let core = core.with_read_only_after(world.plan.uses(Feature::ReadOnlyMode).then_some(world.plan.config.zab.tick));
         if S::DRAINS_CLIENTS { core.with_client_drain() } else { core }
     }
 
@@ -472,6 +482,7 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
 
     fn check_clients_in_calm(world: &mut World<Zab<S>>, core: &[usize]) {
         world.check_membership_converged(core);
+        S::check_clients_in_calm(world, core);
     }
 
     fn finish_membership_change(world: &mut World<Zab<S>>) {
@@ -480,6 +491,7 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
 
     fn protocol_record(plan: &Plan<Zab<S>>) -> ZabCheckerState {
         ZabCheckerState {
+            has_read_only_mode: plan.uses(Feature::ReadOnlyMode),
             active_membership: plan.config.reconfigures.then(|| plan.configuration()),
             ..ZabCheckerState::default()
         }
@@ -535,6 +547,7 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
     }
 
     fn on_start(checker: &mut Checker<Zab<S>>, member: usize, _recovered: &RecoveredState) {
+        checker.members[member].read_only_limit = Position::ZERO;
         checker.members[member].protocol = ZabMemberCheckerState::new(checker.members.len());
     }
 

@@ -31,6 +31,9 @@ impl<S: Stack> Checker<Zab<S>> {
                 Output::Apply { entries } => {
                     let last = entries.last().map_or(Position::ZERO, |entry| entry.position);
                     self.check_applies_synced(member, last);
+                    if self.protocol.has_read_only_mode && self.members[member].role == Role::Candidate {
+                        self.members[member].read_only_limit = last;
+                    }
                 }
                 Output::InstallSnapshot { snapshot, entries } => self.on_merge(member, snapshot.position, entries),
                 Output::Explain(Decision::Leads { epoch, .. }) => self.on_leader_elected(member, *epoch),

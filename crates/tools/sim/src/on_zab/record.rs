@@ -8,6 +8,7 @@ use std::collections::{HashMap, HashSet};
 /// Cluster-wide state.
 #[derive(Debug, Default)]
 pub(crate) struct ZabCheckerState {
+    pub(crate) has_read_only_mode: bool,
     /// (epoch, leader): the length of the epoch's initial history, and its last entry.
     pub(super) initial: HashMap<(u64, NodeId), (u64, Option<EntryRecord>)>,
     /// (epoch, leader, server) of each NEWLEADER ack sent with the initial history synced.

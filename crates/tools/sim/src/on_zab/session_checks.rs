@@ -22,7 +22,7 @@ use znodes::{ErrorCode, Event, MultiOpResult, OpResponse};
 use zookeeper_wire::client::{ConnectResponse, FRAME_LIMIT, FrameFromServer, ReplyBody, decode, frame};
 
 /// A violation: the invariant and a description.
-type CheckError = (Invariant, String);
+pub(super) type CheckError = (Invariant, String);
 
 impl World<Zab<ZooKeeperStack>> {
     /// Processes the frames in a client's inbox.
@@ -57,6 +57,7 @@ impl World<Zab<ZooKeeperStack>> {
             // The session has expired.
             return self.reset_session(client);
         }
+        self.check_session_opened(client, &response);
         let session_client = &mut self.clients.session_clients[client];
         session_client.session = response.session;
         if let Some(connection) = &mut session_client.connection {
@@ -72,11 +73,14 @@ impl World<Zab<ZooKeeperStack>> {
         self.trace.record(now, hash_input << 8 | 17, || {
             format!("client {client} receives in session {:x}: {decoded:?}", session_client.session)
         });
+        let modeled = session_client.tree_client.is_some().then(|| decoded.clone());
         let (detail, result) = match decoded {
             FrameFromServer::Event { zxid, path, .. } => ("watch events", session_client.on_event(zxid, &path)),
             FrameFromServer::Reply { xid, zxid, reply } => ("responses", session_client.on_reply(xid, zxid, reply)),
         };
         *self.clients.check_counts.get_or_default(detail) += 1;
+        let result =
+            result.and_then(|is_open| modeled.map_or(Ok(()), |frame| self.check_tree_frame(client, frame)).map(|()| is_open));
         match result {
             Ok(true) => {}
             Ok(false) => self.reset_session(client),
@@ -171,12 +175,16 @@ impl SessionClient {
             Err(code) if code == ErrorCode::ThrottledOp.number() => {
                 return Err((Invariant::FifoClientOrder, format!("{operation:?} was rejected due to overload")));
             }
-            Err(_) if matches!(operation, SessionOperation::CreateAndForget { .. }) => return Ok(true),
+            Err(code) if self.lacks_ephemerals && code == ErrorCode::EphemeralOnLocalSession.number() => return Ok(true),
+            Err(_) if matches!(operation, SessionOperation::CreateAndForget { .. } | SessionOperation::Modeled) => {
+                return Ok(true);
+            }
             Err(code) if matches!(operation, SessionOperation::Reconfigure(_)) && is_rejection(code) => return Ok(true),
             Err(code) => return Err(self.unexpected_reply(operation, &code)),
         };
         match (operation, response) {
             (SessionOperation::Ping | SessionOperation::SetWatches, None)
+            | (SessionOperation::Modeled, _)
             | (SessionOperation::Sync, Some(OpResponse::Synced { .. }))
             | (SessionOperation::CreateAndForget { .. }, Some(_))
             | (SessionOperation::Reconfigure(_), Some(OpResponse::Data { .. })) => {}
@@ -231,7 +239,7 @@ fn is_done(response: &MultiOpResult) -> bool {
 }
 
 /// Whether the session has expired, or has moved to another server.
-fn ends_session(code: i32) -> bool {
+pub(super) fn ends_session(code: i32) -> bool {
     [ErrorCode::SessionExpired, ErrorCode::SessionMoved].map(ErrorCode::number).contains(&code)
 }
 

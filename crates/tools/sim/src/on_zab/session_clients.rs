@@ -6,9 +6,13 @@
 use super::checked_tree::{ZooKeeperStack, path};
 use super::client_ports::{AFTER_CLOSE, ClientPort, ClientPortEvent};
 use super::server_changes::RequestedReconfig;
+use super::session_kinds::ReadOnlyRecord;
 use super::session_safety::AbandonedWrite;
+use super::tree_clients::{TREE_CLIENTS, TreeClient};
+use super::tree_history::SharedTreeHistory;
 use super::{LinkOrClientEvent, Zab};
-use crate::world::{SimEvent, World};
+use crate::feature::Feature;
+use crate::world::{Phase, SimEvent, World};
 use bytes::{Bytes, BytesMut};
 use consensus::{Instant, Rng, SmallMap};
 use replica::RequestToken;
@@ -24,6 +28,8 @@ use zookeeper_wire::{opcode, session};
 pub(crate) struct SessionClientsAndPorts {
     pub(super) ports: Vec<ClientPort>,
     pub(super) session_clients: Vec<SessionClient>,
+    pub(super) tree_history: SharedTreeHistory,
+    pub(super) read_only: ReadOnlyRecord,
     pub(super) rng: Rng,
     /// Counts requests and connections.
     count: u64,
@@ -38,6 +44,8 @@ impl Default for SessionClientsAndPorts {
         SessionClientsAndPorts {
             ports: Vec::new(),
             session_clients: Vec::new(),
+            tree_history: SharedTreeHistory::default(),
+            read_only: ReadOnlyRecord::default(),
             rng: Rng::new(0),
             count: 0,
             latest_epoch: 0,
@@ -51,11 +59,18 @@ pub(super) struct SessionClient {
     /// Session id, or 0 if there is none.
     pub(super) session: i64,
     timeout: i32,
+    /// The server that created the session, and its incarnation.
+    pub(super) created_by: (usize, u64),
+    pub(super) is_read_only: bool,
+    /// Whether sessions are local and cannot be upgraded.
+    pub(super) lacks_ephemerals: bool,
+    /// Set if the client uses the modeled nodes instead of its own.
+    pub(super) tree_client: Option<TreeClient>,
     /// Whether the client rarely writes, like the holder of a lock. Its connection therefore tends to survive an election.
     is_watcher: bool,
     pub(super) connection: Option<ClientConnection>,
     /// The xid of the last request.
-    xid: i32,
+    pub(super) xid: i32,
     /// Pending requests, oldest first.
     pub(super) pending: VecDeque<PendingRequest>,
     pub(super) last_sent: Instant,
@@ -131,6 +146,8 @@ pub(super) enum SessionOperation {
     CloseSession,
     /// A request after the session was closed, as from another thread of the client.
     AfterClose,
+    /// A request of [`super::tree_clients`].
+    Modeled,
 }
 
 /// Number of clients that rarely write.
@@ -149,13 +166,15 @@ impl World<Zab<ZooKeeperStack>> {
     pub(super) fn start_session_clients(&mut self) {
         self.clients.rng = self.rng.fork();
         let writers = 3 + self.clients.rng.below(4) as usize;
-        let count = writers + WATCHERS;
-        let (keys, reconfigures) = (self.plan.workload.keys as usize, self.plan.config.reconfigures);
-        let new_port = |member| ClientPort::new(member, 0, reconfigures, self.has_client_threads());
+        let count = writers + WATCHERS + if self.phase == Phase::Chaos { TREE_CLIENTS } else { 0 };
+        let keys = self.plan.workload.keys as usize;
+        let new_port = |member| ClientPort::new(member, 0, &self.plan, self.has_client_threads());
         self.clients.ports = (0..self.members.len()).map(new_port).collect();
         let new_client = |client: usize| SessionClient {
             timeout: if client < writers { [1_000, 2_000, 4_000][client % 3] } else { [1_000, 10_000][client % 2] },
             is_watcher: client >= writers,
+            tree_client: (client >= writers + WATCHERS).then(TreeClient::default),
+            lacks_ephemerals: self.plan.uses(Feature::LocalSessions) && !self.plan.uses(Feature::SessionUpgrades),
             register: path((client % keys) as u16),
             ..SessionClient::default()
         };
@@ -175,7 +194,8 @@ impl World<Zab<ZooKeeperStack>> {
         }
         // Relays serve repeated reads even while the server thread is stalled.
         let quick_reads = self.clients.session_clients[client].quick_reads;
-        let begins_reading = quick_reads == 0 && self.has_client_threads() && self.clients.rng.one_in(1, 3);
+        let is_tree_client = self.clients.session_clients[client].tree_client.is_some();
+        let begins_reading = quick_reads == 0 && !is_tree_client && self.has_client_threads() && self.clients.rng.one_in(1, 3);
         self.clients.session_clients[client].quick_reads = if begins_reading { 8 } else { quick_reads.saturating_sub(1) };
         self.schedule_action(client);
         self.read_frames(client);
@@ -188,6 +208,8 @@ impl World<Zab<ZooKeeperStack>> {
         {
             self.lose_connection(client);
             self.connect(client);
+        } else if !is_waiting && is_tree_client {
+            self.send_tree_requests(client);
         } else if !is_waiting && quick_reads > 0 {
             self.read_again(client);
         } else if !is_waiting && session_client.is_watcher {
@@ -211,12 +233,15 @@ impl World<Zab<ZooKeeperStack>> {
         let session_client = &mut self.clients.session_clients[client];
         (session_client.session, session_client.watch_armed) = (0, false);
         session_client.nodes.clear();
+        if let Some(tree_client) = &mut session_client.tree_client {
+            *tree_client = TreeClient::default();
+        }
         session_client.abandoned_writes.clear();
         session_client.pending.clear();
     }
 
     /// Drops the connection. A prefix of the in-flight data may still be received.
-    fn lose_connection(&mut self, client: usize) {
+    pub(super) fn lose_connection(&mut self, client: usize) {
         if let Some(connection) = &mut self.clients.session_clients[client].connection {
             let arrived = self.clients.rng.below(connection.inbox.len() as u64 + 1) as usize;
             if !connection.closed_by_server {
@@ -273,17 +298,19 @@ impl World<Zab<ZooKeeperStack>> {
             timeout: session_client.timeout,
             session: session_client.session,
             password: Bytes::copy_from_slice(&session::password(session_client.session)),
-            read_only: Some(false),
+            read_only: Some(session_client.tree_client.is_some()),
         };
         request.encode(&mut bytes);
-        if session_client.watch_armed {
+        if session_client.tree_client.is_some() {
+            self.begin_tree_connection(client, address.ip(), &mut bytes);
+        } else if session_client.watch_armed {
             self.add_request(client, SessionOperation::SetWatches, &mut bytes);
         }
         self.send_bytes(client, bytes);
     }
 
     /// Sends data, preserving order.
-    fn send_bytes(&mut self, client: usize, bytes: BytesMut) {
+    pub(super) fn send_bytes(&mut self, client: usize, bytes: BytesMut) {
         let delay = self.clients.rng.between(Duration::from_micros(20), Duration::from_millis(2));
         let session_client = &mut self.clients.session_clients[client];
         session_client.last_sent = self.now;
@@ -403,7 +430,10 @@ impl World<Zab<ZooKeeperStack>> {
         else {
             return;
         };
-        self.send_to_port(last_arrival.since(self.now), member, incarnation, ClientPortEvent::AfterClose(id, late_requests));
+        // The leader never learns that a local session was closed.
+        if self.is_global_session(self.clients.session_clients[client].session) {
+            self.send_to_port(last_arrival.since(self.now), member, incarnation, ClientPortEvent::AfterClose(id, late_requests));
+        }
     }
 
     /// Encodes a request and adds it to the pending queue.
@@ -459,6 +489,7 @@ impl World<Zab<ZooKeeperStack>> {
                 RequestWithHeader::write(number, create_burst_node(count - index, index))
             }
             SessionOperation::AfterClose => RequestWithHeader::write(number, create_burst_node(count, 0)),
+            SessionOperation::Modeled => unreachable!("tree clients encode their own requests"),
             SessionOperation::CloseSession => RequestWithHeader::write(number, WriteOp::CloseSession),
             SessionOperation::Reconfigure(change) => {
                 RequestWithHeader { xid: number, op: opcode::RECONFIG, request: RequestBody::Reconfig(change.request()) }
@@ -510,6 +541,6 @@ fn create_burst_node(burst: u64, index: u64) -> WriteOp {
     WriteOp::Create { path: format!("/m{burst}-{index}"), data: None, acl: vec![open_acl()], mode, op: opcode::CREATE }
 }
 
-fn open_acl() -> Acl {
+pub(super) fn open_acl() -> Acl {
     Acl { permissions: Permissions::ALL, id: Id { scheme: "world".into(), id: "anyone".into() } }
 }

@@ -38,6 +38,10 @@ impl World<Zab<ZooKeeperStack>> {
         let Some((session, timeout)) = self.clients.session_clients[client].open_session((member, node.incarnation, id)) else {
             return;
         };
+        // Other sessions hold no locks.
+        if !self.is_global_session(session) {
+            return;
+        }
         *self.clients.check_counts.get_or_default("replies under a replaced leader") += 1;
         let elapsed = node.clock.read(self.now).since(superseded_at);
         if elapsed > timeout / 3 {

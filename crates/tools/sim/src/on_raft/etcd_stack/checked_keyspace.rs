@@ -1,7 +1,9 @@
 //! etcd's keyspace with checks around each call.
 
+use super::auth_clients::as_root;
 use super::keyspace_checker::{KeyspaceChecker, SharedKeyspaceChecker};
 use super::lease_audit::LeaseAudit;
+use crate::history::mix_bytes;
 use crate::member_change::MemberChange;
 use crate::registers::{ApplyListener, Change, Command as RegisterCommand, RegisterMachine, RegisterObservation, mix};
 use bytes::{BufMut, Bytes, BytesMut};
@@ -145,6 +147,8 @@ impl CheckedKeyspace {
         let status = self.inner.status();
         let mut digest = mix(mix(1, status.revision as u64), status.compacted as u64);
         digest = mix(digest, status.keys);
+        digest = mix_bytes(digest, format!("{:?}", (self.inner.auth(), &status.alarms, &status.cluster_version)).as_bytes());
+        digest = self.inner.auth().users.values().fold(digest, |digest, user| mix_bytes(digest, &user.password.0));
         if let Ok(KeyspaceResponse::HashKv(hash)) = self.inner.read(Query::HashKv { revision: 0 }) {
             digest = mix(mix(digest, u64::from(hash.hash)), hash.hash_revision as u64);
         }
@@ -227,7 +231,7 @@ impl RegisterMachine for CheckedKeyspace {
                 failure: vec![read()],
             }),
         };
-        KeyspaceRequest { id: register_command.op, command }
+        KeyspaceRequest { id: register_command.op, command: as_root(command) }
     }
 
     fn query(_member: usize, key: u16) -> Query {
@@ -252,8 +256,9 @@ impl RegisterMachine for CheckedKeyspace {
 
 fn member_change(change: MemberChange) -> keyspace::MemberChange {
     let member = |id: NodeId, is_learner| {
-        let peer_urls = vec![format!("http://m{}:2380", id.0)];
-        keyspace::MemberChange::Add(Member { id: id.0, peer_urls, is_learner, ..Member::default() })
+        // An initial member may have announced its name before it is registered.
+        let name = if is_learner { String::new() } else { format!("m{}", id.0) };
+        keyspace::MemberChange::Add(Member { id: id.0, name, peer_urls: peer_urls(id), is_learner, ..Member::default() })
     };
     match change {
         MemberChange::RegisterInitial(id) => member(id, false),
@@ -261,6 +266,10 @@ fn member_change(change: MemberChange) -> keyspace::MemberChange {
         MemberChange::Promote(id) => keyspace::MemberChange::Promote { id: id.0 },
         MemberChange::Remove(id) => keyspace::MemberChange::Remove { id: id.0 },
     }
+}
+
+pub(super) fn peer_urls(id: NodeId) -> Vec<String> {
+    vec![format!("http://m{}:2380", id.0)]
 }
 
 fn register_key(key: u16) -> Bytes {
@@ -292,7 +301,7 @@ impl etcd_member::HasKeyspace for CheckedKeyspace {
 }
 
 fn needs_no_values(command: &Command) -> bool {
-    matches!(command, Command::DeleteRange(DeleteRangeRequest { prev_kv: false, .. }))
+    matches!(command.inner(), Command::DeleteRange(DeleteRangeRequest { prev_kv: false, .. }))
 }
 
 impl StateMachine for CheckedKeyspace {
@@ -313,7 +322,7 @@ impl StateMachine for CheckedKeyspace {
     }
 
     fn prepare(&mut self, next: Position, wall: WallTime, from: NodeId, request: KeyspaceRequest) -> KeyspaceRequest {
-        if let Command::LeaseRevoke { id } = request.command {
+        if let Command::LeaseRevoke { id } = *request.command.inner() {
             self.lease_audit.on_revoke(id);
         }
         let command = self.inner.prepare(next, wall, from, request.command);
@@ -394,7 +403,7 @@ impl StateMachine for CheckedKeyspace {
     fn begin_attend(&mut self, query: Query) -> Result<KeyspaceResult, LongQueryId> {
         let renewed_lease = if let Query::LeaseRenew { id } = query { Some(id) } else { None };
         // A count must read no values.
-        let count_query = matches!(&query, Query::Range(range) if range.count_only).then(|| query.clone());
+        let count_query = matches!(query.inner(), Query::Range(range) if range.count_only).then(|| query.clone());
         let values_read = self.inner.values().lookups();
         let response = self.inner.begin_attend(query);
         if let Some(query) = count_query {

@@ -103,7 +103,7 @@ impl EtcdWorld {
         }
         let flush = self.corrupt_flush(member, flush);
         // After large removals, the server scans for free space between two flushes, and punches holes between later ones.
-        let should_scan = !flush.removed.is_empty() && self.clients.rng.one_in(1, 15);
+        let should_scan = !flush.removed.is_empty() && self.clients.rng.one_in(1, 4);
         let scanned = if should_scan { data.find_free_space(&mut || false) } else { Ok(()) };
         if scanned.is_ok() && matches!(data.punch_hole(64 << 10), Ok(1..)) {
             self.clients.keyspace_checker.borrow_mut().count("holes punched");

@@ -3,10 +3,13 @@
 //! For each entry, every member must produce the same result as the model. Client responses and watch events are compared with
 //! the model as well.
 
+use super::alarms::AlarmModel;
+use super::auth_model::AuthModel;
+use super::checked_keyspace::op_of;
 use super::model::{Model, ReadableRevisions};
 use crate::invariant::Invariant;
 use consensus::{Instant, Position, SmallMap};
-use keyspace::{Command, KeyChange, KeyspaceResponse, KeyspaceResult, Query, Revision};
+use keyspace::{Caller, Command, KeyChange, KeyspaceError, KeyspaceResponse, KeyspaceResult, Query, Revision};
 use std::cell::RefCell;
 use std::collections::HashMap;
 use std::rc::Rc;
@@ -19,6 +22,10 @@ pub(crate) type SharedKeyspaceChecker = Rc<RefCell<KeyspaceChecker>>;
 #[derive(Debug, Default)]
 pub(crate) struct KeyspaceChecker {
     pub(super) model: Model,
+    pub(super) auth: Rc<AuthModel>,
+    pub(super) alarms: AlarmModel,
+    /// Register writes that an alarm has rejected, until the workload is notified.
+    pub(super) rejected_operations: Vec<u64>,
     /// Results in log order, starting at index 1.
     entries: Vec<AppliedEntry>,
     /// The index at which each request was applied, by request id.
@@ -43,6 +50,7 @@ struct AppliedEntry {
     position: Position,
     /// The revisions readable after this entry.
     revisions: ReadableRevisions,
+    auth: Rc<AuthModel>,
     response: Option<KeyspaceResult>,
     changes: Vec<(Revision, KeyChange)>,
 }
@@ -98,26 +106,27 @@ impl KeyspaceChecker {
                 entry.response,
                 entry.changes
             );
-            let not_revoke = !matches!(command, Command::LeaseRevoke { .. });
-            self.violate(if not_revoke { Invariant::StateMachineSafety } else { Invariant::AtomicLeaseRevocation }, detail);
+            let is_revoke = matches!(command.inner(), Command::LeaseRevoke { .. });
+            let invariant = if is_revoke { Invariant::AtomicLeaseRevocation } else { Invariant::StateMachineSafety };
+            self.violate(rejection_invariant(entry.response.as_ref(), response).unwrap_or(invariant), detail);
         }
     }
 
     fn apply_to_model(&mut self, position: Position, id: u64, command: &Command, time: Instant) {
         self.count("commands");
         let before = self.model.revisions.revision;
-        let response = self.model.apply(command);
+        let response = self.execute(position.index, id, command).transpose();
         let revisions = self.model.revisions;
         let changes =
             if revisions.revision > before { self.model.events[revisions.revision as usize].clone() } else { Vec::new() };
         if id != 0 && self.by_id.insert(id, position.index).is_some() {
             self.violate(Invariant::AppliedOnce, format!("request {id:x} was applied a second time at {position}"));
         }
-        match (command, &response) {
+        match (command.inner(), &response) {
             (Command::LeaseGrant(grant), Some(Ok(KeyspaceResponse::LeaseGrant { ttl, .. }))) => {
                 self.guarantee_ttl(grant.id, time, *ttl)
             }
-            (Command::LeaseRevoke { id: lease }, _) => {
+            (Command::LeaseRevoke { id: lease }, Some(Ok(_))) => {
                 self.count(if self.issued.contains_key(&id) { "leases expired" } else { "leases revoked" });
                 self.check_expiry(id, *lease);
             }
@@ -132,13 +141,45 @@ impl KeyspaceChecker {
             let detail = format!("{command:?} was issued in term {term} but logged in term {}", position.epoch);
             self.violate(Invariant::LeasesExpireInLeaderTerm, detail);
         }
-        self.entries.push(AppliedEntry { position, revisions, response, changes });
+        self.entries.push(AppliedEntry { position, revisions, auth: self.auth.clone(), response, changes });
+    }
+
+    /// Applies a command to the models. Returns `Ok(None)` if its response is not modeled.
+    fn execute(&mut self, index: u64, id: u64, command: &Command) -> Result<Option<KeyspaceResponse>, KeyspaceError> {
+        let caller = if let Command::AsUser(caller, _) = command { caller.clone() } else { Caller::default() };
+        let command = command.inner();
+        self.alarms.admit(command).inspect_err(|_| {
+            self.count("commands rejected by alarms");
+            self.rejected_operations.extend(Some(op_of(id)).filter(|&op| op != 0));
+        })?;
+        self.auth.authorize(&caller, command, &self.model).inspect_err(|_| self.count("commands denied"))?;
+        if self.auth.is_enabled && caller.user != keyspace::ROOT {
+            self.count("commands permitted");
+        }
+        Ok(Some(match command {
+            Command::Alarm(request) => KeyspaceResponse::Alarm(self.alarms.apply(*request)),
+            Command::ClusterVersion(version) => {
+                self.alarms.set_cluster_version(version);
+                KeyspaceResponse::Done
+            }
+            Command::Auth(request) => {
+                let response = Rc::make_mut(&mut self.auth).apply(index, request)?;
+                KeyspaceResponse::Auth { revision: self.model.revisions.revision, response }
+            }
+            _ => return self.model.apply(command).transpose(),
+        }))
     }
 
     /// Records a skipped empty entry.
     pub(super) fn skipped(&mut self, position: Position) {
         if position.index == self.entries.len() as u64 + 1 {
-            self.entries.push(AppliedEntry { position, revisions: self.model.revisions, response: None, changes: Vec::new() });
+            self.entries.push(AppliedEntry {
+                position,
+                revisions: self.model.revisions,
+                auth: self.auth.clone(),
+                response: None,
+                changes: Vec::new(),
+            });
         }
     }
 
@@ -176,10 +217,17 @@ impl KeyspaceChecker {
     /// Checks the response to a read of the state at `position`.
     pub(super) fn check_read(&mut self, query: &Query, position: Position, response: &KeyspaceResult) {
         self.count("reads");
-        let expected = self.model.read(query, self.revisions(position));
+        let mut expected = self.model.read(query.inner(), self.revisions(position));
+        if let (Query::AsUser { user, revision, .. }, Query::Range(range), Some(entry)) =
+            (query, query.inner(), self.entry(position))
+            && let Err(error) = entry.auth.authorize_read(user, *revision, range)
+        {
+            self.count("reads denied");
+            expected = Some(Err(error.into()));
+        }
         if expected.as_ref().is_some_and(|expected| expected != response) {
             let detail = format!("{query:?} at {position} returned {response:?}, expected {expected:?}");
-            self.violate(Invariant::Linearizability, detail);
+            self.violate(rejection_invariant(expected.as_ref(), response).unwrap_or(Invariant::Linearizability), detail);
         }
     }
 
@@ -212,4 +260,13 @@ impl KeyspaceChecker {
         let earliest_expiry = self.earliest_expiry.get_or_insert_with(lease, || until);
         *earliest_expiry = (*earliest_expiry).max(until);
     }
+}
+
+/// The violated invariant, if two results differ in a rejection by an alarm or by a permission check.
+fn rejection_invariant(expected: Option<&KeyspaceResult>, actual: &KeyspaceResult) -> Option<Invariant> {
+    expected.into_iter().chain([actual]).find_map(|result| match result {
+        Err(KeyspaceError::NoSpace | KeyspaceError::Corrupt) => Some(Invariant::AlarmsAreEnforced),
+        Err(KeyspaceError::Auth(_)) => Some(Invariant::PermissionsAreEnforced),
+        _ => None,
+    })
 }

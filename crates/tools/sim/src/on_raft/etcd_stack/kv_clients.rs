@@ -7,7 +7,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use consensus::{Instant, Rng};
 use keyspace::{
     Command, CompactRequest, Compare, CompareFieldAndValue, CompareOperator, DeleteRangeRequest, KeyspaceResponse,
-    KeyspaceResult, Op, PutRequest, Query, RangeRequest, TxnRequest,
+    KeyspaceResult, Op, PutRequest, RangeRequest, TxnRequest,
 };
 use std::time::Duration;
 
@@ -63,10 +63,14 @@ impl EtcdWorld {
         // The response may arrive synchronously.
         self.clients.kv_clients[client].pending = None;
         let token = match operation {
-            NextKvRequest::Write(command) => self.send_command(member, Requester::KvClient(client), command),
+            NextKvRequest::Write(command) => {
+                let command = self.as_random_user(command);
+                self.send_command(member, Requester::KvClient(client), command)
+            }
             NextKvRequest::Read(range) => {
                 let serializable = range.serializable;
-                self.send_query(member, Requester::KvClient(client), Query::Range(range), serializable)
+                let query = self.read_as_random_user(range);
+                self.send_query(member, Requester::KvClient(client), query, serializable)
             }
         };
         if self.clients.pending.contains_key(&token) {

@@ -52,7 +52,7 @@ impl LeaseAudit {
     }
 
     pub(super) fn applied(&mut self, now: Instant, command: &Command, response: &KeyspaceResult) {
-        match (command, response) {
+        match (command.inner(), response) {
             (Command::LeaseGrant(_), Ok(KeyspaceResponse::LeaseGrant { id, ttl, .. })) if self.is_leader => {
                 self.expiries.insert(*id, (now + seconds(*ttl), now + seconds(*ttl)));
             }
@@ -60,7 +60,13 @@ impl LeaseAudit {
                 self.expiries.remove(id);
                 self.revoking.remove(id);
             }
-            (Command::LeaseRevoke { id }, Err(_)) => drop(self.revoking.remove(id)),
+            (Command::LeaseRevoke { id }, Err(_)) => {
+                // The leader must retry within the grace period.
+                self.revoking.remove(id);
+                if let Some((_, latest)) = self.expiries.get_mut(id) {
+                    *latest = now.max(*latest);
+                }
+            }
             _ => {}
         }
     }
@@ -76,7 +82,7 @@ impl LeaseAudit {
 
     /// Checks a timer-driven command from the leader. Returns the violation, if any.
     pub(super) fn check_issued(&mut self, now: Instant, command: &Command) -> Option<String> {
-        let Command::LeaseRevoke { id } = command else { return None };
+        let Command::LeaseRevoke { id } = command.inner() else { return None };
         self.revoking.insert(*id);
         let (earliest, _) = self.expiries.get(id)?;
         (now < *earliest).then(|| format!("lease {id:x} expired {:?} too early", earliest.since(now)))

@@ -3,7 +3,11 @@
 //! Registers are stored as keys. There are three additional kinds of clients: [`kv_clients`] send transactions and reads,
 //! [`lease_clients`] hold leases, and [`watch_clients`] watch keys. [`server`] runs each member's housekeeping like the real
 //! server, [`views`] serves key reads, and [`keyspace_checker`] checks all results and responses.
+//! Some seeds add [`auth_clients`], [`alarms`] and the server's [`membership`] decisions.
 
+mod alarms;
+mod auth_clients;
+mod auth_model;
 mod checked_keyspace;
 mod codec;
 mod data_file_storage;
@@ -12,7 +16,9 @@ mod keyspace_checker;
 mod kv_clients;
 mod lease_audit;
 mod lease_clients;
+mod membership;
 mod model;
+mod read_index;
 mod server;
 mod startup;
 mod views;
@@ -20,8 +26,10 @@ mod watch_clients;
 
 use super::{Raft, Stack};
 use crate::fault::Fault;
+use crate::feature::Feature;
 use crate::invariant::Invariant;
 use crate::linear::ClientOperationRecord;
+use crate::member_change::MemberChange;
 use crate::system_under_test::{FIRST_CLIENT_TOKEN, ResponseOf};
 use crate::world::{SimEvent, World};
 use checked_keyspace::{CheckedKeyspace, KeyspaceRequest};
@@ -96,6 +104,8 @@ enum Requester {
     LeaseClient(usize),
     /// The member itself, announcing its attributes at startup.
     Startup,
+    /// A client whose next request does not depend on the response.
+    Stateless,
 }
 
 impl fmt::Display for Requester {
@@ -103,6 +113,7 @@ impl fmt::Display for Requester {
         match self {
             Requester::KvClient(client) => write!(f, "KvClient({client})"),
             Requester::LeaseClient(client) => write!(f, "LeaseClient({client})"),
+            Requester::Stateless => f.write_str("a client"),
             Requester::Startup => f.write_str("Startup"),
         }
     }
@@ -138,18 +149,22 @@ impl Stack for EtcdStack {
         machine.set_checker(world.clients.keyspace_checker.clone());
         machine.set_initial_members(world.plan.configuration());
         #[cfg(feature = "mutants")]
-        if world.plan.mutant == Some(crate::options::Mutant::RestartsLeasesInFull) {
-            machine.inner.inject_lease_ttl_reset();
-        }
-        #[cfg(feature = "mutants")]
-        if world.plan.mutant == Some(crate::options::Mutant::ReadsUnneededValues) {
-            machine.inner.inject_fetch_all();
+        match world.plan.mutant {
+            Some(crate::Mutant::RestartsLeasesInFull) => machine.inner.inject_lease_ttl_reset(),
+            Some(crate::Mutant::ReadsUnneededValues) => machine.inner.inject_fetch_all(),
+            Some(crate::Mutant::ForgetsAlarms) => machine.inner.inject_alarm_loss(),
+            Some(crate::Mutant::SkipsFailureBranchPermissions) => machine.inner.inject_unchecked_failure_branch(),
+            _ => {}
         }
     }
 
     fn adjust_replica_options(options: &mut replica::Options) {
         // The durable data file replaces snapshots.
         (options.snapshot_entries, options.snapshot_bytes) = (u64::MAX, u64::MAX);
+    }
+
+    fn admit_change(world: &mut EtcdWorld, member: usize, change: MemberChange, request: &mut KeyspaceRequest) -> bool {
+        world.admit_change(member, change, request)
     }
 
     fn start_clients(world: &mut EtcdWorld) {
@@ -220,6 +235,12 @@ impl EtcdWorld {
         (0..kv_clients).for_each(|client| self.schedule_soon(EtcdEvent::KvClientActs(client)));
         (0..lease_clients).for_each(|client| self.schedule_soon(EtcdEvent::LeaseClientActs(client)));
         (0..watch_clients).for_each(|client| self.schedule_soon(EtcdEvent::WatchClientActs(client)));
+        if self.plan.uses(Feature::Auth) {
+            self.schedule_soon(EtcdEvent::AuthClientActs);
+        }
+        if self.plan.uses(Feature::Alarms) {
+            self.schedule_soon(EtcdEvent::AlarmClientActs);
+        }
     }
 
     /// Schedules an event after a short random delay.
@@ -251,6 +272,7 @@ impl EtcdWorld {
 
     /// Sends a command. Returns its token.
     fn send_command(&mut self, member: usize, client: Requester, command: Command) -> u64 {
+        let command = if self.plan.uses(Feature::Auth) { auth_clients::as_root(command) } else { command };
         let number = self.next_id();
         let token = FIRST_CLIENT_TOKEN + number;
         self.trace.record(self.now, number << 8 | 17, || format!("m{} receives request from {client}: {command:?}", member + 1));
@@ -277,7 +299,7 @@ impl EtcdWorld {
             if serializable {
                 self.begin_view_read(member, token, query);
             } else {
-                self.feed(member, Event::Queries(vec![(RequestToken(token), Query::Status)]));
+                self.await_read_index(member, token, query);
             }
         } else if serializable {
             self.feed(member, Event::LocalQuery(RequestToken(token), query));
@@ -285,17 +307,6 @@ impl EtcdWorld {
             self.feed(member, Event::Queries(vec![(RequestToken(token), query)]));
         }
         token
-    }
-
-    /// Handles a response from the replica.
-    fn on_client_response(&mut self, member: usize, token: u64, outcome: RequestResult<KeyspaceResult>) {
-        self.check_published(member);
-        match self.clients.pending.get(&token).and_then(|request| request.query.as_ref()) {
-            Some(query) if views::is_read_from_view(token, query) && matches!(outcome, RequestResult::Read(..)) => {
-                self.begin_view_read(member, token, query.clone())
-            }
-            _ => self.deliver_response(member, token, outcome),
-        }
     }
 
     fn deliver_response(&mut self, member: usize, token: u64, outcome: RequestResult<KeyspaceResult>) {
@@ -333,6 +344,7 @@ impl EtcdWorld {
         match request.client {
             Requester::KvClient(client) => self.on_kv_response(client, token, &outcome),
             Requester::LeaseClient(client) => self.on_lease_response(client, member, token, outcome),
+            Requester::Stateless => {}
             Requester::Startup => self.on_announce_response(member, &outcome),
         }
     }
@@ -351,7 +363,11 @@ impl EtcdWorld {
             }
             let missing: Vec<Option<String>> = (0..watch_clients).map(|client| self.missing_events(client)).collect();
             let leases: Vec<i64> = self.clients.keyspace_checker.borrow().model.leases.keys().copied().collect();
-            if leases.is_empty() && missing.iter().all(Option::is_none) {
+            let has_alarms = !self.clients.keyspace_checker.borrow().alarms.active.is_empty();
+            if has_alarms && self.now.since(started) > LEASE_EXPIRY_TIMEOUT {
+                return self.violate(Invariant::Liveness, "the healed core does not disarm its alarms");
+            }
+            if !has_alarms && leases.is_empty() && missing.iter().all(Option::is_none) {
                 return;
             }
             if !leases.is_empty() && self.now.since(started) > LEASE_EXPIRY_TIMEOUT {

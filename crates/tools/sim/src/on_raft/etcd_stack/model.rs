@@ -35,7 +35,7 @@ pub(super) struct ReadableRevisions {
 pub(super) struct Lease {
     pub(super) ttl: i64,
     pub(super) remaining: i64,
-    keys: SmallSet<Bytes>,
+    pub(super) keys: SmallSet<Bytes>,
 }
 
 impl Default for Model {

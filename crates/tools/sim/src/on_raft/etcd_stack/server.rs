@@ -2,6 +2,8 @@
 
 use super::data_file_storage::failure;
 use super::flushes::PendingFlush;
+use super::membership::SimMembership;
+use super::read_index::ReadIndexes;
 use super::startup::SimStartup;
 use super::views::{View, ViewRead};
 use super::{EtcdStack, EtcdWorld};
@@ -11,10 +13,12 @@ use crate::on_raft::Raft;
 use crate::pacing::{FLUSH_INTERVAL, FlushPacer};
 use crate::system_under_test::SystemUnderTest;
 use consensus::{Instant, Position, SmallMap};
-use etcd_member::{DataFileId, HashJob, Housekeeping, HousekeepingEffect, HousekeepingExecutor, Options, Publisher};
+use etcd_member::{
+    DataFileId, HashJob, Housekeeping, HousekeepingEffect, HousekeepingExecutor, Options, Publisher, ReadIndexRequest,
+};
 use etcd_storage::DataFile;
 use keyspace::{
-    Keyspace, Page, PageRequest, StreamId, ValueStore, WatchDispatcher, WatchPayload, WatchResponse, WatchServerSettings,
+    Keyspace, Page, PageRequest, Query, StreamId, ValueStore, WatchDispatcher, WatchPayload, WatchResponse, WatchServerSettings,
 };
 use replica::RequestToken;
 use std::time::Duration;
@@ -25,6 +29,25 @@ pub(super) enum EtcdEvent {
     KvClientActs(usize),
     LeaseClientActs(usize),
     WatchClientActs(usize),
+    AuthClientActs,
+    AlarmClientActs,
+    /// Another client sends the same linearizable read.
+    RepeatRead {
+        member: usize,
+        query: Box<Query>,
+    },
+    /// The replica dequeues a read index request.
+    StartReadIndex {
+        member: usize,
+        incarnation: u64,
+        token: u64,
+        request: ReadIndexRequest,
+    },
+    /// A member samples its links and its learner.
+    SampleMembership {
+        member: usize,
+        incarnation: u64,
+    },
     /// A forwarded keep-alive reaches the leader.
     Renew {
         client: usize,
@@ -96,9 +119,14 @@ impl EtcdEvent {
             EtcdEvent::KvClientActs(_)
             | EtcdEvent::LeaseClientActs(_)
             | EtcdEvent::WatchClientActs(_)
+            | EtcdEvent::AuthClientActs
+            | EtcdEvent::AlarmClientActs
             | EtcdEvent::DeliverResponse { .. } => None,
             EtcdEvent::Renew { member, .. }
             | EtcdEvent::Announce { member, .. }
+            | EtcdEvent::RepeatRead { member, .. }
+            | EtcdEvent::StartReadIndex { member, .. }
+            | EtcdEvent::SampleMembership { member, .. }
             | EtcdEvent::Housekeeping { member, .. }
             | EtcdEvent::Tick { member, .. }
             | EtcdEvent::ReadPage { member, .. }
@@ -118,7 +146,9 @@ pub(super) struct SimEtcdServer {
     pub(super) publisher: Publisher,
     pub(super) startup: Option<SimStartup>,
     pub(super) view: Option<View>,
-    options: Options,
+    pub(super) read_indexes: ReadIndexes,
+    pub(super) membership: SimMembership,
+    pub(super) options: Options,
     /// Number of the data file last reported to housekeeping.
     pub(super) file_number: u64,
     /// For each stream: its client, and when its last response arrives.
@@ -162,6 +192,8 @@ impl SimEtcdServer {
             publisher: Publisher::new(&options),
             startup: None,
             view: None,
+            read_indexes: ReadIndexes::new(&options),
+            membership: SimMembership::default(),
             options,
             file_number: 0,
             streams: SmallMap::new(),
@@ -257,6 +289,7 @@ impl EtcdWorld {
             let seed = self.clients.servers[member].seed.wrapping_add(1);
             self.clients.servers[member] = SimEtcdServer::new(seed, incarnation, revision, applied_at_open, options.clone());
             self.begin_startup(member, &options);
+            self.schedule_membership_sample(member);
             self.clients.servers[member].flushes_hang = self.clients.rng.one_in(1, 3);
         }
         let server = &mut self.clients.servers[member];
@@ -404,6 +437,15 @@ impl EtcdWorld {
             EtcdEvent::KvClientActs(client) => self.on_kv_client(client),
             EtcdEvent::LeaseClientActs(client) => self.on_lease_client(client),
             EtcdEvent::WatchClientActs(client) => self.on_watch_client(client),
+            EtcdEvent::AuthClientActs => self.on_auth_client(),
+            EtcdEvent::AlarmClientActs => self.on_alarm_client(),
+            EtcdEvent::RepeatRead { member, query } => self.repeat_read(member, *query),
+            EtcdEvent::StartReadIndex { member, incarnation, token, request } if self.is_running(member, incarnation) => {
+                self.start_read_index(member, token, request)
+            }
+            EtcdEvent::SampleMembership { member, incarnation } if self.is_running(member, incarnation) => {
+                self.on_membership_sample(member)
+            }
             EtcdEvent::Renew { client, member, keep_alive } => self.on_renew(client, member, keep_alive),
             EtcdEvent::DeliverResponse { client, stream, response } => self.on_response(client, stream, response),
             EtcdEvent::Housekeeping { member, incarnation } if self.is_running(member, incarnation) => {
@@ -440,6 +482,8 @@ impl EtcdWorld {
             EtcdEvent::Announce { member, incarnation } if self.is_running(member, incarnation) => self.announce(member),
             EtcdEvent::Housekeeping { .. }
             | EtcdEvent::Announce { .. }
+            | EtcdEvent::StartReadIndex { .. }
+            | EtcdEvent::SampleMembership { .. }
             | EtcdEvent::ReadView { .. }
             | EtcdEvent::Hash { .. }
             | EtcdEvent::Tick { .. }
@@ -476,6 +520,9 @@ impl EtcdWorld {
     /// Reports any violation found by the keyspace checker. If a read of the data file has failed, stops the process and returns
     /// false.
     pub(super) fn check_machine(&mut self, member: usize) -> bool {
+        while let Some(op) = self.clients.keyspace_checker.borrow_mut().rejected_operations.pop() {
+            self.workload.mark_void(op);
+        }
         let violation = self.clients.keyspace_checker.borrow_mut().violation.take();
         if let Some((invariant, detail)) = violation {
             self.violate(invariant, detail);

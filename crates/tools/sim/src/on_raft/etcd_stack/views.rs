@@ -82,7 +82,7 @@ impl EtcdWorld {
     pub(super) fn on_view_read(&mut self, member: usize, mut read: ViewRead) {
         self.clients.keyspace_checker.borrow_mut().count("reads from views");
         let applied = read.chunked.as_ref().map_or(read.view.applied(), |(applied, ..)| *applied);
-        let is_chunked = matches!(&read.query, Query::Range(range) if !range.count_only) && read.token.is_multiple_of(2);
+        let is_chunked = matches!(read.query.inner(), Query::Range(range) if !range.count_only) && read.token.is_multiple_of(2);
         let response =
             if is_chunked { self.next_chunk(member, &mut read).transpose() } else { Some(read.view.read(&read.query)) };
         if !read.view.is_intact() {

@@ -1,0 +1,175 @@
+//! Runs [`MembershipCheck`] and [`AutoPromotion`] as the etcd server does, and checks their decisions.
+
+use super::EtcdWorld;
+use super::checked_keyspace::{KeyspaceRequest, peer_urls};
+use super::server::EtcdEvent;
+use crate::feature::Feature;
+use crate::invariant::Invariant;
+use crate::member_change::MemberChange;
+use crate::world::{Phase, id, member_index};
+use consensus::{Configuration, Instant, NodeId, SmallMap, StateMachine};
+use etcd_member::{AutoPromotion, LearnerLimit, LearnerProgress, MembershipCheck, PromotionAction};
+use keyspace::{Command, Member};
+use std::collections::VecDeque;
+use std::time::Duration;
+
+/// Minimum age of the connection to a healthy peer, according to etcd.
+const HEALTHY_AGE: Duration = Duration::from_secs(5);
+/// Maximum number of consecutive samples in which a learner has the whole log and is not promoted.
+const IN_SYNC_SAMPLES_MAX: u32 = 2;
+
+/// The membership state of one process.
+#[derive(Default)]
+pub(super) struct SimMembership {
+    promotion: Option<AutoPromotion>,
+    /// For each peer: the generation of its link, and the first sample that found it connected.
+    links: SmallMap<usize, (u64, Instant)>,
+    /// Local time and commit index of the samples within an election timeout of the last one.
+    commits: VecDeque<(Instant, u64)>,
+    in_sync_samples: u32,
+}
+
+impl EtcdWorld {
+    pub(super) fn schedule_membership_sample(&mut self, member: usize) {
+        if self.plan.joins_max > 0 && self.plan.uses(Feature::MembershipChecks) {
+            let incarnation = self.members[member].incarnation;
+            self.schedule(AutoPromotion::SAMPLE_INTERVAL, EtcdEvent::SampleMembership { member, incarnation });
+        }
+    }
+
+    /// See [`crate::on_raft::Stack::admit_change`]. After the faults, the operator forces its pending changes.
+    pub(super) fn admit_change(&mut self, member: usize, change: MemberChange, request: &mut KeyspaceRequest) -> bool {
+        if self.phase != Phase::Chaos
+            || !self.plan.uses(Feature::MembershipChecks)
+            || matches!(change, MemberChange::RegisterInitial(_))
+        {
+            return true;
+        }
+        // A follower forwards a promotion.
+        let member = self.leader().filter(|_| matches!(change, MemberChange::Promote(_))).unwrap_or(member);
+        let Some(members) = self.applied_members(member) else { return false };
+        let check = MembershipCheck { strict: self.clients.rng.one_in(1, 2), ..self.strict_check(member, &members) };
+        let decision = match change {
+            MemberChange::Add(id) => check.add(id.0, peer_urls(id), self.clients.rng.one_in(1, 4), learner_limit(1)),
+            MemberChange::Remove(id) => check.remove(id.0),
+            MemberChange::Promote(id) => {
+                let is_automatic = members.iter().any(|member| member.id == id.0 && member.becomes_voter);
+                if is_automatic && self.clients.rng.one_in(3, 4) {
+                    return false;
+                }
+                check.promote(id.0, self.learners(member).iter().any(|learner| learner.id == id && learner.is_in_sync()))
+            }
+            MemberChange::RegisterInitial(_) => unreachable!("handled above"),
+        };
+        match decision {
+            // The operator adds no member that votes at once, because that could cost the quorum.
+            Ok(keyspace::MemberChange::Add(_)) | Err(_) => false,
+            Ok(change) => {
+                request.command = Command::Member(change);
+                true
+            }
+        }
+    }
+
+    pub(super) fn on_membership_sample(&mut self, member: usize) {
+        self.schedule_membership_sample(member);
+        let Some(members) = self.applied_members(member) else { return };
+        let check = self.strict_check(member, &members);
+        if self.phase == Phase::Chaos && members.iter().any(|listed| listed.id == id(member).0) {
+            self.clients.keyspace_checker.borrow_mut().count("membership checks");
+            if let Err(detail) = check_decisions(&check) {
+                self.violate(Invariant::ChangesKeepQuorum, format!("m{} {detail}", member + 1));
+            }
+        }
+        if let Some(learner) = self.sample_promotion(member, &check)
+            && check.promote(learner.0, true).is_ok()
+        {
+            self.clients.keyspace_checker.borrow_mut().count("automatic promotions");
+            self.propose_automatic_change(member, MemberChange::Promote(learner));
+        }
+    }
+
+    /// Returns the learner to promote, if any.
+    fn sample_promotion(&mut self, member: usize, check: &MembershipCheck<'_>) -> Option<NodeId> {
+        let (now, timeout) = (self.members[member].clock.read(self.now), self.plan.config.election_timeout);
+        let learners = self.learners(member);
+        let state = &mut self.clients.servers[member].membership;
+        let required = state.commits.front().map_or(0, |&(_, commit)| commit);
+        state.commits.retain(|&(at, _)| now.since(at) <= timeout);
+        state.commits.push_back((now, self.checker.borrow().members[member].commit));
+        let in_sync_samples = std::mem::take(&mut state.in_sync_samples);
+        let promotion = state.promotion.get_or_insert_with(|| AutoPromotion::new(timeout, &check.options));
+        let pending = promotion.on_sample(now, check.members, &learners, |id| check.connected.contains_key(&id))?;
+        let learner = NodeId(pending.member.id);
+        if pending.action == PromotionAction::Promote {
+            let synced = self.checker.borrow().members[member_index(learner)].synced;
+            if synced < required && !self.corrupted_members.contains(&member_index(learner)) {
+                let detail = format!("m{} is promoted at index {synced}, but {required} was committed a timeout ago", learner.0);
+                self.violate(Invariant::PromotionAwaitsCatchUp, detail);
+            }
+            return Some(learner);
+        }
+        let has_whole_log = learners.iter().any(|progress| progress.id == learner && progress.matched == progress.last);
+        if has_whole_log && check.connected.contains_key(&learner) && !pending.member.name.is_empty() {
+            state.in_sync_samples = in_sync_samples + 1;
+            if state.in_sync_samples > IN_SYNC_SAMPLES_MAX {
+                self.violate(Invariant::PromotionAwaitsCatchUp, format!("m{} has the whole log, but is not promoted", learner.0));
+            }
+        }
+        None
+    }
+
+    /// `None` until the member has applied the registration of all initial members.
+    fn applied_members(&self, member: usize) -> Option<Vec<Member>> {
+        let machine = self.members[member].process.as_ref()?.replica.machine();
+        machine.configuration().map(|_| machine.inner.members().cloned().collect())
+    }
+
+    fn strict_check<'a>(&mut self, member: usize, members: &'a [Member]) -> MembershipCheck<'a> {
+        let (server, mut connected) = (&mut self.clients.servers[member], SmallMap::new());
+        for peer in 0..self.members.len() {
+            let link = self.links.end(peer, member).link;
+            if link.is_up() {
+                let known = server.membership.links.get(&peer).filter(|(generation, _)| *generation == link.generation());
+                let since = known.map_or(self.now, |&(_, since)| since);
+                server.membership.links.insert(peer, (link.generation(), since));
+                connected.insert(id(peer), self.now.since(since));
+            }
+        }
+        MembershipCheck { local_id: id(member), members, connected, strict: true, options: server.options.clone() }
+    }
+
+    fn learners(&mut self, member: usize) -> Vec<LearnerProgress> {
+        let raft = self.process(member).protocol.consensus().core();
+        let learners = raft.progress().filter(|(id, _)| raft.configuration().learners.contains(id));
+        learners.map(|(id, progress)| LearnerProgress { id, matched: progress.matched(), last: raft.last().index }).collect()
+    }
+}
+
+/// Judges the decision on every possible change of the voters by the resulting configuration. This includes the dangerous changes
+/// that the operator never requests.
+fn check_decisions(check: &MembershipCheck<'_>) -> Result<(), String> {
+    let voters = || check.members.iter().filter(|member| !member.is_learner).map(|member| NodeId(member.id));
+    let age = |id: NodeId| if id == check.local_id { Some(Duration::MAX) } else { check.connected.get(&id).copied() };
+    let is_healthy = |id: NodeId| age(id) >= Some(HEALTHY_AGE);
+    let is_flawless =
+        check.members.iter().all(|member| is_healthy(NodeId(member.id)) && !member.name.is_empty() && !member.is_learner);
+    let judge = |is_accepted: bool, after: Configuration| {
+        let has_quorum = !after.voters.is_empty() && after.is_quorum(is_healthy);
+        if is_accepted && !has_quorum || !is_accepted && is_flawless && voters().count() >= 3 {
+            let verdict = if is_accepted { "accepts" } else { "rejects" };
+            return Err(format!("{verdict} a change to voters {:?} with connections {:?}", after.voters, check.connected));
+        }
+        Ok(())
+    };
+    // Removing a disconnected voter never makes matters worse.
+    for removed in voters().filter(|&voter| age(voter).is_some()) {
+        judge(check.remove(removed.0).is_ok(), Configuration::of(voters().filter(|&voter| voter != removed)))?;
+    }
+    let added = NodeId(u64::MAX);
+    judge(check.add(added.0, Vec::new(), false, learner_limit(0)).is_ok(), Configuration::of(voters().chain([added])))
+}
+
+fn learner_limit(learners_max: usize) -> LearnerLimit {
+    LearnerLimit::new(learners_max, None, false, false)
+}

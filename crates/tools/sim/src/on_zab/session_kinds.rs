@@ -1,0 +1,127 @@
+//! Checks for the sessions that no leader knows: local sessions, and those of read-only mode.
+
+use super::Zab;
+use super::checked_tree::ZooKeeperStack;
+use super::session_checks::{CheckError, ends_session};
+use crate::feature::Feature;
+use crate::invariant::Invariant;
+use crate::world::World;
+use consensus::{Position, SmallMap};
+use std::collections::{BTreeMap, BTreeSet};
+use znodes::Event;
+use zookeeper_wire::client::ConnectResponse;
+
+/// The observations that read-only mode is checked against.
+#[derive(Default)]
+pub(super) struct ReadOnlyRecord {
+    /// The last transaction that each server has served under a leader, across restarts.
+    served: SmallMap<usize, Position>,
+    /// The servers and zxids at which read-only mode was active.
+    active_at: BTreeSet<(usize, i64)>,
+    /// Events of applied transactions that are not committed yet.
+    uncommitted_events: BTreeMap<Position, Vec<Event>>,
+}
+
+impl World<Zab<ZooKeeperStack>> {
+    /// Returns whether a server is in read-only mode, and checks the state that it is about to serve.
+    pub(super) fn check_read_only_mode(&mut self, member: usize) -> bool {
+        let Some(process) = self.members[member].process.as_ref().filter(|_| self.plan.uses(Feature::ReadOnlyMode)) else {
+            return false;
+        };
+        let (status, serving) = (process.replica.status(), process.replica.serving());
+        let is_ready = process.protocol.consensus().core().serves_read_only();
+        #[cfg(feature = "mutants")]
+        let is_ready = is_ready || self.plan.mutant == Some(crate::Mutant::ReadOnlyBeforeReplay);
+        let (is_read_only, applied) = (zookeeper_member::is_read_only(&status, serving, || is_ready), status.applied);
+        let served = self.clients.read_only.served.get_or_insert_with(member, || Position::ZERO);
+        if serving {
+            *served = applied;
+            if !self.checker.borrow().is_committed(applied) {
+                self.violate(
+                    Invariant::ReadOnlyModeIsSafe,
+                    format!("m{} serves the uncommitted {applied} under a leader", member + 1),
+                );
+            }
+        } else if is_read_only {
+            if applied < *served && !self.corrupted_members.contains(&member) {
+                let detail = format!("m{} is read-only at {applied}, but has served {served} before", member + 1);
+                self.violate(Invariant::ReadOnlyModeIsSafe, detail);
+            }
+            self.clients.read_only.active_at.insert((member, applied.zxid() as i64));
+        }
+        is_read_only
+    }
+
+    /// Passes a transaction's events to the checks that assume a single history, as soon as it is committed.
+    pub(super) fn record_events(&mut self, position: Position, events: &[Event]) {
+        self.settle_uncommitted_events();
+        if self.checker.borrow().is_committed(position) {
+            self.on_committed_events(position, events);
+        } else {
+            self.count_check("uncommitted transactions in read-only mode");
+            self.clients.read_only.uncommitted_events.insert(position, events.to_vec());
+        }
+    }
+
+    pub(super) fn settle_uncommitted_events(&mut self) {
+        let last = self.checker.borrow().committed.last().map_or(Position::ZERO, |last| last.position);
+        while let Some(entry) = self.clients.read_only.uncommitted_events.first_entry().filter(|entry| *entry.key() <= last) {
+            let (position, events) = entry.remove_entry();
+            if self.checker.borrow().is_committed(position) {
+                self.on_committed_events(position, &events);
+            }
+        }
+    }
+
+    fn on_committed_events(&mut self, position: Position, events: &[Event]) {
+        self.clients.session_clients.iter_mut().for_each(|client| client.record_changes(position, events));
+        self.check_abandoned_writes(position, events);
+    }
+
+    /// Checks an accepted connect request.
+    pub(super) fn check_session_opened(&mut self, client: usize, response: &ConnectResponse) {
+        let (session, is_global) = (response.session, self.is_global_session(response.session));
+        let session_client = &mut self.clients.session_clients[client];
+        let Some((member, incarnation, _)) = session_client.connection.as_ref().map(|connection| connection.to) else { return };
+        let is_new = session_client.session == 0;
+        if is_new {
+            session_client.created_by = (member, incarnation);
+        }
+        session_client.is_read_only = response.read_only == Some(true);
+        if session_client.is_read_only && (!is_new || session_client.tree_client.is_none()) {
+            self.violate(Invariant::ReadOnlyModeIsSafe, format!("m{} made session {session:x} read-only", member + 1));
+        } else if !is_global && session_client.created_by != (member, incarnation) {
+            self.violate(
+                Invariant::LocalSessionsStayLocal,
+                format!("m{} resumed the foreign local session {session:x}", member + 1),
+            );
+        }
+    }
+
+    /// Checks the header of a reply to a tree client.
+    pub(super) fn check_session_kind(&mut self, client: usize, zxid: i64, error: Option<i32>) -> Result<(), CheckError> {
+        let session_client = &self.clients.session_clients[client];
+        let (session, (member, _)) = (session_client.session, session_client.created_by);
+        if session_client.is_read_only {
+            self.count_check("read-only replies");
+            if !self.clients.read_only.active_at.contains(&(member, zxid)) {
+                return Err((Invariant::ReadOnlyModeIsSafe, format!("read-only session {session:x} is served under a leader")));
+            }
+        } else if !self.is_global_session(session) {
+            self.count_check("replies in local sessions");
+            if error.is_some_and(ends_session) {
+                return Err((Invariant::LocalSessionsStayLocal, format!("the leader rejected the local session {session:x}")));
+            }
+        } else if self.plan.uses(Feature::LocalSessions) {
+            self.count_check("replies in upgraded sessions");
+            if !self.plan.uses(Feature::SessionUpgrades) || !self.tree_client(client).requested_ephemeral {
+                return Err((Invariant::LocalSessionsStayLocal, format!("session {session:x} became global without cause")));
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn is_global_session(&self, session: i64) -> bool {
+        self.clients.tree_history.borrow().global_sessions.contains(&session)
+    }
+}

@@ -1,0 +1,46 @@
+//! Applies a run's features to its trees.
+
+use super::Zab;
+use super::checked_tree::{CheckedTree, ZooKeeperStack};
+use crate::feature::Feature;
+use crate::plan::Plan;
+use crate::world::{World, id};
+use std::time::Duration;
+
+impl World<Zab<ZooKeeperStack>> {
+    /// Connects a newly restored tree to the model, and applies the run's settings.
+    pub(super) fn attach_tree(&mut self, member: usize) {
+        let Some(process) = &mut self.members[member].process else { return };
+        let machine = process.replica.machine_mut();
+        if machine.history.is_none() {
+            machine.history = Some(self.clients.tree_history.clone());
+            configure(machine, member, &self.plan);
+        }
+    }
+}
+
+/// The settings of a server's tree and connections in this run.
+pub(super) fn settings(member: usize, plan: &Plan<Zab<ZooKeeperStack>>) -> znodes::Settings {
+    znodes::Settings {
+        me: id(member),
+        local_sessions: plan.uses(Feature::LocalSessions),
+        upgrade_local_sessions: plan.uses(Feature::SessionUpgrades),
+        // Frequent scans and slow deletions, so that clients write in between.
+        container_check_interval: Duration::from_millis(if plan.uses(Feature::ExpiringNodes) { 500 } else { 60_000 }),
+        containers_per_minute: 120,
+        ..super::checked_tree::settings()
+    }
+}
+
+fn configure(machine: &mut CheckedTree, member: usize, plan: &Plan<Zab<ZooKeeperStack>>) {
+    let tree = machine.tree_mut();
+    *tree.settings_mut() = settings(member, plan);
+    #[cfg(feature = "mutants")]
+    match plan.mutant {
+        Some(crate::Mutant::SkipsAclChecks) => tree.settings_mut().skip_acl = true,
+        Some(crate::Mutant::DeletesUnusedContainers) => tree.settings_mut().container_never_used = Duration::from_millis(1),
+        Some(crate::Mutant::KeepsExpiredNodes) => tree.settings_mut().container_check_interval = Duration::from_secs(1 << 30),
+        Some(crate::Mutant::DeletesRenewedNodes) => tree.deletes_renewed_nodes = true,
+        _ => {}
+    }
+}
