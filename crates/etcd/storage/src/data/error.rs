@@ -4,7 +4,7 @@ use super::pages::PageError;
 use keyspace::{Revision, RowError};
 use std::io;
 use storage::repair::{Component, Damage};
-use storage::{DiskError, DiskOperation};
+use storage::{DiskError, DiskOperation, is_unreadable};
 
 /// A fatal error from reading or writing a data file.
 #[derive(Debug, thiserror::Error)]
@@ -68,7 +68,7 @@ impl DataError {
     /// Returns the damage if a new copy of the file would fix this error.
     pub fn damage(&self) -> Option<Damage> {
         let is_damage = match self {
-            DataError::Disk(error) => error.operation == DiskOperation::Read && !error.is_permanent(),
+            DataError::Disk(error) => error.operation == DiskOperation::Read && is_unreadable(&error.source),
             DataError::Unreadable { source, .. } => source.damage().is_some(),
             DataError::Version { .. } => false,
             DataError::Corrupt { .. } | DataError::Missing { .. } | DataError::InvalidRow { .. } | DataError::Engine { .. } => {
@@ -82,8 +82,9 @@ impl DataError {
     pub(super) fn from_page_error(file: String, failure: PageError) -> DataError {
         match failure {
             PageError::Corrupt(offset) => DataError::Corrupt { file, offset },
-            PageError::Disk { operation, kind, message: text } => {
-                DataError::Disk(DiskError { operation, path: file, source: io::Error::new(kind, text) })
+            PageError::Disk { operation, kind, os_error, message: text } => {
+                let source = os_error.map_or_else(|| io::Error::new(kind, text), io::Error::from_raw_os_error);
+                DataError::Disk(DiskError { operation, path: file, source })
             }
         }
     }

@@ -107,7 +107,7 @@ struct State {
 #[derive(Clone, Debug)]
 pub(super) enum PageError {
     /// A disk operation failed.
-    Disk { operation: DiskOperation, kind: io::ErrorKind, message: String },
+    Disk { operation: DiskOperation, kind: io::ErrorKind, os_error: Option<i32>, message: String },
     /// The page at this file offset is corrupt.
     Corrupt(u64),
 }
@@ -337,7 +337,7 @@ fn checksum_page_offset(group: usize) -> u64 {
 
 impl PageError {
     fn from_io(operation: DiskOperation, error: &io::Error) -> PageError {
-        PageError::Disk { operation, kind: error.kind(), message: error.to_string() }
+        PageError::Disk { operation, kind: error.kind(), os_error: error.raw_os_error(), message: error.to_string() }
     }
 
     fn error(&self) -> io::Error {
@@ -353,6 +353,7 @@ fn unsupported_access() -> PageError {
     PageError::Disk {
         operation: DiskOperation::Continue,
         kind: io::ErrorKind::Unsupported,
+        os_error: None,
         message: "unsupported I/O pattern from redb".to_owned(),
     }
 }
