@@ -15,3 +15,4 @@ mod support;
 #[path = "../examples/three_members.rs"]
 mod three_members;
 mod votes;
+mod witness;

@@ -4,6 +4,7 @@ mod api_responses;
 mod auth_port;
 mod client_port;
 mod cluster;
+mod data_repair;
 mod discovery;
 #[path = "../examples/embedded.rs"]
 mod embedded;

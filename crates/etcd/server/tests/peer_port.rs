@@ -39,6 +39,15 @@ async fn peer_rejections_match_etcd() {
     let post = |path, headers, body| send(&cluster, PeerRequest { method: Method::POST, path, headers, body });
     let rejection = |status: u16, text: &str| (status, format!("{text}\n"));
 
+    let non_member = [("x-server-from", "abc"), ("x-quorate-index-min", "0")];
+    let non_member = [&cluster_headers[..], &non_member].concat();
+    let request_snapshot =
+        |headers| send(&cluster, PeerRequest { method: Method::POST, path: "/raft/snapshot/request", headers, body: b"" });
+    assert_eq!(request_snapshot(&non_member[..]).await, rejection(412, "abc is not a connected member"));
+    assert_eq!(request_snapshot(&version_headers[..]).await, rejection(412, "cluster ID mismatch"));
+    assert_eq!(request_snapshot(&cluster_headers[..]).await.0, 400);
+    assert_eq!(cluster.http(0, "/raft/snapshot/request").await.0, 404);
+
     assert_eq!(get("/raft/stream/msgapp/1", &[]).await, rejection(412, "incompatible version"));
     assert_eq!(get("/raft/stream/msgapp/1", &version_headers).await, rejection(412, "cluster ID mismatch"));
     assert_eq!(get("/raft/stream/nonsense/1", &cluster_headers).await, rejection(404, "invalid path"));

@@ -12,7 +12,7 @@ use keyspace::{Command, Keyspace, KeyspaceResult, MemoryValues, PageRequest, Put
 use std::collections::BTreeMap;
 
 /// Small enough that most reads miss the cache.
-const SMALL_CACHES: DataFileCacheSizes = DataFileCacheSizes { cache_bytes: 64 << 10, memory_bytes: 2_000 };
+pub(crate) const SMALL_CACHES: DataFileCacheSizes = DataFileCacheSizes { cache_bytes: 64 << 10, memory_bytes: 2_000 };
 
 fn blank_or_member(disk: &MemoryDisk) -> Option<OpenedMemberDir> {
     match open_keyspace(disk.disk(), SMALL, SMALL_CACHES) {
@@ -26,7 +26,7 @@ fn reopen(disk: &MemoryDisk) -> OpenedMemberDir {
     blank_or_member(disk).expect("member exists")
 }
 
-fn bootstrap(disk: &MemoryDisk) -> Result<OpenedMemberDir, DataError> {
+pub(crate) fn bootstrap(disk: &MemoryDisk) -> Result<OpenedMemberDir, DataError> {
     match open_keyspace(disk.disk(), SMALL, SMALL_CACHES) {
         Ok(OpenOutcome::Blank(blank)) => blank.create_keyspace(IDENTITY, HardState::default(), Vec::new(), SMALL_CACHES),
         _ => panic!("expected a blank directory"),
@@ -34,7 +34,7 @@ fn bootstrap(disk: &MemoryDisk) -> Result<OpenedMemberDir, DataError> {
 }
 
 /// Extends the WAL to index `upto` with placeholder entries. The test keeps the real commands itself.
-fn log_entries(store: &mut OpenedMemberDir, upto: u64) {
+pub(crate) fn log_entries(store: &mut OpenedMemberDir, upto: u64) {
     let after = store.log.last();
     let entries = (after.index + 1..=upto)
         .map(|index| Entry { position: Position::new(1, index), kind: EntryKind::Command, data: Bytes::from_static(b"x") })
@@ -45,7 +45,7 @@ fn log_entries(store: &mut OpenedMemberDir, upto: u64) {
 }
 
 /// Flushes the pending changes and returns whether they are durable.
-fn flush(machine: &mut Machine) -> bool {
+pub(crate) fn flush(machine: &mut Machine) -> bool {
     let flush = machine.flush();
     let written = machine.values().file().write(&flush).is_ok_and(|durable| durable.position() == flush.applied);
     if written {

@@ -1,6 +1,7 @@
 //! Tests of etcd's data directory and data file.
 
 mod data;
+mod data_repair;
 mod dir_ids;
 mod directory;
 mod large;

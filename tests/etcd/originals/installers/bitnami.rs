@@ -100,7 +100,7 @@ fn log_condemns_only_unusable_data() {
         assert_eq!(trial_run(nodes, 3), Some(OTHER_CLUSTER));
 
         nodes.ok(3, "tr '\\0' x < $DATA/member/snap/db > corrupt; mv corrupt $DATA/member/snap/db");
-        assert_eq!(trial_run(nodes, 3), Some(FATAL));
+        assert_eq!(trial_run(nodes, 3), Some(OTHER_CLUSTER), "the data file is rebuilt from the WAL");
     });
 }
 

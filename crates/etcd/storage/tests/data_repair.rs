@@ -1,0 +1,132 @@
+//! Repairs of the data file.
+
+use crate::data::{SMALL_CACHES, bootstrap, flush, log_entries};
+use crate::keys::apply;
+use crate::memory::MemoryDisk;
+use crate::workload::{IDENTITY, SMALL};
+use consensus::{HardState, NodeId, Persist, Position, Rng, StateMachine, Ticket};
+use etcd_storage::{MembershipFile, OpenError, OpenOutcome, OpenedMemberDir, RepairContext, open_and_repair};
+use keyspace::{Command, Member, PutRequest};
+use std::time::Duration;
+use storage::repair::{self, Component, Damage};
+
+const FILE: &str = "data/keyspace.data";
+const VOTE: HardState = HardState { epoch: 1, current: 0, vote: Some(NodeId(7)), committed: 0 };
+const BASE: u64 = 5;
+const LAST: u64 = 10;
+
+fn applied_up_to(disk: &MemoryDisk, index: u64) -> OpenedMemberDir {
+    let mut store = bootstrap(disk).unwrap();
+    for _ in 0..index {
+        apply(&mut store.machine, Command::Put(PutRequest { key: "key".into(), ..PutRequest::default() })).unwrap();
+    }
+    assert!(flush(&mut store.machine));
+    store
+}
+
+/// Creates a member that has voted, and whose WAL ends at `LAST`.
+fn member(is_compacted: bool) -> MemoryDisk {
+    let disk = MemoryDisk::new();
+    let mut store = applied_up_to(&disk, BASE + 1);
+    store.log.write(&[Persist { ticket: Ticket(1), promise: Some(VOTE), append: None }]).unwrap();
+    store.log.sync().unwrap();
+    if is_compacted {
+        store.log.reset_to(Position::new(1, BASE)).unwrap();
+    }
+    log_entries(&mut store, LAST);
+    disk
+}
+
+fn open(disk: &MemoryDisk) -> Result<OpenedMemberDir, OpenError> {
+    let context = RepairContext { now: Duration::ZERO, has_configured_peers: true };
+    let OpenOutcome::Member(store) = open_and_repair(disk.disk(), SMALL, SMALL_CACHES, context)? else { panic!("no member") };
+    Ok(*store)
+}
+
+/// Opens the member, and offers it a snapshot at `index` if it awaits one. Returns `None` if the disk fails.
+fn repair_with(disk: &MemoryDisk, index: u64) -> Option<bool> {
+    let store = open(disk).ok()?;
+    let Some(awaited) = &store.awaited_snapshot else { return Some(true) };
+    let mut stream = applied_up_to(&MemoryDisk::new(), index).machine.values().file().stream().unwrap();
+    awaited.install(store.data_file_dir.receive("peer", &mut std::iter::from_fn(|| stream.next_chunk(100).unwrap())).ok()?).ok()
+}
+
+fn report(disk: &MemoryDisk) {
+    repair::report(&disk.disk(), &Damage::new(Component::DataFile, FILE, "found by a read"), Duration::ZERO).unwrap();
+}
+
+fn only_member(index: u64) -> MembershipFile {
+    let peer_urls = vec!["http://a:1".to_owned(), "http://b:1".to_owned()];
+    let member = Member { id: IDENTITY.member().0, name: "a b".to_owned(), peer_urls, ..Member::default() };
+    MembershipFile { position: Position::new(1, index), members: vec![member], removed: vec![index] }
+}
+
+#[test]
+fn snapshot_must_reach_the_wal_and_discards_no_later_entry() {
+    for index in [BASE, LAST - 1, LAST + 3] {
+        let disk = member(true);
+        report(&disk);
+        assert_eq!(repair_with(&disk, BASE - 1), Some(false));
+        assert_eq!(repair_with(&disk, index), Some(true));
+        let store = open(&disk).unwrap();
+        assert!(store.awaited_snapshot.is_none());
+        assert_eq!((store.machine.applied().index, store.recovered.last), (index, index.max(LAST)));
+        assert_eq!(store.recovered.hard_state.vote, VOTE.vote);
+    }
+}
+
+#[test]
+fn repair_resumes_after_a_power_failure_at_any_operation() {
+    for (is_compacted, applied) in [(false, 0), (true, LAST - 1)] {
+        let original = member(is_compacted);
+        original.corrupt(FILE, |bytes| bytes[40] ^= 1);
+        for operations in 0.. {
+            let disk = original.copy();
+            disk.crash_after(operations);
+            let is_complete = repair_with(&disk, LAST - 1).is_some();
+            let disk = disk.after_power_failure(&mut Rng::new(operations));
+            assert_eq!(repair_with(&disk, LAST - 1), Some(true));
+            let store = open(&disk).unwrap();
+            assert_eq!((store.machine.applied().index, store.recovered.last), (applied, LAST));
+            assert_eq!(store.recovered.hard_state.vote, VOTE.vote);
+            assert!(disk.bytes("data/corrupt-1-keyspace.data.bad")[..512] == original.bytes(FILE)[..512]);
+            if is_complete {
+                break;
+            }
+        }
+    }
+}
+
+#[test]
+fn only_member_keeps_its_file_and_starts_once_it_is_readable() {
+    let disk = member(true);
+    only_member(1).update(&disk.disk()).unwrap();
+    report(&disk);
+    disk.corrupt(FILE, |bytes| bytes[40] ^= 1);
+    assert!(matches!(open(&disk), Err(OpenError::OnlyCopyCorrupt(_))));
+    disk.corrupt(FILE, |bytes| bytes[40] ^= 1);
+    assert_eq!(open(&disk).unwrap().machine.applied().index, BASE + 1);
+}
+
+#[test]
+fn replay_remembers_that_the_last_membership_change_is_committed() {
+    let disk = member(false);
+    only_member(BASE).update(&disk.disk()).unwrap();
+    disk.corrupt(FILE, Vec::clear);
+    assert_eq!(open(&disk).unwrap().recovered.hard_state.committed, BASE);
+}
+
+#[test]
+fn membership_file_never_regresses_and_detects_any_flipped_bit() {
+    let disk = MemoryDisk::new();
+    disk.disk().create_dir("").unwrap();
+    for index in [1, 3, 2] {
+        only_member(index).update(&disk.disk()).unwrap();
+    }
+    assert_eq!(MembershipFile::read(&disk.disk()), Some(only_member(3)));
+    for bit in 0..disk.bytes("membership").len() * 8 {
+        let disk = disk.copy();
+        disk.corrupt("membership", |bytes| bytes[bit / 8] ^= 1 << (bit % 8));
+        assert_eq!(MembershipFile::read(&disk.disk()), None, "bit {bit}");
+    }
+}
