@@ -52,6 +52,11 @@ impl<P: SystemUnderTest> World<P> {
             Fault::Wipe => self.wipe_one(),
             Fault::ServerListChange => P::change_membership(self),
             Fault::CorruptLog => P::damage_storage(self),
+            Fault::CorruptDataFile => {
+                if let Some(member) = self.pick_data_loss_victim() {
+                    P::corrupt_data_file(self, member);
+                }
+            }
             Fault::FailedSync => self.inject_disk_fault(DiskFault::Sync),
             Fault::FailedWrite => self.inject_disk_fault(DiskFault::Write),
             Fault::FailedRead => self.inject_disk_fault(DiskFault::Read),
@@ -231,14 +236,6 @@ impl<P: SystemUnderTest> World<P> {
 
     pub(crate) fn corrupt_one(&mut self) {
         let Some(member) = self.pick_data_loss_victim() else { return };
-        if P::HAS_DATA_FILE && self.rng.one_in(1, 2) {
-            self.crash(member, true);
-            if self.members[member].disk.corrupt_in("data/") {
-                self.fault(Fault::CorruptLog, || format!("m{}, in the data file", member + 1));
-                self.members[member].silently_corrupt = true;
-            }
-            return;
-        }
         self.corrupt_wal(member);
     }
 

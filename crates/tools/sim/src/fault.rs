@@ -63,6 +63,8 @@ faults! {
     Wipe => "wiped member",
     /// Synced log data is corrupted: a bit, a few bytes, a sector, or everything after an offset.
     CorruptLog => "corrupt log",
+    /// etcd's data file is corrupted or removed.
+    CorruptDataFile => "corrupt data file",
     /// Unsynced writes are lost.
     LostWrites => "lost writes",
     /// An unsynced change of a file name is lost.

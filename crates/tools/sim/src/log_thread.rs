@@ -2,7 +2,7 @@
 
 use crate::fault::Fault;
 use crate::invariant::Invariant;
-use crate::member::{DiskEvent, LogJob, LogThreadState, Process, RestartPolicy};
+use crate::member::{DiskEvent, LogJob, LogThreadState, Process};
 use crate::registers::RegisterMachine;
 use crate::system_under_test::{Machine, Store, SystemUnderTest};
 use crate::world::World;
@@ -200,7 +200,6 @@ impl<P: SystemUnderTest> World<P> {
             Some(crate::disk::FailureCause::Write) => self.fault(Fault::FailedWrite, line),
             Some(crate::disk::FailureCause::Read) => self.fault(Fault::FailedRead, line),
             // The member reports the corrupt file and stays down until it is repaired.
-            None if self.members[member].silently_corrupt => self.members[member].restart_policy = RestartPolicy::StayDown,
             None if P::restarts_for_repair(self, member) => {}
             None => {
                 return self

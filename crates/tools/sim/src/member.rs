@@ -40,7 +40,7 @@ pub(crate) struct Member<P: SystemUnderTest> {
     pub(crate) rng: Rng,
     /// The log is corrupt, and no leader has repaired it yet.
     pub(crate) corrupt: bool,
-    /// Data was silently corrupted. The member may detect this at any time.
+    /// The data file is corrupt, and has not been replaced yet. The member may detect this at any time.
     pub(crate) silently_corrupt: bool,
     pub(crate) wiped: bool,
     /// The operator has not started the member yet, or has decommissioned it.

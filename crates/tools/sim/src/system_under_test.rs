@@ -261,6 +261,8 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
     }
     /// Called after a run without violations, to run additional scenarios.
     fn after_run(_world: &mut World<Self>, _options: &SimOptions) {}
+    /// Injects [`Fault::CorruptDataFile`].
+    fn corrupt_data_file(_world: &mut World<Self>, _member: usize) {}
 
     /// Number of times each check ran.
     fn check_counts(_world: &World<Self>) -> SmallMap<&'static str, u64> {

@@ -104,6 +104,17 @@ fn etcd_full_stack_invariants_hold() {
 }
 
 #[test]
+fn corrupt_data_files_are_repaired() {
+    let faults = vec![Fault::CorruptDataFile, Fault::PowerFailure, Fault::Partition];
+    let has_fetched = (1..=20).any(|seed| {
+        let outcome = run(&SimOptions { members: 3, protocol: SimTarget::Etcd, faults: faults.clone(), ..short(seed) });
+        assert_eq!(outcome.violation, None);
+        outcome.checks.get("data files fetched") >= Some(&2)
+    });
+    assert!(has_fetched);
+}
+
+#[test]
 fn zookeeper_full_stack_invariants_hold() {
     for (members, observers) in [(1, 0), (3, 0), (5, 0), (3, 2)] {
         let options = SimOptions { members, observers, protocol: SimTarget::ZooKeeper, ..short(1) };
@@ -142,8 +153,8 @@ fn search_past_deadline_completes_first_seed() {
 #[ignore = "takes a minute; use an optimized build"]
 fn seeds_cover_every_fault() {
     // TCP does not drop, duplicate or reorder data. ZooKeeper clusters are not recreated.
-    let zab_excluded = [Fault::Drop, Fault::Duplicate, Fault::Reorder, Fault::ClusterRecreated];
-    for (protocol, excluded) in [(SimTarget::Raft, &[][..]), (SimTarget::Zab, &zab_excluded)] {
+    let zab_excluded = [Fault::Drop, Fault::Duplicate, Fault::Reorder, Fault::CorruptDataFile, Fault::ClusterRecreated];
+    for (protocol, excluded) in [(SimTarget::Raft, &[Fault::CorruptDataFile][..]), (SimTarget::Zab, &zab_excluded)] {
         let summary = search(1..=200, &SimOptions { protocol, ..SimOptions::new(1) }, 2, |_| true);
         println!("{summary}");
         assert!(summary.median_faults() >= 50, "the median seed sees {} faults", summary.median_faults());

@@ -107,9 +107,23 @@ pub(crate) trait Stack: Sized + 'static {
     }
     /// See [`SystemUnderTest::adjust_replica_options`].
     fn adjust_replica_options(_options: &mut replica::Options) {}
+    /// See [`SystemUnderTest::corrupt_data_file`].
+    fn corrupt_data_file(_world: &mut World<Raft<Self>>, _member: usize) {}
+    /// Records corruption of the state machine's storage for the next start.
+    fn report_corruption(_world: &mut World<Raft<Self>>, _member: usize, _detail: &str) {}
+    /// Called after a member's storage was opened.
+    fn on_opened(_world: &mut World<Raft<Self>>, _member: usize) {}
+    /// Uses a received snapshot for a repair, or returns it for the protocol.
+    fn repair_with(_world: &mut World<Raft<Self>>, _member: usize, snapshot: SealedOf<Self>) -> Option<SealedOf<Self>> {
+        Some(snapshot)
+    }
+    /// See [`SystemUnderTest::after_run`].
+    fn after_run(_world: &mut World<Raft<Self>>) {}
     /// Handles the scheduled event with this number.
     fn on_stack_event(_world: &mut World<Raft<Self>>, _event: u64) {}
 }
+
+type SealedOf<S> = <<S as Stack>::MachineStorage as MachineStorage>::Sealed;
 
 /// The register map.
 pub(crate) struct RaftRegisterStack;
@@ -178,7 +192,7 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
     }
 
     fn supports_fault(config: &raft::Config, fault: Fault) -> bool {
-        config::supports_fault(config, fault)
+        config::supports_fault(config, fault) && (S::HAS_DATA_FILE || fault != Fault::CorruptDataFile)
     }
 
     fn drift(config: &raft::Config) -> u64 {
@@ -247,7 +261,19 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
     }
 
     fn after_run(world: &mut World<Raft<S>>, options: &SimOptions) {
-        world.recreate_cluster(options);
+        S::after_run(world);
+        if world.violation().is_none() {
+            world.recreate_cluster(options);
+        }
+    }
+
+    fn corrupt_data_file(world: &mut World<Raft<S>>, member: usize) {
+        S::corrupt_data_file(world, member);
+    }
+
+    /// A repair can install a snapshot of a term that the member has not seen.
+    fn accepts_recovered_hard_state(synced: HardState, recovered: HardState, last: Position) -> bool {
+        S::HAS_DATA_FILE && recovered.epoch > synced.epoch && (recovered.epoch, recovered.vote) == (last.epoch, None)
     }
 
     fn check_clients_in_calm(world: &mut World<Raft<S>>, core: &[usize]) {
@@ -270,17 +296,21 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
         configuration: &Configuration,
         now: Instant,
     ) -> raft::Raft {
+        let is_witness = S::HAS_DATA_FILE && state.applied.index < state.base.index;
         let recovered = raft::Recovered {
             promise: state.hard_state,
             base: state.base,
             terms: state.runs.iter().map(|(first, _)| (first.index, first.epoch)).collect(),
             last: state.last.index,
-            applied: state.applied,
+            applied: if is_witness { state.base } else { state.applied },
             configuration: configuration.clone(),
         };
         let node = &mut world.members[member];
         let config = raft::Config { id: id(member), ..world.plan.config.clone() };
         let mut core = raft::Raft::new(config, recovered, node.rng.draw(), now);
+        if is_witness {
+            core.become_witness();
+        }
         let lost = store.lost();
         #[cfg(feature = "mutants")]
         let lost = match world.plan.mutant {

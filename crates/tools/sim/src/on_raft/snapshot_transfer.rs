@@ -145,6 +145,7 @@ impl<S: Stack> World<Raft<S>> {
                 return false;
             }
         };
+        let Some(sealed) = S::repair_with(self, to, sealed) else { return true };
         self.process(to).received_snapshot = Some(sealed);
         let incarnation = self.members[to].incarnation;
         self.step(to, Input::SnapshotArrived { from: id(from), message });

@@ -93,6 +93,7 @@ pub(super) fn open<S: Stack>(
     if world.members[member].corrupt {
         world.checker.borrow_mut().on_corrupt_wal_opened(member, &recovered);
     }
+    S::on_opened(world, member);
     let state = RecoveredState {
         hard_state: recovered.hard_state,
         base: recovered.base,
@@ -149,7 +150,6 @@ fn open_failed<S: Stack>(world: &mut World<Raft<S>>, member: usize, error: &Open
         OpenError::Data(error) if failed => world.start_failed(member, error),
         // The member reports the corrupt file and stays down until it is repaired.
         OpenError::WalRepair(WalRepairError::NoPeers { .. }) if node.corrupt => stay_down(world, member, error),
-        OpenError::Data(_) if node.silently_corrupt => stay_down(world, member, error),
         // No synced data was corrupted, so recovery must succeed.
         other => world.violate(Invariant::SyncBeforeAck, format!("member {} cannot start: {other}", member + 1)),
     }
@@ -166,8 +166,8 @@ impl<S: Stack> World<Raft<S>> {
         let node = &self.members[member];
         match failure {
             _ if node.disk.cause().is_some() => self.disk_failed(member, failure),
-            StorageFailure::Corrupt(_) if node.silently_corrupt => {
-                stay_down(self, member, failure);
+            StorageFailure::Corrupt(detail) if node.silently_corrupt => {
+                S::report_corruption(self, member, detail);
                 self.crash(member, false);
             }
             StorageFailure::Disk(_) => self.disk_failed(member, failure),

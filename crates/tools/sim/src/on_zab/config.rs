@@ -20,7 +20,7 @@ pub(crate) struct EnsembleSettings {
 }
 
 /// Faults that do not apply to Zab. TCP never drops, duplicates or reorders data; it only loses entire connections.
-const IMPOSSIBLE_FAULTS: [Fault; 3] = [Fault::Drop, Fault::Duplicate, Fault::Reorder];
+const IMPOSSIBLE_FAULTS: [Fault; 4] = [Fault::Drop, Fault::Duplicate, Fault::Reorder, Fault::CorruptDataFile];
 
 /// Disabled in runs with disk wipes. A wiped server may rejoin only once every possible leader has noticed that it is down, which
 /// requires reliable clocks.

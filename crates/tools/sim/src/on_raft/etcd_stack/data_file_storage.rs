@@ -6,7 +6,8 @@ use crate::on_raft::store::CLUSTER_ID;
 use bytes::Bytes;
 use consensus::{HardState, NodeId, Position, Snapshot, StateMachine};
 use etcd_storage::{
-    DataError, DataFile, DataFileCacheSizes, DataFileDir, OpenError, OpenOutcome, OpenedMemberDir, ReceiveError, SealedData,
+    AwaitedSnapshot, DataError, DataFile, DataFileCacheSizes, DataFileDir, OpenError, OpenOutcome, OpenedMemberDir, ReceiveError,
+    RepairContext, SealedData,
 };
 use storage::{DiskError, DurablePosition, Identity, Log, LogOptions};
 
@@ -17,6 +18,8 @@ const SMALL_CACHES: DataFileCacheSizes = DataFileCacheSizes { cache_bytes: 64 <<
 pub(crate) struct DataFileStorage {
     dir: DataFileDir,
     pub(super) file: DataFile,
+    /// Set if `file` is a placeholder.
+    pub(super) awaited: Option<AwaitedSnapshot>,
     pub(super) durable: Option<DurablePosition>,
     /// The state machine, until the process takes ownership.
     machine: Option<CheckedKeyspace>,
@@ -37,7 +40,8 @@ impl MachineStorage for DataFileStorage {
         id: NodeId,
         may_create: bool,
     ) -> Result<Option<OpenedDir<Self>>, OpenError> {
-        let open = |dirs| etcd_storage::open_keyspace(dirs, options, SMALL_CACHES);
+        let repair = RepairContext { now: std::time::Duration::ZERO, has_configured_peers: true };
+        let open = |dirs| etcd_storage::open_and_repair(dirs, options, SMALL_CACHES, repair);
         let store = match etcd_storage::with_wal_repair(&disk.into(), std::time::Duration::ZERO, open)? {
             OpenOutcome::Member(store) => *store,
             OpenOutcome::Blank(_) if !may_create => return Ok(None),
@@ -45,12 +49,13 @@ impl MachineStorage for DataFileStorage {
                 blank.create_keyspace(Identity::of(CLUSTER_ID, id), HardState::default(), Vec::new(), SMALL_CACHES)?
             }
         };
-        let OpenedMemberDir { recovered, log, machine, data_file_dir: dir, lock, .. } = store;
+        let OpenedMemberDir { recovered, log, machine, awaited_snapshot: awaited, data_file_dir: dir, lock, .. } = store;
         let file = machine.values().file().clone();
         let applied_at_open = machine.applied();
         let machine_storage = DataFileStorage {
             dir,
             file,
+            awaited,
             durable: None,
             machine: Some(CheckedKeyspace::new(machine)),
             file_number: 0,

@@ -11,6 +11,7 @@ mod auth_model;
 mod checked_keyspace;
 mod codec;
 mod data_file_storage;
+mod data_repair;
 mod flushes;
 mod keyspace_checker;
 mod kv_clients;
@@ -36,6 +37,7 @@ use checked_keyspace::{CheckedKeyspace, KeyspaceRequest};
 use codec::EtcdCodec;
 use consensus::{Entry, Instant, Position, Rng, SmallMap};
 use data_file_storage::DataFileStorage;
+use etcd_storage::SealedData;
 use keyspace::{Command, KeyspaceResult, Query};
 use keyspace_checker::SharedKeyspaceChecker;
 use kv_clients::KvClient;
@@ -197,6 +199,27 @@ impl Stack for EtcdStack {
 
     fn check_counts(world: &EtcdWorld) -> SmallMap<&'static str, u64> {
         world.clients.keyspace_checker.borrow().checks.clone()
+    }
+
+    fn corrupt_data_file(world: &mut EtcdWorld, member: usize) {
+        let is_reported = world.rng.one_in(1, 2);
+        world.corrupt_data_file(member, is_reported);
+    }
+
+    fn report_corruption(world: &mut EtcdWorld, member: usize, detail: &str) {
+        world.report_corruption(member, detail);
+    }
+
+    fn on_opened(world: &mut EtcdWorld, member: usize) {
+        world.on_data_file_opened(member);
+    }
+
+    fn repair_with(world: &mut EtcdWorld, member: usize, snapshot: SealedData) -> Option<SealedData> {
+        world.repair_with(member, snapshot)
+    }
+
+    fn after_run(world: &mut EtcdWorld) {
+        world.check_repair_from_one_copy();
     }
 
     fn on_stack_event(world: &mut EtcdWorld, event: u64) {

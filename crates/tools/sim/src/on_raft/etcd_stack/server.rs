@@ -1,6 +1,7 @@
 //! Runs a member's housekeeping as the etcd server does. Each task takes some simulated time.
 
 use super::data_file_storage::failure;
+use super::data_repair::RepairStep;
 use super::flushes::PendingFlush;
 use super::membership::SimMembership;
 use super::read_index::ReadIndexes;
@@ -58,6 +59,12 @@ pub(super) enum EtcdEvent {
     Announce {
         member: usize,
         incarnation: u64,
+    },
+    /// A witness continues its search for a snapshot.
+    Repair {
+        member: usize,
+        incarnation: u64,
+        step: Box<RepairStep>,
     },
     /// A member runs its housekeeping.
     Housekeeping {
@@ -127,6 +134,7 @@ impl EtcdEvent {
             | EtcdEvent::RepeatRead { member, .. }
             | EtcdEvent::StartReadIndex { member, .. }
             | EtcdEvent::SampleMembership { member, .. }
+            | EtcdEvent::Repair { member, .. }
             | EtcdEvent::Housekeeping { member, .. }
             | EtcdEvent::Tick { member, .. }
             | EtcdEvent::ReadPage { member, .. }
@@ -479,11 +487,15 @@ impl EtcdWorld {
                 // Skip the error check: another thread may hit a file error just after this thread has checked.
                 self.run_housekeeping_unchecked(member);
             }
+            EtcdEvent::Repair { member, incarnation, step } if self.is_running(member, incarnation) => {
+                self.on_repair_step(member, *step)
+            }
             EtcdEvent::Announce { member, incarnation } if self.is_running(member, incarnation) => self.announce(member),
             EtcdEvent::Housekeeping { .. }
             | EtcdEvent::Announce { .. }
             | EtcdEvent::StartReadIndex { .. }
             | EtcdEvent::SampleMembership { .. }
+            | EtcdEvent::Repair { .. }
             | EtcdEvent::ReadView { .. }
             | EtcdEvent::Hash { .. }
             | EtcdEvent::Tick { .. }

@@ -23,6 +23,11 @@ pub(super) struct SimStartup {
 
 impl EtcdWorld {
     pub(super) fn begin_startup(&mut self, member: usize, options: &Options) {
+        if self.process(member).store.machine_storage.awaited.is_some() {
+            self.clients.servers[member].startup =
+                Some(SimStartup { machine: Startup::repairing(id(member)), committed_before: u64::MAX });
+            return self.begin_snapshot_search(member);
+        }
         let machine = Startup::new(id(member), self.process(member).replica.status().committed.index, options);
         let committed_before = self.checker.borrow().committed.len() as u64;
         self.clients.servers[member].startup = Some(SimStartup { machine, committed_before });
