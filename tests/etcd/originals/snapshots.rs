@@ -127,6 +127,32 @@ fn go_etcd_restores_quorate_snapshot() {
 }
 
 #[test]
+fn go_leader_repairs_a_corrupt_data_file() {
+    let Some(go) = GoTools::find() else { return };
+    let mut cluster = Cluster::start(&[Kind::Quorate, Kind::Go, Kind::Go]);
+    populate(&go, &cluster.members[0]);
+    let expected = go.visible_state(&cluster.members[0]);
+    let dir = tempfile::tempdir().expect("create temp dir");
+    let file = dir.path().join("backup.db").display().to_string();
+    go.ctl(&cluster.members[0], &format!("snapshot save {file}"));
+    // After a restore, the keys are in no WAL.
+    cluster.kill_all();
+    for member in &mut cluster.members {
+        fs::remove_dir_all(member.data_dir()).expect("remove data directory");
+        run(&go.etcdutl, &["snapshot", "restore", &file], &restore_flags(member));
+        member.spawn();
+    }
+    cluster.wait_healthy();
+
+    let member = &mut cluster.members[0];
+    member.kill();
+    fs::write(member.data_dir().join("member/snap/db"), "garbage").expect("corrupt data file");
+    member.spawn();
+    member.wait_healthy();
+    assert_eq!(go.visible_state(member), expected);
+}
+
+#[test]
 fn quorate_restores_go_snapshot() {
     let Some(go) = GoTools::find() else { return };
     let quorate = Path::new(env!("CARGO_BIN_EXE_quorate"));
