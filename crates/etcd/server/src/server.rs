@@ -5,6 +5,8 @@
 //!   stop: transfer leadership, stop accepting, drain responses, join the disk threads
 //! ```
 
+mod shutdown;
+
 use crate::auth::Authenticator;
 use crate::cluster::announce::publish;
 use crate::cluster::compactor;
@@ -33,31 +35,31 @@ use crate::peer::member_list::StoredMemberList;
 use crate::peer::rejected::RejectedPeers;
 use crate::peer::{Transport, TransportState};
 use crate::peer_port::PeerPortState;
-use crate::shared::handle::{NoResponse, ReplicaHandle};
+use crate::shared::handle::ReplicaHandle;
 use crate::shared::quota::{self, Quota};
 use crate::shared::status::SharedStatus;
 use crate::shared::unsent::UnsentResponses;
 use crate::shared::views::PublishedView;
-use crate::shared::watch::{WatchCommand, WatchHandle};
+use crate::shared::watch::WatchHandle;
 use crate::shared::workers::Workers;
 use crate::startup::bootstrap::{bootstrap_member, duplicate_cluster};
 use crate::startup::join::join;
 use crate::startup::rke2::Rke2Dir;
 use crate::startup::{assemble, data_dir, recovery_flags, versions};
-use consensus::{DirId, NodeId, Role, StateMachine};
+use consensus::{DirId, NodeId, StateMachine};
 use etcd_member::{Housekeeping, Publisher, Startup, StartupState};
 use etcd_storage::layout::Layout;
 use etcd_storage::{AwaitedSnapshot, DirIdsFile, MembershipFile, OpenOutcome, OpenedMemberDir};
 use etcd_wire::bootstrap::FIRST_TERM;
 use journal::{Journal, Source};
 use keyspace::{ReadValues, WatchDispatcher, WatchServerSettings};
-use replica::Rejection;
 use runtime::clock::{Clock, format_timestamp, random_u64, wall};
 use runtime::integrity;
 use runtime::panic_watch::PanicWatch;
 use runtime::scrub::ScrubHandle;
 use runtime::second_loop::{SpawnedLoopHandle, loops_have_own_threads};
 use runtime::task::spawn;
+use shutdown::{shut_down_gracefully, transfer_and_drain};
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -69,14 +71,6 @@ use storage::{Disk, Lock, Log, repair};
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tracing::{info, warn};
 
-/// Timeout for the leadership transfer at shutdown.
-const LEADER_TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
-/// Time to wait for the new leader to become known after stepping down.
-const NEW_LEADER_WAIT: Duration = Duration::from_millis(300);
-/// Timeout for draining in-flight responses at shutdown.
-const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
-/// Timeout for flushing the data file at shutdown.
-const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 /// Go etcd's commit interval. A copy of an idle member's `member/snap/db` is as recent as with Go etcd.
 const IDLE_FLUSH_DELAY: Duration = Duration::from_millis(100);
 
@@ -688,46 +682,6 @@ async fn announce(
         info!(address = url.as_str(), "serving client traffic {security}");
     }
     ready.send_replace(true);
-}
-
-async fn shut_down_gracefully(handle: &ReplicaHandle, watches: &WatchHandle, status: &SharedStatus, listeners: &Listeners) {
-    transfer_and_drain(handle, watches, status, listeners).await;
-    // The WAL already has everything, but flushing the data file speeds up the next start.
-    if tokio::time::timeout(FLUSH_TIMEOUT, handle.flush()).await.is_err() {
-        info!("timed out flushing the data file; it lags behind the log");
-    }
-}
-
-/// Transfers leadership and drains in-flight responses before the member exits.
-async fn transfer_and_drain(handle: &ReplicaHandle, watches: &WatchHandle, status: &SharedStatus, listeners: &Listeners) {
-    if status.status().role == Role::Leader {
-        tokio::select! {
-            result = handle.transfer(None) => match result {
-                Ok(()) => info!("transferred leadership"),
-                Err(NoResponse::Rejected(Rejection::BadTransferee)) => info!("skipped leadership transfer: no eligible member"),
-                Err(error) => info!(?error, "leadership transfer failed"),
-            },
-            () = stepped_down(status) => info!("stepped down as leader"),
-            () = tokio::time::sleep(LEADER_TRANSFER_TIMEOUT) => warn!("leadership transfer timed out"),
-        }
-    }
-    listeners.close();
-    // Watch streams would otherwise stay open indefinitely.
-    watches.send(WatchCommand::Stop);
-    if tokio::time::timeout(DRAIN_TIMEOUT, listeners.drained()).await.is_err() {
-        info!("some clients were still connected");
-    }
-}
-
-/// Completes shortly after this member steps down. A successful leadership transfer will have finished by then.
-async fn stepped_down(status: &SharedStatus) {
-    let mut leadership = status.leadership();
-    while status.status().role == Role::Leader {
-        if leadership.changed().await.is_err() {
-            return;
-        }
-    }
-    tokio::time::sleep(NEW_LEADER_WAIT).await;
 }
 
 /// Completes on a kill command, or when the command channel closes.
