@@ -28,9 +28,21 @@ pub fn current_executable() -> PathBuf {
 /// Re-executes this process with the same arguments and process id. Returns only on failure.
 pub fn restart() -> ExitCode {
     let mut arguments = std::env::args_os();
-    let error = Command::new(current_executable()).arg0(arguments.next().unwrap_or_default()).args(arguments).exec();
+    let error = Command::new(invoked_executable()).arg0(arguments.next().unwrap_or_default()).args(arguments).exec();
     tracing::error!("failed to restart: {error}");
     ExitCode::FAILURE
+}
+
+/// Prefers the link that started this process, because it determines the name that `pgrep etcd` matches.
+fn invoked_executable() -> PathBuf {
+    let executable = current_executable();
+    #[cfg(target_os = "linux")]
+    if let Ok(link) = std::path::absolute(&*rustix::param::linux_execfn().to_string_lossy())
+        && link.canonicalize().is_ok_and(|target| target == executable)
+    {
+        return link;
+    }
+    executable
 }
 
 /// A command that runs `program` and does not outlive this process. On Linux the kernel kills it when the spawning thread exits.
