@@ -27,6 +27,16 @@ fn defaults_match_etcd() {
 }
 
 #[test]
+fn scrub_flags_are_applied_and_validated() {
+    assert_eq!(valid_config("").scrub, ScrubSettings::default());
+    let scrub = valid_config("--scrub-interval=0 --scrub-bytes-per-second=65536").scrub;
+    assert_eq!((scrub.interval, scrub.bytes_per_second.get()), (Some(Duration::ZERO), 65_536));
+    for flag in ["--scrub-interval=5", "--scrub-interval=-1s", "--scrub-bytes-per-second=8"] {
+        assert!(config_error(flag).contains(flag));
+    }
+}
+
+#[test]
 fn name_sets_default_cluster_and_data_dir() {
     let config = valid_config("--name m1 --listen-peer-urls http://127.0.0.1:1 --initial-advertise-peer-urls http://127.0.0.1:1");
     let names: Vec<_> = config.initial_cluster.iter().map(|member| format!("{}={}", member.name, member.peer_urls[0])).collect();

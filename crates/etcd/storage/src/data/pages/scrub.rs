@@ -114,8 +114,10 @@ impl FileScrub<'_> {
         if read_header()? == state.header {
             return Ok(());
         }
-        // Usually, a snapshot is being installed.
-        Err(ScrubError::Incomplete(format!("{} was replaced", self.data.describe())))
+        Err(ScrubError::Incomplete(format!(
+            "{} was replaced, which is normal while a snapshot is installed",
+            self.data.describe()
+        )))
     }
 
     /// If `verify` finds damage, rewrites the superblock and the affected checksums, and tries again.
