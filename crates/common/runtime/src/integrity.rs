@@ -109,7 +109,7 @@ impl Integrity {
             return Err(error.clone());
         }
         match repair::report(disk, damage, wall().0) {
-            Ok(true) => Ok(()),
+            Ok(true) => repair::check_limit(disk, &repair::history(disk), damage, wall().0).map_err(|error| error.to_string()),
             Ok(false) => Err(format!("{damage}. A restart did not repair it: check the disk, and replace this member")),
             Err(error) => Err(format!("{damage}. Cannot schedule the repair: {error}; check the disk, and restart this member")),
         }

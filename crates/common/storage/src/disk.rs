@@ -146,7 +146,7 @@ pub trait FileSystem: Send + Sync + 'static {
         None
     }
 
-    /// Returns a unique, path-independent id of a directory. Fails with [`io::ErrorKind::NotFound`] if the directory does not
+    /// Returns a unique, path-independent id of a file or directory. Fails with [`io::ErrorKind::NotFound`] if it does not
     /// exist.
     fn inode(&self, dir: &str) -> io::Result<String> {
         Ok(self.describe(dir))

@@ -77,18 +77,31 @@ pub fn rewritten(disk: &Disk, damage: &Damage, now: Duration) -> Result<(), Repa
 }
 
 fn add(disk: &Disk, records: &mut Vec<Record>, damage: &Damage, state: State, now: Duration) -> Result<(), RepairError> {
-    if records.iter().filter(|record| record.is_recent_repair(now)).count() >= REPAIRS_MAX {
-        return Err(RepairError::TooMany { damage: damage.clone(), history: disk.describe(FILE) });
-    }
-    let number = records.iter().map(|record| record.number).max().unwrap_or(0).saturating_add(1);
+    check_limit(disk, records, damage, now)?;
+    let number = next_number(records);
     records.push(Record { number, unix_seconds: now.as_secs(), state, damage: damage.clone() });
     Ok(())
 }
 
-/// Records that a component is intact: its repair is complete, and its reports are obsolete.
+/// Fails if the history in `records` allows no further repair.
+pub fn check_limit(disk: &Disk, records: &[Record], damage: &Damage, now: Duration) -> Result<(), RepairError> {
+    if records.iter().filter(|record| record.is_recent_repair(now)).count() >= REPAIRS_MAX {
+        return Err(RepairError::TooMany { damage: damage.clone(), history: disk.describe(FILE) });
+    }
+    Ok(())
+}
+
+fn next_number(records: &[Record]) -> u64 {
+    records.iter().map(|record| record.number).max().unwrap_or(0).saturating_add(1)
+}
+
+/// Records that a component is intact. A report that startup could not reproduce counts as a repair, so that an intermittent fault
+/// cannot restart the member forever.
 pub fn finish(disk: &Disk, component: Component) -> Result<(), DiskError> {
     update(disk, |records| {
-        records.retain(|record| !record.is(component, State::Reported));
+        let report = records.extract_if(.., |record| record.is(component, State::Reported)).last();
+        let number = next_number(records);
+        records.extend(report.map(|report| Record { number, ..report }));
         for record in records.iter_mut().filter(|record| record.damage.component == component) {
             record.state = State::Repaired;
         }

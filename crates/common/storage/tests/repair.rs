@@ -38,6 +38,17 @@ fn repairs_are_limited_per_day_and_resuming_is_free() {
 }
 
 #[test]
+fn intermittent_damage_counts_toward_the_limit() {
+    let dir = tempfile::tempdir().unwrap();
+    let disk = Disk::real(dir.path());
+    for count in 0..=REPAIRS_MAX {
+        assert!(repair::report(&disk, &damage(), NOW).unwrap());
+        assert_eq!(repair::check_limit(&disk, &repair::history(&disk), &damage(), NOW).is_ok(), count < REPAIRS_MAX);
+        repair::finish(&disk, Component::Log).unwrap();
+    }
+}
+
+#[test]
 fn a_corrupt_history_yields_only_genuine_records() {
     let dir = tempfile::tempdir().unwrap();
     let (disk, path) = (Disk::real(dir.path()), dir.path().join(repair::FILE));

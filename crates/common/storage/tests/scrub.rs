@@ -56,6 +56,22 @@ fn mirror_restores_the_latest_version_unless_the_files_were_removed_on_purpose()
 }
 
 #[test]
+fn mirror_never_modifies_a_backup_that_replaced_its_files() {
+    let dir = tempfile::tempdir().unwrap();
+    let disk = Disk::real(dir.path());
+    for path in ["live/a", "live/b", "backup/a", "backup/b"] {
+        disk.create_dir(&path[..path.len() - 2]).and_then(|()| fs::write(dir.path().join(path), path)).unwrap();
+    }
+    let mirror = Mirror::new(disk.clone(), &["live/a", "live/b"]);
+    mirror.load();
+    disk.rename("live", "old").and_then(|()| disk.rename("backup", "live")).unwrap();
+    assert!(mirror.scrub(&mut scrubber(), &[]).is_err());
+    replace_file(&mirror.disk(), "live/temp", "live/a", b"new").unwrap();
+    assert!(mirror.scrub(&mut scrubber(), &[]).is_err());
+    assert_eq!(fs::read(dir.path().join("live/b")).unwrap(), b"backup/b");
+}
+
+#[test]
 fn scrub_finds_a_corrupt_truncated_or_missing_segment() {
     let dir = tempfile::tempdir().unwrap();
     let disk = Disk::real(dir.path());

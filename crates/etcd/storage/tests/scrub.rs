@@ -4,9 +4,12 @@ use crate::keys::observable_state;
 use crate::release::{compact, fill, open, release};
 use consensus::Rng;
 use etcd_storage::DataFile;
-use storage::Disk;
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use storage::repair::Damage;
 use storage::scrub::{ScrubError, Scrubber};
+use storage::{Disk, DiskFile, File, FileSystem, Lock};
 
 const FILE: &str = "data/keyspace.data";
 const PAGE: u64 = 4096;
@@ -81,4 +84,72 @@ fn scrub_tolerates_hole_punching_and_pins_no_space_while_it_waits() {
     };
     assert_eq!(file.scrub(&mut Scrubber::new(wait), 0, &|| file.clone()).unwrap(), None);
     assert!(released > Some(4 << 20), "{released:?}");
+}
+
+/// A disk whose data pages are intact only in the cache, until one is written.
+struct Decayed<T>(T, Arc<AtomicBool>);
+
+impl FileSystem for Decayed<Disk> {
+    fn open(&self, path: &str) -> io::Result<File> {
+        Ok(Box::new(Decayed(self.0.open(path)?, self.1.clone())))
+    }
+    fn create(&self, path: &str) -> io::Result<File> {
+        self.0.create(path).and_then(|_| self.open(path))
+    }
+    fn list(&self, dir: &str) -> io::Result<Vec<String>> {
+        self.0.list(dir)
+    }
+    fn rename(&self, from: &str, to: &str) -> io::Result<()> {
+        self.0.rename(from, to)
+    }
+    fn remove(&self, path: &str) -> io::Result<()> {
+        self.0.remove(path)
+    }
+    fn create_dir(&self, path: &str) -> io::Result<()> {
+        self.0.create_dir(path)
+    }
+    fn sync_dir(&self, dir: &str) -> io::Result<()> {
+        self.0.sync_dir(dir)
+    }
+    fn lock(&self, path: &str) -> io::Result<Lock> {
+        self.0.lock(path)
+    }
+}
+
+impl DiskFile for Decayed<File> {
+    fn read_uncached(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
+        if offset >= 2 * PAGE && self.1.load(Relaxed) {
+            Err(io::ErrorKind::InvalidData.into())
+        } else {
+            self.read_at(offset, buffer)
+        }
+    }
+    fn write_at(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+        self.1.fetch_and(offset < 2 * PAGE, Relaxed);
+        self.0.write_at(offset, data)
+    }
+    fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
+        self.0.read_at(offset, buffer)
+    }
+    fn len(&self) -> io::Result<u64> {
+        self.0.len()
+    }
+    fn sync(&self) -> io::Result<()> {
+        self.0.sync()
+    }
+}
+
+#[test]
+fn pages_that_are_intact_in_the_cache_are_written_back() {
+    let is_decayed = Arc::new(AtomicBool::new(false));
+    let mut store = open(&Disk::new(Decayed(crate::memory::MemoryDisk::new().disk(), is_decayed.clone())));
+    fill(&mut store, &mut Rng::new(1), 100);
+    let file = store.machine.values().file();
+    let decay = |_| {
+        is_decayed.store(true, Relaxed);
+        true
+    };
+    assert!(file.scrub(&mut Scrubber::new(decay), 0, &|| file.clone()).unwrap().is_some());
+    is_decayed.store(false, Relaxed);
+    assert_eq!(scrub(file, 0).unwrap(), None);
 }

@@ -99,6 +99,14 @@ impl Witness {
         Ok(Witness { disk: disk.clone(), file, directory, head, length: bytes.len() as u64, is_dirty: false })
     }
 
+    /// Fails if an operator has moved or replaced the log's directory, as for a restore.
+    pub(crate) fn check_directory(&self) -> Result<(), DiskError> {
+        if directory_id(&self.disk)? == self.directory {
+            return Ok(());
+        }
+        Err(disk_error(&self.disk, DiskOperation::Continue, VERSION_DIR)(io::Error::other("the directory was replaced")))
+    }
+
     /// Records a state that is already durable.
     pub(crate) fn record(&mut self, head: Head) -> Result<(), DiskError> {
         let head = Head { next_current: head.next_current.max(self.head.next_current), ..head };

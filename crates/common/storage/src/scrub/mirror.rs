@@ -8,6 +8,7 @@ use crate::repair::{Component, Damage};
 use crate::{Disk, DiskOperation, File, FileSystem, Lock, disk_error, replace_file};
 use std::collections::BTreeMap;
 use std::io;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 const TEMP_FILE: &str = "quorate-scrub.tmp";
@@ -20,19 +21,30 @@ pub struct Mirror {
     disk: Disk,
     paths: &'static [&'static str],
     copies: Arc<Mutex<Copies>>,
+    /// Whether the member has written among replaced files.
+    is_abandoned: Arc<AtomicBool>,
 }
 
-#[derive(Default)]
-struct Copies {
-    /// The id of the directory.
+type Copies = BTreeMap<String, FileCopy>;
+
+#[derive(Clone)]
+struct FileCopy {
+    bytes: Vec<u8>,
     inode: Option<String>,
-    files: BTreeMap<String, Vec<u8>>,
+}
+
+/// What happened to the files as a whole. A disk fault does not remove or replace them all.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Placement {
+    InPlace,
+    Removed,
+    Replaced,
 }
 
 impl Mirror {
     /// Mirrors `paths`, which must never be modified in place.
     pub fn new(disk: Disk, paths: &'static [&'static str]) -> Mirror {
-        Mirror { disk, paths, copies: Arc::default() }
+        Mirror { disk, paths, copies: Arc::default(), is_abandoned: Arc::default() }
     }
 
     /// The disk that the member must use for all changes to the files.
@@ -43,10 +55,9 @@ impl Mirror {
     /// Copies the existing files. Startup must have locked the directory and validated them.
     pub fn load(&self) {
         let mut copies = self.copies();
-        copies.inode = self.disk.inode("").ok();
         for path in self.paths {
-            if let Ok(bytes) = read(self.disk.open(path)) {
-                copies.files.entry((*path).to_owned()).or_insert(bytes);
+            if let Ok(copy) = self.copy_of(path) {
+                copies.entry((*path).to_owned()).or_insert(copy);
             }
         }
     }
@@ -56,9 +67,9 @@ impl Mirror {
         let mut first = None;
         for path in self.paths {
             self.check_in_place()?;
-            let Some(copy) = self.copies().files.get(*path).cloned() else { continue };
+            let Some(copy) = self.copies().get(*path).cloned() else { continue };
             let is_intact = match read(scrubber.open(&self.disk, path)) {
-                Ok(bytes) => bytes == copy,
+                Ok(bytes) => bytes == copy.bytes,
                 Err(error) => error.kind() == io::ErrorKind::NotFound && optional.contains(path),
             };
             if !is_intact {
@@ -68,16 +79,12 @@ impl Mirror {
         Ok(first)
     }
 
-    /// Fails if the directory was moved or emptied, as restore procedures do. The member must then neither write nor restart.
+    /// Fails if the directory was moved, emptied or replaced, as restore procedures do. The member must then neither write nor restart.
     pub fn check_in_place(&self) -> Result<(), ScrubError> {
-        let copies = self.copies();
-        let (inode, paths): (_, Vec<String>) = (copies.inode.clone(), copies.files.keys().cloned().collect());
-        drop(copies);
-        let is_missing = |path: &String| self.disk.open(path).is_err_and(|error| error.kind() == io::ErrorKind::NotFound);
-        if self.disk.inode("").ok() != inode || paths.len() > 1 && paths.iter().all(is_missing) {
+        if self.placement(&self.copies()) != Placement::InPlace {
             let dir = self.disk.describe("");
             return Err(ScrubError::Incomplete(format!(
-                "the files in {dir} were moved or deleted; restore them before a restart"
+                "the files in {dir} were moved, deleted or replaced; check them before a restart"
             )));
         }
         Ok(())
@@ -85,23 +92,43 @@ impl Mirror {
 
     /// Compares again under the lock, because the member may just have replaced the file.
     fn rewrite(&self, scrubber: &Scrubber<'_>, path: &str) -> Result<Option<Damage>, ScrubError> {
-        let copies = self.copies();
-        let Some(copy) = copies.files.get(path) else { return Ok(None) };
+        let mut copies = self.copies();
+        let Some(copy) = copies.get_mut(path) else { return Ok(None) };
         let detail = match read(scrubber.open(&self.disk, path)) {
-            Ok(bytes) if bytes == *copy => return Ok(None),
+            Ok(bytes) if bytes == copy.bytes => return Ok(None),
             Ok(_) => format!("{} differs from the data that was written", self.disk.describe(path)),
             Err(error) if is_damage(&error) => format!("cannot read {}: {error}", self.disk.describe(path)),
             Err(error) => return Err(disk_error(&self.disk, DiskOperation::Read, path)(error).into()),
         };
         let (dir, name) = path.rsplit_once('/').unwrap_or(("", path));
-        replace_file(&self.disk, &format!("{}{TEMP_FILE}", &path[..path.len() - name.len()]), path, copy)?;
+        replace_file(&self.disk, &format!("{}{TEMP_FILE}", &path[..path.len() - name.len()]), path, &copy.bytes)?;
+        copy.inode = self.disk.inode(path).ok();
         self.disk.sync_dir(dir).map_err(disk_error(&self.disk, DiskOperation::Sync, dir))?;
         Ok(Some(Damage::new(Component::Metadata, path, detail)))
     }
 
+    fn placement(&self, copies: &Copies) -> Placement {
+        if self.is_abandoned.load(Ordering::Relaxed) {
+            return Placement::Replaced;
+        }
+        let mut placement = Placement::Removed;
+        for (path, copy) in copies {
+            match self.disk.inode(path) {
+                Ok(inode) if copy.inode.as_ref().is_some_and(|known| *known != inode) => placement = Placement::Replaced,
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                _ => return Placement::InPlace,
+            }
+        }
+        if copies.len() > 1 { placement } else { Placement::InPlace }
+    }
+
+    fn copy_of(&self, path: &str) -> io::Result<FileCopy> {
+        Ok(FileCopy { bytes: read(self.disk.open(path))?, inode: self.disk.inode(path).ok() })
+    }
+
     fn forget(&self, path: &str) {
         if self.paths.contains(&path) {
-            self.copies().files.remove(path);
+            self.copies().remove(path);
         }
     }
 
@@ -124,11 +151,17 @@ impl FileSystem for Mirror {
         if !self.paths.contains(&to) {
             return self.disk.rename(from, to);
         }
-        let bytes = read(self.disk.open(from));
+        let copy = self.copy_of(from);
         let mut copies = self.copies();
-        copies.files.remove(to);
+        match self.placement(&copies) {
+            Placement::InPlace => drop(copies.remove(to)),
+            // A restore is filling the empty directory.
+            Placement::Removed => copies.clear(),
+            // The directory holds an operator's files, which the scrub must never modify.
+            Placement::Replaced => self.is_abandoned.store(true, Ordering::Relaxed),
+        }
         self.disk.rename(from, to)?;
-        copies.files.extend(bytes.map(|bytes| (to.to_owned(), bytes)));
+        copies.extend(copy.map(|copy| (to.to_owned(), copy)));
         Ok(())
     }
 

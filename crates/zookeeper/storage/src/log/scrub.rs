@@ -5,14 +5,14 @@
 
 use super::record::{self, FILE_HEADER_BYTES};
 use super::{Log, file_zxids};
-use crate::directory::{self, VERSION_DIR, log_path, snapshot_path};
+use crate::directory::{self, log_path, snapshot_path};
 use crate::snapshot::verify_uncached;
-use crate::witness::{Evidence, WITNESS};
+use crate::witness::{Evidence, WITNESS, Witness};
 use consensus::Position;
 use std::sync::{Arc, Weak};
 use storage::repair::{Component, Damage};
 use storage::scrub::{READ_BYTES, ScrubError, Scrubber, evict};
-use storage::{Disk, DiskError, File, ReadBuffer, list_dir, pace};
+use storage::{Disk, DiskError, File, ReadBuffer, pace};
 
 /// A file that recovery or a learner may need.
 #[derive(Clone)]
@@ -49,6 +49,7 @@ impl Log {
 
     /// If a file that failed verification is still needed, returns the position that a snapshot must reach to replace it.
     pub fn confirm(&mut self, target: &ScrubTarget) -> Result<Option<Position>, DiskError> {
+        self.witness.as_ref().map_or(Ok(()), Witness::check_directory)?;
         let (newest, _) = self.newest_snapshot()?;
         if let Kind::Snapshot(position) = target.kind {
             return Ok((position == newest).then_some(position));
@@ -64,8 +65,8 @@ impl Log {
 
     /// Verifies the witness, which changes with every sync. Returns the damage if it had to be rewritten.
     pub fn scrub_witness(&mut self) -> Result<Option<Damage>, DiskError> {
-        // An operator may have moved the directory away for a restore.
-        if self.repair.is_some() || self.witness.is_none() || list_dir(&self.disk, VERSION_DIR)?.is_none() {
+        self.witness.as_ref().map_or(Ok(()), Witness::check_directory)?;
+        if self.repair.is_some() || self.witness.is_none() {
             return Ok(None);
         }
         let path = directory::path(WITNESS);

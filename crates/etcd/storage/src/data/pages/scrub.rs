@@ -18,7 +18,7 @@ use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 use storage::repair::{Component, Damage};
-use storage::scrub::{READ_BYTES, ScrubError, Scrubber, evict};
+use storage::scrub::{READ_BYTES, ScrubError, Scrubber};
 use storage::{DiskOperation, File, disk_error, pace};
 
 /// Number of pages per step of the scan. It divides [`PAGES_PER_GROUP`].
@@ -26,7 +26,7 @@ const STEP_PAGES: u64 = (READ_BYTES / PAGE) as u64;
 
 impl DataFile {
     /// Verifies the file for as long as `active` returns it. `seed` selects the first page, so that interrupted passes cover
-    /// different parts. Damage to the superblock or the checksums is rewritten from memory where possible, and returned as `Ok`.
+    /// different parts. Damage that could be rewritten from memory or from the OS cache is returned as `Ok`.
     pub fn scrub(
         &self,
         scrubber: &mut Scrubber<'_>,
@@ -36,14 +36,8 @@ impl DataFile {
         let is_active = || Arc::ptr_eq(&self.pages().0, &active().pages().0);
         let file = scrubber.open(self.disk(), FILE).map_err(|error| unreadable(self, error))?;
         let scrub = FileScrub { data: self, file, failed_group: Cell::new(None), rewritten: Cell::new(None) };
-        match scrub.run(scrubber, seed, &is_active) {
-            _ if !is_active() => Ok(None),
-            Err(ScrubError::Damaged(damage)) => {
-                evict(self.disk(), FILE);
-                Err(damage.into())
-            }
-            result => result.map(|()| scrub.rewritten.take()),
-        }
+        let result = scrub.run(scrubber, seed, &is_active);
+        if is_active() { result.map(|()| scrub.rewritten.take()) } else { Ok(None) }
     }
 }
 
@@ -82,9 +76,23 @@ impl FileScrub<'_> {
         let read_cached = |pages: Range<u64>| self.with_rewrite(|| self.read(&self.pages().0.file, pages.clone(), &|_| true));
         let live = live_pages(&header, Tables::User, &read_cached)?;
         for pages in live.overlapping(&suspects) {
-            self.read(&self.file, pages.start.max(suspects.start)..pages.end.min(suspects.end), &|_| true)?;
+            self.verify_or_write_back(pages.start.max(suspects.start)..pages.end.min(suspects.end))?;
         }
         Ok(live)
+    }
+
+    /// The OS cache may have the last intact copy of a page. `pages` must be pinned, and within one group.
+    fn verify_or_write_back(&self, pages: Range<u64>) -> Result<(), ScrubError> {
+        let read = |file: &File| self.read(file, pages.clone(), &|_| true);
+        let damage = match read(&self.file) {
+            Err(ScrubError::Damaged(damage)) => damage,
+            result => return result.map(drop),
+        };
+        let cached = &self.pages().0.file;
+        let written = cached.write_at(offset_of(pages.start), &read(cached)?);
+        written.and_then(|()| self.file.sync()).map_err(disk_error(self.data.disk(), DiskOperation::Write, FILE))?;
+        self.rewritten.set(Some(damage));
+        read(&self.file).map(drop)
     }
 
     /// No transaction protects these pages, so a failure counts only if no commit intervened.
