@@ -162,7 +162,7 @@ pub use former_names::{Believed, Beside, Dismissal, Downfall, ElectionEndReason,
 pub use memberships::{Membership, ReconfigInfo, ReconfigSetup};
 pub use message::{Message, Notification, Packet, State};
 #[cfg(feature = "mutants")]
-pub use mutant::{MembershipMutant, Mutant};
+pub use mutant::{MembershipMutant, Mutant, RepairMutant};
 pub use observe::ObserverConfig;
 pub use reason::{DropLearnerReason, EpochPhase, FinalizeWaitEndReason, LeaveReason, StepDownReason, SyncMode};
 pub use status::LearnerStatus;
@@ -206,6 +206,7 @@ const TIMER_PASSES_MAX: usize = 16;
 pub struct Zab {
     config: Config,
     mutant: Option<mutant::MembershipMutant>,
+    repair_mutant: Option<mutant::RepairMutant>,
     observer_config: ObserverConfig,
     read_only: ReadOnlyMode,
     lists: ServerLists,
@@ -336,6 +337,7 @@ impl Zab {
             history,
             trusted,
             repair_bound,
+            repair_mutant: None,
             snapshot,
             role: RoleState::Looking(Looking::new(now)),
             round: 0,

@@ -21,10 +21,17 @@ pub enum Mutant {
     PendingListDoesNotCount,
     /// A local process pause is treated as a peer timeout.
     BlamesOthersForAbsence,
+}
+
+/// A known bug in the repair of a corrupt history.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(not(feature = "mutants"), expect(unreachable_pub, reason = "exported only for mutation testing"))]
+#[non_exhaustive]
+pub enum RepairMutant {
     /// A server with a corrupt history votes as if it had never acknowledged anything.
-    RepairForgetsAcknowledgements,
+    ForgetsAcknowledgements,
     /// A server with a corrupt history accepts a DIFF that continues it.
-    RepairAcceptsDiff,
+    AcceptsDiff,
 }
 
 /// A known bug in membership changes.
@@ -49,6 +56,13 @@ pub enum MembershipMutant {
 }
 
 impl Zab {
+    /// Injects a bug into the repair, for mutation testing.
+    #[cfg(feature = "mutants")]
+    #[must_use]
+    pub fn with_repair_mutant(self, mutant: RepairMutant) -> Zab {
+        Zab { repair_mutant: Some(mutant), ..self }
+    }
+
     /// Injects a bug, for mutation testing.
     #[cfg(feature = "mutants")]
     #[must_use]

@@ -15,7 +15,7 @@
 //! The repair ends at NEWLEADER, and not with the snapshot: a Java leader still counts the ACKs from before the damage for its
 //! outstanding proposals, which it sends between the two.
 
-use crate::mutant::Mutant;
+use crate::mutant::RepairMutant;
 use crate::{Config, Packet, Recovered, Zab};
 use consensus::{HardState, Instant, Position};
 
@@ -42,7 +42,7 @@ impl Zab {
     /// The currentEpoch and last transaction that a candidate needs for this server's support.
     pub(crate) fn required_history(&self) -> (u64, Position) {
         match self.repair_bound {
-            Some(_) if self.config.has_mutation(Mutant::RepairForgetsAcknowledgements) => (0, Position::ZERO),
+            Some(_) if self.repair_mutant == Some(RepairMutant::ForgetsAcknowledgements) => (0, Position::ZERO),
             bound => (self.current, bound.unwrap_or(self.history.last())),
         }
     }
@@ -55,6 +55,6 @@ impl Zab {
 
     /// Whether DIFF and TRUNC are useless, because they continue the lost history.
     pub(crate) fn needs_snapshot(&self) -> bool {
-        self.is_repairing() && !self.config.has_mutation(Mutant::RepairAcceptsDiff)
+        self.is_repairing() && self.repair_mutant != Some(RepairMutant::AcceptsDiff)
     }
 }

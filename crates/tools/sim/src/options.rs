@@ -90,6 +90,8 @@ pub enum Mutant {
     RaftMembership(raft::MembershipMutant),
     /// A bug in Zab's `reconfig`.
     ZabMembership(zab::MembershipMutant),
+    /// A bug in Zab's repair.
+    ZabRepair(zab::RepairMutant),
     /// A bug in Zab.
     Zab(zab::Mutant),
     /// A bug in a ZooKeeper server's client handling.

@@ -429,10 +429,10 @@ fn detects_proposal_prepared_under_earlier_leadership() {
 
 #[test]
 fn detects_corrupt_server_forgetting_its_acknowledgements() {
-    assert_detected(Zab, Mutant::Zab(zab::Mutant::RepairForgetsAcknowledgements));
+    assert_detected(Zab, Mutant::ZabRepair(zab::RepairMutant::ForgetsAcknowledgements));
 }
 
 #[test]
 fn detects_corrupt_server_accepting_diff() {
-    assert_detected(Zab, Mutant::Zab(zab::Mutant::RepairAcceptsDiff));
+    assert_detected(Zab, Mutant::ZabRepair(zab::RepairMutant::AcceptsDiff));
 }

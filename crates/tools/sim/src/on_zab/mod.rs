@@ -316,6 +316,7 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
         #[cfg(feature = "mutants")]
         let core = match world.plan.mutant {
             Some(crate::Mutant::ZabMembership(mutant)) => core.with_mutant(mutant),
+            Some(crate::Mutant::ZabRepair(mutant)) => core.with_repair_mutant(mutant),
             _ => core,
         };
         let core = core.with_read_only_after(world.plan.uses(Feature::ReadOnlyMode).then_some(world.plan.config.zab.tick));
