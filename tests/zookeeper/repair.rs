@@ -67,6 +67,24 @@ fn leader_with_corrupt_files_synchronizes_a_learner() {
     assert!(!ensemble.servers[leader].log().contains("restarting for a repair"));
 }
 
+#[test]
+fn new_leader_repairs_its_files_before_it_has_a_quorum() {
+    let mut ensemble = Ensemble::prepare(&[Kind::Quorate; 3], &Setup::default());
+    ensemble.servers[1..].iter_mut().for_each(Server::spawn);
+    let leader = ensemble.leader();
+    let mut client = Client::new(&ensemble.servers[leader]);
+    client.write(set("/"));
+    ensemble.servers[3 - leader].kill();
+    wait("the leader to step down", || ensemble.servers[leader].log().contains("stopped leading epoch"));
+    // The only intact copy is in the former leader's memory.
+    for server in &ensemble.servers[1..] {
+        fs::remove_file(server.dir.join("version-2/snapshot.0")).expect("remove snapshot");
+    }
+    ensemble.servers[3 - leader].spawn();
+    ensemble.wait_serving();
+    assert_eq!(Client::new(&ensemble.servers[3 - leader]).version("/"), Some(1));
+}
+
 /// Zeroes a range of the newest file whose name starts with `prefix`.
 fn overwrite(server: &Server, prefix: &str, offset: u64, length: usize) {
     let files = fs::read_dir(server.dir.join("version-2")).expect("list data directory").flatten();

@@ -56,6 +56,8 @@ pub(crate) enum MessageFromReplica {
 pub(crate) enum AdminRequest {
     /// Take a snapshot, and reply once it is durable.
     Snapshot(oneshot::Sender<PublishedSnapshot>),
+    /// The same for a repair. A leader may need it to synchronize a quorum, before it serves.
+    RepairSnapshot(oneshot::Sender<PublishedSnapshot>),
     /// Transfer leadership to this server.
     AcquireLeadership,
     /// Replace all of this leader's data.

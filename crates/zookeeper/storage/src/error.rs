@@ -248,7 +248,8 @@ impl fmt::Display for Warning {
                 "the local data is corrupt: this server serves no clients until a leader has sent it a snapshot, and votes only \
                  for a server that has reached zxid {:#x}. If no leader is elected although all servers run, acknowledged writes \
                  may exist only in corrupt files: stop all servers, salvage the most recent data directory (quorate salvage), \
-                 and give every server a copy of the result",
+                 and give every server a copy of the result. If you restored a backup, create quorate.accept-loss in dataDir and \
+                 restart instead",
                 bound.zxid()
             ),
             Warning::LossAccepted => f.write_str("found quorate.accept-loss: did not check for missing transactions, and removed it"),

@@ -18,7 +18,7 @@ use crate::witness::{Evidence, Head, WITNESS};
 use bytes::Bytes;
 use consensus::Position;
 use std::time::Duration;
-use storage::repair::{self, Damage, State};
+use storage::repair::{self, Component, Damage, State};
 use storage::{Disk, DiskError};
 
 /// The circumstances of a start that may repair damage.
@@ -70,7 +70,7 @@ impl<'a> Startup<'a> {
         empty: impl FnOnce() -> Vec<Bytes>,
     ) -> Result<RecoveredStore, OpenError> {
         let has_peers = policy.is_some_and(|policy| policy.has_peers);
-        let verified = self.evidence.head.filter(|_| has_peers).map_or(Ok(()), |head| self.epochs.verify(self.data, head));
+        let verified = self.evidence.head.filter(|_| has_peers).map_or(Ok(()), |head| self.verify_epochs(head));
         let recovered = verified.and_then(|()| {
             // Another implementation has followed a later leader, which may have truncated the log.
             self.evidence.head.take_if(|head| self.epochs.current > Some(head.next_current));
@@ -83,14 +83,24 @@ impl<'a> Startup<'a> {
         }
     }
 
+    fn verify_epochs(&self, head: Head) -> Result<(), OpenError> {
+        let verified = self.epochs.verify(self.data, head);
+        if matches!(verified, Err(OpenError::LostEpoch { .. })) && self.epochs.current == self.epochs.accepted {
+            // Another implementation may have entered the accepted epoch. A transaction of that epoch proves it.
+            let last = upper_bound(self.log_disk, None)?.max(self.snapshots.search()?.newest.map(|newest| newest.position()));
+            if last.map(|last| last.epoch) == self.epochs.current {
+                return Ok(());
+            }
+        }
+        verified
+    }
+
     /// Also returns the damage that did not prevent the recovery.
     fn recover_locally(&self, empty: impl FnOnce() -> Vec<Bytes>) -> Result<(RecoveredStore, Vec<Damage>), OpenError> {
         let Startup { data, log_disk: disk, options, snapshots, .. } = *self;
         let evidence = self.required_evidence()?;
         let SnapshotSearch { mut newest, mut invalid } = snapshots.search()?;
-        // A crash of Java leaves a partial snapshot, which is no sign of a failing disk.
-        let mut skipped: Vec<Damage> =
-            invalid.iter().filter(|_| evidence.head.is_some()).filter_map(|(_, error)| error.damage()).collect();
+        let mut skipped: Vec<Damage> = invalid.iter().filter_map(|(_, error)| error.damage()).collect();
         let starts_empty = invalid.last().is_some_and(|(position, _)| *position == Position::ZERO)
             && evidence.links.values().any(|&preceding| preceding == Position::ZERO);
         // `snapshot.0` is empty, so its corruption loses nothing.
@@ -174,7 +184,10 @@ impl<'a> Startup<'a> {
         damaged.extend(servers_damage(self.data)?);
         damaged.extend(self.evidence.is_corrupt.then(|| damage(WITNESS, "checksum mismatch")));
         for damage in &damaged {
-            repair::begin(self.data, damage, now)?;
+            // A crash of Java leaves a partial snapshot, which is no sign of a failing disk.
+            if self.evidence.head.is_some() || damage.component != Component::Snapshot {
+                repair::begin(self.data, damage, now)?;
+            }
             if let Some(newest) = &store.newest {
                 // Recovery has just verified all the data that is still needed.
                 store.log.discard_damaged(damage, newest)?;

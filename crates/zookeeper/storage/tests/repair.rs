@@ -217,3 +217,43 @@ fn stored_membership_survives_damage_to_its_file() {
     disk.put(path, b"version=1\n");
     assert_eq!(read_servers(&disk.disk()).unwrap().unwrap(), b"version=1\n");
 }
+
+#[test]
+fn java_may_enter_the_accepted_epoch() {
+    let (disk, mut txns) = server(false);
+    let mut store = start(&disk, true).unwrap();
+    store.log.write(&[persist(1, Some(HardState { epoch: 7, current: 3, ..HardState::default() }), None)]).unwrap();
+    store.log.sync().unwrap();
+    let outdated = disk.bytes("version-2/quorate.synced");
+    txns.extend(write(&mut store, &[(7, 1)]));
+    drop(store);
+    disk.put("version-2/quorate.synced", &outdated);
+    disk.put("version-2/snapshot.700000001", b"ZKSN");
+    for _ in 0..2 {
+        assert_eq!(history(&start(&disk, true).unwrap()), txns);
+    }
+    assert_eq!(storage::repair::history(&disk.disk()), [], "a partial snapshot of Java's is no damage");
+}
+
+#[test]
+fn history_that_the_leader_may_lack_is_preserved() {
+    let (disk, txns) = server(true);
+    let intact = disk.bytes(FIRST_LOG);
+    disk.remove(LAST_LOG).unwrap();
+    heal(&disk, &txns).unwrap();
+    assert_eq!(disk.bytes(&format!("quorate.set-aside.repair/{FIRST_LOG}")), intact);
+}
+
+#[test]
+fn live_copy_may_lag_its_witness_but_not_lack_a_block_or_file() {
+    let copy = |change: fn(&MemoryDisk)| {
+        let ((disk, _), dir) = (server(true), tempfile::tempdir().unwrap());
+        change(&disk);
+        std::fs::create_dir(dir.path().join("version-2")).unwrap();
+        disk.files("version-2").iter().for_each(|path| std::fs::write(dir.path().join(path), disk.bytes(path)).unwrap());
+        open(&storage::Disk::real(dir.path()), SMALL).ok().map(|store| store.recovered.last)
+    };
+    assert_eq!(copy(|disk| disk.corrupt(LAST_LOG, |bytes| bytes[16 + 50 * 103..].fill(0))), Some(Position::new(3, 50)));
+    assert_eq!(copy(|disk| disk.corrupt(LAST_LOG, |bytes| bytes[BLOCK..].fill(0))), None);
+    assert_eq!(copy(|disk| disk.remove(LAST_LOG).unwrap()), None);
+}

@@ -136,7 +136,7 @@ impl Store for ZabStore {
 pub(super) fn request_rewrite<S: Stack>(world: &mut World<Zab<S>>, member: usize) {
     if let Some(process) = &mut world.members[member].process
         && let Some((_, is_requested @ false)) = &mut process.store.rewrite
-        && process.replica.serving()
+        && (process.replica.serving() || process.replica.status().role == consensus::Role::Leader)
         && !process.replica.is_snapshotting()
     {
         *is_requested = true;

@@ -3,6 +3,7 @@
 use super::ReplicaLoop;
 use crate::engine::Event;
 use crate::messages::{AdminRequest, MessageFromReplica, PreparedRestore};
+use consensus::Role;
 use tokio::sync::oneshot;
 use zookeeper_storage::PublishedSnapshot;
 
@@ -12,6 +13,8 @@ pub(super) struct AdminRequests {
     incoming: Vec<AdminRequest>,
     /// Requests waiting for the next snapshot. One that started earlier may lack recent writes.
     waiting: Vec<oneshot::Sender<PublishedSnapshot>>,
+    /// The same for a repair.
+    repair: Option<oneshot::Sender<PublishedSnapshot>>,
     /// Requests waiting for the snapshot in progress.
     in_progress: Vec<oneshot::Sender<PublishedSnapshot>>,
 }
@@ -41,16 +44,24 @@ impl ReplicaLoop {
         for request in std::mem::take(&mut self.admin_requests.incoming) {
             match request {
                 AdminRequest::Snapshot(reply) => self.admin_requests.waiting.push(reply),
+                AdminRequest::RepairSnapshot(reply) => self.admin_requests.repair = Some(reply),
                 AdminRequest::AcquireLeadership => self.send_to_protocol(MessageFromReplica::AcquireLeadership),
                 AdminRequest::Replace(replacement) => self.begin_restore(replacement),
             }
         }
-        if self.admin_requests.waiting.is_empty() || self.core.replica.borrow().is_snapshotting() {
+        let is_requested = !self.admin_requests.waiting.is_empty() || self.admin_requests.repair.is_some();
+        if !is_requested || self.core.replica.borrow().is_snapshotting() {
             return;
         }
-        let waiting = std::mem::take(&mut self.admin_requests.waiting);
-        // Otherwise the requests are dropped, and the callers get a "not serving" error.
-        if self.core.replica.borrow().serving() {
+        let is_serving = self.core.replica.borrow().serving();
+        let mut waiting = std::mem::take(&mut self.admin_requests.waiting);
+        // The callers of dropped requests get a "not serving" error.
+        waiting.retain(|_| is_serving);
+        // Any other server may be about to install a leader's snapshot, so the repair waits.
+        if is_serving || self.core.status().role == Role::Leader {
+            waiting.extend(self.admin_requests.repair.take());
+        }
+        if !waiting.is_empty() {
             self.admin_requests.in_progress = waiting;
             self.handle(Event::TakeSnapshot);
         }

@@ -1,7 +1,7 @@
 //! Removes damaged files that a valid snapshot covers.
 //!
-//! All older log files go too, oldest first, so that no implementation can send a DIFF across the gap. If the damaged file
-//! continues past the snapshot, that suffix replaces it.
+//! In an ensemble, all older log files go too, oldest first, so that no implementation can send a DIFF across the gap. If the
+//! damaged file continues past the snapshot, that suffix replaces it.
 
 use super::index::Index;
 use super::record::{self, FILE_HEADER_BYTES};
@@ -77,7 +77,8 @@ impl Log {
                 _ => return Ok(false),
             },
         };
-        for older in file_zxids(&self.disk)?.into_iter().filter(|&older| older < number) {
+        // A standalone server has no learners, and a salvage may need its older files.
+        for older in file_zxids(&self.disk)?.into_iter().filter(|&older| older < number && !self.options.standalone) {
             directory::remove_if_present(&self.disk, &log_path(older))?;
             sync_version_dir(&self.disk)?;
         }

@@ -154,13 +154,38 @@ pub(super) fn recover(
     scanner.finish();
     let last = scanner.last.unwrap_or(newest);
     let ends_at_mark = matches!(ends.last(), Some(Some(end)) if end.scan.synced_end == end.offset);
-    if let Some(head) = evidence.head.filter(|head| head.last > last && !(evidence.is_live_copy && ends_at_mark)) {
+    if let Some(head) = evidence.head.filter(|head| head.last > last)
+        && !is_earlier_copy(disk, &segments, &ends, evidence)?
+    {
         let number = segments.last().filter(|_| !ends_at_mark).map_or(last.zxid() + 1, |file| file.number);
         return Err(LogError::Truncated { file: disk.describe(&log_path(number)), last, synced: head.last });
     }
     repair(disk, &segments, &ends, &mut warnings)?;
     let LogScanner { files, index, base, last, before, tail, reconfigs, .. } = scanner;
     Ok(RecoveredLog { files, index, base, last: last.unwrap_or(base), before, tail: tail.into(), reconfigs, warnings })
+}
+
+/// Whether the log was copied from a running server, before its witness. The open file then ends between two records, which a lost
+/// sector cannot explain.
+fn is_earlier_copy(
+    disk: &Disk,
+    segments: &[SegmentFile],
+    ends: &[Option<EndOfRecords>],
+    evidence: &Evidence,
+) -> Result<bool, DiskError> {
+    let (Some(SegmentFile { number, file, length, .. }), Some(Some(EndOfRecords { offset, scan }))) =
+        (segments.last(), ends.last())
+    else {
+        return Ok(false);
+    };
+    let was_open = evidence.head.and_then(|head| head.open_file).is_some_and(|(open, _)| open == *number);
+    if !evidence.is_live_copy || !was_open || *offset <= FILE_HEADER_BYTES {
+        return Ok(false);
+    }
+    let header_end = offset + record::RECORD_HEADER_BYTES as u64;
+    let shares_sector = header_end <= offset.next_multiple_of(mark::SECTOR).min(*length);
+    let is_unwritten = is_zeroed(file, *offset, header_end).map_err(disk_error(disk, DiskOperation::Read, &log_path(*number)))?;
+    Ok(scan.synced_end == *offset || shares_sector && is_unwritten)
 }
 
 /// Whether `snapshot` covers all of the file before `next`, or of the last file.

@@ -32,6 +32,10 @@ const README_FULL_STATE: &str = "This directory contains all data that the serve
     a separate dataLogDir, set dataLogDir to the directory of the same name there.\n\
     Delete this directory if the data is not needed.\n";
 
+const README_REPAIR: &str = "This directory contains the damaged data that the leader's snapshot replaced in a repair. \
+    If the ensemble was restored from a backup, it may have the only copy of later transactions: read it with quorate salvage.\n\
+    A later repair may overwrite this directory. Delete it if the data is not needed.\n";
+
 const README_TRUNCATED: &str = "This directory contains transactions that the server had logged but the leader may not have had. \
     They may be the only copy.\n\
     Inspect them with ZooKeeper's zkTxnLogToolkit.sh.\n\
@@ -61,14 +65,26 @@ impl Log {
     /// Sets aside all snapshots, log files and epoch files.
     pub(super) fn set_all_aside(&mut self) -> Result<(), DiskError> {
         let data = self.snapshots.disk().clone();
-        let separate_log_dir = data.describe("") != self.disk.describe("");
         let dir = unused_dir_name(&data, self.last)?;
-        let disks = if separate_log_dir { vec![&data, &self.disk] } else { vec![&data] };
+        self.link_all(&dir, README_FULL_STATE)?;
+        self.record_set_aside(&data, &dir, Position::ZERO);
+        Ok(())
+    }
+
+    /// Sets aside the files of a damaged history, in place of those of the previous repair.
+    pub(super) fn set_damaged_history_aside(&self) -> Result<(), DiskError> {
+        self.link_all(&format!("{DIR_PREFIX}.repair"), README_REPAIR)
+    }
+
+    fn link_all(&self, dir: &str, readme: &str) -> Result<(), DiskError> {
+        let data = self.snapshots.disk();
+        let separate_log_dir = data.describe("") != self.disk.describe("");
+        let disks = if separate_log_dir { vec![data, &self.disk] } else { vec![data] };
         for disk in disks {
-            prepare_dir(disk, &dir)?;
+            prepare_dir(disk, dir)?;
             for name in list_dir(disk, VERSION_DIR)?.unwrap_or_default() {
                 // Temporary files are not part of the history.
-                if !name.starts_with("quorate") {
+                if !name.starts_with("quorate") && !storage::repair::is_set_aside(&name) {
                     let (from, to) = (directory::path(&name), format!("{dir}/{}", directory::path(&name)));
                     match disk.link(&from, &to) {
                         // zkCleanup.sh has just purged the file.
@@ -77,9 +93,8 @@ impl Log {
                     }
                 }
             }
-            commit_dir(disk, &dir, README_FULL_STATE)?;
+            commit_dir(disk, dir, readme)?;
         }
-        self.record_set_aside(&data, &dir, Position::ZERO);
         Ok(())
     }
 

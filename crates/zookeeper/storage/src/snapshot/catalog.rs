@@ -234,6 +234,12 @@ pub struct PublishedSnapshot {
 }
 
 impl PublishedSnapshot {
+    /// Verifies the file as it is on the disk, not in the OS cache.
+    pub fn read_back(&self) -> Result<(), SnapshotError> {
+        storage::scrub::evict(&self.entry.disk, &self.entry.path);
+        verify(self.entry.clone())
+    }
+
     pub(crate) fn path(&self) -> &str {
         &self.entry.path
     }
