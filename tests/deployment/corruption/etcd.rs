@@ -12,7 +12,7 @@ use tonic::{Response, Status};
 pub fn start(kind: Kind, seed: u64) -> Cluster {
     let mut flags = vec!["--snapshot-count=50"];
     if kind == Kind::Quorate {
-        flags.extend(["--experimental-snapshot-catchup-entries=10", "--scrub-interval=1s"]);
+        flags.extend(["--experimental-snapshot-catchup-entries=10", "--scrub-interval=1s", "--threads=1"]);
     }
     let cluster = Cluster::start_with(&[kind; 3], &flags, &[]);
     // Fill a WAL segment, so that compaction removes a file. This is too expensive for every trial.

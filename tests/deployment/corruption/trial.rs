@@ -16,6 +16,8 @@ use std::process::Command;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
+use storage::Disk;
+use storage::repair::{self, State};
 
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 /// Time after which a running member that does not serve counts as stopped.
@@ -173,7 +175,13 @@ impl<M: Members> Trial<M> {
         self.check_members()?;
         self.write(0, 1);
         if !was_clean {
-            sleep(LOAD_DURATION);
+            // Startup finds most damage, but the rest needs a scrub, which may be slow.
+            let start = Instant::now();
+            while start.elapsed() < RECOVERY_TIMEOUT
+                && !self.damage.iter().all(|damage| has_repaired(&self.members.dir(damage.member)))
+            {
+                sleep(WRITE_INTERVAL);
+            }
             self.check_members()?;
             self.kill_and_verify()?;
         }
@@ -238,7 +246,9 @@ impl<M: Members> Trial<M> {
 }
 
 fn has_repaired(dir: &Path) -> bool {
-    [dir, &dir.join("member")].iter().any(|dir| !storage::repair::history(&storage::Disk::real(dir)).is_empty())
+    [dir, &dir.join("member")]
+        .iter()
+        .any(|dir| repair::history(&Disk::real(dir)).iter().any(|record| record.state == State::Repaired))
 }
 
 fn log_tail(members: &impl Members, member: usize, count: usize) -> String {

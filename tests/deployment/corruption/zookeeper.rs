@@ -13,8 +13,13 @@ use zookeeper_wire::client::{ConnectRequest, FrameFromServer, ReplyBody, Request
 use zookeeper_wire::opcode;
 
 pub fn start(kind: Kind) -> Ensemble {
-    let settings =
-        &["snapCount=100", "autopurge.purgeInterval=1", "autopurge.snapRetainCount=3", "quorate.scrub.intervalMs=1000"];
+    let settings = &[
+        "snapCount=100",
+        "autopurge.purgeInterval=1",
+        "autopurge.snapRetainCount=3",
+        "quorate.scrub.intervalMs=1000",
+        "threads=1",
+    ];
     Ensemble::start_with(&[kind; 3], &Setup { settings, ..Setup::default() })
 }
 
