@@ -122,6 +122,16 @@ fn redundant_data_is_recovered_and_lost_history_is_compacted() {
 }
 
 #[test]
+fn wal_names_a_key_that_is_lost_together_with_its_index_row() {
+    let mut cluster = compacted_member();
+    put(&cluster.members[0], "unique-key", "value");
+    let dir = stop(&mut cluster.members[0]);
+    overwrite(&dir.join("member/snap"), "unique-key", "0123456789");
+    let losses = salvage(&dir, &[], 1);
+    assert_eq!([&losses["lost_keys"], &losses["lost_writes"][0]["unit"]], [&json!(["unique-key"]), &json!("revision")]);
+}
+
+#[test]
 fn gap_in_separate_wal_makes_earlier_keys_and_auth_uncertain() {
     let mut cluster = compacted_member();
     let member = &mut cluster.members[0];

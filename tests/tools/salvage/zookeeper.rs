@@ -71,6 +71,19 @@ fn transactions_after_a_gap_are_recovered() {
 }
 
 #[test]
+fn separate_log_directory_must_be_named() {
+    let mut ensemble = stopped_server([create("/a", "first")]);
+    let server = &mut ensemble.servers[0];
+    salvage(&server.dir, &[], 0);
+    let log_dir = server.dir.with_extension("logs");
+    fs::create_dir_all(log_dir.join("version-2")).unwrap();
+    server.set_membership(&[format!("dataLogDir={}", log_dir.display())]);
+    assert_eq!(salvaged_values(server, ["/a"]), ["first"]);
+    assert!(salvage(&server.dir, &[], 2).to_string().contains("--data-log-dir"));
+    salvage(&server.dir, &["--data-log-dir", log_dir.to_str().unwrap()], 0);
+}
+
+#[test]
 fn lost_acl_change_needs_consent() {
     let restrict = WriteOp::SetAcl { path: "/a".into(), acl: acl("digest", "alice:hash"), version: -1 };
     let ensemble = stopped_server([create("/a", "secret"), restrict]);

@@ -76,7 +76,8 @@ fn open(args: &VerifyArgs) -> Result<Survey> {
     })?;
     let names = list_dir(&data, VERSION_DIR)?.unwrap_or_default();
     let has_log = survey.synced.is_some() || names.iter().any(|name| name.starts_with("log."));
-    if args.wal_dir.is_none() && !has_log && !args.data_dir.join(zookeeper_storage::SALVAGED).exists() {
+    let is_unused_output = survey.epoch == 0 && args.data_dir.join(zookeeper_storage::SALVAGED).exists();
+    if args.wal_dir.is_none() && !has_log && !is_unused_output {
         return Err(
             format!("{name} has no transaction log; pass its dataLogDir as --data-log-dir, or {name} if it has none").into()
         );
@@ -126,7 +127,11 @@ fn report(args: &VerifyArgs, survey: &Survey, replay: &Replay) -> Report {
     }
     let version_dir = |dir: &Path| dir.join(VERSION_DIR).display().to_string();
     if base.is_none() {
-        damage.push(Damage::new(Component::Snapshot, version_dir(&args.data_dir), "there is no valid snapshot"));
+        damage.push(Damage::new(
+            Component::Snapshot,
+            version_dir(&args.data_dir),
+            "there is no valid snapshot; check that this is the dataDir",
+        ));
     }
     for gap in &replay.gaps {
         let dir = version_dir(args.wal_dir.as_ref().unwrap_or(&args.data_dir));

@@ -49,6 +49,9 @@ impl Replay {
     pub(super) fn run(history: History, log: &LogSurvey, dir: &Path) -> Result<Replay> {
         let mut replay = Replay::load(history, dir)?;
         let mut next = replay.machine.applied().index + 1;
+        if replay.has_diverged {
+            log.entries.iter().take_while(|entry| entry.position.index < next).for_each(|entry| replay.expect_keys(entry));
+        }
         for entry in &log.entries {
             if entry.position.index < next || entry.position <= replay.machine.applied() {
                 continue;
@@ -117,6 +120,15 @@ impl Replay {
             replay.diverge()?;
         }
         Ok(replay)
+    }
+
+    /// Names keys whose changes the data file may have lost together with their index rows.
+    fn expect_keys(&mut self, applied: &Entry) {
+        let Some(command) = codec::decode(applied).ok().and_then(|decoded| decoded.command) else { return };
+        if let Command::DeleteRange(delete) = command.inner() {
+            self.skipped_puts.remove(&delete.key);
+        }
+        self.skipped_puts.extend(Writes::of(&command).puts.iter().map(|put| (put.key.clone(), 0)));
     }
 
     fn on_lost_entries(&mut self, first: u64, last: Option<u64>) -> Result<()> {
