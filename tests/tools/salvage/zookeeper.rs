@@ -84,6 +84,16 @@ fn separate_log_directory_must_be_named() {
 }
 
 #[test]
+fn log_that_a_repair_set_aside_is_used() {
+    let mut ensemble = stopped_server([create("/a", "first"), create("/b", "second")]);
+    let server = &mut ensemble.servers[0];
+    overwrite(&server.dir, "first", "?????");
+    storage::repair::set_aside(&storage::Disk::real(&server.dir), "version-2/log.1").unwrap();
+    assert_eq!(salvage(&server.dir, &[], 1)["lost_writes"], json!([{"unit": "zxid", "first": 2, "last": 2}]));
+    assert_eq!(salvaged_values(server, ["/b"]), ["second"]);
+}
+
+#[test]
 fn lost_acl_change_needs_consent() {
     let restrict = WriteOp::SetAcl { path: "/a".into(), acl: acl("digest", "alice:hash"), version: -1 };
     let ensemble = stopped_server([create("/a", "secret"), restrict]);
@@ -103,6 +113,7 @@ fn corrupt_snapshot_is_used_only_on_request() {
     assert_eq!(salvage(&server.dir, &["--allow-auth-loss"], 1)["lost_keys"], json!(["/a", "/b"]));
     let losses = salvage(&server.dir, &["--allow-auth-loss", "--include-unverified"], 1);
     assert!(losses["uncertain_keys"].as_array().unwrap().contains(&json!("/b")), "{losses}");
+    assert_eq!(losses["lost_writes"][0]["first"], 1);
     assert_eq!(salvaged_values(server, ["/a"]), ["first"]);
 }
 

@@ -29,16 +29,20 @@ pub(crate) fn salvage(args: &SalvageArgs, output: &OutputDir) -> Result<Report> 
     if !args.initial_advertise_peer_urls.is_empty() {
         return Err("--initial-advertise-peer-urls applies only to etcd data; omit it".into());
     }
-    let survey = open(&args.source)?;
+    let mut survey = open(&args.source)?;
     let mut replay = Replay::run(load(&survey)?, &survey)?;
     let mut report = report(&args.source, &survey, &replay);
+    if !replay.gaps.is_empty() {
+        survey.add_set_aside_logs(&read_only::disk(args.source.wal_dir.as_ref().unwrap_or(&args.source.data_dir)))?;
+        replay = Replay::run(load(&survey)?, &survey)?;
+    }
     if let Some(corrupt) = survey.corrupt_snapshots.first()
         && replay.gaps.first().is_some_and(|gap| gap.after < corrupt.position)
     {
         let snapshot = fragments::Snapshot::parse(&corrupt.body()?);
         if args.include_unverified {
-            replay = Replay::run(snapshot.restore(corrupt.position)?, &survey)?;
-            replay.distrust(corrupt.position);
+            let verified = std::mem::replace(&mut replay, Replay::run(snapshot.restore(corrupt.position)?, &survey)?);
+            replay.distrust(corrupt.position, verified);
         } else {
             report.warnings.push(format!("{} was not used; --include-unverified recovers its readable nodes", corrupt.file));
         }

@@ -54,6 +54,21 @@ impl Survey {
             _locks,
         })
     }
+
+    /// Fills gaps from the log files that repairs have set aside. A transaction belongs to the history if that reaches it within
+    /// the same epoch.
+    pub fn add_set_aside_logs(&mut self, log: &Disk) -> Result<(), DiskError> {
+        let base = self.snapshot.as_ref().map_or(Position::ZERO, PublishedSnapshot::position);
+        let snapshots = self.corrupt_snapshots.iter().map(|snapshot| snapshot.position);
+        let reached: Vec<Position> = snapshots.chain(self.synced).chain(self.links.values().copied()).collect();
+        for (position, payload) in LogSurvey::read_set_aside(log, base)? {
+            let next = self.log.transactions.range(position..).next().map(|(next, _)| *next);
+            if reached.iter().chain(&next).any(|later| later.epoch == position.epoch && *later >= position) {
+                self.log.transactions.entry(position).or_insert(payload);
+            }
+        }
+        Ok(())
+    }
 }
 
 /// Creates a dataDir with one snapshot, on which only a standalone server starts.

@@ -77,7 +77,10 @@ impl Replay {
     }
 
     /// Records that the tree came from an unverified snapshot. The digest does not cover the contents of ACLs.
-    pub(super) fn distrust(&mut self, snapshot: Position) {
+    /// The snapshot may lack nodes that the `verified` replay has, or that its gaps created.
+    pub(super) fn distrust(&mut self, snapshot: Position, verified: Replay) {
+        self.expect_paths(verified.tree.paths("/").iter().map(String::as_str), snapshot);
+        self.gaps = verified.gaps;
         (self.uncertain_upto, self.uses_acls, self.digest_matches) = (self.uncertain_upto.max(Some(snapshot)), true, None);
     }
 

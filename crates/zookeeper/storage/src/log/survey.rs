@@ -4,12 +4,13 @@ use super::mark::MARK_BYTES;
 use super::record::{self, FILE_HEADER_BYTES, RECORD_HEADER_BYTES, WrittenBy};
 use super::recovery::file_zxids;
 use super::tail_scan::scan_tail;
-use crate::directory::{VERSION_DIR, log_path};
+use crate::directory::{VERSION_DIR, log_path, log_zxid};
 use crate::options::Options;
 use bytes::Bytes;
 use consensus::Position;
 use std::collections::BTreeMap;
 use std::io;
+use storage::repair::set_aside_files;
 use storage::{Disk, DiskError, DiskOperation, ReadBuffer, disk_error, list_dir};
 
 /// Maximum number of bytes that are kept of a corrupt range.
@@ -41,10 +42,24 @@ impl LogSurvey {
         let numbers = if list_dir(disk, VERSION_DIR)?.is_some() { file_zxids(disk)? } else { Vec::new() };
         let mut reader = Reader { survey: LogSurvey::default(), snapshot, synced, last: Position::ZERO };
         for (index, &number) in numbers.iter().enumerate() {
-            let read = reader.read_file(disk, number, numbers.get(index + 1).copied().map(Position::from_zxid));
+            let read =
+                reader.read_file(disk, &log_path(number), number, numbers.get(index + 1).copied().map(Position::from_zxid));
             read.map_err(disk_error(disk, DiskOperation::Read, &log_path(number)))?;
         }
         Ok(reader.survey)
+    }
+
+    /// Reads the files that repairs have set aside. A leader may have replaced some of their transactions.
+    pub(crate) fn read_set_aside(disk: &Disk, snapshot: Position) -> Result<BTreeMap<Position, Bytes>, DiskError> {
+        // The files are known to be corrupt, so no invalid record counts as a torn write.
+        let mut reader =
+            Reader { survey: LogSurvey::default(), snapshot, synced: Position::from_zxid(u64::MAX), last: Position::ZERO };
+        for (original, path) in set_aside_files(disk, VERSION_DIR)? {
+            if let Some(number) = log_zxid(&original) {
+                reader.read_file(disk, &path, number, None).map_err(disk_error(disk, DiskOperation::Read, &path))?;
+            }
+        }
+        Ok(reader.survey.transactions)
     }
 }
 
@@ -56,8 +71,8 @@ struct Reader {
 }
 
 impl Reader {
-    fn read_file(&mut self, disk: &Disk, number: u64, next_file: Option<Position>) -> io::Result<()> {
-        let file = disk.open(&log_path(number))?;
+    fn read_file(&mut self, disk: &Disk, path: &str, number: u64, next_file: Option<Position>) -> io::Result<()> {
+        let file = disk.open(path)?;
         let length = file.len()?;
         let mut window = ReadBuffer::new(&file, length);
         let written_by = record::written_by(window.at(0, FILE_HEADER_BYTES as usize)?);
@@ -94,13 +109,7 @@ impl Reader {
             let is_tail = end > scan.last_record;
             let size = if is_tail { scan.data_end } else { end } - offset;
             let bytes = Bytes::copy_from_slice(window.at(offset, size.min(CORRUPT_BYTES_MAX) as usize)?);
-            self.survey.corrupt.push(CorruptRange {
-                file: disk.describe(&log_path(number)),
-                offset,
-                bytes,
-                after: self.last,
-                before: None,
-            });
+            self.survey.corrupt.push(CorruptRange { file: disk.describe(path), offset, bytes, after: self.last, before: None });
             if is_tail {
                 return Ok(());
             }
