@@ -18,7 +18,7 @@ pub use summary::{StoppedMemberSummary, describe};
 use crate::offline::{self, OpenStoppedMemberError};
 use consensus::{Append, DirId, Entry, EntryKind, HardState, Persist, Position, SmallMap, StateMachine, Ticket};
 use etcd_storage::layout::Layout;
-use etcd_storage::{DirIdsFile, OpenError, OpenedMemberDir};
+use etcd_storage::{DirIdsFile, MembershipFile, OpenError, OpenedMemberDir};
 use etcd_wire::conf_change::ConfChange;
 use keyspace::{Member, MemberChange};
 use runtime::clock::random_u64;
@@ -147,6 +147,7 @@ fn for_each_unapplied_change(store: &OpenedMemberDir, mut visit: impl FnMut(u64,
 pub fn remove_other_members(summary: &StoppedMemberSummary, store: &mut OpenedMemberDir, disk: &Disk) -> Result<(), OpenError> {
     store.ensure_wal_complete()?;
     let member_id = summary.identity.member();
+    etcd_storage::ensure_no_data_repair(disk)?;
     let new_dir_id = || DirId::new(random_u64()).expect("the random ID is nonzero");
     // Change the data directory ID first, so that the old peers are rejected even if a later step fails. Keep their IDs, so that
     // two independently recovered members detect that they have diverged.
@@ -176,6 +177,10 @@ pub fn remove_other_members(summary: &StoppedMemberSummary, store: &mut OpenedMe
     // The entries must be durable before they are marked as committed.
     persist(Persist { ticket: Ticket(0), promise: Some(HardState { committed: last, ..hard_state }), append: None })?;
     store.recovered = store.log.metadata();
+    if let Some(MembershipFile { mut removed, .. }) = MembershipFile::read(disk) {
+        removed.extend(summary.others.iter().map(|other| other.id));
+        MembershipFile { position: store.log.last(), members: vec![summary.member.clone()], removed }.update(disk)?;
+    }
     Ok(())
 }
 

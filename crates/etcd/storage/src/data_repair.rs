@@ -16,7 +16,7 @@ use crate::membership::MembershipFile;
 use consensus::{HardState, Persist, Position, StateMachine, Ticket};
 use std::time::Duration;
 use storage::repair::{self, Component, Damage};
-use storage::{Disk, DiskError, DiskOperation, Log, disk_error, list_dir, replace_file};
+use storage::{Disk, DiskError, DiskOperation, DurablePosition, Log, disk_error, list_dir, replace_file};
 
 /// An empty file that exists while a snapshot is awaited. Startup reads few pages, so it might not find the damage again.
 const AWAITING: &str = "awaiting-snapshot";
@@ -65,6 +65,16 @@ impl AwaitedSnapshot {
     }
 }
 
+/// Compacts the WAL, but not beyond its own commit index, so that it proves its base committed even without the data file.
+pub fn compact_wal(log: &mut Log, upto: u64, covered: &DurablePosition) -> Result<(), DiskError> {
+    log.compact(upto.min(log.hard_state().committed), covered)
+}
+
+/// Fails if the data file is known to be corrupt, even though it can be opened.
+pub fn ensure_no_data_repair(disk: &Disk) -> Result<(), OpenError> {
+    known_damage(disk)?.map_or(Ok(()), |damage| Err(OpenError::DataRepairPending(damage)))
+}
+
 /// Loads the data file, or returns the damage that prevents it.
 pub(crate) fn load(disk: &Disk, dir: &DataFileDir) -> Result<Result<Machine, Damage>, OpenError> {
     match dir.load() {
@@ -95,17 +105,27 @@ pub(crate) fn recover(
     };
     let membership = MembershipFile::read(disk);
     let can_replay = log.base() == Position::ZERO;
-    if !can_replay && !has_peers(disk, log, membership.as_ref(), context) {
-        // A read error may have been temporary, or an operator may have restored the file.
-        let Some(machine) = machine.filter(is_readable) else { return Err(OpenError::OnlyCopyCorrupt(damage)) };
+    let is_only_copy = !can_replay && !has_peers(disk, log, membership.as_ref(), context);
+    let applied = [machine.as_ref().map(StateMachine::applied), membership.map(|membership| membership.position)];
+    // A read error may have been temporary, or an operator may have restored the file. Reading it all takes long, so a member
+    // tries its peers first.
+    if (is_only_copy || is_awaiting(disk)?)
+        && let Some(machine) = machine.filter(is_readable)
+    {
         repair::begin(disk, &damage, context.now)?;
         stop_awaiting(disk)?;
         repair::finish(disk, Component::DataFile)?;
         return Ok((machine, None));
     }
+    if is_only_copy {
+        return Err(OpenError::OnlyCopyCorrupt(damage));
+    }
+    applied.into_iter().flatten().try_for_each(|position| preserve_commit(log, position))?;
+    // A witness treats its base as committed. That need not be true if the WAL has lost its first segments.
+    if log.hard_state().committed < log.base().index {
+        return Err(OpenError::UncommittedBase { base: log.base().index, committed: log.hard_state().committed });
+    }
     repair::begin(disk, &damage, context.now)?;
-    let applied = machine.map(|machine| machine.applied()).max(membership.map(|membership| membership.position));
-    preserve_commit(log, applied.unwrap_or(Position::ZERO))?;
     let empty = dir.create_empty()?;
     if can_replay {
         set_aside(disk)?;

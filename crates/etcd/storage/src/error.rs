@@ -155,6 +155,17 @@ pub enum OpenError {
          salvage` to copy the readable data to a new directory"
     )]
     OnlyCopyCorrupt(Damage),
+    /// The data file still needs a peer's snapshot.
+    #[error("{0}. Start this member beside an intact one to repair it, use another member, or run `quorate salvage`")]
+    DataRepairPending(Damage),
+    /// The WAL has lost its first segments, and the data file does not cover them.
+    #[error("entries are missing: the WAL starts after index {base}, but its commit index is {committed}")]
+    UncommittedBase {
+        /// Index of the entry before the log's first.
+        base: u64,
+        /// The WAL's commit index.
+        committed: u64,
+    },
     /// The WAL ends or diverges before the data file's applied entry. Later entries that were acknowledged to peers or clients
     /// may be lost.
     #[error(

@@ -113,7 +113,7 @@ fn wal_damage(error: &OpenError) -> Option<Damage> {
         OpenError::Log(RecoveryError::Disk(error)) if error.operation == DiskOperation::Read && is_unreadable(&error.source) => {
             (error.path.as_str(), error.source.to_string())
         }
-        OpenError::EntriesLost { .. } | OpenError::Gap { .. } => ("log", error.to_string()),
+        OpenError::EntriesLost { .. } | OpenError::Gap { .. } | OpenError::UncommittedBase { .. } => ("log", error.to_string()),
         _ => return None,
     };
     Some(Damage::new(Component::Log, file, detail))

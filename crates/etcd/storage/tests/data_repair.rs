@@ -65,7 +65,7 @@ fn only_member(index: u64) -> MembershipFile {
 fn snapshot_must_reach_the_wal_and_discards_no_later_entry() {
     for index in [BASE, LAST - 1, LAST + 3] {
         let disk = member(true);
-        report(&disk);
+        disk.corrupt(FILE, Vec::clear);
         assert_eq!(repair_with(&disk, BASE - 1), Some(false));
         assert_eq!(repair_with(&disk, index), Some(true));
         let store = open(&disk).unwrap();
@@ -106,6 +106,29 @@ fn only_member_keeps_its_file_and_starts_once_it_is_readable() {
     assert!(matches!(open(&disk), Err(OpenError::OnlyCopyCorrupt(_))));
     disk.corrupt(FILE, |bytes| bytes[40] ^= 1);
     assert_eq!(open(&disk).unwrap().machine.applied().index, BASE + 1);
+}
+
+#[test]
+fn lost_first_segment_does_not_commit_its_entries() {
+    for has_data_file in [true, false] {
+        let disk = member(false);
+        log_entries(&mut open(&disk).unwrap(), 5_000);
+        disk.disk().remove("log/0000000000000001.log").unwrap();
+        if !has_data_file {
+            disk.disk().remove(FILE).unwrap();
+        }
+        assert!(matches!(open(&disk), Err(OpenError::UncommittedBase { .. })));
+    }
+}
+
+#[test]
+fn restart_ends_the_wait_after_a_temporary_read_error() {
+    let disk = member(true);
+    report(&disk);
+    for is_waiting in [true, false] {
+        assert_eq!(open(&disk).unwrap().awaited_snapshot.is_some(), is_waiting);
+        assert_eq!(etcd_storage::ensure_no_data_repair(&disk.disk()).is_err(), is_waiting);
+    }
 }
 
 #[test]

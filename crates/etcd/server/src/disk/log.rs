@@ -77,7 +77,7 @@ impl LogWriter for LogWorker {
     fn execute(&mut self, command: LogCommand) -> Result<(), DiskError> {
         match command {
             LogCommand::Persist(_) => unreachable!("Persist commands are handled by `persist`"),
-            LogCommand::Compact { upto, covered } => self.log.compact(upto, &covered),
+            LogCommand::Compact { upto, covered } => etcd_storage::compact_wal(&mut self.log, upto, &covered),
             LogCommand::Install { snapshot, sealed } => {
                 let machine = Box::new(sealed.install(&mut self.log)?);
                 let _ = self.events.send(DiskThreadsEvent::Data(DataEvent::Installed { snapshot, machine }));
@@ -136,7 +136,8 @@ mod tests {
         let position = |index| if index == 0 { Position::ZERO } else { Position::new(1, index) };
         let entry = Entry { position: position(index), kind: EntryKind::Command, data: Bytes::from(vec![7; 600]) };
         let append = Some(Append { after: position(index - 1), entries: vec![entry] });
-        LogCommand::Persist(vec![Persist { ticket: Ticket(index), promise: None, append }])
+        let promise = Some(HardState { epoch: 1, committed: index, ..HardState::default() });
+        LogCommand::Persist(vec![Persist { ticket: Ticket(index), promise, append }])
     }
 
     #[test]

@@ -113,7 +113,7 @@ impl MachineStorage for DataFileStorage {
 
     fn compact(&self, log: &mut Log, upto: u64) -> Result<(), DiskError> {
         match &self.durable {
-            Some(durable) => log.compact(upto, durable),
+            Some(durable) => etcd_storage::compact_wal(log, upto, durable),
             None => Ok(()),
         }
     }

@@ -14,6 +14,7 @@ use std::time::Duration;
 use storage::repair::{self, Component, Damage, State};
 
 const FILE: &str = "data/keyspace.data";
+const SET_ASIDE: &str = "data/corrupt-1-keyspace.data.bad";
 /// Maximum time, in election timeouts, for all members of a healed core to be repaired.
 const REPAIR_TIMEOUTS_MAX: u32 = 100;
 
@@ -33,8 +34,9 @@ impl EtcdWorld {
         self.crash(member, true);
         self.members[member].disk.clear_faults();
         let disk = self.members[member].disk.disk();
+        let _ = disk.remove(SET_ASIDE);
         let is_removed = self.rng.one_in(1, 5);
-        if !(if is_removed { disk.remove(FILE).is_ok() } else { self.members[member].disk.corrupt_in(FILE) }) {
+        if !(if is_removed { disk.rename(FILE, SET_ASIDE).is_ok() } else { self.members[member].disk.corrupt_in(FILE) }) {
             return;
         }
         // Any finished repair in the history will be the one of this fault.
@@ -59,8 +61,9 @@ impl EtcdWorld {
             return;
         }
         self.checker.borrow_mut().members[member].snapshot = 0;
-        let history = repair::history(&self.members[member].disk.disk());
-        if history.iter().any(|record| (record.damage.component, record.state) == (Component::DataFile, State::Repaired)) {
+        let disk = self.members[member].disk.disk();
+        let last = repair::history(&disk).into_iter().rfind(|record| record.damage.component == Component::DataFile);
+        if last.is_some_and(|record| record.state == State::Repaired) && disk.open(SET_ASIDE).is_ok() {
             self.members[member].silently_corrupt = false;
             self.clients.keyspace_checker.borrow_mut().count("data files repaired");
         }
