@@ -4,6 +4,7 @@
 //! states and some kinds of faults. The faults are short, so that the cluster soon reaches the next such state.
 
 use crate::chaos::format_paths;
+use crate::disk::{DiskFault, SimDisk};
 use crate::fault::Fault;
 use crate::options::SimOptions;
 use crate::plan::Focus;
@@ -19,6 +20,8 @@ use std::time::Duration;
 const INTERVAL_TIMEOUTS_MAX: u32 = 12;
 /// Maximum duration of a fault, in election timeouts.
 const DURATION_TIMEOUTS_MAX: u32 = 4;
+/// Minimum average interval between aimed read errors.
+const READ_FAULT_INTERVAL_SECONDS: u64 = 20;
 /// Number of random partitions that are tried to find one on which the configurations disagree.
 const SPLIT_ATTEMPTS: u32 = 16;
 
@@ -58,11 +61,12 @@ impl AimedFault {
     fn preferred(state: RareState) -> &'static [AimedFault] {
         use AimedFault::*;
         match state {
-            RareState::PendingChange => &[Isolate, Split, Crash],
+            RareState::PendingChange => &[Isolate, Split, Crash, Stall],
             RareState::InheritedChange | RareState::RemovedLeader | RareState::Learner => &[Split],
             RareState::FollowerChange => &[KillLeader, Stall, Crash],
-            RareState::UnappliedChange => &[Stall, Transfer],
-            RareState::NewLeader | RareState::Transfer => &[Isolate],
+            RareState::UnappliedChange => &[Stall],
+            RareState::NewLeader => &[Isolate, Corrupt],
+            RareState::Transfer => &[Isolate, Stall],
             RareState::SnapshotSend => &[Transfer],
             RareState::SnapshotInstall | RareState::Truncation => &[CrashInWrite, KillLeader],
             _ => &[Crash, KillLeader],
@@ -111,6 +115,11 @@ impl<P: SystemUnderTest> World<P> {
             if matches!(state, RareState::NewLeader | RareState::PendingChange | RareState::RemovedLeader) {
                 self.send_untimely_requests(member);
             }
+            let is_selected = self.aim.due[state as usize] != Instant::NEVER;
+            if state == RareState::UnappliedChange && is_selected && self.leader() != Some(member) && self.rng.one_in(1, 8) {
+                self.process(member).queues.replica_stalled_until = Some(self.now + self.random_timeouts(1));
+                self.transfer_to(Some(id(member)));
+            }
             if self.aim.due[state as usize] <= self.now && self.rng.one_in(1, 2) {
                 self.aim_at(member, state);
             }
@@ -129,6 +138,11 @@ impl<P: SystemUnderTest> World<P> {
 
     fn aim_at(&mut self, member: usize, state: RareState) {
         self.aim.due[state as usize] = self.now + self.random_timeouts(INTERVAL_TIMEOUTS_MAX);
+        if self.rng.one_in(1, 4) {
+            // Let the cluster make progress, while the fault leaves a member behind.
+            let until = self.now + self.random_timeouts(DURATION_TIMEOUTS_MAX * 2);
+            self.aim.due.iter_mut().for_each(|due| *due = until.max(*due));
+        }
         let faults = if self.rng.one_in(1, 2) { AimedFault::preferred(state) } else { &self.aim.faults };
         let fault = faults[self.rng.below(faults.len() as u64) as usize];
         self.trace.record(self.now, 43, || TraceLine::Fault(format!("aiming at m{}: {}", member + 1, state.name())));
@@ -190,6 +204,16 @@ impl<P: SystemUnderTest> World<P> {
         }
     }
 
+    /// Sometimes makes a member's next read fail, to hit a task that seldom reads. The caller clears the fault after that task.
+    pub(crate) fn aim_read_fault(&self, member: usize) -> Option<SimDisk> {
+        let disk = &self.members[member].disk;
+        let is_due = self.faults.of(Fault::FailedRead) * READ_FAULT_INTERVAL_SECONDS < self.now.since(Instant::ZERO).as_secs();
+        (self.phase == Phase::Chaos && is_due && !disk.has_pending_fault()).then(|| {
+            disk.inject(DiskFault::Read);
+            disk.clone()
+        })
+    }
+
     fn crash_aimed(&mut self, member: usize) {
         let power_loss = self.rng.one_in(2, 3);
         self.on_crash(member, self.members[member].incarnation, power_loss);
@@ -239,7 +263,12 @@ impl<P: SystemUnderTest> World<P> {
         if self.thread_delays.is_none() || self.rng.one_in(1, 3) {
             self.members[member].next_sync_delay = duration;
         }
-        let fault = if self.rng.one_in(1, 2) { AimedFault::Transfer } else { AimedFault::KillLeader };
+        let fault = match self.rng.one_in(1, 2) {
+            true => AimedFault::Transfer,
+            // A Zab leader is probably elected again before its state machine notices.
+            false if P::SESSIONS && self.leader() == Some(member) => AimedFault::Reset,
+            false => AimedFault::KillLeader,
+        };
         let delay = self.rng.between(Duration::ZERO, duration / 4);
         self.schedule_after(delay, SimEvent::AimedFault { member, fault });
     }

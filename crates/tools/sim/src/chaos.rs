@@ -303,6 +303,7 @@ impl<P: SystemUnderTest> World<P> {
             Some(previous_leader) if self.rng.one_in(1, 2) => Some(previous_leader),
             _ => (random_member < self.members.len()).then(|| id(random_member)),
         };
+        self.probe_core(&Vec::from_iter(0..self.members.len()));
         self.transfer_to(to);
     }
 

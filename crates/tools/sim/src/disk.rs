@@ -184,6 +184,11 @@ impl SimDisk {
         self.state().disk_fault = Some(disk_fault);
     }
 
+    pub(crate) fn has_pending_fault(&self) -> bool {
+        let state = self.state();
+        state.countdown.is_some() || state.disk_fault.is_some()
+    }
+
     /// Whether an upcoming write or sync will fail.
     pub(crate) fn has_pending_write_fault(&self) -> bool {
         let state = self.state();

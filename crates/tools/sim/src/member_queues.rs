@@ -35,10 +35,9 @@ pub(crate) struct MemberQueues {
 }
 
 /// Decides whether protocol and replica run on separate threads. If so, returns the RNG for their delays.
-pub(crate) fn thread_delay_rng(seed: u64, requested: Option<bool>) -> Option<Rng> {
+pub(crate) fn thread_delay_rng(seed: u64) -> Option<Rng> {
     let mut rng = Rng::new(seed ^ 0x0074_7265_6164);
-    let drawn = rng.one_in(1, 2);
-    requested.unwrap_or(drawn).then_some(rng)
+    rng.one_in(1, 2).then_some(rng)
 }
 
 impl<P: SystemUnderTest> World<P> {

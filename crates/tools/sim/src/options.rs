@@ -30,8 +30,6 @@ pub struct SimOptions {
     pub record_after: Option<u64>,
     /// Whether to change the membership through the log (Raft, Zab). If `None`, the seed decides.
     pub member_changes: Option<bool>,
-    /// Whether each member's protocol and state machine run on separate threads. If `None`, the seed decides.
-    pub two_threads: Option<bool>,
     /// Real-time deadline at which to abort the run. A few seeds take minutes.
     pub deadline: Option<std::time::Instant>,
     /// The known bug to reintroduce.
@@ -54,7 +52,6 @@ impl SimOptions {
             trace: false,
             record_after: None,
             member_changes: None,
-            two_threads: None,
             deadline: None,
             #[cfg(feature = "mutants")]
             mutant: None,

@@ -116,8 +116,10 @@ impl<P: SystemUnderTest> Plan<P> {
             Focus::Membership | Focus::RareStates => ([700, 1_000, 2_000, 3_000], 4),
         };
         if focus == Focus::RareStates {
-            enabled.retain(|&fault| matches!(fault, Fault::Delay | Fault::ServerListChange) || rng.one_in(1, 3));
-            enabled.push(Fault::Transfer);
+            enabled.retain(|&fault| fault == Fault::ServerListChange || rng.one_in(1, 3));
+            enabled.extend([Fault::Transfer, Fault::Delay]);
+            enabled.sort_unstable();
+            enabled.dedup();
         }
         // A ZooKeeper server can be repaired any number of times, and most damage needs no leader.
         if P::SESSIONS && options.seed.is_multiple_of(4) && P::supports_fault(&config, Fault::CorruptLog) {
@@ -240,7 +242,7 @@ fn replica_options(options: &SimOptions, rng: &mut Rng) -> replica::Options {
         waiting_bytes_max: [64 << 20, 16 << 10][rng.below(2) as usize],
         batch_bytes_max: [1 << 20, 1 << 10][rng.below(2) as usize],
         // The recovery bounds do not allow for a snapshot transfer.
-        snapshot_entries: if options.measures_recovery() { 100_000 } else { [50, 200, 1_000][rng.below(3) as usize] },
+        snapshot_entries: if options.measures_recovery() { 100_000 } else { [20, 50, 50, 200, 1_000][rng.below(5) as usize] },
         snapshot_chunk_bytes: [64, 1 << 10][rng.below(2) as usize],
         entries_kept: [0, 10, 200][rng.below(3) as usize],
         #[cfg(feature = "mutants")]

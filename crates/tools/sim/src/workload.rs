@@ -246,6 +246,9 @@ impl Workload {
             RequestResult::Applied(position, _) => checker.check_response(op, *position),
             RequestResult::Read(..) if operation.is_local => {}
             RequestResult::Read(position, _) => checker.check_read(member, operation.committed_before, *position),
+            RequestResult::Rejected(Rejection::TooManyRequests) if P::SESSIONS && operation.change.is_some() => {
+                checker.violate(Invariant::FifoClientOrder, format!("member {} rejected write {op} because of load", member + 1));
+            }
             RequestResult::Transferred | RequestResult::Rejected(_) => {}
         }
         if operation.state != OperationState::Pending {

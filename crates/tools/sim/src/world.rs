@@ -157,7 +157,7 @@ impl<P: SystemUnderTest> World<P> {
             phase: if options.measures_recovery() { Phase::Calm { core: (0..plan.members).collect() } } else { Phase::Chaos },
             effects: Vec::new(),
             protocol_effects: Vec::new(),
-            thread_delays: thread_delay_rng(options.seed, options.two_threads),
+            thread_delays: thread_delay_rng(options.seed),
             corrupted_members: Vec::new(),
             clients_stopped: options.measures_recovery(),
             next_transfer_token: u64::MAX,

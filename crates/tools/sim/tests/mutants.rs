@@ -6,8 +6,8 @@
 use sim::SimTarget::{Etcd, Raft, Zab, ZooKeeper};
 use sim::{Invariant, Mutant, SimOptions, SimTarget, Violation, run};
 
-/// Maximum number of seeds in a search.
-const SEEDS_MAX: u64 = 40;
+/// Maximum number of seeds in a search. Most need fewer than ten, but any change to the simulator changes every run.
+const SEEDS_MAX: u64 = 200;
 
 pub(crate) fn assert_detected(target: SimTarget, mutant: Mutant) {
     // A crash alone does not count.

@@ -209,7 +209,9 @@ impl<S: Stack> World<Raft<S>> {
                 return if is_ready || rng.one_in(1, 8) { self.create_learner() } else { None };
             }
             // Most bugs need several voters.
-            _ if newest.voters.len() <= self.plan.members.min(3) && rng.one_in(9, 10) => return None,
+            _ if newest.voters.len() <= self.plan.members.min(3) + pending as usize && (!is_ready || rng.one_in(5, 6)) => {
+                return None;
+            }
             _ => {
                 let members: Vec<NodeId> = newest.members().collect();
                 let random_member = members[rng.below(members.len() as u64) as usize];

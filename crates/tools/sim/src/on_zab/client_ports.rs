@@ -32,7 +32,7 @@ use zookeeper_member::{
 /// The client port of a member's process.
 pub(super) struct ClientPort {
     incarnation: u64,
-    connections: Connections,
+    pub(super) connections: Connections,
     pub(super) threads: Option<ClientThreads>,
     /// For each connection: its client, and the client's address.
     pub(super) clients: SmallMap<ConnectionId, (usize, SocketAddr)>,
@@ -290,6 +290,9 @@ impl World<Zab<ZooKeeperStack>> {
             self.port(member).after_close.clear();
         }
         self.update_ensemble_state(member);
+        if matches!(event, Event::Installed { .. }) {
+            self.check_hold_ended(member);
+        }
         let node = &self.members[member];
         let Some(process) = &node.process else { return };
         let (role, now) = (process.replica.status().role, node.clock.read(self.now));

@@ -183,7 +183,7 @@ impl World<Zab<ZooKeeperStack>> {
     }
 
     fn schedule_action(&mut self, client: usize) {
-        let (min, max) = if self.clients.session_clients[client].quick_reads > 0 { (1, 10) } else { (5, 400) };
+        let (min, max) = if (1..=8).contains(&self.clients.session_clients[client].quick_reads) { (1, 10) } else { (5, 400) };
         let delay = self.clients.rng.between(Duration::from_millis(min), Duration::from_millis(max));
         self.schedule_after(delay, SimEvent::Link(LinkOrClientEvent::ClientActs { client }));
     }
@@ -199,6 +199,10 @@ impl World<Zab<ZooKeeperStack>> {
         self.clients.session_clients[client].quick_reads = if begins_reading { 8 } else { quick_reads.saturating_sub(1) };
         self.schedule_action(client);
         self.read_frames(client);
+        if begins_reading && self.clients.rng.one_in(1, 8) {
+            // Slower reads come first. They alone must keep the session alive.
+            self.clients.session_clients[client].quick_reads = 20;
+        }
         let session_client = &self.clients.session_clients[client];
         let Some(connection) = &session_client.connection else { return self.connect(client) };
         let is_waiting = !connection.is_open || !session_client.pending.is_empty();

@@ -53,6 +53,14 @@ impl World<Zab<ZooKeeperStack>> {
         }
     }
 
+    /// A snapshot skips transactions and their watch events, so no connection may be held through it.
+    pub(super) fn check_hold_ended(&mut self, member: usize) {
+        let connections = &self.port(member).connections;
+        if connections.is_holding() && connections.is_iteration_finished() {
+            self.violate(Invariant::WatchesPrecedeReplies, format!("m{} holds its connections through a snapshot", member + 1));
+        }
+    }
+
     /// Checks that no abandoned write was applied after a later write of its session.
     pub(super) fn check_abandoned_writes(&mut self, position: Position, events: &[Event]) {
         let zxid = position.zxid() as i64;

@@ -12,7 +12,7 @@ use etcd_storage::{
 use storage::{DiskError, DurablePosition, Identity, Log, LogOptions};
 
 /// Small caches, to force frequent file reads.
-const SMALL_CACHES: DataFileCacheSizes = DataFileCacheSizes { cache_bytes: 64 << 10, memory_bytes: 4 << 10 };
+const SMALL_CACHES: DataFileCacheSizes = DataFileCacheSizes { cache_bytes: 32 << 10, memory_bytes: 4 << 10 };
 
 /// A data file and its durable position.
 pub(crate) struct DataFileStorage {

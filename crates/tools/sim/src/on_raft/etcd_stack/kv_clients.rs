@@ -58,7 +58,21 @@ impl EtcdWorld {
             let ReadableRevisions { revision: head, compacted } = model.revisions;
             KnownRevisionsAndLeases { seen: self.clients.kv_clients[client].seen, head, compacted, leases }
         };
-        let operation = operation(&mut self.clients.rng, &known);
+        let mut operation = operation(&mut self.clients.rng, &known);
+        if let NextKvRequest::Write(Command::Compact(compaction)) = &mut operation
+            && self.clients.rng.one_in(1, 3)
+        {
+            // Pipeline writes and their compaction, so that one iteration applies them before any watcher is notified.
+            for _ in 0..3 {
+                let key = key(&mut self.clients.rng);
+                let command = Command::Put(put(&mut self.clients.rng, key, &[]));
+                self.send_command(member, Requester::KvClient(client), command);
+                if self.members[member].process.is_none() {
+                    return;
+                }
+            }
+            compaction.revision = known.head + 3;
+        }
         let since = self.now;
         // The response may arrive synchronously.
         self.clients.kv_clients[client].pending = None;

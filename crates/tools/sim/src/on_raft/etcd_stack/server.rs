@@ -321,11 +321,15 @@ impl EtcdWorld {
 
     fn run_housekeeping_unchecked(&mut self, member: usize) {
         let now = self.members[member].clock.read(self.now);
+        let read_fault = self.aim_read_fault(member);
         let steps = [0, 1, 3, 30][self.clients.rng.below(4) as usize];
         let mut collector = TaskCollector { steps, tasks: Vec::new(), unreadable: false };
         let server = &mut self.clients.servers[member];
         let Some(Process { replica, store, .. }) = &mut self.members[member].process else { return };
         let _ = server.housekeeping.run_iteration(now, true, replica, &mut collector);
+        if let Some(disk) = read_fault {
+            disk.clear_faults();
+        }
         let watches = server.housekeeping.watches();
         if self.clients.rng.one_in(1, 8) {
             watches.check_invariants();
