@@ -270,10 +270,9 @@ fn startup_errors_are_one_line() {
         .expect("WAL has a segment")
         .expect("read directory entry")
         .path();
-    let mut bytes = std::fs::read(&log).expect("read segment");
-    let middle = bytes.len().min(600);
-    bytes[middle - 88..middle].fill(0xff);
-    std::fs::write(&log, bytes).expect("corrupt segment");
+    for file in [&log, &dir.join("m1/member/wal-summary")] {
+        std::fs::write(file, "garbage").expect("corrupt file");
+    }
     let message = startup_error(&dir, &["--members", "1"]);
     let name = log.file_name().expect("segment has a file name").to_string_lossy().into_owned();
     assert!(message.contains("m1 failed to start") && message.contains(&name), "{message}");

@@ -242,10 +242,10 @@ fn leader_killed_with_corrupt_wal() {
             .next()
             .expect("WAL has a segment")
             .path();
-        let mut bytes = fs::read(&log).expect("read segment");
-        let offset = bytes.windows(5).position(|window| window == b"value").expect("segment contains the value");
-        bytes[offset] ^= 1;
-        fs::write(&log, bytes).expect("corrupt segment");
+        // Without its vote, the member cannot repair itself.
+        for file in [log, member.data_dir().join("member/wal-summary")] {
+            fs::write(file, "garbage").expect("corrupt file");
+        }
         member.spawn();
         wait("startup to fail", || member.has_exited());
     });

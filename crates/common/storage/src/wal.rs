@@ -230,6 +230,9 @@ impl Log {
     /// Writes `batch` in order. It is durable once the next [`Log::sync`] returns.
     pub fn write(&mut self, batch: &[Persist]) -> Result<(), DiskError> {
         self.unless_failed(|log| {
+            if log.summary.as_ref().is_some_and(SummaryFile::is_closed) {
+                log.write_summary(false)?;
+            }
             for persist in batch {
                 log.add(persist)?;
             }

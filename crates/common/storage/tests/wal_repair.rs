@@ -157,3 +157,23 @@ fn bound_survives_further_corruption_and_excludes_earlier_releases_until_it_is_r
     append(&mut log, state.at(39), 4, 39);
     assert_eq!((log.lost(), format()), (None, 1));
 }
+
+#[test]
+fn summary_from_before_a_rollback_proves_no_vote() {
+    let (disk, state) = closed_log();
+    let outdated = disk.bytes(LOG_SUMMARY);
+    append(&mut open(&disk, Position::ZERO), state.last(), 3, 40);
+    disk.corrupt(LOG_SUMMARY, |bytes| *bytes = outdated);
+    corrupt_entry(&disk, "<3.41>");
+    assert!(plan(&disk, state.at(20)).is_none());
+}
+
+#[test]
+fn entries_after_the_corruption_can_be_salvaged_until_they_are_recovered() {
+    let (disk, state) = closed_log();
+    corrupt_entry(&disk, "<1.3>");
+    let mut log = open(&disk, Position::ZERO);
+    assert!(storage::LogSurvey::set_aside_entries(&disk.disk(), IDENTITY).unwrap().ends_with(&state.entries[3..]));
+    log.reset_to(state.last()).unwrap();
+    assert_eq!(disk.files("log").len(), 2, "the new segment and the copy of the corrupt one");
+}

@@ -177,11 +177,11 @@ pub fn remove_other_members(summary: &StoppedMemberSummary, store: &mut OpenedMe
     // The entries must be durable before they are marked as committed.
     persist(Persist { ticket: Ticket(0), promise: Some(HardState { committed: last, ..hard_state }), append: None })?;
     store.recovered = store.log.metadata();
-    if let Some(MembershipFile { mut removed, .. }) = MembershipFile::read(disk) {
-        removed.extend(summary.others.iter().map(|other| other.id));
-        MembershipFile { position: store.log.last(), members: vec![summary.member.clone()], removed }.update(disk)?;
-    }
-    Ok(())
+    // A repair must not wait for the removed members.
+    let mut removed = MembershipFile::read(disk).unwrap_or_default().removed;
+    removed.extend(summary.others.iter().map(|other| other.id));
+    let members = vec![Member { is_learner: false, ..summary.member.clone() }];
+    Ok(MembershipFile { position: store.log.last(), members, removed }.update(disk)?)
 }
 
 #[cfg(test)]

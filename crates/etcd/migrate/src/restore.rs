@@ -225,6 +225,7 @@ fn open_most_recent(
     }
     // The command line requires at least one path, but all of them may be WAL directories.
     let (selected, store) = best.ok_or_else(|| RestoreError::NoMember(logs.first().cloned().unwrap_or_default()))?;
+    store.ensure_wal_complete().map_err(RestoreError::Copy)?;
     Ok((summaries, selected, store))
 }
 

@@ -4,6 +4,7 @@ use crate::support::Cluster;
 use etcd_server::Server;
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 use storage::Disk;
 use storage::repair::{self, State};
 
@@ -55,7 +56,7 @@ async fn one_intact_member_repairs_the_other_two() {
     // Member 0 alone campaigns in time, so its log is the longest.
     let mut cluster = Cluster::unstarted(3, |_| {});
     for config in &mut cluster.configs[1..] {
-        (config.election_timeout, config.early_election) = (std::time::Duration::from_secs(50), false);
+        (config.election_timeout, config.early_election) = (Duration::from_secs(50), false);
     }
     let [first, second, third] = [0, 1, 2].map(|index| Server::start(cluster.configs[index].clone()));
     for (index, member) in <[_; 3]>::from(tokio::join!(first, second, third)).into_iter().enumerate() {
@@ -63,6 +64,7 @@ async fn one_intact_member_repairs_the_other_two() {
     }
     lose_uncovered_entries(&mut cluster, &[1, 2]).await;
     cluster.kill(0).await;
+    zero(&path(&cluster, 2, "snap/db"));
 
     Server::start(cluster.configs[1].clone()).await.unwrap().kill().await;
     assert_eq!(repairs(&cluster, 1), [State::Repairing]);
@@ -70,10 +72,10 @@ async fn one_intact_member_repairs_the_other_two() {
     assert!(error.to_string().contains("has not yet recovered"), "{error}");
 
     start(&mut cluster, &[1, 2, 0]).await;
-    for index in [1, 2] {
+    for (index, repair_count) in [(1, 1), (2, 2)] {
         assert_eq!(cluster.client(index).value("key").await, VALUE);
         cluster.kill(index).await;
-        assert_eq!(repairs(&cluster, index), [State::Repaired]);
+        assert_eq!(repairs(&cluster, index), vec![State::Repaired; repair_count]);
     }
 }
 
@@ -107,4 +109,28 @@ async fn sole_member_repairs_covered_entries_and_small_files() {
         assert_eq!(fs::read(path(&cluster, 0, "births")).unwrap(), dir_ids);
     }
     assert_eq!(repairs(&cluster, 0), [State::Repaired; 4]);
+}
+
+#[tokio::test]
+async fn recovered_member_does_not_wait_for_its_former_peers() {
+    let mut cluster = Cluster::start(2, |_| {}).await;
+    cluster.stop(0).await;
+    cluster.kill(1).await;
+    let dir = cluster.configs[0].data_dir.clone();
+    std::thread::spawn(move || etcd_migrate::recover::recover_last_member(&dir, None).unwrap()).join().unwrap();
+    zero(&path(&cluster, 0, SEGMENT));
+    let error = Server::start(cluster.configs[0].clone()).await.unwrap_err();
+    assert!(error.to_string().contains("no other voter"), "{error}");
+}
+
+#[tokio::test]
+async fn reported_segment_is_replaced_even_if_it_is_readable_again() {
+    let mut cluster = Cluster::start(1, |_| {}).await;
+    cluster.client(0).put("key", VALUE).await.unwrap();
+    cluster.kill(0).await;
+    let damage = repair::Damage::new(repair::Component::Log, SEGMENT, "I/O error");
+    repair::report(&Disk::real(&path(&cluster, 0, "")), &damage, Duration::ZERO).unwrap();
+    start(&mut cluster, &[0]).await;
+    assert_eq!(cluster.client(0).value("key").await, VALUE);
+    assert_eq!((repairs(&cluster, 0), path(&cluster, 0, SEGMENT).exists()), (vec![State::Repaired], false));
 }

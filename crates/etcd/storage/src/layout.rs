@@ -17,6 +17,7 @@ pub use migration::migrate;
 
 use crate::data::{self, is_data_file};
 use crate::file_names::MARKER;
+use crate::marker::copy_name;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -102,7 +103,12 @@ impl Contents {
             return Ok(Contents::GoEtcd);
         }
         let parts = [member.join("wal"), member.join("snap"), data_dir.join("log"), data_dir.join(data::DIR)];
-        parts.into_iter().find(|part| has_entries(part)).map_or(Ok(Contents::Empty), |part| Err(LayoutError::Incomplete(part)))
+        match parts.into_iter().find(|part| has_entries(part)) {
+            None => Ok(Contents::Empty),
+            // Startup restores the marker.
+            Some(part) if part.starts_with(&member) && member.join(copy_name(MARKER)).is_file() => Ok(Contents::Current),
+            Some(part) => Err(LayoutError::Incomplete(part)),
+        }
     }
 }
 

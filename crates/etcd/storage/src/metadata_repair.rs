@@ -13,7 +13,7 @@ use crate::wal_repair::begin_repair;
 use std::io::ErrorKind;
 use std::time::Duration;
 use storage::repair::{self, Component, Damage};
-use storage::{Disk, DiskError, DiskOperation, disk_error, is_unreadable, replace_file};
+use storage::{Disk, DiskError, DiskOperation, disk_error, is_unreadable, list_dir, replace_file};
 
 /// Restores corrupt or missing files from their copies, and updates the copies of intact files. Call it before the directories
 /// are opened. `now` is the wall clock.
@@ -21,6 +21,7 @@ pub fn repair_metadata(dirs: &MemberDirs, now: Duration) -> Result<(), OpenError
     let root = &dirs.data;
     let is_member = match MarkerFile::read(root) {
         Ok(Some(marker)) => marker.initialized,
+        Ok(None) if list_dir(root, crate::data::DIR)?.is_none_or(|names| names.is_empty()) => false,
         _ => matches!(read_intact(root, &copy_name(MARKER)), Ok(Some(_))),
     };
     if !is_member {

@@ -3,6 +3,7 @@
 use crate::data::{DataFileCacheSizes, DataFileDir};
 use crate::directory::{LockedDir, lock_dirs};
 use crate::error::OpenError;
+use crate::membership::MembershipFile;
 use crate::open::{OpenOutcome, OpenedMemberDir};
 use crate::wal_directory::MemberDirs;
 use consensus::{Position, StateMachine};
@@ -15,10 +16,8 @@ use storage::{Disk, DiskOperation, Identity, LogOptions, LogRepair, RecoveryErro
 pub enum WalRepairError {
     #[error("{cause}. The member's latest vote is lost, so it cannot rejoin under its id. {}", replacement(*.identity))]
     VoteLost { cause: String, identity: Identity },
-    #[error("{cause}. The data file lacks the lost entries, and lists no other voter to recover them from. {}", replacement(*.identity))]
+    #[error("{cause}. Entries may be lost, and no other voter is known to recover them from. {}", replacement(*.identity))]
     NoPeers { cause: String, identity: Identity },
-    #[error("{cause}. The data file is unusable too. {}", replacement(*.identity))]
-    NoDataFile { cause: String, identity: Identity },
     #[error(
         "{0} has not yet recovered the entries that its corrupt WAL lost. Start it and let it catch up with a leader, or use \
          another member. If no member is intact, run `quorate salvage`"
@@ -26,11 +25,14 @@ pub enum WalRepairError {
     Unfinished(Identity),
     #[error(transparent)]
     Limit(RepairError),
+    /// The running member found corruption.
+    #[error(transparent)]
+    Reported(Damage),
 }
 
 fn replacement(identity: Identity) -> String {
     format!(
-        "If the other members have a quorum, run `quorate member remove {}` and `quorate member add`, and start this member on \
+        "If other members have a quorum, run `quorate member remove {}` and `quorate member add`, and start this member on \
          an empty directory. Otherwise run `quorate salvage` or restore a snapshot",
         identity.member()
     )
@@ -42,7 +44,15 @@ pub fn with_wal_repair(
     now: Duration,
     open: impl Fn(MemberDirs) -> Result<OpenOutcome, OpenError>,
 ) -> Result<OpenOutcome, OpenError> {
-    let opened = open(dirs.clone()).or_else(|error| {
+    // A block that failed while the member ran may be readable now, but must not stay in use.
+    let reported = repair::reported(&dirs.data).into_iter().find(|damage| damage.component == Component::Log);
+    let opened = open(dirs.clone()).and_then(|opened| match (&opened, reported) {
+        (OpenOutcome::Member(member), Some(damage)) if member.awaited_snapshot.is_none() => {
+            Err(WalRepairError::Reported(damage).into())
+        }
+        _ => Ok(opened),
+    });
+    let opened = opened.or_else(|error| {
         repair_member(dirs, error, now)?;
         open(dirs.clone())
     })?;
@@ -59,12 +69,17 @@ fn repair_member(dirs: &MemberDirs, error: OpenError, now: Duration) -> Result<(
     let LockedDir::Member(member) = lock_dirs(dirs.clone(), LogOptions::default())? else { return Err(error) };
     let (root, identity) = (&member.disk, member.identity);
     let machine = match DataFileDir::open(root, identity, DataFileCacheSizes::default())?.load() {
-        Ok(Some(machine)) => machine,
-        Err(failure @ crate::DataError::Disk(_)) => return Err(failure.into()),
-        Ok(None) | Err(_) => return Err(WalRepairError::NoDataFile { cause: error.to_string(), identity }.into()),
+        Err(failure) if failure.damage().is_none() => return Err(failure.into()),
+        loaded => loaded.ok().flatten(),
     };
-    let has_peers = machine.members().any(|peer| peer.id != identity.member().0 && !peer.is_learner);
-    CorruptWal { root, wal: member.wal_location.disk(root), identity, covered: machine.applied(), has_peers }.repair(error, now)
+    // A corrupt data file covers nothing. Its own repair follows, and replays the new WAL.
+    let covered = machine.as_ref().map_or(Position::ZERO, StateMachine::applied);
+    let mut members: Vec<_> = machine.iter().flat_map(|machine| machine.members().cloned()).collect();
+    if let Some(newer) = MembershipFile::read(root).filter(|file| file.position > covered) {
+        members = newer.members;
+    }
+    let has_peers = members.iter().any(|peer| peer.id != identity.member().0 && !peer.is_learner);
+    CorruptWal { root, wal: member.wal_location.disk(root), identity, covered, has_peers }.repair(error, now)
 }
 
 /// The WAL of a locked member that failed to open.
@@ -76,7 +91,7 @@ pub struct CorruptWal<'a> {
     pub identity: Identity,
     /// The state machine's durable position.
     pub covered: Position,
-    /// Whether there is another voter as of `covered`.
+    /// Whether the latest known membership has another voter.
     pub has_peers: bool,
 }
 
@@ -86,12 +101,11 @@ impl CorruptWal<'_> {
         let Some(damage) = wal_damage(&error) else { return Err(error) };
         let (cause, identity) = (error.to_string(), self.identity);
         let is_end_lost = matches!(error, OpenError::EntriesLost { .. });
-        let Some(plan) = LogRepair::plan(self.wal, identity, self.covered, is_end_lost)? else {
-            return Err(WalRepairError::VoteLost { cause, identity }.into());
+        let plan = match LogRepair::plan(self.wal, identity, self.covered, is_end_lost)? {
+            Some(plan) if self.has_peers || plan.lost().is_none() => plan,
+            None if self.has_peers => return Err(WalRepairError::VoteLost { cause, identity }.into()),
+            _ => return Err(WalRepairError::NoPeers { cause, identity }.into()),
         };
-        if plan.lost().is_some() && !self.has_peers {
-            return Err(WalRepairError::NoPeers { cause, identity }.into());
-        }
         begin_repair(self.root, &damage, now)?;
         Ok(plan.execute()?)
     }
@@ -114,6 +128,7 @@ fn wal_damage(error: &OpenError) -> Option<Damage> {
             (error.path.as_str(), error.source.to_string())
         }
         OpenError::EntriesLost { .. } | OpenError::Gap { .. } | OpenError::UncommittedBase { .. } => ("log", error.to_string()),
+        OpenError::WalRepair(WalRepairError::Reported(damage)) => return Some(damage.clone()),
         _ => return None,
     };
     Some(Damage::new(Component::Log, file, detail))

@@ -254,6 +254,9 @@ impl<P: SystemUnderTest> World<P> {
         if !changing {
             members.truncate(majority + self.rng.below((members.len() - majority) as u64 + 1) as usize);
         }
+        // A Raft member that is recovering lost entries must converge too, but the quorum does not depend on it.
+        let is_recovering = |member: usize| self.members[member].corrupt && self.members[member].process.is_some();
+        members.extend(all_members.clone().filter(|&member| !P::SESSIONS && is_voter(member) && is_recovering(member)));
         for observer in all_members.filter(|&member| !is_voter(member)) {
             if self.members[observer].is_healthy() && (changing || self.rng.one_in(2, 3)) {
                 members.push(observer);

@@ -32,6 +32,28 @@ fn clusters_recover_in_time() {
 }
 
 #[test]
+fn members_repair_corrupt_wals() {
+    search_with_corrupt_wals(4);
+}
+
+#[test]
+#[ignore = "takes minutes: part of `cargo xtask prove`"]
+fn members_repair_corrupt_wals_in_many_seeds() {
+    search_with_corrupt_wals(120);
+}
+
+fn search_with_corrupt_wals(seeds: u64) {
+    for protocol in [SimTarget::Raft, SimTarget::Etcd] {
+        let faults = vec![Fault::CorruptLog, Fault::Kill, Fault::PowerFailure, Fault::CrashInRecovery, Fault::Partition];
+        let options = SimOptions { protocol, faults, members: 3, scenario: Some(Scenario::Chaos), ..short(1) };
+        let summary = search(1..=seeds, &options, 2, |_| true);
+        println!("{summary}");
+        assert_eq!(summary.violations, [], "{protocol:?}");
+        assert!(summary.faults.of(Fault::CorruptLog) > 0, "{protocol:?}");
+    }
+}
+
+#[test]
 fn clusters_of_any_size_survive() {
     for members in [1, 2, 3, 4, 7] {
         let summary = search(1..=3, &SimOptions { members, ..short(1) }, 2, |_| true);

@@ -10,7 +10,8 @@
 //! If entries are lost, the new log is in the next term. Every leader that knows of their acknowledgement is then outdated, and
 //! its successor starts without a match index. Go etcd never lowers a match index, and would not resend the entries otherwise.
 //!
-//! One rename commits the repair. The segment header carries the bound, in a format that earlier releases reject.
+//! One rename commits the repair. The segment header carries the bound, in a format that earlier releases reject. The old
+//! segments are kept until the log has reached the bound.
 
 use super::Log;
 use super::header::{FirstSector, Header, SECTOR};
@@ -30,8 +31,8 @@ pub struct LogRepair {
     disk: Disk,
     header: Header,
     entries: Vec<Entry>,
-    /// The segments to keep a copy of.
-    set_aside: Vec<u64>,
+    /// The segment to keep a copy of, for diagnosis.
+    set_aside: Option<u64>,
 }
 
 impl LogRepair {
@@ -46,13 +47,11 @@ impl LogRepair {
         // The commit index must be the latest too: a member with two membership changes must know that the first is committed.
         let complete = remains.last.filter(|_| remains.is_hard_state_latest).and_then(|last| remains.count_up_to(last));
         let Remains { mut entries, committed, mut hard_state, last, mut lost, unused, corrupt_segments, .. } = remains;
-        let mut set_aside: Vec<u64> = corrupt_segments.first().copied().into_iter().collect();
+        let set_aside = corrupt_segments.first().copied();
         entries.truncate(complete.unwrap_or((committed - covered.index) as usize));
         if complete.is_none() {
             lost = lost.max(Some(last.unwrap_or(Position::new(hard_state.epoch, u64::MAX))));
             hard_state = HardState { epoch: hard_state.epoch + 1, vote: None, ..hard_state };
-            set_aside.extend(segment::numbers(disk)?.last());
-            set_aside.dedup();
         }
         let end = entries.last().map_or(covered, |entry| entry.position);
         let header = Header {
@@ -76,7 +75,7 @@ impl LogRepair {
     /// Durably replaces the log, which must not be open.
     pub fn execute(self) -> Result<(), DiskError> {
         let disk = &self.disk;
-        for &number in &self.set_aside {
+        if let Some(number) = self.set_aside {
             set_aside_copy(disk, &segment::path(number))?;
         }
         remove_if_exists(disk, TEMP_FILE)?;
@@ -93,7 +92,7 @@ impl LogRepair {
         ))?;
         disk.sync_dir(DIR).map_err(disk_error(disk, DiskOperation::Sync, DIR))?;
         for number in obsolete {
-            remove_if_exists(disk, &segment::path(number))?;
+            segment::retire(disk, number, self.lost().is_some())?;
         }
         disk.sync_dir(DIR).map_err(disk_error(disk, DiskOperation::Sync, DIR))
     }
@@ -126,6 +125,10 @@ impl Log {
         if self.lost.take_if(|lost| *lost <= last).is_none() {
             return Ok(());
         }
+        for path in segment::kept(&self.disk)?.values() {
+            remove_if_exists(&self.disk, path)?;
+        }
+        self.disk.sync_dir(DIR).map_err(disk_error(&self.disk, DiskOperation::Sync, DIR))?;
         for Segment { number, file, .. } in &self.segments {
             let mut sector = vec![0; SECTOR];
             file.read_at(0, &mut sector).map_err(self.segment_error(DiskOperation::Read, *number))?;

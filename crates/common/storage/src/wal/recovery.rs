@@ -109,7 +109,7 @@ pub(super) fn recover(disk: &Disk, identity: Identity, summary: Option<Summary>)
         scanner.verify_reaches(summary)?;
     }
     let lost = live.iter().filter_map(|segment_file| segment_file.header()?.lost).max();
-    scanner.repair(end, obsolete)?;
+    scanner.repair(end, obsolete, lost.is_some())?;
     let LogScanner { history, hard_state, mut index, next, scanned, .. } = scanner;
 
     let mut recovery =
@@ -335,7 +335,7 @@ impl<'a> LogScanner<'a> {
     }
 
     /// Makes the replayed records durable and erases everything else.
-    fn repair(&self, zero_end: u64, obsolete: Vec<SegmentFile>) -> Result<(), RecoveryError> {
+    fn repair(&self, zero_end: u64, obsolete: Vec<SegmentFile>, is_repairing: bool) -> Result<(), RecoveryError> {
         let last = self.scanned.len() - 1;
         // Remove in reverse order, so that after a crash the log is still torn at the same record.
         for later in self.live[last + 1..].iter().rev() {
@@ -368,7 +368,7 @@ impl<'a> LogScanner<'a> {
             rewrite_range(file, 0, HEADER_BYTES).map_err(disk_error(self.disk, DiskOperation::Write, &path))?;
             file.sync().map_err(disk_error(self.disk, DiskOperation::Sync, &path))?;
             for earlier in &obsolete {
-                self.remove(earlier.number)?;
+                segment::retire(self.disk, earlier.number, is_repairing)?;
             }
             self.sync_dir()?;
         }

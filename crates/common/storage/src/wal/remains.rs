@@ -92,7 +92,7 @@ impl Remains {
             scan.read_segment(disk, identity, number, covered).map_err(disk_error(disk, DiskOperation::Read, &path))?;
         }
         let has_header = scan.items.iter().any(|item| item.kind == ItemKind::Header);
-        let summary = stored.valid();
+        let summary = stored.valid().filter(|summary| !scan.proves_outdated(summary, disk));
         if let Some(summary) = summary {
             scan.add_summary(summary);
         }
@@ -121,7 +121,6 @@ impl Remains {
         remains.is_vote_known = remains.hard_state.epoch >= covered.epoch
             && (summary.is_some() || remains.is_hard_state_latest && (has_header || stored == StoredSummary::Missing));
         remains.corrupt_segments.retain(|number| numbers.contains(number));
-        remains.corrupt_segments.dedup();
         Ok(remains)
     }
 
@@ -204,6 +203,21 @@ impl Scan {
             }
         }
         Ok(())
+    }
+
+    /// Whether the log was written without an update of `summary`, as earlier releases do.
+    fn proves_outdated(&self, summary: &Summary, disk: &Disk) -> bool {
+        let vote = |hard_state: HardState| (hard_state.epoch, hard_state.vote);
+        let is_unsummarized = |item: &Item| {
+            let has_new_vote = item.hard_state.is_some_and(|hard_state| vote(hard_state) != vote(summary.hard_state));
+            summary.is_closed || has_new_vote && item.place.next < self.durable_before
+        };
+        summary.is_latest(disk) && self.durable_before > summary.next
+            || self
+                .items
+                .iter()
+                .filter(|item| item.kind == ItemKind::Record && item.place.next >= summary.next)
+                .any(is_unsummarized)
     }
 
     fn add_summary(&mut self, summary: Summary) {

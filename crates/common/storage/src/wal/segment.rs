@@ -4,12 +4,15 @@ use super::header::{FirstSector, HEADER_BYTES, Header};
 use crate::disk::{Disk, File, ReadBuffer, disk_error, list_dir};
 use crate::error::{DiskError, DiskOperation};
 use consensus::Position;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// The subdirectory that contains the segments.
 pub(super) const DIR: &str = "log";
 
 const SUFFIX: &str = ".log";
+/// Marks a replaced segment that may have the last copy of lost entries.
+const KEPT_SUFFIX: &str = ".kept";
 
 /// A segment in use.
 pub(super) struct Segment {
@@ -62,6 +65,19 @@ pub(super) fn numbers(disk: &Disk) -> Result<Vec<u64>, DiskError> {
 /// Returns the paths of all segments, or an empty list if there is no log.
 pub(super) fn paths(disk: &Disk) -> Result<Vec<String>, DiskError> {
     Ok(numbers(disk)?.into_iter().map(path).collect())
+}
+
+/// Removes a replaced segment, or keeps it under another name for a salvage. Does not sync the directory.
+pub(super) fn retire(disk: &Disk, number: u64, keep: bool) -> Result<(), DiskError> {
+    let path = path(number);
+    let retired = if keep { disk.rename(&path, &format!("{path}{KEPT_SUFFIX}")) } else { disk.remove(&path) };
+    retired.map_err(disk_error(disk, DiskOperation::Remove, &path))
+}
+
+/// Returns the numbers and paths of the segments that [`retire`] has kept.
+pub(super) fn kept(disk: &Disk) -> Result<BTreeMap<u64, String>, DiskError> {
+    let names = list_dir(disk, DIR)?.unwrap_or_default();
+    Ok(names.iter().filter_map(|name| Some((number(name.strip_suffix(KEPT_SUFFIX)?)?, format!("{DIR}/{name}")))).collect())
 }
 
 fn open(disk: &Disk, number: u64) -> Result<SegmentFile, DiskError> {

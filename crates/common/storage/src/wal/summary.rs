@@ -139,6 +139,10 @@ impl SummaryFile {
         Ok(opened)
     }
 
+    pub(super) fn is_closed(&self) -> bool {
+        self.written.is_closed
+    }
+
     pub(super) fn write(&mut self, disk: &Disk, summary: Summary) -> Result<(), DiskError> {
         self.file.write_at(0, &summary.encode(self.identity)).map_err(disk_error(disk, DiskOperation::Write, LOG_SUMMARY))?;
         let previous = std::mem::replace(&mut self.written, summary);

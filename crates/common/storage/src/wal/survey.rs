@@ -87,10 +87,14 @@ impl LogSurvey {
     /// The entries in the segments that repairs have set aside.
     pub fn set_aside_entries(disk: &Disk, identity: Identity) -> Result<Vec<Entry>, RecoveryError> {
         let mut scan = Scan::default();
+        let mut paths = segment::kept(disk)?;
         for (original, path) in set_aside_files(disk, DIR)? {
             if let Some(number) = segment::number(&original) {
-                scan.read_segment(disk, identity, number, &path)?;
+                paths.entry(number).or_insert(path);
             }
+        }
+        for (number, path) in paths {
+            scan.read_segment(disk, identity, number, &path)?;
         }
         Ok(scan.replay(disk).entries)
     }

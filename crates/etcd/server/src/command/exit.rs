@@ -5,9 +5,8 @@
 
 use crate::{FatalError, StartError, StartOrFatalError};
 use cli::{exit_code, logging};
-use etcd_storage::OpenError;
+use etcd_storage::{OpenError, WalRepairError};
 use std::process::ExitCode;
-use storage::RecoveryError;
 use tracing::{error, warn};
 
 /// Logs the failure, and returns the exit code.
@@ -34,10 +33,7 @@ fn lacks_usable_data(failure: &StartOrFatalError) -> bool {
     use StartOrFatalError::Start;
     match failure {
         Start(StartError::Joining(_) | StartError::AlreadyBootstrapped { .. }) => true,
-        Start(StartError::Open(error)) => matches!(
-            error,
-            OpenError::Log(RecoveryError::Corrupt { .. } | RecoveryError::Missing { .. }) | OpenError::EntriesLost { .. }
-        ),
+        Start(StartError::Open(error)) => matches!(error, OpenError::WalRepair(WalRepairError::VoteLost { .. })),
         _ => false,
     }
 }

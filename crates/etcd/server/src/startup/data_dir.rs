@@ -5,7 +5,7 @@ use crate::config::{ClusterState, Config};
 use crate::error::StartError;
 use etcd_migrate::data_dir::{clear_staging, inspect_data_dir};
 use etcd_migrate::import;
-use etcd_storage::layout::{Contents, Layout, LayoutError, MEMBER, migrate};
+use etcd_storage::layout::{Contents, Layout, MEMBER, migrate};
 use etcd_storage::{
     ConfiguredWalDir, DataFileCacheSizes, MemberDirs, OpenOutcome, RepairContext, open_and_repair, repair_metadata,
     restrict_permissions, with_wal_repair,
@@ -30,9 +30,6 @@ pub(crate) fn open(config: &Config) -> Result<(OpenOutcome, Disk, Vec<Mirror>), 
         data: layout.disk(new_disk),
         log: config.wal_dir.as_deref().map(|directory| ConfiguredWalDir { disk: new_disk(directory), generate_id: random_u64 }),
     };
-    if matches!(Contents::of(&data_dir), Ok(Contents::Current) | Err(LayoutError::Incomplete(_))) {
-        repair_metadata(&member_dirs(), wall().0)?;
-    }
     match inspect_data_dir(&data_dir)? {
         Contents::GoEtcd => log_if_slow(format!("importing the etcd data in {}", data_dir.display()), || {
             import::import_data_dir(&config.data_dir, config.wal_dir.as_deref())
@@ -44,6 +41,7 @@ pub(crate) fn open(config: &Config) -> Result<(OpenOutcome, Disk, Vec<Mirror>), 
         }
         Contents::Empty | Contents::Current => {}
     }
+    repair_metadata(&member_dirs(), wall().0)?;
     if config.test_disk.is_some() {
         warn!("using a test disk: unsynced data is discarded when this process exits");
     }

@@ -13,27 +13,31 @@ use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::symlink;
 use std::path::Path;
-use storage::{Disk, DiskOperation, disk_error};
+use storage::{Disk, DiskOperation, LOG_SUMMARY, disk_error};
 
 #[derive(Clone, Copy, Debug)]
 enum Step {
     /// Format 2 has a text file named `member`.
     RemovePlaceholder,
     CreateMember,
+    /// After a rollback, the earlier release has not updated the summary of the WAL.
+    RemoveSummary,
     Move(&'static str),
     RenameDataFile,
 }
 
-const STEPS: [Step; 14] = [
+const STEPS: [Step; 16] = [
     Step::RemovePlaceholder,
     Step::CreateMember,
     Step::Move(data::DIR),
     Step::RenameDataFile,
     Step::Move("log"),
-    Step::Move(storage::LOG_SUMMARY),
+    Step::RemoveSummary,
     Step::Move(dir_ids::FILE),
     Step::Move("births.copy"),
     Step::Move(RECOVERY_FLAG),
+    Step::Move("membership"),
+    Step::Move(storage::repair::FILE),
     Step::Move("journal.old"),
     Step::Move("journal"),
     Step::Move("quorate.copy"),
@@ -69,6 +73,7 @@ fn execute(step: Step, data_dir: &Path) -> io::Result<()> {
     let snap = member.join("snap");
     match step {
         Step::RemovePlaceholder if member.is_file() => fs::remove_file(&member)?,
+        Step::RemoveSummary if data_dir.join(LOG_SUMMARY).exists() => fs::remove_file(data_dir.join(LOG_SUMMARY))?,
         Step::CreateMember => Disk::private(&member).create_dir("")?,
         Step::Move(name) if is_pending(data_dir, name) => move_into_member(data_dir, name)?,
         Step::RenameDataFile if snap.join("keyspace.data").exists() => fs::rename(snap.join("keyspace.data"), snap.join("db"))?,
