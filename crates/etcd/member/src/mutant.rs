@@ -14,7 +14,7 @@ pub enum Mutant {
     AcceptsStaleFlush,
     /// A read shares a read index request that the replica has already started.
     JoinsStartedReadIndex,
-    /// A new member is promoted as soon as it connects.
+    /// A new member is promoted as soon as the leader has added it.
     PromotesWithoutCatchUp,
     /// The check of a removal counts the removed member as healthy.
     RemovalCountsRemovedMember,

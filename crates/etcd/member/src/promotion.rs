@@ -87,7 +87,7 @@ impl AutoPromotion {
         let (_, catch_up) = self.pending.get_or_insert_with(|| (member.id, CatchUp::new(now, self.election_timeout)));
         let progress = learners.iter().find(|learner| learner.id.0 == member.id).filter(|learner| is_connected(learner.id));
         let action = match progress {
-            Some(_) if self.skips_catch_up => PromotionAction::Promote,
+            _ if self.skips_catch_up && !learners.is_empty() => PromotionAction::Promote,
             // The member has not published its attributes yet.
             _ if member.name.is_empty() => PromotionAction::Wait,
             None => PromotionAction::DeferToLeader,

@@ -5,7 +5,7 @@ use crate::invariant::Invariant;
 use crate::on_zab::input_record::InputSummary;
 use crate::on_zab::record::{ReceivedFromLeader, SentToLearner};
 use crate::on_zab::{Stack, Zab};
-use consensus::{Consensus, NodeId, Output, Position, Role};
+use consensus::{Consensus, FetchRecipient, NodeId, Output, Position, Role};
 use zab::{Decision, Message, Packet, StepDownReason};
 
 impl<S: Stack> Checker<Zab<S>> {
@@ -18,6 +18,7 @@ impl<S: Stack> Checker<Zab<S>> {
     ) {
         let record = &mut self.members[member];
         record.protocol.was_leader = record.is_leader();
+        record.protocol.was_established = record.protocol.established_epoch != 0;
         record.protocol.was_master = std::mem::replace(&mut record.protocol.is_master, zab.is_observer_master());
         self.on_input(member, input_record);
         for output in outputs {
@@ -31,9 +32,11 @@ impl<S: Stack> Checker<Zab<S>> {
                 Output::Apply { entries } => {
                     let last = entries.last().map_or(Position::ZERO, |entry| entry.position);
                     self.check_applies_synced(member, last);
-                    if self.protocol.has_read_only_mode && self.members[member].role == Role::Candidate {
-                        self.members[member].read_only_limit = last;
-                    }
+                    self.record_read_only_replay(member, last);
+                }
+                // The fetched entries may arrive after read-only mode has ended.
+                Output::Fetch(fetch) if fetch.reader == FetchRecipient::Machine => {
+                    self.record_read_only_replay(member, Position::from_zxid(fetch.last));
                 }
                 Output::InstallSnapshot { snapshot, entries } => self.on_merge(member, snapshot.position, entries),
                 Output::Explain(Decision::Leads { epoch, .. }) => self.on_leader_elected(member, *epoch),
@@ -51,6 +54,13 @@ impl<S: Stack> Checker<Zab<S>> {
             self.check_repair(member, lost, zab);
         } else if self.members[member].corrupt {
             self.check_abstention(member, !zab.is_trusted());
+        }
+    }
+
+    fn record_read_only_replay(&mut self, member: usize, last: Position) {
+        let record = &mut self.members[member];
+        if self.protocol.has_read_only_mode && record.role == Role::Candidate {
+            record.read_only_limit = record.read_only_limit.max(last);
         }
     }
 

@@ -37,6 +37,8 @@ pub(crate) struct ZabMemberCheckerState {
     /// Whether the member was leader at the start of the step. It may still send leader messages in the step in which it steps
     /// down.
     pub(super) was_leader: bool,
+    /// Whether its epoch was established at the start of the step. A step's packets follow its role change.
+    pub(crate) was_established: bool,
     /// Whether the member is an observer master now, and whether it was at the start of the step.
     pub(super) is_master: bool,
     pub(super) was_master: bool,
@@ -80,6 +82,7 @@ impl ZabMemberCheckerState {
             sent: vec![SentToLearner::default(); members],
             sync: ReceivedFromLeader::default(),
             was_leader: false,
+            was_established: false,
             is_master: false,
             was_master: false,
             established_epoch: 0,

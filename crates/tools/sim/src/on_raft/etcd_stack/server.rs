@@ -161,6 +161,10 @@ pub(super) struct SimEtcdServer {
     pub(super) file_number: u64,
     /// For each stream: its client, and when its last response arrives.
     pub(super) streams: SmallMap<StreamId, (usize, Instant)>,
+    /// For each stream: the bytes of responses whose consumption housekeeping has not processed yet.
+    buffered_bytes: SmallMap<StreamId, usize>,
+    /// The bytes that clients have consumed since the last housekeeping run.
+    pub(super) consumed: Vec<(StreamId, usize)>,
     housekeeping_scheduled: bool,
     tick_at: Instant,
     /// The data file number at the last housekeeping run, if all watchers were synced after it.
@@ -205,6 +209,8 @@ impl SimEtcdServer {
             options,
             file_number: 0,
             streams: SmallMap::new(),
+            buffered_bytes: SmallMap::new(),
+            consumed: Vec::new(),
             housekeeping_scheduled: false,
             tick_at: Instant::NEVER,
             synced: None,
@@ -344,6 +350,11 @@ impl EtcdWorld {
         for task in collector.tasks {
             self.execute_task(member, task, &data, were_synced);
         }
+        let SimEtcdServer { consumed, buffered_bytes, .. } = &mut self.clients.servers[member];
+        for (stream, bytes) in consumed.drain(..) {
+            let buffered = buffered_bytes.get_or_default(stream);
+            *buffered = buffered.saturating_sub(bytes);
+        }
         if self.check_machine(member) {
             self.resume_hung_flush(member, false);
             self.resume_paced_flush(member);
@@ -359,7 +370,11 @@ impl EtcdWorld {
         match task {
             HousekeepingEffect::Reply(_, None) => {}
             HousekeepingEffect::Reply(stream, Some(response)) | HousekeepingEffect::Notify(stream, response) => {
-                if were_synced && matches!(response.payload, WatchPayload::Compacted { .. }) {
+                // A full stream makes its watchers fall behind, even within one run.
+                let buffered = self.clients.servers[member].buffered_bytes.get_or_default(stream);
+                let has_capacity = *buffered < watch_options().buffer_bytes_min;
+                *buffered += response.weight();
+                if were_synced && has_capacity && matches!(response.payload, WatchPayload::Compacted { .. }) {
                     let detail = format!("member {} canceled a synced watcher as compacted: {response:?}", member + 1);
                     self.violate(Invariant::WatchesReportCompaction, detail);
                 }

@@ -136,6 +136,7 @@ impl EtcdWorld {
             let weight = response.weight();
             self.read_response(client, response);
             self.clients.servers[member].housekeeping.on_stream(stream, WatchStreamRequest::Consumed(weight));
+            self.clients.servers[member].consumed.push((stream, weight));
         }
         if self.clients.core.is_none() {
             self.change_watches(client);

@@ -49,7 +49,8 @@ impl<S: Stack> Checker<Zab<S>> {
             return self.report_illegal(member, to, packet, "sender is not the leader");
         }
         let record = &self.members[member];
-        let (term, established) = (record.term, is_master || record.protocol.established_epoch == record.term);
+        let term = record.term;
+        let established = is_master || record.protocol.established_epoch == term || record.protocol.was_established;
         let mut sent = record.protocol.sent[to];
         let to_observer = sent.to_observer;
         let invalid = match packet {
