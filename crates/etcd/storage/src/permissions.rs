@@ -47,7 +47,8 @@ pub fn restrict_permissions(dir: &Path) -> Result<(), LoosePermissions> {
 /// Whether `name` is one of the member's files. Extensions are ignored, so `journal.old` matches `journal`.
 fn is_member_file(name: &str) -> bool {
     let name = name.split_once('.').map_or(name, |(name, _)| name);
-    RESERVED_NAMES.contains(&name) || [MARKER, LOCK, "wal", "snap"].contains(&name)
+    RESERVED_NAMES.contains(&name)
+        || [MARKER, LOCK, "wal", "snap", "membership", storage::LOG_SUMMARY, storage::repair::FILE].contains(&name)
 }
 
 #[cfg(test)]
