@@ -96,6 +96,7 @@ impl<P: SystemUnderTest> World<P> {
         // After the request timeout, every earlier request has completed or failed.
         let end = self.now + self.plan.replica.request_timeout + timeout;
         let core = [core, rejoining].concat();
+        self.phase = Phase::Calm { core: core.clone() };
         if !self.run_until(end) || !self.await_convergence(&core) {
             return false;
         }

@@ -136,6 +136,12 @@ fn corrupt_data_files_are_repaired() {
     assert!(has_fetched);
 }
 
+/// In this seed, a member rejoins the healed core before the final repair.
+#[test]
+fn final_repair_includes_rejoined_members() {
+    assert_eq!(run(&SimOptions { protocol: SimTarget::Etcd, ..SimOptions::new(6) }).violation, None);
+}
+
 #[test]
 fn zookeeper_full_stack_invariants_hold() {
     for (members, observers) in [(1, 0), (3, 0), (5, 0), (3, 2)] {
