@@ -65,7 +65,22 @@ impl World<Zab<ZooKeeperStack>> {
         }
     }
 
+    /// Records the committed changes to the clients' registers. Tree events would miss those that a server applies with a snapshot.
+    fn record_register_changes(&mut self) {
+        let (checker, mut history) = (self.checker.borrow(), self.clients.tree_history.borrow_mut());
+        let last = checker.committed.last().map_or(Position::ZERO, |last| last.position);
+        while let Some(entry) = history.pending_set_data.first_entry().filter(|entry| *entry.key() <= last) {
+            let (position, path) = entry.remove_entry();
+            if checker.is_committed(position) {
+                for client in self.clients.session_clients.iter_mut().filter(|client| client.register == path) {
+                    client.changes.push(position.zxid() as i64);
+                }
+            }
+        }
+    }
+
     fn on_frame(&mut self, client: usize, frame: &Bytes) {
+        self.record_register_changes();
         let session_client = &mut self.clients.session_clients[client];
         let op = session_client.pending.front().map(|pending| pending.op);
         let decoded = decode(frame, |_| op).expect("the server sends valid responses");
@@ -90,15 +105,6 @@ impl World<Zab<ZooKeeperStack>> {
 }
 
 impl SessionClient {
-    /// Records the zxid of a change to the client's register when the first server applies it.
-    pub(super) fn record_changes(&mut self, position: Position, events: &[Event]) {
-        let zxid = position.zxid() as i64;
-        let is_register = |event: &Event| matches!(event, Event::Node { path, .. } if **path == *self.register);
-        if self.changes.last() < Some(&zxid) && events.iter().any(is_register) {
-            self.changes.push(zxid);
-        }
-    }
-
     /// Checks that `mzxid` is the register's last change as of the reply's `zxid`.
     fn check_read_zxid(&self, zxid: i64, mzxid: i64) -> Result<(), CheckError> {
         let last = self.changes.iter().rfind(|&&change| change <= zxid).copied().unwrap_or(0);

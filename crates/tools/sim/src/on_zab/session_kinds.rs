@@ -56,7 +56,7 @@ impl World<Zab<ZooKeeperStack>> {
     pub(super) fn record_events(&mut self, position: Position, events: &[Event]) {
         self.settle_uncommitted_events();
         if self.checker.borrow().is_committed(position) {
-            self.on_committed_events(position, events);
+            self.check_abandoned_writes(position, events);
         } else {
             self.count_check("uncommitted transactions in read-only mode");
             self.clients.read_only.uncommitted_events.insert(position, events.to_vec());
@@ -68,14 +68,9 @@ impl World<Zab<ZooKeeperStack>> {
         while let Some(entry) = self.clients.read_only.uncommitted_events.first_entry().filter(|entry| *entry.key() <= last) {
             let (position, events) = entry.remove_entry();
             if self.checker.borrow().is_committed(position) {
-                self.on_committed_events(position, &events);
+                self.check_abandoned_writes(position, &events);
             }
         }
-    }
-
-    fn on_committed_events(&mut self, position: Position, events: &[Event]) {
-        self.clients.session_clients.iter_mut().for_each(|client| client.record_changes(position, events));
-        self.check_abandoned_writes(position, events);
     }
 
     /// Checks an accepted connect request.

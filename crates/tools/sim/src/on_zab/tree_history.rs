@@ -21,6 +21,8 @@ pub(super) struct TreeHistory {
     by_zxid: BTreeMap<i64, usize>,
     /// Each modeled request and its expected response, by zxid.
     pub(super) writes: BTreeMap<i64, (ClientWriteRequest, Response)>,
+    /// The path of each prepared setData that is not yet known to be committed or discarded.
+    pub(super) pending_set_data: BTreeMap<Position, String>,
     /// The sessions for which a leader has prepared createSession.
     pub(super) global_sessions: BTreeSet<i64>,
     /// Number of deleted containers and TTL nodes.
@@ -42,6 +44,7 @@ impl Default for TreeHistory {
             versions: vec![TreeVersion::default()],
             by_zxid: BTreeMap::from([(0, 0)]),
             writes: BTreeMap::new(),
+            pending_set_data: BTreeMap::new(),
             global_sessions: BTreeSet::new(),
             expired_nodes: 0,
             violation: None,
@@ -55,6 +58,10 @@ impl TreeHistory {
         let zxid = txn.header.position.zxid() as i64;
         let previous = self.version_at(if txn.header.position.index > 1 { zxid - 1 } else { applied.zxid() as i64 });
         self.by_zxid.insert(zxid, previous);
+        match &txn.change {
+            Change::SetData { path, .. } => self.pending_set_data.insert(txn.header.position, path.clone()),
+            _ => self.pending_set_data.remove(&txn.header.position),
+        };
         if matches!(txn.change, Change::CreateSession { .. }) {
             self.global_sessions.insert(txn.header.session);
         }
