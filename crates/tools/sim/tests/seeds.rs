@@ -136,10 +136,12 @@ fn corrupt_data_files_are_repaired() {
     assert!(has_fetched);
 }
 
-/// In this seed, a member rejoins the healed core before the final repair.
+/// Before the final repair, a member rejoins the healed core (seed 6) or recovers its lost entries there (seed 17).
 #[test]
-fn final_repair_includes_rejoined_members() {
-    assert_eq!(run(&SimOptions { protocol: SimTarget::Etcd, ..SimOptions::new(6) }).violation, None);
+fn final_repair_includes_late_members() {
+    for seed in [6, 17] {
+        assert_eq!(run(&SimOptions { protocol: SimTarget::Etcd, ..SimOptions::new(seed) }).violation, None);
+    }
 }
 
 #[test]

@@ -177,6 +177,7 @@ impl EtcdWorld {
             if !self.run_until(self.now + self.liveness_timeout()) {
                 return;
             }
+            core.iter().for_each(|&member| self.update_corrupt(member));
             if core.iter().all(|&member| self.members[member].is_healthy()) && self.agreed_leader(&core).is_some() {
                 self.await_convergence(&core);
                 return;
